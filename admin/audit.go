@@ -16,19 +16,20 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/clip"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
 
-// Audit is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A second entry
+// auditLog is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A second entry
 // records the outcome. Entries hold no payload and no secret. Methods are safe for concurrent use.
-type Audit struct {
+type auditLog struct {
 	m   *mesh.Mesh
 	now func() time.Time
 }
 
-// NewAudit makes the log on a mesh.
-func NewAudit(m *mesh.Mesh) *Audit { return &Audit{m: m, now: time.Now} }
+// newAuditLog makes the log on a mesh.
+func newAuditLog(m *mesh.Mesh) *auditLog { return &auditLog{m: m, now: time.Now} }
 
 const (
 	outcomeOK      = "ok"
@@ -52,10 +53,10 @@ func actorToken(name string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-func (a *Audit) write(ctx context.Context, e client.AuditEntry) error { return a.publish(ctx, e) }
+func (a *auditLog) write(ctx context.Context, e client.AuditEntry) error { return a.publish(ctx, e) }
 
-func (a *Audit) publish(ctx context.Context, e client.AuditEntry, opts ...jetstream.PublishOpt) error {
-	e.Target, e.Reason, e.Remote = clip(e.Target, 256), clip(e.Reason, 1024), clip(e.Remote, 64)
+func (a *auditLog) publish(ctx context.Context, e client.AuditEntry, opts ...jetstream.PublishOpt) error {
+	e.Target, e.Reason, e.Remote = clip.Text(e.Target, 256), clip.Text(e.Reason, 1024), clip.Text(e.Remote, 64)
 	data, err := json.Marshal(e)
 	if err != nil {
 		return fmt.Errorf("admin: encode audit entry: %w", err)
@@ -70,8 +71,8 @@ func (a *Audit) publish(ctx context.Context, e client.AuditEntry, opts ...jetstr
 	return nil
 }
 
-// An AuditFilter selects entries; fields that are set must all match.
-type AuditFilter struct {
+// An auditQuery selects entries; fields that are set must all match.
+type auditQuery struct {
 	Actor, Target, Outcome string
 	From, To               time.Time // inclusive, exclusive
 }
@@ -86,7 +87,7 @@ const (
 
 // list reads a page of entries, newest first. limit is 1 to 200. A page may hold less than limit, even nothing, while there
 // is a next cursor: it looked at many entries that do not match.
-func (a *Audit) list(ctx context.Context, f AuditFilter, limit int, cursor string) (page []client.AuditEntry, next string, err error) {
+func (a *auditLog) list(ctx context.Context, f auditQuery, limit int, cursor string) (page []client.AuditEntry, next string, err error) {
 	s, err := a.m.JetStream().Stream(ctx, a.m.Names.AuditStream())
 	if err != nil {
 		return nil, "", fmt.Errorf("admin: open the audit log: %w", err)
@@ -137,7 +138,7 @@ func (a *Audit) list(ctx context.Context, f AuditFilter, limit int, cursor strin
 
 // about reads the entries since a moment that match, the newest first, with the time at which their actions began. It looks at the latest
 // auditScan entries, and reports whether that was all.
-func (a *Audit) about(ctx context.Context, since time.Time, matches func(*client.AuditEntry) bool) (list []client.AuditEntry, whole bool, err error) {
+func (a *auditLog) about(ctx context.Context, since time.Time, matches func(*client.AuditEntry) bool) (list []client.AuditEntry, whole bool, err error) {
 	s, err := a.m.JetStream().Stream(ctx, a.m.Names.AuditStream())
 	if err != nil {
 		return nil, false, fmt.Errorf("admin: open the audit log: %w", err)
@@ -171,7 +172,7 @@ func (a *Audit) about(ctx context.Context, since time.Time, matches func(*client
 }
 
 // shown picks the entry that a list shows for an action: its outcome, or its start if it never ended.
-func (a *Audit) shown(e client.AuditEntry, ended map[string]bool) (client.AuditEntry, bool) {
+func (a *auditLog) shown(e client.AuditEntry, ended map[string]bool) (client.AuditEntry, bool) {
 	if e.Outcome != outcomeBegun {
 		repeated := ended[e.RequestId] && isSession(e.Action) // NATS stored it, but its answer was lost
 		ended[e.RequestId] = true
@@ -184,13 +185,13 @@ func (a *Audit) shown(e client.AuditEntry, ended map[string]bool) (client.AuditE
 	return e, true
 }
 
-func (f AuditFilter) matches(e client.AuditEntry) bool {
+func (f auditQuery) matches(e client.AuditEntry) bool {
 	return (f.Actor == "" || f.Actor == e.Actor) && (f.Target == "" || f.Target == e.Target) && (f.Outcome == "" || f.Outcome == string(e.Outcome)) &&
 		!e.At.Before(f.From) && (f.To.IsZero() || e.At.Before(f.To))
 }
 
 // read calls fn with the entries from one sequence up to another, in order.
-func (a *Audit) read(ctx context.Context, from, before uint64, fn func(client.AuditEntry)) error {
+func (a *auditLog) read(ctx context.Context, from, before uint64, fn func(client.AuditEntry)) error {
 	ctx, cancel := context.WithTimeout(ctx, auditReadTime)
 	defer cancel()
 	entries := streamread.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*")}
@@ -213,18 +214,18 @@ type auditCursor struct {
 	Filter  []byte `json:"f"`
 }
 
-func (f AuditFilter) hash() []byte {
+func (f auditQuery) hash() []byte {
 	// The times are left out: "the last hour" moves between two pages, and a cursor is a valid place in any period.
 	sum := sha256.Sum256([]byte(strings.Join([]string{f.Actor, f.Target, f.Outcome}, "\x00")))
 	return sum[:8]
 }
 
-func (f AuditFilter) cursor(before uint64) string {
+func (f auditQuery) cursor(before uint64) string {
 	data, _ := json.Marshal(auditCursor{1, before, f.hash()})
 	return base64.RawURLEncoding.EncodeToString(data)
 }
 
-func (f AuditFilter) parseCursor(text string) (uint64, error) {
+func (f auditQuery) parseCursor(text string) (uint64, error) {
 	var c auditCursor
 	data, err := base64.RawURLEncoding.DecodeString(text)
 	if err == nil {
@@ -237,24 +238,6 @@ func (f AuditFilter) parseCursor(text string) (uint64, error) {
 		return 0, fmt.Errorf("%w, with this filter", errCursor)
 	}
 	return c.Before, nil
-}
-
-// listAudit answers the operation.
-func (s *service) listAudit(ctx context.Context, r in[client.ListAuditParams, none]) (out, error) {
-	limit := r.Params.Limit
-	if limit == 0 {
-		limit = 50
-	}
-	p := r.Params
-	items, next, err := s.Audit.list(ctx, AuditFilter{Actor: p.Actor, Target: p.Target, Outcome: string(p.Outcome), From: p.From, To: p.To}, limit, p.Cursor)
-	if err != nil {
-		return out{}, err
-	}
-	s.nameTargets(ctx, items)
-	if items == nil {
-		items = []client.AuditEntry{}
-	}
-	return out{Body: client.AuditPage{Items: items, NextCursor: next}}, nil
 }
 
 var errAuditAway = errors.New("admin: the audit log cannot be written, so the action is refused: NATS is unreachable or slow, or the stream is missing")

@@ -2,13 +2,13 @@ package admin
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"net/http"
 	"slices"
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/clip"
 )
 
 // A namedRecord has the fields by which people know a record of any kind.
@@ -43,24 +43,7 @@ func targetName(response []byte) string {
 	case r.Endpoint != nil:
 		return targetName(r.Endpoint)
 	}
-	return clip(name, 256)
-}
-
-// nameTargets adds the names of webhook endpoints where an entry has none, and removes the names that the token may not view.
-func (s *service) nameTargets(ctx context.Context, entries []client.AuditEntry) {
-	endpoints := map[string]string{}
-	if s.lookout != nil {
-		for _, e := range s.lookout.glance().endpoints {
-			endpoints[e.Id] = e.Name
-		}
-	}
-	for i := range entries {
-		e := &entries[i]
-		e.TargetName = cmp.Or(endpoints[e.Target], e.TargetName)
-		if view := e.Permission[:strings.LastIndex(e.Permission, ":")+1] + "view"; !actorOf(ctx).may(view) {
-			e.TargetName = ""
-		}
-	}
+	return clip.Text(name, 256)
 }
 
 var bulkActions = []string{"replayEvents", "skipEvents", "failEvents", "dispatchEvents", "replayCommands", "skipCommands", "failCommands", "succeedCommands",

@@ -19,7 +19,7 @@ func (x *exchange) reserve(ctx context.Context) *problem {
 		return nil
 	}
 	size := int64(min(len(x.body), bodyBudget))
-	if x.a.bodies.Acquire(ctx, size) != nil {
+	if x.s.bodies.Acquire(ctx, size) != nil {
 		return problemf(429, codeTooMany, "too many large requests are in progress: wait, and try again").header(fiber.HeaderRetryAfter, "1")
 	}
 	x.reserved = size
@@ -28,6 +28,6 @@ func (x *exchange) reserve(ctx context.Context) *problem {
 
 func (x *exchange) release() {
 	if x.reserved > 0 {
-		x.a.bodies.Release(x.reserved)
+		x.s.bodies.Release(x.reserved)
 	}
 }

@@ -68,7 +68,7 @@ func allocatedBy(fn func()) uint64 {
 
 // Not parallel: it reads the allocations of the whole process.
 func TestRefusingALargeBodyTakesLittleMemory(t *testing.T) {
-	spec, err := loadSpec()
+	spec, err := loadSpec(openapiYAML)
 	if err != nil {
 		t.Fatal(err)
 	}

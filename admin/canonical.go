@@ -2,13 +2,10 @@ package admin
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
-	"net/url"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -20,26 +17,6 @@ import (
 
 // uuidFields are the parameters and fields that hold UUIDs of ours. Aggregate ids, trace ids and keys are the user's text.
 var uuidFields = []string{"id", "ids", "eventId", "endpointId"}
-
-// canonicalPath rewrites the id in the path, so that authorization, the audit log and the operation see the same one.
-func (x *exchange) canonicalPath() {
-	if x.op.id == "trace" || strings.Contains(x.op.path, "/webhook-event-types/") { // these take the user's text
-		return
-	}
-	if text, err := url.PathUnescape(x.values["id"]); err == nil && input.ID(text) != text {
-		x.values["id"] = input.ID(text)
-	}
-}
-
-// traceAnyForm looks for the text as it is first, since an aggregate id or a key may be a UUID in upper case.
-func (s *service) traceAnyForm(ctx context.Context, r in[none, none]) (out, error) {
-	answer, err := s.trace(ctx, r)
-	if id := input.ID(r.Id); id != r.Id && errors.Is(err, errNotFound) {
-		r.Id = id
-		return s.trace(ctx, r)
-	}
-	return answer, err
-}
 
 // lostPlus matches a time whose + has become a space, as in a query that is not encoded.
 var lostPlus = regexp.MustCompile(`:\d\d(\.\d+)? \d\d`)

@@ -18,12 +18,12 @@ var chartRanges = map[string]struct{ length, step time.Duration }{
 	"1h": {time.Hour, time.Minute}, "24h": {24 * time.Hour, 10 * time.Minute}, "7d": {charts.Retention, time.Hour},
 }
 
-func (s *service) chartStore() charts.Store {
+func (s *overviewHandlers) chartStore() charts.Store {
 	return charts.Store{DB: readcommitted.DB{Pool: s.DB}, Schema: s.Schema}
 }
 
 // getCharts answers the operation.
-func (s *service) getCharts(ctx context.Context, r in[client.GetChartsParams, none]) (out, error) {
+func (s *overviewHandlers) getCharts(ctx context.Context, r in[client.GetChartsParams, none]) (out, error) {
 	span, now := chartRanges[cmp.Or(string(r.Params.Range), "1h")], s.Now().UTC()
 	from := now.Add(-span.length).Truncate(span.step).Add(span.step)
 	points, err := s.chartStore().Points(ctx, from, span.step)
@@ -57,7 +57,7 @@ func (s *service) getCharts(ctx context.Context, r in[client.GetChartsParams, no
 
 // A chartRecorder stores what the lookout sees, and turns audit entries into marks.
 type chartRecorder struct {
-	s   *service
+	s   *overviewHandlers
 	log zerolog.Logger
 
 	sights    chan sight
@@ -65,7 +65,7 @@ type chartRecorder struct {
 	nextEntry uint64 // of the audit log
 }
 
-func newChartRecorder(s *service, log zerolog.Logger) *chartRecorder {
+func newChartRecorder(s *overviewHandlers, log zerolog.Logger) *chartRecorder {
 	return &chartRecorder{s: s, log: log, sights: make(chan sight, 1), recorder: charts.Recorder{Store: s.chartStore()}}
 }
 
@@ -115,11 +115,11 @@ func (c *chartRecorder) record(ctx context.Context, seen *sight) error {
 }
 
 // failing counts the overview's failing events. It returns nil while the failures at taps, which only NATS holds, are unknown.
-func (s *service) failing(seen *sight) *charts.Failures {
+func (s *overviewHandlers) failing(seen *sight) *charts.Failures {
 	if _, away := seen.away[natsServer]; away || s.Failures.Freshness().Stale {
 		return nil
 	}
-	all := s.tally(seen).totals(seen).All
+	all := seen.tally(s.Failures).totals(seen).All
 	return &charts.Failures{Retrying: all.Retrying, Exhausted: all.Exhausted}
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // listCommands answers the operation.
-func (s *service) listCommands(_ context.Context, r in[client.ListCommandsParams, none]) (out, error) {
+func (s *opsHandlers) listCommands(_ context.Context, r in[client.ListCommandsParams, none]) (out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
 	page, next, fresh, err := s.CommandView.List(command.Filter{
 		Status: string(p.Status), Consumer: p.Consumer, Type: p.CommandType, AggregateType: p.AggregateType, AggregateID: p.AggregateId,
@@ -33,7 +33,7 @@ func (s *service) listCommands(_ context.Context, r in[client.ListCommandsParams
 }
 
 // summarizeCommands answers the operation.
-func (s *service) summarizeCommands(_ context.Context, r in[client.SummarizeCommandsParams, none]) (out, error) {
+func (s *opsHandlers) summarizeCommands(_ context.Context, r in[client.SummarizeCommandsParams, none]) (out, error) {
 	groups, fresh := s.CommandView.Summarize(command.Filter{Consumer: r.Params.Consumer, Type: r.Params.CommandType, AggregateType: r.Params.AggregateType})
 	freshness, err := freshnessOf(fresh, "commands")
 	if err != nil {
@@ -59,7 +59,7 @@ func (s *service) summarizeCommands(_ context.Context, r in[client.SummarizeComm
 }
 
 // enqueueCommand answers the operation.
-func (s *service) enqueueCommand(ctx context.Context, r in[client.EnqueueCommandParams, client.CommandNew]) (out, error) {
+func (s *opsHandlers) enqueueCommand(ctx context.Context, r in[client.EnqueueCommandParams, client.CommandNew]) (out, error) {
 	b := r.Body
 	payload, err := payloadOf(b.Payload, b.PayloadBase64)
 	if err != nil {
@@ -83,7 +83,7 @@ func (s *service) enqueueCommand(ctx context.Context, r in[client.EnqueueCommand
 func etagOf(revision uint64) string { return etag(strconv.FormatUint(revision, 10)) }
 
 // getCommand answers the operation.
-func (s *service) getCommand(ctx context.Context, r in[none, none]) (out, error) {
+func (s *opsHandlers) getCommand(ctx context.Context, r in[none, none]) (out, error) {
 	cmd, revision, err := s.Commands.Get(ctx, r.Id)
 	if err != nil {
 		return out{}, err
@@ -92,7 +92,7 @@ func (s *service) getCommand(ctx context.Context, r in[none, none]) (out, error)
 }
 
 // decideCommand decides something about a command that is still at the version that If-Match names.
-func (s *service) decideCommand(ctx context.Context, id, ifMatch string, a command.Action,
+func (s *opsHandlers) decideCommand(ctx context.Context, id, ifMatch string, a command.Action,
 	op func(context.Context, string, command.Action) (command.Command, uint64, error)) (detail client.CommandDetail, tag string, err error) {
 	a.By = actorOf(ctx).Name
 	if ifMatch != "" {
@@ -116,7 +116,7 @@ func (s *service) decideCommand(ctx context.Context, id, ifMatch string, a comma
 }
 
 // runCommand answers the operation.
-func (s *service) runCommand(ctx context.Context, r in[client.RunCommandParams, client.Action]) (out, error) {
+func (s *opsHandlers) runCommand(ctx context.Context, r in[client.RunCommandParams, client.Action]) (out, error) {
 	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Running)
 	if err != nil {
 		return out{}, err
@@ -125,7 +125,7 @@ func (s *service) runCommand(ctx context.Context, r in[client.RunCommandParams, 
 }
 
 // succeedCommand answers the operation.
-func (s *service) succeedCommand(ctx context.Context, r in[client.SucceedCommandParams, client.Action]) (out, error) {
+func (s *opsHandlers) succeedCommand(ctx context.Context, r in[client.SucceedCommandParams, client.Action]) (out, error) {
 	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Succeed)
 	if err != nil {
 		return out{}, err
@@ -134,7 +134,7 @@ func (s *service) succeedCommand(ctx context.Context, r in[client.SucceedCommand
 }
 
 // failCommand answers the operation.
-func (s *service) failCommand(ctx context.Context, r in[client.FailCommandParams, client.FailAction]) (out, error) {
+func (s *opsHandlers) failCommand(ctx context.Context, r in[client.FailCommandParams, client.FailAction]) (out, error) {
 	a := command.Action{Reason: r.Body.Reason, ErrorCode: r.Body.ErrorCode, ErrorMessage: r.Body.ErrorMessage}
 	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, a, s.Commands.Fail)
 	if err != nil {
@@ -144,7 +144,7 @@ func (s *service) failCommand(ctx context.Context, r in[client.FailCommandParams
 }
 
 // replayCommand answers the operation.
-func (s *service) replayCommand(ctx context.Context, r in[client.ReplayCommandParams, client.ReplayAction]) (out, error) {
+func (s *opsHandlers) replayCommand(ctx context.Context, r in[client.ReplayCommandParams, client.ReplayAction]) (out, error) {
 	a := command.Action{Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries}
 	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, a, s.Commands.Replay)
 	if err != nil {
@@ -154,7 +154,7 @@ func (s *service) replayCommand(ctx context.Context, r in[client.ReplayCommandPa
 }
 
 // skipCommand answers the operation.
-func (s *service) skipCommand(ctx context.Context, r in[client.SkipCommandParams, client.Action]) (out, error) {
+func (s *opsHandlers) skipCommand(ctx context.Context, r in[client.SkipCommandParams, client.Action]) (out, error) {
 	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Skip)
 	if err != nil {
 		return out{}, err

@@ -47,7 +47,7 @@ func (x *exchange) explainConflict(ctx context.Context, err error) error {
 // lastAction finds the latest action on a record, or the start of the job that changed it. Events and commands show who decided
 // about them to whoever may view them; for other records that takes the permission for the audit log.
 func (x *exchange) lastAction(ctx context.Context, id string) *client.AuditEntry {
-	s, allowed, job := x.a.Service, x.actor.may(viewAudit), ""
+	s, allowed, job := x.s.deps, x.actor.may(viewAudit), ""
 	switch resource, _, _ := strings.Cut(strings.TrimPrefix(x.op.path, "/api/v1/admin/outbox/"), "/"); resource {
 	case "events":
 		row, _, rec, err := s.Operator.Get(ctx, id)

@@ -2,18 +2,16 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"reflect"
 )
 
 // old asks an operation in the types of package api. Its answer has one of some forms: the first one, or the second if something was created or accepted.
-func old[P, B, Answer any](ctx context.Context, s *Service, request any, do func(*service, context.Context, in[P, B]) (out, error), forms ...Answer) (answer Answer, err error) {
+func old[P, B, Answer any](ctx context.Context, request any, do func(context.Context, in[P, B]) (out, error), forms ...Answer) (answer Answer, err error) {
 	r := in[P, B]{Body: new(B)}
 	if err := convert(request, &r); err != nil {
 		return answer, err
 	}
-	done, err := do(&service{Service: s}, ctx, r)
+	done, err := do(ctx, r)
 	if err != nil {
 		return answer, err
 	}
@@ -32,13 +30,9 @@ func old[P, B, Answer any](ctx context.Context, s *Service, request any, do func
 	return to.Elem().Interface().(Answer), nil
 }
 
-func convert(from, to any) error {
-	text, err := json.Marshal(from)
-	if err == nil {
-		err = json.Unmarshal(text, to)
-	}
-	if err != nil {
-		return fmt.Errorf("admin: convert %T: %w", from, err)
-	}
-	return nil
-}
+// These handlers serve calls without HTTP. They have no snapshots and no console settings.
+
+func (s *Service) ops() *opsHandlers          { return &opsHandlers{deps: s.deps()} }
+func (s *Service) bulk() *bulkHandlers        { return &bulkHandlers{deps: s.deps()} }
+func (s *Service) webhooks() *webhookHandlers { return &webhookHandlers{deps: s.deps()} }
+func (s *Service) trace() *traceHandlers      { return &traceHandlers{deps: s.deps()} }

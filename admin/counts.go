@@ -35,8 +35,9 @@ func (f failureCounts) plus(status string, total, retryable, postponed int) fail
 	return f
 }
 
-func (s *service) tally(seen *sight) *tally {
-	t := &tally{failures: map[string]failureCounts{}, ofType: map[typeKey]client.TypeFailures{}, blocked: seen.blocked}
+// tally counts the events in a snapshot and in the failure records.
+func (s *sight) tally(failures *mesh.View) *tally {
+	t := &tally{failures: map[string]failureCounts{}, ofType: map[typeKey]client.TypeFailures{}, blocked: s.blocked}
 	add := func(key typeKey, status string, total, retryable, postponed int) {
 		t.failures[key.subscription] = t.failures[key.subscription].plus(status, total, retryable, postponed)
 		if status == outbox.StatusFailed {
@@ -45,28 +46,24 @@ func (s *service) tally(seen *sight) *tally {
 			t.ofType[key] = sum
 		}
 	}
-	records, _ := s.Failures.GroupsBeside(mesh.RecordFilter{}, seen.own)
+	records, _ := failures.GroupsBeside(mesh.RecordFilter{}, s.own)
 	for _, g := range records {
 		add(typeKey{g.Subscription, g.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, 0)
 	}
-	owners := seen.owners()
-	for _, groups := range [][]outbox.FailureGroup{seen.failures, seen.unlisted} {
+	owners := s.owners()
+	for _, groups := range [][]outbox.FailureGroup{s.failures, s.unlisted} {
 		for i := range groups {
 			g := &groups[i]
 			t.rows = t.rows.plus(g.Status, g.Total, g.Retryable, g.Postponed)
-			add(typeKey{owners[g.Consumer], seen.relay.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, g.Postponed)
+			add(typeKey{owners[g.Consumer], s.relay.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, g.Postponed)
 		}
 	}
 	return t
 }
 
-// currentTally may wait for the lookout, see [lookout.now].
-func (s *service) currentTally(ctx context.Context) *tally {
-	var seen sight
-	if s.lookout != nil {
-		seen = s.lookout.now(ctx)
-	}
-	return s.tally(&seen)
+// failuresOfType sums up all failure groups that have the subscription, outbox, consumer and event type of a cause.
+func (t *tally) failuresOfType(c *client.Cause) client.TypeFailures {
+	return t.ofType[typeKey{c.Subscription, c.Source, c.Consumer, c.EventType}]
 }
 
 // of divides a subscription's messages among the states. undelivered includes everything in a webhook queue.
@@ -139,34 +136,6 @@ func addCounts(sum *client.Counts, c client.Counts) {
 	sum.Skipped += c.Skipped
 }
 
-// countEndpoints does nothing for the lookout, which lists endpoints without an actor.
-func (s *service) countEndpoints(ctx context.Context, list []client.WebhookEndpoint) {
-	if s.lookout == nil || len(list) == 0 || actorOf(ctx).Name == "" {
-		return
-	}
-	seen := s.lookout.glance()
-	seen.endpoints = list
-	t, backlogs := s.tally(&seen), seen.backlogs()
-	for i := range list {
-		b := backlogs[list[i].Subscription]
-		list[i].Counts = new(t.of(list[i].Subscription, b.undelivered, b.unacked))
-	}
-}
-
-// nameHandlers completes failure groups with the subscription that handles their events.
-func (s *service) nameHandlers(groups []client.FailureGroup) {
-	if s.lookout == nil || len(groups) == 0 {
-		return
-	}
-	seen := s.lookout.glance()
-	owners := seen.owners()
-	for i := range groups {
-		if groups[i].Handler = groups[i].Subscription; groups[i].Handler == "" {
-			groups[i].Handler = owners[groups[i].Consumer]
-		}
-	}
-}
-
 // owners maps each consumer to the subscription that owns it.
 func (s *sight) owners() map[string]string {
 	owners := map[string]string{}
@@ -181,11 +150,11 @@ func (s *sight) owners() map[string]string {
 }
 
 // readFailures reads the failure groups of this outbox, and sums up the events of the groups that the list has no room for.
-func (s *service) readFailures(ctx context.Context, seen *sight) error {
-	groups, more, err := s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{})
+func (l *lookout) readFailures(ctx context.Context, seen *sight) error {
+	groups, more, err := l.Schema.FailureGroups(ctx, l.DB, outbox.GroupFilter{})
 	var rest []outbox.FailureGroup
 	if err == nil && more {
-		rest, err = s.Schema.FailureSummary(ctx, s.DB, outbox.GroupFilter{})
+		rest, err = l.Schema.FailureSummary(ctx, l.DB, outbox.GroupFilter{})
 	}
 	if err == nil {
 		seen.failures, seen.unlisted = groups, without(rest, groups)
@@ -213,29 +182,4 @@ func without(summary, groups []outbox.FailureGroup) (rest []outbox.FailureGroup)
 		}
 	}
 	return rest
-}
-
-// addTotals completes an overview whose causes are not cut off yet.
-func (s *service) addTotals(ctx context.Context, o *client.Overview, seen *sight) {
-	t := s.tally(seen)
-	if a := actorOf(ctx); a.may("outbox:event:view") || a.may("outbox:subscription:view") {
-		o.Counts = new(t.totals(seen))
-	}
-	places := map[client.CauseKind]int{}
-	for i := range o.Causes {
-		c := &o.Causes[i]
-		if sum := t.ofType[typeKey{c.Subscription, c.Source, c.Consumer, c.EventType}]; c.Code == client.EventsFailing && sum.Groups > 1 {
-			c.OfType = sum
-		}
-		if _, known := places[c.Kind]; !known {
-			places[c.Kind] = len(o.CauseTotals)
-			o.CauseTotals = append(o.CauseTotals, client.CauseTotal{Kind: string(c.Kind)})
-		}
-		total := &o.CauseTotals[places[c.Kind]]
-		if total.Exhausted += c.Exhausted; c.NeedsPerson {
-			total.NeedsPerson++
-		} else {
-			total.Ongoing++
-		}
-	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // listDeadLetters answers the operation.
-func (s *service) listDeadLetters(ctx context.Context, r in[client.ListDeadLettersParams, none]) (out, error) {
+func (s *opsHandlers) listDeadLetters(ctx context.Context, r in[client.ListDeadLettersParams, none]) (out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
 	by := mesh.ErrorFilter{Fingerprints: orZero(p.Fingerprint), Variants: orZero(p.Variant), Text: p.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch()}
 	page, next, err := s.Failures.DeadLetters(ctx, mesh.DeadFilter{Subscription: p.Subscription, Consumer: p.Consumer, Type: p.EventType}, by, limit, p.Cursor)
@@ -27,7 +27,7 @@ func (s *service) listDeadLetters(ctx context.Context, r in[client.ListDeadLette
 }
 
 // getDeadLetter answers the operation.
-func (s *service) getDeadLetter(ctx context.Context, r in[none, none]) (out, error) {
+func (s *opsHandlers) getDeadLetter(ctx context.Context, r in[none, none]) (out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err != nil {
 		return out{}, err
@@ -36,7 +36,7 @@ func (s *service) getDeadLetter(ctx context.Context, r in[none, none]) (out, err
 }
 
 // replayDeadLetter answers the operation.
-func (s *service) replayDeadLetter(ctx context.Context, r in[client.ReplayDeadLetterParams, client.ReplayAction]) (out, error) {
+func (s *opsHandlers) replayDeadLetter(ctx context.Context, r in[client.ReplayDeadLetterParams, client.ReplayAction]) (out, error) {
 	if err := s.decidesLetter(ctx, r.Seq); err != nil {
 		return out{}, err
 	}
@@ -48,7 +48,7 @@ func (s *service) replayDeadLetter(ctx context.Context, r in[client.ReplayDeadLe
 }
 
 // decidesLetter refuses a token that lacks a permission for the dead letter's event or command.
-func (s *service) decidesLetter(ctx context.Context, seq int64) error {
+func (s *opsHandlers) decidesLetter(ctx context.Context, seq int64) error {
 	if decides(ctx, command.BridgeConsumer) == nil {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (s *service) decidesLetter(ctx context.Context, seq int64) error {
 }
 
 // discardDeadLetter answers the operation.
-func (s *service) discardDeadLetter(ctx context.Context, r in[client.DiscardDeadLetterParams, client.Action]) (out, error) {
+func (s *opsHandlers) discardDeadLetter(ctx context.Context, r in[client.DiscardDeadLetterParams, client.Action]) (out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err == nil {
 		err = decides(ctx, d.Consumer)

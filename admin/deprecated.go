@@ -11,128 +11,116 @@ import (
 
 var _ api.StrictServerInterface = (*Service)(nil)
 
-// List reads a page of entries, newest first, with the cursor of the next one. limit is 1 to 200. A page may hold less than
-// limit, even nothing, while there is a next cursor.
-//
-// Deprecated: ask the API with package client.
-func (a *Audit) List(ctx context.Context, f AuditFilter, limit int, cursor string) (page []api.AuditEntry, next string, err error) {
-	found, next, err := a.list(ctx, f, limit, cursor)
-	if err == nil && found != nil {
-		err = convert(found, &page)
-	}
-	return page, next, err
-}
-
 // CancelJob does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) CancelJob(ctx context.Context, r api.CancelJobRequestObject) (api.CancelJobResponseObject, error) {
-	return old(ctx, s, r, (*service).cancelJob, api.CancelJobResponseObject(api.CancelJob200JSONResponse{}))
+	return old(ctx, r, s.bulk().cancelJob, api.CancelJobResponseObject(api.CancelJob200JSONResponse{}))
 }
 
 // DiscardDeadLetter does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) DiscardDeadLetter(ctx context.Context, r api.DiscardDeadLetterRequestObject) (api.DiscardDeadLetterResponseObject, error) {
-	return old(ctx, s, r, (*service).discardDeadLetter, api.DiscardDeadLetterResponseObject(api.DiscardDeadLetter200JSONResponse{}))
+	return old(ctx, r, s.ops().discardDeadLetter, api.DiscardDeadLetterResponseObject(api.DiscardDeadLetter200JSONResponse{}))
 }
 
 // DispatchEvent does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) DispatchEvent(ctx context.Context, r api.DispatchEventRequestObject) (api.DispatchEventResponseObject, error) {
-	return old(ctx, s, r, (*service).dispatchEvent, api.DispatchEventResponseObject(api.DispatchEvent200JSONResponse{}))
+	return old(ctx, r, s.ops().dispatchEvent, api.DispatchEventResponseObject(api.DispatchEvent200JSONResponse{}))
 }
 
 // EnqueueCommand does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) EnqueueCommand(ctx context.Context, r api.EnqueueCommandRequestObject) (api.EnqueueCommandResponseObject, error) {
-	return old(ctx, s, r, (*service).enqueueCommand, api.EnqueueCommandResponseObject(api.EnqueueCommand200JSONResponse{}), api.EnqueueCommandResponseObject(api.EnqueueCommand201JSONResponse{}))
+	return old(ctx, r, s.ops().enqueueCommand, api.EnqueueCommandResponseObject(api.EnqueueCommand200JSONResponse{}), api.EnqueueCommandResponseObject(api.EnqueueCommand201JSONResponse{}))
 }
 
 // EnqueueEvent does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) EnqueueEvent(ctx context.Context, r api.EnqueueEventRequestObject) (api.EnqueueEventResponseObject, error) {
-	return old(ctx, s, r, (*service).enqueueEvent, api.EnqueueEventResponseObject(api.EnqueueEvent200JSONResponse{}), api.EnqueueEventResponseObject(api.EnqueueEvent201JSONResponse{}))
+	return old(ctx, r, s.ops().enqueueEvent, api.EnqueueEventResponseObject(api.EnqueueEvent200JSONResponse{}), api.EnqueueEventResponseObject(api.EnqueueEvent201JSONResponse{}))
 }
 
 // FailCommand does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) FailCommand(ctx context.Context, r api.FailCommandRequestObject) (api.FailCommandResponseObject, error) {
-	return old(ctx, s, r, (*service).failCommand, api.FailCommandResponseObject(api.FailCommand200JSONResponse{}))
+	return old(ctx, r, s.ops().failCommand, api.FailCommandResponseObject(api.FailCommand200JSONResponse{}))
 }
 
 // FailEvent does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) FailEvent(ctx context.Context, r api.FailEventRequestObject) (api.FailEventResponseObject, error) {
-	return old(ctx, s, r, (*service).failEvent, api.FailEventResponseObject(api.FailEvent200JSONResponse{}))
+	return old(ctx, r, s.ops().failEvent, api.FailEventResponseObject(api.FailEvent200JSONResponse{}))
 }
 
 // GetCommand does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) GetCommand(ctx context.Context, r api.GetCommandRequestObject) (api.GetCommandResponseObject, error) {
-	return old(ctx, s, r, (*service).getCommand, api.GetCommandResponseObject(api.GetCommand200JSONResponse{}))
+	return old(ctx, r, s.ops().getCommand, api.GetCommandResponseObject(api.GetCommand200JSONResponse{}))
 }
 
 // GetDeadLetter does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) GetDeadLetter(ctx context.Context, r api.GetDeadLetterRequestObject) (api.GetDeadLetterResponseObject, error) {
-	return old(ctx, s, r, (*service).getDeadLetter, api.GetDeadLetterResponseObject(api.GetDeadLetter200JSONResponse{}))
+	return old(ctx, r, s.ops().getDeadLetter, api.GetDeadLetterResponseObject(api.GetDeadLetter200JSONResponse{}))
 }
 
 // GetEvent does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) GetEvent(ctx context.Context, r api.GetEventRequestObject) (api.GetEventResponseObject, error) {
-	return old(ctx, s, r, (*service).getEvent, api.GetEventResponseObject(api.GetEvent200JSONResponse{}))
+	return old(ctx, r, s.ops().getEvent, api.GetEventResponseObject(api.GetEvent200JSONResponse{}))
 }
 
 // GetJob does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) GetJob(ctx context.Context, r api.GetJobRequestObject) (api.GetJobResponseObject, error) {
-	return old(ctx, s, r, (*service).getJob, api.GetJobResponseObject(api.GetJob200JSONResponse{}))
+	return old(ctx, r, s.bulk().getJob, api.GetJobResponseObject(api.GetJob200JSONResponse{}))
 }
 
 // GetSaga does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) GetSaga(ctx context.Context, r api.GetSagaRequestObject) (api.GetSagaResponseObject, error) {
-	return old(ctx, s, r, (*service).getSaga, api.GetSagaResponseObject(api.GetSaga200JSONResponse{}))
+	return old(ctx, r, s.ops().getSaga, api.GetSagaResponseObject(api.GetSaga200JSONResponse{}))
 }
 
 // GetSubscription does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) GetSubscription(ctx context.Context, r api.GetSubscriptionRequestObject) (api.GetSubscriptionResponseObject, error) {
-	return old(ctx, s, r, (*service).getSubscription, api.GetSubscriptionResponseObject(api.GetSubscription200JSONResponse{}))
+	return old(ctx, r, s.ops().getSubscription, api.GetSubscriptionResponseObject(api.GetSubscription200JSONResponse{}))
 }
 
 // ListAudit does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ListAudit(ctx context.Context, r api.ListAuditRequestObject) (api.ListAuditResponseObject, error) {
-	return old(ctx, s, r, (*service).listAudit, api.ListAuditResponseObject(api.ListAudit200JSONResponse{}))
+	return old(ctx, r, s.ops().listAudit, api.ListAuditResponseObject(api.ListAudit200JSONResponse{}))
 }
 
 // ListCommands does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ListCommands(ctx context.Context, r api.ListCommandsRequestObject) (api.ListCommandsResponseObject, error) {
-	return old(ctx, s, r, (*service).listCommands, api.ListCommandsResponseObject(api.ListCommands200JSONResponse{}))
+	return old(ctx, r, s.ops().listCommands, api.ListCommandsResponseObject(api.ListCommands200JSONResponse{}))
 }
 
 // ListDeadLetters does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ListDeadLetters(ctx context.Context, r api.ListDeadLettersRequestObject) (api.ListDeadLettersResponseObject, error) {
-	return old(ctx, s, r, (*service).listDeadLetters, api.ListDeadLettersResponseObject(api.ListDeadLetters200JSONResponse{}))
+	return old(ctx, r, s.ops().listDeadLetters, api.ListDeadLettersResponseObject(api.ListDeadLetters200JSONResponse{}))
 }
 
 // ListEvents does the same as the operation.
@@ -154,152 +142,158 @@ func (s *Service) ListEvents(ctx context.Context, r api.ListEventsRequestObject)
 			*v.to = []string{v.from}
 		}
 	}
-	return old(ctx, s, list, (*service).listEvents, api.ListEventsResponseObject(api.ListEvents200JSONResponse{}))
+	return old(ctx, list, s.ops().listEvents, api.ListEventsResponseObject(api.ListEvents200JSONResponse{}))
 }
 
 // ListJobs does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ListJobs(ctx context.Context, r api.ListJobsRequestObject) (api.ListJobsResponseObject, error) {
-	return old(ctx, s, r, (*service).listJobs, api.ListJobsResponseObject(api.ListJobs200JSONResponse{}))
+	return old(ctx, r, s.bulk().listJobs, api.ListJobsResponseObject(api.ListJobs200JSONResponse{}))
 }
 
 // ListRelays does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ListRelays(ctx context.Context, r api.ListRelaysRequestObject) (api.ListRelaysResponseObject, error) {
-	return old(ctx, s, r, (*service).listRelays, api.ListRelaysResponseObject(api.ListRelays200JSONResponse{}))
+	return old(ctx, r, s.ops().listRelays, api.ListRelaysResponseObject(api.ListRelays200JSONResponse{}))
 }
 
 // ListSagas does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ListSagas(ctx context.Context, r api.ListSagasRequestObject) (api.ListSagasResponseObject, error) {
-	return old(ctx, s, r, (*service).listSagas, api.ListSagasResponseObject(api.ListSagas200JSONResponse{}))
+	return old(ctx, r, s.ops().listSagas, api.ListSagasResponseObject(api.ListSagas200JSONResponse{}))
 }
 
 // ListSubscriptions does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ListSubscriptions(ctx context.Context, r api.ListSubscriptionsRequestObject) (api.ListSubscriptionsResponseObject, error) {
-	return old(ctx, s, r, (*service).listSubscriptions, api.ListSubscriptionsResponseObject(api.ListSubscriptions200JSONResponse{}))
+	return old(ctx, r, s.ops().listSubscriptions, api.ListSubscriptionsResponseObject(api.ListSubscriptions200JSONResponse{}))
 }
 
 // PauseSubscription does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) PauseSubscription(ctx context.Context, r api.PauseSubscriptionRequestObject) (api.PauseSubscriptionResponseObject, error) {
-	return old(ctx, s, r, (*service).pauseSubscription, api.PauseSubscriptionResponseObject(api.PauseSubscription200JSONResponse{}))
+	return old(ctx, r, s.ops().pauseSubscription, api.PauseSubscriptionResponseObject(api.PauseSubscription200JSONResponse{}))
 }
 
 // ReplayCommand does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ReplayCommand(ctx context.Context, r api.ReplayCommandRequestObject) (api.ReplayCommandResponseObject, error) {
-	return old(ctx, s, r, (*service).replayCommand, api.ReplayCommandResponseObject(api.ReplayCommand200JSONResponse{}))
+	return old(ctx, r, s.ops().replayCommand, api.ReplayCommandResponseObject(api.ReplayCommand200JSONResponse{}))
 }
 
 // ReplayCommands does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ReplayCommands(ctx context.Context, r api.ReplayCommandsRequestObject) (api.ReplayCommandsResponseObject, error) {
-	return old(ctx, s, r, (*service).replayCommands, api.ReplayCommandsResponseObject(api.ReplayCommands200JSONResponse{}), api.ReplayCommandsResponseObject(api.ReplayCommands202JSONResponse{}))
+	return old(ctx, r, s.bulk().replayCommands, api.ReplayCommandsResponseObject(api.ReplayCommands200JSONResponse{}), api.ReplayCommandsResponseObject(api.ReplayCommands202JSONResponse{}))
 }
 
 // ReplayDeadLetter does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ReplayDeadLetter(ctx context.Context, r api.ReplayDeadLetterRequestObject) (api.ReplayDeadLetterResponseObject, error) {
-	return old(ctx, s, r, (*service).replayDeadLetter, api.ReplayDeadLetterResponseObject(api.ReplayDeadLetter200JSONResponse{}))
+	return old(ctx, r, s.ops().replayDeadLetter, api.ReplayDeadLetterResponseObject(api.ReplayDeadLetter200JSONResponse{}))
 }
 
 // ReplayDeadLetters does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ReplayDeadLetters(ctx context.Context, r api.ReplayDeadLettersRequestObject) (api.ReplayDeadLettersResponseObject, error) {
-	return old(ctx, s, r, (*service).replayDeadLetters, api.ReplayDeadLettersResponseObject(api.ReplayDeadLetters200JSONResponse{}), api.ReplayDeadLettersResponseObject(api.ReplayDeadLetters202JSONResponse{}))
+	return old(ctx, r, s.bulk().replayDeadLetters, api.ReplayDeadLettersResponseObject(api.ReplayDeadLetters200JSONResponse{}), api.ReplayDeadLettersResponseObject(api.ReplayDeadLetters202JSONResponse{}))
 }
 
 // ReplayEvent does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ReplayEvent(ctx context.Context, r api.ReplayEventRequestObject) (api.ReplayEventResponseObject, error) {
-	return old(ctx, s, r, (*service).replayEvent, api.ReplayEventResponseObject(api.ReplayEvent200JSONResponse{}))
+	return old(ctx, r, s.ops().replayEvent, api.ReplayEventResponseObject(api.ReplayEvent200JSONResponse{}))
 }
 
 // ReplayEvents does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ReplayEvents(ctx context.Context, r api.ReplayEventsRequestObject) (api.ReplayEventsResponseObject, error) {
-	return old(ctx, s, r, (*service).replayEvents, api.ReplayEventsResponseObject(api.ReplayEvents200JSONResponse{}), api.ReplayEventsResponseObject(api.ReplayEvents202JSONResponse{}))
+	return old(ctx, r, s.bulk().replayEvents, api.ReplayEventsResponseObject(api.ReplayEvents200JSONResponse{}), api.ReplayEventsResponseObject(api.ReplayEvents202JSONResponse{}))
 }
 
 // ReplaySaga does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ReplaySaga(ctx context.Context, r api.ReplaySagaRequestObject) (api.ReplaySagaResponseObject, error) {
-	return old(ctx, s, r, (*service).replaySaga, api.ReplaySagaResponseObject(api.ReplaySaga200JSONResponse{}))
+	return old(ctx, r, s.ops().replaySaga, api.ReplaySagaResponseObject(api.ReplaySaga200JSONResponse{}))
 }
 
 // ResumeSubscription does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ResumeSubscription(ctx context.Context, r api.ResumeSubscriptionRequestObject) (api.ResumeSubscriptionResponseObject, error) {
-	return old(ctx, s, r, (*service).resumeSubscription, api.ResumeSubscriptionResponseObject(api.ResumeSubscription200JSONResponse{}))
+	return old(ctx, r, s.ops().resumeSubscription, api.ResumeSubscriptionResponseObject(api.ResumeSubscription200JSONResponse{}))
 }
 
 // RunCommand does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) RunCommand(ctx context.Context, r api.RunCommandRequestObject) (api.RunCommandResponseObject, error) {
-	return old(ctx, s, r, (*service).runCommand, api.RunCommandResponseObject(api.RunCommand200JSONResponse{}))
+	return old(ctx, r, s.ops().runCommand, api.RunCommandResponseObject(api.RunCommand200JSONResponse{}))
 }
 
 // SkipCommand does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) SkipCommand(ctx context.Context, r api.SkipCommandRequestObject) (api.SkipCommandResponseObject, error) {
-	return old(ctx, s, r, (*service).skipCommand, api.SkipCommandResponseObject(api.SkipCommand200JSONResponse{}))
+	return old(ctx, r, s.ops().skipCommand, api.SkipCommandResponseObject(api.SkipCommand200JSONResponse{}))
 }
 
 // SkipEvent does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) SkipEvent(ctx context.Context, r api.SkipEventRequestObject) (api.SkipEventResponseObject, error) {
-	return old(ctx, s, r, (*service).skipEvent, api.SkipEventResponseObject(api.SkipEvent200JSONResponse{}))
+	return old(ctx, r, s.ops().skipEvent, api.SkipEventResponseObject(api.SkipEvent200JSONResponse{}))
 }
 
 // SkipSagaStep does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) SkipSagaStep(ctx context.Context, r api.SkipSagaStepRequestObject) (api.SkipSagaStepResponseObject, error) {
-	return old(ctx, s, r, (*service).skipSagaStep, api.SkipSagaStepResponseObject(api.SkipSagaStep200JSONResponse{}))
+	return old(ctx, r, s.ops().skipSagaStep, api.SkipSagaStepResponseObject(api.SkipSagaStep200JSONResponse{}))
 }
 
 // SucceedCommand does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) SucceedCommand(ctx context.Context, r api.SucceedCommandRequestObject) (api.SucceedCommandResponseObject, error) {
-	return old(ctx, s, r, (*service).succeedCommand, api.SucceedCommandResponseObject(api.SucceedCommand200JSONResponse{}))
+	return old(ctx, r, s.ops().succeedCommand, api.SucceedCommandResponseObject(api.SucceedCommand200JSONResponse{}))
 }
 
 // SummarizeCommands does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) SummarizeCommands(ctx context.Context, r api.SummarizeCommandsRequestObject) (api.SummarizeCommandsResponseObject, error) {
-	return old(ctx, s, r, (*service).summarizeCommands, api.SummarizeCommandsResponseObject(api.SummarizeCommands200JSONResponse{}))
+	return old(ctx, r, s.ops().summarizeCommands, api.SummarizeCommandsResponseObject(api.SummarizeCommands200JSONResponse{}))
 }
 
 // SummarizeEvents does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) SummarizeEvents(ctx context.Context, r api.SummarizeEventsRequestObject) (api.SummarizeEventsResponseObject, error) {
-	return old(ctx, s, r, (*service).summarizeEvents, api.SummarizeEventsResponseObject(api.SummarizeEvents200JSONResponse{}))
+	return old(ctx, r, s.ops().summarizeEvents, api.SummarizeEventsResponseObject(api.SummarizeEvents200JSONResponse{}))
 }
 
 // Trace does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) Trace(ctx context.Context, r api.TraceRequestObject) (api.TraceResponseObject, error) {
-	return old(ctx, s, r, (*service).trace, api.TraceResponseObject(api.Trace200JSONResponse{}))
+	return old(ctx, r, s.trace().trace, api.TraceResponseObject(api.Trace200JSONResponse{}))
+}
+
+// An Actor is the caller of an operation. No function takes or returns it; it remains so that programs that name it compile.
+type Actor struct {
+	Name    string // the token's name, or the user that a trusted proxy names; "anonymous" in dev
+	TokenID string // "" in dev
 }

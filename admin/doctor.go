@@ -23,7 +23,7 @@ type checkup struct {
 	done   chan struct{} // closed when the present run ends; nil while none is requested
 }
 
-func newCheckup(s *Service) *checkup {
+func newCheckup(s *deps) *checkup {
 	return &checkup{
 		cfg:    doctor.Config{Pool: s.DB.Config(), Conn: s.Mesh.Conn(), Schema: s.Schema, Prefix: s.Mesh.Names.Prefix()},
 		wake:   make(chan struct{}, 1),
@@ -78,7 +78,7 @@ func (c *checkup) latest(ctx context.Context) client.DoctorReport {
 }
 
 // getDoctorReport answers the operation.
-func (s *service) getDoctorReport(ctx context.Context, _ in[none, none]) (out, error) {
+func (s *overviewHandlers) getDoctorReport(ctx context.Context, _ in[none, none]) (out, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeLeft(ctx)/2)
 	defer cancel()
 	return out{Body: s.checkup.latest(ctx)}, nil

@@ -22,7 +22,7 @@ func (x *exchange) note(ctx context.Context, outcome string, status int, code, t
 	if name := targetName(x.c.Response().Body()); outcome == outcomeOK && e.Target != "" && name != e.Target {
 		e.TargetName = name
 	}
-	return x.a.Service.Audit.write(ctx, e)
+	return x.s.deps.Audit.write(ctx, e)
 }
 
 // entry builds the request's audit entry.
@@ -30,7 +30,7 @@ func (x *exchange) entry(outcome string, status int, code string) client.AuditEn
 	e := client.AuditEntry{
 		At: time.Now().UTC(), Actor: x.actor.Name, TokenId: x.actor.TokenID, Remote: x.c.Context().RemoteIP().String(), Action: x.op.id,
 		Permission: x.op.permission, Outcome: client.AuditEntryOutcome(outcome), Status: status, Code: code, RequestId: x.requestID,
-		Outbox: x.a.Service.Jobs.own.name,
+		Outbox: x.s.deps.Outbox.name,
 	}
 	for _, value := range x.values { // a path has one at most
 		if text, err := url.PathUnescape(value); err == nil {

@@ -21,37 +21,37 @@ import (
 	"jetmesh/saga/command"
 )
 
-// An Eraser forgets a person: it removes the payloads, headers and error texts of one aggregate from an outbox and its mesh. Ids,
+// An eraseRequest forgets a person: it removes the payloads, headers and error texts of one aggregate from an outbox and its mesh. Ids,
 // keys, types, times, statuses and error codes stay.
-type Eraser struct {
+type eraseRequest struct {
 	DB     *pgxpool.Pool // as the schema's owner
 	Mesh   *mesh.Mesh    // as the NATS user admin
 	Schema outbox.Schema // default "mesh"
 
 	By, Reason string // for the audit log
-	// SkipUnfinished gives up the events and commands that are not handled yet. Without it they cause [ErrUnfinished].
+	// SkipUnfinished gives up the events and commands that are not handled yet. Without it they cause [errUnfinished].
 	SkipUnfinished bool
 	DryRun         bool // only count
 }
 
-// ErrUnfinished refuses an erasure that would take events or commands from their handlers. Nothing was changed.
-var ErrUnfinished = errors.New("admin: the aggregate has events or commands that are not handled yet")
+// errUnfinished refuses an erasure that would take events or commands from their handlers. Nothing was changed.
+var errUnfinished = errors.New("admin: the aggregate has events or commands that are not handled yet")
 
-// An Erasure reports what [Eraser.Erase] found.
-type Erasure struct {
-	Places []ErasedPlace `json:"places"`
+// An eraseReport reports what [Eraser.Erase] found.
+type eraseReport struct {
+	Places []erasePlace
 	// Unfinished are the ids of events and commands that are scheduled, under way or failed, also at taps and webhook endpoints.
-	Unfinished []string `json:"unfinished"`
+	Unfinished []string
 	// OtherOutboxes are the source ids of outboxes that also have events of the aggregate in NATS. Each needs its own erasure.
-	OtherOutboxes []string `json:"otherOutboxes"`
-	NotReached    []string `json:"notReached"` // for a person to see to
+	OtherOutboxes []string
+	NotReached    []string // for a person to see to
 }
 
-// An ErasedPlace is a table, stream or bucket, and how many of its entries had content to erase.
-type ErasedPlace struct {
-	Name  string `json:"name"`
-	Count int    `json:"count"`
-	Error string `json:"error,omitempty"` // the place was not erased completely
+// An erasePlace is a table, stream or bucket, and how many of its entries had content to erase.
+type erasePlace struct {
+	Name  string
+	Count int
+	Error string // the place was not erased completely
 }
 
 var neverReached = []string{
@@ -65,7 +65,7 @@ var neverReached = []string{
 
 // erasing is one erasure. It first finds everything, so that it can refuse before it changes anything.
 type erasing struct {
-	Eraser
+	eraseRequest
 	aggregateType, aggregateID string
 
 	outbox   outboxID
@@ -79,7 +79,7 @@ type finder func(context.Context) (steps []func() error, err error)
 
 // Erase erases an aggregate. It reads every stream once. After an error the report says which places are incomplete, and Erase
 // may be repeated. A handler that runs meanwhile can store a new error text, which a repetition removes.
-func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (report Erasure, err error) {
+func (e eraseRequest) Erase(ctx context.Context, aggregateType, aggregateID string) (report eraseReport, err error) {
 	e.Schema = cmp.Or(e.Schema, outbox.DefaultSchema)
 	if e.DB == nil || e.Mesh == nil {
 		return report, errors.New("admin: an Eraser needs DB and Mesh")
@@ -88,7 +88,7 @@ func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (r
 	if err := errors.Join(e.Schema.Check(), probe.Validate()); err != nil {
 		return report, err
 	}
-	x := &erasing{Eraser: e, aggregateType: aggregateType, aggregateID: aggregateID,
+	x := &erasing{eraseRequest: e, aggregateType: aggregateType, aggregateID: aggregateID,
 		ids: map[string]bool{}, unfinished: map[string]bool{}, others: map[string]bool{}, recipients: map[string]bool{}}
 	own := newOwnOutbox(e.DB, e.Schema)
 	if x.outbox, err = own.read(ctx); err != nil {
@@ -115,9 +115,9 @@ func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (r
 	for _, place := range slices.Concat(byAggregate, byID) {
 		found, err := place.find(ctx)
 		if err != nil {
-			return Erasure{}, fmt.Errorf("admin: search %s: %w", place.name, err)
+			return eraseReport{}, fmt.Errorf("admin: search %s: %w", place.name, err)
 		}
-		steps, report.Places = append(steps, found), append(report.Places, ErasedPlace{Name: place.name, Count: len(found)})
+		steps, report.Places = append(steps, found), append(report.Places, erasePlace{Name: place.name, Count: len(found)})
 	}
 	sorted := func(set map[string]bool) []string { return append([]string{}, slices.Sorted(maps.Keys(set))...) }
 	report.Unfinished, report.OtherOutboxes, report.NotReached = sorted(x.unfinished), sorted(x.others), append(sorted(x.recipients), neverReached...)
@@ -125,12 +125,12 @@ func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (r
 	case e.DryRun:
 		return report, nil
 	case len(x.unfinished) > 0 && !e.SkipUnfinished:
-		return report, ErrUnfinished
+		return report, errUnfinished
 	}
-	audit, entry := NewAudit(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
+	audit, entry := newAuditLog(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
 		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: outcomeBegun, Outbox: own.name}
 	if err := audit.write(ctx, entry); err != nil {
-		return Erasure{}, fmt.Errorf("admin: nothing was erased: %w", err)
+		return eraseReport{}, fmt.Errorf("admin: nothing was erased: %w", err)
 	}
 	entry.Outcome = outcomeOK
 	// Places that are searched by id are erased first. Once a scheduled event or a message is deleted, a second run no longer knows its id.
@@ -144,7 +144,7 @@ func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (r
 }
 
 // erasePlaces stops at the first error: a message whose row is not settled would be published again.
-func erasePlaces(places []ErasedPlace, steps [][]func() error, firstPlace int) (err error) {
+func erasePlaces(places []erasePlace, steps [][]func() error, firstPlace int) (err error) {
 	for n := range places {
 		i := (firstPlace + n) % len(places)
 		for _, step := range steps[i] {

@@ -15,7 +15,7 @@ import (
 )
 
 // listEvents answers the operation.
-func (s *service) listEvents(ctx context.Context, r in[client.ListEventsParams, none]) (out, error) {
+func (s *opsHandlers) listEvents(ctx context.Context, r in[client.ListEventsParams, none]) (out, error) {
 	p := r.Params
 	page, err := s.Schema.Find(ctx, s.DB, outbox.Query{
 		Statuses: stringsOf(p.Status), Consumers: p.Consumer, Types: p.EventType, AggregateTypes: p.AggregateType, AggregateID: p.AggregateId,
@@ -42,7 +42,7 @@ func stringsOf[S ~string](list []S) (texts []string) {
 }
 
 // enqueueEvent answers the operation.
-func (s *service) enqueueEvent(ctx context.Context, r in[client.EnqueueEventParams, client.EventNew]) (out, error) {
+func (s *opsHandlers) enqueueEvent(ctx context.Context, r in[client.EnqueueEventParams, client.EventNew]) (out, error) {
 	b := r.Body
 	if err := decides(ctx, b.Consumer); err != nil {
 		return out{}, err
@@ -87,7 +87,7 @@ func (s *service) enqueueEvent(ctx context.Context, r in[client.EnqueueEventPara
 }
 
 // getEvent answers the operation.
-func (s *service) getEvent(ctx context.Context, r in[none, none]) (out, error) {
+func (s *opsHandlers) getEvent(ctx context.Context, r in[none, none]) (out, error) {
 	detail, tag, err := s.event(ctx, r.Id)
 	if err != nil {
 		return out{}, err
@@ -96,8 +96,8 @@ func (s *service) getEvent(ctx context.Context, r in[none, none]) (out, error) {
 }
 
 // event is all that is known of one event, and its ETag.
-func (s *service) event(ctx context.Context, id string) (client.EventDetail, string, error) {
-	optional, cancel := s.optionalNATS(ctx)
+func (s *opsHandlers) event(ctx context.Context, id string) (client.EventDetail, string, error) {
+	optional, cancel := s.snapshots.optionalNATS(ctx, s.Mesh)
 	defer cancel()
 	var incomplete []string
 	row, attempts, rec, err := s.Operator.Get(optional, id)
@@ -129,7 +129,7 @@ func (s *service) event(ctx context.Context, id string) (client.EventDetail, str
 }
 
 // records are the failure records of an event: its owner's, read just now, and those of others as the view has them.
-func (s *service) records(id string, owner *mesh.Record) []client.FailureRecord {
+func (s *opsHandlers) records(id string, owner *mesh.Record) []client.FailureRecord {
 	known, _ := s.Failures.Of(id)
 	var list []client.FailureRecord
 	if owner != nil {
@@ -144,7 +144,7 @@ func (s *service) records(id string, owner *mesh.Record) []client.FailureRecord 
 }
 
 // decideEvent does something about an event that is still at the version that If-Match names.
-func (s *service) decideEvent(ctx context.Context, id, ifMatch string, a outbox.Action,
+func (s *opsHandlers) decideEvent(ctx context.Context, id, ifMatch string, a outbox.Action,
 	op func(context.Context, string, outbox.Action) (outbox.Row, error)) (client.EventDetail, string, error) {
 	a.By = actorOf(ctx).Name
 	if decides(ctx, command.BridgeConsumer) != nil { // only then does the event's consumer matter
@@ -166,7 +166,7 @@ func (s *service) decideEvent(ctx context.Context, id, ifMatch string, a outbox.
 }
 
 // failEvent answers the operation.
-func (s *service) failEvent(ctx context.Context, r in[client.FailEventParams, client.FailAction]) (out, error) {
+func (s *opsHandlers) failEvent(ctx context.Context, r in[client.FailEventParams, client.FailAction]) (out, error) {
 	a := outbox.Action{Reason: r.Body.Reason, ErrorCode: r.Body.ErrorCode, ErrorMessage: r.Body.ErrorMessage}
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, a, s.Operator.Fail)
 	if err != nil {
@@ -176,7 +176,7 @@ func (s *service) failEvent(ctx context.Context, r in[client.FailEventParams, cl
 }
 
 // dispatchEvent answers the operation.
-func (s *service) dispatchEvent(ctx context.Context, r in[client.DispatchEventParams, client.Action]) (out, error) {
+func (s *opsHandlers) dispatchEvent(ctx context.Context, r in[client.DispatchEventParams, client.Action]) (out, error) {
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, outbox.Action{Reason: r.Body.Reason}, s.Operator.Dispatch)
 	if err != nil {
 		return out{}, err
@@ -185,7 +185,7 @@ func (s *service) dispatchEvent(ctx context.Context, r in[client.DispatchEventPa
 }
 
 // replayEvent answers the operation.
-func (s *service) replayEvent(ctx context.Context, r in[client.ReplayEventParams, client.ReplayAction]) (out, error) {
+func (s *opsHandlers) replayEvent(ctx context.Context, r in[client.ReplayEventParams, client.ReplayAction]) (out, error) {
 	a := outbox.Action{Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries}
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, a, s.Operator.Replay)
 	if err != nil {
@@ -195,7 +195,7 @@ func (s *service) replayEvent(ctx context.Context, r in[client.ReplayEventParams
 }
 
 // skipEvent answers the operation.
-func (s *service) skipEvent(ctx context.Context, r in[client.SkipEventParams, client.Action]) (out, error) {
+func (s *opsHandlers) skipEvent(ctx context.Context, r in[client.SkipEventParams, client.Action]) (out, error) {
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, outbox.Action{Reason: r.Body.Reason}, s.Operator.Skip)
 	if err != nil {
 		return out{}, err

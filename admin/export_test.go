@@ -9,11 +9,11 @@ import (
 
 // Routes are those of the server, as "GET /path".
 func (a *Admin) Routes() (all []string) {
-	for _, r := range a.app().GetRoutes(true) {
+	for _, r := range a.server.app().GetRoutes(true) {
 		all = append(all, r.Method+" "+r.Path)
 	}
-	for id := range a.operations {
-		for _, op := range a.spec.operations {
+	for id := range a.server.operations {
+		for _, op := range a.server.cfg.Spec.operations {
 			if op.id == id {
 				all = append(all, op.method+" "+op.path)
 			}
@@ -24,47 +24,45 @@ func (a *Admin) Routes() (all []string) {
 
 // BeginRepeat leaves the mark of a request that is at work.
 func (a *Admin) BeginRepeat(ctx context.Context, tokenID, key, fingerprint string) error {
-	_, _, _, err := a.repeats.begin(ctx, outboxID{}, tokenID, key, fingerprint)
+	_, _, _, err := newRepeats(a.cfg.Mesh).begin(ctx, outboxID{}, tokenID, key, fingerprint)
 	return err
 }
 
 // WriteAudit writes an entry.
-func (a *Audit) WriteAudit(ctx context.Context, e client.AuditEntry) error { return a.write(ctx, e) }
+func (a *Audit) WriteAudit(ctx context.Context, e client.AuditEntry) error {
+	return a.log.write(ctx, e)
+}
 
 // At lets the log believe that it is later.
-func (a *Audit) At(now func() time.Time) { a.now = now }
+func (a *Audit) At(now func() time.Time) { a.log.now = now }
 
 // At lets the tokens believe that it is later.
-func (t *Tokens) At(now func() time.Time) { t.now = now }
+func (t *Tokens) At(now func() time.Time) { t.store.now = now }
 
 // Fingerprint of a request.
 func Fingerprint(parts ...string) string { return digest(parts...) }
 
 // SummarizeRefusals tells of the callers that are not known, as is done each minute.
-func (a *Admin) SummarizeRefusals(ctx context.Context) { a.refusals.summarize(ctx) }
+func (a *Admin) SummarizeRefusals(ctx context.Context) { a.server.refusals.summarize(ctx) }
 
 // NoteRefusal notes a refusal of somebody who is not known, and returns how many addresses are remembered.
 func (a *Admin) NoteRefusal(ctx context.Context, e client.AuditEntry) (addresses int, err error) {
-	err = a.refusals.note(ctx, e)
-	a.refusals.mu.Lock()
-	defer a.refusals.mu.Unlock()
-	return len(a.refusals.by), err
+	err = a.server.refusals.note(ctx, e)
+	return a.server.refusals.addresses(), err
 }
 
 // LookAtEndpoints does now what an admin server does every 15 seconds.
-func (a *Admin) LookAtEndpoints(ctx context.Context) { _ = (&endpointTaps{a.service, a.log}).look(ctx) }
+func (a *Admin) LookAtEndpoints(ctx context.Context) { _ = newEndpointTaps(a.deps, a.log).look(ctx) }
 
 // Knows reports whether the watch has brought a token.
 func (t *Tokens) Knows(id string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.known[id] != nil
+	return t.store.knows(id)
 }
 
 // HoldPaced keeps jobs that have a pace from their next step until release is called. Call it before there is such a job.
 func (j *Jobs) HoldPaced() (release func()) {
-	held, sleep := make(chan struct{}), j.sleep
-	j.sleep = func(ctx context.Context, d time.Duration) {
+	held, sleep := make(chan struct{}), j.runner.sleep
+	j.runner.sleep = func(ctx context.Context, d time.Duration) {
 		select {
 		case <-held:
 		case <-ctx.Done():

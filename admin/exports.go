@@ -29,20 +29,20 @@ const (
 )
 
 // exports returns the export operations. They share a bound on concurrency.
-func (s *service) exports() map[string]handler {
+func (h apiHandlers) exports() map[string]route {
 	slots := make(chan struct{}, maxExports)
-	events := exportOf(slots, "events", exportPage, eventColumns, s.listEvents)
-	withPayloads := exportOf(slots, "events", exportPageWithPayloads, append(eventColumns[:len(eventColumns):len(eventColumns)], payloadColumns...), s.listEventDetails)
-	return map[string]handler{
+	events := exportOf(slots, "events", exportPage, eventColumns, h.Ops.listEvents)
+	withPayloads := exportOf(slots, "events", exportPageWithPayloads, append(eventColumns[:len(eventColumns):len(eventColumns)], payloadColumns...), h.listEventDetails)
+	return map[string]route{
 		"exportEvents": func(ctx context.Context, x *exchange) (out, error) {
 			if x.c.Query("payloads") == "true" {
 				return withPayloads(ctx, x)
 			}
 			return events(ctx, x)
 		},
-		"exportFailureGroups": exportOf(slots, "failure-groups", 0, groupColumns, s.listAllFailureGroups),
-		"exportDeadLetters":   exportOf(slots, "dead-letters", exportPage, deadLetterColumns, s.listDeadLetters),
-		"exportAudit":         exportOf(slots, "audit", exportPage, auditColumns, s.listAudit),
+		"exportFailureGroups": exportOf(slots, "failure-groups", 0, groupColumns, h.listAllFailureGroups),
+		"exportDeadLetters":   exportOf(slots, "dead-letters", exportPage, deadLetterColumns, h.Ops.listDeadLetters),
+		"exportAudit":         exportOf(slots, "audit", exportPage, auditColumns, h.Ops.listAudit),
 	}
 }
 
@@ -52,15 +52,15 @@ type eventDetailPage struct {
 }
 
 // listEventDetails is listEvents with payloads and headers.
-func (s *service) listEventDetails(ctx context.Context, r in[client.ListEventsParams, none]) (out, error) {
-	listed, err := s.listEvents(ctx, r)
+func (h apiHandlers) listEventDetails(ctx context.Context, r in[client.ListEventsParams, none]) (out, error) {
+	listed, err := h.Ops.listEvents(ctx, r)
 	if err != nil {
 		return out{}, err
 	}
 	page := listed.Body.(client.EventPage)
 	details := eventDetailPage{NextCursor: page.NextCursor}
 	for _, e := range page.Items {
-		row, _, err := s.Schema.Get(ctx, s.DB, e.Id)
+		row, _, err := h.Ops.Schema.Get(ctx, h.Ops.DB, e.Id)
 		if errors.Is(err, outbox.ErrNotFound) { // purged meanwhile
 			continue
 		}
@@ -76,8 +76,8 @@ func (s *service) listEventDetails(ctx context.Context, r in[client.ListEventsPa
 }
 
 // listAllFailureGroups refuses a list that is cut, because a file cannot say so.
-func (s *service) listAllFailureGroups(ctx context.Context, r in[client.ListFailureGroupsParams, none]) (out, error) {
-	listed, err := s.listFailureGroups(ctx, r)
+func (h apiHandlers) listAllFailureGroups(ctx context.Context, r in[client.ListFailureGroupsParams, none]) (out, error) {
+	listed, err := h.Ops.listFailureGroups(ctx, r)
 	if err != nil {
 		return out{}, err
 	}
@@ -92,7 +92,7 @@ func (s *service) listAllFailureGroups(ctx context.Context, r in[client.ListFail
 }
 
 // exportOf makes the export of a list operation whose answer has Items and NextCursor. The export takes the list's filters.
-func exportOf[P any](slots chan struct{}, name string, limit int, columns []string, list func(context.Context, in[P, none]) (out, error)) handler {
+func exportOf[P any](slots chan struct{}, name string, limit int, columns []string, list func(context.Context, in[P, none]) (out, error)) route {
 	return func(ctx context.Context, x *exchange) (out, error) {
 		filters, err := x.parameters()
 		if err != nil {
@@ -104,7 +104,7 @@ func exportOf[P any](slots chan struct{}, name string, limit int, columns []stri
 			return out{}, problemf(429, codeTooMany, fmt.Sprintf("%d exports are in progress: wait, and try again", maxExports)).header(fiber.HeaderRetryAfter, "5")
 		}
 		e := &export{
-			a: x.a, actor: x.actor, requestID: x.requestID, conn: x.c.Context().Conn(), shutdown: x.c.Context().Done(), slots: slots,
+			s: x.s, actor: x.actor, requestID: x.requestID, conn: x.c.Context().Conn(), shutdown: x.c.Context().Done(), slots: slots,
 			name: name, format: exportFormats[x.c.Query("format")], columns: columns,
 			list: func(ctx context.Context, cursor string) (out, error) {
 				r := in[P, none]{Body: &none{}}
@@ -125,15 +125,15 @@ func exportOf[P any](slots chan struct{}, name string, limit int, columns []stri
 }
 
 // withExports adds the exports to the other operations.
-func (s *service) withExports(operations map[string]handler) map[string]handler {
-	maps.Copy(operations, s.exports())
+func (h apiHandlers) withExports(operations map[string]route) map[string]route {
+	maps.Copy(operations, h.exports())
 	return operations
 }
 
 // An export is the body of a response. It outlives its exchange.
 type export struct {
-	a         *Admin
-	actor     Actor
+	s         *apiServer
+	actor     caller
 	requestID string
 	conn      net.Conn
 	shutdown  <-chan struct{}
@@ -149,7 +149,7 @@ type export struct {
 
 func (e *export) send(c *fiber.Ctx) error {
 	c.Set(fiber.HeaderContentType, e.format.mediaType)
-	c.Set(fiber.HeaderContentDisposition, fmt.Sprintf(`attachment; filename="%s-%s.%s"`, e.name, e.a.Service.Now().UTC().Format("20060102-150405"), e.format.extension))
+	c.Set(fiber.HeaderContentDisposition, fmt.Sprintf(`attachment; filename="%s-%s.%s"`, e.name, e.s.deps.Now().UTC().Format("20060102-150405"), e.format.extension))
 	c.Context().SetBodyStream(e, -1)
 	return nil
 }
@@ -161,7 +161,7 @@ func (e *export) Read(p []byte) (int, error) {
 			return 0, io.EOF
 		}
 		if err := e.advance(); err != nil {
-			e.a.log.Warn().Err(err).Str("request_id", e.requestID).Msg("an export was interrupted")
+			e.s.log.Warn().Err(err).Str("request_id", e.requestID).Msg("an export was interrupted")
 			return 0, err
 		}
 	}
@@ -174,10 +174,10 @@ func (e *export) advance() error {
 		return errors.New("the server is stopping")
 	default:
 	}
-	ctx, cancel := context.WithTimeout(withActor(context.Background(), e.actor), e.a.cfg.RequestTimeout)
+	ctx, cancel := context.WithTimeout(withActor(context.Background(), e.actor), e.s.cfg.RequestTimeout)
 	defer cancel()
 	if e.actor.token != nil { // a revocation ends the export
-		if _, err := e.a.Service.Tokens.authenticate(ctx, e.actor.secret); err != nil {
+		if _, err := e.s.deps.Tokens.authenticate(ctx, e.actor.secret); err != nil {
 			return err
 		}
 	}
@@ -194,9 +194,9 @@ func (e *export) readPage(ctx context.Context) error {
 	}
 	page := reflect.ValueOf(e.actor.shown(listed.Body))
 	items := page.FieldByName("Items")
-	if fields := e.a.cfg.HiddenFields; len(fields) > 0 {
+	if fields := e.s.deps.console.HiddenFields; len(fields) > 0 {
 		hide(items, fields)
-		e.a.hider.response(items)
+		e.s.hider.response(items)
 	}
 	for i := range items.Len() {
 		if err := e.format.write(&e.buffer, e.columns, items.Index(i)); err != nil {

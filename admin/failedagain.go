@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,7 +17,7 @@ import (
 // failedAgain keeps, for each replay job, which of its targets have failed since. A failure record forgets that with the next
 // decision, so every admin server appends what its views show to job.<id>.again.<n>. The list only grows, and expires after its job.
 type failedAgain struct {
-	jobs *Jobs
+	jobs *jobRunner
 
 	mu    sync.Mutex
 	noted map[string]map[string]bool // not yet stored, by job
@@ -39,7 +38,7 @@ const (
 )
 
 // newFailedAgain must be called before the views run.
-func newFailedAgain(jobs *Jobs, records *mesh.View, commands *command.View) *failedAgain {
+func newFailedAgain(jobs *jobRunner, records *mesh.View, commands *command.View) *failedAgain {
 	f := &failedAgain{jobs: jobs, noted: map[string]map[string]bool{}, lists: map[string]*againList{}}
 	records.OnFailedAgain = func(job, key string) { f.note(job, key) }
 	commands.OnChange = func(c command.Command) {
@@ -49,8 +48,6 @@ func newFailedAgain(jobs *Jobs, records *mesh.View, commands *command.View) *fai
 	}
 	return f
 }
-
-func (j *job) replays() bool { return strings.HasPrefix(j.Kind, "replay-") }
 
 func (f *failedAgain) note(job string, keys ...string) {
 	f.mu.Lock()
@@ -95,6 +92,23 @@ func (f *failedAgain) flush(ctx context.Context, id string) error {
 	}
 	_, err = f.of(ctx, doc, nil)
 	return err
+}
+
+// failedAgain returns the targets that have failed since a job replayed them. current are those that a view shows now.
+// The caller must not change the list.
+func (j *jobRunner) failedAgain(ctx context.Context, doc job, current []string) []string {
+	failed, err := j.again.of(ctx, doc, current)
+	if err != nil {
+		j.log.Debug().Err(err).Str("job", doc.ID).Msg("cannot store which targets failed again")
+	}
+	return failed
+}
+
+// trackFailures makes the runner record which replayed targets fail again. Call it before the views run, and run the
+// returned function beside them.
+func (j *jobRunner) trackFailures(records *mesh.View, commands *command.View) func(context.Context) error {
+	j.again = newFailedAgain(j, records, commands)
+	return j.again.run
 }
 
 // of adds current and the noted keys to a job's list, and returns the whole list, which the caller must not change. After an error

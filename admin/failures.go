@@ -16,7 +16,7 @@ import (
 const statusHeld = "held"
 
 // summarizeEvents answers the operation.
-func (s *service) summarizeEvents(ctx context.Context, r in[client.SummarizeEventsParams, none]) (out, error) {
+func (s *opsHandlers) summarizeEvents(ctx context.Context, r in[client.SummarizeEventsParams, none]) (out, error) {
 	p := r.Params
 	rows, err := s.Schema.FailureSummary(ctx, s.DB, outbox.GroupFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType})
 	if err != nil {
@@ -57,7 +57,7 @@ func (s *service) summarizeEvents(ctx context.Context, r in[client.SummarizeEven
 }
 
 // listFailureGroups answers the operation.
-func (s *service) listFailureGroups(ctx context.Context, r in[client.ListFailureGroupsParams, none]) (out, error) {
+func (s *opsHandlers) listFailureGroups(ctx context.Context, r in[client.ListFailureGroupsParams, none]) (out, error) {
 	p := r.Params
 	rows, more, err := s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{
 		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch(),
@@ -93,16 +93,6 @@ func (s *service) listFailureGroups(ctx context.Context, r in[client.ListFailure
 	return out{Body: answer}, nil
 }
 
-// ownSources are the source ids of the own outbox, the present one first.
-func (s *service) ownSources(ctx context.Context) ([]string, error) {
-	state, err := s.Schema.State(ctx, s.DB)
-	if err != nil {
-		return nil, err
-	}
-	sources, err := s.Schema.Sources(ctx, s.DB)
-	return append([]string{state.Source}, sources.Former...), err
-}
-
 func groupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 	return withVariants(client.FailureGroup{
 		Fingerprint: g.Fingerprint, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
@@ -113,19 +103,19 @@ func groupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 
 // recordGroups groups the failures that have no row in this outbox. Before the records were read for the first time there are none,
 // and the answer is not complete.
-func (s *service) recordGroups(f mesh.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
+func (s *opsHandlers) recordGroups(f mesh.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
 	return s.searchRecordGroups(f, mesh.ErrorFilter{}, own)
 }
 
-func (s *service) searchRecordGroups(f mesh.RecordFilter, by mesh.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
+func (s *opsHandlers) searchRecordGroups(f mesh.RecordFilter, by mesh.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
 	found, fresh := s.Failures.SearchGroupsBeside(f, by, own)
 	freshness, err := freshnessOf(fresh, "failure records")
 	if err != nil {
 		freshness = client.Freshness{AsOf: s.Now().UTC()}
 	}
 	consoles := map[string]string{} // of other outboxes
-	if s.lookout != nil && len(found) > 0 {
-		for _, o := range s.lookout.glance().outboxes {
+	if s.snapshots != nil && len(found) > 0 {
+		for _, o := range s.snapshots.glance().outboxes {
 			if !slices.Contains(own, o.Source) {
 				consoles[o.Source] = o.ConsoleUrl
 			}
@@ -149,11 +139,11 @@ func (s *service) searchRecordGroups(f mesh.RecordFilter, by mesh.ErrorFilter, o
 }
 
 // heldGroups are the events that wait in the taps of disabled webhook endpoints. Those that had failed there before are in the records' groups.
-func (s *service) heldGroups(consumer string, records []client.FailureGroup) (groups []client.FailureGroup) {
-	if s.lookout == nil {
+func (s *opsHandlers) heldGroups(consumer string, records []client.FailureGroup) (groups []client.FailureGroup) {
+	if s.snapshots == nil {
 		return nil
 	}
-	seen := s.lookout.glance()
+	seen := s.snapshots.glance()
 	taps := map[string]*mesh.Durable{}
 	for i := range seen.subscriptions {
 		if d := seen.subscriptions[i].Durable; d != nil && d.Kind == mesh.KindTap {
@@ -183,4 +173,35 @@ func (s *service) heldGroups(consumer string, records []client.FailureGroup) (gr
 		})
 	}
 	return groups
+}
+
+// nameHandlers completes failure groups with the subscription that handles their events.
+func (s *opsHandlers) nameHandlers(groups []client.FailureGroup) {
+	if s.snapshots == nil || len(groups) == 0 {
+		return
+	}
+	seen := s.snapshots.glance()
+	owners := seen.owners()
+	for i := range groups {
+		if groups[i].Handler = groups[i].Subscription; groups[i].Handler == "" {
+			groups[i].Handler = owners[groups[i].Consumer]
+		}
+	}
+}
+
+// withVariants completes a group with its most frequent variants.
+func withVariants(g client.FailureGroup, variants []mesh.FailureVariant, count int) client.FailureGroup {
+	g.VariantCount = count
+	var list []client.FailureVariant
+	for i, v := range variants {
+		message, _ := apart(v.Error)
+		to := client.FailureVariant{Key: v.Key, Total: v.Total, Retryable: v.Retryable, SampleId: v.Sample, SampleError: message}
+		if g.Status == mesh.RecordFailed {
+			to.Exhausted = v.Total - v.Retryable
+		}
+		if list = append(list, to); i == 0 {
+			g.SampleError, g.Variants = message, &list
+		}
+	}
+	return g
 }

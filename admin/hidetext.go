@@ -32,14 +32,6 @@ func newTextHider(fields []string) textHider {
 	return textHider{regexp.MustCompile(`(?i)` + before + anyName(fields) + separator)}
 }
 
-// hiddenFromSearch ends a search of errors at the first hidden value, since hits would reveal it letter by letter.
-func (s *service) hiddenFromSearch() *regexp.Regexp {
-	if len(s.console.HiddenFields) == 0 {
-		return nil
-	}
-	return regexp.MustCompile(`(?s)` + anyName(s.console.HiddenFields) + separator + `.`)
-}
-
 func (h textHider) text(text string) string {
 	var shown strings.Builder
 	for {

@@ -2,12 +2,9 @@ package admin
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"jetmesh/mesh"
@@ -21,6 +18,8 @@ import (
 // An operation on rows means another thing at each outbox, so each outbox has its own answer. The first outbox that sees an
 // Idempotency-Key takes the plain name, where older servers look too. Other outboxes add their id to the name.
 type repeats struct{ bucket bucket }
+
+func newRepeats(m *mesh.Mesh) repeats { return repeats{newBucket(m)} }
 
 const (
 	answerKept = 24 * time.Hour
@@ -38,21 +37,6 @@ type answer struct {
 	Status      int               `json:"status,omitempty"`
 	Headers     map[string]string `json:"headers,omitempty"`
 	Body        []byte            `json:"body,omitempty"`
-}
-
-func digest(parts ...string) string {
-	h := sha256.New()
-	for _, p := range parts {
-		fmt.Fprintf(h, "%d:%s", len(p), p)
-	}
-	return hex.EncodeToString(h.Sum(nil)[:16])
-}
-
-// onRows reports whether an operation acts on the tables of the server's outbox.
-func (op *operation) onRows() bool {
-	resource, _, _ := strings.Cut(strings.TrimPrefix(op.path, "/api/v1/admin/outbox/"), "/")
-	return resource == "events" || resource == "scheduled-events" || resource == "sagas" ||
-		op.id == "redeliverToWebhookEndpoint" || op.id == "replayToWebhookEndpoint"
 }
 
 var errOtherOutbox = errors.New("admin: the answer belongs to another outbox")
@@ -134,3 +118,5 @@ func (r repeats) end(ctx context.Context, name string, revision uint64, a answer
 	_, err = r.bucket.Put(ctx, name, data, revision, answerKept)
 	return err
 }
+
+const headerIdempotency = "Idempotency-Key"

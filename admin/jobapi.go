@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/mesh"
 )
 
 // A batch is the body of a bulk request. openapi.yaml lists the fields of each operation.
@@ -30,62 +31,62 @@ type (
 
 // The operations about many.
 
-func (s *service) replayEvents(ctx context.Context, r eventBatch) (out, error) {
+func (s *bulkHandlers) replayEvents(ctx context.Context, r eventBatch) (out, error) {
 	return s.bulkEvents(ctx, client.ReplayEvents, r.Body)
 }
 
-func (s *service) skipEvents(ctx context.Context, r eventBatch) (out, error) {
+func (s *bulkHandlers) skipEvents(ctx context.Context, r eventBatch) (out, error) {
 	return s.bulkEvents(ctx, client.SkipEvents, r.Body)
 }
 
-func (s *service) dispatchEvents(ctx context.Context, r eventBatch) (out, error) {
+func (s *bulkHandlers) dispatchEvents(ctx context.Context, r eventBatch) (out, error) {
 	return s.bulkEvents(ctx, client.DispatchEvents, r.Body)
 }
 
-func (s *service) failEvents(ctx context.Context, r eventBatch) (out, error) {
+func (s *bulkHandlers) failEvents(ctx context.Context, r eventBatch) (out, error) {
 	return s.bulkEvents(ctx, client.FailEvents, r.Body)
 }
 
-func (s *service) replayCommands(ctx context.Context, r commandBatch) (out, error) {
+func (s *bulkHandlers) replayCommands(ctx context.Context, r commandBatch) (out, error) {
 	return s.bulkCommands(ctx, client.ReplayCommands, r.Body)
 }
 
-func (s *service) skipCommands(ctx context.Context, r commandBatch) (out, error) {
+func (s *bulkHandlers) skipCommands(ctx context.Context, r commandBatch) (out, error) {
 	return s.bulkCommands(ctx, client.SkipCommands, r.Body)
 }
 
-func (s *service) succeedCommands(ctx context.Context, r commandBatch) (out, error) {
+func (s *bulkHandlers) succeedCommands(ctx context.Context, r commandBatch) (out, error) {
 	return s.bulkCommands(ctx, client.SucceedCommands, r.Body)
 }
 
-func (s *service) failCommands(ctx context.Context, r commandBatch) (out, error) {
+func (s *bulkHandlers) failCommands(ctx context.Context, r commandBatch) (out, error) {
 	return s.bulkCommands(ctx, client.FailCommands, r.Body)
 }
 
-func (s *service) replayDeadLetters(ctx context.Context, r letterBatch) (out, error) {
+func (s *bulkHandlers) replayDeadLetters(ctx context.Context, r letterBatch) (out, error) {
 	return s.bulkDead(ctx, client.ReplayDeadLetters, r.Body)
 }
 
-func (s *service) discardDeadLetters(ctx context.Context, r letterBatch) (out, error) {
+func (s *bulkHandlers) discardDeadLetters(ctx context.Context, r letterBatch) (out, error) {
 	return s.bulkDead(ctx, client.DiscardDeadLetters, r.Body)
 }
 
-func (s *service) bulkEvents(ctx context.Context, kind client.JobKind, b *batch[client.EventFilter]) (out, error) {
+func (s *bulkHandlers) bulkEvents(ctx context.Context, kind client.JobKind, b *batch[client.EventFilter]) (out, error) {
 	return inBulk(ctx, s, kind, "ids", b, func() (selection, error) { return s.selectEvents(ctx, jobKinds[kind].event, b.Ids, b.Filter) })
 }
 
-func (s *service) bulkCommands(ctx context.Context, kind client.JobKind, b *batch[client.CommandFilter]) (out, error) {
+func (s *bulkHandlers) bulkCommands(ctx context.Context, kind client.JobKind, b *batch[client.CommandFilter]) (out, error) {
 	return inBulk(ctx, s, kind, "ids", b, func() (selection, error) { return s.selectCommands(ctx, jobKinds[kind].command, b.Ids, b.Filter) })
 }
 
-func (s *service) bulkDead(ctx context.Context, kind client.JobKind, b *batch[client.DeadLetterFilter]) (out, error) {
+func (s *bulkHandlers) bulkDead(ctx context.Context, kind client.JobKind, b *batch[client.DeadLetterFilter]) (out, error) {
 	return inBulk(ctx, s, kind, "seqs", b, func() (selection, error) {
 		return s.selectDead(ctx, kind == client.ReplayDeadLetters, b.Seqs, b.Filter)
 	})
 }
 
 // inBulk answers with a preview or a job. list is the field that names targets one by one.
-func inBulk[F any](ctx context.Context, s *service, kind client.JobKind, list string, b *batch[F], selectTargets func() (selection, error)) (out, error) {
+func inBulk[F any](ctx context.Context, s *bulkHandlers, kind client.JobKind, list string, b *batch[F], selectTargets func() (selection, error)) (out, error) {
 	if err := oneOf(list, len(b.Ids)+len(b.Seqs), b.Filter != nil, b.Preview); err != nil {
 		return out{}, err
 	}
@@ -98,10 +99,10 @@ func inBulk[F any](ctx context.Context, s *service, kind client.JobKind, list st
 	}
 	doc := job{Kind: string(kind), Reason: b.Reason, ResetRetries: b.ResetRetries, PerSecond: b.PerSecond, ErrorCode: b.ErrorCode, ErrorMessage: b.ErrorMessage}
 	doc.Selection = describeFilter(b.Filter)
-	return s.bulk(ctx, doc, asked{b.DryRun, b.Preview}, targets)
+	return s.bulk(ctx, doc, asked{dryRun: b.DryRun, preview: b.Preview}, targets)
 }
 
-func (s *service) jobOf(doc job) client.Job {
+func (s *bulkHandlers) jobOf(doc job) client.Job {
 	state := doc.State
 	switch {
 	case doc.Canceled: // it ends in a moment
@@ -121,23 +122,8 @@ func (s *service) jobOf(doc job) client.Job {
 	}
 }
 
-// result says what a finished job has achieved. Its state only says that it ran to its end.
-func (j *job) result() client.JobResult {
-	switch {
-	case !j.finished():
-		return ""
-	case j.State == stateCanceled:
-		return client.JobResultCancelled
-	case j.Refused == 0:
-		return client.JobResultComplete
-	case j.Replayed == 0:
-		return client.JobResultRefused
-	}
-	return client.JobResultPartial
-}
-
 // listJobs answers the operation.
-func (s *service) listJobs(ctx context.Context, r in[client.ListJobsParams, none]) (out, error) {
+func (s *bulkHandlers) listJobs(ctx context.Context, r in[client.ListJobsParams, none]) (out, error) {
 	docs, err := s.Jobs.list(ctx)
 	if err != nil {
 		return out{}, err
@@ -169,7 +155,7 @@ func (s *service) listJobs(ctx context.Context, r in[client.ListJobsParams, none
 func placeOf(doc job) string { return doc.CreatedAt.Format("20060102150405.000000000") + doc.ID }
 
 // getJob answers the operation.
-func (s *service) getJob(ctx context.Context, r in[none, none]) (out, error) {
+func (s *bulkHandlers) getJob(ctx context.Context, r in[none, none]) (out, error) {
 	doc, revision, err := s.Jobs.load(ctx, r.Id)
 	if err != nil {
 		return out{}, err
@@ -186,21 +172,21 @@ func (s *service) getJob(ctx context.Context, r in[none, none]) (out, error) {
 }
 
 // cancelJob answers the operation.
-func (s *service) cancelJob(ctx context.Context, r in[client.CancelJobParams, client.Action]) (out, error) {
+func (s *bulkHandlers) cancelJob(ctx context.Context, r in[client.CancelJobParams, client.Action]) (out, error) {
 	return s.changeJob(ctx, r.Id, s.Jobs.cancel)
 }
 
 // pauseJob answers the operation.
-func (s *service) pauseJob(ctx context.Context, r in[client.PauseJobParams, client.Action]) (out, error) {
+func (s *bulkHandlers) pauseJob(ctx context.Context, r in[client.PauseJobParams, client.Action]) (out, error) {
 	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (job, error) { return s.Jobs.pause(ctx, id, true) })
 }
 
 // resumeJob answers the operation.
-func (s *service) resumeJob(ctx context.Context, r in[client.ResumeJobParams, client.Action]) (out, error) {
+func (s *bulkHandlers) resumeJob(ctx context.Context, r in[client.ResumeJobParams, client.Action]) (out, error) {
 	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (job, error) { return s.Jobs.pause(ctx, id, false) })
 }
 
-func (s *service) changeJob(ctx context.Context, id string, change func(context.Context, string) (job, error)) (out, error) {
+func (s *bulkHandlers) changeJob(ctx context.Context, id string, change func(context.Context, string) (job, error)) (out, error) {
 	doc, err := change(ctx, id)
 	if ended := (*jobStateError)(nil); errors.As(err, &ended) {
 		p := problemf(409, codeTransition, plain(err))
@@ -211,4 +197,52 @@ func (s *service) changeJob(ctx context.Context, id string, change func(context.
 		return out{}, err
 	}
 	return out{Body: s.jobsOf(ctx, []job{doc})[0]}, nil
+}
+
+// asked holds a bulk request's selection fields other than its list and filter.
+type asked struct {
+	dryRun  bool
+	preview string
+}
+
+// oneOf refuses a request that names its targets in no way, or in several.
+func oneOf(list string, given int, filter bool, preview string) error {
+	ways := 0
+	for _, way := range []bool{given > 0, filter, preview != ""} {
+		if way {
+			ways++
+		}
+	}
+	if ways != 1 {
+		return &mesh.FieldError{Field: list, Reason: "or filter or preview must be given, and only one of them"}
+	}
+	return nil
+}
+
+// bulk answers a bulk request: with a preview, or 202 with the job and where it is. Where it names a preview, selected is not needed.
+func (s *bulkHandlers) bulk(ctx context.Context, doc job, ask asked, selected selection) (out, error) {
+	doc.By, doc.TokenID = actorOf(ctx).Name, actorOf(ctx).TokenID
+	var own outboxID
+	if needsOutbox(doc.Kind) {
+		var err error
+		if own, err = s.Outbox.known(ctx); err != nil {
+			return out{}, err
+		}
+		doc.Outbox, doc.OutboxName = own.mark(), s.Outbox.name
+	}
+	if ask.preview != "" {
+		var err error
+		if selected, err = s.Jobs.previewed(ctx, ask.preview, &doc, own); err != nil {
+			return out{}, err
+		}
+	}
+	if ask.dryRun {
+		p, err := s.preview(ctx, doc, selected)
+		return out{Body: p}, err
+	}
+	doc, err := s.Jobs.create(ctx, doc, selected)
+	if errors.Is(err, errTooMany) {
+		err = problemf(429, codeTooMany, plain(err))
+	}
+	return out{Status: 202, Location: "/api/v1/admin/outbox/jobs/" + doc.ID, Body: s.jobOf(doc)}, err
 }

@@ -17,7 +17,7 @@ func (e *jobStateError) Error() string {
 }
 
 // cancel ends a job after its current step.
-func (j *Jobs) cancel(ctx context.Context, id string) (job, error) {
+func (j *jobRunner) cancel(ctx context.Context, id string) (job, error) {
 	doc, err := j.change(ctx, "cancel", id, func(doc *job) bool {
 		// If the holder has died, the job's outbox may have no other server that would end the job.
 		now := j.bucket.Mesh.Now().UTC()
@@ -37,7 +37,7 @@ func (j *Jobs) cancel(ctx context.Context, id string) (job, error) {
 }
 
 // pause pauses a job after its current step, or resumes it.
-func (j *Jobs) pause(ctx context.Context, id string, paused bool) (job, error) {
+func (j *jobRunner) pause(ctx context.Context, id string, paused bool) (job, error) {
 	op := "resume"
 	if paused {
 		op = "pause"
@@ -55,7 +55,7 @@ func (j *Jobs) pause(ctx context.Context, id string, paused bool) (job, error) {
 }
 
 // begunBy reports whether a token began a job.
-func (j *Jobs) begunBy(ctx context.Context, id, tokenID string) (bool, error) {
+func (j *jobRunner) begunBy(ctx context.Context, id, tokenID string) (bool, error) {
 	doc, _, err := j.load(ctx, id)
 	if errors.Is(err, errNotFound) {
 		return false, nil
@@ -64,7 +64,7 @@ func (j *Jobs) begunBy(ctx context.Context, id, tokenID string) (bool, error) {
 }
 
 // change applies fn to an unfinished job and stores it, unless fn returns false.
-func (j *Jobs) change(ctx context.Context, op, id string, fn func(*job) bool) (job, error) {
+func (j *jobRunner) change(ctx context.Context, op, id string, fn func(*job) bool) (job, error) {
 	for range 20 {
 		doc, revision, err := j.load(ctx, id)
 		if err != nil {

@@ -17,7 +17,7 @@ const legacyRecheck = 10 * time.Second
 
 // takesLegacy decides about a job of an earlier release, which does not name its outbox. The outbox that has its events takes it.
 // The others note under job.<id>.passed that they lack them. When all have done so the last one takes the job, and refuses its targets.
-func (j *Jobs) takesLegacy(ctx context.Context, doc job, own outboxID) (bool, error) {
+func (j *jobRunner) takesLegacy(ctx context.Context, doc job, own outboxID) (bool, error) {
 	if own.unadopted() || j.passedLately(doc.ID) {
 		return false, nil
 	}
@@ -49,7 +49,7 @@ func (j *Jobs) takesLegacy(ctx context.Context, doc job, own outboxID) (bool, er
 	return true, nil
 }
 
-func (j *Jobs) passedLately(id string) bool {
+func (j *jobRunner) passedLately(id string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	maps.DeleteFunc(j.passed, func(_ string, at time.Time) bool { return time.Since(at) > legacyRecheck })
@@ -57,7 +57,7 @@ func (j *Jobs) passedLately(id string) bool {
 }
 
 // nextEvents samples the events that a job has left: those of its next and its last chunk.
-func (j *Jobs) nextEvents(ctx context.Context, doc job) (ids []string, err error) {
+func (j *jobRunner) nextEvents(ctx context.Context, doc job) (ids []string, err error) {
 	for _, n := range once([]int{doc.Next, doc.Chunks - 1}) {
 		if n < doc.Next || n >= doc.Chunks {
 			continue
@@ -74,7 +74,7 @@ func (j *Jobs) nextEvents(ctx context.Context, doc job) (ids []string, err error
 }
 
 // pass adds an outbox's ids to those that lack a job's events, and returns them all.
-func (j *Jobs) pass(ctx context.Context, id string, own outboxID) ([]string, error) {
+func (j *jobRunner) pass(ctx context.Context, id string, own outboxID) ([]string, error) {
 	key := jobKey(id) + ".passed"
 	for range 20 {
 		var before []string

@@ -12,20 +12,19 @@ import (
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 // A jobsOutbox is a database with an admin server that claims jobs only when the test says so.
 type jobsOutbox struct {
 	*meshtest.Env
-	*service
+	*bulkHandlers
 	t         *testing.T
 	stopRelay func()
 }
 
 func newJobsOutbox(t *testing.T, env *meshtest.Env) *jobsOutbox {
-	return &jobsOutbox{Env: env, service: &service{Service: jobsService(t, env)}, t: t}
+	return &jobsOutbox{Env: env, bulkHandlers: jobsService(t, env).bulk(), t: t}
 }
 
 // besideIt is another database on the same NATS.
@@ -159,7 +158,7 @@ func TestJobWithoutAnAdminServerIsFoundAndCanBeCancelled(t *testing.T) {
 	gone, ctx := newJobsOutbox(t, meshtest.New(t)), t.Context()
 	other, id := gone.besideIt(), gone.skip(gone.pending())
 	stalled := func() []upkeep.StalledJob {
-		list, err := upkeep.StalledJobs(ctx, other.service.Mesh, 10*time.Minute)
+		list, err := upkeep.StalledJobs(ctx, other.deps.Mesh, 10*time.Minute)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -180,34 +179,6 @@ func TestJobWithoutAnAdminServerIsFoundAndCanBeCancelled(t *testing.T) {
 	}
 }
 
-func TestRatesCountTheEventsOfTheOwnOutbox(t *testing.T) {
-	t.Parallel()
-	env := meshtest.New(t)
-	envs := []*meshtest.Env{env, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), env.NC)}
-	begin := time.Now().Add(-5 * time.Minute)
-	for n, env := range envs {
-		m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
-		if err != nil {
-			t.Fatal(err)
-		}
-		a, err := New(Config{DB: env.Pool, Mesh: m, Logger: env.Log})
-		if err != nil {
-			t.Fatal(err)
-		}
-		env.Run("rates", a.service.rates.run)
-		for i := range 2 {
-			a.service.rates.take(t.Context(), &sight{at: begin.Add(time.Duration(i) * time.Minute)})
-			for range n + 1 {
-				env.Write(meshtest.Event("mail"))
-			}
-		}
-		meshtest.Await(t, "the outbox's own rate", func() bool {
-			done, err := a.service.listRates(t.Context(), in[client.ListRatesParams, none]{})
-			return err == nil && len(done.Body.(client.RateList).Items) == 1 && done.Body.(client.RateList).Items[0].Written == n+1
-		})
-	}
-}
-
 // A cancel waits for the job's holder, which may just have died.
 func TestCancelledJobOfADeadServerIsFoundAndEnds(t *testing.T) {
 	t.Parallel()
@@ -220,7 +191,7 @@ func TestCancelledJobOfADeadServerIsFoundAndEnds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if list, err := upkeep.StalledJobs(ctx, gone.service.Mesh, 30*time.Second); err != nil || len(list) != 1 {
+	if list, err := upkeep.StalledJobs(ctx, gone.deps.Mesh, 30*time.Second); err != nil || len(list) != 1 {
 		t.Errorf("stalled are %+v, %v", list, err)
 	}
 	if doc, err := gone.Jobs.cancel(ctx, id); err != nil || !doc.finished() {

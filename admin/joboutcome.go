@@ -3,9 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,12 +19,12 @@ type replayStates struct {
 	events, commands func() (map[string]*mesh.Replays, mesh.Freshness)
 }
 
-func (s *service) replayStates() replayStates {
+func (s *bulkHandlers) replayStates() replayStates {
 	return replayStates{sync.OnceValues(s.Failures.Replays), sync.OnceValues(s.CommandView.Replays)}
 }
 
 // outcomeOf returns the targets that have failed since a job replayed them, and how many have no outcome yet.
-func (s *service) outcomeOf(ctx context.Context, doc job, states replayStates) (failed []string, pending int) {
+func (s *bulkHandlers) outcomeOf(ctx context.Context, doc job, states replayStates) (failed []string, pending int) {
 	if !doc.replays() {
 		return nil, 0
 	}
@@ -40,15 +38,11 @@ func (s *service) outcomeOf(ctx context.Context, doc job, states replayStates) (
 	if viewedAt := s.Mesh.Now().Add(-time.Since(fresh.AsOf)); !doc.finished() || viewedAt.Before(doc.FinishedAt) {
 		pending += max(doc.Replayed-now.Seen, 0) // the view may lack their records
 	}
-	failed, err := s.Jobs.again.of(ctx, doc, now.Failed)
-	if err != nil {
-		s.Jobs.log.Debug().Err(err).Str("job", doc.ID).Msg("cannot store which targets failed again")
-	}
-	return failed, pending
+	return s.Jobs.failedAgain(ctx, doc, now.Failed), pending
 }
 
 // jobsOf converts jobs for responses.
-func (s *service) jobsOf(ctx context.Context, docs []job) []client.Job {
+func (s *bulkHandlers) jobsOf(ctx context.Context, docs []job) []client.Job {
 	list, states := make([]client.Job, len(docs)), s.replayStates()
 	commandsFailing := sync.OnceValue(s.CommandView.FailedAgain)
 	_ = each(len(docs), func(i int) error {
@@ -66,7 +60,7 @@ func (s *service) jobsOf(ctx context.Context, docs []job) []client.Job {
 }
 
 // listFailedAgain answers the operation.
-func (s *service) listFailedAgain(ctx context.Context, r in[client.ListFailedAgainParams, none]) (out, error) {
+func (s *bulkHandlers) listFailedAgain(ctx context.Context, r in[client.ListFailedAgainParams, none]) (out, error) {
 	doc, _, err := s.Jobs.load(ctx, r.Id)
 	if err != nil {
 		return out{}, err
@@ -89,7 +83,7 @@ func (s *service) listFailedAgain(ctx context.Context, r in[client.ListFailedAga
 }
 
 // failedAgainItem adds a target's present state, if that is still kept and the token may view it.
-func (s *service) failedAgainItem(ctx context.Context, key string) (client.FailedAgain, error) {
+func (s *bulkHandlers) failedAgainItem(ctx context.Context, key string) (client.FailedAgain, error) {
 	actor := actorOf(ctx)
 	subscription, id, isEvent := strings.Cut(key, ".")
 	if !isEvent {
@@ -114,37 +108,4 @@ func (s *service) failedAgainItem(ctx context.Context, key string) (client.Faile
 		}
 	}
 	return item, nil
-}
-
-// filterWords names the fields of bulk filters, in the order in which they are told.
-var filterWords = [][2]string{
-	{"eventType", "type"}, {"commandType", "type"}, {"consumer", "consumer"}, {"subscription", "subscription"}, {"variant", "variant"},
-	{"errorText", "error contains"}, {"errorCode", "error code"}, {"status", "status"}, {"aggregateType", "aggregate type"}, {"aggregateId", "aggregate"},
-	{"idempotencyKey", "key"}, {"traceId", "trace"}, {"createdFrom", "written since"}, {"createdTo", "written before"}, {"failedFrom", "failed since"},
-	{"fingerprint", "group"},
-}
-
-// describeFilter is a bulk filter in words: "type payout.send, variant 503, exhausted".
-func describeFilter(filter any) string {
-	var fields map[string]any
-	if data, err := json.Marshal(filter); err != nil || json.Unmarshal(data, &fields) != nil {
-		return ""
-	}
-	var parts []string
-	for _, field := range filterWords {
-		switch value := fields[field[0]].(type) {
-		case string:
-			parts = append(parts, field[1]+" "+value)
-		case []any:
-			texts := make([]string, len(value))
-			for i, v := range value {
-				texts[i] = fmt.Sprint(v)
-			}
-			parts = append(parts, field[1]+" "+strings.Join(texts, " or "))
-		}
-	}
-	if exhausted, given := fields["exhausted"].(bool); given {
-		parts = append(parts, map[bool]string{true: "exhausted", false: "retrying"}[exhausted])
-	}
-	return clip(strings.Join(parts, ", "), 512)
 }

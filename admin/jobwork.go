@@ -17,7 +17,7 @@ import (
 
 // Run works off jobs until ctx ends; then it finishes the step that it is at, and gives its jobs free. Faults of the servers
 // it waits out.
-func (j *Jobs) Run(ctx context.Context) error {
+func (j *jobRunner) Run(ctx context.Context) error {
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	tick := time.NewTicker(jobPoll)
@@ -36,7 +36,7 @@ func (j *Jobs) Run(ctx context.Context) error {
 }
 
 // look claims the free jobs at the head of this outbox's queue.
-func (j *Jobs) look(ctx context.Context, workers *sync.WaitGroup) error {
+func (j *jobRunner) look(ctx context.Context, workers *sync.WaitGroup) error {
 	list, err := j.queue(ctx)
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func (j *Jobs) look(ctx context.Context, workers *sync.WaitGroup) error {
 		j.busy[doc.ID] = true
 		j.mu.Unlock()
 		workers.Go(func() {
-			(&worker{Jobs: j, doc: doc, revision: revision}).run(ctx)
+			(&worker{jobRunner: j, doc: doc, revision: revision}).run(ctx)
 			j.mu.Lock()
 			delete(j.busy, doc.ID)
 			delete(j.seen, doc.ID)
@@ -122,7 +122,7 @@ func (j *Jobs) look(ctx context.Context, workers *sync.WaitGroup) error {
 }
 
 // free reports whether a job has no holder, or this process has seen no update from its holder for a lease. No clocks are compared.
-func (j *Jobs) free(doc job, revision uint64) bool {
+func (j *jobRunner) free(doc job, revision uint64) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch s := j.seen[doc.ID]; {
@@ -140,7 +140,7 @@ func (j *Jobs) free(doc job, revision uint64) bool {
 
 // A worker works on one job.
 type worker struct {
-	*Jobs
+	*jobRunner
 	pace *rate.Limiter // nil: none
 
 	mu       sync.Mutex

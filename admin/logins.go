@@ -25,26 +25,19 @@ func isSession(operation string) bool {
 	return operation == "createSession" || operation == "deleteSession"
 }
 
-// session logs in or out.
-func (x *exchange) session(ctx context.Context) error {
-	if err := x.perform(ctx); err != nil {
-		return err
-	}
-	if state := x.a.logins.record(ctx, x.entry(outcomeOK, x.c.Response().StatusCode(), "")); state != "" {
-		x.c.Set(headerAudit, state)
-	}
-	return nil
-}
-
 // logins writes the audit entries of sessions. An entry that NATS does not take waits in Postgres, or else in memory.
 type logins struct {
-	audit  *Audit
+	audit  *auditLog
 	backup *backup.Backup
 	log    zerolog.Logger
 
 	mu       sync.Mutex
 	inMemory []client.AuditEntry
 	nextLook time.Time // into Postgres
+}
+
+func newLogins(audit *auditLog, copies *backup.Backup, log zerolog.Logger) *logins {
+	return &logins{audit: audit, backup: copies, log: log}
 }
 
 // record returns the value of the header Jetmesh-Audit, "" if the entry is stored.

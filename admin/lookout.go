@@ -25,9 +25,10 @@ const (
 
 // A lookout caches the overview's data, so that the overview answers at once even if servers hang. More readers add no load.
 type lookout struct {
-	s    *service
-	log  zerolog.Logger
-	note []func(context.Context, *sight) // called after each look
+	*deps
+	listEndpoints func(context.Context) ([]client.WebhookEndpoint, error)
+	log           zerolog.Logger
+	note          []func(context.Context, *sight) // called after each look
 
 	probes  map[string]*probe
 	probing sync.WaitGroup
@@ -67,8 +68,17 @@ const (
 	natsServer     = "NATS"
 )
 
-func newLookout(s *service, log zerolog.Logger) *lookout {
-	return &lookout{s: s, log: log, probes: newProbes(s), next: make(chan struct{}), wake: make(chan struct{}, 1)}
+// newLookout returns an empty cache. It reads webhook endpoints with listEndpoints.
+func newLookout(d *deps, listEndpoints func(context.Context) ([]client.WebhookEndpoint, error), log zerolog.Logger) *lookout {
+	l := &lookout{deps: d, listEndpoints: listEndpoints, log: log, next: make(chan struct{}), wake: make(chan struct{}, 1)}
+	l.probes = l.newProbes()
+	l.onRefresh(l.register)
+	return l
+}
+
+// onRefresh adds functions that get each new snapshot before readers do. Call it before the cache runs.
+func (l *lookout) onRefresh(observers ...func(context.Context, *sight)) {
+	l.note = append(l.note, observers...)
 }
 
 // run looks until ctx ends.
@@ -134,7 +144,7 @@ func (l *lookout) look(ctx context.Context) {
 	results := map[string]error{}
 	var both sync.WaitGroup
 	var mu sync.Mutex
-	for server, questions := range map[string][]question{postgresServer: l.s.postgresQuestions(&seen), natsServer: l.s.natsQuestions(&seen)} {
+	for server, questions := range map[string][]question{postgresServer: l.postgresQuestions(&seen), natsServer: l.natsQuestions(&seen)} {
 		both.Go(func() {
 			err := askEach(ctx, questions)
 			if err != nil {
@@ -176,53 +186,56 @@ func askEach(ctx context.Context, questions []question) error {
 	return nil
 }
 
-func (s *service) postgresQuestions(seen *sight) []question {
+func (l *lookout) postgresQuestions(seen *sight) []question {
 	return []question{
 		func(ctx context.Context) error {
-			relays, err := s.listRelays(ctx, in[none, none]{})
-			if err == nil {
-				seen.relay = relays.Body.(client.RelayList).Items[0]
-			}
-			return err
+			return keep(&seen.relay)(l.relay(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.own)(s.ownSources(ctx))
+			return keep(&seen.own)(l.ownSources(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.waiting)(s.Schema.WaitingConsumers(ctx, s.DB))
+			return keep(&seen.waiting)(l.Schema.WaitingConsumers(ctx, l.DB))
 		},
-		func(ctx context.Context) error { return s.readFailures(ctx, seen) },
+		func(ctx context.Context) error { return l.readFailures(ctx, seen) },
 		func(ctx context.Context) error {
-			return keep(&seen.overdue)(s.overdueEvents(ctx))
+			return keep(&seen.overdue)(l.overdueEvents(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.dead)(s.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))
+			return keep(&seen.dead)(l.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))
 		},
 	}
 }
 
-func (s *service) natsQuestions(seen *sight) []question {
+func (l *lookout) natsQuestions(seen *sight) []question {
 	return []question{
 		func(ctx context.Context) error {
-			if !s.Mesh.Conn().IsConnected() {
+			if !l.Mesh.Conn().IsConnected() {
 				return errUnavailable
 			}
-			return keep(&seen.subscriptions)(s.Mesh.Subscriptions(ctx))
+			return keep(&seen.subscriptions)(l.Mesh.Subscriptions(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.processes)(upkeep.Processes(ctx, s.Mesh))
+			return keep(&seen.processes)(upkeep.Processes(ctx, l.Mesh))
 		},
 		func(ctx context.Context) error {
-			list, err := s.listWebhookEndpoints(ctx, in[client.ListWebhookEndpointsParams, none]{})
-			if err == nil {
-				seen.endpoints = list.Body.(client.WebhookEndpointList).Items
-			}
-			return err
+			return keep(&seen.endpoints)(l.listEndpoints(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.outboxes)(s.outboxes(ctx))
+			return keep(&seen.outboxes)(l.outboxes(ctx))
 		},
-		func(ctx context.Context) error { return s.readBlocked(ctx, seen) },
-		func(ctx context.Context) error { s.readLateQueues(ctx, seen); return nil },
+		func(ctx context.Context) error { return l.readBlocked(ctx, seen) },
+		func(ctx context.Context) error { l.readLateQueues(ctx, seen); return nil },
 	}
+}
+
+// runners are the processes of each subscription.
+func runners(processes []roster.Process) map[string][]client.Subscription {
+	by := map[string][]client.Subscription{}
+	for _, p := range processes {
+		for _, sub := range p.Subscriptions {
+			by[sub.Name] = append(by[sub.Name], client.Subscription{Title: sub.Title, EventTypes: sub.Types, Versions: []string{p.Version}})
+		}
+	}
+	return by
 }

@@ -8,10 +8,11 @@ import (
 	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/clip"
 )
 
 // listNotificationRules answers the operation.
-func (s *service) listNotificationRules(ctx context.Context, _ in[none, none]) (out, error) {
+func (s *opsHandlers) listNotificationRules(ctx context.Context, _ in[none, none]) (out, error) {
 	rules, err := s.Notifier.Rules.List(ctx)
 	if err != nil {
 		return out{}, err
@@ -24,7 +25,7 @@ func (s *service) listNotificationRules(ctx context.Context, _ in[none, none]) (
 }
 
 // createNotificationRule answers the operation.
-func (s *service) createNotificationRule(ctx context.Context, r in[client.CreateNotificationRuleParams, client.NotificationRuleInput]) (out, error) {
+func (s *opsHandlers) createNotificationRule(ctx context.Context, r in[client.CreateNotificationRuleParams, client.NotificationRuleInput]) (out, error) {
 	made, err := s.Notifier.Rules.Create(ctx, ruleFrom(r.Body), actorOf(ctx).Name)
 	if err != nil {
 		return out{}, renamed(err)
@@ -34,7 +35,7 @@ func (s *service) createNotificationRule(ctx context.Context, r in[client.Create
 }
 
 // getNotificationRule answers the operation.
-func (s *service) getNotificationRule(ctx context.Context, r in[none, none]) (out, error) {
+func (s *opsHandlers) getNotificationRule(ctx context.Context, r in[none, none]) (out, error) {
 	rule, err := s.Notifier.Rules.Get(ctx, r.Id)
 	if err != nil {
 		return out{}, err
@@ -43,7 +44,7 @@ func (s *service) getNotificationRule(ctx context.Context, r in[none, none]) (ou
 }
 
 // ruleAt is the revision of a rule that is still at the version that If-Match names; 0 where none is named.
-func (s *service) ruleAt(ctx context.Context, id, ifMatch string) (uint64, error) {
+func (s *opsHandlers) ruleAt(ctx context.Context, id, ifMatch string) (uint64, error) {
 	if ifMatch == "" {
 		return 0, nil
 	}
@@ -55,7 +56,7 @@ func (s *service) ruleAt(ctx context.Context, id, ifMatch string) (uint64, error
 }
 
 // updateNotificationRule answers the operation.
-func (s *service) updateNotificationRule(ctx context.Context, r in[client.UpdateNotificationRuleParams, client.NotificationRuleInput]) (out, error) {
+func (s *opsHandlers) updateNotificationRule(ctx context.Context, r in[client.UpdateNotificationRuleParams, client.NotificationRuleInput]) (out, error) {
 	revision, err := s.ruleAt(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
 		return out{}, err
@@ -70,7 +71,7 @@ func (s *service) updateNotificationRule(ctx context.Context, r in[client.Update
 }
 
 // deleteNotificationRule answers the operation.
-func (s *service) deleteNotificationRule(ctx context.Context, r in[client.DeleteNotificationRuleParams, none]) (out, error) {
+func (s *opsHandlers) deleteNotificationRule(ctx context.Context, r in[client.DeleteNotificationRuleParams, none]) (out, error) {
 	revision, err := s.ruleAt(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
 		return out{}, err
@@ -84,7 +85,7 @@ func (s *service) deleteNotificationRule(ctx context.Context, r in[client.Delete
 }
 
 // testNotificationRule answers the operation.
-func (s *service) testNotificationRule(ctx context.Context, r in[client.TestNotificationRuleParams, client.Action]) (out, error) {
+func (s *opsHandlers) testNotificationRule(ctx context.Context, r in[client.TestNotificationRuleParams, client.Action]) (out, error) {
 	rule, err := s.Notifier.Rules.Get(ctx, r.Id)
 	if err != nil {
 		return out{}, err
@@ -101,7 +102,7 @@ func (s *service) testNotificationRule(ctx context.Context, r in[client.TestNoti
 		to := &answer.Items[i]
 		to.Kind, to.Target, to.Sent = result.Receiver.Kind, result.Receiver.Target, result.Err == nil
 		if result.Err != nil {
-			to.Error = clip(result.Err.Error(), 500)
+			to.Error = clip.Text(result.Err.Error(), 500)
 		}
 	}
 	return out{Body: answer}, nil
@@ -130,7 +131,7 @@ func ruleFrom(b *client.NotificationRuleInput) notify.Rule {
 }
 
 // checkedRule is the answer to a change: the rule with its warnings.
-func (s *service) checkedRule(ctx context.Context, r *notify.Rule) client.NotificationRule {
+func (s *opsHandlers) checkedRule(ctx context.Context, r *notify.Rule) client.NotificationRule {
 	answer := ruleOf(r)
 	answer.Warnings = s.Notifier.Warnings(ctx, *r)
 	return answer

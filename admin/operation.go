@@ -4,36 +4,22 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/url"
-	"reflect"
-
-	"github.com/gofiber/fiber/v2"
 )
 
-// in is an operation's input, already authorised and validated.
-type in[Params, Body any] struct {
-	Id     string // Id, Seq and Name stand in the path
-	Seq    int64
-	Name   string
-	Params Params // the query and the headers
-	Body   *Body  // never nil
+// apiHandlers are the handlers of all operations, by their group.
+type apiHandlers struct {
+	Ops      *opsHandlers
+	Bulk     *bulkHandlers
+	Webhooks *webhookHandlers
+	Trace    *traceHandlers
+	Overview *overviewHandlers
 }
 
-type none struct{}
+// A route does an operation.
+type route func(ctx context.Context, x *exchange) (out, error)
 
-// out is an operation's answer.
-type out struct {
-	Status         int // default 200
-	ETag, Location string
-	Cookie         *fiber.Cookie
-	Body           any
-}
-
-// A handler does an operation.
-type handler func(ctx context.Context, x *exchange) (out, error)
-
-// on makes a handler of a method.
-func on[P, B any](do func(context.Context, in[P, B]) (out, error)) handler {
+// on makes a route of a method.
+func on[P, B any](do func(context.Context, in[P, B]) (out, error)) route {
 	return func(ctx context.Context, x *exchange) (out, error) {
 		r := in[P, B]{Body: new(B)}
 		given, err := x.parameters()
@@ -55,149 +41,92 @@ func on[P, B any](do func(context.Context, in[P, B]) (out, error)) handler {
 	}
 }
 
-// parameters are those of the path, the query and the headers, as one JSON object.
-func (x *exchange) parameters() ([]byte, error) {
-	query, err := url.ParseQuery(string(x.c.Request().URI().QueryString()))
-	if err != nil {
-		return nil, err
-	}
-	given := map[string]any{}
-	for _, p := range x.op.parameters {
-		var text string
-		switch p.in {
-		case "path":
-			if text, err = url.PathUnescape(x.values[p.name]); err != nil {
-				return nil, err
-			}
-		case "query":
-			text = canonicalText(p.name, p.schema, query.Get(p.name))
-		case "header":
-			text = x.c.Get(p.name)
-		}
-		switch {
-		case p.list && len(query[p.name]) > 0:
-			given[p.name] = query[p.name] // of strings
-		case text != "":
-			given[p.name], _ = p.value(text) // which was checked
-		}
-	}
-	return json.Marshal(given)
-}
-
-// write sends the answer.
-func (x *exchange) write(o out) error {
-	c := x.c
-	if e, ok := o.Body.(*export); ok {
-		return e.send(c)
-	}
-	if o.Cookie != nil {
-		x.setCookie(o.Cookie)
-	}
-	if o.ETag != "" {
-		c.Set(fiber.HeaderETag, o.ETag)
-	}
-	if o.Location != "" {
-		c.Location(o.Location)
-	}
-	if o.Status != 0 {
-		c.Status(o.Status)
-	}
-	if len(x.a.cfg.HiddenFields) == 0 {
-		return c.JSON(o.Body)
-	}
-	body := reflect.New(reflect.TypeOf(o.Body)) // of which fields can be changed
-	body.Elem().Set(reflect.ValueOf(o.Body))
-	hide(body, x.a.cfg.HiddenFields)
-	x.a.hider.response(body)
-	return c.JSON(body.Interface())
-}
-
 // operations are the methods of openapi.yaml's operations, by their id.
-func (s *service) operations() map[string]handler {
-	return s.withExports(map[string]handler{
-		"cancelJob":                  on(s.cancelJob),
-		"cancelScheduledEvent":       on(s.cancelScheduledEvent),
-		"createNotificationRule":     on(s.createNotificationRule),
-		"createSession":              on(s.createSession),
-		"createWebhookEndpoint":      on(s.createWebhookEndpoint),
-		"deleteNotificationRule":     on(s.deleteNotificationRule),
-		"deleteSession":              on(s.deleteSession),
-		"deleteWebhookEndpoint":      on(s.deleteWebhookEndpoint),
-		"deleteWebhookEventType":     on(s.deleteWebhookEventType),
-		"disableWebhookEndpoint":     on(s.disableWebhookEndpoint),
-		"discardDeadLetter":          on(s.discardDeadLetter),
-		"discardDeadLetters":         on(s.discardDeadLetters),
-		"dispatchEvent":              on(s.dispatchEvent),
-		"dispatchEvents":             on(s.dispatchEvents),
-		"enableWebhookEndpoint":      on(s.enableWebhookEndpoint),
-		"enqueueCommand":             on(s.enqueueCommand),
-		"enqueueEvent":               on(s.enqueueEvent),
-		"failCommand":                on(s.failCommand),
-		"failCommands":               on(s.failCommands),
-		"failEvent":                  on(s.failEvent),
-		"failEvents":                 on(s.failEvents),
-		"getCharts":                  on(s.getCharts),
-		"getCommand":                 on(s.getCommand),
-		"getDeadLetter":              on(s.getDeadLetter),
-		"getDoctorReport":            on(s.getDoctorReport),
-		"getEvent":                   on(s.getEvent),
-		"getJob":                     on(s.getJob),
-		"getMe":                      on(s.getMe),
-		"getNotificationRule":        on(s.getNotificationRule),
-		"getOverview":                on(s.getOverview),
-		"getSaga":                    on(s.getSaga),
-		"getSubscription":            on(s.getSubscription),
-		"getWebhookAsyncAPI":         on(s.getWebhookAsyncAPI),
-		"getWebhookEndpoint":         on(orCopy(s, s.getWebhookEndpoint, s.getCopiedEndpoint)),
-		"getWebhookStats":            on(s.getWebhookStats),
-		"listAudit":                  on(s.listAudit),
-		"listCommands":               on(s.listCommands),
-		"listDeadLetters":            on(s.listDeadLetters),
-		"listEvents":                 on(s.listEvents),
-		"listFailedAgain":            on(s.listFailedAgain),
-		"listFailureGroups":          on(s.listFailureGroups),
-		"listJobs":                   on(s.listJobs),
-		"listNotificationRules":      on(s.listNotificationRules),
-		"listRates":                  on(s.listRates),
-		"listRelays":                 on(s.listRelays),
-		"listSagas":                  on(s.listSagas),
-		"listScheduledEvents":        on(s.listScheduledEvents),
-		"listSubscriptions":          on(s.listSubscriptions),
-		"listWebhookDeliveries":      on(s.listWebhookDeliveries),
-		"listWebhookEndpoints":       on(orCopy(s, s.listWebhookEndpoints, s.listCopiedEndpoints)),
-		"listWebhookEventTypes":      on(s.listWebhookEventTypes),
-		"moveScheduledEvent":         on(s.moveScheduledEvent),
-		"pauseJob":                   on(s.pauseJob),
-		"pauseSubscription":          on(s.pauseSubscription),
-		"pingWebhookEndpoint":        on(s.pingWebhookEndpoint),
-		"putWebhookEventType":        on(s.putWebhookEventType),
-		"redeliverToWebhookEndpoint": on(s.redeliverToWebhookEndpoint),
-		"replaceEvent":               on(s.replaceEvent),
-		"replayCommand":              on(s.replayCommand),
-		"replayCommands":             on(s.replayCommands),
-		"replayDeadLetter":           on(s.replayDeadLetter),
-		"replayDeadLetters":          on(s.replayDeadLetters),
-		"replayEvent":                on(s.replayEvent),
-		"replayEvents":               on(s.replayEvents),
-		"replaySaga":                 on(s.replaySaga),
-		"replayToWebhookEndpoint":    on(s.replayToWebhookEndpoint),
-		"resumeJob":                  on(s.resumeJob),
-		"resumeSubscription":         on(s.resumeSubscription),
-		"rotateWebhookSecret":        on(s.rotateWebhookSecret),
-		"runCommand":                 on(s.runCommand),
-		"searchWebhookDeliveries":    on(s.searchWebhookDeliveries),
-		"skipCommand":                on(s.skipCommand),
-		"skipCommands":               on(s.skipCommands),
-		"skipEvent":                  on(s.skipEvent),
-		"skipEvents":                 on(s.skipEvents),
-		"skipSagaStep":               on(s.skipSagaStep),
-		"succeedCommand":             on(s.succeedCommand),
-		"succeedCommands":            on(s.succeedCommands),
-		"summarizeCommands":          on(s.summarizeCommands),
-		"summarizeEvents":            on(s.summarizeEvents),
-		"testNotificationRule":       on(s.testNotificationRule),
-		"trace":                      on(s.traceAnyForm),
-		"updateNotificationRule":     on(s.updateNotificationRule),
-		"updateWebhookEndpoint":      on(s.updateWebhookEndpoint),
+func (h apiHandlers) operations() map[string]route {
+	return h.withExports(map[string]route{
+		"cancelJob":                  on(h.Bulk.cancelJob),
+		"cancelScheduledEvent":       on(h.Ops.cancelScheduledEvent),
+		"createNotificationRule":     on(h.Ops.createNotificationRule),
+		"createSession":              on(h.createSession),
+		"createWebhookEndpoint":      on(h.Webhooks.createWebhookEndpoint),
+		"deleteNotificationRule":     on(h.Ops.deleteNotificationRule),
+		"deleteSession":              on(h.deleteSession),
+		"deleteWebhookEndpoint":      on(h.Webhooks.deleteWebhookEndpoint),
+		"deleteWebhookEventType":     on(h.Webhooks.deleteWebhookEventType),
+		"disableWebhookEndpoint":     on(h.Webhooks.disableWebhookEndpoint),
+		"discardDeadLetter":          on(h.Ops.discardDeadLetter),
+		"discardDeadLetters":         on(h.Bulk.discardDeadLetters),
+		"dispatchEvent":              on(h.Ops.dispatchEvent),
+		"dispatchEvents":             on(h.Bulk.dispatchEvents),
+		"enableWebhookEndpoint":      on(h.Webhooks.enableWebhookEndpoint),
+		"enqueueCommand":             on(h.Ops.enqueueCommand),
+		"enqueueEvent":               on(h.Ops.enqueueEvent),
+		"failCommand":                on(h.Ops.failCommand),
+		"failCommands":               on(h.Bulk.failCommands),
+		"failEvent":                  on(h.Ops.failEvent),
+		"failEvents":                 on(h.Bulk.failEvents),
+		"getCharts":                  on(h.Overview.getCharts),
+		"getCommand":                 on(h.Ops.getCommand),
+		"getDeadLetter":              on(h.Ops.getDeadLetter),
+		"getDoctorReport":            on(h.Overview.getDoctorReport),
+		"getEvent":                   on(h.Ops.getEvent),
+		"getJob":                     on(h.Bulk.getJob),
+		"getMe":                      on(h.Ops.getMe),
+		"getNotificationRule":        on(h.Ops.getNotificationRule),
+		"getOverview":                on(h.Overview.getOverview),
+		"getSaga":                    on(h.Ops.getSaga),
+		"getSubscription":            on(h.Ops.getSubscription),
+		"getWebhookAsyncAPI":         on(h.Webhooks.getWebhookAsyncAPI),
+		"getWebhookEndpoint":         on(h.Webhooks.getWebhookEndpointOrCopy),
+		"getWebhookStats":            on(h.Webhooks.getWebhookStats),
+		"listAudit":                  on(h.Ops.listAudit),
+		"listCommands":               on(h.Ops.listCommands),
+		"listDeadLetters":            on(h.Ops.listDeadLetters),
+		"listEvents":                 on(h.Ops.listEvents),
+		"listFailedAgain":            on(h.Bulk.listFailedAgain),
+		"listFailureGroups":          on(h.Ops.listFailureGroups),
+		"listJobs":                   on(h.Bulk.listJobs),
+		"listNotificationRules":      on(h.Ops.listNotificationRules),
+		"listRates":                  on(h.Overview.listRates),
+		"listRelays":                 on(h.Ops.listRelays),
+		"listSagas":                  on(h.Ops.listSagas),
+		"listScheduledEvents":        on(h.Ops.listScheduledEvents),
+		"listSubscriptions":          on(h.Ops.listSubscriptions),
+		"listWebhookDeliveries":      on(h.Webhooks.listWebhookDeliveries),
+		"listWebhookEndpoints":       on(h.Webhooks.listWebhookEndpointsOrCopy),
+		"listWebhookEventTypes":      on(h.Webhooks.listWebhookEventTypes),
+		"moveScheduledEvent":         on(h.Ops.moveScheduledEvent),
+		"pauseJob":                   on(h.Bulk.pauseJob),
+		"pauseSubscription":          on(h.Ops.pauseSubscription),
+		"pingWebhookEndpoint":        on(h.Webhooks.pingWebhookEndpoint),
+		"putWebhookEventType":        on(h.Webhooks.putWebhookEventType),
+		"redeliverToWebhookEndpoint": on(h.Webhooks.redeliverToWebhookEndpoint),
+		"replaceEvent":               on(h.Ops.replaceEvent),
+		"replayCommand":              on(h.Ops.replayCommand),
+		"replayCommands":             on(h.Bulk.replayCommands),
+		"replayDeadLetter":           on(h.Ops.replayDeadLetter),
+		"replayDeadLetters":          on(h.Bulk.replayDeadLetters),
+		"replayEvent":                on(h.Ops.replayEvent),
+		"replayEvents":               on(h.Bulk.replayEvents),
+		"replaySaga":                 on(h.Ops.replaySaga),
+		"replayToWebhookEndpoint":    on(h.Webhooks.replayToWebhookEndpoint),
+		"resumeJob":                  on(h.Bulk.resumeJob),
+		"resumeSubscription":         on(h.Ops.resumeSubscription),
+		"rotateWebhookSecret":        on(h.Webhooks.rotateWebhookSecret),
+		"runCommand":                 on(h.Ops.runCommand),
+		"searchWebhookDeliveries":    on(h.Webhooks.searchWebhookDeliveries),
+		"skipCommand":                on(h.Ops.skipCommand),
+		"skipCommands":               on(h.Bulk.skipCommands),
+		"skipEvent":                  on(h.Ops.skipEvent),
+		"skipEvents":                 on(h.Bulk.skipEvents),
+		"skipSagaStep":               on(h.Ops.skipSagaStep),
+		"succeedCommand":             on(h.Ops.succeedCommand),
+		"succeedCommands":            on(h.Bulk.succeedCommands),
+		"summarizeCommands":          on(h.Ops.summarizeCommands),
+		"summarizeEvents":            on(h.Ops.summarizeEvents),
+		"testNotificationRule":       on(h.Ops.testNotificationRule),
+		"trace":                      on(h.Trace.traceAnyForm),
+		"updateNotificationRule":     on(h.Ops.updateNotificationRule),
+		"updateWebhookEndpoint":      on(h.Webhooks.updateWebhookEndpoint),
 	})
 }

@@ -3,6 +3,8 @@ package admin
 import (
 	"context"
 	"time"
+
+	"jetmesh/mesh"
 )
 
 // slowNATSWait bounds the optional parts of a response while NATS is known to be slow.
@@ -19,12 +21,12 @@ func (s *sight) current(servers ...string) bool {
 }
 
 // optionalNATS bounds the NATS requests of an operation that can answer from Postgres alone, and leaves time for Postgres.
-func (s *service) optionalNATS(ctx context.Context) (context.Context, context.CancelFunc) {
+func (l *lookout) optionalNATS(ctx context.Context, m *mesh.Mesh) (context.Context, context.CancelFunc) {
 	wait := timeLeft(ctx) * 2 / 3
 	switch {
-	case !s.Mesh.Conn().IsConnected():
+	case !m.Conn().IsConnected():
 		wait = 0
-	case s.lookout != nil && !s.lookout.answered(natsServer):
+	case l != nil && !l.answered(natsServer):
 		wait = min(wait, slowNATSWait)
 	}
 	return context.WithTimeout(ctx, wait)
@@ -35,12 +37,4 @@ func (l *lookout) answered(server string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.seen.current(server)
-}
-
-// timeLeft is the time until a request's deadline. An operation that is called without HTTP may have none.
-func timeLeft(ctx context.Context) time.Duration {
-	if deadline, ok := ctx.Deadline(); ok {
-		return time.Until(deadline)
-	}
-	return time.Minute
 }

@@ -20,13 +20,13 @@ func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {
 		}
 	}
 	deathsOf := func(o *jobsOutbox) *sagaDeaths {
-		return &sagaDeaths{o.Sagas, o.Notifier, o.Jobs.bucket, o.Jobs.own, o.Log}
+		return newSagaDeaths(o.deps, o.Log)
 	}
 	must(deathsOf(original).look(ctx))
-	id, err := original.Jobs.own.read(ctx)
+	id, err := original.Outbox.read(ctx)
 	must(err)
 	original.stopRelay()
-	copied, m := newJobsOutbox(t, original.Copy()), original.service.Mesh
+	copied, m := newJobsOutbox(t, original.Copy()), original.deps.Mesh
 
 	later := meshtest.Event("crm")
 	later.ID, later.Source, later.AggregateID = uuid.NewString(), id.Source, "later"

@@ -1,14 +1,12 @@
 package admin
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"mime"
 	"strings"
 	"unicode/utf8"
 
-	"jetmesh/admin/internal/rawjson"
 	"jetmesh/mesh"
 )
 
@@ -38,18 +36,4 @@ func showPayload(payload []byte, contentType string) (raw json.RawMessage, base6
 		return payload, ""
 	}
 	return nil, base64.StdEncoding.EncodeToString(payload)
-}
-
-// encodeResponse leaves payloads byte for byte. Other raw JSON, such as an event type's example, may need [validUTF8].
-func encodeResponse(v any) ([]byte, error) {
-	body, err := rawjson.Marshal(v)
-	return validUTF8(body), err
-}
-
-// validUTF8 replaces invalid bytes, as encoding/json does in strings.
-func validUTF8(body []byte) []byte {
-	if utf8.Valid(body) {
-		return body
-	}
-	return bytes.ToValidUTF8(body, []byte(string(utf8.RuneError)))
 }

@@ -64,7 +64,7 @@ func sends(ctx context.Context, consumers []string) error {
 }
 
 // hidden is the permission without which the actor sees no more than the state of a record; "" if it sees all.
-func (a Actor) hidden(view, consumer string) string {
+func (a caller) hidden(view, consumer string) string {
 	switch {
 	case !a.may(view):
 		return view
@@ -75,7 +75,7 @@ func (a Actor) hidden(view, consumer string) string {
 }
 
 // shown strips the fields that the token may not view, since an action responds with its record.
-func (a Actor) shown(body any) any {
+func (a caller) shown(body any) any {
 	switch b := body.(type) {
 	case client.EventDetail:
 		a.showEvent(&b)
@@ -121,20 +121,55 @@ func (a Actor) shown(body any) any {
 	return body
 }
 
-func (a Actor) showEvent(d *client.EventDetail) {
+func (a caller) showEvent(d *client.EventDetail) {
 	if d.Withheld = a.hidden(viewEvents, d.Consumer); d.Withheld != "" {
 		d.Payload, d.PayloadBase64, d.Headers, d.Attempts, d.Records, d.ErrorMessage = nil, "", nil, nil, nil, ""
 	}
 }
 
-func (a Actor) showCommand(d *client.CommandDetail) {
+func (a caller) showCommand(d *client.CommandDetail) {
 	if d.Withheld = a.hidden(viewCommands, ""); d.Withheld != "" {
 		d.Payload, d.PayloadBase64, d.Headers, d.Attempts, d.ErrorMessage = nil, "", nil, nil, ""
 	}
 }
 
-func (a Actor) showDeadLetter(d *client.DeadLetter) {
+func (a caller) showDeadLetter(d *client.DeadLetter) {
 	if d.Withheld = a.hidden(viewDeadLetters, d.Consumer); d.Withheld != "" {
 		d.Payload, d.PayloadBase64, d.Headers, d.Attempts, d.ErrorMessage = nil, "", nil, nil, ""
+	}
+}
+
+// showGroup removes the real errors that the token may not read.
+func (a caller) showGroup(g *client.FailureGroup) {
+	if a.hidden(viewEvents, g.Consumer) == "" {
+		return
+	}
+	g.SampleError = ""
+	variants := orZero(g.Variants)
+	for i := range variants {
+		variants[i].SampleError = ""
+	}
+}
+
+// unsearched is the consumer whose errors the token may not read, or "". A search would reveal them by its hits.
+func unsearched(ctx context.Context) string {
+	if actorOf(ctx).may(viewCommands) {
+		return ""
+	}
+	return command.BridgeConsumer
+}
+
+// maySearch refuses a bulk action's search to a token that may act on records, but not view them.
+func maySearch(ctx context.Context, text, view string) error {
+	if text != "" && !actorOf(ctx).may(view) {
+		return lacks(view)
+	}
+	return nil
+}
+
+// showEndpoint hides from a tenant who else changed an endpoint: it may have been an operator.
+func (a caller) showEndpoint(e *client.WebhookEndpoint) {
+	if a.token != nil && a.token.Tenant != nil && e.UpdatedBy != a.Name {
+		e.UpdatedBy = ""
 	}
 }

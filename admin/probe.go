@@ -25,13 +25,13 @@ type probe struct {
 	running, silent atomic.Bool
 }
 
-func newProbes(s *service) map[string]*probe {
-	return map[string]*probe{postgresServer: {ask: s.DB.Ping}, natsServer: {ask: s.pingJetStream}}
+func (l *lookout) newProbes() map[string]*probe {
+	return map[string]*probe{postgresServer: {ask: l.DB.Ping}, natsServer: {ask: l.pingJetStream}}
 }
 
 // pingJetStream goes around the JetStream client, whose requests time out before probeTimeout.
-func (s *service) pingJetStream(ctx context.Context) error {
-	msg, err := s.Mesh.Conn().RequestWithContext(ctx, jetstream.DefaultAPIPrefix+"INFO", nil)
+func (l *lookout) pingJetStream(ctx context.Context) error {
+	msg, err := l.Mesh.Conn().RequestWithContext(ctx, jetstream.DefaultAPIPrefix+"INFO", nil)
 	if err != nil {
 		return err
 	}
@@ -82,15 +82,6 @@ func (s *sight) serverState(name string) client.ServerState {
 	since, away := s.away[name]
 	slowSince, slow := s.slow[name]
 	return client.ServerState{Name: client.ServerStateName(name), Answers: !away && !s.at.IsZero(), Slow: slow, Since: cmp.Or(since, slowSince), AsOf: s.asOf[name]}
-}
-
-// noteSlow replaces a verdict that nothing needs an operator: old figures cannot show that.
-func noteSlow(o *client.Overview) {
-	for _, server := range o.Servers {
-		if server.Slow && (o.State == "ok" || o.State == "retrying") {
-			o.State, o.Verdict = "retrying", string(server.Name)+" is slow. Events may be delayed, and figures may be out of date."
-		}
-	}
 }
 
 // keep returns a function that stores a question's result unless it failed, so that the last known data stays.

@@ -29,7 +29,7 @@ const (
 // rates are the subscriptions' counts for each minute of the last hours. One admin server of a mesh writes each minute, all remember
 // them. Each outbox also stores the number of its last event.
 type rates struct {
-	s   *service
+	s   *deps
 	log zerolog.Logger
 
 	mu      sync.Mutex
@@ -51,6 +51,10 @@ type minute struct {
 // counters of a subscription: messages answered since its durable was made, events that have failed, messages that wait.
 type counters [3]int64
 
+func newRates(d *deps, log zerolog.Logger) *rates {
+	return &rates{s: d, log: log, minutes: map[int64]minute{}, lastSeq: map[int64]map[string]int64{}}
+}
+
 // take writes the minute that has ended, unless another server was faster.
 func (r *rates) take(ctx context.Context, seen *sight) {
 	at := seen.at.Unix() / 60
@@ -63,7 +67,7 @@ func (r *rates) take(ctx context.Context, seen *sight) {
 	if err := (readcommitted.DB{Pool: r.s.DB}).QueryRow(ctx, r.s.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&m.Written); err != nil {
 		return // told by the next look
 	}
-	own, err := r.s.Jobs.own.read(ctx)
+	own, err := r.s.Outbox.read(ctx)
 	if err != nil {
 		return
 	}
@@ -142,10 +146,10 @@ func (r *rates) writtenIn(at int64, own *outboxID) int {
 }
 
 // listRates answers the operation.
-func (s *service) listRates(ctx context.Context, r in[client.ListRatesParams, none]) (out, error) {
+func (s *overviewHandlers) listRates(ctx context.Context, r in[client.ListRatesParams, none]) (out, error) {
 	s.rates.mu.Lock()
 	defer s.rates.mu.Unlock()
-	own := s.Jobs.own.last.Load() // as of the last minute, so that the answer needs no database
+	own := s.Outbox.last.Load() // as of the last minute, so that the answer needs no database
 	list := client.RateList{Items: []client.Rate{}}
 	first := time.Now().Unix()/60 - int64(cmp.Or(r.Params.Minutes, 60))
 	for _, at := range slices.Sorted(maps.Keys(s.rates.minutes)) {

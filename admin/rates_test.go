@@ -4,25 +4,32 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"jetmesh/admin/client"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 )
 
-func TestRatesAreDifferencesOfMinutes(t *testing.T) {
-	t.Parallel()
-	env := meshtest.New(t)
+// newRateHandlers returns handlers that can record and list rates, and nothing else.
+func newRateHandlers(t *testing.T, env *meshtest.Env) *overviewHandlers {
+	t.Helper()
 	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, err := New(Config{DB: env.Pool, Mesh: m, Logger: zerolog.Nop()})
-	if err != nil {
-		t.Fatal(err)
+	d := &deps{
+		DB: env.Pool, Schema: outbox.DefaultSchema, Outbox: newOwnOutbox(env.Pool, outbox.DefaultSchema),
+		Mesh: m, Failures: mesh.NewView(m), bucket: newBucket(m),
 	}
-	r := a.service.rates
+	return &overviewHandlers{deps: d, rates: newRates(d, env.Log)}
+}
+
+func TestRatesAreDifferencesOfMinutes(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := newRateHandlers(t, env)
+	r := s.rates
 	env.Run("rates", r.run)
 	begin := time.Now().Add(-5 * time.Minute)
 	for i, answered := range []uint64{100, 160, 10} { // the durable was made again in the third one
@@ -34,7 +41,7 @@ func TestRatesAreDifferencesOfMinutes(t *testing.T) {
 		env.Write(meshtest.Event("mail"), meshtest.Event("mail"))
 	}
 	list := func(subscription string) []client.Rate {
-		done, err := a.service.listRates(t.Context(), in[client.ListRatesParams, none]{Params: client.ListRatesParams{Subscription: subscription}})
+		done, err := s.listRates(t.Context(), in[client.ListRatesParams, none]{Params: client.ListRatesParams{Subscription: subscription}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,5 +53,26 @@ func TestRatesAreDifferencesOfMinutes(t *testing.T) {
 	}
 	if mail := list("mail"); mail[0].Handled != 60 || mail[0].Written != 0 || mail[1].Handled != 0 {
 		t.Errorf("mail has %+v", mail)
+	}
+}
+
+func TestRatesCountTheEventsOfTheOwnOutbox(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	envs := []*meshtest.Env{env, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), env.NC)}
+	begin := time.Now().Add(-5 * time.Minute)
+	for n, env := range envs {
+		s := newRateHandlers(t, env)
+		env.Run("rates", s.rates.run)
+		for i := range 2 {
+			s.rates.take(t.Context(), &sight{at: begin.Add(time.Duration(i) * time.Minute)})
+			for range n + 1 {
+				env.Write(meshtest.Event("mail"))
+			}
+		}
+		meshtest.Await(t, "the outbox's own rate", func() bool {
+			done, err := s.listRates(t.Context(), in[client.ListRatesParams, none]{})
+			return err == nil && len(done.Body.(client.RateList).Items) == 1 && done.Body.(client.RateList).Items[0].Written == n+1
+		})
 	}
 }

@@ -14,7 +14,7 @@ import (
 // of those that follow in one entry a minute. When many addresses go on for long there is one entry a minute for all: a year of that
 // takes half of the log.
 type refusals struct {
-	audit *Audit
+	audit *auditLog
 	pace  *rate.Limiter // of entries
 
 	mu sync.Mutex
@@ -32,7 +32,7 @@ const (
 	refusalsMost  = 1000 // addresses that are known
 )
 
-func newRefusals(audit *Audit) *refusals {
+func newRefusals(audit *auditLog) *refusals {
 	return &refusals{audit: audit, pace: rate.NewLimiter(rate.Every(refusalsEvery), refusalsBurst), by: map[string]*unknownCaller{}}
 }
 
@@ -112,4 +112,11 @@ func (r *refusals) summarize(ctx context.Context) {
 			return // logged in a minute instead
 		}
 	}
+}
+
+// addresses returns how many addresses are being counted.
+func (r *refusals) addresses() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.by)
 }

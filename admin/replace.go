@@ -14,7 +14,7 @@ import (
 const skipEvents = "outbox:event:skip"
 
 // replaceEvent answers the operation.
-func (s *service) replaceEvent(ctx context.Context, r in[client.ReplaceEventParams, client.EventEdit]) (out, error) {
+func (s *opsHandlers) replaceEvent(ctx context.Context, r in[client.ReplaceEventParams, client.EventEdit]) (out, error) {
 	actor, b := actorOf(ctx), r.Body
 	if !actor.may(skipEvents) {
 		return out{}, lacks(skipEvents)

@@ -30,6 +30,10 @@ type sagaDeaths struct {
 	log      zerolog.Logger
 }
 
+func newSagaDeaths(d *deps, log zerolog.Logger) *sagaDeaths {
+	return &sagaDeaths{d.Sagas, d.Notifier, newBucket(d.Mesh), d.Outbox, log}
+}
+
 const (
 	// deathsKey, followed by an outbox's id, holds up to when its deaths were reported. The bare key is shared by all outboxes:
 	// older servers use it, and an outbox without a key of its own begins there.

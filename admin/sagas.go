@@ -8,7 +8,7 @@ import (
 )
 
 // listSagas answers the operation.
-func (s *service) listSagas(ctx context.Context, r in[client.ListSagasParams, none]) (out, error) {
+func (s *opsHandlers) listSagas(ctx context.Context, r in[client.ListSagasParams, none]) (out, error) {
 	p := r.Params
 	page, err := s.Sagas.List(ctx, saga.Filter{Outcome: string(p.Outcome), Name: p.Name, TraceID: p.TraceId, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo}, p.Limit, p.Cursor)
 	if err != nil {
@@ -22,7 +22,7 @@ func (s *service) listSagas(ctx context.Context, r in[client.ListSagasParams, no
 }
 
 // getSaga answers the operation.
-func (s *service) getSaga(ctx context.Context, r in[none, none]) (out, error) {
+func (s *opsHandlers) getSaga(ctx context.Context, r in[none, none]) (out, error) {
 	d, err := s.Sagas.Get(ctx, r.Id)
 	if err != nil {
 		return out{}, err
@@ -31,7 +31,7 @@ func (s *service) getSaga(ctx context.Context, r in[none, none]) (out, error) {
 }
 
 // sagaDecision builds an operator's decision, if the saga is still at the version in If-Match.
-func (s *service) sagaDecision(ctx context.Context, id, ifMatch, reason string) (saga.Decision, error) {
+func (s *opsHandlers) sagaDecision(ctx context.Context, id, ifMatch, reason string) (saga.Decision, error) {
 	d := saga.Decision{By: actorOf(ctx).Name, Reason: reason}
 	if ifMatch == "" {
 		return d, nil
@@ -45,7 +45,7 @@ func (s *service) sagaDecision(ctx context.Context, id, ifMatch, reason string) 
 }
 
 // replaySaga answers the operation.
-func (s *service) replaySaga(ctx context.Context, r in[client.ReplaySagaParams, client.Action]) (out, error) {
+func (s *opsHandlers) replaySaga(ctx context.Context, r in[client.ReplaySagaParams, client.Action]) (out, error) {
 	decision, err := s.sagaDecision(ctx, r.Id, r.Params.IfMatch, r.Body.Reason)
 	if err != nil {
 		return out{}, err
@@ -58,7 +58,7 @@ func (s *service) replaySaga(ctx context.Context, r in[client.ReplaySagaParams, 
 }
 
 // skipSagaStep answers the operation.
-func (s *service) skipSagaStep(ctx context.Context, r in[client.SkipSagaStepParams, client.SagaSkipStep]) (out, error) {
+func (s *opsHandlers) skipSagaStep(ctx context.Context, r in[client.SkipSagaStepParams, client.SagaSkipStep]) (out, error) {
 	decision, err := s.sagaDecision(ctx, r.Id, r.Params.IfMatch, r.Body.Reason)
 	if err != nil {
 		return out{}, err

@@ -7,7 +7,7 @@ import (
 	"jetmesh/outbox"
 )
 
-func (s *service) listScheduledEvents(ctx context.Context, r in[client.ListScheduledEventsParams, none]) (out, error) {
+func (s *opsHandlers) listScheduledEvents(ctx context.Context, r in[client.ListScheduledEventsParams, none]) (out, error) {
 	p := r.Params
 	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: p.Id, Consumer: p.Consumer, Type: p.EventType, AggregateID: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey}, p.Limit, p.Cursor)
@@ -18,7 +18,7 @@ func (s *service) listScheduledEvents(ctx context.Context, r in[client.ListSched
 	return out{Body: answer}, err
 }
 
-func (s *service) moveScheduledEvent(ctx context.Context, r in[client.MoveScheduledEventParams, client.MoveAction]) (out, error) {
+func (s *opsHandlers) moveScheduledEvent(ctx context.Context, r in[client.MoveScheduledEventParams, client.MoveAction]) (out, error) {
 	e, err := s.scheduledEvent(ctx, r.Id)
 	if err != nil {
 		return out{}, err
@@ -27,7 +27,7 @@ func (s *service) moveScheduledEvent(ctx context.Context, r in[client.MoveSchedu
 	return out{Body: e}, s.Schema.Reschedule(ctx, s.DB, e.Id, e.NotBefore)
 }
 
-func (s *service) cancelScheduledEvent(ctx context.Context, r in[client.CancelScheduledEventParams, client.Action]) (out, error) {
+func (s *opsHandlers) cancelScheduledEvent(ctx context.Context, r in[client.CancelScheduledEventParams, client.Action]) (out, error) {
 	e, err := s.scheduledEvent(ctx, r.Id)
 	if err != nil {
 		return out{}, err
@@ -37,7 +37,7 @@ func (s *service) cancelScheduledEvent(ctx context.Context, r in[client.CancelSc
 }
 
 // scheduledEvent reads an event that the token may decide about.
-func (s *service) scheduledEvent(ctx context.Context, id string) (client.Event, error) {
+func (s *opsHandlers) scheduledEvent(ctx context.Context, id string) (client.Event, error) {
 	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: id}, 1, "")
 	if err != nil {
 		return client.Event{}, err

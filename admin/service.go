@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -15,7 +16,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// A Service holds the operations' dependencies.
+// A Service holds the dependencies of the API's operations. [New] fills it in.
 type Service struct {
 	DB          *pgxpool.Pool
 	Schema      outbox.Schema
@@ -37,22 +38,47 @@ type Service struct {
 	WebhookClient  webhook.ClientConfig // for tests of endpoints
 }
 
-// service has a method for each operation of openapi.yaml. They return plain errors, which problemOf turns into answers; the caller
-// is [actorOf] their context, and that context ends with the request's time. They are safe for concurrent use.
-type service struct {
-	*Service
-
-	// The following fields are unset when an operation is called without HTTP.
-	console consoleSettings
-	bucket  bucket
-	lookout *lookout
-	rates   *rates
-	checkup *checkup
+func newService(cfg Config, notifier *notify.Notifier, copies *backup.Backup) *Service {
+	s := &Service{
+		DB: cfg.DB, Schema: cfg.Schema, Mesh: cfg.Mesh,
+		Operator: outbox.Operator{DB: cfg.DB, Mesh: cfg.Mesh, Schema: cfg.Schema}, Sagas: saga.Operator{DB: cfg.DB, Schema: cfg.Schema},
+		Failures: cfg.Notify.Failures, Commands: command.Commands{Mesh: cfg.Mesh, Retention: cfg.CommandRetention}, CommandView: cfg.Notify.Commands,
+		Audit: NewAudit(cfg.Mesh), Tokens: NewTokens(cfg.Mesh, cfg.Logger), Now: time.Now, Notifier: notifier, Backup: copies,
+		Endpoints: endpoints.NewRegistry(cfg.Mesh), EndpointStates: webhook.NewStates(cfg.Mesh), WebhookClient: cfg.Webhooks,
+	}
+	s.Tokens.Backup = copies
+	s.Jobs = &Jobs{newJobs(cfg.Mesh, s.Operator, s.Commands, s.Tokens.store, cfg.Logger)}
+	return s
 }
 
-// consoleSettings are the server's settings that the console needs.
-type consoleSettings struct {
-	URL, TraceURL, RunbookURL string
-	HiddenFields              []string
-	Environment               string
+// Jobs runs bulk actions. A job's targets are stored when the job is created, and [Jobs.Run] processes them. A job
+// belongs to the outbox of the process that created it, unless its kind needs no database. Any number of processes may
+// run an outbox's jobs: one process holds each job, and another takes over when its lease expires. Targets that a
+// killed process had finished are not processed again.
+type Jobs struct{ runner *jobRunner }
+
+// Run processes jobs until ctx ends. It then finishes the current step and releases its jobs. It keeps running through
+// outages of Postgres and NATS.
+func (j *Jobs) Run(ctx context.Context) error { return j.runner.Run(ctx) }
+
+// deps converts the Service for the handlers. Now and WebhookClient are read on each use, so that a program can change
+// them at any time.
+func (s *Service) deps() *deps {
+	d := &deps{
+		DB: s.DB, Schema: s.Schema, Mesh: s.Mesh, Operator: s.Operator, Sagas: s.Sagas, Failures: s.Failures,
+		Commands: s.Commands, CommandView: s.CommandView, Notifier: s.Notifier, Backup: s.Backup,
+		Endpoints: s.Endpoints, EndpointStates: s.EndpointStates,
+		Now:           func() time.Time { return s.Now() },
+		WebhookClient: func() webhook.ClientConfig { return s.WebhookClient },
+	}
+	if s.Jobs != nil && s.Jobs.runner != nil {
+		d.Jobs, d.Outbox = s.Jobs.runner, s.Jobs.runner.own
+	}
+	if s.Audit != nil {
+		d.Audit = s.Audit.log
+	}
+	if s.Tokens != nil {
+		d.Tokens = s.Tokens.store
+	}
+	return d
 }

@@ -12,8 +12,8 @@ import (
 const sessionCookie = "jetmesh_session"
 
 // createSession answers the operation.
-func (s *service) createSession(ctx context.Context, r in[none, none]) (out, error) {
-	done, err := s.getMe(ctx, r)
+func (h apiHandlers) createSession(ctx context.Context, r in[none, none]) (out, error) {
+	done, err := h.Ops.getMe(ctx, r)
 	if who := actorOf(ctx); err == nil && who.token != nil {
 		done.Cookie = &fiber.Cookie{Name: sessionCookie, Value: who.secret, Expires: who.token.ExpiresAt}
 	}
@@ -21,8 +21,8 @@ func (s *service) createSession(ctx context.Context, r in[none, none]) (out, err
 }
 
 // deleteSession answers the operation.
-func (s *service) deleteSession(ctx context.Context, r in[none, none]) (out, error) {
-	done, err := s.getMe(ctx, r)
+func (h apiHandlers) deleteSession(ctx context.Context, r in[none, none]) (out, error) {
+	done, err := h.Ops.getMe(ctx, r)
 	done.Cookie = &fiber.Cookie{Name: sessionCookie, Expires: time.Unix(1, 0)}
 	return done, err
 }
@@ -30,17 +30,28 @@ func (s *service) deleteSession(ctx context.Context, r in[none, none]) (out, err
 // setCookie keeps a cookie from scripts, from other sites, and from connections without TLS if this one has it.
 func (x *exchange) setCookie(c *fiber.Cookie) {
 	c.Path, c.HTTPOnly, c.SameSite = "/", true, fiber.CookieSameSiteStrictMode
-	c.Secure = x.c.Protocol() == "https" || x.fromProxy() && x.c.Get(fiber.HeaderXForwardedProto) == "https" || strings.HasPrefix(x.a.cfg.ConsoleURL, "https:")
+	c.Secure = x.c.Protocol() == "https" || x.fromProxy() && x.c.Get(fiber.HeaderXForwardedProto) == "https" || strings.HasPrefix(x.s.deps.console.URL, "https:")
 	x.c.Cookie(c)
 }
 
 // fromProxy reports whether a trusted proxy sends the request.
 func (x *exchange) fromProxy() bool {
 	remote := x.c.Context().RemoteIP()
-	for _, network := range x.a.proxies {
+	for _, network := range x.s.cfg.TrustedProxies {
 		if network.Contains(remote) {
 			return true
 		}
 	}
 	return false
+}
+
+// session logs in or out.
+func (x *exchange) session(ctx context.Context) error {
+	if err := x.perform(ctx); err != nil {
+		return err
+	}
+	if state := x.s.logins.record(ctx, x.entry(outcomeOK, x.c.Response().StatusCode(), "")); state != "" {
+		x.c.Set(headerAudit, state)
+	}
+	return nil
 }

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"bytes"
-	_ "embed"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -12,9 +11,6 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v3"
 )
-
-//go:embed openapi.yaml
-var openapiYAML []byte
 
 // A spec is the parsed openapi.yaml: each operation's permission and request schemas.
 type spec struct {
@@ -72,9 +68,9 @@ const anyToken = "any"
 
 const specURL = "mem:///openapi.json"
 
-func loadSpec() (*spec, error) {
+func loadSpec(document []byte) (*spec, error) {
 	var tree any
-	if err := yaml.Unmarshal(openapiYAML, &tree); err != nil {
+	if err := yaml.Unmarshal(document, &tree); err != nil {
 		return nil, fmt.Errorf("admin: read openapi.yaml: %w", err)
 	}
 	text, err := json.Marshal(tree)

@@ -13,7 +13,7 @@ import (
 )
 
 // addDetails adds what the list of subscriptions leaves out, and the counts.
-func (s *service) addDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, processes []roster.Process) (err error) {
+func (s *opsHandlers) addDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, processes []roster.Process) (err error) {
 	t := s.currentTally(ctx)
 	blocked := t.blocked[sub.Name]
 	if state.Durable != nil && state.Durable.Ordered {
@@ -37,7 +37,7 @@ func (s *service) addDetails(ctx context.Context, sub *client.Subscription, stat
 	return err
 }
 
-func (s *service) passedOver(ctx context.Context, tap *mesh.SubscriptionState, processes []roster.Process) (list []client.PassedOverType, err error) {
+func (s *opsHandlers) passedOver(ctx context.Context, tap *mesh.SubscriptionState, processes []roster.Process) (list []client.PassedOverType, err error) {
 	var types taptypes.Types
 	if _, _, err := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FloorsBucket()).Load(ctx, taptypes.Key(tap.Name), &types); err != nil {
 		return nil, err
@@ -52,4 +52,34 @@ func (s *service) passedOver(ctx context.Context, tap *mesh.SubscriptionState, p
 		return cmp.Or(cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.EventType, b.EventType))
 	})
 	return slices.Compact(list), nil // a type has a span for each outbox
+}
+
+// How many blocked aggregates a subscription names.
+const (
+	maxBlockedInList   = 100
+	maxBlockedInDetail = 1000
+)
+
+func blockedKeys(blocked []mesh.BlockedKey, limit int) (keys []string) {
+	for i := range min(len(blocked), limit) {
+		keys = append(keys, blocked[i].AggregateType+"/"+blocked[i].AggregateID)
+	}
+	return keys
+}
+
+func blockedAggregates(blocked []mesh.BlockedKey) (list []client.BlockedAggregate) {
+	for i := range min(len(blocked), maxBlockedInDetail) {
+		b := &blocked[i]
+		list = append(list, client.BlockedAggregate{AggregateType: b.AggregateType, AggregateId: b.AggregateID, EventId: b.Head.EventID, Since: b.Since.UTC(), Blocked: max(b.Followers, 0)})
+	}
+	return list
+}
+
+// currentTally may wait for the lookout, see [lookout.now].
+func (s *opsHandlers) currentTally(ctx context.Context) *tally {
+	var seen sight
+	if s.snapshots != nil {
+		seen = s.snapshots.now(ctx)
+	}
+	return seen.tally(s.Failures)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // listSubscriptions answers the operation.
-func (s *service) listSubscriptions(ctx context.Context, _ in[none, none]) (out, error) {
+func (s *opsHandlers) listSubscriptions(ctx context.Context, _ in[none, none]) (out, error) {
 	list, err := s.Mesh.Subscriptions(ctx)
 	if err != nil {
 		return out{}, err
@@ -38,7 +38,7 @@ func (s *service) listSubscriptions(ctx context.Context, _ in[none, none]) (out,
 }
 
 // getSubscription answers the operation.
-func (s *service) getSubscription(ctx context.Context, r in[none, none]) (out, error) {
+func (s *opsHandlers) getSubscription(ctx context.Context, r in[none, none]) (out, error) {
 	state, err := s.Mesh.Engine(sibling.Only).Destination(ctx, r.Name)
 	if err != nil {
 		return out{}, err
@@ -60,12 +60,12 @@ func (s *service) getSubscription(ctx context.Context, r in[none, none]) (out, e
 }
 
 // nameEndpoints gives the taps of webhook endpoints the names that people gave those.
-func (s *service) nameEndpoints(ctx context.Context, subs []client.Subscription) {
-	if s.lookout == nil || !actorOf(ctx).may(viewEndpoints) {
+func (s *opsHandlers) nameEndpoints(ctx context.Context, subs []client.Subscription) {
+	if s.snapshots == nil || !actorOf(ctx).may(viewEndpoints) {
 		return
 	}
 	names := map[string]string{}
-	for _, e := range s.lookout.now(ctx).endpoints {
+	for _, e := range s.snapshots.now(ctx).endpoints {
 		names[e.Subscription] = e.Name
 	}
 	for i := range subs {
@@ -74,7 +74,7 @@ func (s *service) nameEndpoints(ctx context.Context, subs []client.Subscription)
 }
 
 // pauseSubscription answers the operation.
-func (s *service) pauseSubscription(ctx context.Context, r in[client.PauseSubscriptionParams, client.PauseAction]) (out, error) {
+func (s *opsHandlers) pauseSubscription(ctx context.Context, r in[client.PauseSubscriptionParams, client.PauseAction]) (out, error) {
 	state, err := s.Mesh.PauseSubscription(ctx, r.Name, r.Body.Until)
 	if err != nil {
 		return out{}, err
@@ -83,7 +83,7 @@ func (s *service) pauseSubscription(ctx context.Context, r in[client.PauseSubscr
 }
 
 // resumeSubscription answers the operation.
-func (s *service) resumeSubscription(ctx context.Context, r in[client.ResumeSubscriptionParams, client.Action]) (out, error) {
+func (s *opsHandlers) resumeSubscription(ctx context.Context, r in[client.ResumeSubscriptionParams, client.Action]) (out, error) {
 	state, err := s.Mesh.ResumeSubscription(ctx, r.Name)
 	if err != nil {
 		return out{}, err

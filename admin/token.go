@@ -24,51 +24,39 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Token grants access to the API. Only the SHA-256 of its secret is stored, which is safe because the secret has 130 random bits.
-type Token struct {
-	ID          string    `json:"id"`
-	Name        string    `json:"name"`
-	Permissions []string  `json:"permissions"` // as in openapi.yaml; "*" is all
-	CreatedAt   time.Time `json:"createdAt"`
-	ExpiresAt   time.Time `json:"expiresAt,omitzero"` // zero: never
-	RevokedAt   time.Time `json:"revokedAt,omitzero"`
-	LastUsedAt  time.Time `json:"lastUsedAt,omitzero"` // to the minute; zero: never
-	Tenant      *Tenant   `json:"tenant,omitempty"`    // nil: it is an operator's
-	SecretHash  string    `json:"secretHash,omitempty"`
+// A storedToken grants access to the API. Only the SHA-256 of its secret is stored, which is safe because the secret has 130 random bits.
+type storedToken struct {
+	ID          string       `json:"id"`
+	Name        string       `json:"name"`
+	Permissions []string     `json:"permissions"` // as in openapi.yaml; "*" is all
+	CreatedAt   time.Time    `json:"createdAt"`
+	ExpiresAt   time.Time    `json:"expiresAt,omitzero"` // zero: never
+	RevokedAt   time.Time    `json:"revokedAt,omitzero"`
+	LastUsedAt  time.Time    `json:"lastUsedAt,omitzero"` // to the minute; zero: never
+	Tenant      *tenantScope `json:"tenant,omitempty"`    // nil: it is an operator's
+	SecretHash  string       `json:"secretHash,omitempty"`
 }
 
 // May reports whether the token has a permission.
-func (t *Token) May(permission string) bool {
+func (t *storedToken) May(permission string) bool {
 	return permission == anyToken || slices.Contains(t.Permissions, permission) || slices.Contains(t.Permissions, "*")
 }
 
-// State is active, expired or revoked, at a time.
-func (t *Token) State(now time.Time) string {
-	switch {
-	case !t.RevokedAt.IsZero():
-		return "revoked"
-	case !t.valid(now):
-		return "expired"
-	}
-	return "active"
-}
-
 // valid reports whether the token is good at a time.
-func (t *Token) valid(now time.Time) bool {
+func (t *storedToken) valid(now time.Time) bool {
 	return t.RevokedAt.IsZero() && (t.ExpiresAt.IsZero() || now.Before(t.ExpiresAt))
 }
 
-// Tokens stores the API's tokens in the bucket mesh-admin. [Tokens.Run] caches them and watches for changes. While NATS is
+// tokenStore stores the API's tokens in the bucket mesh-admin. [Tokens.Run] caches them and watches for changes. While NATS is
 // unreachable, a token is valid if the cache or the copy in Postgres has it, and neither says that it is revoked. Methods are safe for concurrent use.
-type Tokens struct {
-	Backup *backup.Backup // has a copy of each token; nil: none is made. Set it before use
-
+type tokenStore struct {
+	backup func() *backup.Backup // returns nil if tokens are not copied to Postgres
 	bucket bucket
 	log    zerolog.Logger
 	now    func() time.Time
 
 	mu     sync.Mutex
-	known  map[string]*Token
+	known  map[string]*storedToken
 	loaded bool
 	used   map[string]time.Time // last uses that were noted, by id
 	uses   chan use
@@ -84,9 +72,9 @@ type use struct {
 	at time.Time
 }
 
-// NewTokens creates the store. Without Run it knows only the tokens that it looks up.
-func NewTokens(m *mesh.Mesh, log zerolog.Logger) *Tokens {
-	return &Tokens{bucket: newBucket(m), log: log, now: time.Now, known: map[string]*Token{}, copies: map[string]tokenCopy{}, used: map[string]time.Time{}, uses: make(chan use, 64), lookups: newFailedLoginLimit(20, 50, 4)}
+// newTokenStore creates the store. Without Run it knows only the tokens that it looks up.
+func newTokenStore(m *mesh.Mesh, log zerolog.Logger, copies func() *backup.Backup) *tokenStore {
+	return &tokenStore{backup: copies, bucket: newBucket(m), log: log, now: time.Now, known: map[string]*storedToken{}, copies: map[string]tokenCopy{}, used: map[string]time.Time{}, uses: make(chan use, 64), lookups: newFailedLoginLimit(20, 50, 4)}
 }
 
 const (
@@ -101,31 +89,14 @@ var (
 	tokenID   = regexp.MustCompile(`^[a-z0-9]{10}$`)
 )
 
-// Create stores a new token and returns its text, which is shown once and kept nowhere. name is 1 to 128 characters;
-// permissions are at least one of those of the API, or "*"; lifetime 0 means for ever.
-func (t *Tokens) Create(ctx context.Context, name string, permissions []string, lifetime time.Duration) (Token, string, error) {
-	all, err := Permissions()
-	if err != nil {
-		return Token{}, "", err
-	}
-	if len(permissions) == 0 {
-		return Token{}, "", &mesh.FieldError{Field: "permission", Reason: "is missing: give one or more of " + strings.Join(all, ", ") + ", or *"}
-	}
-	for _, p := range permissions {
-		if p != "*" && !slices.Contains(all, p) {
-			return Token{}, "", &mesh.FieldError{Field: "permission", Reason: fmt.Sprintf("%.80q is not a permission: choose from %s, and *", p, strings.Join(all, ", "))}
-		}
-	}
-	return t.create(ctx, Token{Name: name, Permissions: slices.Compact(slices.Sorted(slices.Values(permissions)))}, lifetime)
-}
-
-func (t *Tokens) create(ctx context.Context, token Token, lifetime time.Duration) (Token, string, error) {
+// create stores a new token and returns its text. The caller has checked the permissions.
+func (t *tokenStore) create(ctx context.Context, token storedToken, lifetime time.Duration) (storedToken, string, error) {
 	name := token.Name
 	if name == "" || len(name) > 128 || strings.ToValidUTF8(name, "") != name || strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-		return Token{}, "", &mesh.FieldError{Field: "name", Reason: "must be 1 to 128 bytes of text in one line"}
+		return storedToken{}, "", &mesh.FieldError{Field: "name", Reason: "must be 1 to 128 bytes of text in one line"}
 	}
 	if lifetime < 0 {
-		return Token{}, "", &mesh.FieldError{Field: "expires-in", Reason: "must not be negative"}
+		return storedToken{}, "", &mesh.FieldError{Field: "expires-in", Reason: "must not be negative"}
 	}
 	secret := rand.Text()
 	token.ID, token.CreatedAt, token.SecretHash = strings.ToLower(rand.Text()[:10]), t.now().UTC().Truncate(time.Second), hashSecret(secret)
@@ -134,12 +105,12 @@ func (t *Tokens) create(ctx context.Context, token Token, lifetime time.Duration
 	}
 	data, err := json.Marshal(token)
 	if err != nil {
-		return Token{}, "", fmt.Errorf("admin: encode token: %w", err)
+		return storedToken{}, "", fmt.Errorf("admin: encode token: %w", err)
 	}
 	if _, err := t.bucket.Put(ctx, tokenKey+token.ID, data, 0, 0); err != nil {
-		return Token{}, "", err
+		return storedToken{}, "", err
 	}
-	t.Backup.Save(ctx, backup.Token, token.ID)
+	t.backup().Save(ctx, backup.Token, token.ID)
 	token.SecretHash = ""
 	return token, tokenPrefix + token.ID + "_" + secret, nil
 }
@@ -150,8 +121,8 @@ func hashSecret(secret string) string {
 }
 
 // List reads all tokens, oldest first, without their secrets' hashes.
-func (t *Tokens) List(ctx context.Context) ([]Token, error) {
-	byID, used := map[string]*Token{}, map[string]time.Time{}
+func (t *tokenStore) List(ctx context.Context) ([]storedToken, error) {
+	byID, used := map[string]*storedToken{}, map[string]time.Time{}
 	err := t.bucket.All(ctx, tokenKey+"*", func(key string, data []byte, _ uint64) { takeToken(byID, key, data) })
 	if err != nil {
 		return nil, err
@@ -164,12 +135,12 @@ func (t *Tokens) List(ctx context.Context) ([]Token, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := make([]Token, 0, len(byID))
+	list := make([]storedToken, 0, len(byID))
 	for id, token := range byID {
 		token.SecretHash, token.LastUsedAt = "", used[id]
 		list = append(list, *token)
 	}
-	slices.SortFunc(list, func(a, b Token) int {
+	slices.SortFunc(list, func(a, b storedToken) int {
 		if n := a.CreatedAt.Compare(b.CreatedAt); n != 0 {
 			return n
 		}
@@ -180,27 +151,27 @@ func (t *Tokens) List(ctx context.Context) ([]Token, error) {
 
 // Revoke invalidates a token permanently. The token stays in the list. Its backup is revoked first, so that a restore cannot revive
 // it. An unreachable backup does not prevent the revocation. While NATS is unreachable, revoking the backup suffices.
-func (t *Tokens) Revoke(ctx context.Context, id string) (Token, error) {
+func (t *tokenStore) Revoke(ctx context.Context, id string) (storedToken, error) {
 	if !tokenID.MatchString(id) {
-		return Token{}, &mesh.FieldError{Field: "id", Reason: "must be 10 letters and digits, as `jetmesh token ls` shows: not the token itself"}
+		return storedToken{}, &mesh.FieldError{Field: "id", Reason: "must be 10 letters and digits, as `jetmesh token ls` shows: not the token itself"}
 	}
 	for range 5 {
 		data, revision, found, err := t.bucket.Get(ctx, tokenKey+id)
 		if err != nil {
 			return t.revokeCopy(ctx, id, err)
 		}
-		var token Token
+		var token storedToken
 		if !found || json.Unmarshal(data, &token) != nil {
-			return Token{}, fmt.Errorf("%w: token %s", errNotFound, id)
+			return storedToken{}, fmt.Errorf("%w: token %s", errNotFound, id)
 		}
 		revoked := !token.RevokedAt.IsZero()
 		if !revoked {
 			token.RevokedAt = t.now().UTC().Truncate(time.Second)
 			if data, err = json.Marshal(token); err != nil {
-				return Token{}, fmt.Errorf("admin: encode token: %w", err)
+				return storedToken{}, fmt.Errorf("admin: encode token: %w", err)
 			}
 		}
-		if err := t.Backup.Revoke(ctx, id, data); err != nil {
+		if err := t.backup().Revoke(ctx, id, data); err != nil {
 			t.log.Warn().Err(err).Str("token", id).Msg("token is revoked only in NATS until an admin server copies it to Postgres")
 		}
 		if !revoked {
@@ -211,12 +182,12 @@ func (t *Tokens) Revoke(ctx context.Context, id string) (Token, error) {
 		token.SecretHash = ""
 		return token, err
 	}
-	return Token{}, mesh.ErrConflict
+	return storedToken{}, mesh.ErrConflict
 }
 
-func takeToken(into map[string]*Token, key string, data []byte) {
+func takeToken(into map[string]*storedToken, key string, data []byte) {
 	id := strings.TrimPrefix(key, tokenKey)
-	token := new(Token)
+	token := new(storedToken)
 	if data == nil || json.Unmarshal(data, token) != nil || token.ID != id {
 		delete(into, id)
 		return
@@ -225,11 +196,11 @@ func takeToken(into map[string]*Token, key string, data []byte) {
 }
 
 // Run keeps the tokens in memory and notes their uses until ctx ends. Faults of NATS it waits out.
-func (t *Tokens) Run(ctx context.Context) error {
+func (t *tokenStore) Run(ctx context.Context) error {
 	var noting sync.WaitGroup
 	noting.Go(func() { t.noteUses(ctx) })
 	defer noting.Wait()
-	var reading map[string]*Token // until it holds them all
+	var reading map[string]*storedToken // until it holds them all
 	t.bucket.follow(ctx, tokenKey+"*", func(key string, data []byte) {
 		if reading != nil {
 			takeToken(reading, key, data)
@@ -240,7 +211,7 @@ func (t *Tokens) Run(ctx context.Context) error {
 		takeToken(t.known, key, data)
 	}, streamread.Follower{
 		Every: tokensEvery,
-		Begin: func() { reading = map[string]*Token{} },
+		Begin: func() { reading = map[string]*storedToken{} },
 		Current: func(streamread.Moment) {
 			t.mu.Lock()
 			defer t.mu.Unlock()
@@ -256,19 +227,26 @@ func (t *Tokens) Run(ctx context.Context) error {
 }
 
 // ready reports whether the tokens were read at least once.
-func (t *Tokens) ready() bool {
+func (t *tokenStore) ready() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.loaded
 }
 
+// knows reports whether the watch has delivered a token.
+func (t *tokenStore) knows(id string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.known[id] != nil
+}
+
 // nobody stands in for an unknown id, so that the comparison takes the same time.
-var nobody = &Token{SecretHash: hashSecret("")}
+var nobody = &storedToken{SecretHash: hashSecret("")}
 
 var errNoToken = errors.New("admin: the token is unknown, expired or revoked")
 
 // authenticate finds the token of a text. The error is errNoToken whatever is wrong with the text.
-func (t *Tokens) authenticate(ctx context.Context, text string) (*Token, error) {
+func (t *tokenStore) authenticate(ctx context.Context, text string) (*storedToken, error) {
 	parts := tokenText.FindStringSubmatch(text)
 	if parts == nil {
 		return nil, errNoToken
@@ -292,7 +270,7 @@ func (t *Tokens) authenticate(ctx context.Context, text string) (*Token, error) 
 var errTokensUnread = fmt.Errorf("%w: tokens were not read from NATS yet, and the copy in Postgres cannot confirm this one", errUnavailable)
 
 // revoked reports whether a token is known to be revoked.
-func (t *Tokens) revoked(id string) bool {
+func (t *tokenStore) revoked(id string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	token := t.known[id]
@@ -300,7 +278,7 @@ func (t *Tokens) revoked(id string) bool {
 }
 
 // find looks in memory, then in the bucket: the token may have been created a moment ago. Without NATS it asks Postgres.
-func (t *Tokens) find(ctx context.Context, id string) (*Token, error) {
+func (t *tokenStore) find(ctx context.Context, id string) (*storedToken, error) {
 	loaded := t.ready()
 	token := t.cached(ctx, id)
 	if token != nil {
@@ -331,7 +309,7 @@ func (t *Tokens) find(ctx context.Context, id string) (*Token, error) {
 	case !found:
 		return nil, nil
 	}
-	token = new(Token)
+	token = new(storedToken)
 	if json.Unmarshal(data, token) != nil || token.ID != id {
 		return nil, nil
 	}
@@ -339,7 +317,7 @@ func (t *Tokens) find(ctx context.Context, id string) (*Token, error) {
 }
 
 // use notes that a token was used, at most once a minute; when NATS is slow, not at all.
-func (t *Tokens) use(id string) {
+func (t *tokenStore) use(id string) {
 	now := t.now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -353,7 +331,7 @@ func (t *Tokens) use(id string) {
 	}
 }
 
-func (t *Tokens) noteUses(ctx context.Context) {
+func (t *tokenStore) noteUses(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -369,24 +347,3 @@ func (t *Tokens) noteUses(ctx context.Context) {
 		}
 	}
 }
-
-// Permissions are those of the API, as a token may have them, in order.
-func Permissions() ([]string, error) {
-	all, err := permissions()
-	return slices.Clone(all), err
-}
-
-var permissions = sync.OnceValues(func() ([]string, error) {
-	s, err := loadSpec()
-	if err != nil {
-		return nil, err
-	}
-	var all []string
-	for _, o := range s.operations {
-		if o.permission != anyToken {
-			all = append(all, o.permission)
-		}
-	}
-	slices.Sort(all)
-	return slices.Compact(all), nil
-})

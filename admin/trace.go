@@ -10,14 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
-	"github.com/nats-io/nats.go/jetstream"
-	"golang.org/x/sync/errgroup"
-
 	"jetmesh/admin/client"
-	"jetmesh/mesh"
+	"jetmesh/internal/input"
 	"jetmesh/outbox"
-	"jetmesh/saga/command"
 )
 
 // Limits of one trace. A trace that exceeds them is marked incomplete.
@@ -29,9 +24,15 @@ const (
 	traceAtOnce   = 16    // events that are asked for at once
 )
 
+// traceHandlers has the trace operation.
+type traceHandlers struct {
+	*deps
+	snapshots *lookout // nil when the operation is called without HTTP
+}
+
 // A tracer collects the history of one id.
 type tracer struct {
-	s  *service
+	s  *traceHandlers
 	id string
 	// nats ends before the request does, so that a slow NATS leaves time for Postgres.
 	nats context.Context
@@ -80,14 +81,14 @@ const (
 )
 
 // trace answers the operation. It names unavailable sources, and returns the rest.
-func (s *service) trace(ctx context.Context, r in[none, none]) (out, error) {
+func (s *traceHandlers) trace(ctx context.Context, r in[none, none]) (out, error) {
 	t := &tracer{s: s, id: r.Id, subjects: map[string]string{}, jobs: map[string]bool{}, failed: map[string]bool{}, writers: map[string]string{}, told: map[string]bool{}}
 	var cancel context.CancelFunc
-	t.nats, cancel = s.optionalNATS(ctx)
+	t.nats, cancel = s.snapshots.optionalNATS(ctx, s.Mesh)
 	defer cancel()
 	rows, err := t.rows(ctx)
-	if problem := t.lacks(err, "the outbox"); problem != nil {
-		return out{}, problem
+	if fatal := t.lacks(err, "the outbox"); fatal != nil {
+		return out{}, fatal
 	}
 	maySagas := t.may(ctx, viewSagas, "sagas")
 	if maySagas {
@@ -207,176 +208,12 @@ func (t *tracer) lacks(err error, what string) error {
 	return err
 }
 
-// rows finds events by any of their ids.
-func (t *tracer) rows(ctx context.Context) (rows []outbox.Row, err error) {
-	filters := []outbox.Filter{{AggregateID: t.id}, {TraceID: t.id}, {IdempotencyKey: t.id}}
-	for _, f := range filters {
-		page, err := t.s.Schema.List(ctx, t.s.DB, f, traceEvents, "")
-		if err != nil {
-			return nil, err
-		}
-		rows = append(rows, page.Items...)
-		if page.NextCursor != "" {
-			t.lack(fmt.Sprintf("events beyond the latest %d", traceEvents))
-		}
+// traceAnyForm looks for the text as it is first, since an aggregate id or a key may be a UUID in upper case.
+func (s *traceHandlers) traceAnyForm(ctx context.Context, r in[none, none]) (out, error) {
+	answer, err := s.trace(ctx, r)
+	if id := input.ID(r.Id); id != r.Id && errors.Is(err, errNotFound) {
+		r.Id = id
+		return s.trace(ctx, r)
 	}
-	ids, err := t.batched(t.nats)
-	if err != nil {
-		return nil, err
-	}
-	if id, err := uuid.Parse(t.id); err == nil && id.String() == t.id {
-		ids = append(ids, t.id)
-	}
-	for _, id := range ids {
-		row, _, err := t.s.Schema.Get(ctx, t.s.DB, id)
-		if err == nil {
-			rows = append(rows, row)
-		} else if !errors.Is(err, outbox.ErrNotFound) {
-			return nil, err
-		}
-	}
-	slices.SortFunc(rows, func(a, b outbox.Row) int { return cmp.Compare(b.Seq, a.Seq) })
-	rows = slices.CompactFunc(rows, func(a, b outbox.Row) bool { return a.Seq == b.Seq })
-	if !actorOf(ctx).may(viewCommands) { // on their way; that commands are missing is said elsewhere
-		rows = slices.DeleteFunc(rows, func(r outbox.Row) bool { return r.Consumer == command.BridgeConsumer })
-	}
-	return rows[:min(len(rows), traceEvents)], nil
-}
-
-// events adds each event's history.
-func (t *tracer) events(ctx context.Context, rows []outbox.Row) error {
-	if _, fresh := t.s.Failures.Of(""); len(rows) > 0 && fresh.Stale {
-		t.lack("the latest failure records and dead letters")
-	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(traceAtOnce)
-	for i := range rows {
-		g.Go(func() error { return t.event(ctx, &rows[i]) })
-	}
-	return g.Wait()
-}
-
-func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
-	var items []tracedItem
-	defer func() { t.add(items) }()
-	add := func(chain string, place [3]int, at time.Time, it traceItem) {
-		it.At, it.EventId = at.UTC(), r.ID
-		items = append(items, tracedItem{traceItem: it, chain: chain, place: place})
-	}
-	details := map[string]any{"consumer": r.Consumer, "eventType": r.Type, "aggregateType": r.AggregateType, "aggregateId": r.AggregateID, "traceId": r.TraceID, "status": r.Status}
-	if r.IdempotencyKey != "" {
-		details["idempotencyKey"] = r.IdempotencyKey
-	}
-	if r.Status == outbox.StatusFailed && r.NextRetryAt != nil {
-		details["nextRetryAt"] = r.NextRetryAt.UTC()
-	}
-	add("", [3]int{0, stepWritten}, r.CreatedAt, traceItem{Kind: "event", SagaId: t.writers[r.ID], Status: outbox.StatusPending, Details: details,
-		Summary: fmt.Sprintf("written: %s of %s %s to %s", r.Type, r.AggregateType, r.AggregateID, r.Consumer)})
-	if r.PublishedAt != nil {
-		add("", [3]int{0, stepPublished}, *r.PublishedAt, traceItem{Kind: "published", Status: outbox.StatusDispatching, Summary: "published"})
-	}
-	_, attempts, err := t.s.Schema.Get(ctx, t.s.DB, r.ID)
-	if errors.Is(err, outbox.ErrNotFound) {
-		return nil // purged meanwhile
-	}
-	if problem := t.lacks(err, "the delivery log"); problem != nil {
-		return problem
-	}
-	for _, a := range deliveryLog(r, attempts) {
-		add("", [3]int{a.Generation, stepAttempt, a.Attempt}, a.StartedAt, traceItem{Kind: "attempt", Status: a.Outcome,
-			Details: map[string]any{"generation": a.Generation, "attempt": a.Attempt, "instance": a.Instance, "durationMs": a.DurationMs},
-			Summary: fmt.Sprintf("attempt %d%s %s%s", a.Attempt, inGeneration(a.Generation), a.Outcome, because(a.ErrorCode, a.ErrorMessage))})
-	}
-	if r.SettledAt != nil && (r.Status == outbox.StatusDispatched || r.Status == outbox.StatusSkipped) {
-		it := traceItem{Kind: "settled", Status: r.Status, Summary: stateOfStatus(r.Status, false)}
-		if r.Unowned {
-			it.Summary, it.Details = "delivered to taps only: no owner has handled it", map[string]any{"unowned": true}
-		}
-		add("", [3]int{r.Generation, stepSettled}, *r.SettledAt, it)
-	}
-	t.found(r.ID, "event", "", r.RetryCount > 0)
-	records, _ := t.s.Failures.Of(r.ID)
-	for i := range records {
-		rec := &records[i]
-		t.found(r.ID, "event", rec.DecisionID, rec.RetryCount > 0)
-		chain := t.chain(rec.Subscription)
-		it := traceItem{Kind: "record", Subscription: rec.Subscription, Status: rec.Status,
-			Details: map[string]any{"generation": rec.Generation, "retryCount": rec.RetryCount, "exhausted": rec.Exhausted},
-			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), inGeneration(rec.Generation), count(rec.RetryCount, "failed attempt"), because(rec.ErrorCode, rec.ErrorMessage))}
-		if rec.Status == mesh.RecordFailed && !rec.NextRetryAt.IsZero() {
-			if it.Details["nextRetryAt"] = rec.NextRetryAt.UTC(); chain == "" {
-				delete(details, "nextRetryAt") // the row repeats its owner's record
-			}
-		}
-		if rec.DecidedBy != "" || rec.Reason != "" {
-			it.Details["decidedBy"], it.Details["reason"] = rec.DecidedBy, rec.Reason
-		}
-		if rec.DecisionID != "" && rec.DecisionID != outbox.OpReplace {
-			it.Details["jobId"] = rec.DecisionID
-		}
-		add(chain, [3]int{rec.Generation, stepRecord}, rec.UpdatedAt, it)
-		if chain == "" {
-			continue // the owner's attempts stand in the delivery log
-		}
-		for _, a := range rec.Attempts {
-			add(chain, [3]int{0, stepAttempt, a.Number}, a.StartedAt, traceItem{Kind: "attempt", Subscription: rec.Subscription, Status: attemptOutcome(a.ErrorCode),
-				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, attemptOutcome(a.ErrorCode), because(a.ErrorCode, a.ErrorMessage))})
-		}
-	}
-	dead, err := t.s.Failures.DeadLettersOf(t.nats, r.ID)
-	for _, d := range dead {
-		add(t.chain(d.Subscription), [3]int{d.Generation, stepDead}, d.DiedAt, traceItem{Kind: "dead-letter", Subscription: d.Subscription, Status: outbox.StatusFailed,
-			Details: map[string]any{"seq": d.Seq, "generation": d.Generation, "retryCount": d.RetryCount},
-			Summary: fmt.Sprintf("stored as dead letter %d%s", d.Seq, because(d.ErrorCode, d.ErrorMessage))})
-	}
-	if problem := t.lacks(err, "dead letters"); problem != nil {
-		return problem
-	}
-	if r.StreamSeq <= 0 {
-		return nil
-	}
-	msg, generation, err := t.message(t.nats, r)
-	if msg != nil {
-		add("", [3]int{generation, stepPublished}, msg.Time, traceItem{Kind: "message", Details: map[string]any{"seq": msg.Sequence, "subject": msg.Subject, "generation": generation},
-			Summary: fmt.Sprintf("stored as message %d on %s", msg.Sequence, msg.Subject)})
-	}
-	return t.lacks(err, "the events stream")
-}
-
-// chain returns the chain of a subscription's items: the row's chain, unless the subscription is a tap.
-func (t *tracer) chain(subscription string) string {
-	if t.s.Failures.IsTap(subscription) {
-		return subscription
-	}
-	return ""
-}
-
-// message reads the message of an event, nil if the stream does not have it any more.
-func (t *tracer) message(ctx context.Context, r *outbox.Row) (*jetstream.RawStreamMsg, int, error) {
-	m := t.s.Mesh
-	stream, err := m.JetStream().Stream(ctx, m.Names.EventsStream())
-	if err != nil {
-		return nil, 0, fmt.Errorf("mesh: open stream %s: %w", m.Names.EventsStream(), err)
-	}
-	msg, err := stream.GetMsg(ctx, uint64(r.StreamSeq))
-	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return nil, 0, nil // trimmed behind its owner
-	}
-	if err != nil {
-		return nil, 0, fmt.Errorf("mesh: read message %d: %w", r.StreamSeq, err)
-	}
-	if e, err := mesh.ParseMessage(msg.Header, msg.Data); err == nil && e.ID == r.ID {
-		return msg, e.Generation, nil
-	}
-	return nil, 0, nil // another event's: the stream was made anew
-}
-
-func because(code, message string) string {
-	switch {
-	case code == "": // of a success there may be a note
-		return reason(message)
-	case message == "":
-		return ": " + code
-	}
-	return ": " + code + reason(message)
+	return answer, err
 }

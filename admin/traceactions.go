@@ -13,8 +13,8 @@ func (t *tracer) actions(ctx context.Context) error {
 	entries, whole, err := t.s.Audit.about(ctx, t.since, func(e *client.AuditEntry) bool {
 		return e.Outcome != outcomeRefused && (t.subjects[e.Target] != "" || t.subjects[e.EventId] != "" || t.jobs[e.Target])
 	})
-	if problem := t.lacks(err, "the audit log"); problem != nil || err != nil {
-		return problem
+	if fatal := t.lacks(err, "the audit log"); fatal != nil || err != nil {
+		return fatal
 	}
 	if !whole {
 		t.lack(fmt.Sprintf("operator actions before the latest %d entries of the audit log", auditScan))

@@ -40,8 +40,8 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 		case err == nil:
 			found[c.ID] = c
 		case !errors.Is(err, command.ErrNotFound):
-			if problem := t.lacks(err, "the commands"); problem != nil {
-				return 0, problem
+			if fatal := t.lacks(err, "the commands"); fatal != nil {
+				return 0, fatal
 			}
 		}
 	}

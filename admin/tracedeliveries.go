@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
 	"jetmesh/outbox"
@@ -47,8 +49,8 @@ func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 		return nil
 	}
 	all, err := t.s.Endpoints.Current(ctx)
-	if problem := t.lacks(err, "webhook endpoints"); problem != nil || err != nil {
-		return problem
+	if fatal := t.lacks(err, "webhook endpoints"); fatal != nil || err != nil {
+		return fatal
 	}
 	list := slices.DeleteFunc(all, func(e *endpoints.Endpoint) bool {
 		return !slices.ContainsFunc(rows, func(r outbox.Row) bool {
@@ -63,7 +65,7 @@ func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 	for i := range rows {
 		ids[rows[i].ID] = true
 	}
-	err = each(len(list), func(i int) error {
+	err = inParallel(len(list), func(i int) error {
 		e := list[i]
 		return t.attempts(ctx, e.ID, ids, func(a *endpoints.Attempt, it *traceItem) {
 			it.Kind, it.Subscription = client.TraceItemsKindWebhookDelivery, endpoints.SubscriptionOf(e.ID)
@@ -86,14 +88,14 @@ func (t *tracer) notifications(ctx context.Context) error {
 		return nil
 	}
 	rules, err := t.s.Notifier.Rules.List(ctx)
-	if problem := t.lacks(err, "notification rules"); problem != nil || err != nil {
-		return problem
+	if fatal := t.lacks(err, "notification rules"); fatal != nil || err != nil {
+		return fatal
 	}
 	if len(rules) > traceLogs {
 		t.lack(fmt.Sprintf("notifications by all but the latest %d rules", traceLogs))
 		rules = rules[len(rules)-traceLogs:]
 	}
-	err = each(len(rules), func(i int) error {
+	err = inParallel(len(rules), func(i int) error {
 		rule := &rules[i]
 		return t.attempts(ctx, notify.LogOf(rule.ID), t.failed, func(a *endpoints.Attempt, it *traceItem) {
 			it.Kind = client.TraceItemsKindNotification
@@ -118,4 +120,14 @@ func (t *tracer) attempts(ctx context.Context, log string, ids map[string]bool, 
 	})
 	t.add(items)
 	return err
+}
+
+// inParallel calls fn for 0 to n-1, at most traceAtOnce at a time, and returns the first error.
+func inParallel(n int, fn func(i int) error) error {
+	var g errgroup.Group
+	g.SetLimit(traceAtOnce)
+	for i := range n {
+		g.Go(func() error { return fn(i) })
+	}
+	return g.Wait()
 }

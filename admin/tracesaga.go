@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/clip"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )
@@ -41,8 +42,8 @@ func (t *tracer) sagas(ctx context.Context) (int, error) {
 		switch {
 		case errors.Is(err, saga.ErrNotFound):
 		case err != nil:
-			if problem := t.lacks(err, "saga steps"); problem != nil {
-				return found, problem
+			if fatal := t.lacks(err, "saga steps"); fatal != nil {
+				return found, fatal
 			}
 		default:
 			found++
@@ -79,8 +80,8 @@ func (t *tracer) wrote(ctx context.Context, rows []outbox.Row) error {
 				continue
 			}
 			d, err := t.s.Sagas.Get(ctx, s.ID)
-			if problem := t.lacks(err, "saga steps"); problem != nil {
-				return problem
+			if fatal := t.lacks(err, "saga steps"); fatal != nil {
+				return fatal
 			}
 			if err == nil {
 				t.saga(&d)
@@ -122,5 +123,5 @@ func reason(text string) string {
 		return ""
 	}
 	line, _, _ := strings.Cut(text, "\n")
-	return ": " + clip(line, 256)
+	return ": " + clip.Text(line, 256)
 }

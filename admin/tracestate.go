@@ -44,8 +44,8 @@ func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
 		}
 	}
 	taps, err := t.stalledTaps(ctx, rows)
-	if problem := t.lacks(err, "webhook endpoints"); problem != nil {
-		return problem
+	if fatal := t.lacks(err, "webhook endpoints"); fatal != nil {
+		return fatal
 	}
 	for _, tap := range taps {
 		holds, err := t.backlogOf(ctx, &tap)
@@ -119,10 +119,10 @@ func inGeneration(n int) string {
 
 // stalledTaps lists the disabled, paused and failing endpoints and the paused and unattended taps that take any of the rows.
 func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []stalledTap, err error) {
-	if t.s.lookout == nil || len(rows) == 0 {
+	if t.s.snapshots == nil || len(rows) == 0 {
 		return nil, nil
 	}
-	seen := t.s.lookout.glance()
+	seen := t.s.snapshots.glance()
 	runs, durables := runners(seen.processes), map[string]*mesh.Durable{}
 	for i := range seen.subscriptions {
 		d := seen.subscriptions[i].Durable

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
 
+	"jetmesh/internal/clip"
 	"jetmesh/internal/input"
 )
 
@@ -51,20 +52,11 @@ func (c *complaints) problem() *problem {
 	if c.unknown {
 		code = codeUnknownField
 	}
-	p := problemf(422, code, clip(c.fields[0][0], 200)+" "+c.fields[0][1])
+	p := problemf(422, code, clip.Text(c.fields[0][0], 200)+" "+c.fields[0][1])
 	for _, f := range c.fields[:min(len(c.fields), maxComplaints)] {
-		p.field(clip(f[0], 200), f[1])
+		p.field(clip.Text(f[0], 200), f[1])
 	}
 	return p
-}
-
-// clip truncates a text for messages and storage.
-func clip(s string, most int) string {
-	s = strings.ToValidUTF8(s, "\ufffd")
-	if len(s) <= most {
-		return s
-	}
-	return strings.ToValidUTF8(s[:most], "") + "…"
 }
 
 // A request holds the parts of an HTTP request that are validated.
@@ -238,4 +230,33 @@ func (c *complaints) explain(e *jsonschema.ValidationError, at string) {
 	default:
 		c.add(field(), "%s", e.ErrorKind.LocalizedString(english))
 	}
+}
+
+// parameterJSON returns a valid request's path, query and header parameters as one JSON object.
+func (o *operation) parameterJSON(path map[string]string, rawQuery string, header func(name string) string) ([]byte, error) {
+	query, err := url.ParseQuery(rawQuery)
+	if err != nil {
+		return nil, err
+	}
+	given := map[string]any{}
+	for _, p := range o.parameters {
+		var text string
+		switch p.in {
+		case "path":
+			if text, err = url.PathUnescape(path[p.name]); err != nil {
+				return nil, err
+			}
+		case "query":
+			text = canonicalText(p.name, p.schema, query.Get(p.name))
+		case "header":
+			text = header(p.name)
+		}
+		switch {
+		case p.list && len(query[p.name]) > 0:
+			given[p.name] = query[p.name] // of strings
+		case text != "":
+			given[p.name], _ = p.value(text) // which was checked
+		}
+	}
+	return json.Marshal(given)
 }

@@ -13,7 +13,7 @@ import (
 // A catalog.Type has the JSON form of the API's WebhookEventType. It is answered inside a map, out of reach of [hide]: a schema is no payload.
 
 // listWebhookEventTypes answers the operation.
-func (s *service) listWebhookEventTypes(ctx context.Context, _ in[none, none]) (out, error) {
+func (s *webhookHandlers) listWebhookEventTypes(ctx context.Context, _ in[none, none]) (out, error) {
 	list, err := catalog.New(s.Mesh).List(ctx)
 	return out{Body: map[string]any{"items": append([]catalog.Type{}, list...)}}, err
 }
@@ -22,7 +22,7 @@ func (s *service) listWebhookEventTypes(ctx context.Context, _ in[none, none]) (
 var oneTypeAtATime = semaphore.NewWeighted(1)
 
 // putWebhookEventType answers the operation.
-func (s *service) putWebhookEventType(ctx context.Context, r in[none, catalog.Type]) (out, error) {
+func (s *webhookHandlers) putWebhookEventType(ctx context.Context, r in[none, catalog.Type]) (out, error) {
 	if err := oneTypeAtATime.Acquire(ctx, 1); err != nil {
 		return out{}, err
 	}
@@ -35,7 +35,7 @@ func (s *service) putWebhookEventType(ctx context.Context, r in[none, catalog.Ty
 }
 
 // deleteWebhookEventType answers the operation.
-func (s *service) deleteWebhookEventType(ctx context.Context, r in[none, none]) (out, error) {
+func (s *webhookHandlers) deleteWebhookEventType(ctx context.Context, r in[none, none]) (out, error) {
 	t, err := catalog.New(s.Mesh).Remove(ctx, r.Id)
 	if errors.Is(err, catalog.ErrNotFound) {
 		err = problemf(404, codeNotFound, plain(err))
@@ -53,7 +53,7 @@ func eventTypeOf(t catalog.Type) (out, error) {
 }
 
 // getWebhookAsyncAPI answers the operation.
-func (s *service) getWebhookAsyncAPI(ctx context.Context, _ in[none, none]) (out, error) {
+func (s *webhookHandlers) getWebhookAsyncAPI(ctx context.Context, _ in[none, none]) (out, error) {
 	list, err := catalog.New(s.Mesh).List(ctx)
 	return out{Body: catalog.AsyncAPI(list)}, err
 }

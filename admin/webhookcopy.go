@@ -13,8 +13,18 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
+// getWebhookEndpointOrCopy is getWebhookEndpoint, with the copy in Postgres as a fallback while NATS is disconnected.
+func (s *webhookHandlers) getWebhookEndpointOrCopy(ctx context.Context, r in[none, none]) (out, error) {
+	return orCopy(s, s.getWebhookEndpoint, s.getCopiedEndpoint)(ctx, r)
+}
+
+// listWebhookEndpointsOrCopy is listWebhookEndpoints, with the copy in Postgres as a fallback while NATS is disconnected.
+func (s *webhookHandlers) listWebhookEndpointsOrCopy(ctx context.Context, r in[client.ListWebhookEndpointsParams, none]) (out, error) {
+	return orCopy(s, s.listWebhookEndpoints, s.listCopiedEndpoints)(ctx, r)
+}
+
 // orCopy answers a read from the copy in Postgres while NATS is disconnected. If the copy cannot answer, the error is that of NATS.
-func orCopy[P any](s *service, read, readCopy func(context.Context, in[P, none]) (out, error)) func(context.Context, in[P, none]) (out, error) {
+func orCopy[P any](s *webhookHandlers, read, readCopy func(context.Context, in[P, none]) (out, error)) func(context.Context, in[P, none]) (out, error) {
 	return func(ctx context.Context, r in[P, none]) (out, error) {
 		if s.Mesh.Conn().IsConnected() {
 			return read(ctx, r)
@@ -27,7 +37,7 @@ func orCopy[P any](s *service, read, readCopy func(context.Context, in[P, none])
 }
 
 // copiedEndpoints reads the endpoints that the caller may see, the oldest first.
-func (s *service) copiedEndpoints(ctx context.Context) ([]client.WebhookEndpoint, error) {
+func (s *webhookHandlers) copiedEndpoints(ctx context.Context) ([]client.WebhookEndpoint, error) {
 	documents, err := s.Backup.Documents(ctx, backup.Endpoint)
 	if err != nil {
 		return nil, err
@@ -64,7 +74,7 @@ func (s *service) copiedEndpoints(ctx context.Context) ([]client.WebhookEndpoint
 var errNoCopy = errors.New("admin: the copy has no such endpoint")
 
 // listCopiedEndpoints fails for an empty list, which could not say that it is a copy.
-func (s *service) listCopiedEndpoints(ctx context.Context, r in[client.ListWebhookEndpointsParams, none]) (out, error) {
+func (s *webhookHandlers) listCopiedEndpoints(ctx context.Context, r in[client.ListWebhookEndpointsParams, none]) (out, error) {
 	list, err := s.copiedEndpoints(ctx)
 	list = slices.DeleteFunc(list, func(e client.WebhookEndpoint) bool { return r.Params.Tenant != "" && e.Tenant != r.Params.Tenant })
 	if len(list) == 0 {
@@ -73,7 +83,7 @@ func (s *service) listCopiedEndpoints(ctx context.Context, r in[client.ListWebho
 	return out{Body: client.WebhookEndpointList{Items: list}}, nil
 }
 
-func (s *service) getCopiedEndpoint(ctx context.Context, r in[none, none]) (out, error) {
+func (s *webhookHandlers) getCopiedEndpoint(ctx context.Context, r in[none, none]) (out, error) {
 	list, err := s.copiedEndpoints(ctx)
 	i := slices.IndexFunc(list, func(e client.WebhookEndpoint) bool { return e.Id == r.Id })
 	if i < 0 {

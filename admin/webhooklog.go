@@ -10,13 +10,13 @@ import (
 )
 
 // listWebhookDeliveries answers the operation.
-func (s *service) listWebhookDeliveries(ctx context.Context, r in[client.ListWebhookDeliveriesParams, none]) (out, error) {
+func (s *webhookHandlers) listWebhookDeliveries(ctx context.Context, r in[client.ListWebhookDeliveriesParams, none]) (out, error) {
 	p := client.SearchWebhookDeliveriesParams{EndpointId: r.Id, Limit: r.Params.Limit, Cursor: r.Params.Cursor}
 	return s.searchWebhookDeliveries(ctx, in[client.SearchWebhookDeliveriesParams, none]{Params: p})
 }
 
 // searchWebhookDeliveries answers the operation.
-func (s *service) searchWebhookDeliveries(ctx context.Context, r in[client.SearchWebhookDeliveriesParams, none]) (_ out, err error) {
+func (s *webhookHandlers) searchWebhookDeliveries(ctx context.Context, r in[client.SearchWebhookDeliveriesParams, none]) (_ out, err error) {
 	p := &r.Params
 	q := endpoints.Query{
 		Endpoint: p.EndpointId, Succeeded: p.Outcome == "succeeded", Failed: p.Outcome == "failed", Status: p.Status, EventID: p.EventId, Type: p.EventType,
@@ -48,7 +48,7 @@ func (s *service) searchWebhookDeliveries(ctx context.Context, r in[client.Searc
 }
 
 // visibleIDs also keeps out the entries of notification rules, which share the log.
-func (s *service) visibleIDs(ctx context.Context) (func(string) bool, error) {
+func (s *webhookHandlers) visibleIDs(ctx context.Context) (func(string) bool, error) {
 	list, err := s.visibleEndpoints(ctx)
 	ids := make(map[string]bool, len(list))
 	for _, e := range list {
@@ -58,7 +58,7 @@ func (s *service) visibleIDs(ctx context.Context) (func(string) bool, error) {
 }
 
 // getWebhookStats answers the operation.
-func (s *service) getWebhookStats(ctx context.Context, r in[none, none]) (out, error) {
+func (s *webhookHandlers) getWebhookStats(ctx context.Context, r in[none, none]) (out, error) {
 	if _, _, err := s.madeAt(ctx, r.Id, ""); err != nil {
 		return out{}, err
 	}

@@ -44,7 +44,7 @@ func (t *endpointTaps) refillers(ctx context.Context) ([]string, error) {
 
 // refillableSources are the ids whose gaps this server may close.
 func (t *endpointTaps) refillableSources(ctx context.Context) ([]string, error) {
-	id, err := t.s.Jobs.own.read(ctx)
+	id, err := t.s.Outbox.read(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -40,8 +40,8 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 		own, err := o.ownSources(ctx)
 		must(err)
 		o.bucket = newBucket(m)
-		newLookout(o.service, o.Log).register(ctx, &sight{relay: client.Relay{Source: own[0]}})
-		ids, taps = append(ids, id), append(taps, &endpointTaps{o.service, o.Log})
+		newLookout(o.deps, nil, o.Log).register(ctx, &sight{relay: client.Relay{Source: own[0]}})
+		ids, taps = append(ids, id), append(taps, newEndpointTaps(o.deps, o.Log))
 	}
 	gap := mesh.Gap{Open: []string{"orders"}, Since: time.Now().Add(-time.Hour), Until: time.Now()}
 

@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
+	"jetmesh/webhook/endpoints"
 )
 
 // An eventSelection chooses among the events of a consumer.
@@ -118,4 +119,8 @@ func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookq
 		err = nil
 	}
 	return done, errors.Join(err, hookqueue.Of(o.Mesh).AdvanceGap(ctx, queue, gap, done.Published+done.Missing, whole))
+}
+
+func selectionOf(e *endpoints.Endpoint) eventSelection {
+	return eventSelection{Headers: e.Headers(), Type: e.WantsType}
 }

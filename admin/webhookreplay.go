@@ -5,19 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
 // replayTarget reads an endpoint that events can be sent to again. At an owner that would change the events' status, which takes
 // the permissions for events.
-func (s *service) replayTarget(ctx context.Context, id string) (endpoints.Endpoint, error) {
+func (s *webhookHandlers) replayTarget(ctx context.Context, id string) (endpoints.Endpoint, error) {
 	e, _, err := s.madeAt(ctx, id, "")
 	if err == nil && e.Owner {
 		err = problemf(409, codeTransition, "the endpoint owns its consumer: use `jetmesh events replay --consumer "+e.Consumers[0]+"`")
@@ -25,12 +22,8 @@ func (s *service) replayTarget(ctx context.Context, id string) (endpoints.Endpoi
 	return e, err
 }
 
-func selectionOf(e *endpoints.Endpoint) eventSelection {
-	return eventSelection{Headers: e.Headers(), Type: e.WantsType}
-}
-
 // redeliverToWebhookEndpoint answers the operation. The event's dead letters there go with it.
-func (s *service) redeliverToWebhookEndpoint(ctx context.Context, r in[client.RedeliverToWebhookEndpointParams, client.WebhookRedelivery]) (out, error) {
+func (s *webhookHandlers) redeliverToWebhookEndpoint(ctx context.Context, r in[client.RedeliverToWebhookEndpointParams, client.WebhookRedelivery]) (out, error) {
 	e, err := s.replayTarget(ctx, r.Id)
 	if err != nil {
 		return out{}, err
@@ -64,7 +57,7 @@ func (s *service) redeliverToWebhookEndpoint(ctx context.Context, r in[client.Re
 }
 
 // replayToWebhookEndpoint answers the operation.
-func (s *service) replayToWebhookEndpoint(ctx context.Context, r in[none, client.WebhookReplay]) (out, error) {
+func (s *webhookHandlers) replayToWebhookEndpoint(ctx context.Context, r in[none, client.WebhookReplay]) (out, error) {
 	e, err := s.replayTarget(ctx, r.Id)
 	if err == nil {
 		err = sends(ctx, e.Consumers)
@@ -102,11 +95,11 @@ func (s *service) replayToWebhookEndpoint(ctx context.Context, r in[none, client
 		doc.Tenant = t.Name
 		return s.replayForTenant(ctx, doc, b.DryRun, selected)
 	}
-	return s.bulk(ctx, doc, asked{b.DryRun, b.Preview}, selected)
+	return s.jobs().bulk(ctx, doc, asked{dryRun: b.DryRun, preview: b.Preview}, selected)
 }
 
 // replayForTenant keeps a customer from holding up operators' jobs: it has one small job at a time, at full speed, and no stored preview.
-func (s *service) replayForTenant(ctx context.Context, doc job, dryRun bool, selected selection) (out, error) {
+func (s *webhookHandlers) replayForTenant(ctx context.Context, doc job, dryRun bool, selected selection) (out, error) {
 	if doc.PerSecond > 0 {
 		return out{}, &mesh.FieldError{Field: "perSecond", Reason: "can be set by an operator only: set the endpoint's ratePerSecond"}
 	}
@@ -120,64 +113,5 @@ func (s *service) replayForTenant(ctx context.Context, doc job, dryRun bool, sel
 	if n := len(targets); err != nil || dryRun {
 		return out{Body: client.BatchPreview{Total: n, Count: n, Examined: n, Refused: []client.Refusal{}}}, err
 	}
-	return s.bulk(ctx, doc, asked{}, fixedSelection(targets))
-}
-
-// jobStoredWithin is longer than a request, which lists its job first and stores it afterwards.
-const jobStoredWithin = 30 * time.Second
-
-// admitTenant refuses a tenant's second job. It runs within the compare-and-set of the list of jobs, so the limit holds across servers.
-func (j *Jobs) admitTenant(ctx context.Context, q queued, list []queued) error {
-	if q.Tenant == "" {
-		return nil
-	}
-	own, err := j.own.known(ctx)
-	if err != nil {
-		return err
-	}
-	for _, other := range list {
-		if other.Tenant != "" && other.Tenant != q.Tenant || !own.accepts(other.Outbox) { // older servers drop Tenant from the list
-			continue
-		}
-		doc, _, err := j.load(ctx, other.ID)
-		running := doc.Tenant == q.Tenant && !doc.finished()
-		if errors.Is(err, errNotFound) {
-			running = other.Tenant == q.Tenant && q.At.Sub(other.At) < jobStoredWithin
-		} else if err != nil {
-			return err
-		}
-		if running {
-			return problemf(429, codeTooMany, "an earlier replay is still running: wait until it has ended")
-		}
-	}
-	return nil
-}
-
-// redeliver sends targets to their endpoint in their order. After a fault the rest is left for the next try.
-func (j *Jobs) redeliver(ctx context.Context, doc job, targets []target, a outbox.Action) []error {
-	errs := make([]error, len(targets))
-	for i, t := range targets {
-		if i > 0 && errs[i-1] != nil && !isRefusal(errs[i-1]) {
-			errs[i] = errs[i-1]
-			continue
-		}
-		errs[i] = j.unlessHopeless(ctx, doc, t, j.operator.Redeliver(ctx, t.Subscription, t.ID, a))
-	}
-	return errs
-}
-
-// unlessHopeless turns a fault into a refusal where waiting would not help. Only an operator's job waits for room in a full queue, and only
-// while the endpoint works.
-func (j *Jobs) unlessHopeless(ctx context.Context, doc job, t target, err error) error {
-	if errors.Is(err, mesh.ErrNoSubscription) {
-		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint was removed"}
-	}
-	if !errors.Is(err, hookqueue.ErrFull) {
-		return err
-	}
-	st, stateErr := webhook.NewStates(j.bucket.Mesh).Get(ctx, t.Subscription, endpoints.StateKey)
-	if doc.Tenant != "" || stateErr == nil && (st.Disabled || !st.FailingSince.IsZero()) {
-		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint's queue is full: replay again when it has caught up"}
-	}
-	return err
+	return s.jobs().bulk(ctx, doc, asked{}, fixedSelection(targets))
 }

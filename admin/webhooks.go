@@ -11,7 +11,6 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
-	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -28,7 +27,7 @@ func stateOf(id string) (subscription, key string, ok bool) {
 }
 
 // endpoint reads one of either kind, and returns its version.
-func (s *service) endpoint(ctx context.Context, id string) (e endpoints.Endpoint, st webhook.State, version string, err error) {
+func (s *webhookHandlers) endpoint(ctx context.Context, id string) (e endpoints.Endpoint, st webhook.State, version string, err error) {
 	subscription, key, configured := stateOf(id)
 	if !configured {
 		if e, err = s.Endpoints.Get(ctx, id); err != nil {
@@ -57,7 +56,7 @@ func versionOf(e *endpoints.Endpoint, st *webhook.State) string {
 }
 
 // endpointAt is an endpoint that is still at the version that If-Match names, if it names one.
-func (s *service) endpointAt(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
+func (s *webhookHandlers) endpointAt(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
 	e, st, version, err := s.endpoint(ctx, id)
 	if err == nil {
 		err = checkMatch(ifMatch, version)
@@ -66,7 +65,7 @@ func (s *service) endpointAt(ctx context.Context, id, ifMatch string) (endpoints
 }
 
 // madeAt is endpointAt for endpoints that an operator created.
-func (s *service) madeAt(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
+func (s *webhookHandlers) madeAt(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
 	if _, _, configured := stateOf(id); configured {
 		return endpoints.Endpoint{}, webhook.State{}, fmt.Errorf("%w: %.80q; this endpoint can only be changed in its process's settings", endpoints.ErrNotFound, id)
 	}
@@ -74,7 +73,7 @@ func (s *service) madeAt(ctx context.Context, id, ifMatch string) (endpoints.End
 }
 
 // listWebhookEndpoints answers the operation.
-func (s *service) listWebhookEndpoints(ctx context.Context, r in[client.ListWebhookEndpointsParams, none]) (out, error) {
+func (s *webhookHandlers) listWebhookEndpoints(ctx context.Context, r in[client.ListWebhookEndpointsParams, none]) (out, error) {
 	list, err := s.visibleEndpoints(ctx)
 	if err != nil {
 		return out{}, err
@@ -106,17 +105,8 @@ func (s *service) listWebhookEndpoints(ctx context.Context, r in[client.ListWebh
 	return out{Body: client.WebhookEndpointList{Items: append(items, configured...)}}, nil
 }
 
-// waitingIn counts the events in and beyond one queue, or all for "*". Endpoints can be seen and mended without it; doctor reports a missing stream.
-func (s *service) waitingIn(ctx context.Context, queue string) map[string]int {
-	waiting, err := hookqueue.Of(s.Mesh).Waiting(ctx, queue)
-	if err != nil {
-		s.Mesh.Logger().Debug().Err(err).Msg("count the events that wait for webhook endpoints")
-	}
-	return waiting
-}
-
 // createWebhookEndpoint answers the operation.
-func (s *service) createWebhookEndpoint(ctx context.Context, r in[client.CreateWebhookEndpointParams, client.WebhookEndpointInput]) (out, error) {
+func (s *webhookHandlers) createWebhookEndpoint(ctx context.Context, r in[client.CreateWebhookEndpointParams, client.WebhookEndpointInput]) (out, error) {
 	e := endpointFrom(r.Body, endpoints.Endpoint{})
 	if err := sends(ctx, e.Consumers); err != nil {
 		return out{}, err
@@ -137,7 +127,7 @@ func (s *service) createWebhookEndpoint(ctx context.Context, r in[client.CreateW
 }
 
 // getWebhookEndpoint answers the operation.
-func (s *service) getWebhookEndpoint(ctx context.Context, r in[none, none]) (out, error) {
+func (s *webhookHandlers) getWebhookEndpoint(ctx context.Context, r in[none, none]) (out, error) {
 	e, st, version, err := s.endpoint(ctx, r.Id)
 	if err != nil {
 		return out{}, err
@@ -150,7 +140,7 @@ func (s *service) getWebhookEndpoint(ctx context.Context, r in[none, none]) (out
 }
 
 // updateWebhookEndpoint answers the operation.
-func (s *service) updateWebhookEndpoint(ctx context.Context, r in[client.UpdateWebhookEndpointParams, client.WebhookEndpointInput]) (out, error) {
+func (s *webhookHandlers) updateWebhookEndpoint(ctx context.Context, r in[client.UpdateWebhookEndpointParams, client.WebhookEndpointInput]) (out, error) {
 	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
 	if err == nil {
 		err = sends(ctx, old.Consumers)
@@ -174,7 +164,7 @@ func (s *service) updateWebhookEndpoint(ctx context.Context, r in[client.UpdateW
 }
 
 // deleteWebhookEndpoint answers the operation. Its tap goes when no process runs it any more, see [endpointTaps].
-func (s *service) deleteWebhookEndpoint(ctx context.Context, r in[client.DeleteWebhookEndpointParams, none]) (out, error) {
+func (s *webhookHandlers) deleteWebhookEndpoint(ctx context.Context, r in[client.DeleteWebhookEndpointParams, none]) (out, error) {
 	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
 		return out{}, err
@@ -187,7 +177,7 @@ func (s *service) deleteWebhookEndpoint(ctx context.Context, r in[client.DeleteW
 }
 
 // enableWebhookEndpoint answers the operation.
-func (s *service) enableWebhookEndpoint(ctx context.Context, r in[client.EnableWebhookEndpointParams, client.Action]) (out, error) {
+func (s *webhookHandlers) enableWebhookEndpoint(ctx context.Context, r in[client.EnableWebhookEndpointParams, client.Action]) (out, error) {
 	if e, _, _, err := s.endpoint(ctx, r.Id); err == nil && strings.HasSuffix(e.Settings.URL, endpoints.Hidden) { // it was restored without secrets
 		return out{}, endpointFields(&mesh.FieldError{Field: "url", Reason: "is masked: set the full URL, headers and a secret first"})
 	}
@@ -196,12 +186,12 @@ func (s *service) enableWebhookEndpoint(ctx context.Context, r in[client.EnableW
 }
 
 // disableWebhookEndpoint answers the operation.
-func (s *service) disableWebhookEndpoint(ctx context.Context, r in[client.DisableWebhookEndpointParams, client.Action]) (out, error) {
+func (s *webhookHandlers) disableWebhookEndpoint(ctx context.Context, r in[client.DisableWebhookEndpointParams, client.Action]) (out, error) {
 	shown, tag, err := s.switchEndpoint(ctx, r.Id, r.Params.IfMatch, r.Body, true)
 	return out{ETag: tag, Body: shown}, err
 }
 
-func (s *service) switchEndpoint(ctx context.Context, id, ifMatch string, body *client.Action, disable bool) (client.WebhookEndpoint, string, error) {
+func (s *webhookHandlers) switchEndpoint(ctx context.Context, id, ifMatch string, body *client.Action, disable bool) (client.WebhookEndpoint, string, error) {
 	e, _, err := s.endpointAt(ctx, id, ifMatch)
 	if err != nil {
 		return client.WebhookEndpoint{}, "", err
@@ -233,7 +223,7 @@ func (s *service) switchEndpoint(ctx context.Context, id, ifMatch string, body *
 const defaultOverlap = 24 * time.Hour
 
 // rotateWebhookSecret answers the operation.
-func (s *service) rotateWebhookSecret(ctx context.Context, r in[client.RotateWebhookSecretParams, client.WebhookRotation]) (out, error) {
+func (s *webhookHandlers) rotateWebhookSecret(ctx context.Context, r in[client.RotateWebhookSecretParams, client.WebhookRotation]) (out, error) {
 	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
 		return out{}, err
@@ -256,14 +246,14 @@ func (s *service) rotateWebhookSecret(ctx context.Context, r in[client.RotateWeb
 const pingTime = 5 * time.Second
 
 // pingWebhookEndpoint answers the operation.
-func (s *service) pingWebhookEndpoint(ctx context.Context, r in[client.PingWebhookEndpointParams, client.Action]) (out, error) {
+func (s *webhookHandlers) pingWebhookEndpoint(ctx context.Context, r in[client.PingWebhookEndpointParams, client.Action]) (out, error) {
 	e, _, err := s.madeAt(ctx, r.Id, "")
 	if err != nil {
 		return out{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, pingTime)
 	defer cancel()
-	a, err := endpoints.Ping(ctx, s.Mesh, e, s.WebhookClient)
+	a, err := endpoints.Ping(ctx, s.Mesh, e, s.WebhookClient())
 	if err != nil {
 		return out{}, endpointFields(err)
 	}

@@ -1,0 +1,142 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+
+	"github.com/gofiber/fiber/v2"
+)
+
+// act runs a mutating operation: once per Idempotency-Key, and only after an audit entry.
+func (x *exchange) act(ctx context.Context) error {
+	var mark string
+	var revision uint64
+	if key := unquoted(x.c.Get(headerIdempotency)); key != "" {
+		earlier, name, at, err := x.begin(ctx, key)
+		if err != nil {
+			p := problemOf(err)
+			if x.note(ctx, outcomeRefused, p.Status, p.Code, "", "") != nil {
+				p.header(headerAudit, "missing")
+			}
+			return x.answer(p)
+		}
+		if earlier != nil {
+			return x.repeat(ctx, earlier)
+		}
+		mark, revision = name, at
+	}
+	if err := x.note(ctx, outcomeBegun, 0, "", "", ""); err != nil {
+		x.s.metrics.auditFailures.Inc()
+		p := problemf(503, codeUnavailable, plain(errAuditAway)).header(headerAudit, "missing").header(fiber.HeaderRetryAfter, "1")
+		p.cause = err
+		x.finish(ctx, mark, revision, p.Status, p.Code)
+		return x.answer(p)
+	}
+	status, code, target, event := 500, codeInternal, "", "" // unless it gets further
+	defer func() {
+		outcome := outcomeOK
+		switch {
+		case status >= 500:
+			outcome = outcomeFailed
+		case status >= 400:
+			outcome = outcomeRefused
+		}
+		if err := x.note(ctx, outcome, status, code, target, event); err != nil {
+			x.s.metrics.auditFailures.Inc()
+			x.s.log.Error().Err(err).Str("request_id", x.requestID).Str("action", x.op.id).Msg("the outcome of an action is missing in the audit log")
+			x.c.Set(headerAudit, "missing")
+		}
+		x.finish(ctx, mark, revision, status, code)
+	}()
+	if err := x.perform(ctx); err != nil {
+		return err
+	}
+	status, code, target, event = x.outcome()
+	return nil
+}
+
+// begin is [repeats.begin] for this request.
+func (x *exchange) begin(ctx context.Context, key string) (earlier *answer, name string, revision uint64, err error) {
+	if onRows(x.op) {
+		if x.outbox, err = x.s.deps.Outbox.known(ctx); err != nil {
+			return nil, "", 0, err
+		}
+	}
+	return x.s.repeats.begin(ctx, x.outbox, x.actor.TokenID, key, x.fingerprint())
+}
+
+// onRows reports whether an operation acts on the tables of the server's outbox.
+func onRows(op *operation) bool {
+	resource, _, _ := strings.Cut(strings.TrimPrefix(op.path, "/api/v1/admin/outbox/"), "/")
+	return resource == "events" || resource == "scheduled-events" || resource == "sagas" ||
+		op.id == "redeliverToWebhookEndpoint" || op.id == "replayToWebhookEndpoint"
+}
+
+func (x *exchange) fingerprint() string {
+	return digest(x.c.Method(), x.c.Path(), string(x.c.Request().URI().QueryString()), x.c.Get(fiber.HeaderIfMatch), string(x.body))
+}
+
+// outcome extracts the audit entry's fields from the response.
+func (x *exchange) outcome() (status int, code, target, event string) {
+	status = x.c.Response().StatusCode()
+	var said struct {
+		ID      string `json:"id"`
+		Code    string `json:"code"`
+		EventID string `json:"eventId"`
+		Record  struct {
+			ID string `json:"id"`
+		} `json:"record"`
+	}
+	if json.Unmarshal(x.c.Response().Body(), &said) != nil {
+		return status, "", "", ""
+	}
+	if said.ID == "" {
+		said.ID = said.Record.ID
+	}
+	return status, said.Code, said.ID, said.EventID
+}
+
+// finish stores the response for repeats. If storing fails the response is still sent, and a repeat finds the action done.
+func (x *exchange) finish(ctx context.Context, mark string, revision uint64, status int, code string) {
+	if mark == "" {
+		return
+	}
+	a := answer{Fingerprint: x.fingerprint(), Outbox: x.outbox.mark(), Status: status, Body: x.c.Response().Body(), Headers: map[string]string{}}
+	for _, name := range []string{fiber.HeaderContentType, fiber.HeaderETag, fiber.HeaderLocation} {
+		if value := x.c.GetRespHeader(name); value != "" {
+			a.Headers[name] = value
+		}
+	}
+	if err := x.s.repeats.end(ctx, mark, revision, a, code); err != nil {
+		x.s.log.Warn().Err(err).Str("request_id", x.requestID).Msg("cannot store the response for an Idempotency-Key")
+	}
+}
+
+func (x *exchange) repeat(ctx context.Context, a *answer) error {
+	for name, value := range a.Headers {
+		x.c.Set(name, value)
+	}
+	x.c.Set(headerReplayed, "true")
+	x.c.Status(a.Status)
+	if err := x.c.Send(validUTF8(a.Body)); err != nil {
+		return err
+	}
+	outcome := outcomeOK
+	if a.Status >= 400 {
+		outcome = outcomeRefused
+	}
+	_, _, target, event := x.outcome()
+	if x.note(ctx, outcome, a.Status, "repeated", target, event) != nil {
+		x.c.Set(headerAudit, "missing")
+	}
+	return nil
+}
+
+// unquoted is an Idempotency-Key, which may come as a string of RFC 8941.
+func unquoted(key string) string {
+	if len(key) > 1 && key[0] == '"' && key[len(key)-1] == '"' {
+		return key[1 : len(key)-1]
+	}
+	return key
+}

@@ -1,0 +1,44 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"jetmesh/admin/client"
+)
+
+// listAudit answers the operation.
+func (s *opsHandlers) listAudit(ctx context.Context, r in[client.ListAuditParams, none]) (out, error) {
+	limit := r.Params.Limit
+	if limit == 0 {
+		limit = 50
+	}
+	p := r.Params
+	items, next, err := s.Audit.list(ctx, auditQuery{Actor: p.Actor, Target: p.Target, Outcome: string(p.Outcome), From: p.From, To: p.To}, limit, p.Cursor)
+	if err != nil {
+		return out{}, err
+	}
+	s.nameTargets(ctx, items)
+	if items == nil {
+		items = []client.AuditEntry{}
+	}
+	return out{Body: client.AuditPage{Items: items, NextCursor: next}}, nil
+}
+
+// nameTargets adds the names of webhook endpoints where an entry has none, and removes the names that the token may not view.
+func (s *opsHandlers) nameTargets(ctx context.Context, entries []client.AuditEntry) {
+	endpoints := map[string]string{}
+	if s.snapshots != nil {
+		for _, e := range s.snapshots.glance().endpoints {
+			endpoints[e.Id] = e.Name
+		}
+	}
+	for i := range entries {
+		e := &entries[i]
+		e.TargetName = cmp.Or(endpoints[e.Target], e.TargetName)
+		if view := e.Permission[:strings.LastIndex(e.Permission, ":")+1] + "view"; !actorOf(ctx).may(view) {
+			e.TargetName = ""
+		}
+	}
+}

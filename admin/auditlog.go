@@ -1,0 +1,34 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"jetmesh/admin/api"
+	"jetmesh/mesh"
+)
+
+// Audit is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A
+// second entry records the outcome. Entries hold no payload and no secret. Methods are safe for concurrent use.
+type Audit struct{ log *auditLog }
+
+// NewAudit returns the audit log of a mesh.
+func NewAudit(m *mesh.Mesh) *Audit { return &Audit{newAuditLog(m)} }
+
+// An AuditFilter selects audit entries. An entry must match every field that is set.
+type AuditFilter struct {
+	Actor, Target, Outcome string
+	From, To               time.Time // From is inclusive, To is exclusive
+}
+
+// List reads a page of entries, newest first, with the cursor of the next one. limit is 1 to 200. A page may hold less than
+// limit, even nothing, while there is a next cursor.
+//
+// Deprecated: ask the API with package client.
+func (a *Audit) List(ctx context.Context, f AuditFilter, limit int, cursor string) (page []api.AuditEntry, next string, err error) {
+	found, next, err := a.log.list(ctx, auditQuery(f), limit, cursor)
+	if err == nil && found != nil {
+		err = convert(found, &page)
+	}
+	return page, next, err
+}

@@ -1,0 +1,121 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/gofiber/fiber/v2"
+
+	"jetmesh/internal/clip"
+)
+
+// onlyKnownHosts checks the host name on routes that need no token.
+func (s *apiServer) onlyKnownHosts(c *fiber.Ctx) error {
+	// Load balancers may ask without one, and browsers never do.
+	if host := string(c.Context().Host()); host != "" && !s.hostAllowed(host) {
+		return s.writeProblem(c, secure(c), strangeHost())
+	}
+	return c.Next()
+}
+
+func strangeHost() *problem {
+	return problemf(403, codeCrossSite, "this server does not accept that host name: add it to --admin-hosts")
+}
+
+// hostAllowed keeps pages off that reach this server by a name of their own. Addresses cannot be made to lead elsewhere.
+func (s *apiServer) hostAllowed(host string) bool {
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	host = strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
+	return host == "localhost" || net.ParseIP(host) != nil || slices.ContainsFunc(s.cfg.Hosts, func(h string) bool { return strings.EqualFold(h, host) })
+}
+
+// sameSite is the rule of net/http's CrossOriginProtection: browsers say where a request comes from, and programs say nothing.
+func sameSite(c *fiber.Ctx) bool {
+	switch c.Get("Sec-Fetch-Site") {
+	case "same-origin", "none":
+		return true
+	case "":
+	default:
+		return false
+	}
+	origin := c.Get(fiber.HeaderOrigin)
+	if origin == "" {
+		return true
+	}
+	u, err := url.Parse(origin)
+	return err == nil && u.Host != "" && strings.EqualFold(u.Host, string(c.Context().Host()))
+}
+
+func (x *exchange) authenticate(ctx context.Context) *problem {
+	if x.s.cfg.Anonymous {
+		x.actor, x.known = caller{Name: "anonymous", needs: x.op.permission}, true
+		return nil
+	}
+	header := x.c.Get(fiber.HeaderAuthorization)
+	scheme, text, _ := strings.Cut(header, " ")
+	if cookie := x.c.Cookies(sessionCookie); header == "" && cookie != "" && sameSite(x.c) {
+		scheme, text = "Bearer", cookie
+	}
+	if text == "" || !strings.EqualFold(scheme, "Bearer") {
+		return problemf(401, codeNoToken, "a token is missing: Authorization: Bearer mesh_…, from `jetmesh token create`").
+			header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh"`)
+	}
+	token, err := x.s.deps.Tokens.authenticate(ctx, strings.TrimSpace(text))
+	if errors.Is(err, errNoToken) {
+		return problemf(401, codeNoToken, plain(err)).header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh", error="invalid_token"`)
+	}
+	if err != nil {
+		return problemOf(err)
+	}
+	x.actor, x.known = caller{Name: token.Name, TokenID: token.ID, token: token, secret: strings.TrimSpace(text), needs: x.op.permission}, true
+	if user := x.c.Get(x.s.cfg.ProxyUserHeader); x.s.cfg.ProxyUserHeader != "" && user != "" && x.fromProxy() {
+		x.actor.Name = clip.Text(user, 128)
+	}
+	if token.Tenant != nil {
+		return x.authorizeTenant(ctx)
+	}
+	if token.May(x.op.permission) {
+		return nil
+	}
+	if x.op.own { // the token that started a job may control it
+		own, err := x.s.deps.Jobs.begunBy(ctx, x.values["id"], token.ID)
+		if err != nil {
+			return problemOf(err)
+		}
+		if own {
+			return nil
+		}
+	}
+	return lacks(x.op.permission)
+}
+
+// tenantOperations are all that a tenant's token may call, beside tenantJobOperations on jobs that it began. Each one that takes an
+// endpoint's id finds it by [service.endpoint], which hides those of others.
+var (
+	tenantOperations = []string{
+		"getMe", "listWebhookEndpoints", "createWebhookEndpoint", "getWebhookEndpoint", "updateWebhookEndpoint", "deleteWebhookEndpoint",
+		"enableWebhookEndpoint", "disableWebhookEndpoint", "rotateWebhookSecret", "pingWebhookEndpoint", "listWebhookDeliveries",
+		"searchWebhookDeliveries", "getWebhookStats", "redeliverToWebhookEndpoint", "replayToWebhookEndpoint", "listWebhookEventTypes", "getWebhookAsyncAPI",
+	}
+	tenantJobOperations = []string{"getJob", "cancelJob"}
+)
+
+func (x *exchange) authorizeTenant(ctx context.Context) *problem {
+	allowed := slices.Contains(tenantOperations, x.op.id)
+	if slices.Contains(tenantJobOperations, x.op.id) {
+		var err error
+		if allowed, err = x.s.deps.Jobs.begunBy(ctx, x.values["id"], x.actor.TokenID); err != nil {
+			return problemOf(err)
+		}
+	}
+	if !allowed {
+		return problemf(403, codeDenied, "the token is limited to the webhook endpoints of its tenant")
+	}
+	return nil
+}

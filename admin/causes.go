@@ -1,0 +1,209 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/clip"
+	"jetmesh/internal/engine/overdue"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
+)
+
+func (s *overviewHandlers) relayCauses(o *client.Overview, seen *sight) {
+	o.Relay = seen.relay
+	if r := seen.relay; r.Pending > 0 && r.OldestUnpublishedSeconds > 30 && r.LeaseHolder == "" {
+		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No active relay: %s pending.", count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
+			Since: seen.at.Add(-time.Duration(float64(r.OldestUnpublishedSeconds) * float64(time.Second))), Command: "relays"})
+	}
+	owners := seen.owners()
+	for _, w := range seen.waiting {
+		o.Causes = append(o.Causes, client.Cause{Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("Consumer %s has no owner, or its owner is behind: %s pending.", w.Consumer, count(int(w.Rows), "event")), Count: int(w.Rows),
+			Since: seen.at.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer})
+	}
+}
+
+// eventCauses are overdue scheduled events, and the failure groups of events that fail now. Events that only wait for an endpoint
+// are reported once, under the endpoint.
+func (s *overviewHandlers) eventCauses(o *client.Overview, seen *sight) {
+	o.Causes = append(o.Causes, overdueCauses(seen.overdue)...)
+	groups, _ := (&opsHandlers{deps: s.deps, snapshots: s.snapshots}).recordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.own)
+	away := map[string]bool{}
+	for i := range seen.endpoints {
+		if e := &seen.endpoints[i]; !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero() {
+			away[e.Subscription] = true
+		}
+	}
+	groups = slices.DeleteFunc(groups, func(g client.FailureGroup) bool {
+		return g.Exhausted == 0 && away[g.Subscription]
+	})
+	for i := range seen.failures {
+		if seen.failures[i].Status == outbox.StatusFailed {
+			groups = append(groups, groupOfRows(&seen.failures[i], seen.relay.Source))
+		}
+	}
+	owners := seen.owners()
+	for i := range groups {
+		g := &groups[i]
+		if g.Consumer == command.BridgeConsumer { // its errors need another permission than events'
+			g.SampleError = ""
+		}
+		c := client.Cause{Kind: "events", Code: client.EventsFailing, NeedsPerson: g.Exhausted > 0, Count: g.Total, Exhausted: g.Exhausted, Since: g.FirstSeenAt, Consumer: g.Consumer, EventType: g.EventType,
+			Fingerprint: g.Fingerprint, ErrorCode: g.ErrorCode, Error: g.Error, SampleError: g.SampleError, VariantCount: g.VariantCount, SampleId: g.SampleId, Subscription: g.Subscription, Source: g.Source, ConsoleUrl: g.ConsoleUrl}
+		switch {
+		case g.Subscription == "":
+			c.Subscription, c.Command = owners[g.Consumer], "events ls --status failed --group "+g.Fingerprint
+		case g.Exhausted > 0: // the list of events has none of another outbox, and of a tap it says that they are dispatched
+			c.Command = "dead ls --subscription " + g.Subscription + " --consumer " + g.Consumer + " --type " + g.EventType
+		default:
+			c.Command = "trace " + g.SampleId
+		}
+		var states []string
+		if g.Exhausted > 0 {
+			states = append(states, fmt.Sprint(g.Exhausted, " exhausted"))
+		}
+		if g.Retryable > 0 {
+			states = append(states, fmt.Sprint(g.Retryable, " retrying"))
+		}
+		c.Text = fmt.Sprintf("%s is failing in %s (%s): %s.", g.EventType, cmp.Or(g.Subscription, g.Consumer), strings.Join(states, ", "), cmp.Or(clip.Text(g.SampleError, 200), g.Error, g.ErrorCode))
+		if g.VariantCount > 1 {
+			c.Text += fmt.Sprintf(" The group mixes %d different errors.", g.VariantCount)
+		}
+		o.Causes = append(o.Causes, c)
+	}
+}
+
+// overdueCauses have the code of waiting events, since clients know a closed set of codes. Their errorCode tells them apart.
+func overdueCauses(groups []overdue.Group) (causes []client.Cause) {
+	for _, g := range groups {
+		causes = append(causes, client.Cause{Kind: "events", Code: client.EventsWaiting, NeedsPerson: true, Count: g.Count, Since: g.Due.UTC(),
+			Text: fmt.Sprintf("The %s is overdue: %s.", g.Subject(), g.Why()), ErrorCode: g.Reason, Error: g.Why(),
+			Consumer: g.Consumer, EventType: g.Type, SampleId: g.ID, Command: "scheduled ls --consumer " + g.Consumer + " --type " + g.Type})
+	}
+	return causes
+}
+
+func (s *overviewHandlers) commandCauses(o *client.Overview, _ *sight) {
+	for _, g := range s.CommandView.Exhausted() {
+		o.Causes = append(o.Causes, client.Cause{Kind: "commands", Code: client.CommandsExhausted, NeedsPerson: true, Count: g.Total, Exhausted: g.Total, Since: g.Since.UTC(), Consumer: g.Latest.Consumer, EventType: g.Latest.Type,
+			ErrorCode: g.Latest.ErrorCode, Error: g.Latest.ErrorMessage, SampleId: g.Latest.ID,
+			Text:    fmt.Sprintf("Command %s is failing in %s (%d exhausted).", g.Latest.Type, g.Latest.Consumer, g.Total),
+			Command: "commands ls --status failed --consumer " + g.Latest.Consumer + " --type " + g.Latest.Type})
+	}
+}
+
+func (s *overviewHandlers) sagaCauses(o *client.Overview, seen *sight) {
+	if n := len(seen.dead.Items); n > 0 {
+		more := ""
+		if seen.dead.NextCursor != "" {
+			more = "More than "
+		}
+		oldest := &seen.dead.Items[n-1]
+		o.Causes = append(o.Causes, client.Cause{Kind: "saga", Code: client.SagasDead, Text: more + count(n, "saga") + " could not be undone.", NeedsPerson: true, Count: n, Exhausted: n, Since: oldest.UpdatedAt,
+			SagaId: oldest.ID, Error: cmp.Or(oldest.UndoError, oldest.Cause), Command: "sagas ls --outcome dead"})
+	}
+}
+
+func (s *overviewHandlers) subscriptionCauses(o *client.Overview, seen *sight) {
+	o.Causes = append(o.Causes, blockedCauses(seen)...)
+	runs := runners(seen.processes)
+	for i := range seen.subscriptions {
+		sub := &seen.subscriptions[i]
+		d := sub.Durable
+		if d == nil {
+			continue
+		}
+		o.Subscriptions.Total++
+		switch {
+		case d.Paused:
+			o.Subscriptions.Paused++
+			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionPaused, Text: fmt.Sprintf("%s is paused until %s.", sub.Name, d.PausedUntil.UTC().Format(time.RFC3339)), Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
+		case d.Pending > 0 && len(runs[sub.Name]) == 0 && d.Waiting == 0 && !strings.HasPrefix(sub.Name, "hook_"): // an endpoint that is disabled says so itself
+			o.Subscriptions.Unattended++
+			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionUnattended, Text: fmt.Sprintf("No process is running %s: %s pending.", sub.Name, count(int(d.Pending), "event")), NeedsPerson: true, Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
+		}
+	}
+}
+
+// aggregateBlocked is the errorCode that marks a cause as blocked aggregates, since clients know a closed set of codes.
+const aggregateBlocked = "aggregate_blocked"
+
+// blockedCauses names each subscription's oldest blocked aggregate. A failing endpoint is reported once, as an endpoint.
+func blockedCauses(seen *sight) (causes []client.Cause) {
+	failing := map[string]bool{}
+	for i := range seen.endpoints {
+		e := &seen.endpoints[i]
+		failing[e.Subscription] = !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero()
+	}
+	t, backlogs := tally{blocked: seen.blocked}, seen.backlogs()
+	for _, name := range slices.Sorted(maps.Keys(seen.blocked)) {
+		if failing[name] {
+			continue
+		}
+		keys := seen.blocked[name]
+		first := &keys[0]
+		subject := fmt.Sprintf("%s/%s is", first.AggregateType, first.AggregateID)
+		if len(keys) > 1 {
+			subject = fmt.Sprintf("%s/%s and %s are", first.AggregateType, first.AggregateID, count(len(keys)-1, "other aggregate"))
+		}
+		causes = append(causes, client.Cause{
+			Kind: "subscription", Code: client.EventsWaiting, ErrorCode: aggregateBlocked, Text: fmt.Sprintf("%s blocked in %s.", subject, name),
+			Subscription: name, Count: t.of(name, 0, backlogs[name].unacked).Blocked, Since: first.Since.UTC(), SampleId: first.Head.EventID, Command: "subs show " + name,
+		})
+	}
+	return causes
+}
+
+func (s *overviewHandlers) webhookCauses(o *client.Overview, seen *sight) {
+	for i := range seen.endpoints {
+		e := &seen.endpoints[i]
+		c := client.Cause{Kind: "webhook", EndpointId: e.Id, Subscription: e.Subscription, Command: "webhooks show " + e.Id}
+		switch {
+		case !e.Enabled:
+			c.Code, c.Error = client.EndpointDisabled, e.EnabledReason
+			c.Text, c.Since, c.NeedsPerson = fmt.Sprintf("Endpoint %s is disabled: %s.", e.Name, cmp.Or(e.EnabledReason, "no reason was given")), e.EnabledChangedAt, e.EnabledChangedBy == "jetmesh"
+		case !e.PausedUntil.IsZero():
+			c.Code, c.Since = client.EndpointFailing, e.FailingSince
+			c.Text = fmt.Sprintf("Endpoint %s asked for a pause until %s.", e.Name, e.PausedUntil.UTC().Format(time.RFC3339))
+		case !e.FailingSince.IsZero():
+			c.Code = client.EndpointFailing
+			c.Text, c.Since = fmt.Sprintf("Endpoint %s is failing. Its webhooks are being retried.", e.Name), e.FailingSince
+		default:
+			continue
+		}
+		o.Causes = append(o.Causes, c)
+	}
+	addLateQueues(o, seen)
+}
+
+// addLateQueues names the late queues that no earlier cause explains, as a retrying event does.
+func addLateQueues(o *client.Overview, seen *sight) {
+	explained := map[string]bool{}
+	for i := range o.Causes {
+		if c := &o.Causes[i]; c.Count > c.Exhausted {
+			explained[c.Subscription] = true
+		}
+	}
+	for i := range seen.endpoints {
+		e := &seen.endpoints[i]
+		q, late := seen.late.byName[e.Subscription]
+		if !late || !mayBeLate(*e) || explained[e.Subscription] {
+			continue
+		}
+		c := client.Cause{
+			Kind: "webhook", Code: client.EndpointFailing, ErrorCode: "queue_late", EndpointId: e.Id, Subscription: e.Subscription, Count: e.Waiting, Since: q.since.UTC(),
+			Text: fmt.Sprintf("Endpoint %s is behind: %s pending.", e.Name, count(e.Waiting, "event")), NeedsPerson: true, Command: "doctor",
+		}
+		if q.pausedUntil.After(seen.at) {
+			c.Text = fmt.Sprintf("Endpoint %s is paused until %s.", e.Name, q.pausedUntil.UTC().Format(time.RFC3339))
+			c.NeedsPerson, c.Command = false, "webhooks show "+e.Id
+		}
+		o.Causes = append(o.Causes, c)
+	}
+}

@@ -1,0 +1,116 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/url"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/rs/zerolog"
+
+	"jetmesh/admin/notify"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/webhook"
+)
+
+// Config of an [Admin]. Zero values mean the documented defaults.
+type Config struct {
+	DB     *pgxpool.Pool
+	Schema outbox.Schema // default "mesh"
+	Mesh   *mesh.Mesh    // on a connection of the admin role
+
+	// Hosts are the names under which the API may be asked, beside localhost and addresses: a web page must not reach it by a
+	// name of its own that leads here.
+	Hosts []string
+	// Anonymous lets everybody do everything. [Admin.Serve] refuses it on any but a loopback address.
+	Anonymous bool
+
+	RequestTimeout time.Duration // of a request's work; default 10s, at most 25s
+	MaxInFlight    int           // concurrent requests; default 64. Further requests get 429
+	MaxConns       int           // connections at once; default 256
+
+	Notify   notify.Config        // settings of notifications; New sets their servers, views and Logger
+	Webhooks webhook.ClientConfig // limits the addresses that a webhook ping may reach
+
+	// ConsoleURL is where people reach this server, such as https://mesh.example.com: notifications lead there, and consoles of other
+	// databases. TraceURL and RunbookURL are patterns of addresses that a console links to: {traceId}; {consumer} and {eventType}.
+	ConsoleURL, TraceURL, RunbookURL string
+	// Environment names this installation in the console's header, such as "production". At most 32 characters.
+	Environment string
+	// HiddenFields names the JSON fields whose values are hidden in all payloads.
+	HiddenFields []string
+	// ProxyUserHeader is the header that names the user for the audit log, in requests from TrustedProxies. Such requests still need a
+	// token.
+	ProxyUserHeader string
+	TrustedProxies  []string // networks such as 10.0.0.0/8
+
+	// CommandRetention is how long a compensation command is remembered that an operator has marked as succeeded, or skipped; default 30 days. Give
+	// executors the same.
+	CommandRetention time.Duration
+
+	// BackupKey encrypts the secrets of rules and webhook endpoints in their copy in Postgres: 32 random bytes in base64. Default: none,
+	// and secrets are not copied.
+	BackupKey string
+
+	Gatherer prometheus.Gatherer // of GET /metrics; default: the metrics of this API and the program's version
+	Logger   zerolog.Logger
+}
+
+// prepare applies defaults, parses TrustedProxies, and returns an error for each invalid setting.
+func (cfg *Config) prepare() (proxies []*net.IPNet, errs []error) {
+	wrong := func(field, format string, args ...any) {
+		errs = append(errs, &mesh.FieldError{Field: field, Reason: fmt.Sprintf(format, args...)})
+	}
+	if cfg.DB == nil {
+		wrong("db", "is missing")
+	}
+	if cfg.Mesh == nil {
+		wrong("mesh", "is missing")
+	} else {
+		cfg.Logger = logging.Or(cfg.Logger, *cfg.Mesh.Logger())
+	}
+	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
+	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, 10*time.Second)
+	cfg.MaxInFlight = cmp.Or(cfg.MaxInFlight, 64)
+	cfg.MaxConns = cmp.Or(cfg.MaxConns, 256)
+	if cfg.RequestTimeout < 0 || cfg.RequestTimeout > 25*time.Second {
+		wrong("requestTimeout", "must be positive and at most 25s, not %s", cfg.RequestTimeout)
+	}
+	if cfg.MaxInFlight < 0 || cfg.MaxConns < 0 {
+		wrong("maxInFlight, maxConns", "must be positive")
+	}
+	for _, host := range cfg.Hosts {
+		if host == "" || strings.ContainsAny(host, ":/ *") {
+			wrong("hosts", "%.80q must be a host's name, without a port", host)
+		}
+	}
+	if r := cfg.CommandRetention; r != 0 && (r < time.Minute || r > 100*365*24*time.Hour) {
+		wrong("commandRetention", "must be between 1m and 100 years, not %s", r)
+	}
+	for _, text := range cfg.TrustedProxies {
+		_, network, err := net.ParseCIDR(text)
+		if err != nil {
+			wrong("trustedProxies", "%.80q must be a network such as 10.0.0.0/8", text)
+			continue
+		}
+		proxies = append(proxies, network)
+	}
+	if (cfg.ProxyUserHeader == "") != (len(proxies) == 0) && len(cfg.TrustedProxies) == len(proxies) {
+		wrong("proxyUserHeader, trustedProxies", "go together: give both or neither")
+	}
+	if u, err := url.Parse(cfg.ConsoleURL); cfg.ConsoleURL != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
+		wrong("consoleURL", "must look like https://mesh.example.com")
+	}
+	if utf8.RuneCountInString(cfg.Environment) > 32 {
+		wrong("consoleEnvironment", "must have at most 32 characters")
+	}
+	cfg.ConsoleURL = strings.TrimSuffix(cfg.ConsoleURL, "/")
+	return proxies, errs
+}

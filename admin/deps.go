@@ -1,0 +1,50 @@
+package admin
+
+import (
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/admin/backup"
+	"jetmesh/admin/notify"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga"
+	"jetmesh/saga/command"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+// deps holds the dependencies that all handlers share.
+type deps struct {
+	DB          *pgxpool.Pool
+	Schema      outbox.Schema
+	Outbox      *ownOutbox
+	Mesh        *mesh.Mesh
+	Operator    outbox.Operator
+	Sagas       saga.Operator
+	Failures    *mesh.View
+	Commands    command.Commands
+	CommandView *command.View
+	Jobs        *jobRunner
+	Notifier    *notify.Notifier
+	Audit       *auditLog
+	Tokens      *tokenStore
+	Backup      *backup.Backup // copies tokens, rules and webhook endpoints to Postgres; may be nil
+	Now         func() time.Time
+
+	Endpoints      endpoints.Registry
+	EndpointStates webhook.States
+	WebhookClient  func() webhook.ClientConfig // limits the addresses that an endpoint may have
+
+	// The following fields are unset when an operation is called without HTTP.
+	console consoleSettings
+	bucket  bucket
+}
+
+// consoleSettings are the server's settings that the console needs.
+type consoleSettings struct {
+	URL, TraceURL, RunbookURL string
+	HiddenFields              []string
+	Environment               string
+}

@@ -1,0 +1,58 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// An Eraser removes a person's data: the payloads, headers and error texts of one aggregate, from an outbox and its
+// mesh. It keeps ids, keys, types, times, statuses and error codes.
+type Eraser struct {
+	DB     *pgxpool.Pool // connected as the schema's owner
+	Mesh   *mesh.Mesh    // connected as the NATS user admin
+	Schema outbox.Schema // default "mesh"
+
+	By, Reason string // recorded in the audit log
+	// SkipUnfinished skips the events and commands that are not handled yet. Otherwise they cause [ErrUnfinished].
+	SkipUnfinished bool
+	DryRun         bool // report what would be erased, and change nothing
+}
+
+// ErrUnfinished means that an erasure was refused because handlers still need some of the aggregate's events or
+// commands. Nothing was changed.
+var ErrUnfinished = errUnfinished
+
+// An Erasure reports what [Eraser.Erase] found.
+type Erasure struct {
+	Places []ErasedPlace `json:"places"`
+	// Unfinished has the ids of events and commands that are scheduled, in flight or failed, including at taps and
+	// webhook endpoints.
+	Unfinished []string `json:"unfinished"`
+	// OtherOutboxes has the source ids of other outboxes with events of the aggregate in NATS. Each needs its own
+	// erasure.
+	OtherOutboxes []string `json:"otherOutboxes"`
+	NotReached    []string `json:"notReached"` // data that jetmesh cannot erase, described for an operator
+}
+
+// An ErasedPlace is a table, stream or bucket, with the number of its entries that had content to erase.
+type ErasedPlace struct {
+	Name  string `json:"name"`
+	Count int    `json:"count"`
+	Error string `json:"error,omitempty"` // set if the place was not erased completely
+}
+
+// Erase erases an aggregate. It reads every stream once. After an error, the report says which places are incomplete,
+// and it is safe to call Erase again. A handler that runs during the erasure can store a new error text, which a second
+// call removes.
+func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (report Erasure, err error) {
+	found, err := eraseRequest(e).Erase(ctx, aggregateType, aggregateID)
+	report = Erasure{Unfinished: found.Unfinished, OtherOutboxes: found.OtherOutboxes, NotReached: found.NotReached}
+	for _, place := range found.Places {
+		report.Places = append(report.Places, ErasedPlace(place))
+	}
+	return report, err
+}

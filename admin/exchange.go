@@ -1,0 +1,172 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/url"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gofiber/fiber/v2"
+
+	"jetmesh/internal/input"
+	"jetmesh/mesh"
+)
+
+// maxActionBody is the largest body of operations that take no payload.
+const maxActionBody = 1 << 20
+
+// An exchange is one request on its way to its answer.
+type exchange struct {
+	s         *apiServer
+	c         *fiber.Ctx
+	op        *operation // nil if the request matches no API operation
+	values    map[string]string
+	requestID string
+	actor     caller
+	known     bool // the caller is authenticated
+	body      []byte
+	reserved  int64    // bytes of the budget for large bodies
+	outbox    outboxID // of an operation on rows that has an Idempotency-Key
+}
+
+// serve handles every request.
+func (s *apiServer) serve(c *fiber.Ctx) (err error) {
+	began := time.Now()
+	x := &exchange{s: s, c: c, requestID: secure(c)}
+	defer func() {
+		if v := recover(); v != nil {
+			s.log.Error().Str("request_id", x.requestID).Str("panic", fmt.Sprint(v)).Bytes("stack", debug.Stack()).Msg("an operation panicked")
+			err = x.answer(problemf(500, codeInternal, "internal error; search the server's log for this request id"))
+		}
+		s.metrics.observe(x.op, c.Response().StatusCode(), time.Since(began))
+	}()
+	select {
+	case s.working <- struct{}{}:
+		defer func() { <-s.working }()
+	default:
+		return x.answer(problemf(429, codeTooMany, fmt.Sprintf("%d requests are in progress: wait, and try again", cap(s.working))).header(fiber.HeaderRetryAfter, "1"))
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.RequestTimeout)
+	defer cancel()
+	defer x.release()
+	return x.run(ctx)
+}
+
+func (x *exchange) run(ctx context.Context) error {
+	method, path := x.c.Method(), x.c.Path()
+	if method == fiber.MethodHead { // the server leaves the body out
+		method = fiber.MethodGet
+	}
+	if path == "/openapi.json" && method == fiber.MethodGet {
+		return x.c.Next()
+	}
+	var methods []string
+	if x.op, x.values, methods = x.s.cfg.Spec.match(method, path); x.op == nil {
+		if path == "/openapi.json" {
+			methods = []string{fiber.MethodGet}
+		}
+		if slices.Contains(methods, fiber.MethodGet) {
+			methods = append(methods, fiber.MethodHead)
+		}
+		if len(methods) > 0 {
+			return x.answer(problemf(405, codeMethod, "the path allows "+strings.Join(methods, " and ")+" alone").header(fiber.HeaderAllow, strings.Join(methods, ", ")))
+		}
+		return x.answer(problemf(404, codeNoPath, "there is no such path: GET /openapi.json lists them"))
+	}
+	x.body = bytes.TrimPrefix(x.c.Request().Body(), []byte(input.BOM)) // not Ctx.Body, which would decompress it
+	x.canonicalPath()
+	if p := x.refuse(ctx); p != nil {
+		if x.op.method == fiber.MethodGet {
+			return x.answer(p)
+		}
+		e := x.entry(outcomeRefused, p.Status, p.Code)
+		note := x.s.deps.Audit.write
+		if !x.known {
+			note = x.s.refusals.note
+		}
+		if err := note(ctx, e); err != nil {
+			p.header(headerAudit, "missing")
+		}
+		return x.answer(p)
+	}
+	ctx = traced(withActor(ctx, x.actor), x.c.Get("traceparent"), x.c.Get("tracestate"))
+	if x.op.method == fiber.MethodGet {
+		return x.perform(ctx)
+	}
+	if isSession(x.op.id) {
+		return x.session(ctx)
+	}
+	return x.act(ctx)
+}
+
+// canonicalPath rewrites the id in the path, so that authorization, the audit log and the operation see the same one.
+func (x *exchange) canonicalPath() {
+	if x.op.id == "trace" || strings.Contains(x.op.path, "/webhook-event-types/") { // these take the user's text
+		return
+	}
+	if text, err := url.PathUnescape(x.values["id"]); err == nil && input.ID(text) != text {
+		x.values["id"] = input.ID(text)
+	}
+}
+
+// refuse returns the reason to refuse a request, or nil.
+func (x *exchange) refuse(ctx context.Context) *problem {
+	if !x.s.hostAllowed(string(x.c.Context().Host())) {
+		return strangeHost()
+	}
+	if x.op.method != fiber.MethodGet && !sameSite(x.c) {
+		return problemf(403, codeCrossSite, "cross-site requests are not allowed")
+	}
+	if p := x.authenticate(ctx); p != nil {
+		return p
+	}
+	if len(x.body) > maxActionBody && len(x.op.raw) == 0 {
+		return problemf(413, codeTooLarge, fmt.Sprintf("the body must have at most %d bytes", maxActionBody))
+	}
+	if p := x.reserve(ctx); p != nil {
+		return p
+	}
+	return x.op.check(request{
+		path: x.values, query: string(x.c.Request().URI().QueryString()), body: x.body,
+		headers: func(name string) (values []string) {
+			for _, v := range x.c.Request().Header.PeekAll(name) {
+				values = append(values, string(v))
+			}
+			if name == headerIdempotency && len(values) == 1 {
+				values[0] = unquoted(values[0])
+			}
+			return values
+		},
+		media: x.c.Get(fiber.HeaderContentType), coding: x.c.Get(fiber.HeaderContentEncoding),
+	})
+}
+
+// perform does the operation and answers.
+func (x *exchange) perform(ctx context.Context) error {
+	done, err := x.s.operations[x.op.id](ctx, x)
+	if err != nil {
+		return x.answer(problemOf(err))
+	}
+	done.Body = x.actor.shown(done.Body)
+	return x.write(done)
+}
+
+// traced passes the request's trace on to the records that it creates. An invalid traceparent is ignored.
+func traced(ctx context.Context, parent, state string) context.Context {
+	e := mesh.Event{TraceParent: parent, TraceState: state}
+	span, ok := e.SpanContext()
+	if !ok {
+		return ctx
+	}
+	e.TraceID = span.TraceID().String()
+	return e.TraceContext(ctx)
+}
+
+// parameters returns the request's path, query and header parameters as one JSON object.
+func (x *exchange) parameters() ([]byte, error) {
+	return x.op.parameterJSON(x.values, string(x.c.Request().URI().QueryString()), func(name string) string { return x.c.Get(name) })
+}

@@ -1,0 +1,120 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/mesh"
+)
+
+// queued is an entry in a list of jobs or previews.
+type queued struct {
+	ID string    `json:"id"`
+	At time.Time `json:"at"`
+	// Outbox decides who claims a job. The job's document cannot: an older server that pauses the job drops the field there.
+	Outbox string `json:"outbox,omitempty"`
+	Tenant string `json:"tenant,omitempty"` // see [Jobs.admitTenant]
+
+	legacy bool // in the list of an earlier release
+}
+
+// errTooMany: so many jobs are not finished that no other is taken.
+var errTooMany = fmt.Errorf("admin: %d jobs are not finished: wait, or cancel some", jobsMost)
+
+// changeQueue applies change to a stored list of jobs or previews.
+func (j *jobRunner) changeQueue(ctx context.Context, key string, change func([]queued) ([]queued, error)) error {
+	for range 20 {
+		var list []queued
+		revision, _, err := j.get(ctx, key, &list)
+		if err != nil {
+			return err
+		}
+		next, err := change(list)
+		if err != nil {
+			return err
+		}
+		if slices.Equal(next, list) {
+			return nil
+		}
+		if _, err = j.put(ctx, key, next, revision, 0); !errors.Is(err, mesh.ErrConflict) {
+			return err
+		}
+	}
+	return fmt.Errorf("admin: write %s: %w", key, mesh.ErrConflict)
+}
+
+// queue has the jobs that are not finished.
+func (j *jobRunner) queue(ctx context.Context) (all []queued, err error) {
+	for _, key := range upkeep.JobLists() {
+		var list []queued
+		if _, _, err := j.get(ctx, key, &list); err != nil {
+			return nil, err
+		}
+		for _, q := range list {
+			q.legacy = key != upkeep.JobList
+			all = append(all, q)
+		}
+	}
+	return all, nil
+}
+
+func (j *jobRunner) enqueue(ctx context.Context, q queued) error {
+	return j.changeQueue(ctx, upkeep.JobList, func(list []queued) ([]queued, error) {
+		if len(ofOutbox(list, q.Outbox)) >= jobsMost {
+			return nil, errTooMany
+		}
+		if err := j.admitTenant(ctx, q, list); err != nil {
+			return nil, err
+		}
+		return append(slices.Clone(list), q), nil
+	})
+}
+
+// jobStoredWithin is longer than a request, which lists its job first and stores it afterwards.
+const jobStoredWithin = 30 * time.Second
+
+// admitTenant refuses a tenant's second job. It runs within the compare-and-set of the list of jobs, so the limit holds across servers.
+func (j *jobRunner) admitTenant(ctx context.Context, q queued, list []queued) error {
+	if q.Tenant == "" {
+		return nil
+	}
+	own, err := j.own.known(ctx)
+	if err != nil {
+		return err
+	}
+	for _, other := range list {
+		if other.Tenant != "" && other.Tenant != q.Tenant || !own.accepts(other.Outbox) { // older servers drop Tenant from the list
+			continue
+		}
+		doc, _, err := j.load(ctx, other.ID)
+		running := doc.Tenant == q.Tenant && !doc.finished()
+		if errors.Is(err, errNotFound) {
+			running = other.Tenant == q.Tenant && q.At.Sub(other.At) < jobStoredWithin
+		} else if err != nil {
+			return err
+		}
+		if running {
+			return problemf(429, codeTooMany, "an earlier replay is still running: wait until it has ended")
+		}
+	}
+	return nil
+}
+
+// ofOutbox are the entries with an outbox's mark.
+func ofOutbox(list []queued, mark string) []queued {
+	return slices.DeleteFunc(slices.Clone(list), func(q queued) bool { return q.Outbox != mark })
+}
+
+func (j *jobRunner) dequeue(ctx context.Context, id string) (err error) {
+	without := func(list []queued) ([]queued, error) {
+		return slices.DeleteFunc(slices.Clone(list), func(q queued) bool { return q.ID == id }), nil
+	}
+	for _, key := range upkeep.JobLists() {
+		err = errors.Join(err, j.changeQueue(ctx, key, without))
+	}
+	return err
+}

@@ -1,0 +1,172 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/clip"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
+)
+
+// selectEvents yields the events that a request for an operation means.
+func (s *bulkHandlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (selection, error) {
+	may := mayDecide(ctx)
+	of := func(c outbox.Selected) target {
+		return target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer)}
+	}
+	if f == nil {
+		list, err := s.Operator.SelectIDs(ctx, once(ids))
+		if err != nil {
+			return nil, err
+		}
+		slices.SortStableFunc(list, func(a, b outbox.Selected) int { return older(a.Seq, b.Seq) })
+		targets := make([]target, len(list))
+		for i, c := range list {
+			targets[i] = of(c)
+		}
+		return fixedSelection(targets), nil
+	}
+	if err := maySearch(ctx, f.ErrorText, viewEvents); err != nil {
+		return nil, err
+	}
+	query := outbox.Query{
+		Statuses: f.Status, Consumers: f.Consumer, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
+		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
+		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, FailedFrom: f.FailedFrom,
+		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch(),
+	}
+	return func(take func(target) error) error {
+		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error { return take(of(c)) })
+	}, nil
+}
+
+// older orders ascending. 0 means unknown and comes last.
+func older(a, b int64) int {
+	switch {
+	case a == b:
+		return 0
+	case b == 0 || a != 0 && a < b:
+		return -1
+	}
+	return 1
+}
+
+// selectDead yields the dead letters that a request means.
+func (s *bulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (selection, error) {
+	may := mayDecide(ctx)
+	of := func(d *mesh.DeadLetter) target {
+		return target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
+	}
+	if f != nil {
+		if err := maySearch(ctx, f.ErrorText, viewDeadLetters); err != nil {
+			return nil, err
+		}
+		by := mesh.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch()}
+		filter := mesh.DeadFilter{Subscription: f.Subscription, Consumer: f.Consumer, Type: f.EventType}
+		return func(take func(target) error) error {
+			return s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {
+				if !s.Failures.Matches(&d, by) || replay && s.Failures.Settled(&d) {
+					return nil
+				}
+				return take(of(&d))
+			})
+		}, nil
+	}
+	seqs = once(seqs)
+	slices.Sort(seqs)
+	targets := make([]target, len(seqs))
+	err := each(len(seqs), func(i int) error {
+		letter, err := s.Mesh.DeadLetter(ctx, uint64(seqs[i]))
+		if errors.Is(err, mesh.ErrNoDeadLetter) {
+			targets[i] = target{Seq: uint64(seqs[i])}
+			return nil
+		}
+		targets[i] = of(&letter)
+		return err
+	})
+	return fixedSelection(targets), err
+}
+
+// selectCommands yields the commands that a request for an operation means.
+func (s *bulkHandlers) selectCommands(ctx context.Context, op string, ids []string, f *client.CommandFilter) (selection, error) {
+	if f == nil {
+		ids = once(ids)
+		found := make([]command.Command, len(ids))
+		err := each(len(ids), func(i int) error {
+			c, _, err := s.Commands.Get(ctx, ids[i])
+			if errors.Is(err, command.ErrNotFound) {
+				c, err = command.Command{}, nil
+			}
+			found[i] = command.Command{ID: ids[i], Status: c.Status, CreatedAt: c.CreatedAt}
+			return err
+		})
+		slices.SortStableFunc(found, func(a, b command.Command) int { return a.CreatedAt.Compare(b.CreatedAt) })
+		targets := make([]target, len(found))
+		for i, c := range found {
+			targets[i] = target{ID: c.ID, Status: c.Status}
+		}
+		return fixedSelection(targets), err
+	}
+	if f.Status != "" && !command.Allows(op, string(f.Status)) {
+		return nil, &mesh.FieldError{Field: "filter.status", Reason: fmt.Sprintf("must not be %s: such a command allows no %s", f.Status, op)}
+	}
+	filter := command.Filter{
+		Status: string(f.Status), Consumer: f.Consumer, Type: f.CommandType, AggregateType: f.AggregateType, AggregateID: f.AggregateId,
+		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
+	}
+	if filter.Status == "" {
+		filter.Status = command.StatusFailed
+	}
+	list, fresh := s.CommandView.Choose(filter, func(c *command.Command) bool { return command.Allows(op, c.Status) })
+	if fresh.Stale {
+		return nil, errUnavailable // or it would be a set of some time ago
+	}
+	return func(take func(target) error) error {
+		for _, c := range list {
+			if err := take(target{ID: c.ID, Status: c.Status}); err != nil {
+				return err
+			}
+		}
+		return nil
+	}, nil
+}
+
+// filterWords names the fields of bulk filters, in the order in which they are told.
+var filterWords = [][2]string{
+	{"eventType", "type"}, {"commandType", "type"}, {"consumer", "consumer"}, {"subscription", "subscription"}, {"variant", "variant"},
+	{"errorText", "error contains"}, {"errorCode", "error code"}, {"status", "status"}, {"aggregateType", "aggregate type"}, {"aggregateId", "aggregate"},
+	{"idempotencyKey", "key"}, {"traceId", "trace"}, {"createdFrom", "written since"}, {"createdTo", "written before"}, {"failedFrom", "failed since"},
+	{"fingerprint", "group"},
+}
+
+// describeFilter is a bulk filter in words: "type payout.send, variant 503, exhausted".
+func describeFilter(filter any) string {
+	var fields map[string]any
+	if data, err := json.Marshal(filter); err != nil || json.Unmarshal(data, &fields) != nil {
+		return ""
+	}
+	var parts []string
+	for _, field := range filterWords {
+		switch value := fields[field[0]].(type) {
+		case string:
+			parts = append(parts, field[1]+" "+value)
+		case []any:
+			texts := make([]string, len(value))
+			for i, v := range value {
+				texts[i] = fmt.Sprint(v)
+			}
+			parts = append(parts, field[1]+" "+strings.Join(texts, " or "))
+		}
+	}
+	if exhausted, given := fields["exhausted"].(bool); given {
+		parts = append(parts, map[bool]string{true: "exhausted", false: "retrying"}[exhausted])
+	}
+	return clip.Text(strings.Join(parts, ", "), 512)
+}

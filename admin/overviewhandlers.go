@@ -1,0 +1,29 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/rs/zerolog"
+)
+
+// overviewHandlers has the operations that sum up the mesh's health: the overview, rates, charts and the doctor's report.
+type overviewHandlers struct {
+	*deps
+	snapshots *lookout
+	rates     *rates
+	charts    *chartRecorder
+	checkup   *checkup
+}
+
+// newOverview must be called before snapshots runs.
+func newOverview(d *deps, snapshots *lookout, log zerolog.Logger) *overviewHandlers {
+	s := &overviewHandlers{deps: d, snapshots: snapshots, rates: newRates(d, log), checkup: newCheckup(d)}
+	s.charts = newChartRecorder(s, log)
+	snapshots.onRefresh(s.rates.take, s.charts.take)
+	return s
+}
+
+// loops returns the background work that the handlers depend on. Each function runs until its context ends.
+func (s *overviewHandlers) loops() []func(context.Context) error {
+	return []func(context.Context) error{s.rates.run, s.charts.run, s.checkup.run}
+}

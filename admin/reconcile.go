@@ -1,0 +1,33 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/retry"
+)
+
+// reconcileEvery bounds how long a durable's pause may differ from the operator's setting.
+const reconcileEvery = 15 * time.Second
+
+func (a *Admin) reconcile(ctx context.Context) error {
+	var swept time.Time
+	for range retry.NowAndEvery(ctx, reconcileEvery) {
+		if time.Since(swept) > time.Hour {
+			swept = time.Now()
+			if err := kv.Open(a.cfg.Mesh.JetStream(), a.cfg.Mesh.Names.FloorsBucket()).ForgetDeleted(ctx, a.cfg.Mesh.Now().Add(-time.Hour)); err != nil && ctx.Err() == nil {
+				a.log.Debug().Err(err).Msg("cannot purge deleted checkpoints")
+			}
+		}
+		if err := a.cfg.Mesh.Engine(sibling.Only).ReconcilePauses(ctx); err != nil && ctx.Err() == nil {
+			a.log.Debug().Err(err).Msg("look after pauses")
+		}
+		if err := upkeep.ForgetProcesses(ctx, a.cfg.Mesh); err != nil && ctx.Err() == nil {
+			a.log.Debug().Err(err).Msg("cannot purge the records of killed processes")
+		}
+	}
+	return nil
+}

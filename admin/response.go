@@ -1,0 +1,110 @@
+package admin
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/http"
+	"reflect"
+	"unicode/utf8"
+
+	"github.com/gofiber/fiber/v2"
+	"github.com/google/uuid"
+
+	"jetmesh/admin/internal/rawjson"
+	"jetmesh/internal/clip"
+)
+
+const headerRequestID = "X-Request-Id"
+
+const headerReplayed = "Idempotency-Replayed"
+
+const headerAudit = "Jetmesh-Audit"
+
+const mediaTypeProblem = "application/problem+json"
+
+// secure sets the headers of every answer, and returns the request's id.
+func secure(c *fiber.Ctx) (requestID string) {
+	requestID = uuid.NewString()
+	for name, value := range map[string]string{
+		headerRequestID: requestID, fiber.HeaderXContentTypeOptions: "nosniff", fiber.HeaderCacheControl: "no-store",
+		fiber.HeaderContentSecurityPolicy: "default-src 'none'; frame-ancestors 'none'", fiber.HeaderXFrameOptions: "DENY",
+		fiber.HeaderReferrerPolicy: "no-referrer", "Cross-Origin-Resource-Policy": "same-origin",
+	} {
+		c.Set(name, value)
+	}
+	return requestID
+}
+
+// write sends the answer.
+func (x *exchange) write(o out) error {
+	c := x.c
+	if e, ok := o.Body.(*export); ok {
+		return e.send(c)
+	}
+	if o.Cookie != nil {
+		x.setCookie(o.Cookie)
+	}
+	if o.ETag != "" {
+		c.Set(fiber.HeaderETag, o.ETag)
+	}
+	if o.Location != "" {
+		c.Location(o.Location)
+	}
+	if o.Status != 0 {
+		c.Status(o.Status)
+	}
+	if len(x.s.deps.console.HiddenFields) == 0 {
+		return c.JSON(o.Body)
+	}
+	body := reflect.New(reflect.TypeOf(o.Body)) // of which fields can be changed
+	body.Elem().Set(reflect.ValueOf(o.Body))
+	hide(body, x.s.deps.console.HiddenFields)
+	x.s.hider.response(body)
+	return c.JSON(body.Interface())
+}
+
+// answer writes a problem.
+func (x *exchange) answer(p *problem) error { return x.s.writeProblem(x.c, x.requestID, p) }
+
+func (s *apiServer) writeProblem(c *fiber.Ctx, requestID string, p *problem) error {
+	switch {
+	case p.Status == http.StatusInternalServerError:
+		s.log.Error().AnErr("error", p.cause).Str("request_id", requestID).Str("method", c.Method()).Str("path", clip.Text(c.Path(), 300)).Msg("a request failed")
+	case p.Status >= 500:
+		s.log.Debug().AnErr("error", p.cause).Str("request_id", requestID).Str("code", p.Code).Msg("a request was not answered")
+	}
+	for name, value := range p.headers {
+		c.Set(name, value)
+	}
+	body := p.Problem
+	body.RequestId = requestID
+	text, err := json.Marshal(body)
+	if err != nil {
+		return err
+	}
+	c.Set(fiber.HeaderContentType, mediaTypeProblem)
+	return c.Status(p.Status).Send(text)
+}
+
+// answerError answers requests that never reached serve: too large or too slow.
+func (s *apiServer) answerError(c *fiber.Ctx, err error) error {
+	requestID := c.GetRespHeader(headerRequestID)
+	if requestID == "" {
+		requestID = secure(c)
+	}
+	return s.writeProblem(c, requestID, problemOf(err))
+}
+
+// encodeResponse leaves payloads byte for byte. Other raw JSON, such as an event type's example, may need [validUTF8].
+func encodeResponse(v any) ([]byte, error) {
+	body, err := rawjson.Marshal(v)
+	return validUTF8(body), err
+}
+
+// validUTF8 replaces invalid bytes, as encoding/json does in strings.
+func validUTF8(body []byte) []byte {
+	if utf8.Valid(body) {
+		return body
+	}
+	return bytes.ToValidUTF8(body, []byte(string(utf8.RuneError)))
+}

@@ -1,0 +1,46 @@
+package admin
+
+import (
+	"context"
+	"slices"
+
+	"jetmesh/admin/client"
+	"jetmesh/mesh"
+	"jetmesh/saga/command"
+	"jetmesh/webhook/endpoints"
+)
+
+// admitEndpoint checks that the caller may set e. old is the zero endpoint for a new one.
+func (s *webhookHandlers) admitEndpoint(ctx context.Context, e, old *endpoints.Endpoint) error {
+	if e.Owner && slices.Contains(e.Consumers, command.BridgeConsumer) {
+		return &mesh.FieldError{Field: "owner", Reason: "is jetmesh's own consumer for commands: name one of yours"}
+	}
+	t := tenantOf(ctx)
+	if t != nil {
+		if err := t.limit(e, old); err != nil {
+			return err
+		}
+	}
+	return endpoints.CheckReach(ctx, e, s.WebhookClient(), t != nil)
+}
+
+// visibleEndpoints returns the endpoints that the caller may see, the oldest first. They must not be modified.
+func (s *webhookHandlers) visibleEndpoints(ctx context.Context) ([]*endpoints.Endpoint, error) {
+	list, err := s.Endpoints.Current(ctx)
+	t := tenantOf(ctx)
+	return slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return !t.sees(e) }), err
+}
+
+// countEndpoints does nothing for the lookout, which lists endpoints without an actor.
+func (s *webhookHandlers) countEndpoints(ctx context.Context, list []client.WebhookEndpoint) {
+	if s.snapshots == nil || len(list) == 0 || actorOf(ctx).Name == "" {
+		return
+	}
+	seen := s.snapshots.glance()
+	seen.endpoints = list
+	t, backlogs := seen.tally(s.Failures), seen.backlogs()
+	for i := range list {
+		b := backlogs[list[i].Subscription]
+		list[i].Counts = new(t.of(list[i].Subscription, b.undelivered, b.unacked))
+	}
+}
