@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/gofiber/fiber/v2"
+
+	"jetmesh/admin/internal/problem"
 )
 
 // act runs a mutating operation: once per Idempotency-Key, and only after an audit entry.
@@ -15,9 +17,9 @@ func (x *exchange) act(ctx context.Context) error {
 	if key := unquoted(x.c.Get(headerIdempotency)); key != "" {
 		earlier, name, at, err := x.begin(ctx, key)
 		if err != nil {
-			p := problemOf(err)
+			p := problem.ProblemOf(err)
 			if x.note(ctx, outcomeRefused, p.Status, p.Code, "", "") != nil {
-				p.header(headerAudit, "missing")
+				p.Header(headerAudit, "missing")
 			}
 			return x.answer(p)
 		}
@@ -28,12 +30,12 @@ func (x *exchange) act(ctx context.Context) error {
 	}
 	if err := x.note(ctx, outcomeBegun, 0, "", "", ""); err != nil {
 		x.s.metrics.auditFailures.Inc()
-		p := problemf(503, codeUnavailable, plain(errAuditAway)).header(headerAudit, "missing").header(fiber.HeaderRetryAfter, "1")
-		p.cause = err
+		p := problem.Problemf(503, problem.CodeUnavailable, problem.Plain(errAuditAway)).Header(headerAudit, "missing").Header(fiber.HeaderRetryAfter, "1")
+		p.Cause = err
 		x.finish(ctx, mark, revision, p.Status, p.Code)
 		return x.answer(p)
 	}
-	status, code, target, event := 500, codeInternal, "", "" // unless it gets further
+	status, code, target, event := 500, problem.CodeInternal, "", "" // unless it gets further
 	defer func() {
 		outcome := outcomeOK
 		switch {

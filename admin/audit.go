@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clip"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
@@ -233,9 +234,9 @@ func (f auditQuery) parseCursor(text string) (uint64, error) {
 	}
 	switch {
 	case err != nil || c.Version != 1 || c.Before < 1:
-		return 0, errCursor
+		return 0, problem.ErrCursor
 	case !slices.Equal(c.Filter, f.hash()):
-		return 0, fmt.Errorf("%w, with this filter", errCursor)
+		return 0, fmt.Errorf("%w, with this filter", problem.ErrCursor)
 	}
 	return c.Before, nil
 }

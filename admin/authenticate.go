@@ -10,6 +10,7 @@ import (
 
 	"github.com/gofiber/fiber/v2"
 
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clip"
 )
 
@@ -22,8 +23,8 @@ func (s *apiServer) onlyKnownHosts(c *fiber.Ctx) error {
 	return c.Next()
 }
 
-func strangeHost() *problem {
-	return problemf(403, codeCrossSite, "this server does not accept that host name: add it to --admin-hosts")
+func strangeHost() *problem.Problem {
+	return problem.Problemf(403, problem.CodeCrossSite, "this server does not accept that host name: add it to --admin-hosts")
 }
 
 // hostAllowed keeps pages off that reach this server by a name of their own. Addresses cannot be made to lead elsewhere.
@@ -52,7 +53,7 @@ func sameSite(c *fiber.Ctx) bool {
 	return err == nil && u.Host != "" && strings.EqualFold(u.Host, string(c.Context().Host()))
 }
 
-func (x *exchange) authenticate(ctx context.Context) *problem {
+func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 	if x.s.cfg.Anonymous {
 		x.actor, x.known = caller{Name: "anonymous", needs: x.op.permission}, true
 		return nil
@@ -63,15 +64,15 @@ func (x *exchange) authenticate(ctx context.Context) *problem {
 		scheme, text = "Bearer", cookie
 	}
 	if text == "" || !strings.EqualFold(scheme, "Bearer") {
-		return problemf(401, codeNoToken, "a token is missing: Authorization: Bearer mesh_…, from `jetmesh token create`").
-			header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh"`)
+		return problem.Problemf(401, problem.CodeNoToken, "a token is missing: Authorization: Bearer mesh_…, from `jetmesh token create`").
+			Header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh"`)
 	}
 	token, err := x.s.deps.Tokens.authenticate(ctx, strings.TrimSpace(text))
 	if errors.Is(err, errNoToken) {
-		return problemf(401, codeNoToken, plain(err)).header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh", error="invalid_token"`)
+		return problem.Problemf(401, problem.CodeNoToken, problem.Plain(err)).Header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh", error="invalid_token"`)
 	}
 	if err != nil {
-		return problemOf(err)
+		return problem.ProblemOf(err)
 	}
 	x.actor, x.known = caller{Name: token.Name, TokenID: token.ID, token: token, secret: strings.TrimSpace(text), needs: x.op.permission}, true
 	if user := x.c.Get(x.s.cfg.ProxyUserHeader); x.s.cfg.ProxyUserHeader != "" && user != "" && x.fromProxy() {
@@ -86,7 +87,7 @@ func (x *exchange) authenticate(ctx context.Context) *problem {
 	if x.op.own { // the token that started a job may control it
 		own, err := x.s.deps.Jobs.begunBy(ctx, x.values["id"], token.ID)
 		if err != nil {
-			return problemOf(err)
+			return problem.ProblemOf(err)
 		}
 		if own {
 			return nil
@@ -106,16 +107,16 @@ var (
 	tenantJobOperations = []string{"getJob", "cancelJob"}
 )
 
-func (x *exchange) authorizeTenant(ctx context.Context) *problem {
+func (x *exchange) authorizeTenant(ctx context.Context) *problem.Problem {
 	allowed := slices.Contains(tenantOperations, x.op.id)
 	if slices.Contains(tenantJobOperations, x.op.id) {
 		var err error
 		if allowed, err = x.s.deps.Jobs.begunBy(ctx, x.values["id"], x.actor.TokenID); err != nil {
-			return problemOf(err)
+			return problem.ProblemOf(err)
 		}
 	}
 	if !allowed {
-		return problemf(403, codeDenied, "the token is limited to the webhook endpoints of its tenant")
+		return problem.Problemf(403, problem.CodeDenied, "the token is limited to the webhook endpoints of its tenant")
 	}
 	return nil
 }

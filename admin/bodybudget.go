@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/gofiber/fiber/v2"
+
+	"jetmesh/admin/internal/problem"
 )
 
 // Decoding and storing a body copies it several times, so large bodies share a budget. Small ones, such as an operator's
@@ -14,13 +16,13 @@ const (
 )
 
 // reserve waits until the budget has room for the request's body. [exchange.release] gives the room back.
-func (x *exchange) reserve(ctx context.Context) *problem {
+func (x *exchange) reserve(ctx context.Context) *problem.Problem {
 	if len(x.body) <= smallBody {
 		return nil
 	}
 	size := int64(min(len(x.body), bodyBudget))
 	if x.s.bodies.Acquire(ctx, size) != nil {
-		return problemf(429, codeTooMany, "too many large requests are in progress: wait, and try again").header(fiber.HeaderRetryAfter, "1")
+		return problem.Problemf(429, problem.CodeTooMany, "too many large requests are in progress: wait, and try again").Header(fiber.HeaderRetryAfter, "1")
 	}
 	x.reserved = size
 	return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/outbox"
 )
 
@@ -28,8 +29,8 @@ func (x *exchange) explainConflict(ctx context.Context, err error) error {
 	if err == nil || x.values["id"] == "" {
 		return err
 	}
-	p := problemOf(err)
-	if p.Code != codePrecondition && p.Code != codeTransition {
+	p := problem.ProblemOf(err)
+	if p.Code != problem.CodePrecondition && p.Code != problem.CodeTransition {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, conflictTimeout)

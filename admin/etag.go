@@ -3,6 +3,8 @@ package admin
 import (
 	"fmt"
 	"strings"
+
+	"jetmesh/admin/internal/problem"
 )
 
 // etag is the ETag of a record at a version, which holds letters, digits and . - _ only.
@@ -19,5 +21,5 @@ func checkMatch(ifMatch, version string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: its ETag is now %s", errPrecondition, etag(version))
+	return fmt.Errorf("%w: its ETag is now %s", problem.ErrPrecondition, etag(version))
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -101,7 +102,7 @@ func (s *opsHandlers) event(ctx context.Context, id string) (client.EventDetail,
 	defer cancel()
 	var incomplete []string
 	row, attempts, rec, err := s.Operator.Get(optional, id)
-	if err != nil && away(err) != nil {
+	if err != nil && problem.Away(err) != nil {
 		incomplete = append(incomplete, "the latest failure records")
 		row, attempts, err = s.Schema.Get(ctx, s.DB, id)
 	}
@@ -113,7 +114,7 @@ func (s *opsHandlers) event(ctx context.Context, id string) (client.EventDetail,
 	d.Attempts = deliveryLog(&row, attempts)
 	d.Records = s.records(id, rec)
 	dead, err := s.Failures.DeadLettersOf(optional, id)
-	if err != nil && away(err) == nil {
+	if err != nil && problem.Away(err) == nil {
 		return d, "", err
 	}
 	if d.Incomplete = incomplete; err != nil || incomplete != nil && s.Failures.Freshness().Stale {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gofiber/fiber/v2"
 
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/input"
 	"jetmesh/mesh"
 )
@@ -40,7 +41,7 @@ func (s *apiServer) serve(c *fiber.Ctx) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			s.log.Error().Str("request_id", x.requestID).Str("panic", fmt.Sprint(v)).Bytes("stack", debug.Stack()).Msg("an operation panicked")
-			err = x.answer(problemf(500, codeInternal, "internal error; search the server's log for this request id"))
+			err = x.answer(problem.Problemf(500, problem.CodeInternal, "internal error; search the server's log for this request id"))
 		}
 		s.metrics.observe(x.op, c.Response().StatusCode(), time.Since(began))
 	}()
@@ -48,7 +49,7 @@ func (s *apiServer) serve(c *fiber.Ctx) (err error) {
 	case s.working <- struct{}{}:
 		defer func() { <-s.working }()
 	default:
-		return x.answer(problemf(429, codeTooMany, fmt.Sprintf("%d requests are in progress: wait, and try again", cap(s.working))).header(fiber.HeaderRetryAfter, "1"))
+		return x.answer(problem.Problemf(429, problem.CodeTooMany, fmt.Sprintf("%d requests are in progress: wait, and try again", cap(s.working))).Header(fiber.HeaderRetryAfter, "1"))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.RequestTimeout)
 	defer cancel()
@@ -73,9 +74,9 @@ func (x *exchange) run(ctx context.Context) error {
 			methods = append(methods, fiber.MethodHead)
 		}
 		if len(methods) > 0 {
-			return x.answer(problemf(405, codeMethod, "the path allows "+strings.Join(methods, " and ")+" alone").header(fiber.HeaderAllow, strings.Join(methods, ", ")))
+			return x.answer(problem.Problemf(405, problem.CodeMethod, "the path allows "+strings.Join(methods, " and ")+" alone").Header(fiber.HeaderAllow, strings.Join(methods, ", ")))
 		}
-		return x.answer(problemf(404, codeNoPath, "there is no such path: GET /openapi.json lists them"))
+		return x.answer(problem.Problemf(404, problem.CodeNoPath, "there is no such path: GET /openapi.json lists them"))
 	}
 	x.body = bytes.TrimPrefix(x.c.Request().Body(), []byte(input.BOM)) // not Ctx.Body, which would decompress it
 	x.canonicalPath()
@@ -89,7 +90,7 @@ func (x *exchange) run(ctx context.Context) error {
 			note = x.s.refusals.note
 		}
 		if err := note(ctx, e); err != nil {
-			p.header(headerAudit, "missing")
+			p.Header(headerAudit, "missing")
 		}
 		return x.answer(p)
 	}
@@ -114,18 +115,18 @@ func (x *exchange) canonicalPath() {
 }
 
 // refuse returns the reason to refuse a request, or nil.
-func (x *exchange) refuse(ctx context.Context) *problem {
+func (x *exchange) refuse(ctx context.Context) *problem.Problem {
 	if !x.s.hostAllowed(string(x.c.Context().Host())) {
 		return strangeHost()
 	}
 	if x.op.method != fiber.MethodGet && !sameSite(x.c) {
-		return problemf(403, codeCrossSite, "cross-site requests are not allowed")
+		return problem.Problemf(403, problem.CodeCrossSite, "cross-site requests are not allowed")
 	}
 	if p := x.authenticate(ctx); p != nil {
 		return p
 	}
 	if len(x.body) > maxActionBody && len(x.op.raw) == 0 {
-		return problemf(413, codeTooLarge, fmt.Sprintf("the body must have at most %d bytes", maxActionBody))
+		return problem.Problemf(413, problem.CodeTooLarge, fmt.Sprintf("the body must have at most %d bytes", maxActionBody))
 	}
 	if p := x.reserve(ctx); p != nil {
 		return p
@@ -149,7 +150,7 @@ func (x *exchange) refuse(ctx context.Context) *problem {
 func (x *exchange) perform(ctx context.Context) error {
 	done, err := x.s.operations[x.op.id](ctx, x)
 	if err != nil {
-		return x.answer(problemOf(err))
+		return x.answer(problem.ProblemOf(err))
 	}
 	done.Body = x.actor.shown(done.Body)
 	return x.write(done)

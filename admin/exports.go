@@ -15,6 +15,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/outbox"
 )
 
@@ -83,7 +84,7 @@ func (h apiHandlers) listAllFailureGroups(ctx context.Context, r in[client.ListF
 	}
 	list := actorOf(ctx).shown(listed.Body).(client.FailureGroupList)
 	if list.More {
-		return out{}, problemf(422, codeInvalid, fmt.Sprintf("there are more than %d groups: filter by consumer or eventType, or export the failed events", outbox.GroupsMost))
+		return out{}, problem.Problemf(422, problem.CodeInvalid, fmt.Sprintf("there are more than %d groups: filter by consumer or eventType, or export the failed events", outbox.GroupsMost))
 	}
 	return out{Body: struct {
 		Items      []client.FailureGroup
@@ -101,7 +102,7 @@ func exportOf[P any](slots chan struct{}, name string, limit int, columns []stri
 		select {
 		case slots <- struct{}{}:
 		default:
-			return out{}, problemf(429, codeTooMany, fmt.Sprintf("%d exports are in progress: wait, and try again", maxExports)).header(fiber.HeaderRetryAfter, "5")
+			return out{}, problem.Problemf(429, problem.CodeTooMany, fmt.Sprintf("%d exports are in progress: wait, and try again", maxExports)).Header(fiber.HeaderRetryAfter, "5")
 		}
 		e := &export{
 			s: x.s, actor: x.actor, requestID: x.requestID, conn: x.c.Context().Conn(), shutdown: x.c.Context().Done(), slots: slots,

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -82,7 +83,7 @@ func (f *failedAgain) flush(ctx context.Context, id string) error {
 	defer cancel()
 	doc, _, err := f.jobs.load(ctx, id)
 	switch {
-	case errors.Is(err, errNotFound), err == nil && !doc.replays():
+	case errors.Is(err, problem.ErrNotFound), err == nil && !doc.replays():
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		delete(f.noted, id)

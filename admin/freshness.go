@@ -4,13 +4,14 @@ import (
 	"fmt"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 )
 
 // freshnessOf reports how current a view is. It returns an error if the view was never loaded.
 func freshnessOf(f mesh.Freshness, of string) (client.Freshness, error) {
 	if f.AsOf.IsZero() {
-		return client.Freshness{}, fmt.Errorf("%w: the %s were not read from NATS yet", errUnavailable, of)
+		return client.Freshness{}, fmt.Errorf("%w: the %s were not read from NATS yet", problem.ErrUnavailable, of)
 	}
 	return client.Freshness{AsOf: f.AsOf.UTC(), Complete: !f.Stale}, nil
 }

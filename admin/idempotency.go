@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 )
 
@@ -88,15 +89,15 @@ func (r repeats) beginAt(ctx context.Context, name string, own outboxID, fingerp
 		case own.mark() != "" && !own.accepts(a.Outbox):
 			return nil, "", 0, errOtherOutbox
 		case a.Fingerprint != fingerprint:
-			return nil, "", 0, problemf(422, codeKeyReused, "this Idempotency-Key was used for another request: use a new one").field(headerIdempotency, "was used for another request")
+			return nil, "", 0, problem.Problemf(422, problem.CodeKeyReused, "this Idempotency-Key was used for another request: use a new one").Field(headerIdempotency, "was used for another request")
 		case !a.Done:
-			return nil, "", 0, problemf(409, codeKeyInUse, "the request with this Idempotency-Key is still in progress: wait, and repeat it").header("Retry-After", "1")
+			return nil, "", 0, problem.Problemf(409, problem.CodeKeyInUse, "the request with this Idempotency-Key is still in progress: wait, and repeat it").Header("Retry-After", "1")
 		case a.TooLarge:
-			return nil, "", 0, problemf(409, codeConflict, fmt.Sprintf("the request with this Idempotency-Key was answered with status %d; the answer was too large to be kept, or was erased: read the record", a.Status))
+			return nil, "", 0, problem.Problemf(409, problem.CodeConflict, fmt.Sprintf("the request with this Idempotency-Key was answered with status %d; the answer was too large to be kept, or was erased: read the record", a.Status))
 		}
 		return &a, name, at, nil
 	}
-	return nil, "", 0, problemf(409, codeKeyInUse, "several requests with this Idempotency-Key came at once: repeat it").header("Retry-After", "1")
+	return nil, "", 0, problem.Problemf(409, problem.CodeKeyInUse, "several requests with this Idempotency-Key came at once: repeat it").Header("Retry-After", "1")
 }
 
 // end stores the answer under a mark. When nothing was done and may be done a moment later, it removes the mark, so that a
@@ -104,7 +105,7 @@ func (r repeats) beginAt(ctx context.Context, name string, own outboxID, fingerp
 func (r repeats) end(ctx context.Context, name string, revision uint64, a answer, code string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), bucketTimeout)
 	defer cancel()
-	if a.Status >= 500 || code == codeTooMany || code == codeConflict {
+	if a.Status >= 500 || code == problem.CodeTooMany || code == problem.CodeConflict {
 		return r.bucket.remove(ctx, name, revision)
 	}
 	a.Done = true

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 )
 
@@ -133,7 +134,7 @@ func (s *bulkHandlers) listJobs(ctx context.Context, r in[client.ListJobsParams,
 		data, err := base64.RawURLEncoding.DecodeString(r.Params.Cursor)
 		rest, ok := strings.CutPrefix(string(data), "j1.")
 		if err != nil || !ok {
-			return out{}, errCursor
+			return out{}, problem.ErrCursor
 		}
 		below = rest
 	}
@@ -189,7 +190,7 @@ func (s *bulkHandlers) resumeJob(ctx context.Context, r in[client.ResumeJobParam
 func (s *bulkHandlers) changeJob(ctx context.Context, id string, change func(context.Context, string) (job, error)) (out, error) {
 	doc, err := change(ctx, id)
 	if ended := (*jobStateError)(nil); errors.As(err, &ended) {
-		p := problemf(409, codeTransition, plain(err))
+		p := problem.Problemf(409, problem.CodeTransition, problem.Plain(err))
 		p.CurrentStatus = ended.state
 		return out{}, p
 	}
@@ -242,7 +243,7 @@ func (s *bulkHandlers) bulk(ctx context.Context, doc job, ask asked, selected se
 	}
 	doc, err := s.Jobs.create(ctx, doc, selected)
 	if errors.Is(err, errTooMany) {
-		err = problemf(429, codeTooMany, plain(err))
+		err = problem.Problemf(429, problem.CodeTooMany, problem.Plain(err))
 	}
 	return out{Status: 202, Location: "/api/v1/admin/outbox/jobs/" + doc.ID, Body: s.jobOf(doc)}, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
 )
@@ -48,7 +49,7 @@ func (j *jobRunner) pause(ctx context.Context, id string, paused bool) (job, err
 		return changed
 	})
 	if err == nil && !doc.CanPause {
-		err = problemf(409, codeConflict, "a job that an earlier release started cannot be paused: cancel it, and start another")
+		err = problem.Problemf(409, problem.CodeConflict, "a job that an earlier release started cannot be paused: cancel it, and start another")
 	}
 	j.lookSoon()
 	return doc, err
@@ -57,7 +58,7 @@ func (j *jobRunner) pause(ctx context.Context, id string, paused bool) (job, err
 // begunBy reports whether a token began a job.
 func (j *jobRunner) begunBy(ctx context.Context, id, tokenID string) (bool, error) {
 	doc, _, err := j.load(ctx, id)
-	if errors.Is(err, errNotFound) {
+	if errors.Is(err, problem.ErrNotFound) {
 		return false, nil
 	}
 	return doc.TokenID == tokenID, err

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -129,13 +130,13 @@ func (j *jobRunner) replayDead(ctx context.Context, t target, a outbox.Action) e
 
 // isRefusal reports whether an error is final for its target.
 func isRefusal(err error) bool {
-	denied := (*problem)(nil)
+	denied := (*problem.Problem)(nil)
 	return outbox.Refused(err) || command.Refused(err) || errors.Is(err, mesh.ErrNoDeadLetter) || errors.As(err, &denied) && denied.Status == 403
 }
 
 // refuse notes a refusal beside those of the same reason.
 func (c *jobChunkDoc) refuse(t target, err error) {
-	p, id := problemOf(err), refusedID(t)
+	p, id := problem.ProblemOf(err), refusedID(t)
 	r := refusal{Code: p.Code, Status: p.CurrentStatus, Detail: strings.ReplaceAll(p.Detail, id, "$id")}
 	for i := range c.Refused {
 		if o := &c.Refused[i]; o.Code == r.Code && o.Status == r.Status && o.Detail == r.Detail {

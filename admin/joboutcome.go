@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -68,7 +69,7 @@ func (s *bulkHandlers) listFailedAgain(ctx context.Context, r in[client.ListFail
 	keys, _ := s.outcomeOf(ctx, doc, s.replayStates())
 	from, err := strconv.Atoi(cmp.Or(r.Params.Cursor, "0"))
 	if err != nil || from < 0 || from > len(keys) {
-		return out{}, errCursor
+		return out{}, problem.ErrCursor
 	}
 	to := min(from+cmp.Or(r.Params.Limit, 50), len(keys))
 	page := client.FailedAgainPage{Items: make([]client.FailedAgain, to-from)}

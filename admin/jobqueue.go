@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
 )
@@ -92,13 +93,13 @@ func (j *jobRunner) admitTenant(ctx context.Context, q queued, list []queued) er
 		}
 		doc, _, err := j.load(ctx, other.ID)
 		running := doc.Tenant == q.Tenant && !doc.finished()
-		if errors.Is(err, errNotFound) {
+		if errors.Is(err, problem.ErrNotFound) {
 			running = other.Tenant == q.Tenant && q.At.Sub(other.At) < jobStoredWithin
 		} else if err != nil {
 			return err
 		}
 		if running {
-			return problemf(429, codeTooMany, "an earlier replay is still running: wait until it has ended")
+			return problem.Problemf(429, problem.CodeTooMany, "an earlier replay is still running: wait until it has ended")
 		}
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -190,14 +191,14 @@ func (j *jobRunner) get(ctx context.Context, key string, value any) (revision ui
 	return revision, found, err
 }
 
-// load reads a job, or errNotFound.
+// load reads a job, or ErrNotFound.
 func (j *jobRunner) load(ctx context.Context, id string) (doc job, revision uint64, err error) {
 	if uuid.Validate(id) != nil {
-		return doc, 0, errNotFound
+		return doc, 0, problem.ErrNotFound
 	}
 	revision, found, err := j.get(ctx, jobKey(id), &doc)
 	if err == nil && !found {
-		err = errNotFound
+		err = problem.ErrNotFound
 	}
 	return doc, revision, err
 }

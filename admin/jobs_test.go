@@ -18,6 +18,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/api"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -277,7 +278,7 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 	if len(first.Items) != 1 || first.Items[0].Id != second.Id || len(rest.Items) != 1 || rest.Items[0].Id != job.Id || rest.NextCursor != "" {
 		t.Errorf("jobs %+v, %+v", first, rest)
 	}
-	if _, err := s.ReplayEvents(t.Context(), api.ReplayEventsRequestObject{Body: &api.EventReplayBatch{}}); problemOf(err).Status != 422 {
+	if _, err := s.ReplayEvents(t.Context(), api.ReplayEventsRequestObject{Body: &api.EventReplayBatch{}}); problem.ProblemOf(err).Status != 422 {
 		t.Errorf("neither ids nor a filter: %v", err)
 	}
 }
@@ -344,10 +345,10 @@ func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 	if d := time.Duration(longest.Load()); d < 38*time.Second {
 		t.Errorf("39 events at 1 per second had waited for %s", d)
 	}
-	if _, err := cancel(job.Id); problemOf(err).Status != 409 || problemOf(err).CurrentStatus != "cancelled" {
+	if _, err := cancel(job.Id); problem.ProblemOf(err).Status != 409 || problem.ProblemOf(err).CurrentStatus != "cancelled" {
 		t.Errorf("cancelled twice: %v", err)
 	}
-	if _, err := cancel(uuid.NewString()); problemOf(err).Status != 404 {
+	if _, err := cancel(uuid.NewString()); problem.ProblemOf(err).Status != 404 {
 		t.Errorf("an unknown job: %v", err)
 	}
 }
@@ -425,7 +426,7 @@ func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := s.Jobs.runner.pause(t.Context(), id, true); err == nil || problemOf(err).Status != 409 {
+	if _, err := s.Jobs.runner.pause(t.Context(), id, true); err == nil || problem.ProblemOf(err).Status != 409 {
 		t.Errorf("it is paused: %v", err)
 	}
 	env.Run("jobs", s.Jobs.Run)
@@ -520,7 +521,7 @@ func TestJobRefusesATargetThatFailsForGood(t *testing.T) {
 	}
 	env.Run("jobs", s.Jobs.Run)
 	got := awaitJob(t, s, job.Id)
-	if got.State != api.JobStateSucceeded || got.Replayed != 2 || got.RefusedCount != 1 || got.Refused[0].Id != ids[1] || got.Refused[0].Code != codeInternal {
+	if got.State != api.JobStateSucceeded || got.Replayed != 2 || got.RefusedCount != 1 || got.Refused[0].Id != ids[1] || got.Refused[0].Code != problem.CodeInternal {
 		t.Errorf("job %+v", got)
 	}
 }
@@ -559,7 +560,7 @@ func TestRefusalOfTheMomentIsNotKept(t *testing.T) {
 		status int
 		code   string
 		kept   bool
-	}{{200, "", true}, {409, codeTransition, true}, {412, codePrecondition, true}, {409, codeConflict, false}, {429, codeTooMany, false}, {503, codeUnavailable, false}} {
+	}{{200, "", true}, {409, problem.CodeTransition, true}, {412, problem.CodePrecondition, true}, {409, problem.CodeConflict, false}, {429, problem.CodeTooMany, false}, {503, problem.CodeUnavailable, false}} {
 		key := fmt.Sprint(c.status, c.code)
 		_, name, mark, err := r.begin(t.Context(), outboxID{}, "token", key, "print")
 		if err != nil {
@@ -587,7 +588,7 @@ func TestDecisionThatLostIsRefusedWhateverItMatches(t *testing.T) {
 		return cmd, revision, errors.Join(command.ErrConflict, err)
 	}
 	for ifMatch, want := range map[string]int{"*": 409, "": 409, etag(fmt.Sprint(e.Revision)): 409} {
-		if _, _, err := s.ops().decideCommand(t.Context(), e.Command.ID, ifMatch, command.Action{}, lost); err == nil || problemOf(err).Status != want {
+		if _, _, err := s.ops().decideCommand(t.Context(), e.Command.ID, ifMatch, command.Action{}, lost); err == nil || problem.ProblemOf(err).Status != want {
 			t.Errorf("If-Match %q: %v", ifMatch, err)
 		}
 	}

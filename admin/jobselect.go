@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clip"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -126,7 +127,7 @@ func (s *bulkHandlers) selectCommands(ctx context.Context, op string, ids []stri
 	}
 	list, fresh := s.CommandView.Choose(filter, func(c *command.Command) bool { return command.Allows(op, c.Status) })
 	if fresh.Stale {
-		return nil, errUnavailable // or it would be a set of some time ago
+		return nil, problem.ErrUnavailable // or it would be a set of some time ago
 	}
 	return func(take func(target) error) error {
 		for _, c := range list {

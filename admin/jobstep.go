@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+
+	"jetmesh/admin/internal/problem"
 )
 
 // jobTries bounds the attempts at a step that fails for another reason than an outage. Then each target is tried alone, and refused
@@ -35,7 +37,7 @@ func (w *worker) step(ctx context.Context, todo []target, ended *jobChunkDoc) (r
 				case last && lasting(err):
 					w.log.Error().Err(err).Str("job", doc.ID).Str("target", refusedID(targets[i])).Msg("job refused a target that keeps failing")
 					ended.Done++
-					ended.refuse(targets[i], problemf(500, codeInternal, "keeps failing; see the admin server's log"))
+					ended.refuse(targets[i], problem.Problemf(500, problem.CodeInternal, "keeps failing; see the admin server's log"))
 				default:
 					left, fault = append(left, targets[i]), err
 				}
@@ -62,8 +64,8 @@ func (w *worker) step(ctx context.Context, todo []target, ended *jobChunkDoc) (r
 
 // lasting reports whether err is permanent, unlike the errors of an unreachable or busy server.
 func lasting(err error) bool {
-	switch problemOf(err).Code {
-	case codeUnavailable, codeTimeout, codeConflict:
+	switch problem.ProblemOf(err).Code {
+	case problem.CodeUnavailable, problem.CodeTimeout, problem.CodeConflict:
 		return false
 	}
 	return true

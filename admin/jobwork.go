@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
@@ -63,7 +64,7 @@ func (j *jobRunner) look(ctx context.Context, workers *sync.WaitGroup) error {
 		}
 		doc, revision, err := j.load(ctx, q.ID)
 		switch {
-		case errors.Is(err, errNotFound): // its set is being stored; or was not, to the end
+		case errors.Is(err, problem.ErrNotFound): // its set is being stored; or was not, to the end
 			if j.bucket.Mesh.Now().Sub(q.At) > jobAbandoned {
 				if err := j.dequeue(ctx, q.ID); err != nil {
 					return err
@@ -218,7 +219,7 @@ func (w *worker) save(ctx context.Context, change func(*job)) error {
 		}
 		now, revision, err := w.load(ctx, w.doc.ID)
 		switch {
-		case errors.Is(err, errNotFound), err == nil && now.Holder != w.holder:
+		case errors.Is(err, problem.ErrNotFound), err == nil && now.Holder != w.holder:
 			return errJobLost
 		case err != nil:
 			return err

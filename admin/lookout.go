@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/engine/overdue"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/jsx/roster"
@@ -211,7 +212,7 @@ func (l *lookout) natsQuestions(seen *sight) []question {
 	return []question{
 		func(ctx context.Context) error {
 			if !l.Mesh.Conn().IsConnected() {
-				return errUnavailable
+				return problem.ErrUnavailable
 			}
 			return keep(&seen.subscriptions)(l.Mesh.Subscriptions(ctx))
 		},

@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/clip"
 )
@@ -110,7 +111,7 @@ func (s *opsHandlers) testNotificationRule(ctx context.Context, r in[client.Test
 
 // renamed calls the one field as the API does.
 func renamed(err error) error {
-	p := invalid(err)
+	p := problem.Invalid(err)
 	if p == nil {
 		return err
 	}

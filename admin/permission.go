@@ -8,6 +8,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/saga/command"
 )
 
@@ -25,9 +26,9 @@ const (
 )
 
 // lacks is the problem for a missing permission.
-func lacks(permission string) *problem {
-	return problemf(403, codeDenied, "the token lacks the permission "+permission).
-		header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh", error="insufficient_scope", scope="`+permission+`"`)
+func lacks(permission string) *problem.Problem {
+	return problem.Problemf(403, problem.CodeDenied, "the token lacks the permission "+permission).
+		Header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh", error="insufficient_scope", scope="`+permission+`"`)
 }
 
 // mayDecide returns a function that names the permission the token lacks for a consumer's events, or "".

@@ -7,6 +7,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -52,7 +53,7 @@ func (s *bulkHandlers) preview(ctx context.Context, doc job, selected selection)
 			}
 			p.RefusedCount++
 			if len(p.Refused) < jobRefusals {
-				about := problemOf(why)
+				about := problem.ProblemOf(why)
 				p.Refused = append(p.Refused, client.Refusal{Id: refusedID(part[i]), Code: about.Code, Status: about.CurrentStatus, Detail: about.Detail})
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 	"github.com/google/uuid"
 
+	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/rawjson"
 	"jetmesh/internal/clip"
 )
@@ -64,16 +65,16 @@ func (x *exchange) write(o out) error {
 }
 
 // answer writes a problem.
-func (x *exchange) answer(p *problem) error { return x.s.writeProblem(x.c, x.requestID, p) }
+func (x *exchange) answer(p *problem.Problem) error { return x.s.writeProblem(x.c, x.requestID, p) }
 
-func (s *apiServer) writeProblem(c *fiber.Ctx, requestID string, p *problem) error {
+func (s *apiServer) writeProblem(c *fiber.Ctx, requestID string, p *problem.Problem) error {
 	switch {
 	case p.Status == http.StatusInternalServerError:
-		s.log.Error().AnErr("error", p.cause).Str("request_id", requestID).Str("method", c.Method()).Str("path", clip.Text(c.Path(), 300)).Msg("a request failed")
+		s.log.Error().AnErr("error", p.Cause).Str("request_id", requestID).Str("method", c.Method()).Str("path", clip.Text(c.Path(), 300)).Msg("a request failed")
 	case p.Status >= 500:
-		s.log.Debug().AnErr("error", p.cause).Str("request_id", requestID).Str("code", p.Code).Msg("a request was not answered")
+		s.log.Debug().AnErr("error", p.Cause).Str("request_id", requestID).Str("code", p.Code).Msg("a request was not answered")
 	}
-	for name, value := range p.headers {
+	for name, value := range p.Headers {
 		c.Set(name, value)
 	}
 	body := p.Problem
@@ -92,7 +93,7 @@ func (s *apiServer) answerError(c *fiber.Ctx, err error) error {
 	if requestID == "" {
 		requestID = secure(c)
 	}
-	return s.writeProblem(c, requestID, problemOf(err))
+	return s.writeProblem(c, requestID, problem.ProblemOf(err))
 }
 
 // encodeResponse leaves payloads byte for byte. Other raw JSON, such as an event type's example, may need [validUTF8].

@@ -19,6 +19,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/backup"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
@@ -162,7 +163,7 @@ func (t *tokenStore) Revoke(ctx context.Context, id string) (storedToken, error)
 		}
 		var token storedToken
 		if !found || json.Unmarshal(data, &token) != nil {
-			return storedToken{}, fmt.Errorf("%w: token %s", errNotFound, id)
+			return storedToken{}, fmt.Errorf("%w: token %s", problem.ErrNotFound, id)
 		}
 		revoked := !token.RevokedAt.IsZero()
 		if !revoked {
@@ -267,7 +268,7 @@ func (t *tokenStore) authenticate(ctx context.Context, text string) (*storedToke
 	return token, nil
 }
 
-var errTokensUnread = fmt.Errorf("%w: tokens were not read from NATS yet, and the copy in Postgres cannot confirm this one", errUnavailable)
+var errTokensUnread = fmt.Errorf("%w: tokens were not read from NATS yet, and the copy in Postgres cannot confirm this one", problem.ErrUnavailable)
 
 // revoked reports whether a token is known to be revoked.
 func (t *tokenStore) revoked(id string) bool {

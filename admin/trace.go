@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/input"
 	"jetmesh/outbox"
 )
@@ -116,12 +117,12 @@ func (s *traceHandlers) trace(ctx context.Context, r in[none, none]) (out, error
 	}
 	if len(rows) == 0 && scheduled == 0 && commands == 0 && sagas == 0 {
 		if len(t.incomplete) > 0 {
-			return out{}, fmt.Errorf("%w: nothing was found, and these could not be searched: %s", errUnavailable, strings.Join(t.incomplete, ", "))
+			return out{}, fmt.Errorf("%w: nothing was found, and these could not be searched: %s", problem.ErrUnavailable, strings.Join(t.incomplete, ", "))
 		}
 		if len(t.withheld) > 0 {
-			return out{}, fmt.Errorf("%w: nothing that the token may see has the id, key, aggregate id or trace id %.300q; not searched: %s", errNotFound, r.Id, strings.Join(t.withheld, ", "))
+			return out{}, fmt.Errorf("%w: nothing that the token may see has the id, key, aggregate id or trace id %.300q; not searched: %s", problem.ErrNotFound, r.Id, strings.Join(t.withheld, ", "))
 		}
-		return out{}, fmt.Errorf("%w: no event, command or saga has the id, key, aggregate id or trace id %.300q", errNotFound, r.Id)
+		return out{}, fmt.Errorf("%w: no event, command or saga has the id, key, aggregate id or trace id %.300q", problem.ErrNotFound, r.Id)
 	}
 	if err := t.around(t.nats, rows); err != nil {
 		return out{}, err
@@ -201,7 +202,7 @@ func (t *tracer) lack(what string) {
 
 // lacks notes a part as missing if its server is unreachable. It returns other errors.
 func (t *tracer) lacks(err error, what string) error {
-	if err != nil && away(err) != nil {
+	if err != nil && problem.Away(err) != nil {
 		t.lack(what)
 		return nil
 	}
@@ -211,7 +212,7 @@ func (t *tracer) lacks(err error, what string) error {
 // traceAnyForm looks for the text as it is first, since an aggregate id or a key may be a UUID in upper case.
 func (s *traceHandlers) traceAnyForm(ctx context.Context, r in[none, none]) (out, error) {
 	answer, err := s.trace(ctx, r)
-	if id := input.ID(r.Id); id != r.Id && errors.Is(err, errNotFound) {
+	if id := input.ID(r.Id); id != r.Id && errors.Is(err, problem.ErrNotFound) {
 		r.Id = id
 		return s.trace(ctx, r)
 	}

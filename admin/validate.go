@@ -15,6 +15,7 @@ import (
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
 
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clip"
 	"jetmesh/internal/input"
 )
@@ -44,17 +45,17 @@ const maxComplaints = 50
 
 func (c *complaints) full() bool { return len(c.fields) >= maxComplaints }
 
-func (c *complaints) problem() *problem {
+func (c *complaints) problem() *problem.Problem {
 	if len(c.fields) == 0 {
 		return nil
 	}
-	code := codeInvalid
+	code := problem.CodeInvalid
 	if c.unknown {
-		code = codeUnknownField
+		code = problem.CodeUnknownField
 	}
-	p := problemf(422, code, clip.Text(c.fields[0][0], 200)+" "+c.fields[0][1])
+	p := problem.Problemf(422, code, clip.Text(c.fields[0][0], 200)+" "+c.fields[0][1])
 	for _, f := range c.fields[:min(len(c.fields), maxComplaints)] {
-		p.field(clip.Text(f[0], 200), f[1])
+		p.Field(clip.Text(f[0], 200), f[1])
 	}
 	return p
 }
@@ -70,11 +71,11 @@ type request struct {
 }
 
 // check validates a request against the spec. The generated code decodes a valid request to the same values.
-func (o *operation) check(r request) *problem {
+func (o *operation) check(r request) *problem.Problem {
 	var c complaints
 	query, err := url.ParseQuery(r.query)
 	if err != nil {
-		return problemf(422, codeInvalid, "the query cannot be read: percent-encode its values").field("query", "cannot be read")
+		return problem.Problemf(422, problem.CodeInvalid, "the query cannot be read: percent-encode its values").Field("query", "cannot be read")
 	}
 	for name := range query {
 		if !slices.ContainsFunc(o.parameters, func(p parameter) bool { return p.in == "query" && p.name == name }) {
@@ -157,26 +158,26 @@ func (p parameter) value(text string) (value any, wrong string) {
 	return text, ""
 }
 
-func (o *operation) checkBody(c *complaints, r request) *problem {
+func (o *operation) checkBody(c *complaints, r request) *problem.Problem {
 	switch {
 	case o.body == nil && len(r.body) > 0:
-		return problemf(422, codeInvalid, "this operation takes no body").field("body", "must be empty")
+		return problem.Problemf(422, problem.CodeInvalid, "this operation takes no body").Field("body", "must be empty")
 	case o.body == nil:
 		return nil
 	case len(r.body) == 0 && o.bodyRequired:
-		return problemf(422, codeInvalid, "the body is missing: it must be a JSON object").field("body", "is missing")
+		return problem.Problemf(422, problem.CodeInvalid, "the body is missing: it must be a JSON object").Field("body", "is missing")
 	case len(r.body) == 0:
 		return nil
 	}
 	media, params, err := mime.ParseMediaType(r.media)
 	if err != nil || media != mediaTypeJSON || len(params) > 1 || len(params) == 1 && !strings.EqualFold(params["charset"], "utf-8") {
-		return problemf(415, codeMediaType, "the body must be application/json")
+		return problem.Problemf(415, problem.CodeMediaType, "the body must be application/json")
 	}
 	if r.coding != "" && !strings.EqualFold(r.coding, "identity") {
-		return problemf(415, codeMediaType, "the body must not be compressed")
+		return problem.Problemf(415, problem.CodeMediaType, "the body must not be compressed")
 	}
 	if !utf8.Valid(r.body) {
-		return problemf(422, codeInvalid, "the body is not valid UTF-8: "+input.CheckJSON(r.body).Error()).field("body", "is not valid UTF-8")
+		return problem.Problemf(422, problem.CodeInvalid, "the body is not valid UTF-8: "+input.CheckJSON(r.body).Error()).Field("body", "is not valid UTF-8")
 	}
 	if value, ok := decodeStrictly(c, r.body, o.body, o.raw); ok {
 		c.validate(o.body, value, "")

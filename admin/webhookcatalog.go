@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"jetmesh/admin/internal/problem"
 	"jetmesh/webhook/catalog"
 )
 
@@ -38,7 +39,7 @@ func (s *webhookHandlers) putWebhookEventType(ctx context.Context, r in[none, ca
 func (s *webhookHandlers) deleteWebhookEventType(ctx context.Context, r in[none, none]) (out, error) {
 	t, err := catalog.New(s.Mesh).Remove(ctx, r.Id)
 	if errors.Is(err, catalog.ErrNotFound) {
-		err = problemf(404, codeNotFound, plain(err))
+		err = problem.Problemf(404, problem.CodeNotFound, problem.Plain(err))
 	}
 	if err != nil {
 		return out{}, err

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -33,7 +34,7 @@ func (s *webhookHandlers) searchWebhookDeliveries(ctx context.Context, r in[clie
 	var before uint64
 	if p.Cursor != "" {
 		if before, err = strconv.ParseUint(p.Cursor, 10, 64); err != nil || before == 0 {
-			return out{}, errCursor
+			return out{}, problem.ErrCursor
 		}
 	}
 	list, next, err := endpoints.Attempts{Mesh: s.Mesh}.Search(ctx, q, cmp.Or(p.Limit, 50), before)

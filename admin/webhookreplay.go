@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -17,7 +18,7 @@ import (
 func (s *webhookHandlers) replayTarget(ctx context.Context, id string) (endpoints.Endpoint, error) {
 	e, _, err := s.madeAt(ctx, id, "")
 	if err == nil && e.Owner {
-		err = problemf(409, codeTransition, "the endpoint owns its consumer: use `jetmesh events replay --consumer "+e.Consumers[0]+"`")
+		err = problem.Problemf(409, problem.CodeTransition, "the endpoint owns its consumer: use `jetmesh events replay --consumer "+e.Consumers[0]+"`")
 	}
 	return e, err
 }
@@ -31,7 +32,7 @@ func (s *webhookHandlers) redeliverToWebhookEndpoint(ctx context.Context, r in[c
 	if e.Tenant != "" {
 		row, _, err := s.Schema.Get(ctx, s.DB, r.Body.EventId)
 		if errors.Is(err, outbox.ErrNotFound) || err == nil && !e.Wants(&row.Event) { // one answer for both: it may be another tenant's
-			err = fmt.Errorf("%w: event %s for this endpoint", errNotFound, r.Body.EventId)
+			err = fmt.Errorf("%w: event %s for this endpoint", problem.ErrNotFound, r.Body.EventId)
 		}
 		if err != nil {
 			return out{}, err

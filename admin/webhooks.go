@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -208,7 +209,7 @@ func (s *webhookHandlers) switchEndpoint(ctx context.Context, id, ifMatch string
 	switch by := actorOf(ctx).Name; {
 	case tenantOf(ctx) != nil:
 		if st, err = s.EndpointStates.SetAsTenant(ctx, subscription, key, disable, by, reason); err == nil && st.Disabled != disable {
-			err = problemf(403, codeDenied, "an operator has disabled the endpoint: ask an operator to enable it")
+			err = problem.Problemf(403, problem.CodeDenied, "an operator has disabled the endpoint: ask an operator to enable it")
 		}
 	case disable:
 		st, err = s.EndpointStates.Disable(ctx, subscription, key, by, reason)

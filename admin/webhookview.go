@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -42,7 +43,7 @@ func endpointFrom(b *client.WebhookEndpointInput, old endpoints.Endpoint) endpoi
 
 // endpointFields calls fields as the API does.
 func endpointFields(err error) error {
-	p := invalid(err)
+	p := problem.Invalid(err)
 	if p == nil {
 		return err
 	}
