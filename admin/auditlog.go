@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"jetmesh/admin/api"
+	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 )
 
@@ -28,7 +29,7 @@ type AuditFilter struct {
 func (a *Audit) List(ctx context.Context, f AuditFilter, limit int, cursor string) (page []api.AuditEntry, next string, err error) {
 	found, next, err := a.log.list(ctx, auditQuery(f), limit, cursor)
 	if err == nil && found != nil {
-		err = convert(found, &page)
+		err = render.Convert(found, &page)
 	}
 	return page, next, err
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/render"
 	"jetmesh/internal/clip"
 )
 
@@ -30,7 +31,7 @@ func targetName(response []byte) string {
 	switch {
 	case r.Total != nil && r.Kind != "":
 		_, nouns, _ := strings.Cut(r.Kind, "-")
-		name = count(*r.Total, strings.TrimSuffix(strings.ReplaceAll(nouns, "-", " "), "s"))
+		name = render.Count(*r.Total, strings.TrimSuffix(strings.ReplaceAll(nouns, "-", " "), "s"))
 		if r.Selection != "" {
 			name += " (" + r.Selection + ")"
 		}

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"jetmesh/admin/internal/render"
 )
 
 // wrongValues are large, and fit no field that is validated.
@@ -84,7 +86,7 @@ func TestRefusingALargeBodyTakesLittleMemory(t *testing.T) {
 			}
 			tried[place] = true
 			for name, value := range values {
-				r := request{body: fmt.Appendf(nil, place, value), media: mediaTypeJSON}
+				r := request{body: fmt.Appendf(nil, place, value), media: render.MediaTypeJSON}
 				used := allocatedBy(func() { op.checkBody(new(complaints), r) })
 				worst = max(worst, used)
 				if used > maxAllocated {

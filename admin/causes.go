@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/render"
 	"jetmesh/internal/clip"
 	"jetmesh/internal/engine/overdue"
 	"jetmesh/mesh"
@@ -19,12 +20,12 @@ import (
 func (s *overviewHandlers) relayCauses(o *client.Overview, seen *sight) {
 	o.Relay = seen.relay
 	if r := seen.relay; r.Pending > 0 && r.OldestUnpublishedSeconds > 30 && r.LeaseHolder == "" {
-		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No active relay: %s pending.", count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
+		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No active relay: %s pending.", render.Count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
 			Since: seen.at.Add(-time.Duration(float64(r.OldestUnpublishedSeconds) * float64(time.Second))), Command: "relays"})
 	}
 	owners := seen.owners()
 	for _, w := range seen.waiting {
-		o.Causes = append(o.Causes, client.Cause{Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("Consumer %s has no owner, or its owner is behind: %s pending.", w.Consumer, count(int(w.Rows), "event")), Count: int(w.Rows),
+		o.Causes = append(o.Causes, client.Cause{Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("Consumer %s has no owner, or its owner is behind: %s pending.", w.Consumer, render.Count(int(w.Rows), "event")), Count: int(w.Rows),
 			Since: seen.at.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer})
 	}
 }
@@ -105,7 +106,7 @@ func (s *overviewHandlers) sagaCauses(o *client.Overview, seen *sight) {
 			more = "More than "
 		}
 		oldest := &seen.dead.Items[n-1]
-		o.Causes = append(o.Causes, client.Cause{Kind: "saga", Code: client.SagasDead, Text: more + count(n, "saga") + " could not be undone.", NeedsPerson: true, Count: n, Exhausted: n, Since: oldest.UpdatedAt,
+		o.Causes = append(o.Causes, client.Cause{Kind: "saga", Code: client.SagasDead, Text: more + render.Count(n, "saga") + " could not be undone.", NeedsPerson: true, Count: n, Exhausted: n, Since: oldest.UpdatedAt,
 			SagaId: oldest.ID, Error: cmp.Or(oldest.UndoError, oldest.Cause), Command: "sagas ls --outcome dead"})
 	}
 }
@@ -126,7 +127,7 @@ func (s *overviewHandlers) subscriptionCauses(o *client.Overview, seen *sight) {
 			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionPaused, Text: fmt.Sprintf("%s is paused until %s.", sub.Name, d.PausedUntil.UTC().Format(time.RFC3339)), Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
 		case d.Pending > 0 && len(runs[sub.Name]) == 0 && d.Waiting == 0 && !strings.HasPrefix(sub.Name, "hook_"): // an endpoint that is disabled says so itself
 			o.Subscriptions.Unattended++
-			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionUnattended, Text: fmt.Sprintf("No process is running %s: %s pending.", sub.Name, count(int(d.Pending), "event")), NeedsPerson: true, Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
+			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionUnattended, Text: fmt.Sprintf("No process is running %s: %s pending.", sub.Name, render.Count(int(d.Pending), "event")), NeedsPerson: true, Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
 		}
 	}
 }
@@ -150,7 +151,7 @@ func blockedCauses(seen *sight) (causes []client.Cause) {
 		first := &keys[0]
 		subject := fmt.Sprintf("%s/%s is", first.AggregateType, first.AggregateID)
 		if len(keys) > 1 {
-			subject = fmt.Sprintf("%s/%s and %s are", first.AggregateType, first.AggregateID, count(len(keys)-1, "other aggregate"))
+			subject = fmt.Sprintf("%s/%s and %s are", first.AggregateType, first.AggregateID, render.Count(len(keys)-1, "other aggregate"))
 		}
 		causes = append(causes, client.Cause{
 			Kind: "subscription", Code: client.EventsWaiting, ErrorCode: aggregateBlocked, Text: fmt.Sprintf("%s blocked in %s.", subject, name),
@@ -198,7 +199,7 @@ func addLateQueues(o *client.Overview, seen *sight) {
 		}
 		c := client.Cause{
 			Kind: "webhook", Code: client.EndpointFailing, ErrorCode: "queue_late", EndpointId: e.Id, Subscription: e.Subscription, Count: e.Waiting, Since: q.since.UTC(),
-			Text: fmt.Sprintf("Endpoint %s is behind: %s pending.", e.Name, count(e.Waiting, "event")), NeedsPerson: true, Command: "doctor",
+			Text: fmt.Sprintf("Endpoint %s is behind: %s pending.", e.Name, render.Count(e.Waiting, "event")), NeedsPerson: true, Command: "doctor",
 		}
 		if q.pausedUntil.After(seen.at) {
 			c.Text = fmt.Sprintf("Endpoint %s is paused until %s.", e.Name, q.pausedUntil.UTC().Format(time.RFC3339))

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/charts"
+	"jetmesh/admin/internal/render"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
 )
@@ -41,7 +42,7 @@ func (s *overviewHandlers) getCharts(ctx context.Context, r in[client.GetChartsP
 			point.Retrying, point.Exhausted = &f.Retrying, &f.Exhausted
 		}
 		if p.Latency.Count() > 0 {
-			point.LatencyP50Ms, point.LatencyP95Ms = millis(p.Latency.Percentile(0.5)), millis(p.Latency.Percentile(0.95))
+			point.LatencyP50Ms, point.LatencyP95Ms = render.Millis(p.Latency.Percentile(0.5)), render.Millis(p.Latency.Percentile(0.95))
 		}
 		answer.Points = append(answer.Points, point)
 	}

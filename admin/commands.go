@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/render"
 	"jetmesh/saga/command"
 )
 
@@ -21,7 +22,7 @@ func (s *opsHandlers) listCommands(_ context.Context, r in[client.ListCommandsPa
 	if err != nil {
 		return out{}, err
 	}
-	freshness, err := freshnessOf(fresh, "commands")
+	freshness, err := render.FreshnessOf(fresh, "commands")
 	if err != nil {
 		return out{}, err
 	}
@@ -35,7 +36,7 @@ func (s *opsHandlers) listCommands(_ context.Context, r in[client.ListCommandsPa
 // summarizeCommands answers the operation.
 func (s *opsHandlers) summarizeCommands(_ context.Context, r in[client.SummarizeCommandsParams, none]) (out, error) {
 	groups, fresh := s.CommandView.Summarize(command.Filter{Consumer: r.Params.Consumer, Type: r.Params.CommandType, AggregateType: r.Params.AggregateType})
-	freshness, err := freshnessOf(fresh, "commands")
+	freshness, err := render.FreshnessOf(fresh, "commands")
 	if err != nil {
 		return out{}, err
 	}
@@ -61,7 +62,7 @@ func (s *opsHandlers) summarizeCommands(_ context.Context, r in[client.Summarize
 // enqueueCommand answers the operation.
 func (s *opsHandlers) enqueueCommand(ctx context.Context, r in[client.EnqueueCommandParams, client.CommandNew]) (out, error) {
 	b := r.Body
-	payload, err := payloadOf(b.Payload, b.PayloadBase64)
+	payload, err := render.PayloadOf(b.Payload, b.PayloadBase64)
 	if err != nil {
 		return out{}, err
 	}
@@ -163,7 +164,7 @@ func (s *opsHandlers) skipCommand(ctx context.Context, r in[client.SkipCommandPa
 }
 
 func commandOf(c *command.Command) client.Command {
-	message, _ := apart(c.ErrorMessage) // the attempt has the stack
+	message, _ := render.Apart(c.ErrorMessage) // the attempt has the stack
 	return client.Command{
 		Id: c.ID, Consumer: c.Consumer, CommandType: c.Type, AggregateType: c.AggregateType, AggregateId: c.AggregateID, IdempotencyKey: c.IdempotencyKey,
 		TraceId: c.TraceID, Status: client.CommandStatus(c.Status), RetryCount: c.RetryCount, MaxRetries: c.MaxRetries, NextRetryAt: c.NextRetryAt, NotBefore: c.NotBefore,
@@ -173,7 +174,7 @@ func commandOf(c *command.Command) client.Command {
 }
 
 func commandDetailOf(c *command.Command) client.CommandDetail {
-	message, _ := apart(c.ErrorMessage)
+	message, _ := render.Apart(c.ErrorMessage)
 	d := client.CommandDetail{
 		Id: c.ID, Consumer: c.Consumer, CommandType: c.Type, AggregateType: c.AggregateType, AggregateId: c.AggregateID, IdempotencyKey: c.IdempotencyKey,
 		TraceId: c.TraceID, Status: client.CommandStatus(c.Status), RetryCount: c.RetryCount, MaxRetries: c.MaxRetries, NextRetryAt: c.NextRetryAt, NotBefore: c.NotBefore,
@@ -181,7 +182,7 @@ func commandDetailOf(c *command.Command) client.CommandDetail {
 		SettledAt: c.SettledAt, ContentType: c.ContentType, Headers: c.Headers, Epoch: int(c.Epoch), LeaseUntil: c.LeaseUntil, DecidedBy: c.DecidedBy, Reason: c.Reason,
 		Trimmed: c.Digest != "",
 	}
-	d.Payload, d.PayloadBase64 = showPayload(c.Payload, c.ContentType)
-	d.Attempts = attemptsOfMesh(c.Attempts)
+	d.Payload, d.PayloadBase64 = render.ShowPayload(c.Payload, c.ContentType)
+	d.Attempts = render.AttemptsOfMesh(c.Attempts)
 	return d
 }

@@ -3,12 +3,14 @@ package admin
 import (
 	"context"
 	"reflect"
+
+	"jetmesh/admin/internal/render"
 )
 
 // old asks an operation in the types of package api. Its answer has one of some forms: the first one, or the second if something was created or accepted.
 func old[P, B, Answer any](ctx context.Context, request any, do func(context.Context, in[P, B]) (out, error), forms ...Answer) (answer Answer, err error) {
 	r := in[P, B]{Body: new(B)}
-	if err := convert(request, &r); err != nil {
+	if err := render.Convert(request, &r); err != nil {
 		return answer, err
 	}
 	done, err := do(ctx, r)
@@ -24,7 +26,7 @@ func old[P, B, Answer any](ctx context.Context, request any, do func(context.Con
 	if _, wrapped := to.Elem().Type().FieldByName("Headers"); wrapped {
 		from = map[string]any{"Body": done.Body, "Headers": map[string]string{"ETag": done.ETag, "Location": done.Location}}
 	}
-	if err := convert(from, to.Interface()); err != nil {
+	if err := render.Convert(from, to.Interface()); err != nil {
 		return answer, err
 	}
 	return to.Elem().Interface().(Answer), nil

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -14,7 +15,7 @@ import (
 // listDeadLetters answers the operation.
 func (s *opsHandlers) listDeadLetters(ctx context.Context, r in[client.ListDeadLettersParams, none]) (out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
-	by := mesh.ErrorFilter{Fingerprints: orZero(p.Fingerprint), Variants: orZero(p.Variant), Text: p.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch()}
+	by := mesh.ErrorFilter{Fingerprints: render.OrZero(p.Fingerprint), Variants: render.OrZero(p.Variant), Text: p.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch()}
 	page, next, err := s.Failures.DeadLetters(ctx, mesh.DeadFilter{Subscription: p.Subscription, Consumer: p.Consumer, Type: p.EventType}, by, limit, p.Cursor)
 	if err != nil {
 		return out{}, err
@@ -75,12 +76,12 @@ func (s *opsHandlers) discardDeadLetter(ctx context.Context, r in[client.Discard
 }
 
 func deadLetterOf(d *mesh.DeadLetter) client.DeadLetter {
-	message, _ := apart(d.ErrorMessage) // the attempt has the stack
+	message, _ := render.Apart(d.ErrorMessage) // the attempt has the stack
 	to := client.DeadLetter{
 		Seq: int64(d.Seq), EventId: d.ID, Subscription: d.Subscription, Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType,
 		AggregateId: d.AggregateID, IdempotencyKey: d.IdempotencyKey, TraceId: d.TraceID, ErrorCode: d.ErrorCode, ErrorMessage: message,
-		RetryCount: d.RetryCount, DiedAt: utc(d.DiedAt), ContentType: d.ContentType, Headers: webhook.ShownHeaders(d.Headers), Attempts: attemptsOfMesh(d.Attempts),
+		RetryCount: d.RetryCount, DiedAt: render.Utc(d.DiedAt), ContentType: d.ContentType, Headers: webhook.ShownHeaders(d.Headers), Attempts: render.AttemptsOfMesh(d.Attempts),
 	}
-	to.Payload, to.PayloadBase64 = showPayload(d.Payload, d.ContentType)
+	to.Payload, to.PayloadBase64 = render.ShowPayload(d.Payload, d.ContentType)
 	return to
 }

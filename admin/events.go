@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/render"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -48,7 +49,7 @@ func (s *opsHandlers) enqueueEvent(ctx context.Context, r in[client.EnqueueEvent
 	if err := decides(ctx, b.Consumer); err != nil {
 		return out{}, err
 	}
-	payload, err := payloadOf(b.Payload, b.PayloadBase64)
+	payload, err := render.PayloadOf(b.Payload, b.PayloadBase64)
 	if err != nil {
 		return out{}, err
 	}
@@ -111,7 +112,7 @@ func (s *opsHandlers) event(ctx context.Context, id string) (client.EventDetail,
 	}
 	d := eventDetailOf(&row)
 	d.MaxRetries = s.Failures.Retries(row.Consumer, row.MaxRetries)
-	d.Attempts = deliveryLog(&row, attempts)
+	d.Attempts = render.DeliveryLog(&row, attempts)
 	d.Records = s.records(id, rec)
 	dead, err := s.Failures.DeadLettersOf(optional, id)
 	if err != nil && problem.Away(err) == nil {
@@ -134,11 +135,11 @@ func (s *opsHandlers) records(id string, owner *mesh.Record) []client.FailureRec
 	known, _ := s.Failures.Of(id)
 	var list []client.FailureRecord
 	if owner != nil {
-		list = append(list, recordOf(owner))
+		list = append(list, render.RecordOf(owner))
 	}
 	for i := range known {
 		if owner == nil || known[i].Subscription != owner.Subscription {
-			list = append(list, recordOf(&known[i]))
+			list = append(list, render.RecordOf(&known[i]))
 		}
 	}
 	return list
@@ -205,12 +206,12 @@ func (s *opsHandlers) skipEvent(ctx context.Context, r in[client.SkipEventParams
 }
 
 func eventOf(r *outbox.Row) client.Event {
-	message, _ := apart(r.ErrorMessage) // the attempt has the stack
+	message, _ := render.Apart(r.ErrorMessage) // the attempt has the stack
 	e := client.Event{
 		Id: r.ID, Consumer: r.Consumer, EventType: r.Type, AggregateType: r.AggregateType, AggregateId: r.AggregateID, IdempotencyKey: r.IdempotencyKey,
-		TraceId: r.TraceID, Status: eventStatusOf(r), RetryCount: r.RetryCount, MaxRetries: mesh.MaxRetries(r.MaxRetries), NextRetryAt: timeOf(r.NextRetryAt),
-		ErrorCode: r.ErrorCode, ErrorMessage: message, LockedBy: r.LockedBy, LockedAt: timeOf(r.LockedAt), CreatedAt: r.CreatedAt.UTC(), UpdatedAt: r.UpdatedAt.UTC(),
-		PublishedAt: timeOf(r.PublishedAt), DuplicateOf: r.DuplicateOf, Unowned: r.Unowned, SettledAt: timeOf(r.SettledAt), NotBefore: r.NotBefore.UTC(),
+		TraceId: r.TraceID, Status: eventStatusOf(r), RetryCount: r.RetryCount, MaxRetries: mesh.MaxRetries(r.MaxRetries), NextRetryAt: render.TimeOf(r.NextRetryAt),
+		ErrorCode: r.ErrorCode, ErrorMessage: message, LockedBy: r.LockedBy, LockedAt: render.TimeOf(r.LockedAt), CreatedAt: r.CreatedAt.UTC(), UpdatedAt: r.UpdatedAt.UTC(),
+		PublishedAt: render.TimeOf(r.PublishedAt), DuplicateOf: r.DuplicateOf, Unowned: r.Unowned, SettledAt: render.TimeOf(r.SettledAt), NotBefore: r.NotBefore.UTC(),
 		ReplacedBy: r.ReplacedBy(), Replaces: r.Replaces(),
 	}
 	if e.ReplacedBy != "" {
@@ -228,7 +229,7 @@ func eventDetailOf(r *outbox.Row) client.EventDetail {
 		PublishedAt: e.PublishedAt, DuplicateOf: e.DuplicateOf, Unowned: e.Unowned, SettledAt: e.SettledAt, NotBefore: e.NotBefore, ContentType: r.ContentType, Headers: webhook.ShownHeaders(r.Headers),
 		ReplacedBy: e.ReplacedBy, Replaces: e.Replaces,
 	}
-	d.Payload, d.PayloadBase64 = showPayload(r.Payload, r.ContentType)
+	d.Payload, d.PayloadBase64 = render.ShowPayload(r.Payload, r.ContentType)
 	return d
 }
 

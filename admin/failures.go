@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -97,7 +98,7 @@ func groupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 	return withVariants(client.FailureGroup{
 		Fingerprint: g.Fingerprint, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
 		ErrorCode: g.ErrorCode, Error: g.Error, Total: g.Total, Retryable: g.Retryable, Exhausted: g.Exhausted, Postponed: g.Postponed,
-		FirstSeenAt: g.FirstSeenAt.UTC(), LastSeenAt: g.LastSeenAt.UTC(), NextRetryAt: timeOf(g.NextRetryAt), SampleId: g.Sample, Source: source,
+		FirstSeenAt: g.FirstSeenAt.UTC(), LastSeenAt: g.LastSeenAt.UTC(), NextRetryAt: render.TimeOf(g.NextRetryAt), SampleId: g.Sample, Source: source,
 	}, g.Variants(), g.VariantCount)
 }
 
@@ -109,7 +110,7 @@ func (s *opsHandlers) recordGroups(f mesh.RecordFilter, own []string) ([]client.
 
 func (s *opsHandlers) searchRecordGroups(f mesh.RecordFilter, by mesh.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
 	found, fresh := s.Failures.SearchGroupsBeside(f, by, own)
-	freshness, err := freshnessOf(fresh, "failure records")
+	freshness, err := render.FreshnessOf(fresh, "failure records")
 	if err != nil {
 		freshness = client.Freshness{AsOf: s.Now().UTC()}
 	}
@@ -194,7 +195,7 @@ func withVariants(g client.FailureGroup, variants []mesh.FailureVariant, count i
 	g.VariantCount = count
 	var list []client.FailureVariant
 	for i, v := range variants {
-		message, _ := apart(v.Error)
+		message, _ := render.Apart(v.Error)
 		to := client.FailureVariant{Key: v.Key, Total: v.Total, Retryable: v.Retryable, SampleId: v.Sample, SampleError: message}
 		if g.Status == mesh.RecordFailed {
 			to.Exhausted = v.Total - v.Retryable

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -97,7 +98,7 @@ func (s *bulkHandlers) failedAgainItem(ctx context.Context, key string) (client.
 			return item, nil
 		}
 		item.Type, item.AggregateId, item.Status, item.Exhausted = c.Type, c.AggregateID, c.Status, c.Exhausted
-		item.ErrorMessage, _ = apart(c.ErrorMessage)
+		item.ErrorMessage, _ = render.Apart(c.ErrorMessage)
 		return item, err
 	}
 	item := client.FailedAgain{EventId: id, Subscription: subscription}
@@ -105,7 +106,7 @@ func (s *bulkHandlers) failedAgainItem(ctx context.Context, key string) (client.
 	for i := range records {
 		if r := &records[i]; r.Subscription == subscription && actor.hidden(viewEvents, r.Consumer) == "" {
 			item.Type, item.AggregateId, item.Status, item.Exhausted = r.EventType, r.AggregateID, r.Status, r.Exhausted
-			item.ErrorMessage, _ = apart(r.ErrorMessage)
+			item.ErrorMessage, _ = render.Apart(r.ErrorMessage)
 		}
 	}
 	return item, nil

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/render"
 	"jetmesh/saga/command"
 )
 
@@ -146,7 +147,7 @@ func (a caller) showGroup(g *client.FailureGroup) {
 		return
 	}
 	g.SampleError = ""
-	variants := orZero(g.Variants)
+	variants := render.OrZero(g.Variants)
 	for i := range variants {
 		variants[i].SampleError = ""
 	}

@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/rawjson"
+	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -19,7 +20,7 @@ func (s *opsHandlers) replaceEvent(ctx context.Context, r in[client.ReplaceEvent
 	if !actor.may(skipEvents) {
 		return out{}, lacks(skipEvents)
 	}
-	payload, err := payloadOf(b.Payload, b.PayloadBase64)
+	payload, err := render.PayloadOf(b.Payload, b.PayloadBase64)
 	switch {
 	case err != nil:
 		return out{}, err

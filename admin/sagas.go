@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/render"
 	"jetmesh/saga"
 )
 
@@ -73,20 +74,20 @@ func (s *opsHandlers) skipSagaStep(ctx context.Context, r in[client.SkipSagaStep
 func sagaOf(s *saga.Saga) client.Saga {
 	return client.Saga{
 		Id: s.ID, Name: s.Name, Outcome: client.SagaOutcome(s.Outcome), TraceId: s.TraceID, Cause: s.Cause, UndoError: s.UndoError, Attempts: s.Attempts, Owner: s.Owner, StepCount: s.Steps,
-		CreatedAt: utc(s.CreatedAt), UpdatedAt: utc(s.UpdatedAt), SettledAt: utc(s.SettledAt), DueAt: utc(s.DueAt),
+		CreatedAt: render.Utc(s.CreatedAt), UpdatedAt: render.Utc(s.UpdatedAt), SettledAt: render.Utc(s.SettledAt), DueAt: render.Utc(s.DueAt),
 	}
 }
 
 func sagaDetailOf(d *saga.Detail) client.SagaDetail {
 	to := client.SagaDetail{
 		Id: d.ID, Name: d.Name, Outcome: client.SagaOutcome(d.Outcome), TraceId: d.TraceID, Cause: d.Cause, UndoError: d.UndoError, Attempts: d.Attempts, Owner: d.Owner, StepCount: d.Saga.Steps,
-		CreatedAt: utc(d.CreatedAt), UpdatedAt: utc(d.UpdatedAt), SettledAt: utc(d.SettledAt), DueAt: utc(d.DueAt), Epoch: d.Epoch,
+		CreatedAt: render.Utc(d.CreatedAt), UpdatedAt: render.Utc(d.UpdatedAt), SettledAt: render.Utc(d.SettledAt), DueAt: render.Utc(d.DueAt), Epoch: d.Epoch,
 		Steps: make([]client.SagaStep, len(d.StepList)),
 	}
 	for i, s := range d.StepList {
 		to.Steps[i] = client.SagaStep{
 			Step: s.Seq, Code: s.Code, State: client.SagaStepState(s.State), Attempts: s.Attempts, Error: s.Error, Answered: s.Answered,
-			CreatedAt: utc(s.CreatedAt), UpdatedAt: utc(s.UpdatedAt),
+			CreatedAt: render.Utc(s.CreatedAt), UpdatedAt: render.Utc(s.UpdatedAt),
 		}
 	}
 	return to

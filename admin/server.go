@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"jetmesh/admin/console"
+	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/hookqueue"
 )
 
@@ -124,7 +125,7 @@ func (s *apiServer) app() *fiber.App {
 	})
 	app.Use(s.serve)
 	app.Get("/openapi.json", func(c *fiber.Ctx) error {
-		c.Set(fiber.HeaderContentType, mediaTypeJSON)
+		c.Set(fiber.HeaderContentType, render.MediaTypeJSON)
 		return c.Send(s.cfg.Spec.json)
 	})
 	return app

@@ -10,6 +10,8 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v3"
+
+	"jetmesh/admin/internal/render"
 )
 
 // A spec is the parsed openapi.yaml: each operation's permission and request schemas.
@@ -109,7 +111,7 @@ func loadSpec(document []byte) (*spec, error) {
 				op.parameters = append(op.parameters, p)
 			}
 			if o.RequestBody != nil {
-				ref := o.RequestBody.Content[mediaTypeJSON].Schema.Ref
+				ref := o.RequestBody.Content[render.MediaTypeJSON].Schema.Ref
 				if op.body, err = compiler.Compile(specURL + ref); err != nil {
 					return nil, fmt.Errorf("admin: openapi.yaml: body of %s: %w", op.id, err)
 				}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
@@ -119,7 +120,7 @@ func subscriptionOf(s *mesh.SubscriptionState, parked map[string]int) client.Sub
 	}
 	if d := s.Durable; d != nil {
 		to.Exists, to.Lag, to.AckPending, to.Floor = true, int(d.Pending), d.AckPending, int64(d.AckFloor)
-		to.Paused, to.PausedUntil = d.Paused, utc(d.PausedUntil)
+		to.Paused, to.PausedUntil = d.Paused, render.Utc(d.PausedUntil)
 		to.Parked = min(parked[s.Name], d.AckPending)
 	}
 	return to

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/admin/internal/render"
 	"jetmesh/saga/command"
 )
 
@@ -66,9 +67,9 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 		add(stepWritten, 0, c.CreatedAt, traceItem{Kind: "command", Status: command.StatusPending, Details: details,
 			Summary: fmt.Sprintf("written: command %s of %s %s to %s", c.Type, c.AggregateType, c.AggregateID, c.Consumer)})
 		for _, a := range c.Attempts {
-			add(stepAttempt, a.Number, a.StartedAt, traceItem{Kind: "command-attempt", Status: attemptOutcome(a.ErrorCode),
-				Details: map[string]any{"instance": a.Instance, "durationMs": millis(a.Duration)},
-				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, attemptOutcome(a.ErrorCode), because(a.ErrorCode, a.ErrorMessage))})
+			add(stepAttempt, a.Number, a.StartedAt, traceItem{Kind: "command-attempt", Status: render.AttemptOutcome(a.ErrorCode),
+				Details: map[string]any{"instance": a.Instance, "durationMs": render.Millis(a.Duration)},
+				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, render.AttemptOutcome(a.ErrorCode), because(a.ErrorCode, a.ErrorMessage))})
 		}
 		if !c.SettledAt.IsZero() {
 			add(stepSettled, 0, c.SettledAt, traceItem{Kind: "settled", Status: c.Status, Summary: c.Status})

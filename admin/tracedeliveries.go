@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/render"
 	"jetmesh/admin/notify"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -70,7 +71,7 @@ func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 		return t.attempts(ctx, e.ID, ids, func(a *endpoints.Attempt, it *traceItem) {
 			it.Kind, it.Subscription = client.TraceItemsKindWebhookDelivery, endpoints.SubscriptionOf(e.ID)
 			it.Summary = fmt.Sprintf("attempt %d at webhook endpoint %s %s%s", a.Number, e.Name, it.Status, because(a.ErrorCode, a.Error))
-			it.Details = map[string]any{"endpointId": e.ID, "attempt": a.Number, "status": a.Status, "durationMs": millis(a.Duration)}
+			it.Details = map[string]any{"endpointId": e.ID, "attempt": a.Number, "status": a.Status, "durationMs": render.Millis(a.Duration)}
 			if batch := a.BatchID(); batch != "" {
 				it.Summary, it.Details["batchId"] = "in "+batch+": "+it.Summary, batch
 			}
@@ -111,9 +112,9 @@ func (t *tracer) attempts(ctx context.Context, log string, ids map[string]bool, 
 	var items []tracedItem
 	err := endpoints.Attempts{Mesh: t.s.Mesh}.Of(ctx, log, ids, func(a endpoints.Attempt) {
 		it := t.about(a.EventID)
-		it.At, it.Status = a.StartedAt.UTC(), attemptFailed
+		it.At, it.Status = a.StartedAt.UTC(), render.AttemptFailed
 		if a.Succeeded {
-			it.Status = attemptSucceeded
+			it.Status = render.AttemptSucceeded
 		}
 		tell(&a, &it)
 		items = append(items, tracedItem{traceItem: it, chain: log, place: [3]int{len(items)}})

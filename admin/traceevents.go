@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -92,7 +93,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	if fatal := t.lacks(err, "the delivery log"); fatal != nil {
 		return fatal
 	}
-	for _, a := range deliveryLog(r, attempts) {
+	for _, a := range render.DeliveryLog(r, attempts) {
 		add("", [3]int{a.Generation, stepAttempt, a.Attempt}, a.StartedAt, traceItem{Kind: "attempt", Status: a.Outcome,
 			Details: map[string]any{"generation": a.Generation, "attempt": a.Attempt, "instance": a.Instance, "durationMs": a.DurationMs},
 			Summary: fmt.Sprintf("attempt %d%s %s%s", a.Attempt, inGeneration(a.Generation), a.Outcome, because(a.ErrorCode, a.ErrorMessage))})
@@ -112,7 +113,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		chain := t.chain(rec.Subscription)
 		it := traceItem{Kind: "record", Subscription: rec.Subscription, Status: rec.Status,
 			Details: map[string]any{"generation": rec.Generation, "retryCount": rec.RetryCount, "exhausted": rec.Exhausted},
-			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), inGeneration(rec.Generation), count(rec.RetryCount, "failed attempt"), because(rec.ErrorCode, rec.ErrorMessage))}
+			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), inGeneration(rec.Generation), render.Count(rec.RetryCount, "failed attempt"), because(rec.ErrorCode, rec.ErrorMessage))}
 		if rec.Status == mesh.RecordFailed && !rec.NextRetryAt.IsZero() {
 			if it.Details["nextRetryAt"] = rec.NextRetryAt.UTC(); chain == "" {
 				delete(details, "nextRetryAt") // the row repeats its owner's record
@@ -129,8 +130,8 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 			continue // the owner's attempts stand in the delivery log
 		}
 		for _, a := range rec.Attempts {
-			add(chain, [3]int{0, stepAttempt, a.Number}, a.StartedAt, traceItem{Kind: "attempt", Subscription: rec.Subscription, Status: attemptOutcome(a.ErrorCode),
-				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, attemptOutcome(a.ErrorCode), because(a.ErrorCode, a.ErrorMessage))})
+			add(chain, [3]int{0, stepAttempt, a.Number}, a.StartedAt, traceItem{Kind: "attempt", Subscription: rec.Subscription, Status: render.AttemptOutcome(a.ErrorCode),
+				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, render.AttemptOutcome(a.ErrorCode), because(a.ErrorCode, a.ErrorMessage))})
 		}
 	}
 	dead, err := t.s.Failures.DeadLettersOf(t.nats, r.ID)

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/render"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
@@ -39,7 +40,7 @@ func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
 			} else {
 				worst[it.EventId] = cmp.Or(worst[it.EventId], "retrying")
 			}
-		case it.Kind == "record" && it.Status != mesh.RecordReplaying, it.Kind == client.TraceItemsKindWebhookDelivery && it.Status == attemptSucceeded:
+		case it.Kind == "record" && it.Status != mesh.RecordReplaying, it.Kind == client.TraceItemsKindWebhookDelivery && it.Status == render.AttemptSucceeded:
 			answered[[2]string{it.EventId, it.Subscription}] = true
 		}
 	}

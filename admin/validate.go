@@ -16,6 +16,7 @@ import (
 	"golang.org/x/text/message"
 
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/render"
 	"jetmesh/internal/clip"
 	"jetmesh/internal/input"
 )
@@ -170,7 +171,7 @@ func (o *operation) checkBody(c *complaints, r request) *problem.Problem {
 		return nil
 	}
 	media, params, err := mime.ParseMediaType(r.media)
-	if err != nil || media != mediaTypeJSON || len(params) > 1 || len(params) == 1 && !strings.EqualFold(params["charset"], "utf-8") {
+	if err != nil || media != render.MediaTypeJSON || len(params) > 1 || len(params) == 1 && !strings.EqualFold(params["charset"], "utf-8") {
 		return problem.Problemf(415, problem.CodeMediaType, "the body must be application/json")
 	}
 	if r.coding != "" && !strings.EqualFold(r.coding, "identity") {

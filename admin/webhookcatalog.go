@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/render"
 	"jetmesh/webhook/catalog"
 )
 
@@ -49,7 +50,7 @@ func (s *webhookHandlers) deleteWebhookEventType(ctx context.Context, r in[none,
 
 func eventTypeOf(t catalog.Type) (out, error) {
 	var fields map[string]json.RawMessage // numbers keep their digits
-	err := convert(t, &fields)
+	err := render.Convert(t, &fields)
 	return out{Body: fields}, err
 }
 

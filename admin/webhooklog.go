@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/render"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -66,6 +67,6 @@ func (s *webhookHandlers) getWebhookStats(ctx context.Context, r in[none, none])
 	st, err := endpoints.Attempts{Mesh: s.Mesh}.Stats(ctx, r.Id)
 	return out{Body: client.WebhookStats{
 		Attempts: st.Attempts, Succeeded: st.Succeeded, SuccessRate: float32(st.Succeeded) / float32(max(st.Attempts, 1)), Since: st.Since,
-		P50Ms: float32(millis(st.P50)), P95Ms: float32(millis(st.P95)), P99Ms: float32(millis(st.P99)),
+		P50Ms: float32(render.Millis(st.P50)), P95Ms: float32(render.Millis(st.P95)), P99Ms: float32(render.Millis(st.P99)),
 	}}, err
 }

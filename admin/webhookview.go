@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/render"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -116,6 +117,6 @@ func webhookAttemptOf(a *endpoints.Attempt) client.WebhookAttempt {
 	return client.WebhookAttempt{
 		EventId: a.EventID, EventType: a.EventType, Attempt: a.Number, StartedAt: a.StartedAt, ConnectedMs: ms(a.Connected), FirstByteMs: ms(a.FirstByte),
 		DurationMs: ms(a.Duration), Status: a.Status, Answer: a.Answer, Location: a.Location, Succeeded: a.Succeeded, ErrorCode: a.ErrorCode, Error: a.Error,
-		BatchId: a.BatchID(), HalvedEventIds: orZero(a.Halved), EndpointId: a.Endpoint, RequestHeaders: cmp.Or(a.Request, new(endpoints.Request)).Headers,
+		BatchId: a.BatchID(), HalvedEventIds: render.OrZero(a.Halved), EndpointId: a.Endpoint, RequestHeaders: cmp.Or(a.Request, new(endpoints.Request)).Headers,
 	}
 }

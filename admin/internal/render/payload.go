@@ -1,4 +1,4 @@
-package admin
+package render
 
 import (
 	"encoding/base64"
@@ -10,8 +10,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// payloadOf takes the one of the two ways in which a payload may be given.
-func payloadOf(raw json.RawMessage, base64Text string) ([]byte, error) {
+// PayloadOf takes the one of the two ways in which a payload may be given.
+func PayloadOf(raw json.RawMessage, base64Text string) ([]byte, error) {
 	switch {
 	case len(raw) > 0 && base64Text != "":
 		return nil, &mesh.FieldError{Field: "payloadBase64", Reason: "must not be given together with payload"}
@@ -25,14 +25,14 @@ func payloadOf(raw json.RawMessage, base64Text string) ([]byte, error) {
 	return payload, nil
 }
 
-// showPayload gives a payload in the one of the two ways that keeps it byte for byte. json.Valid allows any byte in a string, but a
+// ShowPayload gives a payload in the one of the two ways that keeps it byte for byte. json.Valid allows any byte in a string, but a
 // response must be UTF-8.
-func showPayload(payload []byte, contentType string) (raw json.RawMessage, base64Text string) {
+func ShowPayload(payload []byte, contentType string) (raw json.RawMessage, base64Text string) {
 	media, _, _ := mime.ParseMediaType(contentType)
 	switch {
 	case len(payload) == 0:
 		return nil, ""
-	case (media == mediaTypeJSON || strings.HasSuffix(media, "+json")) && json.Valid(payload) && utf8.Valid(payload):
+	case (media == MediaTypeJSON || strings.HasSuffix(media, "+json")) && json.Valid(payload) && utf8.Valid(payload):
 		return payload, ""
 	}
 	return nil, base64.StdEncoding.EncodeToString(payload)

@@ -1,4 +1,4 @@
-package admin
+package render
 
 import (
 	"cmp"
@@ -6,16 +6,16 @@ import (
 	"fmt"
 )
 
-func count(n int, noun string) string {
+func Count(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-func orZero[T any](p *T) T { return *cmp.Or(p, new(T)) }
+func OrZero[T any](p *T) T { return *cmp.Or(p, new(T)) }
 
-func convert(from, to any) error {
+func Convert(from, to any) error {
 	text, err := json.Marshal(from)
 	if err == nil {
 		err = json.Unmarshal(text, to)
@@ -26,4 +26,4 @@ func convert(from, to any) error {
 	return nil
 }
 
-const mediaTypeJSON = "application/json"
+const MediaTypeJSON = "application/json"

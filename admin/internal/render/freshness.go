@@ -1,4 +1,4 @@
-package admin
+package render
 
 import (
 	"fmt"
@@ -8,8 +8,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// freshnessOf reports how current a view is. It returns an error if the view was never loaded.
-func freshnessOf(f mesh.Freshness, of string) (client.Freshness, error) {
+// FreshnessOf reports how current a view is. It returns an error if the view was never loaded.
+func FreshnessOf(f mesh.Freshness, of string) (client.Freshness, error) {
 	if f.AsOf.IsZero() {
 		return client.Freshness{}, fmt.Errorf("%w: the %s were not read from NATS yet", problem.ErrUnavailable, of)
 	}
