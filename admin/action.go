@@ -7,6 +7,7 @@ import (
 
 	"github.com/gofiber/fiber/v2"
 
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
 )
 
@@ -61,7 +62,7 @@ func (x *exchange) act(ctx context.Context) error {
 // begin is [repeats.begin] for this request.
 func (x *exchange) begin(ctx context.Context, key string) (earlier *answer, name string, revision uint64, err error) {
 	if onRows(x.op) {
-		if x.outbox, err = x.s.deps.Outbox.known(ctx); err != nil {
+		if x.outbox, err = x.s.deps.Outbox.Known(ctx); err != nil {
 			return nil, "", 0, err
 		}
 	}
@@ -76,7 +77,7 @@ func onRows(op *operation) bool {
 }
 
 func (x *exchange) fingerprint() string {
-	return digest(x.c.Method(), x.c.Path(), string(x.c.Request().URI().QueryString()), x.c.Get(fiber.HeaderIfMatch), string(x.body))
+	return bucket.Digest(x.c.Method(), x.c.Path(), string(x.c.Request().URI().QueryString()), x.c.Get(fiber.HeaderIfMatch), string(x.body))
 }
 
 // outcome extracts the audit entry's fields from the response.
@@ -104,7 +105,7 @@ func (x *exchange) finish(ctx context.Context, mark string, revision uint64, sta
 	if mark == "" {
 		return
 	}
-	a := answer{Fingerprint: x.fingerprint(), Outbox: x.outbox.mark(), Status: status, Body: x.c.Response().Body(), Headers: map[string]string{}}
+	a := answer{Fingerprint: x.fingerprint(), Outbox: x.outbox.Mark(), Status: status, Body: x.c.Response().Body(), Headers: map[string]string{}}
 	for _, name := range []string{fiber.HeaderContentType, fiber.HeaderETag, fiber.HeaderLocation} {
 		if value := x.c.GetRespHeader(name); value != "" {
 			a.Headers[name] = value

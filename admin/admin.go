@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/backup"
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -89,7 +90,7 @@ func (a *Admin) newHandlers() apiHandlers {
 
 func (a *Admin) currentDeps() *deps {
 	d, cfg := a.Service.deps(), &a.cfg
-	d.bucket = newBucket(cfg.Mesh)
+	d.bucket = bucket.NewBucket(cfg.Mesh)
 	d.console = consoleSettings{
 		URL: cfg.ConsoleURL, TraceURL: cfg.TraceURL, RunbookURL: cfg.RunbookURL, HiddenFields: cfg.HiddenFields, Environment: cfg.Environment,
 	}

@@ -26,10 +26,10 @@ func (l *lookout) register(ctx context.Context, seen *sight) {
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
 	// A copy has no id of its own yet: it would announce its original's, or one that its first relay replaces.
-	if id, err := l.Outbox.read(ctx); err != nil || id.Source != seen.relay.Source {
+	if id, err := l.Outbox.Read(ctx); err != nil || id.Source != seen.relay.Source {
 		return
 	}
-	own := client.Outbox{Source: seen.relay.Source, ConsoleUrl: l.console.URL, SeenAt: time.Now().UTC(), Name: l.Outbox.name}
+	own := client.Outbox{Source: seen.relay.Source, ConsoleUrl: l.console.URL, SeenAt: time.Now().UTC(), Name: l.Outbox.Name}
 	data, err := json.Marshal(own)
 	if err == nil {
 		key := outboxKey + own.Source

@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/backup"
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/notify"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -19,7 +20,7 @@ import (
 type deps struct {
 	DB          *pgxpool.Pool
 	Schema      outbox.Schema
-	Outbox      *ownOutbox
+	Outbox      *bucket.OwnOutbox
 	Mesh        *mesh.Mesh
 	Operator    outbox.Operator
 	Sagas       saga.Operator
@@ -39,7 +40,7 @@ type deps struct {
 
 	// The following fields are unset when an operation is called without HTTP.
 	console consoleSettings
-	bucket  bucket
+	bucket  bucket.Bucket
 }
 
 // consoleSettings are the server's settings that the console needs.

@@ -30,7 +30,7 @@ func (x *exchange) entry(outcome string, status int, code string) client.AuditEn
 	e := client.AuditEntry{
 		At: time.Now().UTC(), Actor: x.actor.Name, TokenId: x.actor.TokenID, Remote: x.c.Context().RemoteIP().String(), Action: x.op.id,
 		Permission: x.op.permission, Outcome: client.AuditEntryOutcome(outcome), Status: status, Code: code, RequestId: x.requestID,
-		Outbox: x.s.deps.Outbox.name,
+		Outbox: x.s.deps.Outbox.Name,
 	}
 	for _, value := range x.values { // a path has one at most
 		if text, err := url.PathUnescape(value); err == nil {

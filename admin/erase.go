@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -68,7 +69,7 @@ type erasing struct {
 	eraseRequest
 	aggregateType, aggregateID string
 
-	outbox   outboxID
+	outbox   bucket.OutboxID
 	durables []mesh.Durable
 	// Sets. ids are those of the aggregate's events and commands; recipients are the subscriptions of their consumers.
 	ids, unfinished, others, recipients map[string]bool
@@ -90,8 +91,8 @@ func (e eraseRequest) Erase(ctx context.Context, aggregateType, aggregateID stri
 	}
 	x := &erasing{eraseRequest: e, aggregateType: aggregateType, aggregateID: aggregateID,
 		ids: map[string]bool{}, unfinished: map[string]bool{}, others: map[string]bool{}, recipients: map[string]bool{}}
-	own := newOwnOutbox(e.DB, e.Schema)
-	if x.outbox, err = own.read(ctx); err != nil {
+	own := bucket.NewOwnOutbox(e.DB, e.Schema)
+	if x.outbox, err = own.Read(ctx); err != nil {
 		return report, err
 	}
 	if x.durables, err = e.Mesh.Durables(ctx); err != nil {
@@ -128,7 +129,7 @@ func (e eraseRequest) Erase(ctx context.Context, aggregateType, aggregateID stri
 		return report, errUnfinished
 	}
 	audit, entry := newAuditLog(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
-		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: outcomeBegun, Outbox: own.name}
+		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: outcomeBegun, Outbox: own.Name}
 	if err := audit.write(ctx, entry); err != nil {
 		return eraseReport{}, fmt.Errorf("admin: nothing was erased: %w", err)
 	}

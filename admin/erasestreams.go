@@ -122,7 +122,7 @@ func (x *erasing) notifications(ctx context.Context) ([]func() error, error) {
 
 // notices finds error texts in what notifiers have yet to send.
 func (x *erasing) notices(ctx context.Context) (steps []func() error, err error) {
-	e := notify.Erasure{Mesh: x.Mesh, AggregateType: x.aggregateType, AggregateID: x.aggregateID, Sources: x.outbox.marks(), Covers: x.covers}
+	e := notify.Erasure{Mesh: x.Mesh, AggregateType: x.aggregateType, AggregateID: x.aggregateID, Sources: x.outbox.Marks(), Covers: x.covers}
 	keys, err := e.Find(ctx, sibling.Only)
 	for _, key := range keys {
 		steps = append(steps, func() error { return e.Erase(ctx, sibling.Only, key) })
@@ -196,7 +196,7 @@ func (x *erasing) shows(a *answer) bool {
 		Record record
 	}
 	wanted := record{x.aggregateType, x.aggregateID}
-	return x.outbox.accepts(a.Outbox) && json.Unmarshal(a.Body, &body) == nil && (body.record == wanted || body.Record == wanted)
+	return x.outbox.Accepts(a.Outbox) && json.Unmarshal(a.Body, &body) == nil && (body.record == wanted || body.Record == wanted)
 }
 
 // answers finds the answers that are kept for repeated requests. Their keys stay, so a repetition still does nothing twice.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gofiber/fiber/v2"
 
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/input"
 	"jetmesh/mesh"
@@ -30,8 +31,8 @@ type exchange struct {
 	actor     caller
 	known     bool // the caller is authenticated
 	body      []byte
-	reserved  int64    // bytes of the budget for large bodies
-	outbox    outboxID // of an operation on rows that has an Idempotency-Key
+	reserved  int64           // bytes of the budget for large bodies
+	outbox    bucket.OutboxID // of an operation on rows that has an Idempotency-Key
 }
 
 // serve handles every request.

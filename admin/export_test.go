@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/bucket"
 )
 
 // Routes are those of the server, as "GET /path".
@@ -24,7 +25,7 @@ func (a *Admin) Routes() (all []string) {
 
 // BeginRepeat leaves the mark of a request that is at work.
 func (a *Admin) BeginRepeat(ctx context.Context, tokenID, key, fingerprint string) error {
-	_, _, _, err := newRepeats(a.cfg.Mesh).begin(ctx, outboxID{}, tokenID, key, fingerprint)
+	_, _, _, err := newRepeats(a.cfg.Mesh).begin(ctx, bucket.OutboxID{}, tokenID, key, fingerprint)
 	return err
 }
 
@@ -40,7 +41,7 @@ func (a *Audit) At(now func() time.Time) { a.log.now = now }
 func (t *Tokens) At(now func() time.Time) { t.store.now = now }
 
 // Fingerprint of a request.
-func Fingerprint(parts ...string) string { return digest(parts...) }
+func Fingerprint(parts ...string) string { return bucket.Digest(parts...) }
 
 // SummarizeRefusals tells of the callers that are not known, as is done each minute.
 func (a *Admin) SummarizeRefusals(ctx context.Context) { a.server.refusals.summarize(ctx) }

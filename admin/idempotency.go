@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 )
@@ -18,9 +19,9 @@ import (
 //
 // An operation on rows means another thing at each outbox, so each outbox has its own answer. The first outbox that sees an
 // Idempotency-Key takes the plain name, where older servers look too. Other outboxes add their id to the name.
-type repeats struct{ bucket bucket }
+type repeats struct{ bucket bucket.Bucket }
 
-func newRepeats(m *mesh.Mesh) repeats { return repeats{newBucket(m)} }
+func newRepeats(m *mesh.Mesh) repeats { return repeats{bucket.NewBucket(m)} }
 
 const (
 	answerKept = 24 * time.Hour
@@ -32,7 +33,7 @@ const (
 // An answer is the stored response to a request.
 type answer struct {
 	Fingerprint string            `json:"fingerprint"`
-	Outbox      string            `json:"outbox,omitempty"` // see outboxID; "": the operation is on the mesh, or an older server answered
+	Outbox      string            `json:"outbox,omitempty"` // see OutboxID; "": the operation is on the mesh, or an older server answered
 	Done        bool              `json:"done"`
 	TooLarge    bool              `json:"tooLarge,omitempty"` // the body is not kept
 	Status      int               `json:"status,omitempty"`
@@ -44,9 +45,9 @@ var errOtherOutbox = errors.New("admin: the answer belongs to another outbox")
 
 // begin marks a key as in use. It returns the answer of an earlier request, or the revision of the mark. own is the zero value for
 // an operation on the mesh.
-func (r repeats) begin(ctx context.Context, own outboxID, tokenID, key, fingerprint string) (earlier *answer, name string, revision uint64, err error) {
-	nameAt := func(outbox string) string { return "idem." + digest(tokenID, key, outbox) }
-	for _, outbox := range own.marks() { // first, because the answer under the plain name may have expired
+func (r repeats) begin(ctx context.Context, own bucket.OutboxID, tokenID, key, fingerprint string) (earlier *answer, name string, revision uint64, err error) {
+	nameAt := func(outbox string) string { return "idem." + bucket.Digest(tokenID, key, outbox) }
+	for _, outbox := range own.Marks() { // first, because the answer under the plain name may have expired
 		_, _, found, err := r.bucket.Get(ctx, nameAt(outbox))
 		if err != nil {
 			return nil, "", 0, err
@@ -55,15 +56,15 @@ func (r repeats) begin(ctx context.Context, own outboxID, tokenID, key, fingerpr
 			return r.beginAt(ctx, nameAt(outbox), own, fingerprint)
 		}
 	}
-	earlier, name, revision, err = r.beginAt(ctx, "idem."+digest(tokenID, key), own, fingerprint)
+	earlier, name, revision, err = r.beginAt(ctx, "idem."+bucket.Digest(tokenID, key), own, fingerprint)
 	if errors.Is(err, errOtherOutbox) {
-		return r.beginAt(ctx, nameAt(own.mark()), own, fingerprint)
+		return r.beginAt(ctx, nameAt(own.Mark()), own, fingerprint)
 	}
 	return earlier, name, revision, err
 }
 
-func (r repeats) beginAt(ctx context.Context, name string, own outboxID, fingerprint string) (earlier *answer, _ string, revision uint64, err error) {
-	mark, err := json.Marshal(answer{Fingerprint: fingerprint, Outbox: own.mark()})
+func (r repeats) beginAt(ctx context.Context, name string, own bucket.OutboxID, fingerprint string) (earlier *answer, _ string, revision uint64, err error) {
+	mark, err := json.Marshal(answer{Fingerprint: fingerprint, Outbox: own.Mark()})
 	if err != nil {
 		return nil, "", 0, fmt.Errorf("admin: encode an answer: %w", err)
 	}
@@ -86,7 +87,7 @@ func (r repeats) beginAt(ctx context.Context, name string, own outboxID, fingerp
 			return nil, "", 0, fmt.Errorf("admin: decode an answer: %w", err)
 		}
 		switch {
-		case own.mark() != "" && !own.accepts(a.Outbox):
+		case own.Mark() != "" && !own.Accepts(a.Outbox):
 			return nil, "", 0, errOtherOutbox
 		case a.Fingerprint != fingerprint:
 			return nil, "", 0, problem.Problemf(422, problem.CodeKeyReused, "this Idempotency-Key was used for another request: use a new one").Field(headerIdempotency, "was used for another request")
@@ -103,10 +104,10 @@ func (r repeats) beginAt(ctx context.Context, name string, own outboxID, fingerp
 // end stores the answer under a mark. When nothing was done and may be done a moment later, it removes the mark, so that a
 // repeat tries again.
 func (r repeats) end(ctx context.Context, name string, revision uint64, a answer, code string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), bucketTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), bucket.BucketTimeout)
 	defer cancel()
 	if a.Status >= 500 || code == problem.CodeTooMany || code == problem.CodeConflict {
-		return r.bucket.remove(ctx, name, revision)
+		return r.bucket.Remove(ctx, name, revision)
 	}
 	a.Done = true
 	if len(a.Body) > maxAnswer {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 )
@@ -223,13 +224,13 @@ func oneOf(list string, given int, filter bool, preview string) error {
 // bulk answers a bulk request: with a preview, or 202 with the job and where it is. Where it names a preview, selected is not needed.
 func (s *bulkHandlers) bulk(ctx context.Context, doc job, ask asked, selected selection) (out, error) {
 	doc.By, doc.TokenID = actorOf(ctx).Name, actorOf(ctx).TokenID
-	var own outboxID
+	var own bucket.OutboxID
 	if needsOutbox(doc.Kind) {
 		var err error
-		if own, err = s.Outbox.known(ctx); err != nil {
+		if own, err = s.Outbox.Known(ctx); err != nil {
 			return out{}, err
 		}
-		doc.Outbox, doc.OutboxName = own.mark(), s.Outbox.name
+		doc.Outbox, doc.OutboxName = own.Mark(), s.Outbox.Name
 	}
 	if ask.preview != "" {
 		var err error

@@ -14,7 +14,7 @@ type job struct {
 	ID           string    `json:"id"`
 	Kind         string    `json:"kind"`
 	State        string    `json:"state"`
-	Outbox       string    `json:"outbox,omitempty"` // see outboxID; "": the job needs no database, or is of an earlier release
+	Outbox       string    `json:"outbox,omitempty"` // see OutboxID; "": the job needs no database, or is of an earlier release
 	OutboxName   string    `json:"outboxName,omitempty"`
 	By           string    `json:"by,omitempty"`
 	TokenID      string    `json:"tokenId,omitempty"` // that asked for it: the job ends when it is revoked

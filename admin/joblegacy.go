@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -17,8 +18,8 @@ const legacyRecheck = 10 * time.Second
 
 // takesLegacy decides about a job of an earlier release, which does not name its outbox. The outbox that has its events takes it.
 // The others note under job.<id>.passed that they lack them. When all have done so the last one takes the job, and refuses its targets.
-func (j *jobRunner) takesLegacy(ctx context.Context, doc job, own outboxID) (bool, error) {
-	if own.unadopted() || j.passedLately(doc.ID) {
+func (j *jobRunner) takesLegacy(ctx context.Context, doc job, own bucket.OutboxID) (bool, error) {
+	if own.Unadopted() || j.passedLately(doc.ID) {
 		return false, nil
 	}
 	ids, err := j.nextEvents(ctx, doc)
@@ -74,7 +75,7 @@ func (j *jobRunner) nextEvents(ctx context.Context, doc job) (ids []string, err 
 }
 
 // pass adds an outbox's ids to those that lack a job's events, and returns them all.
-func (j *jobRunner) pass(ctx context.Context, id string, own outboxID) ([]string, error) {
+func (j *jobRunner) pass(ctx context.Context, id string, own bucket.OutboxID) ([]string, error) {
 	key := jobKey(id) + ".passed"
 	for range 20 {
 		var before []string
@@ -82,7 +83,7 @@ func (j *jobRunner) pass(ctx context.Context, id string, own outboxID) ([]string
 		if err != nil {
 			return nil, err
 		}
-		passed := once(slices.Concat(before, own.marks()))
+		passed := once(slices.Concat(before, own.Marks()))
 		if len(passed) == len(before) {
 			return passed, nil
 		}

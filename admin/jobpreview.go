@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/mesh"
 )
 
@@ -15,7 +16,7 @@ import (
 type preview struct {
 	Kind      string `json:"kind"`
 	TokenID   string `json:"tokenId,omitempty"`
-	Outbox    string `json:"outbox,omitempty"` // see outboxID
+	Outbox    string `json:"outbox,omitempty"` // see OutboxID
 	Selection string `json:"selection,omitempty"`
 	Chunks    int    `json:"chunks"`
 }
@@ -57,7 +58,7 @@ func (j *jobRunner) keepPreview(ctx context.Context, id string, p preview, selec
 
 // previewed yields the set of a preview that the same token was shown, for a job of the same kind and outbox. It gives doc the
 // preview's selection.
-func (j *jobRunner) previewed(ctx context.Context, id string, doc *job, own outboxID) (selection, error) {
+func (j *jobRunner) previewed(ctx context.Context, id string, doc *job, own bucket.OutboxID) (selection, error) {
 	var p preview
 	found := uuid.Validate(id) == nil
 	if found {
@@ -69,7 +70,7 @@ func (j *jobRunner) previewed(ctx context.Context, id string, doc *job, own outb
 	if !found || p.Kind != doc.Kind || p.TokenID != doc.TokenID {
 		return nil, &mesh.FieldError{Field: "preview", Reason: "belongs to another operation or token, or is older than 15 minutes: ask again with dryRun"}
 	}
-	if !own.accepts(p.Outbox) {
+	if !own.Accepts(p.Outbox) {
 		return nil, &mesh.FieldError{Field: "preview", Reason: "belongs to another outbox: send it to the admin server that made it, or ask again with dryRun"}
 	}
 	doc.Selection = p.Selection

@@ -83,12 +83,12 @@ func (j *jobRunner) admitTenant(ctx context.Context, q queued, list []queued) er
 	if q.Tenant == "" {
 		return nil
 	}
-	own, err := j.own.known(ctx)
+	own, err := j.own.Known(ctx)
 	if err != nil {
 		return err
 	}
 	for _, other := range list {
-		if other.Tenant != "" && other.Tenant != q.Tenant || !own.accepts(other.Outbox) { // older servers drop Tenant from the list
+		if other.Tenant != "" && other.Tenant != q.Tenant || !own.Accepts(other.Outbox) { // older servers drop Tenant from the list
 			continue
 		}
 		doc, _, err := j.load(ctx, other.ID)

@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -30,8 +31,8 @@ import (
 // job.<id>.chunk.<n> holds targets and later their results. Earlier releases run any job of their lists against their own database:
 // those lists are processed too, but never added to.
 type jobRunner struct {
-	bucket   bucket
-	own      *ownOutbox
+	bucket   bucket.Bucket
+	own      *bucket.OwnOutbox
 	log      zerolog.Logger
 	operator outbox.Operator
 	commands command.Commands
@@ -74,8 +75,8 @@ const (
 
 func newJobs(m *mesh.Mesh, operator outbox.Operator, commands command.Commands, tokens *tokenStore, log zerolog.Logger) *jobRunner {
 	return &jobRunner{
-		bucket: newBucket(m), log: log, operator: operator, commands: commands, tokens: tokens, holder: uuid.NewString(), lease: 10 * time.Second,
-		own: newOwnOutbox(operator.DB, operator.Schema), passed: map[string]time.Time{},
+		bucket: bucket.NewBucket(m), log: log, operator: operator, commands: commands, tokens: tokens, holder: uuid.NewString(), lease: 10 * time.Second,
+		own: bucket.NewOwnOutbox(operator.DB, operator.Schema), passed: map[string]time.Time{},
 		wake: make(chan struct{}, 1), seen: map[string]sign{}, busy: map[string]bool{},
 		sleep: func(ctx context.Context, d time.Duration) {
 			retry.Sleep(ctx, d)
@@ -93,7 +94,7 @@ func (j *jobRunner) create(ctx context.Context, doc job, selected selection) (jo
 	ok := false
 	defer func() {
 		if !ok { // best effort: otherwise it is dropped when its time is over
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*bucketTimeout)
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*bucket.BucketTimeout)
 			defer cancel()
 			_ = j.dequeue(ctx, doc.ID)
 			j.forget(ctx, jobKey(doc.ID), doc.Chunks)
@@ -158,7 +159,7 @@ func (j *jobRunner) forget(ctx context.Context, under string, chunks int) {
 	remove := func(key string) error {
 		_, revision, found, err := j.bucket.Get(ctx, key)
 		if err == nil && found {
-			err = j.bucket.remove(ctx, key, revision)
+			err = j.bucket.Remove(ctx, key, revision)
 		}
 		return err
 	}
@@ -176,7 +177,7 @@ func (j *jobRunner) forget(ctx context.Context, under string, chunks int) {
 func (j *jobRunner) put(ctx context.Context, key string, value any, revision uint64, ttl time.Duration) (uint64, error) {
 	data, err := json.Marshal(value)
 	if err != nil {
-		return 0, fmt.Errorf("admin: encode %s: %w", family(key), err)
+		return 0, fmt.Errorf("admin: encode %s: %w", bucket.Family(key), err)
 	}
 	return j.bucket.Put(ctx, key, data, revision, ttl)
 }
@@ -185,7 +186,7 @@ func (j *jobRunner) get(ctx context.Context, key string, value any) (revision ui
 	data, revision, found, err := j.bucket.Get(ctx, key)
 	if err == nil && found {
 		if err = json.Unmarshal(data, value); err != nil {
-			err = fmt.Errorf("admin: decode %s: %w", family(key), err)
+			err = fmt.Errorf("admin: decode %s: %w", bucket.Family(key), err)
 		}
 	}
 	return revision, found, err

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/obs/logging"
@@ -42,8 +43,8 @@ func (j *jobRunner) look(ctx context.Context, workers *sync.WaitGroup) error {
 	if err != nil {
 		return err
 	}
-	identify := sync.OnceValues(func() (outboxID, error) {
-		own, err := j.own.read(ctx)
+	identify := sync.OnceValues(func() (bucket.OutboxID, error) {
+		own, err := j.own.Read(ctx)
 		if err != nil && ctx.Err() == nil {
 			j.log.Debug().Err(err).Msg("cannot tell which jobs belong to this outbox")
 		}
@@ -51,7 +52,7 @@ func (j *jobRunner) look(ctx context.Context, workers *sync.WaitGroup) error {
 	})
 	ours := func(mark string) bool {
 		own, err := identify()
-		return err == nil && own.accepts(mark)
+		return err == nil && own.Accepts(mark)
 	}
 	first := 0
 	for _, q := range list {
@@ -96,7 +97,7 @@ func (j *jobRunner) look(ctx context.Context, workers *sync.WaitGroup) error {
 			if !takes {
 				continue
 			}
-			doc.Outbox, doc.OutboxName = own.mark(), j.own.name
+			doc.Outbox, doc.OutboxName = own.Mark(), j.own.Name
 		}
 		first++
 		doc.Holder, doc.UpdatedAt, doc.FailingSince = j.holder, j.bucket.Mesh.Now().UTC(), time.Time{}
@@ -172,7 +173,7 @@ func (w *worker) run(ctx context.Context) {
 		log.Info().Msg("job was taken over by another process")
 		return
 	case err != nil: // paused or shutting down: release the job, so that another process need not wait
-		free, cancel := context.WithTimeout(context.WithoutCancel(ctx), bucketTimeout)
+		free, cancel := context.WithTimeout(context.WithoutCancel(ctx), bucket.BucketTimeout)
 		defer cancel()
 		if err := w.save(free, func(doc *job) { doc.Holder = "" }); err != nil {
 			log.Debug().Err(err).Msg("cannot release a job")

@@ -23,7 +23,7 @@ func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {
 		return newSagaDeaths(o.deps, o.Log)
 	}
 	must(deathsOf(original).look(ctx))
-	id, err := original.Outbox.read(ctx)
+	id, err := original.Outbox.Read(ctx)
 	must(err)
 	original.stopRelay()
 	copied, m := newJobsOutbox(t, original.Copy()), original.deps.Mesh

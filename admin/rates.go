@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/pg/readcommitted"
 )
@@ -67,11 +68,11 @@ func (r *rates) take(ctx context.Context, seen *sight) {
 	if err := (readcommitted.DB{Pool: r.s.DB}).QueryRow(ctx, r.s.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&m.Written); err != nil {
 		return // told by the next look
 	}
-	own, err := r.s.Outbox.read(ctx)
+	own, err := r.s.Outbox.Read(ctx)
 	if err != nil {
 		return
 	}
-	if _, err := r.s.bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, own.mark()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
+	if _, err := r.s.bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, own.Mark()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
 		r.log.Debug().Err(err).Msg("a minute's last event was not stored; another server may have stored it")
 	}
 	m.Handled = r.handled.read(r.s.Mesh, r.s.Failures, at, seen.subscriptions)
@@ -96,8 +97,8 @@ func (r *rates) run(ctx context.Context) error {
 	follower := streamread.Follower{Failed: func(err error) { r.log.Debug().Err(err).Msg("follow the rates") }}
 	var following sync.WaitGroup
 	defer following.Wait()
-	following.Go(func() { r.s.bucket.follow(ctx, writtenKey+">", r.takeLastSeq, follower) })
-	r.s.bucket.follow(ctx, rateKey+"*", func(key string, data []byte) {
+	following.Go(func() { r.s.bucket.Follow(ctx, writtenKey+">", r.takeLastSeq, follower) })
+	r.s.bucket.Follow(ctx, rateKey+"*", func(key string, data []byte) {
 		at, err := strconv.ParseInt(strings.TrimPrefix(key, rateKey), 10, 64)
 		var m minute
 		if err != nil || data == nil || json.Unmarshal(data, &m) != nil {
@@ -128,9 +129,9 @@ func (r *rates) takeLastSeq(key string, data []byte) {
 }
 
 // writtenIn counts the events that an outbox wrote in a minute; 0 if that is not known.
-func (r *rates) writtenIn(at int64, own *outboxID) int {
+func (r *rates) writtenIn(at int64, own *bucket.OutboxID) int {
 	lastSeq := func(at int64) (int64, bool) {
-		for _, mark := range own.marks() {
+		for _, mark := range own.Marks() {
 			if seq, known := r.lastSeq[at][mark]; known {
 				return seq, true
 			}
@@ -149,7 +150,7 @@ func (r *rates) writtenIn(at int64, own *outboxID) int {
 func (s *overviewHandlers) listRates(ctx context.Context, r in[client.ListRatesParams, none]) (out, error) {
 	s.rates.mu.Lock()
 	defer s.rates.mu.Unlock()
-	own := s.Outbox.last.Load() // as of the last minute, so that the answer needs no database
+	own := s.Outbox.Last.Load() // as of the last minute, so that the answer needs no database
 	list := client.RateList{Items: []client.Rate{}}
 	first := time.Now().Unix()/60 - int64(cmp.Or(r.Params.Minutes, 60))
 	for _, at := range slices.Sorted(maps.Keys(s.rates.minutes)) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -19,8 +20,8 @@ func newRateHandlers(t *testing.T, env *meshtest.Env) *overviewHandlers {
 		t.Fatal(err)
 	}
 	d := &deps{
-		DB: env.Pool, Schema: outbox.DefaultSchema, Outbox: newOwnOutbox(env.Pool, outbox.DefaultSchema),
-		Mesh: m, Failures: mesh.NewView(m), bucket: newBucket(m),
+		DB: env.Pool, Schema: outbox.DefaultSchema, Outbox: bucket.NewOwnOutbox(env.Pool, outbox.DefaultSchema),
+		Mesh: m, Failures: mesh.NewView(m), bucket: bucket.NewBucket(m),
 	}
 	return &overviewHandlers{deps: d, rates: newRates(d, env.Log)}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
@@ -25,13 +26,13 @@ import (
 type sagaDeaths struct {
 	sagas    saga.Operator
 	notifier *notify.Notifier
-	bucket   bucket
-	own      *ownOutbox
+	bucket   bucket.Bucket
+	own      *bucket.OwnOutbox
 	log      zerolog.Logger
 }
 
 func newSagaDeaths(d *deps, log zerolog.Logger) *sagaDeaths {
-	return &sagaDeaths{d.Sagas, d.Notifier, newBucket(d.Mesh), d.Outbox, log}
+	return &sagaDeaths{d.Sagas, d.Notifier, bucket.NewBucket(d.Mesh), d.Outbox, log}
 }
 
 const (
@@ -77,14 +78,14 @@ func (d *sagaDeaths) look(ctx context.Context) error {
 	if err := (readcommitted.DB{Pool: d.sagas.DB}).QueryRow(ctx, query).Scan(&now, &home); err != nil {
 		return fmt.Errorf("saga: ask Postgres for the time: %w", err)
 	}
-	own, err := d.own.read(ctx)
+	own, err := d.own.Read(ctx)
 	if err != nil {
 		return err
 	}
-	key := deathsKey + "." + own.mark()
+	key := deathsKey + "." + own.Mark()
 	told, revision, err := d.load(ctx, key)
 	// Without a checkpoint, go on from that of a former id, or from the one that older servers keep for this database.
-	for _, earlier := range append(own.marks()[1:], fmt.Sprintf("%x", sha256.Sum256([]byte(home+" "+string(schema))))) {
+	for _, earlier := range append(own.Marks()[1:], fmt.Sprintf("%x", sha256.Sum256([]byte(home+" "+string(schema))))) {
 		if err == nil && told.IsZero() {
 			told, _, err = d.load(ctx, deathsKey+"."+earlier)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/backup"
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/obs/logging"
@@ -52,7 +53,7 @@ func (t *storedToken) valid(now time.Time) bool {
 // unreachable, a token is valid if the cache or the copy in Postgres has it, and neither says that it is revoked. Methods are safe for concurrent use.
 type tokenStore struct {
 	backup func() *backup.Backup // returns nil if tokens are not copied to Postgres
-	bucket bucket
+	bucket bucket.Bucket
 	log    zerolog.Logger
 	now    func() time.Time
 
@@ -75,7 +76,7 @@ type use struct {
 
 // newTokenStore creates the store. Without Run it knows only the tokens that it looks up.
 func newTokenStore(m *mesh.Mesh, log zerolog.Logger, copies func() *backup.Backup) *tokenStore {
-	return &tokenStore{backup: copies, bucket: newBucket(m), log: log, now: time.Now, known: map[string]*storedToken{}, copies: map[string]tokenCopy{}, used: map[string]time.Time{}, uses: make(chan use, 64), lookups: newFailedLoginLimit(20, 50, 4)}
+	return &tokenStore{backup: copies, bucket: bucket.NewBucket(m), log: log, now: time.Now, known: map[string]*storedToken{}, copies: map[string]tokenCopy{}, used: map[string]time.Time{}, uses: make(chan use, 64), lookups: newFailedLoginLimit(20, 50, 4)}
 }
 
 const (
@@ -202,7 +203,7 @@ func (t *tokenStore) Run(ctx context.Context) error {
 	noting.Go(func() { t.noteUses(ctx) })
 	defer noting.Wait()
 	var reading map[string]*storedToken // until it holds them all
-	t.bucket.follow(ctx, tokenKey+"*", func(key string, data []byte) {
+	t.bucket.Follow(ctx, tokenKey+"*", func(key string, data []byte) {
 		if reading != nil {
 			takeToken(reading, key, data)
 			return
@@ -338,7 +339,7 @@ func (t *tokenStore) noteUses(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case u := <-t.uses:
-			ctx, cancel := context.WithTimeout(ctx, bucketTimeout)
+			ctx, cancel := context.WithTimeout(ctx, bucket.BucketTimeout)
 			// The later of two processes' notes stays: it need not be exact.
 			_, err := t.bucket.Mesh.JetStream().Publish(ctx, t.bucket.Subject(usedKey+u.id), []byte(u.at.UTC().Format(time.RFC3339)), jetstream.WithRetryAttempts(0))
 			cancel()

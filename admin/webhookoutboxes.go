@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/mesh"
 )
@@ -44,11 +45,11 @@ func (t *endpointTaps) refillers(ctx context.Context) ([]string, error) {
 
 // refillableSources are the ids whose gaps this server may close.
 func (t *endpointTaps) refillableSources(ctx context.Context) ([]string, error) {
-	id, err := t.s.Outbox.read(ctx)
+	id, err := t.s.Outbox.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if id.unadopted() {
+	if id.Unadopted() {
 		return nil, errUnadopted
 	}
 	return t.s.ownSources(ctx)
@@ -74,7 +75,7 @@ func (t *endpointTaps) handOn(ctx context.Context, tap string, gap hookqueue.Gap
 		if err != nil {
 			return err
 		}
-		_, err = t.s.bucket.Put(ctx, refillKey+gap.Source+"."+digest(string(data)), data, 0, refillKept)
+		_, err = t.s.bucket.Put(ctx, refillKey+gap.Source+"."+bucket.Digest(string(data)), data, 0, refillKept)
 		if err != nil && !errors.Is(err, mesh.ErrConflict) { // handed on before
 			return err
 		}
@@ -110,7 +111,7 @@ func (t *endpointTaps) refillHanded(ctx context.Context, hasQueue func(string) b
 			failed = t.refillTap(ctx, h.Subscription, h.Gap)
 		}
 		if failed == nil || errors.Is(failed, mesh.ErrNoSubscription) {
-			failed = t.s.bucket.remove(ctx, h.key, h.revision)
+			failed = t.s.bucket.Remove(ctx, h.key, h.revision)
 		}
 		err = errors.Join(err, failed)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -39,7 +40,7 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 		meshtest.Await(t, "the tap to get the event", func() bool { return h.times(id) == 1 })
 		own, err := o.ownSources(ctx)
 		must(err)
-		o.bucket = newBucket(m)
+		o.bucket = bucket.NewBucket(m)
 		newLookout(o.deps, nil, o.Log).register(ctx, &sight{relay: client.Relay{Source: own[0]}})
 		ids, taps = append(ids, id), append(taps, newEndpointTaps(o.deps, o.Log))
 	}

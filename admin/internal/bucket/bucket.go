@@ -1,0 +1,56 @@
+package bucket
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strings"
+	"time"
+
+	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh"
+)
+
+// BucketTimeout bounds background operations on the bucket.
+const BucketTimeout = 3 * time.Second
+
+// Bucket is the KV bucket mesh-admin.
+type Bucket struct{ mesh.Documents }
+
+func NewBucket(m *mesh.Mesh) Bucket {
+	return Bucket{mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}}
+}
+
+// Remove deletes a key whose revision is still the given one, else [mesh.ErrConflict].
+func (b Bucket) Remove(ctx context.Context, key string, revision uint64) error {
+	_, err := b.Put(ctx, key, nil, revision, 0)
+	return err
+}
+
+// Follow watches the keys that match a pattern until ctx ends. set gets each key and its value, or nil for a deleted key.
+func (b Bucket) Follow(ctx context.Context, pattern string, set func(key string, data []byte), f streamread.Follower) {
+	f.Take = func(msg *streamread.Message) {
+		key := strings.TrimPrefix(msg.Subject, b.Subject(""))
+		if msg.Deleted() {
+			set(key, nil)
+		} else {
+			set(key, msg.Data)
+		}
+	}
+	streamread.Source{JS: b.Mesh.JetStream(), Stream: b.Stream(), Subject: b.Subject(pattern)}.Follow(ctx, f)
+}
+
+// Family returns a key's kind, for messages. The rest of the key could identify a caller or a request.
+func Family(key string) string {
+	kind, _, _ := strings.Cut(key, ".")
+	return kind
+}
+
+func Digest(parts ...string) string {
+	h := sha256.New()
+	for _, p := range parts {
+		fmt.Fprintf(h, "%d:%s", len(p), p)
+	}
+	return hex.EncodeToString(h.Sum(nil)[:16])
+}
