@@ -8,6 +8,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/problem"
 )
 
@@ -15,7 +16,7 @@ import (
 func (x *exchange) act(ctx context.Context) error {
 	var mark string
 	var revision uint64
-	if key := unquoted(x.c.Get(headerIdempotency)); key != "" {
+	if key := unquoted(x.c.Get(idempotency.HeaderIdempotency)); key != "" {
 		earlier, name, at, err := x.begin(ctx, key)
 		if err != nil {
 			p := problem.ProblemOf(err)
@@ -60,13 +61,13 @@ func (x *exchange) act(ctx context.Context) error {
 }
 
 // begin is [repeats.begin] for this request.
-func (x *exchange) begin(ctx context.Context, key string) (earlier *answer, name string, revision uint64, err error) {
+func (x *exchange) begin(ctx context.Context, key string) (earlier *idempotency.Answer, name string, revision uint64, err error) {
 	if onRows(x.op) {
 		if x.outbox, err = x.s.deps.Outbox.Known(ctx); err != nil {
 			return nil, "", 0, err
 		}
 	}
-	return x.s.repeats.begin(ctx, x.outbox, x.actor.TokenID, key, x.fingerprint())
+	return x.s.repeats.Begin(ctx, x.outbox, x.actor.TokenID, key, x.fingerprint())
 }
 
 // onRows reports whether an operation acts on the tables of the server's outbox.
@@ -105,18 +106,18 @@ func (x *exchange) finish(ctx context.Context, mark string, revision uint64, sta
 	if mark == "" {
 		return
 	}
-	a := answer{Fingerprint: x.fingerprint(), Outbox: x.outbox.Mark(), Status: status, Body: x.c.Response().Body(), Headers: map[string]string{}}
+	a := idempotency.Answer{Fingerprint: x.fingerprint(), Outbox: x.outbox.Mark(), Status: status, Body: x.c.Response().Body(), Headers: map[string]string{}}
 	for _, name := range []string{fiber.HeaderContentType, fiber.HeaderETag, fiber.HeaderLocation} {
 		if value := x.c.GetRespHeader(name); value != "" {
 			a.Headers[name] = value
 		}
 	}
-	if err := x.s.repeats.end(ctx, mark, revision, a, code); err != nil {
+	if err := x.s.repeats.End(ctx, mark, revision, a, code); err != nil {
 		x.s.log.Warn().Err(err).Str("request_id", x.requestID).Msg("cannot store the response for an Idempotency-Key")
 	}
 }
 
-func (x *exchange) repeat(ctx context.Context, a *answer) error {
+func (x *exchange) repeat(ctx context.Context, a *idempotency.Answer) error {
 	for name, value := range a.Headers {
 		x.c.Set(name, value)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/hookstream"
@@ -189,7 +190,7 @@ func (x *erasing) eraseRecord(ctx context.Context, subscription, id string) erro
 }
 
 // shows reports whether an answer is a record of the aggregate. The record may be gone, as a cancelled scheduled event is.
-func (x *erasing) shows(a *answer) bool {
+func (x *erasing) shows(a *idempotency.Answer) bool {
 	type record struct{ AggregateType, AggregateID string }
 	var body struct {
 		record
@@ -203,7 +204,7 @@ func (x *erasing) shows(a *answer) bool {
 func (x *erasing) answers(ctx context.Context) ([]func() error, error) {
 	b := mesh.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.AdminBucket()}
 	return x.scan(ctx, streamread.Source{Stream: b.Stream(), Subject: b.Subject("idem.*")}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
-		var a answer
+		var a idempotency.Answer
 		if json.Unmarshal(msg.Data, &a) != nil || !x.mentioned(a.Body) && !x.shows(&a) {
 			return nil
 		}
@@ -211,7 +212,7 @@ func (x *erasing) answers(ctx context.Context) ([]func() error, error) {
 		key, revision := strings.TrimPrefix(msg.Subject, b.Subject("")), msg.Seq
 		return func() error {
 			data, _ := json.Marshal(a)
-			_, err := b.Put(ctx, key, data, revision, answerKept)
+			_, err := b.Put(ctx, key, data, revision, idempotency.AnswerKept)
 			return err
 		}
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/input"
 	"jetmesh/mesh"
@@ -138,7 +139,7 @@ func (x *exchange) refuse(ctx context.Context) *problem.Problem {
 			for _, v := range x.c.Request().Header.PeekAll(name) {
 				values = append(values, string(v))
 			}
-			if name == headerIdempotency && len(values) == 1 {
+			if name == idempotency.HeaderIdempotency && len(values) == 1 {
 				values[0] = unquoted(values[0])
 			}
 			return values

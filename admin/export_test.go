@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/idempotency"
 )
 
 // Routes are those of the server, as "GET /path".
@@ -25,7 +26,7 @@ func (a *Admin) Routes() (all []string) {
 
 // BeginRepeat leaves the mark of a request that is at work.
 func (a *Admin) BeginRepeat(ctx context.Context, tokenID, key, fingerprint string) error {
-	_, _, _, err := newRepeats(a.cfg.Mesh).begin(ctx, bucket.OutboxID{}, tokenID, key, fingerprint)
+	_, _, _, err := idempotency.NewRepeats(a.cfg.Mesh).Begin(ctx, bucket.OutboxID{}, tokenID, key, fingerprint)
 	return err
 }
 

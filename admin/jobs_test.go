@@ -19,6 +19,7 @@ import (
 
 	"jetmesh/admin/api"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -556,21 +557,21 @@ func TestSetOfAJobThatIsNotMadeIsForgotten(t *testing.T) {
 func TestRefusalOfTheMomentIsNotKept(t *testing.T) {
 	t.Parallel()
 	s := jobsService(t, meshtest.New(t))
-	r := newRepeats(s.Mesh)
+	r := idempotency.NewRepeats(s.Mesh)
 	for _, c := range []struct {
 		status int
 		code   string
 		kept   bool
 	}{{200, "", true}, {409, problem.CodeTransition, true}, {412, problem.CodePrecondition, true}, {409, problem.CodeConflict, false}, {429, problem.CodeTooMany, false}, {503, problem.CodeUnavailable, false}} {
 		key := fmt.Sprint(c.status, c.code)
-		_, name, mark, err := r.begin(t.Context(), bucket.OutboxID{}, "token", key, "print")
+		_, name, mark, err := r.Begin(t.Context(), bucket.OutboxID{}, "token", key, "print")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := r.end(t.Context(), name, mark, answer{Fingerprint: "print", Status: c.status}, c.code); err != nil {
+		if err := r.End(t.Context(), name, mark, idempotency.Answer{Fingerprint: "print", Status: c.status}, c.code); err != nil {
 			t.Fatal(err)
 		}
-		if earlier, _, _, err := r.begin(t.Context(), bucket.OutboxID{}, "token", key, "print"); err != nil || (earlier != nil) != c.kept {
+		if earlier, _, _, err := r.Begin(t.Context(), bucket.OutboxID{}, "token", key, "print"); err != nil || (earlier != nil) != c.kept {
 			t.Errorf("%d %s: %+v, %v", c.status, c.code, earlier, err)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"jetmesh/admin/console"
+	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/hookqueue"
 )
@@ -41,7 +42,7 @@ type apiServer struct {
 	deps       *deps
 	log        zerolog.Logger
 	operations map[string]route // by operation id
-	repeats    repeats
+	repeats    idempotency.Repeats
 	metrics    *metrics
 	logins     *logins
 	refusals   *refusals // of unauthenticated callers
@@ -56,7 +57,7 @@ type apiServer struct {
 func newServer(cfg serverConfig) (*apiServer, error) {
 	d := cfg.Deps
 	s := &apiServer{
-		cfg: cfg, deps: d, log: cfg.Logger, operations: cfg.Handlers.operations(), repeats: newRepeats(d.Mesh),
+		cfg: cfg, deps: d, log: cfg.Logger, operations: cfg.Handlers.operations(), repeats: idempotency.NewRepeats(d.Mesh),
 		logins: newLogins(d.Audit, d.Backup, cfg.Logger), refusals: newRefusals(d.Audit), hider: newTextHider(d.console.HiddenFields),
 		working: make(chan struct{}, cfg.MaxInFlight), bodies: semaphore.NewWeighted(bodyBudget),
 	}

@@ -1,4 +1,4 @@
-package admin
+package idempotency
 
 import (
 	"context"
@@ -12,26 +12,26 @@ import (
 	"jetmesh/mesh"
 )
 
-// repeats returns the stored response to a request with the same token, Idempotency-Key and content as an earlier one. Responses are
+// Repeats returns the stored response to a request with the same token, Idempotency-Key and content as an earlier one. Responses are
 // kept for a day in the bucket mesh-admin, for all admin processes. If a process dies during an action, its mark blocks repeats for
 // a minute. A later repeat runs the action again, guarded by the record's state: a finished action is refused, or finds the existing
 // record.
 //
 // An operation on rows means another thing at each outbox, so each outbox has its own answer. The first outbox that sees an
 // Idempotency-Key takes the plain name, where older servers look too. Other outboxes add their id to the name.
-type repeats struct{ bucket bucket.Bucket }
+type Repeats struct{ bucket bucket.Bucket }
 
-func newRepeats(m *mesh.Mesh) repeats { return repeats{bucket.NewBucket(m)} }
+func NewRepeats(m *mesh.Mesh) Repeats { return Repeats{bucket.NewBucket(m)} }
 
 const (
-	answerKept = 24 * time.Hour
+	AnswerKept = 24 * time.Hour
 	markKept   = time.Minute
 	// maxAnswer bounds a stored response. NATS accepts a megabyte per message by default.
 	maxAnswer = 512 << 10
 )
 
-// An answer is the stored response to a request.
-type answer struct {
+// An Answer is the stored response to a request.
+type Answer struct {
 	Fingerprint string            `json:"fingerprint"`
 	Outbox      string            `json:"outbox,omitempty"` // see OutboxID; "": the operation is on the mesh, or an older server answered
 	Done        bool              `json:"done"`
@@ -43,9 +43,9 @@ type answer struct {
 
 var errOtherOutbox = errors.New("admin: the answer belongs to another outbox")
 
-// begin marks a key as in use. It returns the answer of an earlier request, or the revision of the mark. own is the zero value for
+// Begin marks a key as in use. It returns the answer of an earlier request, or the revision of the mark. own is the zero value for
 // an operation on the mesh.
-func (r repeats) begin(ctx context.Context, own bucket.OutboxID, tokenID, key, fingerprint string) (earlier *answer, name string, revision uint64, err error) {
+func (r Repeats) Begin(ctx context.Context, own bucket.OutboxID, tokenID, key, fingerprint string) (earlier *Answer, name string, revision uint64, err error) {
 	nameAt := func(outbox string) string { return "idem." + bucket.Digest(tokenID, key, outbox) }
 	for _, outbox := range own.Marks() { // first, because the answer under the plain name may have expired
 		_, _, found, err := r.bucket.Get(ctx, nameAt(outbox))
@@ -63,8 +63,8 @@ func (r repeats) begin(ctx context.Context, own bucket.OutboxID, tokenID, key, f
 	return earlier, name, revision, err
 }
 
-func (r repeats) beginAt(ctx context.Context, name string, own bucket.OutboxID, fingerprint string) (earlier *answer, _ string, revision uint64, err error) {
-	mark, err := json.Marshal(answer{Fingerprint: fingerprint, Outbox: own.Mark()})
+func (r Repeats) beginAt(ctx context.Context, name string, own bucket.OutboxID, fingerprint string) (earlier *Answer, _ string, revision uint64, err error) {
+	mark, err := json.Marshal(Answer{Fingerprint: fingerprint, Outbox: own.Mark()})
 	if err != nil {
 		return nil, "", 0, fmt.Errorf("admin: encode an answer: %w", err)
 	}
@@ -82,7 +82,7 @@ func (r repeats) beginAt(ctx context.Context, name string, own bucket.OutboxID, 
 			expect = at
 			continue
 		}
-		var a answer
+		var a Answer
 		if err := json.Unmarshal(data, &a); err != nil {
 			return nil, "", 0, fmt.Errorf("admin: decode an answer: %w", err)
 		}
@@ -90,7 +90,7 @@ func (r repeats) beginAt(ctx context.Context, name string, own bucket.OutboxID, 
 		case own.Mark() != "" && !own.Accepts(a.Outbox):
 			return nil, "", 0, errOtherOutbox
 		case a.Fingerprint != fingerprint:
-			return nil, "", 0, problem.Problemf(422, problem.CodeKeyReused, "this Idempotency-Key was used for another request: use a new one").Field(headerIdempotency, "was used for another request")
+			return nil, "", 0, problem.Problemf(422, problem.CodeKeyReused, "this Idempotency-Key was used for another request: use a new one").Field(HeaderIdempotency, "was used for another request")
 		case !a.Done:
 			return nil, "", 0, problem.Problemf(409, problem.CodeKeyInUse, "the request with this Idempotency-Key is still in progress: wait, and repeat it").Header("Retry-After", "1")
 		case a.TooLarge:
@@ -101,9 +101,9 @@ func (r repeats) beginAt(ctx context.Context, name string, own bucket.OutboxID, 
 	return nil, "", 0, problem.Problemf(409, problem.CodeKeyInUse, "several requests with this Idempotency-Key came at once: repeat it").Header("Retry-After", "1")
 }
 
-// end stores the answer under a mark. When nothing was done and may be done a moment later, it removes the mark, so that a
+// End stores the answer under a mark. When nothing was done and may be done a moment later, it removes the mark, so that a
 // repeat tries again.
-func (r repeats) end(ctx context.Context, name string, revision uint64, a answer, code string) error {
+func (r Repeats) End(ctx context.Context, name string, revision uint64, a Answer, code string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), bucket.BucketTimeout)
 	defer cancel()
 	if a.Status >= 500 || code == problem.CodeTooMany || code == problem.CodeConflict {
@@ -117,8 +117,8 @@ func (r repeats) end(ctx context.Context, name string, revision uint64, a answer
 	if err != nil {
 		return fmt.Errorf("admin: encode an answer: %w", err)
 	}
-	_, err = r.bucket.Put(ctx, name, data, revision, answerKept)
+	_, err = r.bucket.Put(ctx, name, data, revision, AnswerKept)
 	return err
 }
 
-const headerIdempotency = "Idempotency-Key"
+const HeaderIdempotency = "Idempotency-Key"
