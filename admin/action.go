@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/spec"
 )
 
 // act runs a mutating operation: once per Idempotency-Key, and only after an audit entry.
@@ -48,7 +49,7 @@ func (x *exchange) act(ctx context.Context) error {
 		}
 		if err := x.note(ctx, outcome, status, code, target, event); err != nil {
 			x.s.metrics.auditFailures.Inc()
-			x.s.log.Error().Err(err).Str("request_id", x.requestID).Str("action", x.op.id).Msg("the outcome of an action is missing in the audit log")
+			x.s.log.Error().Err(err).Str("request_id", x.requestID).Str("action", x.op.ID).Msg("the outcome of an action is missing in the audit log")
 			x.c.Set(headerAudit, "missing")
 		}
 		x.finish(ctx, mark, revision, status, code)
@@ -71,10 +72,10 @@ func (x *exchange) begin(ctx context.Context, key string) (earlier *idempotency.
 }
 
 // onRows reports whether an operation acts on the tables of the server's outbox.
-func onRows(op *operation) bool {
-	resource, _, _ := strings.Cut(strings.TrimPrefix(op.path, "/api/v1/admin/outbox/"), "/")
+func onRows(op *spec.Operation) bool {
+	resource, _, _ := strings.Cut(strings.TrimPrefix(op.Path, "/api/v1/admin/outbox/"), "/")
 	return resource == "events" || resource == "scheduled-events" || resource == "sagas" ||
-		op.id == "redeliverToWebhookEndpoint" || op.id == "replayToWebhookEndpoint"
+		op.ID == "redeliverToWebhookEndpoint" || op.ID == "replayToWebhookEndpoint"
 }
 
 func (x *exchange) fingerprint() string {

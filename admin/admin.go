@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/spec"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -34,7 +35,7 @@ type Admin struct {
 // New makes an Admin. It starts nothing, and closes neither pool nor connection.
 func New(cfg Config) (*Admin, error) {
 	proxies, errs := cfg.prepare()
-	apiSpec, err := loadSpec(openapiYAML)
+	apiSpec, err := spec.LoadSpec(openapiYAML)
 	errs = append(errs, err)
 	cfg.Notify.Mesh, cfg.Notify.Logger, cfg.Notify.ConsoleURL = cfg.Mesh, cfg.Logger, cfg.ConsoleURL
 	var notifier *notify.Notifier

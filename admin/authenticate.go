@@ -55,7 +55,7 @@ func sameSite(c *fiber.Ctx) bool {
 
 func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 	if x.s.cfg.Anonymous {
-		x.actor, x.known = caller{Name: "anonymous", needs: x.op.permission}, true
+		x.actor, x.known = caller{Name: "anonymous", needs: x.op.Permission}, true
 		return nil
 	}
 	header := x.c.Get(fiber.HeaderAuthorization)
@@ -74,17 +74,17 @@ func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 	if err != nil {
 		return problem.ProblemOf(err)
 	}
-	x.actor, x.known = caller{Name: token.Name, TokenID: token.ID, token: token, secret: strings.TrimSpace(text), needs: x.op.permission}, true
+	x.actor, x.known = caller{Name: token.Name, TokenID: token.ID, token: token, secret: strings.TrimSpace(text), needs: x.op.Permission}, true
 	if user := x.c.Get(x.s.cfg.ProxyUserHeader); x.s.cfg.ProxyUserHeader != "" && user != "" && x.fromProxy() {
 		x.actor.Name = clip.Text(user, 128)
 	}
 	if token.Tenant != nil {
 		return x.authorizeTenant(ctx)
 	}
-	if token.May(x.op.permission) {
+	if token.May(x.op.Permission) {
 		return nil
 	}
-	if x.op.own { // the token that started a job may control it
+	if x.op.Own { // the token that started a job may control it
 		own, err := x.s.deps.Jobs.begunBy(ctx, x.values["id"], token.ID)
 		if err != nil {
 			return problem.ProblemOf(err)
@@ -93,7 +93,7 @@ func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 			return nil
 		}
 	}
-	return lacks(x.op.permission)
+	return lacks(x.op.Permission)
 }
 
 // tenantOperations are all that a tenant's token may call, beside tenantJobOperations on jobs that it began. Each one that takes an
@@ -108,8 +108,8 @@ var (
 )
 
 func (x *exchange) authorizeTenant(ctx context.Context) *problem.Problem {
-	allowed := slices.Contains(tenantOperations, x.op.id)
-	if slices.Contains(tenantJobOperations, x.op.id) {
+	allowed := slices.Contains(tenantOperations, x.op.ID)
+	if slices.Contains(tenantJobOperations, x.op.ID) {
 		var err error
 		if allowed, err = x.s.deps.Jobs.begunBy(ctx, x.values["id"], x.actor.TokenID); err != nil {
 			return problem.ProblemOf(err)

@@ -49,7 +49,7 @@ func (x *exchange) explainConflict(ctx context.Context, err error) error {
 // about them to whoever may view them; for other records that takes the permission for the audit log.
 func (x *exchange) lastAction(ctx context.Context, id string) *client.AuditEntry {
 	s, allowed, job := x.s.deps, x.actor.may(viewAudit), ""
-	switch resource, _, _ := strings.Cut(strings.TrimPrefix(x.op.path, "/api/v1/admin/outbox/"), "/"); resource {
+	switch resource, _, _ := strings.Cut(strings.TrimPrefix(x.op.Path, "/api/v1/admin/outbox/"), "/"); resource {
 	case "events":
 		row, _, rec, err := s.Operator.Get(ctx, id)
 		if err != nil || sameGeneration(x.c.Get(fiber.HeaderIfMatch), row) {

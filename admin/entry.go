@@ -28,8 +28,8 @@ func (x *exchange) note(ctx context.Context, outcome string, status int, code, t
 // entry builds the request's audit entry.
 func (x *exchange) entry(outcome string, status int, code string) client.AuditEntry {
 	e := client.AuditEntry{
-		At: time.Now().UTC(), Actor: x.actor.Name, TokenId: x.actor.TokenID, Remote: x.c.Context().RemoteIP().String(), Action: x.op.id,
-		Permission: x.op.permission, Outcome: client.AuditEntryOutcome(outcome), Status: status, Code: code, RequestId: x.requestID,
+		At: time.Now().UTC(), Actor: x.actor.Name, TokenId: x.actor.TokenID, Remote: x.c.Context().RemoteIP().String(), Action: x.op.ID,
+		Permission: x.op.Permission, Outcome: client.AuditEntryOutcome(outcome), Status: status, Code: code, RequestId: x.requestID,
 		Outbox: x.s.deps.Outbox.Name,
 	}
 	for _, value := range x.values { // a path has one at most
@@ -44,8 +44,8 @@ func (x *exchange) entry(outcome string, status int, code string) client.AuditEn
 		Reason string `json:"reason"`
 		DryRun bool   `json:"dryRun"`
 	}
-	if x.known && (len(x.body) <= maxActionBody || len(x.op.raw) > 0) && json.Unmarshal(x.body, &said) == nil {
-		e.Reason, e.DryRun = said.Reason, said.DryRun && x.op.body != nil && x.op.body.Properties["dryRun"] != nil
+	if x.known && (len(x.body) <= maxActionBody || len(x.op.Raw) > 0) && json.Unmarshal(x.body, &said) == nil {
+		e.Reason, e.DryRun = said.Reason, said.DryRun && x.op.Body != nil && x.op.Body.Properties["dryRun"] != nil
 	}
 	return e
 }

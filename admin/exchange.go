@@ -15,6 +15,7 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/spec"
 	"jetmesh/internal/input"
 	"jetmesh/mesh"
 )
@@ -26,7 +27,7 @@ const maxActionBody = 1 << 20
 type exchange struct {
 	s         *apiServer
 	c         *fiber.Ctx
-	op        *operation // nil if the request matches no API operation
+	op        *spec.Operation // nil if the request matches no API operation
 	values    map[string]string
 	requestID string
 	actor     caller
@@ -68,7 +69,7 @@ func (x *exchange) run(ctx context.Context) error {
 		return x.c.Next()
 	}
 	var methods []string
-	if x.op, x.values, methods = x.s.cfg.Spec.match(method, path); x.op == nil {
+	if x.op, x.values, methods = x.s.cfg.Spec.Match(method, path); x.op == nil {
 		if path == "/openapi.json" {
 			methods = []string{fiber.MethodGet}
 		}
@@ -83,7 +84,7 @@ func (x *exchange) run(ctx context.Context) error {
 	x.body = bytes.TrimPrefix(x.c.Request().Body(), []byte(input.BOM)) // not Ctx.Body, which would decompress it
 	x.canonicalPath()
 	if p := x.refuse(ctx); p != nil {
-		if x.op.method == fiber.MethodGet {
+		if x.op.Method == fiber.MethodGet {
 			return x.answer(p)
 		}
 		e := x.entry(outcomeRefused, p.Status, p.Code)
@@ -97,10 +98,10 @@ func (x *exchange) run(ctx context.Context) error {
 		return x.answer(p)
 	}
 	ctx = traced(withActor(ctx, x.actor), x.c.Get("traceparent"), x.c.Get("tracestate"))
-	if x.op.method == fiber.MethodGet {
+	if x.op.Method == fiber.MethodGet {
 		return x.perform(ctx)
 	}
-	if isSession(x.op.id) {
+	if isSession(x.op.ID) {
 		return x.session(ctx)
 	}
 	return x.act(ctx)
@@ -108,7 +109,7 @@ func (x *exchange) run(ctx context.Context) error {
 
 // canonicalPath rewrites the id in the path, so that authorization, the audit log and the operation see the same one.
 func (x *exchange) canonicalPath() {
-	if x.op.id == "trace" || strings.Contains(x.op.path, "/webhook-event-types/") { // these take the user's text
+	if x.op.ID == "trace" || strings.Contains(x.op.Path, "/webhook-event-types/") { // these take the user's text
 		return
 	}
 	if text, err := url.PathUnescape(x.values["id"]); err == nil && input.ID(text) != text {
@@ -121,21 +122,21 @@ func (x *exchange) refuse(ctx context.Context) *problem.Problem {
 	if !x.s.hostAllowed(string(x.c.Context().Host())) {
 		return strangeHost()
 	}
-	if x.op.method != fiber.MethodGet && !sameSite(x.c) {
+	if x.op.Method != fiber.MethodGet && !sameSite(x.c) {
 		return problem.Problemf(403, problem.CodeCrossSite, "cross-site requests are not allowed")
 	}
 	if p := x.authenticate(ctx); p != nil {
 		return p
 	}
-	if len(x.body) > maxActionBody && len(x.op.raw) == 0 {
+	if len(x.body) > maxActionBody && len(x.op.Raw) == 0 {
 		return problem.Problemf(413, problem.CodeTooLarge, fmt.Sprintf("the body must have at most %d bytes", maxActionBody))
 	}
 	if p := x.reserve(ctx); p != nil {
 		return p
 	}
-	return x.op.check(request{
-		path: x.values, query: string(x.c.Request().URI().QueryString()), body: x.body,
-		headers: func(name string) (values []string) {
+	return x.op.Check(spec.Request{
+		Path: x.values, Query: string(x.c.Request().URI().QueryString()), Body: x.body,
+		Headers: func(name string) (values []string) {
 			for _, v := range x.c.Request().Header.PeekAll(name) {
 				values = append(values, string(v))
 			}
@@ -144,13 +145,13 @@ func (x *exchange) refuse(ctx context.Context) *problem.Problem {
 			}
 			return values
 		},
-		media: x.c.Get(fiber.HeaderContentType), coding: x.c.Get(fiber.HeaderContentEncoding),
+		Media: x.c.Get(fiber.HeaderContentType), Coding: x.c.Get(fiber.HeaderContentEncoding),
 	})
 }
 
 // perform does the operation and answers.
 func (x *exchange) perform(ctx context.Context) error {
-	done, err := x.s.operations[x.op.id](ctx, x)
+	done, err := x.s.operations[x.op.ID](ctx, x)
 	if err != nil {
 		return x.answer(problem.ProblemOf(err))
 	}
@@ -171,5 +172,5 @@ func traced(ctx context.Context, parent, state string) context.Context {
 
 // parameters returns the request's path, query and header parameters as one JSON object.
 func (x *exchange) parameters() ([]byte, error) {
-	return x.op.parameterJSON(x.values, string(x.c.Request().URI().QueryString()), func(name string) string { return x.c.Get(name) })
+	return x.op.ParameterJSON(x.values, string(x.c.Request().URI().QueryString()), func(name string) string { return x.c.Get(name) })
 }

@@ -15,9 +15,9 @@ func (a *Admin) Routes() (all []string) {
 		all = append(all, r.Method+" "+r.Path)
 	}
 	for id := range a.server.operations {
-		for _, op := range a.server.cfg.Spec.operations {
-			if op.id == id {
-				all = append(all, op.method+" "+op.path)
+		for _, op := range a.server.cfg.Spec.Operations {
+			if op.ID == id {
+				all = append(all, op.Method+" "+op.Path)
 			}
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/admin/internal/spec"
 )
 
 // metrics of the API. Their names are stable.
@@ -16,7 +18,7 @@ type metrics struct {
 	more          []prometheus.Collector
 }
 
-func newMetrics(operations []*operation, more ...prometheus.Collector) *metrics {
+func newMetrics(operations []*spec.Operation, more ...prometheus.Collector) *metrics {
 	m := &metrics{
 		more: more,
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "jetmesh_admin_requests_total",
@@ -27,8 +29,8 @@ func newMetrics(operations []*operation, more ...prometheus.Collector) *metrics 
 			Help: "Entries that could not be written to the audit log."}),
 	}
 	for _, op := range operations { // there before the first request, as far as an operation's answers are known
-		for _, status := range slices.Concat(op.succeeds, []string{"500", "503"}) {
-			m.requests.WithLabelValues(op.id, status)
+		for _, status := range slices.Concat(op.Succeeds, []string{"500", "503"}) {
+			m.requests.WithLabelValues(op.ID, status)
 		}
 	}
 	return m
@@ -52,10 +54,10 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-func (m *metrics) observe(op *operation, status int, took time.Duration) {
+func (m *metrics) observe(op *spec.Operation, status int, took time.Duration) {
 	name := "none"
 	if op != nil {
-		name = op.id
+		name = op.ID
 	}
 	m.requests.WithLabelValues(name, strconv.Itoa(status)).Inc()
 	m.seconds.WithLabelValues(name).Observe(took.Seconds())

@@ -4,6 +4,8 @@ import (
 	_ "embed"
 	"slices"
 	"sync"
+
+	"jetmesh/admin/internal/spec"
 )
 
 //go:embed openapi.yaml
@@ -16,14 +18,14 @@ func Permissions() ([]string, error) {
 }
 
 var permissions = sync.OnceValues(func() ([]string, error) {
-	s, err := loadSpec(openapiYAML)
+	s, err := spec.LoadSpec(openapiYAML)
 	if err != nil {
 		return nil, err
 	}
 	var all []string
-	for _, o := range s.operations {
-		if o.permission != anyToken {
-			all = append(all, o.permission)
+	for _, o := range s.Operations {
+		if o.Permission != spec.AnyToken {
+			all = append(all, o.Permission)
 		}
 	}
 	slices.Sort(all)

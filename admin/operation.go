@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+
+	"jetmesh/admin/internal/spec"
 )
 
 // apiHandlers are the handlers of all operations, by their group.
@@ -28,12 +30,12 @@ func on[P, B any](do func(context.Context, in[P, B]) (out, error)) route {
 		}
 		for _, to := range []any{&r, &r.Params} {
 			if err := json.Unmarshal(given, to); err != nil {
-				return out{}, fmt.Errorf("admin: the parameters of %s: %w", x.op.id, err)
+				return out{}, fmt.Errorf("admin: the parameters of %s: %w", x.op.ID, err)
 			}
 		}
-		if x.op.body != nil && len(x.body) > 0 {
-			if err := json.Unmarshal(canonicalJSON("", x.op.body, x.body), r.Body); err != nil {
-				return out{}, fmt.Errorf("admin: the body of %s: %w", x.op.id, err)
+		if x.op.Body != nil && len(x.body) > 0 {
+			if err := json.Unmarshal(spec.CanonicalJSON("", x.op.Body, x.body), r.Body); err != nil {
+				return out{}, fmt.Errorf("admin: the body of %s: %w", x.op.ID, err)
 			}
 		}
 		done, err := do(ctx, r)

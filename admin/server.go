@@ -15,12 +15,13 @@ import (
 	"jetmesh/admin/console"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/render"
+	"jetmesh/admin/internal/spec"
 	"jetmesh/internal/engine/hookqueue"
 )
 
 // serverConfig holds a server's settings, with defaults applied. Package admin documents the fields that its Config has too.
 type serverConfig struct {
-	Spec     *spec
+	Spec     *spec.Spec
 	Deps     *deps
 	Handlers apiHandlers
 
@@ -61,12 +62,12 @@ func newServer(cfg serverConfig) (*apiServer, error) {
 		logins: newLogins(d.Audit, d.Backup, cfg.Logger), refusals: newRefusals(d.Audit), hider: newTextHider(d.console.HiddenFields),
 		working: make(chan struct{}, cfg.MaxInFlight), bodies: semaphore.NewWeighted(bodyBudget),
 	}
-	for _, op := range cfg.Spec.operations {
-		if s.operations[op.id] == nil {
-			return nil, fmt.Errorf("admin: openapi.yaml: nothing does %s", op.id)
+	for _, op := range cfg.Spec.Operations {
+		if s.operations[op.ID] == nil {
+			return nil, fmt.Errorf("admin: openapi.yaml: nothing does %s", op.ID)
 		}
 	}
-	s.metrics = newMetrics(cfg.Spec.operations, d.Notifier.Collector(), exhausted{d.CommandView}, &hookqueue.Collector{Mesh: d.Mesh})
+	s.metrics = newMetrics(cfg.Spec.Operations, d.Notifier.Collector(), exhausted{d.CommandView}, &hookqueue.Collector{Mesh: d.Mesh})
 	maxPayload := cmp.Or(d.Mesh.Conn().MaxPayload(), 8<<20) // while NATS is unreachable, assume the largest recommended limit
 	// A body has room for a payload in base64, and 256 KiB for the other fields.
 	s.maxBody = max(maxActionBody, int(maxPayload)*4/3+256<<10)
@@ -127,7 +128,7 @@ func (s *apiServer) app() *fiber.App {
 	app.Use(s.serve)
 	app.Get("/openapi.json", func(c *fiber.Ctx) error {
 		c.Set(fiber.HeaderContentType, render.MediaTypeJSON)
-		return c.Send(s.cfg.Spec.json)
+		return c.Send(s.cfg.Spec.JSON)
 	})
 	return app
 }

@@ -21,6 +21,7 @@ import (
 	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/spec"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
@@ -41,7 +42,7 @@ type storedToken struct {
 
 // May reports whether the token has a permission.
 func (t *storedToken) May(permission string) bool {
-	return permission == anyToken || slices.Contains(t.Permissions, permission) || slices.Contains(t.Permissions, "*")
+	return permission == spec.AnyToken || slices.Contains(t.Permissions, permission) || slices.Contains(t.Permissions, "*")
 }
 
 // valid reports whether the token is good at a time.

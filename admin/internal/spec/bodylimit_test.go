@@ -1,9 +1,10 @@
-package admin
+package spec
 
 import (
 	"fmt"
 	"maps"
 	"math"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -70,27 +71,31 @@ func allocatedBy(fn func()) uint64 {
 
 // Not parallel: it reads the allocations of the whole process.
 func TestRefusingALargeBodyTakesLittleMemory(t *testing.T) {
-	spec, err := loadSpec(openapiYAML)
+	document, err := os.ReadFile("../../openapi.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec, err := LoadSpec(document)
 	if err != nil {
 		t.Fatal(err)
 	}
 	values, tried := wrongValues(), map[string]bool{}
 	var worst uint64
-	for _, op := range spec.operations {
-		if op.body == nil {
+	for _, op := range spec.Operations {
+		if op.Body == nil {
 			continue
 		}
-		for _, place := range places(op.body, op.raw) {
+		for _, place := range places(op.Body, op.Raw) {
 			if tried[place] {
 				continue
 			}
 			tried[place] = true
 			for name, value := range values {
-				r := request{body: fmt.Appendf(nil, place, value), media: render.MediaTypeJSON}
+				r := Request{Body: fmt.Appendf(nil, place, value), Media: render.MediaTypeJSON}
 				used := allocatedBy(func() { op.checkBody(new(complaints), r) })
 				worst = max(worst, used)
 				if used > maxAllocated {
-					t.Fatalf("%s, %s in %s: %d bytes allocated for a body of %d", op.id, name, place, used, len(r.body))
+					t.Fatalf("%s, %s in %s: %d bytes allocated for a body of %d", op.ID, name, place, used, len(r.Body))
 				}
 			}
 		}

@@ -1,4 +1,4 @@
-package admin
+package spec
 
 import (
 	"bytes"
@@ -57,8 +57,8 @@ func dereference(schema *jsonschema.Schema) *jsonschema.Schema {
 	return schema
 }
 
-// canonicalJSON rewrites a valid body. Values that the schema does not describe, such as payloads, keep every byte.
-func canonicalJSON(name string, schema *jsonschema.Schema, value []byte) []byte {
+// CanonicalJSON rewrites a valid body. Values that the schema does not describe, such as payloads, keep every byte.
+func CanonicalJSON(name string, schema *jsonschema.Schema, value []byte) []byte {
 	schema = dereference(schema)
 	var text string
 	var items []json.RawMessage
@@ -68,7 +68,7 @@ func canonicalJSON(name string, schema *jsonschema.Schema, value []byte) []byte 
 	case schema.Properties != nil && json.Unmarshal(value, &fields) == nil:
 		for key, field := range fields {
 			if described := schema.Properties[key]; described != nil {
-				field = canonicalJSON(key, described, field)
+				field = CanonicalJSON(key, described, field)
 			}
 			quoted, _ := json.Marshal(key) // a string
 			parts = append(parts, slices.Concat(quoted, []byte(":"), field))
@@ -76,7 +76,7 @@ func canonicalJSON(name string, schema *jsonschema.Schema, value []byte) []byte 
 		return slices.Concat([]byte("{"), bytes.Join(parts, []byte(",")), []byte("}"))
 	case schema.Items2020 != nil && json.Unmarshal(value, &items) == nil:
 		for _, item := range items {
-			parts = append(parts, canonicalJSON(name, schema.Items2020, item))
+			parts = append(parts, CanonicalJSON(name, schema.Items2020, item))
 		}
 		return slices.Concat([]byte("["), bytes.Join(parts, []byte(",")), []byte("]"))
 	case (schema.Format != nil || slices.Contains(uuidFields, name)) && json.Unmarshal(value, &text) == nil:

@@ -1,4 +1,4 @@
-package admin
+package spec
 
 import (
 	"encoding/json"

@@ -1,4 +1,4 @@
-package admin
+package spec
 
 import (
 	"bytes"
@@ -14,23 +14,23 @@ import (
 	"jetmesh/admin/internal/render"
 )
 
-// A spec is the parsed openapi.yaml: each operation's permission and request schemas.
-type spec struct {
-	json       []byte // as /openapi.json answers it
-	operations []*operation
+// A Spec is the parsed openapi.yaml: each operation's permission and request schemas.
+type Spec struct {
+	JSON       []byte // as /openapi.json answers it
+	Operations []*Operation
 }
 
-// An operation is a method of a path.
-type operation struct {
-	id, method, path string
+// An Operation is a method of a path.
+type Operation struct {
+	ID, Method, Path string
 	segments         []string // of the path; {…} matches any one
-	permission       string
-	own              bool     // it takes no permission about a job that the token began
-	succeeds         []string // statuses of its good answers
+	Permission       string
+	Own              bool     // it takes no permission about a job that the token began
+	Succeeds         []string // statuses of its good answers
 	parameters       []parameter
-	body             *jsonschema.Schema // nil: it takes none
+	Body             *jsonschema.Schema // nil: it takes none
 	bodyRequired     bool
-	raw              []string // fields of the body that are any JSON and kept as they are
+	Raw              []string // fields of the body that are any JSON and kept as they are
 }
 
 type parameter struct {
@@ -65,12 +65,12 @@ type (
 	}
 )
 
-// anyToken is the permission of operations that every token may do.
-const anyToken = "any"
+// AnyToken is the permission of operations that every token may do.
+const AnyToken = "any"
 
 const specURL = "mem:///openapi.json"
 
-func loadSpec(document []byte) (*spec, error) {
+func LoadSpec(document []byte) (*Spec, error) {
 	var tree any
 	if err := yaml.Unmarshal(document, &tree); err != nil {
 		return nil, fmt.Errorf("admin: read openapi.yaml: %w", err)
@@ -91,16 +91,16 @@ func loadSpec(document []byte) (*spec, error) {
 	if err := compiler.AddResource(specURL, root); err != nil {
 		return nil, fmt.Errorf("admin: read openapi.yaml: %w", err)
 	}
-	s := &spec{json: text}
+	s := &Spec{JSON: text}
 	for path, methods := range doc.Paths {
 		for method, o := range methods {
-			op := &operation{id: o.OperationID, method: strings.ToUpper(method), path: path, segments: strings.Split(path, "/"), permission: o.Permission, own: o.Own}
-			if op.id == "" || op.permission == "" {
+			op := &Operation{ID: o.OperationID, Method: strings.ToUpper(method), Path: path, segments: strings.Split(path, "/"), Permission: o.Permission, Own: o.Own}
+			if op.ID == "" || op.Permission == "" {
 				return nil, fmt.Errorf("admin: openapi.yaml: %s %s lacks operationId or x-permission", method, path)
 			}
 			for status := range o.Responses {
 				if strings.HasPrefix(status, "2") {
-					op.succeeds = append(op.succeeds, status)
+					op.Succeeds = append(op.Succeeds, status)
 				}
 			}
 			for _, ref := range o.Parameters {
@@ -112,25 +112,25 @@ func loadSpec(document []byte) (*spec, error) {
 			}
 			if o.RequestBody != nil {
 				ref := o.RequestBody.Content[render.MediaTypeJSON].Schema.Ref
-				if op.body, err = compiler.Compile(specURL + ref); err != nil {
-					return nil, fmt.Errorf("admin: openapi.yaml: body of %s: %w", op.id, err)
+				if op.Body, err = compiler.Compile(specURL + ref); err != nil {
+					return nil, fmt.Errorf("admin: openapi.yaml: body of %s: %w", op.ID, err)
 				}
 				op.bodyRequired = o.RequestBody.Required
-				for name, field := range op.body.Properties {
+				for name, field := range op.Body.Properties {
 					if field.Types == nil && field.Ref == nil {
-						op.raw = append(op.raw, name)
+						op.Raw = append(op.Raw, name)
 					}
 				}
 			}
-			s.operations = append(s.operations, op)
+			s.Operations = append(s.Operations, op)
 		}
 	}
 	// Literal path segments take precedence over parameters.
-	slices.SortFunc(s.operations, func(a, b *operation) int {
-		if n := strings.Count(a.path, "{") - strings.Count(b.path, "{"); n != 0 {
+	slices.SortFunc(s.Operations, func(a, b *Operation) int {
+		if n := strings.Count(a.Path, "{") - strings.Count(b.Path, "{"); n != 0 {
 			return n
 		}
-		return strings.Compare(a.path+a.method, b.path+b.method)
+		return strings.Compare(a.Path+a.Method, b.Path+b.Method)
 	})
 	return s, nil
 }
@@ -178,26 +178,26 @@ func typeOf(schema *jsonschema.Schema) string {
 	return schema.Types.ToStrings()[0]
 }
 
-// match finds the operation of a request, and else the methods that the path knows: none if there is no such path.
-func (s *spec) match(method, path string) (op *operation, values map[string]string, methods []string) {
+// Match finds the operation of a request, and else the methods that the path knows: none if there is no such path.
+func (s *Spec) Match(method, path string) (op *Operation, values map[string]string, methods []string) {
 	segments := strings.Split(path, "/")
 	var at string // the first path that matches: an operation of a later one is another path's
-	for _, o := range s.operations {
+	for _, o := range s.Operations {
 		found, ok := o.match(segments)
-		if !ok || at != "" && o.path != at {
+		if !ok || at != "" && o.Path != at {
 			continue
 		}
-		at = o.path
-		if o.method == method {
+		at = o.Path
+		if o.Method == method {
 			return o, found, nil
 		}
-		methods = append(methods, o.method)
+		methods = append(methods, o.Method)
 	}
 	slices.Sort(methods)
 	return nil, nil, methods
 }
 
-func (o *operation) match(segments []string) (values map[string]string, ok bool) {
+func (o *Operation) match(segments []string) (values map[string]string, ok bool) {
 	if len(segments) != len(o.segments) {
 		return nil, false
 	}

@@ -1,4 +1,4 @@
-package admin
+package spec
 
 import (
 	"encoding/json"
@@ -61,20 +61,20 @@ func (c *complaints) problem() *problem.Problem {
 	return p
 }
 
-// A request holds the parts of an HTTP request that are validated.
-type request struct {
-	path    map[string]string // still percent-encoded
-	query   string
-	headers func(name string) []string
-	body    []byte
-	media   string // Content-Type
-	coding  string // Content-Encoding
+// A Request holds the parts of an HTTP request that are validated.
+type Request struct {
+	Path    map[string]string // still percent-encoded
+	Query   string
+	Headers func(name string) []string
+	Body    []byte
+	Media   string // Content-Type
+	Coding  string // Content-Encoding
 }
 
-// check validates a request against the spec. The generated code decodes a valid request to the same values.
-func (o *operation) check(r request) *problem.Problem {
+// Check validates a request against the spec. The generated code decodes a valid request to the same values.
+func (o *Operation) Check(r Request) *problem.Problem {
 	var c complaints
-	query, err := url.ParseQuery(r.query)
+	query, err := url.ParseQuery(r.Query)
 	if err != nil {
 		return problem.Problemf(422, problem.CodeInvalid, "the query cannot be read: percent-encode its values").Field("query", "cannot be read")
 	}
@@ -88,7 +88,7 @@ func (o *operation) check(r request) *problem.Problem {
 		var values []string
 		switch p.in {
 		case "path":
-			value, err := url.PathUnescape(r.path[p.name])
+			value, err := url.PathUnescape(r.Path[p.name])
 			if err != nil {
 				c.add(p.name, "cannot be read: percent-encode it")
 				continue
@@ -97,12 +97,12 @@ func (o *operation) check(r request) *problem.Problem {
 		case "query":
 			values = query[p.name]
 		case "header":
-			values = r.headers(p.name)
+			values = r.Headers(p.name)
 			takesIfMatch = takesIfMatch || p.name == "If-Match"
 		}
 		p.check(&c, values)
 	}
-	if !takesIfMatch && len(r.headers("If-Match")) > 0 {
+	if !takesIfMatch && len(r.Headers("If-Match")) > 0 {
 		c.add("If-Match", "is not for this operation, whose records have no ETag")
 	}
 	if p := o.checkBody(&c, r); p != nil {
@@ -159,29 +159,29 @@ func (p parameter) value(text string) (value any, wrong string) {
 	return text, ""
 }
 
-func (o *operation) checkBody(c *complaints, r request) *problem.Problem {
+func (o *Operation) checkBody(c *complaints, r Request) *problem.Problem {
 	switch {
-	case o.body == nil && len(r.body) > 0:
+	case o.Body == nil && len(r.Body) > 0:
 		return problem.Problemf(422, problem.CodeInvalid, "this operation takes no body").Field("body", "must be empty")
-	case o.body == nil:
+	case o.Body == nil:
 		return nil
-	case len(r.body) == 0 && o.bodyRequired:
+	case len(r.Body) == 0 && o.bodyRequired:
 		return problem.Problemf(422, problem.CodeInvalid, "the body is missing: it must be a JSON object").Field("body", "is missing")
-	case len(r.body) == 0:
+	case len(r.Body) == 0:
 		return nil
 	}
-	media, params, err := mime.ParseMediaType(r.media)
+	media, params, err := mime.ParseMediaType(r.Media)
 	if err != nil || media != render.MediaTypeJSON || len(params) > 1 || len(params) == 1 && !strings.EqualFold(params["charset"], "utf-8") {
 		return problem.Problemf(415, problem.CodeMediaType, "the body must be application/json")
 	}
-	if r.coding != "" && !strings.EqualFold(r.coding, "identity") {
+	if r.Coding != "" && !strings.EqualFold(r.Coding, "identity") {
 		return problem.Problemf(415, problem.CodeMediaType, "the body must not be compressed")
 	}
-	if !utf8.Valid(r.body) {
-		return problem.Problemf(422, problem.CodeInvalid, "the body is not valid UTF-8: "+input.CheckJSON(r.body).Error()).Field("body", "is not valid UTF-8")
+	if !utf8.Valid(r.Body) {
+		return problem.Problemf(422, problem.CodeInvalid, "the body is not valid UTF-8: "+input.CheckJSON(r.Body).Error()).Field("body", "is not valid UTF-8")
 	}
-	if value, ok := decodeStrictly(c, r.body, o.body, o.raw); ok {
-		c.validate(o.body, value, "")
+	if value, ok := decodeStrictly(c, r.Body, o.Body, o.Raw); ok {
+		c.validate(o.Body, value, "")
 	}
 	return nil
 }
@@ -234,8 +234,8 @@ func (c *complaints) explain(e *jsonschema.ValidationError, at string) {
 	}
 }
 
-// parameterJSON returns a valid request's path, query and header parameters as one JSON object.
-func (o *operation) parameterJSON(path map[string]string, rawQuery string, header func(name string) string) ([]byte, error) {
+// ParameterJSON returns a valid request's path, query and header parameters as one JSON object.
+func (o *Operation) ParameterJSON(path map[string]string, rawQuery string, header func(name string) string) ([]byte, error) {
 	query, err := url.ParseQuery(rawQuery)
 	if err != nil {
 		return nil, err
