@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/redact"
 	"jetmesh/outbox"
 )
 
@@ -196,8 +197,8 @@ func (e *export) readPage(ctx context.Context) error {
 	page := reflect.ValueOf(e.actor.shown(listed.Body))
 	items := page.FieldByName("Items")
 	if fields := e.s.deps.console.HiddenFields; len(fields) > 0 {
-		hide(items, fields)
-		e.s.hider.response(items)
+		redact.Hide(items, fields)
+		e.s.hider.Response(items)
 	}
 	for i := range items.Len() {
 		if err := e.format.write(&e.buffer, e.columns, items.Index(i)); err != nil {

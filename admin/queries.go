@@ -5,6 +5,7 @@ import (
 	"regexp"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/redact"
 	"jetmesh/internal/engine/hookqueue"
 )
 
@@ -32,7 +33,7 @@ func (s *deps) hiddenFromSearch() *regexp.Regexp {
 	if len(s.console.HiddenFields) == 0 {
 		return nil
 	}
-	return regexp.MustCompile(`(?s)` + anyName(s.console.HiddenFields) + separator + `.`)
+	return regexp.MustCompile(`(?s)` + redact.AnyName(s.console.HiddenFields) + redact.Separator + `.`)
 }
 
 // relay reads the state of this outbox's relay and its backlog.

@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/rawjson"
+	"jetmesh/admin/internal/redact"
 	"jetmesh/internal/clip"
 )
 
@@ -59,8 +60,8 @@ func (x *exchange) write(o out) error {
 	}
 	body := reflect.New(reflect.TypeOf(o.Body)) // of which fields can be changed
 	body.Elem().Set(reflect.ValueOf(o.Body))
-	hide(body, x.s.deps.console.HiddenFields)
-	x.s.hider.response(body)
+	redact.Hide(body, x.s.deps.console.HiddenFields)
+	x.s.hider.Response(body)
 	return c.JSON(body.Interface())
 }
 

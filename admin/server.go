@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/admin/console"
 	"jetmesh/admin/internal/idempotency"
+	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/spec"
 	"jetmesh/internal/engine/hookqueue"
@@ -47,7 +48,7 @@ type apiServer struct {
 	metrics    *metrics
 	logins     *logins
 	refusals   *refusals // of unauthenticated callers
-	hider      textHider
+	hider      redact.TextHider
 
 	working chan struct{} // one slot per request in progress
 	maxBody int
@@ -59,7 +60,7 @@ func newServer(cfg serverConfig) (*apiServer, error) {
 	d := cfg.Deps
 	s := &apiServer{
 		cfg: cfg, deps: d, log: cfg.Logger, operations: cfg.Handlers.operations(), repeats: idempotency.NewRepeats(d.Mesh),
-		logins: newLogins(d.Audit, d.Backup, cfg.Logger), refusals: newRefusals(d.Audit), hider: newTextHider(d.console.HiddenFields),
+		logins: newLogins(d.Audit, d.Backup, cfg.Logger), refusals: newRefusals(d.Audit), hider: redact.NewTextHider(d.console.HiddenFields),
 		working: make(chan struct{}, cfg.MaxInFlight), bodies: semaphore.NewWeighted(bodyBudget),
 	}
 	for _, op := range cfg.Spec.Operations {

@@ -1,4 +1,4 @@
-package admin
+package redact
 
 import (
 	"encoding/base64"
@@ -8,22 +8,22 @@ import (
 	"jetmesh/admin/internal/rawjson"
 )
 
-// hide removes the values of the named fields, at any depth, from all payloads of a response.
-func hide(v reflect.Value, fields []string) {
+// Hide removes the values of the named fields, at any depth, from all payloads of a response.
+func Hide(v reflect.Value, fields []string) {
 	switch {
 	case v.Type() == reflect.TypeFor[json.RawMessage]():
 		if v.CanSet() && v.Len() > 0 {
 			v.SetBytes(rawjson.Mask(v.Bytes(), fields))
 		}
 	case v.Kind() == reflect.Pointer && !v.IsNil():
-		hide(v.Elem(), fields)
+		Hide(v.Elem(), fields)
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
 		for i := range v.Len() {
-			hide(v.Index(i), fields)
+			Hide(v.Index(i), fields)
 		}
 	case v.Kind() == reflect.Struct && v.Type().PkgPath() != "time":
 		for i := range v.NumField() {
-			hide(v.Field(i), fields)
+			Hide(v.Field(i), fields)
 		}
 		if f := v.FieldByName("PayloadBase64"); f.CanSet() {
 			f.SetString(hideInBase64(f.String(), fields))

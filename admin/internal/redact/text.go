@@ -1,4 +1,4 @@
-package admin
+package redact
 
 import (
 	"encoding/json"
@@ -12,14 +12,14 @@ const hiddenValue = "…"
 // quotingField matches the fields of responses that may quote a payload: a receiver's answer, a handler's error, and texts made of them.
 var quotingField = regexp.MustCompile(`(Answer|Cause|EnabledReason|Error|Location|Message|Sample|Summary|Text)$`)
 
-// A textHider hides the values of hidden fields in free text. Such text is often truncated, escaped twice or no JSON at all, so it
+// A TextHider hides the values of hidden fields in free text. Such text is often truncated, escaped twice or no JSON at all, so it
 // looks for a field's name in quotes or before a separator. If no plain JSON value follows, it drops the rest of the text.
-type textHider struct{ name *regexp.Regexp }
+type TextHider struct{ name *regexp.Regexp }
 
-// separator follows a field's name. It is valid in Postgres too. \* is what a failure group's pattern leaves of an escaped quote.
-const separator = `((?:\\*["'` + "`" + `]|\\+[*]|\\+u002[27]|&quot;|&#3[49];|&#x2[27];|%2[27])(?: ?: ?)?| ?[:=>]|%3[ad])`
+// Separator follows a field's name. It is valid in Postgres too. \* is what a failure group's pattern leaves of an escaped quote.
+const Separator = `((?:\\*["'` + "`" + `]|\\+[*]|\\+u002[27]|&quot;|&#3[49];|&#x2[27];|%2[27])(?: ?: ?)?| ?[:=>]|%3[ad])`
 
-func anyName(fields []string) string {
+func AnyName(fields []string) string {
 	names := make([]string, len(fields))
 	for i, f := range fields {
 		names[i] = regexp.QuoteMeta(strings.ToLower(f))
@@ -27,12 +27,12 @@ func anyName(fields []string) string {
 	return `(?:` + strings.Join(names, "|") + `)`
 }
 
-func newTextHider(fields []string) textHider {
+func NewTextHider(fields []string) TextHider {
 	const before = `(?:^|[^\pL\pN_]|%[0-9a-f]{2}|\\u[0-9a-f]{4}|\\[nt])`
-	return textHider{regexp.MustCompile(`(?i)` + before + anyName(fields) + separator)}
+	return TextHider{regexp.MustCompile(`(?i)` + before + AnyName(fields) + Separator)}
 }
 
-func (h textHider) text(text string) string {
+func (h TextHider) text(text string) string {
 	var shown strings.Builder
 	for {
 		at := h.name.FindStringSubmatchIndex(text)
@@ -52,20 +52,20 @@ func (h textHider) text(text string) string {
 	}
 }
 
-// response applies text to the quoting fields of a response, at any depth.
-func (h textHider) response(v reflect.Value) {
+// Response applies text to the quoting fields of a response, at any depth.
+func (h TextHider) Response(v reflect.Value) {
 	switch {
 	case v.Kind() == reflect.Pointer && !v.IsNil():
-		h.response(v.Elem())
+		h.Response(v.Elem())
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
 		for i := range v.Len() {
-			h.response(v.Index(i))
+			h.Response(v.Index(i))
 		}
 	case v.Kind() == reflect.Struct && v.Type().PkgPath() != "time":
 		for i := range v.NumField() {
 			f := v.Field(i)
 			if f.Kind() != reflect.String {
-				h.response(f)
+				h.Response(f)
 			} else if f.CanSet() && f.Len() > 0 && quotingField.MatchString(v.Type().Field(i).Name) {
 				if shown := h.text(f.String()); shown != f.String() {
 					f.SetString(shown)

@@ -1,10 +1,10 @@
-package admin
+package redact
 
 import "testing"
 
 func TestHiddenFieldsInFreeText(t *testing.T) {
 	t.Parallel()
-	h := newTextHider([]string{"card", "iban"})
+	h := NewTextHider([]string{"card", "iban"})
 	for text, want := range map[string]string{
 		`got {"card":"4111","total":5,"IBAN": {"a":1} }`: `got {"card":"…","total":5,"IBAN": "…" }`,
 		`{"card":"4111 11…`:                              `{"card":…`,
