@@ -106,7 +106,7 @@ func (a *Admin) Collector() prometheus.Collector { return a.server.Collector() }
 
 // missing lists the parts of the API that are not ready yet.
 func (a *Admin) missing() (missing []string) {
-	if !a.cfg.Anonymous && !a.Service.Tokens.store.ready() {
+	if !a.cfg.Anonymous && !a.Service.Tokens.store.Ready() {
 		missing = append(missing, "tokens were not read yet")
 	}
 	if a.Service.Failures.Freshness().AsOf.IsZero() {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 )
 
 // listAudit answers the operation.
@@ -37,7 +38,7 @@ func (s *opsHandlers) nameTargets(ctx context.Context, entries []client.AuditEnt
 	for i := range entries {
 		e := &entries[i]
 		e.TargetName = cmp.Or(endpoints[e.Target], e.TargetName)
-		if view := e.Permission[:strings.LastIndex(e.Permission, ":")+1] + "view"; !actorOf(ctx).may(view) {
+		if view := e.Permission[:strings.LastIndex(e.Permission, ":")+1] + "view"; !access.ActorOf(ctx).May(view) {
 			e.TargetName = ""
 		}
 	}

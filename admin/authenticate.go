@@ -10,6 +10,7 @@ import (
 
 	"github.com/gofiber/fiber/v2"
 
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clip"
 )
@@ -55,7 +56,7 @@ func sameSite(c *fiber.Ctx) bool {
 
 func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 	if x.s.cfg.Anonymous {
-		x.actor, x.known = caller{Name: "anonymous", needs: x.op.Permission}, true
+		x.actor, x.known = access.Caller{Name: "anonymous", Needs: x.op.Permission}, true
 		return nil
 	}
 	header := x.c.Get(fiber.HeaderAuthorization)
@@ -67,14 +68,14 @@ func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 		return problem.Problemf(401, problem.CodeNoToken, "a token is missing: Authorization: Bearer mesh_…, from `jetmesh token create`").
 			Header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh"`)
 	}
-	token, err := x.s.deps.Tokens.authenticate(ctx, strings.TrimSpace(text))
-	if errors.Is(err, errNoToken) {
+	token, err := x.s.deps.Tokens.Authenticate(ctx, strings.TrimSpace(text))
+	if errors.Is(err, access.ErrNoToken) {
 		return problem.Problemf(401, problem.CodeNoToken, problem.Plain(err)).Header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh", error="invalid_token"`)
 	}
 	if err != nil {
 		return problem.ProblemOf(err)
 	}
-	x.actor, x.known = caller{Name: token.Name, TokenID: token.ID, token: token, secret: strings.TrimSpace(text), needs: x.op.Permission}, true
+	x.actor, x.known = access.Caller{Name: token.Name, TokenID: token.ID, Token: token, Secret: strings.TrimSpace(text), Needs: x.op.Permission}, true
 	if user := x.c.Get(x.s.cfg.ProxyUserHeader); x.s.cfg.ProxyUserHeader != "" && user != "" && x.fromProxy() {
 		x.actor.Name = clip.Text(user, 128)
 	}
@@ -93,7 +94,7 @@ func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 			return nil
 		}
 	}
-	return lacks(x.op.Permission)
+	return access.Lacks(x.op.Permission)
 }
 
 // tenantOperations are all that a tenant's token may call, beside tenantJobOperations on jobs that it began. Each one that takes an

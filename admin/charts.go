@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/charts"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/obs/logging"
@@ -48,7 +49,7 @@ func (s *overviewHandlers) getCharts(ctx context.Context, r in[client.GetChartsP
 	}
 	for _, m := range marks {
 		mark := client.ChartMark{At: m.At.UTC(), Kind: m.Kind}
-		if actorOf(ctx).may("outbox:subscription:view") {
+		if access.ActorOf(ctx).May("outbox:subscription:view") {
 			mark.Subscription = m.Subscription
 		}
 		answer.Marks = append(answer.Marks, mark)

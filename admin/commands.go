@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/saga/command"
 )
@@ -95,7 +96,7 @@ func (s *opsHandlers) getCommand(ctx context.Context, r in[none, none]) (out, er
 // decideCommand decides something about a command that is still at the version that If-Match names.
 func (s *opsHandlers) decideCommand(ctx context.Context, id, ifMatch string, a command.Action,
 	op func(context.Context, string, command.Action) (command.Command, uint64, error)) (detail client.CommandDetail, tag string, err error) {
-	a.By = actorOf(ctx).Name
+	a.By = access.ActorOf(ctx).Name
 	if ifMatch != "" {
 		_, revision, err := s.Commands.Get(ctx, id)
 		if err == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/outbox"
 )
@@ -48,7 +49,7 @@ func (x *exchange) explainConflict(ctx context.Context, err error) error {
 // lastAction finds the latest action on a record, or the start of the job that changed it. Events and commands show who decided
 // about them to whoever may view them; for other records that takes the permission for the audit log.
 func (x *exchange) lastAction(ctx context.Context, id string) *client.AuditEntry {
-	s, allowed, job := x.s.deps, x.actor.may(viewAudit), ""
+	s, allowed, job := x.s.deps, x.actor.May(access.ViewAudit), ""
 	switch resource, _, _ := strings.Cut(strings.TrimPrefix(x.op.Path, "/api/v1/admin/outbox/"), "/"); resource {
 	case "events":
 		row, _, rec, err := s.Operator.Get(ctx, id)
@@ -58,13 +59,13 @@ func (x *exchange) lastAction(ctx context.Context, id string) *client.AuditEntry
 		if rec != nil {
 			job = rec.DecisionID
 		}
-		allowed = allowed || x.actor.hidden(viewEvents, row.Consumer) == ""
+		allowed = allowed || x.actor.Hidden(access.ViewEvents, row.Consumer) == ""
 	case "compensation-commands":
 		cmd, _, err := s.Commands.Get(ctx, id)
 		if err != nil {
 			return nil
 		}
-		job, allowed = cmd.DecisionID, allowed || x.actor.may(viewCommands)
+		job, allowed = cmd.DecisionID, allowed || x.actor.May(access.ViewCommands)
 	}
 	if !allowed {
 		return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -15,7 +16,7 @@ import (
 // listDeadLetters answers the operation.
 func (s *opsHandlers) listDeadLetters(ctx context.Context, r in[client.ListDeadLettersParams, none]) (out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
-	by := mesh.ErrorFilter{Fingerprints: render.OrZero(p.Fingerprint), Variants: render.OrZero(p.Variant), Text: p.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch()}
+	by := mesh.ErrorFilter{Fingerprints: render.OrZero(p.Fingerprint), Variants: render.OrZero(p.Variant), Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch()}
 	page, next, err := s.Failures.DeadLetters(ctx, mesh.DeadFilter{Subscription: p.Subscription, Consumer: p.Consumer, Type: p.EventType}, by, limit, p.Cursor)
 	if err != nil {
 		return out{}, err
@@ -41,7 +42,7 @@ func (s *opsHandlers) replayDeadLetter(ctx context.Context, r in[client.ReplayDe
 	if err := s.decidesLetter(ctx, r.Seq); err != nil {
 		return out{}, err
 	}
-	done, err := s.Operator.ReplayDead(ctx, uint64(r.Seq), outbox.Action{By: actorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries})
+	done, err := s.Operator.ReplayDead(ctx, uint64(r.Seq), outbox.Action{By: access.ActorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries})
 	if err != nil {
 		return out{}, err
 	}
@@ -50,21 +51,21 @@ func (s *opsHandlers) replayDeadLetter(ctx context.Context, r in[client.ReplayDe
 
 // decidesLetter refuses a token that lacks a permission for the dead letter's event or command.
 func (s *opsHandlers) decidesLetter(ctx context.Context, seq int64) error {
-	if decides(ctx, command.BridgeConsumer) == nil {
+	if access.Decides(ctx, command.BridgeConsumer) == nil {
 		return nil
 	}
 	d, err := s.Mesh.DeadLetter(ctx, uint64(seq))
 	if err != nil {
 		return err
 	}
-	return decides(ctx, d.Consumer)
+	return access.Decides(ctx, d.Consumer)
 }
 
 // discardDeadLetter answers the operation.
 func (s *opsHandlers) discardDeadLetter(ctx context.Context, r in[client.DiscardDeadLetterParams, client.Action]) (out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err == nil {
-		err = decides(ctx, d.Consumer)
+		err = access.Decides(ctx, d.Consumer)
 	}
 	if err != nil {
 		return out{}, err

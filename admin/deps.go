@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/backup"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/notify"
 	"jetmesh/mesh"
@@ -30,7 +31,7 @@ type deps struct {
 	Jobs        *jobRunner
 	Notifier    *notify.Notifier
 	Audit       *auditLog
-	Tokens      *tokenStore
+	Tokens      *access.TokenStore
 	Backup      *backup.Backup // copies tokens, rules and webhook endpoints to Postgres; may be nil
 	Now         func() time.Time
 

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/pg/readcommitted"
@@ -23,7 +24,7 @@ func (s *opsHandlers) listEvents(ctx context.Context, r in[client.ListEventsPara
 		Statuses: stringsOf(p.Status), Consumers: p.Consumer, Types: p.EventType, AggregateTypes: p.AggregateType, AggregateID: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey, TraceID: p.TraceId, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo,
 		ErrorCodes: p.ErrorCode, Fingerprints: p.Fingerprint, Exhausted: p.Exhausted, FailedFrom: p.FailedFrom, LatestFailed: p.Sort == "failed",
-		Variants: p.Variant, ErrorText: p.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch(),
+		Variants: p.Variant, ErrorText: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch(),
 	}, p.Limit, p.Cursor)
 	if err != nil {
 		return out{}, err
@@ -46,7 +47,7 @@ func stringsOf[S ~string](list []S) (texts []string) {
 // enqueueEvent answers the operation.
 func (s *opsHandlers) enqueueEvent(ctx context.Context, r in[client.EnqueueEventParams, client.EventNew]) (out, error) {
 	b := r.Body
-	if err := decides(ctx, b.Consumer); err != nil {
+	if err := access.Decides(ctx, b.Consumer); err != nil {
 		return out{}, err
 	}
 	payload, err := render.PayloadOf(b.Payload, b.PayloadBase64)
@@ -148,11 +149,11 @@ func (s *opsHandlers) records(id string, owner *mesh.Record) []client.FailureRec
 // decideEvent does something about an event that is still at the version that If-Match names.
 func (s *opsHandlers) decideEvent(ctx context.Context, id, ifMatch string, a outbox.Action,
 	op func(context.Context, string, outbox.Action) (outbox.Row, error)) (client.EventDetail, string, error) {
-	a.By = actorOf(ctx).Name
-	if decides(ctx, command.BridgeConsumer) != nil { // only then does the event's consumer matter
+	a.By = access.ActorOf(ctx).Name
+	if access.Decides(ctx, command.BridgeConsumer) != nil { // only then does the event's consumer matter
 		row, _, err := s.Schema.Get(ctx, s.DB, id)
 		if err == nil {
-			err = decides(ctx, row.Consumer)
+			err = access.Decides(ctx, row.Consumer)
 		}
 		if err != nil {
 			return client.EventDetail{}, "", err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gofiber/fiber/v2"
 
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/problem"
@@ -30,7 +31,7 @@ type exchange struct {
 	op        *spec.Operation // nil if the request matches no API operation
 	values    map[string]string
 	requestID string
-	actor     caller
+	actor     access.Caller
 	known     bool // the caller is authenticated
 	body      []byte
 	reserved  int64           // bytes of the budget for large bodies
@@ -97,7 +98,7 @@ func (x *exchange) run(ctx context.Context) error {
 		}
 		return x.answer(p)
 	}
-	ctx = traced(withActor(ctx, x.actor), x.c.Get("traceparent"), x.c.Get("tracestate"))
+	ctx = traced(access.WithActor(ctx, x.actor), x.c.Get("traceparent"), x.c.Get("tracestate"))
 	if x.op.Method == fiber.MethodGet {
 		return x.perform(ctx)
 	}
@@ -155,7 +156,7 @@ func (x *exchange) perform(ctx context.Context) error {
 	if err != nil {
 		return x.answer(problem.ProblemOf(err))
 	}
-	done.Body = x.actor.shown(done.Body)
+	done.Body = x.actor.Shown(done.Body)
 	return x.write(done)
 }
 

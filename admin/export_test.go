@@ -39,7 +39,7 @@ func (a *Audit) WriteAudit(ctx context.Context, e client.AuditEntry) error {
 func (a *Audit) At(now func() time.Time) { a.log.now = now }
 
 // At lets the tokens believe that it is later.
-func (t *Tokens) At(now func() time.Time) { t.store.now = now }
+func (t *Tokens) At(now func() time.Time) { t.store.Now = now }
 
 // Fingerprint of a request.
 func Fingerprint(parts ...string) string { return bucket.Digest(parts...) }
@@ -58,7 +58,7 @@ func (a *Admin) LookAtEndpoints(ctx context.Context) { _ = newEndpointTaps(a.dep
 
 // Knows reports whether the watch has brought a token.
 func (t *Tokens) Knows(id string) bool {
-	return t.store.knows(id)
+	return t.store.Knows(id)
 }
 
 // HoldPaced keeps jobs that have a pace from their next step until release is called. Call it before there is such a job.

@@ -15,6 +15,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/outbox"
@@ -71,7 +72,7 @@ func (h apiHandlers) listEventDetails(ctx context.Context, r in[client.ListEvent
 		}
 		d := eventDetailOf(&row)
 		d.MaxRetries = e.MaxRetries
-		actorOf(ctx).showEvent(&d)
+		access.ActorOf(ctx).ShowEvent(&d)
 		details.Items = append(details.Items, d)
 	}
 	return out{Body: details}, nil
@@ -83,7 +84,7 @@ func (h apiHandlers) listAllFailureGroups(ctx context.Context, r in[client.ListF
 	if err != nil {
 		return out{}, err
 	}
-	list := actorOf(ctx).shown(listed.Body).(client.FailureGroupList)
+	list := access.ActorOf(ctx).Shown(listed.Body).(client.FailureGroupList)
 	if list.More {
 		return out{}, problem.Problemf(422, problem.CodeInvalid, fmt.Sprintf("there are more than %d groups: filter by consumer or eventType, or export the failed events", outbox.GroupsMost))
 	}
@@ -135,7 +136,7 @@ func (h apiHandlers) withExports(operations map[string]route) map[string]route {
 // An export is the body of a response. It outlives its exchange.
 type export struct {
 	s         *apiServer
-	actor     caller
+	actor     access.Caller
 	requestID string
 	conn      net.Conn
 	shutdown  <-chan struct{}
@@ -176,10 +177,10 @@ func (e *export) advance() error {
 		return errors.New("the server is stopping")
 	default:
 	}
-	ctx, cancel := context.WithTimeout(withActor(context.Background(), e.actor), e.s.cfg.RequestTimeout)
+	ctx, cancel := context.WithTimeout(access.WithActor(context.Background(), e.actor), e.s.cfg.RequestTimeout)
 	defer cancel()
-	if e.actor.token != nil { // a revocation ends the export
-		if _, err := e.s.deps.Tokens.authenticate(ctx, e.actor.secret); err != nil {
+	if e.actor.Token != nil { // a revocation ends the export
+		if _, err := e.s.deps.Tokens.Authenticate(ctx, e.actor.Secret); err != nil {
 			return err
 		}
 	}
@@ -194,7 +195,7 @@ func (e *export) readPage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	page := reflect.ValueOf(e.actor.shown(listed.Body))
+	page := reflect.ValueOf(e.actor.Shown(listed.Body))
 	items := page.FieldByName("Items")
 	if fields := e.s.deps.console.HiddenFields; len(fields) > 0 {
 		redact.Hide(items, fields)

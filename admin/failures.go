@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -61,7 +62,7 @@ func (s *opsHandlers) summarizeEvents(ctx context.Context, r in[client.Summarize
 func (s *opsHandlers) listFailureGroups(ctx context.Context, r in[client.ListFailureGroupsParams, none]) (out, error) {
 	p := r.Params
 	rows, more, err := s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{
-		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch(),
+		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch(),
 	})
 	if err != nil {
 		return out{}, err
@@ -75,7 +76,7 @@ func (s *opsHandlers) listFailureGroups(ctx context.Context, r in[client.ListFai
 		answer.Groups[i] = groupOfRows(&rows[i], own[0])
 	}
 	records, freshness := s.searchRecordGroups(mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType},
-		mesh.ErrorFilter{Text: p.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch()}, own)
+		mesh.ErrorFilter{Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch()}, own)
 	answer.Freshness = freshness
 	answer.Groups = append(answer.Groups, records...)
 	if p.EventType == "" && p.AggregateType == "" && p.ErrorText == "" { // held messages have neither types nor errors
@@ -89,7 +90,7 @@ func (s *opsHandlers) listFailureGroups(ctx context.Context, r in[client.ListFai
 		answer.Groups, answer.More = answer.Groups[:outbox.GroupsMost], true
 	}
 	for i := range answer.Groups {
-		actorOf(ctx).showGroup(&answer.Groups[i])
+		access.ActorOf(ctx).ShowGroup(&answer.Groups[i])
 	}
 	return out{Body: answer}, nil
 }

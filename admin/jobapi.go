@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
@@ -223,7 +224,7 @@ func oneOf(list string, given int, filter bool, preview string) error {
 
 // bulk answers a bulk request: with a preview, or 202 with the job and where it is. Where it names a preview, selected is not needed.
 func (s *bulkHandlers) bulk(ctx context.Context, doc job, ask asked, selected selection) (out, error) {
-	doc.By, doc.TokenID = actorOf(ctx).Name, actorOf(ctx).TokenID
+	doc.By, doc.TokenID = access.ActorOf(ctx).Name, access.ActorOf(ctx).TokenID
 	var own bucket.OutboxID
 	if needsOutbox(doc.Kind) {
 		var err error

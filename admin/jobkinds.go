@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -109,7 +110,7 @@ func (t target) withheld() error {
 	if t.Withheld == "" {
 		return nil
 	}
-	return lacks(t.Withheld)
+	return access.Lacks(t.Withheld)
 }
 
 // replayDead replays a dead letter. A missing letter was replayed by this job if its record says so.

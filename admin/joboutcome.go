@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
@@ -86,11 +87,11 @@ func (s *bulkHandlers) listFailedAgain(ctx context.Context, r in[client.ListFail
 
 // failedAgainItem adds a target's present state, if that is still kept and the token may view it.
 func (s *bulkHandlers) failedAgainItem(ctx context.Context, key string) (client.FailedAgain, error) {
-	actor := actorOf(ctx)
+	actor := access.ActorOf(ctx)
 	subscription, id, isEvent := strings.Cut(key, ".")
 	if !isEvent {
 		item := client.FailedAgain{CommandId: key}
-		if !actor.may(viewCommands) {
+		if !actor.May(access.ViewCommands) {
 			return item, nil
 		}
 		c, _, err := s.Commands.Get(ctx, key)
@@ -104,7 +105,7 @@ func (s *bulkHandlers) failedAgainItem(ctx context.Context, key string) (client.
 	item := client.FailedAgain{EventId: id, Subscription: subscription}
 	records, _ := s.Failures.Of(id)
 	for i := range records {
-		if r := &records[i]; r.Subscription == subscription && actor.hidden(viewEvents, r.Consumer) == "" {
+		if r := &records[i]; r.Subscription == subscription && actor.Hidden(access.ViewEvents, r.Consumer) == "" {
 			item.Type, item.AggregateId, item.Status, item.Exhausted = r.EventType, r.AggregateID, r.Status, r.Exhausted
 			item.ErrorMessage, _ = render.Apart(r.ErrorMessage)
 		}

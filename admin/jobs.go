@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/retry"
@@ -36,7 +37,7 @@ type jobRunner struct {
 	log      zerolog.Logger
 	operator outbox.Operator
 	commands command.Commands
-	tokens   *tokenStore
+	tokens   *access.TokenStore
 	again    *failedAgain
 	holder   string        // this process
 	lease    time.Duration // without a sign of life of its holder; then a job is taken over
@@ -73,7 +74,7 @@ const (
 	statePaused   = "paused"
 )
 
-func newJobs(m *mesh.Mesh, operator outbox.Operator, commands command.Commands, tokens *tokenStore, log zerolog.Logger) *jobRunner {
+func newJobs(m *mesh.Mesh, operator outbox.Operator, commands command.Commands, tokens *access.TokenStore, log zerolog.Logger) *jobRunner {
 	return &jobRunner{
 		bucket: bucket.NewBucket(m), log: log, operator: operator, commands: commands, tokens: tokens, holder: uuid.NewString(), lease: 10 * time.Second,
 		own: bucket.NewOwnOutbox(operator.DB, operator.Schema), passed: map[string]time.Time{},

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clip"
 	"jetmesh/mesh"
@@ -18,7 +19,7 @@ import (
 
 // selectEvents yields the events that a request for an operation means.
 func (s *bulkHandlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (selection, error) {
-	may := mayDecide(ctx)
+	may := access.MayDecide(ctx)
 	of := func(c outbox.Selected) target {
 		return target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer)}
 	}
@@ -34,14 +35,14 @@ func (s *bulkHandlers) selectEvents(ctx context.Context, op string, ids []string
 		}
 		return fixedSelection(targets), nil
 	}
-	if err := maySearch(ctx, f.ErrorText, viewEvents); err != nil {
+	if err := access.MaySearch(ctx, f.ErrorText, access.ViewEvents); err != nil {
 		return nil, err
 	}
 	query := outbox.Query{
 		Statuses: f.Status, Consumers: f.Consumer, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
 		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
 		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, FailedFrom: f.FailedFrom,
-		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch(),
+		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch(),
 	}
 	return func(take func(target) error) error {
 		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error { return take(of(c)) })
@@ -61,15 +62,15 @@ func older(a, b int64) int {
 
 // selectDead yields the dead letters that a request means.
 func (s *bulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (selection, error) {
-	may := mayDecide(ctx)
+	may := access.MayDecide(ctx)
 	of := func(d *mesh.DeadLetter) target {
 		return target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
 	}
 	if f != nil {
-		if err := maySearch(ctx, f.ErrorText, viewDeadLetters); err != nil {
+		if err := access.MaySearch(ctx, f.ErrorText, access.ViewDeadLetters); err != nil {
 			return nil, err
 		}
-		by := mesh.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch()}
+		by := mesh.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch()}
 		filter := mesh.DeadFilter{Subscription: f.Subscription, Consumer: f.Consumer, Type: f.EventType}
 		return func(take func(target) error) error {
 			return s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {

@@ -234,7 +234,7 @@ func (w *worker) save(ctx context.Context, change func(*job)) error {
 func (w *worker) canceled() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.doc.Canceled && w.tokens.revoked(w.doc.TokenID) {
+	if !w.doc.Canceled && w.tokens.Revoked(w.doc.TokenID) {
 		w.doc.Canceled = true // stored with the next sign of life
 		w.log.Warn().Str("job", w.doc.ID).Str("by", w.doc.By).Str("token", w.doc.TokenID).Msg("job cancelled: the token that started it was revoked")
 	}

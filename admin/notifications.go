@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/clip"
@@ -27,7 +28,7 @@ func (s *opsHandlers) listNotificationRules(ctx context.Context, _ in[none, none
 
 // createNotificationRule answers the operation.
 func (s *opsHandlers) createNotificationRule(ctx context.Context, r in[client.CreateNotificationRuleParams, client.NotificationRuleInput]) (out, error) {
-	made, err := s.Notifier.Rules.Create(ctx, ruleFrom(r.Body), actorOf(ctx).Name)
+	made, err := s.Notifier.Rules.Create(ctx, ruleFrom(r.Body), access.ActorOf(ctx).Name)
 	if err != nil {
 		return out{}, renamed(err)
 	}
@@ -64,7 +65,7 @@ func (s *opsHandlers) updateNotificationRule(ctx context.Context, r in[client.Up
 	}
 	rule := ruleFrom(r.Body)
 	rule.ID, rule.Revision = r.Id, revision
-	if rule, err = s.Notifier.Rules.Update(ctx, rule, actorOf(ctx).Name); err != nil {
+	if rule, err = s.Notifier.Rules.Update(ctx, rule, access.ActorOf(ctx).Name); err != nil {
 		return out{}, renamed(err)
 	}
 	s.Backup.Save(ctx, backup.Rule, rule.ID)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 )
 
 const mostCauses = 100
@@ -33,13 +34,13 @@ func (s *overviewHandlers) getOverview(ctx context.Context, _ in[none, none]) (o
 		{"outbox:relay:view", s.relayCauses}, {"outbox:event:view", s.eventCauses}, {"outbox:compensation-command:view", s.commandCauses},
 		{"outbox:saga:view", s.sagaCauses}, {"outbox:subscription:view", s.subscriptionCauses}, {"outbox:webhook-endpoint:view", s.webhookCauses},
 	} {
-		if actorOf(ctx).may(part.permission) {
+		if access.ActorOf(ctx).May(part.permission) {
 			part.add(&o, &seen)
 		} else {
 			o.Withheld = append(o.Withheld, part.permission)
 		}
 	}
-	if actorOf(ctx).may(viewEndpoints) {
+	if access.ActorOf(ctx).May(access.ViewEndpoints) {
 		nameEndpoints(o.Causes, seen.endpoints)
 	}
 	o.State, o.Verdict = verdict(&o, len(seen.away) > 0 || seen.at.IsZero())
@@ -125,7 +126,7 @@ func noteSlow(o *client.Overview) {
 // addTotals completes an overview whose causes are not cut off yet.
 func (s *overviewHandlers) addTotals(ctx context.Context, o *client.Overview, seen *sight) {
 	t := seen.tally(s.Failures)
-	if a := actorOf(ctx); a.may("outbox:event:view") || a.may("outbox:subscription:view") {
+	if a := access.ActorOf(ctx); a.May("outbox:event:view") || a.May("outbox:subscription:view") {
 		o.Counts = new(t.totals(seen))
 	}
 	places := map[client.CauseKind]int{}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/rawjson"
 	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
@@ -16,9 +17,9 @@ const skipEvents = "outbox:event:skip"
 
 // replaceEvent answers the operation.
 func (s *opsHandlers) replaceEvent(ctx context.Context, r in[client.ReplaceEventParams, client.EventEdit]) (out, error) {
-	actor, b := actorOf(ctx), r.Body
-	if !actor.may(skipEvents) {
-		return out{}, lacks(skipEvents)
+	actor, b := access.ActorOf(ctx), r.Body
+	if !actor.May(skipEvents) {
+		return out{}, access.Lacks(skipEvents)
 	}
 	payload, err := render.PayloadOf(b.Payload, b.PayloadBase64)
 	switch {

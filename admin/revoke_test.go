@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/api"
+	"jetmesh/admin/internal/access"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 )
@@ -25,21 +26,21 @@ func TestRevokedTokenCancelsItsJobs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ask := func(who caller, ids []string, perSecond int) string {
-		r, err := s.ReplayEvents(withActor(t.Context(), who), api.ReplayEventsRequestObject{Body: &api.EventReplayBatch{Ids: ids, PerSecond: perSecond}})
+	ask := func(who access.Caller, ids []string, perSecond int) string {
+		r, err := s.ReplayEvents(access.WithActor(t.Context(), who), api.ReplayEventsRequestObject{Body: &api.EventReplayBatch{Ids: ids, PerSecond: perSecond}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return r.(api.ReplayEvents202JSONResponse).Id
 	}
-	revoked := caller{Name: token.Name, TokenID: token.ID}
+	revoked := access.Caller{Name: token.Name, TokenID: token.ID}
 	midst, steps := make(chan struct{}), 0
 	s.Jobs.runner.sleep = func(ctx context.Context, _ time.Duration) {
 		if steps++; steps != 5 {
 			return
 		}
 		close(midst)
-		for ctx.Err() == nil && !s.Tokens.store.revoked(token.ID) {
+		for ctx.Err() == nil && !s.Tokens.store.Revoked(token.ID) {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
@@ -56,7 +57,7 @@ func TestRevokedTokenCancelsItsJobs(t *testing.T) {
 	if got := awaitJob(t, s, ask(revoked, ids[4:10], 0)); got.State != api.JobStateCancelled || got.Done != 0 {
 		t.Errorf("before it began: %+v", got)
 	}
-	if got := awaitJob(t, s, ask(caller{Name: "other", TokenID: "abcdefghij"}, ids[4:], 0)); got.State != api.JobStateSucceeded || got.Replayed != 16 {
+	if got := awaitJob(t, s, ask(access.Caller{Name: "other", TokenID: "abcdefghij"}, ids[4:], 0)); got.State != api.JobStateSucceeded || got.Replayed != 16 {
 		t.Errorf("of another token: %+v", got)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/saga"
 )
@@ -33,7 +34,7 @@ func (s *opsHandlers) getSaga(ctx context.Context, r in[none, none]) (out, error
 
 // sagaDecision builds an operator's decision, if the saga is still at the version in If-Match.
 func (s *opsHandlers) sagaDecision(ctx context.Context, id, ifMatch, reason string) (saga.Decision, error) {
-	d := saga.Decision{By: actorOf(ctx).Name, Reason: reason}
+	d := saga.Decision{By: access.ActorOf(ctx).Name, Reason: reason}
 	if ifMatch == "" {
 		return d, nil
 	}

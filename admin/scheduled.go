@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/outbox"
 )
 
@@ -45,7 +46,7 @@ func (s *opsHandlers) scheduledEvent(ctx context.Context, id string) (client.Eve
 	if len(page.Items) == 0 || page.Items[0].ID != id {
 		return client.Event{}, outbox.ErrNotScheduled
 	}
-	return eventOf(&page.Items[0]), decides(ctx, page.Items[0].Consumer)
+	return eventOf(&page.Items[0]), access.Decides(ctx, page.Items[0].Consumer)
 }
 
 // eventStatusOf shows a scheduled event as pending, since clients know a closed set of statuses. Its notBefore tells it apart.

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/gofiber/fiber/v2"
+
+	"jetmesh/admin/internal/access"
 )
 
 // sessionCookie holds the token of a browser's user, where scripts cannot read it.
@@ -14,8 +16,8 @@ const sessionCookie = "jetmesh_session"
 // createSession answers the operation.
 func (h apiHandlers) createSession(ctx context.Context, r in[none, none]) (out, error) {
 	done, err := h.Ops.getMe(ctx, r)
-	if who := actorOf(ctx); err == nil && who.token != nil {
-		done.Cookie = &fiber.Cookie{Name: sessionCookie, Value: who.secret, Expires: who.token.ExpiresAt}
+	if who := access.ActorOf(ctx); err == nil && who.Token != nil {
+		done.Cookie = &fiber.Cookie{Name: sessionCookie, Value: who.Secret, Expires: who.Token.ExpiresAt}
 	}
 	return done, err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/upkeep"
@@ -62,7 +63,7 @@ func (s *opsHandlers) getSubscription(ctx context.Context, r in[none, none]) (ou
 
 // nameEndpoints gives the taps of webhook endpoints the names that people gave those.
 func (s *opsHandlers) nameEndpoints(ctx context.Context, subs []client.Subscription) {
-	if s.snapshots == nil || !actorOf(ctx).may(viewEndpoints) {
+	if s.snapshots == nil || !access.ActorOf(ctx).May(access.ViewEndpoints) {
 		return
 	}
 	names := map[string]string{}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/input"
 	"jetmesh/outbox"
@@ -91,7 +92,7 @@ func (s *traceHandlers) trace(ctx context.Context, r in[none, none]) (out, error
 	if fatal := t.lacks(err, "the outbox"); fatal != nil {
 		return out{}, fatal
 	}
-	maySagas := t.may(ctx, viewSagas, "sagas")
+	maySagas := t.may(ctx, access.ViewSagas, "sagas")
 	if maySagas {
 		if err := t.wrote(ctx, rows); err != nil {
 			return out{}, err
@@ -105,7 +106,7 @@ func (s *traceHandlers) trace(ctx context.Context, r in[none, none]) (out, error
 		return out{}, err
 	}
 	commands, sagas := 0, 0
-	if t.may(ctx, viewCommands, "commands") {
+	if t.may(ctx, access.ViewCommands, "commands") {
 		if commands, err = t.commands(t.nats); err != nil {
 			return out{}, err
 		}
@@ -149,12 +150,12 @@ func (t *tracer) around(ctx context.Context, rows []outbox.Row) error {
 			t.since = at
 		}
 	}
-	if t.may(ctx, viewAudit, "operator actions") {
+	if t.may(ctx, access.ViewAudit, "operator actions") {
 		if err := t.actions(ctx); err != nil {
 			return err
 		}
 	}
-	if t.may(ctx, viewEndpoints, "webhook deliveries") {
+	if t.may(ctx, access.ViewEndpoints, "webhook deliveries") {
 		if err := t.deliveries(ctx, rows); err != nil {
 			return err
 		}
@@ -162,7 +163,7 @@ func (t *tracer) around(ctx context.Context, rows []outbox.Row) error {
 	if err := t.states(ctx, rows); err != nil {
 		return err
 	}
-	if t.may(ctx, viewRules, "notifications") {
+	if t.may(ctx, access.ViewRules, "notifications") {
 		return t.notifications(ctx)
 	}
 	return nil
@@ -170,7 +171,7 @@ func (t *tracer) around(ctx context.Context, rows []outbox.Row) error {
 
 // may reports whether the token may see a part, which is named as missing if not.
 func (t *tracer) may(ctx context.Context, permission, part string) bool {
-	ok := actorOf(ctx).may(permission)
+	ok := access.ActorOf(ctx).May(permission)
 	if !ok {
 		t.withheld = append(t.withheld, fmt.Sprintf("%s: the token lacks the permission %s", part, permission))
 	}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/notify"
 	"jetmesh/outbox"
@@ -23,7 +24,7 @@ var batchID = regexp.MustCompile(`^` + webhook.BatchIDPrefix + `[0-9a-f]{32}$`)
 
 // batched finds the events of the webhook batch that has the traced id.
 func (t *tracer) batched(ctx context.Context) (ids []string, err error) {
-	if !batchID.MatchString(t.id) || !t.may(ctx, viewEndpoints, "webhook deliveries") {
+	if !batchID.MatchString(t.id) || !t.may(ctx, access.ViewEndpoints, "webhook deliveries") {
 		return nil, nil
 	}
 	for _, failures := range []bool{false, true} { // the log of failures reaches further back

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -48,7 +49,7 @@ func (t *tracer) rows(ctx context.Context) (rows []outbox.Row, err error) {
 	}
 	slices.SortFunc(rows, func(a, b outbox.Row) int { return cmp.Compare(b.Seq, a.Seq) })
 	rows = slices.CompactFunc(rows, func(a, b outbox.Row) bool { return a.Seq == b.Seq })
-	if !actorOf(ctx).may(viewCommands) { // on their way; that commands are missing is said elsewhere
+	if !access.ActorOf(ctx).May(access.ViewCommands) { // on their way; that commands are missing is said elsewhere
 		rows = slices.DeleteFunc(rows, func(r outbox.Row) bool { return r.Consumer == command.BridgeConsumer })
 	}
 	return rows[:min(len(rows), traceEvents)], nil

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"jetmesh/admin/internal/access"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
@@ -33,7 +34,7 @@ func (t *tracer) scheduled(ctx context.Context) (n int, err error) {
 			t.lack(fmt.Sprintf("scheduled events beyond the earliest %d", traceEvents))
 		}
 		for i := range page.Items {
-			if r := &page.Items[i]; t.subjects[r.ID] == "" && (r.Consumer != command.BridgeConsumer || actorOf(ctx).may(viewCommands)) {
+			if r := &page.Items[i]; t.subjects[r.ID] == "" && (r.Consumer != command.BridgeConsumer || access.ActorOf(ctx).May(access.ViewCommands)) {
 				t.addScheduled(r)
 				n++
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/streamread"
@@ -133,7 +134,7 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 		durables[d.Subscription] = d
 		tap := stalledTap{subscription: d.Subscription, name: d.Subscription, durable: d, wants: func(r *outbox.Row) bool { return slices.Contains(d.Consumers, r.Consumer) }}
 		switch _, isEndpoint := endpoints.IDOf(d.Subscription); {
-		case isEndpoint || !actorOf(ctx).may("outbox:subscription:view"):
+		case isEndpoint || !access.ActorOf(ctx).May("outbox:subscription:view"):
 		case d.Paused:
 			tap.reason = "is paused"
 		case d.Waiting == 0 && len(runs[d.Subscription]) == 0:
@@ -154,7 +155,7 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 			reasons[e.Id] = "is failing"
 		}
 	}
-	if len(reasons) == 0 || !actorOf(ctx).may(viewEndpoints) {
+	if len(reasons) == 0 || !access.ActorOf(ctx).May(access.ViewEndpoints) {
 		return taps, nil
 	}
 	all, err := t.s.Endpoints.Current(ctx)

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -58,8 +59,8 @@ func (s *webhookHandlers) copiedEndpoints(ctx context.Context) ([]client.Webhook
 				return nil, err
 			}
 		}
-		if tenantOf(ctx).sees(&e) {
-			st = tenantOf(ctx).state(st)
+		if access.TenantOf(ctx).Sees(&e) {
+			st = access.TenantOf(ctx).State(st)
 			shown := endpointOf(&e, &st)
 			shown.FromCopy = true
 			list = append(list, shown)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -38,7 +39,7 @@ func (s *webhookHandlers) redeliverToWebhookEndpoint(ctx context.Context, r in[c
 			return out{}, err
 		}
 	}
-	tap, action := endpoints.SubscriptionOf(r.Id), outbox.Action{By: actorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: true}
+	tap, action := endpoints.SubscriptionOf(r.Id), outbox.Action{By: access.ActorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: true}
 	dead, err := s.Failures.DeadLettersOf(ctx, r.Body.EventId)
 	if err != nil {
 		return out{}, err
@@ -61,7 +62,7 @@ func (s *webhookHandlers) redeliverToWebhookEndpoint(ctx context.Context, r in[c
 func (s *webhookHandlers) replayToWebhookEndpoint(ctx context.Context, r in[none, client.WebhookReplay]) (out, error) {
 	e, err := s.replayTarget(ctx, r.Id)
 	if err == nil {
-		err = sends(ctx, e.Consumers)
+		err = access.Sends(ctx, e.Consumers)
 	}
 	if err != nil {
 		return out{}, err
@@ -92,7 +93,7 @@ func (s *webhookHandlers) replayToWebhookEndpoint(ctx context.Context, r in[none
 			})
 		}
 	}
-	if t := tenantOf(ctx); t != nil {
+	if t := access.TenantOf(ctx); t != nil {
 		doc.Tenant = t.Name
 		return s.replayForTenant(ctx, doc, b.DryRun, selected)
 	}
@@ -106,8 +107,8 @@ func (s *webhookHandlers) replayForTenant(ctx context.Context, doc job, dryRun b
 	}
 	var targets []target
 	err := selected(func(t target) error {
-		if targets = append(targets, t); len(targets) > tenantReplay {
-			return &mesh.FieldError{Field: "from", Reason: fmt.Sprintf("and to span more than %d events: choose a shorter time", tenantReplay)}
+		if targets = append(targets, t); len(targets) > access.TenantReplay {
+			return &mesh.FieldError{Field: "from", Reason: fmt.Sprintf("and to span more than %d events: choose a shorter time", access.TenantReplay)}
 		}
 		return nil
 	})

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -36,7 +37,7 @@ func (s *webhookHandlers) endpoint(ctx context.Context, id string) (e endpoints.
 		}
 		subscription, key = endpoints.SubscriptionOf(id), endpoints.StateKey
 	}
-	if !tenantOf(ctx).sees(&e) {
+	if !access.TenantOf(ctx).Sees(&e) {
 		return endpoints.Endpoint{}, st, "", fmt.Errorf("%w: %.80s", endpoints.ErrNotFound, id)
 	}
 	if st, err = s.EndpointStates.Get(ctx, subscription, key); err != nil {
@@ -45,7 +46,7 @@ func (s *webhookHandlers) endpoint(ctx context.Context, id string) (e endpoints.
 	if configured && st == (webhook.State{}) {
 		return e, st, "", fmt.Errorf("%w: %.80q; an endpoint from a process's settings appears only after it was disabled or has failed", endpoints.ErrNotFound, id)
 	}
-	return e, tenantOf(ctx).state(st), versionOf(&e, &st), nil
+	return e, access.TenantOf(ctx).State(st), versionOf(&e, &st), nil
 }
 
 func versionOf(e *endpoints.Endpoint, st *webhook.State) string {
@@ -87,8 +88,8 @@ func (s *webhookHandlers) listWebhookEndpoints(ctx context.Context, r in[client.
 	var configured []client.WebhookEndpoint
 	for _, k := range known {
 		if id, made := endpoints.IDOf(k.Subscription); made {
-			states[id] = tenantOf(ctx).state(k.State)
-		} else if tenantOf(ctx) == nil && r.Params.Tenant == "" {
+			states[id] = access.TenantOf(ctx).State(k.State)
+		} else if access.TenantOf(ctx) == nil && r.Params.Tenant == "" {
 			configured = append(configured, configuredOf(k.Subscription, k.Endpoint, &k.State))
 		}
 	}
@@ -109,13 +110,13 @@ func (s *webhookHandlers) listWebhookEndpoints(ctx context.Context, r in[client.
 // createWebhookEndpoint answers the operation.
 func (s *webhookHandlers) createWebhookEndpoint(ctx context.Context, r in[client.CreateWebhookEndpointParams, client.WebhookEndpointInput]) (out, error) {
 	e := endpointFrom(r.Body, endpoints.Endpoint{})
-	if err := sends(ctx, e.Consumers); err != nil {
+	if err := access.Sends(ctx, e.Consumers); err != nil {
 		return out{}, err
 	}
 	if err := s.admitEndpoint(ctx, &e, new(endpoints.Endpoint)); err != nil {
 		return out{}, endpointFields(err)
 	}
-	e, err := s.Endpoints.CreateIf(ctx, e, actorOf(ctx).Name, tenantOf(ctx).hasRoom)
+	e, err := s.Endpoints.CreateIf(ctx, e, access.ActorOf(ctx).Name, access.TenantOf(ctx).HasRoom)
 	if err != nil {
 		return out{}, endpointFields(err)
 	}
@@ -144,7 +145,7 @@ func (s *webhookHandlers) getWebhookEndpoint(ctx context.Context, r in[none, non
 func (s *webhookHandlers) updateWebhookEndpoint(ctx context.Context, r in[client.UpdateWebhookEndpointParams, client.WebhookEndpointInput]) (out, error) {
 	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
 	if err == nil {
-		err = sends(ctx, old.Consumers)
+		err = access.Sends(ctx, old.Consumers)
 	}
 	if err != nil {
 		return out{}, err
@@ -157,7 +158,7 @@ func (s *webhookHandlers) updateWebhookEndpoint(ctx context.Context, r in[client
 	if err := s.admitEndpoint(ctx, &e, &old); err != nil {
 		return out{}, endpointFields(err)
 	}
-	if e, err = s.Endpoints.Update(ctx, e, actorOf(ctx).Name); err != nil {
+	if e, err = s.Endpoints.Update(ctx, e, access.ActorOf(ctx).Name); err != nil {
 		return out{}, endpointFields(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
@@ -206,8 +207,8 @@ func (s *webhookHandlers) switchEndpoint(ctx context.Context, id, ifMatch string
 		reason = body.Reason
 	}
 	var st webhook.State
-	switch by := actorOf(ctx).Name; {
-	case tenantOf(ctx) != nil:
+	switch by := access.ActorOf(ctx).Name; {
+	case access.TenantOf(ctx) != nil:
 		if st, err = s.EndpointStates.SetAsTenant(ctx, subscription, key, disable, by, reason); err == nil && st.Disabled != disable {
 			err = problem.Problemf(403, problem.CodeDenied, "an operator has disabled the endpoint: ask an operator to enable it")
 		}
@@ -217,7 +218,7 @@ func (s *webhookHandlers) switchEndpoint(ctx context.Context, id, ifMatch string
 		st, err = s.EndpointStates.Enable(ctx, subscription, key, by, reason)
 	}
 	s.Backup.Save(ctx, backup.State, subscription+"."+key)
-	st = tenantOf(ctx).state(st)
+	st = access.TenantOf(ctx).State(st)
 	return shownEndpoint(id, &e, &st), etag(versionOf(&e, &st)), err
 }
 
@@ -235,7 +236,7 @@ func (s *webhookHandlers) rotateWebhookSecret(ctx context.Context, r in[client.R
 	} else if overlap != 0 {
 		return out{}, endpointFields(&mesh.FieldError{Field: "overlapSeconds", Reason: "cannot be given with expireNow: leave out one of the two"})
 	}
-	e, err := s.Endpoints.Rotate(ctx, r.Id, r.Body.Secret, overlap, old.Revision, actorOf(ctx).Name)
+	e, err := s.Endpoints.Rotate(ctx, r.Id, r.Body.Secret, overlap, old.Revision, access.ActorOf(ctx).Name)
 	if err != nil {
 		return out{}, endpointFields(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 	"jetmesh/webhook/endpoints"
@@ -15,9 +16,9 @@ func (s *webhookHandlers) admitEndpoint(ctx context.Context, e, old *endpoints.E
 	if e.Owner && slices.Contains(e.Consumers, command.BridgeConsumer) {
 		return &mesh.FieldError{Field: "owner", Reason: "is jetmesh's own consumer for commands: name one of yours"}
 	}
-	t := tenantOf(ctx)
+	t := access.TenantOf(ctx)
 	if t != nil {
-		if err := t.limit(e, old); err != nil {
+		if err := t.Limit(e, old); err != nil {
 			return err
 		}
 	}
@@ -27,13 +28,13 @@ func (s *webhookHandlers) admitEndpoint(ctx context.Context, e, old *endpoints.E
 // visibleEndpoints returns the endpoints that the caller may see, the oldest first. They must not be modified.
 func (s *webhookHandlers) visibleEndpoints(ctx context.Context) ([]*endpoints.Endpoint, error) {
 	list, err := s.Endpoints.Current(ctx)
-	t := tenantOf(ctx)
-	return slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return !t.sees(e) }), err
+	t := access.TenantOf(ctx)
+	return slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return !t.Sees(e) }), err
 }
 
 // countEndpoints does nothing for the lookout, which lists endpoints without an actor.
 func (s *webhookHandlers) countEndpoints(ctx context.Context, list []client.WebhookEndpoint) {
-	if s.snapshots == nil || len(list) == 0 || actorOf(ctx).Name == "" {
+	if s.snapshots == nil || len(list) == 0 || access.ActorOf(ctx).Name == "" {
 		return
 	}
 	seen := s.snapshots.glance()

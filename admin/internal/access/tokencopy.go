@@ -1,4 +1,4 @@
-package admin
+package access
 
 import (
 	"cmp"
@@ -19,7 +19,7 @@ const (
 
 // A tokenCopy is a token as the copy in Postgres had it.
 type tokenCopy struct {
-	token  *storedToken
+	token  *StoredToken
 	readAt time.Time
 }
 
@@ -27,7 +27,7 @@ func (c tokenCopy) revoked() bool { return c.token != nil && !c.token.RevokedAt.
 
 // cached returns a token that this server has seen, or nil. It asks Postgres even while the watch is current: a revocation that was
 // made without NATS reaches it only with the backup's next comparison.
-func (t *tokenStore) cached(ctx context.Context, id string) *storedToken {
+func (t *TokenStore) cached(ctx context.Context, id string) *StoredToken {
 	t.mu.Lock()
 	token, copied, current := t.known[id], t.copies[id], time.Since(t.watchedAt) < tokensFresh
 	t.mu.Unlock()
@@ -50,7 +50,7 @@ func (t *tokenStore) cached(ctx context.Context, id string) *storedToken {
 }
 
 // readCopy reads a token from Postgres. If that fails, the previous result stands.
-func (t *tokenStore) readCopy(ctx context.Context, id string) tokenCopy {
+func (t *TokenStore) readCopy(ctx context.Context, id string) tokenCopy {
 	data, err := t.backup().Document(ctx, backup.Token, id)
 	if err != nil {
 		t.log.Debug().Err(err).Msg("cannot read the copy of a token")
@@ -59,7 +59,7 @@ func (t *tokenStore) readCopy(ctx context.Context, id string) tokenCopy {
 	defer t.mu.Unlock()
 	copied := t.copies[id]
 	if err == nil && !copied.revoked() {
-		copied.token = new(storedToken)
+		copied.token = new(StoredToken)
 		if json.Unmarshal(data, copied.token) != nil || copied.token.ID != id {
 			copied.token = nil
 		}
@@ -74,22 +74,22 @@ func (t *tokenStore) readCopy(ctx context.Context, id string) tokenCopy {
 }
 
 // revokeCopy revokes a token in Postgres alone, after NATS failed with natsErr. Admin servers carry the revocation over to NATS.
-func (t *tokenStore) revokeCopy(ctx context.Context, id string, natsErr error) (storedToken, error) {
+func (t *TokenStore) revokeCopy(ctx context.Context, id string, natsErr error) (StoredToken, error) {
 	if errors.As(natsErr, new(*mesh.PermissionError)) {
-		return storedToken{}, natsErr
+		return StoredToken{}, natsErr
 	}
 	copied := t.readCopy(ctx, id)
 	if copied.token == nil {
-		return storedToken{}, natsErr
+		return StoredToken{}, natsErr
 	}
 	token := *copied.token
-	token.RevokedAt = cmp.Or(token.RevokedAt, t.now().UTC().Truncate(time.Second))
+	token.RevokedAt = cmp.Or(token.RevokedAt, t.Now().UTC().Truncate(time.Second))
 	data, err := json.Marshal(token)
 	if err == nil {
 		err = t.backup().Revoke(ctx, id, data)
 	}
 	if err != nil {
-		return storedToken{}, errors.Join(natsErr, err)
+		return StoredToken{}, errors.Join(natsErr, err)
 	}
 	t.log.Warn().Err(natsErr).Str("token", id).Msg("token is revoked only in this database until NATS is back")
 	token.SecretHash = ""

@@ -1,4 +1,4 @@
-package admin
+package access
 
 import (
 	"context"
@@ -13,9 +13,9 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// A tenantScope limits a token to one customer's webhook endpoints and their deliveries. Such a token has no permissions, so an admin server of the
+// A TenantScope limits a token to one customer's webhook endpoints and their deliveries. Such a token has no permissions, so an admin server of the
 // first release refuses it everything.
-type tenantScope struct {
+type TenantScope struct {
 	Name      string   `json:"name"`      // see [endpoints.Endpoint].Tenant
 	Consumers []string `json:"consumers"` // whose events its endpoints may get; default webhook
 }
@@ -23,31 +23,31 @@ type tenantScope struct {
 var consumerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
 // CreateForTenant is create for a customer.
-func (t *tokenStore) CreateForTenant(ctx context.Context, name string, tenant tenantScope, lifetime time.Duration) (storedToken, string, error) {
+func (t *TokenStore) CreateForTenant(ctx context.Context, name string, tenant TenantScope, lifetime time.Duration) (StoredToken, string, error) {
 	if err := endpoints.CheckTenant(tenant.Name); err != nil {
-		return storedToken{}, "", err
+		return StoredToken{}, "", err
 	}
 	if len(tenant.Consumers) == 0 {
 		tenant.Consumers = []string{"webhook"}
 	}
 	for _, consumer := range tenant.Consumers {
 		if !consumerName.MatchString(consumer) || consumer == command.BridgeConsumer {
-			return storedToken{}, "", &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be a consumer of yours, not %.80q", consumer)}
+			return StoredToken{}, "", &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be a consumer of yours, not %.80q", consumer)}
 		}
 	}
-	return t.create(ctx, storedToken{Name: name, Permissions: []string{}, Tenant: &tenant}, lifetime)
+	return t.Create(ctx, StoredToken{Name: name, Permissions: []string{}, Tenant: &tenant}, lifetime)
 }
 
-// tenantOf is nil for an operator.
-func tenantOf(ctx context.Context) *tenantScope {
-	if token := actorOf(ctx).token; token != nil {
+// TenantOf is nil for an operator.
+func TenantOf(ctx context.Context) *TenantScope {
+	if token := ActorOf(ctx).Token; token != nil {
 		return token.Tenant
 	}
 	return nil
 }
 
-// sees reports whether an endpoint is the tenant's. A nil tenant sees all.
-func (t *tenantScope) sees(e *endpoints.Endpoint) bool {
+// Sees reports whether an endpoint is the tenant's. A nil tenant sees all.
+func (t *TenantScope) Sees(e *endpoints.Endpoint) bool {
 	return t == nil || e.Tenant == t.Name && !slices.ContainsFunc(e.Consumers, func(c string) bool { return !slices.Contains(t.Consumers, c) })
 }
 
@@ -56,10 +56,10 @@ const (
 	tenantEndpoints   = 20
 	tenantConcurrency = 16
 	tenantTimeout     = 30 * time.Second
-	tenantReplay      = 5000 // events of one job
+	TenantReplay      = 5000 // events of one job
 )
 
-func (t *tenantScope) limit(e, old *endpoints.Endpoint) error {
+func (t *TenantScope) Limit(e, old *endpoints.Endpoint) error {
 	wrong := func(field, format string, args ...any) error {
 		return &mesh.FieldError{Field: field, Reason: fmt.Sprintf(format, args...)}
 	}
@@ -74,7 +74,7 @@ func (t *tenantScope) limit(e, old *endpoints.Endpoint) error {
 		return wrong("tenant", "must be left out, or be %s", t.Name)
 	case e.Owner:
 		return wrong("owner", "can be set by an operator only")
-	case !t.sees(e):
+	case !t.Sees(e):
 		return wrong("consumers", "must be among %v", t.Consumers)
 	case e.Transform != old.Transform:
 		return wrong("transform", "can be set by an operator only")
@@ -86,11 +86,11 @@ func (t *tenantScope) limit(e, old *endpoints.Endpoint) error {
 	return nil
 }
 
-// hasRoom refuses a new endpoint to a tenant that has reached its limit. A nil tenant has none.
-func (t *tenantScope) hasRoom(existing []*endpoints.Endpoint) error {
+// HasRoom refuses a new endpoint to a tenant that has reached its limit. A nil tenant has none.
+func (t *TenantScope) HasRoom(existing []*endpoints.Endpoint) error {
 	own := 0
 	for _, e := range existing {
-		if t != nil && t.sees(e) {
+		if t != nil && t.Sees(e) {
 			own++
 		}
 	}
@@ -100,8 +100,8 @@ func (t *tenantScope) hasRoom(existing []*endpoints.Endpoint) error {
 	return nil
 }
 
-// state is an endpoint's state as the tenant may see it: without an operator's name and reason.
-func (t *tenantScope) state(st webhook.State) webhook.State {
+// State is an endpoint's state as the tenant may see it: without an operator's name and reason.
+func (t *TenantScope) State(st webhook.State) webhook.State {
 	if t != nil && !st.ByTenant && st.ChangedBy != "" && st.ChangedBy != webhook.ChangedBySelf {
 		st.ChangedBy, st.Reason = "operator", ""
 	}

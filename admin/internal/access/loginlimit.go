@@ -1,4 +1,4 @@
-package admin
+package access
 
 import "golang.org/x/time/rate"
 

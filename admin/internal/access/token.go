@@ -1,4 +1,4 @@
-package admin
+package access
 
 import (
 	"context"
@@ -27,8 +27,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// A storedToken grants access to the API. Only the SHA-256 of its secret is stored, which is safe because the secret has 130 random bits.
-type storedToken struct {
+// A StoredToken grants access to the API. Only the SHA-256 of its secret is stored, which is safe because the secret has 130 random bits.
+type StoredToken struct {
 	ID          string       `json:"id"`
 	Name        string       `json:"name"`
 	Permissions []string     `json:"permissions"` // as in openapi.yaml; "*" is all
@@ -36,30 +36,30 @@ type storedToken struct {
 	ExpiresAt   time.Time    `json:"expiresAt,omitzero"` // zero: never
 	RevokedAt   time.Time    `json:"revokedAt,omitzero"`
 	LastUsedAt  time.Time    `json:"lastUsedAt,omitzero"` // to the minute; zero: never
-	Tenant      *tenantScope `json:"tenant,omitempty"`    // nil: it is an operator's
+	Tenant      *TenantScope `json:"tenant,omitempty"`    // nil: it is an operator's
 	SecretHash  string       `json:"secretHash,omitempty"`
 }
 
 // May reports whether the token has a permission.
-func (t *storedToken) May(permission string) bool {
+func (t *StoredToken) May(permission string) bool {
 	return permission == spec.AnyToken || slices.Contains(t.Permissions, permission) || slices.Contains(t.Permissions, "*")
 }
 
-// valid reports whether the token is good at a time.
-func (t *storedToken) valid(now time.Time) bool {
+// Valid reports whether the token is good at a time.
+func (t *StoredToken) Valid(now time.Time) bool {
 	return t.RevokedAt.IsZero() && (t.ExpiresAt.IsZero() || now.Before(t.ExpiresAt))
 }
 
-// tokenStore stores the API's tokens in the bucket mesh-admin. [Tokens.Run] caches them and watches for changes. While NATS is
+// TokenStore stores the API's tokens in the bucket mesh-admin. [Tokens.Run] caches them and watches for changes. While NATS is
 // unreachable, a token is valid if the cache or the copy in Postgres has it, and neither says that it is revoked. Methods are safe for concurrent use.
-type tokenStore struct {
+type TokenStore struct {
 	backup func() *backup.Backup // returns nil if tokens are not copied to Postgres
 	bucket bucket.Bucket
 	log    zerolog.Logger
-	now    func() time.Time
+	Now    func() time.Time
 
 	mu     sync.Mutex
-	known  map[string]*storedToken
+	known  map[string]*StoredToken
 	loaded bool
 	used   map[string]time.Time // last uses that were noted, by id
 	uses   chan use
@@ -75,9 +75,9 @@ type use struct {
 	at time.Time
 }
 
-// newTokenStore creates the store. Without Run it knows only the tokens that it looks up.
-func newTokenStore(m *mesh.Mesh, log zerolog.Logger, copies func() *backup.Backup) *tokenStore {
-	return &tokenStore{backup: copies, bucket: bucket.NewBucket(m), log: log, now: time.Now, known: map[string]*storedToken{}, copies: map[string]tokenCopy{}, used: map[string]time.Time{}, uses: make(chan use, 64), lookups: newFailedLoginLimit(20, 50, 4)}
+// NewTokenStore creates the store. Without Run it knows only the tokens that it looks up.
+func NewTokenStore(m *mesh.Mesh, log zerolog.Logger, copies func() *backup.Backup) *TokenStore {
+	return &TokenStore{backup: copies, bucket: bucket.NewBucket(m), log: log, Now: time.Now, known: map[string]*StoredToken{}, copies: map[string]tokenCopy{}, used: map[string]time.Time{}, uses: make(chan use, 64), lookups: newFailedLoginLimit(20, 50, 4)}
 }
 
 const (
@@ -92,26 +92,26 @@ var (
 	tokenID   = regexp.MustCompile(`^[a-z0-9]{10}$`)
 )
 
-// create stores a new token and returns its text. The caller has checked the permissions.
-func (t *tokenStore) create(ctx context.Context, token storedToken, lifetime time.Duration) (storedToken, string, error) {
+// Create stores a new token and returns its text. The caller has checked the permissions.
+func (t *TokenStore) Create(ctx context.Context, token StoredToken, lifetime time.Duration) (StoredToken, string, error) {
 	name := token.Name
 	if name == "" || len(name) > 128 || strings.ToValidUTF8(name, "") != name || strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-		return storedToken{}, "", &mesh.FieldError{Field: "name", Reason: "must be 1 to 128 bytes of text in one line"}
+		return StoredToken{}, "", &mesh.FieldError{Field: "name", Reason: "must be 1 to 128 bytes of text in one line"}
 	}
 	if lifetime < 0 {
-		return storedToken{}, "", &mesh.FieldError{Field: "expires-in", Reason: "must not be negative"}
+		return StoredToken{}, "", &mesh.FieldError{Field: "expires-in", Reason: "must not be negative"}
 	}
 	secret := rand.Text()
-	token.ID, token.CreatedAt, token.SecretHash = strings.ToLower(rand.Text()[:10]), t.now().UTC().Truncate(time.Second), hashSecret(secret)
+	token.ID, token.CreatedAt, token.SecretHash = strings.ToLower(rand.Text()[:10]), t.Now().UTC().Truncate(time.Second), hashSecret(secret)
 	if lifetime > 0 {
 		token.ExpiresAt = token.CreatedAt.Add(lifetime)
 	}
 	data, err := json.Marshal(token)
 	if err != nil {
-		return storedToken{}, "", fmt.Errorf("admin: encode token: %w", err)
+		return StoredToken{}, "", fmt.Errorf("admin: encode token: %w", err)
 	}
 	if _, err := t.bucket.Put(ctx, tokenKey+token.ID, data, 0, 0); err != nil {
-		return storedToken{}, "", err
+		return StoredToken{}, "", err
 	}
 	t.backup().Save(ctx, backup.Token, token.ID)
 	token.SecretHash = ""
@@ -124,8 +124,8 @@ func hashSecret(secret string) string {
 }
 
 // List reads all tokens, oldest first, without their secrets' hashes.
-func (t *tokenStore) List(ctx context.Context) ([]storedToken, error) {
-	byID, used := map[string]*storedToken{}, map[string]time.Time{}
+func (t *TokenStore) List(ctx context.Context) ([]StoredToken, error) {
+	byID, used := map[string]*StoredToken{}, map[string]time.Time{}
 	err := t.bucket.All(ctx, tokenKey+"*", func(key string, data []byte, _ uint64) { takeToken(byID, key, data) })
 	if err != nil {
 		return nil, err
@@ -138,12 +138,12 @@ func (t *tokenStore) List(ctx context.Context) ([]storedToken, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := make([]storedToken, 0, len(byID))
+	list := make([]StoredToken, 0, len(byID))
 	for id, token := range byID {
 		token.SecretHash, token.LastUsedAt = "", used[id]
 		list = append(list, *token)
 	}
-	slices.SortFunc(list, func(a, b storedToken) int {
+	slices.SortFunc(list, func(a, b StoredToken) int {
 		if n := a.CreatedAt.Compare(b.CreatedAt); n != 0 {
 			return n
 		}
@@ -154,24 +154,24 @@ func (t *tokenStore) List(ctx context.Context) ([]storedToken, error) {
 
 // Revoke invalidates a token permanently. The token stays in the list. Its backup is revoked first, so that a restore cannot revive
 // it. An unreachable backup does not prevent the revocation. While NATS is unreachable, revoking the backup suffices.
-func (t *tokenStore) Revoke(ctx context.Context, id string) (storedToken, error) {
+func (t *TokenStore) Revoke(ctx context.Context, id string) (StoredToken, error) {
 	if !tokenID.MatchString(id) {
-		return storedToken{}, &mesh.FieldError{Field: "id", Reason: "must be 10 letters and digits, as `jetmesh token ls` shows: not the token itself"}
+		return StoredToken{}, &mesh.FieldError{Field: "id", Reason: "must be 10 letters and digits, as `jetmesh token ls` shows: not the token itself"}
 	}
 	for range 5 {
 		data, revision, found, err := t.bucket.Get(ctx, tokenKey+id)
 		if err != nil {
 			return t.revokeCopy(ctx, id, err)
 		}
-		var token storedToken
+		var token StoredToken
 		if !found || json.Unmarshal(data, &token) != nil {
-			return storedToken{}, fmt.Errorf("%w: token %s", problem.ErrNotFound, id)
+			return StoredToken{}, fmt.Errorf("%w: token %s", problem.ErrNotFound, id)
 		}
 		revoked := !token.RevokedAt.IsZero()
 		if !revoked {
-			token.RevokedAt = t.now().UTC().Truncate(time.Second)
+			token.RevokedAt = t.Now().UTC().Truncate(time.Second)
 			if data, err = json.Marshal(token); err != nil {
-				return storedToken{}, fmt.Errorf("admin: encode token: %w", err)
+				return StoredToken{}, fmt.Errorf("admin: encode token: %w", err)
 			}
 		}
 		if err := t.backup().Revoke(ctx, id, data); err != nil {
@@ -185,12 +185,12 @@ func (t *tokenStore) Revoke(ctx context.Context, id string) (storedToken, error)
 		token.SecretHash = ""
 		return token, err
 	}
-	return storedToken{}, mesh.ErrConflict
+	return StoredToken{}, mesh.ErrConflict
 }
 
-func takeToken(into map[string]*storedToken, key string, data []byte) {
+func takeToken(into map[string]*StoredToken, key string, data []byte) {
 	id := strings.TrimPrefix(key, tokenKey)
-	token := new(storedToken)
+	token := new(StoredToken)
 	if data == nil || json.Unmarshal(data, token) != nil || token.ID != id {
 		delete(into, id)
 		return
@@ -199,11 +199,11 @@ func takeToken(into map[string]*storedToken, key string, data []byte) {
 }
 
 // Run keeps the tokens in memory and notes their uses until ctx ends. Faults of NATS it waits out.
-func (t *tokenStore) Run(ctx context.Context) error {
+func (t *TokenStore) Run(ctx context.Context) error {
 	var noting sync.WaitGroup
 	noting.Go(func() { t.noteUses(ctx) })
 	defer noting.Wait()
-	var reading map[string]*storedToken // until it holds them all
+	var reading map[string]*StoredToken // until it holds them all
 	t.bucket.Follow(ctx, tokenKey+"*", func(key string, data []byte) {
 		if reading != nil {
 			takeToken(reading, key, data)
@@ -214,7 +214,7 @@ func (t *tokenStore) Run(ctx context.Context) error {
 		takeToken(t.known, key, data)
 	}, streamread.Follower{
 		Every: tokensEvery,
-		Begin: func() { reading = map[string]*storedToken{} },
+		Begin: func() { reading = map[string]*StoredToken{} },
 		Current: func(streamread.Moment) {
 			t.mu.Lock()
 			defer t.mu.Unlock()
@@ -229,30 +229,30 @@ func (t *tokenStore) Run(ctx context.Context) error {
 	return nil
 }
 
-// ready reports whether the tokens were read at least once.
-func (t *tokenStore) ready() bool {
+// Ready reports whether the tokens were read at least once.
+func (t *TokenStore) Ready() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.loaded
 }
 
-// knows reports whether the watch has delivered a token.
-func (t *tokenStore) knows(id string) bool {
+// Knows reports whether the watch has delivered a token.
+func (t *TokenStore) Knows(id string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.known[id] != nil
 }
 
 // nobody stands in for an unknown id, so that the comparison takes the same time.
-var nobody = &storedToken{SecretHash: hashSecret("")}
+var nobody = &StoredToken{SecretHash: hashSecret("")}
 
-var errNoToken = errors.New("admin: the token is unknown, expired or revoked")
+var ErrNoToken = errors.New("admin: the token is unknown, expired or revoked")
 
-// authenticate finds the token of a text. The error is errNoToken whatever is wrong with the text.
-func (t *tokenStore) authenticate(ctx context.Context, text string) (*storedToken, error) {
+// Authenticate finds the token of a text. The error is ErrNoToken whatever is wrong with the text.
+func (t *TokenStore) Authenticate(ctx context.Context, text string) (*StoredToken, error) {
 	parts := tokenText.FindStringSubmatch(text)
 	if parts == nil {
-		return nil, errNoToken
+		return nil, ErrNoToken
 	}
 	token, err := t.find(ctx, parts[1])
 	if err != nil {
@@ -263,8 +263,8 @@ func (t *tokenStore) authenticate(ctx context.Context, text string) (*storedToke
 		token = nobody
 	}
 	same := subtle.ConstantTimeCompare([]byte(hashSecret(parts[2])), []byte(token.SecretHash)) == 1
-	if !same || !known || !token.valid(t.now()) {
-		return nil, errNoToken
+	if !same || !known || !token.Valid(t.Now()) {
+		return nil, ErrNoToken
 	}
 	t.use(token.ID)
 	return token, nil
@@ -272,8 +272,8 @@ func (t *tokenStore) authenticate(ctx context.Context, text string) (*storedToke
 
 var errTokensUnread = fmt.Errorf("%w: tokens were not read from NATS yet, and the copy in Postgres cannot confirm this one", problem.ErrUnavailable)
 
-// revoked reports whether a token is known to be revoked.
-func (t *tokenStore) revoked(id string) bool {
+// Revoked reports whether a token is known to be revoked.
+func (t *TokenStore) Revoked(id string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	token := t.known[id]
@@ -281,8 +281,8 @@ func (t *tokenStore) revoked(id string) bool {
 }
 
 // find looks in memory, then in the bucket: the token may have been created a moment ago. Without NATS it asks Postgres.
-func (t *tokenStore) find(ctx context.Context, id string) (*storedToken, error) {
-	loaded := t.ready()
+func (t *TokenStore) find(ctx context.Context, id string) (*StoredToken, error) {
+	loaded := t.Ready()
 	token := t.cached(ctx, id)
 	if token != nil {
 		return token, nil
@@ -312,7 +312,7 @@ func (t *tokenStore) find(ctx context.Context, id string) (*storedToken, error) 
 	case !found:
 		return nil, nil
 	}
-	token = new(storedToken)
+	token = new(StoredToken)
 	if json.Unmarshal(data, token) != nil || token.ID != id {
 		return nil, nil
 	}
@@ -320,8 +320,8 @@ func (t *tokenStore) find(ctx context.Context, id string) (*storedToken, error) 
 }
 
 // use notes that a token was used, at most once a minute; when NATS is slow, not at all.
-func (t *tokenStore) use(id string) {
-	now := t.now()
+func (t *TokenStore) use(id string) {
+	now := t.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now.Sub(t.used[id]) < usedEvery {
@@ -334,7 +334,7 @@ func (t *tokenStore) use(id string) {
 	}
 }
 
-func (t *tokenStore) noteUses(ctx context.Context) {
+func (t *TokenStore) noteUses(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
