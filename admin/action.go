@@ -7,6 +7,7 @@ import (
 
 	"github.com/gofiber/fiber/v2"
 
+	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/problem"
@@ -21,7 +22,7 @@ func (x *exchange) act(ctx context.Context) error {
 		earlier, name, at, err := x.begin(ctx, key)
 		if err != nil {
 			p := problem.ProblemOf(err)
-			if x.note(ctx, outcomeRefused, p.Status, p.Code, "", "") != nil {
+			if x.note(ctx, audit.OutcomeRefused, p.Status, p.Code, "", "") != nil {
 				p.Header(headerAudit, "missing")
 			}
 			return x.answer(p)
@@ -31,21 +32,21 @@ func (x *exchange) act(ctx context.Context) error {
 		}
 		mark, revision = name, at
 	}
-	if err := x.note(ctx, outcomeBegun, 0, "", "", ""); err != nil {
+	if err := x.note(ctx, audit.OutcomeBegun, 0, "", "", ""); err != nil {
 		x.s.metrics.auditFailures.Inc()
-		p := problem.Problemf(503, problem.CodeUnavailable, problem.Plain(errAuditAway)).Header(headerAudit, "missing").Header(fiber.HeaderRetryAfter, "1")
+		p := problem.Problemf(503, problem.CodeUnavailable, problem.Plain(audit.ErrAuditAway)).Header(headerAudit, "missing").Header(fiber.HeaderRetryAfter, "1")
 		p.Cause = err
 		x.finish(ctx, mark, revision, p.Status, p.Code)
 		return x.answer(p)
 	}
 	status, code, target, event := 500, problem.CodeInternal, "", "" // unless it gets further
 	defer func() {
-		outcome := outcomeOK
+		outcome := audit.OutcomeOK
 		switch {
 		case status >= 500:
-			outcome = outcomeFailed
+			outcome = audit.OutcomeFailed
 		case status >= 400:
-			outcome = outcomeRefused
+			outcome = audit.OutcomeRefused
 		}
 		if err := x.note(ctx, outcome, status, code, target, event); err != nil {
 			x.s.metrics.auditFailures.Inc()
@@ -127,9 +128,9 @@ func (x *exchange) repeat(ctx context.Context, a *idempotency.Answer) error {
 	if err := x.c.Send(validUTF8(a.Body)); err != nil {
 		return err
 	}
-	outcome := outcomeOK
+	outcome := audit.OutcomeOK
 	if a.Status >= 400 {
-		outcome = outcomeRefused
+		outcome = audit.OutcomeRefused
 	}
 	_, _, target, event := x.outcome()
 	if x.note(ctx, outcome, a.Status, "repeated", target, event) != nil {

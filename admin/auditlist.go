@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/audit"
 )
 
 // listAudit answers the operation.
@@ -16,7 +17,7 @@ func (s *opsHandlers) listAudit(ctx context.Context, r in[client.ListAuditParams
 		limit = 50
 	}
 	p := r.Params
-	items, next, err := s.Audit.list(ctx, auditQuery{Actor: p.Actor, Target: p.Target, Outcome: string(p.Outcome), From: p.From, To: p.To}, limit, p.Cursor)
+	items, next, err := s.Audit.List(ctx, audit.AuditQuery{Actor: p.Actor, Target: p.Target, Outcome: string(p.Outcome), From: p.From, To: p.To}, limit, p.Cursor)
 	if err != nil {
 		return out{}, err
 	}

@@ -5,16 +5,17 @@ import (
 	"time"
 
 	"jetmesh/admin/api"
+	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 )
 
 // Audit is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A
 // second entry records the outcome. Entries hold no payload and no secret. Methods are safe for concurrent use.
-type Audit struct{ log *auditLog }
+type Audit struct{ log *audit.AuditLog }
 
 // NewAudit returns the audit log of a mesh.
-func NewAudit(m *mesh.Mesh) *Audit { return &Audit{newAuditLog(m)} }
+func NewAudit(m *mesh.Mesh) *Audit { return &Audit{audit.NewAuditLog(m)} }
 
 // An AuditFilter selects audit entries. An entry must match every field that is set.
 type AuditFilter struct {
@@ -27,7 +28,7 @@ type AuditFilter struct {
 //
 // Deprecated: ask the API with package client.
 func (a *Audit) List(ctx context.Context, f AuditFilter, limit int, cursor string) (page []api.AuditEntry, next string, err error) {
-	found, next, err := a.log.list(ctx, auditQuery(f), limit, cursor)
+	found, next, err := a.log.List(ctx, audit.AuditQuery(f), limit, cursor)
 	if err == nil && found != nil {
 		err = render.Convert(found, &page)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/charts"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/obs/logging"
@@ -133,11 +134,11 @@ func (c *chartRecorder) newMarks(ctx context.Context) (marks []charts.Mark, next
 	}
 	state := stream.CachedInfo().State
 	next = state.LastSeq + 1
-	from := max(c.nextEntry, state.FirstSeq, next-min(next, auditMost), 1)
+	from := max(c.nextEntry, state.FirstSeq, next-min(next, audit.AuditMost), 1)
 	if from >= next {
 		return nil, next, nil
 	}
-	err = c.s.Audit.read(ctx, from, next, func(e client.AuditEntry) {
+	err = c.s.Audit.Read(ctx, from, next, func(e client.AuditEntry) {
 		if mark, ok := markOf(&e); ok && time.Since(e.At) < charts.Retention {
 			marks = append(marks, mark)
 		}
@@ -146,7 +147,7 @@ func (c *chartRecorder) newMarks(ctx context.Context) (marks []charts.Mark, next
 }
 
 func markOf(e *client.AuditEntry) (charts.Mark, bool) {
-	if e.Outcome != outcomeOK || e.Code != "" || e.DryRun {
+	if e.Outcome != audit.OutcomeOK || e.Code != "" || e.DryRun {
 		return charts.Mark{}, false
 	}
 	switch e.Action {

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/outbox"
 )
@@ -70,8 +71,8 @@ func (x *exchange) lastAction(ctx context.Context, id string) *client.AuditEntry
 	if !allowed {
 		return nil
 	}
-	entries, _, err := s.Audit.about(ctx, s.Now().Add(-conflictWindow), func(e *client.AuditEntry) bool {
-		return e.Outcome == outcomeOK && e.Code == "" && !harmless[e.Action] && (e.Target == id || job != "" && e.Target == job && !strings.HasSuffix(e.Action, "Job"))
+	entries, _, err := s.Audit.About(ctx, s.Now().Add(-conflictWindow), func(e *client.AuditEntry) bool {
+		return e.Outcome == audit.OutcomeOK && e.Code == "" && !harmless[e.Action] && (e.Target == id || job != "" && e.Target == job && !strings.HasSuffix(e.Action, "Job"))
 	})
 	if err != nil || len(entries) == 0 {
 		return nil

@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/notify"
 	"jetmesh/mesh"
@@ -30,7 +31,7 @@ type deps struct {
 	CommandView *command.View
 	Jobs        *jobRunner
 	Notifier    *notify.Notifier
-	Audit       *auditLog
+	Audit       *audit.AuditLog
 	Tokens      *access.TokenStore
 	Backup      *backup.Backup // copies tokens, rules and webhook endpoints to Postgres; may be nil
 	Now         func() time.Time

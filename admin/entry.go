@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/audit"
 	"jetmesh/mesh"
 )
 
@@ -19,10 +20,10 @@ func (x *exchange) note(ctx context.Context, outcome string, status int, code, t
 	if e.EventId = event; e.Target == "" {
 		e.Target = target
 	}
-	if name := targetName(x.c.Response().Body()); outcome == outcomeOK && e.Target != "" && name != e.Target {
+	if name := audit.TargetName(x.c.Response().Body()); outcome == audit.OutcomeOK && e.Target != "" && name != e.Target {
 		e.TargetName = name
 	}
-	return x.s.deps.Audit.write(ctx, e)
+	return x.s.deps.Audit.Write(ctx, e)
 }
 
 // entry builds the request's audit entry.

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/pg/readcommitted"
@@ -128,20 +129,20 @@ func (e eraseRequest) Erase(ctx context.Context, aggregateType, aggregateID stri
 	case len(x.unfinished) > 0 && !e.SkipUnfinished:
 		return report, errUnfinished
 	}
-	audit, entry := newAuditLog(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
-		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: outcomeBegun, Outbox: own.Name}
-	if err := audit.write(ctx, entry); err != nil {
+	log, entry := audit.NewAuditLog(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
+		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: audit.OutcomeBegun, Outbox: own.Name}
+	if err := log.Write(ctx, entry); err != nil {
 		return eraseReport{}, fmt.Errorf("admin: nothing was erased: %w", err)
 	}
-	entry.Outcome = outcomeOK
+	entry.Outcome = audit.OutcomeOK
 	// Places that are searched by id are erased first. Once a scheduled event or a message is deleted, a second run no longer knows its id.
 	if err = erasePlaces(report.Places, steps, len(byAggregate)); err == nil {
 		err = x.eraseDerived(ctx)
 	}
 	if err != nil {
-		entry.Outcome = outcomeFailed
+		entry.Outcome = audit.OutcomeFailed
 	}
-	return report, cmp.Or(err, audit.write(ctx, entry))
+	return report, cmp.Or(err, log.Write(ctx, entry))
 }
 
 // erasePlaces stops at the first error: a message whose row is not settled would be published again.

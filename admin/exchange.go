@@ -13,6 +13,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/problem"
@@ -88,10 +89,10 @@ func (x *exchange) run(ctx context.Context) error {
 		if x.op.Method == fiber.MethodGet {
 			return x.answer(p)
 		}
-		e := x.entry(outcomeRefused, p.Status, p.Code)
-		note := x.s.deps.Audit.write
+		e := x.entry(audit.OutcomeRefused, p.Status, p.Code)
+		note := x.s.deps.Audit.Write
 		if !x.known {
-			note = x.s.refusals.note
+			note = x.s.refusals.Note
 		}
 		if err := note(ctx, e); err != nil {
 			p.Header(headerAudit, "missing")
@@ -102,7 +103,7 @@ func (x *exchange) run(ctx context.Context) error {
 	if x.op.Method == fiber.MethodGet {
 		return x.perform(ctx)
 	}
-	if isSession(x.op.ID) {
+	if audit.IsSession(x.op.ID) {
 		return x.session(ctx)
 	}
 	return x.act(ctx)

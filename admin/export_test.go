@@ -32,11 +32,11 @@ func (a *Admin) BeginRepeat(ctx context.Context, tokenID, key, fingerprint strin
 
 // WriteAudit writes an entry.
 func (a *Audit) WriteAudit(ctx context.Context, e client.AuditEntry) error {
-	return a.log.write(ctx, e)
+	return a.log.Write(ctx, e)
 }
 
 // At lets the log believe that it is later.
-func (a *Audit) At(now func() time.Time) { a.log.now = now }
+func (a *Audit) At(now func() time.Time) { a.log.Now = now }
 
 // At lets the tokens believe that it is later.
 func (t *Tokens) At(now func() time.Time) { t.store.Now = now }
@@ -45,12 +45,12 @@ func (t *Tokens) At(now func() time.Time) { t.store.Now = now }
 func Fingerprint(parts ...string) string { return bucket.Digest(parts...) }
 
 // SummarizeRefusals tells of the callers that are not known, as is done each minute.
-func (a *Admin) SummarizeRefusals(ctx context.Context) { a.server.refusals.summarize(ctx) }
+func (a *Admin) SummarizeRefusals(ctx context.Context) { a.server.refusals.Summarize(ctx) }
 
 // NoteRefusal notes a refusal of somebody who is not known, and returns how many addresses are remembered.
 func (a *Admin) NoteRefusal(ctx context.Context, e client.AuditEntry) (addresses int, err error) {
-	err = a.server.refusals.note(ctx, e)
-	return a.server.refusals.addresses(), err
+	err = a.server.refusals.Note(ctx, e)
+	return a.server.refusals.Addresses(), err
 }
 
 // LookAtEndpoints does now what an admin server does every 15 seconds.

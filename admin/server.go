@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"jetmesh/admin/console"
+	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
@@ -46,8 +47,8 @@ type apiServer struct {
 	operations map[string]route // by operation id
 	repeats    idempotency.Repeats
 	metrics    *metrics
-	logins     *logins
-	refusals   *refusals // of unauthenticated callers
+	logins     *audit.Logins
+	refusals   *audit.Refusals // of unauthenticated callers
 	hider      redact.TextHider
 
 	working chan struct{} // one slot per request in progress
@@ -60,7 +61,7 @@ func newServer(cfg serverConfig) (*apiServer, error) {
 	d := cfg.Deps
 	s := &apiServer{
 		cfg: cfg, deps: d, log: cfg.Logger, operations: cfg.Handlers.operations(), repeats: idempotency.NewRepeats(d.Mesh),
-		logins: newLogins(d.Audit, d.Backup, cfg.Logger), refusals: newRefusals(d.Audit), hider: redact.NewTextHider(d.console.HiddenFields),
+		logins: audit.NewLogins(d.Audit, d.Backup, cfg.Logger), refusals: audit.NewRefusals(d.Audit), hider: redact.NewTextHider(d.console.HiddenFields),
 		working: make(chan struct{}, cfg.MaxInFlight), bodies: semaphore.NewWeighted(bodyBudget),
 	}
 	for _, op := range cfg.Spec.Operations {
@@ -80,7 +81,7 @@ func (s *apiServer) Collector() prometheus.Collector { return s.metrics }
 
 // loops returns the background work that the server depends on. Each function runs until its context ends.
 func (s *apiServer) loops() []func(context.Context) error {
-	return []func(context.Context) error{s.refusals.run, s.logins.run}
+	return []func(context.Context) error{s.refusals.Run, s.logins.Run}
 }
 
 // Serve answers on a listener until ctx ends, then lets requests in progress finish within their timeout. It closes the listener. It

@@ -8,6 +8,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/audit"
 )
 
 // sessionCookie holds the token of a browser's user, where scripts cannot read it.
@@ -52,7 +53,7 @@ func (x *exchange) session(ctx context.Context) error {
 	if err := x.perform(ctx); err != nil {
 		return err
 	}
-	if state := x.s.logins.record(ctx, x.entry(outcomeOK, x.c.Response().StatusCode(), "")); state != "" {
+	if state := x.s.logins.Record(ctx, x.entry(audit.OutcomeOK, x.c.Response().StatusCode(), "")); state != "" {
 		x.c.Set(headerAudit, state)
 	}
 	return nil

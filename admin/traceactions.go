@@ -6,18 +6,19 @@ import (
 	"slices"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/audit"
 )
 
 // actions adds the audit entries about the records found, and about the jobs that changed them.
 func (t *tracer) actions(ctx context.Context) error {
-	entries, whole, err := t.s.Audit.about(ctx, t.since, func(e *client.AuditEntry) bool {
-		return e.Outcome != outcomeRefused && (t.subjects[e.Target] != "" || t.subjects[e.EventId] != "" || t.jobs[e.Target])
+	entries, whole, err := t.s.Audit.About(ctx, t.since, func(e *client.AuditEntry) bool {
+		return e.Outcome != audit.OutcomeRefused && (t.subjects[e.Target] != "" || t.subjects[e.EventId] != "" || t.jobs[e.Target])
 	})
 	if fatal := t.lacks(err, "the audit log"); fatal != nil || err != nil {
 		return fatal
 	}
 	if !whole {
-		t.lack(fmt.Sprintf("operator actions before the latest %d entries of the audit log", auditScan))
+		t.lack(fmt.Sprintf("operator actions before the latest %d entries of the audit log", audit.AuditScan))
 	}
 	slices.Reverse(entries)
 	items := make([]tracedItem, len(entries))

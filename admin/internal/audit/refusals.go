@@ -1,4 +1,4 @@
-package admin
+package audit
 
 import (
 	"context"
@@ -10,11 +10,11 @@ import (
 	"jetmesh/admin/client"
 )
 
-// refusals keeps unauthenticated callers from filling the audit log. It logs the first refusal of an address at once, and the number
+// Refusals keeps unauthenticated callers from filling the audit log. It logs the first refusal of an address at once, and the number
 // of those that follow in one entry a minute. When many addresses go on for long there is one entry a minute for all: a year of that
 // takes half of the log.
-type refusals struct {
-	audit *auditLog
+type Refusals struct {
+	audit *AuditLog
 	pace  *rate.Limiter // of entries
 
 	mu sync.Mutex
@@ -32,12 +32,12 @@ const (
 	refusalsMost  = 1000 // addresses that are known
 )
 
-func newRefusals(audit *auditLog) *refusals {
-	return &refusals{audit: audit, pace: rate.NewLimiter(rate.Every(refusalsEvery), refusalsBurst), by: map[string]*unknownCaller{}}
+func NewRefusals(audit *AuditLog) *Refusals {
+	return &Refusals{audit: audit, pace: rate.NewLimiter(rate.Every(refusalsEvery), refusalsBurst), by: map[string]*unknownCaller{}}
 }
 
-// note counts a refusal, and writes the entry if it is the first of its address.
-func (r *refusals) note(ctx context.Context, e client.AuditEntry) error {
+// Note counts a refusal, and writes the entry if it is the first of its address.
+func (r *Refusals) Note(ctx context.Context, e client.AuditEntry) error {
 	r.mu.Lock()
 	of := r.by[e.Remote]
 	if of == nil && len(r.by) >= refusalsMost {
@@ -59,7 +59,7 @@ func (r *refusals) note(ctx context.Context, e client.AuditEntry) error {
 }
 
 // tell writes an entry for an address's refusals that are not logged yet.
-func (r *refusals) tell(ctx context.Context, of *unknownCaller) error {
+func (r *Refusals) tell(ctx context.Context, of *unknownCaller) error {
 	r.mu.Lock()
 	e, n := of.latest, of.untold
 	of.untold = 0
@@ -67,7 +67,7 @@ func (r *refusals) tell(ctx context.Context, of *unknownCaller) error {
 	if n > 1 {
 		e.Count = n
 	}
-	err := r.audit.write(ctx, e)
+	err := r.audit.Write(ctx, e)
 	if err != nil {
 		r.mu.Lock()
 		of.untold += n
@@ -76,30 +76,30 @@ func (r *refusals) tell(ctx context.Context, of *unknownCaller) error {
 	return err
 }
 
-// run tells every minute until ctx ends, and then once more.
-func (r *refusals) run(ctx context.Context) error {
+// Run tells every minute until ctx ends, and then once more.
+func (r *Refusals) Run(ctx context.Context) error {
 	tick := time.NewTicker(refusalsEvery)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			r.summarize(ctx)
+			r.Summarize(ctx)
 			return nil
 		case <-tick.C:
-			r.summarize(ctx)
+			r.Summarize(ctx)
 		}
 	}
 }
 
-// summarize logs the addresses with new refusals, in any order, and forgets the others.
-func (r *refusals) summarize(ctx context.Context) {
+// Summarize logs the addresses with new refusals, in any order, and forgets the others.
+func (r *Refusals) Summarize(ctx context.Context) {
 	var waiting []*unknownCaller
 	r.mu.Lock()
 	for remote, of := range r.by {
 		switch {
 		case of.untold > 0:
 			waiting = append(waiting, of)
-		case r.audit.now().Sub(of.latest.At) > refusalsEvery:
+		case r.audit.Now().Sub(of.latest.At) > refusalsEvery:
 			delete(r.by, remote)
 		}
 	}
@@ -114,8 +114,8 @@ func (r *refusals) summarize(ctx context.Context) {
 	}
 }
 
-// addresses returns how many addresses are being counted.
-func (r *refusals) addresses() int {
+// Addresses returns how many addresses are being counted.
+func (r *Refusals) Addresses() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.by)

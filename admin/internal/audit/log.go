@@ -1,4 +1,4 @@
-package admin
+package audit
 
 import (
 	"context"
@@ -22,21 +22,21 @@ import (
 	"jetmesh/mesh"
 )
 
-// auditLog is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A second entry
+// AuditLog is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A second entry
 // records the outcome. Entries hold no payload and no secret. Methods are safe for concurrent use.
-type auditLog struct {
+type AuditLog struct {
 	m   *mesh.Mesh
-	now func() time.Time
+	Now func() time.Time
 }
 
-// newAuditLog makes the log on a mesh.
-func newAuditLog(m *mesh.Mesh) *auditLog { return &auditLog{m: m, now: time.Now} }
+// NewAuditLog makes the log on a mesh.
+func NewAuditLog(m *mesh.Mesh) *AuditLog { return &AuditLog{m: m, Now: time.Now} }
 
 const (
-	outcomeOK      = "ok"
-	outcomeRefused = "refused"
-	outcomeFailed  = "failed"
-	outcomeBegun   = "begun" // never shown as such
+	OutcomeOK      = "ok"
+	OutcomeRefused = "refused"
+	OutcomeFailed  = "failed"
+	OutcomeBegun   = "begun" // never shown as such
 
 	// unfinishedAfter is when an action of which only the beginning is known counts as one whose process ended in it.
 	unfinishedAfter = time.Minute
@@ -54,9 +54,9 @@ func actorToken(name string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-func (a *auditLog) write(ctx context.Context, e client.AuditEntry) error { return a.publish(ctx, e) }
+func (a *AuditLog) Write(ctx context.Context, e client.AuditEntry) error { return a.publish(ctx, e) }
 
-func (a *auditLog) publish(ctx context.Context, e client.AuditEntry, opts ...jetstream.PublishOpt) error {
+func (a *AuditLog) publish(ctx context.Context, e client.AuditEntry, opts ...jetstream.PublishOpt) error {
 	e.Target, e.Reason, e.Remote = clip.Text(e.Target, 256), clip.Text(e.Reason, 1024), clip.Text(e.Remote, 64)
 	data, err := json.Marshal(e)
 	if err != nil {
@@ -72,23 +72,23 @@ func (a *auditLog) publish(ctx context.Context, e client.AuditEntry, opts ...jet
 	return nil
 }
 
-// An auditQuery selects entries; fields that are set must all match.
-type auditQuery struct {
+// An AuditQuery selects entries; fields that are set must all match.
+type AuditQuery struct {
 	Actor, Target, Outcome string
 	From, To               time.Time // inclusive, exclusive
 }
 
 const (
 	auditWindow   = 256    // entries read at once, at first,
-	auditMost     = 16_384 // and at last
-	auditScan     = 50_000 // sequences looked at for one page: then it is short, and goes on with its cursor
+	AuditMost     = 16_384 // and at last
+	AuditScan     = 50_000 // sequences looked at for one page: then it is short, and goes on with its cursor
 	auditOverlap  = 512    // entries above a page in which the end of an action is looked for
 	auditReadTime = 5 * time.Second
 )
 
-// list reads a page of entries, newest first. limit is 1 to 200. A page may hold less than limit, even nothing, while there
+// List reads a page of entries, newest first. limit is 1 to 200. A page may hold less than limit, even nothing, while there
 // is a next cursor: it looked at many entries that do not match.
-func (a *auditLog) list(ctx context.Context, f auditQuery, limit int, cursor string) (page []client.AuditEntry, next string, err error) {
+func (a *AuditLog) List(ctx context.Context, f AuditQuery, limit int, cursor string) (page []client.AuditEntry, next string, err error) {
 	s, err := a.m.JetStream().Stream(ctx, a.m.Names.AuditStream())
 	if err != nil {
 		return nil, "", fmt.Errorf("admin: open the audit log: %w", err)
@@ -106,17 +106,17 @@ func (a *auditLog) list(ctx context.Context, f auditQuery, limit int, cursor str
 	}
 	ended := map[string]bool{} // request ids of actions whose end was seen
 	if before <= state.LastSeq {
-		if err := a.read(ctx, before, min(before+auditOverlap, state.LastSeq+1), func(e client.AuditEntry) {
-			ended[e.RequestId] = ended[e.RequestId] || e.Outcome != outcomeBegun
+		if err := a.Read(ctx, before, min(before+auditOverlap, state.LastSeq+1), func(e client.AuditEntry) {
+			ended[e.RequestId] = ended[e.RequestId] || e.Outcome != OutcomeBegun
 		}); err != nil {
 			return nil, "", err
 		}
 	}
 	scanned := uint64(0)
-	for window := uint64(auditWindow); before > state.FirstSeq && scanned < auditScan; window = min(4*window, auditMost) {
+	for window := uint64(auditWindow); before > state.FirstSeq && scanned < AuditScan; window = min(4*window, AuditMost) {
 		from := max(state.FirstSeq, before-min(window, before))
 		var found []client.AuditEntry
-		if err := a.read(ctx, from, before, func(e client.AuditEntry) { found = append(found, e) }); err != nil {
+		if err := a.Read(ctx, from, before, func(e client.AuditEntry) { found = append(found, e) }); err != nil {
 			return nil, "", err
 		}
 		slices.Reverse(found)
@@ -137,9 +137,9 @@ func (a *auditLog) list(ctx context.Context, f auditQuery, limit int, cursor str
 	return page, next, nil
 }
 
-// about reads the entries since a moment that match, the newest first, with the time at which their actions began. It looks at the latest
-// auditScan entries, and reports whether that was all.
-func (a *auditLog) about(ctx context.Context, since time.Time, matches func(*client.AuditEntry) bool) (list []client.AuditEntry, whole bool, err error) {
+// About reads the entries since a moment that match, the newest first, with the time at which their actions began. It looks at the latest
+// AuditScan entries, and reports whether that was all.
+func (a *AuditLog) About(ctx context.Context, since time.Time, matches func(*client.AuditEntry) bool) (list []client.AuditEntry, whole bool, err error) {
 	s, err := a.m.JetStream().Stream(ctx, a.m.Names.AuditStream())
 	if err != nil {
 		return nil, false, fmt.Errorf("admin: open the audit log: %w", err)
@@ -148,17 +148,17 @@ func (a *auditLog) about(ctx context.Context, since time.Time, matches func(*cli
 	ended, places := map[string]bool{}, map[string]int{} // by request id
 	since = since.Add(-unfinishedAfter)                  // clocks differ
 	before, scanned := state.LastSeq+1, uint64(0)
-	for window := uint64(auditWindow); before > state.FirstSeq && scanned < auditScan; window = min(4*window, auditMost) {
+	for window := uint64(auditWindow); before > state.FirstSeq && scanned < AuditScan; window = min(4*window, AuditMost) {
 		from := max(state.FirstSeq, before-min(window, before))
 		var found []client.AuditEntry
-		if err := a.read(ctx, from, before, func(e client.AuditEntry) { found = append(found, e) }); err != nil {
+		if err := a.Read(ctx, from, before, func(e client.AuditEntry) { found = append(found, e) }); err != nil {
 			return nil, false, err
 		}
 		for _, e := range slices.Backward(found) {
 			if e.At.Before(since) && !e.Late {
 				return list, true, nil
 			}
-			if at, known := places[e.RequestId]; known && e.Outcome == outcomeBegun {
+			if at, known := places[e.RequestId]; known && e.Outcome == OutcomeBegun {
 				list[at].At = e.At
 			}
 			if e, ok := a.shown(e, ended); ok && matches(&e) {
@@ -173,26 +173,26 @@ func (a *auditLog) about(ctx context.Context, since time.Time, matches func(*cli
 }
 
 // shown picks the entry that a list shows for an action: its outcome, or its start if it never ended.
-func (a *auditLog) shown(e client.AuditEntry, ended map[string]bool) (client.AuditEntry, bool) {
-	if e.Outcome != outcomeBegun {
-		repeated := ended[e.RequestId] && isSession(e.Action) // NATS stored it, but its answer was lost
+func (a *AuditLog) shown(e client.AuditEntry, ended map[string]bool) (client.AuditEntry, bool) {
+	if e.Outcome != OutcomeBegun {
+		repeated := ended[e.RequestId] && IsSession(e.Action) // NATS stored it, but its answer was lost
 		ended[e.RequestId] = true
 		return e, !repeated
 	}
-	if ended[e.RequestId] || a.now().Sub(e.At) < unfinishedAfter {
+	if ended[e.RequestId] || a.Now().Sub(e.At) < unfinishedAfter {
 		return e, false
 	}
-	e.Outcome, e.Code = outcomeFailed, codeUnfinished
+	e.Outcome, e.Code = OutcomeFailed, codeUnfinished
 	return e, true
 }
 
-func (f auditQuery) matches(e client.AuditEntry) bool {
+func (f AuditQuery) matches(e client.AuditEntry) bool {
 	return (f.Actor == "" || f.Actor == e.Actor) && (f.Target == "" || f.Target == e.Target) && (f.Outcome == "" || f.Outcome == string(e.Outcome)) &&
 		!e.At.Before(f.From) && (f.To.IsZero() || e.At.Before(f.To))
 }
 
-// read calls fn with the entries from one sequence up to another, in order.
-func (a *auditLog) read(ctx context.Context, from, before uint64, fn func(client.AuditEntry)) error {
+// Read calls fn with the entries from one sequence up to another, in order.
+func (a *AuditLog) Read(ctx context.Context, from, before uint64, fn func(client.AuditEntry)) error {
 	ctx, cancel := context.WithTimeout(ctx, auditReadTime)
 	defer cancel()
 	entries := streamread.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*")}
@@ -215,18 +215,18 @@ type auditCursor struct {
 	Filter  []byte `json:"f"`
 }
 
-func (f auditQuery) hash() []byte {
+func (f AuditQuery) hash() []byte {
 	// The times are left out: "the last hour" moves between two pages, and a cursor is a valid place in any period.
 	sum := sha256.Sum256([]byte(strings.Join([]string{f.Actor, f.Target, f.Outcome}, "\x00")))
 	return sum[:8]
 }
 
-func (f auditQuery) cursor(before uint64) string {
+func (f AuditQuery) cursor(before uint64) string {
 	data, _ := json.Marshal(auditCursor{1, before, f.hash()})
 	return base64.RawURLEncoding.EncodeToString(data)
 }
 
-func (f auditQuery) parseCursor(text string) (uint64, error) {
+func (f AuditQuery) parseCursor(text string) (uint64, error) {
 	var c auditCursor
 	data, err := base64.RawURLEncoding.DecodeString(text)
 	if err == nil {
@@ -241,4 +241,4 @@ func (f auditQuery) parseCursor(text string) (uint64, error) {
 	return c.Before, nil
 }
 
-var errAuditAway = errors.New("admin: the audit log cannot be written, so the action is refused: NATS is unreachable or slow, or the stream is missing")
+var ErrAuditAway = errors.New("admin: the audit log cannot be written, so the action is refused: NATS is unreachable or slow, or the stream is missing")

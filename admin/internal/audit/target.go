@@ -1,4 +1,4 @@
-package admin
+package audit
 
 import (
 	"cmp"
@@ -20,8 +20,8 @@ type namedRecord struct {
 	Record, Endpoint                                         json.RawMessage
 }
 
-// targetName describes the record in an action's response. It is stored with the entry, which outlives the record.
-func targetName(response []byte) string {
+// TargetName describes the record in an action's response. It is stored with the entry, which outlives the record.
+func TargetName(response []byte) string {
 	var r namedRecord
 	if json.Unmarshal(response, &r) != nil {
 		return ""
@@ -40,9 +40,9 @@ func targetName(response []byte) string {
 	case kind != "":
 		name = kind
 	case r.Record != nil:
-		return targetName(r.Record)
+		return TargetName(r.Record)
 	case r.Endpoint != nil:
-		return targetName(r.Endpoint)
+		return TargetName(r.Endpoint)
 	}
 	return clip.Text(name, 256)
 }

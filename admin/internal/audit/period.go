@@ -1,4 +1,4 @@
-package admin
+package audit
 
 import (
 	"context"
@@ -18,7 +18,7 @@ const (
 )
 
 // narrow returns the sequences, from first up to before, that may hold entries of the filter's period.
-func (a *auditLog) narrow(ctx context.Context, f auditQuery, state jetstream.StreamState, end uint64) (first, before uint64, err error) {
+func (a *AuditLog) narrow(ctx context.Context, f AuditQuery, state jetstream.StreamState, end uint64) (first, before uint64, err error) {
 	if !f.To.IsZero() && !f.From.Before(f.To) {
 		return 0, 0, &mesh.FieldError{Field: "from", Reason: "must be earlier than to"}
 	}
@@ -36,7 +36,7 @@ func (a *auditLog) narrow(ctx context.Context, f auditQuery, state jetstream.Str
 }
 
 // bisect narrows a range of sequences to a small one around the first entry that was stored at or after a time.
-func (a *auditLog) bisect(ctx context.Context, at time.Time, low, high uint64) (uint64, uint64, error) {
+func (a *AuditLog) bisect(ctx context.Context, at time.Time, low, high uint64) (uint64, uint64, error) {
 	entries := streamread.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*"), HeadersOnly: true}
 	for low+auditWindow < high {
 		middle := low + (high-low)/2

@@ -1,4 +1,4 @@
-package admin
+package audit
 
 import (
 	"context"
@@ -20,14 +20,14 @@ const (
 	maxMemoryLogins = 1000
 )
 
-// isSession reports whether an operation only sets or removes the cookie. It changes nothing else, so it works without the audit log.
-func isSession(operation string) bool {
+// IsSession reports whether an operation only sets or removes the cookie. It changes nothing else, so it works without the audit log.
+func IsSession(operation string) bool {
 	return operation == "createSession" || operation == "deleteSession"
 }
 
-// logins writes the audit entries of sessions. An entry that NATS does not take waits in Postgres, or else in memory.
-type logins struct {
-	audit  *auditLog
+// Logins writes the audit entries of sessions. An entry that NATS does not take waits in Postgres, or else in memory.
+type Logins struct {
+	audit  *AuditLog
 	backup *backup.Backup
 	log    zerolog.Logger
 
@@ -36,12 +36,12 @@ type logins struct {
 	nextLook time.Time // into Postgres
 }
 
-func newLogins(audit *auditLog, copies *backup.Backup, log zerolog.Logger) *logins {
-	return &logins{audit: audit, backup: copies, log: log}
+func NewLogins(audit *AuditLog, copies *backup.Backup, log zerolog.Logger) *Logins {
+	return &Logins{audit: audit, backup: copies, log: log}
 }
 
-// record returns the value of the header Jetmesh-Audit, "" if the entry is stored.
-func (l *logins) record(ctx context.Context, e client.AuditEntry) string {
+// Record returns the value of the header Jetmesh-Audit, "" if the entry is stored.
+func (l *Logins) Record(ctx context.Context, e client.AuditEntry) string {
 	err := l.write(ctx, e)
 	if err == nil {
 		return ""
@@ -67,15 +67,15 @@ func (l *logins) record(ctx context.Context, e client.AuditEntry) string {
 }
 
 // write sets a message id, because a slow NATS may store an entry whose request timed out.
-func (l *logins) write(ctx context.Context, e client.AuditEntry) error {
+func (l *Logins) write(ctx context.Context, e client.AuditEntry) error {
 	if !l.audit.m.Conn().IsConnected() {
-		return errAuditAway
+		return ErrAuditAway
 	}
 	return l.audit.publish(ctx, e, jetstream.WithMsgID(e.RequestId))
 }
 
-// run moves waiting entries to the audit log until ctx ends.
-func (l *logins) run(ctx context.Context) error {
+// Run moves waiting entries to the audit log until ctx ends.
+func (l *Logins) Run(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, loginsEvery) {
 		if !l.audit.m.Conn().IsConnected() {
 			continue
@@ -87,7 +87,7 @@ func (l *logins) run(ctx context.Context) error {
 	return nil
 }
 
-func (l *logins) flush(ctx context.Context) error {
+func (l *Logins) flush(ctx context.Context) error {
 	l.mu.Lock()
 	waiting := l.inMemory // others only append
 	l.mu.Unlock()

@@ -1,0 +1,5 @@
+// Package audit writes and reads the log of operators' actions, in the stream MESH_AUDIT.
+//
+// An action has two entries, one before it starts and one with its outcome. Logins are buffered while NATS is down,
+// and refusals of unauthenticated callers are rate limited.
+package audit
