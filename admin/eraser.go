@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/admin/internal/erase"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -24,7 +25,7 @@ type Eraser struct {
 
 // ErrUnfinished means that an erasure was refused because handlers still need some of the aggregate's events or
 // commands. Nothing was changed.
-var ErrUnfinished = errUnfinished
+var ErrUnfinished = erase.ErrUnfinished
 
 // An Erasure reports what [Eraser.Erase] found.
 type Erasure struct {
@@ -49,7 +50,7 @@ type ErasedPlace struct {
 // and it is safe to call Erase again. A handler that runs during the erasure can store a new error text, which a second
 // call removes.
 func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (report Erasure, err error) {
-	found, err := eraseRequest(e).Erase(ctx, aggregateType, aggregateID)
+	found, err := erase.EraseRequest(e).Erase(ctx, aggregateType, aggregateID)
 	report = Erasure{Unfinished: found.Unfinished, OtherOutboxes: found.OtherOutboxes, NotReached: found.NotReached}
 	for _, place := range found.Places {
 		report.Places = append(report.Places, ErasedPlace(place))

@@ -1,4 +1,4 @@
-package admin
+package erase
 
 import (
 	"cmp"
@@ -23,21 +23,21 @@ import (
 	"jetmesh/saga/command"
 )
 
-// An eraseRequest forgets a person: it removes the payloads, headers and error texts of one aggregate from an outbox and its mesh. Ids,
+// An EraseRequest forgets a person: it removes the payloads, headers and error texts of one aggregate from an outbox and its mesh. Ids,
 // keys, types, times, statuses and error codes stay.
-type eraseRequest struct {
+type EraseRequest struct {
 	DB     *pgxpool.Pool // as the schema's owner
 	Mesh   *mesh.Mesh    // as the NATS user admin
 	Schema outbox.Schema // default "mesh"
 
 	By, Reason string // for the audit log
-	// SkipUnfinished gives up the events and commands that are not handled yet. Without it they cause [errUnfinished].
+	// SkipUnfinished gives up the events and commands that are not handled yet. Without it they cause [ErrUnfinished].
 	SkipUnfinished bool
 	DryRun         bool // only count
 }
 
-// errUnfinished refuses an erasure that would take events or commands from their handlers. Nothing was changed.
-var errUnfinished = errors.New("admin: the aggregate has events or commands that are not handled yet")
+// ErrUnfinished refuses an erasure that would take events or commands from their handlers. Nothing was changed.
+var ErrUnfinished = errors.New("admin: the aggregate has events or commands that are not handled yet")
 
 // An eraseReport reports what [Eraser.Erase] found.
 type eraseReport struct {
@@ -67,7 +67,7 @@ var neverReached = []string{
 
 // erasing is one erasure. It first finds everything, so that it can refuse before it changes anything.
 type erasing struct {
-	eraseRequest
+	EraseRequest
 	aggregateType, aggregateID string
 
 	outbox   bucket.OutboxID
@@ -81,7 +81,7 @@ type finder func(context.Context) (steps []func() error, err error)
 
 // Erase erases an aggregate. It reads every stream once. After an error the report says which places are incomplete, and Erase
 // may be repeated. A handler that runs meanwhile can store a new error text, which a repetition removes.
-func (e eraseRequest) Erase(ctx context.Context, aggregateType, aggregateID string) (report eraseReport, err error) {
+func (e EraseRequest) Erase(ctx context.Context, aggregateType, aggregateID string) (report eraseReport, err error) {
 	e.Schema = cmp.Or(e.Schema, outbox.DefaultSchema)
 	if e.DB == nil || e.Mesh == nil {
 		return report, errors.New("admin: an Eraser needs DB and Mesh")
@@ -90,7 +90,7 @@ func (e eraseRequest) Erase(ctx context.Context, aggregateType, aggregateID stri
 	if err := errors.Join(e.Schema.Check(), probe.Validate()); err != nil {
 		return report, err
 	}
-	x := &erasing{eraseRequest: e, aggregateType: aggregateType, aggregateID: aggregateID,
+	x := &erasing{EraseRequest: e, aggregateType: aggregateType, aggregateID: aggregateID,
 		ids: map[string]bool{}, unfinished: map[string]bool{}, others: map[string]bool{}, recipients: map[string]bool{}}
 	own := bucket.NewOwnOutbox(e.DB, e.Schema)
 	if x.outbox, err = own.Read(ctx); err != nil {
@@ -127,7 +127,7 @@ func (e eraseRequest) Erase(ctx context.Context, aggregateType, aggregateID stri
 	case e.DryRun:
 		return report, nil
 	case len(x.unfinished) > 0 && !e.SkipUnfinished:
-		return report, errUnfinished
+		return report, ErrUnfinished
 	}
 	log, entry := audit.NewAuditLog(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
 		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: audit.OutcomeBegun, Outbox: own.Name}
