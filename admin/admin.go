@@ -64,7 +64,7 @@ func New(cfg Config) (*Admin, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.loops = append(a.loops, a.deps.Jobs.trackFailures(a.deps.Failures, a.deps.CommandView))
+	a.loops = append(a.loops, a.deps.Jobs.TrackFailures(a.deps.Failures, a.deps.CommandView))
 	if cfg.Gatherer == nil {
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(a.Collector(), mesh.CollectorOf(func() []*mesh.Mesh { return nil })) // the program's version

@@ -86,7 +86,7 @@ func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 		return nil
 	}
 	if x.op.Own { // the token that started a job may control it
-		own, err := x.s.deps.Jobs.begunBy(ctx, x.values["id"], token.ID)
+		own, err := x.s.deps.Jobs.BegunBy(ctx, x.values["id"], token.ID)
 		if err != nil {
 			return problem.ProblemOf(err)
 		}
@@ -112,7 +112,7 @@ func (x *exchange) authorizeTenant(ctx context.Context) *problem.Problem {
 	allowed := slices.Contains(tenantOperations, x.op.ID)
 	if slices.Contains(tenantJobOperations, x.op.ID) {
 		var err error
-		if allowed, err = x.s.deps.Jobs.begunBy(ctx, x.values["id"], x.actor.TokenID); err != nil {
+		if allowed, err = x.s.deps.Jobs.BegunBy(ctx, x.values["id"], x.actor.TokenID); err != nil {
 			return problem.ProblemOf(err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/notify"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -29,7 +30,7 @@ type deps struct {
 	Failures    *mesh.View
 	Commands    command.Commands
 	CommandView *command.View
-	Jobs        *jobRunner
+	Jobs        *jobs.JobRunner
 	Notifier    *notify.Notifier
 	Audit       *audit.AuditLog
 	Tokens      *access.TokenStore

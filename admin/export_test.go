@@ -63,8 +63,8 @@ func (t *Tokens) Knows(id string) bool {
 
 // HoldPaced keeps jobs that have a pace from their next step until release is called. Call it before there is such a job.
 func (j *Jobs) HoldPaced() (release func()) {
-	held, sleep := make(chan struct{}), j.runner.sleep
-	j.runner.sleep = func(ctx context.Context, d time.Duration) {
+	held, sleep := make(chan struct{}), j.runner.Sleep
+	j.runner.Sleep = func(ctx context.Context, d time.Duration) {
 		select {
 		case <-held:
 		case <-ctx.Done():

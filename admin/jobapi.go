@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 )
@@ -75,59 +76,61 @@ func (s *bulkHandlers) discardDeadLetters(ctx context.Context, r letterBatch) (o
 }
 
 func (s *bulkHandlers) bulkEvents(ctx context.Context, kind client.JobKind, b *batch[client.EventFilter]) (out, error) {
-	return inBulk(ctx, s, kind, "ids", b, func() (selection, error) { return s.selectEvents(ctx, jobKinds[kind].event, b.Ids, b.Filter) })
+	return inBulk(ctx, s, kind, "ids", b, func() (jobs.Selection, error) { return s.selectEvents(ctx, jobs.JobKinds[kind].Event, b.Ids, b.Filter) })
 }
 
 func (s *bulkHandlers) bulkCommands(ctx context.Context, kind client.JobKind, b *batch[client.CommandFilter]) (out, error) {
-	return inBulk(ctx, s, kind, "ids", b, func() (selection, error) { return s.selectCommands(ctx, jobKinds[kind].command, b.Ids, b.Filter) })
+	return inBulk(ctx, s, kind, "ids", b, func() (jobs.Selection, error) {
+		return s.selectCommands(ctx, jobs.JobKinds[kind].Command, b.Ids, b.Filter)
+	})
 }
 
 func (s *bulkHandlers) bulkDead(ctx context.Context, kind client.JobKind, b *batch[client.DeadLetterFilter]) (out, error) {
-	return inBulk(ctx, s, kind, "seqs", b, func() (selection, error) {
+	return inBulk(ctx, s, kind, "seqs", b, func() (jobs.Selection, error) {
 		return s.selectDead(ctx, kind == client.ReplayDeadLetters, b.Seqs, b.Filter)
 	})
 }
 
 // inBulk answers with a preview or a job. list is the field that names targets one by one.
-func inBulk[F any](ctx context.Context, s *bulkHandlers, kind client.JobKind, list string, b *batch[F], selectTargets func() (selection, error)) (out, error) {
+func inBulk[F any](ctx context.Context, s *bulkHandlers, kind client.JobKind, list string, b *batch[F], selectTargets func() (jobs.Selection, error)) (out, error) {
 	if err := oneOf(list, len(b.Ids)+len(b.Seqs), b.Filter != nil, b.Preview); err != nil {
 		return out{}, err
 	}
-	var targets selection
+	var targets jobs.Selection
 	if b.Preview == "" {
 		var err error
 		if targets, err = selectTargets(); err != nil {
 			return out{}, err
 		}
 	}
-	doc := job{Kind: string(kind), Reason: b.Reason, ResetRetries: b.ResetRetries, PerSecond: b.PerSecond, ErrorCode: b.ErrorCode, ErrorMessage: b.ErrorMessage}
+	doc := jobs.Job{Kind: string(kind), Reason: b.Reason, ResetRetries: b.ResetRetries, PerSecond: b.PerSecond, ErrorCode: b.ErrorCode, ErrorMessage: b.ErrorMessage}
 	doc.Selection = describeFilter(b.Filter)
 	return s.bulk(ctx, doc, asked{dryRun: b.DryRun, preview: b.Preview}, targets)
 }
 
-func (s *bulkHandlers) jobOf(doc job) client.Job {
+func (s *bulkHandlers) jobOf(doc jobs.Job) client.Job {
 	state := doc.State
 	switch {
 	case doc.Canceled: // it ends in a moment
-		state = stateCanceled
-	case doc.Paused && !doc.finished():
-		state = statePaused
+		state = jobs.StateCanceled
+	case doc.Paused && !doc.Finished():
+		state = jobs.StatePaused
 	}
 	again := 0
-	if doc.replays() { // others run nothing
+	if doc.Replays() { // others run nothing
 		again = s.Failures.FailedAgain(doc.ID)
 	}
 	return client.Job{
 		Id: doc.ID, Kind: client.JobKind(doc.Kind), State: client.JobState(state), By: doc.By, Reason: doc.Reason, PerSecond: doc.PerSecond,
 		Total: doc.Total, Done: doc.Done + doc.Partly, Replayed: doc.Replayed, RefusedCount: doc.Refused,
 		FailedAgain: again, CreatedAt: doc.CreatedAt, UpdatedAt: doc.UpdatedAt, FinishedAt: doc.FinishedAt,
-		Result: doc.result(), Outbox: doc.OutboxName, Selection: doc.Selection,
+		Result: doc.Result(), Outbox: doc.OutboxName, Selection: doc.Selection,
 	}
 }
 
 // listJobs answers the operation.
 func (s *bulkHandlers) listJobs(ctx context.Context, r in[client.ListJobsParams, none]) (out, error) {
-	docs, err := s.Jobs.list(ctx)
+	docs, err := s.Jobs.List(ctx)
 	if err != nil {
 		return out{}, err
 	}
@@ -140,7 +143,7 @@ func (s *bulkHandlers) listJobs(ctx context.Context, r in[client.ListJobsParams,
 		}
 		below = rest
 	}
-	var page []job
+	var page []jobs.Job
 	next := ""
 	for i, doc := range docs {
 		if place := placeOf(doc); below != "" && place >= below {
@@ -155,51 +158,51 @@ func (s *bulkHandlers) listJobs(ctx context.Context, r in[client.ListJobsParams,
 }
 
 // placeOf grows with the job's place from the end of the list.
-func placeOf(doc job) string { return doc.CreatedAt.Format("20060102150405.000000000") + doc.ID }
+func placeOf(doc jobs.Job) string { return doc.CreatedAt.Format("20060102150405.000000000") + doc.ID }
 
 // getJob answers the operation.
 func (s *bulkHandlers) getJob(ctx context.Context, r in[none, none]) (out, error) {
-	doc, revision, err := s.Jobs.load(ctx, r.Id)
+	doc, revision, err := s.Jobs.Load(ctx, r.Id)
 	if err != nil {
 		return out{}, err
 	}
-	list, err := s.Jobs.refusals(ctx, doc)
+	list, err := s.Jobs.Refusals(ctx, doc)
 	if err != nil {
 		return out{}, err
 	}
-	body := s.jobsOf(ctx, []job{doc})[0]
+	body := s.jobsOf(ctx, []jobs.Job{doc})[0]
 	for _, f := range list {
-		body.Refused = append(body.Refused, client.Refusal{Id: f.id, Code: f.code, Status: f.status, Detail: f.detail})
+		body.Refused = append(body.Refused, client.Refusal{Id: f.ID, Code: f.Code, Status: f.Status, Detail: f.Detail})
 	}
 	return out{ETag: etag(strconv.FormatUint(revision, 10)), Body: body}, nil
 }
 
 // cancelJob answers the operation.
 func (s *bulkHandlers) cancelJob(ctx context.Context, r in[client.CancelJobParams, client.Action]) (out, error) {
-	return s.changeJob(ctx, r.Id, s.Jobs.cancel)
+	return s.changeJob(ctx, r.Id, s.Jobs.Cancel)
 }
 
 // pauseJob answers the operation.
 func (s *bulkHandlers) pauseJob(ctx context.Context, r in[client.PauseJobParams, client.Action]) (out, error) {
-	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (job, error) { return s.Jobs.pause(ctx, id, true) })
+	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (jobs.Job, error) { return s.Jobs.Pause(ctx, id, true) })
 }
 
 // resumeJob answers the operation.
 func (s *bulkHandlers) resumeJob(ctx context.Context, r in[client.ResumeJobParams, client.Action]) (out, error) {
-	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (job, error) { return s.Jobs.pause(ctx, id, false) })
+	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (jobs.Job, error) { return s.Jobs.Pause(ctx, id, false) })
 }
 
-func (s *bulkHandlers) changeJob(ctx context.Context, id string, change func(context.Context, string) (job, error)) (out, error) {
+func (s *bulkHandlers) changeJob(ctx context.Context, id string, change func(context.Context, string) (jobs.Job, error)) (out, error) {
 	doc, err := change(ctx, id)
-	if ended := (*jobStateError)(nil); errors.As(err, &ended) {
+	if ended := (*jobs.JobStateError)(nil); errors.As(err, &ended) {
 		p := problem.Problemf(409, problem.CodeTransition, problem.Plain(err))
-		p.CurrentStatus = ended.state
+		p.CurrentStatus = ended.State
 		return out{}, p
 	}
 	if err != nil {
 		return out{}, err
 	}
-	return out{Body: s.jobsOf(ctx, []job{doc})[0]}, nil
+	return out{Body: s.jobsOf(ctx, []jobs.Job{doc})[0]}, nil
 }
 
 // asked holds a bulk request's selection fields other than its list and filter.
@@ -223,10 +226,10 @@ func oneOf(list string, given int, filter bool, preview string) error {
 }
 
 // bulk answers a bulk request: with a preview, or 202 with the job and where it is. Where it names a preview, selected is not needed.
-func (s *bulkHandlers) bulk(ctx context.Context, doc job, ask asked, selected selection) (out, error) {
+func (s *bulkHandlers) bulk(ctx context.Context, doc jobs.Job, ask asked, selected jobs.Selection) (out, error) {
 	doc.By, doc.TokenID = access.ActorOf(ctx).Name, access.ActorOf(ctx).TokenID
 	var own bucket.OutboxID
-	if needsOutbox(doc.Kind) {
+	if jobs.NeedsOutbox(doc.Kind) {
 		var err error
 		if own, err = s.Outbox.Known(ctx); err != nil {
 			return out{}, err
@@ -235,7 +238,7 @@ func (s *bulkHandlers) bulk(ctx context.Context, doc job, ask asked, selected se
 	}
 	if ask.preview != "" {
 		var err error
-		if selected, err = s.Jobs.previewed(ctx, ask.preview, &doc, own); err != nil {
+		if selected, err = s.Jobs.Previewed(ctx, ask.preview, &doc, own); err != nil {
 			return out{}, err
 		}
 	}
@@ -243,8 +246,8 @@ func (s *bulkHandlers) bulk(ctx context.Context, doc job, ask asked, selected se
 		p, err := s.preview(ctx, doc, selected)
 		return out{Body: p}, err
 	}
-	doc, err := s.Jobs.create(ctx, doc, selected)
-	if errors.Is(err, errTooMany) {
+	doc, err := s.Jobs.Create(ctx, doc, selected)
+	if errors.Is(err, jobs.ErrTooMany) {
 		err = problem.Problemf(429, problem.CodeTooMany, problem.Plain(err))
 	}
 	return out{Status: 202, Location: "/api/v1/admin/outbox/jobs/" + doc.ID, Body: s.jobOf(doc)}, err

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/jobs"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -45,7 +46,7 @@ func (o *jobsOutbox) work() {
 	o.t.Helper()
 	var workers sync.WaitGroup
 	defer workers.Wait()
-	if err := o.Jobs.look(o.t.Context(), &workers); err != nil {
+	if err := o.Jobs.Look(o.t.Context(), &workers); err != nil {
 		o.t.Fatal(err)
 	}
 }
@@ -85,8 +86,8 @@ func TestJobRunsOnlyAtItsOutbox(t *testing.T) {
 	waiting := []string{shop.skip(shop.pending()), shop.skip(shop.pending(), uuid.NewString())}
 	behind := billing.skip(uuid.NewString())
 	for _, key := range []string{"jobs", "batches"} {
-		var list []queued
-		if _, _, err := shop.Jobs.get(t.Context(), key, &list); err != nil || len(list) > 0 {
+		var list []jobs.Queued
+		if _, _, err := shop.Jobs.Get(t.Context(), key, &list); err != nil || len(list) > 0 {
 			t.Errorf("released servers find %+v under %s, %v", list, key, err)
 		}
 	}
@@ -134,11 +135,13 @@ func TestJobOfTheSecondReleaseRunsWhereItsEventsAre(t *testing.T) {
 		id, now := uuid.NewString(), time.Now().UTC()
 		doc := fmt.Sprintf(`{"id":%q,"kind":"skip-events","state":"running","ready":true,"canPause":true,"total":1,"chunks":1,"createdAt":%[2]q,"updatedAt":%[2]q}`, id, now.Format(time.RFC3339))
 		for key, text := range map[string]string{"job." + id + ".chunk.0": `{"targets":[{"id":"` + event + `"}]}`, "job." + id: doc} {
-			if _, err := shop.Jobs.bucket.Put(t.Context(), key, []byte(text), 0, 0); err != nil {
+			if _, err := shop.Jobs.Bucket.Put(t.Context(), key, []byte(text), 0, 0); err != nil {
 				t.Fatal(err)
 			}
 		}
-		err := shop.Jobs.changeQueue(t.Context(), "batches", func(list []queued) ([]queued, error) { return append(list, queued{ID: id, At: now}), nil })
+		err := shop.Jobs.ChangeQueue(t.Context(), "batches", func(list []jobs.Queued) ([]jobs.Queued, error) {
+			return append(list, jobs.Queued{ID: id, At: now}), nil
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -167,14 +170,14 @@ func TestJobWithoutAnAdminServerIsFoundAndCanBeCancelled(t *testing.T) {
 	if list := stalled(); len(list) > 0 {
 		t.Errorf("a new job is stalled: %+v", list)
 	}
-	doc, revision, err := gone.Jobs.load(ctx, id)
+	doc, revision, err := gone.Jobs.Load(ctx, id)
 	if doc.Holder, doc.UpdatedAt = "killed", doc.UpdatedAt.Add(-time.Hour); err == nil {
-		_, err = gone.Jobs.put(ctx, jobKey(id), doc, revision, 0)
+		_, err = gone.Jobs.Put(ctx, jobs.JobKey(id), doc, revision, 0)
 	}
 	if list := stalled(); err != nil || len(list) != 1 || list[0].ID != id || list[0].OutboxName != doc.OutboxName || list[0].Held {
 		t.Errorf("stalled are %+v, %v", list, err)
 	}
-	if doc, err := other.Jobs.cancel(ctx, id); err != nil || !doc.finished() || len(stalled()) > 0 {
+	if doc, err := other.Jobs.Cancel(ctx, id); err != nil || !doc.Finished() || len(stalled()) > 0 {
 		t.Errorf("cancelled: %+v, %v", doc, err)
 	}
 }
@@ -184,9 +187,9 @@ func TestCancelledJobOfADeadServerIsFoundAndEnds(t *testing.T) {
 	t.Parallel()
 	gone, ctx := newJobsOutbox(t, meshtest.New(t)), t.Context()
 	id := gone.skip(gone.pending())
-	doc, revision, err := gone.Jobs.load(ctx, id)
+	doc, revision, err := gone.Jobs.Load(ctx, id)
 	if doc.Holder, doc.Canceled, doc.UpdatedAt = "killed", true, doc.UpdatedAt.Add(-35*time.Second); err == nil {
-		_, err = gone.Jobs.put(ctx, jobKey(id), doc, revision, 0)
+		_, err = gone.Jobs.Put(ctx, jobs.JobKey(id), doc, revision, 0)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -194,7 +197,7 @@ func TestCancelledJobOfADeadServerIsFoundAndEnds(t *testing.T) {
 	if list, err := upkeep.StalledJobs(ctx, gone.deps.Mesh, 30*time.Second); err != nil || len(list) != 1 {
 		t.Errorf("stalled are %+v, %v", list, err)
 	}
-	if doc, err := gone.Jobs.cancel(ctx, id); err != nil || !doc.finished() {
+	if doc, err := gone.Jobs.Cancel(ctx, id); err != nil || !doc.Finished() {
 		t.Errorf("cancelled as doctor advises: %+v, %v", doc, err)
 	}
 }

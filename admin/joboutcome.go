@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
@@ -27,8 +28,8 @@ func (s *bulkHandlers) replayStates() replayStates {
 }
 
 // outcomeOf returns the targets that have failed since a job replayed them, and how many have no outcome yet.
-func (s *bulkHandlers) outcomeOf(ctx context.Context, doc job, states replayStates) (failed []string, pending int) {
-	if !doc.replays() {
+func (s *bulkHandlers) outcomeOf(ctx context.Context, doc jobs.Job, states replayStates) (failed []string, pending int) {
+	if !doc.Replays() {
 		return nil, 0
 	}
 	read := states.events
@@ -38,23 +39,23 @@ func (s *bulkHandlers) outcomeOf(ctx context.Context, doc job, states replayStat
 	jobs, fresh := read()
 	now := cmp.Or(jobs[doc.ID], &mesh.Replays{})
 	pending = now.Pending
-	if viewedAt := s.Mesh.Now().Add(-time.Since(fresh.AsOf)); !doc.finished() || viewedAt.Before(doc.FinishedAt) {
+	if viewedAt := s.Mesh.Now().Add(-time.Since(fresh.AsOf)); !doc.Finished() || viewedAt.Before(doc.FinishedAt) {
 		pending += max(doc.Replayed-now.Seen, 0) // the view may lack their records
 	}
-	return s.Jobs.failedAgain(ctx, doc, now.Failed), pending
+	return s.Jobs.FailedAgain(ctx, doc, now.Failed), pending
 }
 
 // jobsOf converts jobs for responses.
-func (s *bulkHandlers) jobsOf(ctx context.Context, docs []job) []client.Job {
+func (s *bulkHandlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job {
 	list, states := make([]client.Job, len(docs)), s.replayStates()
 	commandsFailing := sync.OnceValue(s.CommandView.FailedAgain)
-	_ = each(len(docs), func(i int) error {
+	_ = jobs.Each(len(docs), func(i int) error {
 		failed, pending := s.outcomeOf(ctx, docs[i], states)
 		if list[i] = s.jobOf(docs[i]); docs[i].Kind == string(client.ReplayCommands) {
 			list[i].FailedAgain = commandsFailing()[docs[i].ID]
 		}
 		list[i].FailedAgainTotal, list[i].Pending = len(failed), pending
-		if !docs[i].finished() { // its stored progress lags behind the outcomes
+		if !docs[i].Finished() { // its stored progress lags behind the outcomes
 			list[i].Done = min(max(list[i].Done, len(failed)+pending+docs[i].Refused), docs[i].Total)
 		}
 		return nil
@@ -64,7 +65,7 @@ func (s *bulkHandlers) jobsOf(ctx context.Context, docs []job) []client.Job {
 
 // listFailedAgain answers the operation.
 func (s *bulkHandlers) listFailedAgain(ctx context.Context, r in[client.ListFailedAgainParams, none]) (out, error) {
-	doc, _, err := s.Jobs.load(ctx, r.Id)
+	doc, _, err := s.Jobs.Load(ctx, r.Id)
 	if err != nil {
 		return out{}, err
 	}
@@ -78,7 +79,7 @@ func (s *bulkHandlers) listFailedAgain(ctx context.Context, r in[client.ListFail
 	if to < len(keys) {
 		page.NextCursor = strconv.Itoa(to)
 	}
-	err = each(to-from, func(i int) (err error) {
+	err = jobs.Each(to-from, func(i int) (err error) {
 		page.Items[i], err = s.failedAgainItem(ctx, keys[from+i])
 		return err
 	})

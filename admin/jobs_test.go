@@ -20,6 +20,7 @@ import (
 	"jetmesh/admin/api"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/idempotency"
+	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -53,8 +54,8 @@ func init() {
 			return err
 		}
 		// It never gets to the end of its job, however late it is killed.
-		steps, sleep := 0, a.Service.Jobs.runner.sleep
-		a.Service.Jobs.runner.sleep = func(ctx context.Context, d time.Duration) {
+		steps, sleep := 0, a.Service.Jobs.runner.Sleep
+		a.Service.Jobs.runner.Sleep = func(ctx context.Context, d time.Duration) {
 			if steps++; steps > 6 {
 				<-ctx.Done()
 			}
@@ -77,7 +78,7 @@ func jobsService(tb testing.TB, env *meshtest.Env) *Service {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	a.Service.Jobs.runner.lease = 2 * time.Second
+	a.Service.Jobs.runner.Lease = 2 * time.Second
 	return a.Service
 }
 
@@ -206,7 +207,7 @@ func TestJobOfAKilledProcessGoesOn(t *testing.T) {
 		}
 	}
 	meshtest.Await(t, "the list of jobs to be empty", func() bool {
-		queue, err := s.Jobs.runner.queue(t.Context())
+		queue, err := s.Jobs.runner.Queue(t.Context())
 		return err == nil && len(queue) == 0
 	})
 }
@@ -286,14 +287,14 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 }
 
 // awaitHeartbeat waits for a worker's next write of its job. The worker then knows of every earlier cancel and pause.
-func awaitHeartbeat(t *testing.T, jobs *jobRunner, id string) {
+func awaitHeartbeat(t *testing.T, jobs *jobs.JobRunner, id string) {
 	t.Helper()
-	_, before, err := jobs.load(t.Context(), id)
+	_, before, err := jobs.Load(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "the worker's next heartbeat", func() bool {
-		_, revision, err := jobs.load(t.Context(), id)
+		_, revision, err := jobs.Load(t.Context(), id)
 		return err == nil && revision > before
 	})
 }
@@ -322,7 +323,7 @@ func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 	var longest atomic.Int64
 	halt, halted := make(chan struct{}), make(chan struct{})
 	steps := 0
-	s.Jobs.runner.sleep = func(_ context.Context, d time.Duration) {
+	s.Jobs.runner.Sleep = func(_ context.Context, d time.Duration) {
 		longest.Store(max(longest.Load(), int64(time.Since(began)+d)))
 		if steps++; steps == 40 {
 			close(halted)
@@ -368,7 +369,7 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 	slices.Reverse(asked)
 	halt, halted := make(chan struct{}), make(chan struct{})
 	steps := 0
-	s.Jobs.runner.sleep = func(context.Context, time.Duration) {
+	s.Jobs.runner.Sleep = func(context.Context, time.Duration) {
 		if steps++; steps == 10 {
 			close(halted)
 			<-halt
@@ -377,18 +378,18 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 	stop := env.Run("jobs", s.Jobs.Run)
 	begun := replayEvents(t, s, api.EventReplayBatch{Ids: asked, PerSecond: 1})
 	<-halted
-	if doc, err := s.Jobs.runner.pause(t.Context(), begun.Id, true); err != nil || s.bulk().jobOf(doc).State != statePaused {
+	if doc, err := s.Jobs.runner.Pause(t.Context(), begun.Id, true); err != nil || s.bulk().jobOf(doc).State != jobs.StatePaused {
 		t.Errorf("%+v, %v", doc, err)
 	}
 	awaitHeartbeat(t, s.Jobs.runner, begun.Id)
 	close(halt)
 	meshtest.Await(t, "the job to be free", func() bool {
-		doc, _, err := s.Jobs.runner.load(t.Context(), begun.Id)
+		doc, _, err := s.Jobs.runner.Load(t.Context(), begun.Id)
 		return err == nil && doc.Holder == ""
 	})
 	stop()
-	var chunk jobChunkDoc
-	if _, _, err := s.Jobs.runner.get(t.Context(), chunkKey(jobKey(begun.Id), 0), &chunk); err != nil || chunk.Done < 9 || chunk.Done > 10 || chunk.Done+len(chunk.Targets) != 30 {
+	var chunk jobs.JobChunkDoc
+	if _, _, err := s.Jobs.runner.Get(t.Context(), jobs.ChunkKey(jobs.JobKey(begun.Id), 0), &chunk); err != nil || chunk.Done < 9 || chunk.Done > 10 || chunk.Done+len(chunk.Targets) != 30 {
 		t.Fatalf("%d are done and %d left, %v", chunk.Done, len(chunk.Targets), err)
 	}
 	for i, left := range chunk.Targets {
@@ -397,15 +398,15 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 		}
 	}
 	other := jobsService(t, env)
-	other.Jobs.runner.sleep = func(context.Context, time.Duration) {}
+	other.Jobs.runner.Sleep = func(context.Context, time.Duration) {}
 	env.Run("other jobs", other.Jobs.Run)
-	if _, err := other.Jobs.runner.pause(t.Context(), begun.Id, false); err != nil {
+	if _, err := other.Jobs.runner.Pause(t.Context(), begun.Id, false); err != nil {
 		t.Fatal(err)
 	}
 	if got := awaitJob(t, other, begun.Id); got.Total != 30 || got.Done != 30 || got.Replayed != 30 || got.RefusedCount != 0 {
 		t.Errorf("job %+v", got)
 	}
-	if _, err := s.Jobs.runner.pause(t.Context(), begun.Id, true); err == nil {
+	if _, err := s.Jobs.runner.Pause(t.Context(), begun.Id, true); err == nil {
 		t.Error("a job that has ended was paused")
 	}
 }
@@ -424,11 +425,11 @@ func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 	for key, text := range map[string]string{
 		"job." + id + ".chunk.0": `{"targets":[{"id":"` + ids[0] + `"},{"id":"` + ids[1] + `"}]}`, "job." + id: old, "jobs": `[{"id":"` + id + `","at":"` + now.Format(time.RFC3339) + `"}]`,
 	} {
-		if _, err := s.Jobs.runner.bucket.Put(t.Context(), key, []byte(text), 0, 0); err != nil {
+		if _, err := s.Jobs.runner.Bucket.Put(t.Context(), key, []byte(text), 0, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := s.Jobs.runner.pause(t.Context(), id, true); err == nil || problem.ProblemOf(err).Status != 409 {
+	if _, err := s.Jobs.runner.Pause(t.Context(), id, true); err == nil || problem.ProblemOf(err).Status != 409 {
 		t.Errorf("it is paused: %v", err)
 	}
 	env.Run("jobs", s.Jobs.Run)
@@ -436,14 +437,14 @@ func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 		t.Errorf("job %+v", got)
 	}
 	meshtest.Await(t, "the ended job to leave the list", func() bool {
-		var list []queued
-		_, _, err := s.Jobs.runner.get(t.Context(), "jobs", &list)
+		var list []jobs.Queued
+		_, _, err := s.Jobs.runner.Get(t.Context(), "jobs", &list)
 		return err == nil && len(list) == 0
 	})
 	// Its servers must not find new ones: their list stays empty.
 	replayEvents(t, s, api.EventReplayBatch{Ids: ids})
-	var list []queued
-	if _, _, err := s.Jobs.runner.get(t.Context(), "jobs", &list); err != nil || len(list) > 0 {
+	var list []jobs.Queued
+	if _, _, err := s.Jobs.runner.Get(t.Context(), "jobs", &list); err != nil || len(list) > 0 {
 		t.Errorf("%+v, %v", list, err)
 	}
 }
@@ -533,9 +534,9 @@ func TestSetOfAJobThatIsNotMadeIsForgotten(t *testing.T) {
 	t.Parallel()
 	s := jobsService(t, meshtest.New(t))
 	broken := errors.New("broken")
-	_, err := s.Jobs.runner.create(t.Context(), job{Kind: string(api.ReplayEvents)}, func(take func(target) error) error {
-		for range 2 * jobChunk {
-			if err := take(target{ID: uuid.NewString()}); err != nil {
+	_, err := s.Jobs.runner.Create(t.Context(), jobs.Job{Kind: string(api.ReplayEvents)}, func(take func(jobs.Target) error) error {
+		for range 2 * jobs.JobChunk {
+			if err := take(jobs.Target{ID: uuid.NewString()}); err != nil {
 				return err
 			}
 		}
@@ -545,10 +546,10 @@ func TestSetOfAJobThatIsNotMadeIsForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	left := 0
-	if err := s.Jobs.runner.bucket.All(t.Context(), "job.>", func(string, []byte, uint64) { left++ }); err != nil || left > 0 {
+	if err := s.Jobs.runner.Bucket.All(t.Context(), "job.>", func(string, []byte, uint64) { left++ }); err != nil || left > 0 {
 		t.Errorf("%d entries are left, %v", left, err)
 	}
-	if jobs, err := s.Jobs.runner.list(t.Context()); err != nil || len(jobs) > 0 {
+	if jobs, err := s.Jobs.runner.List(t.Context()); err != nil || len(jobs) > 0 {
 		t.Errorf("%+v, %v", jobs, err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clip"
 	"jetmesh/mesh"
@@ -18,22 +19,22 @@ import (
 )
 
 // selectEvents yields the events that a request for an operation means.
-func (s *bulkHandlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (selection, error) {
+func (s *bulkHandlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (jobs.Selection, error) {
 	may := access.MayDecide(ctx)
-	of := func(c outbox.Selected) target {
-		return target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer)}
+	of := func(c outbox.Selected) jobs.Target {
+		return jobs.Target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer)}
 	}
 	if f == nil {
-		list, err := s.Operator.SelectIDs(ctx, once(ids))
+		list, err := s.Operator.SelectIDs(ctx, jobs.Once(ids))
 		if err != nil {
 			return nil, err
 		}
 		slices.SortStableFunc(list, func(a, b outbox.Selected) int { return older(a.Seq, b.Seq) })
-		targets := make([]target, len(list))
+		targets := make([]jobs.Target, len(list))
 		for i, c := range list {
 			targets[i] = of(c)
 		}
-		return fixedSelection(targets), nil
+		return jobs.FixedSelection(targets), nil
 	}
 	if err := access.MaySearch(ctx, f.ErrorText, access.ViewEvents); err != nil {
 		return nil, err
@@ -44,7 +45,7 @@ func (s *bulkHandlers) selectEvents(ctx context.Context, op string, ids []string
 		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, FailedFrom: f.FailedFrom,
 		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch(),
 	}
-	return func(take func(target) error) error {
+	return func(take func(jobs.Target) error) error {
 		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error { return take(of(c)) })
 	}, nil
 }
@@ -61,10 +62,10 @@ func older(a, b int64) int {
 }
 
 // selectDead yields the dead letters that a request means.
-func (s *bulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (selection, error) {
+func (s *bulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (jobs.Selection, error) {
 	may := access.MayDecide(ctx)
-	of := func(d *mesh.DeadLetter) target {
-		return target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
+	of := func(d *mesh.DeadLetter) jobs.Target {
+		return jobs.Target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
 	}
 	if f != nil {
 		if err := access.MaySearch(ctx, f.ErrorText, access.ViewDeadLetters); err != nil {
@@ -72,7 +73,7 @@ func (s *bulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64
 		}
 		by := mesh.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch()}
 		filter := mesh.DeadFilter{Subscription: f.Subscription, Consumer: f.Consumer, Type: f.EventType}
-		return func(take func(target) error) error {
+		return func(take func(jobs.Target) error) error {
 			return s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {
 				if !s.Failures.Matches(&d, by) || replay && s.Failures.Settled(&d) {
 					return nil
@@ -81,27 +82,27 @@ func (s *bulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64
 			})
 		}, nil
 	}
-	seqs = once(seqs)
+	seqs = jobs.Once(seqs)
 	slices.Sort(seqs)
-	targets := make([]target, len(seqs))
-	err := each(len(seqs), func(i int) error {
+	targets := make([]jobs.Target, len(seqs))
+	err := jobs.Each(len(seqs), func(i int) error {
 		letter, err := s.Mesh.DeadLetter(ctx, uint64(seqs[i]))
 		if errors.Is(err, mesh.ErrNoDeadLetter) {
-			targets[i] = target{Seq: uint64(seqs[i])}
+			targets[i] = jobs.Target{Seq: uint64(seqs[i])}
 			return nil
 		}
 		targets[i] = of(&letter)
 		return err
 	})
-	return fixedSelection(targets), err
+	return jobs.FixedSelection(targets), err
 }
 
 // selectCommands yields the commands that a request for an operation means.
-func (s *bulkHandlers) selectCommands(ctx context.Context, op string, ids []string, f *client.CommandFilter) (selection, error) {
+func (s *bulkHandlers) selectCommands(ctx context.Context, op string, ids []string, f *client.CommandFilter) (jobs.Selection, error) {
 	if f == nil {
-		ids = once(ids)
+		ids = jobs.Once(ids)
 		found := make([]command.Command, len(ids))
-		err := each(len(ids), func(i int) error {
+		err := jobs.Each(len(ids), func(i int) error {
 			c, _, err := s.Commands.Get(ctx, ids[i])
 			if errors.Is(err, command.ErrNotFound) {
 				c, err = command.Command{}, nil
@@ -110,11 +111,11 @@ func (s *bulkHandlers) selectCommands(ctx context.Context, op string, ids []stri
 			return err
 		})
 		slices.SortStableFunc(found, func(a, b command.Command) int { return a.CreatedAt.Compare(b.CreatedAt) })
-		targets := make([]target, len(found))
+		targets := make([]jobs.Target, len(found))
 		for i, c := range found {
-			targets[i] = target{ID: c.ID, Status: c.Status}
+			targets[i] = jobs.Target{ID: c.ID, Status: c.Status}
 		}
-		return fixedSelection(targets), err
+		return jobs.FixedSelection(targets), err
 	}
 	if f.Status != "" && !command.Allows(op, string(f.Status)) {
 		return nil, &mesh.FieldError{Field: "filter.status", Reason: fmt.Sprintf("must not be %s: such a command allows no %s", f.Status, op)}
@@ -130,9 +131,9 @@ func (s *bulkHandlers) selectCommands(ctx context.Context, op string, ids []stri
 	if fresh.Stale {
 		return nil, problem.ErrUnavailable // or it would be a set of some time ago
 	}
-	return func(take func(target) error) error {
+	return func(take func(jobs.Target) error) error {
 		for _, c := range list {
-			if err := take(target{ID: c.ID, Status: c.Status}); err != nil {
+			if err := take(jobs.Target{ID: c.ID, Status: c.Status}); err != nil {
 				return err
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -21,11 +22,11 @@ const (
 )
 
 // preview counts a job's targets, and reports which would be refused now.
-func (s *bulkHandlers) preview(ctx context.Context, doc job, selected selection) (client.BatchPreview, error) {
+func (s *bulkHandlers) preview(ctx context.Context, doc jobs.Job, selected jobs.Selection) (client.BatchPreview, error) {
 	id, now := uuid.NewString(), s.Mesh.Now().UTC()
-	var first []target
-	total, err := s.Jobs.keepPreview(ctx, id, preview{Kind: doc.Kind, TokenID: doc.TokenID, Outbox: doc.Outbox, Selection: doc.Selection}, func(take func(target) error) error {
-		return selected(func(t target) error {
+	var first []jobs.Target
+	total, err := s.Jobs.KeepPreview(ctx, id, jobs.Preview{Kind: doc.Kind, TokenID: doc.TokenID, Outbox: doc.Outbox, Selection: doc.Selection}, func(take func(jobs.Target) error) error {
+		return selected(func(t jobs.Target) error {
 			if len(first) < previewed {
 				first = append(first, t)
 			}
@@ -35,7 +36,7 @@ func (s *bulkHandlers) preview(ctx context.Context, doc job, selected selection)
 	if err != nil {
 		return client.BatchPreview{}, err
 	}
-	p := client.BatchPreview{Total: total, Refused: []client.Refusal{}, Preview: id, PreviewEndsAt: now.Add(previewKept)}
+	p := client.BatchPreview{Total: total, Refused: []client.Refusal{}, Preview: id, PreviewEndsAt: now.Add(jobs.PreviewKept)}
 	until := time.Now().Add(previewLookFor)
 	if end, bounded := ctx.Deadline(); bounded && end.Add(-previewLeaves).Before(until) {
 		until = end.Add(-previewLeaves)
@@ -52,9 +53,9 @@ func (s *bulkHandlers) preview(ctx context.Context, doc job, selected selection)
 				continue
 			}
 			p.RefusedCount++
-			if len(p.Refused) < jobRefusals {
+			if len(p.Refused) < jobs.JobRefusals {
 				about := problem.ProblemOf(why)
-				p.Refused = append(p.Refused, client.Refusal{Id: refusedID(part[i]), Code: about.Code, Status: about.CurrentStatus, Detail: about.Detail})
+				p.Refused = append(p.Refused, client.Refusal{Id: jobs.RefusedID(part[i]), Code: about.Code, Status: about.CurrentStatus, Detail: about.Detail})
 			}
 		}
 	}
@@ -63,36 +64,36 @@ func (s *bulkHandlers) preview(ctx context.Context, doc job, selected selection)
 }
 
 // refusals says which targets would be refused now, and why.
-func (s *bulkHandlers) refusals(ctx context.Context, of string, targets []target) ([]error, error) {
+func (s *bulkHandlers) refusals(ctx context.Context, of string, targets []jobs.Target) ([]error, error) {
 	errs := make([]error, len(targets))
-	switch kind := jobKinds[client.JobKind(of)]; {
+	switch kind := jobs.JobKinds[client.JobKind(of)]; {
 	case of == string(client.ReplayWebhooks): // takes an event in any state
-	case kind.event != "":
+	case kind.Event != "":
 		list := make([]outbox.Target, len(targets))
 		for i, t := range targets {
-			list[i] = t.event()
+			list[i] = t.Event()
 		}
 		var err error
-		if errs, err = s.Operator.RefusalsOf(ctx, kind.event, list); err != nil {
+		if errs, err = s.Operator.RefusalsOf(ctx, kind.Event, list); err != nil {
 			return nil, err
 		}
-	case kind.command != "":
+	case kind.Command != "":
 		for i, t := range targets {
 			switch {
 			case t.Status == "":
 				errs[i] = command.ErrNotFound
-			case !command.Allows(kind.command, t.Status):
-				errs[i] = &command.StateError{Op: kind.command, CommandID: t.ID, Status: t.Status}
+			case !command.Allows(kind.Command, t.Status):
+				errs[i] = &command.StateError{Op: kind.Command, CommandID: t.ID, Status: t.Status}
 			}
 		}
 	default:
-		err := each(len(targets), func(i int) error {
+		err := jobs.Each(len(targets), func(i int) error {
 			t := targets[i]
 			if t.ID == "" {
 				errs[i] = mesh.ErrNoDeadLetter
 				return nil
 			}
-			if kind.letter == discardLetter {
+			if kind.Letter == jobs.DiscardLetter {
 				return nil
 			}
 			rec, _, err := s.Mesh.Record(ctx, t.Subscription, t.ID)
@@ -106,7 +107,7 @@ func (s *bulkHandlers) refusals(ctx context.Context, of string, targets []target
 		}
 	}
 	for i, t := range targets {
-		if err := t.withheld(); err != nil {
+		if err := t.Denied(); err != nil {
 			errs[i] = err
 		}
 	}

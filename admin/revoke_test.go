@@ -35,7 +35,7 @@ func TestRevokedTokenCancelsItsJobs(t *testing.T) {
 	}
 	revoked := access.Caller{Name: token.Name, TokenID: token.ID}
 	midst, steps := make(chan struct{}), 0
-	s.Jobs.runner.sleep = func(ctx context.Context, _ time.Duration) {
+	s.Jobs.runner.Sleep = func(ctx context.Context, _ time.Duration) {
 		if steps++; steps != 5 {
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/backup"
+	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/notify"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -47,7 +48,7 @@ func newService(cfg Config, notifier *notify.Notifier, copies *backup.Backup) *S
 		Endpoints: endpoints.NewRegistry(cfg.Mesh), EndpointStates: webhook.NewStates(cfg.Mesh), WebhookClient: cfg.Webhooks,
 	}
 	s.Tokens.Backup = copies
-	s.Jobs = &Jobs{newJobs(cfg.Mesh, s.Operator, s.Commands, s.Tokens.store, cfg.Logger)}
+	s.Jobs = &Jobs{jobs.NewJobs(cfg.Mesh, s.Operator, s.Commands, s.Tokens.store, cfg.Logger)}
 	return s
 }
 
@@ -55,7 +56,7 @@ func newService(cfg Config, notifier *notify.Notifier, copies *backup.Backup) *S
 // belongs to the outbox of the process that created it, unless its kind needs no database. Any number of processes may
 // run an outbox's jobs: one process holds each job, and another takes over when its lease expires. Targets that a
 // killed process had finished are not processed again.
-type Jobs struct{ runner *jobRunner }
+type Jobs struct{ runner *jobs.JobRunner }
 
 // Run processes jobs until ctx ends. It then finishes the current step and releases its jobs. It keeps running through
 // outages of Postgres and NATS.
@@ -72,7 +73,7 @@ func (s *Service) deps() *deps {
 		WebhookClient: func() webhook.ClientConfig { return s.WebhookClient },
 	}
 	if s.Jobs != nil && s.Jobs.runner != nil {
-		d.Jobs, d.Outbox = s.Jobs.runner, s.Jobs.runner.own
+		d.Jobs, d.Outbox = s.Jobs.runner, s.Jobs.runner.Own
 	}
 	if s.Audit != nil {
 		d.Audit = s.Audit.log

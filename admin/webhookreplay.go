@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -72,10 +73,10 @@ func (s *webhookHandlers) replayToWebhookEndpoint(ctx context.Context, r in[none
 	if !b.From.Before(to) {
 		return out{}, &mesh.FieldError{Field: "from", Reason: "must be in the past, and before to"}
 	}
-	doc := job{Kind: string(client.ReplayWebhooks), Reason: b.Reason, ResetRetries: true, PerSecond: b.PerSecond, Selection: "endpoint " + e.Name}
-	selected := func(take func(target) error) error {
+	doc := jobs.Job{Kind: string(client.ReplayWebhooks), Reason: b.Reason, ResetRetries: true, PerSecond: b.PerSecond, Selection: "endpoint " + e.Name}
+	selected := func(take func(jobs.Target) error) error {
 		for _, consumer := range e.Consumers {
-			err := eachWritten(ctx, s.Operator, consumer, b.From, to, selectionOf(&e), func(id string) error { return take(target{ID: id, Subscription: name}) })
+			err := eachWritten(ctx, s.Operator, consumer, b.From, to, selectionOf(&e), func(id string) error { return take(jobs.Target{ID: id, Subscription: name}) })
 			if err != nil {
 				return err
 			}
@@ -84,12 +85,12 @@ func (s *webhookHandlers) replayToWebhookEndpoint(ctx context.Context, r in[none
 	}
 	if b.FailedOnly {
 		doc.Kind = string(client.ReplayDeadLetters)
-		selected = func(take func(target) error) error {
+		selected = func(take func(jobs.Target) error) error {
 			return s.Mesh.EachDeadLetter(ctx, mesh.DeadFilter{Subscription: name}, func(d mesh.DeadLetter) error {
 				if d.DiedAt.Before(b.From) || !d.DiedAt.Before(to) {
 					return nil
 				}
-				return take(target{ID: d.ID, Seq: d.Seq, Subscription: name})
+				return take(jobs.Target{ID: d.ID, Seq: d.Seq, Subscription: name})
 			})
 		}
 	}
@@ -101,12 +102,12 @@ func (s *webhookHandlers) replayToWebhookEndpoint(ctx context.Context, r in[none
 }
 
 // replayForTenant keeps a customer from holding up operators' jobs: it has one small job at a time, at full speed, and no stored preview.
-func (s *webhookHandlers) replayForTenant(ctx context.Context, doc job, dryRun bool, selected selection) (out, error) {
+func (s *webhookHandlers) replayForTenant(ctx context.Context, doc jobs.Job, dryRun bool, selected jobs.Selection) (out, error) {
 	if doc.PerSecond > 0 {
 		return out{}, &mesh.FieldError{Field: "perSecond", Reason: "can be set by an operator only: set the endpoint's ratePerSecond"}
 	}
-	var targets []target
-	err := selected(func(t target) error {
+	var targets []jobs.Target
+	err := selected(func(t jobs.Target) error {
 		if targets = append(targets, t); len(targets) > access.TenantReplay {
 			return &mesh.FieldError{Field: "from", Reason: fmt.Sprintf("and to span more than %d events: choose a shorter time", access.TenantReplay)}
 		}
@@ -115,5 +116,5 @@ func (s *webhookHandlers) replayForTenant(ctx context.Context, doc job, dryRun b
 	if n := len(targets); err != nil || dryRun {
 		return out{Body: client.BatchPreview{Total: n, Count: n, Examined: n, Refused: []client.Refusal{}}}, err
 	}
-	return s.jobs().bulk(ctx, doc, asked{}, fixedSelection(targets))
+	return s.jobs().bulk(ctx, doc, asked{}, jobs.FixedSelection(targets))
 }

@@ -1,4 +1,4 @@
-package admin
+package jobs
 
 import (
 	"fmt"
@@ -9,8 +9,8 @@ import (
 	"jetmesh/internal/engine/upkeep"
 )
 
-// A job is the document under job.<id>.
-type job struct {
+// A Job is the document under job.<id>.
+type Job struct {
 	ID           string    `json:"id"`
 	Kind         string    `json:"kind"`
 	State        string    `json:"state"`
@@ -44,16 +44,16 @@ type job struct {
 	FailingSince time.Time `json:"failingSince,omitzero"` // of the step that its holder retries
 }
 
-func (j *job) finished() bool { return !j.FinishedAt.IsZero() }
+func (j *Job) Finished() bool { return !j.FinishedAt.IsZero() }
 
-func (j *job) replays() bool { return strings.HasPrefix(j.Kind, "replay-") }
+func (j *Job) Replays() bool { return strings.HasPrefix(j.Kind, "replay-") }
 
-// result says what a finished job has achieved. Its state only says that it ran to its end.
-func (j *job) result() client.JobResult {
+// Result says what a finished job has achieved. Its state only says that it ran to its end.
+func (j *Job) Result() client.JobResult {
 	switch {
-	case !j.finished():
+	case !j.Finished():
 		return ""
-	case j.State == stateCanceled:
+	case j.State == StateCanceled:
 		return client.JobResultCancelled
 	case j.Refused == 0:
 		return client.JobResultComplete
@@ -63,16 +63,16 @@ func (j *job) result() client.JobResult {
 	return client.JobResultPartial
 }
 
-// A jobChunkDoc is the document under job.<id>.chunk.<n>.
-type jobChunkDoc struct {
-	Targets []target  `json:"targets,omitempty"`
+// A JobChunkDoc is the document under job.<id>.chunk.<n>.
+type JobChunkDoc struct {
+	Targets []Target  `json:"targets,omitempty"`
 	Ended   bool      `json:"ended,omitempty"`
 	Done    int       `json:"done,omitempty"` // fewer than there were, in a job that was cancelled; before its end, those that are no targets any more
 	Refused []refusal `json:"refused,omitempty"`
 }
 
-// A target is an event, a dead letter or a command of a job, as it stood when it was chosen.
-type target struct {
+// A Target is an event, a dead letter or a command of a job, as it stood when it was chosen.
+type Target struct {
 	ID           string `json:"id"`
 	Generation   int    `json:"g,omitempty"`
 	Status       string `json:"st,omitempty"`
@@ -89,16 +89,16 @@ type refusal struct {
 	IDs    []string `json:"ids"`
 }
 
-func jobKey(id string) string { return upkeep.JobKey(id) }
+func JobKey(id string) string { return upkeep.JobKey(id) }
 
-func chunkKey(under string, n int) string { return fmt.Sprintf("%s.chunk.%d", under, n) }
+func ChunkKey(under string, n int) string { return fmt.Sprintf("%s.chunk.%d", under, n) }
 
-// A selection yields targets, the oldest first and each once.
-type selection = func(take func(target) error) error
+// A Selection yields targets, the oldest first and each once.
+type Selection = func(take func(Target) error) error
 
-// fixedSelection is a selection that was made already.
-func fixedSelection(targets []target) selection {
-	return func(take func(target) error) error {
+// FixedSelection is a selection that was made already.
+func FixedSelection(targets []Target) Selection {
+	return func(take func(Target) error) error {
 		for _, t := range targets {
 			if err := take(t); err != nil {
 				return err

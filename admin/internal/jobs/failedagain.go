@@ -1,4 +1,4 @@
-package admin
+package jobs
 
 import (
 	"context"
@@ -15,10 +15,10 @@ import (
 	"jetmesh/saga/command"
 )
 
-// failedAgain keeps, for each replay job, which of its targets have failed since. A failure record forgets that with the next
+// FailedAgain keeps, for each replay job, which of its targets have failed since. A failure record forgets that with the next
 // decision, so every admin server appends what its views show to job.<id>.again.<n>. The list only grows, and expires after its job.
 type failedAgain struct {
-	jobs *jobRunner
+	jobs *JobRunner
 
 	mu    sync.Mutex
 	noted map[string]map[string]bool // not yet stored, by job
@@ -26,7 +26,7 @@ type failedAgain struct {
 }
 
 type againList struct {
-	usedAt time.Time // guarded by failedAgain.mu
+	usedAt time.Time // guarded by FailedAgain.mu
 
 	mu   sync.Mutex
 	keys []string // see mesh.Replays
@@ -39,7 +39,7 @@ const (
 )
 
 // newFailedAgain must be called before the views run.
-func newFailedAgain(jobs *jobRunner, records *mesh.View, commands *command.View) *failedAgain {
+func newFailedAgain(jobs *JobRunner, records *mesh.View, commands *command.View) *failedAgain {
 	f := &failedAgain{jobs: jobs, noted: map[string]map[string]bool{}, lists: map[string]*againList{}}
 	records.OnFailedAgain = func(job, key string) { f.note(job, key) }
 	commands.OnChange = func(c command.Command) {
@@ -81,9 +81,9 @@ func (f *failedAgain) run(ctx context.Context) error {
 func (f *failedAgain) flush(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, jobStepTime)
 	defer cancel()
-	doc, _, err := f.jobs.load(ctx, id)
+	doc, _, err := f.jobs.Load(ctx, id)
 	switch {
-	case errors.Is(err, problem.ErrNotFound), err == nil && !doc.replays():
+	case errors.Is(err, problem.ErrNotFound), err == nil && !doc.Replays():
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		delete(f.noted, id)
@@ -95,9 +95,9 @@ func (f *failedAgain) flush(ctx context.Context, id string) error {
 	return err
 }
 
-// failedAgain returns the targets that have failed since a job replayed them. current are those that a view shows now.
+// FailedAgain returns the targets that have failed since a job replayed them. current are those that a view shows now.
 // The caller must not change the list.
-func (j *jobRunner) failedAgain(ctx context.Context, doc job, current []string) []string {
+func (j *JobRunner) FailedAgain(ctx context.Context, doc Job, current []string) []string {
 	failed, err := j.again.of(ctx, doc, current)
 	if err != nil {
 		j.log.Debug().Err(err).Str("job", doc.ID).Msg("cannot store which targets failed again")
@@ -105,16 +105,16 @@ func (j *jobRunner) failedAgain(ctx context.Context, doc job, current []string) 
 	return failed
 }
 
-// trackFailures makes the runner record which replayed targets fail again. Call it before the views run, and run the
+// TrackFailures makes the runner record which replayed targets fail again. Call it before the views run, and run the
 // returned function beside them.
-func (j *jobRunner) trackFailures(records *mesh.View, commands *command.View) func(context.Context) error {
+func (j *JobRunner) TrackFailures(records *mesh.View, commands *command.View) func(context.Context) error {
 	j.again = newFailedAgain(j, records, commands)
 	return j.again.run
 }
 
 // of adds current and the noted keys to a job's list, and returns the whole list, which the caller must not change. After an error
 // it also has the keys that are not stored yet.
-func (f *failedAgain) of(ctx context.Context, doc job, current []string) ([]string, error) {
+func (f *failedAgain) of(ctx context.Context, doc Job, current []string) ([]string, error) {
 	f.mu.Lock()
 	list := f.lists[doc.ID]
 	if list == nil {
@@ -132,7 +132,7 @@ func (f *failedAgain) of(ctx context.Context, doc job, current []string) ([]stri
 	f.mu.Unlock()
 
 	stored := func(key string) bool { return list.has[key] }
-	news = once(slices.DeleteFunc(news, stored))
+	news = Once(slices.DeleteFunc(news, stored))
 	if err := f.store(ctx, doc, list, news); err != nil {
 		news = slices.DeleteFunc(news, stored)
 		f.note(doc.ID, news...)
@@ -142,15 +142,15 @@ func (f *failedAgain) of(ctx context.Context, doc job, current []string) ([]stri
 }
 
 // store reads what other servers have appended, and appends the news that are still missing.
-func (f *failedAgain) store(ctx context.Context, doc job, list *againList, news []string) error {
+func (f *failedAgain) store(ctx context.Context, doc Job, list *againList, news []string) error {
 	ttl := jobMost + jobKept
-	if doc.finished() {
-		ttl = max(doc.FinishedAt.Add(jobKept).Sub(f.jobs.bucket.Mesh.Now()), 0).Truncate(time.Second) + time.Hour
+	if doc.Finished() {
+		ttl = max(doc.FinishedAt.Add(jobKept).Sub(f.jobs.Bucket.Mesh.Now()), 0).Truncate(time.Second) + time.Hour
 	}
 	for {
-		key := fmt.Sprintf("%s.again.%d", jobKey(doc.ID), len(list.keys)/againPart)
+		key := fmt.Sprintf("%s.again.%d", JobKey(doc.ID), len(list.keys)/againPart)
 		var part []string
-		revision, _, err := f.jobs.get(ctx, key, &part)
+		revision, _, err := f.jobs.Get(ctx, key, &part)
 		if err != nil {
 			return err
 		}
@@ -169,7 +169,7 @@ func (f *failedAgain) store(ctx context.Context, doc job, list *againList, news 
 		if len(part) == before {
 			return nil
 		}
-		switch _, err := f.jobs.put(ctx, key, part, revision, ttl); {
+		switch _, err := f.jobs.Put(ctx, key, part, revision, ttl); {
 		case err == nil:
 			news = rest
 		case !errors.Is(err, mesh.ErrConflict):

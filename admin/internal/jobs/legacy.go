@@ -1,4 +1,4 @@
-package admin
+package jobs
 
 import (
 	"context"
@@ -18,7 +18,7 @@ const legacyRecheck = 10 * time.Second
 
 // takesLegacy decides about a job of an earlier release, which does not name its outbox. The outbox that has its events takes it.
 // The others note under job.<id>.passed that they lack them. When all have done so the last one takes the job, and refuses its targets.
-func (j *jobRunner) takesLegacy(ctx context.Context, doc job, own bucket.OutboxID) (bool, error) {
+func (j *JobRunner) takesLegacy(ctx context.Context, doc Job, own bucket.OutboxID) (bool, error) {
 	if own.Unadopted() || j.passedLately(doc.ID) {
 		return false, nil
 	}
@@ -37,7 +37,7 @@ func (j *jobRunner) takesLegacy(ctx context.Context, doc job, own bucket.OutboxI
 	if err != nil {
 		return false, err
 	}
-	outboxes, err := j.bucket.Mesh.Engine(sibling.Only).OutcomeReaders(ctx)
+	outboxes, err := j.Bucket.Mesh.Engine(sibling.Only).OutcomeReaders(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -50,7 +50,7 @@ func (j *jobRunner) takesLegacy(ctx context.Context, doc job, own bucket.OutboxI
 	return true, nil
 }
 
-func (j *jobRunner) passedLately(id string) bool {
+func (j *JobRunner) passedLately(id string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	maps.DeleteFunc(j.passed, func(_ string, at time.Time) bool { return time.Since(at) > legacyRecheck })
@@ -58,13 +58,13 @@ func (j *jobRunner) passedLately(id string) bool {
 }
 
 // nextEvents samples the events that a job has left: those of its next and its last chunk.
-func (j *jobRunner) nextEvents(ctx context.Context, doc job) (ids []string, err error) {
-	for _, n := range once([]int{doc.Next, doc.Chunks - 1}) {
+func (j *JobRunner) nextEvents(ctx context.Context, doc Job) (ids []string, err error) {
+	for _, n := range Once([]int{doc.Next, doc.Chunks - 1}) {
 		if n < doc.Next || n >= doc.Chunks {
 			continue
 		}
-		var chunk jobChunkDoc
-		if _, _, err := j.get(ctx, chunkKey(jobKey(doc.ID), n), &chunk); err != nil {
+		var chunk JobChunkDoc
+		if _, _, err := j.Get(ctx, ChunkKey(JobKey(doc.ID), n), &chunk); err != nil {
 			return nil, err
 		}
 		for _, t := range chunk.Targets {
@@ -75,19 +75,19 @@ func (j *jobRunner) nextEvents(ctx context.Context, doc job) (ids []string, err 
 }
 
 // pass adds an outbox's ids to those that lack a job's events, and returns them all.
-func (j *jobRunner) pass(ctx context.Context, id string, own bucket.OutboxID) ([]string, error) {
-	key := jobKey(id) + ".passed"
+func (j *JobRunner) pass(ctx context.Context, id string, own bucket.OutboxID) ([]string, error) {
+	key := JobKey(id) + ".passed"
 	for range 20 {
 		var before []string
-		revision, _, err := j.get(ctx, key, &before)
+		revision, _, err := j.Get(ctx, key, &before)
 		if err != nil {
 			return nil, err
 		}
-		passed := once(slices.Concat(before, own.Marks()))
+		passed := Once(slices.Concat(before, own.Marks()))
 		if len(passed) == len(before) {
 			return passed, nil
 		}
-		if _, err := j.put(ctx, key, passed, revision, jobMost); !errors.Is(err, mesh.ErrConflict) {
+		if _, err := j.Put(ctx, key, passed, revision, jobMost); !errors.Is(err, mesh.ErrConflict) {
 			return passed, err
 		}
 	}

@@ -1,4 +1,4 @@
-package admin
+package jobs
 
 import (
 	"context"
@@ -12,8 +12,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// queued is an entry in a list of jobs or previews.
-type queued struct {
+// Queued is an entry in a list of jobs or previews.
+type Queued struct {
 	ID string    `json:"id"`
 	At time.Time `json:"at"`
 	// Outbox decides who claims a job. The job's document cannot: an older server that pauses the job drops the field there.
@@ -23,14 +23,14 @@ type queued struct {
 	legacy bool // in the list of an earlier release
 }
 
-// errTooMany: so many jobs are not finished that no other is taken.
-var errTooMany = fmt.Errorf("admin: %d jobs are not finished: wait, or cancel some", jobsMost)
+// ErrTooMany: so many jobs are not finished that no other is taken.
+var ErrTooMany = fmt.Errorf("admin: %d jobs are not finished: wait, or cancel some", jobsMost)
 
-// changeQueue applies change to a stored list of jobs or previews.
-func (j *jobRunner) changeQueue(ctx context.Context, key string, change func([]queued) ([]queued, error)) error {
+// ChangeQueue applies change to a stored list of jobs or previews.
+func (j *JobRunner) ChangeQueue(ctx context.Context, key string, change func([]Queued) ([]Queued, error)) error {
 	for range 20 {
-		var list []queued
-		revision, _, err := j.get(ctx, key, &list)
+		var list []Queued
+		revision, _, err := j.Get(ctx, key, &list)
 		if err != nil {
 			return err
 		}
@@ -41,18 +41,18 @@ func (j *jobRunner) changeQueue(ctx context.Context, key string, change func([]q
 		if slices.Equal(next, list) {
 			return nil
 		}
-		if _, err = j.put(ctx, key, next, revision, 0); !errors.Is(err, mesh.ErrConflict) {
+		if _, err = j.Put(ctx, key, next, revision, 0); !errors.Is(err, mesh.ErrConflict) {
 			return err
 		}
 	}
 	return fmt.Errorf("admin: write %s: %w", key, mesh.ErrConflict)
 }
 
-// queue has the jobs that are not finished.
-func (j *jobRunner) queue(ctx context.Context) (all []queued, err error) {
+// Queue has the jobs that are not finished.
+func (j *JobRunner) Queue(ctx context.Context) (all []Queued, err error) {
 	for _, key := range upkeep.JobLists() {
-		var list []queued
-		if _, _, err := j.get(ctx, key, &list); err != nil {
+		var list []Queued
+		if _, _, err := j.Get(ctx, key, &list); err != nil {
 			return nil, err
 		}
 		for _, q := range list {
@@ -63,10 +63,10 @@ func (j *jobRunner) queue(ctx context.Context) (all []queued, err error) {
 	return all, nil
 }
 
-func (j *jobRunner) enqueue(ctx context.Context, q queued) error {
-	return j.changeQueue(ctx, upkeep.JobList, func(list []queued) ([]queued, error) {
+func (j *JobRunner) enqueue(ctx context.Context, q Queued) error {
+	return j.ChangeQueue(ctx, upkeep.JobList, func(list []Queued) ([]Queued, error) {
 		if len(ofOutbox(list, q.Outbox)) >= jobsMost {
-			return nil, errTooMany
+			return nil, ErrTooMany
 		}
 		if err := j.admitTenant(ctx, q, list); err != nil {
 			return nil, err
@@ -79,11 +79,11 @@ func (j *jobRunner) enqueue(ctx context.Context, q queued) error {
 const jobStoredWithin = 30 * time.Second
 
 // admitTenant refuses a tenant's second job. It runs within the compare-and-set of the list of jobs, so the limit holds across servers.
-func (j *jobRunner) admitTenant(ctx context.Context, q queued, list []queued) error {
+func (j *JobRunner) admitTenant(ctx context.Context, q Queued, list []Queued) error {
 	if q.Tenant == "" {
 		return nil
 	}
-	own, err := j.own.Known(ctx)
+	own, err := j.Own.Known(ctx)
 	if err != nil {
 		return err
 	}
@@ -91,8 +91,8 @@ func (j *jobRunner) admitTenant(ctx context.Context, q queued, list []queued) er
 		if other.Tenant != "" && other.Tenant != q.Tenant || !own.Accepts(other.Outbox) { // older servers drop Tenant from the list
 			continue
 		}
-		doc, _, err := j.load(ctx, other.ID)
-		running := doc.Tenant == q.Tenant && !doc.finished()
+		doc, _, err := j.Load(ctx, other.ID)
+		running := doc.Tenant == q.Tenant && !doc.Finished()
 		if errors.Is(err, problem.ErrNotFound) {
 			running = other.Tenant == q.Tenant && q.At.Sub(other.At) < jobStoredWithin
 		} else if err != nil {
@@ -106,16 +106,16 @@ func (j *jobRunner) admitTenant(ctx context.Context, q queued, list []queued) er
 }
 
 // ofOutbox are the entries with an outbox's mark.
-func ofOutbox(list []queued, mark string) []queued {
-	return slices.DeleteFunc(slices.Clone(list), func(q queued) bool { return q.Outbox != mark })
+func ofOutbox(list []Queued, mark string) []Queued {
+	return slices.DeleteFunc(slices.Clone(list), func(q Queued) bool { return q.Outbox != mark })
 }
 
-func (j *jobRunner) dequeue(ctx context.Context, id string) (err error) {
-	without := func(list []queued) ([]queued, error) {
-		return slices.DeleteFunc(slices.Clone(list), func(q queued) bool { return q.ID == id }), nil
+func (j *JobRunner) dequeue(ctx context.Context, id string) (err error) {
+	without := func(list []Queued) ([]Queued, error) {
+		return slices.DeleteFunc(slices.Clone(list), func(q Queued) bool { return q.ID == id }), nil
 	}
 	for _, key := range upkeep.JobLists() {
-		err = errors.Join(err, j.changeQueue(ctx, key, without))
+		err = errors.Join(err, j.ChangeQueue(ctx, key, without))
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package admin
+package jobs
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 )
 
 // redeliver sends targets to their endpoint in their order. After a fault the rest is left for the next try.
-func (j *jobRunner) redeliver(ctx context.Context, doc job, targets []target, a outbox.Action) []error {
+func (j *JobRunner) redeliver(ctx context.Context, doc Job, targets []Target, a outbox.Action) []error {
 	errs := make([]error, len(targets))
 	for i, t := range targets {
 		if i > 0 && errs[i-1] != nil && !isRefusal(errs[i-1]) {
@@ -26,14 +26,14 @@ func (j *jobRunner) redeliver(ctx context.Context, doc job, targets []target, a 
 
 // unlessHopeless turns a fault into a refusal where waiting would not help. Only an operator's job waits for room in a full queue, and only
 // while the endpoint works.
-func (j *jobRunner) unlessHopeless(ctx context.Context, doc job, t target, err error) error {
+func (j *JobRunner) unlessHopeless(ctx context.Context, doc Job, t Target, err error) error {
 	if errors.Is(err, mesh.ErrNoSubscription) {
 		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint was removed"}
 	}
 	if !errors.Is(err, hookqueue.ErrFull) {
 		return err
 	}
-	st, stateErr := webhook.NewStates(j.bucket.Mesh).Get(ctx, t.Subscription, endpoints.StateKey)
+	st, stateErr := webhook.NewStates(j.Bucket.Mesh).Get(ctx, t.Subscription, endpoints.StateKey)
 	if doc.Tenant != "" || stateErr == nil && (st.Disabled || !st.FailingSince.IsZero()) {
 		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint's queue is full: replay again when it has caught up"}
 	}

@@ -1,4 +1,4 @@
-package admin
+package jobs
 
 import (
 	"context"
@@ -12,7 +12,7 @@ const jobTries = 5
 
 // step processes targets, and retries those whose result is unknown after an error. It returns the remaining targets if the job was
 // cancelled or paused.
-func (w *worker) step(ctx context.Context, todo []target, ended *jobChunkDoc) (rest []target, err error) {
+func (w *worker) step(ctx context.Context, todo []Target, ended *JobChunkDoc) (rest []Target, err error) {
 	tries, asked := 0, false
 	err = w.persist(ctx, "work on targets", func() error {
 		if asked && (w.canceled() || w.paused()) {
@@ -24,9 +24,9 @@ func (w *worker) step(ctx context.Context, todo []target, ended *jobChunkDoc) (r
 		w.mu.Lock()
 		doc := w.doc
 		w.mu.Unlock()
-		var left []target
+		var left []Target
 		var fault error
-		note := func(targets []target, errs []error, last bool) {
+		note := func(targets []Target, errs []error, last bool) {
 			for i, err := range errs {
 				switch {
 				case err == nil:
@@ -35,7 +35,7 @@ func (w *worker) step(ctx context.Context, todo []target, ended *jobChunkDoc) (r
 					ended.Done++
 					ended.refuse(targets[i], err)
 				case last && lasting(err):
-					w.log.Error().Err(err).Str("job", doc.ID).Str("target", refusedID(targets[i])).Msg("job refused a target that keeps failing")
+					w.log.Error().Err(err).Str("job", doc.ID).Str("target", RefusedID(targets[i])).Msg("job refused a target that keeps failing")
 					ended.Done++
 					ended.refuse(targets[i], problem.Problemf(500, problem.CodeInternal, "keeps failing; see the admin server's log"))
 				default:
@@ -47,7 +47,7 @@ func (w *worker) step(ctx context.Context, todo []target, ended *jobChunkDoc) (r
 			note(todo, w.do(doing, doc, todo), false)
 		} else {
 			for _, t := range todo {
-				note([]target{t}, w.do(doing, doc, []target{t}), true)
+				note([]Target{t}, w.do(doing, doc, []Target{t}), true)
 			}
 		}
 		if len(left) < len(todo) {

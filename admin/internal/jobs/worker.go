@@ -1,4 +1,4 @@
-package admin
+package jobs
 
 import (
 	"context"
@@ -19,13 +19,13 @@ import (
 
 // Run works off jobs until ctx ends; then it finishes the step that it is at, and gives its jobs free. Faults of the servers
 // it waits out.
-func (j *jobRunner) Run(ctx context.Context) error {
+func (j *JobRunner) Run(ctx context.Context) error {
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	tick := time.NewTicker(jobPoll)
 	defer tick.Stop()
 	for {
-		if err := j.look(ctx, &workers); err != nil && ctx.Err() == nil {
+		if err := j.Look(ctx, &workers); err != nil && ctx.Err() == nil {
 			j.log.Debug().Err(err).Msg("look for jobs")
 		}
 		select {
@@ -37,14 +37,14 @@ func (j *jobRunner) Run(ctx context.Context) error {
 	}
 }
 
-// look claims the free jobs at the head of this outbox's queue.
-func (j *jobRunner) look(ctx context.Context, workers *sync.WaitGroup) error {
-	list, err := j.queue(ctx)
+// Look claims the free jobs at the head of this outbox's queue.
+func (j *JobRunner) Look(ctx context.Context, workers *sync.WaitGroup) error {
+	list, err := j.Queue(ctx)
 	if err != nil {
 		return err
 	}
 	identify := sync.OnceValues(func() (bucket.OutboxID, error) {
-		own, err := j.own.Read(ctx)
+		own, err := j.Own.Read(ctx)
 		if err != nil && ctx.Err() == nil {
 			j.log.Debug().Err(err).Msg("cannot tell which jobs belong to this outbox")
 		}
@@ -60,13 +60,13 @@ func (j *jobRunner) look(ctx context.Context, workers *sync.WaitGroup) error {
 			return nil
 		}
 		foreign := q.Outbox != "" && !ours(q.Outbox)
-		if foreign && j.bucket.Mesh.Now().Sub(q.At) < jobMost { // an older entry may be all that is left of an outbox that is gone
+		if foreign && j.Bucket.Mesh.Now().Sub(q.At) < jobMost { // an older entry may be all that is left of an outbox that is gone
 			continue
 		}
-		doc, revision, err := j.load(ctx, q.ID)
+		doc, revision, err := j.Load(ctx, q.ID)
 		switch {
 		case errors.Is(err, problem.ErrNotFound): // its set is being stored; or was not, to the end
-			if j.bucket.Mesh.Now().Sub(q.At) > jobAbandoned {
+			if j.Bucket.Mesh.Now().Sub(q.At) > jobAbandoned {
 				if err := j.dequeue(ctx, q.ID); err != nil {
 					return err
 				}
@@ -74,7 +74,7 @@ func (j *jobRunner) look(ctx context.Context, workers *sync.WaitGroup) error {
 			continue
 		case err != nil:
 			return err
-		case doc.finished():
+		case doc.Finished():
 			if err := j.dequeue(ctx, q.ID); err != nil {
 				return err
 			}
@@ -86,7 +86,7 @@ func (j *jobRunner) look(ctx context.Context, workers *sync.WaitGroup) error {
 			first++
 			continue
 		}
-		if needsOutbox(doc.Kind) {
+		if NeedsOutbox(doc.Kind) {
 			own, err := identify()
 			takes := err == nil
 			if takes && q.legacy && doc.Outbox == "" {
@@ -97,11 +97,11 @@ func (j *jobRunner) look(ctx context.Context, workers *sync.WaitGroup) error {
 			if !takes {
 				continue
 			}
-			doc.Outbox, doc.OutboxName = own.Mark(), j.own.Name
+			doc.Outbox, doc.OutboxName = own.Mark(), j.Own.Name
 		}
 		first++
-		doc.Holder, doc.UpdatedAt, doc.FailingSince = j.holder, j.bucket.Mesh.Now().UTC(), time.Time{}
-		revision, err = j.put(ctx, jobKey(doc.ID), doc, revision, jobMost)
+		doc.Holder, doc.UpdatedAt, doc.FailingSince = j.holder, j.Bucket.Mesh.Now().UTC(), time.Time{}
+		revision, err = j.Put(ctx, JobKey(doc.ID), doc, revision, jobMost)
 		if errors.Is(err, mesh.ErrConflict) {
 			continue
 		}
@@ -112,7 +112,7 @@ func (j *jobRunner) look(ctx context.Context, workers *sync.WaitGroup) error {
 		j.busy[doc.ID] = true
 		j.mu.Unlock()
 		workers.Go(func() {
-			(&worker{jobRunner: j, doc: doc, revision: revision}).run(ctx)
+			(&worker{JobRunner: j, doc: doc, revision: revision}).run(ctx)
 			j.mu.Lock()
 			delete(j.busy, doc.ID)
 			delete(j.seen, doc.ID)
@@ -124,7 +124,7 @@ func (j *jobRunner) look(ctx context.Context, workers *sync.WaitGroup) error {
 }
 
 // free reports whether a job has no holder, or this process has seen no update from its holder for a lease. No clocks are compared.
-func (j *jobRunner) free(doc job, revision uint64) bool {
+func (j *JobRunner) free(doc Job, revision uint64) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch s := j.seen[doc.ID]; {
@@ -136,17 +136,17 @@ func (j *jobRunner) free(doc job, revision uint64) bool {
 		j.seen[doc.ID] = sign{revision, time.Now()}
 		return false
 	default:
-		return time.Since(s.at) > j.lease
+		return time.Since(s.at) > j.Lease
 	}
 }
 
 // A worker works on one job.
 type worker struct {
-	*jobRunner
+	*JobRunner
 	pace *rate.Limiter // nil: none
 
 	mu       sync.Mutex
-	doc      job
+	doc      Job
 	revision uint64
 }
 
@@ -175,7 +175,7 @@ func (w *worker) run(ctx context.Context) {
 	case err != nil: // paused or shutting down: release the job, so that another process need not wait
 		free, cancel := context.WithTimeout(context.WithoutCancel(ctx), bucket.BucketTimeout)
 		defer cancel()
-		if err := w.save(free, func(doc *job) { doc.Holder = "" }); err != nil {
+		if err := w.save(free, func(doc *Job) { doc.Holder = "" }); err != nil {
 			log.Debug().Err(err).Msg("cannot release a job")
 		}
 		if errors.Is(err, errJobPaused) {
@@ -183,7 +183,7 @@ func (w *worker) run(ctx context.Context) {
 		}
 		return
 	}
-	if w.doc.result() == client.JobResultRefused {
+	if w.doc.Result() == client.JobResultRefused {
 		log.Warn().Int("refused", w.doc.Refused).Msg("job refused every record")
 	}
 	log.Info().Str("state", w.doc.State).Int("replayed", w.doc.Replayed).Int("refused", w.doc.Refused).Msg("job ended")
@@ -191,8 +191,8 @@ func (w *worker) run(ctx context.Context) {
 
 // beat gives signs of life.
 func (w *worker) beat(ctx context.Context, stop context.CancelCauseFunc) {
-	for range retry.Every(ctx, w.lease/4) {
-		if err := w.save(ctx, func(*job) {}); errors.Is(err, errJobLost) {
+	for range retry.Every(ctx, w.Lease/4) {
+		if err := w.save(ctx, func(*Job) {}); errors.Is(err, errJobLost) {
 			stop(err)
 			return
 		}
@@ -200,17 +200,17 @@ func (w *worker) beat(ctx context.Context, stop context.CancelCauseFunc) {
 }
 
 // save applies change to the job and stores it. Other processes may only have requested a cancel or a pause meanwhile.
-func (w *worker) save(ctx context.Context, change func(*job)) error {
+func (w *worker) save(ctx context.Context, change func(*Job)) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	change(&w.doc)
-	w.doc.UpdatedAt = w.bucket.Mesh.Now().UTC()
+	w.doc.UpdatedAt = w.Bucket.Mesh.Now().UTC()
 	for {
 		ttl := jobMost
-		if w.doc.finished() {
+		if w.doc.Finished() {
 			ttl = jobKept
 		}
-		revision, err := w.put(ctx, jobKey(w.doc.ID), w.doc, w.revision, ttl)
+		revision, err := w.Put(ctx, JobKey(w.doc.ID), w.doc, w.revision, ttl)
 		if err == nil {
 			w.revision = revision
 			return nil
@@ -218,7 +218,7 @@ func (w *worker) save(ctx context.Context, change func(*job)) error {
 		if !errors.Is(err, mesh.ErrConflict) {
 			return err
 		}
-		now, revision, err := w.load(ctx, w.doc.ID)
+		now, revision, err := w.Load(ctx, w.doc.ID)
 		switch {
 		case errors.Is(err, problem.ErrNotFound), err == nil && now.Holder != w.holder:
 			return errJobLost
@@ -269,7 +269,7 @@ func (w *worker) noteFailing(failing bool) {
 	if !failing {
 		w.doc.FailingSince = time.Time{}
 	} else if w.doc.FailingSince.IsZero() {
-		w.doc.FailingSince = w.bucket.Mesh.Now().UTC()
+		w.doc.FailingSince = w.Bucket.Mesh.Now().UTC()
 	}
 }
 
@@ -292,14 +292,14 @@ func (w *worker) work(ctx context.Context) error {
 		}
 		first := true
 		err = w.persist(ctx, "note progress", func() error {
-			return w.save(ctx, func(doc *job) {
+			return w.save(ctx, func(doc *Job) {
 				if !first {
 					return
 				}
 				first = false
 				doc.Next, doc.Partly = doc.Next+1, 0
 				doc.Done, doc.Refused, doc.Replayed = doc.Done+chunk.Done, doc.Refused+refused, doc.Replayed+chunk.Done-refused
-				if refused > 0 && doc.Refused-refused < jobRefusals {
+				if refused > 0 && doc.Refused-refused < JobRefusals {
 					doc.RefusedIn = append(doc.RefusedIn, doc.Next-1)
 				}
 			})
@@ -309,13 +309,13 @@ func (w *worker) work(ctx context.Context) error {
 		}
 	}
 	err := w.persist(ctx, "end", func() error {
-		return w.save(ctx, func(doc *job) {
+		return w.save(ctx, func(doc *Job) {
 			doc.State, doc.Holder = stateDone, w.holder
 			if doc.Canceled && doc.Done < doc.Total {
-				doc.State = stateCanceled
+				doc.State = StateCanceled
 			}
-			doc.Canceled = doc.State == stateCanceled
-			doc.FinishedAt = w.bucket.Mesh.Now().UTC()
+			doc.Canceled = doc.State == StateCanceled
+			doc.FinishedAt = w.Bucket.Mesh.Now().UTC()
 		})
 	})
 	if err != nil {
@@ -325,19 +325,19 @@ func (w *worker) work(ctx context.Context) error {
 }
 
 // chunk processes a chunk, unless it is done already, and stores its result.
-func (w *worker) chunk(ctx context.Context, n int) (chunk jobChunkDoc, err error) {
-	key := chunkKey(jobKey(w.doc.ID), n)
+func (w *worker) chunk(ctx context.Context, n int) (chunk JobChunkDoc, err error) {
+	key := ChunkKey(JobKey(w.doc.ID), n)
 	var revision uint64
 	read := func() (err error) {
-		chunk = jobChunkDoc{}
-		revision, _, err = w.get(ctx, key, &chunk)
+		chunk = JobChunkDoc{}
+		revision, _, err = w.Get(ctx, key, &chunk)
 		return err
 	}
 	if err := w.persist(ctx, "read a chunk", read); err != nil || chunk.Ended {
 		return chunk, err
 	}
-	ended := jobChunkDoc{Ended: true, Done: chunk.Done, Refused: chunk.Refused}
-	step := jobChunk
+	ended := JobChunkDoc{Ended: true, Done: chunk.Done, Refused: chunk.Refused}
+	step := JobChunk
 	if w.pace != nil {
 		step = min(step, w.pace.Burst())
 	}
@@ -349,7 +349,7 @@ func (w *worker) chunk(ctx context.Context, n int) (chunk jobChunkDoc, err error
 		}
 		part := todo[:min(step, len(todo))]
 		if w.pace != nil {
-			w.sleep(ctx, w.pace.ReserveN(time.Now(), len(part)).Delay())
+			w.Sleep(ctx, w.pace.ReserveN(time.Now(), len(part)).Delay())
 			if w.canceled() {
 				break
 			}
@@ -369,7 +369,7 @@ func (w *worker) chunk(ctx context.Context, n int) (chunk jobChunkDoc, err error
 		w.mu.Unlock()
 	}
 	err = w.persist(ctx, "store the result of a chunk", func() error {
-		_, err := w.put(ctx, key, ended, revision, jobMost)
+		_, err := w.Put(ctx, key, ended, revision, jobMost)
 		if !errors.Is(err, mesh.ErrConflict) {
 			return err
 		}

@@ -1,4 +1,4 @@
-package admin
+package jobs
 
 import (
 	"context"
@@ -23,7 +23,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-// jobRunner runs bulk actions. A job's set is stored, in chunks, when the job is created; [Jobs.Run] processes it. A job belongs
+// JobRunner runs bulk actions. A job's set is stored, in chunks, when the job is created; [Jobs.Run] processes it. A job belongs
 // to the outbox of the process that created it, unless its kind needs no database. Any number of processes may run the jobs of an
 // outbox: one process holds each job, and another takes over when its lease expires. Targets that a killed process had finished are
 // not processed again.
@@ -31,18 +31,18 @@ import (
 // In the bucket mesh-admin, outbox-jobs lists the unfinished jobs in order, job.<id> holds a job and its progress, and
 // job.<id>.chunk.<n> holds targets and later their results. Earlier releases run any job of their lists against their own database:
 // those lists are processed too, but never added to.
-type jobRunner struct {
-	bucket   bucket.Bucket
-	own      *bucket.OwnOutbox
+type JobRunner struct {
+	Bucket   bucket.Bucket
+	Own      *bucket.OwnOutbox
 	log      zerolog.Logger
 	operator outbox.Operator
 	commands command.Commands
 	tokens   *access.TokenStore
 	again    *failedAgain
 	holder   string        // this process
-	lease    time.Duration // without a sign of life of its holder; then a job is taken over
+	Lease    time.Duration // without a sign of life of its holder; then a job is taken over
 	wake     chan struct{}
-	sleep    func(context.Context, time.Duration) // for the pace of jobs
+	Sleep    func(context.Context, time.Duration) // for the pace of jobs
 
 	mu     sync.Mutex
 	seen   map[string]sign      // the signs of life of others' jobs
@@ -59,8 +59,8 @@ type sign struct {
 const (
 	jobsMost      = 100       // unfinished jobs of an outbox
 	jobTargets    = 1_000_000 // events of one job
-	jobChunk      = 1000      // events of one message; each is some 60 bytes
-	jobRefusals   = 1000      // that an answer names
+	JobChunk      = 1000      // events of one message; each is some 60 bytes
+	JobRefusals   = 1000      // that an answer names
 	jobKept       = 7 * 24 * time.Hour
 	jobMost       = 30 * 24 * time.Hour // an unfinished job expires after this
 	jobLongest    = 20 * 24 * time.Hour // that a pace may make of a job
@@ -70,26 +70,26 @@ const (
 	chunksAtOnce  = 16
 	stateRunning  = "running"
 	stateDone     = "succeeded"
-	stateCanceled = "cancelled"
-	statePaused   = "paused"
+	StateCanceled = "cancelled"
+	StatePaused   = "paused"
 )
 
-func newJobs(m *mesh.Mesh, operator outbox.Operator, commands command.Commands, tokens *access.TokenStore, log zerolog.Logger) *jobRunner {
-	return &jobRunner{
-		bucket: bucket.NewBucket(m), log: log, operator: operator, commands: commands, tokens: tokens, holder: uuid.NewString(), lease: 10 * time.Second,
-		own: bucket.NewOwnOutbox(operator.DB, operator.Schema), passed: map[string]time.Time{},
+func NewJobs(m *mesh.Mesh, operator outbox.Operator, commands command.Commands, tokens *access.TokenStore, log zerolog.Logger) *JobRunner {
+	return &JobRunner{
+		Bucket: bucket.NewBucket(m), log: log, operator: operator, commands: commands, tokens: tokens, holder: uuid.NewString(), Lease: 10 * time.Second,
+		Own: bucket.NewOwnOutbox(operator.DB, operator.Schema), passed: map[string]time.Time{},
 		wake: make(chan struct{}, 1), seen: map[string]sign{}, busy: map[string]bool{},
-		sleep: func(ctx context.Context, d time.Duration) {
+		Sleep: func(ctx context.Context, d time.Duration) {
 			retry.Sleep(ctx, d)
 		},
 	}
 }
 
-// create stores a job and its set, which selected yields.
-func (j *jobRunner) create(ctx context.Context, doc job, selected selection) (job, error) {
-	now := j.bucket.Mesh.Now().UTC()
+// Create stores a job and its set, which selected yields.
+func (j *JobRunner) Create(ctx context.Context, doc Job, selected Selection) (Job, error) {
+	now := j.Bucket.Mesh.Now().UTC()
 	doc.ID, doc.State, doc.CreatedAt, doc.UpdatedAt, doc.CanPause = uuid.NewString(), stateRunning, now, now, true
-	if err := j.enqueue(ctx, queued{ID: doc.ID, At: now, Outbox: doc.Outbox, Tenant: doc.Tenant}); err != nil {
+	if err := j.enqueue(ctx, Queued{ID: doc.ID, At: now, Outbox: doc.Outbox, Tenant: doc.Tenant}); err != nil {
 		return doc, err
 	}
 	ok := false
@@ -98,18 +98,18 @@ func (j *jobRunner) create(ctx context.Context, doc job, selected selection) (jo
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*bucket.BucketTimeout)
 			defer cancel()
 			_ = j.dequeue(ctx, doc.ID)
-			j.forget(ctx, jobKey(doc.ID), doc.Chunks)
+			j.forget(ctx, JobKey(doc.ID), doc.Chunks)
 		}
 	}()
 	var err error
-	if doc.Total, doc.Chunks, err = j.storeSet(ctx, jobKey(doc.ID), jobMost, selected); err != nil {
+	if doc.Total, doc.Chunks, err = j.storeSet(ctx, JobKey(doc.ID), jobMost, selected); err != nil {
 		return doc, err
 	}
 	if doc.PerSecond > 0 && time.Duration(doc.Total/doc.PerSecond)*time.Second > jobLongest {
 		return doc, &mesh.FieldError{Field: "perSecond", Reason: fmt.Sprintf("would make the job last longer than %s", jobLongest)}
 	}
 	doc.Ready = true
-	if _, err := j.put(ctx, jobKey(doc.ID), doc, 0, jobMost); err != nil {
+	if _, err := j.Put(ctx, JobKey(doc.ID), doc, 0, jobMost); err != nil {
 		return doc, err
 	}
 	ok = true
@@ -117,7 +117,7 @@ func (j *jobRunner) create(ctx context.Context, doc job, selected selection) (jo
 	return doc, nil
 }
 
-func (j *jobRunner) lookSoon() {
+func (j *JobRunner) lookSoon() {
 	select {
 	case j.wake <- struct{}{}:
 	default:
@@ -125,23 +125,23 @@ func (j *jobRunner) lookSoon() {
 }
 
 // storeSet stores the targets that selected yields, in chunks under a key.
-func (j *jobRunner) storeSet(ctx context.Context, under string, ttl time.Duration, selected selection) (total, chunks int, err error) {
+func (j *JobRunner) storeSet(ctx context.Context, under string, ttl time.Duration, selected Selection) (total, chunks int, err error) {
 	writing, writeCtx := errgroup.WithContext(ctx)
 	writing.SetLimit(chunksAtOnce)
-	var chunk []target
+	var chunk []Target
 	flush := func() {
 		n, targets := chunks, chunk
 		chunks, chunk = chunks+1, nil
 		writing.Go(func() error {
-			_, err := j.put(writeCtx, chunkKey(under, n), jobChunkDoc{Targets: targets}, 0, ttl)
+			_, err := j.Put(writeCtx, ChunkKey(under, n), JobChunkDoc{Targets: targets}, 0, ttl)
 			return err
 		})
 	}
-	err = selected(func(t target) error {
+	err = selected(func(t Target) error {
 		if total++; total > jobTargets {
 			return &mesh.FieldError{Field: "filter", Reason: fmt.Sprintf("matches more than %d: narrow it, by createdFrom and createdTo for example", jobTargets)}
 		}
-		if chunk = append(chunk, t); len(chunk) == jobChunk {
+		if chunk = append(chunk, t); len(chunk) == JobChunk {
 			flush()
 		}
 		return writeCtx.Err()
@@ -156,11 +156,11 @@ func (j *jobRunner) storeSet(ctx context.Context, under string, ttl time.Duratio
 }
 
 // forget removes a document and the chunks of its set, which may be many megabytes.
-func (j *jobRunner) forget(ctx context.Context, under string, chunks int) {
+func (j *JobRunner) forget(ctx context.Context, under string, chunks int) {
 	remove := func(key string) error {
-		_, revision, found, err := j.bucket.Get(ctx, key)
+		_, revision, found, err := j.Bucket.Get(ctx, key)
 		if err == nil && found {
-			err = j.bucket.Remove(ctx, key, revision)
+			err = j.Bucket.Remove(ctx, key, revision)
 		}
 		return err
 	}
@@ -168,23 +168,23 @@ func (j *jobRunner) forget(ctx context.Context, under string, chunks int) {
 	var removing errgroup.Group
 	removing.SetLimit(chunksAtOnce)
 	for n := range chunks {
-		removing.Go(func() error { return remove(chunkKey(under, n)) })
+		removing.Go(func() error { return remove(ChunkKey(under, n)) })
 	}
 	if err := errors.Join(err, removing.Wait()); err != nil {
 		j.log.Debug().Err(err).Str("key", under).Msg("cannot delete an unused set of job targets")
 	}
 }
 
-func (j *jobRunner) put(ctx context.Context, key string, value any, revision uint64, ttl time.Duration) (uint64, error) {
+func (j *JobRunner) Put(ctx context.Context, key string, value any, revision uint64, ttl time.Duration) (uint64, error) {
 	data, err := json.Marshal(value)
 	if err != nil {
 		return 0, fmt.Errorf("admin: encode %s: %w", bucket.Family(key), err)
 	}
-	return j.bucket.Put(ctx, key, data, revision, ttl)
+	return j.Bucket.Put(ctx, key, data, revision, ttl)
 }
 
-func (j *jobRunner) get(ctx context.Context, key string, value any) (revision uint64, found bool, err error) {
-	data, revision, found, err := j.bucket.Get(ctx, key)
+func (j *JobRunner) Get(ctx context.Context, key string, value any) (revision uint64, found bool, err error) {
+	data, revision, found, err := j.Bucket.Get(ctx, key)
 	if err == nil && found {
 		if err = json.Unmarshal(data, value); err != nil {
 			err = fmt.Errorf("admin: decode %s: %w", bucket.Family(key), err)
@@ -193,28 +193,28 @@ func (j *jobRunner) get(ctx context.Context, key string, value any) (revision ui
 	return revision, found, err
 }
 
-// load reads a job, or ErrNotFound.
-func (j *jobRunner) load(ctx context.Context, id string) (doc job, revision uint64, err error) {
+// Load reads a job, or ErrNotFound.
+func (j *JobRunner) Load(ctx context.Context, id string) (doc Job, revision uint64, err error) {
 	if uuid.Validate(id) != nil {
 		return doc, 0, problem.ErrNotFound
 	}
-	revision, found, err := j.get(ctx, jobKey(id), &doc)
+	revision, found, err := j.Get(ctx, JobKey(id), &doc)
 	if err == nil && !found {
 		err = problem.ErrNotFound
 	}
 	return doc, revision, err
 }
 
-// list reads all jobs, newest first.
-func (j *jobRunner) list(ctx context.Context) ([]job, error) {
-	var docs []job
-	err := j.bucket.All(ctx, jobKey("*"), func(_ string, data []byte, _ uint64) {
-		var doc job
+// List reads all jobs, newest first.
+func (j *JobRunner) List(ctx context.Context) ([]Job, error) {
+	var docs []Job
+	err := j.Bucket.All(ctx, JobKey("*"), func(_ string, data []byte, _ uint64) {
+		var doc Job
 		if json.Unmarshal(data, &doc) == nil && doc.Ready {
 			docs = append(docs, doc)
 		}
 	})
-	slices.SortFunc(docs, func(a, b job) int {
+	slices.SortFunc(docs, func(a, b Job) int {
 		if c := b.CreatedAt.Compare(a.CreatedAt); c != 0 {
 			return c
 		}
@@ -223,11 +223,11 @@ func (j *jobRunner) list(ctx context.Context) ([]job, error) {
 	return docs, err
 }
 
-// refusals are the first ones of a job.
-func (j *jobRunner) refusals(ctx context.Context, doc job) (list []refused, err error) {
+// Refusals are the first ones of a job.
+func (j *JobRunner) Refusals(ctx context.Context, doc Job) (list []refused, err error) {
 	for _, n := range doc.RefusedIn {
-		var chunk jobChunkDoc
-		if _, _, err := j.get(ctx, chunkKey(jobKey(doc.ID), n), &chunk); err != nil {
+		var chunk JobChunkDoc
+		if _, _, err := j.Get(ctx, ChunkKey(JobKey(doc.ID), n), &chunk); err != nil {
 			return nil, err
 		}
 		for _, r := range chunk.Refused {
@@ -236,7 +236,7 @@ func (j *jobRunner) refusals(ctx context.Context, doc job) (list []refused, err 
 			}
 		}
 	}
-	return list[:min(len(list), jobRefusals)], nil
+	return list[:min(len(list), JobRefusals)], nil
 }
 
-type refused struct{ id, code, status, detail string }
+type refused struct{ ID, Code, Status, Detail string }

@@ -1,4 +1,4 @@
-package admin
+package jobs
 
 import (
 	"context"
@@ -18,37 +18,37 @@ import (
 )
 
 // A jobKind is the operation that a job applies to its targets. Exactly one field is set.
-type jobKind struct{ event, command, letter string }
+type jobKind struct{ Event, Command, Letter string }
 
 const (
 	replayLetter  = "replay"
-	discardLetter = "discard"
+	DiscardLetter = "discard"
 )
 
-var jobKinds = map[client.JobKind]jobKind{
-	client.ReplayEvents:       {event: outbox.OpReplay},
-	client.SkipEvents:         {event: outbox.OpSkip},
-	client.FailEvents:         {event: outbox.OpFail},
-	client.DispatchEvents:     {event: outbox.OpDispatch},
-	client.ReplayCommands:     {command: command.OpReplay},
-	client.SkipCommands:       {command: command.OpSkip},
-	client.FailCommands:       {command: command.OpFail},
-	client.SucceedCommands:    {command: command.OpSucceed},
-	client.ReplayDeadLetters:  {letter: replayLetter},
-	client.DiscardDeadLetters: {letter: discardLetter},
+var JobKinds = map[client.JobKind]jobKind{
+	client.ReplayEvents:       {Event: outbox.OpReplay},
+	client.SkipEvents:         {Event: outbox.OpSkip},
+	client.FailEvents:         {Event: outbox.OpFail},
+	client.DispatchEvents:     {Event: outbox.OpDispatch},
+	client.ReplayCommands:     {Command: command.OpReplay},
+	client.SkipCommands:       {Command: command.OpSkip},
+	client.FailCommands:       {Command: command.OpFail},
+	client.SucceedCommands:    {Command: command.OpSucceed},
+	client.ReplayDeadLetters:  {Letter: replayLetter},
+	client.DiscardDeadLetters: {Letter: DiscardLetter},
 }
 
-// needsOutbox reports whether a kind of job reads or changes rows. The other kinds work in NATS alone, so any server may run them.
-func needsOutbox(kind string) bool {
-	k := jobKinds[client.JobKind(kind)]
-	return k.command == "" && k.letter != discardLetter
+// NeedsOutbox reports whether a kind of job reads or changes rows. The other kinds work in NATS alone, so any server may run them.
+func NeedsOutbox(kind string) bool {
+	k := JobKinds[client.JobKind(kind)]
+	return k.Command == "" && k.Letter != DiscardLetter
 }
 
 // atOnce bounds the requests to NATS of one job or list that are under way.
 const atOnce = 16
 
-// each calls fn for each place of a list, some at once.
-func each(n int, fn func(i int) error) error {
+// Each calls fn for each place of a list, some at once.
+func Each(n int, fn func(i int) error) error {
 	var doing errgroup.Group
 	doing.SetLimit(atOnce)
 	for i := range n {
@@ -58,42 +58,42 @@ func each(n int, fn func(i int) error) error {
 }
 
 // do processes targets and returns an error, or nil, for each. A target that this job already processed is no error.
-func (j *jobRunner) do(ctx context.Context, doc job, targets []target) []error {
+func (j *JobRunner) do(ctx context.Context, doc Job, targets []Target) []error {
 	errs := make([]error, len(targets))
 	var places []int // indexes of the targets that the token may act on
 	for i, t := range targets {
-		if errs[i] = t.withheld(); errs[i] == nil {
+		if errs[i] = t.Denied(); errs[i] == nil {
 			places = append(places, i)
 		}
 	}
-	kind := jobKinds[client.JobKind(doc.Kind)]
+	kind := JobKinds[client.JobKind(doc.Kind)]
 	a := outbox.Action{By: doc.By, Reason: doc.Reason, ID: doc.ID, ResetRetries: doc.ResetRetries, ErrorCode: doc.ErrorCode, ErrorMessage: doc.ErrorMessage}
 	switch {
 	case doc.Kind == string(client.ReplayWebhooks):
 		return j.redeliver(ctx, doc, targets, a)
-	case kind.event != "":
+	case kind.Event != "":
 		list := make([]outbox.Target, len(places))
 		for i, at := range places {
-			list[i] = targets[at].event()
+			list[i] = targets[at].Event()
 		}
-		for i, r := range j.operator.DecideMany(ctx, kind.event, list, a) {
+		for i, r := range j.operator.DecideMany(ctx, kind.Event, list, a) {
 			errs[places[i]] = r.Err
 		}
-	case kind.command != "":
+	case kind.Command != "":
 		list := make([]command.Target, len(places))
 		for i, at := range places {
 			list[i] = command.Target{ID: targets[at].ID, Status: targets[at].Status}
 		}
-		for i, err := range j.commands.DecideMany(ctx, kind.command, list, command.Action{
+		for i, err := range j.commands.DecideMany(ctx, kind.Command, list, command.Action{
 			By: doc.By, Reason: doc.Reason, ID: doc.ID, ResetRetries: doc.ResetRetries, ErrorCode: doc.ErrorCode, ErrorMessage: doc.ErrorMessage,
 		}) {
 			errs[places[i]] = err
 		}
 	default:
-		_ = each(len(places), func(i int) error { // the errors stand in errs
+		_ = Each(len(places), func(i int) error { // the errors stand in errs
 			t := targets[places[i]]
-			if kind.letter == discardLetter {
-				errs[places[i]] = j.bucket.Mesh.DiscardDeadLetter(ctx, t.Seq)
+			if kind.Letter == DiscardLetter {
+				errs[places[i]] = j.Bucket.Mesh.DiscardDeadLetter(ctx, t.Seq)
 			} else {
 				errs[places[i]] = j.unlessHopeless(ctx, doc, t, j.replayDead(ctx, t, a))
 			}
@@ -103,10 +103,10 @@ func (j *jobRunner) do(ctx context.Context, doc job, targets []target) []error {
 	return errs
 }
 
-func (t target) event() outbox.Target { return outbox.Target{ID: t.ID, Generation: t.Generation} }
+func (t Target) Event() outbox.Target { return outbox.Target{ID: t.ID, Generation: t.Generation} }
 
-// withheld refuses a target that the job's token may not act on.
-func (t target) withheld() error {
+// Denied refuses a target that the job's token may not act on.
+func (t Target) Denied() error {
 	if t.Withheld == "" {
 		return nil
 	}
@@ -114,12 +114,12 @@ func (t target) withheld() error {
 }
 
 // replayDead replays a dead letter. A missing letter was replayed by this job if its record says so.
-func (j *jobRunner) replayDead(ctx context.Context, t target, a outbox.Action) error {
+func (j *JobRunner) replayDead(ctx context.Context, t Target, a outbox.Action) error {
 	_, err := j.operator.ReplayDead(ctx, t.Seq, a)
 	if !errors.Is(err, mesh.ErrNoDeadLetter) || t.Subscription == "" {
 		return err
 	}
-	rec, _, recErr := j.bucket.Mesh.Record(ctx, t.Subscription, t.ID)
+	rec, _, recErr := j.Bucket.Mesh.Record(ctx, t.Subscription, t.ID)
 	if recErr != nil {
 		return recErr
 	}
@@ -136,8 +136,8 @@ func isRefusal(err error) bool {
 }
 
 // refuse notes a refusal beside those of the same reason.
-func (c *jobChunkDoc) refuse(t target, err error) {
-	p, id := problem.ProblemOf(err), refusedID(t)
+func (c *JobChunkDoc) refuse(t Target, err error) {
+	p, id := problem.ProblemOf(err), RefusedID(t)
 	r := refusal{Code: p.Code, Status: p.CurrentStatus, Detail: strings.ReplaceAll(p.Detail, id, "$id")}
 	for i := range c.Refused {
 		if o := &c.Refused[i]; o.Code == r.Code && o.Status == r.Status && o.Detail == r.Detail {
@@ -149,16 +149,16 @@ func (c *jobChunkDoc) refuse(t target, err error) {
 	c.Refused = append(c.Refused, r)
 }
 
-// refusedID is a target's id as the caller gave it.
-func refusedID(t target) string {
+// RefusedID is a target's id as the caller gave it.
+func RefusedID(t Target) string {
 	if t.Seq > 0 {
 		return strconv.FormatUint(t.Seq, 10)
 	}
 	return t.ID
 }
 
-// once is a list in which nothing stands twice, in its order.
-func once[T comparable](list []T) []T {
+// Once is a list in which nothing stands twice, in its order.
+func Once[T comparable](list []T) []T {
 	seen := make(map[T]bool, len(list))
 	return slices.DeleteFunc(slices.Clone(list), func(v T) bool {
 		twice := seen[v]

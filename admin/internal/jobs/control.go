@@ -1,0 +1,90 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/mesh"
+)
+
+// A JobStateError refuses to cancel or pause a job that has ended.
+type JobStateError struct{ op, id, State string }
+
+func (e *JobStateError) Error() string {
+	return fmt.Sprintf("admin: cannot %s job %s: it has %s", e.op, e.id, e.State)
+}
+
+// Cancel ends a job after its current step.
+func (j *JobRunner) Cancel(ctx context.Context, id string) (Job, error) {
+	doc, err := j.change(ctx, "cancel", id, func(doc *Job) bool {
+		// If the holder has died, the job's outbox may have no other server that would end the job.
+		now := j.Bucket.Mesh.Now().UTC()
+		held := doc.Holder != "" && now.Sub(doc.UpdatedAt) < upkeep.JobStalledAfter
+		if doc.Canceled && held {
+			return false
+		}
+		if doc.Canceled, doc.Paused = true, false; !held {
+			doc.State, doc.Holder, doc.FinishedAt = StateCanceled, "", now
+		}
+		return true
+	})
+	if err == nil && doc.Finished() {
+		err = j.dequeue(ctx, id)
+	}
+	return doc, err
+}
+
+// Pause pauses a job after its current step, or resumes it.
+func (j *JobRunner) Pause(ctx context.Context, id string, paused bool) (Job, error) {
+	op := "resume"
+	if paused {
+		op = "pause"
+	}
+	doc, err := j.change(ctx, op, id, func(doc *Job) bool {
+		changed := doc.CanPause && doc.Paused != paused && !doc.Canceled
+		doc.Paused = doc.Paused != changed
+		return changed
+	})
+	if err == nil && !doc.CanPause {
+		err = problem.Problemf(409, problem.CodeConflict, "a job that an earlier release started cannot be paused: cancel it, and start another")
+	}
+	j.lookSoon()
+	return doc, err
+}
+
+// BegunBy reports whether a token began a job.
+func (j *JobRunner) BegunBy(ctx context.Context, id, tokenID string) (bool, error) {
+	doc, _, err := j.Load(ctx, id)
+	if errors.Is(err, problem.ErrNotFound) {
+		return false, nil
+	}
+	return doc.TokenID == tokenID, err
+}
+
+// change applies fn to an unfinished job and stores it, unless fn returns false.
+func (j *JobRunner) change(ctx context.Context, op, id string, fn func(*Job) bool) (Job, error) {
+	for range 20 {
+		doc, revision, err := j.Load(ctx, id)
+		if err != nil {
+			return doc, err
+		}
+		if doc.Finished() {
+			return doc, &JobStateError{op, id, doc.State}
+		}
+		if !fn(&doc) {
+			return doc, nil
+		}
+		ttl := jobMost
+		if doc.Finished() {
+			ttl = jobKept
+		}
+		doc.UpdatedAt = j.Bucket.Mesh.Now().UTC()
+		if _, err := j.Put(ctx, JobKey(id), doc, revision, ttl); !errors.Is(err, mesh.ErrConflict) {
+			return doc, err
+		}
+	}
+	return Job{}, fmt.Errorf("admin: %s job: %w", op, mesh.ErrConflict)
+}
