@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/spec"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/pg/readcommitted"
@@ -28,7 +29,7 @@ type Admin struct {
 	server *apiServer
 	loops  []func(context.Context) error // background work that New has set up
 
-	deps    *deps // shared by all handlers
+	deps    *handler.Deps // shared by all handlers
 	started sync.Once
 }
 
@@ -75,24 +76,24 @@ func New(cfg Config) (*Admin, error) {
 
 // newHandlers connects the handlers to one snapshot cache, and adds their background work to a.loops.
 func (a *Admin) newHandlers() apiHandlers {
-	hooks := &webhookHandlers{deps: a.deps}
+	hooks := &webhookHandlers{Deps: a.deps}
 	snapshots := newLookout(a.deps, hooks.all, a.log)
 	hooks.snapshots = snapshots
 	h := apiHandlers{
-		Ops:      &opsHandlers{deps: a.deps, snapshots: snapshots},
-		Bulk:     &bulkHandlers{deps: a.deps},
+		Ops:      &opsHandlers{Deps: a.deps, snapshots: snapshots},
+		Bulk:     &bulkHandlers{Deps: a.deps},
 		Webhooks: hooks,
-		Trace:    &traceHandlers{deps: a.deps, snapshots: snapshots},
+		Trace:    &traceHandlers{Deps: a.deps, snapshots: snapshots},
 		Overview: newOverview(a.deps, snapshots, a.log),
 	}
 	a.loops = append(h.Overview.loops(), snapshots.run)
 	return h
 }
 
-func (a *Admin) currentDeps() *deps {
+func (a *Admin) currentDeps() *handler.Deps {
 	d, cfg := a.Service.deps(), &a.cfg
-	d.bucket = bucket.NewBucket(cfg.Mesh)
-	d.console = consoleSettings{
+	d.Bucket = bucket.NewBucket(cfg.Mesh)
+	d.Console = handler.ConsoleSettings{
 		URL: cfg.ConsoleURL, TraceURL: cfg.TraceURL, RunbookURL: cfg.RunbookURL, HiddenFields: cfg.HiddenFields, Environment: cfg.Environment,
 	}
 	return d

@@ -8,10 +8,11 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/audit"
+	"jetmesh/admin/internal/handler"
 )
 
 // listAudit answers the operation.
-func (s *opsHandlers) listAudit(ctx context.Context, r in[client.ListAuditParams, none]) (out, error) {
+func (s *opsHandlers) listAudit(ctx context.Context, r handler.In[client.ListAuditParams, handler.None]) (handler.Out, error) {
 	limit := r.Params.Limit
 	if limit == 0 {
 		limit = 50
@@ -19,13 +20,13 @@ func (s *opsHandlers) listAudit(ctx context.Context, r in[client.ListAuditParams
 	p := r.Params
 	items, next, err := s.Audit.List(ctx, audit.AuditQuery{Actor: p.Actor, Target: p.Target, Outcome: string(p.Outcome), From: p.From, To: p.To}, limit, p.Cursor)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	s.nameTargets(ctx, items)
 	if items == nil {
 		items = []client.AuditEntry{}
 	}
-	return out{Body: client.AuditPage{Items: items, NextCursor: next}}, nil
+	return handler.Out{Body: client.AuditPage{Items: items, NextCursor: next}}, nil
 }
 
 // nameTargets adds the names of webhook endpoints where an entry has none, and removes the names that the token may not view.

@@ -34,7 +34,7 @@ func (s *overviewHandlers) relayCauses(o *client.Overview, seen *sight) {
 // are reported once, under the endpoint.
 func (s *overviewHandlers) eventCauses(o *client.Overview, seen *sight) {
 	o.Causes = append(o.Causes, overdueCauses(seen.overdue)...)
-	groups, _ := (&opsHandlers{deps: s.deps, snapshots: s.snapshots}).recordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.own)
+	groups, _ := (&opsHandlers{Deps: s.Deps, snapshots: s.snapshots}).recordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.own)
 	away := map[string]bool{}
 	for i := range seen.endpoints {
 		if e := &seen.endpoints[i]; !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero() {

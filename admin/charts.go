@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/charts"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
@@ -26,16 +27,16 @@ func (s *overviewHandlers) chartStore() charts.Store {
 }
 
 // getCharts answers the operation.
-func (s *overviewHandlers) getCharts(ctx context.Context, r in[client.GetChartsParams, none]) (out, error) {
+func (s *overviewHandlers) getCharts(ctx context.Context, r handler.In[client.GetChartsParams, handler.None]) (handler.Out, error) {
 	span, now := chartRanges[cmp.Or(string(r.Params.Range), "1h")], s.Now().UTC()
 	from := now.Add(-span.length).Truncate(span.step).Add(span.step)
 	points, err := s.chartStore().Points(ctx, from, span.step)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	marks, err := s.chartStore().Marks(ctx, from, span.step)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	answer := client.Charts{From: from, To: now, StepSeconds: int(span.step.Seconds()), Points: []client.ChartPoint{}, Marks: []client.ChartMark{}}
 	for _, p := range points {
@@ -55,7 +56,7 @@ func (s *overviewHandlers) getCharts(ctx context.Context, r in[client.GetChartsP
 		}
 		answer.Marks = append(answer.Marks, mark)
 	}
-	return out{Body: answer}, nil
+	return handler.Out{Body: answer}, nil
 }
 
 // A chartRecorder stores what the lookout sees, and turns audit entries into marks.

@@ -9,37 +9,38 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/saga/command"
 )
 
 // listCommands answers the operation.
-func (s *opsHandlers) listCommands(_ context.Context, r in[client.ListCommandsParams, none]) (out, error) {
+func (s *opsHandlers) listCommands(_ context.Context, r handler.In[client.ListCommandsParams, handler.None]) (handler.Out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
 	page, next, fresh, err := s.CommandView.List(command.Filter{
 		Status: string(p.Status), Consumer: p.Consumer, Type: p.CommandType, AggregateType: p.AggregateType, AggregateID: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey, TraceID: p.TraceId, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo,
 	}, limit, p.Cursor)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	freshness, err := render.FreshnessOf(fresh, "commands")
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	answer := client.CommandPage{Items: make([]client.Command, len(page)), NextCursor: next, Freshness: freshness}
 	for i := range page {
 		answer.Items[i] = commandOf(&page[i])
 	}
-	return out{Body: answer}, nil
+	return handler.Out{Body: answer}, nil
 }
 
 // summarizeCommands answers the operation.
-func (s *opsHandlers) summarizeCommands(_ context.Context, r in[client.SummarizeCommandsParams, none]) (out, error) {
+func (s *opsHandlers) summarizeCommands(_ context.Context, r handler.In[client.SummarizeCommandsParams, handler.None]) (handler.Out, error) {
 	groups, fresh := s.CommandView.Summarize(command.Filter{Consumer: r.Params.Consumer, Type: r.Params.CommandType, AggregateType: r.Params.AggregateType})
 	freshness, err := render.FreshnessOf(fresh, "commands")
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	answer := client.CommandSummary{Freshness: freshness}
 	answer.Groups = make([]struct {
@@ -57,15 +58,15 @@ func (s *opsHandlers) summarizeCommands(_ context.Context, r in[client.Summarize
 		to.AggregateType, to.CommandType, to.Consumer, to.Status = g.AggregateType, g.Type, g.Consumer, g.Status
 		to.Total, to.Retryable, to.Exhausted, to.LastUpdatedAt = g.Total, g.Retryable, g.Exhausted, g.LastUpdatedAt
 	}
-	return out{Body: answer}, nil
+	return handler.Out{Body: answer}, nil
 }
 
 // enqueueCommand answers the operation.
-func (s *opsHandlers) enqueueCommand(ctx context.Context, r in[client.EnqueueCommandParams, client.CommandNew]) (out, error) {
+func (s *opsHandlers) enqueueCommand(ctx context.Context, r handler.In[client.EnqueueCommandParams, client.CommandNew]) (handler.Out, error) {
 	b := r.Body
 	payload, err := render.PayloadOf(b.Payload, b.PayloadBase64)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	cmd := command.Command{
 		Consumer: b.Consumer, Type: b.CommandType, AggregateType: b.AggregateType, AggregateID: b.AggregateId, IdempotencyKey: b.IdempotencyKey,
@@ -73,24 +74,24 @@ func (s *opsHandlers) enqueueCommand(ctx context.Context, r in[client.EnqueueCom
 	}
 	done, err := s.Commands.Enqueue(ctx, cmd)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	body := client.CommandEnqueued{Record: commandDetailOf(&done.Command), Existing: done.Existed, Differs: done.Differs}
 	if done.Existed {
-		return out{ETag: etagOf(done.Revision), Body: body}, nil
+		return handler.Out{ETag: etagOf(done.Revision), Body: body}, nil
 	}
-	return out{Status: 201, ETag: etagOf(done.Revision), Body: body}, nil
+	return handler.Out{Status: 201, ETag: etagOf(done.Revision), Body: body}, nil
 }
 
-func etagOf(revision uint64) string { return etag(strconv.FormatUint(revision, 10)) }
+func etagOf(revision uint64) string { return handler.Etag(strconv.FormatUint(revision, 10)) }
 
 // getCommand answers the operation.
-func (s *opsHandlers) getCommand(ctx context.Context, r in[none, none]) (out, error) {
+func (s *opsHandlers) getCommand(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	cmd, revision, err := s.Commands.Get(ctx, r.Id)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: etagOf(revision), Body: commandDetailOf(&cmd)}, nil
+	return handler.Out{ETag: etagOf(revision), Body: commandDetailOf(&cmd)}, nil
 }
 
 // decideCommand decides something about a command that is still at the version that If-Match names.
@@ -100,7 +101,7 @@ func (s *opsHandlers) decideCommand(ctx context.Context, id, ifMatch string, a c
 	if ifMatch != "" {
 		_, revision, err := s.Commands.Get(ctx, id)
 		if err == nil {
-			err = checkMatch(ifMatch, strconv.FormatUint(revision, 10))
+			err = handler.CheckMatch(ifMatch, strconv.FormatUint(revision, 10))
 		}
 		if err != nil {
 			return client.CommandDetail{}, "", err
@@ -109,7 +110,7 @@ func (s *opsHandlers) decideCommand(ctx context.Context, id, ifMatch string, a c
 	}
 	cmd, revision, err := op(ctx, id, a)
 	if ifMatch != "" && errors.Is(err, command.ErrConflict) {
-		err = cmp.Or(checkMatch(ifMatch, strconv.FormatUint(revision, 10)), err) // it was not done, whatever matches now
+		err = cmp.Or(handler.CheckMatch(ifMatch, strconv.FormatUint(revision, 10)), err) // it was not done, whatever matches now
 	}
 	if err != nil {
 		return client.CommandDetail{}, "", err
@@ -118,50 +119,50 @@ func (s *opsHandlers) decideCommand(ctx context.Context, id, ifMatch string, a c
 }
 
 // runCommand answers the operation.
-func (s *opsHandlers) runCommand(ctx context.Context, r in[client.RunCommandParams, client.Action]) (out, error) {
+func (s *opsHandlers) runCommand(ctx context.Context, r handler.In[client.RunCommandParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Running)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: tag, Body: body}, nil
+	return handler.Out{ETag: tag, Body: body}, nil
 }
 
 // succeedCommand answers the operation.
-func (s *opsHandlers) succeedCommand(ctx context.Context, r in[client.SucceedCommandParams, client.Action]) (out, error) {
+func (s *opsHandlers) succeedCommand(ctx context.Context, r handler.In[client.SucceedCommandParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Succeed)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: tag, Body: body}, nil
+	return handler.Out{ETag: tag, Body: body}, nil
 }
 
 // failCommand answers the operation.
-func (s *opsHandlers) failCommand(ctx context.Context, r in[client.FailCommandParams, client.FailAction]) (out, error) {
+func (s *opsHandlers) failCommand(ctx context.Context, r handler.In[client.FailCommandParams, client.FailAction]) (handler.Out, error) {
 	a := command.Action{Reason: r.Body.Reason, ErrorCode: r.Body.ErrorCode, ErrorMessage: r.Body.ErrorMessage}
 	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, a, s.Commands.Fail)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: tag, Body: body}, nil
+	return handler.Out{ETag: tag, Body: body}, nil
 }
 
 // replayCommand answers the operation.
-func (s *opsHandlers) replayCommand(ctx context.Context, r in[client.ReplayCommandParams, client.ReplayAction]) (out, error) {
+func (s *opsHandlers) replayCommand(ctx context.Context, r handler.In[client.ReplayCommandParams, client.ReplayAction]) (handler.Out, error) {
 	a := command.Action{Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries}
 	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, a, s.Commands.Replay)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: tag, Body: body}, nil
+	return handler.Out{ETag: tag, Body: body}, nil
 }
 
 // skipCommand answers the operation.
-func (s *opsHandlers) skipCommand(ctx context.Context, r in[client.SkipCommandParams, client.Action]) (out, error) {
+func (s *opsHandlers) skipCommand(ctx context.Context, r handler.In[client.SkipCommandParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Skip)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: tag, Body: body}, nil
+	return handler.Out{ETag: tag, Body: body}, nil
 }
 
 func commandOf(c *command.Command) client.Command {

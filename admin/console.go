@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
 )
 
 const (
@@ -19,7 +20,7 @@ func (l *lookout) register(ctx context.Context, seen *sight) {
 		return
 	}
 	for _, o := range seen.outboxes {
-		if o.Source == seen.relay.Source && o.ConsoleUrl == l.console.URL && time.Since(o.SeenAt) < outboxEvery {
+		if o.Source == seen.relay.Source && o.ConsoleUrl == l.Console.URL && time.Since(o.SeenAt) < outboxEvery {
 			return
 		}
 	}
@@ -29,13 +30,13 @@ func (l *lookout) register(ctx context.Context, seen *sight) {
 	if id, err := l.Outbox.Read(ctx); err != nil || id.Source != seen.relay.Source {
 		return
 	}
-	own := client.Outbox{Source: seen.relay.Source, ConsoleUrl: l.console.URL, SeenAt: time.Now().UTC(), Name: l.Outbox.Name}
+	own := client.Outbox{Source: seen.relay.Source, ConsoleUrl: l.Console.URL, SeenAt: time.Now().UTC(), Name: l.Outbox.Name}
 	data, err := json.Marshal(own)
 	if err == nil {
-		key := outboxKey + own.Source
+		key := handler.OutboxKey + own.Source
 		var revision uint64
-		if _, revision, _, err = l.bucket.Get(ctx, key); err == nil {
-			_, err = l.bucket.Put(ctx, key, data, revision, outboxTTL) // of two servers at once one will do
+		if _, revision, _, err = l.Bucket.Get(ctx, key); err == nil {
+			_, err = l.Bucket.Put(ctx, key, data, revision, outboxTTL) // of two servers at once one will do
 		}
 	}
 	if err != nil {

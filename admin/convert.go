@@ -4,12 +4,13 @@ import (
 	"context"
 	"reflect"
 
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 )
 
 // old asks an operation in the types of package api. Its answer has one of some forms: the first one, or the second if something was created or accepted.
-func old[P, B, Answer any](ctx context.Context, request any, do func(context.Context, in[P, B]) (out, error), forms ...Answer) (answer Answer, err error) {
-	r := in[P, B]{Body: new(B)}
+func old[P, B, Answer any](ctx context.Context, request any, do func(context.Context, handler.In[P, B]) (handler.Out, error), forms ...Answer) (answer Answer, err error) {
+	r := handler.In[P, B]{Body: new(B)}
 	if err := render.Convert(request, &r); err != nil {
 		return answer, err
 	}
@@ -34,7 +35,7 @@ func old[P, B, Answer any](ctx context.Context, request any, do func(context.Con
 
 // These handlers serve calls without HTTP. They have no snapshots and no console settings.
 
-func (s *Service) ops() *opsHandlers          { return &opsHandlers{deps: s.deps()} }
-func (s *Service) bulk() *bulkHandlers        { return &bulkHandlers{deps: s.deps()} }
-func (s *Service) webhooks() *webhookHandlers { return &webhookHandlers{deps: s.deps()} }
-func (s *Service) trace() *traceHandlers      { return &traceHandlers{deps: s.deps()} }
+func (s *Service) ops() *opsHandlers          { return &opsHandlers{Deps: s.deps()} }
+func (s *Service) bulk() *bulkHandlers        { return &bulkHandlers{Deps: s.deps()} }
+func (s *Service) webhooks() *webhookHandlers { return &webhookHandlers{Deps: s.deps()} }
+func (s *Service) trace() *traceHandlers      { return &traceHandlers{Deps: s.deps()} }

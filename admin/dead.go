@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -14,39 +15,39 @@ import (
 )
 
 // listDeadLetters answers the operation.
-func (s *opsHandlers) listDeadLetters(ctx context.Context, r in[client.ListDeadLettersParams, none]) (out, error) {
+func (s *opsHandlers) listDeadLetters(ctx context.Context, r handler.In[client.ListDeadLettersParams, handler.None]) (handler.Out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
-	by := mesh.ErrorFilter{Fingerprints: render.OrZero(p.Fingerprint), Variants: render.OrZero(p.Variant), Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch()}
+	by := mesh.ErrorFilter{Fingerprints: render.OrZero(p.Fingerprint), Variants: render.OrZero(p.Variant), Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}
 	page, next, err := s.Failures.DeadLetters(ctx, mesh.DeadFilter{Subscription: p.Subscription, Consumer: p.Consumer, Type: p.EventType}, by, limit, p.Cursor)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	answer := client.DeadLetterPage{Items: make([]client.DeadLetter, len(page)), NextCursor: next}
 	for i := range page {
 		answer.Items[i] = deadLetterOf(&page[i])
 	}
-	return out{Body: answer}, nil
+	return handler.Out{Body: answer}, nil
 }
 
 // getDeadLetter answers the operation.
-func (s *opsHandlers) getDeadLetter(ctx context.Context, r in[none, none]) (out, error) {
+func (s *opsHandlers) getDeadLetter(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{Body: deadLetterOf(&d)}, nil
+	return handler.Out{Body: deadLetterOf(&d)}, nil
 }
 
 // replayDeadLetter answers the operation.
-func (s *opsHandlers) replayDeadLetter(ctx context.Context, r in[client.ReplayDeadLetterParams, client.ReplayAction]) (out, error) {
+func (s *opsHandlers) replayDeadLetter(ctx context.Context, r handler.In[client.ReplayDeadLetterParams, client.ReplayAction]) (handler.Out, error) {
 	if err := s.decidesLetter(ctx, r.Seq); err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	done, err := s.Operator.ReplayDead(ctx, uint64(r.Seq), outbox.Action{By: access.ActorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries})
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{Body: client.Replayed{EventId: done.EventID, Subscription: done.Subscription, Generation: done.Generation}}, nil
+	return handler.Out{Body: client.Replayed{EventId: done.EventID, Subscription: done.Subscription, Generation: done.Generation}}, nil
 }
 
 // decidesLetter refuses a token that lacks a permission for the dead letter's event or command.
@@ -62,18 +63,18 @@ func (s *opsHandlers) decidesLetter(ctx context.Context, seq int64) error {
 }
 
 // discardDeadLetter answers the operation.
-func (s *opsHandlers) discardDeadLetter(ctx context.Context, r in[client.DiscardDeadLetterParams, client.Action]) (out, error) {
+func (s *opsHandlers) discardDeadLetter(ctx context.Context, r handler.In[client.DiscardDeadLetterParams, client.Action]) (handler.Out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err == nil {
 		err = access.Decides(ctx, d.Consumer)
 	}
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	if err := s.Mesh.DiscardDeadLetter(ctx, d.Seq); err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{Body: deadLetterOf(&d)}, nil
+	return handler.Out{Body: deadLetterOf(&d)}, nil
 }
 
 func deadLetterOf(d *mesh.DeadLetter) client.DeadLetter {

@@ -5,6 +5,7 @@ import (
 
 	"jetmesh/admin/api"
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
 )
 
 // These methods serve programs that call operations without HTTP, using the types of package api.
@@ -128,7 +129,7 @@ func (s *Service) ListDeadLetters(ctx context.Context, r api.ListDeadLettersRequ
 // Deprecated: ask the API with package client.
 func (s *Service) ListEvents(ctx context.Context, r api.ListEventsRequestObject) (api.ListEventsResponseObject, error) {
 	p := r.Params
-	list := in[client.ListEventsParams, none]{Params: client.ListEventsParams{
+	list := handler.In[client.ListEventsParams, handler.None]{Params: client.ListEventsParams{
 		Limit: p.Limit, Cursor: p.Cursor, AggregateId: p.AggregateId, IdempotencyKey: p.IdempotencyKey, TraceId: p.TraceId, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo,
 	}}
 	if p.Status != "" {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/internal/doctor"
 )
 
@@ -23,7 +24,7 @@ type checkup struct {
 	done   chan struct{} // closed when the present run ends; nil while none is requested
 }
 
-func newCheckup(s *deps) *checkup {
+func newCheckup(s *handler.Deps) *checkup {
 	return &checkup{
 		cfg:    doctor.Config{Pool: s.DB.Config(), Conn: s.Mesh.Conn(), Schema: s.Schema, Prefix: s.Mesh.Names.Prefix()},
 		wake:   make(chan struct{}, 1),
@@ -78,8 +79,8 @@ func (c *checkup) latest(ctx context.Context) client.DoctorReport {
 }
 
 // getDoctorReport answers the operation.
-func (s *overviewHandlers) getDoctorReport(ctx context.Context, _ in[none, none]) (out, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeLeft(ctx)/2)
+func (s *overviewHandlers) getDoctorReport(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+	ctx, cancel := context.WithTimeout(ctx, handler.TimeLeft(ctx)/2)
 	defer cancel()
-	return out{Body: s.checkup.latest(ctx)}, nil
+	return handler.Out{Body: s.checkup.latest(ctx)}, nil
 }

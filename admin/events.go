@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/pg/readcommitted"
@@ -18,23 +19,23 @@ import (
 )
 
 // listEvents answers the operation.
-func (s *opsHandlers) listEvents(ctx context.Context, r in[client.ListEventsParams, none]) (out, error) {
+func (s *opsHandlers) listEvents(ctx context.Context, r handler.In[client.ListEventsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	page, err := s.Schema.Find(ctx, s.DB, outbox.Query{
 		Statuses: stringsOf(p.Status), Consumers: p.Consumer, Types: p.EventType, AggregateTypes: p.AggregateType, AggregateID: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey, TraceID: p.TraceId, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo,
 		ErrorCodes: p.ErrorCode, Fingerprints: p.Fingerprint, Exhausted: p.Exhausted, FailedFrom: p.FailedFrom, LatestFailed: p.Sort == "failed",
-		Variants: p.Variant, ErrorText: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch(),
+		Variants: p.Variant, ErrorText: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch(),
 	}, p.Limit, p.Cursor)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	answer := client.EventPage{Items: make([]client.Event, len(page.Items)), NextCursor: page.NextCursor}
 	for i := range page.Items {
 		answer.Items[i] = eventOf(&page.Items[i])
 		answer.Items[i].MaxRetries = s.Failures.Retries(page.Items[i].Consumer, page.Items[i].MaxRetries)
 	}
-	return out{Body: answer}, nil
+	return handler.Out{Body: answer}, nil
 }
 
 func stringsOf[S ~string](list []S) (texts []string) {
@@ -45,14 +46,14 @@ func stringsOf[S ~string](list []S) (texts []string) {
 }
 
 // enqueueEvent answers the operation.
-func (s *opsHandlers) enqueueEvent(ctx context.Context, r in[client.EnqueueEventParams, client.EventNew]) (out, error) {
+func (s *opsHandlers) enqueueEvent(ctx context.Context, r handler.In[client.EnqueueEventParams, client.EventNew]) (handler.Out, error) {
 	b := r.Body
 	if err := access.Decides(ctx, b.Consumer); err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	payload, err := render.PayloadOf(b.Payload, b.PayloadBase64)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	e := mesh.Event{
 		Consumer: b.Consumer, Type: b.EventType, AggregateType: b.AggregateType, AggregateID: b.AggregateId, IdempotencyKey: b.IdempotencyKey,
@@ -70,32 +71,32 @@ func (s *opsHandlers) enqueueEvent(ctx context.Context, r in[client.EnqueueEvent
 		return err
 	})
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	body := client.EventEnqueued{Record: eventDetailOf(&written.Row), Existing: written.Existed, Differs: written.Differs}
 	body.Record.MaxRetries = s.Failures.Retries(b.Consumer, written.Row.MaxRetries)
 	if written.Existed && written.Row.Status == outbox.StatusScheduled {
-		return out{ETag: etag(outbox.Version(written.Row, nil)), Body: body}, nil
+		return handler.Out{ETag: handler.Etag(outbox.Version(written.Row, nil)), Body: body}, nil
 	}
 	if written.Existed {
 		// The event that exists, whole, with the version that a decision about it needs.
 		detail, tag, err := s.event(ctx, written.Row.ID)
 		if err != nil {
-			return out{}, err
+			return handler.Out{}, err
 		}
 		body.Record = detail
-		return out{ETag: tag, Body: body}, nil
+		return handler.Out{ETag: tag, Body: body}, nil
 	}
-	return out{Status: 201, ETag: etag(outbox.Version(written.Row, nil)), Body: body}, nil
+	return handler.Out{Status: 201, ETag: handler.Etag(outbox.Version(written.Row, nil)), Body: body}, nil
 }
 
 // getEvent answers the operation.
-func (s *opsHandlers) getEvent(ctx context.Context, r in[none, none]) (out, error) {
+func (s *opsHandlers) getEvent(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	detail, tag, err := s.event(ctx, r.Id)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: tag, Body: detail}, nil
+	return handler.Out{ETag: tag, Body: detail}, nil
 }
 
 // event is all that is known of one event, and its ETag.
@@ -128,7 +129,7 @@ func (s *opsHandlers) event(ctx context.Context, id string) (client.EventDetail,
 	if incomplete != nil { // a version without the failure record would never match
 		return d, "", nil
 	}
-	return d, etag(outbox.Version(row, rec)), nil
+	return d, handler.Etag(outbox.Version(row, rec)), nil
 }
 
 // records are the failure records of an event: its owner's, read just now, and those of others as the view has them.
@@ -160,7 +161,7 @@ func (s *opsHandlers) decideEvent(ctx context.Context, id, ifMatch string, a out
 		}
 	}
 	if ifMatch != "" {
-		a.Match = func(version string) error { return checkMatch(ifMatch, version) }
+		a.Match = func(version string) error { return handler.CheckMatch(ifMatch, version) }
 	}
 	if _, err := op(ctx, id, a); err != nil {
 		return client.EventDetail{}, "", err
@@ -169,41 +170,41 @@ func (s *opsHandlers) decideEvent(ctx context.Context, id, ifMatch string, a out
 }
 
 // failEvent answers the operation.
-func (s *opsHandlers) failEvent(ctx context.Context, r in[client.FailEventParams, client.FailAction]) (out, error) {
+func (s *opsHandlers) failEvent(ctx context.Context, r handler.In[client.FailEventParams, client.FailAction]) (handler.Out, error) {
 	a := outbox.Action{Reason: r.Body.Reason, ErrorCode: r.Body.ErrorCode, ErrorMessage: r.Body.ErrorMessage}
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, a, s.Operator.Fail)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: tag, Body: body}, nil
+	return handler.Out{ETag: tag, Body: body}, nil
 }
 
 // dispatchEvent answers the operation.
-func (s *opsHandlers) dispatchEvent(ctx context.Context, r in[client.DispatchEventParams, client.Action]) (out, error) {
+func (s *opsHandlers) dispatchEvent(ctx context.Context, r handler.In[client.DispatchEventParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, outbox.Action{Reason: r.Body.Reason}, s.Operator.Dispatch)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: tag, Body: body}, nil
+	return handler.Out{ETag: tag, Body: body}, nil
 }
 
 // replayEvent answers the operation.
-func (s *opsHandlers) replayEvent(ctx context.Context, r in[client.ReplayEventParams, client.ReplayAction]) (out, error) {
+func (s *opsHandlers) replayEvent(ctx context.Context, r handler.In[client.ReplayEventParams, client.ReplayAction]) (handler.Out, error) {
 	a := outbox.Action{Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries}
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, a, s.Operator.Replay)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: tag, Body: body}, nil
+	return handler.Out{ETag: tag, Body: body}, nil
 }
 
 // skipEvent answers the operation.
-func (s *opsHandlers) skipEvent(ctx context.Context, r in[client.SkipEventParams, client.Action]) (out, error) {
+func (s *opsHandlers) skipEvent(ctx context.Context, r handler.In[client.SkipEventParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, outbox.Action{Reason: r.Body.Reason}, s.Operator.Skip)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: tag, Body: body}, nil
+	return handler.Out{ETag: tag, Body: body}, nil
 }
 
 func eventOf(r *outbox.Row) client.Event {

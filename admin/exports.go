@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/outbox"
@@ -37,7 +38,7 @@ func (h apiHandlers) exports() map[string]route {
 	events := exportOf(slots, "events", exportPage, eventColumns, h.Ops.listEvents)
 	withPayloads := exportOf(slots, "events", exportPageWithPayloads, append(eventColumns[:len(eventColumns):len(eventColumns)], payloadColumns...), h.listEventDetails)
 	return map[string]route{
-		"exportEvents": func(ctx context.Context, x *exchange) (out, error) {
+		"exportEvents": func(ctx context.Context, x *exchange) (handler.Out, error) {
 			if x.c.Query("payloads") == "true" {
 				return withPayloads(ctx, x)
 			}
@@ -55,10 +56,10 @@ type eventDetailPage struct {
 }
 
 // listEventDetails is listEvents with payloads and headers.
-func (h apiHandlers) listEventDetails(ctx context.Context, r in[client.ListEventsParams, none]) (out, error) {
+func (h apiHandlers) listEventDetails(ctx context.Context, r handler.In[client.ListEventsParams, handler.None]) (handler.Out, error) {
 	listed, err := h.Ops.listEvents(ctx, r)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	page := listed.Body.(client.EventPage)
 	details := eventDetailPage{NextCursor: page.NextCursor}
@@ -68,52 +69,52 @@ func (h apiHandlers) listEventDetails(ctx context.Context, r in[client.ListEvent
 			continue
 		}
 		if err != nil {
-			return out{}, err
+			return handler.Out{}, err
 		}
 		d := eventDetailOf(&row)
 		d.MaxRetries = e.MaxRetries
 		access.ActorOf(ctx).ShowEvent(&d)
 		details.Items = append(details.Items, d)
 	}
-	return out{Body: details}, nil
+	return handler.Out{Body: details}, nil
 }
 
 // listAllFailureGroups refuses a list that is cut, because a file cannot say so.
-func (h apiHandlers) listAllFailureGroups(ctx context.Context, r in[client.ListFailureGroupsParams, none]) (out, error) {
+func (h apiHandlers) listAllFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
 	listed, err := h.Ops.listFailureGroups(ctx, r)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	list := access.ActorOf(ctx).Shown(listed.Body).(client.FailureGroupList)
 	if list.More {
-		return out{}, problem.Problemf(422, problem.CodeInvalid, fmt.Sprintf("there are more than %d groups: filter by consumer or eventType, or export the failed events", outbox.GroupsMost))
+		return handler.Out{}, problem.Problemf(422, problem.CodeInvalid, fmt.Sprintf("there are more than %d groups: filter by consumer or eventType, or export the failed events", outbox.GroupsMost))
 	}
-	return out{Body: struct {
+	return handler.Out{Body: struct {
 		Items      []client.FailureGroup
 		NextCursor string
 	}{Items: list.Groups}}, nil
 }
 
 // exportOf makes the export of a list operation whose answer has Items and NextCursor. The export takes the list's filters.
-func exportOf[P any](slots chan struct{}, name string, limit int, columns []string, list func(context.Context, in[P, none]) (out, error)) route {
-	return func(ctx context.Context, x *exchange) (out, error) {
+func exportOf[P any](slots chan struct{}, name string, limit int, columns []string, list func(context.Context, handler.In[P, handler.None]) (handler.Out, error)) route {
+	return func(ctx context.Context, x *exchange) (handler.Out, error) {
 		filters, err := x.parameters()
 		if err != nil {
-			return out{}, err
+			return handler.Out{}, err
 		}
 		select {
 		case slots <- struct{}{}:
 		default:
-			return out{}, problem.Problemf(429, problem.CodeTooMany, fmt.Sprintf("%d exports are in progress: wait, and try again", maxExports)).Header(fiber.HeaderRetryAfter, "5")
+			return handler.Out{}, problem.Problemf(429, problem.CodeTooMany, fmt.Sprintf("%d exports are in progress: wait, and try again", maxExports)).Header(fiber.HeaderRetryAfter, "5")
 		}
 		e := &export{
 			s: x.s, actor: x.actor, requestID: x.requestID, conn: x.c.Context().Conn(), shutdown: x.c.Context().Done(), slots: slots,
 			name: name, format: exportFormats[x.c.Query("format")], columns: columns,
-			list: func(ctx context.Context, cursor string) (out, error) {
-				r := in[P, none]{Body: &none{}}
+			list: func(ctx context.Context, cursor string) (handler.Out, error) {
+				r := handler.In[P, handler.None]{Body: &handler.None{}}
 				paging, _ := json.Marshal(map[string]any{"limit": limit, "cursor": cursor})
 				if err := errors.Join(json.Unmarshal(filters, &r.Params), json.Unmarshal(paging, &r.Params)); err != nil {
-					return out{}, fmt.Errorf("admin: the parameters of an export: %w", err)
+					return handler.Out{}, fmt.Errorf("admin: the parameters of an export: %w", err)
 				}
 				return list(ctx, r)
 			},
@@ -121,9 +122,9 @@ func exportOf[P any](slots chan struct{}, name string, limit int, columns []stri
 		e.format.begin(&e.buffer, columns)
 		if err := e.readPage(ctx); err != nil { // before the status is sent, so that a bad filter gets a problem
 			e.Close()
-			return out{}, err
+			return handler.Out{}, err
 		}
-		return out{Body: e}, nil
+		return handler.Out{Body: e}, nil
 	}
 }
 
@@ -145,7 +146,7 @@ type export struct {
 	name    string
 	format  exportFormat
 	columns []string
-	list    func(ctx context.Context, cursor string) (out, error)
+	list    func(ctx context.Context, cursor string) (handler.Out, error)
 	cursor  string // "" after the last page
 	buffer  bytes.Buffer
 }
@@ -197,7 +198,7 @@ func (e *export) readPage(ctx context.Context) error {
 	}
 	page := reflect.ValueOf(e.actor.Shown(listed.Body))
 	items := page.FieldByName("Items")
-	if fields := e.s.deps.console.HiddenFields; len(fields) > 0 {
+	if fields := e.s.deps.Console.HiddenFields; len(fields) > 0 {
 		redact.Hide(items, fields)
 		e.s.hider.Response(items)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -18,15 +19,15 @@ import (
 const statusHeld = "held"
 
 // summarizeEvents answers the operation.
-func (s *opsHandlers) summarizeEvents(ctx context.Context, r in[client.SummarizeEventsParams, none]) (out, error) {
+func (s *opsHandlers) summarizeEvents(ctx context.Context, r handler.In[client.SummarizeEventsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	rows, err := s.Schema.FailureSummary(ctx, s.DB, outbox.GroupFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType})
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	own, err := s.ownSources(ctx)
+	own, err := s.OwnSources(ctx)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	groups := make([]client.FailureGroup, len(rows))
 	for i := range rows {
@@ -55,28 +56,28 @@ func (s *opsHandlers) summarizeEvents(ctx context.Context, r in[client.Summarize
 			to.NextRetryAt = g.NextRetryAt
 		}
 	}
-	return out{Body: answer}, nil
+	return handler.Out{Body: answer}, nil
 }
 
 // listFailureGroups answers the operation.
-func (s *opsHandlers) listFailureGroups(ctx context.Context, r in[client.ListFailureGroupsParams, none]) (out, error) {
+func (s *opsHandlers) listFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	rows, more, err := s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{
-		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch(),
+		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch(),
 	})
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	own, err := s.ownSources(ctx)
+	own, err := s.OwnSources(ctx)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	answer := client.FailureGroupList{More: more, Groups: make([]client.FailureGroup, len(rows))}
 	for i := range rows {
 		answer.Groups[i] = groupOfRows(&rows[i], own[0])
 	}
 	records, freshness := s.searchRecordGroups(mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType},
-		mesh.ErrorFilter{Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch()}, own)
+		mesh.ErrorFilter{Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}, own)
 	answer.Freshness = freshness
 	answer.Groups = append(answer.Groups, records...)
 	if p.EventType == "" && p.AggregateType == "" && p.ErrorText == "" { // held messages have neither types nor errors
@@ -92,7 +93,7 @@ func (s *opsHandlers) listFailureGroups(ctx context.Context, r in[client.ListFai
 	for i := range answer.Groups {
 		access.ActorOf(ctx).ShowGroup(&answer.Groups[i])
 	}
-	return out{Body: answer}, nil
+	return handler.Out{Body: answer}, nil
 }
 
 func groupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {

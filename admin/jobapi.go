@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
@@ -28,79 +29,79 @@ type batch[Filter any] struct {
 }
 
 type (
-	eventBatch   = in[none, batch[client.EventFilter]]
-	commandBatch = in[none, batch[client.CommandFilter]]
-	letterBatch  = in[none, batch[client.DeadLetterFilter]]
+	eventBatch   = handler.In[handler.None, batch[client.EventFilter]]
+	commandBatch = handler.In[handler.None, batch[client.CommandFilter]]
+	letterBatch  = handler.In[handler.None, batch[client.DeadLetterFilter]]
 )
 
 // The operations about many.
 
-func (s *bulkHandlers) replayEvents(ctx context.Context, r eventBatch) (out, error) {
+func (s *bulkHandlers) replayEvents(ctx context.Context, r eventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.ReplayEvents, r.Body)
 }
 
-func (s *bulkHandlers) skipEvents(ctx context.Context, r eventBatch) (out, error) {
+func (s *bulkHandlers) skipEvents(ctx context.Context, r eventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.SkipEvents, r.Body)
 }
 
-func (s *bulkHandlers) dispatchEvents(ctx context.Context, r eventBatch) (out, error) {
+func (s *bulkHandlers) dispatchEvents(ctx context.Context, r eventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.DispatchEvents, r.Body)
 }
 
-func (s *bulkHandlers) failEvents(ctx context.Context, r eventBatch) (out, error) {
+func (s *bulkHandlers) failEvents(ctx context.Context, r eventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.FailEvents, r.Body)
 }
 
-func (s *bulkHandlers) replayCommands(ctx context.Context, r commandBatch) (out, error) {
+func (s *bulkHandlers) replayCommands(ctx context.Context, r commandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.ReplayCommands, r.Body)
 }
 
-func (s *bulkHandlers) skipCommands(ctx context.Context, r commandBatch) (out, error) {
+func (s *bulkHandlers) skipCommands(ctx context.Context, r commandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.SkipCommands, r.Body)
 }
 
-func (s *bulkHandlers) succeedCommands(ctx context.Context, r commandBatch) (out, error) {
+func (s *bulkHandlers) succeedCommands(ctx context.Context, r commandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.SucceedCommands, r.Body)
 }
 
-func (s *bulkHandlers) failCommands(ctx context.Context, r commandBatch) (out, error) {
+func (s *bulkHandlers) failCommands(ctx context.Context, r commandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.FailCommands, r.Body)
 }
 
-func (s *bulkHandlers) replayDeadLetters(ctx context.Context, r letterBatch) (out, error) {
+func (s *bulkHandlers) replayDeadLetters(ctx context.Context, r letterBatch) (handler.Out, error) {
 	return s.bulkDead(ctx, client.ReplayDeadLetters, r.Body)
 }
 
-func (s *bulkHandlers) discardDeadLetters(ctx context.Context, r letterBatch) (out, error) {
+func (s *bulkHandlers) discardDeadLetters(ctx context.Context, r letterBatch) (handler.Out, error) {
 	return s.bulkDead(ctx, client.DiscardDeadLetters, r.Body)
 }
 
-func (s *bulkHandlers) bulkEvents(ctx context.Context, kind client.JobKind, b *batch[client.EventFilter]) (out, error) {
+func (s *bulkHandlers) bulkEvents(ctx context.Context, kind client.JobKind, b *batch[client.EventFilter]) (handler.Out, error) {
 	return inBulk(ctx, s, kind, "ids", b, func() (jobs.Selection, error) { return s.selectEvents(ctx, jobs.JobKinds[kind].Event, b.Ids, b.Filter) })
 }
 
-func (s *bulkHandlers) bulkCommands(ctx context.Context, kind client.JobKind, b *batch[client.CommandFilter]) (out, error) {
+func (s *bulkHandlers) bulkCommands(ctx context.Context, kind client.JobKind, b *batch[client.CommandFilter]) (handler.Out, error) {
 	return inBulk(ctx, s, kind, "ids", b, func() (jobs.Selection, error) {
 		return s.selectCommands(ctx, jobs.JobKinds[kind].Command, b.Ids, b.Filter)
 	})
 }
 
-func (s *bulkHandlers) bulkDead(ctx context.Context, kind client.JobKind, b *batch[client.DeadLetterFilter]) (out, error) {
+func (s *bulkHandlers) bulkDead(ctx context.Context, kind client.JobKind, b *batch[client.DeadLetterFilter]) (handler.Out, error) {
 	return inBulk(ctx, s, kind, "seqs", b, func() (jobs.Selection, error) {
 		return s.selectDead(ctx, kind == client.ReplayDeadLetters, b.Seqs, b.Filter)
 	})
 }
 
 // inBulk answers with a preview or a job. list is the field that names targets one by one.
-func inBulk[F any](ctx context.Context, s *bulkHandlers, kind client.JobKind, list string, b *batch[F], selectTargets func() (jobs.Selection, error)) (out, error) {
+func inBulk[F any](ctx context.Context, s *bulkHandlers, kind client.JobKind, list string, b *batch[F], selectTargets func() (jobs.Selection, error)) (handler.Out, error) {
 	if err := oneOf(list, len(b.Ids)+len(b.Seqs), b.Filter != nil, b.Preview); err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	var targets jobs.Selection
 	if b.Preview == "" {
 		var err error
 		if targets, err = selectTargets(); err != nil {
-			return out{}, err
+			return handler.Out{}, err
 		}
 	}
 	doc := jobs.Job{Kind: string(kind), Reason: b.Reason, ResetRetries: b.ResetRetries, PerSecond: b.PerSecond, ErrorCode: b.ErrorCode, ErrorMessage: b.ErrorMessage}
@@ -129,17 +130,17 @@ func (s *bulkHandlers) jobOf(doc jobs.Job) client.Job {
 }
 
 // listJobs answers the operation.
-func (s *bulkHandlers) listJobs(ctx context.Context, r in[client.ListJobsParams, none]) (out, error) {
+func (s *bulkHandlers) listJobs(ctx context.Context, r handler.In[client.ListJobsParams, handler.None]) (handler.Out, error) {
 	docs, err := s.Jobs.List(ctx)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	limit, below := cmp.Or(r.Params.Limit, 50), ""
 	if r.Params.Cursor != "" {
 		data, err := base64.RawURLEncoding.DecodeString(r.Params.Cursor)
 		rest, ok := strings.CutPrefix(string(data), "j1.")
 		if err != nil || !ok {
-			return out{}, problem.ErrCursor
+			return handler.Out{}, problem.ErrCursor
 		}
 		below = rest
 	}
@@ -154,55 +155,55 @@ func (s *bulkHandlers) listJobs(ctx context.Context, r in[client.ListJobsParams,
 			break
 		}
 	}
-	return out{Body: client.JobPage{Items: s.jobsOf(ctx, page), NextCursor: next}}, nil
+	return handler.Out{Body: client.JobPage{Items: s.jobsOf(ctx, page), NextCursor: next}}, nil
 }
 
 // placeOf grows with the job's place from the end of the list.
 func placeOf(doc jobs.Job) string { return doc.CreatedAt.Format("20060102150405.000000000") + doc.ID }
 
 // getJob answers the operation.
-func (s *bulkHandlers) getJob(ctx context.Context, r in[none, none]) (out, error) {
+func (s *bulkHandlers) getJob(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	doc, revision, err := s.Jobs.Load(ctx, r.Id)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	list, err := s.Jobs.Refusals(ctx, doc)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	body := s.jobsOf(ctx, []jobs.Job{doc})[0]
 	for _, f := range list {
 		body.Refused = append(body.Refused, client.Refusal{Id: f.ID, Code: f.Code, Status: f.Status, Detail: f.Detail})
 	}
-	return out{ETag: etag(strconv.FormatUint(revision, 10)), Body: body}, nil
+	return handler.Out{ETag: handler.Etag(strconv.FormatUint(revision, 10)), Body: body}, nil
 }
 
 // cancelJob answers the operation.
-func (s *bulkHandlers) cancelJob(ctx context.Context, r in[client.CancelJobParams, client.Action]) (out, error) {
+func (s *bulkHandlers) cancelJob(ctx context.Context, r handler.In[client.CancelJobParams, client.Action]) (handler.Out, error) {
 	return s.changeJob(ctx, r.Id, s.Jobs.Cancel)
 }
 
 // pauseJob answers the operation.
-func (s *bulkHandlers) pauseJob(ctx context.Context, r in[client.PauseJobParams, client.Action]) (out, error) {
+func (s *bulkHandlers) pauseJob(ctx context.Context, r handler.In[client.PauseJobParams, client.Action]) (handler.Out, error) {
 	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (jobs.Job, error) { return s.Jobs.Pause(ctx, id, true) })
 }
 
 // resumeJob answers the operation.
-func (s *bulkHandlers) resumeJob(ctx context.Context, r in[client.ResumeJobParams, client.Action]) (out, error) {
+func (s *bulkHandlers) resumeJob(ctx context.Context, r handler.In[client.ResumeJobParams, client.Action]) (handler.Out, error) {
 	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (jobs.Job, error) { return s.Jobs.Pause(ctx, id, false) })
 }
 
-func (s *bulkHandlers) changeJob(ctx context.Context, id string, change func(context.Context, string) (jobs.Job, error)) (out, error) {
+func (s *bulkHandlers) changeJob(ctx context.Context, id string, change func(context.Context, string) (jobs.Job, error)) (handler.Out, error) {
 	doc, err := change(ctx, id)
 	if ended := (*jobs.JobStateError)(nil); errors.As(err, &ended) {
 		p := problem.Problemf(409, problem.CodeTransition, problem.Plain(err))
 		p.CurrentStatus = ended.State
-		return out{}, p
+		return handler.Out{}, p
 	}
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{Body: s.jobsOf(ctx, []jobs.Job{doc})[0]}, nil
+	return handler.Out{Body: s.jobsOf(ctx, []jobs.Job{doc})[0]}, nil
 }
 
 // asked holds a bulk request's selection fields other than its list and filter.
@@ -226,29 +227,29 @@ func oneOf(list string, given int, filter bool, preview string) error {
 }
 
 // bulk answers a bulk request: with a preview, or 202 with the job and where it is. Where it names a preview, selected is not needed.
-func (s *bulkHandlers) bulk(ctx context.Context, doc jobs.Job, ask asked, selected jobs.Selection) (out, error) {
+func (s *bulkHandlers) bulk(ctx context.Context, doc jobs.Job, ask asked, selected jobs.Selection) (handler.Out, error) {
 	doc.By, doc.TokenID = access.ActorOf(ctx).Name, access.ActorOf(ctx).TokenID
 	var own bucket.OutboxID
 	if jobs.NeedsOutbox(doc.Kind) {
 		var err error
 		if own, err = s.Outbox.Known(ctx); err != nil {
-			return out{}, err
+			return handler.Out{}, err
 		}
 		doc.Outbox, doc.OutboxName = own.Mark(), s.Outbox.Name
 	}
 	if ask.preview != "" {
 		var err error
 		if selected, err = s.Jobs.Previewed(ctx, ask.preview, &doc, own); err != nil {
-			return out{}, err
+			return handler.Out{}, err
 		}
 	}
 	if ask.dryRun {
 		p, err := s.preview(ctx, doc, selected)
-		return out{Body: p}, err
+		return handler.Out{Body: p}, err
 	}
 	doc, err := s.Jobs.Create(ctx, doc, selected)
 	if errors.Is(err, jobs.ErrTooMany) {
 		err = problem.Problemf(429, problem.CodeTooMany, problem.Plain(err))
 	}
-	return out{Status: 202, Location: "/api/v1/admin/outbox/jobs/" + doc.ID, Body: s.jobOf(doc)}, err
+	return handler.Out{Status: 202, Location: "/api/v1/admin/outbox/jobs/" + doc.ID, Body: s.jobOf(doc)}, err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/testkit/meshtest"
@@ -64,7 +65,7 @@ func (o *jobsOutbox) skip(ids ...string) string {
 
 func (o *jobsOutbox) job(id string) client.Job {
 	o.t.Helper()
-	done, err := o.getJob(o.t.Context(), in[none, none]{Id: id})
+	done, err := o.getJob(o.t.Context(), handler.In[handler.None, handler.None]{Id: id})
 	if err != nil {
 		o.t.Fatal(err)
 	}
@@ -161,7 +162,7 @@ func TestJobWithoutAnAdminServerIsFoundAndCanBeCancelled(t *testing.T) {
 	gone, ctx := newJobsOutbox(t, meshtest.New(t)), t.Context()
 	other, id := gone.besideIt(), gone.skip(gone.pending())
 	stalled := func() []upkeep.StalledJob {
-		list, err := upkeep.StalledJobs(ctx, other.deps.Mesh, 10*time.Minute)
+		list, err := upkeep.StalledJobs(ctx, other.Deps.Mesh, 10*time.Minute)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -194,7 +195,7 @@ func TestCancelledJobOfADeadServerIsFoundAndEnds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if list, err := upkeep.StalledJobs(ctx, gone.deps.Mesh, 30*time.Second); err != nil || len(list) != 1 {
+	if list, err := upkeep.StalledJobs(ctx, gone.Deps.Mesh, 30*time.Second); err != nil || len(list) != 1 {
 		t.Errorf("stalled are %+v, %v", list, err)
 	}
 	if doc, err := gone.Jobs.Cancel(ctx, id); err != nil || !doc.Finished() {

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
@@ -64,15 +65,15 @@ func (s *bulkHandlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job
 }
 
 // listFailedAgain answers the operation.
-func (s *bulkHandlers) listFailedAgain(ctx context.Context, r in[client.ListFailedAgainParams, none]) (out, error) {
+func (s *bulkHandlers) listFailedAgain(ctx context.Context, r handler.In[client.ListFailedAgainParams, handler.None]) (handler.Out, error) {
 	doc, _, err := s.Jobs.Load(ctx, r.Id)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	keys, _ := s.outcomeOf(ctx, doc, s.replayStates())
 	from, err := strconv.Atoi(cmp.Or(r.Params.Cursor, "0"))
 	if err != nil || from < 0 || from > len(keys) {
-		return out{}, problem.ErrCursor
+		return handler.Out{}, problem.ErrCursor
 	}
 	to := min(from+cmp.Or(r.Params.Limit, 50), len(keys))
 	page := client.FailedAgainPage{Items: make([]client.FailedAgain, to-from)}
@@ -83,7 +84,7 @@ func (s *bulkHandlers) listFailedAgain(ctx context.Context, r in[client.ListFail
 		page.Items[i], err = s.failedAgainItem(ctx, keys[from+i])
 		return err
 	})
-	return out{Body: page}, err
+	return handler.Out{Body: page}, err
 }
 
 // failedAgainItem adds a target's present state, if that is still kept and the token may view it.

@@ -19,6 +19,7 @@ import (
 
 	"jetmesh/admin/api"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
@@ -590,7 +591,7 @@ func TestDecisionThatLostIsRefusedWhateverItMatches(t *testing.T) {
 		cmd, revision, err := s.Commands.Get(ctx, id)
 		return cmd, revision, errors.Join(command.ErrConflict, err)
 	}
-	for ifMatch, want := range map[string]int{"*": 409, "": 409, etag(fmt.Sprint(e.Revision)): 409} {
+	for ifMatch, want := range map[string]int{"*": 409, "": 409, handler.Etag(fmt.Sprint(e.Revision)): 409} {
 		if _, _, err := s.ops().decideCommand(t.Context(), e.Command.ID, ifMatch, command.Action{}, lost); err == nil || problem.ProblemOf(err).Status != want {
 			t.Errorf("If-Match %q: %v", ifMatch, err)
 		}

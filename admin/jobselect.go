@@ -43,7 +43,7 @@ func (s *bulkHandlers) selectEvents(ctx context.Context, op string, ids []string
 		Statuses: f.Status, Consumers: f.Consumer, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
 		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
 		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, FailedFrom: f.FailedFrom,
-		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch(),
+		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch(),
 	}
 	return func(take func(jobs.Target) error) error {
 		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error { return take(of(c)) })
@@ -71,7 +71,7 @@ func (s *bulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64
 		if err := access.MaySearch(ctx, f.ErrorText, access.ViewDeadLetters); err != nil {
 			return nil, err
 		}
-		by := mesh.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.hiddenFromSearch()}
+		by := mesh.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}
 		filter := mesh.DeadFilter{Subscription: f.Subscription, Consumer: f.Consumer, Type: f.EventType}
 		return func(take func(jobs.Target) error) error {
 			return s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {

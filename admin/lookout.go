@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/engine/overdue"
 	"jetmesh/internal/engine/upkeep"
@@ -26,7 +27,7 @@ const (
 
 // A lookout caches the overview's data, so that the overview answers at once even if servers hang. More readers add no load.
 type lookout struct {
-	*deps
+	*handler.Deps
 	listEndpoints func(context.Context) ([]client.WebhookEndpoint, error)
 	log           zerolog.Logger
 	note          []func(context.Context, *sight) // called after each look
@@ -70,8 +71,8 @@ const (
 )
 
 // newLookout returns an empty cache. It reads webhook endpoints with listEndpoints.
-func newLookout(d *deps, listEndpoints func(context.Context) ([]client.WebhookEndpoint, error), log zerolog.Logger) *lookout {
-	l := &lookout{deps: d, listEndpoints: listEndpoints, log: log, next: make(chan struct{}), wake: make(chan struct{}, 1)}
+func newLookout(d *handler.Deps, listEndpoints func(context.Context) ([]client.WebhookEndpoint, error), log zerolog.Logger) *lookout {
+	l := &lookout{Deps: d, listEndpoints: listEndpoints, log: log, next: make(chan struct{}), wake: make(chan struct{}, 1)}
 	l.probes = l.newProbes()
 	l.onRefresh(l.register)
 	return l
@@ -190,10 +191,10 @@ func askEach(ctx context.Context, questions []question) error {
 func (l *lookout) postgresQuestions(seen *sight) []question {
 	return []question{
 		func(ctx context.Context) error {
-			return keep(&seen.relay)(l.relay(ctx))
+			return keep(&seen.relay)(l.Relay(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.own)(l.ownSources(ctx))
+			return keep(&seen.own)(l.OwnSources(ctx))
 		},
 		func(ctx context.Context) error {
 			return keep(&seen.waiting)(l.Schema.WaitingConsumers(ctx, l.DB))
@@ -223,7 +224,7 @@ func (l *lookout) natsQuestions(seen *sight) []question {
 			return keep(&seen.endpoints)(l.listEndpoints(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.outboxes)(l.outboxes(ctx))
+			return keep(&seen.outboxes)(l.Outboxes(ctx))
 		},
 		func(ctx context.Context) error { return l.readBlocked(ctx, seen) },
 		func(ctx context.Context) error { l.readLateQueues(ctx, seen); return nil },

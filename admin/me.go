@@ -5,19 +5,20 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/internal/obs/version"
 )
 
 // getMe answers the operation.
-func (s *opsHandlers) getMe(ctx context.Context, _ in[none, none]) (out, error) {
+func (s *opsHandlers) getMe(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	who := access.ActorOf(ctx)
-	me := client.Me{Name: who.Name, Permissions: []string{"*"}, Mesh: s.Mesh.Names.Prefix(), Version: version.Read().Version, Environment: s.console.Environment,
-		ConsoleUrl: s.console.URL, HiddenFields: s.console.HiddenFields, TraceUrl: s.console.TraceURL, RunbookUrl: s.console.RunbookURL}
+	me := client.Me{Name: who.Name, Permissions: []string{"*"}, Mesh: s.Mesh.Names.Prefix(), Version: version.Read().Version, Environment: s.Console.Environment,
+		ConsoleUrl: s.Console.URL, HiddenFields: s.Console.HiddenFields, TraceUrl: s.Console.TraceURL, RunbookUrl: s.Console.RunbookURL}
 	if who.Token != nil {
 		me.Permissions, me.ExpiresAt = who.Token.Permissions, who.Token.ExpiresAt
 	}
 	if t := access.TenantOf(ctx); t != nil {
 		me = client.Me{Name: me.Name, Permissions: me.Permissions, ExpiresAt: me.ExpiresAt, Tenant: t.Name}
 	}
-	return out{Body: me}, nil
+	return handler.Out{Body: me}, nil
 }

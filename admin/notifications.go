@@ -8,41 +8,42 @@ import (
 	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/clip"
 )
 
 // listNotificationRules answers the operation.
-func (s *opsHandlers) listNotificationRules(ctx context.Context, _ in[none, none]) (out, error) {
+func (s *opsHandlers) listNotificationRules(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	rules, err := s.Notifier.Rules.List(ctx)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	answer := client.NotificationRuleList{Items: make([]client.NotificationRule, len(rules))}
 	for i := range rules {
 		answer.Items[i] = ruleOf(&rules[i])
 	}
-	return out{Body: answer}, nil
+	return handler.Out{Body: answer}, nil
 }
 
 // createNotificationRule answers the operation.
-func (s *opsHandlers) createNotificationRule(ctx context.Context, r in[client.CreateNotificationRuleParams, client.NotificationRuleInput]) (out, error) {
+func (s *opsHandlers) createNotificationRule(ctx context.Context, r handler.In[client.CreateNotificationRuleParams, client.NotificationRuleInput]) (handler.Out, error) {
 	made, err := s.Notifier.Rules.Create(ctx, ruleFrom(r.Body), access.ActorOf(ctx).Name)
 	if err != nil {
-		return out{}, renamed(err)
+		return handler.Out{}, renamed(err)
 	}
 	s.Backup.Save(ctx, backup.Rule, made.ID)
-	return out{Status: 201, ETag: etagOf(made.Revision), Body: s.checkedRule(ctx, &made)}, nil
+	return handler.Out{Status: 201, ETag: etagOf(made.Revision), Body: s.checkedRule(ctx, &made)}, nil
 }
 
 // getNotificationRule answers the operation.
-func (s *opsHandlers) getNotificationRule(ctx context.Context, r in[none, none]) (out, error) {
+func (s *opsHandlers) getNotificationRule(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	rule, err := s.Notifier.Rules.Get(ctx, r.Id)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: etagOf(rule.Revision), Body: ruleOf(&rule)}, nil
+	return handler.Out{ETag: etagOf(rule.Revision), Body: ruleOf(&rule)}, nil
 }
 
 // ruleAt is the revision of a rule that is still at the version that If-Match names; 0 where none is named.
@@ -54,43 +55,43 @@ func (s *opsHandlers) ruleAt(ctx context.Context, id, ifMatch string) (uint64, e
 	if err != nil {
 		return 0, err
 	}
-	return rule.Revision, checkMatch(ifMatch, strconv.FormatUint(rule.Revision, 10))
+	return rule.Revision, handler.CheckMatch(ifMatch, strconv.FormatUint(rule.Revision, 10))
 }
 
 // updateNotificationRule answers the operation.
-func (s *opsHandlers) updateNotificationRule(ctx context.Context, r in[client.UpdateNotificationRuleParams, client.NotificationRuleInput]) (out, error) {
+func (s *opsHandlers) updateNotificationRule(ctx context.Context, r handler.In[client.UpdateNotificationRuleParams, client.NotificationRuleInput]) (handler.Out, error) {
 	revision, err := s.ruleAt(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	rule := ruleFrom(r.Body)
 	rule.ID, rule.Revision = r.Id, revision
 	if rule, err = s.Notifier.Rules.Update(ctx, rule, access.ActorOf(ctx).Name); err != nil {
-		return out{}, renamed(err)
+		return handler.Out{}, renamed(err)
 	}
 	s.Backup.Save(ctx, backup.Rule, rule.ID)
-	return out{ETag: etagOf(rule.Revision), Body: s.checkedRule(ctx, &rule)}, nil
+	return handler.Out{ETag: etagOf(rule.Revision), Body: s.checkedRule(ctx, &rule)}, nil
 }
 
 // deleteNotificationRule answers the operation.
-func (s *opsHandlers) deleteNotificationRule(ctx context.Context, r in[client.DeleteNotificationRuleParams, none]) (out, error) {
+func (s *opsHandlers) deleteNotificationRule(ctx context.Context, r handler.In[client.DeleteNotificationRuleParams, handler.None]) (handler.Out, error) {
 	revision, err := s.ruleAt(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	rule, err := s.Notifier.Rules.Remove(ctx, r.Id, revision)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	s.Backup.Save(ctx, backup.Rule, rule.ID)
-	return out{Body: ruleOf(&rule)}, nil
+	return handler.Out{Body: ruleOf(&rule)}, nil
 }
 
 // testNotificationRule answers the operation.
-func (s *opsHandlers) testNotificationRule(ctx context.Context, r in[client.TestNotificationRuleParams, client.Action]) (out, error) {
+func (s *opsHandlers) testNotificationRule(ctx context.Context, r handler.In[client.TestNotificationRuleParams, client.Action]) (handler.Out, error) {
 	rule, err := s.Notifier.Rules.Get(ctx, r.Id)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	results := s.Notifier.Test(ctx, rule)
 	var answer client.NotificationTest
@@ -107,7 +108,7 @@ func (s *opsHandlers) testNotificationRule(ctx context.Context, r in[client.Test
 			to.Error = clip.Text(result.Err.Error(), 500)
 		}
 	}
-	return out{Body: answer}, nil
+	return handler.Out{Body: answer}, nil
 }
 
 // renamed calls the one field as the API does.

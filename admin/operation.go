@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/spec"
 )
 
@@ -18,24 +19,24 @@ type apiHandlers struct {
 }
 
 // A route does an operation.
-type route func(ctx context.Context, x *exchange) (out, error)
+type route func(ctx context.Context, x *exchange) (handler.Out, error)
 
 // on makes a route of a method.
-func on[P, B any](do func(context.Context, in[P, B]) (out, error)) route {
-	return func(ctx context.Context, x *exchange) (out, error) {
-		r := in[P, B]{Body: new(B)}
+func on[P, B any](do func(context.Context, handler.In[P, B]) (handler.Out, error)) route {
+	return func(ctx context.Context, x *exchange) (handler.Out, error) {
+		r := handler.In[P, B]{Body: new(B)}
 		given, err := x.parameters()
 		if err != nil {
-			return out{}, err
+			return handler.Out{}, err
 		}
 		for _, to := range []any{&r, &r.Params} {
 			if err := json.Unmarshal(given, to); err != nil {
-				return out{}, fmt.Errorf("admin: the parameters of %s: %w", x.op.ID, err)
+				return handler.Out{}, fmt.Errorf("admin: the parameters of %s: %w", x.op.ID, err)
 			}
 		}
 		if x.op.Body != nil && len(x.body) > 0 {
 			if err := json.Unmarshal(spec.CanonicalJSON("", x.op.Body, x.body), r.Body); err != nil {
-				return out{}, fmt.Errorf("admin: the body of %s: %w", x.op.ID, err)
+				return handler.Out{}, fmt.Errorf("admin: the body of %s: %w", x.op.ID, err)
 			}
 		}
 		done, err := do(ctx, r)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"jetmesh/admin/internal/handler"
 	"jetmesh/mesh"
 )
 
@@ -22,7 +23,7 @@ func (s *sight) current(servers ...string) bool {
 
 // optionalNATS bounds the NATS requests of an operation that can answer from Postgres alone, and leaves time for Postgres.
 func (l *lookout) optionalNATS(ctx context.Context, m *mesh.Mesh) (context.Context, context.CancelFunc) {
-	wait := timeLeft(ctx) * 2 / 3
+	wait := handler.TimeLeft(ctx) * 2 / 3
 	switch {
 	case !m.Conn().IsConnected():
 		wait = 0

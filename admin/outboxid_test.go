@@ -20,13 +20,13 @@ func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {
 		}
 	}
 	deathsOf := func(o *jobsOutbox) *sagaDeaths {
-		return newSagaDeaths(o.deps, o.Log)
+		return newSagaDeaths(o.Deps, o.Log)
 	}
 	must(deathsOf(original).look(ctx))
 	id, err := original.Outbox.Read(ctx)
 	must(err)
 	original.stopRelay()
-	copied, m := newJobsOutbox(t, original.Copy()), original.deps.Mesh
+	copied, m := newJobsOutbox(t, original.Copy()), original.Deps.Mesh
 
 	later := meshtest.Event("crm")
 	later.ID, later.Source, later.AggregateID = uuid.NewString(), id.Source, "later"

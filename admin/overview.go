@@ -9,12 +9,13 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 )
 
 const mostCauses = 100
 
 // getOverview answers the operation. Each part requires the permission to view its records.
-func (s *overviewHandlers) getOverview(ctx context.Context, _ in[none, none]) (out, error) {
+func (s *overviewHandlers) getOverview(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	seen := s.snapshots.now(ctx)
 	o := client.Overview{AsOf: seen.at, Outboxes: slices.Clone(seen.outboxes), Causes: []client.Cause{}}
 	for i := range o.Outboxes {
@@ -53,7 +54,7 @@ func (s *overviewHandlers) getOverview(ctx context.Context, _ in[none, none]) (o
 	if o.Outboxes == nil {
 		o.Outboxes = []client.Outbox{}
 	}
-	return out{Body: o}, nil
+	return handler.Out{Body: o}, nil
 }
 
 // nameEndpoints replaces an endpoint's subscription by its name in texts. Commands keep the id, which is unique and safe in a shell.

@@ -4,11 +4,13 @@ import (
 	"context"
 
 	"github.com/rs/zerolog"
+
+	"jetmesh/admin/internal/handler"
 )
 
 // overviewHandlers has the operations that sum up the mesh's health: the overview, rates, charts and the doctor's report.
 type overviewHandlers struct {
-	*deps
+	*handler.Deps
 	snapshots *lookout
 	rates     *rates
 	charts    *chartRecorder
@@ -16,8 +18,8 @@ type overviewHandlers struct {
 }
 
 // newOverview must be called before snapshots runs.
-func newOverview(d *deps, snapshots *lookout, log zerolog.Logger) *overviewHandlers {
-	s := &overviewHandlers{deps: d, snapshots: snapshots, rates: newRates(d, log), checkup: newCheckup(d)}
+func newOverview(d *handler.Deps, snapshots *lookout, log zerolog.Logger) *overviewHandlers {
+	s := &overviewHandlers{Deps: d, snapshots: snapshots, rates: newRates(d, log), checkup: newCheckup(d)}
 	s.charts = newChartRecorder(s, log)
 	snapshots.onRefresh(s.rates.take, s.charts.take)
 	return s

@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/pg/readcommitted"
 )
@@ -30,7 +31,7 @@ const (
 // rates are the subscriptions' counts for each minute of the last hours. One admin server of a mesh writes each minute, all remember
 // them. Each outbox also stores the number of its last event.
 type rates struct {
-	s   *deps
+	s   *handler.Deps
 	log zerolog.Logger
 
 	mu      sync.Mutex
@@ -52,7 +53,7 @@ type minute struct {
 // counters of a subscription: messages answered since its durable was made, events that have failed, messages that wait.
 type counters [3]int64
 
-func newRates(d *deps, log zerolog.Logger) *rates {
+func newRates(d *handler.Deps, log zerolog.Logger) *rates {
 	return &rates{s: d, log: log, minutes: map[int64]minute{}, lastSeq: map[int64]map[string]int64{}}
 }
 
@@ -72,7 +73,7 @@ func (r *rates) take(ctx context.Context, seen *sight) {
 	if err != nil {
 		return
 	}
-	if _, err := r.s.bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, own.Mark()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
+	if _, err := r.s.Bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, own.Mark()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
 		r.log.Debug().Err(err).Msg("a minute's last event was not stored; another server may have stored it")
 	}
 	m.Handled = r.handled.read(r.s.Mesh, r.s.Failures, at, seen.subscriptions)
@@ -84,7 +85,7 @@ func (r *rates) take(ctx context.Context, seen *sight) {
 	}
 	data, err := json.Marshal(m)
 	if err == nil {
-		_, err = r.s.bucket.Put(ctx, rateKey+strconv.FormatInt(at, 10), data, 0, rateTTL)
+		_, err = r.s.Bucket.Put(ctx, rateKey+strconv.FormatInt(at, 10), data, 0, rateTTL)
 	}
 	if err != nil {
 		r.log.Debug().Err(err).Msg("a minute's rates were not stored; another server may have stored them")
@@ -97,8 +98,8 @@ func (r *rates) run(ctx context.Context) error {
 	follower := streamread.Follower{Failed: func(err error) { r.log.Debug().Err(err).Msg("follow the rates") }}
 	var following sync.WaitGroup
 	defer following.Wait()
-	following.Go(func() { r.s.bucket.Follow(ctx, writtenKey+">", r.takeLastSeq, follower) })
-	r.s.bucket.Follow(ctx, rateKey+"*", func(key string, data []byte) {
+	following.Go(func() { r.s.Bucket.Follow(ctx, writtenKey+">", r.takeLastSeq, follower) })
+	r.s.Bucket.Follow(ctx, rateKey+"*", func(key string, data []byte) {
 		at, err := strconv.ParseInt(strings.TrimPrefix(key, rateKey), 10, 64)
 		var m minute
 		if err != nil || data == nil || json.Unmarshal(data, &m) != nil {
@@ -147,7 +148,7 @@ func (r *rates) writtenIn(at int64, own *bucket.OutboxID) int {
 }
 
 // listRates answers the operation.
-func (s *overviewHandlers) listRates(ctx context.Context, r in[client.ListRatesParams, none]) (out, error) {
+func (s *overviewHandlers) listRates(ctx context.Context, r handler.In[client.ListRatesParams, handler.None]) (handler.Out, error) {
 	s.rates.mu.Lock()
 	defer s.rates.mu.Unlock()
 	own := s.Outbox.Last.Load() // as of the last minute, so that the answer needs no database
@@ -177,5 +178,5 @@ func (s *overviewHandlers) listRates(ctx context.Context, r in[client.ListRatesP
 		}
 		list.Items = append(list.Items, rate)
 	}
-	return out{Body: list}, nil
+	return handler.Out{Body: list}, nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -19,11 +20,11 @@ func newRateHandlers(t *testing.T, env *meshtest.Env) *overviewHandlers {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &deps{
+	d := &handler.Deps{
 		DB: env.Pool, Schema: outbox.DefaultSchema, Outbox: bucket.NewOwnOutbox(env.Pool, outbox.DefaultSchema),
-		Mesh: m, Failures: mesh.NewView(m), bucket: bucket.NewBucket(m),
+		Mesh: m, Failures: mesh.NewView(m), Bucket: bucket.NewBucket(m),
 	}
-	return &overviewHandlers{deps: d, rates: newRates(d, env.Log)}
+	return &overviewHandlers{Deps: d, rates: newRates(d, env.Log)}
 }
 
 func TestRatesAreDifferencesOfMinutes(t *testing.T) {
@@ -42,7 +43,7 @@ func TestRatesAreDifferencesOfMinutes(t *testing.T) {
 		env.Write(meshtest.Event("mail"), meshtest.Event("mail"))
 	}
 	list := func(subscription string) []client.Rate {
-		done, err := s.listRates(t.Context(), in[client.ListRatesParams, none]{Params: client.ListRatesParams{Subscription: subscription}})
+		done, err := s.listRates(t.Context(), handler.In[client.ListRatesParams, handler.None]{Params: client.ListRatesParams{Subscription: subscription}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +73,7 @@ func TestRatesCountTheEventsOfTheOwnOutbox(t *testing.T) {
 			}
 		}
 		meshtest.Await(t, "the outbox's own rate", func() bool {
-			done, err := s.listRates(t.Context(), in[client.ListRatesParams, none]{})
+			done, err := s.listRates(t.Context(), handler.In[client.ListRatesParams, handler.None]{})
 			return err == nil && len(done.Body.(client.RateList).Items) == 1 && done.Body.(client.RateList).Items[0].Written == n+1
 		})
 	}

@@ -4,13 +4,14 @@ import (
 	"context"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
 )
 
 // listRelays answers the operation.
-func (s *opsHandlers) listRelays(ctx context.Context, _ in[none, none]) (out, error) {
-	relay, err := s.relay(ctx)
+func (s *opsHandlers) listRelays(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+	relay, err := s.Relay(ctx)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{Body: client.RelayList{Items: []client.Relay{relay}}}, nil
+	return handler.Out{Body: client.RelayList{Items: []client.Relay{relay}}}, nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/rawjson"
 	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
@@ -16,36 +17,36 @@ import (
 const skipEvents = "outbox:event:skip"
 
 // replaceEvent answers the operation.
-func (s *opsHandlers) replaceEvent(ctx context.Context, r in[client.ReplaceEventParams, client.EventEdit]) (out, error) {
+func (s *opsHandlers) replaceEvent(ctx context.Context, r handler.In[client.ReplaceEventParams, client.EventEdit]) (handler.Out, error) {
 	actor, b := access.ActorOf(ctx), r.Body
 	if !actor.May(skipEvents) {
-		return out{}, access.Lacks(skipEvents)
+		return handler.Out{}, access.Lacks(skipEvents)
 	}
 	payload, err := render.PayloadOf(b.Payload, b.PayloadBase64)
 	switch {
 	case err != nil:
-		return out{}, err
+		return handler.Out{}, err
 	case len(payload) == 0:
-		return out{}, &mesh.FieldError{Field: "payload", Reason: "is missing: give payload or payloadBase64"}
+		return handler.Out{}, &mesh.FieldError{Field: "payload", Reason: "is missing: give payload or payloadBase64"}
 	case strings.TrimSpace(b.Reason) == "":
-		return out{}, &mesh.FieldError{Field: "reason", Reason: "must say why the event is edited"}
+		return handler.Out{}, &mesh.FieldError{Field: "reason", Reason: "must say why the event is edited"}
 	}
 	original, _, err := s.Schema.Get(ctx, s.DB, r.Id)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	if original.Consumer == command.BridgeConsumer {
-		return out{}, &outbox.StateError{Op: outbox.OpReplace, EventID: r.Id, Status: original.Status, Reason: "it carries a compensation command: skip it, and enqueue a new command"}
+		return handler.Out{}, &outbox.StateError{Op: outbox.OpReplace, EventID: r.Id, Status: original.Status, Reason: "it carries a compensation command: skip it, and enqueue a new command"}
 	}
-	if payload, err = rawjson.Unmask(payload, original.Payload, s.console.HiddenFields); err != nil {
-		return out{}, &mesh.FieldError{Field: "payload", Reason: err.Error()}
+	if payload, err = rawjson.Unmask(payload, original.Payload, s.Console.HiddenFields); err != nil {
+		return handler.Out{}, &mesh.FieldError{Field: "payload", Reason: err.Error()}
 	}
-	a := outbox.Action{By: actor.Name, Reason: b.Reason, Match: func(version string) error { return checkMatch(r.Params.IfMatch, version) }}
+	a := outbox.Action{By: actor.Name, Reason: b.Reason, Match: func(version string) error { return handler.CheckMatch(r.Params.IfMatch, version) }}
 	row, err := s.Operator.Replace(ctx, r.Id, outbox.Edit{Payload: payload, ContentType: b.ContentType, IdempotencyKey: b.IdempotencyKey}, a)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	detail := eventDetailOf(&row)
 	detail.MaxRetries = s.Failures.Retries(row.Consumer, row.MaxRetries)
-	return out{Status: 201, ETag: etag(outbox.Version(row, nil)), Body: detail}, nil
+	return handler.Out{Status: 201, ETag: handler.Etag(outbox.Version(row, nil)), Body: detail}, nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 	"github.com/google/uuid"
 
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/rawjson"
 	"jetmesh/admin/internal/redact"
@@ -38,7 +39,7 @@ func secure(c *fiber.Ctx) (requestID string) {
 }
 
 // write sends the answer.
-func (x *exchange) write(o out) error {
+func (x *exchange) write(o handler.Out) error {
 	c := x.c
 	if e, ok := o.Body.(*export); ok {
 		return e.send(c)
@@ -55,12 +56,12 @@ func (x *exchange) write(o out) error {
 	if o.Status != 0 {
 		c.Status(o.Status)
 	}
-	if len(x.s.deps.console.HiddenFields) == 0 {
+	if len(x.s.deps.Console.HiddenFields) == 0 {
 		return c.JSON(o.Body)
 	}
 	body := reflect.New(reflect.TypeOf(o.Body)) // of which fields can be changed
 	body.Elem().Set(reflect.ValueOf(o.Body))
-	redact.Hide(body, x.s.deps.console.HiddenFields)
+	redact.Hide(body, x.s.deps.Console.HiddenFields)
 	x.s.hider.Response(body)
 	return c.JSON(body.Interface())
 }

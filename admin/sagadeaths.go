@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
@@ -31,7 +32,7 @@ type sagaDeaths struct {
 	log      zerolog.Logger
 }
 
-func newSagaDeaths(d *deps, log zerolog.Logger) *sagaDeaths {
+func newSagaDeaths(d *handler.Deps, log zerolog.Logger) *sagaDeaths {
 	return &sagaDeaths{d.Sagas, d.Notifier, bucket.NewBucket(d.Mesh), d.Outbox, log}
 }
 

@@ -5,31 +5,32 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/saga"
 )
 
 // listSagas answers the operation.
-func (s *opsHandlers) listSagas(ctx context.Context, r in[client.ListSagasParams, none]) (out, error) {
+func (s *opsHandlers) listSagas(ctx context.Context, r handler.In[client.ListSagasParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	page, err := s.Sagas.List(ctx, saga.Filter{Outcome: string(p.Outcome), Name: p.Name, TraceID: p.TraceId, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo}, p.Limit, p.Cursor)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	answer := client.SagaPage{Items: make([]client.Saga, len(page.Items)), NextCursor: page.NextCursor}
 	for i := range page.Items {
 		answer.Items[i] = sagaOf(&page.Items[i])
 	}
-	return out{Body: answer}, nil
+	return handler.Out{Body: answer}, nil
 }
 
 // getSaga answers the operation.
-func (s *opsHandlers) getSaga(ctx context.Context, r in[none, none]) (out, error) {
+func (s *opsHandlers) getSaga(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	d, err := s.Sagas.Get(ctx, r.Id)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: etag(d.Version()), Body: sagaDetailOf(&d)}, nil
+	return handler.Out{ETag: handler.Etag(d.Version()), Body: sagaDetailOf(&d)}, nil
 }
 
 // sagaDecision builds an operator's decision, if the saga is still at the version in If-Match.
@@ -43,33 +44,33 @@ func (s *opsHandlers) sagaDecision(ctx context.Context, id, ifMatch, reason stri
 		return d, err
 	}
 	d.Version = now.Version()
-	return d, checkMatch(ifMatch, d.Version)
+	return d, handler.CheckMatch(ifMatch, d.Version)
 }
 
 // replaySaga answers the operation.
-func (s *opsHandlers) replaySaga(ctx context.Context, r in[client.ReplaySagaParams, client.Action]) (out, error) {
+func (s *opsHandlers) replaySaga(ctx context.Context, r handler.In[client.ReplaySagaParams, client.Action]) (handler.Out, error) {
 	decision, err := s.sagaDecision(ctx, r.Id, r.Params.IfMatch, r.Body.Reason)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	d, err := s.Sagas.Replay(ctx, r.Id, decision)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: etag(d.Version()), Body: sagaDetailOf(&d)}, nil
+	return handler.Out{ETag: handler.Etag(d.Version()), Body: sagaDetailOf(&d)}, nil
 }
 
 // skipSagaStep answers the operation.
-func (s *opsHandlers) skipSagaStep(ctx context.Context, r in[client.SkipSagaStepParams, client.SagaSkipStep]) (out, error) {
+func (s *opsHandlers) skipSagaStep(ctx context.Context, r handler.In[client.SkipSagaStepParams, client.SagaSkipStep]) (handler.Out, error) {
 	decision, err := s.sagaDecision(ctx, r.Id, r.Params.IfMatch, r.Body.Reason)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	d, err := s.Sagas.SkipStep(ctx, r.Id, r.Body.Step, decision)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{ETag: etag(d.Version()), Body: sagaDetailOf(&d)}, nil
+	return handler.Out{ETag: handler.Etag(d.Version()), Body: sagaDetailOf(&d)}, nil
 }
 
 func sagaOf(s *saga.Saga) client.Saga {

@@ -5,10 +5,11 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/outbox"
 )
 
-func (s *opsHandlers) listScheduledEvents(ctx context.Context, r in[client.ListScheduledEventsParams, none]) (out, error) {
+func (s *opsHandlers) listScheduledEvents(ctx context.Context, r handler.In[client.ListScheduledEventsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: p.Id, Consumer: p.Consumer, Type: p.EventType, AggregateID: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey}, p.Limit, p.Cursor)
@@ -16,25 +17,25 @@ func (s *opsHandlers) listScheduledEvents(ctx context.Context, r in[client.ListS
 	for i := range page.Items {
 		answer.Items[i] = eventOf(&page.Items[i])
 	}
-	return out{Body: answer}, err
+	return handler.Out{Body: answer}, err
 }
 
-func (s *opsHandlers) moveScheduledEvent(ctx context.Context, r in[client.MoveScheduledEventParams, client.MoveAction]) (out, error) {
+func (s *opsHandlers) moveScheduledEvent(ctx context.Context, r handler.In[client.MoveScheduledEventParams, client.MoveAction]) (handler.Out, error) {
 	e, err := s.scheduledEvent(ctx, r.Id)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	e.NotBefore = r.Body.NotBefore.UTC()
-	return out{Body: e}, s.Schema.Reschedule(ctx, s.DB, e.Id, e.NotBefore)
+	return handler.Out{Body: e}, s.Schema.Reschedule(ctx, s.DB, e.Id, e.NotBefore)
 }
 
-func (s *opsHandlers) cancelScheduledEvent(ctx context.Context, r in[client.CancelScheduledEventParams, client.Action]) (out, error) {
+func (s *opsHandlers) cancelScheduledEvent(ctx context.Context, r handler.In[client.CancelScheduledEventParams, client.Action]) (handler.Out, error) {
 	e, err := s.scheduledEvent(ctx, r.Id)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	e.Status = outbox.StatusSkipped
-	return out{Body: e}, s.Schema.Cancel(ctx, s.DB, e.Id)
+	return handler.Out{Body: e}, s.Schema.Cancel(ctx, s.DB, e.Id)
 }
 
 // scheduledEvent reads an event that the token may decide about.

@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/admin/console"
 	"jetmesh/admin/internal/audit"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
@@ -24,7 +25,7 @@ import (
 // serverConfig holds a server's settings, with defaults applied. Package admin documents the fields that its Config has too.
 type serverConfig struct {
 	Spec     *spec.Spec
-	Deps     *deps
+	Deps     *handler.Deps
 	Handlers apiHandlers
 
 	Hosts           []string
@@ -42,7 +43,7 @@ type serverConfig struct {
 // An apiServer serves the API and the console over HTTP.
 type apiServer struct {
 	cfg        serverConfig
-	deps       *deps
+	deps       *handler.Deps
 	log        zerolog.Logger
 	operations map[string]route // by operation id
 	repeats    idempotency.Repeats
@@ -61,7 +62,7 @@ func newServer(cfg serverConfig) (*apiServer, error) {
 	d := cfg.Deps
 	s := &apiServer{
 		cfg: cfg, deps: d, log: cfg.Logger, operations: cfg.Handlers.operations(), repeats: idempotency.NewRepeats(d.Mesh),
-		logins: audit.NewLogins(d.Audit, d.Backup, cfg.Logger), refusals: audit.NewRefusals(d.Audit), hider: redact.NewTextHider(d.console.HiddenFields),
+		logins: audit.NewLogins(d.Audit, d.Backup, cfg.Logger), refusals: audit.NewRefusals(d.Audit), hider: redact.NewTextHider(d.Console.HiddenFields),
 		working: make(chan struct{}, cfg.MaxInFlight), bodies: semaphore.NewWeighted(bodyBudget),
 	}
 	for _, op := range cfg.Spec.Operations {

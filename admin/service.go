@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/backup"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/notify"
 	"jetmesh/mesh"
@@ -64,8 +65,8 @@ func (j *Jobs) Run(ctx context.Context) error { return j.runner.Run(ctx) }
 
 // deps converts the Service for the handlers. Now and WebhookClient are read on each use, so that a program can change
 // them at any time.
-func (s *Service) deps() *deps {
-	d := &deps{
+func (s *Service) deps() *handler.Deps {
+	d := &handler.Deps{
 		DB: s.DB, Schema: s.Schema, Mesh: s.Mesh, Operator: s.Operator, Sagas: s.Sagas, Failures: s.Failures,
 		Commands: s.Commands, CommandView: s.CommandView, Notifier: s.Notifier, Backup: s.Backup,
 		Endpoints: s.Endpoints, EndpointStates: s.EndpointStates,

@@ -9,13 +9,14 @@ import (
 
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/audit"
+	"jetmesh/admin/internal/handler"
 )
 
 // sessionCookie holds the token of a browser's user, where scripts cannot read it.
 const sessionCookie = "jetmesh_session"
 
 // createSession answers the operation.
-func (h apiHandlers) createSession(ctx context.Context, r in[none, none]) (out, error) {
+func (h apiHandlers) createSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	done, err := h.Ops.getMe(ctx, r)
 	if who := access.ActorOf(ctx); err == nil && who.Token != nil {
 		done.Cookie = &fiber.Cookie{Name: sessionCookie, Value: who.Secret, Expires: who.Token.ExpiresAt}
@@ -24,7 +25,7 @@ func (h apiHandlers) createSession(ctx context.Context, r in[none, none]) (out, 
 }
 
 // deleteSession answers the operation.
-func (h apiHandlers) deleteSession(ctx context.Context, r in[none, none]) (out, error) {
+func (h apiHandlers) deleteSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	done, err := h.Ops.getMe(ctx, r)
 	done.Cookie = &fiber.Cookie{Name: sessionCookie, Expires: time.Unix(1, 0)}
 	return done, err
@@ -33,7 +34,7 @@ func (h apiHandlers) deleteSession(ctx context.Context, r in[none, none]) (out, 
 // setCookie keeps a cookie from scripts, from other sites, and from connections without TLS if this one has it.
 func (x *exchange) setCookie(c *fiber.Cookie) {
 	c.Path, c.HTTPOnly, c.SameSite = "/", true, fiber.CookieSameSiteStrictMode
-	c.Secure = x.c.Protocol() == "https" || x.fromProxy() && x.c.Get(fiber.HeaderXForwardedProto) == "https" || strings.HasPrefix(x.s.deps.console.URL, "https:")
+	c.Secure = x.c.Protocol() == "https" || x.fromProxy() && x.c.Get(fiber.HeaderXForwardedProto) == "https" || strings.HasPrefix(x.s.deps.Console.URL, "https:")
 	x.c.Cookie(c)
 }
 

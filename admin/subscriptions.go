@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/upkeep"
@@ -15,14 +16,14 @@ import (
 )
 
 // listSubscriptions answers the operation.
-func (s *opsHandlers) listSubscriptions(ctx context.Context, _ in[none, none]) (out, error) {
+func (s *opsHandlers) listSubscriptions(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := s.Mesh.Subscriptions(ctx)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	processes, err := upkeep.Processes(ctx, s.Mesh)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	parked, runs := s.Failures.Parked(), runners(processes)
 	t := s.currentTally(ctx)
@@ -36,29 +37,29 @@ func (s *opsHandlers) listSubscriptions(ctx context.Context, _ in[none, none]) (
 		answer.Items = append(answer.Items, sub)
 	}
 	s.nameEndpoints(ctx, answer.Items)
-	return out{Body: answer}, nil
+	return handler.Out{Body: answer}, nil
 }
 
 // getSubscription answers the operation.
-func (s *opsHandlers) getSubscription(ctx context.Context, r in[none, none]) (out, error) {
+func (s *opsHandlers) getSubscription(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	state, err := s.Mesh.Engine(sibling.Only).Destination(ctx, r.Name)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	processes, err := upkeep.Processes(ctx, s.Mesh)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	sub := runBy(subscriptionOf(&state, s.Failures.Parked()), runners(processes))
 	if state.Queue != nil {
-		sub.Lag = s.waitingIn(ctx, r.Name)[r.Name]
+		sub.Lag = s.WaitingIn(ctx, r.Name)[r.Name]
 	}
 	if err := s.addDetails(ctx, &sub, &state, processes); err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	all := []client.Subscription{sub}
 	s.nameEndpoints(ctx, all)
-	return out{Body: all[0]}, nil
+	return handler.Out{Body: all[0]}, nil
 }
 
 // nameEndpoints gives the taps of webhook endpoints the names that people gave those.
@@ -76,21 +77,21 @@ func (s *opsHandlers) nameEndpoints(ctx context.Context, subs []client.Subscript
 }
 
 // pauseSubscription answers the operation.
-func (s *opsHandlers) pauseSubscription(ctx context.Context, r in[client.PauseSubscriptionParams, client.PauseAction]) (out, error) {
+func (s *opsHandlers) pauseSubscription(ctx context.Context, r handler.In[client.PauseSubscriptionParams, client.PauseAction]) (handler.Out, error) {
 	state, err := s.Mesh.PauseSubscription(ctx, r.Name, r.Body.Until)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{Body: subscriptionOf(&state, s.Failures.Parked())}, nil
+	return handler.Out{Body: subscriptionOf(&state, s.Failures.Parked())}, nil
 }
 
 // resumeSubscription answers the operation.
-func (s *opsHandlers) resumeSubscription(ctx context.Context, r in[client.ResumeSubscriptionParams, client.Action]) (out, error) {
+func (s *opsHandlers) resumeSubscription(ctx context.Context, r handler.In[client.ResumeSubscriptionParams, client.Action]) (handler.Out, error) {
 	state, err := s.Mesh.ResumeSubscription(ctx, r.Name)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
-	return out{Body: subscriptionOf(&state, s.Failures.Parked())}, nil
+	return handler.Out{Body: subscriptionOf(&state, s.Failures.Parked())}, nil
 }
 
 // runBy adds the details that a subscription's processes report.

@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/input"
 	"jetmesh/outbox"
@@ -28,7 +29,7 @@ const (
 
 // traceHandlers has the trace operation.
 type traceHandlers struct {
-	*deps
+	*handler.Deps
 	snapshots *lookout // nil when the operation is called without HTTP
 }
 
@@ -83,50 +84,50 @@ const (
 )
 
 // trace answers the operation. It names unavailable sources, and returns the rest.
-func (s *traceHandlers) trace(ctx context.Context, r in[none, none]) (out, error) {
+func (s *traceHandlers) trace(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	t := &tracer{s: s, id: r.Id, subjects: map[string]string{}, jobs: map[string]bool{}, failed: map[string]bool{}, writers: map[string]string{}, told: map[string]bool{}}
 	var cancel context.CancelFunc
 	t.nats, cancel = s.snapshots.optionalNATS(ctx, s.Mesh)
 	defer cancel()
 	rows, err := t.rows(ctx)
 	if fatal := t.lacks(err, "the outbox"); fatal != nil {
-		return out{}, fatal
+		return handler.Out{}, fatal
 	}
 	maySagas := t.may(ctx, access.ViewSagas, "sagas")
 	if maySagas {
 		if err := t.wrote(ctx, rows); err != nil {
-			return out{}, err
+			return handler.Out{}, err
 		}
 	}
 	if err := t.events(ctx, rows); err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	scheduled, err := t.scheduled(ctx)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	commands, sagas := 0, 0
 	if t.may(ctx, access.ViewCommands, "commands") {
 		if commands, err = t.commands(t.nats); err != nil {
-			return out{}, err
+			return handler.Out{}, err
 		}
 	}
 	if maySagas {
 		if sagas, err = t.sagas(ctx); err != nil {
-			return out{}, err
+			return handler.Out{}, err
 		}
 	}
 	if len(rows) == 0 && scheduled == 0 && commands == 0 && sagas == 0 {
 		if len(t.incomplete) > 0 {
-			return out{}, fmt.Errorf("%w: nothing was found, and these could not be searched: %s", problem.ErrUnavailable, strings.Join(t.incomplete, ", "))
+			return handler.Out{}, fmt.Errorf("%w: nothing was found, and these could not be searched: %s", problem.ErrUnavailable, strings.Join(t.incomplete, ", "))
 		}
 		if len(t.withheld) > 0 {
-			return out{}, fmt.Errorf("%w: nothing that the token may see has the id, key, aggregate id or trace id %.300q; not searched: %s", problem.ErrNotFound, r.Id, strings.Join(t.withheld, ", "))
+			return handler.Out{}, fmt.Errorf("%w: nothing that the token may see has the id, key, aggregate id or trace id %.300q; not searched: %s", problem.ErrNotFound, r.Id, strings.Join(t.withheld, ", "))
 		}
-		return out{}, fmt.Errorf("%w: no event, command or saga has the id, key, aggregate id or trace id %.300q", problem.ErrNotFound, r.Id)
+		return handler.Out{}, fmt.Errorf("%w: no event, command or saga has the id, key, aggregate id or trace id %.300q", problem.ErrNotFound, r.Id)
 	}
 	if err := t.around(t.nats, rows); err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	slices.SortStableFunc(t.items, func(a, b tracedItem) int { return a.after.Compare(b.after) })
 	if len(t.items) > traceItems {
@@ -139,7 +140,7 @@ func (s *traceHandlers) trace(ctx context.Context, r in[none, none]) (out, error
 	for i := range t.items {
 		answer.Items[i] = t.items[i].traceItem
 	}
-	return out{Body: answer}, nil
+	return handler.Out{Body: answer}, nil
 }
 
 // around adds items related to the records found, beyond their own history.
@@ -211,7 +212,7 @@ func (t *tracer) lacks(err error, what string) error {
 }
 
 // traceAnyForm looks for the text as it is first, since an aggregate id or a key may be a UUID in upper case.
-func (s *traceHandlers) traceAnyForm(ctx context.Context, r in[none, none]) (out, error) {
+func (s *traceHandlers) traceAnyForm(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	answer, err := s.trace(ctx, r)
 	if id := input.ID(r.Id); id != r.Id && errors.Is(err, problem.ErrNotFound) {
 		r.Id = id

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
 	"jetmesh/webhook/catalog"
@@ -15,47 +16,47 @@ import (
 // A catalog.Type has the JSON form of the API's WebhookEventType. It is answered inside a map, out of reach of [hide]: a schema is no payload.
 
 // listWebhookEventTypes answers the operation.
-func (s *webhookHandlers) listWebhookEventTypes(ctx context.Context, _ in[none, none]) (out, error) {
+func (s *webhookHandlers) listWebhookEventTypes(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := catalog.New(s.Mesh).List(ctx)
-	return out{Body: map[string]any{"items": append([]catalog.Type{}, list...)}}, err
+	return handler.Out{Body: map[string]any{"items": append([]catalog.Type{}, list...)}}, err
 }
 
 // oneTypeAtATime bounds memory: a schema's validation collects every error, which may take a thousand times the size of the type.
 var oneTypeAtATime = semaphore.NewWeighted(1)
 
 // putWebhookEventType answers the operation.
-func (s *webhookHandlers) putWebhookEventType(ctx context.Context, r in[none, catalog.Type]) (out, error) {
+func (s *webhookHandlers) putWebhookEventType(ctx context.Context, r handler.In[handler.None, catalog.Type]) (handler.Out, error) {
 	if err := oneTypeAtATime.Acquire(ctx, 1); err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	defer oneTypeAtATime.Release(1)
 	r.Body.Name = r.Id
 	if err := catalog.New(s.Mesh).Put(ctx, *r.Body); err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	return eventTypeOf(*r.Body)
 }
 
 // deleteWebhookEventType answers the operation.
-func (s *webhookHandlers) deleteWebhookEventType(ctx context.Context, r in[none, none]) (out, error) {
+func (s *webhookHandlers) deleteWebhookEventType(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	t, err := catalog.New(s.Mesh).Remove(ctx, r.Id)
 	if errors.Is(err, catalog.ErrNotFound) {
 		err = problem.Problemf(404, problem.CodeNotFound, problem.Plain(err))
 	}
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	return eventTypeOf(t)
 }
 
-func eventTypeOf(t catalog.Type) (out, error) {
+func eventTypeOf(t catalog.Type) (handler.Out, error) {
 	var fields map[string]json.RawMessage // numbers keep their digits
 	err := render.Convert(t, &fields)
-	return out{Body: fields}, err
+	return handler.Out{Body: fields}, err
 }
 
 // getWebhookAsyncAPI answers the operation.
-func (s *webhookHandlers) getWebhookAsyncAPI(ctx context.Context, _ in[none, none]) (out, error) {
+func (s *webhookHandlers) getWebhookAsyncAPI(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := catalog.New(s.Mesh).List(ctx)
-	return out{Body: catalog.AsyncAPI(list)}, err
+	return handler.Out{Body: catalog.AsyncAPI(list)}, err
 }

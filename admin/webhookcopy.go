@@ -10,23 +10,24 @@ import (
 	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
 // getWebhookEndpointOrCopy is getWebhookEndpoint, with the copy in Postgres as a fallback while NATS is disconnected.
-func (s *webhookHandlers) getWebhookEndpointOrCopy(ctx context.Context, r in[none, none]) (out, error) {
+func (s *webhookHandlers) getWebhookEndpointOrCopy(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	return orCopy(s, s.getWebhookEndpoint, s.getCopiedEndpoint)(ctx, r)
 }
 
 // listWebhookEndpointsOrCopy is listWebhookEndpoints, with the copy in Postgres as a fallback while NATS is disconnected.
-func (s *webhookHandlers) listWebhookEndpointsOrCopy(ctx context.Context, r in[client.ListWebhookEndpointsParams, none]) (out, error) {
+func (s *webhookHandlers) listWebhookEndpointsOrCopy(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
 	return orCopy(s, s.listWebhookEndpoints, s.listCopiedEndpoints)(ctx, r)
 }
 
 // orCopy answers a read from the copy in Postgres while NATS is disconnected. If the copy cannot answer, the error is that of NATS.
-func orCopy[P any](s *webhookHandlers, read, readCopy func(context.Context, in[P, none]) (out, error)) func(context.Context, in[P, none]) (out, error) {
-	return func(ctx context.Context, r in[P, none]) (out, error) {
+func orCopy[P any](s *webhookHandlers, read, readCopy func(context.Context, handler.In[P, handler.None]) (handler.Out, error)) func(context.Context, handler.In[P, handler.None]) (handler.Out, error) {
+	return func(ctx context.Context, r handler.In[P, handler.None]) (handler.Out, error) {
 		if s.Mesh.Conn().IsConnected() {
 			return read(ctx, r)
 		}
@@ -75,20 +76,20 @@ func (s *webhookHandlers) copiedEndpoints(ctx context.Context) ([]client.Webhook
 var errNoCopy = errors.New("admin: the copy has no such endpoint")
 
 // listCopiedEndpoints fails for an empty list, which could not say that it is a copy.
-func (s *webhookHandlers) listCopiedEndpoints(ctx context.Context, r in[client.ListWebhookEndpointsParams, none]) (out, error) {
+func (s *webhookHandlers) listCopiedEndpoints(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
 	list, err := s.copiedEndpoints(ctx)
 	list = slices.DeleteFunc(list, func(e client.WebhookEndpoint) bool { return r.Params.Tenant != "" && e.Tenant != r.Params.Tenant })
 	if len(list) == 0 {
-		return out{}, cmp.Or(err, errNoCopy)
+		return handler.Out{}, cmp.Or(err, errNoCopy)
 	}
-	return out{Body: client.WebhookEndpointList{Items: list}}, nil
+	return handler.Out{Body: client.WebhookEndpointList{Items: list}}, nil
 }
 
-func (s *webhookHandlers) getCopiedEndpoint(ctx context.Context, r in[none, none]) (out, error) {
+func (s *webhookHandlers) getCopiedEndpoint(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := s.copiedEndpoints(ctx)
 	i := slices.IndexFunc(list, func(e client.WebhookEndpoint) bool { return e.Id == r.Id })
 	if i < 0 {
-		return out{}, cmp.Or(err, errNoCopy)
+		return handler.Out{}, cmp.Or(err, errNoCopy)
 	}
-	return out{Body: list[i]}, nil
+	return handler.Out{Body: list[i]}, nil
 }

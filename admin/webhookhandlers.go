@@ -4,19 +4,20 @@ import (
 	"context"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
 )
 
 // webhookHandlers has a method for each operation on webhook endpoints, their deliveries and their event types.
 type webhookHandlers struct {
-	*deps
+	*handler.Deps
 	snapshots *lookout // nil when an operation is called without HTTP
 }
 
-func (s *webhookHandlers) jobs() *bulkHandlers { return &bulkHandlers{deps: s.deps} }
+func (s *webhookHandlers) jobs() *bulkHandlers { return &bulkHandlers{Deps: s.Deps} }
 
 // all returns every endpoint that the caller may see.
 func (s *webhookHandlers) all(ctx context.Context) ([]client.WebhookEndpoint, error) {
-	list, err := s.listWebhookEndpoints(ctx, in[client.ListWebhookEndpointsParams, none]{})
+	list, err := s.listWebhookEndpoints(ctx, handler.In[client.ListWebhookEndpointsParams, handler.None]{})
 	if err != nil {
 		return nil, err
 	}

@@ -6,19 +6,20 @@ import (
 	"strconv"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
 	"jetmesh/webhook/endpoints"
 )
 
 // listWebhookDeliveries answers the operation.
-func (s *webhookHandlers) listWebhookDeliveries(ctx context.Context, r in[client.ListWebhookDeliveriesParams, none]) (out, error) {
+func (s *webhookHandlers) listWebhookDeliveries(ctx context.Context, r handler.In[client.ListWebhookDeliveriesParams, handler.None]) (handler.Out, error) {
 	p := client.SearchWebhookDeliveriesParams{EndpointId: r.Id, Limit: r.Params.Limit, Cursor: r.Params.Cursor}
-	return s.searchWebhookDeliveries(ctx, in[client.SearchWebhookDeliveriesParams, none]{Params: p})
+	return s.searchWebhookDeliveries(ctx, handler.In[client.SearchWebhookDeliveriesParams, handler.None]{Params: p})
 }
 
 // searchWebhookDeliveries answers the operation.
-func (s *webhookHandlers) searchWebhookDeliveries(ctx context.Context, r in[client.SearchWebhookDeliveriesParams, none]) (_ out, err error) {
+func (s *webhookHandlers) searchWebhookDeliveries(ctx context.Context, r handler.In[client.SearchWebhookDeliveriesParams, handler.None]) (_ handler.Out, err error) {
 	p := &r.Params
 	q := endpoints.Query{
 		Endpoint: p.EndpointId, Succeeded: p.Outcome == "succeeded", Failed: p.Outcome == "failed", Status: p.Status, EventID: p.EventId, Type: p.EventType,
@@ -30,12 +31,12 @@ func (s *webhookHandlers) searchWebhookDeliveries(ctx context.Context, r in[clie
 		q.Among, err = s.visibleIDs(ctx)
 	}
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	var before uint64
 	if p.Cursor != "" {
 		if before, err = strconv.ParseUint(p.Cursor, 10, 64); err != nil || before == 0 {
-			return out{}, problem.ErrCursor
+			return handler.Out{}, problem.ErrCursor
 		}
 	}
 	list, next, err := endpoints.Attempts{Mesh: s.Mesh}.Search(ctx, q, cmp.Or(p.Limit, 50), before)
@@ -46,7 +47,7 @@ func (s *webhookHandlers) searchWebhookDeliveries(ctx context.Context, r in[clie
 	if next > 0 {
 		answer.NextCursor = strconv.FormatUint(next, 10)
 	}
-	return out{Body: answer}, err
+	return handler.Out{Body: answer}, err
 }
 
 // visibleIDs also keeps out the entries of notification rules, which share the log.
@@ -60,12 +61,12 @@ func (s *webhookHandlers) visibleIDs(ctx context.Context) (func(string) bool, er
 }
 
 // getWebhookStats answers the operation.
-func (s *webhookHandlers) getWebhookStats(ctx context.Context, r in[none, none]) (out, error) {
+func (s *webhookHandlers) getWebhookStats(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	if _, _, err := s.madeAt(ctx, r.Id, ""); err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	st, err := endpoints.Attempts{Mesh: s.Mesh}.Stats(ctx, r.Id)
-	return out{Body: client.WebhookStats{
+	return handler.Out{Body: client.WebhookStats{
 		Attempts: st.Attempts, Succeeded: st.Succeeded, SuccessRate: float32(st.Succeeded) / float32(max(st.Attempts, 1)), Since: st.Since,
 		P50Ms: float32(render.Millis(st.P50)), P95Ms: float32(render.Millis(st.P95)), P99Ms: float32(render.Millis(st.P99)),
 	}}, err

@@ -33,7 +33,7 @@ func (t *endpointTaps) refillers(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	others, err := t.s.outboxes(ctx)
+	others, err := t.s.Outboxes(ctx)
 	sources := []string{own[0]}
 	for _, o := range others {
 		if !slices.Contains(own, o.Source) {
@@ -52,7 +52,7 @@ func (t *endpointTaps) refillableSources(ctx context.Context) ([]string, error) 
 	if id.Unadopted() {
 		return nil, errUnadopted
 	}
-	return t.s.ownSources(ctx)
+	return t.s.OwnSources(ctx)
 }
 
 // addQueueGap adds a gap to a queue once for each outbox.
@@ -75,7 +75,7 @@ func (t *endpointTaps) handOn(ctx context.Context, tap string, gap hookqueue.Gap
 		if err != nil {
 			return err
 		}
-		_, err = t.s.bucket.Put(ctx, refillKey+gap.Source+"."+bucket.Digest(string(data)), data, 0, refillKept)
+		_, err = t.s.Bucket.Put(ctx, refillKey+gap.Source+"."+bucket.Digest(string(data)), data, 0, refillKept)
 		if err != nil && !errors.Is(err, mesh.ErrConflict) { // handed on before
 			return err
 		}
@@ -91,7 +91,7 @@ func (t *endpointTaps) refillHanded(ctx context.Context, hasQueue func(string) b
 		revision uint64
 	}
 	var gaps []stored
-	err := t.s.bucket.All(ctx, refillKey+">", func(key string, data []byte, revision uint64) {
+	err := t.s.Bucket.All(ctx, refillKey+">", func(key string, data []byte, revision uint64) {
 		if h := (stored{key: key, revision: revision}); json.Unmarshal(data, &h.handedGap) == nil {
 			gaps = append(gaps, h)
 		}
@@ -111,7 +111,7 @@ func (t *endpointTaps) refillHanded(ctx context.Context, hasQueue func(string) b
 			failed = t.refillTap(ctx, h.Subscription, h.Gap)
 		}
 		if failed == nil || errors.Is(failed, mesh.ErrNoSubscription) {
-			failed = t.s.bucket.Remove(ctx, h.key, h.revision)
+			failed = t.s.Bucket.Remove(ctx, h.key, h.revision)
 		}
 		err = errors.Join(err, failed)
 	}

@@ -38,18 +38,18 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 		o.Relay(outbox.RelayConfig{})
 		id := o.AwaitStatus(o.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched).ID
 		meshtest.Await(t, "the tap to get the event", func() bool { return h.times(id) == 1 })
-		own, err := o.ownSources(ctx)
+		own, err := o.OwnSources(ctx)
 		must(err)
-		o.bucket = bucket.NewBucket(m)
-		newLookout(o.deps, nil, o.Log).register(ctx, &sight{relay: client.Relay{Source: own[0]}})
-		ids, taps = append(ids, id), append(taps, newEndpointTaps(o.deps, o.Log))
+		o.Bucket = bucket.NewBucket(m)
+		newLookout(o.Deps, nil, o.Log).register(ctx, &sight{relay: client.Relay{Source: own[0]}})
+		ids, taps = append(ids, id), append(taps, newEndpointTaps(o.Deps, o.Log))
 	}
 	gap := mesh.Gap{Open: []string{"orders"}, Since: time.Now().Add(-time.Hour), Until: time.Now()}
 
 	must(taps[0].refill(ctx, &mesh.SubscriptionState{Name: "router", Durable: &mesh.Durable{}, Floor: &mesh.Checkpoint{Gaps: []mesh.Gap{gap}}}))
 	must(taps[1].look(ctx))
 	meshtest.Await(t, "the events of both outboxes to come again", func() bool { return h.times(ids[0]) == 2 && h.times(ids[1]) == 2 })
-	must(shop.bucket.All(ctx, refillKey+">", func(key string, _ []byte, _ uint64) { t.Errorf("%s is left", key) }))
+	must(shop.Bucket.All(ctx, refillKey+">", func(key string, _ []byte, _ uint64) { t.Errorf("%s is left", key) }))
 
 	must(taps[0].inherit(ctx, &endpoints.Endpoint{ID: "partner", QueuedAt: time.Now()}, gap))
 	all, err := hookqueue.Of(m).Gaps(ctx)

@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
@@ -26,10 +27,10 @@ func (s *webhookHandlers) replayTarget(ctx context.Context, id string) (endpoint
 }
 
 // redeliverToWebhookEndpoint answers the operation. The event's dead letters there go with it.
-func (s *webhookHandlers) redeliverToWebhookEndpoint(ctx context.Context, r in[client.RedeliverToWebhookEndpointParams, client.WebhookRedelivery]) (out, error) {
+func (s *webhookHandlers) redeliverToWebhookEndpoint(ctx context.Context, r handler.In[client.RedeliverToWebhookEndpointParams, client.WebhookRedelivery]) (handler.Out, error) {
 	e, err := s.replayTarget(ctx, r.Id)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	if e.Tenant != "" {
 		row, _, err := s.Schema.Get(ctx, s.DB, r.Body.EventId)
@@ -37,41 +38,41 @@ func (s *webhookHandlers) redeliverToWebhookEndpoint(ctx context.Context, r in[c
 			err = fmt.Errorf("%w: event %s for this endpoint", problem.ErrNotFound, r.Body.EventId)
 		}
 		if err != nil {
-			return out{}, err
+			return handler.Out{}, err
 		}
 	}
 	tap, action := endpoints.SubscriptionOf(r.Id), outbox.Action{By: access.ActorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: true}
 	dead, err := s.Failures.DeadLettersOf(ctx, r.Body.EventId)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	if err := s.Operator.Redeliver(ctx, tap, r.Body.EventId, action); err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	for _, letter := range dead {
 		if letter.Subscription != tap {
 			continue
 		}
 		if err := s.Mesh.DiscardDeadLetter(ctx, letter.Seq); err != nil && !errors.Is(err, mesh.ErrNoDeadLetter) {
-			return out{}, err
+			return handler.Out{}, err
 		}
 	}
-	return out{Body: client.WebhookRedelivered{Id: r.Id, EventId: r.Body.EventId}}, nil
+	return handler.Out{Body: client.WebhookRedelivered{Id: r.Id, EventId: r.Body.EventId}}, nil
 }
 
 // replayToWebhookEndpoint answers the operation.
-func (s *webhookHandlers) replayToWebhookEndpoint(ctx context.Context, r in[none, client.WebhookReplay]) (out, error) {
+func (s *webhookHandlers) replayToWebhookEndpoint(ctx context.Context, r handler.In[handler.None, client.WebhookReplay]) (handler.Out, error) {
 	e, err := s.replayTarget(ctx, r.Id)
 	if err == nil {
 		err = access.Sends(ctx, e.Consumers)
 	}
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	b, name := r.Body, endpoints.SubscriptionOf(e.ID)
 	to := cmp.Or(b.To, s.Mesh.Now().Add(clockSkew))
 	if !b.From.Before(to) {
-		return out{}, &mesh.FieldError{Field: "from", Reason: "must be in the past, and before to"}
+		return handler.Out{}, &mesh.FieldError{Field: "from", Reason: "must be in the past, and before to"}
 	}
 	doc := jobs.Job{Kind: string(client.ReplayWebhooks), Reason: b.Reason, ResetRetries: true, PerSecond: b.PerSecond, Selection: "endpoint " + e.Name}
 	selected := func(take func(jobs.Target) error) error {
@@ -102,9 +103,9 @@ func (s *webhookHandlers) replayToWebhookEndpoint(ctx context.Context, r in[none
 }
 
 // replayForTenant keeps a customer from holding up operators' jobs: it has one small job at a time, at full speed, and no stored preview.
-func (s *webhookHandlers) replayForTenant(ctx context.Context, doc jobs.Job, dryRun bool, selected jobs.Selection) (out, error) {
+func (s *webhookHandlers) replayForTenant(ctx context.Context, doc jobs.Job, dryRun bool, selected jobs.Selection) (handler.Out, error) {
 	if doc.PerSecond > 0 {
-		return out{}, &mesh.FieldError{Field: "perSecond", Reason: "can be set by an operator only: set the endpoint's ratePerSecond"}
+		return handler.Out{}, &mesh.FieldError{Field: "perSecond", Reason: "can be set by an operator only: set the endpoint's ratePerSecond"}
 	}
 	var targets []jobs.Target
 	err := selected(func(t jobs.Target) error {
@@ -114,7 +115,7 @@ func (s *webhookHandlers) replayForTenant(ctx context.Context, doc jobs.Job, dry
 		return nil
 	})
 	if n := len(targets); err != nil || dryRun {
-		return out{Body: client.BatchPreview{Total: n, Count: n, Examined: n, Refused: []client.Refusal{}}}, err
+		return handler.Out{Body: client.BatchPreview{Total: n, Count: n, Examined: n, Refused: []client.Refusal{}}}, err
 	}
 	return s.jobs().bulk(ctx, doc, asked{}, jobs.FixedSelection(targets))
 }

@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -61,7 +62,7 @@ func versionOf(e *endpoints.Endpoint, st *webhook.State) string {
 func (s *webhookHandlers) endpointAt(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
 	e, st, version, err := s.endpoint(ctx, id)
 	if err == nil {
-		err = checkMatch(ifMatch, version)
+		err = handler.CheckMatch(ifMatch, version)
 	}
 	return e, st, err
 }
@@ -75,14 +76,14 @@ func (s *webhookHandlers) madeAt(ctx context.Context, id, ifMatch string) (endpo
 }
 
 // listWebhookEndpoints answers the operation.
-func (s *webhookHandlers) listWebhookEndpoints(ctx context.Context, r in[client.ListWebhookEndpointsParams, none]) (out, error) {
+func (s *webhookHandlers) listWebhookEndpoints(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
 	list, err := s.visibleEndpoints(ctx)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	known, err := s.EndpointStates.All(ctx)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	states := map[string]webhook.State{}
 	var configured []client.WebhookEndpoint
@@ -95,7 +96,7 @@ func (s *webhookHandlers) listWebhookEndpoints(ctx context.Context, r in[client.
 	}
 	var waiting map[string]int
 	if slices.ContainsFunc(list, (*endpoints.Endpoint).Queued) {
-		waiting = s.waitingIn(ctx, "*")
+		waiting = s.WaitingIn(ctx, "*")
 	}
 	list = slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return r.Params.Tenant != "" && e.Tenant != r.Params.Tenant })
 	items := make([]client.WebhookEndpoint, len(list), len(list)+len(configured))
@@ -104,51 +105,51 @@ func (s *webhookHandlers) listWebhookEndpoints(ctx context.Context, r in[client.
 		items[i].Waiting = waiting[items[i].Subscription]
 	}
 	s.countEndpoints(ctx, items)
-	return out{Body: client.WebhookEndpointList{Items: append(items, configured...)}}, nil
+	return handler.Out{Body: client.WebhookEndpointList{Items: append(items, configured...)}}, nil
 }
 
 // createWebhookEndpoint answers the operation.
-func (s *webhookHandlers) createWebhookEndpoint(ctx context.Context, r in[client.CreateWebhookEndpointParams, client.WebhookEndpointInput]) (out, error) {
+func (s *webhookHandlers) createWebhookEndpoint(ctx context.Context, r handler.In[client.CreateWebhookEndpointParams, client.WebhookEndpointInput]) (handler.Out, error) {
 	e := endpointFrom(r.Body, endpoints.Endpoint{})
 	if err := access.Sends(ctx, e.Consumers); err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	if err := s.admitEndpoint(ctx, &e, new(endpoints.Endpoint)); err != nil {
-		return out{}, endpointFields(err)
+		return handler.Out{}, endpointFields(err)
 	}
 	e, err := s.Endpoints.CreateIf(ctx, e, access.ActorOf(ctx).Name, access.TenantOf(ctx).HasRoom)
 	if err != nil {
-		return out{}, endpointFields(err)
+		return handler.Out{}, endpointFields(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
 	if err := s.Endpoints.Place(ctx, &e); err != nil {
 		s.Mesh.Logger().Debug().Err(err).Str("endpoint", e.ID).Msg("cannot create the tap of a webhook endpoint; retrying later")
 	}
 	var st webhook.State
-	return out{Status: 201, ETag: etag(versionOf(&e, &st)), Body: savedEndpoint(&e, new(endpoints.Endpoint), &st)}, nil
+	return handler.Out{Status: 201, ETag: handler.Etag(versionOf(&e, &st)), Body: savedEndpoint(&e, new(endpoints.Endpoint), &st)}, nil
 }
 
 // getWebhookEndpoint answers the operation.
-func (s *webhookHandlers) getWebhookEndpoint(ctx context.Context, r in[none, none]) (out, error) {
+func (s *webhookHandlers) getWebhookEndpoint(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	e, st, version, err := s.endpoint(ctx, r.Id)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	shown := shownEndpoint(r.Id, &e, &st)
 	if shown.Queued {
-		shown.Waiting = s.waitingIn(ctx, shown.Subscription)[shown.Subscription]
+		shown.Waiting = s.WaitingIn(ctx, shown.Subscription)[shown.Subscription]
 	}
-	return out{ETag: etag(version), Body: shown}, nil
+	return handler.Out{ETag: handler.Etag(version), Body: shown}, nil
 }
 
 // updateWebhookEndpoint answers the operation.
-func (s *webhookHandlers) updateWebhookEndpoint(ctx context.Context, r in[client.UpdateWebhookEndpointParams, client.WebhookEndpointInput]) (out, error) {
+func (s *webhookHandlers) updateWebhookEndpoint(ctx context.Context, r handler.In[client.UpdateWebhookEndpointParams, client.WebhookEndpointInput]) (handler.Out, error) {
 	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
 	if err == nil {
 		err = access.Sends(ctx, old.Consumers)
 	}
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	e := endpointFrom(r.Body, old.Shown())
 	e.ID, e.Revision = r.Id, old.Revision
@@ -156,41 +157,41 @@ func (s *webhookHandlers) updateWebhookEndpoint(ctx context.Context, r in[client
 		e.Consumers = old.Consumers
 	}
 	if err := s.admitEndpoint(ctx, &e, &old); err != nil {
-		return out{}, endpointFields(err)
+		return handler.Out{}, endpointFields(err)
 	}
 	if e, err = s.Endpoints.Update(ctx, e, access.ActorOf(ctx).Name); err != nil {
-		return out{}, endpointFields(err)
+		return handler.Out{}, endpointFields(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
-	return out{ETag: etag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, droppedByPut(r.Body, &old)...)}, nil
+	return handler.Out{ETag: handler.Etag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, droppedByPut(r.Body, &old)...)}, nil
 }
 
 // deleteWebhookEndpoint answers the operation. Its tap goes when no process runs it any more, see [endpointTaps].
-func (s *webhookHandlers) deleteWebhookEndpoint(ctx context.Context, r in[client.DeleteWebhookEndpointParams, none]) (out, error) {
+func (s *webhookHandlers) deleteWebhookEndpoint(ctx context.Context, r handler.In[client.DeleteWebhookEndpointParams, handler.None]) (handler.Out, error) {
 	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	if old, err = s.Endpoints.Remove(ctx, r.Id, old.Revision); err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	s.Backup.Save(ctx, backup.Endpoint, old.ID)
-	return out{Body: endpointOf(&old, &st)}, nil
+	return handler.Out{Body: endpointOf(&old, &st)}, nil
 }
 
 // enableWebhookEndpoint answers the operation.
-func (s *webhookHandlers) enableWebhookEndpoint(ctx context.Context, r in[client.EnableWebhookEndpointParams, client.Action]) (out, error) {
+func (s *webhookHandlers) enableWebhookEndpoint(ctx context.Context, r handler.In[client.EnableWebhookEndpointParams, client.Action]) (handler.Out, error) {
 	if e, _, _, err := s.endpoint(ctx, r.Id); err == nil && strings.HasSuffix(e.Settings.URL, endpoints.Hidden) { // it was restored without secrets
-		return out{}, endpointFields(&mesh.FieldError{Field: "url", Reason: "is masked: set the full URL, headers and a secret first"})
+		return handler.Out{}, endpointFields(&mesh.FieldError{Field: "url", Reason: "is masked: set the full URL, headers and a secret first"})
 	}
 	shown, tag, err := s.switchEndpoint(ctx, r.Id, r.Params.IfMatch, r.Body, false)
-	return out{ETag: tag, Body: shown}, err
+	return handler.Out{ETag: tag, Body: shown}, err
 }
 
 // disableWebhookEndpoint answers the operation.
-func (s *webhookHandlers) disableWebhookEndpoint(ctx context.Context, r in[client.DisableWebhookEndpointParams, client.Action]) (out, error) {
+func (s *webhookHandlers) disableWebhookEndpoint(ctx context.Context, r handler.In[client.DisableWebhookEndpointParams, client.Action]) (handler.Out, error) {
 	shown, tag, err := s.switchEndpoint(ctx, r.Id, r.Params.IfMatch, r.Body, true)
-	return out{ETag: tag, Body: shown}, err
+	return handler.Out{ETag: tag, Body: shown}, err
 }
 
 func (s *webhookHandlers) switchEndpoint(ctx context.Context, id, ifMatch string, body *client.Action, disable bool) (client.WebhookEndpoint, string, error) {
@@ -219,45 +220,45 @@ func (s *webhookHandlers) switchEndpoint(ctx context.Context, id, ifMatch string
 	}
 	s.Backup.Save(ctx, backup.State, subscription+"."+key)
 	st = access.TenantOf(ctx).State(st)
-	return shownEndpoint(id, &e, &st), etag(versionOf(&e, &st)), err
+	return shownEndpoint(id, &e, &st), handler.Etag(versionOf(&e, &st)), err
 }
 
 const defaultOverlap = 24 * time.Hour
 
 // rotateWebhookSecret answers the operation.
-func (s *webhookHandlers) rotateWebhookSecret(ctx context.Context, r in[client.RotateWebhookSecretParams, client.WebhookRotation]) (out, error) {
+func (s *webhookHandlers) rotateWebhookSecret(ctx context.Context, r handler.In[client.RotateWebhookSecretParams, client.WebhookRotation]) (handler.Out, error) {
 	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	overlap := time.Duration(r.Body.OverlapSeconds) * time.Second
 	if !r.Body.ExpireNow {
 		overlap = cmp.Or(overlap, defaultOverlap)
 	} else if overlap != 0 {
-		return out{}, endpointFields(&mesh.FieldError{Field: "overlapSeconds", Reason: "cannot be given with expireNow: leave out one of the two"})
+		return handler.Out{}, endpointFields(&mesh.FieldError{Field: "overlapSeconds", Reason: "cannot be given with expireNow: leave out one of the two"})
 	}
 	e, err := s.Endpoints.Rotate(ctx, r.Id, r.Body.Secret, overlap, old.Revision, access.ActorOf(ctx).Name)
 	if err != nil {
-		return out{}, endpointFields(err)
+		return handler.Out{}, endpointFields(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
-	return out{ETag: etag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st)}, nil
+	return handler.Out{ETag: handler.Etag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st)}, nil
 }
 
 // pingTime is below a request's.
 const pingTime = 5 * time.Second
 
 // pingWebhookEndpoint answers the operation.
-func (s *webhookHandlers) pingWebhookEndpoint(ctx context.Context, r in[client.PingWebhookEndpointParams, client.Action]) (out, error) {
+func (s *webhookHandlers) pingWebhookEndpoint(ctx context.Context, r handler.In[client.PingWebhookEndpointParams, client.Action]) (handler.Out, error) {
 	e, _, err := s.madeAt(ctx, r.Id, "")
 	if err != nil {
-		return out{}, err
+		return handler.Out{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, pingTime)
 	defer cancel()
 	a, err := endpoints.Ping(ctx, s.Mesh, e, s.WebhookClient())
 	if err != nil {
-		return out{}, endpointFields(err)
+		return handler.Out{}, endpointFields(err)
 	}
-	return out{Body: webhookAttemptOf(&a)}, nil
+	return handler.Out{Body: webhookAttemptOf(&a)}, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/admin/internal/handler"
 	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -18,11 +19,11 @@ import (
 // endpointTaps maintains the taps of webhook endpoints that operators created. It refills from the outbox the events that were
 // trimmed while an endpoint was disabled, unreachable or never served. It also deletes the taps of removed endpoints.
 type endpointTaps struct {
-	s   *deps
+	s   *handler.Deps
 	log zerolog.Logger
 }
 
-func newEndpointTaps(d *deps, log zerolog.Logger) *endpointTaps { return &endpointTaps{d, log} }
+func newEndpointTaps(d *handler.Deps, log zerolog.Logger) *endpointTaps { return &endpointTaps{d, log} }
 
 // tapsEvery bounds how long an enabled endpoint waits for a refill.
 const tapsEvery = 15 * time.Second

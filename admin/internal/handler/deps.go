@@ -1,4 +1,4 @@
-package admin
+package handler
 
 import (
 	"time"
@@ -19,8 +19,8 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// deps holds the dependencies that all handlers share.
-type deps struct {
+// Deps holds the dependencies that all handlers share.
+type Deps struct {
 	DB          *pgxpool.Pool
 	Schema      outbox.Schema
 	Outbox      *bucket.OwnOutbox
@@ -42,12 +42,12 @@ type deps struct {
 	WebhookClient  func() webhook.ClientConfig // limits the addresses that an endpoint may have
 
 	// The following fields are unset when an operation is called without HTTP.
-	console consoleSettings
-	bucket  bucket.Bucket
+	Console ConsoleSettings
+	Bucket  bucket.Bucket
 }
 
-// consoleSettings are the server's settings that the console needs.
-type consoleSettings struct {
+// ConsoleSettings are the server's settings that the console needs.
+type ConsoleSettings struct {
 	URL, TraceURL, RunbookURL string
 	HiddenFields              []string
 	Environment               string

@@ -1,4 +1,4 @@
-package admin
+package handler
 
 import (
 	"context"
@@ -7,8 +7,8 @@ import (
 	"github.com/gofiber/fiber/v2"
 )
 
-// in is an operation's input, already authorised and validated.
-type in[Params, Body any] struct {
+// In is an operation's input, already authorised and validated.
+type In[Params, Body any] struct {
 	Id     string // Id, Seq and Name stand in the path
 	Seq    int64
 	Name   string
@@ -16,18 +16,18 @@ type in[Params, Body any] struct {
 	Body   *Body  // never nil
 }
 
-type none struct{}
+type None struct{}
 
-// out is an operation's answer.
-type out struct {
+// Out is an operation's answer.
+type Out struct {
 	Status         int // default 200
 	ETag, Location string
 	Cookie         *fiber.Cookie
 	Body           any
 }
 
-// timeLeft is the time until a request's deadline. An operation that is called without HTTP may have none.
-func timeLeft(ctx context.Context) time.Duration {
+// TimeLeft is the time until a request's deadline. An operation that is called without HTTP may have none.
+func TimeLeft(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		return time.Until(deadline)
 	}

@@ -1,4 +1,4 @@
-package admin
+package handler
 
 import (
 	"context"
@@ -9,8 +9,8 @@ import (
 	"jetmesh/internal/engine/hookqueue"
 )
 
-// ownSources are the source ids of the own outbox, the present one first.
-func (s *deps) ownSources(ctx context.Context) ([]string, error) {
+// OwnSources are the source ids of the own outbox, the present one first.
+func (s *Deps) OwnSources(ctx context.Context) ([]string, error) {
 	state, err := s.Schema.State(ctx, s.DB)
 	if err != nil {
 		return nil, err
@@ -19,8 +19,8 @@ func (s *deps) ownSources(ctx context.Context) ([]string, error) {
 	return append([]string{state.Source}, sources.Former...), err
 }
 
-// waitingIn counts the events in and beyond one queue, or all for "*". Endpoints can be seen and mended without it; doctor reports a missing stream.
-func (s *deps) waitingIn(ctx context.Context, queue string) map[string]int {
+// WaitingIn counts the events in and beyond one queue, or all for "*". Endpoints can be seen and mended without it; doctor reports a missing stream.
+func (s *Deps) WaitingIn(ctx context.Context, queue string) map[string]int {
 	waiting, err := hookqueue.Of(s.Mesh).Waiting(ctx, queue)
 	if err != nil {
 		s.Mesh.Logger().Debug().Err(err).Msg("count the events that wait for webhook endpoints")
@@ -28,16 +28,16 @@ func (s *deps) waitingIn(ctx context.Context, queue string) map[string]int {
 	return waiting
 }
 
-// hiddenFromSearch ends a search of errors at the first hidden value, since hits would reveal it letter by letter.
-func (s *deps) hiddenFromSearch() *regexp.Regexp {
-	if len(s.console.HiddenFields) == 0 {
+// HiddenFromSearch ends a search of errors at the first hidden value, since hits would reveal it letter by letter.
+func (s *Deps) HiddenFromSearch() *regexp.Regexp {
+	if len(s.Console.HiddenFields) == 0 {
 		return nil
 	}
-	return regexp.MustCompile(`(?s)` + redact.AnyName(s.console.HiddenFields) + redact.Separator + `.`)
+	return regexp.MustCompile(`(?s)` + redact.AnyName(s.Console.HiddenFields) + redact.Separator + `.`)
 }
 
-// relay reads the state of this outbox's relay and its backlog.
-func (s *deps) relay(ctx context.Context) (client.Relay, error) {
+// Relay reads the state of this outbox's relay and its backlog.
+func (s *Deps) Relay(ctx context.Context) (client.Relay, error) {
 	state, err := s.Schema.State(ctx, s.DB)
 	if err != nil {
 		return client.Relay{}, err
