@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/admin/internal/spec"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/pg/readcommitted"
@@ -77,7 +78,7 @@ func New(cfg Config) (*Admin, error) {
 // newHandlers connects the handlers to one snapshot cache, and adds their background work to a.loops.
 func (a *Admin) newHandlers() apiHandlers {
 	hooks := &webhookHandlers{Deps: a.deps}
-	snapshots := newLookout(a.deps, hooks.all, a.log)
+	snapshots := snapshot.NewLookout(a.deps, hooks.all, a.log)
 	hooks.snapshots = snapshots
 	h := apiHandlers{
 		Ops:      &opsHandlers{Deps: a.deps, snapshots: snapshots},
@@ -86,7 +87,7 @@ func (a *Admin) newHandlers() apiHandlers {
 		Trace:    &traceHandlers{Deps: a.deps, snapshots: snapshots},
 		Overview: newOverview(a.deps, snapshots, a.log),
 	}
-	a.loops = append(h.Overview.loops(), snapshots.run)
+	a.loops = append(h.Overview.loops(), snapshots.Run)
 	return h
 }
 

@@ -33,7 +33,7 @@ func (s *opsHandlers) listAudit(ctx context.Context, r handler.In[client.ListAud
 func (s *opsHandlers) nameTargets(ctx context.Context, entries []client.AuditEntry) {
 	endpoints := map[string]string{}
 	if s.snapshots != nil {
-		for _, e := range s.snapshots.glance().endpoints {
+		for _, e := range s.snapshots.Glance().Endpoints {
 			endpoints[e.Id] = e.Name
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/render"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/clip"
 	"jetmesh/internal/engine/overdue"
 	"jetmesh/mesh"
@@ -17,39 +18,39 @@ import (
 	"jetmesh/saga/command"
 )
 
-func (s *overviewHandlers) relayCauses(o *client.Overview, seen *sight) {
-	o.Relay = seen.relay
-	if r := seen.relay; r.Pending > 0 && r.OldestUnpublishedSeconds > 30 && r.LeaseHolder == "" {
+func (s *overviewHandlers) relayCauses(o *client.Overview, seen *snapshot.Sight) {
+	o.Relay = seen.Relay
+	if r := seen.Relay; r.Pending > 0 && r.OldestUnpublishedSeconds > 30 && r.LeaseHolder == "" {
 		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No active relay: %s pending.", render.Count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
-			Since: seen.at.Add(-time.Duration(float64(r.OldestUnpublishedSeconds) * float64(time.Second))), Command: "relays"})
+			Since: seen.At.Add(-time.Duration(float64(r.OldestUnpublishedSeconds) * float64(time.Second))), Command: "relays"})
 	}
-	owners := seen.owners()
-	for _, w := range seen.waiting {
+	owners := seen.Owners()
+	for _, w := range seen.Waiting {
 		o.Causes = append(o.Causes, client.Cause{Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("Consumer %s has no owner, or its owner is behind: %s pending.", w.Consumer, render.Count(int(w.Rows), "event")), Count: int(w.Rows),
-			Since: seen.at.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer})
+			Since: seen.At.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer})
 	}
 }
 
 // eventCauses are overdue scheduled events, and the failure groups of events that fail now. Events that only wait for an endpoint
 // are reported once, under the endpoint.
-func (s *overviewHandlers) eventCauses(o *client.Overview, seen *sight) {
-	o.Causes = append(o.Causes, overdueCauses(seen.overdue)...)
-	groups, _ := (&opsHandlers{Deps: s.Deps, snapshots: s.snapshots}).recordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.own)
+func (s *overviewHandlers) eventCauses(o *client.Overview, seen *snapshot.Sight) {
+	o.Causes = append(o.Causes, overdueCauses(seen.Overdue)...)
+	groups, _ := (&opsHandlers{Deps: s.Deps, snapshots: s.snapshots}).recordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.Own)
 	away := map[string]bool{}
-	for i := range seen.endpoints {
-		if e := &seen.endpoints[i]; !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero() {
+	for i := range seen.Endpoints {
+		if e := &seen.Endpoints[i]; !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero() {
 			away[e.Subscription] = true
 		}
 	}
 	groups = slices.DeleteFunc(groups, func(g client.FailureGroup) bool {
 		return g.Exhausted == 0 && away[g.Subscription]
 	})
-	for i := range seen.failures {
-		if seen.failures[i].Status == outbox.StatusFailed {
-			groups = append(groups, groupOfRows(&seen.failures[i], seen.relay.Source))
+	for i := range seen.Failures {
+		if seen.Failures[i].Status == outbox.StatusFailed {
+			groups = append(groups, groupOfRows(&seen.Failures[i], seen.Relay.Source))
 		}
 	}
-	owners := seen.owners()
+	owners := seen.Owners()
 	for i := range groups {
 		g := &groups[i]
 		if g.Consumer == command.BridgeConsumer { // its errors need another permission than events'
@@ -90,7 +91,7 @@ func overdueCauses(groups []overdue.Group) (causes []client.Cause) {
 	return causes
 }
 
-func (s *overviewHandlers) commandCauses(o *client.Overview, _ *sight) {
+func (s *overviewHandlers) commandCauses(o *client.Overview, _ *snapshot.Sight) {
 	for _, g := range s.CommandView.Exhausted() {
 		o.Causes = append(o.Causes, client.Cause{Kind: "commands", Code: client.CommandsExhausted, NeedsPerson: true, Count: g.Total, Exhausted: g.Total, Since: g.Since.UTC(), Consumer: g.Latest.Consumer, EventType: g.Latest.Type,
 			ErrorCode: g.Latest.ErrorCode, Error: g.Latest.ErrorMessage, SampleId: g.Latest.ID,
@@ -99,23 +100,23 @@ func (s *overviewHandlers) commandCauses(o *client.Overview, _ *sight) {
 	}
 }
 
-func (s *overviewHandlers) sagaCauses(o *client.Overview, seen *sight) {
-	if n := len(seen.dead.Items); n > 0 {
+func (s *overviewHandlers) sagaCauses(o *client.Overview, seen *snapshot.Sight) {
+	if n := len(seen.Dead.Items); n > 0 {
 		more := ""
-		if seen.dead.NextCursor != "" {
+		if seen.Dead.NextCursor != "" {
 			more = "More than "
 		}
-		oldest := &seen.dead.Items[n-1]
+		oldest := &seen.Dead.Items[n-1]
 		o.Causes = append(o.Causes, client.Cause{Kind: "saga", Code: client.SagasDead, Text: more + render.Count(n, "saga") + " could not be undone.", NeedsPerson: true, Count: n, Exhausted: n, Since: oldest.UpdatedAt,
 			SagaId: oldest.ID, Error: cmp.Or(oldest.UndoError, oldest.Cause), Command: "sagas ls --outcome dead"})
 	}
 }
 
-func (s *overviewHandlers) subscriptionCauses(o *client.Overview, seen *sight) {
+func (s *overviewHandlers) subscriptionCauses(o *client.Overview, seen *snapshot.Sight) {
 	o.Causes = append(o.Causes, blockedCauses(seen)...)
-	runs := runners(seen.processes)
-	for i := range seen.subscriptions {
-		sub := &seen.subscriptions[i]
+	runs := snapshot.Runners(seen.Processes)
+	for i := range seen.Subscriptions {
+		sub := &seen.Subscriptions[i]
 		d := sub.Durable
 		if d == nil {
 			continue
@@ -136,18 +137,18 @@ func (s *overviewHandlers) subscriptionCauses(o *client.Overview, seen *sight) {
 const aggregateBlocked = "aggregate_blocked"
 
 // blockedCauses names each subscription's oldest blocked aggregate. A failing endpoint is reported once, as an endpoint.
-func blockedCauses(seen *sight) (causes []client.Cause) {
+func blockedCauses(seen *snapshot.Sight) (causes []client.Cause) {
 	failing := map[string]bool{}
-	for i := range seen.endpoints {
-		e := &seen.endpoints[i]
+	for i := range seen.Endpoints {
+		e := &seen.Endpoints[i]
 		failing[e.Subscription] = !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero()
 	}
-	t, backlogs := tally{blocked: seen.blocked}, seen.backlogs()
-	for _, name := range slices.Sorted(maps.Keys(seen.blocked)) {
+	t, backlogs := snapshot.Tally{Blocked: seen.Blocked}, seen.Backlogs()
+	for _, name := range slices.Sorted(maps.Keys(seen.Blocked)) {
 		if failing[name] {
 			continue
 		}
-		keys := seen.blocked[name]
+		keys := seen.Blocked[name]
 		first := &keys[0]
 		subject := fmt.Sprintf("%s/%s is", first.AggregateType, first.AggregateID)
 		if len(keys) > 1 {
@@ -155,15 +156,15 @@ func blockedCauses(seen *sight) (causes []client.Cause) {
 		}
 		causes = append(causes, client.Cause{
 			Kind: "subscription", Code: client.EventsWaiting, ErrorCode: aggregateBlocked, Text: fmt.Sprintf("%s blocked in %s.", subject, name),
-			Subscription: name, Count: t.of(name, 0, backlogs[name].unacked).Blocked, Since: first.Since.UTC(), SampleId: first.Head.EventID, Command: "subs show " + name,
+			Subscription: name, Count: t.Of(name, 0, backlogs[name].Unacked).Blocked, Since: first.Since.UTC(), SampleId: first.Head.EventID, Command: "subs show " + name,
 		})
 	}
 	return causes
 }
 
-func (s *overviewHandlers) webhookCauses(o *client.Overview, seen *sight) {
-	for i := range seen.endpoints {
-		e := &seen.endpoints[i]
+func (s *overviewHandlers) webhookCauses(o *client.Overview, seen *snapshot.Sight) {
+	for i := range seen.Endpoints {
+		e := &seen.Endpoints[i]
 		c := client.Cause{Kind: "webhook", EndpointId: e.Id, Subscription: e.Subscription, Command: "webhooks show " + e.Id}
 		switch {
 		case !e.Enabled:
@@ -184,25 +185,25 @@ func (s *overviewHandlers) webhookCauses(o *client.Overview, seen *sight) {
 }
 
 // addLateQueues names the late queues that no earlier cause explains, as a retrying event does.
-func addLateQueues(o *client.Overview, seen *sight) {
+func addLateQueues(o *client.Overview, seen *snapshot.Sight) {
 	explained := map[string]bool{}
 	for i := range o.Causes {
 		if c := &o.Causes[i]; c.Count > c.Exhausted {
 			explained[c.Subscription] = true
 		}
 	}
-	for i := range seen.endpoints {
-		e := &seen.endpoints[i]
-		q, late := seen.late.byName[e.Subscription]
-		if !late || !mayBeLate(*e) || explained[e.Subscription] {
+	for i := range seen.Endpoints {
+		e := &seen.Endpoints[i]
+		q, late := seen.Late.ByName[e.Subscription]
+		if !late || !snapshot.MayBeLate(*e) || explained[e.Subscription] {
 			continue
 		}
 		c := client.Cause{
-			Kind: "webhook", Code: client.EndpointFailing, ErrorCode: "queue_late", EndpointId: e.Id, Subscription: e.Subscription, Count: e.Waiting, Since: q.since.UTC(),
+			Kind: "webhook", Code: client.EndpointFailing, ErrorCode: "queue_late", EndpointId: e.Id, Subscription: e.Subscription, Count: e.Waiting, Since: q.Since.UTC(),
 			Text: fmt.Sprintf("Endpoint %s is behind: %s pending.", e.Name, render.Count(e.Waiting, "event")), NeedsPerson: true, Command: "doctor",
 		}
-		if q.pausedUntil.After(seen.at) {
-			c.Text = fmt.Sprintf("Endpoint %s is paused until %s.", e.Name, q.pausedUntil.UTC().Format(time.RFC3339))
+		if q.PausedUntil.After(seen.At) {
+			c.Text = fmt.Sprintf("Endpoint %s is paused until %s.", e.Name, q.PausedUntil.UTC().Format(time.RFC3339))
 			c.NeedsPerson, c.Command = false, "webhooks show "+e.Id
 		}
 		o.Causes = append(o.Causes, c)

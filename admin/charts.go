@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/charts"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
 )
@@ -64,17 +65,17 @@ type chartRecorder struct {
 	s   *overviewHandlers
 	log zerolog.Logger
 
-	sights    chan sight
+	sights    chan snapshot.Sight
 	recorder  charts.Recorder
 	nextEntry uint64 // of the audit log
 }
 
 func newChartRecorder(s *overviewHandlers, log zerolog.Logger) *chartRecorder {
-	return &chartRecorder{s: s, log: log, sights: make(chan sight, 1), recorder: charts.Recorder{Store: s.chartStore()}}
+	return &chartRecorder{s: s, log: log, sights: make(chan snapshot.Sight, 1), recorder: charts.Recorder{Store: s.chartStore()}}
 }
 
 // take never waits, so that recording cannot delay the overview.
-func (c *chartRecorder) take(_ context.Context, seen *sight) {
+func (c *chartRecorder) take(_ context.Context, seen *snapshot.Sight) {
 	select {
 	case c.sights <- *seen:
 	default:
@@ -88,7 +89,7 @@ func (c *chartRecorder) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case seen := <-c.sights:
-			if !seen.current(postgresServer) {
+			if !seen.Current(snapshot.PostgresServer) {
 				continue
 			}
 			err := c.record(ctx, &seen)
@@ -100,10 +101,10 @@ func (c *chartRecorder) run(ctx context.Context) error {
 	}
 }
 
-func (c *chartRecorder) record(ctx context.Context, seen *sight) error {
-	ctx, cancel := context.WithTimeout(ctx, lookRare)
+func (c *chartRecorder) record(ctx context.Context, seen *snapshot.Sight) error {
+	ctx, cancel := context.WithTimeout(ctx, snapshot.LookRare)
 	defer cancel()
-	if err := c.recorder.Record(ctx, seen.at, c.s.failing(seen)); err != nil || !seen.current(natsServer) {
+	if err := c.recorder.Record(ctx, seen.At, c.s.failing(seen)); err != nil || !seen.Current(snapshot.NATSServer) {
 		return err
 	}
 	marks, next, err := c.newMarks(ctx)
@@ -119,11 +120,11 @@ func (c *chartRecorder) record(ctx context.Context, seen *sight) error {
 }
 
 // failing counts the overview's failing events. It returns nil while the failures at taps, which only NATS holds, are unknown.
-func (s *overviewHandlers) failing(seen *sight) *charts.Failures {
-	if _, away := seen.away[natsServer]; away || s.Failures.Freshness().Stale {
+func (s *overviewHandlers) failing(seen *snapshot.Sight) *charts.Failures {
+	if _, away := seen.Away[snapshot.NATSServer]; away || s.Failures.Freshness().Stale {
 		return nil
 	}
-	all := seen.tally(s.Failures).totals(seen).All
+	all := seen.Tally(s.Failures).Totals(seen).All
 	return &charts.Failures{Retrying: all.Retrying, Exhausted: all.Exhausted}
 }
 

@@ -101,7 +101,7 @@ func (s *opsHandlers) getEvent(ctx context.Context, r handler.In[handler.None, h
 
 // event is all that is known of one event, and its ETag.
 func (s *opsHandlers) event(ctx context.Context, id string) (client.EventDetail, string, error) {
-	optional, cancel := s.snapshots.optionalNATS(ctx, s.Mesh)
+	optional, cancel := s.snapshots.OptionalNATS(ctx, s.Mesh)
 	defer cancel()
 	var incomplete []string
 	row, attempts, rec, err := s.Operator.Get(optional, id)

@@ -118,7 +118,7 @@ func (s *opsHandlers) searchRecordGroups(f mesh.RecordFilter, by mesh.ErrorFilte
 	}
 	consoles := map[string]string{} // of other outboxes
 	if s.snapshots != nil && len(found) > 0 {
-		for _, o := range s.snapshots.glance().outboxes {
+		for _, o := range s.snapshots.Glance().Outboxes {
 			if !slices.Contains(own, o.Source) {
 				consoles[o.Source] = o.ConsoleUrl
 			}
@@ -146,19 +146,19 @@ func (s *opsHandlers) heldGroups(consumer string, records []client.FailureGroup)
 	if s.snapshots == nil {
 		return nil
 	}
-	seen := s.snapshots.glance()
+	seen := s.snapshots.Glance()
 	taps := map[string]*mesh.Durable{}
-	for i := range seen.subscriptions {
-		if d := seen.subscriptions[i].Durable; d != nil && d.Kind == mesh.KindTap {
-			taps[seen.subscriptions[i].Name] = d
+	for i := range seen.Subscriptions {
+		if d := seen.Subscriptions[i].Durable; d != nil && d.Kind == mesh.KindTap {
+			taps[seen.Subscriptions[i].Name] = d
 		}
 	}
 	retried := map[string]int{}
 	for i := range records {
 		retried[records[i].Subscription] += records[i].Retryable
 	}
-	for i := range seen.endpoints {
-		e := &seen.endpoints[i]
+	for i := range seen.Endpoints {
+		e := &seen.Endpoints[i]
 		if e.Enabled || consumer != "" && !slices.Contains(e.Consumers, consumer) {
 			continue
 		}
@@ -172,7 +172,7 @@ func (s *opsHandlers) heldGroups(consumer string, records []client.FailureGroup)
 		groups = append(groups, client.FailureGroup{
 			Subscription: e.Subscription, Consumer: strings.Join(e.Consumers, ","), Status: statusHeld, ErrorCode: webhook.CodeDisabled,
 			Error: "endpoint " + e.Name + " is disabled: " + cmp.Or(e.EnabledReason, "no reason was given"),
-			Total: held, Retryable: held, Postponed: held, FirstSeenAt: e.EnabledChangedAt.UTC(), LastSeenAt: seen.at,
+			Total: held, Retryable: held, Postponed: held, FirstSeenAt: e.EnabledChangedAt.UTC(), LastSeenAt: seen.At,
 		})
 	}
 	return groups
@@ -183,8 +183,8 @@ func (s *opsHandlers) nameHandlers(groups []client.FailureGroup) {
 	if s.snapshots == nil || len(groups) == 0 {
 		return
 	}
-	seen := s.snapshots.glance()
-	owners := seen.owners()
+	seen := s.snapshots.Glance()
+	owners := seen.Owners()
 	for i := range groups {
 		if groups[i].Handler = groups[i].Subscription; groups[i].Handler == "" {
 			groups[i].Handler = owners[groups[i].Consumer]

@@ -1,9 +1,12 @@
 package admin
 
-import "jetmesh/admin/internal/handler"
+import (
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/snapshot"
+)
 
 // opsHandlers has a method for each operation on a single record or a list of records.
 type opsHandlers struct {
 	*handler.Deps
-	snapshots *lookout // nil when an operation is called without HTTP
+	snapshots *snapshot.Lookout // nil when an operation is called without HTTP
 }

@@ -10,27 +10,28 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/snapshot"
 )
 
 const mostCauses = 100
 
 // getOverview answers the operation. Each part requires the permission to view its records.
 func (s *overviewHandlers) getOverview(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
-	seen := s.snapshots.now(ctx)
-	o := client.Overview{AsOf: seen.at, Outboxes: slices.Clone(seen.outboxes), Causes: []client.Cause{}}
+	seen := s.snapshots.Now(ctx)
+	o := client.Overview{AsOf: seen.At, Outboxes: slices.Clone(seen.Outboxes), Causes: []client.Cause{}}
 	for i := range o.Outboxes {
-		o.Outboxes[i].Own = o.Outboxes[i].Source == seen.relay.Source
+		o.Outboxes[i].Own = o.Outboxes[i].Source == seen.Relay.Source
 	}
-	for _, name := range []string{postgresServer, natsServer} {
-		since, away := seen.away[name]
-		o.Servers = append(o.Servers, seen.serverState(name))
+	for _, name := range []string{snapshot.PostgresServer, snapshot.NATSServer} {
+		since, away := seen.Away[name]
+		o.Servers = append(o.Servers, seen.ServerState(name))
 		if away {
 			o.Causes = append(o.Causes, client.Cause{Kind: "server", Code: client.ServerAway, Text: name + " is unreachable.", NeedsPerson: true, Since: since, Command: "doctor"})
 		}
 	}
 	for _, part := range []struct {
 		permission string
-		add        func(*client.Overview, *sight)
+		add        func(*client.Overview, *snapshot.Sight)
 	}{
 		{"outbox:relay:view", s.relayCauses}, {"outbox:event:view", s.eventCauses}, {"outbox:compensation-command:view", s.commandCauses},
 		{"outbox:saga:view", s.sagaCauses}, {"outbox:subscription:view", s.subscriptionCauses}, {"outbox:webhook-endpoint:view", s.webhookCauses},
@@ -42,9 +43,9 @@ func (s *overviewHandlers) getOverview(ctx context.Context, _ handler.In[handler
 		}
 	}
 	if access.ActorOf(ctx).May(access.ViewEndpoints) {
-		nameEndpoints(o.Causes, seen.endpoints)
+		nameEndpoints(o.Causes, seen.Endpoints)
 	}
-	o.State, o.Verdict = verdict(&o, len(seen.away) > 0 || seen.at.IsZero())
+	o.State, o.Verdict = verdict(&o, len(seen.Away) > 0 || seen.At.IsZero())
 	noteSlow(&o)
 	slices.SortStableFunc(o.Causes, func(a, b client.Cause) int {
 		return cmp.Or(rank(a)-rank(b), b.Count-a.Count, a.Since.Compare(b.Since), strings.Compare(a.Command, b.Command))
@@ -99,7 +100,7 @@ func verdict(o *client.Overview, away bool) (client.OverviewState, string) {
 	switch {
 	case len(servers) == 2:
 		return "away", "Postgres and NATS are unreachable."
-	case len(servers) == 1 && servers[0] == natsServer:
+	case len(servers) == 1 && servers[0] == snapshot.NATSServer:
 		return "away", "NATS is unreachable. Events are kept in Postgres, and delivered when it is back."
 	case len(servers) == 1:
 		return "away", "Postgres is unreachable. Nothing new is written or published."
@@ -125,15 +126,15 @@ func noteSlow(o *client.Overview) {
 }
 
 // addTotals completes an overview whose causes are not cut off yet.
-func (s *overviewHandlers) addTotals(ctx context.Context, o *client.Overview, seen *sight) {
-	t := seen.tally(s.Failures)
+func (s *overviewHandlers) addTotals(ctx context.Context, o *client.Overview, seen *snapshot.Sight) {
+	t := seen.Tally(s.Failures)
 	if a := access.ActorOf(ctx); a.May("outbox:event:view") || a.May("outbox:subscription:view") {
-		o.Counts = new(t.totals(seen))
+		o.Counts = new(t.Totals(seen))
 	}
 	places := map[client.CauseKind]int{}
 	for i := range o.Causes {
 		c := &o.Causes[i]
-		if sum := t.failuresOfType(c); c.Code == client.EventsFailing && sum.Groups > 1 {
+		if sum := t.FailuresOfType(c); c.Code == client.EventsFailing && sum.Groups > 1 {
 			c.OfType = sum
 		}
 		if _, known := places[c.Kind]; !known {

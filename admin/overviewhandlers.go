@@ -6,22 +6,23 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/snapshot"
 )
 
 // overviewHandlers has the operations that sum up the mesh's health: the overview, rates, charts and the doctor's report.
 type overviewHandlers struct {
 	*handler.Deps
-	snapshots *lookout
+	snapshots *snapshot.Lookout
 	rates     *rates
 	charts    *chartRecorder
 	checkup   *checkup
 }
 
 // newOverview must be called before snapshots runs.
-func newOverview(d *handler.Deps, snapshots *lookout, log zerolog.Logger) *overviewHandlers {
+func newOverview(d *handler.Deps, snapshots *snapshot.Lookout, log zerolog.Logger) *overviewHandlers {
 	s := &overviewHandlers{Deps: d, snapshots: snapshots, rates: newRates(d, log), checkup: newCheckup(d)}
 	s.charts = newChartRecorder(s, log)
-	snapshots.onRefresh(s.rates.take, s.charts.take)
+	snapshots.OnRefresh(s.rates.take, s.charts.take)
 	return s
 }
 

@@ -17,6 +17,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/pg/readcommitted"
 )
@@ -58,13 +59,13 @@ func newRates(d *handler.Deps, log zerolog.Logger) *rates {
 }
 
 // take writes the minute that has ended, unless another server was faster.
-func (r *rates) take(ctx context.Context, seen *sight) {
-	at := seen.at.Unix() / 60
-	if at == r.written || !seen.current(postgresServer, natsServer) {
+func (r *rates) take(ctx context.Context, seen *snapshot.Sight) {
+	at := seen.At.Unix() / 60
+	if at == r.written || !seen.Current(snapshot.PostgresServer, snapshot.NATSServer) {
 		return
 	}
-	m := minute{Outbox: seen.relay.Source, Subs: map[string]counters{}}
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	m := minute{Outbox: seen.Relay.Source, Subs: map[string]counters{}}
+	ctx, cancel := context.WithTimeout(ctx, snapshot.LookTime)
 	defer cancel()
 	if err := (readcommitted.DB{Pool: r.s.DB}).QueryRow(ctx, r.s.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&m.Written); err != nil {
 		return // told by the next look
@@ -76,10 +77,10 @@ func (r *rates) take(ctx context.Context, seen *sight) {
 	if _, err := r.s.Bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, own.Mark()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
 		r.log.Debug().Err(err).Msg("a minute's last event was not stored; another server may have stored it")
 	}
-	m.Handled = r.handled.read(r.s.Mesh, r.s.Failures, at, seen.subscriptions)
+	m.Handled = r.handled.read(r.s.Mesh, r.s.Failures, at, seen.Subscriptions)
 	failing := r.s.Failures.Parked()
-	for i := range seen.subscriptions {
-		if sub := &seen.subscriptions[i]; sub.Durable != nil {
+	for i := range seen.Subscriptions {
+		if sub := &seen.Subscriptions[i]; sub.Durable != nil {
 			m.Subs[sub.Name] = counters{int64(sub.Durable.Answered), int64(failing[sub.Name]), int64(sub.Durable.Pending)}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -35,8 +36,8 @@ func TestRatesAreDifferencesOfMinutes(t *testing.T) {
 	env.Run("rates", r.run)
 	begin := time.Now().Add(-5 * time.Minute)
 	for i, answered := range []uint64{100, 160, 10} { // the durable was made again in the third one
-		seen := sight{at: begin.Add(time.Duration(i) * time.Minute)}
-		seen.subscriptions = []mesh.SubscriptionState{
+		seen := snapshot.Sight{At: begin.Add(time.Duration(i) * time.Minute)}
+		seen.Subscriptions = []mesh.SubscriptionState{
 			{Name: "mail", Durable: &mesh.Durable{Subscription: "mail", Deliveries: answered, Pending: 3}}, {Name: "search", Durable: &mesh.Durable{Subscription: "search", Deliveries: uint64(i)}}, {Name: "removed"},
 		}
 		r.take(t.Context(), &seen)
@@ -67,7 +68,7 @@ func TestRatesCountTheEventsOfTheOwnOutbox(t *testing.T) {
 		s := newRateHandlers(t, env)
 		env.Run("rates", s.rates.run)
 		for i := range 2 {
-			s.rates.take(t.Context(), &sight{at: begin.Add(time.Duration(i) * time.Minute)})
+			s.rates.take(t.Context(), &snapshot.Sight{At: begin.Add(time.Duration(i) * time.Minute)})
 			for range n + 1 {
 				env.Write(meshtest.Event("mail"))
 			}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
@@ -15,15 +16,15 @@ import (
 // addDetails adds what the list of subscriptions leaves out, and the counts.
 func (s *opsHandlers) addDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, processes []roster.Process) (err error) {
 	t := s.currentTally(ctx)
-	blocked := t.blocked[sub.Name]
+	blocked := t.Blocked[sub.Name]
 	if state.Durable != nil && state.Durable.Ordered {
 		if blocked, err = s.Mesh.Blocked(ctx, sub.Name); err != nil {
 			return err
 		}
 	}
-	t.blocked = map[string][]mesh.BlockedKey{sub.Name: blocked}
+	t.Blocked = map[string][]mesh.BlockedKey{sub.Name: blocked}
 	sub.BlockedKeys, sub.BlockedAggregates = blockedKeys(blocked, maxBlockedInDetail), blockedAggregates(blocked)
-	sub.Counts = new(t.of(sub.Name, sub.Lag, sub.AckPending))
+	sub.Counts = new(t.Of(sub.Name, sub.Lag, sub.AckPending))
 	for _, p := range processes {
 		for _, h := range p.Hung {
 			if h.Subscription == sub.Name && s.Mesh.Now().Sub(p.SeenAt) <= roster.HungFor {
@@ -76,10 +77,10 @@ func blockedAggregates(blocked []mesh.BlockedKey) (list []client.BlockedAggregat
 }
 
 // currentTally may wait for the lookout, see [lookout.now].
-func (s *opsHandlers) currentTally(ctx context.Context) *tally {
-	var seen sight
+func (s *opsHandlers) currentTally(ctx context.Context) *snapshot.Tally {
+	var seen snapshot.Sight
 	if s.snapshots != nil {
-		seen = s.snapshots.now(ctx)
+		seen = s.snapshots.Now(ctx)
 	}
-	return seen.tally(s.Failures)
+	return seen.Tally(s.Failures)
 }

@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
@@ -25,7 +26,7 @@ func (s *opsHandlers) listSubscriptions(ctx context.Context, _ handler.In[handle
 	if err != nil {
 		return handler.Out{}, err
 	}
-	parked, runs := s.Failures.Parked(), runners(processes)
+	parked, runs := s.Failures.Parked(), snapshot.Runners(processes)
 	t := s.currentTally(ctx)
 	answer := client.SubscriptionList{Items: []client.Subscription{}}
 	for i := range list {
@@ -33,7 +34,7 @@ func (s *opsHandlers) listSubscriptions(ctx context.Context, _ handler.In[handle
 			continue // it goes by another name
 		}
 		sub := runBy(subscriptionOf(&list[i], parked), runs)
-		sub.Counts, sub.BlockedKeys = new(t.of(sub.Name, sub.Lag, sub.AckPending)), blockedKeys(t.blocked[sub.Name], maxBlockedInList)
+		sub.Counts, sub.BlockedKeys = new(t.Of(sub.Name, sub.Lag, sub.AckPending)), blockedKeys(t.Blocked[sub.Name], maxBlockedInList)
 		answer.Items = append(answer.Items, sub)
 	}
 	s.nameEndpoints(ctx, answer.Items)
@@ -50,7 +51,7 @@ func (s *opsHandlers) getSubscription(ctx context.Context, r handler.In[handler.
 	if err != nil {
 		return handler.Out{}, err
 	}
-	sub := runBy(subscriptionOf(&state, s.Failures.Parked()), runners(processes))
+	sub := runBy(subscriptionOf(&state, s.Failures.Parked()), snapshot.Runners(processes))
 	if state.Queue != nil {
 		sub.Lag = s.WaitingIn(ctx, r.Name)[r.Name]
 	}
@@ -68,7 +69,7 @@ func (s *opsHandlers) nameEndpoints(ctx context.Context, subs []client.Subscript
 		return
 	}
 	names := map[string]string{}
-	for _, e := range s.snapshots.now(ctx).endpoints {
+	for _, e := range s.snapshots.Now(ctx).Endpoints {
 		names[e.Subscription] = e.Name
 	}
 	for i := range subs {

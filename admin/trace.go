@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/input"
 	"jetmesh/outbox"
 )
@@ -30,7 +31,7 @@ const (
 // traceHandlers has the trace operation.
 type traceHandlers struct {
 	*handler.Deps
-	snapshots *lookout // nil when the operation is called without HTTP
+	snapshots *snapshot.Lookout // nil when the operation is called without HTTP
 }
 
 // A tracer collects the history of one id.
@@ -87,7 +88,7 @@ const (
 func (s *traceHandlers) trace(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	t := &tracer{s: s, id: r.Id, subjects: map[string]string{}, jobs: map[string]bool{}, failed: map[string]bool{}, writers: map[string]string{}, told: map[string]bool{}}
 	var cancel context.CancelFunc
-	t.nats, cancel = s.snapshots.optionalNATS(ctx, s.Mesh)
+	t.nats, cancel = s.snapshots.OptionalNATS(ctx, s.Mesh)
 	defer cancel()
 	rows, err := t.rows(ctx)
 	if fatal := t.lacks(err, "the outbox"); fatal != nil {

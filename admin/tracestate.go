@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
@@ -124,10 +125,10 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 	if t.s.snapshots == nil || len(rows) == 0 {
 		return nil, nil
 	}
-	seen := t.s.snapshots.glance()
-	runs, durables := runners(seen.processes), map[string]*mesh.Durable{}
-	for i := range seen.subscriptions {
-		d := seen.subscriptions[i].Durable
+	seen := t.s.snapshots.Glance()
+	runs, durables := snapshot.Runners(seen.Processes), map[string]*mesh.Durable{}
+	for i := range seen.Subscriptions {
+		d := seen.Subscriptions[i].Durable
 		if d == nil || d.Kind != mesh.KindTap {
 			continue
 		}
@@ -145,8 +146,8 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 		}
 	}
 	reasons := map[string]string{}
-	for i := range seen.endpoints {
-		switch e := &seen.endpoints[i]; {
+	for i := range seen.Endpoints {
+		switch e := &seen.Endpoints[i]; {
 		case !e.Enabled:
 			reasons[e.Id] = "is disabled"
 		case !e.PausedUntil.IsZero(), durables[e.Subscription] != nil && durables[e.Subscription].Paused:

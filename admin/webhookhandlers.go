@@ -5,12 +5,13 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/snapshot"
 )
 
 // webhookHandlers has a method for each operation on webhook endpoints, their deliveries and their event types.
 type webhookHandlers struct {
 	*handler.Deps
-	snapshots *lookout // nil when an operation is called without HTTP
+	snapshots *snapshot.Lookout // nil when an operation is called without HTTP
 }
 
 func (s *webhookHandlers) jobs() *bulkHandlers { return &bulkHandlers{Deps: s.Deps} }

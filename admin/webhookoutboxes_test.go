@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -41,7 +42,7 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 		own, err := o.OwnSources(ctx)
 		must(err)
 		o.Bucket = bucket.NewBucket(m)
-		newLookout(o.Deps, nil, o.Log).register(ctx, &sight{relay: client.Relay{Source: own[0]}})
+		snapshot.NewLookout(o.Deps, nil, o.Log).Register(ctx, &snapshot.Sight{Relay: client.Relay{Source: own[0]}})
 		ids, taps = append(ids, id), append(taps, newEndpointTaps(o.Deps, o.Log))
 	}
 	gap := mesh.Gap{Open: []string{"orders"}, Since: time.Now().Add(-time.Hour), Until: time.Now()}

@@ -37,11 +37,11 @@ func (s *webhookHandlers) countEndpoints(ctx context.Context, list []client.Webh
 	if s.snapshots == nil || len(list) == 0 || access.ActorOf(ctx).Name == "" {
 		return
 	}
-	seen := s.snapshots.glance()
-	seen.endpoints = list
-	t, backlogs := seen.tally(s.Failures), seen.backlogs()
+	seen := s.snapshots.Glance()
+	seen.Endpoints = list
+	t, backlogs := seen.Tally(s.Failures), seen.Backlogs()
 	for i := range list {
 		b := backlogs[list[i].Subscription]
-		list[i].Counts = new(t.of(list[i].Subscription, b.undelivered, b.unacked))
+		list[i].Counts = new(t.Of(list[i].Subscription, b.Undelivered, b.Unacked))
 	}
 }

@@ -1,4 +1,4 @@
-package admin
+package snapshot
 
 import (
 	"context"
@@ -15,34 +15,34 @@ const lateQueuesEvery = 15 * time.Second
 // lateQueues are the webhook queues whose oldest event has waited for [hookqueue.Late].
 type lateQueues struct {
 	readAt time.Time
-	byName map[string]lateQueue
+	ByName map[string]lateQueue
 }
 
-type lateQueue struct{ since, pausedUntil time.Time }
+type lateQueue struct{ Since, PausedUntil time.Time }
 
-// mayBeLate reports whether events wait for an endpoint whose state does not explain it.
-func mayBeLate(e client.WebhookEndpoint) bool {
+// MayBeLate reports whether events wait for an endpoint whose state does not explain it.
+func MayBeLate(e client.WebhookEndpoint) bool {
 	return e.Waiting > 0 && e.Enabled && e.FailingSince.IsZero() && e.PausedUntil.IsZero()
 }
 
 // readLateQueues keeps its last answer after a fault: the queues' stream is optional, and does not show whether NATS is up.
-func (l *lookout) readLateQueues(ctx context.Context, seen *sight) {
+func (l *Lookout) readLateQueues(ctx context.Context, seen *Sight) {
 	switch {
-	case !slices.ContainsFunc(seen.endpoints, mayBeLate):
-		seen.late.byName = nil
-	case time.Since(seen.late.readAt) >= lateQueuesEvery:
-		seen.late.readAt = time.Now()
-		if err := keep(&seen.late.byName)(l.findLateQueues(ctx)); err != nil {
-			l.Mesh.Logger().Debug().Err(err).Msg("cannot read the age of webhook queues")
+	case !slices.ContainsFunc(seen.Endpoints, MayBeLate):
+		seen.Late.ByName = nil
+	case time.Since(seen.Late.readAt) >= lateQueuesEvery:
+		seen.Late.readAt = time.Now()
+		if err := keep(&seen.Late.ByName)(l.findLateQueues(ctx)); err != nil {
+			l.deps.Mesh.Logger().Debug().Err(err).Msg("cannot read the age of webhook queues")
 		}
 	}
 }
 
-func (l *lookout) findLateQueues(ctx context.Context) (map[string]lateQueue, error) {
-	store := hookqueue.Of(l.Mesh)
+func (l *Lookout) findLateQueues(ctx context.Context) (map[string]lateQueue, error) {
+	store := hookqueue.Of(l.deps.Mesh)
 	backlogs, err := store.Backlogs(ctx)
 	backlogs = slices.DeleteFunc(backlogs, func(b hookqueue.Backlog) bool {
-		return b.Oldest.IsZero() || l.Mesh.Now().Sub(b.Oldest) < hookqueue.Late
+		return b.Oldest.IsZero() || l.deps.Mesh.Now().Sub(b.Oldest) < hookqueue.Late
 	})
 	if err != nil || len(backlogs) == 0 {
 		return nil, err

@@ -1,4 +1,4 @@
-package admin
+package snapshot
 
 import (
 	"context"
@@ -10,13 +10,13 @@ import (
 	"jetmesh/outbox"
 )
 
-// A tally is the one source of the event counts in the overview, subscriptions and endpoints. Failures of this outbox's events at
+// A Tally is the one source of the event counts in the overview, subscriptions and endpoints. Failures of this outbox's events at
 // their owners come from its rows, all others from the failure records, as in the failure groups.
-type tally struct {
+type Tally struct {
 	failures map[string]failureCounts // by subscription; "" for consumers without an owner
 	rows     failureCounts            // of this outbox
 	ofType   map[typeKey]client.TypeFailures
-	blocked  map[string][]mesh.BlockedKey
+	Blocked  map[string][]mesh.BlockedKey
 }
 
 type failureCounts struct {
@@ -35,9 +35,9 @@ func (f failureCounts) plus(status string, total, retryable, postponed int) fail
 	return f
 }
 
-// tally counts the events in a snapshot and in the failure records.
-func (s *sight) tally(failures *mesh.View) *tally {
-	t := &tally{failures: map[string]failureCounts{}, ofType: map[typeKey]client.TypeFailures{}, blocked: s.blocked}
+// Tally counts the events in a snapshot and in the failure records.
+func (s *Sight) Tally(failures *mesh.View) *Tally {
+	t := &Tally{failures: map[string]failureCounts{}, ofType: map[typeKey]client.TypeFailures{}, Blocked: s.Blocked}
 	add := func(key typeKey, status string, total, retryable, postponed int) {
 		t.failures[key.subscription] = t.failures[key.subscription].plus(status, total, retryable, postponed)
 		if status == outbox.StatusFailed {
@@ -46,33 +46,33 @@ func (s *sight) tally(failures *mesh.View) *tally {
 			t.ofType[key] = sum
 		}
 	}
-	records, _ := failures.GroupsBeside(mesh.RecordFilter{}, s.own)
+	records, _ := failures.GroupsBeside(mesh.RecordFilter{}, s.Own)
 	for _, g := range records {
 		add(typeKey{g.Subscription, g.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, 0)
 	}
-	owners := s.owners()
-	for _, groups := range [][]outbox.FailureGroup{s.failures, s.unlisted} {
+	owners := s.Owners()
+	for _, groups := range [][]outbox.FailureGroup{s.Failures, s.unlisted} {
 		for i := range groups {
 			g := &groups[i]
 			t.rows = t.rows.plus(g.Status, g.Total, g.Retryable, g.Postponed)
-			add(typeKey{owners[g.Consumer], s.relay.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, g.Postponed)
+			add(typeKey{owners[g.Consumer], s.Relay.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, g.Postponed)
 		}
 	}
 	return t
 }
 
-// failuresOfType sums up all failure groups that have the subscription, outbox, consumer and event type of a cause.
-func (t *tally) failuresOfType(c *client.Cause) client.TypeFailures {
+// FailuresOfType sums up all failure groups that have the subscription, outbox, consumer and event type of a cause.
+func (t *Tally) FailuresOfType(c *client.Cause) client.TypeFailures {
 	return t.ofType[typeKey{c.Subscription, c.Source, c.Consumer, c.EventType}]
 }
 
-// of divides a subscription's messages among the states. undelivered includes everything in a webhook queue.
-func (t *tally) of(name string, undelivered, unacked int) client.Counts {
+// Of divides a subscription's messages among the states. undelivered includes everything in a webhook queue.
+func (t *Tally) Of(name string, undelivered, unacked int) client.Counts {
 	f := t.failures[name]
-	c := client.Counts{Retrying: f.retrying, Exhausted: f.exhausted, Skipped: f.skipped, BlockedAggregates: len(t.blocked[name])}
+	c := client.Counts{Retrying: f.retrying, Exhausted: f.exhausted, Skipped: f.skipped, BlockedAggregates: len(t.Blocked[name])}
 	running := max(unacked-f.unacked, 0)
-	for i := range t.blocked[name] {
-		c.Blocked += max(t.blocked[name][i].Followers, 0)
+	for i := range t.Blocked[name] {
+		c.Blocked += max(t.Blocked[name][i].Followers, 0)
 	}
 	c.Blocked = min(c.Blocked, running)
 	c.InFlight = running - c.Blocked
@@ -85,39 +85,39 @@ func (t *tally) of(name string, undelivered, unacked int) client.Counts {
 
 // backlog is the messages that a subscription or webhook queue has not settled.
 type backlog struct {
-	undelivered, unacked int
+	Undelivered, Unacked int
 	listed               bool // by listSubscriptions
 }
 
-func (s *sight) backlogs() map[string]backlog {
+func (s *Sight) Backlogs() map[string]backlog {
 	all := map[string]backlog{}
-	for i := range s.subscriptions {
+	for i := range s.Subscriptions {
 		b := backlog{listed: true}
-		if d := s.subscriptions[i].Durable; d != nil {
-			b.undelivered, b.unacked = int(d.Pending), d.AckPending
+		if d := s.Subscriptions[i].Durable; d != nil {
+			b.Undelivered, b.Unacked = int(d.Pending), d.AckPending
 		}
-		if name := s.subscriptions[i].Name; !all[name].listed || s.subscriptions[i].Durable != nil {
+		if name := s.Subscriptions[i].Name; !all[name].listed || s.Subscriptions[i].Durable != nil {
 			all[name] = b
 		}
 	}
-	for i := range s.endpoints {
-		b := all[s.endpoints[i].Subscription]
-		b.undelivered += s.endpoints[i].Waiting
-		all[s.endpoints[i].Subscription] = b
+	for i := range s.Endpoints {
+		b := all[s.Endpoints[i].Subscription]
+		b.Undelivered += s.Endpoints[i].Waiting
+		all[s.Endpoints[i].Subscription] = b
 	}
 	return all
 }
 
-func (t *tally) totals(seen *sight) client.MeshCounts {
+func (t *Tally) Totals(seen *Sight) client.MeshCounts {
 	sums := client.MeshCounts{Outbox: client.Counts{Retrying: t.rows.retrying, Exhausted: t.rows.exhausted, Skipped: t.rows.skipped}}
-	backlogs := seen.backlogs()
+	backlogs := seen.Backlogs()
 	for name := range t.failures {
 		if _, known := backlogs[name]; !known {
 			backlogs[name] = backlog{}
 		}
 	}
 	for name, b := range backlogs {
-		c := t.of(name, b.undelivered, b.unacked)
+		c := t.Of(name, b.Undelivered, b.Unacked)
 		if addCounts(&sums.All, c); !b.listed && strings.HasPrefix(name, hookstream.QueuePrefix) {
 			addCounts(&sums.Queues, c)
 		}
@@ -136,11 +136,11 @@ func addCounts(sum *client.Counts, c client.Counts) {
 	sum.Skipped += c.Skipped
 }
 
-// owners maps each consumer to the subscription that owns it.
-func (s *sight) owners() map[string]string {
+// Owners maps each consumer to the subscription that owns it.
+func (s *Sight) Owners() map[string]string {
 	owners := map[string]string{}
-	for i := range s.subscriptions {
-		if sub := &s.subscriptions[i]; sub.Kind == mesh.KindOwner && sub.Durable != nil {
+	for i := range s.Subscriptions {
+		if sub := &s.Subscriptions[i]; sub.Kind == mesh.KindOwner && sub.Durable != nil {
 			for _, consumer := range sub.Consumers {
 				owners[consumer] = sub.Name
 			}
@@ -150,14 +150,14 @@ func (s *sight) owners() map[string]string {
 }
 
 // readFailures reads the failure groups of this outbox, and sums up the events of the groups that the list has no room for.
-func (l *lookout) readFailures(ctx context.Context, seen *sight) error {
-	groups, more, err := l.Schema.FailureGroups(ctx, l.DB, outbox.GroupFilter{})
+func (l *Lookout) readFailures(ctx context.Context, seen *Sight) error {
+	groups, more, err := l.deps.Schema.FailureGroups(ctx, l.deps.DB, outbox.GroupFilter{})
 	var rest []outbox.FailureGroup
 	if err == nil && more {
-		rest, err = l.Schema.FailureSummary(ctx, l.DB, outbox.GroupFilter{})
+		rest, err = l.deps.Schema.FailureSummary(ctx, l.deps.DB, outbox.GroupFilter{})
 	}
 	if err == nil {
-		seen.failures, seen.unlisted = groups, without(rest, groups)
+		seen.Failures, seen.unlisted = groups, without(rest, groups)
 	}
 	return err
 }

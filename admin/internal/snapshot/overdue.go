@@ -1,4 +1,4 @@
-package admin
+package snapshot
 
 import (
 	"context"
@@ -12,12 +12,12 @@ import (
 )
 
 // overdueEvents finds nothing for a database user who may not read the scheduled events: the rest of the overview does not need them.
-func (l *lookout) overdueEvents(ctx context.Context) (groups []overdue.Group, err error) {
-	err = pgx.BeginTxFunc(ctx, l.DB, readcommitted.ReadOnly, func(tx pgx.Tx) error {
+func (l *Lookout) overdueEvents(ctx context.Context) (groups []overdue.Group, err error) {
+	err = pgx.BeginTxFunc(ctx, l.deps.DB, readcommitted.ReadOnly, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `set local enable_seqscan = off; set local enable_bitmapscan = off; set local jit = off`); err != nil {
 			return err
 		}
-		groups, err = overdue.Find(ctx, tx, l.Schema)
+		groups, err = overdue.Find(ctx, tx, l.deps.Schema)
 		return err
 	})
 	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "42501" { // insufficient_privilege

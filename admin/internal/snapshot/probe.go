@@ -1,4 +1,4 @@
-package admin
+package snapshot
 
 import (
 	"cmp"
@@ -25,13 +25,13 @@ type probe struct {
 	running, silent atomic.Bool
 }
 
-func (l *lookout) newProbes() map[string]*probe {
-	return map[string]*probe{postgresServer: {ask: l.DB.Ping}, natsServer: {ask: l.pingJetStream}}
+func (l *Lookout) newProbes() map[string]*probe {
+	return map[string]*probe{PostgresServer: {ask: l.deps.DB.Ping}, NATSServer: {ask: l.pingJetStream}}
 }
 
 // pingJetStream goes around the JetStream client, whose requests time out before probeTimeout.
-func (l *lookout) pingJetStream(ctx context.Context) error {
-	msg, err := l.Mesh.Conn().RequestWithContext(ctx, jetstream.DefaultAPIPrefix+"INFO", nil)
+func (l *Lookout) pingJetStream(ctx context.Context) error {
+	msg, err := l.deps.Mesh.Conn().RequestWithContext(ctx, jetstream.DefaultAPIPrefix+"INFO", nil)
 	if err != nil {
 		return err
 	}
@@ -60,28 +60,28 @@ func (p *probe) slow(ctx context.Context, wg *sync.WaitGroup, err error) bool {
 }
 
 // judge notes in a sight how each server's questions ended.
-func (l *lookout) judge(ctx context.Context, seen *sight, results map[string]error) {
+func (l *Lookout) judge(ctx context.Context, seen *Sight, results map[string]error) {
 	before := *seen
-	seen.at = time.Now().UTC()
-	seen.away, seen.slow, seen.asOf = map[string]time.Time{}, map[string]time.Time{}, map[string]time.Time{}
+	seen.At = time.Now().UTC()
+	seen.Away, seen.slow, seen.asOf = map[string]time.Time{}, map[string]time.Time{}, map[string]time.Time{}
 	for server, err := range results {
-		since := cmp.Or(before.away[server], before.slow[server], seen.at)
+		since := cmp.Or(before.Away[server], before.slow[server], seen.At)
 		seen.asOf[server] = before.asOf[server]
 		switch {
 		case l.probes[server].slow(ctx, &l.probing, err):
 			seen.slow[server] = since
 		case err != nil:
-			seen.away[server] = since
+			seen.Away[server] = since
 		default:
-			seen.asOf[server] = seen.at
+			seen.asOf[server] = seen.At
 		}
 	}
 }
 
-func (s *sight) serverState(name string) client.ServerState {
-	since, away := s.away[name]
+func (s *Sight) ServerState(name string) client.ServerState {
+	since, away := s.Away[name]
 	slowSince, slow := s.slow[name]
-	return client.ServerState{Name: client.ServerStateName(name), Answers: !away && !s.at.IsZero(), Slow: slow, Since: cmp.Or(since, slowSince), AsOf: s.asOf[name]}
+	return client.ServerState{Name: client.ServerStateName(name), Answers: !away && !s.At.IsZero(), Slow: slow, Since: cmp.Or(since, slowSince), AsOf: s.asOf[name]}
 }
 
 // keep returns a function that stores a question's result unless it failed, so that the last known data stays.

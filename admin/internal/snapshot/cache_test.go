@@ -1,4 +1,4 @@
-package admin
+package snapshot
 
 import (
 	"context"
@@ -16,11 +16,11 @@ func TestSlowServerIsNotTakenForOneThatIsAway(t *testing.T) {
 		takes := func(d time.Duration) []question {
 			return slices.Repeat([]question{func(ctx context.Context) error { return retry.Sleep(ctx, d) }}, 5)
 		}
-		if err := askEach(t.Context(), takes(lookTime/2)); err != nil {
+		if err := askEach(t.Context(), takes(LookTime/2)); err != nil {
 			t.Errorf("a slow server: %v", err)
 		}
 		began := time.Now()
-		if err := askEach(t.Context(), takes(time.Hour)); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != lookTime {
+		if err := askEach(t.Context(), takes(time.Hour)); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != LookTime {
 			t.Errorf("a server that hangs: %v after %s", err, time.Since(began))
 		}
 	})

@@ -1,4 +1,4 @@
-package admin
+package snapshot
 
 import (
 	"context"
@@ -20,76 +20,76 @@ import (
 
 const (
 	lookOften = 2 * time.Second  // while somebody reads the overview,
-	lookRare  = 20 * time.Second // and else
-	lookTime  = 3 * time.Second  // that a server has for each answer
+	LookRare  = 20 * time.Second // and else
+	LookTime  = 3 * time.Second  // that a server has for each answer
 	askedFor  = 30 * time.Second // a recent reader is likely to return
 )
 
-// A lookout caches the overview's data, so that the overview answers at once even if servers hang. More readers add no load.
-type lookout struct {
-	*handler.Deps
+// A Lookout caches the overview's data, so that the overview answers at once even if servers hang. More readers add no load.
+type Lookout struct {
+	deps          *handler.Deps
 	listEndpoints func(context.Context) ([]client.WebhookEndpoint, error)
 	log           zerolog.Logger
-	note          []func(context.Context, *sight) // called after each look
+	note          []func(context.Context, *Sight) // called after each look
 
 	probes  map[string]*probe
 	probing sync.WaitGroup
 
 	mu    sync.Mutex
-	seen  sight
+	seen  Sight
 	asked time.Time
 	next  chan struct{} // closed after the next look
 	wake  chan struct{}
 }
 
-// A sight is the servers' last reported state. The data of an unreachable server is kept.
-type sight struct {
-	at   time.Time
-	away map[string]time.Time // servers that did not answer, since when
+// A Sight is the servers' last reported state. The data of an unreachable server is kept.
+type Sight struct {
+	At   time.Time
+	Away map[string]time.Time // servers that did not answer, since when
 	slow map[string]time.Time // servers that answer too late, since when
 	asOf map[string]time.Time // when each server last answered all questions
 
-	relay    client.Relay
-	own      []string                 // source ids of this outbox
-	waiting  []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
-	dead     saga.Page                // sagas
-	failures []outbox.FailureGroup    // of this outbox
+	Relay    client.Relay
+	Own      []string                 // source ids of this outbox
+	Waiting  []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
+	Dead     saga.Page                // sagas
+	Failures []outbox.FailureGroup    // of this outbox
 	unlisted []outbox.FailureGroup    // sums of the groups that failures has no room for
-	overdue  []overdue.Group          // scheduled events
+	Overdue  []overdue.Group          // scheduled events
 
-	subscriptions []mesh.SubscriptionState
-	processes     []roster.Process
-	endpoints     []client.WebhookEndpoint
-	outboxes      []client.Outbox
-	blocked       map[string][]mesh.BlockedKey // by ordered subscription
-	late          lateQueues
+	Subscriptions []mesh.SubscriptionState
+	Processes     []roster.Process
+	Endpoints     []client.WebhookEndpoint
+	Outboxes      []client.Outbox
+	Blocked       map[string][]mesh.BlockedKey // by ordered subscription
+	Late          lateQueues
 }
 
 const (
-	postgresServer = "Postgres"
-	natsServer     = "NATS"
+	PostgresServer = "Postgres"
+	NATSServer     = "NATS"
 )
 
-// newLookout returns an empty cache. It reads webhook endpoints with listEndpoints.
-func newLookout(d *handler.Deps, listEndpoints func(context.Context) ([]client.WebhookEndpoint, error), log zerolog.Logger) *lookout {
-	l := &lookout{Deps: d, listEndpoints: listEndpoints, log: log, next: make(chan struct{}), wake: make(chan struct{}, 1)}
+// NewLookout returns an empty cache. It reads webhook endpoints with listEndpoints.
+func NewLookout(d *handler.Deps, listEndpoints func(context.Context) ([]client.WebhookEndpoint, error), log zerolog.Logger) *Lookout {
+	l := &Lookout{deps: d, listEndpoints: listEndpoints, log: log, next: make(chan struct{}), wake: make(chan struct{}, 1)}
 	l.probes = l.newProbes()
-	l.onRefresh(l.register)
+	l.OnRefresh(l.Register)
 	return l
 }
 
-// onRefresh adds functions that get each new snapshot before readers do. Call it before the cache runs.
-func (l *lookout) onRefresh(observers ...func(context.Context, *sight)) {
+// OnRefresh adds functions that get each new snapshot before readers do. Call it before the cache runs.
+func (l *Lookout) OnRefresh(observers ...func(context.Context, *Sight)) {
 	l.note = append(l.note, observers...)
 }
 
-// run looks until ctx ends.
-func (l *lookout) run(ctx context.Context) error {
+// Run looks until ctx ends.
+func (l *Lookout) Run(ctx context.Context) error {
 	defer l.probing.Wait()
 	for {
 		l.look(ctx)
 		l.mu.Lock()
-		pause := lookRare
+		pause := LookRare
 		if time.Since(l.asked) < askedFor {
 			pause = lookOften
 		}
@@ -103,14 +103,14 @@ func (l *lookout) run(ctx context.Context) error {
 	}
 }
 
-// now returns the latest sight. The first caller after an idle period waits for a fresh one.
-func (l *lookout) now(ctx context.Context) sight {
+// Now returns the latest sight. The first caller after an idle period waits for a fresh one.
+func (l *Lookout) Now(ctx context.Context) Sight {
 	l.mu.Lock()
 	idle := time.Since(l.asked) > askedFor
 	l.asked = time.Now()
 	seen, next := l.seen, l.next
 	l.mu.Unlock()
-	if !idle && !seen.at.IsZero() {
+	if !idle && !seen.At.IsZero() {
 		return seen
 	}
 	select {
@@ -126,11 +126,11 @@ func (l *lookout) now(ctx context.Context) sight {
 	return l.seen
 }
 
-// glance returns the latest sight without waiting, at most lookRare old while servers answer. A call soon after gets a newer one.
-func (l *lookout) glance() sight {
+// Glance returns the latest sight without waiting, at most LookRare old while servers answer. A call soon after gets a newer one.
+func (l *Lookout) Glance() Sight {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.seen.at) > lookOften {
+	if time.Since(l.seen.At) > lookOften {
 		select {
 		case l.wake <- struct{}{}:
 		default:
@@ -139,14 +139,14 @@ func (l *lookout) glance() sight {
 	return l.seen
 }
 
-func (l *lookout) look(ctx context.Context) {
+func (l *Lookout) look(ctx context.Context) {
 	l.mu.Lock()
 	seen := l.seen
 	l.mu.Unlock()
 	results := map[string]error{}
 	var both sync.WaitGroup
 	var mu sync.Mutex
-	for server, questions := range map[string][]question{postgresServer: l.postgresQuestions(&seen), natsServer: l.natsQuestions(&seen)} {
+	for server, questions := range map[string][]question{PostgresServer: l.postgresQuestions(&seen), NATSServer: l.natsQuestions(&seen)} {
 		both.Go(func() {
 			err := askEach(ctx, questions)
 			if err != nil {
@@ -178,7 +178,7 @@ type question func(context.Context) error
 // askEach gives each question its own time: a slow server that answers them all is not away.
 func askEach(ctx context.Context, questions []question) error {
 	for _, ask := range questions {
-		ctx, cancel := context.WithTimeout(ctx, lookTime)
+		ctx, cancel := context.WithTimeout(ctx, LookTime)
 		err := ask(ctx)
 		cancel()
 		if err != nil {
@@ -188,51 +188,51 @@ func askEach(ctx context.Context, questions []question) error {
 	return nil
 }
 
-func (l *lookout) postgresQuestions(seen *sight) []question {
+func (l *Lookout) postgresQuestions(seen *Sight) []question {
 	return []question{
 		func(ctx context.Context) error {
-			return keep(&seen.relay)(l.Relay(ctx))
+			return keep(&seen.Relay)(l.deps.Relay(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.own)(l.OwnSources(ctx))
+			return keep(&seen.Own)(l.deps.OwnSources(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.waiting)(l.Schema.WaitingConsumers(ctx, l.DB))
+			return keep(&seen.Waiting)(l.deps.Schema.WaitingConsumers(ctx, l.deps.DB))
 		},
 		func(ctx context.Context) error { return l.readFailures(ctx, seen) },
 		func(ctx context.Context) error {
-			return keep(&seen.overdue)(l.overdueEvents(ctx))
+			return keep(&seen.Overdue)(l.overdueEvents(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.dead)(l.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))
+			return keep(&seen.Dead)(l.deps.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))
 		},
 	}
 }
 
-func (l *lookout) natsQuestions(seen *sight) []question {
+func (l *Lookout) natsQuestions(seen *Sight) []question {
 	return []question{
 		func(ctx context.Context) error {
-			if !l.Mesh.Conn().IsConnected() {
+			if !l.deps.Mesh.Conn().IsConnected() {
 				return problem.ErrUnavailable
 			}
-			return keep(&seen.subscriptions)(l.Mesh.Subscriptions(ctx))
+			return keep(&seen.Subscriptions)(l.deps.Mesh.Subscriptions(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.processes)(upkeep.Processes(ctx, l.Mesh))
+			return keep(&seen.Processes)(upkeep.Processes(ctx, l.deps.Mesh))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.endpoints)(l.listEndpoints(ctx))
+			return keep(&seen.Endpoints)(l.listEndpoints(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.outboxes)(l.Outboxes(ctx))
+			return keep(&seen.Outboxes)(l.deps.Outboxes(ctx))
 		},
 		func(ctx context.Context) error { return l.readBlocked(ctx, seen) },
 		func(ctx context.Context) error { l.readLateQueues(ctx, seen); return nil },
 	}
 }
 
-// runners are the processes of each subscription.
-func runners(processes []roster.Process) map[string][]client.Subscription {
+// Runners are the processes of each subscription.
+func Runners(processes []roster.Process) map[string][]client.Subscription {
 	by := map[string][]client.Subscription{}
 	for _, p := range processes {
 		for _, sub := range p.Subscriptions {

@@ -1,0 +1,45 @@
+package snapshot
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
+)
+
+const (
+	outboxEvery = time.Minute
+	outboxTTL   = 10 * time.Minute
+)
+
+// Register tells the admin servers of other databases, about once a minute, which outbox this one reads and where its console is.
+func (l *Lookout) Register(ctx context.Context, seen *Sight) {
+	if seen.Relay.Source == "" || !seen.Current(PostgresServer, NATSServer) {
+		return
+	}
+	for _, o := range seen.Outboxes {
+		if o.Source == seen.Relay.Source && o.ConsoleUrl == l.deps.Console.URL && time.Since(o.SeenAt) < outboxEvery {
+			return
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, LookTime)
+	defer cancel()
+	// A copy has no id of its own yet: it would announce its original's, or one that its first relay replaces.
+	if id, err := l.deps.Outbox.Read(ctx); err != nil || id.Source != seen.Relay.Source {
+		return
+	}
+	own := client.Outbox{Source: seen.Relay.Source, ConsoleUrl: l.deps.Console.URL, SeenAt: time.Now().UTC(), Name: l.deps.Outbox.Name}
+	data, err := json.Marshal(own)
+	if err == nil {
+		key := handler.OutboxKey + own.Source
+		var revision uint64
+		if _, revision, _, err = l.deps.Bucket.Get(ctx, key); err == nil {
+			_, err = l.deps.Bucket.Put(ctx, key, data, revision, outboxTTL) // of two servers at once one will do
+		}
+	}
+	if err != nil {
+		l.log.Debug().Err(err).Msg("cannot announce this outbox to other consoles")
+	}
+}
