@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/sagadeaths"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/admin/internal/spec"
 	"jetmesh/admin/notify"
@@ -127,7 +128,7 @@ func (a *Admin) Run(ctx context.Context) error {
 	s, taps := a.Service, newEndpointTaps(a.deps, a.log)
 	parts := slices.Concat(a.loops, a.server.loops(), []func(context.Context) error{
 		s.Tokens.Run, s.Failures.Run, s.CommandView.Run, s.Jobs.Run, s.Notifier.Run, s.Backup.Run,
-		newSagaDeaths(a.deps, a.log).run, taps.run, taps.refillQueues, a.reconcile,
+		sagadeaths.NewSagaDeaths(a.deps, a.log).Run, taps.run, taps.refillQueues, a.reconcile,
 	})
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

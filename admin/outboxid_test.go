@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/admin/internal/sagadeaths"
 	"jetmesh/internal/testkit/meshtest"
 )
 
@@ -19,10 +20,10 @@ func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	deathsOf := func(o *jobsOutbox) *sagaDeaths {
-		return newSagaDeaths(o.Deps, o.Log)
+	deathsOf := func(o *jobsOutbox) *sagadeaths.SagaDeaths {
+		return sagadeaths.NewSagaDeaths(o.Deps, o.Log)
 	}
-	must(deathsOf(original).look(ctx))
+	must(deathsOf(original).Look(ctx))
 	id, err := original.Outbox.Read(ctx)
 	must(err)
 	original.stopRelay()
@@ -39,15 +40,15 @@ func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {
 
 	// Another outbox has reported its dead sagas up to a later time.
 	deaths, ahead := deathsOf(copied), time.Now().Add(time.Hour)
-	_, revision, err := deaths.load(ctx, deathsKey)
+	_, revision, err := deaths.Load(ctx, sagadeaths.DeathsKey)
 	must(err)
-	must(deaths.store(ctx, deathsKey, ahead, revision))
+	must(deaths.Store(ctx, sagadeaths.DeathsKey, ahead, revision))
 	meshtest.Await(t, "the adoption", func() bool {
 		a, err := copied.Operator.Adoption(ctx)
 		return err == nil && copied.Operator.Adopt(ctx, a) == nil
 	})
-	must(deaths.look(ctx))
-	must(deaths.bucket.All(ctx, deathsKey+".*", func(key string, data []byte, _ uint64) {
+	must(deaths.Look(ctx))
+	must(deaths.Bucket.All(ctx, sagadeaths.DeathsKey+".*", func(key string, data []byte, _ uint64) {
 		if at := new(time.Time); at.UnmarshalJSON(data) != nil || !at.Before(ahead) {
 			t.Errorf("%s skips the deaths up to %s", key, data)
 		}

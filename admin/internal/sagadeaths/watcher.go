@@ -1,4 +1,4 @@
-package admin
+package sagadeaths
 
 import (
 	"cmp"
@@ -22,24 +22,24 @@ import (
 	"jetmesh/saga"
 )
 
-// sagaDeaths reports dead sagas to the notifier. It reads them from the table, whichever process gave them up. The admin servers of
+// SagaDeaths reports dead sagas to the notifier. It reads them from the table, whichever process gave them up. The admin servers of
 // an outbox share a checkpoint, and the dedupe key merges concurrent reports.
-type sagaDeaths struct {
+type SagaDeaths struct {
 	sagas    saga.Operator
 	notifier *notify.Notifier
-	bucket   bucket.Bucket
+	Bucket   bucket.Bucket
 	own      *bucket.OwnOutbox
 	log      zerolog.Logger
 }
 
-func newSagaDeaths(d *handler.Deps, log zerolog.Logger) *sagaDeaths {
-	return &sagaDeaths{d.Sagas, d.Notifier, bucket.NewBucket(d.Mesh), d.Outbox, log}
+func NewSagaDeaths(d *handler.Deps, log zerolog.Logger) *SagaDeaths {
+	return &SagaDeaths{d.Sagas, d.Notifier, bucket.NewBucket(d.Mesh), d.Outbox, log}
 }
 
 const (
-	// deathsKey, followed by an outbox's id, holds up to when its deaths were reported. The bare key is shared by all outboxes:
+	// DeathsKey, followed by an outbox's id, holds up to when its deaths were reported. The bare key is shared by all outboxes:
 	// older servers use it, and an outbox without a key of its own begins there.
-	deathsKey   = "saga-deaths"
+	DeathsKey   = "saga-deaths"
 	deathsEvery = 5 * time.Second
 	// deathsOverlap is how long a transaction may take that gives a saga up. It is below every dedupe window.
 	deathsOverlap = 30 * time.Second
@@ -48,11 +48,11 @@ const (
 	deathsAtOnce  = 1000
 )
 
-// run looks until ctx ends.
-func (d *sagaDeaths) run(ctx context.Context) error {
+// Run looks until ctx ends.
+func (d *SagaDeaths) Run(ctx context.Context) error {
 	failing := false
 	for range retry.NowAndEvery(ctx, deathsEvery) {
-		switch err := d.look(ctx); {
+		switch err := d.Look(ctx); {
 		case err != nil && ctx.Err() == nil && !failing:
 			failing = true
 			logging.Retry(d.log, err).Msg("cannot send notifications of dead sagas; retrying")
@@ -64,11 +64,11 @@ func (d *sagaDeaths) run(ctx context.Context) error {
 	return nil
 }
 
-// look reports the sagas that died since the checkpoint. Deaths before the very first look are not reported.
-func (d *sagaDeaths) look(ctx context.Context) error {
+// Look reports the sagas that died since the checkpoint. Deaths before the very first look are not reported.
+func (d *SagaDeaths) Look(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*deathsEvery)
 	defer cancel()
-	shared, sharedRevision, err := d.load(ctx, deathsKey)
+	shared, sharedRevision, err := d.Load(ctx, DeathsKey)
 	if err != nil {
 		return err
 	}
@@ -83,12 +83,12 @@ func (d *sagaDeaths) look(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	key := deathsKey + "." + own.Mark()
-	told, revision, err := d.load(ctx, key)
+	key := DeathsKey + "." + own.Mark()
+	told, revision, err := d.Load(ctx, key)
 	// Without a checkpoint, go on from that of a former id, or from the one that older servers keep for this database.
 	for _, earlier := range append(own.Marks()[1:], fmt.Sprintf("%x", sha256.Sum256([]byte(home+" "+string(schema))))) {
 		if err == nil && told.IsZero() {
-			told, _, err = d.load(ctx, deathsKey+"."+earlier)
+			told, _, err = d.Load(ctx, DeathsKey+"."+earlier)
 		}
 	}
 	if err != nil {
@@ -99,17 +99,17 @@ func (d *sagaDeaths) look(ctx context.Context) error {
 		upTo, err = d.tell(ctx, told, now)
 	}
 	if upTo.After(told) || revision == 0 && !upTo.IsZero() {
-		err = errors.Join(err, d.store(ctx, key, upTo, revision))
+		err = errors.Join(err, d.Store(ctx, key, upTo, revision))
 	}
 	if upTo.After(shared) {
-		err = errors.Join(err, d.store(ctx, deathsKey, upTo, sharedRevision))
+		err = errors.Join(err, d.Store(ctx, DeathsKey, upTo, sharedRevision))
 	}
 	return err
 }
 
-// load returns the zero time if nothing is stored.
-func (d *sagaDeaths) load(ctx context.Context, key string) (at time.Time, revision uint64, err error) {
-	data, revision, found, err := d.bucket.Get(ctx, key)
+// Load returns the zero time if nothing is stored.
+func (d *SagaDeaths) Load(ctx context.Context, key string) (at time.Time, revision uint64, err error) {
+	data, revision, found, err := d.Bucket.Get(ctx, key)
 	if err != nil || !found {
 		return at, revision, err
 	}
@@ -120,7 +120,7 @@ func (d *sagaDeaths) load(ctx context.Context, key string) (at time.Time, revisi
 }
 
 // tell returns the new checkpoint. It lies past the last death, which would otherwise be reported again after its dedupe window.
-func (d *sagaDeaths) tell(ctx context.Context, told, now time.Time) (time.Time, error) {
+func (d *SagaDeaths) tell(ctx context.Context, told, now time.Time) (time.Time, error) {
 	from := told.Add(-deathsOverlap)
 	if oldest := now.Add(-deathsMostAge); from.Before(oldest) {
 		from = oldest
@@ -149,12 +149,12 @@ func (d *sagaDeaths) tell(ctx context.Context, told, now time.Time) (time.Time, 
 	}
 }
 
-func (d *sagaDeaths) store(ctx context.Context, key string, at time.Time, revision uint64) error {
+func (d *SagaDeaths) Store(ctx context.Context, key string, at time.Time, revision uint64) error {
 	data, err := json.Marshal(at.UTC())
 	if err != nil {
 		return fmt.Errorf("admin: encode the checkpoint of dead saga notifications: %w", err)
 	}
-	if _, err = d.bucket.Put(ctx, key, data, revision, 0); errors.Is(err, mesh.ErrConflict) {
+	if _, err = d.Bucket.Put(ctx, key, data, revision, 0); errors.Is(err, mesh.ErrConflict) {
 		return nil // another server was as far
 	}
 	return err

@@ -1,0 +1,2 @@
+// Package sagadeaths polls the saga table and reports each dead saga to the notifier.
+package sagadeaths
