@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/hooktaps"
 	"jetmesh/admin/internal/sagadeaths"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/admin/internal/spec"
@@ -125,10 +126,10 @@ func (a *Admin) missing() (missing []string) {
 // Postgres and NATS.
 func (a *Admin) Run(ctx context.Context) error {
 	a.start()
-	s, taps := a.Service, newEndpointTaps(a.deps, a.log)
+	s, taps := a.Service, hooktaps.NewEndpointTaps(a.deps, a.log)
 	parts := slices.Concat(a.loops, a.server.loops(), []func(context.Context) error{
 		s.Tokens.Run, s.Failures.Run, s.CommandView.Run, s.Jobs.Run, s.Notifier.Run, s.Backup.Run,
-		sagadeaths.NewSagaDeaths(a.deps, a.log).Run, taps.run, taps.refillQueues, a.reconcile,
+		sagadeaths.NewSagaDeaths(a.deps, a.log).Run, taps.Run, taps.RefillQueues, a.reconcile,
 	})
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/hooktaps"
 	"jetmesh/admin/internal/idempotency"
 )
 
@@ -54,7 +55,9 @@ func (a *Admin) NoteRefusal(ctx context.Context, e client.AuditEntry) (addresses
 }
 
 // LookAtEndpoints does now what an admin server does every 15 seconds.
-func (a *Admin) LookAtEndpoints(ctx context.Context) { _ = newEndpointTaps(a.deps, a.log).look(ctx) }
+func (a *Admin) LookAtEndpoints(ctx context.Context) {
+	_ = hooktaps.NewEndpointTaps(a.deps, a.log).Look(ctx)
+}
 
 // Knows reports whether the watch has brought a token.
 func (t *Tokens) Knows(id string) bool {

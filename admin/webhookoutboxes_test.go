@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/hooktaps"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
@@ -34,7 +35,7 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 	}
 	m, _ := shop.Handle(mesh.Tap("router", mesh.OnRaw("orders", mesh.AnyType, handle)))
 	var ids []string
-	var taps []*endpointTaps
+	var taps []*hooktaps.EndpointTaps
 	for _, o := range []*jobsOutbox{shop, billing} {
 		o.Relay(outbox.RelayConfig{})
 		id := o.AwaitStatus(o.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched).ID
@@ -43,16 +44,16 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 		must(err)
 		o.Bucket = bucket.NewBucket(m)
 		snapshot.NewLookout(o.Deps, nil, o.Log).Register(ctx, &snapshot.Sight{Relay: client.Relay{Source: own[0]}})
-		ids, taps = append(ids, id), append(taps, newEndpointTaps(o.Deps, o.Log))
+		ids, taps = append(ids, id), append(taps, hooktaps.NewEndpointTaps(o.Deps, o.Log))
 	}
 	gap := mesh.Gap{Open: []string{"orders"}, Since: time.Now().Add(-time.Hour), Until: time.Now()}
 
-	must(taps[0].refill(ctx, &mesh.SubscriptionState{Name: "router", Durable: &mesh.Durable{}, Floor: &mesh.Checkpoint{Gaps: []mesh.Gap{gap}}}))
-	must(taps[1].look(ctx))
+	must(taps[0].Refill(ctx, &mesh.SubscriptionState{Name: "router", Durable: &mesh.Durable{}, Floor: &mesh.Checkpoint{Gaps: []mesh.Gap{gap}}}))
+	must(taps[1].Look(ctx))
 	meshtest.Await(t, "the events of both outboxes to come again", func() bool { return h.times(ids[0]) == 2 && h.times(ids[1]) == 2 })
-	must(shop.Bucket.All(ctx, refillKey+">", func(key string, _ []byte, _ uint64) { t.Errorf("%s is left", key) }))
+	must(shop.Bucket.All(ctx, hooktaps.RefillKey+">", func(key string, _ []byte, _ uint64) { t.Errorf("%s is left", key) }))
 
-	must(taps[0].inherit(ctx, &endpoints.Endpoint{ID: "partner", QueuedAt: time.Now()}, gap))
+	must(taps[0].Inherit(ctx, &endpoints.Endpoint{ID: "partner", QueuedAt: time.Now()}, gap))
 	all, err := hookqueue.Of(m).Gaps(ctx)
 	if gaps := all[endpoints.SubscriptionOf("partner")]; err != nil || len(gaps) != 2 || gaps[0].Source == gaps[1].Source {
 		t.Errorf("the queue's gaps are %+v, %v", gaps, err)

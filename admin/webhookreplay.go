@@ -9,6 +9,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/hooktaps"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
@@ -70,14 +71,14 @@ func (s *webhookHandlers) replayToWebhookEndpoint(ctx context.Context, r handler
 		return handler.Out{}, err
 	}
 	b, name := r.Body, endpoints.SubscriptionOf(e.ID)
-	to := cmp.Or(b.To, s.Mesh.Now().Add(clockSkew))
+	to := cmp.Or(b.To, s.Mesh.Now().Add(hooktaps.ClockSkew))
 	if !b.From.Before(to) {
 		return handler.Out{}, &mesh.FieldError{Field: "from", Reason: "must be in the past, and before to"}
 	}
 	doc := jobs.Job{Kind: string(client.ReplayWebhooks), Reason: b.Reason, ResetRetries: true, PerSecond: b.PerSecond, Selection: "endpoint " + e.Name}
 	selected := func(take func(jobs.Target) error) error {
 		for _, consumer := range e.Consumers {
-			err := eachWritten(ctx, s.Operator, consumer, b.From, to, selectionOf(&e), func(id string) error { return take(jobs.Target{ID: id, Subscription: name}) })
+			err := hooktaps.EachWritten(ctx, s.Operator, consumer, b.From, to, hooktaps.SelectionOf(&e), func(id string) error { return take(jobs.Target{ID: id, Subscription: name}) })
 			if err != nil {
 				return err
 			}

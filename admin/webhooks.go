@@ -166,7 +166,7 @@ func (s *webhookHandlers) updateWebhookEndpoint(ctx context.Context, r handler.I
 	return handler.Out{ETag: handler.Etag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, droppedByPut(r.Body, &old)...)}, nil
 }
 
-// deleteWebhookEndpoint answers the operation. Its tap goes when no process runs it any more, see [endpointTaps].
+// deleteWebhookEndpoint answers the operation. Its tap goes when no process runs it any more, see [EndpointTaps].
 func (s *webhookHandlers) deleteWebhookEndpoint(ctx context.Context, r handler.In[client.DeleteWebhookEndpointParams, handler.None]) (handler.Out, error) {
 	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {

@@ -1,4 +1,4 @@
-package admin
+package hooktaps
 
 import (
 	"context"
@@ -15,11 +15,11 @@ import (
 // A gap of a tap does not say whose events were lost, and the first refill closes it. So the admin server that finds a gap first hands
 // it to the other outboxes, under refill.<outbox>.<digest> in the bucket mesh-admin.
 const (
-	refillKey  = "refill."
+	RefillKey  = "refill."
 	refillKept = 7 * 24 * time.Hour
 )
 
-// A handedGap is the document under refillKey.
+// A handedGap is the document under RefillKey.
 type handedGap struct {
 	Subscription string        `json:"subscription"`
 	Gap          hookqueue.Gap `json:"gap"`
@@ -28,7 +28,7 @@ type handedGap struct {
 var errUnadopted = errors.New("admin: the database is a copy that was not adopted, and may lack events of its original")
 
 // refillers are the source ids of the outboxes that have an admin server, this one first.
-func (t *endpointTaps) refillers(ctx context.Context) ([]string, error) {
+func (t *EndpointTaps) refillers(ctx context.Context) ([]string, error) {
 	own, err := t.refillableSources(ctx)
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (t *endpointTaps) refillers(ctx context.Context) ([]string, error) {
 }
 
 // refillableSources are the ids whose gaps this server may close.
-func (t *endpointTaps) refillableSources(ctx context.Context) ([]string, error) {
+func (t *EndpointTaps) refillableSources(ctx context.Context) ([]string, error) {
 	id, err := t.s.Outbox.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (t *endpointTaps) refillableSources(ctx context.Context) ([]string, error) 
 }
 
 // addQueueGap adds a gap to a queue once for each outbox.
-func (t *endpointTaps) addQueueGap(ctx context.Context, queue string, gap hookqueue.Gap) error {
+func (t *EndpointTaps) addQueueGap(ctx context.Context, queue string, gap hookqueue.Gap) error {
 	sources, err := t.refillers(ctx)
 	for _, gap.Source = range sources {
 		err = errors.Join(err, hookqueue.Of(t.s.Mesh).AddGap(ctx, queue, gap))
@@ -65,7 +65,7 @@ func (t *endpointTaps) addQueueGap(ctx context.Context, queue string, gap hookqu
 }
 
 // handOn leaves a tap's gap for the other outboxes.
-func (t *endpointTaps) handOn(ctx context.Context, tap string, gap hookqueue.Gap) error {
+func (t *EndpointTaps) handOn(ctx context.Context, tap string, gap hookqueue.Gap) error {
 	sources, err := t.refillers(ctx)
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (t *endpointTaps) handOn(ctx context.Context, tap string, gap hookqueue.Gap
 		if err != nil {
 			return err
 		}
-		_, err = t.s.Bucket.Put(ctx, refillKey+gap.Source+"."+bucket.Digest(string(data)), data, 0, refillKept)
+		_, err = t.s.Bucket.Put(ctx, RefillKey+gap.Source+"."+bucket.Digest(string(data)), data, 0, refillKept)
 		if err != nil && !errors.Is(err, mesh.ErrConflict) { // handed on before
 			return err
 		}
@@ -84,14 +84,14 @@ func (t *endpointTaps) handOn(ctx context.Context, tap string, gap hookqueue.Gap
 }
 
 // refillHanded refills the gaps that other outboxes have left for this one.
-func (t *endpointTaps) refillHanded(ctx context.Context, hasQueue func(string) bool) error {
+func (t *EndpointTaps) refillHanded(ctx context.Context, hasQueue func(string) bool) error {
 	type stored struct {
 		handedGap
 		key      string
 		revision uint64
 	}
 	var gaps []stored
-	err := t.s.Bucket.All(ctx, refillKey+">", func(key string, data []byte, revision uint64) {
+	err := t.s.Bucket.All(ctx, RefillKey+">", func(key string, data []byte, revision uint64) {
 		if h := (stored{key: key, revision: revision}); json.Unmarshal(data, &h.handedGap) == nil {
 			gaps = append(gaps, h)
 		}

@@ -1,4 +1,4 @@
-package admin
+package hooktaps
 
 import (
 	"cmp"
@@ -37,9 +37,9 @@ type periodRow struct {
 	Type string
 }
 
-// eachWritten calls fn with the id of every selected event of a consumer that was written from one time up to, and without, another; the
+// EachWritten calls fn with the id of every selected event of a consumer that was written from one time up to, and without, another; the
 // oldest first. Events that an operator kept from being published are left out.
-func eachWritten(ctx context.Context, o outbox.Operator, consumer string, from, to time.Time, s eventSelection, fn func(id string) error) error {
+func EachWritten(ctx context.Context, o outbox.Operator, consumer string, from, to time.Time, s eventSelection, fn func(id string) error) error {
 	return eachIn(ctx, o, hookqueue.Gap{Consumer: consumer, Since: from, Until: to}, false, s, func(r periodRow) error { return fn(r.ID) })
 }
 
@@ -121,6 +121,6 @@ func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookq
 	return done, errors.Join(err, hookqueue.Of(o.Mesh).AdvanceGap(ctx, queue, gap, done.Published+done.Missing, whole))
 }
 
-func selectionOf(e *endpoints.Endpoint) eventSelection {
+func SelectionOf(e *endpoints.Endpoint) eventSelection {
 	return eventSelection{Headers: e.Headers(), Type: e.WantsType}
 }

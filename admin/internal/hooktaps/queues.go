@@ -1,4 +1,4 @@
-package admin
+package hooktaps
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 )
 
 // movable returns whether an endpoint's tap may become a queue now: some process delivers queues, and nobody has paused the tap.
-func (t *endpointTaps) movable(ctx context.Context, list []*endpoints.Endpoint) (func(*mesh.SubscriptionState) bool, error) {
+func (t *EndpointTaps) movable(ctx context.Context, list []*endpoints.Endpoint) (func(*mesh.SubscriptionState) bool, error) {
 	never := func(*mesh.SubscriptionState) bool { return false }
 	if !slices.ContainsFunc(list, func(e *endpoints.Endpoint) bool { return !e.Queued() && !e.Owner }) {
 		return never, nil
@@ -32,13 +32,13 @@ func (t *endpointTaps) movable(ctx context.Context, list []*endpoints.Endpoint) 
 }
 
 // finishMove takes the next step from an endpoint's tap to its queue. The queue inherits the tap's gaps.
-func (t *endpointTaps) finishMove(ctx context.Context, e *endpoints.Endpoint, tap *mesh.SubscriptionState) error {
+func (t *EndpointTaps) finishMove(ctx context.Context, e *endpoints.Endpoint, tap *mesh.SubscriptionState) error {
 	if tap == nil || tap.Name == "" {
 		return nil
 	}
 	if tap.Floor != nil {
 		for _, gap := range tap.Floor.Gaps {
-			if err := t.inherit(ctx, e, gap); err != nil {
+			if err := t.Inherit(ctx, e, gap); err != nil {
 				return err
 			}
 		}
@@ -53,7 +53,7 @@ func (t *endpointTaps) finishMove(ctx context.Context, e *endpoints.Endpoint, ta
 	return nil
 }
 
-func (t *endpointTaps) inherit(ctx context.Context, e *endpoints.Endpoint, gap mesh.Gap) error {
+func (t *EndpointTaps) Inherit(ctx context.Context, e *endpoints.Endpoint, gap mesh.Gap) error {
 	name := endpoints.SubscriptionOf(e.ID)
 	for _, consumer := range gap.Open {
 		var err error
@@ -73,7 +73,7 @@ func (t *endpointTaps) inherit(ctx context.Context, e *endpoints.Endpoint, gap m
 
 // placeQueue makes an endpoint's missing queue. An endpoint that is older than the stream of events was restored after a lost store. The
 // router has passed it over until then, so that time becomes a gap.
-func (t *endpointTaps) placeQueue(ctx context.Context, e *endpoints.Endpoint) error {
+func (t *EndpointTaps) placeQueue(ctx context.Context, e *endpoints.Endpoint) error {
 	events, err := t.s.Mesh.Events(ctx)
 	if err != nil {
 		return err
@@ -86,7 +86,7 @@ func (t *endpointTaps) placeQueue(ctx context.Context, e *endpoints.Endpoint) er
 	return t.s.Endpoints.Place(ctx, e)
 }
 
-func (t *endpointTaps) noteAbsence(ctx context.Context, e *endpoints.Endpoint, since time.Time) error {
+func (t *EndpointTaps) noteAbsence(ctx context.Context, e *endpoints.Endpoint, since time.Time) error {
 	m := t.s.Mesh
 	bucket, err := m.Open(ctx, "KV_"+m.Names.WebhooksBucket())
 	if err != nil {
@@ -107,8 +107,8 @@ func (t *endpointTaps) noteAbsence(ctx context.Context, e *endpoints.Endpoint, s
 
 const refillEvery = 3 * time.Second
 
-// refillQueues brings the events of this outbox that found their queue full, until ctx ends.
-func (t *endpointTaps) refillQueues(ctx context.Context) error {
+// RefillQueues brings the events of this outbox that found their queue full, until ctx ends.
+func (t *EndpointTaps) RefillQueues(ctx context.Context) error {
 	for tick := time.Tick(refillEvery); ; {
 		select {
 		case <-ctx.Done():
@@ -122,7 +122,7 @@ func (t *endpointTaps) refillQueues(ctx context.Context) error {
 }
 
 // refillGaps works on the oldest gap of each queue that is at least half empty.
-func (t *endpointTaps) refillGaps(ctx context.Context) error {
+func (t *EndpointTaps) refillGaps(ctx context.Context) error {
 	m := t.s.Mesh
 	all, err := hookqueue.Of(m).Gaps(ctx)
 	if err != nil || len(all) == 0 {
@@ -148,7 +148,7 @@ func (t *endpointTaps) refillGaps(ctx context.Context) error {
 	return err
 }
 
-func (t *endpointTaps) refillGap(ctx context.Context, queue string, gap hookqueue.Gap, room int) error {
+func (t *EndpointTaps) refillGap(ctx context.Context, queue string, gap hookqueue.Gap, room int) error {
 	id, _ := endpoints.IDOf(queue)
 	e, err := t.s.Endpoints.Get(ctx, id)
 	if errors.Is(err, endpoints.ErrNotFound) {
@@ -157,7 +157,7 @@ func (t *endpointTaps) refillGap(ctx context.Context, queue string, gap hookqueu
 	if err != nil {
 		return err
 	}
-	done, err := refillQueue(ctx, t.s.Operator, queue, gap, selectionOf(&e), room)
+	done, err := refillQueue(ctx, t.s.Operator, queue, gap, SelectionOf(&e), room)
 	if done.Missing > 0 {
 		t.log.Warn().Str("endpoint", id).Int("events", done.Missing).Msg("events that waited for a webhook endpoint were purged and are not sent")
 	}

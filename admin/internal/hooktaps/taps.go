@@ -1,4 +1,4 @@
-package admin
+package hooktaps
 
 import (
 	"context"
@@ -16,32 +16,32 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// endpointTaps maintains the taps of webhook endpoints that operators created. It refills from the outbox the events that were
+// EndpointTaps maintains the taps of webhook endpoints that operators created. It refills from the outbox the events that were
 // trimmed while an endpoint was disabled, unreachable or never served. It also deletes the taps of removed endpoints.
-type endpointTaps struct {
+type EndpointTaps struct {
 	s   *handler.Deps
 	log zerolog.Logger
 }
 
-func newEndpointTaps(d *handler.Deps, log zerolog.Logger) *endpointTaps { return &endpointTaps{d, log} }
+func NewEndpointTaps(d *handler.Deps, log zerolog.Logger) *EndpointTaps { return &EndpointTaps{d, log} }
 
 // tapsEvery bounds how long an enabled endpoint waits for a refill.
 const tapsEvery = 15 * time.Second
 
-// clockSkew is how far the clocks of Postgres and NATS may be apart. Events that are that close to a gap are sent again.
-const clockSkew = 2 * time.Second
+// ClockSkew is how far the clocks of Postgres and NATS may be apart. Events that are that close to a gap are sent again.
+const ClockSkew = 2 * time.Second
 
-// run looks until ctx ends.
-func (t *endpointTaps) run(ctx context.Context) error {
+// Run looks until ctx ends.
+func (t *EndpointTaps) Run(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, tapsEvery) {
-		if err := t.look(ctx); err != nil && ctx.Err() == nil {
+		if err := t.Look(ctx); err != nil && ctx.Err() == nil {
 			t.log.Debug().Err(err).Msg("reconcile the taps of webhook endpoints")
 		}
 	}
 	return nil
 }
 
-func (t *endpointTaps) look(ctx context.Context) error {
+func (t *EndpointTaps) Look(ctx context.Context) error {
 	subs, err := t.s.Mesh.Subscriptions(ctx)
 	if err != nil {
 		return err
@@ -105,7 +105,7 @@ func (t *endpointTaps) look(ctx context.Context) error {
 		case movable(tap):
 			note(t.s.Endpoints.Move(ctx, *e), name)
 		default:
-			note(t.refill(ctx, tap), name)
+			note(t.Refill(ctx, tap), name)
 		}
 	}
 	for name, tap := range taps {
@@ -114,7 +114,7 @@ func (t *endpointTaps) look(ctx context.Context) error {
 		case ofEndpoint:
 			note(t.remove(ctx, name, hasQueue), name)
 		case routed[name]:
-			note(t.refill(ctx, tap), name)
+			note(t.Refill(ctx, tap), name)
 		case endpoints.IsRouter(tap):
 			note(t.s.Mesh.RemoveSubscription(ctx, name, mesh.RemoveOptions{Forget: true}), name)
 		}
@@ -123,7 +123,7 @@ func (t *endpointTaps) look(ctx context.Context) error {
 }
 
 // remove deletes a tap with its failures and the log of its requests. It is refused while a process runs the tap; then the next look does it.
-func (t *endpointTaps) remove(ctx context.Context, tap string, queued bool) error {
+func (t *EndpointTaps) remove(ctx context.Context, tap string, queued bool) error {
 	id, _ := endpoints.IDOf(tap)
 	if _, err := t.s.Endpoints.Get(ctx, id); !errors.Is(err, endpoints.ErrNotFound) { // a list may lack one; its place would be lost
 		return err
@@ -145,7 +145,7 @@ func (t *endpointTaps) remove(ctx context.Context, tap string, queued bool) erro
 	return t.s.EndpointStates.Forget(ctx, tap, endpoints.StateKey)
 }
 
-func (t *endpointTaps) refill(ctx context.Context, s *mesh.SubscriptionState) error {
+func (t *EndpointTaps) Refill(ctx context.Context, s *mesh.SubscriptionState) error {
 	if s.Durable == nil || s.Floor == nil {
 		return nil
 	}
@@ -166,8 +166,8 @@ func (t *endpointTaps) refill(ctx context.Context, s *mesh.SubscriptionState) er
 	return nil
 }
 
-func (t *endpointTaps) refillTap(ctx context.Context, tap string, gap hookqueue.Gap) error {
-	done, err := t.s.Operator.Refill(ctx, tap, gap.Consumer, gap.Since.Add(-clockSkew), gap.Until.Add(clockSkew))
+func (t *EndpointTaps) refillTap(ctx context.Context, tap string, gap hookqueue.Gap) error {
+	done, err := t.s.Operator.Refill(ctx, tap, gap.Consumer, gap.Since.Add(-ClockSkew), gap.Until.Add(ClockSkew))
 	if err == nil {
 		t.log.Info().Str("subscription", tap).Str("consumer", gap.Consumer).Int("events", done.Published).Int("missing", done.Missing).
 			Msg("refilled a webhook endpoint with events that the stream no longer holds")
