@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/hooktaps"
+	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/sagadeaths"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/admin/internal/spec"
@@ -83,7 +84,7 @@ func (a *Admin) newHandlers() apiHandlers {
 	snapshots := snapshot.NewLookout(a.deps, hooks.all, a.log)
 	hooks.snapshots = snapshots
 	h := apiHandlers{
-		Ops:      &opsHandlers{Deps: a.deps, snapshots: snapshots},
+		Ops:      &ops.OpsHandlers{Deps: a.deps, Snapshots: snapshots},
 		Bulk:     &bulkHandlers{Deps: a.deps},
 		Webhooks: hooks,
 		Trace:    &traceHandlers{Deps: a.deps, snapshots: snapshots},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/clip"
@@ -35,7 +36,7 @@ func (s *overviewHandlers) relayCauses(o *client.Overview, seen *snapshot.Sight)
 // are reported once, under the endpoint.
 func (s *overviewHandlers) eventCauses(o *client.Overview, seen *snapshot.Sight) {
 	o.Causes = append(o.Causes, overdueCauses(seen.Overdue)...)
-	groups, _ := (&opsHandlers{Deps: s.Deps, snapshots: s.snapshots}).recordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.Own)
+	groups, _ := (&ops.OpsHandlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.Own)
 	away := map[string]bool{}
 	for i := range seen.Endpoints {
 		if e := &seen.Endpoints[i]; !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero() {
@@ -47,7 +48,7 @@ func (s *overviewHandlers) eventCauses(o *client.Overview, seen *snapshot.Sight)
 	})
 	for i := range seen.Failures {
 		if seen.Failures[i].Status == outbox.StatusFailed {
-			groups = append(groups, groupOfRows(&seen.Failures[i], seen.Relay.Source))
+			groups = append(groups, ops.GroupOfRows(&seen.Failures[i], seen.Relay.Source))
 		}
 	}
 	owners := seen.Owners()

@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/render"
 )
 
@@ -35,7 +36,7 @@ func old[P, B, Answer any](ctx context.Context, request any, do func(context.Con
 
 // These handlers serve calls without HTTP. They have no snapshots and no console settings.
 
-func (s *Service) ops() *opsHandlers          { return &opsHandlers{Deps: s.deps()} }
+func (s *Service) ops() *ops.OpsHandlers      { return &ops.OpsHandlers{Deps: s.deps()} }
 func (s *Service) bulk() *bulkHandlers        { return &bulkHandlers{Deps: s.deps()} }
 func (s *Service) webhooks() *webhookHandlers { return &webhookHandlers{Deps: s.deps()} }
 func (s *Service) trace() *traceHandlers      { return &traceHandlers{Deps: s.deps()} }

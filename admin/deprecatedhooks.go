@@ -12,7 +12,7 @@ import (
 //
 // Deprecated: ask the API with package client.
 func (s *Service) CreateNotificationRule(ctx context.Context, r api.CreateNotificationRuleRequestObject) (api.CreateNotificationRuleResponseObject, error) {
-	return old(ctx, r, s.ops().createNotificationRule, api.CreateNotificationRuleResponseObject(api.CreateNotificationRule201JSONResponse{}))
+	return old(ctx, r, s.ops().CreateNotificationRule, api.CreateNotificationRuleResponseObject(api.CreateNotificationRule201JSONResponse{}))
 }
 
 // CreateWebhookEndpoint does the same as the operation.
@@ -26,7 +26,7 @@ func (s *Service) CreateWebhookEndpoint(ctx context.Context, r api.CreateWebhook
 //
 // Deprecated: ask the API with package client.
 func (s *Service) DeleteNotificationRule(ctx context.Context, r api.DeleteNotificationRuleRequestObject) (api.DeleteNotificationRuleResponseObject, error) {
-	return old(ctx, r, s.ops().deleteNotificationRule, api.DeleteNotificationRuleResponseObject(api.DeleteNotificationRule200JSONResponse{}))
+	return old(ctx, r, s.ops().DeleteNotificationRule, api.DeleteNotificationRuleResponseObject(api.DeleteNotificationRule200JSONResponse{}))
 }
 
 // DeleteWebhookEndpoint does the same as the operation.
@@ -54,7 +54,7 @@ func (s *Service) EnableWebhookEndpoint(ctx context.Context, r api.EnableWebhook
 //
 // Deprecated: ask the API with package client.
 func (s *Service) GetNotificationRule(ctx context.Context, r api.GetNotificationRuleRequestObject) (api.GetNotificationRuleResponseObject, error) {
-	return old(ctx, r, s.ops().getNotificationRule, api.GetNotificationRuleResponseObject(api.GetNotificationRule200JSONResponse{}))
+	return old(ctx, r, s.ops().GetNotificationRule, api.GetNotificationRuleResponseObject(api.GetNotificationRule200JSONResponse{}))
 }
 
 // GetWebhookEndpoint does the same as the operation.
@@ -68,7 +68,7 @@ func (s *Service) GetWebhookEndpoint(ctx context.Context, r api.GetWebhookEndpoi
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ListNotificationRules(ctx context.Context, r api.ListNotificationRulesRequestObject) (api.ListNotificationRulesResponseObject, error) {
-	return old(ctx, r, s.ops().listNotificationRules, api.ListNotificationRulesResponseObject(api.ListNotificationRules200JSONResponse{}))
+	return old(ctx, r, s.ops().ListNotificationRules, api.ListNotificationRulesResponseObject(api.ListNotificationRules200JSONResponse{}))
 }
 
 // ListWebhookDeliveries does the same as the operation.
@@ -110,14 +110,14 @@ func (s *Service) RotateWebhookSecret(ctx context.Context, r api.RotateWebhookSe
 //
 // Deprecated: ask the API with package client.
 func (s *Service) TestNotificationRule(ctx context.Context, r api.TestNotificationRuleRequestObject) (api.TestNotificationRuleResponseObject, error) {
-	return old(ctx, r, s.ops().testNotificationRule, api.TestNotificationRuleResponseObject(api.TestNotificationRule200JSONResponse{}))
+	return old(ctx, r, s.ops().TestNotificationRule, api.TestNotificationRuleResponseObject(api.TestNotificationRule200JSONResponse{}))
 }
 
 // UpdateNotificationRule does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) UpdateNotificationRule(ctx context.Context, r api.UpdateNotificationRuleRequestObject) (api.UpdateNotificationRuleResponseObject, error) {
-	return old(ctx, r, s.ops().updateNotificationRule, api.UpdateNotificationRuleResponseObject(api.UpdateNotificationRule200JSONResponse{}))
+	return old(ctx, r, s.ops().UpdateNotificationRule, api.UpdateNotificationRuleResponseObject(api.UpdateNotificationRule200JSONResponse{}))
 }
 
 // UpdateWebhookEndpoint does the same as the operation.

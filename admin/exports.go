@@ -17,6 +17,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/outbox"
@@ -35,7 +36,7 @@ const (
 // exports returns the export operations. They share a bound on concurrency.
 func (h apiHandlers) exports() map[string]route {
 	slots := make(chan struct{}, maxExports)
-	events := exportOf(slots, "events", exportPage, eventColumns, h.Ops.listEvents)
+	events := exportOf(slots, "events", exportPage, eventColumns, h.Ops.ListEvents)
 	withPayloads := exportOf(slots, "events", exportPageWithPayloads, append(eventColumns[:len(eventColumns):len(eventColumns)], payloadColumns...), h.listEventDetails)
 	return map[string]route{
 		"exportEvents": func(ctx context.Context, x *exchange) (handler.Out, error) {
@@ -45,8 +46,8 @@ func (h apiHandlers) exports() map[string]route {
 			return events(ctx, x)
 		},
 		"exportFailureGroups": exportOf(slots, "failure-groups", 0, groupColumns, h.listAllFailureGroups),
-		"exportDeadLetters":   exportOf(slots, "dead-letters", exportPage, deadLetterColumns, h.Ops.listDeadLetters),
-		"exportAudit":         exportOf(slots, "audit", exportPage, auditColumns, h.Ops.listAudit),
+		"exportDeadLetters":   exportOf(slots, "dead-letters", exportPage, deadLetterColumns, h.Ops.ListDeadLetters),
+		"exportAudit":         exportOf(slots, "audit", exportPage, auditColumns, h.Ops.ListAudit),
 	}
 }
 
@@ -55,9 +56,9 @@ type eventDetailPage struct {
 	NextCursor string
 }
 
-// listEventDetails is listEvents with payloads and headers.
+// listEventDetails is ListEvents with payloads and headers.
 func (h apiHandlers) listEventDetails(ctx context.Context, r handler.In[client.ListEventsParams, handler.None]) (handler.Out, error) {
-	listed, err := h.Ops.listEvents(ctx, r)
+	listed, err := h.Ops.ListEvents(ctx, r)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -71,7 +72,7 @@ func (h apiHandlers) listEventDetails(ctx context.Context, r handler.In[client.L
 		if err != nil {
 			return handler.Out{}, err
 		}
-		d := eventDetailOf(&row)
+		d := ops.EventDetailOf(&row)
 		d.MaxRetries = e.MaxRetries
 		access.ActorOf(ctx).ShowEvent(&d)
 		details.Items = append(details.Items, d)
@@ -81,7 +82,7 @@ func (h apiHandlers) listEventDetails(ctx context.Context, r handler.In[client.L
 
 // listAllFailureGroups refuses a list that is cut, because a file cannot say so.
 func (h apiHandlers) listAllFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
-	listed, err := h.Ops.listFailureGroups(ctx, r)
+	listed, err := h.Ops.ListFailureGroups(ctx, r)
 	if err != nil {
 		return handler.Out{}, err
 	}

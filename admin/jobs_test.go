@@ -592,7 +592,7 @@ func TestDecisionThatLostIsRefusedWhateverItMatches(t *testing.T) {
 		return cmd, revision, errors.Join(command.ErrConflict, err)
 	}
 	for ifMatch, want := range map[string]int{"*": 409, "": 409, handler.Etag(fmt.Sprint(e.Revision)): 409} {
-		if _, _, err := s.ops().decideCommand(t.Context(), e.Command.ID, ifMatch, command.Action{}, lost); err == nil || problem.ProblemOf(err).Status != want {
+		if _, _, err := s.ops().DecideCommand(t.Context(), e.Command.ID, ifMatch, command.Action{}, lost); err == nil || problem.ProblemOf(err).Status != want {
 			t.Errorf("If-Match %q: %v", ifMatch, err)
 		}
 	}

@@ -17,7 +17,7 @@ const sessionCookie = "jetmesh_session"
 
 // createSession answers the operation.
 func (h apiHandlers) createSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	done, err := h.Ops.getMe(ctx, r)
+	done, err := h.Ops.GetMe(ctx, r)
 	if who := access.ActorOf(ctx); err == nil && who.Token != nil {
 		done.Cookie = &fiber.Cookie{Name: sessionCookie, Value: who.Secret, Expires: who.Token.ExpiresAt}
 	}
@@ -26,7 +26,7 @@ func (h apiHandlers) createSession(ctx context.Context, r handler.In[handler.Non
 
 // deleteSession answers the operation.
 func (h apiHandlers) deleteSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	done, err := h.Ops.getMe(ctx, r)
+	done, err := h.Ops.GetMe(ctx, r)
 	done.Cookie = &fiber.Cookie{Name: sessionCookie, Expires: time.Unix(1, 0)}
 	return done, err
 }

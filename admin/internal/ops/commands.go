@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"cmp"
@@ -14,8 +14,8 @@ import (
 	"jetmesh/saga/command"
 )
 
-// listCommands answers the operation.
-func (s *opsHandlers) listCommands(_ context.Context, r handler.In[client.ListCommandsParams, handler.None]) (handler.Out, error) {
+// ListCommands answers the operation.
+func (s *OpsHandlers) ListCommands(_ context.Context, r handler.In[client.ListCommandsParams, handler.None]) (handler.Out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
 	page, next, fresh, err := s.CommandView.List(command.Filter{
 		Status: string(p.Status), Consumer: p.Consumer, Type: p.CommandType, AggregateType: p.AggregateType, AggregateID: p.AggregateId,
@@ -35,8 +35,8 @@ func (s *opsHandlers) listCommands(_ context.Context, r handler.In[client.ListCo
 	return handler.Out{Body: answer}, nil
 }
 
-// summarizeCommands answers the operation.
-func (s *opsHandlers) summarizeCommands(_ context.Context, r handler.In[client.SummarizeCommandsParams, handler.None]) (handler.Out, error) {
+// SummarizeCommands answers the operation.
+func (s *OpsHandlers) SummarizeCommands(_ context.Context, r handler.In[client.SummarizeCommandsParams, handler.None]) (handler.Out, error) {
 	groups, fresh := s.CommandView.Summarize(command.Filter{Consumer: r.Params.Consumer, Type: r.Params.CommandType, AggregateType: r.Params.AggregateType})
 	freshness, err := render.FreshnessOf(fresh, "commands")
 	if err != nil {
@@ -61,8 +61,8 @@ func (s *opsHandlers) summarizeCommands(_ context.Context, r handler.In[client.S
 	return handler.Out{Body: answer}, nil
 }
 
-// enqueueCommand answers the operation.
-func (s *opsHandlers) enqueueCommand(ctx context.Context, r handler.In[client.EnqueueCommandParams, client.CommandNew]) (handler.Out, error) {
+// EnqueueCommand answers the operation.
+func (s *OpsHandlers) EnqueueCommand(ctx context.Context, r handler.In[client.EnqueueCommandParams, client.CommandNew]) (handler.Out, error) {
 	b := r.Body
 	payload, err := render.PayloadOf(b.Payload, b.PayloadBase64)
 	if err != nil {
@@ -85,8 +85,8 @@ func (s *opsHandlers) enqueueCommand(ctx context.Context, r handler.In[client.En
 
 func etagOf(revision uint64) string { return handler.Etag(strconv.FormatUint(revision, 10)) }
 
-// getCommand answers the operation.
-func (s *opsHandlers) getCommand(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+// GetCommand answers the operation.
+func (s *OpsHandlers) GetCommand(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	cmd, revision, err := s.Commands.Get(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -94,8 +94,8 @@ func (s *opsHandlers) getCommand(ctx context.Context, r handler.In[handler.None,
 	return handler.Out{ETag: etagOf(revision), Body: commandDetailOf(&cmd)}, nil
 }
 
-// decideCommand decides something about a command that is still at the version that If-Match names.
-func (s *opsHandlers) decideCommand(ctx context.Context, id, ifMatch string, a command.Action,
+// DecideCommand decides something about a command that is still at the version that If-Match names.
+func (s *OpsHandlers) DecideCommand(ctx context.Context, id, ifMatch string, a command.Action,
 	op func(context.Context, string, command.Action) (command.Command, uint64, error)) (detail client.CommandDetail, tag string, err error) {
 	a.By = access.ActorOf(ctx).Name
 	if ifMatch != "" {
@@ -118,47 +118,47 @@ func (s *opsHandlers) decideCommand(ctx context.Context, id, ifMatch string, a c
 	return commandDetailOf(&cmd), etagOf(revision), nil
 }
 
-// runCommand answers the operation.
-func (s *opsHandlers) runCommand(ctx context.Context, r handler.In[client.RunCommandParams, client.Action]) (handler.Out, error) {
-	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Running)
+// RunCommand answers the operation.
+func (s *OpsHandlers) RunCommand(ctx context.Context, r handler.In[client.RunCommandParams, client.Action]) (handler.Out, error) {
+	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Running)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// succeedCommand answers the operation.
-func (s *opsHandlers) succeedCommand(ctx context.Context, r handler.In[client.SucceedCommandParams, client.Action]) (handler.Out, error) {
-	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Succeed)
+// SucceedCommand answers the operation.
+func (s *OpsHandlers) SucceedCommand(ctx context.Context, r handler.In[client.SucceedCommandParams, client.Action]) (handler.Out, error) {
+	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Succeed)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// failCommand answers the operation.
-func (s *opsHandlers) failCommand(ctx context.Context, r handler.In[client.FailCommandParams, client.FailAction]) (handler.Out, error) {
+// FailCommand answers the operation.
+func (s *OpsHandlers) FailCommand(ctx context.Context, r handler.In[client.FailCommandParams, client.FailAction]) (handler.Out, error) {
 	a := command.Action{Reason: r.Body.Reason, ErrorCode: r.Body.ErrorCode, ErrorMessage: r.Body.ErrorMessage}
-	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, a, s.Commands.Fail)
+	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, a, s.Commands.Fail)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// replayCommand answers the operation.
-func (s *opsHandlers) replayCommand(ctx context.Context, r handler.In[client.ReplayCommandParams, client.ReplayAction]) (handler.Out, error) {
+// ReplayCommand answers the operation.
+func (s *OpsHandlers) ReplayCommand(ctx context.Context, r handler.In[client.ReplayCommandParams, client.ReplayAction]) (handler.Out, error) {
 	a := command.Action{Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries}
-	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, a, s.Commands.Replay)
+	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, a, s.Commands.Replay)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// skipCommand answers the operation.
-func (s *opsHandlers) skipCommand(ctx context.Context, r handler.In[client.SkipCommandParams, client.Action]) (handler.Out, error) {
-	body, tag, err := s.decideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Skip)
+// SkipCommand answers the operation.
+func (s *OpsHandlers) SkipCommand(ctx context.Context, r handler.In[client.SkipCommandParams, client.Action]) (handler.Out, error) {
+	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Skip)
 	if err != nil {
 		return handler.Out{}, err
 	}

@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"context"
@@ -14,8 +14,8 @@ import (
 	"jetmesh/internal/clip"
 )
 
-// listNotificationRules answers the operation.
-func (s *opsHandlers) listNotificationRules(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+// ListNotificationRules answers the operation.
+func (s *OpsHandlers) ListNotificationRules(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	rules, err := s.Notifier.Rules.List(ctx)
 	if err != nil {
 		return handler.Out{}, err
@@ -27,8 +27,8 @@ func (s *opsHandlers) listNotificationRules(ctx context.Context, _ handler.In[ha
 	return handler.Out{Body: answer}, nil
 }
 
-// createNotificationRule answers the operation.
-func (s *opsHandlers) createNotificationRule(ctx context.Context, r handler.In[client.CreateNotificationRuleParams, client.NotificationRuleInput]) (handler.Out, error) {
+// CreateNotificationRule answers the operation.
+func (s *OpsHandlers) CreateNotificationRule(ctx context.Context, r handler.In[client.CreateNotificationRuleParams, client.NotificationRuleInput]) (handler.Out, error) {
 	made, err := s.Notifier.Rules.Create(ctx, ruleFrom(r.Body), access.ActorOf(ctx).Name)
 	if err != nil {
 		return handler.Out{}, renamed(err)
@@ -37,8 +37,8 @@ func (s *opsHandlers) createNotificationRule(ctx context.Context, r handler.In[c
 	return handler.Out{Status: 201, ETag: etagOf(made.Revision), Body: s.checkedRule(ctx, &made)}, nil
 }
 
-// getNotificationRule answers the operation.
-func (s *opsHandlers) getNotificationRule(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+// GetNotificationRule answers the operation.
+func (s *OpsHandlers) GetNotificationRule(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	rule, err := s.Notifier.Rules.Get(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -47,7 +47,7 @@ func (s *opsHandlers) getNotificationRule(ctx context.Context, r handler.In[hand
 }
 
 // ruleAt is the revision of a rule that is still at the version that If-Match names; 0 where none is named.
-func (s *opsHandlers) ruleAt(ctx context.Context, id, ifMatch string) (uint64, error) {
+func (s *OpsHandlers) ruleAt(ctx context.Context, id, ifMatch string) (uint64, error) {
 	if ifMatch == "" {
 		return 0, nil
 	}
@@ -58,8 +58,8 @@ func (s *opsHandlers) ruleAt(ctx context.Context, id, ifMatch string) (uint64, e
 	return rule.Revision, handler.CheckMatch(ifMatch, strconv.FormatUint(rule.Revision, 10))
 }
 
-// updateNotificationRule answers the operation.
-func (s *opsHandlers) updateNotificationRule(ctx context.Context, r handler.In[client.UpdateNotificationRuleParams, client.NotificationRuleInput]) (handler.Out, error) {
+// UpdateNotificationRule answers the operation.
+func (s *OpsHandlers) UpdateNotificationRule(ctx context.Context, r handler.In[client.UpdateNotificationRuleParams, client.NotificationRuleInput]) (handler.Out, error) {
 	revision, err := s.ruleAt(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
 		return handler.Out{}, err
@@ -73,8 +73,8 @@ func (s *opsHandlers) updateNotificationRule(ctx context.Context, r handler.In[c
 	return handler.Out{ETag: etagOf(rule.Revision), Body: s.checkedRule(ctx, &rule)}, nil
 }
 
-// deleteNotificationRule answers the operation.
-func (s *opsHandlers) deleteNotificationRule(ctx context.Context, r handler.In[client.DeleteNotificationRuleParams, handler.None]) (handler.Out, error) {
+// DeleteNotificationRule answers the operation.
+func (s *OpsHandlers) DeleteNotificationRule(ctx context.Context, r handler.In[client.DeleteNotificationRuleParams, handler.None]) (handler.Out, error) {
 	revision, err := s.ruleAt(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
 		return handler.Out{}, err
@@ -87,8 +87,8 @@ func (s *opsHandlers) deleteNotificationRule(ctx context.Context, r handler.In[c
 	return handler.Out{Body: ruleOf(&rule)}, nil
 }
 
-// testNotificationRule answers the operation.
-func (s *opsHandlers) testNotificationRule(ctx context.Context, r handler.In[client.TestNotificationRuleParams, client.Action]) (handler.Out, error) {
+// TestNotificationRule answers the operation.
+func (s *OpsHandlers) TestNotificationRule(ctx context.Context, r handler.In[client.TestNotificationRuleParams, client.Action]) (handler.Out, error) {
 	rule, err := s.Notifier.Rules.Get(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -134,7 +134,7 @@ func ruleFrom(b *client.NotificationRuleInput) notify.Rule {
 }
 
 // checkedRule is the answer to a change: the rule with its warnings.
-func (s *opsHandlers) checkedRule(ctx context.Context, r *notify.Rule) client.NotificationRule {
+func (s *OpsHandlers) checkedRule(ctx context.Context, r *notify.Rule) client.NotificationRule {
 	answer := ruleOf(r)
 	answer.Warnings = s.Notifier.Warnings(ctx, *r)
 	return answer

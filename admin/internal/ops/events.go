@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"context"
@@ -18,8 +18,8 @@ import (
 	"jetmesh/webhook"
 )
 
-// listEvents answers the operation.
-func (s *opsHandlers) listEvents(ctx context.Context, r handler.In[client.ListEventsParams, handler.None]) (handler.Out, error) {
+// ListEvents answers the operation.
+func (s *OpsHandlers) ListEvents(ctx context.Context, r handler.In[client.ListEventsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	page, err := s.Schema.Find(ctx, s.DB, outbox.Query{
 		Statuses: stringsOf(p.Status), Consumers: p.Consumer, Types: p.EventType, AggregateTypes: p.AggregateType, AggregateID: p.AggregateId,
@@ -45,8 +45,8 @@ func stringsOf[S ~string](list []S) (texts []string) {
 	return texts
 }
 
-// enqueueEvent answers the operation.
-func (s *opsHandlers) enqueueEvent(ctx context.Context, r handler.In[client.EnqueueEventParams, client.EventNew]) (handler.Out, error) {
+// EnqueueEvent answers the operation.
+func (s *OpsHandlers) EnqueueEvent(ctx context.Context, r handler.In[client.EnqueueEventParams, client.EventNew]) (handler.Out, error) {
 	b := r.Body
 	if err := access.Decides(ctx, b.Consumer); err != nil {
 		return handler.Out{}, err
@@ -73,7 +73,7 @@ func (s *opsHandlers) enqueueEvent(ctx context.Context, r handler.In[client.Enqu
 	if err != nil {
 		return handler.Out{}, err
 	}
-	body := client.EventEnqueued{Record: eventDetailOf(&written.Row), Existing: written.Existed, Differs: written.Differs}
+	body := client.EventEnqueued{Record: EventDetailOf(&written.Row), Existing: written.Existed, Differs: written.Differs}
 	body.Record.MaxRetries = s.Failures.Retries(b.Consumer, written.Row.MaxRetries)
 	if written.Existed && written.Row.Status == outbox.StatusScheduled {
 		return handler.Out{ETag: handler.Etag(outbox.Version(written.Row, nil)), Body: body}, nil
@@ -90,8 +90,8 @@ func (s *opsHandlers) enqueueEvent(ctx context.Context, r handler.In[client.Enqu
 	return handler.Out{Status: 201, ETag: handler.Etag(outbox.Version(written.Row, nil)), Body: body}, nil
 }
 
-// getEvent answers the operation.
-func (s *opsHandlers) getEvent(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+// GetEvent answers the operation.
+func (s *OpsHandlers) GetEvent(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	detail, tag, err := s.event(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -100,8 +100,8 @@ func (s *opsHandlers) getEvent(ctx context.Context, r handler.In[handler.None, h
 }
 
 // event is all that is known of one event, and its ETag.
-func (s *opsHandlers) event(ctx context.Context, id string) (client.EventDetail, string, error) {
-	optional, cancel := s.snapshots.OptionalNATS(ctx, s.Mesh)
+func (s *OpsHandlers) event(ctx context.Context, id string) (client.EventDetail, string, error) {
+	optional, cancel := s.Snapshots.OptionalNATS(ctx, s.Mesh)
 	defer cancel()
 	var incomplete []string
 	row, attempts, rec, err := s.Operator.Get(optional, id)
@@ -112,7 +112,7 @@ func (s *opsHandlers) event(ctx context.Context, id string) (client.EventDetail,
 	if err != nil {
 		return client.EventDetail{}, "", err
 	}
-	d := eventDetailOf(&row)
+	d := EventDetailOf(&row)
 	d.MaxRetries = s.Failures.Retries(row.Consumer, row.MaxRetries)
 	d.Attempts = render.DeliveryLog(&row, attempts)
 	d.Records = s.records(id, rec)
@@ -133,7 +133,7 @@ func (s *opsHandlers) event(ctx context.Context, id string) (client.EventDetail,
 }
 
 // records are the failure records of an event: its owner's, read just now, and those of others as the view has them.
-func (s *opsHandlers) records(id string, owner *mesh.Record) []client.FailureRecord {
+func (s *OpsHandlers) records(id string, owner *mesh.Record) []client.FailureRecord {
 	known, _ := s.Failures.Of(id)
 	var list []client.FailureRecord
 	if owner != nil {
@@ -148,7 +148,7 @@ func (s *opsHandlers) records(id string, owner *mesh.Record) []client.FailureRec
 }
 
 // decideEvent does something about an event that is still at the version that If-Match names.
-func (s *opsHandlers) decideEvent(ctx context.Context, id, ifMatch string, a outbox.Action,
+func (s *OpsHandlers) decideEvent(ctx context.Context, id, ifMatch string, a outbox.Action,
 	op func(context.Context, string, outbox.Action) (outbox.Row, error)) (client.EventDetail, string, error) {
 	a.By = access.ActorOf(ctx).Name
 	if access.Decides(ctx, command.BridgeConsumer) != nil { // only then does the event's consumer matter
@@ -169,8 +169,8 @@ func (s *opsHandlers) decideEvent(ctx context.Context, id, ifMatch string, a out
 	return s.event(ctx, id)
 }
 
-// failEvent answers the operation.
-func (s *opsHandlers) failEvent(ctx context.Context, r handler.In[client.FailEventParams, client.FailAction]) (handler.Out, error) {
+// FailEvent answers the operation.
+func (s *OpsHandlers) FailEvent(ctx context.Context, r handler.In[client.FailEventParams, client.FailAction]) (handler.Out, error) {
 	a := outbox.Action{Reason: r.Body.Reason, ErrorCode: r.Body.ErrorCode, ErrorMessage: r.Body.ErrorMessage}
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, a, s.Operator.Fail)
 	if err != nil {
@@ -179,8 +179,8 @@ func (s *opsHandlers) failEvent(ctx context.Context, r handler.In[client.FailEve
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// dispatchEvent answers the operation.
-func (s *opsHandlers) dispatchEvent(ctx context.Context, r handler.In[client.DispatchEventParams, client.Action]) (handler.Out, error) {
+// DispatchEvent answers the operation.
+func (s *OpsHandlers) DispatchEvent(ctx context.Context, r handler.In[client.DispatchEventParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, outbox.Action{Reason: r.Body.Reason}, s.Operator.Dispatch)
 	if err != nil {
 		return handler.Out{}, err
@@ -188,8 +188,8 @@ func (s *opsHandlers) dispatchEvent(ctx context.Context, r handler.In[client.Dis
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// replayEvent answers the operation.
-func (s *opsHandlers) replayEvent(ctx context.Context, r handler.In[client.ReplayEventParams, client.ReplayAction]) (handler.Out, error) {
+// ReplayEvent answers the operation.
+func (s *OpsHandlers) ReplayEvent(ctx context.Context, r handler.In[client.ReplayEventParams, client.ReplayAction]) (handler.Out, error) {
 	a := outbox.Action{Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries}
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, a, s.Operator.Replay)
 	if err != nil {
@@ -198,8 +198,8 @@ func (s *opsHandlers) replayEvent(ctx context.Context, r handler.In[client.Repla
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// skipEvent answers the operation.
-func (s *opsHandlers) skipEvent(ctx context.Context, r handler.In[client.SkipEventParams, client.Action]) (handler.Out, error) {
+// SkipEvent answers the operation.
+func (s *OpsHandlers) SkipEvent(ctx context.Context, r handler.In[client.SkipEventParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, outbox.Action{Reason: r.Body.Reason}, s.Operator.Skip)
 	if err != nil {
 		return handler.Out{}, err
@@ -222,7 +222,7 @@ func eventOf(r *outbox.Row) client.Event {
 	return e
 }
 
-func eventDetailOf(r *outbox.Row) client.EventDetail {
+func EventDetailOf(r *outbox.Row) client.EventDetail {
 	e := eventOf(r)
 	d := client.EventDetail{
 		Id: e.Id, Consumer: e.Consumer, EventType: e.EventType, AggregateType: e.AggregateType, AggregateId: e.AggregateId, IdempotencyKey: e.IdempotencyKey,

@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"context"
@@ -7,8 +7,8 @@ import (
 	"jetmesh/admin/internal/handler"
 )
 
-// listRelays answers the operation.
-func (s *opsHandlers) listRelays(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+// ListRelays answers the operation.
+func (s *OpsHandlers) ListRelays(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	relay, err := s.Relay(ctx)
 	if err != nil {
 		return handler.Out{}, err

@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"cmp"
@@ -14,8 +14,8 @@ import (
 	"jetmesh/webhook"
 )
 
-// listDeadLetters answers the operation.
-func (s *opsHandlers) listDeadLetters(ctx context.Context, r handler.In[client.ListDeadLettersParams, handler.None]) (handler.Out, error) {
+// ListDeadLetters answers the operation.
+func (s *OpsHandlers) ListDeadLetters(ctx context.Context, r handler.In[client.ListDeadLettersParams, handler.None]) (handler.Out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
 	by := mesh.ErrorFilter{Fingerprints: render.OrZero(p.Fingerprint), Variants: render.OrZero(p.Variant), Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}
 	page, next, err := s.Failures.DeadLetters(ctx, mesh.DeadFilter{Subscription: p.Subscription, Consumer: p.Consumer, Type: p.EventType}, by, limit, p.Cursor)
@@ -29,8 +29,8 @@ func (s *opsHandlers) listDeadLetters(ctx context.Context, r handler.In[client.L
 	return handler.Out{Body: answer}, nil
 }
 
-// getDeadLetter answers the operation.
-func (s *opsHandlers) getDeadLetter(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+// GetDeadLetter answers the operation.
+func (s *OpsHandlers) GetDeadLetter(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err != nil {
 		return handler.Out{}, err
@@ -38,8 +38,8 @@ func (s *opsHandlers) getDeadLetter(ctx context.Context, r handler.In[handler.No
 	return handler.Out{Body: deadLetterOf(&d)}, nil
 }
 
-// replayDeadLetter answers the operation.
-func (s *opsHandlers) replayDeadLetter(ctx context.Context, r handler.In[client.ReplayDeadLetterParams, client.ReplayAction]) (handler.Out, error) {
+// ReplayDeadLetter answers the operation.
+func (s *OpsHandlers) ReplayDeadLetter(ctx context.Context, r handler.In[client.ReplayDeadLetterParams, client.ReplayAction]) (handler.Out, error) {
 	if err := s.decidesLetter(ctx, r.Seq); err != nil {
 		return handler.Out{}, err
 	}
@@ -51,7 +51,7 @@ func (s *opsHandlers) replayDeadLetter(ctx context.Context, r handler.In[client.
 }
 
 // decidesLetter refuses a token that lacks a permission for the dead letter's event or command.
-func (s *opsHandlers) decidesLetter(ctx context.Context, seq int64) error {
+func (s *OpsHandlers) decidesLetter(ctx context.Context, seq int64) error {
 	if access.Decides(ctx, command.BridgeConsumer) == nil {
 		return nil
 	}
@@ -62,8 +62,8 @@ func (s *opsHandlers) decidesLetter(ctx context.Context, seq int64) error {
 	return access.Decides(ctx, d.Consumer)
 }
 
-// discardDeadLetter answers the operation.
-func (s *opsHandlers) discardDeadLetter(ctx context.Context, r handler.In[client.DiscardDeadLetterParams, client.Action]) (handler.Out, error) {
+// DiscardDeadLetter answers the operation.
+func (s *OpsHandlers) DiscardDeadLetter(ctx context.Context, r handler.In[client.DiscardDeadLetterParams, client.Action]) (handler.Out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err == nil {
 		err = access.Decides(ctx, d.Consumer)

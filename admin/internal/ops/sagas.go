@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"context"
@@ -10,8 +10,8 @@ import (
 	"jetmesh/saga"
 )
 
-// listSagas answers the operation.
-func (s *opsHandlers) listSagas(ctx context.Context, r handler.In[client.ListSagasParams, handler.None]) (handler.Out, error) {
+// ListSagas answers the operation.
+func (s *OpsHandlers) ListSagas(ctx context.Context, r handler.In[client.ListSagasParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	page, err := s.Sagas.List(ctx, saga.Filter{Outcome: string(p.Outcome), Name: p.Name, TraceID: p.TraceId, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo}, p.Limit, p.Cursor)
 	if err != nil {
@@ -24,8 +24,8 @@ func (s *opsHandlers) listSagas(ctx context.Context, r handler.In[client.ListSag
 	return handler.Out{Body: answer}, nil
 }
 
-// getSaga answers the operation.
-func (s *opsHandlers) getSaga(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+// GetSaga answers the operation.
+func (s *OpsHandlers) GetSaga(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	d, err := s.Sagas.Get(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -34,7 +34,7 @@ func (s *opsHandlers) getSaga(ctx context.Context, r handler.In[handler.None, ha
 }
 
 // sagaDecision builds an operator's decision, if the saga is still at the version in If-Match.
-func (s *opsHandlers) sagaDecision(ctx context.Context, id, ifMatch, reason string) (saga.Decision, error) {
+func (s *OpsHandlers) sagaDecision(ctx context.Context, id, ifMatch, reason string) (saga.Decision, error) {
 	d := saga.Decision{By: access.ActorOf(ctx).Name, Reason: reason}
 	if ifMatch == "" {
 		return d, nil
@@ -47,8 +47,8 @@ func (s *opsHandlers) sagaDecision(ctx context.Context, id, ifMatch, reason stri
 	return d, handler.CheckMatch(ifMatch, d.Version)
 }
 
-// replaySaga answers the operation.
-func (s *opsHandlers) replaySaga(ctx context.Context, r handler.In[client.ReplaySagaParams, client.Action]) (handler.Out, error) {
+// ReplaySaga answers the operation.
+func (s *OpsHandlers) ReplaySaga(ctx context.Context, r handler.In[client.ReplaySagaParams, client.Action]) (handler.Out, error) {
 	decision, err := s.sagaDecision(ctx, r.Id, r.Params.IfMatch, r.Body.Reason)
 	if err != nil {
 		return handler.Out{}, err
@@ -60,8 +60,8 @@ func (s *opsHandlers) replaySaga(ctx context.Context, r handler.In[client.Replay
 	return handler.Out{ETag: handler.Etag(d.Version()), Body: sagaDetailOf(&d)}, nil
 }
 
-// skipSagaStep answers the operation.
-func (s *opsHandlers) skipSagaStep(ctx context.Context, r handler.In[client.SkipSagaStepParams, client.SagaSkipStep]) (handler.Out, error) {
+// SkipSagaStep answers the operation.
+func (s *OpsHandlers) SkipSagaStep(ctx context.Context, r handler.In[client.SkipSagaStepParams, client.SagaSkipStep]) (handler.Out, error) {
 	decision, err := s.sagaDecision(ctx, r.Id, r.Params.IfMatch, r.Body.Reason)
 	if err != nil {
 		return handler.Out{}, err

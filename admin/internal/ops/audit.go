@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"cmp"
@@ -11,8 +11,8 @@ import (
 	"jetmesh/admin/internal/handler"
 )
 
-// listAudit answers the operation.
-func (s *opsHandlers) listAudit(ctx context.Context, r handler.In[client.ListAuditParams, handler.None]) (handler.Out, error) {
+// ListAudit answers the operation.
+func (s *OpsHandlers) ListAudit(ctx context.Context, r handler.In[client.ListAuditParams, handler.None]) (handler.Out, error) {
 	limit := r.Params.Limit
 	if limit == 0 {
 		limit = 50
@@ -30,10 +30,10 @@ func (s *opsHandlers) listAudit(ctx context.Context, r handler.In[client.ListAud
 }
 
 // nameTargets adds the names of webhook endpoints where an entry has none, and removes the names that the token may not view.
-func (s *opsHandlers) nameTargets(ctx context.Context, entries []client.AuditEntry) {
+func (s *OpsHandlers) nameTargets(ctx context.Context, entries []client.AuditEntry) {
 	endpoints := map[string]string{}
-	if s.snapshots != nil {
-		for _, e := range s.snapshots.Glance().Endpoints {
+	if s.Snapshots != nil {
+		for _, e := range s.Snapshots.Glance().Endpoints {
 			endpoints[e.Id] = e.Name
 		}
 	}

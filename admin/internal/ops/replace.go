@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"context"
@@ -16,8 +16,8 @@ import (
 
 const skipEvents = "outbox:event:skip"
 
-// replaceEvent answers the operation.
-func (s *opsHandlers) replaceEvent(ctx context.Context, r handler.In[client.ReplaceEventParams, client.EventEdit]) (handler.Out, error) {
+// ReplaceEvent answers the operation.
+func (s *OpsHandlers) ReplaceEvent(ctx context.Context, r handler.In[client.ReplaceEventParams, client.EventEdit]) (handler.Out, error) {
 	actor, b := access.ActorOf(ctx), r.Body
 	if !actor.May(skipEvents) {
 		return handler.Out{}, access.Lacks(skipEvents)
@@ -46,7 +46,7 @@ func (s *opsHandlers) replaceEvent(ctx context.Context, r handler.In[client.Repl
 	if err != nil {
 		return handler.Out{}, err
 	}
-	detail := eventDetailOf(&row)
+	detail := EventDetailOf(&row)
 	detail.MaxRetries = s.Failures.Retries(row.Consumer, row.MaxRetries)
 	return handler.Out{Status: 201, ETag: handler.Etag(outbox.Version(row, nil)), Body: detail}, nil
 }

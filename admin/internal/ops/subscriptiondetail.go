@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"cmp"
@@ -14,7 +14,7 @@ import (
 )
 
 // addDetails adds what the list of subscriptions leaves out, and the counts.
-func (s *opsHandlers) addDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, processes []roster.Process) (err error) {
+func (s *OpsHandlers) addDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, processes []roster.Process) (err error) {
 	t := s.currentTally(ctx)
 	blocked := t.Blocked[sub.Name]
 	if state.Durable != nil && state.Durable.Ordered {
@@ -38,7 +38,7 @@ func (s *opsHandlers) addDetails(ctx context.Context, sub *client.Subscription, 
 	return err
 }
 
-func (s *opsHandlers) passedOver(ctx context.Context, tap *mesh.SubscriptionState, processes []roster.Process) (list []client.PassedOverType, err error) {
+func (s *OpsHandlers) passedOver(ctx context.Context, tap *mesh.SubscriptionState, processes []roster.Process) (list []client.PassedOverType, err error) {
 	var types taptypes.Types
 	if _, _, err := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FloorsBucket()).Load(ctx, taptypes.Key(tap.Name), &types); err != nil {
 		return nil, err
@@ -77,10 +77,10 @@ func blockedAggregates(blocked []mesh.BlockedKey) (list []client.BlockedAggregat
 }
 
 // currentTally may wait for the lookout, see [lookout.now].
-func (s *opsHandlers) currentTally(ctx context.Context) *snapshot.Tally {
+func (s *OpsHandlers) currentTally(ctx context.Context) *snapshot.Tally {
 	var seen snapshot.Sight
-	if s.snapshots != nil {
-		seen = s.snapshots.Now(ctx)
+	if s.Snapshots != nil {
+		seen = s.Snapshots.Now(ctx)
 	}
 	return seen.Tally(s.Failures)
 }

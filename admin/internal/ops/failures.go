@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"cmp"
@@ -18,8 +18,8 @@ import (
 // statusHeld is that of events which wait for a disabled webhook endpoint.
 const statusHeld = "held"
 
-// summarizeEvents answers the operation.
-func (s *opsHandlers) summarizeEvents(ctx context.Context, r handler.In[client.SummarizeEventsParams, handler.None]) (handler.Out, error) {
+// SummarizeEvents answers the operation.
+func (s *OpsHandlers) SummarizeEvents(ctx context.Context, r handler.In[client.SummarizeEventsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	rows, err := s.Schema.FailureSummary(ctx, s.DB, outbox.GroupFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType})
 	if err != nil {
@@ -31,9 +31,9 @@ func (s *opsHandlers) summarizeEvents(ctx context.Context, r handler.In[client.S
 	}
 	groups := make([]client.FailureGroup, len(rows))
 	for i := range rows {
-		groups[i] = groupOfRows(&rows[i], own[0])
+		groups[i] = GroupOfRows(&rows[i], own[0])
 	}
-	records, freshness := s.recordGroups(mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, OwnersOnly: true}, own)
+	records, freshness := s.RecordGroups(mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, OwnersOnly: true}, own)
 	groups = append(groups, records...)
 	order := func(a, b client.FailureGroup) int {
 		return cmp.Or(strings.Compare(a.Consumer, b.Consumer), strings.Compare(a.EventType, b.EventType), strings.Compare(a.AggregateType, b.AggregateType), strings.Compare(string(a.Status), string(b.Status)))
@@ -59,8 +59,8 @@ func (s *opsHandlers) summarizeEvents(ctx context.Context, r handler.In[client.S
 	return handler.Out{Body: answer}, nil
 }
 
-// listFailureGroups answers the operation.
-func (s *opsHandlers) listFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
+// ListFailureGroups answers the operation.
+func (s *OpsHandlers) ListFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	rows, more, err := s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{
 		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch(),
@@ -74,7 +74,7 @@ func (s *opsHandlers) listFailureGroups(ctx context.Context, r handler.In[client
 	}
 	answer := client.FailureGroupList{More: more, Groups: make([]client.FailureGroup, len(rows))}
 	for i := range rows {
-		answer.Groups[i] = groupOfRows(&rows[i], own[0])
+		answer.Groups[i] = GroupOfRows(&rows[i], own[0])
 	}
 	records, freshness := s.searchRecordGroups(mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType},
 		mesh.ErrorFilter{Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}, own)
@@ -96,7 +96,7 @@ func (s *opsHandlers) listFailureGroups(ctx context.Context, r handler.In[client
 	return handler.Out{Body: answer}, nil
 }
 
-func groupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
+func GroupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 	return withVariants(client.FailureGroup{
 		Fingerprint: g.Fingerprint, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
 		ErrorCode: g.ErrorCode, Error: g.Error, Total: g.Total, Retryable: g.Retryable, Exhausted: g.Exhausted, Postponed: g.Postponed,
@@ -104,21 +104,21 @@ func groupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 	}, g.Variants(), g.VariantCount)
 }
 
-// recordGroups groups the failures that have no row in this outbox. Before the records were read for the first time there are none,
+// RecordGroups groups the failures that have no row in this outbox. Before the records were read for the first time there are none,
 // and the answer is not complete.
-func (s *opsHandlers) recordGroups(f mesh.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
+func (s *OpsHandlers) RecordGroups(f mesh.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
 	return s.searchRecordGroups(f, mesh.ErrorFilter{}, own)
 }
 
-func (s *opsHandlers) searchRecordGroups(f mesh.RecordFilter, by mesh.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
+func (s *OpsHandlers) searchRecordGroups(f mesh.RecordFilter, by mesh.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
 	found, fresh := s.Failures.SearchGroupsBeside(f, by, own)
 	freshness, err := render.FreshnessOf(fresh, "failure records")
 	if err != nil {
 		freshness = client.Freshness{AsOf: s.Now().UTC()}
 	}
 	consoles := map[string]string{} // of other outboxes
-	if s.snapshots != nil && len(found) > 0 {
-		for _, o := range s.snapshots.Glance().Outboxes {
+	if s.Snapshots != nil && len(found) > 0 {
+		for _, o := range s.Snapshots.Glance().Outboxes {
 			if !slices.Contains(own, o.Source) {
 				consoles[o.Source] = o.ConsoleUrl
 			}
@@ -142,11 +142,11 @@ func (s *opsHandlers) searchRecordGroups(f mesh.RecordFilter, by mesh.ErrorFilte
 }
 
 // heldGroups are the events that wait in the taps of disabled webhook endpoints. Those that had failed there before are in the records' groups.
-func (s *opsHandlers) heldGroups(consumer string, records []client.FailureGroup) (groups []client.FailureGroup) {
-	if s.snapshots == nil {
+func (s *OpsHandlers) heldGroups(consumer string, records []client.FailureGroup) (groups []client.FailureGroup) {
+	if s.Snapshots == nil {
 		return nil
 	}
-	seen := s.snapshots.Glance()
+	seen := s.Snapshots.Glance()
 	taps := map[string]*mesh.Durable{}
 	for i := range seen.Subscriptions {
 		if d := seen.Subscriptions[i].Durable; d != nil && d.Kind == mesh.KindTap {
@@ -179,11 +179,11 @@ func (s *opsHandlers) heldGroups(consumer string, records []client.FailureGroup)
 }
 
 // nameHandlers completes failure groups with the subscription that handles their events.
-func (s *opsHandlers) nameHandlers(groups []client.FailureGroup) {
-	if s.snapshots == nil || len(groups) == 0 {
+func (s *OpsHandlers) nameHandlers(groups []client.FailureGroup) {
+	if s.Snapshots == nil || len(groups) == 0 {
 		return
 	}
-	seen := s.snapshots.Glance()
+	seen := s.Snapshots.Glance()
 	owners := seen.Owners()
 	for i := range groups {
 		if groups[i].Handler = groups[i].Subscription; groups[i].Handler == "" {

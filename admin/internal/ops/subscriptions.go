@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"cmp"
@@ -16,8 +16,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// listSubscriptions answers the operation.
-func (s *opsHandlers) listSubscriptions(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+// ListSubscriptions answers the operation.
+func (s *OpsHandlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := s.Mesh.Subscriptions(ctx)
 	if err != nil {
 		return handler.Out{}, err
@@ -41,8 +41,8 @@ func (s *opsHandlers) listSubscriptions(ctx context.Context, _ handler.In[handle
 	return handler.Out{Body: answer}, nil
 }
 
-// getSubscription answers the operation.
-func (s *opsHandlers) getSubscription(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+// GetSubscription answers the operation.
+func (s *OpsHandlers) GetSubscription(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	state, err := s.Mesh.Engine(sibling.Only).Destination(ctx, r.Name)
 	if err != nil {
 		return handler.Out{}, err
@@ -64,12 +64,12 @@ func (s *opsHandlers) getSubscription(ctx context.Context, r handler.In[handler.
 }
 
 // nameEndpoints gives the taps of webhook endpoints the names that people gave those.
-func (s *opsHandlers) nameEndpoints(ctx context.Context, subs []client.Subscription) {
-	if s.snapshots == nil || !access.ActorOf(ctx).May(access.ViewEndpoints) {
+func (s *OpsHandlers) nameEndpoints(ctx context.Context, subs []client.Subscription) {
+	if s.Snapshots == nil || !access.ActorOf(ctx).May(access.ViewEndpoints) {
 		return
 	}
 	names := map[string]string{}
-	for _, e := range s.snapshots.Now(ctx).Endpoints {
+	for _, e := range s.Snapshots.Now(ctx).Endpoints {
 		names[e.Subscription] = e.Name
 	}
 	for i := range subs {
@@ -77,8 +77,8 @@ func (s *opsHandlers) nameEndpoints(ctx context.Context, subs []client.Subscript
 	}
 }
 
-// pauseSubscription answers the operation.
-func (s *opsHandlers) pauseSubscription(ctx context.Context, r handler.In[client.PauseSubscriptionParams, client.PauseAction]) (handler.Out, error) {
+// PauseSubscription answers the operation.
+func (s *OpsHandlers) PauseSubscription(ctx context.Context, r handler.In[client.PauseSubscriptionParams, client.PauseAction]) (handler.Out, error) {
 	state, err := s.Mesh.PauseSubscription(ctx, r.Name, r.Body.Until)
 	if err != nil {
 		return handler.Out{}, err
@@ -86,8 +86,8 @@ func (s *opsHandlers) pauseSubscription(ctx context.Context, r handler.In[client
 	return handler.Out{Body: subscriptionOf(&state, s.Failures.Parked())}, nil
 }
 
-// resumeSubscription answers the operation.
-func (s *opsHandlers) resumeSubscription(ctx context.Context, r handler.In[client.ResumeSubscriptionParams, client.Action]) (handler.Out, error) {
+// ResumeSubscription answers the operation.
+func (s *OpsHandlers) ResumeSubscription(ctx context.Context, r handler.In[client.ResumeSubscriptionParams, client.Action]) (handler.Out, error) {
 	state, err := s.Mesh.ResumeSubscription(ctx, r.Name)
 	if err != nil {
 		return handler.Out{}, err

@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"context"
@@ -9,8 +9,8 @@ import (
 	"jetmesh/internal/obs/version"
 )
 
-// getMe answers the operation.
-func (s *opsHandlers) getMe(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+// GetMe answers the operation.
+func (s *OpsHandlers) GetMe(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	who := access.ActorOf(ctx)
 	me := client.Me{Name: who.Name, Permissions: []string{"*"}, Mesh: s.Mesh.Names.Prefix(), Version: version.Read().Version, Environment: s.Console.Environment,
 		ConsoleUrl: s.Console.URL, HiddenFields: s.Console.HiddenFields, TraceUrl: s.Console.TraceURL, RunbookUrl: s.Console.RunbookURL}
