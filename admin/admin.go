@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/hooktaps"
 	"jetmesh/admin/internal/ops"
@@ -85,7 +86,7 @@ func (a *Admin) newHandlers() apiHandlers {
 	hooks.snapshots = snapshots
 	h := apiHandlers{
 		Ops:      &ops.OpsHandlers{Deps: a.deps, Snapshots: snapshots},
-		Bulk:     &bulkHandlers{Deps: a.deps},
+		Bulk:     &bulk.BulkHandlers{Deps: a.deps},
 		Webhooks: hooks,
 		Trace:    &traceHandlers{Deps: a.deps, snapshots: snapshots},
 		Overview: newOverview(a.deps, snapshots, a.log),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"reflect"
 
+	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/render"
@@ -37,6 +38,6 @@ func old[P, B, Answer any](ctx context.Context, request any, do func(context.Con
 // These handlers serve calls without HTTP. They have no snapshots and no console settings.
 
 func (s *Service) ops() *ops.OpsHandlers      { return &ops.OpsHandlers{Deps: s.deps()} }
-func (s *Service) bulk() *bulkHandlers        { return &bulkHandlers{Deps: s.deps()} }
+func (s *Service) bulk() *bulk.BulkHandlers   { return &bulk.BulkHandlers{Deps: s.deps()} }
 func (s *Service) webhooks() *webhookHandlers { return &webhookHandlers{Deps: s.deps()} }
 func (s *Service) trace() *traceHandlers      { return &traceHandlers{Deps: s.deps()} }

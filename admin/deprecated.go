@@ -16,7 +16,7 @@ var _ api.StrictServerInterface = (*Service)(nil)
 //
 // Deprecated: ask the API with package client.
 func (s *Service) CancelJob(ctx context.Context, r api.CancelJobRequestObject) (api.CancelJobResponseObject, error) {
-	return old(ctx, r, s.bulk().cancelJob, api.CancelJobResponseObject(api.CancelJob200JSONResponse{}))
+	return old(ctx, r, s.bulk().CancelJob, api.CancelJobResponseObject(api.CancelJob200JSONResponse{}))
 }
 
 // DiscardDeadLetter does the same as the operation.
@@ -86,7 +86,7 @@ func (s *Service) GetEvent(ctx context.Context, r api.GetEventRequestObject) (ap
 //
 // Deprecated: ask the API with package client.
 func (s *Service) GetJob(ctx context.Context, r api.GetJobRequestObject) (api.GetJobResponseObject, error) {
-	return old(ctx, r, s.bulk().getJob, api.GetJobResponseObject(api.GetJob200JSONResponse{}))
+	return old(ctx, r, s.bulk().GetJob, api.GetJobResponseObject(api.GetJob200JSONResponse{}))
 }
 
 // GetSaga does the same as the operation.
@@ -150,7 +150,7 @@ func (s *Service) ListEvents(ctx context.Context, r api.ListEventsRequestObject)
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ListJobs(ctx context.Context, r api.ListJobsRequestObject) (api.ListJobsResponseObject, error) {
-	return old(ctx, r, s.bulk().listJobs, api.ListJobsResponseObject(api.ListJobs200JSONResponse{}))
+	return old(ctx, r, s.bulk().ListJobs, api.ListJobsResponseObject(api.ListJobs200JSONResponse{}))
 }
 
 // ListRelays does the same as the operation.
@@ -192,7 +192,7 @@ func (s *Service) ReplayCommand(ctx context.Context, r api.ReplayCommandRequestO
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ReplayCommands(ctx context.Context, r api.ReplayCommandsRequestObject) (api.ReplayCommandsResponseObject, error) {
-	return old(ctx, r, s.bulk().replayCommands, api.ReplayCommandsResponseObject(api.ReplayCommands200JSONResponse{}), api.ReplayCommandsResponseObject(api.ReplayCommands202JSONResponse{}))
+	return old(ctx, r, s.bulk().ReplayCommands, api.ReplayCommandsResponseObject(api.ReplayCommands200JSONResponse{}), api.ReplayCommandsResponseObject(api.ReplayCommands202JSONResponse{}))
 }
 
 // ReplayDeadLetter does the same as the operation.
@@ -206,7 +206,7 @@ func (s *Service) ReplayDeadLetter(ctx context.Context, r api.ReplayDeadLetterRe
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ReplayDeadLetters(ctx context.Context, r api.ReplayDeadLettersRequestObject) (api.ReplayDeadLettersResponseObject, error) {
-	return old(ctx, r, s.bulk().replayDeadLetters, api.ReplayDeadLettersResponseObject(api.ReplayDeadLetters200JSONResponse{}), api.ReplayDeadLettersResponseObject(api.ReplayDeadLetters202JSONResponse{}))
+	return old(ctx, r, s.bulk().ReplayDeadLetters, api.ReplayDeadLettersResponseObject(api.ReplayDeadLetters200JSONResponse{}), api.ReplayDeadLettersResponseObject(api.ReplayDeadLetters202JSONResponse{}))
 }
 
 // ReplayEvent does the same as the operation.
@@ -220,7 +220,7 @@ func (s *Service) ReplayEvent(ctx context.Context, r api.ReplayEventRequestObjec
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ReplayEvents(ctx context.Context, r api.ReplayEventsRequestObject) (api.ReplayEventsResponseObject, error) {
-	return old(ctx, r, s.bulk().replayEvents, api.ReplayEventsResponseObject(api.ReplayEvents200JSONResponse{}), api.ReplayEventsResponseObject(api.ReplayEvents202JSONResponse{}))
+	return old(ctx, r, s.bulk().ReplayEvents, api.ReplayEventsResponseObject(api.ReplayEvents200JSONResponse{}), api.ReplayEventsResponseObject(api.ReplayEvents202JSONResponse{}))
 }
 
 // ReplaySaga does the same as the operation.

@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/hooktaps"
 	"jetmesh/admin/internal/idempotency"
 )
@@ -78,4 +79,4 @@ func (j *Jobs) HoldPaced() (release func()) {
 }
 
 // PreviewLookFor is how long a preview examines its targets.
-const PreviewLookFor = previewLookFor
+const PreviewLookFor = bulk.PreviewLookFor

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/internal/engine/upkeep"
@@ -20,13 +21,13 @@ import (
 // A jobsOutbox is a database with an admin server that claims jobs only when the test says so.
 type jobsOutbox struct {
 	*meshtest.Env
-	*bulkHandlers
+	*bulk.BulkHandlers
 	t         *testing.T
 	stopRelay func()
 }
 
 func newJobsOutbox(t *testing.T, env *meshtest.Env) *jobsOutbox {
-	return &jobsOutbox{Env: env, bulkHandlers: jobsService(t, env).bulk(), t: t}
+	return &jobsOutbox{Env: env, BulkHandlers: jobsService(t, env).bulk(), t: t}
 }
 
 // besideIt is another database on the same NATS.
@@ -56,7 +57,7 @@ func (o *jobsOutbox) pending() string { return o.Write(meshtest.Event("nobody"))
 
 func (o *jobsOutbox) skip(ids ...string) string {
 	o.t.Helper()
-	done, err := o.skipEvents(o.t.Context(), eventBatch{Body: &batch[client.EventFilter]{Ids: ids}})
+	done, err := o.SkipEvents(o.t.Context(), bulk.EventBatch{Body: &bulk.Batch[client.EventFilter]{Ids: ids}})
 	if err != nil {
 		o.t.Fatal(err)
 	}
@@ -65,7 +66,7 @@ func (o *jobsOutbox) skip(ids ...string) string {
 
 func (o *jobsOutbox) job(id string) client.Job {
 	o.t.Helper()
-	done, err := o.getJob(o.t.Context(), handler.In[handler.None, handler.None]{Id: id})
+	done, err := o.GetJob(o.t.Context(), handler.In[handler.None, handler.None]{Id: id})
 	if err != nil {
 		o.t.Fatal(err)
 	}
@@ -104,7 +105,7 @@ func TestJobRunsOnlyAtItsOutbox(t *testing.T) {
 	shop.expect(waiting[1], client.JobResultPartial)
 
 	// Commands belong to the mesh.
-	done, err := shop.skipCommands(t.Context(), commandBatch{Body: &batch[client.CommandFilter]{Ids: []string{uuid.NewString()}}})
+	done, err := shop.SkipCommands(t.Context(), bulk.CommandBatch{Body: &bulk.Batch[client.CommandFilter]{Ids: []string{uuid.NewString()}}})
 	if err != nil {
 		t.Fatal(err)
 	}

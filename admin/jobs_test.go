@@ -379,7 +379,7 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 	stop := env.Run("jobs", s.Jobs.Run)
 	begun := replayEvents(t, s, api.EventReplayBatch{Ids: asked, PerSecond: 1})
 	<-halted
-	if doc, err := s.Jobs.runner.Pause(t.Context(), begun.Id, true); err != nil || s.bulk().jobOf(doc).State != jobs.StatePaused {
+	if doc, err := s.Jobs.runner.Pause(t.Context(), begun.Id, true); err != nil || s.bulk().JobOf(doc).State != jobs.StatePaused {
 		t.Errorf("%+v, %v", doc, err)
 	}
 	awaitHeartbeat(t, s.Jobs.runner, begun.Id)

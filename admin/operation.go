@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/spec"
@@ -13,7 +14,7 @@ import (
 // apiHandlers are the handlers of all operations, by their group.
 type apiHandlers struct {
 	Ops      *ops.OpsHandlers
-	Bulk     *bulkHandlers
+	Bulk     *bulk.BulkHandlers
 	Webhooks *webhookHandlers
 	Trace    *traceHandlers
 	Overview *overviewHandlers
@@ -48,7 +49,7 @@ func on[P, B any](do func(context.Context, handler.In[P, B]) (handler.Out, error
 // operations are the methods of openapi.yaml's operations, by their id.
 func (h apiHandlers) operations() map[string]route {
 	return h.withExports(map[string]route{
-		"cancelJob":                  on(h.Bulk.cancelJob),
+		"cancelJob":                  on(h.Bulk.CancelJob),
 		"cancelScheduledEvent":       on(h.Ops.CancelScheduledEvent),
 		"createNotificationRule":     on(h.Ops.CreateNotificationRule),
 		"createSession":              on(h.createSession),
@@ -59,22 +60,22 @@ func (h apiHandlers) operations() map[string]route {
 		"deleteWebhookEventType":     on(h.Webhooks.deleteWebhookEventType),
 		"disableWebhookEndpoint":     on(h.Webhooks.disableWebhookEndpoint),
 		"discardDeadLetter":          on(h.Ops.DiscardDeadLetter),
-		"discardDeadLetters":         on(h.Bulk.discardDeadLetters),
+		"discardDeadLetters":         on(h.Bulk.DiscardDeadLetters),
 		"dispatchEvent":              on(h.Ops.DispatchEvent),
-		"dispatchEvents":             on(h.Bulk.dispatchEvents),
+		"dispatchEvents":             on(h.Bulk.DispatchEvents),
 		"enableWebhookEndpoint":      on(h.Webhooks.enableWebhookEndpoint),
 		"enqueueCommand":             on(h.Ops.EnqueueCommand),
 		"enqueueEvent":               on(h.Ops.EnqueueEvent),
 		"failCommand":                on(h.Ops.FailCommand),
-		"failCommands":               on(h.Bulk.failCommands),
+		"failCommands":               on(h.Bulk.FailCommands),
 		"failEvent":                  on(h.Ops.FailEvent),
-		"failEvents":                 on(h.Bulk.failEvents),
+		"failEvents":                 on(h.Bulk.FailEvents),
 		"getCharts":                  on(h.Overview.getCharts),
 		"getCommand":                 on(h.Ops.GetCommand),
 		"getDeadLetter":              on(h.Ops.GetDeadLetter),
 		"getDoctorReport":            on(h.Overview.getDoctorReport),
 		"getEvent":                   on(h.Ops.GetEvent),
-		"getJob":                     on(h.Bulk.getJob),
+		"getJob":                     on(h.Bulk.GetJob),
 		"getMe":                      on(h.Ops.GetMe),
 		"getNotificationRule":        on(h.Ops.GetNotificationRule),
 		"getOverview":                on(h.Overview.getOverview),
@@ -87,9 +88,9 @@ func (h apiHandlers) operations() map[string]route {
 		"listCommands":               on(h.Ops.ListCommands),
 		"listDeadLetters":            on(h.Ops.ListDeadLetters),
 		"listEvents":                 on(h.Ops.ListEvents),
-		"listFailedAgain":            on(h.Bulk.listFailedAgain),
+		"listFailedAgain":            on(h.Bulk.ListFailedAgain),
 		"listFailureGroups":          on(h.Ops.ListFailureGroups),
-		"listJobs":                   on(h.Bulk.listJobs),
+		"listJobs":                   on(h.Bulk.ListJobs),
 		"listNotificationRules":      on(h.Ops.ListNotificationRules),
 		"listRates":                  on(h.Overview.listRates),
 		"listRelays":                 on(h.Ops.ListRelays),
@@ -100,32 +101,32 @@ func (h apiHandlers) operations() map[string]route {
 		"listWebhookEndpoints":       on(h.Webhooks.listWebhookEndpointsOrCopy),
 		"listWebhookEventTypes":      on(h.Webhooks.listWebhookEventTypes),
 		"moveScheduledEvent":         on(h.Ops.MoveScheduledEvent),
-		"pauseJob":                   on(h.Bulk.pauseJob),
+		"pauseJob":                   on(h.Bulk.PauseJob),
 		"pauseSubscription":          on(h.Ops.PauseSubscription),
 		"pingWebhookEndpoint":        on(h.Webhooks.pingWebhookEndpoint),
 		"putWebhookEventType":        on(h.Webhooks.putWebhookEventType),
 		"redeliverToWebhookEndpoint": on(h.Webhooks.redeliverToWebhookEndpoint),
 		"replaceEvent":               on(h.Ops.ReplaceEvent),
 		"replayCommand":              on(h.Ops.ReplayCommand),
-		"replayCommands":             on(h.Bulk.replayCommands),
+		"replayCommands":             on(h.Bulk.ReplayCommands),
 		"replayDeadLetter":           on(h.Ops.ReplayDeadLetter),
-		"replayDeadLetters":          on(h.Bulk.replayDeadLetters),
+		"replayDeadLetters":          on(h.Bulk.ReplayDeadLetters),
 		"replayEvent":                on(h.Ops.ReplayEvent),
-		"replayEvents":               on(h.Bulk.replayEvents),
+		"replayEvents":               on(h.Bulk.ReplayEvents),
 		"replaySaga":                 on(h.Ops.ReplaySaga),
 		"replayToWebhookEndpoint":    on(h.Webhooks.replayToWebhookEndpoint),
-		"resumeJob":                  on(h.Bulk.resumeJob),
+		"resumeJob":                  on(h.Bulk.ResumeJob),
 		"resumeSubscription":         on(h.Ops.ResumeSubscription),
 		"rotateWebhookSecret":        on(h.Webhooks.rotateWebhookSecret),
 		"runCommand":                 on(h.Ops.RunCommand),
 		"searchWebhookDeliveries":    on(h.Webhooks.searchWebhookDeliveries),
 		"skipCommand":                on(h.Ops.SkipCommand),
-		"skipCommands":               on(h.Bulk.skipCommands),
+		"skipCommands":               on(h.Bulk.SkipCommands),
 		"skipEvent":                  on(h.Ops.SkipEvent),
-		"skipEvents":                 on(h.Bulk.skipEvents),
+		"skipEvents":                 on(h.Bulk.SkipEvents),
 		"skipSagaStep":               on(h.Ops.SkipSagaStep),
 		"succeedCommand":             on(h.Ops.SucceedCommand),
-		"succeedCommands":            on(h.Bulk.succeedCommands),
+		"succeedCommands":            on(h.Bulk.SucceedCommands),
 		"summarizeCommands":          on(h.Ops.SummarizeCommands),
 		"summarizeEvents":            on(h.Ops.SummarizeEvents),
 		"testNotificationRule":       on(h.Ops.TestNotificationRule),

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/snapshot"
 )
@@ -14,7 +15,7 @@ type webhookHandlers struct {
 	snapshots *snapshot.Lookout // nil when an operation is called without HTTP
 }
 
-func (s *webhookHandlers) jobs() *bulkHandlers { return &bulkHandlers{Deps: s.Deps} }
+func (s *webhookHandlers) jobs() *bulk.BulkHandlers { return &bulk.BulkHandlers{Deps: s.Deps} }
 
 // all returns every endpoint that the caller may see.
 func (s *webhookHandlers) all(ctx context.Context) ([]client.WebhookEndpoint, error) {

@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/hooktaps"
 	"jetmesh/admin/internal/jobs"
@@ -100,7 +101,7 @@ func (s *webhookHandlers) replayToWebhookEndpoint(ctx context.Context, r handler
 		doc.Tenant = t.Name
 		return s.replayForTenant(ctx, doc, b.DryRun, selected)
 	}
-	return s.jobs().bulk(ctx, doc, asked{dryRun: b.DryRun, preview: b.Preview}, selected)
+	return s.jobs().Bulk(ctx, doc, bulk.Asked{DryRun: b.DryRun, Preview: b.Preview}, selected)
 }
 
 // replayForTenant keeps a customer from holding up operators' jobs: it has one small job at a time, at full speed, and no stored preview.
@@ -118,5 +119,5 @@ func (s *webhookHandlers) replayForTenant(ctx context.Context, doc jobs.Job, dry
 	if n := len(targets); err != nil || dryRun {
 		return handler.Out{Body: client.BatchPreview{Total: n, Count: n, Examined: n, Refused: []client.Refusal{}}}, err
 	}
-	return s.jobs().bulk(ctx, doc, asked{}, jobs.FixedSelection(targets))
+	return s.jobs().Bulk(ctx, doc, bulk.Asked{}, jobs.FixedSelection(targets))
 }

@@ -1,4 +1,4 @@
-package admin
+package bulk
 
 import (
 	"cmp"
@@ -17,8 +17,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// A batch is the body of a bulk request. openapi.yaml lists the fields of each operation.
-type batch[Filter any] struct {
+// A Batch is the body of a bulk request. openapi.yaml lists the fields of each operation.
+type Batch[Filter any] struct {
 	Ids                             []string
 	Seqs                            []int64 // in place of ids, of dead letters
 	Filter                          *Filter
@@ -29,71 +29,71 @@ type batch[Filter any] struct {
 }
 
 type (
-	eventBatch   = handler.In[handler.None, batch[client.EventFilter]]
-	commandBatch = handler.In[handler.None, batch[client.CommandFilter]]
-	letterBatch  = handler.In[handler.None, batch[client.DeadLetterFilter]]
+	EventBatch   = handler.In[handler.None, Batch[client.EventFilter]]
+	CommandBatch = handler.In[handler.None, Batch[client.CommandFilter]]
+	letterBatch  = handler.In[handler.None, Batch[client.DeadLetterFilter]]
 )
 
 // The operations about many.
 
-func (s *bulkHandlers) replayEvents(ctx context.Context, r eventBatch) (handler.Out, error) {
+func (s *BulkHandlers) ReplayEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.ReplayEvents, r.Body)
 }
 
-func (s *bulkHandlers) skipEvents(ctx context.Context, r eventBatch) (handler.Out, error) {
+func (s *BulkHandlers) SkipEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.SkipEvents, r.Body)
 }
 
-func (s *bulkHandlers) dispatchEvents(ctx context.Context, r eventBatch) (handler.Out, error) {
+func (s *BulkHandlers) DispatchEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.DispatchEvents, r.Body)
 }
 
-func (s *bulkHandlers) failEvents(ctx context.Context, r eventBatch) (handler.Out, error) {
+func (s *BulkHandlers) FailEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.FailEvents, r.Body)
 }
 
-func (s *bulkHandlers) replayCommands(ctx context.Context, r commandBatch) (handler.Out, error) {
+func (s *BulkHandlers) ReplayCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.ReplayCommands, r.Body)
 }
 
-func (s *bulkHandlers) skipCommands(ctx context.Context, r commandBatch) (handler.Out, error) {
+func (s *BulkHandlers) SkipCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.SkipCommands, r.Body)
 }
 
-func (s *bulkHandlers) succeedCommands(ctx context.Context, r commandBatch) (handler.Out, error) {
+func (s *BulkHandlers) SucceedCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.SucceedCommands, r.Body)
 }
 
-func (s *bulkHandlers) failCommands(ctx context.Context, r commandBatch) (handler.Out, error) {
+func (s *BulkHandlers) FailCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.FailCommands, r.Body)
 }
 
-func (s *bulkHandlers) replayDeadLetters(ctx context.Context, r letterBatch) (handler.Out, error) {
+func (s *BulkHandlers) ReplayDeadLetters(ctx context.Context, r letterBatch) (handler.Out, error) {
 	return s.bulkDead(ctx, client.ReplayDeadLetters, r.Body)
 }
 
-func (s *bulkHandlers) discardDeadLetters(ctx context.Context, r letterBatch) (handler.Out, error) {
+func (s *BulkHandlers) DiscardDeadLetters(ctx context.Context, r letterBatch) (handler.Out, error) {
 	return s.bulkDead(ctx, client.DiscardDeadLetters, r.Body)
 }
 
-func (s *bulkHandlers) bulkEvents(ctx context.Context, kind client.JobKind, b *batch[client.EventFilter]) (handler.Out, error) {
+func (s *BulkHandlers) bulkEvents(ctx context.Context, kind client.JobKind, b *Batch[client.EventFilter]) (handler.Out, error) {
 	return inBulk(ctx, s, kind, "ids", b, func() (jobs.Selection, error) { return s.selectEvents(ctx, jobs.JobKinds[kind].Event, b.Ids, b.Filter) })
 }
 
-func (s *bulkHandlers) bulkCommands(ctx context.Context, kind client.JobKind, b *batch[client.CommandFilter]) (handler.Out, error) {
+func (s *BulkHandlers) bulkCommands(ctx context.Context, kind client.JobKind, b *Batch[client.CommandFilter]) (handler.Out, error) {
 	return inBulk(ctx, s, kind, "ids", b, func() (jobs.Selection, error) {
 		return s.selectCommands(ctx, jobs.JobKinds[kind].Command, b.Ids, b.Filter)
 	})
 }
 
-func (s *bulkHandlers) bulkDead(ctx context.Context, kind client.JobKind, b *batch[client.DeadLetterFilter]) (handler.Out, error) {
+func (s *BulkHandlers) bulkDead(ctx context.Context, kind client.JobKind, b *Batch[client.DeadLetterFilter]) (handler.Out, error) {
 	return inBulk(ctx, s, kind, "seqs", b, func() (jobs.Selection, error) {
 		return s.selectDead(ctx, kind == client.ReplayDeadLetters, b.Seqs, b.Filter)
 	})
 }
 
 // inBulk answers with a preview or a job. list is the field that names targets one by one.
-func inBulk[F any](ctx context.Context, s *bulkHandlers, kind client.JobKind, list string, b *batch[F], selectTargets func() (jobs.Selection, error)) (handler.Out, error) {
+func inBulk[F any](ctx context.Context, s *BulkHandlers, kind client.JobKind, list string, b *Batch[F], selectTargets func() (jobs.Selection, error)) (handler.Out, error) {
 	if err := oneOf(list, len(b.Ids)+len(b.Seqs), b.Filter != nil, b.Preview); err != nil {
 		return handler.Out{}, err
 	}
@@ -106,10 +106,10 @@ func inBulk[F any](ctx context.Context, s *bulkHandlers, kind client.JobKind, li
 	}
 	doc := jobs.Job{Kind: string(kind), Reason: b.Reason, ResetRetries: b.ResetRetries, PerSecond: b.PerSecond, ErrorCode: b.ErrorCode, ErrorMessage: b.ErrorMessage}
 	doc.Selection = describeFilter(b.Filter)
-	return s.bulk(ctx, doc, asked{dryRun: b.DryRun, preview: b.Preview}, targets)
+	return s.Bulk(ctx, doc, Asked{DryRun: b.DryRun, Preview: b.Preview}, targets)
 }
 
-func (s *bulkHandlers) jobOf(doc jobs.Job) client.Job {
+func (s *BulkHandlers) JobOf(doc jobs.Job) client.Job {
 	state := doc.State
 	switch {
 	case doc.Canceled: // it ends in a moment
@@ -129,8 +129,8 @@ func (s *bulkHandlers) jobOf(doc jobs.Job) client.Job {
 	}
 }
 
-// listJobs answers the operation.
-func (s *bulkHandlers) listJobs(ctx context.Context, r handler.In[client.ListJobsParams, handler.None]) (handler.Out, error) {
+// ListJobs answers the operation.
+func (s *BulkHandlers) ListJobs(ctx context.Context, r handler.In[client.ListJobsParams, handler.None]) (handler.Out, error) {
 	docs, err := s.Jobs.List(ctx)
 	if err != nil {
 		return handler.Out{}, err
@@ -161,8 +161,8 @@ func (s *bulkHandlers) listJobs(ctx context.Context, r handler.In[client.ListJob
 // placeOf grows with the job's place from the end of the list.
 func placeOf(doc jobs.Job) string { return doc.CreatedAt.Format("20060102150405.000000000") + doc.ID }
 
-// getJob answers the operation.
-func (s *bulkHandlers) getJob(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+// GetJob answers the operation.
+func (s *BulkHandlers) GetJob(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	doc, revision, err := s.Jobs.Load(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -178,22 +178,22 @@ func (s *bulkHandlers) getJob(ctx context.Context, r handler.In[handler.None, ha
 	return handler.Out{ETag: handler.Etag(strconv.FormatUint(revision, 10)), Body: body}, nil
 }
 
-// cancelJob answers the operation.
-func (s *bulkHandlers) cancelJob(ctx context.Context, r handler.In[client.CancelJobParams, client.Action]) (handler.Out, error) {
+// CancelJob answers the operation.
+func (s *BulkHandlers) CancelJob(ctx context.Context, r handler.In[client.CancelJobParams, client.Action]) (handler.Out, error) {
 	return s.changeJob(ctx, r.Id, s.Jobs.Cancel)
 }
 
-// pauseJob answers the operation.
-func (s *bulkHandlers) pauseJob(ctx context.Context, r handler.In[client.PauseJobParams, client.Action]) (handler.Out, error) {
+// PauseJob answers the operation.
+func (s *BulkHandlers) PauseJob(ctx context.Context, r handler.In[client.PauseJobParams, client.Action]) (handler.Out, error) {
 	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (jobs.Job, error) { return s.Jobs.Pause(ctx, id, true) })
 }
 
-// resumeJob answers the operation.
-func (s *bulkHandlers) resumeJob(ctx context.Context, r handler.In[client.ResumeJobParams, client.Action]) (handler.Out, error) {
+// ResumeJob answers the operation.
+func (s *BulkHandlers) ResumeJob(ctx context.Context, r handler.In[client.ResumeJobParams, client.Action]) (handler.Out, error) {
 	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (jobs.Job, error) { return s.Jobs.Pause(ctx, id, false) })
 }
 
-func (s *bulkHandlers) changeJob(ctx context.Context, id string, change func(context.Context, string) (jobs.Job, error)) (handler.Out, error) {
+func (s *BulkHandlers) changeJob(ctx context.Context, id string, change func(context.Context, string) (jobs.Job, error)) (handler.Out, error) {
 	doc, err := change(ctx, id)
 	if ended := (*jobs.JobStateError)(nil); errors.As(err, &ended) {
 		p := problem.Problemf(409, problem.CodeTransition, problem.Plain(err))
@@ -206,10 +206,10 @@ func (s *bulkHandlers) changeJob(ctx context.Context, id string, change func(con
 	return handler.Out{Body: s.jobsOf(ctx, []jobs.Job{doc})[0]}, nil
 }
 
-// asked holds a bulk request's selection fields other than its list and filter.
-type asked struct {
-	dryRun  bool
-	preview string
+// Asked holds a bulk request's selection fields other than its list and filter.
+type Asked struct {
+	DryRun  bool
+	Preview string
 }
 
 // oneOf refuses a request that names its targets in no way, or in several.
@@ -226,8 +226,8 @@ func oneOf(list string, given int, filter bool, preview string) error {
 	return nil
 }
 
-// bulk answers a bulk request: with a preview, or 202 with the job and where it is. Where it names a preview, selected is not needed.
-func (s *bulkHandlers) bulk(ctx context.Context, doc jobs.Job, ask asked, selected jobs.Selection) (handler.Out, error) {
+// Bulk answers a bulk request: with a preview, or 202 with the job and where it is. Where it names a preview, selected is not needed.
+func (s *BulkHandlers) Bulk(ctx context.Context, doc jobs.Job, ask Asked, selected jobs.Selection) (handler.Out, error) {
 	doc.By, doc.TokenID = access.ActorOf(ctx).Name, access.ActorOf(ctx).TokenID
 	var own bucket.OutboxID
 	if jobs.NeedsOutbox(doc.Kind) {
@@ -237,13 +237,13 @@ func (s *bulkHandlers) bulk(ctx context.Context, doc jobs.Job, ask asked, select
 		}
 		doc.Outbox, doc.OutboxName = own.Mark(), s.Outbox.Name
 	}
-	if ask.preview != "" {
+	if ask.Preview != "" {
 		var err error
-		if selected, err = s.Jobs.Previewed(ctx, ask.preview, &doc, own); err != nil {
+		if selected, err = s.Jobs.Previewed(ctx, ask.Preview, &doc, own); err != nil {
 			return handler.Out{}, err
 		}
 	}
-	if ask.dryRun {
+	if ask.DryRun {
 		p, err := s.preview(ctx, doc, selected)
 		return handler.Out{Body: p}, err
 	}
@@ -251,5 +251,5 @@ func (s *bulkHandlers) bulk(ctx context.Context, doc jobs.Job, ask asked, select
 	if errors.Is(err, jobs.ErrTooMany) {
 		err = problem.Problemf(429, problem.CodeTooMany, problem.Plain(err))
 	}
-	return handler.Out{Status: 202, Location: "/api/v1/admin/outbox/jobs/" + doc.ID, Body: s.jobOf(doc)}, err
+	return handler.Out{Status: 202, Location: "/api/v1/admin/outbox/jobs/" + doc.ID, Body: s.JobOf(doc)}, err
 }

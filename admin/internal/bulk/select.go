@@ -1,4 +1,4 @@
-package admin
+package bulk
 
 import (
 	"context"
@@ -19,7 +19,7 @@ import (
 )
 
 // selectEvents yields the events that a request for an operation means.
-func (s *bulkHandlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (jobs.Selection, error) {
+func (s *BulkHandlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (jobs.Selection, error) {
 	may := access.MayDecide(ctx)
 	of := func(c outbox.Selected) jobs.Target {
 		return jobs.Target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer)}
@@ -62,7 +62,7 @@ func older(a, b int64) int {
 }
 
 // selectDead yields the dead letters that a request means.
-func (s *bulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (jobs.Selection, error) {
+func (s *BulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (jobs.Selection, error) {
 	may := access.MayDecide(ctx)
 	of := func(d *mesh.DeadLetter) jobs.Target {
 		return jobs.Target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
@@ -98,7 +98,7 @@ func (s *bulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64
 }
 
 // selectCommands yields the commands that a request for an operation means.
-func (s *bulkHandlers) selectCommands(ctx context.Context, op string, ids []string, f *client.CommandFilter) (jobs.Selection, error) {
+func (s *BulkHandlers) selectCommands(ctx context.Context, op string, ids []string, f *client.CommandFilter) (jobs.Selection, error) {
 	if f == nil {
 		ids = jobs.Once(ids)
 		found := make([]command.Command, len(ids))

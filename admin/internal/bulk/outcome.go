@@ -1,4 +1,4 @@
-package admin
+package bulk
 
 import (
 	"cmp"
@@ -24,12 +24,12 @@ type replayStates struct {
 	events, commands func() (map[string]*mesh.Replays, mesh.Freshness)
 }
 
-func (s *bulkHandlers) replayStates() replayStates {
+func (s *BulkHandlers) replayStates() replayStates {
 	return replayStates{sync.OnceValues(s.Failures.Replays), sync.OnceValues(s.CommandView.Replays)}
 }
 
 // outcomeOf returns the targets that have failed since a job replayed them, and how many have no outcome yet.
-func (s *bulkHandlers) outcomeOf(ctx context.Context, doc jobs.Job, states replayStates) (failed []string, pending int) {
+func (s *BulkHandlers) outcomeOf(ctx context.Context, doc jobs.Job, states replayStates) (failed []string, pending int) {
 	if !doc.Replays() {
 		return nil, 0
 	}
@@ -47,12 +47,12 @@ func (s *bulkHandlers) outcomeOf(ctx context.Context, doc jobs.Job, states repla
 }
 
 // jobsOf converts jobs for responses.
-func (s *bulkHandlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job {
+func (s *BulkHandlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job {
 	list, states := make([]client.Job, len(docs)), s.replayStates()
 	commandsFailing := sync.OnceValue(s.CommandView.FailedAgain)
 	_ = jobs.Each(len(docs), func(i int) error {
 		failed, pending := s.outcomeOf(ctx, docs[i], states)
-		if list[i] = s.jobOf(docs[i]); docs[i].Kind == string(client.ReplayCommands) {
+		if list[i] = s.JobOf(docs[i]); docs[i].Kind == string(client.ReplayCommands) {
 			list[i].FailedAgain = commandsFailing()[docs[i].ID]
 		}
 		list[i].FailedAgainTotal, list[i].Pending = len(failed), pending
@@ -64,8 +64,8 @@ func (s *bulkHandlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job
 	return list
 }
 
-// listFailedAgain answers the operation.
-func (s *bulkHandlers) listFailedAgain(ctx context.Context, r handler.In[client.ListFailedAgainParams, handler.None]) (handler.Out, error) {
+// ListFailedAgain answers the operation.
+func (s *BulkHandlers) ListFailedAgain(ctx context.Context, r handler.In[client.ListFailedAgainParams, handler.None]) (handler.Out, error) {
 	doc, _, err := s.Jobs.Load(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -88,7 +88,7 @@ func (s *bulkHandlers) listFailedAgain(ctx context.Context, r handler.In[client.
 }
 
 // failedAgainItem adds a target's present state, if that is still kept and the token may view it.
-func (s *bulkHandlers) failedAgainItem(ctx context.Context, key string) (client.FailedAgain, error) {
+func (s *BulkHandlers) failedAgainItem(ctx context.Context, key string) (client.FailedAgain, error) {
 	actor := access.ActorOf(ctx)
 	subscription, id, isEvent := strings.Cut(key, ".")
 	if !isEvent {

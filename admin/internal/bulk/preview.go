@@ -1,4 +1,4 @@
-package admin
+package bulk
 
 import (
 	"context"
@@ -17,12 +17,12 @@ import (
 const (
 	previewed      = 10_000 // targets are looked at one by one; of the others nothing is said
 	previewStep    = 1000
-	previewLookFor = 4 * time.Second // at most
+	PreviewLookFor = 4 * time.Second // at most
 	previewLeaves  = 3 * time.Second // of the request's time, for a step that has begun
 )
 
 // preview counts a job's targets, and reports which would be refused now.
-func (s *bulkHandlers) preview(ctx context.Context, doc jobs.Job, selected jobs.Selection) (client.BatchPreview, error) {
+func (s *BulkHandlers) preview(ctx context.Context, doc jobs.Job, selected jobs.Selection) (client.BatchPreview, error) {
 	id, now := uuid.NewString(), s.Mesh.Now().UTC()
 	var first []jobs.Target
 	total, err := s.Jobs.KeepPreview(ctx, id, jobs.Preview{Kind: doc.Kind, TokenID: doc.TokenID, Outbox: doc.Outbox, Selection: doc.Selection}, func(take func(jobs.Target) error) error {
@@ -37,7 +37,7 @@ func (s *bulkHandlers) preview(ctx context.Context, doc jobs.Job, selected jobs.
 		return client.BatchPreview{}, err
 	}
 	p := client.BatchPreview{Total: total, Refused: []client.Refusal{}, Preview: id, PreviewEndsAt: now.Add(jobs.PreviewKept)}
-	until := time.Now().Add(previewLookFor)
+	until := time.Now().Add(PreviewLookFor)
 	if end, bounded := ctx.Deadline(); bounded && end.Add(-previewLeaves).Before(until) {
 		until = end.Add(-previewLeaves)
 	}
@@ -64,7 +64,7 @@ func (s *bulkHandlers) preview(ctx context.Context, doc jobs.Job, selected jobs.
 }
 
 // refusals says which targets would be refused now, and why.
-func (s *bulkHandlers) refusals(ctx context.Context, of string, targets []jobs.Target) ([]error, error) {
+func (s *BulkHandlers) refusals(ctx context.Context, of string, targets []jobs.Target) ([]error, error) {
 	errs := make([]error, len(targets))
 	switch kind := jobs.JobKinds[client.JobKind(of)]; {
 	case of == string(client.ReplayWebhooks): // takes an event in any state
