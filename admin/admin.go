@@ -19,6 +19,7 @@ import (
 	"jetmesh/admin/internal/sagadeaths"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/admin/internal/spec"
+	"jetmesh/admin/internal/webhooks"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -81,9 +82,9 @@ func New(cfg Config) (*Admin, error) {
 
 // newHandlers connects the handlers to one snapshot cache, and adds their background work to a.loops.
 func (a *Admin) newHandlers() apiHandlers {
-	hooks := &webhookHandlers{Deps: a.deps}
-	snapshots := snapshot.NewLookout(a.deps, hooks.all, a.log)
-	hooks.snapshots = snapshots
+	hooks := &webhooks.WebhookHandlers{Deps: a.deps}
+	snapshots := snapshot.NewLookout(a.deps, hooks.All, a.log)
+	hooks.Snapshots = snapshots
 	h := apiHandlers{
 		Ops:      &ops.OpsHandlers{Deps: a.deps, Snapshots: snapshots},
 		Bulk:     &bulk.BulkHandlers{Deps: a.deps},

@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/render"
+	"jetmesh/admin/internal/webhooks"
 )
 
 // old asks an operation in the types of package api. Its answer has one of some forms: the first one, or the second if something was created or accepted.
@@ -37,7 +38,9 @@ func old[P, B, Answer any](ctx context.Context, request any, do func(context.Con
 
 // These handlers serve calls without HTTP. They have no snapshots and no console settings.
 
-func (s *Service) ops() *ops.OpsHandlers      { return &ops.OpsHandlers{Deps: s.deps()} }
-func (s *Service) bulk() *bulk.BulkHandlers   { return &bulk.BulkHandlers{Deps: s.deps()} }
-func (s *Service) webhooks() *webhookHandlers { return &webhookHandlers{Deps: s.deps()} }
-func (s *Service) trace() *traceHandlers      { return &traceHandlers{Deps: s.deps()} }
+func (s *Service) ops() *ops.OpsHandlers    { return &ops.OpsHandlers{Deps: s.deps()} }
+func (s *Service) bulk() *bulk.BulkHandlers { return &bulk.BulkHandlers{Deps: s.deps()} }
+func (s *Service) webhooks() *webhooks.WebhookHandlers {
+	return &webhooks.WebhookHandlers{Deps: s.deps()}
+}
+func (s *Service) trace() *traceHandlers { return &traceHandlers{Deps: s.deps()} }

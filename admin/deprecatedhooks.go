@@ -19,7 +19,7 @@ func (s *Service) CreateNotificationRule(ctx context.Context, r api.CreateNotifi
 //
 // Deprecated: ask the API with package client.
 func (s *Service) CreateWebhookEndpoint(ctx context.Context, r api.CreateWebhookEndpointRequestObject) (api.CreateWebhookEndpointResponseObject, error) {
-	return old(ctx, r, s.webhooks().createWebhookEndpoint, api.CreateWebhookEndpointResponseObject(api.CreateWebhookEndpoint201JSONResponse{}))
+	return old(ctx, r, s.webhooks().CreateWebhookEndpoint, api.CreateWebhookEndpointResponseObject(api.CreateWebhookEndpoint201JSONResponse{}))
 }
 
 // DeleteNotificationRule does the same as the operation.
@@ -33,21 +33,21 @@ func (s *Service) DeleteNotificationRule(ctx context.Context, r api.DeleteNotifi
 //
 // Deprecated: ask the API with package client.
 func (s *Service) DeleteWebhookEndpoint(ctx context.Context, r api.DeleteWebhookEndpointRequestObject) (api.DeleteWebhookEndpointResponseObject, error) {
-	return old(ctx, r, s.webhooks().deleteWebhookEndpoint, api.DeleteWebhookEndpointResponseObject(api.DeleteWebhookEndpoint200JSONResponse{}))
+	return old(ctx, r, s.webhooks().DeleteWebhookEndpoint, api.DeleteWebhookEndpointResponseObject(api.DeleteWebhookEndpoint200JSONResponse{}))
 }
 
 // DisableWebhookEndpoint does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) DisableWebhookEndpoint(ctx context.Context, r api.DisableWebhookEndpointRequestObject) (api.DisableWebhookEndpointResponseObject, error) {
-	return old(ctx, r, s.webhooks().disableWebhookEndpoint, api.DisableWebhookEndpointResponseObject(api.DisableWebhookEndpoint200JSONResponse{}))
+	return old(ctx, r, s.webhooks().DisableWebhookEndpoint, api.DisableWebhookEndpointResponseObject(api.DisableWebhookEndpoint200JSONResponse{}))
 }
 
 // EnableWebhookEndpoint does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) EnableWebhookEndpoint(ctx context.Context, r api.EnableWebhookEndpointRequestObject) (api.EnableWebhookEndpointResponseObject, error) {
-	return old(ctx, r, s.webhooks().enableWebhookEndpoint, api.EnableWebhookEndpointResponseObject(api.EnableWebhookEndpoint200JSONResponse{}))
+	return old(ctx, r, s.webhooks().EnableWebhookEndpoint, api.EnableWebhookEndpointResponseObject(api.EnableWebhookEndpoint200JSONResponse{}))
 }
 
 // GetNotificationRule does the same as the operation.
@@ -61,7 +61,7 @@ func (s *Service) GetNotificationRule(ctx context.Context, r api.GetNotification
 //
 // Deprecated: ask the API with package client.
 func (s *Service) GetWebhookEndpoint(ctx context.Context, r api.GetWebhookEndpointRequestObject) (api.GetWebhookEndpointResponseObject, error) {
-	return old(ctx, r, s.webhooks().getWebhookEndpoint, api.GetWebhookEndpointResponseObject(api.GetWebhookEndpoint200JSONResponse{}))
+	return old(ctx, r, s.webhooks().GetWebhookEndpoint, api.GetWebhookEndpointResponseObject(api.GetWebhookEndpoint200JSONResponse{}))
 }
 
 // ListNotificationRules does the same as the operation.
@@ -75,35 +75,35 @@ func (s *Service) ListNotificationRules(ctx context.Context, r api.ListNotificat
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ListWebhookDeliveries(ctx context.Context, r api.ListWebhookDeliveriesRequestObject) (api.ListWebhookDeliveriesResponseObject, error) {
-	return old(ctx, r, s.webhooks().listWebhookDeliveries, api.ListWebhookDeliveriesResponseObject(api.ListWebhookDeliveries200JSONResponse{}))
+	return old(ctx, r, s.webhooks().ListWebhookDeliveries, api.ListWebhookDeliveriesResponseObject(api.ListWebhookDeliveries200JSONResponse{}))
 }
 
 // ListWebhookEndpoints does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) ListWebhookEndpoints(ctx context.Context, r api.ListWebhookEndpointsRequestObject) (api.ListWebhookEndpointsResponseObject, error) {
-	return old(ctx, r, s.webhooks().listWebhookEndpoints, api.ListWebhookEndpointsResponseObject(api.ListWebhookEndpoints200JSONResponse{}))
+	return old(ctx, r, s.webhooks().ListWebhookEndpoints, api.ListWebhookEndpointsResponseObject(api.ListWebhookEndpoints200JSONResponse{}))
 }
 
 // PingWebhookEndpoint does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) PingWebhookEndpoint(ctx context.Context, r api.PingWebhookEndpointRequestObject) (api.PingWebhookEndpointResponseObject, error) {
-	return old(ctx, r, s.webhooks().pingWebhookEndpoint, api.PingWebhookEndpointResponseObject(api.PingWebhookEndpoint200JSONResponse{}))
+	return old(ctx, r, s.webhooks().PingWebhookEndpoint, api.PingWebhookEndpointResponseObject(api.PingWebhookEndpoint200JSONResponse{}))
 }
 
 // RedeliverToWebhookEndpoint does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) RedeliverToWebhookEndpoint(ctx context.Context, r api.RedeliverToWebhookEndpointRequestObject) (api.RedeliverToWebhookEndpointResponseObject, error) {
-	return old(ctx, r, s.webhooks().redeliverToWebhookEndpoint, api.RedeliverToWebhookEndpointResponseObject(api.RedeliverToWebhookEndpoint200JSONResponse{}))
+	return old(ctx, r, s.webhooks().RedeliverToWebhookEndpoint, api.RedeliverToWebhookEndpointResponseObject(api.RedeliverToWebhookEndpoint200JSONResponse{}))
 }
 
 // RotateWebhookSecret does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) RotateWebhookSecret(ctx context.Context, r api.RotateWebhookSecretRequestObject) (api.RotateWebhookSecretResponseObject, error) {
-	return old(ctx, r, s.webhooks().rotateWebhookSecret, api.RotateWebhookSecretResponseObject(api.RotateWebhookSecret200JSONResponse{}))
+	return old(ctx, r, s.webhooks().RotateWebhookSecret, api.RotateWebhookSecretResponseObject(api.RotateWebhookSecret200JSONResponse{}))
 }
 
 // TestNotificationRule does the same as the operation.
@@ -124,5 +124,5 @@ func (s *Service) UpdateNotificationRule(ctx context.Context, r api.UpdateNotifi
 //
 // Deprecated: ask the API with package client.
 func (s *Service) UpdateWebhookEndpoint(ctx context.Context, r api.UpdateWebhookEndpointRequestObject) (api.UpdateWebhookEndpointResponseObject, error) {
-	return old(ctx, r, s.webhooks().updateWebhookEndpoint, api.UpdateWebhookEndpointResponseObject(api.UpdateWebhookEndpoint200JSONResponse{}))
+	return old(ctx, r, s.webhooks().UpdateWebhookEndpoint, api.UpdateWebhookEndpointResponseObject(api.UpdateWebhookEndpoint200JSONResponse{}))
 }

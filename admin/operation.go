@@ -9,13 +9,14 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/spec"
+	"jetmesh/admin/internal/webhooks"
 )
 
 // apiHandlers are the handlers of all operations, by their group.
 type apiHandlers struct {
 	Ops      *ops.OpsHandlers
 	Bulk     *bulk.BulkHandlers
-	Webhooks *webhookHandlers
+	Webhooks *webhooks.WebhookHandlers
 	Trace    *traceHandlers
 	Overview *overviewHandlers
 }
@@ -53,17 +54,17 @@ func (h apiHandlers) operations() map[string]route {
 		"cancelScheduledEvent":       on(h.Ops.CancelScheduledEvent),
 		"createNotificationRule":     on(h.Ops.CreateNotificationRule),
 		"createSession":              on(h.createSession),
-		"createWebhookEndpoint":      on(h.Webhooks.createWebhookEndpoint),
+		"createWebhookEndpoint":      on(h.Webhooks.CreateWebhookEndpoint),
 		"deleteNotificationRule":     on(h.Ops.DeleteNotificationRule),
 		"deleteSession":              on(h.deleteSession),
-		"deleteWebhookEndpoint":      on(h.Webhooks.deleteWebhookEndpoint),
-		"deleteWebhookEventType":     on(h.Webhooks.deleteWebhookEventType),
-		"disableWebhookEndpoint":     on(h.Webhooks.disableWebhookEndpoint),
+		"deleteWebhookEndpoint":      on(h.Webhooks.DeleteWebhookEndpoint),
+		"deleteWebhookEventType":     on(h.Webhooks.DeleteWebhookEventType),
+		"disableWebhookEndpoint":     on(h.Webhooks.DisableWebhookEndpoint),
 		"discardDeadLetter":          on(h.Ops.DiscardDeadLetter),
 		"discardDeadLetters":         on(h.Bulk.DiscardDeadLetters),
 		"dispatchEvent":              on(h.Ops.DispatchEvent),
 		"dispatchEvents":             on(h.Bulk.DispatchEvents),
-		"enableWebhookEndpoint":      on(h.Webhooks.enableWebhookEndpoint),
+		"enableWebhookEndpoint":      on(h.Webhooks.EnableWebhookEndpoint),
 		"enqueueCommand":             on(h.Ops.EnqueueCommand),
 		"enqueueEvent":               on(h.Ops.EnqueueEvent),
 		"failCommand":                on(h.Ops.FailCommand),
@@ -81,9 +82,9 @@ func (h apiHandlers) operations() map[string]route {
 		"getOverview":                on(h.Overview.getOverview),
 		"getSaga":                    on(h.Ops.GetSaga),
 		"getSubscription":            on(h.Ops.GetSubscription),
-		"getWebhookAsyncAPI":         on(h.Webhooks.getWebhookAsyncAPI),
-		"getWebhookEndpoint":         on(h.Webhooks.getWebhookEndpointOrCopy),
-		"getWebhookStats":            on(h.Webhooks.getWebhookStats),
+		"getWebhookAsyncAPI":         on(h.Webhooks.GetWebhookAsyncAPI),
+		"getWebhookEndpoint":         on(h.Webhooks.GetWebhookEndpointOrCopy),
+		"getWebhookStats":            on(h.Webhooks.GetWebhookStats),
 		"listAudit":                  on(h.Ops.ListAudit),
 		"listCommands":               on(h.Ops.ListCommands),
 		"listDeadLetters":            on(h.Ops.ListDeadLetters),
@@ -97,15 +98,15 @@ func (h apiHandlers) operations() map[string]route {
 		"listSagas":                  on(h.Ops.ListSagas),
 		"listScheduledEvents":        on(h.Ops.ListScheduledEvents),
 		"listSubscriptions":          on(h.Ops.ListSubscriptions),
-		"listWebhookDeliveries":      on(h.Webhooks.listWebhookDeliveries),
-		"listWebhookEndpoints":       on(h.Webhooks.listWebhookEndpointsOrCopy),
-		"listWebhookEventTypes":      on(h.Webhooks.listWebhookEventTypes),
+		"listWebhookDeliveries":      on(h.Webhooks.ListWebhookDeliveries),
+		"listWebhookEndpoints":       on(h.Webhooks.ListWebhookEndpointsOrCopy),
+		"listWebhookEventTypes":      on(h.Webhooks.ListWebhookEventTypes),
 		"moveScheduledEvent":         on(h.Ops.MoveScheduledEvent),
 		"pauseJob":                   on(h.Bulk.PauseJob),
 		"pauseSubscription":          on(h.Ops.PauseSubscription),
-		"pingWebhookEndpoint":        on(h.Webhooks.pingWebhookEndpoint),
-		"putWebhookEventType":        on(h.Webhooks.putWebhookEventType),
-		"redeliverToWebhookEndpoint": on(h.Webhooks.redeliverToWebhookEndpoint),
+		"pingWebhookEndpoint":        on(h.Webhooks.PingWebhookEndpoint),
+		"putWebhookEventType":        on(h.Webhooks.PutWebhookEventType),
+		"redeliverToWebhookEndpoint": on(h.Webhooks.RedeliverToWebhookEndpoint),
 		"replaceEvent":               on(h.Ops.ReplaceEvent),
 		"replayCommand":              on(h.Ops.ReplayCommand),
 		"replayCommands":             on(h.Bulk.ReplayCommands),
@@ -114,12 +115,12 @@ func (h apiHandlers) operations() map[string]route {
 		"replayEvent":                on(h.Ops.ReplayEvent),
 		"replayEvents":               on(h.Bulk.ReplayEvents),
 		"replaySaga":                 on(h.Ops.ReplaySaga),
-		"replayToWebhookEndpoint":    on(h.Webhooks.replayToWebhookEndpoint),
+		"replayToWebhookEndpoint":    on(h.Webhooks.ReplayToWebhookEndpoint),
 		"resumeJob":                  on(h.Bulk.ResumeJob),
 		"resumeSubscription":         on(h.Ops.ResumeSubscription),
-		"rotateWebhookSecret":        on(h.Webhooks.rotateWebhookSecret),
+		"rotateWebhookSecret":        on(h.Webhooks.RotateWebhookSecret),
 		"runCommand":                 on(h.Ops.RunCommand),
-		"searchWebhookDeliveries":    on(h.Webhooks.searchWebhookDeliveries),
+		"searchWebhookDeliveries":    on(h.Webhooks.SearchWebhookDeliveries),
 		"skipCommand":                on(h.Ops.SkipCommand),
 		"skipCommands":               on(h.Bulk.SkipCommands),
 		"skipEvent":                  on(h.Ops.SkipEvent),
@@ -132,6 +133,6 @@ func (h apiHandlers) operations() map[string]route {
 		"testNotificationRule":       on(h.Ops.TestNotificationRule),
 		"trace":                      on(h.Trace.traceAnyForm),
 		"updateNotificationRule":     on(h.Ops.UpdateNotificationRule),
-		"updateWebhookEndpoint":      on(h.Webhooks.updateWebhookEndpoint),
+		"updateWebhookEndpoint":      on(h.Webhooks.UpdateWebhookEndpoint),
 	})
 }

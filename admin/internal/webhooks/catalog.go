@@ -1,4 +1,4 @@
-package admin
+package webhooks
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 
 // A catalog.Type has the JSON form of the API's WebhookEventType. It is answered inside a map, out of reach of [hide]: a schema is no payload.
 
-// listWebhookEventTypes answers the operation.
-func (s *webhookHandlers) listWebhookEventTypes(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+// ListWebhookEventTypes answers the operation.
+func (s *WebhookHandlers) ListWebhookEventTypes(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := catalog.New(s.Mesh).List(ctx)
 	return handler.Out{Body: map[string]any{"items": append([]catalog.Type{}, list...)}}, err
 }
@@ -24,8 +24,8 @@ func (s *webhookHandlers) listWebhookEventTypes(ctx context.Context, _ handler.I
 // oneTypeAtATime bounds memory: a schema's validation collects every error, which may take a thousand times the size of the type.
 var oneTypeAtATime = semaphore.NewWeighted(1)
 
-// putWebhookEventType answers the operation.
-func (s *webhookHandlers) putWebhookEventType(ctx context.Context, r handler.In[handler.None, catalog.Type]) (handler.Out, error) {
+// PutWebhookEventType answers the operation.
+func (s *WebhookHandlers) PutWebhookEventType(ctx context.Context, r handler.In[handler.None, catalog.Type]) (handler.Out, error) {
 	if err := oneTypeAtATime.Acquire(ctx, 1); err != nil {
 		return handler.Out{}, err
 	}
@@ -37,8 +37,8 @@ func (s *webhookHandlers) putWebhookEventType(ctx context.Context, r handler.In[
 	return eventTypeOf(*r.Body)
 }
 
-// deleteWebhookEventType answers the operation.
-func (s *webhookHandlers) deleteWebhookEventType(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+// DeleteWebhookEventType answers the operation.
+func (s *WebhookHandlers) DeleteWebhookEventType(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	t, err := catalog.New(s.Mesh).Remove(ctx, r.Id)
 	if errors.Is(err, catalog.ErrNotFound) {
 		err = problem.Problemf(404, problem.CodeNotFound, problem.Plain(err))
@@ -55,8 +55,8 @@ func eventTypeOf(t catalog.Type) (handler.Out, error) {
 	return handler.Out{Body: fields}, err
 }
 
-// getWebhookAsyncAPI answers the operation.
-func (s *webhookHandlers) getWebhookAsyncAPI(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+// GetWebhookAsyncAPI answers the operation.
+func (s *WebhookHandlers) GetWebhookAsyncAPI(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := catalog.New(s.Mesh).List(ctx)
 	return handler.Out{Body: catalog.AsyncAPI(list)}, err
 }

@@ -1,4 +1,4 @@
-package admin
+package webhooks
 
 import (
 	"cmp"
@@ -20,7 +20,7 @@ import (
 
 // replayTarget reads an endpoint that events can be sent to again. At an owner that would change the events' status, which takes
 // the permissions for events.
-func (s *webhookHandlers) replayTarget(ctx context.Context, id string) (endpoints.Endpoint, error) {
+func (s *WebhookHandlers) replayTarget(ctx context.Context, id string) (endpoints.Endpoint, error) {
 	e, _, err := s.madeAt(ctx, id, "")
 	if err == nil && e.Owner {
 		err = problem.Problemf(409, problem.CodeTransition, "the endpoint owns its consumer: use `jetmesh events replay --consumer "+e.Consumers[0]+"`")
@@ -28,8 +28,8 @@ func (s *webhookHandlers) replayTarget(ctx context.Context, id string) (endpoint
 	return e, err
 }
 
-// redeliverToWebhookEndpoint answers the operation. The event's dead letters there go with it.
-func (s *webhookHandlers) redeliverToWebhookEndpoint(ctx context.Context, r handler.In[client.RedeliverToWebhookEndpointParams, client.WebhookRedelivery]) (handler.Out, error) {
+// RedeliverToWebhookEndpoint answers the operation. The event's dead letters there go with it.
+func (s *WebhookHandlers) RedeliverToWebhookEndpoint(ctx context.Context, r handler.In[client.RedeliverToWebhookEndpointParams, client.WebhookRedelivery]) (handler.Out, error) {
 	e, err := s.replayTarget(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -62,8 +62,8 @@ func (s *webhookHandlers) redeliverToWebhookEndpoint(ctx context.Context, r hand
 	return handler.Out{Body: client.WebhookRedelivered{Id: r.Id, EventId: r.Body.EventId}}, nil
 }
 
-// replayToWebhookEndpoint answers the operation.
-func (s *webhookHandlers) replayToWebhookEndpoint(ctx context.Context, r handler.In[handler.None, client.WebhookReplay]) (handler.Out, error) {
+// ReplayToWebhookEndpoint answers the operation.
+func (s *WebhookHandlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[handler.None, client.WebhookReplay]) (handler.Out, error) {
 	e, err := s.replayTarget(ctx, r.Id)
 	if err == nil {
 		err = access.Sends(ctx, e.Consumers)
@@ -105,7 +105,7 @@ func (s *webhookHandlers) replayToWebhookEndpoint(ctx context.Context, r handler
 }
 
 // replayForTenant keeps a customer from holding up operators' jobs: it has one small job at a time, at full speed, and no stored preview.
-func (s *webhookHandlers) replayForTenant(ctx context.Context, doc jobs.Job, dryRun bool, selected jobs.Selection) (handler.Out, error) {
+func (s *WebhookHandlers) replayForTenant(ctx context.Context, doc jobs.Job, dryRun bool, selected jobs.Selection) (handler.Out, error) {
 	if doc.PerSecond > 0 {
 		return handler.Out{}, &mesh.FieldError{Field: "perSecond", Reason: "can be set by an operator only: set the endpoint's ratePerSecond"}
 	}

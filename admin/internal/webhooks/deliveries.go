@@ -1,4 +1,4 @@
-package admin
+package webhooks
 
 import (
 	"cmp"
@@ -12,14 +12,14 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// listWebhookDeliveries answers the operation.
-func (s *webhookHandlers) listWebhookDeliveries(ctx context.Context, r handler.In[client.ListWebhookDeliveriesParams, handler.None]) (handler.Out, error) {
+// ListWebhookDeliveries answers the operation.
+func (s *WebhookHandlers) ListWebhookDeliveries(ctx context.Context, r handler.In[client.ListWebhookDeliveriesParams, handler.None]) (handler.Out, error) {
 	p := client.SearchWebhookDeliveriesParams{EndpointId: r.Id, Limit: r.Params.Limit, Cursor: r.Params.Cursor}
-	return s.searchWebhookDeliveries(ctx, handler.In[client.SearchWebhookDeliveriesParams, handler.None]{Params: p})
+	return s.SearchWebhookDeliveries(ctx, handler.In[client.SearchWebhookDeliveriesParams, handler.None]{Params: p})
 }
 
-// searchWebhookDeliveries answers the operation.
-func (s *webhookHandlers) searchWebhookDeliveries(ctx context.Context, r handler.In[client.SearchWebhookDeliveriesParams, handler.None]) (_ handler.Out, err error) {
+// SearchWebhookDeliveries answers the operation.
+func (s *WebhookHandlers) SearchWebhookDeliveries(ctx context.Context, r handler.In[client.SearchWebhookDeliveriesParams, handler.None]) (_ handler.Out, err error) {
 	p := &r.Params
 	q := endpoints.Query{
 		Endpoint: p.EndpointId, Succeeded: p.Outcome == "succeeded", Failed: p.Outcome == "failed", Status: p.Status, EventID: p.EventId, Type: p.EventType,
@@ -51,7 +51,7 @@ func (s *webhookHandlers) searchWebhookDeliveries(ctx context.Context, r handler
 }
 
 // visibleIDs also keeps out the entries of notification rules, which share the log.
-func (s *webhookHandlers) visibleIDs(ctx context.Context) (func(string) bool, error) {
+func (s *WebhookHandlers) visibleIDs(ctx context.Context) (func(string) bool, error) {
 	list, err := s.visibleEndpoints(ctx)
 	ids := make(map[string]bool, len(list))
 	for _, e := range list {
@@ -60,8 +60,8 @@ func (s *webhookHandlers) visibleIDs(ctx context.Context) (func(string) bool, er
 	return func(id string) bool { return ids[id] }, err
 }
 
-// getWebhookStats answers the operation.
-func (s *webhookHandlers) getWebhookStats(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+// GetWebhookStats answers the operation.
+func (s *WebhookHandlers) GetWebhookStats(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	if _, _, err := s.madeAt(ctx, r.Id, ""); err != nil {
 		return handler.Out{}, err
 	}

@@ -1,4 +1,4 @@
-package admin
+package webhooks
 
 import (
 	"cmp"
@@ -30,7 +30,7 @@ func stateOf(id string) (subscription, key string, ok bool) {
 }
 
 // endpoint reads one of either kind, and returns its version.
-func (s *webhookHandlers) endpoint(ctx context.Context, id string) (e endpoints.Endpoint, st webhook.State, version string, err error) {
+func (s *WebhookHandlers) endpoint(ctx context.Context, id string) (e endpoints.Endpoint, st webhook.State, version string, err error) {
 	subscription, key, configured := stateOf(id)
 	if !configured {
 		if e, err = s.Endpoints.Get(ctx, id); err != nil {
@@ -59,7 +59,7 @@ func versionOf(e *endpoints.Endpoint, st *webhook.State) string {
 }
 
 // endpointAt is an endpoint that is still at the version that If-Match names, if it names one.
-func (s *webhookHandlers) endpointAt(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
+func (s *WebhookHandlers) endpointAt(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
 	e, st, version, err := s.endpoint(ctx, id)
 	if err == nil {
 		err = handler.CheckMatch(ifMatch, version)
@@ -68,15 +68,15 @@ func (s *webhookHandlers) endpointAt(ctx context.Context, id, ifMatch string) (e
 }
 
 // madeAt is endpointAt for endpoints that an operator created.
-func (s *webhookHandlers) madeAt(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
+func (s *WebhookHandlers) madeAt(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
 	if _, _, configured := stateOf(id); configured {
 		return endpoints.Endpoint{}, webhook.State{}, fmt.Errorf("%w: %.80q; this endpoint can only be changed in its process's settings", endpoints.ErrNotFound, id)
 	}
 	return s.endpointAt(ctx, id, ifMatch)
 }
 
-// listWebhookEndpoints answers the operation.
-func (s *webhookHandlers) listWebhookEndpoints(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
+// ListWebhookEndpoints answers the operation.
+func (s *WebhookHandlers) ListWebhookEndpoints(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
 	list, err := s.visibleEndpoints(ctx)
 	if err != nil {
 		return handler.Out{}, err
@@ -108,8 +108,8 @@ func (s *webhookHandlers) listWebhookEndpoints(ctx context.Context, r handler.In
 	return handler.Out{Body: client.WebhookEndpointList{Items: append(items, configured...)}}, nil
 }
 
-// createWebhookEndpoint answers the operation.
-func (s *webhookHandlers) createWebhookEndpoint(ctx context.Context, r handler.In[client.CreateWebhookEndpointParams, client.WebhookEndpointInput]) (handler.Out, error) {
+// CreateWebhookEndpoint answers the operation.
+func (s *WebhookHandlers) CreateWebhookEndpoint(ctx context.Context, r handler.In[client.CreateWebhookEndpointParams, client.WebhookEndpointInput]) (handler.Out, error) {
 	e := endpointFrom(r.Body, endpoints.Endpoint{})
 	if err := access.Sends(ctx, e.Consumers); err != nil {
 		return handler.Out{}, err
@@ -129,8 +129,8 @@ func (s *webhookHandlers) createWebhookEndpoint(ctx context.Context, r handler.I
 	return handler.Out{Status: 201, ETag: handler.Etag(versionOf(&e, &st)), Body: savedEndpoint(&e, new(endpoints.Endpoint), &st)}, nil
 }
 
-// getWebhookEndpoint answers the operation.
-func (s *webhookHandlers) getWebhookEndpoint(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+// GetWebhookEndpoint answers the operation.
+func (s *WebhookHandlers) GetWebhookEndpoint(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	e, st, version, err := s.endpoint(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -142,8 +142,8 @@ func (s *webhookHandlers) getWebhookEndpoint(ctx context.Context, r handler.In[h
 	return handler.Out{ETag: handler.Etag(version), Body: shown}, nil
 }
 
-// updateWebhookEndpoint answers the operation.
-func (s *webhookHandlers) updateWebhookEndpoint(ctx context.Context, r handler.In[client.UpdateWebhookEndpointParams, client.WebhookEndpointInput]) (handler.Out, error) {
+// UpdateWebhookEndpoint answers the operation.
+func (s *WebhookHandlers) UpdateWebhookEndpoint(ctx context.Context, r handler.In[client.UpdateWebhookEndpointParams, client.WebhookEndpointInput]) (handler.Out, error) {
 	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
 	if err == nil {
 		err = access.Sends(ctx, old.Consumers)
@@ -166,8 +166,8 @@ func (s *webhookHandlers) updateWebhookEndpoint(ctx context.Context, r handler.I
 	return handler.Out{ETag: handler.Etag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, droppedByPut(r.Body, &old)...)}, nil
 }
 
-// deleteWebhookEndpoint answers the operation. Its tap goes when no process runs it any more, see [EndpointTaps].
-func (s *webhookHandlers) deleteWebhookEndpoint(ctx context.Context, r handler.In[client.DeleteWebhookEndpointParams, handler.None]) (handler.Out, error) {
+// DeleteWebhookEndpoint answers the operation. Its tap goes when no process runs it any more, see [EndpointTaps].
+func (s *WebhookHandlers) DeleteWebhookEndpoint(ctx context.Context, r handler.In[client.DeleteWebhookEndpointParams, handler.None]) (handler.Out, error) {
 	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
 		return handler.Out{}, err
@@ -179,8 +179,8 @@ func (s *webhookHandlers) deleteWebhookEndpoint(ctx context.Context, r handler.I
 	return handler.Out{Body: endpointOf(&old, &st)}, nil
 }
 
-// enableWebhookEndpoint answers the operation.
-func (s *webhookHandlers) enableWebhookEndpoint(ctx context.Context, r handler.In[client.EnableWebhookEndpointParams, client.Action]) (handler.Out, error) {
+// EnableWebhookEndpoint answers the operation.
+func (s *WebhookHandlers) EnableWebhookEndpoint(ctx context.Context, r handler.In[client.EnableWebhookEndpointParams, client.Action]) (handler.Out, error) {
 	if e, _, _, err := s.endpoint(ctx, r.Id); err == nil && strings.HasSuffix(e.Settings.URL, endpoints.Hidden) { // it was restored without secrets
 		return handler.Out{}, endpointFields(&mesh.FieldError{Field: "url", Reason: "is masked: set the full URL, headers and a secret first"})
 	}
@@ -188,13 +188,13 @@ func (s *webhookHandlers) enableWebhookEndpoint(ctx context.Context, r handler.I
 	return handler.Out{ETag: tag, Body: shown}, err
 }
 
-// disableWebhookEndpoint answers the operation.
-func (s *webhookHandlers) disableWebhookEndpoint(ctx context.Context, r handler.In[client.DisableWebhookEndpointParams, client.Action]) (handler.Out, error) {
+// DisableWebhookEndpoint answers the operation.
+func (s *WebhookHandlers) DisableWebhookEndpoint(ctx context.Context, r handler.In[client.DisableWebhookEndpointParams, client.Action]) (handler.Out, error) {
 	shown, tag, err := s.switchEndpoint(ctx, r.Id, r.Params.IfMatch, r.Body, true)
 	return handler.Out{ETag: tag, Body: shown}, err
 }
 
-func (s *webhookHandlers) switchEndpoint(ctx context.Context, id, ifMatch string, body *client.Action, disable bool) (client.WebhookEndpoint, string, error) {
+func (s *WebhookHandlers) switchEndpoint(ctx context.Context, id, ifMatch string, body *client.Action, disable bool) (client.WebhookEndpoint, string, error) {
 	e, _, err := s.endpointAt(ctx, id, ifMatch)
 	if err != nil {
 		return client.WebhookEndpoint{}, "", err
@@ -225,8 +225,8 @@ func (s *webhookHandlers) switchEndpoint(ctx context.Context, id, ifMatch string
 
 const defaultOverlap = 24 * time.Hour
 
-// rotateWebhookSecret answers the operation.
-func (s *webhookHandlers) rotateWebhookSecret(ctx context.Context, r handler.In[client.RotateWebhookSecretParams, client.WebhookRotation]) (handler.Out, error) {
+// RotateWebhookSecret answers the operation.
+func (s *WebhookHandlers) RotateWebhookSecret(ctx context.Context, r handler.In[client.RotateWebhookSecretParams, client.WebhookRotation]) (handler.Out, error) {
 	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
 		return handler.Out{}, err
@@ -248,8 +248,8 @@ func (s *webhookHandlers) rotateWebhookSecret(ctx context.Context, r handler.In[
 // pingTime is below a request's.
 const pingTime = 5 * time.Second
 
-// pingWebhookEndpoint answers the operation.
-func (s *webhookHandlers) pingWebhookEndpoint(ctx context.Context, r handler.In[client.PingWebhookEndpointParams, client.Action]) (handler.Out, error) {
+// PingWebhookEndpoint answers the operation.
+func (s *WebhookHandlers) PingWebhookEndpoint(ctx context.Context, r handler.In[client.PingWebhookEndpointParams, client.Action]) (handler.Out, error) {
 	e, _, err := s.madeAt(ctx, r.Id, "")
 	if err != nil {
 		return handler.Out{}, err

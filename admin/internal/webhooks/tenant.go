@@ -1,4 +1,4 @@
-package admin
+package webhooks
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 )
 
 // admitEndpoint checks that the caller may set e. old is the zero endpoint for a new one.
-func (s *webhookHandlers) admitEndpoint(ctx context.Context, e, old *endpoints.Endpoint) error {
+func (s *WebhookHandlers) admitEndpoint(ctx context.Context, e, old *endpoints.Endpoint) error {
 	if e.Owner && slices.Contains(e.Consumers, command.BridgeConsumer) {
 		return &mesh.FieldError{Field: "owner", Reason: "is jetmesh's own consumer for commands: name one of yours"}
 	}
@@ -26,18 +26,18 @@ func (s *webhookHandlers) admitEndpoint(ctx context.Context, e, old *endpoints.E
 }
 
 // visibleEndpoints returns the endpoints that the caller may see, the oldest first. They must not be modified.
-func (s *webhookHandlers) visibleEndpoints(ctx context.Context) ([]*endpoints.Endpoint, error) {
+func (s *WebhookHandlers) visibleEndpoints(ctx context.Context) ([]*endpoints.Endpoint, error) {
 	list, err := s.Endpoints.Current(ctx)
 	t := access.TenantOf(ctx)
 	return slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return !t.Sees(e) }), err
 }
 
 // countEndpoints does nothing for the lookout, which lists endpoints without an actor.
-func (s *webhookHandlers) countEndpoints(ctx context.Context, list []client.WebhookEndpoint) {
-	if s.snapshots == nil || len(list) == 0 || access.ActorOf(ctx).Name == "" {
+func (s *WebhookHandlers) countEndpoints(ctx context.Context, list []client.WebhookEndpoint) {
+	if s.Snapshots == nil || len(list) == 0 || access.ActorOf(ctx).Name == "" {
 		return
 	}
-	seen := s.snapshots.Glance()
+	seen := s.Snapshots.Glance()
 	seen.Endpoints = list
 	t, backlogs := seen.Tally(s.Failures), seen.Backlogs()
 	for i := range list {
