@@ -19,6 +19,7 @@ import (
 	"jetmesh/admin/internal/sagadeaths"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/admin/internal/spec"
+	"jetmesh/admin/internal/trace"
 	"jetmesh/admin/internal/webhooks"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/pg/readcommitted"
@@ -89,7 +90,7 @@ func (a *Admin) newHandlers() apiHandlers {
 		Ops:      &ops.OpsHandlers{Deps: a.deps, Snapshots: snapshots},
 		Bulk:     &bulk.BulkHandlers{Deps: a.deps},
 		Webhooks: hooks,
-		Trace:    &traceHandlers{Deps: a.deps, snapshots: snapshots},
+		Trace:    &trace.TraceHandlers{Deps: a.deps, Snapshots: snapshots},
 		Overview: newOverview(a.deps, snapshots, a.log),
 	}
 	a.loops = append(h.Overview.loops(), snapshots.Run)

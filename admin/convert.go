@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/render"
+	"jetmesh/admin/internal/trace"
 	"jetmesh/admin/internal/webhooks"
 )
 
@@ -43,4 +44,4 @@ func (s *Service) bulk() *bulk.BulkHandlers { return &bulk.BulkHandlers{Deps: s.
 func (s *Service) webhooks() *webhooks.WebhookHandlers {
 	return &webhooks.WebhookHandlers{Deps: s.deps()}
 }
-func (s *Service) trace() *traceHandlers { return &traceHandlers{Deps: s.deps()} }
+func (s *Service) trace() *trace.TraceHandlers { return &trace.TraceHandlers{Deps: s.deps()} }

@@ -290,7 +290,7 @@ func (s *Service) SummarizeEvents(ctx context.Context, r api.SummarizeEventsRequ
 //
 // Deprecated: ask the API with package client.
 func (s *Service) Trace(ctx context.Context, r api.TraceRequestObject) (api.TraceResponseObject, error) {
-	return old(ctx, r, s.trace().trace, api.TraceResponseObject(api.Trace200JSONResponse{}))
+	return old(ctx, r, s.trace().Trace, api.TraceResponseObject(api.Trace200JSONResponse{}))
 }
 
 // An Actor is the caller of an operation. No function takes or returns it; it remains so that programs that name it compile.

@@ -9,6 +9,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/spec"
+	"jetmesh/admin/internal/trace"
 	"jetmesh/admin/internal/webhooks"
 )
 
@@ -17,7 +18,7 @@ type apiHandlers struct {
 	Ops      *ops.OpsHandlers
 	Bulk     *bulk.BulkHandlers
 	Webhooks *webhooks.WebhookHandlers
-	Trace    *traceHandlers
+	Trace    *trace.TraceHandlers
 	Overview *overviewHandlers
 }
 
@@ -131,7 +132,7 @@ func (h apiHandlers) operations() map[string]route {
 		"summarizeCommands":          on(h.Ops.SummarizeCommands),
 		"summarizeEvents":            on(h.Ops.SummarizeEvents),
 		"testNotificationRule":       on(h.Ops.TestNotificationRule),
-		"trace":                      on(h.Trace.traceAnyForm),
+		"trace":                      on(h.Trace.TraceAnyForm),
 		"updateNotificationRule":     on(h.Ops.UpdateNotificationRule),
 		"updateWebhookEndpoint":      on(h.Webhooks.UpdateWebhookEndpoint),
 	})

@@ -1,4 +1,4 @@
-package admin
+package trace
 
 import (
 	"cmp"
@@ -122,10 +122,10 @@ func inGeneration(n int) string {
 
 // stalledTaps lists the disabled, paused and failing endpoints and the paused and unattended taps that take any of the rows.
 func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []stalledTap, err error) {
-	if t.s.snapshots == nil || len(rows) == 0 {
+	if t.s.Snapshots == nil || len(rows) == 0 {
 		return nil, nil
 	}
-	seen := t.s.snapshots.Glance()
+	seen := t.s.Snapshots.Glance()
 	runs, durables := snapshot.Runners(seen.Processes), map[string]*mesh.Durable{}
 	for i := range seen.Subscriptions {
 		d := seen.Subscriptions[i].Durable

@@ -1,4 +1,4 @@
-package admin
+package trace
 
 import (
 	"cmp"
@@ -28,15 +28,15 @@ const (
 	traceAtOnce   = 16    // events that are asked for at once
 )
 
-// traceHandlers has the trace operation.
-type traceHandlers struct {
+// TraceHandlers has the trace operation.
+type TraceHandlers struct {
 	*handler.Deps
-	snapshots *snapshot.Lookout // nil when the operation is called without HTTP
+	Snapshots *snapshot.Lookout // nil when the operation is called without HTTP
 }
 
 // A tracer collects the history of one id.
 type tracer struct {
-	s  *traceHandlers
+	s  *TraceHandlers
 	id string
 	// nats ends before the request does, so that a slow NATS leaves time for Postgres.
 	nats context.Context
@@ -84,11 +84,11 @@ const (
 	stepSettled
 )
 
-// trace answers the operation. It names unavailable sources, and returns the rest.
-func (s *traceHandlers) trace(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+// Trace answers the operation. It names unavailable sources, and returns the rest.
+func (s *TraceHandlers) Trace(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	t := &tracer{s: s, id: r.Id, subjects: map[string]string{}, jobs: map[string]bool{}, failed: map[string]bool{}, writers: map[string]string{}, told: map[string]bool{}}
 	var cancel context.CancelFunc
-	t.nats, cancel = s.snapshots.OptionalNATS(ctx, s.Mesh)
+	t.nats, cancel = s.Snapshots.OptionalNATS(ctx, s.Mesh)
 	defer cancel()
 	rows, err := t.rows(ctx)
 	if fatal := t.lacks(err, "the outbox"); fatal != nil {
@@ -212,12 +212,12 @@ func (t *tracer) lacks(err error, what string) error {
 	return err
 }
 
-// traceAnyForm looks for the text as it is first, since an aggregate id or a key may be a UUID in upper case.
-func (s *traceHandlers) traceAnyForm(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	answer, err := s.trace(ctx, r)
+// TraceAnyForm looks for the text as it is first, since an aggregate id or a key may be a UUID in upper case.
+func (s *TraceHandlers) TraceAnyForm(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+	answer, err := s.Trace(ctx, r)
 	if id := input.ID(r.Id); id != r.Id && errors.Is(err, problem.ErrNotFound) {
 		r.Id = id
-		return s.trace(ctx, r)
+		return s.Trace(ctx, r)
 	}
 	return answer, err
 }
