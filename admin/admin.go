@@ -16,6 +16,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/hooktaps"
 	"jetmesh/admin/internal/ops"
+	"jetmesh/admin/internal/overview"
 	"jetmesh/admin/internal/sagadeaths"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/admin/internal/spec"
@@ -91,9 +92,9 @@ func (a *Admin) newHandlers() apiHandlers {
 		Bulk:     &bulk.BulkHandlers{Deps: a.deps},
 		Webhooks: hooks,
 		Trace:    &trace.TraceHandlers{Deps: a.deps, Snapshots: snapshots},
-		Overview: newOverview(a.deps, snapshots, a.log),
+		Overview: overview.NewOverview(a.deps, snapshots, a.log),
 	}
-	a.loops = append(h.Overview.loops(), snapshots.Run)
+	a.loops = append(h.Overview.Loops(), snapshots.Run)
 	return h
 }
 

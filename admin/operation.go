@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/ops"
+	"jetmesh/admin/internal/overview"
 	"jetmesh/admin/internal/spec"
 	"jetmesh/admin/internal/trace"
 	"jetmesh/admin/internal/webhooks"
@@ -19,7 +20,7 @@ type apiHandlers struct {
 	Bulk     *bulk.BulkHandlers
 	Webhooks *webhooks.WebhookHandlers
 	Trace    *trace.TraceHandlers
-	Overview *overviewHandlers
+	Overview *overview.OverviewHandlers
 }
 
 // A route does an operation.
@@ -72,15 +73,15 @@ func (h apiHandlers) operations() map[string]route {
 		"failCommands":               on(h.Bulk.FailCommands),
 		"failEvent":                  on(h.Ops.FailEvent),
 		"failEvents":                 on(h.Bulk.FailEvents),
-		"getCharts":                  on(h.Overview.getCharts),
+		"getCharts":                  on(h.Overview.GetCharts),
 		"getCommand":                 on(h.Ops.GetCommand),
 		"getDeadLetter":              on(h.Ops.GetDeadLetter),
-		"getDoctorReport":            on(h.Overview.getDoctorReport),
+		"getDoctorReport":            on(h.Overview.GetDoctorReport),
 		"getEvent":                   on(h.Ops.GetEvent),
 		"getJob":                     on(h.Bulk.GetJob),
 		"getMe":                      on(h.Ops.GetMe),
 		"getNotificationRule":        on(h.Ops.GetNotificationRule),
-		"getOverview":                on(h.Overview.getOverview),
+		"getOverview":                on(h.Overview.GetOverview),
 		"getSaga":                    on(h.Ops.GetSaga),
 		"getSubscription":            on(h.Ops.GetSubscription),
 		"getWebhookAsyncAPI":         on(h.Webhooks.GetWebhookAsyncAPI),
@@ -94,7 +95,7 @@ func (h apiHandlers) operations() map[string]route {
 		"listFailureGroups":          on(h.Ops.ListFailureGroups),
 		"listJobs":                   on(h.Bulk.ListJobs),
 		"listNotificationRules":      on(h.Ops.ListNotificationRules),
-		"listRates":                  on(h.Overview.listRates),
+		"listRates":                  on(h.Overview.ListRates),
 		"listRelays":                 on(h.Ops.ListRelays),
 		"listSagas":                  on(h.Ops.ListSagas),
 		"listScheduledEvents":        on(h.Ops.ListScheduledEvents),

@@ -1,4 +1,4 @@
-package admin
+package overview
 
 import (
 	"testing"
@@ -15,7 +15,7 @@ import (
 )
 
 // newRateHandlers returns handlers that can record and list rates, and nothing else.
-func newRateHandlers(t *testing.T, env *meshtest.Env) *overviewHandlers {
+func newRateHandlers(t *testing.T, env *meshtest.Env) *OverviewHandlers {
 	t.Helper()
 	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
 	if err != nil {
@@ -25,7 +25,7 @@ func newRateHandlers(t *testing.T, env *meshtest.Env) *overviewHandlers {
 		DB: env.Pool, Schema: outbox.DefaultSchema, Outbox: bucket.NewOwnOutbox(env.Pool, outbox.DefaultSchema),
 		Mesh: m, Failures: mesh.NewView(m), Bucket: bucket.NewBucket(m),
 	}
-	return &overviewHandlers{Deps: d, rates: newRates(d, env.Log)}
+	return &OverviewHandlers{Deps: d, rates: newRates(d, env.Log)}
 }
 
 func TestRatesAreDifferencesOfMinutes(t *testing.T) {
@@ -44,7 +44,7 @@ func TestRatesAreDifferencesOfMinutes(t *testing.T) {
 		env.Write(meshtest.Event("mail"), meshtest.Event("mail"))
 	}
 	list := func(subscription string) []client.Rate {
-		done, err := s.listRates(t.Context(), handler.In[client.ListRatesParams, handler.None]{Params: client.ListRatesParams{Subscription: subscription}})
+		done, err := s.ListRates(t.Context(), handler.In[client.ListRatesParams, handler.None]{Params: client.ListRatesParams{Subscription: subscription}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func TestRatesCountTheEventsOfTheOwnOutbox(t *testing.T) {
 			}
 		}
 		meshtest.Await(t, "the outbox's own rate", func() bool {
-			done, err := s.listRates(t.Context(), handler.In[client.ListRatesParams, handler.None]{})
+			done, err := s.ListRates(t.Context(), handler.In[client.ListRatesParams, handler.None]{})
 			return err == nil && len(done.Body.(client.RateList).Items) == 1 && done.Body.(client.RateList).Items[0].Written == n+1
 		})
 	}

@@ -1,4 +1,4 @@
-package admin
+package overview
 
 import (
 	"cmp"
@@ -148,8 +148,8 @@ func (r *rates) writtenIn(at int64, own *bucket.OutboxID) int {
 	return int(max(to-from, 0))
 }
 
-// listRates answers the operation.
-func (s *overviewHandlers) listRates(ctx context.Context, r handler.In[client.ListRatesParams, handler.None]) (handler.Out, error) {
+// ListRates answers the operation.
+func (s *OverviewHandlers) ListRates(ctx context.Context, r handler.In[client.ListRatesParams, handler.None]) (handler.Out, error) {
 	s.rates.mu.Lock()
 	defer s.rates.mu.Unlock()
 	own := s.Outbox.Last.Load() // as of the last minute, so that the answer needs no database

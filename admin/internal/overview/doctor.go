@@ -1,4 +1,4 @@
-package admin
+package overview
 
 import (
 	"context"
@@ -78,8 +78,8 @@ func (c *checkup) latest(ctx context.Context) client.DoctorReport {
 	return report
 }
 
-// getDoctorReport answers the operation.
-func (s *overviewHandlers) getDoctorReport(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+// GetDoctorReport answers the operation.
+func (s *OverviewHandlers) GetDoctorReport(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	ctx, cancel := context.WithTimeout(ctx, handler.TimeLeft(ctx)/2)
 	defer cancel()
 	return handler.Out{Body: s.checkup.latest(ctx)}, nil

@@ -1,4 +1,4 @@
-package admin
+package overview
 
 import (
 	"cmp"
@@ -23,12 +23,12 @@ var chartRanges = map[string]struct{ length, step time.Duration }{
 	"1h": {time.Hour, time.Minute}, "24h": {24 * time.Hour, 10 * time.Minute}, "7d": {charts.Retention, time.Hour},
 }
 
-func (s *overviewHandlers) chartStore() charts.Store {
+func (s *OverviewHandlers) chartStore() charts.Store {
 	return charts.Store{DB: readcommitted.DB{Pool: s.DB}, Schema: s.Schema}
 }
 
-// getCharts answers the operation.
-func (s *overviewHandlers) getCharts(ctx context.Context, r handler.In[client.GetChartsParams, handler.None]) (handler.Out, error) {
+// GetCharts answers the operation.
+func (s *OverviewHandlers) GetCharts(ctx context.Context, r handler.In[client.GetChartsParams, handler.None]) (handler.Out, error) {
 	span, now := chartRanges[cmp.Or(string(r.Params.Range), "1h")], s.Now().UTC()
 	from := now.Add(-span.length).Truncate(span.step).Add(span.step)
 	points, err := s.chartStore().Points(ctx, from, span.step)
@@ -62,7 +62,7 @@ func (s *overviewHandlers) getCharts(ctx context.Context, r handler.In[client.Ge
 
 // A chartRecorder stores what the lookout sees, and turns audit entries into marks.
 type chartRecorder struct {
-	s   *overviewHandlers
+	s   *OverviewHandlers
 	log zerolog.Logger
 
 	sights    chan snapshot.Sight
@@ -70,7 +70,7 @@ type chartRecorder struct {
 	nextEntry uint64 // of the audit log
 }
 
-func newChartRecorder(s *overviewHandlers, log zerolog.Logger) *chartRecorder {
+func newChartRecorder(s *OverviewHandlers, log zerolog.Logger) *chartRecorder {
 	return &chartRecorder{s: s, log: log, sights: make(chan snapshot.Sight, 1), recorder: charts.Recorder{Store: s.chartStore()}}
 }
 
@@ -120,7 +120,7 @@ func (c *chartRecorder) record(ctx context.Context, seen *snapshot.Sight) error 
 }
 
 // failing counts the overview's failing events. It returns nil while the failures at taps, which only NATS holds, are unknown.
-func (s *overviewHandlers) failing(seen *snapshot.Sight) *charts.Failures {
+func (s *OverviewHandlers) failing(seen *snapshot.Sight) *charts.Failures {
 	if _, away := seen.Away[snapshot.NATSServer]; away || s.Failures.Freshness().Stale {
 		return nil
 	}

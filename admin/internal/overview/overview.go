@@ -1,4 +1,4 @@
-package admin
+package overview
 
 import (
 	"cmp"
@@ -15,8 +15,8 @@ import (
 
 const mostCauses = 100
 
-// getOverview answers the operation. Each part requires the permission to view its records.
-func (s *overviewHandlers) getOverview(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+// GetOverview answers the operation. Each part requires the permission to view its records.
+func (s *OverviewHandlers) GetOverview(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	seen := s.snapshots.Now(ctx)
 	o := client.Overview{AsOf: seen.At, Outboxes: slices.Clone(seen.Outboxes), Causes: []client.Cause{}}
 	for i := range o.Outboxes {
@@ -126,7 +126,7 @@ func noteSlow(o *client.Overview) {
 }
 
 // addTotals completes an overview whose causes are not cut off yet.
-func (s *overviewHandlers) addTotals(ctx context.Context, o *client.Overview, seen *snapshot.Sight) {
+func (s *OverviewHandlers) addTotals(ctx context.Context, o *client.Overview, seen *snapshot.Sight) {
 	t := seen.Tally(s.Failures)
 	if a := access.ActorOf(ctx); a.May("outbox:event:view") || a.May("outbox:subscription:view") {
 		o.Counts = new(t.Totals(seen))

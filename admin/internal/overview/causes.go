@@ -1,4 +1,4 @@
-package admin
+package overview
 
 import (
 	"cmp"
@@ -19,7 +19,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-func (s *overviewHandlers) relayCauses(o *client.Overview, seen *snapshot.Sight) {
+func (s *OverviewHandlers) relayCauses(o *client.Overview, seen *snapshot.Sight) {
 	o.Relay = seen.Relay
 	if r := seen.Relay; r.Pending > 0 && r.OldestUnpublishedSeconds > 30 && r.LeaseHolder == "" {
 		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No active relay: %s pending.", render.Count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
@@ -34,7 +34,7 @@ func (s *overviewHandlers) relayCauses(o *client.Overview, seen *snapshot.Sight)
 
 // eventCauses are overdue scheduled events, and the failure groups of events that fail now. Events that only wait for an endpoint
 // are reported once, under the endpoint.
-func (s *overviewHandlers) eventCauses(o *client.Overview, seen *snapshot.Sight) {
+func (s *OverviewHandlers) eventCauses(o *client.Overview, seen *snapshot.Sight) {
 	o.Causes = append(o.Causes, overdueCauses(seen.Overdue)...)
 	groups, _ := (&ops.OpsHandlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.Own)
 	away := map[string]bool{}
@@ -92,7 +92,7 @@ func overdueCauses(groups []overdue.Group) (causes []client.Cause) {
 	return causes
 }
 
-func (s *overviewHandlers) commandCauses(o *client.Overview, _ *snapshot.Sight) {
+func (s *OverviewHandlers) commandCauses(o *client.Overview, _ *snapshot.Sight) {
 	for _, g := range s.CommandView.Exhausted() {
 		o.Causes = append(o.Causes, client.Cause{Kind: "commands", Code: client.CommandsExhausted, NeedsPerson: true, Count: g.Total, Exhausted: g.Total, Since: g.Since.UTC(), Consumer: g.Latest.Consumer, EventType: g.Latest.Type,
 			ErrorCode: g.Latest.ErrorCode, Error: g.Latest.ErrorMessage, SampleId: g.Latest.ID,
@@ -101,7 +101,7 @@ func (s *overviewHandlers) commandCauses(o *client.Overview, _ *snapshot.Sight) 
 	}
 }
 
-func (s *overviewHandlers) sagaCauses(o *client.Overview, seen *snapshot.Sight) {
+func (s *OverviewHandlers) sagaCauses(o *client.Overview, seen *snapshot.Sight) {
 	if n := len(seen.Dead.Items); n > 0 {
 		more := ""
 		if seen.Dead.NextCursor != "" {
@@ -113,7 +113,7 @@ func (s *overviewHandlers) sagaCauses(o *client.Overview, seen *snapshot.Sight) 
 	}
 }
 
-func (s *overviewHandlers) subscriptionCauses(o *client.Overview, seen *snapshot.Sight) {
+func (s *OverviewHandlers) subscriptionCauses(o *client.Overview, seen *snapshot.Sight) {
 	o.Causes = append(o.Causes, blockedCauses(seen)...)
 	runs := snapshot.Runners(seen.Processes)
 	for i := range seen.Subscriptions {
@@ -163,7 +163,7 @@ func blockedCauses(seen *snapshot.Sight) (causes []client.Cause) {
 	return causes
 }
 
-func (s *overviewHandlers) webhookCauses(o *client.Overview, seen *snapshot.Sight) {
+func (s *OverviewHandlers) webhookCauses(o *client.Overview, seen *snapshot.Sight) {
 	for i := range seen.Endpoints {
 		e := &seen.Endpoints[i]
 		c := client.Cause{Kind: "webhook", EndpointId: e.Id, Subscription: e.Subscription, Command: "webhooks show " + e.Id}
