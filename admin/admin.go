@@ -18,6 +18,7 @@ import (
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/overview"
 	"jetmesh/admin/internal/sagadeaths"
+	"jetmesh/admin/internal/server"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/admin/internal/spec"
 	"jetmesh/admin/internal/trace"
@@ -34,7 +35,7 @@ type Admin struct {
 
 	cfg    Config
 	log    zerolog.Logger
-	server *apiServer
+	server *server.APIServer
 	loops  []func(context.Context) error // background work that New has set up
 
 	deps    *handler.Deps // shared by all handlers
@@ -65,7 +66,7 @@ func New(cfg Config) (*Admin, error) {
 		DB: cfg.DB, Roles: []string{"admin"}, Schema: cfg.Schema, Conn: cfg.Mesh.Conn, Mesh: func() *mesh.Mesh { return cfg.Mesh },
 		Gatherer: cfg.Gatherer, More: a.missing, Logger: a.log,
 	}
-	a.server, err = newServer(serverConfig{
+	a.server, err = server.NewServer(server.ServerConfig{
 		Spec: apiSpec, Deps: a.deps, Handlers: a.newHandlers(), Hosts: cfg.Hosts, Anonymous: cfg.Anonymous,
 		RequestTimeout: cfg.RequestTimeout, MaxInFlight: cfg.MaxInFlight, MaxConns: cfg.MaxConns,
 		ProxyUserHeader: cfg.ProxyUserHeader, TrustedProxies: proxies, MountHealth: health.Mount, Logger: a.log,
@@ -83,11 +84,11 @@ func New(cfg Config) (*Admin, error) {
 }
 
 // newHandlers connects the handlers to one snapshot cache, and adds their background work to a.loops.
-func (a *Admin) newHandlers() apiHandlers {
+func (a *Admin) newHandlers() server.APIHandlers {
 	hooks := &webhooks.WebhookHandlers{Deps: a.deps}
 	snapshots := snapshot.NewLookout(a.deps, hooks.All, a.log)
 	hooks.Snapshots = snapshots
-	h := apiHandlers{
+	h := server.APIHandlers{
 		Ops:      &ops.OpsHandlers{Deps: a.deps, Snapshots: snapshots},
 		Bulk:     &bulk.BulkHandlers{Deps: a.deps},
 		Webhooks: hooks,
@@ -132,7 +133,7 @@ func (a *Admin) missing() (missing []string) {
 func (a *Admin) Run(ctx context.Context) error {
 	a.start()
 	s, taps := a.Service, hooktaps.NewEndpointTaps(a.deps, a.log)
-	parts := slices.Concat(a.loops, a.server.loops(), []func(context.Context) error{
+	parts := slices.Concat(a.loops, a.server.Loops(), []func(context.Context) error{
 		s.Tokens.Run, s.Failures.Run, s.CommandView.Run, s.Jobs.Run, s.Notifier.Run, s.Backup.Run,
 		sagadeaths.NewSagaDeaths(a.deps, a.log).Run, taps.Run, taps.RefillQueues, a.reconcile,
 	})

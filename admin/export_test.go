@@ -13,11 +13,11 @@ import (
 
 // Routes are those of the server, as "GET /path".
 func (a *Admin) Routes() (all []string) {
-	for _, r := range a.server.app().GetRoutes(true) {
+	for _, r := range a.server.App().GetRoutes(true) {
 		all = append(all, r.Method+" "+r.Path)
 	}
-	for id := range a.server.operations {
-		for _, op := range a.server.cfg.Spec.Operations {
+	for id := range a.server.Operations {
+		for _, op := range a.server.Cfg.Spec.Operations {
 			if op.ID == id {
 				all = append(all, op.Method+" "+op.Path)
 			}
@@ -47,12 +47,12 @@ func (t *Tokens) At(now func() time.Time) { t.store.Now = now }
 func Fingerprint(parts ...string) string { return bucket.Digest(parts...) }
 
 // SummarizeRefusals tells of the callers that are not known, as is done each minute.
-func (a *Admin) SummarizeRefusals(ctx context.Context) { a.server.refusals.Summarize(ctx) }
+func (a *Admin) SummarizeRefusals(ctx context.Context) { a.server.Refusals.Summarize(ctx) }
 
 // NoteRefusal notes a refusal of somebody who is not known, and returns how many addresses are remembered.
 func (a *Admin) NoteRefusal(ctx context.Context, e client.AuditEntry) (addresses int, err error) {
-	err = a.server.refusals.Note(ctx, e)
-	return a.server.refusals.Addresses(), err
+	err = a.server.Refusals.Note(ctx, e)
+	return a.server.Refusals.Addresses(), err
 }
 
 // LookAtEndpoints does now what an admin server does every 15 seconds.

@@ -1,4 +1,4 @@
-package admin
+package server
 
 import (
 	"cmp"
@@ -22,11 +22,11 @@ import (
 	"jetmesh/internal/engine/hookqueue"
 )
 
-// serverConfig holds a server's settings, with defaults applied. Package admin documents the fields that its Config has too.
-type serverConfig struct {
+// ServerConfig holds a server's settings, with defaults applied. Package admin documents the fields that its Config has too.
+type ServerConfig struct {
 	Spec     *spec.Spec
 	Deps     *handler.Deps
-	Handlers apiHandlers
+	Handlers APIHandlers
 
 	Hosts           []string
 	Anonymous       bool
@@ -40,16 +40,16 @@ type serverConfig struct {
 	Logger      zerolog.Logger
 }
 
-// An apiServer serves the API and the console over HTTP.
-type apiServer struct {
-	cfg        serverConfig
+// An APIServer serves the API and the console over HTTP.
+type APIServer struct {
+	Cfg        ServerConfig
 	deps       *handler.Deps
 	log        zerolog.Logger
-	operations map[string]route // by operation id
+	Operations map[string]route // by operation id
 	repeats    idempotency.Repeats
 	metrics    *metrics
 	logins     *audit.Logins
-	refusals   *audit.Refusals // of unauthenticated callers
+	Refusals   *audit.Refusals // of unauthenticated callers
 	hider      redact.TextHider
 
 	working chan struct{} // one slot per request in progress
@@ -57,16 +57,16 @@ type apiServer struct {
 	bodies  *semaphore.Weighted // see bodyBudget
 }
 
-// newServer returns an error if an operation in the spec has no handler.
-func newServer(cfg serverConfig) (*apiServer, error) {
+// NewServer returns an error if an operation in the spec has no handler.
+func NewServer(cfg ServerConfig) (*APIServer, error) {
 	d := cfg.Deps
-	s := &apiServer{
-		cfg: cfg, deps: d, log: cfg.Logger, operations: cfg.Handlers.operations(), repeats: idempotency.NewRepeats(d.Mesh),
-		logins: audit.NewLogins(d.Audit, d.Backup, cfg.Logger), refusals: audit.NewRefusals(d.Audit), hider: redact.NewTextHider(d.Console.HiddenFields),
+	s := &APIServer{
+		Cfg: cfg, deps: d, log: cfg.Logger, Operations: cfg.Handlers.operations(), repeats: idempotency.NewRepeats(d.Mesh),
+		logins: audit.NewLogins(d.Audit, d.Backup, cfg.Logger), Refusals: audit.NewRefusals(d.Audit), hider: redact.NewTextHider(d.Console.HiddenFields),
 		working: make(chan struct{}, cfg.MaxInFlight), bodies: semaphore.NewWeighted(bodyBudget),
 	}
 	for _, op := range cfg.Spec.Operations {
-		if s.operations[op.ID] == nil {
+		if s.Operations[op.ID] == nil {
 			return nil, fmt.Errorf("admin: openapi.yaml: nothing does %s", op.ID)
 		}
 	}
@@ -78,21 +78,21 @@ func newServer(cfg serverConfig) (*apiServer, error) {
 }
 
 // Collector returns the metrics of the API, notifications, commands and webhook queues.
-func (s *apiServer) Collector() prometheus.Collector { return s.metrics }
+func (s *APIServer) Collector() prometheus.Collector { return s.metrics }
 
-// loops returns the background work that the server depends on. Each function runs until its context ends.
-func (s *apiServer) loops() []func(context.Context) error {
-	return []func(context.Context) error{s.refusals.Run, s.logins.Run}
+// Loops returns the background work that the server depends on. Each function runs until its context ends.
+func (s *APIServer) Loops() []func(context.Context) error {
+	return []func(context.Context) error{s.Refusals.Run, s.logins.Run}
 }
 
 // Serve answers on a listener until ctx ends, then lets requests in progress finish within their timeout. It closes the listener. It
 // returns an error when the API is anonymous and the address is not a loopback one.
-func (s *apiServer) Serve(ctx context.Context, l net.Listener) error {
-	if s.cfg.Anonymous && !loopback(l.Addr()) {
+func (s *APIServer) Serve(ctx context.Context, l net.Listener) error {
+	if s.Cfg.Anonymous && !loopback(l.Addr()) {
 		l.Close()
 		return fmt.Errorf("admin: without tokens the server listens on a loopback address only, not on %s", l.Addr())
 	}
-	app := s.app()
+	app := s.App()
 	ended := make(chan error, 1)
 	go func() { ended <- app.Listener(l) }()
 	select {
@@ -100,7 +100,7 @@ func (s *apiServer) Serve(ctx context.Context, l net.Listener) error {
 		return fmt.Errorf("admin: listen: %w", err)
 	case <-ctx.Done():
 	}
-	err := app.ShutdownWithTimeout(s.cfg.RequestTimeout + 5*time.Second)
+	err := app.ShutdownWithTimeout(s.Cfg.RequestTimeout + 5*time.Second)
 	l.Close() // also if it had not begun yet
 	<-ended
 	if err != nil {
@@ -114,16 +114,16 @@ func loopback(addr net.Addr) bool {
 	return ok && tcp.IP.IsLoopback()
 }
 
-// app is bounded in every way. Its server cuts off clients that are slow to send or to read.
-func (s *apiServer) app() *fiber.App {
+// App is bounded in every way. Its server cuts off clients that are slow to send or to read.
+func (s *APIServer) App() *fiber.App {
 	app := fiber.New(fiber.Config{
 		Immutable: true, CaseSensitive: true, StrictRouting: true, DisableStartupMessage: true,
 		ReadTimeout: 15 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute,
-		BodyLimit: s.maxBody, ReadBufferSize: 16 << 10, Concurrency: s.cfg.MaxConns,
+		BodyLimit: s.maxBody, ReadBufferSize: 16 << 10, Concurrency: s.Cfg.MaxConns,
 		ErrorHandler: s.answerError, JSONEncoder: encodeResponse,
 	})
 	app.Use([]string{"/metrics", "/livez", "/readyz", "/openapi.json"}, s.onlyKnownHosts)
-	s.cfg.MountHealth(app)
+	s.Cfg.MountHealth(app)
 	console.Mount(app, func(c *fiber.Ctx) error {
 		secure(c)
 		return s.onlyKnownHosts(c)
@@ -131,7 +131,7 @@ func (s *apiServer) app() *fiber.App {
 	app.Use(s.serve)
 	app.Get("/openapi.json", func(c *fiber.Ctx) error {
 		c.Set(fiber.HeaderContentType, render.MediaTypeJSON)
-		return c.Send(s.cfg.Spec.JSON)
+		return c.Send(s.Cfg.Spec.JSON)
 	})
 	return app
 }

@@ -1,4 +1,4 @@
-package admin
+package server
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 )
 
 // onlyKnownHosts checks the host name on routes that need no token.
-func (s *apiServer) onlyKnownHosts(c *fiber.Ctx) error {
+func (s *APIServer) onlyKnownHosts(c *fiber.Ctx) error {
 	// Load balancers may ask without one, and browsers never do.
 	if host := string(c.Context().Host()); host != "" && !s.hostAllowed(host) {
 		return s.writeProblem(c, secure(c), strangeHost())
@@ -29,12 +29,12 @@ func strangeHost() *problem.Problem {
 }
 
 // hostAllowed keeps pages off that reach this server by a name of their own. Addresses cannot be made to lead elsewhere.
-func (s *apiServer) hostAllowed(host string) bool {
+func (s *APIServer) hostAllowed(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
 	host = strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
-	return host == "localhost" || net.ParseIP(host) != nil || slices.ContainsFunc(s.cfg.Hosts, func(h string) bool { return strings.EqualFold(h, host) })
+	return host == "localhost" || net.ParseIP(host) != nil || slices.ContainsFunc(s.Cfg.Hosts, func(h string) bool { return strings.EqualFold(h, host) })
 }
 
 // sameSite is the rule of net/http's CrossOriginProtection: browsers say where a request comes from, and programs say nothing.
@@ -55,7 +55,7 @@ func sameSite(c *fiber.Ctx) bool {
 }
 
 func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
-	if x.s.cfg.Anonymous {
+	if x.s.Cfg.Anonymous {
 		x.actor, x.known = access.Caller{Name: "anonymous", Needs: x.op.Permission}, true
 		return nil
 	}
@@ -76,7 +76,7 @@ func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 		return problem.ProblemOf(err)
 	}
 	x.actor, x.known = access.Caller{Name: token.Name, TokenID: token.ID, Token: token, Secret: strings.TrimSpace(text), Needs: x.op.Permission}, true
-	if user := x.c.Get(x.s.cfg.ProxyUserHeader); x.s.cfg.ProxyUserHeader != "" && user != "" && x.fromProxy() {
+	if user := x.c.Get(x.s.Cfg.ProxyUserHeader); x.s.Cfg.ProxyUserHeader != "" && user != "" && x.fromProxy() {
 		x.actor.Name = clip.Text(user, 128)
 	}
 	if token.Tenant != nil {

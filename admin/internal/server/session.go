@@ -1,4 +1,4 @@
-package admin
+package server
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 const sessionCookie = "jetmesh_session"
 
 // createSession answers the operation.
-func (h apiHandlers) createSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (h APIHandlers) createSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	done, err := h.Ops.GetMe(ctx, r)
 	if who := access.ActorOf(ctx); err == nil && who.Token != nil {
 		done.Cookie = &fiber.Cookie{Name: sessionCookie, Value: who.Secret, Expires: who.Token.ExpiresAt}
@@ -25,7 +25,7 @@ func (h apiHandlers) createSession(ctx context.Context, r handler.In[handler.Non
 }
 
 // deleteSession answers the operation.
-func (h apiHandlers) deleteSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (h APIHandlers) deleteSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	done, err := h.Ops.GetMe(ctx, r)
 	done.Cookie = &fiber.Cookie{Name: sessionCookie, Expires: time.Unix(1, 0)}
 	return done, err
@@ -41,7 +41,7 @@ func (x *exchange) setCookie(c *fiber.Cookie) {
 // fromProxy reports whether a trusted proxy sends the request.
 func (x *exchange) fromProxy() bool {
 	remote := x.c.Context().RemoteIP()
-	for _, network := range x.s.cfg.TrustedProxies {
+	for _, network := range x.s.Cfg.TrustedProxies {
 		if network.Contains(remote) {
 			return true
 		}

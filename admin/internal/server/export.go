@@ -1,4 +1,4 @@
-package admin
+package server
 
 import (
 	"bytes"
@@ -34,7 +34,7 @@ const (
 )
 
 // exports returns the export operations. They share a bound on concurrency.
-func (h apiHandlers) exports() map[string]route {
+func (h APIHandlers) exports() map[string]route {
 	slots := make(chan struct{}, maxExports)
 	events := exportOf(slots, "events", exportPage, eventColumns, h.Ops.ListEvents)
 	withPayloads := exportOf(slots, "events", exportPageWithPayloads, append(eventColumns[:len(eventColumns):len(eventColumns)], payloadColumns...), h.listEventDetails)
@@ -57,7 +57,7 @@ type eventDetailPage struct {
 }
 
 // listEventDetails is ListEvents with payloads and headers.
-func (h apiHandlers) listEventDetails(ctx context.Context, r handler.In[client.ListEventsParams, handler.None]) (handler.Out, error) {
+func (h APIHandlers) listEventDetails(ctx context.Context, r handler.In[client.ListEventsParams, handler.None]) (handler.Out, error) {
 	listed, err := h.Ops.ListEvents(ctx, r)
 	if err != nil {
 		return handler.Out{}, err
@@ -81,7 +81,7 @@ func (h apiHandlers) listEventDetails(ctx context.Context, r handler.In[client.L
 }
 
 // listAllFailureGroups refuses a list that is cut, because a file cannot say so.
-func (h apiHandlers) listAllFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
+func (h APIHandlers) listAllFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
 	listed, err := h.Ops.ListFailureGroups(ctx, r)
 	if err != nil {
 		return handler.Out{}, err
@@ -130,14 +130,14 @@ func exportOf[P any](slots chan struct{}, name string, limit int, columns []stri
 }
 
 // withExports adds the exports to the other operations.
-func (h apiHandlers) withExports(operations map[string]route) map[string]route {
+func (h APIHandlers) withExports(operations map[string]route) map[string]route {
 	maps.Copy(operations, h.exports())
 	return operations
 }
 
 // An export is the body of a response. It outlives its exchange.
 type export struct {
-	s         *apiServer
+	s         *APIServer
 	actor     access.Caller
 	requestID string
 	conn      net.Conn
@@ -179,7 +179,7 @@ func (e *export) advance() error {
 		return errors.New("the server is stopping")
 	default:
 	}
-	ctx, cancel := context.WithTimeout(access.WithActor(context.Background(), e.actor), e.s.cfg.RequestTimeout)
+	ctx, cancel := context.WithTimeout(access.WithActor(context.Background(), e.actor), e.s.Cfg.RequestTimeout)
 	defer cancel()
 	if e.actor.Token != nil { // a revocation ends the export
 		if _, err := e.s.deps.Tokens.Authenticate(ctx, e.actor.Secret); err != nil {

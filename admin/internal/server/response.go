@@ -1,4 +1,4 @@
-package admin
+package server
 
 import (
 	"bytes"
@@ -69,7 +69,7 @@ func (x *exchange) write(o handler.Out) error {
 // answer writes a problem.
 func (x *exchange) answer(p *problem.Problem) error { return x.s.writeProblem(x.c, x.requestID, p) }
 
-func (s *apiServer) writeProblem(c *fiber.Ctx, requestID string, p *problem.Problem) error {
+func (s *APIServer) writeProblem(c *fiber.Ctx, requestID string, p *problem.Problem) error {
 	switch {
 	case p.Status == http.StatusInternalServerError:
 		s.log.Error().AnErr("error", p.Cause).Str("request_id", requestID).Str("method", c.Method()).Str("path", clip.Text(c.Path(), 300)).Msg("a request failed")
@@ -90,7 +90,7 @@ func (s *apiServer) writeProblem(c *fiber.Ctx, requestID string, p *problem.Prob
 }
 
 // answerError answers requests that never reached serve: too large or too slow.
-func (s *apiServer) answerError(c *fiber.Ctx, err error) error {
+func (s *APIServer) answerError(c *fiber.Ctx, err error) error {
 	requestID := c.GetRespHeader(headerRequestID)
 	if requestID == "" {
 		requestID = secure(c)

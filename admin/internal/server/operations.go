@@ -1,4 +1,4 @@
-package admin
+package server
 
 import (
 	"context"
@@ -14,8 +14,8 @@ import (
 	"jetmesh/admin/internal/webhooks"
 )
 
-// apiHandlers are the handlers of all operations, by their group.
-type apiHandlers struct {
+// APIHandlers are the handlers of all operations, by their group.
+type APIHandlers struct {
 	Ops      *ops.OpsHandlers
 	Bulk     *bulk.BulkHandlers
 	Webhooks *webhooks.WebhookHandlers
@@ -50,7 +50,7 @@ func on[P, B any](do func(context.Context, handler.In[P, B]) (handler.Out, error
 }
 
 // operations are the methods of openapi.yaml's operations, by their id.
-func (h apiHandlers) operations() map[string]route {
+func (h APIHandlers) operations() map[string]route {
 	return h.withExports(map[string]route{
 		"cancelJob":                  on(h.Bulk.CancelJob),
 		"cancelScheduledEvent":       on(h.Ops.CancelScheduledEvent),

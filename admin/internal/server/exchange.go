@@ -1,4 +1,4 @@
-package admin
+package server
 
 import (
 	"bytes"
@@ -27,7 +27,7 @@ const maxActionBody = 1 << 20
 
 // An exchange is one request on its way to its answer.
 type exchange struct {
-	s         *apiServer
+	s         *APIServer
 	c         *fiber.Ctx
 	op        *spec.Operation // nil if the request matches no API operation
 	values    map[string]string
@@ -40,7 +40,7 @@ type exchange struct {
 }
 
 // serve handles every request.
-func (s *apiServer) serve(c *fiber.Ctx) (err error) {
+func (s *APIServer) serve(c *fiber.Ctx) (err error) {
 	began := time.Now()
 	x := &exchange{s: s, c: c, requestID: secure(c)}
 	defer func() {
@@ -56,7 +56,7 @@ func (s *apiServer) serve(c *fiber.Ctx) (err error) {
 	default:
 		return x.answer(problem.Problemf(429, problem.CodeTooMany, fmt.Sprintf("%d requests are in progress: wait, and try again", cap(s.working))).Header(fiber.HeaderRetryAfter, "1"))
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.RequestTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), s.Cfg.RequestTimeout)
 	defer cancel()
 	defer x.release()
 	return x.run(ctx)
@@ -71,7 +71,7 @@ func (x *exchange) run(ctx context.Context) error {
 		return x.c.Next()
 	}
 	var methods []string
-	if x.op, x.values, methods = x.s.cfg.Spec.Match(method, path); x.op == nil {
+	if x.op, x.values, methods = x.s.Cfg.Spec.Match(method, path); x.op == nil {
 		if path == "/openapi.json" {
 			methods = []string{fiber.MethodGet}
 		}
@@ -92,7 +92,7 @@ func (x *exchange) run(ctx context.Context) error {
 		e := x.entry(audit.OutcomeRefused, p.Status, p.Code)
 		note := x.s.deps.Audit.Write
 		if !x.known {
-			note = x.s.refusals.Note
+			note = x.s.Refusals.Note
 		}
 		if err := note(ctx, e); err != nil {
 			p.Header(headerAudit, "missing")
@@ -153,7 +153,7 @@ func (x *exchange) refuse(ctx context.Context) *problem.Problem {
 
 // perform does the operation and answers.
 func (x *exchange) perform(ctx context.Context) error {
-	done, err := x.s.operations[x.op.ID](ctx, x)
+	done, err := x.s.Operations[x.op.ID](ctx, x)
 	if err != nil {
 		return x.answer(problem.ProblemOf(err))
 	}
