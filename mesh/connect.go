@@ -3,6 +3,9 @@ package mesh
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +18,6 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/natsrights"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
 )
 
 // Connect opens a connection as a mesh needs it and applies opts after its own: it reconnects for ever, waits for a server
@@ -39,7 +41,7 @@ func Connect(urls string, opts ...nats.Option) (*nats.Conn, error) {
 }
 
 func isRoleUser(user string) bool {
-	return bounds.Only(user, func(c byte) bool { return c != '.' && c != '*' && c != '>' && c > ' ' }) && slices.ContainsFunc(append(meshtype.Roles(), meshtype.RoleReceiver), func(r meshtype.Role) bool {
+	return bounds.Only(user, func(c byte) bool { return c != '.' && c != '*' && c != '>' && c > ' ' }) && slices.ContainsFunc(append(Roles(), RoleReceiver), func(r Role) bool {
 		return user == string(r) || strings.HasSuffix(user, "-"+string(r))
 	})
 }
@@ -62,7 +64,7 @@ func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run 
 			closed := nc.IsClosed() || errors.Is(err, nats.ErrConnectionClosed) || errors.Is(err, jetstream.ErrConnectionClosed)
 			nc.Close()
 			if !closed && ctx.Err() == nil {
-				if topology, ok := errors.AsType[*meshtype.TopologyError](err); first || !(ok && topology.Missing || bus.Unreachable(err)) {
+				if topology, ok := errors.AsType[*TopologyError](err); first || !(ok && topology.Missing || bus.Unreachable(err)) {
 					return err
 				}
 				natsconn.Logger(nc).Warn().Err(err).Msg("cannot resume on a new NATS connection, retrying")
@@ -72,4 +74,20 @@ func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run 
 		b.ResetAfter(most)
 	}
 	return nil
+}
+
+// KeyFrom is an option of [Connect] that proves who a user is by the key that lies in a folder of `jetmesh topology server`: for a
+// service the user is "handler". The folder needs only ca.pem and the user's own key, as handler.nk.
+func KeyFrom(dir, user string) (nats.Option, error) {
+	ca, seed := filepath.Join(dir, "ca.pem"), filepath.Join(dir, user+".nk")
+	if _, err := os.Stat(ca); err != nil {
+		return nil, fmt.Errorf("mesh: the server's CA certificate: %w", err)
+	}
+	key, err := nats.NkeyOptionFromSeed(seed)
+	if err != nil {
+		return nil, fmt.Errorf("mesh: the key of user %s: %w", user, err)
+	}
+	return func(o *nats.Options) error {
+		return errors.Join(nats.RootCAs(ca)(o), key(o), nats.CustomInboxPrefix(natsrights.InboxOf(user))(o))
+	}, nil
 }

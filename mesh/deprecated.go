@@ -10,8 +10,6 @@ import (
 
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
 )
 
 // EachLast calls fn with the messages that a stream of this mesh holds under the
@@ -70,17 +68,17 @@ func (m storedMsg) TermWithReason(reason string) error { return nil }
 // Floor is the stored position of a durable.
 //
 // Deprecated: use [Checkpoint].
-type Floor = meshtype.Checkpoint
+type Floor = Checkpoint
 
 // PlaceTap makes the durable of a tap that no process has run yet, with the default AckWait: it keeps
 // the tap's position, and events trimmed before the tap runs are recorded as its [Gap]. An existing
 // durable is left unchanged. It needs a connection of the admin role.
 //
 // Deprecated: use [Mesh.Place] with a [Tap].
-func (m *Mesh) PlaceTap(ctx context.Context, name string, consumers []string, start meshtype.Start) error {
+func (m *Mesh) PlaceTap(ctx context.Context, name string, consumers []string, start Start) error {
 	var subs []Subscription
 	for _, consumer := range consumers {
-		s := Tap(name, OnRaw(consumer, event.AnyType, func(context.Context, Delivery[[]byte]) error { return nil }))
+		s := Tap(name, OnRaw(consumer, AnyType, func(context.Context, Delivery[[]byte]) error { return nil }))
 		s.Start = start
 		subs = append(subs, s)
 	}

@@ -3,10 +3,6 @@ package mesh
 import (
 	"context"
 	"time"
-
-	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/engine/registry"
-	"jetmesh/mesh/meshtype"
 )
 
 // ClaimedBy names the subscription that owns a consumer.
@@ -19,49 +15,49 @@ func (m *Mesh) ClaimedBy(ctx context.Context, consumer string) (string, error) {
 // OutcomeReaders lists the outboxes that have had a relay on this mesh.
 //
 // Deprecated: use `jetmesh doctor`.
-func (m *Mesh) OutcomeReaders(ctx context.Context) ([]registry.OutcomeReader, error) {
+func (m *Mesh) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error) {
 	return m.registry.OutcomeReaders(ctx)
 }
 
 // Records reads the failure records of events.
 //
 // Deprecated: use [Mesh.Record].
-func (m *Mesh) Records(ctx context.Context, subscription string, eventIDs []string) ([]ledger.Recorded, error) {
+func (m *Mesh) Records(ctx context.Context, subscription string, eventIDs []string) ([]Recorded, error) {
 	return m.ledger.Records(ctx, subscription, eventIDs)
 }
 
 // EachRecord calls fn with every failure record.
 //
 // Deprecated: use a [View].
-func (m *Mesh) EachRecord(ctx context.Context, fn func(rec *meshtype.Record, revision uint64)) error {
+func (m *Mesh) EachRecord(ctx context.Context, fn func(rec *Record, revision uint64)) error {
 	return m.ledger.EachRecord(ctx, fn)
 }
 
 // Decide stores an operator's decision by compare-and-set.
 //
 // Deprecated: use outbox.Operator.
-func (m *Mesh) Decide(ctx context.Context, rec *meshtype.Record, revision uint64) error {
+func (m *Mesh) Decide(ctx context.Context, rec *Record, revision uint64) error {
 	return m.ledger.Decide(ctx, rec, revision)
 }
 
 // DecideMany stores many decisions.
 //
 // Deprecated: use outbox.Operator.
-func (m *Mesh) DecideMany(ctx context.Context, list []ledger.Recorded, passing bool) (opened []ledger.Decision, errs []error) {
+func (m *Mesh) DecideMany(ctx context.Context, list []Recorded, passing bool) (opened []Decision, errs []error) {
 	return m.ledger.DecideMany(ctx, list, passing)
 }
 
 // OpenDecisions lists the open decisions.
 //
 // Deprecated: the relay finishes them.
-func (m *Mesh) OpenDecisions(ctx context.Context) ([]ledger.Decision, error) {
+func (m *Mesh) OpenDecisions(ctx context.Context) ([]Decision, error) {
 	return m.ledger.OpenDecisions(ctx)
 }
 
 // CloseDecision ends a decision.
 //
 // Deprecated: the relay does this.
-func (m *Mesh) CloseDecision(ctx context.Context, d ledger.Decision) error {
+func (m *Mesh) CloseDecision(ctx context.Context, d Decision) error {
 	return m.ledger.CloseDecision(ctx, d)
 }
 
@@ -82,7 +78,7 @@ func (m *Mesh) Outstanding(ctx context.Context, subscription, consumer, eventTyp
 // DeadLettersFrom reads dead letters from a number on.
 //
 // Deprecated: use [Mesh.EachDeadLetter].
-func (m *Mesh) DeadLettersFrom(ctx context.Context, seq uint64) (letters []meshtype.DeadLetter, next uint64, err error) {
+func (m *Mesh) DeadLettersFrom(ctx context.Context, seq uint64) (letters []DeadLetter, next uint64, err error) {
 	return m.dead.DeadLettersFrom(ctx, seq)
 }
 
@@ -117,7 +113,7 @@ func (m *Mesh) ReconcilePauses(ctx context.Context) error {
 // OnDenied calls fn with the connection's permission errors.
 //
 // Deprecated: use the connection's error handler.
-func (m *Mesh) OnDenied(fn func(*meshtype.PermissionError) bool) (stop func()) {
+func (m *Mesh) OnDenied(fn func(*PermissionError) bool) (stop func()) {
 	return m.bus.OnDenied(fn)
 }
 

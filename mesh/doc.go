@@ -1,38 +1,25 @@
-// Package mesh is the JetStream side of jetmesh: events and their form on the
-// wire, idempotency keys, streams, and subscriptions that run handlers.
+// Package mesh is the JetStream side of jetmesh: it delivers events to handlers, at least once.
+// Package outbox writes the events in a database transaction and publishes them; this package does not use Postgres.
 //
-// It does not use Postgres. Package outbox writes events in a database transaction and
-// publishes them; this package delivers them, at least once.
+// A service needs:
 //
-// A service needs [Event], a subscription ([On], [Tap]), [New] and [Mesh.Run]. [Record], [Outcome], [View], [Queue] and [Names]
-// are the engine's data: packages outbox, webhook and admin use them, and take its steps through [Mesh.Engine].
+//   - [Connect] and [New], which make a [Mesh] with a [Config];
+//   - [On], [OnRaw] or [Tap], which make a [Subscription] of a handler that gets a [Delivery] of an [Event];
+//   - [Mesh.Handle] and [Mesh.Run], which run the subscriptions;
+//   - [Permanent], [RetryAfter] and [Postpone], by which a handler steers its retries;
+//   - [Keyf], for idempotency keys.
 //
-// # The life of a delivery
+// The other methods of Mesh are for operators: streams, subscriptions, failure records and dead letters.
 //
-//	           ┌────────────┐ nil              ┌───────────┐
-//	message ──▶│  handler   │─────────────────▶│ succeeded │─▶ outcome ─▶ ack
-//	           └────────────┘                  └───────────┘
-//	                 │ error, panic, timeout, no handler
-//	                 ▼
-//	           ┌────────────┐ retries left     ┌───────────┐
-//	           │   record   │─────────────────▶│  failed   │─▶ outcome ─▶ nak with delay
-//	           │ retryCount │                  └───────────┘
-//	           │     + 1    │ exhausted or     ┌───────────┐
-//	           └────────────┘ [Permanent]      │ exhausted │─▶ dead letter ─▶ outcome ─▶ terminate
-//	                                           └───────────┘
-//
-// A message is acked, nak'd or terminated only after its outcome is stored in the
-// outcomes stream, so a crash at any arrow repeats the step and loses nothing. The
-// outbox the event came from settles the event's row by that outcome.
+// Events are defined in package [jetmesh/mesh/event], and the operators' data in package [jetmesh/mesh/meshtype]. This
+// package has aliases for their names; look there for the fields.
 //
 // # Failures
 //
-// An event that failed has a record: how often, why, when it is tried again. The record decides.
-// A redelivery looks at it before it runs the handler; an operator's decision raises its generation by
-// compare-and-set, and a message of a lower generation is acked and not handled. From
-// the second delivery on a start is recorded before the handler runs: five starts without an
-// outcome mean that the handler kills its process, and the event is dead-lettered as crash_loop.
-// Of events with two such starts a process runs one at a time, so that none is blamed for another.
+// A message is acked only after the handler's outcome is stored, so a crash repeats a step and loses nothing.
+// After an error, a panic or a timeout the event is retried with [Backoff]. When its retries are used up, or the error
+// is [Permanent], it becomes a [DeadLetter]. Its [Record] says how often it failed, why, and when it is tried again.
+// An event whose handler keeps killing its process is dead-lettered as crash_loop.
 //
 // # Order
 //
@@ -42,8 +29,7 @@
 // the order of their commits.
 //
 //   - One of its processes is the active one and takes messages. Another takes over within a second when it
-//     stops, and some 8 s after it was killed or cut off. The successor has the server redeliver
-//     the unacked events at once, and starts handlers when it holds them all.
+//     stops, and some 8 s after it was killed or cut off.
 //   - An event that failed blocks its followers until it succeeds, is exhausted, or an operator skips it.
 //     An exhausted one is a dead letter like any other: its followers go on. [Mesh.Blocked] lists
 //     the blocked aggregates. Followers wait in the active process, up to 100,000 messages of the
@@ -67,13 +53,11 @@
 // the outbox nothing. Nothing is held back for taps; the events that a tap missed are counted ([Gap]) and can be
 // published to it again from the outbox. So can the events that it passed over, because it had never handled their type.
 //
-// Each subscription has a durable consumer on the server, whose position is checkpointed ([Checkpoint]) every
-// ten seconds and when Run ends; an idle durable is checked every minute. A running subscription recreates its durable at
-// the checkpoint if the durable was deleted, was reset by its server, or is beyond the stream's end. In a recreated stream
-// the durable starts over. Events acked since the checkpoint run again. Names and consumers are claimed by compare-and-set,
-// so of two owners of one consumer that start in one instant one is refused. Before changing a name or the consumers in the
-// code, change them on the server: outbox's Operator.Move, [Mesh.SetSubscription], [Mesh.RenameSubscription],
-// [Mesh.RefilterSubscription], [Mesh.RemoveSubscription], or jetmesh subs.
+// Each subscription has a durable consumer on the server, whose position is checkpointed ([Checkpoint]). A durable that
+// is lost is made again at its checkpoint, and the events acked since then run again. A consumer has one owner: a second
+// one is refused. Before changing a name or the consumers in the code, change them on the server: outbox's
+// Operator.Move, [Mesh.SetSubscription], [Mesh.RenameSubscription], [Mesh.RefilterSubscription],
+// [Mesh.RemoveSubscription], or jetmesh subs.
 //
 // # Metrics and traces
 //

@@ -14,10 +14,7 @@ import (
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/topology"
-	"jetmesh/internal/engine/view"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
 )
 
 // An engine is the layers of a mesh, for relays, command executors, webhooks and the admin API.
@@ -37,7 +34,7 @@ func (m *Mesh) Engine(sibling.Key) engine {
 }
 
 // HandleQueued makes the next attempt at an event of a webhook endpoint's queue, if one is due.
-func (en engine) HandleQueued(ctx context.Context, q *sibling.Queued, e event.Event, handle Handler, backoff event.Backoff) (sibling.QueueResult, error) {
+func (en engine) HandleQueued(ctx context.Context, q *sibling.Queued, e Event, handle Handler, backoff Backoff) (sibling.QueueResult, error) {
 	return en.pool.HandleQueued(ctx, q, e, handle.adapt(Payloads{}), backoff)
 }
 
@@ -57,12 +54,12 @@ func (engine) Until(s Subscription, t time.Time) Subscription {
 func (engine) PassesOver(s Subscription) bool { return passesOver(s.tap, s.AwaitHandler) }
 
 // BlockedIn is the view's Blocked.
-func (engine) BlockedIn(ctx context.Context, v *view.View, ordered map[string]bool) (map[string][]meshtype.BlockedKey, error) {
+func (engine) BlockedIn(ctx context.Context, v *View, ordered map[string]bool) (map[string][]BlockedKey, error) {
 	return v.Blocked(ctx, ordered)
 }
 
 // Handled is the view's Handled.
-func (engine) Handled(v *view.View, durables []*meshtype.Durable) map[string]int64 {
+func (engine) Handled(v *View, durables []*Durable) map[string]int64 {
 	return v.Handled(durables)
 }
 
@@ -70,6 +67,15 @@ func (engine) Handled(v *view.View, durables []*meshtype.Durable) map[string]int
 func (engine) RecordFailure(span trace.Span, f *invoke.Failure) { invoke.RecordFailure(span, f) }
 
 // SetHeaders sets the headers that [Event.Message] would make.
-func (engine) SetHeaders(b *sibling.HeaderBuffer, e *event.Event, msgID string) {
+func (engine) SetHeaders(b *sibling.HeaderBuffer, e *Event, msgID string) {
 	wire.SetHeaders(b, e, msgID)
+}
+
+// InDatabase is for package outbox: no program can name its arguments.
+func (s Subscription) InDatabase(_ sibling.Key, db sibling.Database) Subscription {
+	s.databases = map[consume.Route]sibling.Database{}
+	for r := range s.routes {
+		s.databases[r] = db
+	}
+	return s
 }

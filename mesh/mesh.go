@@ -28,7 +28,6 @@ import (
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
-	"jetmesh/mesh/meshtype"
 )
 
 // Config of a [Mesh]. The zero value means the documented defaults.
@@ -39,10 +38,10 @@ type Config struct {
 	// CheckpointInterval is the time between checkpoints of a durable, see [Checkpoint], and between
 	// looks at whether it still delivers; default 10s. An idle durable is checked only every sixth interval.
 	CheckpointInterval time.Duration
-	Topology           meshtype.Topology // sizes; a zero size is not compared with what exists
+	Topology           Topology // sizes; a zero size is not compared with what exists
 	// Role is the kind of NATS user that the connection has. [Mesh.CheckRights] checks its permissions, and only the admin
 	// changes streams. Default: for Run the handler, for a relay on this mesh the relay, for all else the admin.
-	Role meshtype.Role
+	Role Role
 	// CreateStreams lets Run, and a relay on this mesh, create streams and buckets that do not exist, at their start and
 	// when they are lost with a server's disk. Otherwise a user with that permission must create them ([Mesh.ApplyTopology]).
 	CreateStreams bool
@@ -62,7 +61,7 @@ type Config struct {
 // A Mesh runs subscriptions on one NATS connection. Its methods are safe for concurrent
 // use.
 type Mesh struct {
-	Names meshtype.Names
+	Names Names
 
 	bus      *bus.Bus
 	topology *topology.Manager
@@ -84,7 +83,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if nc == nil {
 		return nil, check.Errorf("connection", "is missing: mesh.Connect makes one")
 	}
-	names, err := meshtype.NewNames(cfg.Prefix)
+	names, err := NewNames(cfg.Prefix)
 	if err != nil {
 		return nil, err
 	}
@@ -94,8 +93,8 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if cfg.CheckpointInterval < 0 {
 		return nil, check.Errorf("checkpointInterval", "must be positive, not %s", cfg.CheckpointInterval)
 	}
-	if cfg.Role != "" && !slices.Contains(meshtype.Roles(), cfg.Role) {
-		return nil, check.Errorf("role", "must be one of %v, not %q", meshtype.Roles(), bounds.Clip(string(cfg.Role), 40))
+	if cfg.Role != "" && !slices.Contains(Roles(), cfg.Role) {
+		return nil, check.Errorf("role", "must be one of %v, not %q", Roles(), bounds.Clip(string(cfg.Role), 40))
 	}
 	if err := check.Text("instance", cfg.Instance, bounds.MaxAggregate); err != nil {
 		return nil, err
@@ -193,14 +192,4 @@ func (m *Mesh) Now() time.Time {
 // Tracer is the tracer of the mesh, nil while there is none, see [Config].
 func (m *Mesh) Tracer() trace.Tracer {
 	return m.bus.Tracer()
-}
-
-// Place claims the names and consumers of subscriptions and makes their durables, without running a handler. From then on the
-// server keeps their place. Durables that exist stay as they are.
-func (m *Mesh) Place(ctx context.Context, subs ...Subscription) error {
-	merged, err := merge(subs)
-	if err != nil {
-		return err
-	}
-	return m.pool.Place(ctx, merged)
 }

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"jetmesh/internal/jsonx/jsonfields"
-	"jetmesh/mesh/event"
 )
 
 // Payloads configures how a typed handler, such as one made with [On], decodes payloads. The zero
@@ -36,7 +35,7 @@ func (p *Payloads) isZero() bool {
 }
 
 // decode puts an event's payload into a value, by the rules if there are any.
-func (p *Payloads) decode(e *event.Event, payload []byte, into any) (err error) {
+func (p *Payloads) decode(e *Event, payload []byte, into any) (err error) {
 	if p == nil {
 		return json.Unmarshal(payload, into)
 	}
@@ -66,7 +65,7 @@ func (p *Payloads) decode(e *event.Event, payload []byte, into any) (err error) 
 	return err
 }
 
-func (p *Payloads) version(e *event.Event) string {
+func (p *Payloads) version(e *Event) string {
 	if version, exact := e.Headers[p.VersionHeader]; exact {
 		return version
 	}

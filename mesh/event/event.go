@@ -15,10 +15,11 @@ const (
 	maxHeaderKey   = 128
 	maxHeaderBytes = 60 << 10 // of the server's 64 KiB; the rest is for replays and dead letters
 
-	// DefaultMaxPayload is the server's max_payload that is assumed until the relay
-	// has met the server: the default of nats-server, in bytes.
-	DefaultMaxPayload = 1 << 20
 )
+
+// DefaultMaxPayload is the server's max_payload that is assumed until the relay has met the server: the default of
+// nats-server, in bytes.
+const DefaultMaxPayload = 1 << 20
 
 // NoRetries as Event.MaxRetries or Subscription.MaxRetries means that the first
 // failure is the last.

@@ -45,10 +45,10 @@ const (
 	StreamChanged = "changed" // by [Mesh.ChangeStreams]; see the note
 	StreamDiffers = "differs" // see the error
 	StreamFailed  = "failed"  // to be looked up, or created
-)
 
-// StreamSkipped is the state of an optional stream that this user or server cannot make; the note says why.
-const StreamSkipped = "skipped"
+	// StreamSkipped is the state of an optional stream that this user or server cannot make; the note says why.
+	StreamSkipped = "skipped"
+)
 
 // TopologyError names a stream that exists with another configuration than the mesh
 // needs. The mesh does not change it: correct the setting, or the stream.

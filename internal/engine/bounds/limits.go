@@ -18,6 +18,7 @@ const WireReserve = 4 << 10
 // MaxWait keeps times that are reckoned from a setting far from overflow.
 const MaxWait = 1000 * time.Hour
 
+// Defaults of retries, for events and subscriptions alike.
 const (
 	DefaultMaxRetries  = 10
 	DefaultBackoffBase = time.Second

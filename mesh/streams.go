@@ -4,21 +4,19 @@ import (
 	"context"
 
 	"github.com/nats-io/nats.go/jetstream"
-
-	"jetmesh/mesh/meshtype"
 )
 
 // ApplyTopology creates the streams and buckets that do not exist and verifies those that
 // do; it changes nothing but the limit of consumers, where the admin role finds none. All that differ are reported at once, as [TopologyError]s.
 // It is safe to run in many processes at once. A cluster that is not formed yet, or elects a
 // leader, it waits out for up to 30 seconds.
-func (m *Mesh) ApplyTopology(ctx context.Context, t meshtype.Topology) error {
+func (m *Mesh) ApplyTopology(ctx context.Context, t Topology) error {
 	return m.topology.ApplyTopology(ctx, t)
 }
 
 // ApplyStreams is [Mesh.ApplyTopology] with a result for each stream. The list is empty where nothing was
 // asked for, as of a server without JetStream.
-func (m *Mesh) ApplyStreams(ctx context.Context, t meshtype.Topology) ([]meshtype.StreamState, error) {
+func (m *Mesh) ApplyStreams(ctx context.Context, t Topology) ([]StreamState, error) {
 	return m.topology.ApplyStreams(ctx, t)
 }
 
@@ -26,18 +24,18 @@ func (m *Mesh) ApplyStreams(ctx context.Context, t meshtype.Topology) ([]meshtyp
 // the name of a stream, and wins over t. Durables whose max_ack_pending a limit has lowered get as much as is allowed now.
 //
 // It deletes nothing: a smaller size of which the stream's messages fill more than four fifths is refused. It needs the admin role.
-func (m *Mesh) ChangeStreams(ctx context.Context, t meshtype.Topology, sizes map[string]int64) ([]meshtype.StreamState, error) {
+func (m *Mesh) ChangeStreams(ctx context.Context, t Topology, sizes map[string]int64) ([]StreamState, error) {
 	return m.topology.ChangeStreams(ctx, t, sizes)
 }
 
 // ApplyWebhookStreams creates the streams by which a mesh serves more than 200 webhook endpoints, with as many replicas as its events have,
 // or changes their sizes and replicas. Call it after [Mesh.ApplyTopology]. Endpoints then move to queues, which the first release does not deliver.
-func (m *Mesh) ApplyWebhookStreams(ctx context.Context, sizes meshtype.WebhookStreams) (states []meshtype.StreamState, err error) {
+func (m *Mesh) ApplyWebhookStreams(ctx context.Context, sizes WebhookStreams) (states []StreamState, err error) {
 	return m.topology.ApplyWebhookStreams(ctx, sizes)
 }
 
 // VerifyTopology reports missing or differing streams, and changes nothing.
-func (m *Mesh) VerifyTopology(ctx context.Context, t meshtype.Topology) error {
+func (m *Mesh) VerifyTopology(ctx context.Context, t Topology) error {
 	return m.topology.VerifyTopology(ctx, t)
 }
 

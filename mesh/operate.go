@@ -3,29 +3,27 @@ package mesh
 import (
 	"context"
 	"time"
-
-	"jetmesh/mesh/meshtype"
 )
 
 // Subscriptions lists the subscriptions that have a durable or a checkpoint, by name.
-func (m *Mesh) Subscriptions(ctx context.Context) ([]meshtype.SubscriptionState, error) {
+func (m *Mesh) Subscriptions(ctx context.Context) ([]SubscriptionState, error) {
 	return m.registry.Subscriptions(ctx)
 }
 
 // Subscription reads one subscription, or [ErrNoSubscription].
-func (m *Mesh) Subscription(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
+func (m *Mesh) Subscription(ctx context.Context, name string) (SubscriptionState, error) {
 	return m.registry.Subscription(ctx, name)
 }
 
 // Durables lists the durables of all subscriptions, by name. One listing is one round trip per 256
 // durables of the stream. With an [*UnansweredError] the list is valid and lacks those named there.
-func (m *Mesh) Durables(ctx context.Context) ([]meshtype.Durable, error) {
+func (m *Mesh) Durables(ctx context.Context) ([]Durable, error) {
 	return m.registry.Durables(ctx)
 }
 
 // Durable looks up the durable of a name: for a few of them that is much cheaper than [Mesh.Durables]. found is false if the
 // subscriptions have none of that name.
-func (m *Mesh) Durable(ctx context.Context, name string) (d meshtype.Durable, found bool, err error) {
+func (m *Mesh) Durable(ctx context.Context, name string) (d Durable, found bool, err error) {
 	return m.registry.Durable(ctx, name)
 }
 
@@ -36,7 +34,7 @@ func (m *Mesh) Owners(ctx context.Context) (map[string]string, error) {
 }
 
 // Gaps lists the ranges of events that a tap has missed, the oldest first; see [Gap].
-func (m *Mesh) Gaps(ctx context.Context, subscription string) ([]meshtype.Gap, error) {
+func (m *Mesh) Gaps(ctx context.Context, subscription string) ([]Gap, error) {
 	return m.registry.Gaps(ctx, subscription)
 }
 
@@ -47,19 +45,19 @@ func (m *Mesh) Gaps(ctx context.Context, subscription string) ([]meshtype.Gap, e
 //
 // The pause is kept in the checkpoint, and the durable follows it even after being recreated, or paused or resumed by another
 // client: the admin API sees to that. The error is [ErrNoSubscription] where no durable is there to pause.
-func (m *Mesh) PauseSubscription(ctx context.Context, name string, until time.Time) (meshtype.SubscriptionState, error) {
+func (m *Mesh) PauseSubscription(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
 	return m.registry.PauseSubscription(ctx, name, until)
 }
 
 // ResumeSubscription ends a pause; without one it changes nothing.
-func (m *Mesh) ResumeSubscription(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
+func (m *Mesh) ResumeSubscription(ctx context.Context, name string) (SubscriptionState, error) {
 	return m.registry.ResumeSubscription(ctx, name)
 }
 
 // SetSubscription changes the settings of a subscription while it runs: its processes drain, for at most wait (default 2 min), and go
 // on with the new ones. Its place stays. It returns a [ChangeError] while a process of an older release runs the subscription, and
 // where it would take the order from a process whose code asks for it. It needs the admin role, and may be run again after an error.
-func (m *Mesh) SetSubscription(ctx context.Context, name string, to meshtype.Settings, wait time.Duration) error {
+func (m *Mesh) SetSubscription(ctx context.Context, name string, to Settings, wait time.Duration) error {
 	return m.registry.SetSubscription(ctx, name, to, wait)
 }
 
@@ -79,12 +77,12 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 // the first of those. The other consumers' handled events from there on are repeated; the result again is their number.
 // An owner's consumers that are dropped are free for another owner, who begins with all that is stored of them:
 // outbox's Operator.Move hands them over without repeating anything.
-func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers []string, o meshtype.RefilterOptions) (again uint64, err error) {
+func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers []string, o RefilterOptions) (again uint64, err error) {
 	return m.registry.RefilterSubscription(ctx, name, consumers, o)
 }
 
 // RemoveSubscription is [Mesh.EndSubscription] without the report of deleted data.
-func (m *Mesh) RemoveSubscription(ctx context.Context, name string, o meshtype.RemoveOptions) error {
+func (m *Mesh) RemoveSubscription(ctx context.Context, name string, o RemoveOptions) error {
 	return m.registry.RemoveSubscription(ctx, name, o)
 }
 
@@ -94,6 +92,16 @@ func (m *Mesh) RemoveSubscription(ctx context.Context, name string, o meshtype.R
 // until they have an owner again, and their failures remain in the outbox rows.
 //
 // After a failure, call it again to resume.
-func (m *Mesh) EndSubscription(ctx context.Context, name string, o meshtype.RemoveOptions) (done meshtype.Ended, err error) {
+func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions) (done Ended, err error) {
 	return m.registry.EndSubscription(ctx, name, o)
+}
+
+// Place claims the names and consumers of subscriptions and makes their durables, without running a handler. From then on the
+// server keeps their place. Durables that exist stay as they are.
+func (m *Mesh) Place(ctx context.Context, subs ...Subscription) error {
+	merged, err := merge(subs)
+	if err != nil {
+		return err
+	}
+	return m.pool.Place(ctx, merged)
 }

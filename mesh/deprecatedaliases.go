@@ -26,9 +26,6 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 	invoke.Try(ctx, timeout, failed, handler)
 }
 
-// Undecodable is a handler's error about a payload that does not decode into the handler's type. It is not retried.
-func Undecodable(into any, err error) error { return invoke.Undecodable(into, err) }
-
 // An Outcome is what one attempt came to. It travels from the handler's process to the
 // outbox that wrote the event, whose row it settles, and is the event's delivery log.
 // The JSON names are short because every failure pays for them; stored batches keep them.
@@ -78,7 +75,3 @@ type FailureVariant = view.FailureVariant
 
 // An ErrorFilter selects failures by their last error. Fields that are set must all match; of a list, one value must.
 type ErrorFilter = view.ErrorFilter
-
-// A View keeps the failure records in memory, for lists and summaries. [View.Run] follows the
-// bucket; every method may be called at any time and says how fresh its answer is.
-type View = view.View

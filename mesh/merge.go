@@ -1,0 +1,139 @@
+package mesh
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/sibling"
+)
+
+// merge joins the subscriptions by name and fills in defaults; it reports everything
+// that is wrong at once.
+func merge(subs []Subscription) ([]*consume.Subscription, error) {
+	var errs []error
+	byName := map[string]*merged{}
+	owner := map[string]string{}
+	for _, s := range subs {
+		errs = append(errs, s.errs...)
+		if len(s.routes) == 0 {
+			errs = append(errs, check.Errorf("subscription", "%.80q has no handler: make it with On or OnRaw", s.Name))
+		}
+		into := byName[s.Name]
+		if into == nil {
+			into = &merged{consume.Subscription{Name: s.Name, Tap: s.tap, Routes: map[consume.Route]consume.Handler{}}}
+			byName[s.Name] = into
+		}
+		if into.Tap != s.tap {
+			errs = append(errs, check.Errorf("name", "%s is used for an owner and a tap: give the tap another one", s.Name))
+		}
+		errs = append(errs, into.take(s))
+	}
+	var list []*consume.Subscription
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		s := byName[name]
+		list = append(list, &s.Subscription)
+		errs = append(errs, s.complete())
+		if s.Tap {
+			continue
+		}
+		for _, c := range s.Consumers() {
+			if other, taken := owner[c]; taken {
+				errs = append(errs, check.Errorf("consumer", "%s is owned by two subscriptions, %s and %s", c, other, name))
+			}
+			owner[c] = name
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return nil, err
+	}
+	return list, nil
+}
+
+// merged is the engine's form of the subscriptions of one name, while merge builds it.
+type merged struct{ consume.Subscription }
+
+// take adds other's handlers and settings to s.
+func (s *merged) take(other Subscription) error {
+	var errs []error
+	for r, h := range other.routes {
+		if _, taken := s.Routes[r]; taken {
+			errs = append(errs, check.Errorf("handler", "for %s %s is registered twice", r.Consumer, r.EventType))
+		}
+		s.Routes[r] = h.adapt(other.Payloads)
+	}
+	if s.Databases == nil && other.databases != nil {
+		s.Databases = map[consume.Route]sibling.Database{}
+	}
+	maps.Copy(s.Databases, other.databases)
+	if !other.typed && !other.Payloads.isZero() {
+		errs = append(errs, check.Errorf("payloads", "of subscription %s are for handlers made with On or Once: a raw handler decodes by itself", s.Name))
+	}
+	if other.Payloads.VersionHeader != "" && other.Payloads.Upcast == nil {
+		errs = append(errs, check.Errorf("payloads.versionHeader", "of subscription %s is for Upcast, which is not set", s.Name))
+	}
+	s.Title, s.Until, s.Budget = cmp.Or(s.Title, other.Title), cmp.Or(s.Until, other.until), cmp.Or(s.Budget, other.budget)
+	agree(&errs, s.Name, "maxRetries", &s.MaxRetries, other.MaxRetries)
+	agree(&errs, s.Name, "concurrency", &s.Concurrency, other.Concurrency)
+	agree(&errs, s.Name, "limit", &s.Limit, other.Limit)
+	agree(&errs, s.Name, "timeout", &s.Timeout, other.Timeout)
+	agree(&errs, s.Name, "ackWait", &s.AckWait, other.AckWait)
+	agree(&errs, s.Name, "backoff.base", &s.Backoff.Base, other.Backoff.Base)
+	agree(&errs, s.Name, "backoff.cap", &s.Backoff.Cap, other.Backoff.Cap)
+	agree(&errs, s.Name, "awaitHandler", &s.AwaitHandler, other.AwaitHandler)
+	agree(&errs, s.Name, "start", &s.Start, other.Start)
+	agree(&errs, s.Name, "ordered", &s.Ordered, other.Ordered)
+	return errors.Join(errs...)
+}
+
+func agree[T comparable](errs *[]error, name, field string, have *T, want T) {
+	var zero T
+	switch {
+	case want == zero || *have == want:
+	case *have == zero:
+		*have = want
+	default:
+		*errs = append(*errs, check.Errorf(field, "of subscription %s is set twice, to %v and to %v", name, *have, want))
+	}
+}
+
+// complete fills in defaults and checks bounds.
+func (s *merged) complete() error {
+	var errs []error
+	require := func(ok bool, field, want string, got any) {
+		if !ok {
+			errs = append(errs, check.Errorf(field, "of subscription %s must be %s, not %v", s.Name, want, got))
+		}
+	}
+	s.MaxRetries = cmp.Or(s.MaxRetries, bounds.DefaultMaxRetries)
+	s.Concurrency = cmp.Or(s.Concurrency, 16)
+	s.Timeout = cmp.Or(s.Timeout, 10*time.Minute)
+	s.AckWait = cmp.Or(s.AckWait, 30*time.Second)
+	if passesOver(s.Tap, s.AwaitHandler) {
+		s.PassOver()
+	}
+	s.AwaitHandler = cmp.Or(s.AwaitHandler, 10*time.Minute)
+	s.Backoff = Backoff{Base: cmp.Or(s.Backoff.Base, bounds.DefaultBackoffBase), Cap: cmp.Or(s.Backoff.Cap, bounds.DefaultBackoffCap)}
+	require(bounds.ValidName(s.Name, bounds.MaxConsumer), "name", "1 to 64 of A-Z a-z 0-9 _ -", fmt.Sprintf("%.80q", s.Name))
+	require(len(s.Title) <= 200 && !bounds.HasControl(s.Title), "title", "a line of at most 200 bytes", fmt.Sprintf("%.80q", s.Title))
+	require(s.MaxRetries >= NoRetries && s.MaxRetries <= 1000, "maxRetries", "between 0 and 1000 or NoRetries", s.MaxRetries)
+	require(s.Concurrency >= 1 && s.Concurrency <= 10_000, "concurrency", "between 1 and 10,000", s.Concurrency)
+	require(consume.ValidLimit(s.Limit), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
+	require(s.Timeout > 0 && s.Timeout <= bounds.MaxWait, "timeout", "positive, at most 1000h", s.Timeout)
+	require(s.AckWait >= time.Second && s.AckWait <= bounds.MaxWait, "ackWait", "between 1s and 1000h", s.AckWait)
+	require(s.AwaitHandler > 0 && s.AwaitHandler <= bounds.MaxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)
+	require(s.Backoff.Validate() == nil, "backoff", "positive, with a cap between the base and 1000h", s.Backoff)
+	require(s.Tap || s.Start == Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
+	require(!s.Start.New || s.Start.Since.IsZero(), "start", "new or since a time", s.Start)
+	return errors.Join(errs...)
+}
+
+// passesOver reports whether a subscription skips the event types that it has never handled. awaitHandler is the
+// setting before its default is filled in.
+func passesOver(tap bool, awaitHandler time.Duration) bool { return tap && awaitHandler == 0 }

@@ -1,0 +1,173 @@
+package mesh
+
+import "jetmesh/mesh/meshtype"
+
+// These names are defined in package meshtype, because the engine needs them too.
+
+// Kinds of NATS users. See [meshtype.RoleRelay].
+const (
+	RoleRelay    = meshtype.RoleRelay
+	RoleHandler  = meshtype.RoleHandler
+	RoleWebhook  = meshtype.RoleWebhook
+	RoleAdmin    = meshtype.RoleAdmin
+	RoleReceiver = meshtype.RoleReceiver
+)
+
+// States of a [Record]. See [meshtype.RecordFailed].
+const (
+	RecordFailed     = meshtype.RecordFailed
+	RecordDispatched = meshtype.RecordDispatched
+	RecordSkipped    = meshtype.RecordSkipped
+	RecordReplaying  = meshtype.RecordReplaying
+	RecordStarted    = meshtype.RecordStarted
+)
+
+// Kinds of a [Durable].
+const (
+	KindOwner = meshtype.KindOwner
+	KindTap   = meshtype.KindTap
+)
+
+// States of a stream in a [StreamState]. See [meshtype.StreamCreated].
+const (
+	StreamCreated = meshtype.StreamCreated
+	StreamExists  = meshtype.StreamExists
+	StreamChanged = meshtype.StreamChanged
+	StreamDiffers = meshtype.StreamDiffers
+	StreamFailed  = meshtype.StreamFailed
+	StreamSkipped = meshtype.StreamSkipped
+)
+
+// Errors of the methods of [Mesh]. See [meshtype.ErrConflict] and those after it.
+var (
+	ErrConflict       = meshtype.ErrConflict
+	ErrUnreadable     = meshtype.ErrUnreadable
+	ErrNoDeadLetter   = meshtype.ErrNoDeadLetter
+	ErrNoSubscription = meshtype.ErrNoSubscription
+	ErrInUse          = meshtype.ErrInUse
+)
+
+// Names are the names of a mesh on the wire. See [meshtype.Names].
+type Names = meshtype.Names
+
+// NewNames checks the prefix: 1 to 32 of a-z and 0-9; "" means "mesh".
+func NewNames(prefix string) (Names, error) { return meshtype.NewNames(prefix) }
+
+// NotifyDurable is the durable through which the notifiers of a mesh read a bucket of failures.
+const NotifyDurable = meshtype.NotifyDurable
+
+// A Role is a kind of client of the NATS server, with a user of its own. See [meshtype.Role].
+type Role = meshtype.Role
+
+// Roles are those whose users every mesh has.
+func Roles() []Role { return meshtype.Roles() }
+
+// Permissions are the subjects that a user of the server may publish to and subscribe to. See [meshtype.Permissions].
+type Permissions = meshtype.Permissions
+
+// A Checkpoint is the stored position of a durable, in the KV bucket mesh-floors under the durable's name. See
+// [meshtype.Checkpoint].
+type Checkpoint = meshtype.Checkpoint
+
+// A Rename is an entry in a checkpoint's ledger: the name that the subscription had before. See [meshtype.Rename].
+type Rename = meshtype.Rename
+
+// A Gap is a part of the events stream that was trimmed, or purged by hand, before a tap had handled it: nothing is
+// held back for taps. See [meshtype.Gap].
+type Gap = meshtype.Gap
+
+// Ahead is a tap's last known state of its pending messages. See [meshtype.Ahead].
+type Ahead = meshtype.Ahead
+
+// A DeadLetter is an event that its subscription has given up, as MESH_DEAD keeps it. See [meshtype.DeadLetter].
+type DeadLetter = meshtype.DeadLetter
+
+// A DeadFilter selects dead letters; fields that are set must all match. See [meshtype.DeadFilter].
+type DeadFilter = meshtype.DeadFilter
+
+// PermissionError says that the server does not let this connection's user use a subject. See
+// [meshtype.PermissionError].
+type PermissionError = meshtype.PermissionError
+
+// An UnansweredError names durables that exist but whose settings cannot be read at the moment: their leader was lost
+// and the next one is not elected yet, which takes some seconds. See [meshtype.UnansweredError].
+type UnansweredError = meshtype.UnansweredError
+
+// A ChangeError refuses a change of subscriptions because of their present state. See [meshtype.ChangeError].
+type ChangeError = meshtype.ChangeError
+
+// A Limit bounds the handlers of a subscription in all its processes together. See [meshtype.Limit].
+type Limit = meshtype.Limit
+
+// Start is where a tap begins when its durable is first made: with everything that the stream holds by default. See
+// [meshtype.Start].
+type Start = meshtype.Start
+
+// MaxPause bounds a pause, so that a forgotten pause ends by itself.
+const MaxPause = meshtype.MaxPause
+
+// Settings are those of a [Subscription] that its durable keeps. See [meshtype.Settings].
+type Settings = meshtype.Settings
+
+// RefilterOptions of [Mesh.RefilterSubscription]. See [meshtype.RefilterOptions].
+type RefilterOptions = meshtype.RefilterOptions
+
+// RemoveOptions of [Mesh.RemoveSubscription]. See [meshtype.RemoveOptions].
+type RemoveOptions = meshtype.RemoveOptions
+
+// Ended says what [Mesh.EndSubscription] has deleted. See [meshtype.Ended].
+type Ended = meshtype.Ended
+
+// A Move gives consumers to another owner. See [meshtype.Move].
+type Move = meshtype.Move
+
+// Moved is the result of a [Move]. See [meshtype.Moved].
+type Moved = meshtype.Moved
+
+// A Record is the failure ledger's entry about one event at one subscription, in the KV bucket mesh-failures under
+// <subscription>.<eventId>. See [meshtype.Record].
+type Record = meshtype.Record
+
+// An Attempt is one run of a handler as a [Record] and a [DeadLetter] keep it. See [meshtype.Attempt].
+type Attempt = meshtype.Attempt
+
+// A BlockedKey is an aggregate whose events wait, at an ordered subscription, until one of them succeeds, is exhausted,
+// or is skipped by an operator. See [meshtype.BlockedKey].
+type BlockedKey = meshtype.BlockedKey
+
+// A SubscriptionState is a subscription as the server knows it, whether a process runs it or not. See
+// [meshtype.SubscriptionState].
+type SubscriptionState = meshtype.SubscriptionState
+
+// A Durable is the server's state of one subscription: its position in the events stream. See [meshtype.Durable].
+type Durable = meshtype.Durable
+
+// A Queue is a tap without a durable, so that there can be many thousands. See [meshtype.Queue].
+type Queue = meshtype.Queue
+
+// A RecordFilter selects failure records; fields that are set must all match. See [meshtype.RecordFilter].
+type RecordFilter = meshtype.RecordFilter
+
+// A Summary is one group of the failure summary. See [meshtype.Summary].
+type Summary = meshtype.Summary
+
+// Freshness says how current a view's data is. See [meshtype.Freshness].
+type Freshness = meshtype.Freshness
+
+// Replays is the present state of the events or commands whose latest decision came from one job. See
+// [meshtype.Replays].
+type Replays = meshtype.Replays
+
+// Topology is the size of a mesh's streams. See [meshtype.Topology].
+type Topology = meshtype.Topology
+
+// WebhookStreams are the sizes of MESH_HOOKS and MESH_WEBHOOK_FAILURES. See [meshtype.WebhookStreams].
+type WebhookStreams = meshtype.WebhookStreams
+
+// StreamState is the result of applying the topology to a stream, or to a bucket's stream KV_<bucket>. See
+// [meshtype.StreamState].
+type StreamState = meshtype.StreamState
+
+// TopologyError names a stream that exists with another configuration than the mesh needs. See
+// [meshtype.TopologyError].
+type TopologyError = meshtype.TopologyError
