@@ -66,7 +66,7 @@ func (engine) Handled(v *View, durables []*Durable) map[string]int64 {
 // RecordFailure marks a span as failed.
 func (engine) RecordFailure(span trace.Span, f *invoke.Failure) { invoke.RecordFailure(span, f) }
 
-// SetHeaders sets the headers that [Event.Message] would make.
+// SetHeaders sets the headers that [event.Event.Message] would make.
 func (engine) SetHeaders(b *sibling.HeaderBuffer, e *Event, msgID string) {
 	wire.SetHeaders(b, e, msgID)
 }

@@ -92,7 +92,7 @@ func NewScopedKey(consumer, resource, action, businessID string) (ScopedKey, err
 	return event.NewScopedKey(consumer, resource, action, businessID)
 }
 
-// ParseScopedKey is the inverse of [ScopedKey.String]; errors are as of [NewScopedKey]. See [event.ParseScopedKey].
+// ParseScopedKey is the inverse of [event.ScopedKey.String]; errors are as of [NewScopedKey]. See [event.ParseScopedKey].
 func ParseScopedKey(s string) (ScopedKey, error) { return event.ParseScopedKey(s) }
 
 // Keyf builds a plain idempotency key from the facts that make up a business action, with a format as for [fmt.Sprintf]:

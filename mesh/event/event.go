@@ -83,11 +83,11 @@ type Event struct {
 	Republished bool
 	// Sequence tells older events from newer ones: it is the number of the event's row, and the same in every retry, replay and
 	// refill. Compare it only between events of one outbox. It follows the order of commits where the writer serialises the
-	// aggregate, as [Subscription.Ordered] requires. The mesh sets it; 0 means unknown, as when an older relay published the event.
+	// aggregate, as mesh.Subscription.Ordered requires. The mesh sets it; 0 means unknown, as when an older relay published the event.
 	Sequence int64
 }
 
-// AnyType, as the event type given to [OnRaw], makes a handler for every type of the
+// AnyType, as the event type given to mesh.OnRaw, makes a handler for every type of the
 // consumer that has no handler of its own.
 const AnyType = "*"
 

@@ -13,7 +13,7 @@ type Checkpoint struct {
 	StreamCreated time.Time `json:"streamCreated"`        // tells a stream from one that took its place
 	Seq           uint64    `json:"seq"`                  // of the stream; up to here everything is answered for good
 	At            time.Time `json:"at"`                   // by the server's clock
-	PausedUntil   time.Time `json:"pausedUntil,omitzero"` // by an operator, see [Mesh.PauseSubscription]
+	PausedUntil   time.Time `json:"pausedUntil,omitzero"` // by an operator, see mesh.Mesh.PauseSubscription
 	Ahead         *Ahead    `json:"ahead,omitempty"`      // of a tap that lags
 	Gaps          []Gap     `json:"gaps,omitempty"`       // of a tap, the latest 100
 	// Counted is the sequence up to which gaps count the events that a tap missed when the stream was trimmed, by consumer.

@@ -5,26 +5,26 @@ import "time"
 // MaxPause bounds a pause, so that a forgotten pause ends by itself.
 const MaxPause = 366 * 24 * time.Hour
 
-// Settings are those of a [Subscription] that its durable keeps. A zero field leaves the setting as it is.
+// Settings are those of a mesh.Subscription that its durable keeps. A zero field leaves the setting as it is.
 type Settings struct {
 	AckWait time.Duration
 	Ordered *bool
 }
 
-// RefilterOptions of [Mesh.RefilterSubscription].
+// RefilterOptions of mesh.Mesh.RefilterSubscription.
 type RefilterOptions struct {
 	Force bool // also while it is consumed
 	// KeepPlace starts added consumers at the subscription's current position: their earlier events are skipped, and no event runs again.
 	KeepPlace bool
 }
 
-// RemoveOptions of [Mesh.RemoveSubscription].
+// RemoveOptions of mesh.Mesh.RemoveSubscription.
 type RemoveOptions struct {
 	Force  bool // also while it is consumed; a process that runs it makes the durable again
 	Forget bool // the checkpoint, failure records and dead letters too: whoever takes the name begins anew
 }
 
-// Ended says what [Mesh.EndSubscription] has deleted.
+// Ended says what mesh.Mesh.EndSubscription has deleted.
 type Ended struct {
 	Records     int // of failures
 	DeadLetters int

@@ -87,7 +87,7 @@ type Attempt struct {
 	StartedAt    time.Time     `json:"startedAt"`
 	Duration     time.Duration `json:"durationNs"`
 	ErrorCode    string        `json:"errorCode,omitempty"`
-	ErrorMessage string        `json:"errorMessage,omitempty"` // of a success its note, see [Delivery.Note]
+	ErrorMessage string        `json:"errorMessage,omitempty"` // of a success its note, see mesh.Delivery.Note
 }
 
 // A BlockedKey is an aggregate whose events wait, at an ordered subscription, until one of them

@@ -38,11 +38,11 @@ type StreamState struct {
 	Note   string // a remark about an accepted stream; usually ""
 }
 
-// States of a stream after [Mesh.ApplyStreams].
+// States of a stream after mesh.Mesh.ApplyStreams.
 const (
 	StreamCreated = "created"
 	StreamExists  = "exists"  // and is as it should be
-	StreamChanged = "changed" // by [Mesh.ChangeStreams]; see the note
+	StreamChanged = "changed" // by mesh.Mesh.ChangeStreams; see the note
 	StreamDiffers = "differs" // see the error
 	StreamFailed  = "failed"  // to be looked up, or created
 

@@ -15,7 +15,7 @@ func Together(requests ...func() error) error {
 	return EachTogether(len(requests), func(i int) error { return requests[i]() })
 }
 
-// EachTogether is [together] for n requests of one kind.
+// EachTogether is [Together] for n requests of one kind.
 func EachTogether(n int, request func(i int) error) error {
 	errs := make([]error, n)
 	var group errgroup.Group

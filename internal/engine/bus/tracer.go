@@ -61,5 +61,5 @@ func (t *tracing) get() trace.Tracer {
 	return tracer
 }
 
-// Tracer is the tracer of the mesh, nil while there is none, see [Config].
+// Tracer is the tracer of the mesh, nil while there is none, see mesh.Config.
 func (b *Bus) Tracer() trace.Tracer { return b.tracing.get() }

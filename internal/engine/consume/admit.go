@@ -2,7 +2,7 @@ package consume
 
 import "context"
 
-// admit is the only way to a handler. The event must be due, its subscription's [Limit] must allow the start, a Once handler must
+// admit is the only way to a handler. The event must be due, its subscription's [meshtype.Limit] must allow the start, a Once handler must
 // have its connection, and the subscription must not be paused. Every wait belongs before the check of the pause. If admit reports false,
 // the message was dealt with.
 func (d *delivery) admit(ctx context.Context) bool {
@@ -33,7 +33,7 @@ func (d *delivery) due(ctx context.Context) bool {
 	return d.loadRecord(ctx) && !d.decided(ctx)
 }
 
-// awaitLimit waits for a permit if the subscription has a [Limit] and a handler for the event.
+// awaitLimit waits for a permit if the subscription has a [meshtype.Limit] and a handler for the event.
 func (d *delivery) awaitLimit(ctx context.Context) bool {
 	if d.r.limiter == nil {
 		return true
@@ -52,7 +52,7 @@ func (d *delivery) awaitLimit(ctx context.Context) bool {
 	return d.due(ctx)
 }
 
-// releasePermit ends the delivery's share of the [Limit], if it has one.
+// releasePermit ends the delivery's share of the [meshtype.Limit], if it has one.
 func (d *delivery) releasePermit() {
 	if d.permit != nil {
 		d.r.limiter.release(d.permit)

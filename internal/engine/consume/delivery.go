@@ -34,7 +34,7 @@ type delivery struct {
 	held      *held           // msg, of an ordered subscription
 	lane      *lane           // its place there
 	permit    *permit         // of the subscription's Limit, while it holds one
-	note      string          // of the handler, see [Delivery.Note]
+	note      string          // of the handler, see mesh.Delivery.Note
 	span      trace.Span      // of the handler's run; nil without tracing
 
 	connection connection // of a Once handler, while it holds one

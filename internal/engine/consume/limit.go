@@ -116,7 +116,7 @@ func (s *limitState) reserve(l meshtype.Limit, me limitUser, lease time.Duration
 	return n, first, n > 0 || me.Running != before.Running || me.Waiting != before.Waiting || now.Sub(before.Seen).Abs() > min(limitRenewal, lease/4)
 }
 
-// A limiter reserves slots and starts in the shared state, for the deliveries of a runner whose subscription has a [Limit].
+// A limiter reserves slots and starts in the shared state, for the deliveries of a runner whose subscription has a [meshtype.Limit].
 type limiter struct {
 	r  *runner
 	id string

@@ -10,7 +10,7 @@ import (
 // limitLinger is how long a process keeps a slot that no delivery waits for: the next one may be on its way.
 const limitLinger = 5 * time.Millisecond
 
-// A permit lets one handler start under a [Limit].
+// A permit lets one handler start under a [meshtype.Limit].
 type permit struct {
 	since   time.Time // when its delivery was taken
 	granted chan struct{}

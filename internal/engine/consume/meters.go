@@ -138,7 +138,7 @@ func (s *subscriptionMeters) delivery(n uint64) {
 	}
 }
 
-// route finds an event's meters as [Subscription.handler] finds its handler.
+// route finds an event's meters as [Subscription.Handler] finds its handler.
 func (s *subscriptionMeters) route(e *event.Event) *routeMeters {
 	if rm, ok := s.routes[Route{e.Consumer, e.Type}]; ok {
 		return rm

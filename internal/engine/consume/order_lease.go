@@ -50,7 +50,7 @@ func newLease(r *runner) lease {
 var errLeaseOlder = errors.New("mesh: an earlier renewal of the lease had been stored")
 
 // store replaces the document of the given revision by this process's own, else
-// [ErrConflict].
+// [meshtype.ErrConflict].
 func (l *lease) store(ctx context.Context, revision uint64) error {
 	data, err := json.Marshal(l.doc)
 	if err != nil {

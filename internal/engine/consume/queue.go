@@ -17,7 +17,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A queued is an event of a [Queue] with its handler.
+// A queued is an event of a [meshtype.Queue] with its handler.
 type queued struct {
 	*sibling.Queued
 	event   *event.Event

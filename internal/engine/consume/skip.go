@@ -18,7 +18,7 @@ func (d *delivery) forTaps() bool {
 	return !d.r.sub.Tap && d.msg.Headers().Get(sibling.HeaderUnowned) != ""
 }
 
-// queued reports whether the event is the queue's to deliver, see [engine.Until].
+// queued reports whether the event is the queue's to deliver, see [Subscription].Until.
 func (d *delivery) queued() bool {
 	return !d.r.sub.Until.IsZero() && !d.publishedAt().Before(d.r.sub.Until)
 }

@@ -24,7 +24,7 @@ const (
 	hdrDeadAttempts     = "mesh-attempts" // JSON, the latest ones
 )
 
-// These keep a dead letter's headers within what [Event.CheckSize] reserves: of 4 KiB, up to
+// These keep a dead letter's headers within what [event.Event.CheckSize] reserves: of 4 KiB, up to
 // 1.3 KiB are for the others.
 const (
 	deadAttempts      = 5

@@ -150,7 +150,7 @@ func (st *Store) deadBetween(ctx context.Context, filters []string, from, to uin
 	return found, nil
 }
 
-// DeadLetter reads one dead letter with its payload, or [ErrNoDeadLetter].
+// DeadLetter reads one dead letter with its payload, or [meshtype.ErrNoDeadLetter].
 func (st *Store) DeadLetter(ctx context.Context, seq uint64) (meshtype.DeadLetter, error) {
 	stream, err := st.bus.JS.Stream(ctx, st.bus.Names.DeadStream())
 	if err != nil {

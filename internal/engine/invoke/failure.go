@@ -58,7 +58,7 @@ func classify(err error) *Failure {
 type coded interface{ ErrorCode() string }
 
 // errorCode is the stable code of a handler's error: its own, if it has one that is
-// a plain name, else [CodeError].
+// a plain name, else [event.CodeError].
 func errorCode(err error) string {
 	if c := coded(nil); errors.As(err, &c) {
 		if code := c.ErrorCode(); bounds.ValidName(code, bounds.MaxConsumer) {
@@ -68,7 +68,7 @@ func errorCode(err error) string {
 	return event.CodeError
 }
 
-// Try runs a handler under a timeout and stores the result in failed, nil for success: its error, as [Permanent] and [RetryAfter] classify
+// Try runs a handler under a timeout and stores the result in failed, nil for success: its error, as [event.Permanent] and [event.RetryAfter] classify
 // it, its panic, or its timeout. A handler that ends its goroutine does not return from here, and has failed too.
 func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler func(context.Context) error) {
 	limited, cancel := context.WithTimeout(ctx, timeout)

@@ -30,7 +30,7 @@ type Decision struct {
 }
 
 // Decide opens a decision and stores the record that states it, if its revision is still the
-// given one, else [ErrConflict]. The decision is opened first: after a crash between the two it
+// given one, else [meshtype.ErrConflict]. The decision is opened first: after a crash between the two it
 // speaks of a generation that no record has, and is closed without effect.
 func (l *Ledger) Decide(ctx context.Context, rec *meshtype.Record, revision uint64) error {
 	_, errs := l.decide(ctx, decisionOf(rec), Recorded{Record: rec, Revision: revision})
@@ -63,7 +63,7 @@ func (l *Ledger) DecisionSubject(subscription, eventID string) string {
 	return l.RecordSubject(subscription, eventID) + ".open"
 }
 
-// DecideAt is [engine.Decide] before a replay to a destination. A queue reads the record before every delivery and needs no open decision.
+// DecideAt is [Ledger.Decide] before a replay to a destination. A queue reads the record before every delivery and needs no open decision.
 func (l *Ledger) DecideAt(ctx context.Context, s *meshtype.SubscriptionState, rec *meshtype.Record, revision uint64) error {
 	if s.Queue == nil {
 		return l.Decide(ctx, rec, revision)

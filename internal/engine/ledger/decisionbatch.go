@@ -28,7 +28,7 @@ const decideTimeout = 30 * time.Second
 type Recorded struct {
 	*meshtype.Record
 	Revision uint64
-	Err      error // [ErrUnreadable], of this one alone
+	Err      error // [meshtype.ErrUnreadable], of this one alone
 }
 
 // Records reads the failure records of events of one subscription, in the order of the ids, from the leader.
@@ -43,9 +43,9 @@ func (l *Ledger) Records(ctx context.Context, subscription string, eventIDs []st
 	return list, nil
 }
 
-// DecideMany is [engine.Decide] for many records of one subscription, in fewer messages: errs has an error, or nil, for
+// DecideMany is [Ledger.Decide] for many records of one subscription, in fewer messages: errs has an error, or nil, for
 // each. passing says that none of the events can come as a first delivery of an older generation, as after a failed
-// attempt of its first one. The decisions that were opened are returned for [engine.CloseDecision], one of each batch.
+// attempt of its first one. The decisions that were opened are returned for [Ledger.CloseDecision], one of each batch.
 func (l *Ledger) DecideMany(ctx context.Context, list []Recorded, passing bool) (opened []Decision, errs []error) {
 	ctx, cancel := context.WithTimeout(ctx, decideTimeout)
 	defer cancel()

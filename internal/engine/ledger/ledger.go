@@ -16,7 +16,7 @@ import (
 )
 
 // Ledger reads and writes records. Reads ask the stream's leader: the bucket has no
-// direct access, see [Topology].
+// direct access, see [meshtype.Topology].
 type Ledger struct {
 	*kv.Bucket
 	bus  *bus.Bus
@@ -45,7 +45,7 @@ func (l *Ledger) Record(ctx context.Context, subscription, eventID string) (r *m
 	return r, revision, nil
 }
 
-// Store stores the record if its revision is still the given one, else [ErrConflict]. Of a
+// Store stores the record if its revision is still the given one, else [meshtype.ErrConflict]. Of a
 // record that is larger than the server's max_payload the oldest attempts go.
 func (l *Ledger) Store(ctx context.Context, r *meshtype.Record, revision uint64) (uint64, error) {
 	data, err := l.encode(r)
@@ -102,7 +102,7 @@ func (l *Ledger) IDs(ctx context.Context, subscription string) (map[string]bool,
 }
 
 // EachRecord reads every failure record, in no order that counts, and calls fn with it and the revision
-// that [engine.ForgetRecord] wants. fn must return soon.
+// that [Ledger.ForgetRecord] wants. fn must return soon.
 func (l *Ledger) EachRecord(ctx context.Context, fn func(rec *meshtype.Record, revision uint64)) error {
 	return l.each(ctx, l.RecordSubject("*", "*"), func(msg *streamread.Message) {
 		if msg.Deleted() {

@@ -100,7 +100,7 @@ type OutcomeReader struct {
 }
 
 // OutcomeReaders lists the outboxes that have had a relay on this mesh, in no order. It is one round trip per 256
-// outboxes. With an [*UnansweredError] the list is valid and lacks those named there.
+// outboxes. With an [*meshtype.UnansweredError] the list is valid and lacks those named there.
 func (reg *Registry) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error) {
 	infos, unanswered, err := reg.bus.JS.Durables(ctx, reg.bus.Names.OutcomesStream())
 	if err != nil {

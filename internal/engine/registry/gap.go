@@ -50,7 +50,7 @@ func joinGap(g *meshtype.Gap, o meshtype.Gap) {
 	}
 }
 
-// Gaps lists the ranges of events that a tap has missed, the oldest first; see [Gap].
+// Gaps lists the ranges of events that a tap has missed, the oldest first; see [meshtype.Gap].
 func (reg *Registry) Gaps(ctx context.Context, subscription string) ([]meshtype.Gap, error) {
 	var f meshtype.Checkpoint
 	_, _, err := reg.Checkpoints.Load(ctx, reg.bus.Names.TapDurable(subscription), &f)
@@ -58,7 +58,7 @@ func (reg *Registry) Gaps(ctx context.Context, subscription string) ([]meshtype.
 }
 
 // NoteTrim is called before the events of consumers below a stream sequence are purged. It counts the
-// events that each tap will miss, and stores the count as the tap's [Gap]. Events counted for an
+// events that each tap will miss, and stores the count as the tap's [meshtype.Gap]. Events counted for an
 // earlier purge that failed or is still pending are not counted again.
 func (reg *Registry) NoteTrim(ctx context.Context, before uint64, consumers ...string) error {
 	if len(consumers) == 0 {

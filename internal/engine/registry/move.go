@@ -28,7 +28,7 @@ func moveCommand(mv meshtype.Move) string {
 	return command
 }
 
-// MoveStore is the part of a [Move] that lies in databases. Package outbox has it: use its Operator.Move.
+// MoveStore is the part of a [meshtype.Move] that lies in databases. Package outbox has it: use its Operator.Move.
 type MoveStore interface {
 	// Target names the inbox that gets the notes. A repeated move must have the same one.
 	Target() string

@@ -13,7 +13,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// Destination is [Mesh.Subscription] that also finds queues.
+// Destination is [Registry.Subscription] that also finds queues.
 func (reg *Registry) Destination(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
 	if q, found, err := reg.queueNamed(ctx, name); err != nil || found {
 		return meshtype.SubscriptionState{Name: name, Kind: meshtype.KindTap, Consumers: q.Consumers, Queue: &q}, err

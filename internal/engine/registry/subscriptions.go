@@ -57,7 +57,7 @@ func (reg *Registry) Subscriptions(ctx context.Context) ([]meshtype.Subscription
 	return list, nil
 }
 
-// Subscription reads one subscription, or [ErrNoSubscription].
+// Subscription reads one subscription, or [meshtype.ErrNoSubscription].
 func (reg *Registry) Subscription(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
 	list, err := reg.Subscriptions(ctx)
 	if err != nil {
@@ -87,7 +87,7 @@ func (reg *Registry) checkIdle(ctx context.Context, s meshtype.SubscriptionState
 	return err
 }
 
-// RemoveSubscription is [Mesh.EndSubscription] without the report of deleted data.
+// RemoveSubscription is [Registry.EndSubscription] without the report of deleted data.
 func (reg *Registry) RemoveSubscription(ctx context.Context, name string, o meshtype.RemoveOptions) error {
 	_, err := reg.EndSubscription(ctx, name, o)
 	return err

@@ -18,7 +18,7 @@ import (
 )
 
 // EnsureTopology verifies that streams and buckets have the configuration that a relay needs, ignoring their sizes, and
-// creates missing ones if [Config].CreateStreams is set. mesh.Mesh.EnsureTopology has the full contract.
+// creates missing ones if mesh.Config.CreateStreams is set. mesh.Mesh.EnsureTopology has the full contract.
 func (m *Manager) EnsureTopology(ctx context.Context) error {
 	err := m.VerifyTopology(ctx, meshtype.Topology{})
 	if missing := (*meshtype.TopologyError)(nil); m.createStreams && errors.As(err, &missing) && missing.Missing {
@@ -47,7 +47,7 @@ func (m *Manager) ApplyTopology(ctx context.Context, t meshtype.Topology) error 
 	return err
 }
 
-// ApplyStreams is [Mesh.ApplyTopology] with a result for each stream. mesh.Mesh.ApplyStreams has the full contract.
+// ApplyStreams is [Manager.ApplyTopology] with a result for each stream. mesh.Mesh.ApplyStreams has the full contract.
 func (m *Manager) ApplyStreams(ctx context.Context, t meshtype.Topology) ([]meshtype.StreamState, error) {
 	return m.applyStreams(ctx, t, m.bus.RoleOr(meshtype.RoleAdmin))
 }
@@ -136,7 +136,7 @@ func (m *Manager) VerifyTopology(ctx context.Context, t meshtype.Topology) error
 	return joinMissing(errs)
 }
 
-// CheckStreams returns an error unless the mesh's streams can store messages now: a [*TopologyError] that names the missing ones, or
+// CheckStreams returns an error unless the mesh's streams can store messages now: a [*meshtype.TopologyError] that names the missing ones, or
 // the reason why JetStream is unavailable. It compares no settings. A stream that this user may not look up counts as usable.
 func (m *Manager) CheckStreams(ctx context.Context) error {
 	all := firstStreams(meshtype.Topology{}, m.bus.Names)

@@ -14,7 +14,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// CheckRights returns a [*PermissionError] if the connection's user cannot do the main work of [Config].Role.
+// CheckRights returns a [*meshtype.PermissionError] if the connection's user cannot do the main work of mesh.Config.Role.
 // mesh.Mesh.CheckRights has the full contract.
 func (m *Manager) CheckRights(ctx context.Context) error {
 	n := m.bus.Names

@@ -30,7 +30,7 @@ const maxWebhooks, maxWebhook = 64 << 20, 64 << 10
 const maxAttempts, maxAttemptsOfOne = 128 << 20, 1000
 
 // firstStreams are those of the first release. Its programs look up all of them at their start and refuse one that differs: none may
-// be added, left out or changed, except in its size. A new stream must be optional, like those of [Mesh.ApplyWebhookStreams].
+// be added, left out or changed, except in its size. A new stream must be optional, like those of [Manager.ApplyWebhookStreams].
 func firstStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamConfig {
 	base := func(name string, subjects ...string) jetstream.StreamConfig {
 		return jetstream.StreamConfig{

@@ -6,7 +6,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// Replays tallies the records by their [Record].DecisionID.
+// Replays tallies the records by their [meshtype.Record].DecisionID.
 func (v *View) Replays() (map[string]*meshtype.Replays, meshtype.Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

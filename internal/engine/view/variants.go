@@ -56,7 +56,7 @@ func (v *View) Matches(d *meshtype.DeadLetter, f ErrorFilter) bool {
 	return f.matcher()(v.failureOf(d))
 }
 
-// DeadLetters is [Mesh.DeadLetters] for the letters whose errors match.
+// DeadLetters is mesh.Mesh.DeadLetters for the letters whose errors match.
 func (v *View) DeadLetters(ctx context.Context, f meshtype.DeadFilter, by ErrorFilter, limit int, cursor string) (page []meshtype.DeadLetter, next string, err error) {
 	if by.empty() {
 		return v.letters.DeadLetters(ctx, f, limit, cursor)

@@ -209,7 +209,7 @@ func (s *seen) countAgain(r *meshtype.Record, n int) {
 }
 
 // FailedAgain counts the events that have failed since a job replayed them, and have had no operator decision since. The job is known by its
-// [Record].DecisionID.
+// [meshtype.Record].DecisionID.
 func (v *View) FailedAgain(job string) int {
 	v.mu.Lock()
 	defer v.mu.Unlock()

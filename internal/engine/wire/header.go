@@ -8,7 +8,7 @@ import (
 	"jetmesh/mesh/event"
 )
 
-// SetHeaders sets the headers that [Event.Message] would make.
+// SetHeaders sets the headers that [event.Event.Message] would make.
 func SetHeaders(b *sibling.HeaderBuffer, e *event.Event, msgID string) {
 	b.Set(nats.MsgIdHdr, msgID)
 	(*cloudevent.Event)(e).Each(b.Set)

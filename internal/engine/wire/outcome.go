@@ -22,7 +22,7 @@ type Outcome struct {
 
 	// Failed with retries left if Code is set and Exhausted is not; succeeded if neither.
 	Code       string        `json:"code,omitempty"`
-	Message    string        `json:"msg,omitempty"`     // of a success its note, see [Delivery.Note]
+	Message    string        `json:"msg,omitempty"`     // of a success its note, see mesh.Delivery.Note
 	RetryCount int           `json:"retries,omitempty"` // of the event, this failure included
 	Exhausted  bool          `json:"exh,omitempty"`
 	RetryIn    time.Duration `json:"in,omitempty"`    // nanoseconds until the next attempt
