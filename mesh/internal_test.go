@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/obs/spans"
 )
 
 func TestClippedTextIsShortAndValid(t *testing.T) {
@@ -63,4 +64,12 @@ func TestDeadlineIsAContextWithATimeout(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func TestSpansNameAliasedErrorsAsThoseOfPackageMesh(t *testing.T) {
+	for want, err := range map[string]error{"*mesh.FieldError": &FieldError{}, "*mesh.PermissionError": &PermissionError{}} {
+		if got := spans.ErrorType(err); got != want {
+			t.Errorf("error.type is %s, want %s", got, want)
+		}
+	}
 }

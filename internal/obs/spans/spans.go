@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"reflect"
+	"strings"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
@@ -48,10 +49,19 @@ func ErrorType(err error, wrappers ...error) string {
 			plain = plain || t == reflect.TypeOf(wrapper)
 		}
 		if !plain {
-			return t.String()
+			return typeName(t)
 		}
 	}
 	return ""
+}
+
+// typeName names the errors that package mesh has aliases for as its own, like *mesh.FieldError. That is how programs
+// name them, and dashboards filter by it.
+func typeName(t reflect.Type) string {
+	if t.Kind() == reflect.Pointer && strings.HasPrefix(t.Elem().PkgPath(), "jetmesh/mesh/") {
+		return "*mesh." + t.Elem().Name()
+	}
+	return t.String()
 }
 
 // An Exception describes the error that failed a span. Type and Stack may be empty.
