@@ -63,7 +63,8 @@ func printSettings(cmd *cobra.Command, o settings.OutputFormat, list []*settings
 	return w.Flush()
 }
 
-// showSettings is the form for a terminal. It leaves out the commands, and has the value last, where it can be long.
+// showSettings prints the settings for a terminal. It omits the commands, and puts the value last because it can be
+// long.
 func showSettings(w io.Writer, list []*settings.Effective, width int) error {
 	longest := 0
 	for _, st := range list {

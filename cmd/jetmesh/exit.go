@@ -12,14 +12,15 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// Exit codes. Scripts depend on them. Commands of the admin API have more: see ExitCodesHelp.
+// Exit codes, which scripts depend on. Commands that call the admin API have more: see [remote.ExitCodesHelp].
 const (
 	exitOK      = operate.ExitOK
 	exitFailure = operate.ExitFailed
 	exitUsage   = operate.ExitUsage
 )
 
-// printError prints err to stderr and returns the exit code. With -o json, commands of the admin API use the API's error format.
+// printError prints err to stderr and returns the exit code. With -o json, commands that call the admin API print the
+// error in the API's JSON format.
 func printError(cmd *cobra.Command, args []string, stderr io.Writer, err error) int {
 	usage := settings.IsUsageError(err)
 	code := exitFailure
@@ -39,7 +40,8 @@ func printError(cmd *cobra.Command, args []string, stderr io.Writer, err error) 
 	return code
 }
 
-// asksForJSON looks at the arguments too: a flag that is wrong ends their parsing.
+// asksForJSON reports whether -o json was given. It also scans the raw arguments, because cobra stops parsing at an
+// invalid flag.
 func asksForJSON(cmd *cobra.Command, args []string) bool {
 	if cmd == nil || cmd.Flag(settings.AdminURLFlag) == nil {
 		return false

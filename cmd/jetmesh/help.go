@@ -28,7 +28,8 @@ func wrapHelp(root *cobra.Command) {
 	})
 }
 
-// helpRow matches a flag or subcommand, up to its description. Examples do not match, and stay whole for copying.
+// helpRow matches the help line of a flag or subcommand, up to its description. Examples do not match, so they stay
+// unwrapped and can be copied.
 var helpRow = regexp.MustCompile(`^(  (-\w, |    )--\S+( \S+)?|  [a-z-]+)  +`)
 
 func fitHelp(text string, width int) string {
@@ -42,7 +43,7 @@ func fitHelp(text string, width int) string {
 		for j, line := range lines {
 			name := helpRow.FindString(line)
 			switch {
-			case len(name) > width/2: // too little room beside the names
+			case len(name) > width/2: // a long name: put the description on the next line
 				lines[j] = strings.TrimRight(name, " ") + "\n" + operate.Wrap(strings.Repeat(" ", 10)+line[len(name):], 10, width)
 			case name != "" || !strings.HasPrefix(line, " "):
 				lines[j] = operate.Wrap(line, len(name), width)

@@ -1,5 +1,7 @@
-// Command jetmesh runs and operates a mesh: `jetmesh dev` on one machine with nothing
-// configured, `jetmesh serve` against servers that exist.
+// Command jetmesh runs and operates a mesh. `jetmesh dev` runs everything on one machine without configuration, and
+// `jetmesh serve` runs against existing servers.
+//
+// This package only assembles the commands, which are in the packages under internal.
 package main
 
 import (
@@ -23,16 +25,16 @@ import (
 )
 
 func main() {
-	// The first signal drains; a second one, after the default action is back, kills.
+	// The first signal starts draining and restores the default handler, so a second signal kills the process.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	limitMemory(ctx, memlimit.FromCgroup)
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// run is main without the process: answers go to stdout, logs and errors to stderr.
+// run executes a command line and returns its exit code. Results go to stdout, logs and errors to stderr.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	stdout, stderr = operate.Escaped(stdout), operate.Escaped(stderr) // names, errors and answers are written by others
+	stdout, stderr = operate.Escaped(stdout), operate.Escaped(stderr) // output may contain untrusted text
 	root := newRoot()
 	root.SetArgs(args)
 	root.SetOut(stdout)
@@ -59,7 +61,7 @@ Exit codes: 0 done, 1 failed, 2 the command line or a setting is wrong. Commands
 use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130 interrupted.`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
-		Version:       version.Read().String(), // of --version
+		Version:       version.Read().String(), // printed by --version
 		Args:          settings.CheckArgs(cobra.NoArgs),
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}

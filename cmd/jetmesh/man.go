@@ -7,7 +7,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// newMan writes the manual that packages install. It is hidden: `jetmesh help` is what a person reads here.
+// newMan returns the hidden command that generates man pages for distribution packages.
 func newMan() *cobra.Command {
 	return &cobra.Command{
 		Use:    "man FOLDER",

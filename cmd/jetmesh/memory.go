@@ -7,8 +7,8 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// limitMemory sets Go's memory limit to 90 % of the container's, so that garbage is collected before the kernel kills the process.
-// It follows a container that is resized. GOMEMLIMIT, if set, takes precedence.
+// limitMemory sets Go's memory limit to 90 % of the container's, so that garbage is collected before the kernel kills
+// the process. The limit follows when the container is resized. GOMEMLIMIT, if set, takes precedence.
 func limitMemory(ctx context.Context, container memlimit.Provider) {
 	// An error means that the system has no cgroups.
 	_, _ = memlimit.Set(memlimit.WithProvider(container), memlimit.WithRefreshInterval(ctx, time.Minute))

@@ -223,7 +223,7 @@ figures are per mesh. It needs Linux, about 20 MB for each database, and 3 MB fo
 	return cmd
 }
 
-// benchCommand makes a command that measures by run and shows what it measured.
+// benchCommand returns a command that calls run with the settings from its flags and prints the result.
 func benchCommand[R any](s *settings.Settings, f *benchFlags, run func(context.Context, bench.Config) (R, error)) *cobra.Command {
 	cmd := &cobra.Command{
 		Args: settings.CheckArgs(cobra.NoArgs),
@@ -237,7 +237,7 @@ func benchCommand[R any](s *settings.Settings, f *benchFlags, run func(context.C
 			if err := f.check(); err != nil {
 				return settings.NewUsageError(err)
 			}
-			// A reader that goes away, as head does, must not end the process before it has cleaned up.
+			// Catch SIGPIPE, so that piping into `head` cannot kill the process before it has cleaned up.
 			broken := make(chan os.Signal, 1)
 			signal.Notify(broken, syscall.SIGPIPE)
 			defer signal.Stop(broken)

@@ -16,7 +16,7 @@ import (
 	"jetmesh/internal/lab/bench"
 )
 
-// newNATSServer is the child process that bench measures with.
+// newNATSServer returns the hidden command that runs the benchmark's NATS server as a child process.
 func newNATSServer() *cobra.Command {
 	return &cobra.Command{
 		Use:                "nats-server",
@@ -30,7 +30,7 @@ func newNATSServer() *cobra.Command {
 	}
 }
 
-// newBareRelay is the bare loop that bench measures next to the relay.
+// newBareRelay returns the hidden command that runs a minimal publish loop, the baseline for the relay.
 func newBareRelay() *cobra.Command {
 	return &cobra.Command{
 		Use:                "bare-relay",
@@ -38,7 +38,7 @@ func newBareRelay() *cobra.Command {
 		Hidden:             true,
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			defer runtime.KeepAlive(serve.Ballast()) // as serve
+			defer runtime.KeepAlive(serve.Ballast()) // same GC tuning as `jetmesh serve`
 			relay := bench.BareRelay{
 				DatabaseURL: os.Getenv(settings.VariableOf("database-url")), NATSURL: os.Getenv(settings.VariableOf("nats-url")), Output: cmd.OutOrStdout(),
 			}
@@ -47,7 +47,7 @@ func newBareRelay() *cobra.Command {
 	}
 }
 
-// A benchPart is what bench runs in a process of its own.
+// A childProcess is a part of a benchmark that runs in a separate process.
 type benchPart interface {
 	Flags() (flags *flag.FlagSet, profile *string)
 	Run(ctx context.Context) error
@@ -66,7 +66,7 @@ func runBenchPart(ctx context.Context, part benchPart, args []string) (err error
 	return part.Run(ctx)
 }
 
-// newSizeHost is one of the processes in which bench runs many meshes, or relays.
+// newSizeHost returns the hidden command in which `bench size` runs many meshes or relays.
 func newSizeHost() *cobra.Command {
 	return &cobra.Command{
 		Use:                "size-host",

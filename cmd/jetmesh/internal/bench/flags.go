@@ -13,7 +13,7 @@ import (
 	"jetmesh/internal/lab/bench"
 )
 
-// benchFlags are those of bench and its subcommands, of which each has some.
+// benchFlags holds the flags of bench and all its subcommands. Each command registers only the flags that it uses.
 type benchFlags struct {
 	output, profiles             string
 	events, payload, rate        int
@@ -30,7 +30,7 @@ type benchFlags struct {
 	interval, silence, roundTrip time.Duration
 
 	ranges []func() error
-	fit    func() error // looks at flags together, when each is right by itself
+	fit    func() error // checks combinations of flags, after each flag has passed its own check
 }
 
 func (f *benchFlags) number(cmd *cobra.Command, value *int, name string, def, least, most int, usage string) {
@@ -68,7 +68,7 @@ func within[T int | time.Duration](name string, value, least, most T) error {
 	return nil
 }
 
-// check reports everything that is wrong at once.
+// check validates the flags and reports all errors together.
 func (f *benchFlags) check() error {
 	var errs []error
 	if f.output != "table" && f.output != "json" {
@@ -84,7 +84,7 @@ func (f *benchFlags) check() error {
 	return err
 }
 
-// checkStream: the events stream keeps everything, headers too, up to its default size.
+// checkStream returns an error if that many events, with headers, exceed the default size of the events stream.
 func (f *benchFlags) checkStream(events int) error {
 	const stream, headers = 4 << 30, 1024
 	if events*(f.payload+headers) > stream {

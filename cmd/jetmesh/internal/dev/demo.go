@@ -15,7 +15,8 @@ import (
 	"jetmesh/examples/platform/demo"
 )
 
-// platformDemo is the platform with everybody around it. Its operator types commands of this program.
+// platformDemo is the example of --demo: a shop and a community platform with simulated customers, partners and an
+// operator.
 type platformDemo struct {
 	*demo.Demo
 	db *pgxpool.Pool
@@ -37,7 +38,8 @@ func newPlatformDemo(ctx context.Context, d *dev) (example, error) {
 	return platformDemo{world, d.pool}, nil
 }
 
-// operate runs a command beside this one: cobra keeps something of every command line that a process has read.
+// runCommand runs a jetmesh command for the demo's operator. It uses a child process, because cobra keeps global state
+// for every command line that it parses.
 func (d *dev) operate(ctx context.Context, args ...string) (string, error) {
 	program, err := os.Executable()
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 	"jetmesh/saga"
 )
 
-// Bounds of --rate. More than that is the work of `jetmesh bench`.
+// Bounds of --rate. For higher rates, use `jetmesh bench`.
 const minRate, maxRate = 0.01, 1000
 
 func Command(s *settings.Settings) *cobra.Command {
@@ -40,7 +40,7 @@ kept for the next start. Interrupt to drain and stop everything that was started
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			flags := cmd.Flags()
 			switch {
-			case d.rate != 0 && !(d.rate >= minRate && d.rate <= maxRate): // not a number is neither
+			case d.rate != 0 && !(d.rate >= minRate && d.rate <= maxRate): // the negated form also rejects NaN
 				return settings.NewUsageError(fmt.Errorf("%s must be 0, or between %v and %v, not %v", s.Origin("rate"), minRate, maxRate, d.rate))
 			case d.natsPort < 0 || d.natsPort > 65535:
 				return settings.NewUsageError(fmt.Errorf("%s must be between 1 and 65535, not %d", s.Origin("nats-port"), d.natsPort))
@@ -56,11 +56,11 @@ kept for the next start. Interrupt to drain and stop everything that was started
 				if s.From["rate"] == "" {
 					d.rate = 1
 				}
-				d.webhookSettings.Cfg.Client.AllowedHosts = append(d.webhookSettings.Cfg.Client.AllowedHosts, "127.0.0.1") // the demo's partners
+				d.webhookSettings.Cfg.Client.AllowedHosts = append(d.webhookSettings.Cfg.Client.AllowedHosts, "127.0.0.1") // the demo's webhook receivers run locally
 			}
 			d.Settings = *s
 			if s.From["database-url"] == settings.FallbackVariables["database-url"] {
-				// That may be the database of anything on a developer's machine.
+				// Ignore DATABASE_URL: on a developer's machine it may point to an unrelated database.
 				d.DatabaseURL = ""
 			}
 			if d.DatabaseURL != "" && flags.Changed("postgres-port") {
@@ -70,7 +70,7 @@ kept for the next start. Interrupt to drain and stop everything that was started
 			d.log = d.screen.logger(s, cmd.ErrOrStderr())
 			settings.LogVersion(d.log)
 			defer settings.StartTracing(cmd.Context(), d.log)()
-			d.mustListen = s.From["admin-listen"] != "" // the default's port may be another program's
+			d.mustListen = s.From["admin-listen"] != "" // another program may hold the default port
 			return d.run(cmd.Context())
 		},
 	}
@@ -89,54 +89,53 @@ kept for the next start. Interrupt to drain and stop everything that was started
 
 // dev holds the settings and running components of `jetmesh dev`.
 type dev struct {
-	settings.Settings // with the URLs of the servers that were started
+	settings.Settings // the URLs point to the servers that dev started
 	data              string
 	demo              bool
 	rate              float64
 	seed              uint64
 	natsPort          int
-	metrics           string // its own address
+	metrics           string // the value of --listen
 	screen            *screen
 	log               zerolog.Logger
 
 	postgresPort int
-	postgres     *postgres.Server // nil: the database is the user's
+	postgres     *postgres.Server // nil if the user gave a database URL
 	pool         *pgxpool.Pool
 	names        mesh.Names
 	relay        *outbox.Relay
 	relayMesh    *mesh.Mesh
 	sagas        *saga.Relay
-	handlers     *mesh.Mesh // of the mesh itself
-	services     *mesh.Mesh // of the example
+	handlers     *mesh.Mesh // runs the built-in command bridge
+	services     *mesh.Mesh // runs the example's handlers
 	example      example
 	monitor      *serve.Monitor
 
-	mustListen bool // the admin API's address was given: that it is taken is an error
+	mustListen bool // --admin-listen was set, so failing to bind it is an error
 
 	webhookSettings serve.WebhookSettings
 	webhooks        *serve.Webhooks
 
 	serve.AdminSettings
-	adminListener net.Listener // nil: it has no address
+	adminListener net.Listener // nil if the admin API is off
 	admin         *admin.Admin
 	adminMesh     *mesh.Mesh
 
-	natsServer                                     string            // its URL, without a user
-	passwords                                      map[string]string // of its users, by variable
+	natsServer                                     string            // the NATS URL, without credentials
+	passwords                                      map[string]string // NATS passwords, keyed by their variable in nats.conf
 	relayConn, handlerConn, webhookConn, adminConn *nats.Conn
 
-	stops []func() error // in start order
+	stops []func() error // cleanup functions, in start order
 }
 
-// run starts everything, works until ctx ends or a part fails, and stops everything in the
-// opposite order.
+// run starts all components, runs them until ctx ends or one fails, and stops them in reverse order.
 func (d *dev) run(ctx context.Context) error {
 	err := d.start(ctx)
 	if err == nil {
 		err = d.monitor.ServeDuring(ctx, d.work)
 	}
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
-		err = nil // interrupted while it started
+		err = nil // interrupted during startup
 	}
 	for _, stop := range slices.Backward(d.stops) {
 		err = errors.Join(err, stop())
@@ -146,7 +145,8 @@ func (d *dev) run(ctx context.Context) error {
 
 func (d *dev) onStop(stop func() error) { d.stops = append(d.stops, stop) }
 
-// printReady tells how to take part. A password stands here only if dev made it; a program is a handler to NATS.
+// printReady prints the addresses and variables that users need to connect. It shows only passwords that dev generated.
+// A user's program connects to NATS as the handler user.
 func (d *dev) printReady(w io.Writer) {
 	fmt.Fprintf(w, "jetmesh dev: ready\n\nFor a program of yours, in another terminal:\n\n")
 	if d.postgres != nil {

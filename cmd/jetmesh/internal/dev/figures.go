@@ -9,13 +9,13 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// figures are the status line's numbers: events published since the start, and the outbox's backlog.
+// statusCounts are the status line's numbers: events published since the start, and the outbox's backlog.
 type figures struct {
 	published       int64
 	pending, failed rowCount
 }
 
-// A rowCount is exact up to mostRows.
+// A rowCount is a number of outbox rows. Counting stops at maxCountedRows.
 type rowCount int64
 
 const mostRows = 5000
@@ -27,7 +27,7 @@ func (n rowCount) String() string {
 	return fmt.Sprint(int64(n))
 }
 
-// showFigures keeps the line up to date.
+// updateStatus refreshes the status line every second until ctx ends.
 func (d *dev) showFigures(ctx context.Context) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -46,7 +46,7 @@ func (d *dev) showFigures(ctx context.Context) error {
 	}
 }
 
-// printFigures writes how it ended, unless the database has gone.
+// printFinalStatus prints the status line once more at shutdown, if the database is still reachable.
 func (d *dev) printFigures(ctx context.Context) {
 	if line, err := d.figures(ctx); err == nil {
 		fmt.Fprintln(d.screen, line)
@@ -57,8 +57,8 @@ func (d *dev) figures(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	f := figures{published: d.relay.Stats().Published}
-	// Rows are settled, tracked, or above relay_low, which follows the relay at some seconds'
-	// distance. Both indexes are read up to a bound: no outbox is too large for this.
+	// An unsettled row is either tracked or at or above relay_low, which trails the relay by a few seconds. Each index
+	// scan has a limit, so the query stays cheap in an outbox of any size.
 	query := strings.ReplaceAll(`
 		select
 			(select count(*) from (select from {{schema}}.outbox where tracked_status = 'failed' limit $1) failed),

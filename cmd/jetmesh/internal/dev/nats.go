@@ -20,7 +20,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// startNATS runs the server of nats.conf, with passwords that are the same at each start: URLs that users noted stay valid.
+// startNATS starts a NATS server with nats.conf. Passwords persist across starts, so that saved URLs stay valid.
 func (d *dev) startNATS(context.Context) error {
 	names, err := mesh.NewNames(d.Prefix)
 	if err != nil {
@@ -34,7 +34,7 @@ func (d *dev) startNATS(context.Context) error {
 		return err
 	}
 	config := natsd.Define(jetmesh.NATSConf, d.passwords)
-	if names != byDefault { // its users have other names and rights than those of nats.conf
+	if names != byDefault { // a custom prefix needs other users and permissions than nats.conf has
 		config = append(config, natsroles.Authorization(names)...)
 	}
 	server, err := natsd.Start(natsd.Config{ConfigText: config, StoreDir: filepath.Join(d.data, "nats"), Port: d.natsPort, Logger: d.log})
@@ -49,7 +49,7 @@ func (d *dev) startNATS(context.Context) error {
 	return nil
 }
 
-// readPasswords reads the passwords of earlier starts, and makes and keeps those that are missing.
+// readPasswords reads the saved NATS passwords, and generates and saves any that are missing.
 func readPasswords(file string, meshes ...mesh.Names) (map[string]string, error) {
 	kept := map[string]string{}
 	text, err := os.ReadFile(file)
@@ -76,23 +76,23 @@ func readPasswords(file string, meshes ...mesh.Names) (map[string]string, error)
 	return all, nil
 }
 
-// roleURL is the address of the server with a role's user and password.
+// roleURL returns the NATS URL with the role's user and password.
 func (d *dev) roleURL(role mesh.Role) string {
 	u, err := natsroles.URL(d.natsServer, d.names, role, d.passwords)
 	if err != nil {
-		panic(err) // the server made the address
+		panic(err) // the URL comes from the running server, so it is valid
 	}
 	return u
 }
 
-// connectAs connects as a program of that role does, over TCP.
+// connectAs connects to NATS over TCP with the role's credentials, as an external program would.
 func (d *dev) connectAs(ctx context.Context, role mesh.Role) (*nats.Conn, error) {
 	s := d.Settings
 	s.NATSURL, s.NATS = d.roleURL(role), settings.NATSSettings{}
 	return s.ConnectNATS(ctx, d.log)
 }
 
-// applyTopology makes the streams, as an operator would.
+// applyTopology creates the streams and buckets as the admin user.
 func (d *dev) applyTopology(ctx context.Context) error {
 	nc, err := d.connectAs(ctx, mesh.RoleAdmin)
 	if err != nil {

@@ -16,20 +16,20 @@ import (
 	"jetmesh/outbox"
 )
 
-// An example is the business that dev runs on its mesh.
+// An example is a sample application that `jetmesh dev` runs on its mesh.
 type example interface {
-	consumer() string                                    // one whose durable the relay should find when it begins
+	consumer() string                                    // a consumer whose durable must exist before the relay starts
 	handle(ctx context.Context) error                    // runs its handlers until ctx ends
-	live(ctx context.Context) error                      // lets its customers act until ctx ends
-	line(ctx context.Context, f figures) (string, error) // the figures, with its own
-	check(ctx context.Context, w io.Writer) error        // at the end, whether all is as it should be
+	live(ctx context.Context) error                      // simulates customers until ctx ends
+	line(ctx context.Context, f figures) (string, error) // formats f and the example's own counts
+	check(ctx context.Context, w io.Writer) error        // verifies the results at shutdown
 }
 
-// bookedOrders are placed by customers who do nothing else.
+// ordersExample is the default example: it places random orders, and a handler books them.
 type bookedOrders struct {
 	*orders.Service
 	mesh *mesh.Mesh
-	rate float64 // orders a second
+	rate float64 // orders per second
 	log  zerolog.Logger
 }
 
@@ -58,12 +58,12 @@ func (o *bookedOrders) line(ctx context.Context, f figures) (string, error) {
 
 func (o *bookedOrders) check(context.Context, io.Writer) error { return nil }
 
-// live keeps the rate with as many customers as it needs, each one order at a time.
+// generateLoad places orders at the configured rate, from as many goroutines as that rate needs.
 func (o *bookedOrders) live(ctx context.Context) error {
 	if o.rate == 0 {
 		return nil
 	}
-	n := min(1+int(o.rate/50), 16) // an order takes some milliseconds
+	n := min(1+int(o.rate/50), 16) // each order takes a few milliseconds
 	interval := time.Duration(float64(n) / o.rate * float64(time.Second))
 	var wg sync.WaitGroup
 	for range n {
@@ -73,7 +73,7 @@ func (o *bookedOrders) live(ctx context.Context) error {
 	return nil
 }
 
-// placeEvery keeps trying while the database is unreachable.
+// placeOrders places one order per interval until ctx ends. It logs failures and continues.
 func (o *bookedOrders) placeEvery(ctx context.Context, interval time.Duration) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()

@@ -11,8 +11,8 @@ import (
 	"jetmesh/saga/command"
 )
 
-// work lets everything work until ctx ends or a part fails. Then the parts stop in the order
-// in which events pass them: nothing new is placed, handlers finish, the relay settles.
+// runComponents runs all components until ctx ends or one fails. It then drains them in the order in which events flow:
+// new orders stop, handlers finish, and the relay settles.
 func (d *dev) work(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
@@ -23,7 +23,7 @@ func (d *dev) work(ctx context.Context) error {
 	relaying, stopRelaying := detached(ctx)
 	defer stopRelaying()
 
-	failures := make(chan error, 16) // more than parts
+	failures := make(chan error, 16) // room for every component, so that no send blocks
 	part := func(wg *sync.WaitGroup, ctx context.Context, run func(context.Context) error) {
 		wg.Go(func() {
 			if err := run(ctx); err != nil {
@@ -35,7 +35,7 @@ func (d *dev) work(ctx context.Context) error {
 	var servers, handlers, relay, placers sync.WaitGroup
 	part(&servers, ctx, d.watchPostgres)
 	part(&servers, ctx, d.administer)
-	// The handlers first: a relay that finds their durable leaves no event behind.
+	// Start the handlers first, so that their durable exists before the relay publishes.
 	part(&handlers, handling, d.handlers.Run)
 	part(&handlers, handling, d.example.handle)
 	part(&handlers, handling, d.webhooks.Run)
@@ -55,7 +55,7 @@ func (d *dev) work(ctx context.Context) error {
 		d.screen.endLine()
 		d.log.Info().Msg("draining")
 	} else if ctx.Err() != nil {
-		err = nil // ended while it waited
+		err = nil // interrupted during startup
 	}
 
 	end()
@@ -77,7 +77,7 @@ func (d *dev) work(ctx context.Context) error {
 	return err
 }
 
-// detached is a context that ends by its own cancel only.
+// detached returns a context that ignores ctx's cancellation and ends only through its own cancel function.
 func detached(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithCancel(context.WithoutCancel(ctx))
 }
@@ -95,7 +95,7 @@ func (d *dev) watchPostgres(ctx context.Context) error {
 	}
 }
 
-// awaitBound waits until the handlers have their durable.
+// awaitDurable waits until the example's durable consumer exists.
 func (d *dev) awaitBound(ctx context.Context) error {
 	names := d.handlers.Names
 	return await(ctx, func() (bool, error) {

@@ -13,29 +13,29 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// A screen shows one line of figures that changes, beneath everything else that is
-// written: on a terminal it is rewritten in place, elsewhere it is written anew.
+// A screen keeps a status line below all other output. On a terminal the line is rewritten in place. Otherwise each
+// update is printed as a new line.
 type screen struct {
 	out      io.Writer
 	terminal bool
 
 	mu   sync.Mutex
-	line string    // on a terminal: the text of the last row
-	last string    // elsewhere: the last line written,
-	at   time.Time // and when
+	line string    // on a terminal: the status line now shown
+	last string    // without a terminal: the last status line printed
+	at   time.Time // when last was printed
 }
 
-// plainEvery is the least time between two lines of figures where they cannot be rewritten.
+// plainLineInterval is the minimum time between status lines when the output is not a terminal.
 const plainEvery = 5 * time.Second
 
 func newScreen(out io.Writer) *screen {
 	return &screen{out: out, terminal: operate.IsTerminal(out)}
 }
 
-// clearLine returns to the beginning of the row and empties it.
+// clearLine is the escape sequence that moves the cursor to the start of the row and erases the row.
 const clearLine = "\r\x1b[K"
 
-// show replaces the line of figures.
+// show replaces the status line.
 func (s *screen) show(line string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -49,7 +49,7 @@ func (s *screen) show(line string) {
 	}
 }
 
-// endLine lets the line of figures stand where it is.
+// endLine ends the status line with a newline, so that later output appears below it.
 func (s *screen) endLine() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,7 +59,7 @@ func (s *screen) endLine() {
 	}
 }
 
-// Write writes whole lines above the line of figures.
+// Write prints whole lines above the status line.
 func (s *screen) Write(p []byte) (int, error) { return s.above(s.out, p) }
 
 func (s *screen) above(w io.Writer, p []byte) (int, error) {
@@ -74,7 +74,7 @@ func (s *screen) above(w io.Writer, p []byte) (int, error) {
 	return n, err
 }
 
-// logger is the settings' logger, but keeps clear of the line of figures.
+// logger returns the settings' logger, adjusted to print above the status line.
 func (s *screen) logger(set *settings.Settings, stderr io.Writer) zerolog.Logger {
 	if !operate.IsTerminal(stderr) {
 		return set.Logger(stderr)

@@ -24,7 +24,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-// start brings up the servers and everything that works on them, but lets nothing work yet.
+// start starts the servers and builds the components, but does not run the components yet.
 func (d *dev) start(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{d.openData, d.startPostgres, d.startNATS, d.connect, d.applyTopology, d.migrate, d.assemble, d.observe} {
 		if err := step(ctx); err != nil {
@@ -34,7 +34,7 @@ func (d *dev) start(ctx context.Context) error {
 	return nil
 }
 
-// openData makes the folder of all state and keeps others off it.
+// openData creates the state folder and locks it against other `jetmesh dev` processes.
 func (d *dev) openData(context.Context) (err error) {
 	if d.data == "" {
 		if d.data, err = stateDir(os.Geteuid() == 0); err != nil {
@@ -59,13 +59,13 @@ func (d *dev) openData(context.Context) (err error) {
 	return nil
 }
 
-// stateDir is where the state of a user's programs belongs by the XDG specification. Root's
-// home is closed to the user that runs Postgres for root.
+// stateDir returns the default state folder, following the XDG specification. Root gets /var/lib/jetmesh, because
+// Postgres then runs as another user, who cannot enter root's home.
 func stateDir(root bool) (string, error) {
 	if root {
 		return "/var/lib/jetmesh", nil
 	}
-	if dir := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(dir) { // the specification ignores others
+	if dir := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(dir) { // the specification says to ignore relative paths
 		return filepath.Join(dir, "jetmesh"), nil
 	}
 	home, err := os.UserHomeDir()
@@ -75,8 +75,8 @@ func stateDir(root bool) (string, error) {
 	return filepath.Join(home, ".local", "state", "jetmesh"), nil
 }
 
-// makeDataDir makes the folder, or takes an empty one as made for us. For root the user
-// that runs Postgres must be able to pass through it.
+// makeDataDir creates the folder, or sets the permissions of an existing empty one. For root the mode is 0711, so that
+// the user who runs Postgres can pass through.
 func makeDataDir(dir string, root bool) error {
 	mode := os.FileMode(0o700)
 	if root {
@@ -92,8 +92,8 @@ func makeDataDir(dir string, root bool) error {
 	return os.Chmod(dir, mode)
 }
 
-// startPostgres runs the private server on the given port, else on the one it had before, if that is still free:
-// URLs that users noted stay valid.
+// startPostgres starts the private Postgres. Without --postgres-port it reuses the previous port if that is free, so
+// that saved URLs stay valid.
 func (d *dev) startPostgres(ctx context.Context) error {
 	if d.DatabaseURL != "" {
 		return nil
@@ -120,7 +120,7 @@ func (d *dev) startPostgres(ctx context.Context) error {
 	return nil
 }
 
-// readPort returns 0 if no port was noted.
+// readPort returns the port saved in the file, or 0 if there is no valid one.
 func readPort(note string) int {
 	text, err := os.ReadFile(note)
 	if err != nil {
@@ -133,7 +133,7 @@ func readPort(note string) int {
 	return port
 }
 
-// connect connects relay and handlers, each as a program of its own does.
+// connect opens the Postgres pool and one NATS connection for each role.
 func (d *dev) connect(ctx context.Context) (err error) {
 	if d.pool, err = d.Settings.Pool(ctx, 16); err != nil {
 		return err
@@ -144,7 +144,7 @@ func (d *dev) connect(ctx context.Context) (err error) {
 			return err
 		}
 		d.onStop(func() error {
-			(*nc).SetDisconnectErrHandler(nil) // which would report this as a loss
+			(*nc).SetDisconnectErrHandler(nil) // the handler would log the close as a lost connection
 			(*nc).Close()
 			return nil
 		})
@@ -187,7 +187,8 @@ func (d *dev) assemble(ctx context.Context) (err error) {
 	return err
 }
 
-// observe takes the addresses, or does without that of the admin API, and shows what is going to run.
+// setUpAdminAndMetrics builds the admin API and the monitor, and binds their addresses. If the default admin address is
+// taken, dev runs without the admin API.
 func (d *dev) observe(context.Context) (err error) {
 	d.monitor = serve.NewMonitor(d.pool, d.Schema, d.log)
 	if err := d.monitor.Listen(d.metrics); err != nil {
@@ -215,7 +216,7 @@ func (d *dev) observe(context.Context) (err error) {
 	if d.Listen != "" && d.Listen != "none" {
 		l, err := net.Listen("tcp", d.Listen)
 		if err != nil && d.demo && !d.mustListen {
-			l, err = net.Listen("tcp", "127.0.0.1:0") // the demo's operator needs one
+			l, err = net.Listen("tcp", "127.0.0.1:0") // the demo's operator needs the API, so use any free port
 		}
 		switch {
 		case err == nil:
@@ -235,7 +236,7 @@ func (d *dev) observe(context.Context) (err error) {
 	return err
 }
 
-// administer answers the admin API until ctx ends.
+// serveAdmin serves the admin API until ctx ends.
 func (d *dev) administer(ctx context.Context) error {
 	if d.adminListener == nil {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// confirm asks, and is satisfied with nothing but yes.
+// confirm asks a yes-or-no question, and returns an error unless the answer is yes.
 func confirm(cmd *cobra.Command, question string) error {
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s [y/N] ", question)
 	answer, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')

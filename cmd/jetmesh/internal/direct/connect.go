@@ -16,7 +16,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// withMesh runs a command on a mesh.
+// withMesh connects to NATS, calls do with the mesh, and closes the connection.
 func withMesh(s *settings.Settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
 	log := s.Logger(cmd.ErrOrStderr())
 	connecting, cancel := context.WithTimeout(cmd.Context(), settings.ConnectTimeout)
@@ -33,7 +33,7 @@ func withMesh(s *settings.Settings, cmd *cobra.Command, do func(ctx context.Cont
 	return asAdminUser(do(cmd.Context(), m))
 }
 
-// asAdminUser adds the remedy to a permission error.
+// adviseAdminUser adds the advice to connect as the admin user to a NATS permission error.
 func asAdminUser(err error) error {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return fmt.Errorf("%w; this command needs the admin user of nats.conf: give its URL in --nats-url or JETMESH_NATS_URL", err)
@@ -41,12 +41,13 @@ func asAdminUser(err error) error {
 	return err
 }
 
-// withSubscriptions is withMesh with the exit codes of the admin API, so that scripts need not know which server answered.
+// withMeshAndExitCodes is like withMesh, but uses the exit codes of the admin API's commands. Scripts then get the same
+// codes from NATS and from the API.
 func withSubscriptions(s *settings.Settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
 	return asTheAPI(withMesh(s, cmd, do))
 }
 
-// asTheAPI gives an error the exit code and, with -o json, the code of the admin API.
+// toAPIError gives an error the exit code and the JSON error code that the admin API would have produced.
 func asTheAPI(err error) error {
 	switch {
 	case err == nil:
@@ -65,7 +66,7 @@ func asTheAPI(err error) error {
 	return err
 }
 
-// withOperator runs a command on the outbox and the mesh of the settings.
+// withOperator connects to Postgres and NATS, and calls do with an operator for the outbox.
 func withOperator(s *settings.Settings, cmd *cobra.Command, do func(context.Context, outbox.Operator) error) error {
 	pool, err := s.Pool(cmd.Context(), 1)
 	if err != nil {
@@ -77,13 +78,14 @@ func withOperator(s *settings.Settings, cmd *cobra.Command, do func(context.Cont
 	})
 }
 
-// databases opens further databases that flags name, and keeps the errors.
+// extraDatabases opens the additional databases that flags such as --inbox-url name, and collects the errors.
 type databases struct {
 	pools []*pgxpool.Pool
 	err   error
 }
 
-// open takes URL, URL#SCHEMA or #SCHEMA. Omitted parts stay zero.
+// open connects to the database in value, which is URL, URL#SCHEMA or #SCHEMA. An omitted part stays zero in the
+// result.
 func (all *databases) open(ctx context.Context, s *settings.Settings, flag, value string) (d outbox.Database) {
 	other := *s
 	other.DatabaseURL = value

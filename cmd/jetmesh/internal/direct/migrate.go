@@ -97,7 +97,8 @@ func newMigrate(s *settings.Settings) *cobra.Command {
 	return cmd
 }
 
-// restoreMeta repairs an emptied table meta and finishes the migration. If no source id is known it returns empty.
+// restoreMeta repairs an emptied meta table and finishes the migration. If no source id is given or found, it returns
+// the error passed as empty.
 func restoreMeta(s *settings.Settings, cmd *cobra.Command, conn *pgx.Conn, source string, empty error) (err error) {
 	schema := outbox.Schema(s.Schema)
 	if source == "" && s.NATSURL != "" {

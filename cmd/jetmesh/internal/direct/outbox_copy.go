@@ -42,7 +42,8 @@ recognise. Give the clone its own NATS server or --prefix.`,
 	return cmd
 }
 
-// adoptSagas adopts a copy whose original had no relay of events. That needs no NATS.
+// adoptSagas adopts a copied database whose original never ran an event relay, which needs no NATS. It reports whether
+// this case applied.
 func adoptSagas(s *settings.Settings, cmd *cobra.Command, yes bool) (done bool, err error) {
 	ctx, schema := cmd.Context(), outbox.Schema(s.Schema)
 	pool, err := s.Pool(ctx, 1)
@@ -51,7 +52,7 @@ func adoptSagas(s *settings.Settings, cmd *cobra.Command, yes bool) (done bool, 
 	}
 	defer pool.Close()
 	if ids, err := schema.Sources(ctx, pool); err != nil || len(ids.Original) > 0 || !errors.Is(schema.RefuseCopy(ctx, pool), outbox.ErrCopy) {
-		return false, nil // the usual adoption explains an error
+		return false, nil // the normal adoption that follows reports any error
 	}
 	if !yes {
 		if err := confirm(cmd, "Relays here will compensate the original's unfinished sagas. Is the original permanently gone?"); err != nil {

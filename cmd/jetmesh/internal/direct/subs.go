@@ -59,7 +59,7 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 	})
 }
 
-// oldestGap is the first gap that is not refilled; nil if there is none.
+// oldestGap returns the first gap that has not been refilled, or nil.
 func oldestGap(f *mesh.Checkpoint) *mesh.Gap {
 	i := slices.IndexFunc(f.Gaps, func(g mesh.Gap) bool { return g.RefilledAt.IsZero() })
 	if i < 0 {
@@ -68,7 +68,7 @@ func oldestGap(f *mesh.Checkpoint) *mesh.Gap {
 	return &f.Gaps[i]
 }
 
-// stateOf names a subscription's state in one word.
+// stateOf describes a subscription's state in a few words.
 func stateOf(s mesh.SubscriptionState) string {
 	switch {
 	case s.Queue != nil && s.Queue.PausedUntil.After(time.Now()):
@@ -88,7 +88,7 @@ func stateOf(s mesh.SubscriptionState) string {
 	}
 }
 
-// maxBlockedShown is the limit of the admin API.
+// maxBlockedShown limits the blocked aggregates that `subs show` lists. The admin API has the same limit.
 const maxBlockedShown = 1000
 
 func newSubsShow(s *settings.Settings) *cobra.Command {
@@ -150,7 +150,7 @@ func showSubscription(w io.Writer, sub mesh.SubscriptionState) {
 			if !g.RefilledAt.IsZero() {
 				state = "refilled " + g.RefilledAt.UTC().Format(time.RFC3339)
 			}
-			// Rounded outwards, so that they can be given to refill.
+			// The times are rounded outwards, so that `subs refill` with them covers the whole gap.
 			line("gap", "%d messages of %s, from %s to %s, %s", g.Count, strings.Join(g.Consumers, ", "),
 				g.Since.UTC().Truncate(time.Second).Format(time.RFC3339), g.Until.UTC().Add(time.Second).Format(time.RFC3339), state)
 		}
@@ -174,7 +174,7 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				sub, err := m.Subscription(ctx, args[0])
 				if err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
-					return err // one without a durable may still have claims
+					return err // ErrNoSubscription is fine: a subscription without a durable may still have claims
 				}
 				if !yes {
 					question := fmt.Sprintf("Remove subscription %s, which has %d waiting messages?", args[0], sub.Lag())
@@ -270,8 +270,8 @@ To pass a consumer from one owner to another, use jetmesh subs move: it repeats 
 	return cmd
 }
 
-// subsRead builds a command that reads subscriptions. With a NATS URL it reads from NATS, which also has gaps and former names, and
-// needs no admin server. Otherwise it uses the admin API, which needs only a token.
+// withNATSOrAPI completes a command that reads subscriptions. With a NATS URL the command reads from NATS, which also
+// has gaps and former names, and needs no admin server. Otherwise it uses the admin API, which needs only a token.
 func subsRead(s *settings.Settings, cmd *cobra.Command, useAPI func(*settings.Settings, *cobra.Command), read func(context.Context, *mesh.Mesh, io.Writer, []string) error) *cobra.Command {
 	cmd.Long = cmd.Short + `.
 

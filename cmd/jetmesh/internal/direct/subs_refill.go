@@ -114,7 +114,7 @@ func printRefilled(w io.Writer, name string, done outbox.Refilled, opts outbox.R
 		fmt.Fprintf(w, "%d inbox notes deleted\n", done.Forgotten)
 	case opts.ForgetNotes && done.Published > 0:
 		fmt.Fprintln(w, "no inbox note was found: if the handlers use another database, name it with --inbox-url")
-	case done.Noted == 0 && done.Published > 0: // its inbox may be in another database
+	case done.Noted == 0 && done.Published > 0: // the handler's inbox may be in another database
 		fmt.Fprintln(w, "a handler made with outbox.Once skips events that it has handled: see --forget-notes and --inbox-url")
 	}
 }

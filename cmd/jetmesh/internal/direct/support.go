@@ -19,17 +19,17 @@ import (
 	"jetmesh/internal/obs/version"
 )
 
-// A supportFile is what `jetmesh support` writes.
+// A supportFile is the JSON document that `jetmesh support` writes.
 type supportFile struct {
 	CreatedAt    time.Time             `json:"createdAt"`
-	Version      string                `json:"version"` // those of the servers are among doctor's findings
+	Version      string                `json:"version"` // this program's version; Doctor has the servers' versions
 	Platform     string                `json:"platform"`
 	NotCollected []string              `json:"notCollected"`
 	Doctor       doctor.Report         `json:"doctor"`
 	LastErrors   []lastError           `json:"lastErrors"`
 	Log          []string              `json:"log,omitempty"`
 	Settings     []*settings.Effective `json:"settings"`
-	Metrics      map[string][]string   `json:"metrics"` // lines, by URL
+	Metrics      map[string][]string   `json:"metrics"` // the scraped lines, keyed by URL
 }
 
 func newSupport(s *settings.Settings) *cobra.Command {
@@ -47,7 +47,7 @@ hosts, users, consumers and event types: read it before you send it.
 
 ` + remote.ExitCodesHelp,
 		Args: settings.CheckArgs(cobra.NoArgs),
-		// A wrong setting is a finding here, and no reason to stop.
+		// Record invalid settings in the file instead of failing.
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			c.wrongSettings = s.Complete(cmd)
 			return s.Admin.Output.Check()
@@ -58,7 +58,7 @@ hosts, users, consumers and event types: read it before you send it.
 			}
 			now := time.Now().UTC().Truncate(time.Second)
 			path = cmp.Or(path, now.Format("jetmesh-support-20060102-150405.json"))
-			c.Settings = *s // a copy: listing the settings of all commands overwrites them
+			c.Settings = *s // copy first: ListEffective overwrites the settings
 			c.file = supportFile{CreatedAt: now, Version: version.Read().String(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
 				NotCollected: []string{}, LastErrors: []lastError{}, Metrics: map[string][]string{}}
 			if c.collect(cmd); cmd.Context().Err() != nil {

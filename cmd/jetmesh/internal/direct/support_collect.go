@@ -26,9 +26,9 @@ import (
 	"jetmesh/outbox"
 )
 
-// Bounds of a support file.
+// Size limits for the support file.
 const (
-	supportErrors       = 50 // of each kind
+	supportErrors       = 50 // each for events, dead letters and commands
 	supportLogLines     = 200
 	supportLogBytes     = 32 << 20 // read from the end of the log
 	supportMetricsBytes = 8 << 20
@@ -44,7 +44,7 @@ type lastError struct {
 	Error    string    `json:"error"`
 }
 
-// A supportCollector fills a support file. A part that fails is noted, and does not stop the others.
+// A supportCollector fills a support file. If a section cannot be collected, it records why and continues.
 type supportCollector struct {
 	settings.Settings
 	wrongSettings error
@@ -94,7 +94,7 @@ func (c *supportCollector) collect(cmd *cobra.Command) {
 
 func (c *supportCollector) addError(e lastError) {
 	if e.Error = c.secrets.hideWithPaths(e.Error); !c.fullErrors {
-		e.Error = errorgroup.Pattern(e.Error) // handlers put their customers' data into errors
+		e.Error = errorgroup.Pattern(e.Error) // handlers' errors may contain customer data
 	}
 	c.file.LastErrors = append(c.file.LastErrors, e)
 }
@@ -142,7 +142,8 @@ func (c *supportCollector) failedCommands(ctx context.Context) error {
 	return err
 }
 
-// metricsSources are the given URLs, else serve's own listener if the settings have one, else the admin server.
+// metricsSources returns the URLs to scrape: those of --metrics-url, else the --listen address of `jetmesh serve` if it
+// is set, else the admin server.
 func (c *supportCollector) metricsSources() []string {
 	if len(c.metricsURLs) > 0 {
 		return c.metricsURLs
@@ -183,7 +184,7 @@ func (c *supportCollector) scrape(ctx context.Context, url string) error {
 	return lines.Err()
 }
 
-// warningLine matches the JSON and text forms of zerolog and slog.
+// warningLine matches warnings and errors in the JSON and text formats of zerolog and slog.
 var warningLine = regexp.MustCompile(`(?i:level"?[:=]"?(warn|error|fatal|panic))|\b(WRN|ERR|FTL|WARN|ERROR)\b|\b(panic|jetmesh): `)
 
 func (c *supportCollector) readLog(context.Context) error {
@@ -212,7 +213,7 @@ var (
 	errorField  = regexp.MustCompile(`\b((?:error|cause)(?:":|=))("(?:[^"\\]|\\.)*"|[^\s,}]+)`)
 )
 
-// logLine masks a line's secrets, and treats a handler's error in it as addError does.
+// logLine masks the secrets in a log line. Without --full-errors it also removes the values from a handler's error.
 func (c *supportCollector) logLine(line string) string {
 	if line = c.secrets.hideWithPaths(line); c.fullErrors || !handlerLine.MatchString(line) {
 		return line

@@ -14,16 +14,19 @@ import (
 	"jetmesh/internal/input"
 )
 
-// secrets are the passwords, tokens and keys of the settings, the longest first.
+// secrets lists the passwords, tokens and keys found in the settings, longest first.
 type secrets []string
 
-// secretName opens the first group of a pattern.
+// secretNamePattern matches words that precede a secret. It leaves a capture group open for the patterns below to
+// close.
 const secretName = `(?i)((?:password|passwd|passphrase|secret|token|(?:api|access|secret|private|routing)[-_]?key)`
 
-// urlPath matches what follows the host. Go's HTTP errors quote the URL, and a chat service's webhook has its secret in the path.
+// urlPath matches a URL's path and query. Go's HTTP errors quote the URL, and chat webhooks have their secret in the
+// path.
 var urlPath = regexp.MustCompile(`(https?://[^\s/?"\\]+[/?])(?:[^\s"\\]|\\u0026)+`)
 
-// secretInText matches the usual places of a secret in free text: the first group stays, the second is the secret.
+// secretInText matches common forms of secrets in free text. In each pattern, group 1 is kept and group 2 is the
+// secret.
 var secretInText = []*regexp.Regexp{
 	regexp.MustCompile(`(://[^\s:/@]*:)((?:[^\s,"]|,[^\s,"@/]*)+?)(@[^\s,"@]*(?:[\s,"]|$))`),
 	regexp.MustCompile(`((?:nats|tls|wss?|https?)://)([^\s:/@]+)(@)`),
@@ -36,7 +39,7 @@ var secretInText = []*regexp.Regexp{
 	regexp.MustCompile(`\b()(S[A-Z2-7]{57}|eyJ[\w-]+\.[\w.-]+)`), // an NKEY seed, a JWT
 }
 
-// learn notes the secrets among a command's settings.
+// collect adds the secrets found in a command's settings.
 func (s *secrets) learn(cmd *cobra.Command) {
 	s.add(os.Getenv("PGPASSWORD"))
 	for name, flag := range settings.FlagsOf(cmd) {
@@ -60,24 +63,24 @@ func (s *secrets) learn(cmd *cobra.Command) {
 	slices.SortFunc(*s, func(a, b string) int { return len(b) - len(a) })
 }
 
-// addFile leaves pipes alone: reading one would take the secret from its real reader.
+// addFile adds each line of a secret file. It skips pipes, because reading one would consume the secret.
 func (s *secrets) addFile(path string) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() <= input.MaxFile {
 		text, _ := input.ReadText(path)          // a file that cannot be read adds nothing
-		for _, line := range input.Lines(text) { // also of a file that is refused as a secret
+		for _, line := range input.Lines(text) { // mask every line, even if the file is not a valid secret
 			s.add(line)
 		}
 	}
 }
 
 func (s *secrets) add(secret string) {
-	if len(secret) >= 4 && !slices.Contains(*s, secret) { // a shorter one would mask parts of many words
-		quoted := strconv.Quote(secret) // as a log has it
+	if len(secret) >= 4 && !slices.Contains(*s, secret) { // masking a shorter secret would also hit parts of ordinary words
+		quoted := strconv.Quote(secret) // the escaped form that appears in logs
 		*s = append(*s, secret, quoted[1:len(quoted)-1])
 	}
 }
 
-// hide masks the known secrets in a text, and whatever stands in the usual places of one.
+// mask replaces the known secrets in text, and anything that matches secretInText.
 func (s secrets) hide(text string) string {
 	for _, secret := range s {
 		text = strings.ReplaceAll(text, secret, settings.Masked)
@@ -88,7 +91,7 @@ func (s secrets) hide(text string) string {
 	return text
 }
 
-// hideWithPaths is hide for handlers' errors and logs, whose URLs may be anybody's.
+// maskWithPaths is like mask, but also hides URL paths, because handlers' errors and logs may quote third-party URLs.
 func (s secrets) hideWithPaths(text string) string {
 	return urlPath.ReplaceAllString(s.hide(text), "${1}"+settings.Masked)
 }

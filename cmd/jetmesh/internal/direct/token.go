@@ -33,18 +33,18 @@ admin server copies them. jetmesh topology restore restores tokens from that cop
 	return cmd
 }
 
-// withTokens gives fn the tokens of the mesh.
+// withTokens connects to NATS and calls fn with the token store.
 func withTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
 	return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 		return fn(ctx, admin.NewTokens(m, s.Logger(cmd.ErrOrStderr())))
 	})
 }
 
-// copyWithin is how long a change of tokens waits for Postgres.
+// tokenBackupTimeout is how long a token change waits to connect to Postgres for the backup.
 const copyWithin = 3 * time.Second
 
-// changeTokens is withTokens for changes: they go to the copy in Postgres, too, if a database is named and answers. Else an admin server
-// copies them.
+// changeTokens is like withTokens, but also backs changes up to Postgres if a database is configured and reachable.
+// Otherwise an admin server backs them up later.
 func changeTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
 	if s.DatabaseURL == "" {
 		return withTokens(s, cmd, fn)
@@ -69,7 +69,8 @@ func withCopiedTokens(s *settings.Settings, cmd *cobra.Command, m *mesh.Mesh, fn
 	return fn(ctx, tokens)
 }
 
-// revokeTokens is changeTokens that goes on while NATS is down, since tokens can log in then.
+// revokeTokens is like changeTokens, but continues while NATS is down, because tokens are still accepted during an
+// outage.
 func revokeTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
 	if s.DatabaseURL == "" {
 		return withTokens(s, cmd, fn)
@@ -207,7 +208,7 @@ func newTokenRevoke(s *settings.Settings) *cobra.Command {
 	}
 }
 
-// day is a time for a table.
+// tableTime formats a time to the minute in UTC, or as "-" if it is zero.
 func day(t time.Time) string {
 	if t.IsZero() {
 		return "-"
@@ -215,7 +216,7 @@ func day(t time.Time) string {
 	return t.UTC().Format("2006-01-02 15:04")
 }
 
-// asUsage makes an error about a field one of the command line.
+// fieldUsageError turns a [mesh.FieldError] into a usage error that names the flag or argument.
 func asUsage(err error) error {
 	field := (*mesh.FieldError)(nil)
 	switch {

@@ -95,7 +95,7 @@ Relays and handlers only check that the streams exist.`,
 	return cmd
 }
 
-// summary is the error of streams of which each has had its line.
+// streamsError replaces err's text with a count of the misconfigured streams, whose details were already printed.
 func summary(states []mesh.StreamState, err error) error {
 	wrong := 0
 	for _, st := range states {
@@ -109,7 +109,7 @@ func summary(states []mesh.StreamState, err error) error {
 	return settings.Reword(err, fmt.Sprintf("%d of %d streams and buckets are misconfigured, see above", wrong, len(states)))
 }
 
-// reason shortens an error to one line. For a stream that differs, it names the difference.
+// streamProblem shortens an error to one line. For a stream with the wrong settings, it lists the differences.
 func reason(err error) string {
 	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !differs.Missing {
 		return strings.Join(differs.Fields, "; ")

@@ -15,7 +15,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// copyRights are not in nats.conf: with them a user could put another audit log in place.
+// copyRights are the extra NATS permissions that a copy needs. nats.conf does not grant them, because they would let a
+// user replace the audit log.
 const copyRights = `"$JS.SNAPSHOT.>", "$JS.API.STREAM.SNAPSHOT.*", "$JS.API.STREAM.RESTORE.*"`
 
 func newTopologyCopy(s *settings.Settings) *cobra.Command {
@@ -45,7 +46,7 @@ During the copy, the admin user of both servers must also be allowed to publish 
 					}
 					err := upkeep.CopyStreams(ctx, from, to, opts)
 					if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
-						if strings.Contains(denied.Subject, ".STREAM.DELETE.") { // nats.conf lets nobody delete the audit log
+						if strings.Contains(denied.Subject, ".STREAM.DELETE.") { // nats.conf allows no user to delete the audit stream
 							return operate.Denied(fmt.Sprintf("an unfinished copy must be deleted: let the admin user of the new NATS publish to %q", denied.Subject))
 						}
 						return operate.Denied(fmt.Sprintf("NATS denies %s: let the admin user of both servers publish to %s", denied.Subject, copyRights))

@@ -85,7 +85,8 @@ admin server's --backup-key, which has encrypted the secrets.`,
 	return cmd
 }
 
-// restoreQueues makes the stream of webhook queues if an endpoint needs it, which a plain topology apply cannot know.
+// restoreQueues creates the webhook queue stream if a restored endpoint uses it. A plain `topology apply` does not
+// create that stream.
 func restoreQueues(ctx context.Context, m *mesh.Mesh) error {
 	list, err := endpoints.NewRegistry(m).Current(ctx)
 	if err != nil || !slices.ContainsFunc(list, (*endpoints.Endpoint).Queued) {
@@ -98,11 +99,11 @@ func restoreQueues(ctx context.Context, m *mesh.Mesh) error {
 	return err
 }
 
-// retrySpan is about how long a webhook is retried by default, and so how old a waiting one can be.
+// webhookRetryPeriod is roughly how long a webhook is retried by default, and thus the maximum age of a waiting one.
 const retrySpan = 24 * time.Hour
 
-// adviseReplays prints the commands that send the lost webhooks of the restored endpoints again. An owner needs none: the relay
-// publishes its unsettled events again.
+// printReplayCommands prints the commands that resend the lost webhooks of the restored endpoints. Endpoints that own a
+// consumer are left out, because the relay republishes their unsettled events.
 func adviseReplays(ctx context.Context, out io.Writer, m *mesh.Mesh, restored map[string]bool) error {
 	list, err := endpoints.NewRegistry(m).Current(ctx)
 	list = slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return e.Owner || !restored[e.ID] })

@@ -1,5 +1,3 @@
-// Package operate holds the shared parts of the commands that call the admin API: errors with exit codes and advice, terminal-safe
-// text, tables and progress.
 package operate
 
 import (
@@ -14,11 +12,12 @@ import (
 // An Answer is a response of the admin API.
 type Answer[T any] struct {
 	Value T
-	Body  []byte // as it came: JSON
+	Body  []byte // the raw JSON
 	ETag  string
 }
 
-// Ask makes a call. An error is an [Error].
+// Call runs one request of the admin API client, and also captures the raw body and the ETag. It converts the client's
+// errors to [Error].
 func Ask[T any](ctx context.Context, call func(context.Context) (T, error)) (a Answer[T], err error) {
 	var r client.Response
 	a.Value, err = call(client.WithResponse(ctx, &r))
@@ -26,7 +25,7 @@ func Ask[T any](ctx context.Context, call func(context.Context) (T, error)) (a A
 	return a, explain(err)
 }
 
-// WithETag is the body with the ETag that came beside it, as its first field.
+// WithETag returns the body with the response's ETag inserted as its first field.
 func (a Answer[T]) WithETag() []byte {
 	rest, object := bytes.CutPrefix(bytes.TrimSpace(a.Body), []byte("{"))
 	tag, err := json.Marshal(a.ETag)

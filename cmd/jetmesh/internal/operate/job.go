@@ -6,7 +6,7 @@ import (
 	"jetmesh/admin/client"
 )
 
-// Done is the past participle for a kind of job: replayed, skipped, marked failed.
+// JobVerb returns the past participle for a kind of job, such as "replayed", "skipped" or "marked failed".
 func Done(kind client.JobKind) string {
 	verb, _, _ := strings.Cut(string(kind), "-")
 	if done := map[string]string{"skip": "skipped", "fail": "marked failed", "dispatch": "marked dispatched", "succeed": "marked succeeded", "discard": "removed"}[verb]; done != "" {
@@ -15,8 +15,8 @@ func Done(kind client.JobKind) string {
 	return "replayed"
 }
 
-// State is a job's state for people. The state succeeded only means that a job ran to its end, so refusals, new failures
-// and missing outcomes take its place.
+// JobState describes a job's state for people. The API's state "succeeded" only means that the job ran to its end, so
+// refusals, new failures and pending outcomes are reported instead.
 func State(job client.Job) string {
 	switch {
 	case job.State != client.JobStateSucceeded:
@@ -35,10 +35,11 @@ func State(job client.Job) string {
 	return string(job.State)
 }
 
-// FailedAgain is how many failed after a job replayed them. An admin server of an earlier release counts only those that still fail.
+// FailedAgain returns how many records failed after the job replayed them. Older admin servers count only the records
+// that are still failing.
 func FailedAgain(job client.Job) int { return max(job.FailedAgainTotal, job.FailedAgain) }
 
-// Counts is "300 replayed, 0 refused, 20 failed again".
+// JobCounts formats a job's results, such as "300 replayed, 0 refused, 20 failed again".
 func Counts(job client.Job) string {
 	text := Number(job.Replayed) + " " + Done(job.Kind) + ", " + Number(job.RefusedCount) + " refused"
 	if n := FailedAgain(job); n > 0 {
@@ -50,7 +51,7 @@ func Counts(job client.Job) string {
 	return text
 }
 
-// Verdict is the error of a job that has ended, nil if everything was done.
+// JobError returns the error for a finished job that was cancelled or had refusals, and nil otherwise.
 func Verdict(job client.Job) error {
 	done := Number(job.Replayed) + " of " + Number(job.Total) + " were " + Done(job.Kind)
 	var err *Error

@@ -7,14 +7,15 @@ import (
 	"jetmesh/internal/input"
 )
 
-// A Moment is a flag's value: a time, or a duration from now. Ahead durations are in the future.
+// A TimeFlag is a flag value that accepts a time or a duration. A duration counts back from now, or forward if Future
+// is set.
 type Moment struct {
 	Time  time.Time
 	Ahead bool
 	text  string
 }
 
-// Set takes the forms of [input.Time] and [input.Duration].
+// Set accepts the formats of [input.Time] and [input.Duration].
 func (m *Moment) Set(text string) error {
 	at, err := input.Time(text)
 	if errors.Is(err, input.ErrNoZone) {

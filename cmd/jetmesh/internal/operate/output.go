@@ -11,11 +11,12 @@ import (
 	"golang.org/x/term"
 )
 
-// Escaped returns a writer that escapes whatever would control a terminal, as \u001b. JSON keeps its value. Lines and tabs pass, so a
-// value that must stay within its line still needs [Printable].
+// Escaped returns a writer that escapes terminal control characters in the form \u001b, which leaves the value of JSON
+// unchanged. Newlines and tabs pass through, so a value that must stay on one line still needs [Printable].
 func Escaped(w io.Writer) io.Writer { return &escaper{w: w} }
 
-// Unescaped is the writer behind [Escaped], for the program's own control sequences and for data that must keep its bytes.
+// Unescaped returns the writer behind [Escaped]. Use it for the program's own control sequences and for data that must
+// not be altered.
 func Unescaped(w io.Writer) io.Writer {
 	if e, ok := w.(*escaper); ok {
 		return e.w
@@ -33,10 +34,10 @@ type escaper struct {
 	w io.Writer
 
 	mu      sync.Mutex
-	partial []byte // the beginning of a character, whose rest comes with the next write
+	partial []byte // an incomplete UTF-8 sequence, held until the next write
 }
 
-// Write passes p on in one write, so that lines of several goroutines do not mix.
+// Write escapes p and forwards it in a single write, so that lines from different goroutines do not interleave.
 func (e *escaper) Write(p []byte) (int, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

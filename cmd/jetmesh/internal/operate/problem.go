@@ -16,25 +16,26 @@ const (
 	ExitFailed      = 1
 	ExitUsage       = 2
 	ExitNotFound    = 3
-	ExitDenied      = 4   // no or a wrong token, or one without the permission
-	ExitConflict    = 5   // the state forbids it, or it was changed meanwhile
-	ExitPartial     = 6   // done for some, refused for others
-	ExitUnreachable = 7   // no answer in time, or the server's servers are away
-	ExitInterrupted = 130 // by ctrl-C
+	ExitDenied      = 4   // the token is missing, invalid, or lacks the permission
+	ExitConflict    = 5   // the record is in the wrong state, or has changed
+	ExitPartial     = 6   // some records succeeded and others were refused
+	ExitUnreachable = 7   // the request timed out, or the admin server, Postgres or NATS is down
+	ExitInterrupted = 130 // the user pressed Ctrl-C
 )
 
-// Codes of the command line's own problems, beside those of the API.
+// Error codes that the CLI adds to those of the API.
 const (
 	codeFailed  = "failed"
 	codePartial = "partial"
 )
 
-// An Error is why something was not done: the API's problem, or one of the way there in the same form.
+// An Error is a failure in the API's problem format, with an exit code and advice. Connection failures and the CLI's
+// own errors use the same format.
 type Error struct {
 	client.Problem
 	Target string // the affected record: "event 0197…"
-	Exit   int    // the process's code
-	Advice string // what to do
+	Exit   int    // the exit code
+	Advice string // what the user should do next
 }
 
 // MarshalJSON encodes the problem, with the affected record as target.
@@ -63,7 +64,7 @@ func (e *Error) Error() string {
 	fmt.Fprintf(&b, " (%s)", Printable(e.Code))
 	for _, field := range e.Errors {
 		if len(e.Errors) == 1 && strings.Contains(text, field.Field) && strings.Contains(text, field.Detail) {
-			continue // it is said
+			continue // the text already says this
 		}
 		fmt.Fprintf(&b, "\n  %s: %s", Printable(field.Field), Printable(field.Detail))
 	}
@@ -76,10 +77,10 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// ExitCode is the process's.
+// ExitCode returns the code that the process exits with.
 func (e *Error) ExitCode() int { return e.Exit }
 
-// About sets the target of an [Error]. Other errors are returned unchanged.
+// WithTarget sets the target of an [Error] that has none. Other errors are returned unchanged.
 func About(target string, err error) error {
 	if e := (*Error)(nil); errors.As(err, &e) && e.Target == "" {
 		about := *e
@@ -89,7 +90,7 @@ func About(target string, err error) error {
 	return err
 }
 
-// Advise adds advice to an error that has none, unless the record does not exist.
+// WithAdvice adds advice to an [Error] that has none, unless the record does not exist.
 func Advise(advice string, err error) error {
 	if e := (*Error)(nil); errors.As(err, &e) && e.Advice == "" && e.Exit != ExitNotFound {
 		advised := *e
@@ -99,7 +100,7 @@ func Advise(advice string, err error) error {
 	return err
 }
 
-// Problem is any error in the API's form; usage says that the command line is wrong.
+// AsProblem converts any error to an [Error]. usage marks it as a mistake in the command line.
 func Problem(err error, usage bool) *Error {
 	e := (*Error)(nil)
 	switch {
@@ -112,15 +113,15 @@ func Problem(err error, usage bool) *Error {
 	}
 }
 
-// Partial is the error of an action that was done for some and refused for others.
+// Partial returns the error for an action that succeeded for only some records.
 func Partial(detail string) *Error {
 	return own(codePartial, "Done in part", detail, ExitPartial)
 }
 
-// Failed is an error of the work.
+// Failed returns a general failure with the given exit code.
 func Failed(detail string, exit int) *Error { return own(codeFailed, "It failed", detail, exit) }
 
-// NotFound is the error of a name that nothing has.
+// NotFound returns the error for an unknown name or id.
 func NotFound(detail string) *Error {
 	return own(client.CodeNotFound, "Not found", detail, ExitNotFound)
 }
@@ -133,12 +134,12 @@ func Conflict(detail string) *Error {
 // Denied is the error for a failed login or a missing permission.
 func Denied(detail string) *Error { return own(client.CodeDenied, "Not permitted", detail, ExitDenied) }
 
-// Unreachable is the error of a server that gives no answer.
+// Unreachable returns the error for a server that does not respond.
 func Unreachable(detail string) *Error {
 	return own(client.CodeUnavailable, "Not reachable", detail, ExitUnreachable)
 }
 
-// Interrupted is the error of a command that was ended by its user.
+// Interrupted returns the error for a command that the user interrupted.
 func Interrupted(detail string) *Error {
 	return own(client.CodeInterrupted, "Interrupted", detail, ExitInterrupted)
 }
@@ -163,7 +164,7 @@ func own(code, title, detail string, exit int) *Error {
 	return e
 }
 
-// explain adds an exit code and advice to an error of the client.
+// fromClientError adds an exit code and advice to an error from the API client.
 func explain(err error) error {
 	refused, ok := errors.AsType[*client.Error](err)
 	if !ok {
@@ -213,7 +214,7 @@ func meaning(code string, status int) (exit int, advice string) {
 	case client.CodeUnavailable, client.CodeTimeout, "too_many_requests":
 		return ExitUnreachable, ""
 	}
-	switch { // a code that this program does not know
+	switch { // unknown error code: decide by the HTTP status
 	case status == http.StatusNotFound:
 		return ExitNotFound, ""
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:

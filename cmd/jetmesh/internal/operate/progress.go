@@ -10,13 +10,13 @@ import (
 	"jetmesh/admin/client"
 )
 
-// Progress tells how far a job is. End is called once, after the last Show.
+// Progress displays a job's progress. Call End once, after the last Show.
 type Progress interface {
 	Show(client.Job)
 	End()
 }
 
-// NewProgress is a bar on a terminal, elsewhere a line for every tenth.
+// NewProgress returns a progress bar for a terminal. Other output gets one line for every 10 %.
 func NewProgress(w io.Writer, terminal bool) Progress {
 	if terminal {
 		return &bar{w: Unescaped(w)}

@@ -9,20 +9,20 @@ import (
 	"unicode/utf8"
 )
 
-// A Table aligns columns. Its cells are safe to show: see [Printable].
+// A Table prints aligned columns, and escapes its cells with [Printable].
 //
-// On a terminal that is too narrow for a row, the last columns stand in lines of their own below it: those that matter most
-// come first. Times are ages there.
+// If a row is wider than the terminal, its last columns move to lines below it, so put the important columns first. On
+// a terminal, times in rows are shown as ages.
 type Table struct {
 	// Label, if set, replaces the names of subscriptions on a terminal.
 	Label func(subscription string) string
 
 	w      io.Writer
-	width  int // of the terminal; 0 without a terminal
+	width  int // the terminal's width; 0 without a terminal
 	header []string
-	piped  []int // the columns in the order that programs know
+	piped  []int // column order for piped output, as indexes into header
 	rows   [][]string
-	widths []int // of the columns so far
+	widths []int // the widest cell of each column so far
 }
 
 // NewTable begins a table; Flush writes it.
@@ -34,7 +34,7 @@ func NewTable(w io.Writer, header ...string) *Table {
 	return t
 }
 
-// Header names the columns. A table without it has the fields of one record.
+// Header names the columns. A table without a header shows one record as name-value pairs.
 func (t *Table) Header(names ...string) {
 	t.header = names
 	t.rows = append(t.rows, names)
@@ -50,7 +50,7 @@ func (t *Table) Piped(names ...string) {
 	}
 }
 
-// Worded is a cell with one text for a terminal and another for a pipe.
+// DualText is a cell with one text for a terminal and another for a pipe.
 type Worded struct{ Terminal, Piped string }
 
 // Subscription is a cell that holds a subscription's name, see [Table.Label].
@@ -84,7 +84,7 @@ func (t *Table) Row(cells ...any) {
 	t.rows = append(t.rows, texts)
 }
 
-// Field adds a line of a record if it has the field.
+// Field adds a name-value line, unless the value is empty.
 func (t *Table) Field(name string, value any) {
 	if text := t.cellText(value); text != "-" {
 		t.rows = append(t.rows, []string{name, text})
@@ -107,7 +107,7 @@ func (t *Table) cellText(cell any) string {
 	return text
 }
 
-// age is how long ago something was, or in how long it will be.
+// age formats a duration briefly, such as "3h", or "in 3h" if it is negative.
 func age(d time.Duration) string {
 	if d < 0 {
 		return "in " + age(-d)
@@ -146,7 +146,7 @@ func (t *Table) Flush() error {
 	for _, row := range t.rows {
 		indent := 3 * len(gap)
 		if t.header == nil && len(row) > 1 {
-			indent = t.widths[0] + len(gap) // below the field's value
+			indent = t.widths[0] + len(gap) // align wrapped lines with the value column
 		}
 		var text strings.Builder
 		t.write(&text, row)
@@ -167,10 +167,10 @@ func (t *Table) write(b *strings.Builder, row []string) {
 			b.WriteString(strings.Repeat(" ", t.widths[i]-utf8.RuneCountInString(cell)) + gap)
 		}
 	}
-	used := t.width // by the line that stands last
+	used := t.width // width used on the current line; starting full forces a line break
 	for i, cell := range row[fit:] {
 		name := t.header[fit+i]
-		repeatsName := cell == row[0] && strings.Trim(cell, "0123456789") != "" // equal numbers are a coincidence
+		repeatsName := cell == row[0] && strings.Trim(cell, "0123456789") != "" // hide a cell that repeats the first column, unless it is a number
 		if cell == "-" || cell == name || repeatsName {
 			continue
 		}
@@ -183,7 +183,7 @@ func (t *Table) write(b *strings.Builder, row []string) {
 	}
 }
 
-// fit is how many columns of a list stand beside each other.
+// columnsThatFit returns how many columns fit side by side on the terminal.
 func (t *Table) fit(columns int) int {
 	if t.width == 0 || t.header == nil {
 		return columns

@@ -34,12 +34,13 @@ func Printable(text string) string {
 	return b.String()
 }
 
-// unsafe are control and format characters (among them those that turn the direction of text), and separators of lines.
+// isUnsafe reports whether r could alter a terminal's display: control and format characters (including text
+// direction), line separators, private-use characters and surrogates.
 func unsafe(r rune) bool {
 	return unicode.In(r, unicode.Cc, unicode.Cf, unicode.Zl, unicode.Zp, unicode.Co, unicode.Cs)
 }
 
-// PrintableJSON is the same JSON, indented, without characters that a terminal would obey.
+// PrintableJSON indents JSON and escapes its unsafe characters. The value stays the same.
 func PrintableJSON(body []byte, prefix string) (string, error) {
 	var indented bytes.Buffer
 	if err := json.Indent(&indented, bytes.TrimSpace(body), prefix, "  "); err != nil {
@@ -48,7 +49,7 @@ func PrintableJSON(body []byte, prefix string) (string, error) {
 	return escape(indented.Bytes()), nil
 }
 
-// escape works on JSON, where such characters stand in strings alone.
+// escape replaces unsafe characters with \u escapes. In indented JSON they occur only inside strings.
 func escape(body []byte) string {
 	var b strings.Builder
 	for len(body) > 0 {
@@ -72,7 +73,7 @@ func surrogates(r rune) (high, low rune) {
 	return 0xd800 + r>>10, 0xdc00 + r&0x3ff
 }
 
-// PrintJSON writes one document.
+// PrintJSON writes a JSON document, indented and safe for a terminal.
 func PrintJSON(w io.Writer, body []byte) error {
 	text, err := PrintableJSON(body, "")
 	if err != nil {
@@ -82,7 +83,7 @@ func PrintJSON(w io.Writer, body []byte) error {
 	return err
 }
 
-// Clip shortens text to a number of characters.
+// Clip shortens text to at most limit characters, ending with "…" if it was cut.
 func Clip(text string, most int) string {
 	if utf8.RuneCountInString(text) <= most {
 		return text
@@ -98,7 +99,7 @@ func Count(n int, one, many string) string {
 	return Number(n) + " " + many
 }
 
-// Number is 1,234.
+// Number formats n with thousands separators, such as 1,234.
 func Number(n int) string {
 	digits := strconv.Itoa(n)
 	for i := len(digits) - 3; i > 0 && digits[i-1] != '-'; i -= 3 {
@@ -107,7 +108,7 @@ func Number(n int) string {
 	return digits
 }
 
-// Time is RFC 3339 to the second in UTC, "-" for none.
+// Time formats t as RFC 3339 in UTC, or as "-" if it is zero.
 func Time(t time.Time) string {
 	if t.IsZero() {
 		return "-"
@@ -115,7 +116,7 @@ func Time(t time.Time) string {
 	return t.UTC().Format(time.RFC3339)
 }
 
-// PreciseTime is Time to the millisecond.
+// PreciseTime is like [Time], with milliseconds.
 func PreciseTime(t time.Time) string {
 	if t.IsZero() {
 		return "-"

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/term"
 )
 
-// Width is the number of columns of the terminal that w writes to, and 0 if w is no terminal.
+// Width returns the number of columns of the terminal that w writes to, or 0 if w is not a terminal.
 func Width(w io.Writer) (columns int) {
 	if f, ok := Unescaped(w).(*os.File); ok {
 		columns, _, _ = term.GetSize(int(f.Fd()))

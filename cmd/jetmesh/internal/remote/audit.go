@@ -12,7 +12,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// newAudit lists by itself too, as it did before it had ls.
+// newAudit returns `jetmesh audit`. Without a subcommand it acts like `audit ls`, which scripts rely on.
 func newAudit(s *settings.Settings) *cobra.Command {
 	cmd := newAuditList(s, "audit")
 	s.Admin.Register(cmd.PersistentFlags())
@@ -48,7 +48,7 @@ func newAuditList(s *settings.Settings, use string) *cobra.Command {
 			},
 			header: []string{"TIME", "ACTOR", "ACTION", "TARGET", "OUTCOME", "CODE", "FROM", "REASON", "TARGET NAME"},
 			row: func(e client.AuditEntry) []any {
-				if e.Count > 1 { // refusals of an unauthenticated caller; their reasons are not kept
+				if e.Count > 1 { // one entry counts many refused unauthenticated requests, and has no reason
 					e.Reason = operate.Number(e.Count) + " requests"
 				}
 				if e.DryRun {

@@ -21,7 +21,7 @@ const ExitCodesHelp = `Exit codes: 0 done, 1 failed, 2 the command line or a set
 permission, 5 the record is in the wrong state or has changed, 6 partly done, 7 unreachable or no answer in time,
 130 interrupted.`
 
-// adminCall is one command that asks the admin API. Answers go to out, everything else to errs.
+// adminCall is one run of a command that calls the admin API. Results go to out; hints and errors go to errs.
 type adminCall struct {
 	*client.Client
 	ctx       context.Context
@@ -31,7 +31,7 @@ type adminCall struct {
 	endpoints endpointNames
 }
 
-// terminal reports whether a person reads the output.
+// terminal reports whether the output is a table on a terminal, rather than JSON or a pipe.
 func (c *adminCall) terminal() bool { return !c.json && operate.Width(c.out) > 0 }
 
 func (c *adminCall) table(header ...string) *operate.Table {
@@ -40,14 +40,14 @@ func (c *adminCall) table(header ...string) *operate.Table {
 	return t
 }
 
-// note prints a remark for people. Programs find the same fact in the response.
+// printHint prints a remark to stderr. With -o json it prints nothing, because the response has the same information.
 func (c *adminCall) note(format string, args ...any) {
 	if !c.json {
 		fmt.Fprintf(c.errs, format+"\n", args...)
 	}
 }
 
-// withAPI makes a command one that asks the admin API. Its settings are its group's, or else registered by alone.
+// withAPI makes cmd run do with an admin API client. The API's flags must come from newGroup or AddAPIFlags.
 func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, args []string) error) *cobra.Command {
 	cmd.PreRunE = func(*cobra.Command, []string) error { return s.Admin.Output.Check() }
 	cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + "\n\n" + ExitCodesHelp
@@ -72,14 +72,14 @@ func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, arg
 	return cmd
 }
 
-// AddAPIFlags gives the settings to a command that is in no group of its kind.
+// AddAPIFlags adds the admin API's flags to a command that does not inherit them from a group.
 func AddAPIFlags(s *settings.Settings, cmd *cobra.Command) *cobra.Command {
 	s.Admin.Register(cmd.Flags())
 	completeOutput(cmd)
 	return cmd
 }
 
-// newGroup is a command that only has others, which ask the admin API.
+// newGroup returns a parent command whose subcommands inherit the admin API's flags.
 func newGroup(s *settings.Settings, use, short string, commands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Long: short + ".\n\n" + ExitCodesHelp, Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
@@ -107,7 +107,8 @@ func NewClient(s *settings.Settings, transport http.RoundTripper) (*client.Clien
 	return c, err
 }
 
-// adminToken returns the token. Flags override variables and the file.
+// adminToken returns the token from --token or --token-file. If both are set, a flag overrides a variable or the
+// settings file; any other combination is an error.
 func adminToken(s *settings.Settings) (string, error) {
 	a := s.Admin
 	switch {

@@ -18,15 +18,15 @@ import (
 	"jetmesh/internal/input"
 )
 
-// mostIDs is as many as the API takes in one batch.
+// maxIDs is the most ids that the API accepts in one batch.
 const mostIDs = 10_000
 
-// A kind is one of the things that have ids.
+// A resource is a type of record that commands address by id, such as events or jobs.
 type kind struct {
-	noun     string // "event"; of several: with an s
-	command  string // "events"
-	id       string // the id's name in help
-	numbered bool   // its ids are numbers
+	noun     string // singular name for messages, such as "event"; the plural adds an s
+	command  string // the parent command, such as "events"
+	id       string // the id's placeholder in help: ID, SEQ or NAME
+	numbered bool   // whether the ids are numbers
 }
 
 var (
@@ -45,10 +45,10 @@ func (k kind) oneOrMore() cobra.PositionalArgs {
 	}
 }
 
-// named reports whether the ids are names that a user chose. Those are taken as they are written.
+// named reports whether the ids are user-chosen names, which must not be normalized.
 func (k kind) named() bool { return k.id != "ID" && !k.numbered }
 
-// maxIDList leaves room for a table with more columns than the ids.
+// maxIDListBytes limits the ids read from stdin. It allows for a piped table that has other columns too.
 const maxIDList = 32 << 20
 
 func (k kind) readIDs(stdin io.Reader) ([]string, error) {
@@ -63,7 +63,7 @@ func (k kind) readIDs(stdin io.Reader) ([]string, error) {
 	return input.IDs(text, strings.ToLower(k.id))
 }
 
-// ids are the arguments, or with - the list on stdin.
+// ids returns the validated, deduplicated ids from the arguments, or from stdin if the only argument is "-".
 func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
 	ids := slices.Clone(args)
 	if len(args) == 1 && args[0] == "-" {
@@ -83,7 +83,7 @@ func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
 		return nil, settings.NewUsageError(fmt.Errorf("%s ids at most in one call", operate.Number(mostIDs)))
 	}
 	for _, id := range ids {
-		// The last two would be another path.
+		// "." and ".." would change the request's path.
 		if id == "" || id == "." || id == ".." {
 			return nil, settings.NewUsageError(fmt.Errorf("%q is not an id", id))
 		}
@@ -104,7 +104,7 @@ func distinct(ids []string) []string {
 	})
 }
 
-// actFlags are those of actions.
+// actionFlags holds the flags shared by commands that change records.
 type actFlags struct {
 	reason, ifMatch, key                  string
 	resetRetries                          bool
@@ -139,7 +139,7 @@ func (a *actFlags) prepare(n int) error {
 			return settings.NewUsageError(errors.New("--if-match applies to one record: give one id"))
 		}
 		if !strings.HasPrefix(a.ifMatch, `"`) && !strings.HasPrefix(a.ifMatch, "W/") && a.ifMatch != "*" {
-			a.ifMatch = `"` + a.ifMatch + `"` // shells eat quotes
+			a.ifMatch = `"` + a.ifMatch + `"` // the shell has probably removed the ETag's quotes
 		}
 	}
 	if a.key == "" {
@@ -149,7 +149,7 @@ func (a *actFlags) prepare(n int) error {
 	return nil
 }
 
-// keyOf is the key of one record's request: of several each has its own.
+// idempotencyKey returns the key for one record's request. With several records, each gets its own derived key.
 func (a *actFlags) keyOf(id string) string {
 	if a.one {
 		return a.key
@@ -158,8 +158,8 @@ func (a *actFlags) keyOf(id string) string {
 	return a.key + "/" + hex.EncodeToString(sum[:8])
 }
 
-// each does something to one record after the other. If there are several, each refusal is said by itself, and the error
-// sums up.
+// forEach calls do for each id in turn. With several ids it prints each failure as it occurs, and returns an error that
+// summarizes them.
 func (c *adminCall) each(noun string, ids []string, key string, do func(id string) error) error {
 	var failed []*operate.Error
 	for i, id := range ids {
@@ -169,7 +169,7 @@ func (c *adminCall) each(noun string, ids []string, key string, do func(id strin
 		}
 		e := (*operate.Error)(nil)
 		if !errors.As(operate.About(noun+" "+id, err), &e) {
-			return err // stdout is gone
+			return err // not an API error: writing the output failed
 		}
 		if key != "" && (e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable) {
 			e.Detail += "; the action may have been applied"
@@ -181,7 +181,7 @@ func (c *adminCall) each(noun string, ids []string, key string, do func(id strin
 		failed = append(failed, e)
 		c.say(e)
 		if e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable || e.Exit == operate.ExitDenied {
-			// The others would fare no better, or are not wanted any more.
+			// Stop: the user interrupted, or the remaining requests would fail the same way.
 			return c.stopped(noun, len(ids), i, i+1-len(failed), e)
 		}
 	}
@@ -200,7 +200,7 @@ func (c *adminCall) each(noun string, ids []string, key string, do func(id strin
 	return operate.Failed(fmt.Sprintf("none of %s was done", operate.Count(len(ids), noun, noun+"s")), exit)
 }
 
-// stopped is the error of an action on several that has ended early.
+// stoppedError returns the error for an action that stopped before it had tried all records.
 func (c *adminCall) stopped(noun string, all, at, done int, why *operate.Error) error {
 	detail := fmt.Sprintf("%d of %s were done, the last %d were not tried", done, operate.Count(all, noun, noun+"s"), all-at-1)
 	switch {
@@ -212,7 +212,7 @@ func (c *adminCall) stopped(noun string, all, at, done int, why *operate.Error) 
 	return operate.Failed(detail, why.Exit)
 }
 
-// say prints an error beside the one that the command ends with.
+// printError prints one record's error without ending the command.
 func (c *adminCall) say(e *operate.Error) {
 	if c.json {
 		PrintProblem(c.errs, e)

@@ -17,7 +17,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// asJob is how many ids are more than a person names: a job replays them.
+// maxDirectReplays is the most ids that are replayed one by one. More ids start a job on the admin server.
 const asJob = 100
 
 // A verb holds the word forms of a bulk action, for messages.
@@ -47,14 +47,15 @@ func (b *bulkFlags) register(cmd *cobra.Command, v verb) {
 	settings.CommandLineOnly(cmd, "yes", "dry-run", "detach", "per-second")
 }
 
-// A batch does something by ids or by a filter.
+// A batch holds the two requests of a bulk action: its preview and the start of its job.
 type batch struct {
 	preview func(context.Context) (client.BatchPreview, error)
-	// start begins the job, of just the set of a preview unless that is "".
+	// start starts the job. If preview is not empty, the job covers exactly the previewed records.
 	start func(ctx context.Context, key, preview string) (client.Job, error)
 }
 
-// batch previews, asks, starts the job and follows it. again says that the key was used before: then the request must be the same, too.
+// runBatch previews a bulk action, asks for confirmation, starts the job and waits for it. keyGiven means that the user
+// chose the idempotency key. A repeated request must then be identical, so it omits the preview's id.
 func (c *adminCall) batch(k kind, v verb, b batch, bulk bulkFlags, key string, again bool) error {
 	if bulk.perSecond < 0 {
 		return settings.NewUsageError(errors.New("--per-second must be 1 or more"))
@@ -115,10 +116,11 @@ func (c *adminCall) printPreview(k kind, v verb, preview operate.Answer[client.B
 	return c.printRefused(preview.Value.Refused)
 }
 
-// refusals are how many would be refused: an admin server of an earlier release only lists them.
+// refusedCount returns how many records would be refused. Older admin servers send only the list, without a count.
 func refusals(p client.BatchPreview) int { return max(p.RefusedCount, len(p.Refused)) }
 
-// nothing is the end of a batch that has nothing to do.
+// reportEmptyBatch handles a preview with no eligible records. It returns an error if records matched but all would be
+// refused.
 func (c *adminCall) nothing(k kind, v verb, preview client.BatchPreview) error {
 	if len(preview.Refused) == 0 {
 		c.note("There are no %ss to %s.", k.noun, v.do)
@@ -151,13 +153,13 @@ func question(k kind, v verb, preview client.BatchPreview) string {
 	return text + "?"
 }
 
-// asksPerson reports whether the command can prompt for confirmation.
+// canPrompt reports whether stdin is a terminal, so that the command can ask for confirmation.
 func (c *adminCall) asksPerson() bool {
 	f, ok := c.cmd.InOrStdin().(*os.File)
 	return ok && isTerminal(f)
 }
 
-// ask waits for yes, or for ctrl-C.
+// confirm asks a yes-or-no question, and returns an error unless the answer is yes. Ctrl-C interrupts it.
 func (c *adminCall) ask(question string) error {
 	fmt.Fprintf(c.errs, "%s [y/N] ", question)
 	type line struct {
@@ -166,7 +168,7 @@ func (c *adminCall) ask(question string) error {
 	}
 	answers := make(chan line, 1)
 	in := c.cmd.InOrStdin()
-	go func() { // ends with the process: a read of a terminal cannot be cancelled
+	go func() { // may run until the process exits: a terminal read cannot be cancelled
 		text, err := bufio.NewReader(in).ReadString('\n')
 		answers <- line{text, err}
 	}()
@@ -187,11 +189,11 @@ func (c *adminCall) ask(question string) error {
 	}
 }
 
-// follow waits for a job, and prints its result.
+// waitForJob shows a job's progress until it ends, and prints its result.
 func (c *adminCall) follow(id string) error {
 	onTerminal, errs := operate.IsTerminal(c.errs), c.errs
 	if c.json && !onTerminal {
-		errs = io.Discard // a program reads problems there
+		errs = io.Discard // with -o json, stderr carries only JSON errors
 	}
 	progress := operate.NewProgress(errs, onTerminal)
 	job, err := operate.Ask(c.ctx, func(ctx context.Context) (client.Job, error) { return c.Wait(ctx, id, progress.Show) })
@@ -221,17 +223,17 @@ func (c *adminCall) follow(id string) error {
 	return operate.Verdict(job.Value)
 }
 
-// A many is a command that does something by ids or by a filter.
+// A bulkCommand describes a command that acts on records selected by ids or by a filter.
 type many struct {
 	verb
-	one         action // on one record
+	one         action // the same action for one record
 	short, long string
 	filtered    func() bool
 	batch       func(*client.Client, bulkRequest) batch
-	asJob       int // more ids than that a job does
+	asJob       int // more ids than this start a job
 }
 
-// newReplay is the command that replays.
+// newBulkReplay returns the replay command for a resource.
 func newReplay(s *settings.Settings, k kind, m many) *cobra.Command {
 	m.verb, m.asJob = toReplay, asJob
 	m.short = "Replay failed or skipped " + k.noun + "s, by id or by filter"
@@ -245,7 +247,7 @@ and is required without a terminal. Ctrl-C leaves the job running. --dry-run cha
 	return newMany(s, k, m)
 }
 
-// newMarks is a command that decides about records in another way.
+// newBulkMark returns a bulk command that skips, marks or discards records.
 func newMarks(s *settings.Settings, k kind, m many) *cobra.Command {
 	m.asJob, m.short = mostIDs, m.one.short
 	m.long = `Ids are processed one by one; - reads them from stdin, one per line. A filter starts a job on the

@@ -22,7 +22,7 @@ import (
 
 const mostOfPayload = 64 << 20
 
-// newRecord are the flags of an event or a command to enqueue.
+// recordFlags holds the flags that describe an event or command to enqueue.
 type newRecord struct {
 	consumer, kind, aggregateType, aggregateID, key, traceID string
 	contentType, payload, payloadFile                        string
@@ -45,7 +45,7 @@ func (n *newRecord) register(cmd *cobra.Command) {
 	flags.StringVar(&n.key, "key", "", "idempotency key; if the key exists, nothing is written")
 	flags.StringVar(&n.traceID, "trace-id", "", "trace id (default: a new id)")
 	flags.IntVar(&n.maxRetries, "max-retries", -1, "failed attempts before it is exhausted (default: the handler's setting, or 10)")
-	flags.Lookup("max-retries").DefValue = "0" // which help does not show
+	flags.Lookup("max-retries").DefValue = "0" // help hides a default of "0"
 	flags.StringArrayVar(&n.headerPairs, "header", nil, "a header, NAME=VALUE; may be repeated")
 	flags.StringVar(&n.payload, "payload", "", "payload: JSON, unless --content-type is given")
 	flags.StringVar(&n.payloadFile, "payload-file", "", "file with the payload, - for stdin")
@@ -63,7 +63,7 @@ func (n *newRecord) retries() *int {
 	return &n.maxRetries
 }
 
-// read takes headers and payload from the flags. Everything wrong is said at once.
+// read parses the headers and loads the payload. It reports all errors together.
 func (n *newRecord) read(stdin io.Reader) error {
 	var errs []error
 	if n.consumer == "" || n.kind == "" {
@@ -105,7 +105,7 @@ func (n *newRecord) setPayload(payload []byte) error {
 			return nil
 		case err == nil:
 			payload = text
-		case plainJSON || !json.Valid(payload): // a content type may name another charset
+		case plainJSON || !json.Valid(payload): // otherwise pass it on as is: the content type may name another charset
 			return fmt.Errorf("the payload is not JSON: %w.\nFor another format, give its --content-type", err)
 		}
 	}
@@ -130,7 +130,7 @@ func (n *newRecord) bytes(stdin io.Reader) (payload []byte, err error) {
 	return payload, nil
 }
 
-// newEnqueue is a command that writes a record.
+// newEnqueue returns the enqueue command for events or commands.
 func newEnqueue(s *settings.Settings, noun string, send func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error)) *cobra.Command {
 	var n newRecord
 	cmd := &cobra.Command{Use: "enqueue --consumer C --type T", Short: "Write a new " + noun + " to be handled", Args: settings.CheckArgs(noArgsBesideHeaders),
@@ -150,7 +150,7 @@ If one with the same --key exists, that one is shown and nothing is written.`}
 	return cmd
 }
 
-// enqueued holds the fields common to the responses for new events and commands.
+// enqueueResult holds the fields common to the responses for new events and commands.
 type enqueued struct {
 	existing, differs bool
 	id                string

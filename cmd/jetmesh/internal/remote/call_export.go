@@ -72,7 +72,7 @@ func export[P any](c *adminCall, e exportFlags, filters any, start func(context.
 	return operate.Failed(fmt.Sprintf("the export is incomplete: %v", err), operate.ExitFailed)
 }
 
-// printLines keeps control characters in the data away from a terminal.
+// printLines copies r to w line by line, escaping control characters for the terminal.
 func printLines(w io.Writer, r io.Reader) error {
 	for lines := bufio.NewReader(r); ; {
 		line, err := lines.ReadString('\n')

@@ -11,10 +11,10 @@ import (
 	"jetmesh/internal/consoleurl"
 )
 
-// linkWithin bounds the lookup of the console's address.
+// consoleLookupTimeout bounds the request for the console's address.
 const linkWithin = 2 * time.Second
 
-// reads records the read requests sent to the admin API.
+// requestRecorder is an HTTP transport that records the URLs of GET requests, to find the matching console page.
 type reads struct {
 	*http.Transport
 	mu   sync.Mutex
@@ -27,12 +27,12 @@ func newReads() *reads {
 
 type unlinked struct{}
 
-// withoutLink marks a lookup that is not what the command shows.
+// withoutLink marks a request as a helper lookup, which must not affect the console link.
 func withoutLink(ctx context.Context) context.Context {
 	return context.WithValue(ctx, unlinked{}, true)
 }
 
-// RoundTrip sends a request.
+// RoundTrip records the URL of a GET request and sends the request.
 func (r *reads) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.Method == http.MethodGet && req.Context().Value(unlinked{}) == nil {
 		r.mu.Lock()
@@ -42,7 +42,7 @@ func (r *reads) RoundTrip(req *http.Request) (*http.Response, error) {
 	return r.Transport.RoundTrip(req)
 }
 
-// page returns the console page for the recorded reads, or "" if no single page shows them.
+// page returns the console page for the recorded requests, or "" if no single page shows them.
 func (r *reads) page(console string) (page string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -58,14 +58,14 @@ func (r *reads) page(console string) (page string) {
 	return page
 }
 
-// link leads a person at a terminal to the console's page that shows the same.
+// printConsoleLink prints the URL of the console page that shows the same data, if the output is a terminal.
 func (c *adminCall) link(r *reads) {
 	if c.json || !operate.IsTerminal(c.out) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, linkWithin)
 	defer cancel()
-	me, err := c.GetMe(ctx) // a server of the first release has no such thing
+	me, err := c.GetMe(ctx) // fails on older servers, which lack this operation
 	if err != nil || me.ConsoleUrl == "" {
 		return
 	}

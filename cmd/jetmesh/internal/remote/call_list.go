@@ -13,7 +13,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// paging are the flags of a list.
+// paging holds the pagination flags of a list command.
 type paging struct {
 	limit  int
 	cursor string
@@ -27,12 +27,12 @@ func (p *paging) register(cmd *cobra.Command) {
 	settings.CommandLineOnly(cmd, "limit", "cursor", "all")
 }
 
-// A listing says how a list is asked for and shown.
+// A listing describes how to fetch and print a paginated list.
 type listing[Row any] struct {
-	many   string                                           // "events"
-	fetch  func(ctx context.Context, p paging) (any, error) // the rows are read from the answer's body
+	many   string                                           // the records' name in messages, such as "events"
+	fetch  func(ctx context.Context, p paging) (any, error) // the result is ignored: rows are decoded from the raw response body
 	header []string
-	piped  []string // the header for programs, where that is another
+	piped  []string // column order for piped output, if it differs from header
 	row    func(Row) []any
 }
 
@@ -43,7 +43,7 @@ type page[Row any] struct {
 	Freshness  *client.Freshness `json:"freshness"`
 }
 
-// read fetches a page, and returns it as it came, too.
+// fetchPage fetches one page, and returns both the raw body and the decoded rows.
 func read[Row any](c *adminCall, fetch func(context.Context, paging) (any, error), p paging) (body []byte, rows page[Row], err error) {
 	answer, err := operate.Ask(c.ctx, func(ctx context.Context) (any, error) { return fetch(ctx, p) })
 	if err == nil {
@@ -52,7 +52,7 @@ func read[Row any](c *adminCall, fetch func(context.Context, paging) (any, error
 	return answer.Body, rows, err
 }
 
-// run prints one page, or with --all one after the other, so that a long list needs no memory.
+// run prints one page, or every page with --all. It holds only one page in memory at a time.
 func (l listing[Row]) run(c *adminCall, p paging) error {
 	if p.limit < 1 || p.limit > 200 {
 		return settings.NewUsageError(fmt.Errorf("--limit must be between 1 and 200, not %d", p.limit))
@@ -93,7 +93,7 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 	}
 }
 
-// PrintJSON prints the API's page; with --all its items are those of all pages, and nothing follows them.
+// printJSON prints the API's page as JSON. With --all it merges the items of all pages, and omits the other fields.
 func (l listing[Row]) printJSON(c *adminCall, p paging) error {
 	for first := true; ; first = false {
 		body, page, err := read[json.RawMessage](c, l.fetch, p)
@@ -140,7 +140,7 @@ func printItems(w io.Writer, items []json.RawMessage, first bool) error {
 	return nil
 }
 
-// one prints one answer: as it came, with its ETag, or as show does.
+// printOne fetches one response and prints it: as JSON with its ETag, or as a table that show fills.
 func one[T any](c *adminCall, get func(context.Context) (T, error), show func(table *operate.Table, answer operate.Answer[T])) error {
 	answer, err := operate.Ask(c.ctx, get)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// recordFilter are the flags that choose events or commands.
+// recordFilter holds the flags that select events or commands.
 type recordFilter struct {
 	status, consumer, kind, aggregateType, aggregateID, key, traceID string
 	since, until                                                     operate.Moment
@@ -42,7 +42,7 @@ func (f *recordFilter) register(cmd *cobra.Command, kind string, statuses []stri
 	complete(cmd, "status", statuses...)
 }
 
-// given tells whether anything is chosen.
+// isSet reports whether any filter flag was given.
 func (f *recordFilter) given() bool {
 	return cmp.Or(f.status, f.consumer, f.kind, f.aggregateType, f.aggregateID, f.key, f.traceID) != "" || !f.since.Time.IsZero() || !f.until.Time.IsZero()
 }
@@ -52,10 +52,10 @@ type action struct {
 	name, short string
 	flags       actFlags
 	do          func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error)
-	told        func(answer any) string // describes the result; nil prints the record's status
+	told        func(answer any) string // formats the result; if nil, the record's status is printed
 }
 
-// standingOf describes the state of an event or a command.
+// describeRecord describes the state of an event or a command.
 func (c *adminCall) standingOf(record any) string {
 	switch r := record.(type) {
 	case client.EventDetail:
@@ -82,7 +82,7 @@ func standing(status string, count, most int, next time.Time) string {
 	return status
 }
 
-// newAction is the command of an action on one or more records.
+// newAction returns a command that applies an action to each given id.
 func newAction(s *settings.Settings, k kind, a action) *cobra.Command {
 	cmd := &cobra.Command{Use: a.name + " " + k.id + "...", Short: a.short, Args: k.oneOrMore(),
 		Long: a.short + `.
@@ -105,7 +105,7 @@ func (c *adminCall) act(k kind, ids []string, a action) error {
 		return err
 	}
 	return c.each(k.noun, ids, flags.key, func(id string) error {
-		name := c.shown(k, id) // first, since the action may remove the record
+		name := c.shown(k, id) // look the name up first, because the action may remove the record
 		answer, err := operate.Ask(c.ctx, func(ctx context.Context) (any, error) { return a.do(ctx, c.Client, id, flags) })
 		if err != nil {
 			if refused := (*operate.Error)(nil); errors.As(err, &refused) && refused.Exit == operate.ExitConflict {
@@ -125,12 +125,12 @@ func (c *adminCall) act(k kind, ids []string, a action) error {
 	})
 }
 
-// advice is the fallback for a refusal without advice of its own.
+// advice returns the default advice for a conflict error.
 func (k kind) advice(id string) string {
 	return "jetmesh " + k.command + " show " + id + " shows its state."
 }
 
-// newShow is the command that shows one record or more.
+// newShow returns the show command for a resource.
 func newShow[T any](s *settings.Settings, k kind, short string, get func(c *client.Client, ctx context.Context, id string) (T, error), show func(*operate.Table, operate.Answer[T])) *cobra.Command {
 	cmd := &cobra.Command{Use: "show " + k.id + "...", Short: short, Args: k.oneOrMore()}
 	return withAPI(s, cmd, func(c *adminCall, args []string) error {
@@ -149,7 +149,7 @@ func newShow[T any](s *settings.Settings, k kind, short string, get func(c *clie
 	})
 }
 
-// what joins two parts of a name: Order/O-1.
+// aggregateName joins an aggregate's type and id, such as "Order/O-1".
 func what(kind, id string) string {
 	if kind == "" || id == "" {
 		return kind + id
@@ -157,10 +157,10 @@ func what(kind, id string) string {
 	return kind + "/" + id
 }
 
-// retries is 2 of 5.
+// retriesCell formats a retry count and its limit, such as "2/5".
 func retries(count, most int) string { return outOf(count, "/", most) }
 
-// outOf leaves out the limit once replays have taken the count beyond it.
+// countOfLimit joins a count and its limit with sep. It omits the limit if replays have pushed the count beyond it.
 func outOf(count int, of string, most int) string {
 	if count > most {
 		return fmt.Sprint(count)
@@ -168,9 +168,9 @@ func outOf(count int, of string, most int) string {
 	return fmt.Sprint(count, of, most)
 }
 
-// failure formats an error for a table cell.
+// errorCell formats an error for a table cell.
 func failure(code, message string) string {
-	if code == "" || message == "" { // of a success there may be a note
+	if code == "" || message == "" { // a successful attempt may have a message without a code
 		return operate.Clip(code+message, 60)
 	}
 	return operate.Clip(code+": "+message, 60)

@@ -6,7 +6,8 @@ import (
 	"jetmesh/admin/client"
 )
 
-// matched are the parameters of actions on one record. Each operation has its own, identical type.
+// recordParams matches the header parameters of single-record actions. The client has a separate but identical type for
+// each operation.
 type matched interface {
 	~struct {
 		IfMatch        client.IfMatch              `json:"If-Match,omitempty,omitzero"`
@@ -14,7 +15,7 @@ type matched interface {
 	}
 }
 
-// onOne adapts a client method to an action on one record. body is one of the functions below.
+// recordAction adapts a client method to an action on one record. body builds the request body from the flags.
 func onOne[Body, Record any, Params matched](method func(*client.Client, context.Context, string, Body, ...Params) (Record, error), body func(*actFlags) Body) func(context.Context, *client.Client, string, *actFlags) (any, error) {
 	return func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 		return method(c, ctx, id, body(a), Params{IfMatch: a.ifMatch, IdempotencyKey: a.keyOf(id)})
@@ -41,14 +42,14 @@ type bulkRequest struct {
 
 func (r *bulkRequest) byFilter() bool { return len(r.ids) == 0 && r.preview == "" }
 
-// keyed are the parameters of a request that begins a job.
+// jobParams matches the header parameters of requests that start a job.
 type keyed interface {
 	~struct {
 		IdempotencyKey client.IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 	}
 }
 
-// onMany makes the requests of a batch of two methods of the client.
+// batchAction builds a batch from the client's preview and start methods.
 func onMany[Body any, Params keyed](preview func(*client.Client, context.Context, Body) (client.BatchPreview, error),
 	start func(*client.Client, context.Context, Body, ...Params) (client.Job, error), body func(*bulkRequest) Body) func(*client.Client, bulkRequest) batch {
 	return func(c *client.Client, r bulkRequest) batch {

@@ -9,7 +9,7 @@ import (
 
 var commandMarkable = []string{"failed", "pending", "running"}
 
-// commands is the filter of a request about many, nil where it names them.
+// commandFilter returns the filter for a bulk request, or nil if the request selects by ids or by a preview.
 func (f *recordFilter) commands(r *bulkRequest) *client.CommandFilter {
 	if !r.byFilter() {
 		return nil

@@ -14,16 +14,16 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// completeWithin bounds how long shell completion waits for the admin server.
+// completionTimeout bounds how long shell completion waits for the admin server.
 const completeWithin = 2 * time.Second
 
-// oneOf is a, b or c.
+// joinWithOr formats words as "a, b or c".
 func oneOf(words []string) string {
 	last := len(words) - 1
 	return strings.Join(words[:last], ", ") + " or " + words[last]
 }
 
-// complete gives a flag's values to the shell.
+// completeValues registers fixed values for a flag's shell completion.
 func complete(cmd *cobra.Command, flag string, values ...string) {
 	completeBy(cmd, flag, func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 		return values, cobra.ShellCompDirectiveNoFileComp
@@ -32,11 +32,11 @@ func complete(cmd *cobra.Command, flag string, values ...string) {
 
 func completeBy(cmd *cobra.Command, flag string, by cobra.CompletionFunc) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, by); err != nil {
-		panic(fmt.Errorf("%s: %w", cmd.Name(), err)) // there is no such flag, or it has one
+		panic(fmt.Errorf("%s: %w", cmd.Name(), err)) // the flag is unknown, or already has a completion
 	}
 }
 
-// completeNames gives the names of consumers and subscriptions to the flags of a command's commands.
+// completeNames adds shell completion to the --consumer and --subscription flags of cmd's subcommands.
 func completeNames(s *settings.Settings, cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		if c.Flags().Lookup("consumer") != nil {
@@ -72,7 +72,7 @@ func completeJobs(s *settings.Settings) cobra.CompletionFunc {
 	})
 }
 
-// completeFrom completes from a list of the admin server. If the server does not answer, it silently offers nothing.
+// completeFrom returns a completion function that gets its values from the admin API. On any error it offers nothing.
 func completeFrom(s *settings.Settings, list func(context.Context, *client.Client) ([]string, error)) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 		const nothing = cobra.ShellCompDirectiveNoFileComp

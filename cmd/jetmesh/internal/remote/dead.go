@@ -13,7 +13,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// deadFilter are the flags that choose dead letters.
+// deadFilter holds the flags that select dead letters.
 type deadFilter struct {
 	errorFilter
 	subscription, consumer, kind string
@@ -32,7 +32,7 @@ func (f *deadFilter) given() bool {
 	return cmp.Or(f.subscription, f.consumer, f.kind) != "" || f.errorFilter.given()
 }
 
-// seqOf is a number that [kind.ids] has checked.
+// seqOf parses a dead letter's sequence number, which [resource.ids] has already validated.
 func seqOf(id string) int64 {
 	seq, _ := strconv.ParseInt(id, 10, 64)
 	return seq
@@ -121,7 +121,7 @@ func seqsOf(ids []string) (seqs []int64) {
 	return seqs
 }
 
-// body is the filter of a request about many, nil where it names them.
+// bulkFilter returns the filter for a bulk request, or nil if the request selects by ids or by a preview.
 func (f *deadFilter) body(r *bulkRequest) *client.DeadLetterFilter {
 	if !r.byFilter() {
 		return nil

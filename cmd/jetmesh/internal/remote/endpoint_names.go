@@ -16,14 +16,15 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// endpointPrefix marks an endpoint's name where a subscription is shown or expected. No subscription's name has a colon.
+// endpointPrefix marks a webhook endpoint's name in place of a subscription name. Subscription names cannot contain a
+// colon, so the two never clash.
 const endpointPrefix = "endpoint:"
 
 // endpointNames translates between the ids and the names of webhook endpoints. It lists the endpoints on first use.
 type endpointNames struct {
 	list  func() (map[string]string, error)
-	names map[string]string   // by id
-	ids   map[string][]string // by name
+	names map[string]string   // names by id
+	ids   map[string][]string // ids by name; names need not be unique
 	err   error
 }
 
@@ -59,7 +60,8 @@ func (n *endpointNames) load() error {
 	return n.err
 }
 
-// id finds an endpoint by its id, subscription or name. Ids come first, so that no name can stand in for another endpoint.
+// id resolves an endpoint's id, subscription or name to its id. Ids take precedence, so that a name cannot shadow
+// another endpoint's id.
 func (n *endpointNames) id(given string) (string, error) {
 	if id, _ := endpoints.IDOf(given); uuid.Validate(id) == nil {
 		return id, nil
@@ -67,7 +69,7 @@ func (n *endpointNames) id(given string) (string, error) {
 	name := strings.TrimPrefix(given, endpointPrefix)
 	if err := n.load(); err != nil {
 		if strings.Contains(given, ".") {
-			return given, nil // may be the id of a configured endpoint, which needs no permission to list
+			return given, nil // may be the id of a configured endpoint, which works without permission to list
 		}
 		return "", operate.About("look up endpoint "+name, err)
 	}
@@ -80,7 +82,7 @@ func (n *endpointNames) id(given string) (string, error) {
 	case len(ids) > 1:
 		return "", settings.NewUsageError(fmt.Errorf("%d endpoints are named %q; give one of their ids: %s", len(ids), name, operate.Clip(strings.Join(ids, ", "), 400)))
 	}
-	return name, nil // for the server to refuse
+	return name, nil // unknown name: let the server report it
 }
 
 // Subscription resolves endpoint:NAME, and returns other subscriptions as they are.
@@ -97,7 +99,8 @@ func (n *endpointNames) Subscription(given string) (string, error) {
 	return endpoints.SubscriptionOf(id), err
 }
 
-// name returns the id itself if the endpoint is gone or the token may not list endpoints, and adds it to a name that several have.
+// name returns an endpoint's name, followed by its id if the name is ambiguous. It returns only the id if the endpoint
+// is gone or the token may not list endpoints.
 func (n *endpointNames) name(id string) string {
 	if n.load() != nil || n.names[id] == "" {
 		return id
@@ -108,7 +111,7 @@ func (n *endpointNames) name(id string) string {
 	return n.names[id]
 }
 
-// Label is endpoint:NAME for an endpoint's subscription, and any other subscription as it is.
+// Label returns endpoint:NAME for an endpoint's subscription, and any other subscription name unchanged.
 func (n *endpointNames) Label(subscription string) string {
 	if id, ok := endpoints.IDOf(subscription); ok && n.name(id) != id {
 		return endpointPrefix + n.name(id)
@@ -116,7 +119,7 @@ func (n *endpointNames) Label(subscription string) string {
 	return subscription
 }
 
-// ids is [kind.ids] with endpoints' names resolved. An ambiguous name refuses the whole command.
+// ids is like [resource.ids], but also resolves endpoint names. An ambiguous name fails the whole command.
 func (c *adminCall) ids(k kind, args []string) ([]string, error) {
 	ids, err := k.ids(c.cmd, args)
 	for i := 0; err == nil && i < len(ids); i++ {
@@ -143,7 +146,7 @@ func (c *adminCall) resolveSubscriptionFlag() error {
 	return flag.Value.Set(name)
 }
 
-// shown is a record's name on a terminal, and its id in a pipe.
+// displayName returns how to print a record's id. On a terminal, webhook endpoints appear by name.
 func (c *adminCall) shown(k kind, id string) string {
 	switch {
 	case !c.terminal():

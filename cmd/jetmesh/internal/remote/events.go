@@ -41,7 +41,7 @@ func newEventsList(s *settings.Settings) *cobra.Command {
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		q := f.query()
 		q.AggregateType = aggregateTypes.all
-		if sort != "created" { // the default is not said: a server of the first release does not know it
+		if sort != "created" { // omit the default: older servers do not know this parameter
 			q.Sort = client.ListEventsParamsSort(sort)
 		}
 		if file.given() {

@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	replayable    = []string{"failed", "skipped"} // of events and commands
+	replayable    = []string{"failed", "skipped"} // for both events and commands
 	eventMarkable = []string{"failed", "pending", "dispatching"}
 )
 
@@ -47,7 +47,7 @@ func newEventsFail(s *settings.Settings) *cobra.Command {
 	return cmd
 }
 
-// newEventsDispatch keeps the earlier name, which reads as if it sent events.
+// newEventsDispatch returns `events dispatch`, the former name of mark-dispatched, which scripts may still use.
 func newEventsDispatch(s *settings.Settings) *cobra.Command {
 	cmd := newEventsMarkDispatched(s)
 	cmd.Use = strings.Replace(cmd.Use, cmd.Name(), "dispatch", 1)

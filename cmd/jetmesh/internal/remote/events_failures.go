@@ -12,7 +12,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// eventFilter are the flags that choose events.
+// eventFilter holds the flags that select events.
 type eventFilter struct {
 	recordFilter
 	cmd *cobra.Command
@@ -31,7 +31,7 @@ func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
 	status := flags.Lookup("status")
 	status.Value, status.Usage = &f.states, status.Usage+"; states work too, such as retrying or exhausted"
 	code := "error-code"
-	if flags.Lookup(code) != nil { // events fail has called the new failure so since the first release
+	if flags.Lookup(code) != nil { // `events fail` uses --error-code for the failure that it records
 		code = "last-error-code"
 	}
 	flags.StringArrayVar(&f.codes, code, nil, "failures with this code; may be repeated")
@@ -41,7 +41,7 @@ func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
 	settings.CommandLineOnly(cmd, code, "exhausted", "failed-since")
 }
 
-// given tells whether anything is chosen.
+// isSet reports whether any filter flag was given.
 func (f *eventFilter) given() bool {
 	return f.recordFilter.given() || f.errorFilter.given() || len(f.codes) > 0 || f.isExhausted() != nil || !f.failedSince.Time.IsZero()
 }
@@ -53,7 +53,7 @@ func (f *eventFilter) isExhausted() *bool {
 	return &f.exhausted
 }
 
-// body is the filter of a request about many, nil where it names them.
+// bulkFilter returns the filter for a bulk request, or nil if the request selects by ids or by a preview.
 func (f *eventFilter) body(r *bulkRequest) *client.EventFilter {
 	if !r.byFilter() {
 		return nil
@@ -63,14 +63,14 @@ func (f *eventFilter) body(r *bulkRequest) *client.EventFilter {
 		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
 }
 
-// query is the same for a list.
+// query returns the filter as parameters of a list request.
 func (f *eventFilter) query() client.ListEventsParams {
 	return client.ListEventsParams{Status: several[client.EventStatus](f.status), Consumer: several[string](f.consumer), EventType: several[string](f.kind), AggregateType: listOf(f.aggregateType),
 		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time,
 		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
 }
 
-// listOf is a list of a value, empty if the value is.
+// optionalList returns a list that holds value, or nil if value is empty.
 func listOf(value string) []string {
 	if value == "" {
 		return nil
@@ -78,7 +78,7 @@ func listOf(value string) []string {
 	return []string{value}
 }
 
-// several are the values of a flag, with commas between them.
+// splitCommas splits a comma-separated flag value. It returns nil for an empty one.
 func several[T ~string](flag string) (values []T) {
 	if flag == "" {
 		return nil

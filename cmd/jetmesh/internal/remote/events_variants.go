@@ -13,7 +13,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// errorFilter are the flags that choose events and dead letters by their error.
+// errorFilter holds the flags that select events and dead letters by their error.
 type errorFilter struct {
 	groups, variants []string
 	text             searchText
@@ -49,7 +49,7 @@ func (t *searchText) Set(value string) error {
 	return nil
 }
 
-// showVariants prints a row for each variant of each group, with a real error.
+// showVariants prints a row for each variant of each failure group, with a sample error.
 func showVariants(t *operate.Table, groups []client.FailureGroup) {
 	t.Header("CONSUMER", "TYPE", "STATUS", "TOTAL", "VARIANT", "GROUP", "ERROR", "EXHAUSTED", "SUBSCRIPTION", "RETRYING", "SINCE", "LAST", "NEXT RETRY")
 	for _, g := range groups {
@@ -75,7 +75,7 @@ func variantsOf(g *client.FailureGroup) []client.FailureVariant {
 	return *cmp.Or(g.Variants, new([]client.FailureVariant))
 }
 
-// variantCounts is "503=280,422=20".
+// variantCounts formats the size of each variant, such as "503=280,422=20".
 func variantCounts(g *client.FailureGroup) string {
 	var parts []string
 	for _, v := range variantsOf(g) {

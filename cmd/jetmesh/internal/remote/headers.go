@@ -8,10 +8,10 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// errHeader quotes nothing: any part of a mistyped header may be a secret.
+// errHeader does not quote the input, because any part of a mistyped header may be a secret.
 var errHeader = errors.New("--header must be NAME=VALUE, with no colon or space in the name; quote a value that has spaces")
 
-// cutHeader reads the value of --header.
+// cutHeader splits a --header value of the form NAME=VALUE.
 func cutHeader(text string) (name, value string, err error) {
 	name, value, ok := strings.Cut(text, "=")
 	if !ok || !httpguts.ValidHeaderFieldName(name) {

@@ -62,7 +62,7 @@ func newJobsList(s *settings.Settings) *cobra.Command {
 			header: []string{"ID", "STATE", "CREATED", "KIND", "REPLAYED", "REFUSED", "TOTAL", "DONE", "BY", "FINISHED", "OUTBOX", "FILTER", "REASON"},
 			piped:  []string{"ID", "KIND", "STATE", "DONE", "TOTAL", "REPLAYED", "REFUSED", "BY", "CREATED", "FINISHED"},
 			row: func(j client.Job) []any {
-				state := string(j.State) // scripts compare it with succeeded
+				state := string(j.State) // piped output keeps the API's state, which scripts compare with "succeeded"
 				if operate.Width(c.out) > 0 {
 					state = operate.State(j)
 				}

@@ -13,9 +13,10 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A replay job ends before its handlers do. The wait for them is short, since a subscription may be paused or far behind.
+// A replay job ends before the handlers have run. These limits keep the wait for their outcomes short, because a
+// subscription may be paused or far behind.
 const (
-	outcomesIdle    = 3 * time.Second // without a new outcome
+	outcomesIdle    = 3 * time.Second // stop waiting after this long without a new outcome
 	outcomesTimeout = 10 * time.Second
 )
 
@@ -28,7 +29,7 @@ func (c *adminCall) awaitOutcomes(job operate.Answer[client.Job]) operate.Answer
 		b.Wait(ctx)
 		next, err := operate.Ask(ctx, func(ctx context.Context) (client.Job, error) { return c.GetJob(ctx, job.Value.Id) })
 		if err != nil {
-			break // the job itself is over, and its last state says what is pending
+			break // the job has finished, and its last known state shows what is pending
 		}
 		if next.Value.Pending != job.Value.Pending {
 			changed = time.Now()

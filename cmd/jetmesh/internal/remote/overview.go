@@ -15,7 +15,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// The overview fits a screen or two, whatever the size of the mesh.
+// These limits keep the overview to a screen or two, whatever the size of the mesh.
 const (
 	maxCausesShown   = 10
 	maxOutboxesShown = 3
@@ -38,7 +38,7 @@ The others are being retried or will resolve on their own.`}
 		}
 		lines := strings.Split(overviewText(&answer.Value, *all), "\n")
 		for i, line := range lines {
-			if !strings.HasPrefix(line, "    jetmesh ") { // a command is there to be copied
+			if !strings.HasPrefix(line, "    jetmesh ") { // do not wrap commands, so that they can be copied
 				lines[i] = operate.Wrap(line, 2, operate.Width(c.out))
 			}
 		}
@@ -86,12 +86,13 @@ func overviewText(o *client.Overview, all bool) string {
 	return b.String()
 }
 
-// listOfCauses is the command that lists all problems of a kind.
+// listCommandByKind maps a kind of problem to the command that lists all problems of that kind.
 var listOfCauses = map[string]string{
 	"events": "events summary --errors", "commands": "commands summary", "saga": "sagas ls --outcome dead", "subscription": "subs ls", "webhook": "webhooks ls",
 }
 
-// omittedCauses counts the problems that are not shown by kind, so that many of one kind cannot hide another.
+// omittedCauses summarizes the problems that are not shown, with one count per kind, so that many problems of one kind
+// cannot hide another kind.
 func omittedCauses(o *client.Overview, shown []client.Cause) (text string) {
 	total, urgent := map[string]int{}, map[string]int{}
 	count := func(causes []client.Cause, n int) {
@@ -104,7 +105,7 @@ func omittedCauses(o *client.Overview, shown []client.Cause) (text string) {
 	for _, t := range o.CauseTotals {
 		total[t.Kind], urgent[t.Kind] = t.NeedsPerson+t.Ongoing, t.NeedsPerson
 	}
-	if len(o.CauseTotals) == 0 { // an older server
+	if len(o.CauseTotals) == 0 { // older servers send no totals
 		count(o.Causes, 1)
 	}
 	count(shown, -1)

@@ -34,7 +34,7 @@ func newRelays(s *settings.Settings) *cobra.Command {
 	})
 }
 
-// seconds is a duration as people read it, nothing for none.
+// formatSeconds formats seconds as a rounded duration, or as "" if s is not positive.
 func seconds(s float32) string {
 	if s <= 0 {
 		return ""

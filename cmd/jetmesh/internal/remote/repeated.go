@@ -2,7 +2,7 @@ package remote
 
 import "github.com/spf13/pflag"
 
-// repeated collects every value of a flag that other commands take only once.
+// repeatedFlag wraps a single-value flag so that it can be repeated, and collects all its values.
 type repeated struct {
 	pflag.Value
 	all []string

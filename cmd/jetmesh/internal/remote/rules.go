@@ -17,7 +17,8 @@ import (
 
 var ofRules = kind{noun: "rule", command: "rules", id: "NAME"}
 
-// ruleID finds a rule by its name. An id is returned as it is, and so is an unknown name, for the server to refuse.
+// ruleID resolves a rule's name to its id. It returns an id or an unknown name unchanged, and leaves the error to the
+// server.
 func ruleID(ctx context.Context, c *client.Client, name string) (string, error) {
 	if uuid.Validate(name) == nil {
 		return name, nil
@@ -118,7 +119,7 @@ func receiverWord(r client.NotificationReceiver) string {
 	return string(r.Format)
 }
 
-// receiverText is how --to gives a receiver.
+// receiverText formats a receiver in the syntax of --to.
 func receiverText(r client.NotificationReceiver) string {
 	kind := receiverWord(r)
 	if r.Target == "" {

@@ -105,7 +105,7 @@ func (f *ruleFlags) apply(cmd *cobra.Command, r *client.NotificationRuleInput) e
 	return nil
 }
 
-// setSecret gives the content of a file to the receivers of some kinds.
+// setSecret reads a secret from file, and sets it on the rule's receivers of the given kinds.
 func setSecret(r *client.NotificationRuleInput, flag, file string, as input.SecretKind, kinds ...string) error {
 	if file == "" {
 		return nil
@@ -136,7 +136,7 @@ func parseReceiver(text string) (r client.NotificationReceiver, err error) {
 		if kind == "pagerduty" && !strings.Contains(target, "://") {
 			r.Target, r.Secret = "", target
 		}
-	default: // the value may hold a secret
+	default: // do not quote the value: it may hold a secret
 		return r, errors.New("--to must be email:ADDRESS, slack:URL, teams:URL, chat:URL, pagerduty:KEY, alert:URL, webhook:URL or subject[:NAME]")
 	}
 	return r, nil

@@ -108,7 +108,7 @@ is left to undo, the saga becomes compensated. STEP is the number that show prin
 	return cmd
 }
 
-// toldOutcome describes a saga's outcome.
+// describeSaga describes a saga's outcome and how many steps are left to undo.
 func toldOutcome(answer any) string {
 	d := answer.(client.SagaDetail)
 	open := 0

@@ -14,7 +14,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// content is what a record carries.
+// recordContent is the payload and headers of an event, command or dead letter.
 type content struct {
 	contentType string
 	headers     map[string]string
@@ -55,11 +55,11 @@ func showAttempts(t *operate.Table, name string, attempts []client.Attempt) {
 		t.Field(name, strings.Join(slices.DeleteFunc([]string{text, a.Outcome, failure(a.ErrorCode, a.ErrorMessage)}, func(s string) bool { return s == "" }), ", "))
 	}
 	if n := len(attempts); n > 0 {
-		t.Field("stack", attempts[n-1].Stack) // of a panic
+		t.Field("stack", attempts[n-1].Stack) // set only if the handler panicked
 	}
 }
 
-// showWithheld says why there is no payload.
+// showWithheld names the permission that the token lacks, if the server withheld the payload.
 func showWithheld(t *operate.Table, permission string) {
 	if permission != "" {
 		t.Field("withheld", "payload, headers, errors and attempts: the token lacks "+permission)

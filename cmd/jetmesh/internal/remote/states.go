@@ -9,7 +9,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
-// stateWord is the word of docs/concepts.md for a status of the API.
+// stateWord translates an API status to the state name that docs/concepts.md uses.
 func stateWord(status string, retrying bool) string {
 	switch {
 	case status == "dispatching":
@@ -24,12 +24,12 @@ func stateWord(status string, retrying bool) string {
 	return status
 }
 
-// stateCell shows a record's state on a terminal. Scripts compare the API's status.
+// stateCell shows the state name on a terminal, and the API's status in piped output, which scripts compare.
 func stateCell[S ~string](status S, nextRetry time.Time) operate.Worded {
 	return operate.Worded{Terminal: stateWord(string(status), !nextRetry.IsZero()), Piped: string(status)}
 }
 
-// groupStateCell is stateCell where retrying and exhausted records are not told apart.
+// groupStateCell is like stateCell, for groups that mix retrying and exhausted records.
 func groupStateCell[S ~string](status S) operate.Worded {
 	if status == "failed" {
 		return operate.Worded{Terminal: "failing", Piped: "failed"}
@@ -39,15 +39,15 @@ func groupStateCell[S ~string](status S) operate.Worded {
 
 var retryingColumn = operate.Worded{Terminal: "RETRYING", Piped: "RETRYABLE"}
 
-// statusOfState lets --status take the words that lists show.
+// statusOfState maps the state names that lists show to API statuses, so that --status accepts both.
 var statusOfState = map[string]string{
 	"in-flight": "dispatching", "in flight": "dispatching", "handled": "dispatched", "retrying": "failed", "exhausted": "failed", "failing": "failed",
 }
 
 // eventStates is the value of --status for events.
 type eventStates struct {
-	statuses  *string // the API's values, with commas
-	exhausted *bool   // set by the words retrying and exhausted
+	statuses  *string // comma-separated API statuses
+	exhausted *bool   // set by --status retrying or --status exhausted
 }
 
 func (s *eventStates) String() string { return *s.statuses }

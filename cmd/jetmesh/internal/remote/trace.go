@@ -54,13 +54,14 @@ Webhook-Id of a batch.`}
 	return AddAPIFlags(s, cmd)
 }
 
-// showTimeline prints a time and a sentence for each line. Several records are told apart by the end of their ids.
+// showTimeline prints each trace line as a time and a sentence. If the trace has several records, the last characters
+// of their ids tell them apart.
 func showTimeline(t *operate.Table, lines []traceLine) {
 	several := slices.ContainsFunc(lines, func(l traceLine) bool { return l.record != "" && l.record != lines[0].record })
 	seen := map[string]bool{"": true}
 	for _, l := range lines {
 		when, text := operate.PreciseTime(l.at), l.summary
-		if l.subscription != "" && l.kind != "webhook-delivery" { // a delivery names its endpoint
+		if l.subscription != "" && l.kind != "webhook-delivery" { // a delivery's summary already names its endpoint
 			text = t.Subscription(l.subscription) + ": " + text
 		}
 		if several && l.record != "" {

@@ -13,18 +13,19 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
-// A traceLine is one item of a trace, a run of identical attempts, or an attempt to come.
+// A traceLine is one item of a trace, a run of identical attempts, or a planned retry.
 type traceLine struct {
 	at                                          time.Time
 	kind, status, subscription, summary, record string
 
-	first, last int // numbers of its attempts; 0 for other items
+	first, last int // first and last attempt number; 0 if the item is not an attempt
 	lastAt      time.Time
 }
 
 var (
 	attemptNumber = regexp.MustCompile(`\battempt (\d+)`)
-	// Durations and batch ids differ between attempts that failed the same way.
+	// varyingText matches the parts that differ between otherwise identical failures: attempt numbers, durations and
+	// batch ids.
 	incidental = regexp.MustCompile(`\battempt \d+|\b(?:[\d.]+(?:[nµm]?s|m|h))+\b|\bbatch_[0-9a-f]{32}\b`)
 )
 
@@ -66,8 +67,8 @@ func foldAttempts(lines []traceLine) (folded []traceLine) {
 	return folded
 }
 
-// mergeDeliveries keeps one line for an attempt that both a failure record and the webhook log report: the log's, which names
-// the endpoint, in the earlier of the two places.
+// mergeDeliveries removes duplicates where a failure record and the webhook log report the same attempt. It keeps the
+// log's line, which names the endpoint, at the earlier of the two positions.
 func mergeDeliveries(lines []traceLine) (merged []traceLine) {
 	type attempt struct {
 		record, subscription string

@@ -124,7 +124,7 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 		{"concurrency", e.Concurrency, 0}, {"requests a second", e.RatePerSecond, 0}, {"retries", e.MaxRetries, 0}, {"disabled after", e.DisableAfterSeconds, time.Second},
 	} {
 		switch {
-		case setting.value == 0: // the default
+		case setting.value == 0: // 0 means the default, which is not shown
 		case setting.value < 0:
 			t.Field(setting.name, "never")
 		case setting.unit > 0:

@@ -18,7 +18,7 @@ import (
 	"jetmesh/internal/input"
 )
 
-// hookFlags are the flags for an endpoint's fields, under the same names.
+// endpointFlags holds the flags for a webhook endpoint's fields.
 type hookFlags struct {
 	input                        client.WebhookEndpointInput
 	method, scheme               string
@@ -110,14 +110,15 @@ func removeHeader(headers map[string]string, name string) bool {
 	return len(headers) < before
 }
 
-// toldWebhook prints a created or changed endpoint, and a newly generated secret: the API never returns secrets.
+// changeWebhook sends a change and prints the endpoint. It also prints a newly generated secret, because the API never
+// returns secrets.
 func (c *adminCall) toldWebhook(what, made string, change func(context.Context) (client.WebhookEndpoint, error)) error {
 	answer, err := operate.Ask(c.ctx, change)
 	if err != nil {
 		return err
 	}
 	for _, warning := range answer.Value.Warnings {
-		if !strings.HasPrefix(warning, "PUT ") { // update leaves out only what a flag has removed
+		if !strings.HasPrefix(warning, "PUT ") { // hide warnings about omitted fields: update omits only what a flag removed
 			c.note("warning: %s", operate.Printable(warning))
 		}
 	}
@@ -238,7 +239,8 @@ func newWebhooksUpdate(s *settings.Settings) *cobra.Command {
 	return cmd
 }
 
-// inputOf returns an input that leaves e unchanged. Masked values that are sent back keep their stored values.
+// inputOf returns an update that leaves e unchanged. The server keeps the stored value of any field that is sent back
+// masked.
 func inputOf(e client.WebhookEndpoint) client.WebhookEndpointInput {
 	return client.WebhookEndpointInput{
 		Name: e.Name, Url: e.Url, Consumers: e.Consumers, EventTypes: e.EventTypes, SigningEnabled: &e.SigningEnabled,

@@ -44,7 +44,7 @@ func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
 				if q.Limit, q.Cursor = p.limit, p.cursor; filtered || q.EndpointId == "" {
 					return c.SearchWebhookDeliveries(ctx, q)
 				}
-				// Admin servers of the first release know only this operation.
+				// Without filters, use the older operation, which every admin server has.
 				return c.ListWebhookDeliveries(ctx, q.EndpointId, client.ListWebhookDeliveriesParams{Limit: p.limit, Cursor: p.cursor})
 			},
 			row: func(a client.WebhookAttempt) []any {
@@ -92,7 +92,7 @@ func newWebhooksStats(s *settings.Settings) *cobra.Command {
 	return cmd
 }
 
-// newWebhooksReplay makes the command replay, or retry for the failed events alone.
+// newWebhooksReplay returns `webhooks replay`, or `webhooks retry` if failedOnly is set.
 func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
 	var act actFlags
 	var bulk bulkFlags

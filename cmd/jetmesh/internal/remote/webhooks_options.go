@@ -16,7 +16,8 @@ import (
 	"jetmesh/internal/input"
 )
 
-// hookOptions are an endpoint's header filter, batches, transformation and credentials. An empty value removes a setting.
+// endpointOptions holds the flags for an endpoint's header filter, batching, transformation and credentials. An empty
+// value removes a setting.
 type hookOptions struct {
 	match, scopes []string
 	batch         int
@@ -98,7 +99,7 @@ func (o *hookOptions) apply(cmd *cobra.Command, to *client.WebhookEndpointInput)
 	return errors.Join(errs...)
 }
 
-// readCredential reads the file of a flag: the client secret, or PEM.
+// readCredential reads the file that a flag names: an OAuth client secret, or PEM text.
 func readCredential(flag, path string) (string, error) {
 	if flag == "oauth-secret-file" {
 		return input.ReadSecret(path, input.Token)

@@ -18,7 +18,7 @@ import (
 	"jetmesh/internal/input"
 )
 
-// secretFlag is a secret from a file, or a new one.
+// secretFlag is the --secret-file flag. Without a file, a new secret is generated.
 type secretFlag struct{ file string }
 
 func (f *secretFlag) register(cmd *cobra.Command) {
@@ -26,7 +26,7 @@ func (f *secretFlag) register(cmd *cobra.Command) {
 	settings.CommandLineOnly(cmd, "secret-file")
 }
 
-// read returns the secret, and whether it is new to everybody.
+// read returns the secret, and whether it was just generated.
 func (f *secretFlag) read() (secret string, made bool, err error) {
 	if f.file != "" {
 		if secret, err = input.ReadSecret(f.file, input.SigningKey); err != nil {
@@ -39,8 +39,9 @@ func (f *secretFlag) read() (secret string, made bool, err error) {
 	return "whsec_" + base64.StdEncoding.EncodeToString(key), true, nil
 }
 
-// withSecret makes a change that stores a secret; made is the secret if this command has generated it. When the outcome is unknown it
-// prints that secret too: the endpoint may sign with it, and a repeat with another secret would be another request.
+// withSecret runs a change that stores a secret. generated is that secret if this command created it, and otherwise
+// empty. If the outcome is unknown, the secret is still printed: the endpoint may already sign with it, and a safe
+// retry must send the same one.
 func (c *adminCall) withSecret(noun string, ids []string, key, made string, change func(id string) error) error {
 	if made == "" {
 		return c.each(noun, ids, key, change)
@@ -55,7 +56,7 @@ func (c *adminCall) withSecret(noun string, ids []string, key, made string, chan
 		e.Detail += "; the action may have been applied"
 		e.Advice = strings.TrimSpace(e.Advice + " Save the printed secret in a file. The same command with --secret-file FILE --idempotency-key " + key + " is safe to repeat.")
 		if c.json {
-			_ = operate.PrintJSON(c.out, fmt.Appendf(nil, `{"secret":%q}`, made)) // the change's error matters more
+			_ = operate.PrintJSON(c.out, fmt.Appendf(nil, `{"secret":%q}`, made)) // ignore a print error: the request's error matters more
 		} else {
 			fmt.Fprintf(c.out, "secret %s\n", made)
 		}

@@ -20,7 +20,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// AdminSettings are those of the admin API.
+// AdminSettings holds the flags of the admin API server.
 type AdminSettings struct {
 	Listen string
 	hosts  []string
@@ -50,13 +50,13 @@ func (a *AdminSettings) Register(flags *pflag.FlagSet) {
 	a.Notify.register(flags)
 }
 
-// Config is that of the API without its servers.
+// Config returns the admin configuration from the flags. The caller adds the database and the mesh.
 func (a *AdminSettings) Config() admin.Config {
 	return admin.Config{Hosts: a.hosts, ConsoleURL: a.consoleURL, TraceURL: a.traceURL, RunbookURL: a.runbookURL, HiddenFields: a.hidden, ProxyUserHeader: a.userHeader, TrustedProxies: a.proxies,
 		Environment: a.environment, BackupKey: a.backupKey, CommandRetention: a.commandRetention}
 }
 
-// runAdmin runs the role admin on a connection of its own, over its losses.
+// runAdmin runs the admin role on its own NATS connection, and restarts the role if that connection closes.
 func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pgxpool.Pool, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, say, started func()) error {
 	own := s.ForRole(mesh.RoleAdmin, r.adminURL)
 	if r.admin.Listen == "" || r.admin.Listen == "none" {
@@ -104,7 +104,7 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pg
 		if err != nil {
 			return fmt.Errorf("--admin-listen: %w", err)
 		}
-		r.admin.Listen = l.Addr().String() // the same port again, after the connection was lost for good
+		r.admin.Listen = l.Addr().String() // reuse this port if the role restarts
 		say()
 		g, ctx := errgroup.WithContext(ctx)
 		g.Go(func() error { return ServeAPI(ctx, m, a, l) })
@@ -123,7 +123,7 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pg
 	})
 }
 
-// ServeAPI runs the API until ctx ends, its connection is closed for good, or it fails.
+// ServeAPI serves the admin API until ctx ends, the NATS connection closes permanently, or the API fails.
 func ServeAPI(ctx context.Context, m *mesh.Mesh, a *admin.Admin, l net.Listener) error {
 	ctx, stop := m.Engine(sibling.Only).UntilClosed(ctx)
 	defer stop()

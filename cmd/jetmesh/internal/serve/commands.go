@@ -12,7 +12,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-// runCommands runs the role commands on a connection of its own, over its losses.
+// runCommands runs the commands role on its own NATS connection, and restarts the role if that connection closes.
 func runCommands(ctx context.Context, s *settings.Settings, r *serveRoles, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, started func()) error {
 	own := s.ForRole(mesh.RoleHandler, r.commandsURL)
 	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }
@@ -36,7 +36,7 @@ func runCommands(ctx context.Context, s *settings.Settings, r *serveRoles, topol
 		var sweeping sync.WaitGroup
 		sweeping.Go(func() {
 			if err := (command.Sweeper{Mesh: m, Logger: log}).Run(ctx); err != nil {
-				log.Debug().Err(err).Msg("sweep commands") // the connection is closed, which the bridge tells
+				log.Debug().Err(err).Msg("sweep commands") // the connection is closed; m.Run reports that
 			}
 		})
 		err = m.Run(ctx)

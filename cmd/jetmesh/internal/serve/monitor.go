@@ -26,12 +26,12 @@ type Monitor struct {
 	log      zerolog.Logger
 	Registry *prometheus.Registry
 	mesh     atomic.Pointer[mesh.Mesh]    // nil while there is no connection
-	Relay    atomic.Pointer[outbox.Relay] // nil if the process has none
-	listener net.Listener                 // nil: it does not listen
+	Relay    atomic.Pointer[outbox.Relay] // nil if the process runs no relay
+	listener net.Listener                 // nil if no address was given
 	health   *admin.Health
 
 	mu       sync.Mutex
-	handling []*func() []*mesh.Mesh // of the parts that run subscriptions
+	handling []*func() []*mesh.Mesh // each returns the meshes of a component that runs subscriptions
 }
 
 func NewMonitor(pool *pgxpool.Pool, schema string, log zerolog.Logger) *Monitor {
@@ -41,7 +41,8 @@ func NewMonitor(pool *pgxpool.Pool, schema string, log zerolog.Logger) *Monitor 
 	return m
 }
 
-// problems names why the relay is not ready, and the rights that the users of the other connections lack.
+// readinessProblems lists why the relay is not ready, and any permissions that the process's other NATS connections
+// lack.
 func (m *Monitor) problems() (reasons []string) {
 	if relay := m.Relay.Load(); relay != nil {
 		if err := relay.Ready(); err != nil {
@@ -50,7 +51,7 @@ func (m *Monitor) problems() (reasons []string) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	checked := map[*nats.Conn]bool{m.conn(): true} // by Health
+	checked := map[*nats.Conn]bool{m.conn(): true} // Health already checks this connection
 	for _, on := range m.meshes() {
 		if checked[on.Conn()] {
 			continue
@@ -71,7 +72,7 @@ func (m *Monitor) conn() *nats.Conn {
 	return nil
 }
 
-// Listen takes the address; "" means that it does not listen.
+// Listen binds the address. For "" or "none" it does nothing.
 func (m *Monitor) Listen(address string) (err error) {
 	if address == "" || address == "none" {
 		return nil
@@ -82,7 +83,7 @@ func (m *Monitor) Listen(address string) (err error) {
 	return nil
 }
 
-// URL of the metrics, "" if it does not listen.
+// URL returns the URL of the metrics, or "" if the monitor is not listening.
 func (m *Monitor) URL() string {
 	if m.listener == nil {
 		return ""
@@ -90,7 +91,7 @@ func (m *Monitor) URL() string {
 	return "http://" + m.listener.Addr().String() + "/metrics"
 }
 
-// AddMeshes shows meshes, which may come and go, until done is called.
+// AddMeshes includes the meshes that the function returns in metrics and readiness checks, until done is called.
 func (m *Monitor) AddMeshes(meshes func() []*mesh.Mesh) (done func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -122,7 +123,7 @@ func (m *Monitor) Watch(on *mesh.Mesh, works ...prometheus.Collector) (done func
 	return func() { m.mesh.CompareAndSwap(on, nil); gone() }, nil
 }
 
-// addCollectors adds metrics until done is called.
+// addCollectors exports the collectors' metrics until done is called.
 func (m *Monitor) addCollectors(works ...prometheus.Collector) (done func(), err error) {
 	done = func() {
 		for _, c := range works {
@@ -138,7 +139,7 @@ func (m *Monitor) addCollectors(works ...prometheus.Collector) (done func(), err
 	return done, nil
 }
 
-// ServeDuring answers as long as work takes.
+// ServeDuring serves metrics and probes while work runs, and returns work's error.
 func (m *Monitor) ServeDuring(ctx context.Context, work func(context.Context) error) error {
 	if m.listener == nil {
 		return work(ctx)
@@ -154,12 +155,12 @@ func (m *Monitor) ServeDuring(ctx context.Context, work func(context.Context) er
 	if stopErr := app.ShutdownWithTimeout(2 * time.Second); stopErr != nil {
 		m.log.Debug().Err(stopErr).Msg("stop the server for metrics and probes")
 	}
-	m.listener.Close() // also if it had not begun yet
+	m.listener.Close() // Shutdown misses the listener if the server has not started yet
 	answering.Wait()
 	return err
 }
 
-// app is bounded in every way: tools ask a few times a minute.
+// app builds the HTTP server. Its limits are tight, because probes and scrapers send only a few requests a minute.
 func (m *Monitor) app() *fiber.App {
 	app := fiber.New(fiber.Config{
 		Immutable: true, GETOnly: true, DisableStartupMessage: true,

@@ -12,7 +12,7 @@ import (
 	"jetmesh/internal/input"
 )
 
-// notifySettings are those of notifications.
+// notifySettings holds the SMTP flags for notifications.
 type notifySettings struct {
 	smtp         notify.SMTP
 	passwordFile string
@@ -40,7 +40,7 @@ func (n *notifySettings) Config(client notify.HTTPClient) (notify.Config, error)
 	if _, unreadable := errors.AsType[*os.PathError](err); unreadable {
 		return cfg, settings.NewUsageError(fmt.Errorf("--smtp-password-file: %w", err))
 	}
-	if err != nil && !errors.Is(err, input.ErrNoSecret) { // a server without login needs none
+	if err != nil && !errors.Is(err, input.ErrNoSecret) { // an empty file is fine if the server needs no login
 		return cfg, settings.NewUsageError(fmt.Errorf("--smtp-password-file: %w.\nJETMESH_SMTP_PASSWORD takes a password exactly as it is", err))
 	}
 	cfg.SMTP.Password = password

@@ -6,8 +6,7 @@ import (
 	"runtime/pprof"
 )
 
-// StartProfile writes a profile of the processor's time to a file, until stop is called. Without a
-// file it does nothing.
+// StartProfile writes a CPU profile to file until stop is called. If file is empty it does nothing.
 func StartProfile(file string) (stop func() error, err error) {
 	if file == "" {
 		return func() error { return nil }, nil

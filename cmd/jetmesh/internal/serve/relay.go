@@ -12,7 +12,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// runRelay runs the role relay over the losses of its connection.
+// runRelay runs the relay role, and restarts it if its NATS connection closes.
 func runRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, topology mesh.Topology, cfg outbox.RelayConfig, monitor *Monitor, log zerolog.Logger, started func()) error {
 	own := s.ForRole(mesh.RoleRelay, "")
 	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }
@@ -32,7 +32,7 @@ func runRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, top
 	})
 }
 
-// NewRelay prepares the streams and makes a relay that is ready to run, and its mesh.
+// NewRelay creates any missing streams, and returns a relay that is ready to run together with its mesh.
 func NewRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, nc *nats.Conn, topology mesh.Topology, cfg outbox.RelayConfig, log zerolog.Logger) (*outbox.Relay, *mesh.Mesh, error) {
 	m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleRelay, Logger: log})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// serveRoles are the roles of one jetmesh serve process.
+// roleSet holds the roles that one `jetmesh serve` process runs, and their settings.
 type serveRoles struct {
 	names       []string
 	commandsURL string
@@ -23,8 +23,8 @@ type serveRoles struct {
 	saga        sagaSettings
 	webhook     WebhookSettings
 
-	has     map[string]bool // the names, checked
-	applied func()          // called once the role admin has created the missing streams
+	has     map[string]bool // the validated role names
+	applied func()          // called once the admin role has created the missing streams
 }
 
 const (
@@ -64,17 +64,17 @@ func (r *serveRoles) complete(s *settings.Settings) error {
 	return nil
 }
 
-// needNATS reports whether a role has a connection.
+// needNATS reports whether any enabled role connects to NATS.
 func (r *serveRoles) needNATS() bool {
 	return r.has[serveRelay] || r.has[serveCommands] || r.has[serveWebhook] || r.has[serveAdmin]
 }
 
-// A role is a part of jetmesh serve: it works until ctx ends or it fails, and says when it has begun.
+// A roleFunc runs one role until ctx ends or the role fails. It calls started once the role is running.
 type role func(ctx context.Context, started func()) error
 
-// serve runs the enabled roles until ctx ends or one fails, and calls ready once all are running. The role admin first creates
-// missing streams. The relay starts next and the other roles after it, so that a server problem is reported once. The role admin
-// stops last, so that the console answers while the others drain.
+// serve runs the enabled roles until ctx ends or one fails, and calls ready once all are running. The admin role first
+// creates missing streams. The relay starts next and the other roles after it, so that a server problem is reported
+// once. The admin role stops last, so that the console stays available while the others drain.
 func (r *serveRoles) serve(ctx context.Context, ready func(), roles map[string]role) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
@@ -129,7 +129,7 @@ func (r *serveRoles) serve(ctx context.Context, ready func(), roles map[string]r
 			if err != nil {
 				errs = append(errs, err)
 			}
-			end() // also of a relay that ended before it began
+			end() // also releases roles that still wait for the relay to start
 		})
 	}
 	<-ctx.Done()

@@ -13,10 +13,11 @@ import (
 	"jetmesh/saga"
 )
 
-// sagaSettings are those of the role saga.
+// sagaSettings holds the flags of the saga role.
 type sagaSettings struct{ orphanAfter, retention time.Duration }
 
-// DefaultOrphanAfter is longer than a service's own relay waits: the service's next deployment may bring the missing action.
+// DefaultOrphanAfter is how long the saga role leaves a due saga to its service. It is longer than the default of a
+// service's own relay, because the service's next deployment may add the missing action.
 const DefaultOrphanAfter = time.Hour
 
 func (c *sagaSettings) register(flags *pflag.FlagSet) {
@@ -24,7 +25,7 @@ func (c *sagaSettings) register(flags *pflag.FlagSet) {
 	flags.DurationVar(&c.retention, "saga-retention", 0, "how long the role saga keeps sagas that committed or were compensated (default 168h); negative: forever")
 }
 
-// runSaga runs the role saga. It has no actions: it only gives up and reports the sagas of services that are gone.
+// runSaga runs the saga role. The role cannot compensate: it only marks abandoned sagas dead and reports them.
 func runSaga(ctx context.Context, s *settings.Settings, c sagaSettings, pool *pgxpool.Pool, monitor *Monitor, log zerolog.Logger, started func()) error {
 	relay, err := saga.NewRelay(saga.RelayConfig{Pool: pool, Schema: outbox.Schema(s.Schema), OrphanAfter: c.orphanAfter, Retention: c.retention, Logger: log})
 	if err != nil {

@@ -129,7 +129,8 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	return cmd
 }
 
-// admitCopy refuses a copy of a database before any role starts, or adopts it.
+// checkDatabaseCopy runs before any role starts. If the database is a copy of another, it returns an error, or adopts
+// the copy if adopt is set.
 func admitCopy(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, roles *serveRoles, adopt bool, log zerolog.Logger) error {
 	ctx, cancel := context.WithTimeout(ctx, settings.ConnectTimeout)
 	defer cancel()
@@ -141,7 +142,7 @@ func admitCopy(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, ro
 		}
 		return err
 	case roles.has[serveRelay] || roles.has[serveCommands] || roles.has[serveSaga]:
-		if err := schema.RefuseCopy(ctx, pool); errors.Is(err, outbox.ErrCopy) { // other errors the roles explain, or wait out
+		if err := schema.RefuseCopy(ctx, pool); errors.Is(err, outbox.ErrCopy) { // the roles report or retry other errors
 			return err
 		}
 	}

@@ -14,14 +14,15 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// Webhooks deliver events to the endpoints of the settings, and to those that operators make.
+// Webhooks delivers events to the endpoints in the settings, and to the endpoints that operators create through the
+// API.
 type Webhooks struct {
-	configured *mesh.Mesh     // nil: there are none
-	config     webhook.Config // of configured
+	configured *mesh.Mesh     // runs the endpoints in the settings; nil without --webhook-enabled
+	config     webhook.Config // the endpoints in the settings
 	made       *endpoints.Runner
 }
 
-// NewWebhooks makes them on a connection of the webhook role.
+// NewWebhooks builds the webhook senders on nc, which must have the webhook role's permissions.
 func NewWebhooks(s *settings.Settings, w *WebhookSettings, nc *nats.Conn, cfg mesh.Config) (*Webhooks, error) {
 	config, err := w.config()
 	if err != nil {
@@ -54,7 +55,8 @@ func (w *Webhooks) Meshes() []*mesh.Mesh {
 	return list
 }
 
-// checkConsumer waits for NATS and refuses a service's consumer. Other faults, such as missing streams, are Run's to mend or report.
+// checkConsumer waits for NATS, and returns an error if --webhook-consumer belongs to a service. It leaves other
+// problems, such as missing streams, to Run.
 func (w *Webhooks) checkConsumer(ctx context.Context) error {
 	for {
 		err := w.config.CheckConsumer(ctx, w.configured)
@@ -72,7 +74,7 @@ func (w *Webhooks) checkConsumer(ctx context.Context) error {
 	}
 }
 
-// Run delivers until ctx ends or a part fails.
+// Run delivers webhooks until ctx ends or either sender fails.
 func (w *Webhooks) Run(ctx context.Context) error {
 	if w.configured == nil {
 		return w.made.Run(ctx)
@@ -89,10 +91,10 @@ func (w *Webhooks) Run(ctx context.Context) error {
 	return errors.Join(err, <-ran)
 }
 
-// runWebhook runs the role webhook on a connection of its own, over its losses.
+// runWebhook runs the webhook role on its own NATS connection, and restarts the role if that connection closes.
 func runWebhook(ctx context.Context, s *settings.Settings, r *serveRoles, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, started func()) error {
 	own := s.ForRole(mesh.RoleWebhook, r.webhookURL)
-	if _, err := r.webhook.config(); err != nil { // before a server is waited for
+	if _, err := r.webhook.config(); err != nil { // report invalid settings before waiting for NATS
 		return err
 	}
 	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }

@@ -15,7 +15,7 @@ import (
 	"jetmesh/webhook"
 )
 
-// WebhookSettings are those of events and notifications that go out by HTTP.
+// WebhookSettings holds the flags for sending events and notifications by HTTP.
 type WebhookSettings struct {
 	Cfg                     webhook.Config
 	secret                  string
@@ -50,7 +50,7 @@ func (w *WebhookSettings) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&w.Cfg.Client.Proxy, "webhook-proxy-url", "", "egress proxy for all requests (default: none; HTTP_PROXY is ignored)")
 }
 
-// config reads the files that the settings name, and validates the result.
+// load builds the webhook configuration from the flags and the endpoints file, and validates it.
 func (w *WebhookSettings) config() (webhook.Config, error) {
 	cfg := w.Cfg
 	cfg.Client = w.ClientConfig()
@@ -73,7 +73,8 @@ func (w *WebhookSettings) config() (webhook.Config, error) {
 	return cfg, nil
 }
 
-// ClientConfig limits the addresses that notifications and operators' endpoints may use.
+// ClientConfig returns the HTTP client's settings, which restrict the addresses that notifications and operators'
+// endpoints may reach.
 func (w *WebhookSettings) ClientConfig() webhook.ClientConfig {
 	cfg := w.Cfg.Client
 	cfg.AllowPrivateNetworks, cfg.ConnectTimeout = !w.block, w.Cfg.Endpoint.ConnectTimeout
@@ -97,7 +98,8 @@ func (w *WebhookSettings) Client() (*webhook.Client, error) {
 	return client, nil
 }
 
-// An endpointEntry is an endpoint in the file, with the names that the flags have behind webhook-.
+// An endpointEntry is one endpoint in the endpoints file. Its keys follow the flag names, without the prefix
+// "webhook-".
 type endpointEntry struct {
 	Enabled *bool  `yaml:"enabled"`
 	URL     string `yaml:"endpoint"`
@@ -123,7 +125,7 @@ type endpointEntry struct {
 	DisableAfter   time.Duration     `yaml:"disable-after"`
 }
 
-// readEndpoints never quotes the file in errors, because it holds secrets.
+// readEndpoints parses the endpoints file. Errors never quote the file, because it holds secrets.
 func readEndpoints(path string) (map[string]webhook.Endpoint, error) {
 	entries, err := input.DecodeYAML[endpointEntry](path, input.Settings)
 	if err != nil {

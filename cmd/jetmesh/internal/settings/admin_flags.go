@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// adminAPI hold the admin API's address and token.
+// adminFlags holds the flags of commands that call the admin API.
 type adminAPI struct {
 	URL, Token, TokenFile string
 	Timeout               time.Duration

@@ -7,7 +7,8 @@ import (
 	"jetmesh/internal/input"
 )
 
-// AcceptDays makes every duration flag of cmd and its subcommands take days, and so their variables and keys in the file.
+// AcceptDays lets every duration flag of cmd and its subcommands accept days, such as 7d. This also applies to values
+// from environment variables and the settings file.
 func AcceptDays(cmd *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
 		if _, done := f.Value.(daysValue); done || f.Value.Type() != "duration" {
@@ -15,7 +16,7 @@ func AcceptDays(cmd *cobra.Command) {
 		}
 		f.Value = daysValue{f.Value}
 		if f.DefValue == "0s" {
-			f.DefValue = "0" // which help does not show
+			f.DefValue = "0" // help hides a default of "0", but not "0s"
 		}
 	}
 	cmd.Flags().VisitAll(wrap)

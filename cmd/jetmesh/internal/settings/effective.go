@@ -12,22 +12,23 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// A Effective is one entry of `jetmesh config`. The JSON names are stable.
+// Effective is one setting as `jetmesh config` prints it. The JSON names are stable.
 type Effective struct {
-	Name     string   `json:"name"`     // of the flag, and the key in the file
-	Value    string   `json:"value"`    // in force; secrets are masked
+	Name     string   `json:"name"`     // the flag's name, which is also the key in the file
+	Value    string   `json:"value"`    // the effective value; secrets are masked
 	From     string   `json:"from"`     // "default", "--name", the variable, or file:line
-	Variable string   `json:"variable"` // that would set it
-	Commands []string `json:"commands"` // that take it; empty: all
+	Variable string   `json:"variable"` // the environment variable that sets it
+	Commands []string `json:"commands"` // the commands that use it; empty means all
 }
 
-// ListEffective gives the flags of every command their values, also those of commands that do not run.
+// ListEffective resolves and lists the settings of all commands, overwriting their flags' values. unknown lists the
+// JETMESH_ variables that match no setting.
 func ListEffective(cmd *cobra.Command) (list []*Effective, unknown []string, err error) {
 	root := cmd.Root()
 	src, err := readSources(root)
 	errs := []error{err}
 	byName := map[string]*Effective{}
-	reported := map[string]bool{} // shared flags are set once for each command
+	reported := map[string]bool{} // a shared flag fails once for each command; report it once
 	for _, c := range CommandsOf(root) {
 		from, err := src.apply(c)
 		if err != nil && !reported[err.Error()] {
@@ -40,7 +41,7 @@ func ListEffective(cmd *cobra.Command) (list []*Effective, unknown []string, err
 				st = &Effective{Name: name, Value: EffectiveValue(f), From: cmp.Or(from[name], "default"), Variable: VariableOf(name), Commands: []string{}}
 				byName[name] = st
 			}
-			if root.PersistentFlags().Lookup(name) == nil && c.InheritedFlags().Lookup(name) == nil { // else its parent is listed
+			if root.PersistentFlags().Lookup(name) == nil && c.InheritedFlags().Lookup(name) == nil { // list an inherited flag only under its parent command
 				st.Commands = append(st.Commands, strings.TrimPrefix(c.CommandPath(), root.Name()+" "))
 			}
 		}
@@ -50,14 +51,15 @@ func ListEffective(cmd *cobra.Command) (list []*Effective, unknown []string, err
 	}
 	known := knownSettings(root)
 	unknown = slices.DeleteFunc(unknownVariables(src.env, known), func(name string) bool {
-		return nearest(settingOf(name), known) != "" // an error, not a remark
+		return nearest(settingOf(name), known) != "" // readSources already reports misspellings as errors
 	})
 	return list, unknown, errors.Join(errs...)
 }
 
 var defaultInUsage = regexp.MustCompile(`[(; ]default:? ([^()]*)\)`)
 
-// EffectiveValue is a flag's value, as it may be shown. Where an empty one leaves the default to a library, the flag's help tells it.
+// EffectiveValue returns a flag's value for display, with secrets masked. For a zero value it returns the default that
+// the flag's help text names, because a library applies that default later.
 func EffectiveValue(f *pflag.Flag) string {
 	if value := f.Value.String(); !slices.Contains([]string{"0", "", "0s", "[]"}, value) {
 		return Mask(f.Name, value)

@@ -10,8 +10,8 @@ import (
 	"jetmesh/internal/input"
 )
 
-// file is the YAML file of settings: one mapping from the names of flags to values or lists. One file serves all commands; each
-// takes its own keys.
+// yamlFile is the parsed settings file, which maps flag names to values or lists. One file serves all commands, and
+// each command reads only its own keys.
 type file struct {
 	path    string
 	entries map[string]entry
@@ -24,8 +24,8 @@ type entry struct {
 	list   bool
 }
 
-// readFile reports everything that is wrong at once; with an error, the entries that are well are
-// there. Errors never show a value: it may be a password.
+// readFile parses the settings file. It reports all errors together, and still returns the valid entries. Errors never
+// show a value, because it may be a password.
 func readFile(path string) (file, error) {
 	f := file{path: path, entries: map[string]entry{}}
 	read, err := input.ReadYAML(path, input.Settings)

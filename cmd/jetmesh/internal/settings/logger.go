@@ -11,15 +11,15 @@ import (
 	"jetmesh/internal/obs/version"
 )
 
-// Logger writes one line per entry: for a person on a terminal, JSON elsewhere.
+// Logger returns a logger that writes readable text to a terminal, and JSON lines otherwise.
 func (s *Settings) Logger(stderr io.Writer) zerolog.Logger {
-	if operate.IsTerminal(stderr) { // the console writer has colours, and quotes values itself
+	if operate.IsTerminal(stderr) { // the console writer needs raw output for colours, and quotes values itself
 		stderr = zerolog.ConsoleWriter{Out: operate.Unescaped(stderr), TimeFormat: time.TimeOnly, NoColor: os.Getenv("NO_COLOR") != ""}
 	}
 	return zerolog.New(stderr).Level(s.level).With().Timestamp().Logger()
 }
 
-// LogVersion writes the first line of a log, so that it shows which program wrote the others.
+// LogVersion logs the program's version. Call it first, so that every log shows which build wrote it.
 func LogVersion(log zerolog.Logger) {
 	program := version.Read()
 	log.Info().Str("version", program.Version).Str("commit", program.Commit).Int("schema", program.Schema).Str("go", program.Go).Msg("jetmesh starts")

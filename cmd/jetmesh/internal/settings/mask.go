@@ -7,16 +7,16 @@ import (
 	"jetmesh/webhook"
 )
 
-const Masked = "xxxxx" // as net/url's Redacted
+const Masked = "xxxxx" // replaces a secret, as in url.URL.Redacted
 
 var (
-	// SecretNames are words in the name of a setting, or of a parameter in a URL, whose value is masked.
+	// SecretNames matches the names of settings and URL parameters whose values must be masked.
 	SecretNames = regexp.MustCompile(`(?i)password|passwd|passphrase|secret|token|credential|^pass$|^jwt$|^(key|sig|signature|auth)$|api[-_]?key|backup-key`)
-	// dsnPair is a parameter of a connection string of the form host=… password=…
+	// dsnPair matches one parameter in a connection string such as "host=… password=…".
 	dsnPair = regexp.MustCompile(`(\w+)(\s*=\s*)('(?:[^'\\]|\\.)*'|[^\s']+)`)
 	// nkeySeed matches a seed that was given in place of its file's name.
 	nkeySeed = regexp.MustCompile(`^S[A-Z2-7]{57}$`)
-	// nextURL is where another server begins in a list of NATS URLs.
+	// nextURL matches the start of the next URL in a comma-separated list of NATS servers.
 	nextURL = regexp.MustCompile(`,\s*[a-z]+://`)
 )
 
@@ -63,8 +63,8 @@ func MaskURLs(list string) string {
 	}
 }
 
-// maskURL takes a URL apart by hand: a password that should have been escaped, and makes the URL
-// invalid, must not be shown either.
+// maskURL masks the secrets in one URL. It avoids url.Parse, because an unescaped password makes the URL invalid and
+// must still be hidden.
 func maskURL(scheme, rest string) string {
 	authority, path := rest, ""
 	if i := strings.IndexAny(rest, "/?#"); i >= 0 {
@@ -79,7 +79,7 @@ func maskURL(scheme, rest string) string {
 		case hasPassword:
 			user += ":" + Masked
 		case !strings.HasPrefix(scheme, "postgres"):
-			user = Masked // a token
+			user = Masked // a user without a password is a token
 		}
 		authority = user + authority[i:]
 	}

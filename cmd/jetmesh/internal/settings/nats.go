@@ -24,9 +24,9 @@ import (
 type NATSSettings struct {
 	Keys, Ca, cert, key, nkey, Creds, inbox string
 
-	user  string                 // whose key of the folder keys is used; "": the admin's
-	roles map[mesh.Role]*roleKey // keys of single roles of serve
-	flags string                 // begins the names of the flags that nkey and creds came from
+	user  string                 // the user whose key is read from the Keys folder; "" means admin
+	roles map[mesh.Role]*roleKey // separate keys for the roles of `jetmesh serve`
+	flags string                 // prefix of the flags that set nkey and Creds, for error messages
 }
 
 func (n *NATSSettings) register(flags *pflag.FlagSet) {
@@ -51,8 +51,8 @@ func (n *NATSSettings) check() error {
 	return n.checkRoles()
 }
 
-// Options read the files, so that one that is missing or unreadable is named at once, as a setting that is wrong. Their
-// contents are never shown.
+// Options returns the NATS options for credentials and TLS. It reads the files now, so that a missing or unreadable
+// file is reported as a usage error. Errors never show file contents.
 func (n *NATSSettings) Options() ([]nats.Option, error) {
 	opts, err := n.read()
 	if err != nil {
@@ -96,10 +96,11 @@ func (n *NATSSettings) read() ([]nats.Option, error) {
 	return opts, nil
 }
 
-// refusedFor is how long refused logins are retried: a server may refuse briefly while it starts or reloads.
+// loginRetryPeriod is how long refused logins are retried: a server may refuse briefly while it starts or reloads.
 const refusedFor = 3 * time.Second
 
-// ConnectNATS waits for a connection. It waits for an unreachable server, but gives up if the server keeps refusing the login.
+// ConnectNATS connects to NATS. It keeps waiting for an unreachable server, but gives up if the server keeps refusing
+// the login.
 func (s *Settings) ConnectNATS(ctx context.Context, log zerolog.Logger) (*nats.Conn, error) {
 	nc, await, err := s.OpenNATS(log)
 	if err != nil {
@@ -112,7 +113,7 @@ func (s *Settings) ConnectNATS(ctx context.Context, log zerolog.Logger) (*nats.C
 	return nc, nil
 }
 
-// OpenNATS opens a connection that may not stand yet; await waits until it does.
+// OpenNATS starts connecting to NATS and returns at once. await blocks until the connection is established.
 func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(context.Context) error, err error) {
 	if s.NATSURL == "" {
 		return nil, nil, errNoNATS
@@ -121,16 +122,16 @@ func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 	if err != nil {
 		return nil, nil, err
 	}
-	var unreached atomic.Pointer[error] // why the latest attempt did not get as far as to a server's answer
+	var unreached atomic.Pointer[error] // why the latest attempt failed to reach a server
 	nc, err = mesh.Connect(s.NATSURL, append(opts,
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-			if !errors.Is(err, nats.ErrPermissionViolation) { // which the mesh reports where it hurts
+			if !errors.Is(err, nats.ErrPermissionViolation) { // the mesh reports these at the call that fails
 				log.Warn().Err(err).Msg("NATS")
 			}
 		}),
-		nats.ReconnectErrHandler(func(nc *nats.Conn, err error) { // reported below
+		nats.ReconnectErrHandler(func(nc *nats.Conn, err error) { // await reports the stored error
 			unreached.Store(&err)
-			nc.Status() // by its lock: the client writes the variable that it gave us as err again for its next attempt
+			nc.Status() // synchronizes on the client's lock: the client overwrites the variable that it passed as err on its next attempt
 		}),
 	)...)
 	if parse := (*url.Error)(nil); errors.As(err, &parse) {
@@ -162,7 +163,7 @@ func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 	}, nil
 }
 
-// unanswered is the error of a server that did not let us in until ctx ended.
+// gaveUpError returns the error for a connection that was still not established when the context ended.
 func unanswered(why, ended error) error {
 	if isRefusal(why) {
 		return refused(why)
@@ -177,19 +178,19 @@ func unanswered(why, ended error) error {
 func isRefusal(err error) bool {
 	var verify *tls.CertificateVerificationError
 	var alert tls.AlertError
-	var remote *net.OpError // the other side's alert
+	var remote *net.OpError // a TLS alert from the server
 	return errors.Is(err, nats.ErrAuthorization) || errors.Is(err, nats.ErrAuthExpired) || errors.Is(err, nats.ErrSecureConnRequired) ||
 		errors.Is(err, nats.ErrSecureConnWanted) || closedAfterHandshake(err) || errors.As(err, &verify) || errors.As(err, &alert) ||
 		errors.As(err, &remote) && remote.Op == "remote error"
 }
 
-// closedAfterHandshake is how a server's refusal of our certificate looks when the connection is gone
-// before its alert could be read.
+// closedAfterHandshake reports whether the server closed the connection right after the TLS handshake. A rejected
+// client certificate looks like this when the connection drops before the TLS alert is read.
 func closedAfterHandshake(err error) bool {
 	return errors.Is(err, nats.ErrTLS) && strings.Contains(err.Error(), "after TLS handshake")
 }
 
-// refused names the setting to check. The client's errors hold no secrets.
+// explainConnectError adds the setting to check to a connection error. The NATS client's errors contain no secrets.
 func refused(err error) error {
 	var verify *tls.CertificateVerificationError
 	switch {

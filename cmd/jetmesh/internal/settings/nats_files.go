@@ -12,8 +12,8 @@ import (
 	"jetmesh/internal/input"
 )
 
-// The options of this file read their files for each connection, so a renewed certificate or credential needs no restart.
-// They replace the client's own, which stumble over a byte order mark.
+// The NATS options in this file reread their files for each connection, so a renewed certificate or credential needs no
+// restart. They replace the client's own options, which fail on a byte order mark.
 
 func natsTLS(ca, cert, key string) (nats.Option, error) {
 	var roots nats.RootCAsHandler

@@ -11,7 +11,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// roleKey is the key with which one role of serve connects, in place of --nats-nkey or --nats-creds.
+// roleKey holds the credentials that one role of `jetmesh serve` uses instead of --nats-nkey or --nats-creds.
 type roleKey struct{ flags, nkey, creds, inbox string }
 
 func (k *roleKey) given() bool { return k != nil && k.nkey+k.creds != "" }
@@ -43,7 +43,8 @@ func (n *NATSSettings) checkRoles() error {
 	return nil
 }
 
-// ForRole is the settings of a role of serve, which may have its own key, or a URL with its own user.
+// ForRole returns a copy of the settings with the role's NATS credentials. A non-empty url replaces the NATS URL and
+// the shared credentials.
 func (s *Settings) ForRole(role mesh.Role, url string) *Settings {
 	own := *s
 	n := &own.NATS
@@ -52,7 +53,7 @@ func (s *Settings) ForRole(role mesh.Role, url string) *Settings {
 	}
 	names, err := mesh.NewNames(s.Prefix)
 	if err != nil {
-		return &own // complete has reported it
+		return &own // Complete has already reported the invalid prefix
 	}
 	n.user = names.User(role)
 	if k := n.roles[role]; k != nil {
@@ -67,7 +68,7 @@ func (s *Settings) ForRole(role mesh.Role, url string) *Settings {
 // MayBeRelayUser reports whether the NATS user is, or may be, the relay user, which lacks the handlers' permissions.
 func (s *Settings) MayBeRelayUser() bool {
 	if s.NATS.Keys != "" {
-		return false // each role has a key of its own
+		return false // the keys folder has a key for each role
 	}
 	if n := s.NATS; n.nkey != "" || n.Creds != "" || n.cert != "" || n.inbox != "" {
 		return true

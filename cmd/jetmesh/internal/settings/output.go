@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// OutputFormat is the flag -o.
+// OutputFormat is the value of the -o flag: table or json.
 type OutputFormat string
 
 func (o *OutputFormat) Register(cmd *cobra.Command) {

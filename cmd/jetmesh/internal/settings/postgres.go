@@ -23,17 +23,18 @@ func (s *Settings) ConnectDB(ctx context.Context) (*pgx.Conn, error) {
 	return connectDatabase(ctx, cfg)
 }
 
-// Pool opens a pool of at least least connections, and gives up after ConnectTimeout when none can be had.
+// Pool opens a pool that allows at least minSize connections. It fails if Postgres does not answer within
+// ConnectTimeout.
 func (s *Settings) Pool(ctx context.Context, least int32) (*pgxpool.Pool, error) {
 	cfg, err := s.database()
 	if err != nil {
 		return nil, err
 	}
-	conn, err := connectDatabase(ctx, cfg) // a pool would not say which server it waits for
+	conn, err := connectDatabase(ctx, cfg) // connect once directly: a pool's error would not name the server
 	if err != nil {
 		return nil, err
 	}
-	_ = conn.Close(ctx) // it was reached
+	_ = conn.Close(ctx) // the connection was only a probe
 	return openPool(ctx, cfg, least)
 }
 
@@ -43,7 +44,8 @@ const (
 	tooManyConnections = "53300"
 )
 
-// LazyPool is pool for a process that goes on working without Postgres, and waits for it also at its start. A server that does not accept us is an error.
+// LazyPool is like Pool, but also returns a pool while Postgres is unreachable or starting up. It still fails if the
+// server rejects the login.
 func (s *Settings) LazyPool(ctx context.Context, least int32, log zerolog.Logger) (*pgxpool.Pool, error) {
 	pool, err := s.Pool(ctx, least)
 	refusal := (*pgconn.PgError)(nil)
@@ -68,7 +70,7 @@ func openPool(ctx context.Context, cfg *pgxpool.Config, least int32) (*pgxpool.P
 	return pool, nil
 }
 
-// database takes the URL apart. It may have a pool's parameters, also for commands that need one connection.
+// poolConfig parses the database URL. The URL may have pool parameters even if the command opens only one connection.
 func (s *Settings) database() (*pgxpool.Config, error) {
 	if s.DatabaseURL == "" {
 		return nil, errNoDatabase
@@ -77,7 +79,7 @@ func (s *Settings) database() (*pgxpool.Config, error) {
 	if err != nil {
 		return nil, databaseError(err)
 	}
-	if params := cfg.ConnConfig.RuntimeParams; params["application_name"] == "" { // the URL and PGAPPNAME come first
+	if params := cfg.ConnConfig.RuntimeParams; params["application_name"] == "" { // the URL and PGAPPNAME take precedence
 		params["application_name"] = s.command
 	}
 	return cfg, nil
@@ -97,7 +99,7 @@ func databaseError(err error) error {
 	if parse := (*pgconn.ParseConfigError)(nil); errors.As(err, &parse) {
 		return NewUsageError(errors.New("the database URL cannot be parsed: it must look like postgres://user:password@host:5432/database"))
 	}
-	// The client names each address it tried in a line, and those that it tried with and without TLS twice.
+	// pgx reports one line for each attempt, so an address tried with and without TLS appears twice. Drop the repeats.
 	lines := strings.FieldsFunc(err.Error(), func(c rune) bool { return c == '\n' })
 	for i := range lines {
 		lines[i] = strings.TrimSpace(lines[i])

@@ -28,7 +28,7 @@ type Settings struct {
 
 	command string // such as "jetmesh serve"
 	level   zerolog.Level
-	From    map[string]string // where each of the command's settings came from that is no default
+	From    map[string]string // the origin of each non-default setting: "--name", a variable, or file:line
 }
 
 func (s *Settings) Register(flags *pflag.FlagSet) {
@@ -41,7 +41,8 @@ func (s *Settings) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&s.logLevel, "log-level", "info", "trace, debug, info, warn or error; logs go to stderr")
 }
 
-// Complete gives a command the settings that its command line leaves to variables and the file.
+// Complete fills the flags that the command line left unset from environment variables and the settings file, and
+// validates the shared settings.
 func (s *Settings) Complete(cmd *cobra.Command) error {
 	s.command = cmd.CommandPath()
 	var errs []error
@@ -78,12 +79,13 @@ func (s *Settings) Origin(name string) string {
 		return "--" + name
 	case from == VariableOf(name) || from == FallbackVariables[name]:
 		return from
-	default: // a line of the file
+	default: // from is file:line
 		return from + ": " + name
 	}
 }
 
-// Explain turns field errors into errors of settings, and names each value's origin.
+// Explain turns a [mesh.FieldError] into a usage error that names the flag, variable or file line behind the invalid
+// value. Other errors are returned unchanged.
 func (s *Settings) Explain(err error) error {
 	field := (*mesh.FieldError)(nil)
 	if !errors.As(err, &field) {
@@ -113,7 +115,7 @@ func (s *Settings) Explain(err error) error {
 
 var upperLetter = regexp.MustCompile(`[A-Z]`)
 
-// flagOf is the flag of a field: max-lag of relay.maxLag.
+// flagOf returns the flag name for a configuration field: "relay.maxLag" becomes "max-lag".
 func flagOf(field string) string {
 	field = field[strings.LastIndex(field, ".")+1:]
 	return upperLetter.ReplaceAllStringFunc(field, func(c string) string { return "-" + strings.ToLower(c) })

@@ -12,16 +12,16 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Every flag of every command is a setting: where it is not given, its variable counts (JETMESH_MAX_LAG for --max-lag), then the key
-// of its name in the file that --config or JETMESH_CONFIG names. An empty variable counts as none. Flags for a single call, such as
-// --yes, are not settings: see argument.
+// Every flag is also a setting. If the flag is not given, its environment variable applies (JETMESH_MAX_LAG for
+// --max-lag), and then its key in the file that --config or JETMESH_CONFIG names. An empty variable is ignored. Flags
+// for a single call, such as --yes, are not settings: see CommandLineOnly.
 
 const VariablePrefix = "JETMESH_"
 
-// FallbackVariables are variables that count where a setting's own is not there.
+// FallbackVariables maps a setting to the environment variable that is read if its JETMESH_ variable is unset.
 var FallbackVariables = map[string]string{"database-url": "DATABASE_URL"}
 
-// annotationArgument marks flags that are no settings.
+// commandLineOnlyAnnotation marks flags that are never read from variables or the file.
 const annotationArgument = "jetmesh_argument"
 
 // CommandLineOnly marks flags as command-line only. They apply to one call, and must not come from a forgotten variable or file.
@@ -54,7 +54,7 @@ func FlagsOf(cmd *cobra.Command) map[string]*pflag.Flag {
 	return flags
 }
 
-// CommandsOf are all commands that take settings.
+// CommandsOf returns cmd and all its subcommands, except those that take no settings.
 func CommandsOf(cmd *cobra.Command) []*cobra.Command {
 	if !takesSettings(cmd) {
 		return nil
@@ -71,7 +71,7 @@ func takesSettings(cmd *cobra.Command) bool {
 	return !cmd.DisableFlagParsing && cmd.Name() != "help" && cmd.Name() != "completion" && (!cmd.HasParent() || cmd.Parent().Name() != "completion")
 }
 
-// knownSettings are the names of the settings of all commands.
+// knownSettings returns the names of all commands' settings.
 func knownSettings(root *cobra.Command) map[string]bool {
 	known := map[string]bool{}
 	add := func(f *pflag.Flag) {
@@ -86,7 +86,7 @@ func knownSettings(root *cobra.Command) map[string]bool {
 	return known
 }
 
-// sources are where settings come from beside the command line.
+// sources holds the environment variables and the settings file.
 type sources struct {
 	env  map[string]string
 	file file
@@ -121,19 +121,20 @@ func configPath(root *cobra.Command, env map[string]string) string {
 	return env[VariableOf(configFlag)]
 }
 
-// ofOthers are variables with the product's prefix that are no settings.
+// isForeignVariable reports whether a JETMESH_ variable is meant for something other than this program's settings.
 func ofOthers(name, value string) bool {
 	switch rest := strings.TrimPrefix(name, VariablePrefix); {
-	case strings.HasPrefix(rest, "TEST_"), strings.HasSuffix(rest, "_PASSWORD"): // of nats.conf
+	case strings.HasPrefix(rest, "TEST_"), strings.HasSuffix(rest, "_PASSWORD"): // variables for tests, and passwords for nats.conf
 		return true
-	case strings.HasSuffix(rest, "_PORT"): // Kubernetes tells pods of a service of that name
+	case strings.HasSuffix(rest, "_PORT"): // Kubernetes sets NAME_PORT=tcp://… for each Service
 		return strings.HasPrefix(value, "tcp://") || strings.HasPrefix(value, "udp://")
 	}
 	return false
 }
 
-// checkVariables refuses a variable that is a setting's name misspelt. Other unknown variables may belong to other software
-// (Kubernetes invents some for a service named jetmesh), and must not keep a process from starting; `jetmesh config` lists those.
+// checkVariables rejects variables that look like a misspelt setting. Other unknown variables may belong to other
+// software (Kubernetes sets some for a Service named jetmesh), so they must not stop the process. `jetmesh config`
+// lists them.
 func checkVariables(env map[string]string, known map[string]bool) error {
 	var errs []error
 	for _, name := range unknownVariables(env, known) {
@@ -159,15 +160,15 @@ func settingOf(variable string) string {
 	return strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, VariablePrefix), "_", "-"))
 }
 
-// A given is a value from a variable or the file.
+// A settingValue is a value from an environment variable or the settings file.
 type given struct {
-	from   string // "JETMESH_MAX_LAG", "jetmesh.yaml:3"
+	from   string // the origin, such as "JETMESH_MAX_LAG" or "jetmesh.yaml:3"
 	text   string
-	values []string // of a list in the file
+	values []string // the items, if the file gives a list
 	list   bool
 }
 
-// lookUp finds a setting's value: the variable's, else the file's.
+// lookUp returns a setting's value from the environment, or else from the file.
 func (src sources) lookUp(name string) (given, bool) {
 	if f := VariableOf(name); src.env[f] != "" && !ofOthers(f, src.env[f]) {
 		return given{from: f, text: src.env[f]}, true
@@ -179,7 +180,7 @@ func (src sources) lookUp(name string) (given, bool) {
 	return given{from: fmt.Sprintf("%s:%d", src.file.path, e.line), text: e.text, values: e.values, list: e.list}, ok
 }
 
-// set gives a flag its value without marking it changed: changed means given on the command line.
+// set assigns the value to the flag. It leaves f.Changed false, which is reserved for flags on the command line.
 func (g given) set(f *pflag.Flag) error {
 	var err error
 	slice, isList := f.Value.(pflag.SliceValue)
@@ -231,7 +232,7 @@ func (src sources) apply(cmd *cobra.Command) (from map[string]string, err error)
 	return from, errors.Join(errs...)
 }
 
-// joinSorted joins errors that come in no order of their own.
+// joinSorted joins errors sorted by text, so that map order does not affect the output.
 func joinSorted(errs []error) error {
 	slices.SortFunc(errs, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
 	return errors.Join(errs...)

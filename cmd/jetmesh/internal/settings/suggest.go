@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// meant adds the name that a misspelt one may stand for.
+// withSuggestion appends "did you mean …?" to err if name resembles a known name.
 func meant(err error, name, before string, known map[string]bool) error {
 	if near := nearest(name, known); near != "" {
 		return fmt.Errorf("%w; did you mean %s%s?", err, before, near)
@@ -36,11 +36,11 @@ func flagNames(cmd *cobra.Command) map[string]bool {
 	return names
 }
 
-// nearest is the known name that a misspelt one may stand for, "" if it resembles none.
+// closestName returns the known name that is most similar to name, or "" if none is within two edits.
 func nearest(name string, known map[string]bool) string {
 	best, least := "", 3
 	for _, k := range slices.Sorted(maps.Keys(known)) {
-		// Two letters of a short name are most of it.
+		// Allow only one edit for short names: two edits would match unrelated words.
 		if d := distance(flat(name), flat(k)); d < least && (d < 2 || len(k) > 5) {
 			best, least = k, d
 		}
@@ -48,12 +48,12 @@ func nearest(name string, known map[string]bool) string {
 	return best
 }
 
-// flat makes maxLag, max_lag and max-lag one.
+// normalizeName maps maxLag, max_lag and max-lag to the same string.
 func flat(name string) string {
 	return strings.ToLower(strings.NewReplacer("-", "", "_", "").Replace(name))
 }
 
-// distance counts the letters to insert, delete or replace.
+// editDistance returns the Levenshtein distance between a and b.
 func distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

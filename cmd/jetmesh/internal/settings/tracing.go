@@ -19,14 +19,15 @@ import (
 	"jetmesh/internal/obs/version"
 )
 
-// flushSpansWithin bounds how long a missing collector delays the shutdown.
+// spanFlushTimeout bounds how long an unreachable collector delays the shutdown.
 const flushSpansWithin = 5 * time.Second
 
-// StartTracing exports spans if OpenTelemetry's variables name an endpoint. stop sends the last ones.
+// StartTracing exports spans if OpenTelemetry's environment variables name an endpoint. stop flushes the remaining
+// spans.
 func StartTracing(ctx context.Context, log zerolog.Logger) (stop func()) {
 	exporter, err := spanExporter(ctx)
 	if err != nil {
-		// Platforms set these variables for every program: a wrong one must not stop the events.
+		// Platforms set these variables for every program, so an invalid one must not stop event delivery.
 		log.Error().Err(err).Msg("tracing is off")
 	}
 	if err != nil || exporter == nil {
@@ -37,7 +38,7 @@ func StartTracing(ctx context.Context, log zerolog.Logger) (stop func()) {
 	service, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithHost(),
 		resource.WithAttributes(semconv.ServiceName("jetmesh"), semconv.ServiceVersion(version.Read().Version)), resource.WithFromEnv())
 	if err != nil {
-		otel.Handle(err) // the valid attributes are there
+		otel.Handle(err) // service still has the valid attributes
 	}
 	provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter), sdktrace.WithResource(service))
 	otel.SetTracerProvider(provider)
@@ -52,7 +53,8 @@ func StartTracing(ctx context.Context, log zerolog.Logger) (stop func()) {
 	}
 }
 
-// spanExporter returns nil if no spans are wanted. The exporters read headers, certificates and timeouts themselves.
+// spanExporter returns the OTLP exporter, or nil if tracing is off. The exporter itself reads the variables for
+// headers, certificates and timeouts.
 func spanExporter(ctx context.Context) (sdktrace.SpanExporter, error) {
 	name, endpoint := otlpVariable("ENDPOINT")
 	kind := strings.ToLower(os.Getenv("OTEL_TRACES_EXPORTER"))
@@ -75,7 +77,7 @@ func spanExporter(ctx context.Context) (sdktrace.SpanExporter, error) {
 	}
 }
 
-// otlpVariable reads a variable of the exporter: the one for traces, else the general one.
+// otlpVariable reads OTEL_EXPORTER_OTLP_TRACES_<suffix>, and falls back to OTEL_EXPORTER_OTLP_<suffix>.
 func otlpVariable(suffix string) (name, value string) {
 	if name = "OTEL_EXPORTER_OTLP_TRACES_" + suffix; os.Getenv(name) == "" {
 		name = "OTEL_EXPORTER_OTLP_" + suffix

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// usageError marks an error of the command line, as against one of the work.
+// usageError marks a mistake in the command line or a setting, as opposed to a failure at run time.
 type usageError struct{ error }
 
 // NewUsageError marks err as a mistake in the command line or a setting. The command then exits with code 2.
@@ -43,7 +43,7 @@ func (s *Settings) FlagError(cmd *cobra.Command, err error) error {
 	return NewUsageError(err)
 }
 
-// toldError is an error in words of its own, for a person.
+// rewordedError replaces an error's message and keeps the original for errors.Is and errors.As.
 type toldError struct {
 	text string
 	err  error
