@@ -31,7 +31,7 @@ func printError(cmd *cobra.Command, args []string, stderr io.Writer, err error) 
 	}
 	switch {
 	case asksForJSON(cmd, args):
-		remote.PrintProblem(stderr, operate.Problem(err, usage))
+		remote.PrintProblem(stderr, operate.AsProblem(err, usage))
 	case usage:
 		fmt.Fprintf(stderr, "jetmesh: %v\nRun `%s --help` for usage.\n", err, cmd.CommandPath())
 	default:

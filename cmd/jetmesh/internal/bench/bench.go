@@ -46,13 +46,13 @@ Choose with --phases. The figures of other phases are 0 or absent.
   once, ordered                Once handlers; one aggregate of an ordered subscription
   start                        the first start of 20 subscriptions
   takeover, takeover_kill      the pause after the active relay is stopped, or killed`
-	f.choosePhases(cmd)
-	f.number(cmd, &f.concurrency, "concurrency", bench.DefaultConcurrency, 1, 10_000, "concurrent handlers; once and ordered use a subscription's default")
-	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each throughput phase")
-	f.number(cmd, &f.rate, "rate", 200, 1, 10_000, "events per second while latency is measured")
-	f.number(cmd, &f.seconds, "seconds", 10, 1, 600, "how long latency and write are measured; the limit for once and ordered")
-	f.span(cmd, &f.silence, "silence", time.Minute, 0, 10*time.Minute, "idle time before one more event is measured; 0 skips this")
-	f.fit = func() error { return f.checkStream(max(f.events, f.rate*(f.seconds+2))) }
+	f.phasesFlag(cmd)
+	f.intFlag(cmd, &f.concurrency, "concurrency", bench.DefaultConcurrency, 1, 10_000, "concurrent handlers; once and ordered use a subscription's default")
+	f.intFlag(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each throughput phase")
+	f.intFlag(cmd, &f.rate, "rate", 200, 1, 10_000, "events per second while latency is measured")
+	f.intFlag(cmd, &f.seconds, "seconds", 10, 1, 600, "how long latency and write are measured; the limit for once and ordered")
+	f.durationFlag(cmd, &f.silence, "silence", time.Minute, 0, 10*time.Minute, "idle time before one more event is measured; 0 skips this")
+	f.checkCombination = func() error { return f.checkStream(max(f.events, f.rate*(f.seconds+2))) }
 	cmd.AddCommand(newBenchSteady(s), newBenchAged(s), newBenchWriters(s), newBenchAlways(s), newBenchMemory(s), newBenchBare(s), newBenchAdmin(s), newBenchSaga(s), newBenchWebhook(s), newBenchSize(s))
 	return cmd
 }
@@ -64,13 +64,13 @@ func newBenchSteady(s *settings.Settings) *cobra.Command {
 	cmd.Long = `Measure whether a mesh at half load stays as fast as it began: events settled per second, latency and backlog of
 each minute, and what they cost on Postgres's disk. The outbox keeps every row: ten minutes of 10,000 events per second
 take about 15 GB in the temporary folder, or on the given server.`
-	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events for measuring the full load first, and of each backlog")
-	f.number(cmd, &f.rounds, "rounds", 0, 0, 100, "backlogs to drain afterwards, in the used outbox and in a new one")
-	f.number(cmd, &f.rate, "rate", 0, 0, 100_000, "events per second; 0: half of the measured full load")
+	f.intFlag(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events for measuring the full load first, and of each backlog")
+	f.intFlag(cmd, &f.rounds, "rounds", 0, 0, 100, "backlogs to drain afterwards, in the used outbox and in a new one")
+	f.intFlag(cmd, &f.rate, "rate", 0, 0, 100_000, "events per second; 0: half of the measured full load")
 	cmd.Flags().Float64Var(&f.minutes, "minutes", 10, "duration of the run")
 	settings.CommandLineOnly(cmd, "minutes")
-	f.span(cmd, &f.interval, "interval", time.Minute, time.Second, time.Hour, "length of each reported interval")
-	f.fit = func() error {
+	f.durationFlag(cmd, &f.interval, "interval", time.Minute, time.Second, time.Hour, "length of each reported interval")
+	f.checkCombination = func() error {
 		if f.minutes > 600 || f.duration() < 2*f.interval {
 			return fmt.Errorf("--minutes must be at least two --interval of %s, and at most 600, not %g", f.interval, f.minutes)
 		}
@@ -85,11 +85,11 @@ func newBenchAged(s *settings.Settings) *cobra.Command {
 	cmd.Use, cmd.Short = "aged", "Measure whether many settled or waiting rows slow a backlog down"
 	cmd.Long = `Measure backlogs end to end in an outbox with many settled or waiting rows, then in a new one. The old rows have empty
 payloads. Allow 1 GB for each million in the temporary folder, or on the given server.`
-	f.number(cmd, &f.stored, "settled", 1_000_000, 0, 100_000_000, "settled rows in the outbox")
-	f.number(cmd, &f.waiting, "waiting", 0, 0, 10_000_000, "rows whose consumers have no subscription")
-	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each backlog")
-	f.number(cmd, &f.rounds, "rounds", 3, 1, 100, "backlogs in each outbox")
-	f.fit = func() error { return f.checkStream(f.events * f.rounds) }
+	f.intFlag(cmd, &f.storedEvents, "settled", 1_000_000, 0, 100_000_000, "settled rows in the outbox")
+	f.intFlag(cmd, &f.waitingRows, "waiting", 0, 0, 10_000_000, "rows whose consumers have no subscription")
+	f.intFlag(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each backlog")
+	f.intFlag(cmd, &f.rounds, "rounds", 3, 1, 100, "backlogs in each outbox")
+	f.checkCombination = func() error { return f.checkStream(f.events * f.rounds) }
 	return cmd
 }
 
@@ -99,9 +99,9 @@ func newBenchWriters(s *settings.Settings) *cobra.Command {
 	cmd.Use, cmd.Short = "writers", "Measure how much waking the relay slows writers"
 	cmd.Long = `Measure what writers lose to waking the relay: connections commit one event after the other, in turn with writers that
 never notify, that notify while the relay sleeps, as the mesh's do, and that always notify.`
-	f.number(cmd, &f.connections, "connections", 64, 1, 1000, "connections that commit at full speed")
-	f.number(cmd, &f.rounds, "rounds", 7, 1, 100, "rounds; each measures every variant once")
-	f.number(cmd, &f.seconds, "seconds", 4, 1, 60, "how long each variant is measured in a round")
+	f.intFlag(cmd, &f.connections, "connections", 64, 1, 1000, "connections that commit at full speed")
+	f.intFlag(cmd, &f.rounds, "rounds", 7, 1, 100, "rounds; each measures every variant once")
+	f.intFlag(cmd, &f.seconds, "seconds", 4, 1, 60, "how long each variant is measured in a round")
 	return cmd
 }
 
@@ -111,8 +111,8 @@ func newBenchAlways(s *settings.Settings) *cobra.Command {
 	cmd.Use, cmd.Short = "always", "Measure the relay with a NATS server that flushes before it acks"
 	cmd.Long = `Measure the relay with a NATS server that flushes to disk before it acks (sync_interval: always), next to what a
 plain publisher reaches with atomic batches and with single messages, and to a bare loop from the table into atomic batches.`
-	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "backlog that the relay publishes")
-	f.fit = func() error { return f.checkStream(f.events) }
+	f.intFlag(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "backlog that the relay publishes")
+	f.checkCombination = func() error { return f.checkStream(f.events) }
 	return cmd
 }
 
@@ -122,8 +122,8 @@ func newBenchMemory(s *settings.Settings) *cobra.Command {
 	cmd.Use, cmd.Short = "memory", "Measure the relay's memory with a small and with a large backlog"
 	cmd.Long = `Measure the relay's memory with a small and with a large backlog, of which the small one is a tenth. No handlers
 run. A million events take about 4 GB in the temporary folder.`
-	f.number(cmd, &f.events, "events", 1_000_000, 1000, 1_000_000, "rows of the large backlog")
-	f.fit = func() error { return f.checkStream(f.events) }
+	f.intFlag(cmd, &f.events, "events", 1_000_000, 1000, 1_000_000, "rows of the large backlog")
+	f.checkCombination = func() error { return f.checkStream(f.events) }
 	return cmd
 }
 
@@ -134,8 +134,8 @@ func newBenchBare(s *settings.Settings) *cobra.Command {
 	cmd.Long = `Measure the mesh next to bare loops that do its work without its guarantees, in the same processes: one reads rows, publishes
 them and updates each once; one acks each message and sends the ids back by the hundreds. The gap between a plain
 publisher and the loops is the cost of table, stream and handlers. The gap between the loops and the mesh is the cost of its guarantees.`
-	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each phase")
-	f.fit = func() error { return f.checkStream(f.events) }
+	f.intFlag(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each phase")
+	f.checkCombination = func() error { return f.checkStream(f.events) }
 	return cmd
 }
 
@@ -146,20 +146,20 @@ func newBenchAdmin(s *settings.Settings) *cobra.Command {
 	cmd.Long = `Measure the admin API, in a separate process, over a large outbox: how long it takes to start, to answer, and to replay what
 failed; then, in rounds, what it costs a busy mesh. A million events take about 3 GB in the temporary folder, or on the
 given server.`
-	f.number(cmd, &f.stored, "events", 1_000_000, 100, 10_000_000, "events in the outbox")
-	f.number(cmd, &f.failures, "failures", 100_000, 4, 400_000, "failed events, at most half of --events")
-	f.number(cmd, &f.commands, "commands", 100_000, 1, 400_000, "compensation commands, all failed")
-	f.number(cmd, &f.requests, "requests", 200, 1, 100_000, "requests of each kind")
-	f.number(cmd, &f.events, "backlog", 50_000, 1000, 1_000_000, "events handled in each round, with and without the admin API")
-	f.number(cmd, &f.rounds, "rounds", 5, 1, 100, "number of rounds")
-	f.fit = func() error {
-		const ledger, dead, around = 512 << 20, 1 << 30, 1024
+	f.intFlag(cmd, &f.storedEvents, "events", 1_000_000, 100, 10_000_000, "events in the outbox")
+	f.intFlag(cmd, &f.failures, "failures", 100_000, 4, 400_000, "failed events, at most half of --events")
+	f.intFlag(cmd, &f.commands, "commands", 100_000, 1, 400_000, "compensation commands, all failed")
+	f.intFlag(cmd, &f.requests, "requests", 200, 1, 100_000, "requests of each kind")
+	f.intFlag(cmd, &f.events, "backlog", 50_000, 1000, 1_000_000, "events handled in each round, with and without the admin API")
+	f.intFlag(cmd, &f.rounds, "rounds", 5, 1, 100, "number of rounds")
+	f.checkCombination = func() error {
+		const ledger, dead, overhead = 512 << 20, 1 << 30, 1024
 		switch {
-		case f.failures > f.stored/2:
-			return fmt.Errorf("--failures must be at most half of --events, not %d of %d", f.failures, f.stored)
-		case f.commands*(f.payload*4/3+around) > ledger:
+		case f.failures > f.storedEvents/2:
+			return fmt.Errorf("--failures must be at most half of --events, not %d of %d", f.failures, f.storedEvents)
+		case f.commands*(f.payload*4/3+overhead) > ledger:
 			return fmt.Errorf("%d commands of --payload %d do not fit their bucket of 512 MiB", f.commands, f.payload)
-		case f.failures*(f.payload+around) > dead:
+		case f.failures*(f.payload+overhead) > dead:
 			return fmt.Errorf("%d failures of --payload %d do not fit the stream of dead letters of 1 GiB", f.failures, f.payload)
 		}
 		return f.checkStream(f.events)
@@ -177,9 +177,9 @@ the business transaction alone.
 A saga with a log waits for one commit before each call, and for that of the business transaction. Each is required: a call must be on disk
 before it is made to survive a crash, and the decision must commit with the business data. A call's result is
 written with the next commit.`
-	f.number(cmd, &f.connections, "connections", 16, 1, 1000, "concurrent sagas")
-	f.number(cmd, &f.rounds, "rounds", 5, 1, 100, "rounds; each measures every variant once")
-	f.number(cmd, &f.seconds, "seconds", 4, 1, 60, "how long each variant is measured in a round")
+	f.intFlag(cmd, &f.connections, "connections", 16, 1, 1000, "concurrent sagas")
+	f.intFlag(cmd, &f.rounds, "rounds", 5, 1, 100, "rounds; each measures every variant once")
+	f.intFlag(cmd, &f.seconds, "seconds", 4, 1, 60, "how long each variant is measured in a round")
 	return cmd
 }
 
@@ -190,10 +190,10 @@ func newBenchWebhook(s *settings.Settings) *cobra.Command {
 	cmd.Long = `Measure deliveries by HTTP to a receiver in this process: from a backlog in the stream to one endpoint, next to a bare loop around Go's
 client that sends the same requests, signed alike, on as many connections; then to ten endpoints that answer, and to ten of which one
 never does.`
-	f.number(cmd, &f.events, "events", 10_000, 1000, 200_000, "events that each variant delivers in a round")
-	f.number(cmd, &f.connections, "connections", 64, 1, 1000, "concurrent requests")
-	f.number(cmd, &f.rounds, "rounds", 7, 1, 100, "rounds; each measures every variant once")
-	f.fit = func() error { return f.checkStream(f.events) }
+	f.intFlag(cmd, &f.events, "events", 10_000, 1000, 200_000, "events that each variant delivers in a round")
+	f.intFlag(cmd, &f.connections, "connections", 64, 1, 1000, "concurrent requests")
+	f.intFlag(cmd, &f.rounds, "rounds", 7, 1, 100, "rounds; each measures every variant once")
+	f.checkCombination = func() error { return f.checkStream(f.events) }
 	return cmd
 }
 
@@ -206,15 +206,15 @@ after a restart of NATS.
 
 Each process is a mesh on a connection of its own; a few processes of the system run them all, so that they fit a small machine. The
 figures are per mesh. It needs Linux, about 20 MB for each database, and 3 MB for each process.`
-	f.number(cmd, &f.subscriptions, "subscriptions", 1000, 1, 10_000, "subscriptions, each with its own consumer")
-	f.number(cmd, &f.ordered, "ordered", 0, 0, 10_000, "subscriptions that keep the order of their aggregates")
-	f.number(cmd, &f.processes, "processes", 100, 1, 1000, "processes that share the subscriptions")
-	f.number(cmd, &f.databases, "databases", 10, 1, 200, "databases, each with a relay")
-	f.number(cmd, &f.seconds, "seconds", 30, 1, 3600, "length of the idle phase")
-	f.fit = func() error {
+	f.intFlag(cmd, &f.subscriptions, "subscriptions", 1000, 1, 10_000, "subscriptions, each with its own consumer")
+	f.intFlag(cmd, &f.orderedSubscriptions, "ordered", 0, 0, 10_000, "subscriptions that keep the order of their aggregates")
+	f.intFlag(cmd, &f.processes, "processes", 100, 1, 1000, "processes that share the subscriptions")
+	f.intFlag(cmd, &f.databases, "databases", 10, 1, 200, "databases, each with a relay")
+	f.intFlag(cmd, &f.seconds, "seconds", 30, 1, 3600, "length of the idle phase")
+	f.checkCombination = func() error {
 		switch {
-		case f.ordered > f.subscriptions:
-			return fmt.Errorf("--ordered must be at most --subscriptions, %d, not %d", f.subscriptions, f.ordered)
+		case f.orderedSubscriptions > f.subscriptions:
+			return fmt.Errorf("--ordered must be at most --subscriptions, %d, not %d", f.subscriptions, f.orderedSubscriptions)
 		case f.processes > f.subscriptions:
 			return fmt.Errorf("--processes must be at most --subscriptions, %d, not %d: each has its share", f.subscriptions, f.processes)
 		}
@@ -249,10 +249,10 @@ func benchCommand[R any](s *settings.Settings, f *benchFlags, run func(context.C
 				Executable: exe, NATSConf: jetmesh.NATSConf,
 				DatabaseURL: s.DatabaseURL, Schema: outbox.Schema(s.Schema), Prefix: s.Prefix,
 				Events: f.events, Payload: f.payload, Rate: f.rate, Duration: f.duration(), Interval: f.interval, Silence: f.silence,
-				Connections: f.connections, Rounds: f.rounds, Stored: f.stored, Failures: f.failures, Commands: f.commands, Requests: f.requests,
-				Subscriptions: f.subscriptions, Ordered: f.ordered, Processes: f.processes, Databases: f.databases,
-				Waiting: f.waiting, Phases: f.phases, Concurrency: f.concurrency, SharedBuffers: f.sharedBuffers,
-				RoundTrip: f.roundTrip, Profiles: f.profiles, Progress: cmd.ErrOrStderr(), Logger: s.Logger(cmd.ErrOrStderr()),
+				Connections: f.connections, Rounds: f.rounds, Stored: f.storedEvents, Failures: f.failures, Commands: f.commands, Requests: f.requests,
+				Subscriptions: f.subscriptions, Ordered: f.orderedSubscriptions, Processes: f.processes, Databases: f.databases,
+				Waiting: f.waitingRows, Phases: f.phases, Concurrency: f.concurrency, SharedBuffers: f.sharedBuffers,
+				RoundTrip: f.roundTrip, Profiles: f.profileDir, Progress: cmd.ErrOrStderr(), Logger: s.Logger(cmd.ErrOrStderr()),
 			})
 			if err != nil {
 				return err
@@ -264,10 +264,10 @@ func benchCommand[R any](s *settings.Settings, f *benchFlags, run func(context.C
 		},
 	}
 	cmd.Flags().StringVarP(&f.output, "output", "o", "table", "table or json")
-	f.number(cmd, &f.payload, "payload", 300, 2, 1_000_000, "bytes of each event, without headers")
-	f.number(cmd, &f.sharedBuffers, "shared-buffers", 0, 0, 1<<20, "MiB of shared_buffers for the private Postgres; 0: its default")
-	f.span(cmd, &f.roundTrip, "round-trip", 0, 0, 200*time.Millisecond, "delay that a proxy adds to each round trip to Postgres and NATS")
-	cmd.Flags().StringVar(&f.profiles, "profiles", "", "folder for CPU profiles of the relay and the handlers in each phase")
+	f.intFlag(cmd, &f.payload, "payload", 300, 2, 1_000_000, "bytes of each event, without headers")
+	f.intFlag(cmd, &f.sharedBuffers, "shared-buffers", 0, 0, 1<<20, "MiB of shared_buffers for the private Postgres; 0: its default")
+	f.durationFlag(cmd, &f.roundTrip, "round-trip", 0, 0, 200*time.Millisecond, "delay that a proxy adds to each round trip to Postgres and NATS")
+	cmd.Flags().StringVar(&f.profileDir, "profiles", "", "folder for CPU profiles of the relay and the handlers in each phase")
 	settings.CommandLineOnly(cmd, "profiles")
 	return cmd
 }

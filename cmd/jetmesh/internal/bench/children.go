@@ -42,18 +42,18 @@ func newBareRelay() *cobra.Command {
 			relay := bench.BareRelay{
 				DatabaseURL: os.Getenv(settings.VariableOf("database-url")), NATSURL: os.Getenv(settings.VariableOf("nats-url")), Output: cmd.OutOrStdout(),
 			}
-			return runBenchPart(cmd.Context(), &relay, args)
+			return runChild(cmd.Context(), &relay, args)
 		},
 	}
 }
 
 // A childProcess is a part of a benchmark that runs in a separate process.
-type benchPart interface {
+type childProcess interface {
 	Flags() (flags *flag.FlagSet, profile *string)
 	Run(ctx context.Context) error
 }
 
-func runBenchPart(ctx context.Context, part benchPart, args []string) (err error) {
+func runChild(ctx context.Context, part childProcess, args []string) (err error) {
 	flags, profileFile := part.Flags()
 	if err := flags.Parse(args); err != nil {
 		return settings.NewUsageError(err)
@@ -78,7 +78,7 @@ func newSizeHost() *cobra.Command {
 				DatabaseURL: os.Getenv(settings.VariableOf("database-url")), NATSURL: os.Getenv(settings.VariableOf("nats-url")), Output: cmd.OutOrStdout(),
 				Logger: zerolog.New(cmd.ErrOrStderr()).Level(zerolog.WarnLevel),
 			}
-			return runBenchPart(cmd.Context(), &host, args)
+			return runChild(cmd.Context(), &host, args)
 		},
 	}
 }

@@ -15,40 +15,40 @@ import (
 
 // benchFlags holds the flags of bench and all its subcommands. Each command registers only the flags that it uses.
 type benchFlags struct {
-	output, profiles             string
-	events, payload, rate        int
-	seconds, connections, rounds int
-	stored, failures, commands   int
-	requests                     int
-	subscriptions, processes     int
-	ordered                      int
-	databases                    int
-	waiting, concurrency         int
-	sharedBuffers                int
-	phases                       []string
-	minutes                      float64
-	interval, silence, roundTrip time.Duration
+	output, profileDir               string
+	events, payload, rate            int
+	seconds, connections, rounds     int
+	storedEvents, failures, commands int
+	requests                         int
+	subscriptions, processes         int
+	orderedSubscriptions             int
+	databases                        int
+	waitingRows, concurrency         int
+	sharedBuffers                    int
+	phases                           []string
+	minutes                          float64
+	interval, silence, roundTrip     time.Duration
 
-	ranges []func() error
-	fit    func() error // checks combinations of flags, after each flag has passed its own check
+	rangeChecks      []func() error
+	checkCombination func() error // checks combinations of flags, after each flag has passed its own check
 }
 
-func (f *benchFlags) number(cmd *cobra.Command, value *int, name string, def, least, most int, usage string) {
+func (f *benchFlags) intFlag(cmd *cobra.Command, value *int, name string, def, lowest, highest int, usage string) {
 	cmd.Flags().IntVar(value, name, def, usage)
 	settings.CommandLineOnly(cmd, name)
-	f.ranges = append(f.ranges, func() error { return within(name, *value, least, most) })
+	f.rangeChecks = append(f.rangeChecks, func() error { return checkRange(name, *value, lowest, highest) })
 }
 
-func (f *benchFlags) span(cmd *cobra.Command, value *time.Duration, name string, def, least, most time.Duration, usage string) {
+func (f *benchFlags) durationFlag(cmd *cobra.Command, value *time.Duration, name string, def, lowest, highest time.Duration, usage string) {
 	cmd.Flags().DurationVar(value, name, def, usage)
 	settings.CommandLineOnly(cmd, name)
-	f.ranges = append(f.ranges, func() error { return within(name, *value, least, most) })
+	f.rangeChecks = append(f.rangeChecks, func() error { return checkRange(name, *value, lowest, highest) })
 }
 
-func (f *benchFlags) choosePhases(cmd *cobra.Command) {
+func (f *benchFlags) phasesFlag(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.phases, "phases", bench.DefaultPhases, "phases to run, or all")
 	settings.CommandLineOnly(cmd, "phases")
-	f.ranges = append(f.ranges, func() error {
+	f.rangeChecks = append(f.rangeChecks, func() error {
 		for _, name := range f.phases {
 			if name != "all" && !slices.Contains(bench.Phases, name) {
 				return fmt.Errorf("--phases must be all or some of %s, not %q", strings.Join(bench.Phases, ", "), name)
@@ -61,9 +61,9 @@ func (f *benchFlags) choosePhases(cmd *cobra.Command) {
 	})
 }
 
-func within[T int | time.Duration](name string, value, least, most T) error {
-	if value < least || value > most {
-		return fmt.Errorf("--%s must be %v to %v, not %v", name, least, most, value)
+func checkRange[T int | time.Duration](name string, value, lowest, highest T) error {
+	if value < lowest || value > highest {
+		return fmt.Errorf("--%s must be %v to %v, not %v", name, lowest, highest, value)
 	}
 	return nil
 }
@@ -74,12 +74,12 @@ func (f *benchFlags) check() error {
 	if f.output != "table" && f.output != "json" {
 		errs = append(errs, fmt.Errorf("--output must be table or json, not %q", f.output))
 	}
-	for _, check := range f.ranges {
+	for _, check := range f.rangeChecks {
 		errs = append(errs, check())
 	}
 	err := errors.Join(errs...)
-	if err == nil && f.fit != nil {
-		err = f.fit()
+	if err == nil && f.checkCombination != nil {
+		err = f.checkCombination()
 	}
 	return err
 }

@@ -30,7 +30,7 @@ func newPlatformDemo(ctx context.Context, d *dev) (example, error) {
 		}
 		io.WriteString(d.screen, text)
 	}
-	world, err := demo.New(ctx, demo.Config{DB: d.pool, Mesh: d.services, Rate: d.rate, Seed: d.seed, Say: say, Operate: d.operate, Logger: d.log})
+	world, err := demo.New(ctx, demo.Config{DB: d.pool, Mesh: d.exampleMesh, Rate: d.rate, Seed: d.seed, Say: say, Operate: d.runCommand, Logger: d.log})
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func newPlatformDemo(ctx context.Context, d *dev) (example, error) {
 
 // runCommand runs a jetmesh command for the demo's operator. It uses a child process, because cobra keeps global state
 // for every command line that it parses.
-func (d *dev) operate(ctx context.Context, args ...string) (string, error) {
+func (d *dev) runCommand(ctx context.Context, args ...string) (string, error) {
 	program, err := os.Executable()
 	if err != nil {
 		return "", err
@@ -56,11 +56,11 @@ func (d *dev) operate(ctx context.Context, args ...string) (string, error) {
 
 func (p platformDemo) consumer() string { return "mall-order-status" }
 
-func (p platformDemo) handle(ctx context.Context) error { return p.Handle(ctx) }
+func (p platformDemo) runHandlers(ctx context.Context) error { return p.Handle(ctx) }
 
-func (p platformDemo) live(ctx context.Context) error { return p.Live(ctx) }
+func (p platformDemo) generateLoad(ctx context.Context) error { return p.Live(ctx) }
 
-func (p platformDemo) line(_ context.Context, f figures) (string, error) {
+func (p platformDemo) statusLine(_ context.Context, f statusCounts) (string, error) {
 	return fmt.Sprintf("customer actions %d  published %d  pending %s  failed %s", p.Actions(), f.published, f.pending, f.failed), nil
 }
 

@@ -25,6 +25,7 @@ import (
 // Bounds of --rate. For higher rates, use `jetmesh bench`.
 const minRate, maxRate = 0.01, 1000
 
+// Command returns `jetmesh dev`.
 func Command(s *settings.Settings) *cobra.Command {
 	d := &dev{}
 	cmd := &cobra.Command{
@@ -53,13 +54,13 @@ kept for the next start. Interrupt to drain and stop everything that was started
 				if s.Schema != string(outbox.DefaultSchema) {
 					return settings.NewUsageError(fmt.Errorf("%s: the demo uses the schema %s", s.Origin("schema"), outbox.DefaultSchema))
 				}
-				if s.From["rate"] == "" {
+				if s.Origins["rate"] == "" {
 					d.rate = 1
 				}
-				d.webhookSettings.Cfg.Client.AllowedHosts = append(d.webhookSettings.Cfg.Client.AllowedHosts, "127.0.0.1") // the demo's webhook receivers run locally
+				d.webhookSettings.Config.Client.AllowedHosts = append(d.webhookSettings.Config.Client.AllowedHosts, "127.0.0.1") // the demo's webhook receivers run locally
 			}
 			d.Settings = *s
-			if s.From["database-url"] == settings.FallbackVariables["database-url"] {
+			if s.Origins["database-url"] == settings.FallbackVariables["database-url"] {
 				// Ignore DATABASE_URL: on a developer's machine it may point to an unrelated database.
 				d.DatabaseURL = ""
 			}
@@ -70,16 +71,16 @@ kept for the next start. Interrupt to drain and stop everything that was started
 			d.log = d.screen.logger(s, cmd.ErrOrStderr())
 			settings.LogVersion(d.log)
 			defer settings.StartTracing(cmd.Context(), d.log)()
-			d.mustListen = s.From["admin-listen"] != "" // another program may hold the default port
+			d.adminAddressGiven = s.Origins["admin-listen"] != "" // another program may hold the default port
 			return d.run(cmd.Context())
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&d.data, "data", "", "folder for all state (default $XDG_STATE_HOME/jetmesh or ~/.local/state/jetmesh; for root /var/lib/jetmesh)")
+	flags.StringVar(&d.dataDir, "data", "", "folder for all state (default $XDG_STATE_HOME/jetmesh or ~/.local/state/jetmesh; for root /var/lib/jetmesh)")
 	flags.BoolVar(&d.demo, "demo", false, "run a shop and a community platform instead, with customers, partners and an operator: shows every state within two minutes")
 	flags.Float64Var(&d.rate, "rate", 5, "orders per second that the example service places; 0 for none. With --demo: customer actions per second, 1 by default")
 	flags.Uint64Var(&d.seed, "seed", 1, "random seed for the customers of --demo")
-	flags.StringVar(&d.metrics, "listen", "", "address of GET /metrics, /livez and /readyz (default: only the admin API's address)")
+	flags.StringVar(&d.metricsAddress, "listen", "", "address of GET /metrics, /livez and /readyz (default: only the admin API's address)")
 	d.AdminSettings.Register(flags)
 	d.webhookSettings.Register(flags)
 	flags.IntVar(&d.postgresPort, "postgres-port", 0, "Postgres port on 127.0.0.1 (default: the last one used, or a free one)")
@@ -90,12 +91,12 @@ kept for the next start. Interrupt to drain and stop everything that was started
 // dev holds the settings and running components of `jetmesh dev`.
 type dev struct {
 	settings.Settings // the URLs point to the servers that dev started
-	data              string
+	dataDir           string
 	demo              bool
 	rate              float64
 	seed              uint64
 	natsPort          int
-	metrics           string // the value of --listen
+	metricsAddress    string // the value of --listen
 	screen            *screen
 	log               zerolog.Logger
 
@@ -105,13 +106,13 @@ type dev struct {
 	names        mesh.Names
 	relay        *outbox.Relay
 	relayMesh    *mesh.Mesh
-	sagas        *saga.Relay
-	handlers     *mesh.Mesh // runs the built-in command bridge
-	services     *mesh.Mesh // runs the example's handlers
+	sagaRelay    *saga.Relay
+	bridgeMesh   *mesh.Mesh // runs the built-in command bridge
+	exampleMesh  *mesh.Mesh // runs the example's handlers
 	example      example
 	monitor      *serve.Monitor
 
-	mustListen bool // --admin-listen was set, so failing to bind it is an error
+	adminAddressGiven bool // --admin-listen was set, so failing to bind it is an error
 
 	webhookSettings serve.WebhookSettings
 	webhooks        *serve.Webhooks
@@ -132,7 +133,7 @@ type dev struct {
 func (d *dev) run(ctx context.Context) error {
 	err := d.start(ctx)
 	if err == nil {
-		err = d.monitor.ServeDuring(ctx, d.work)
+		err = d.monitor.ServeDuring(ctx, d.runComponents)
 	}
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		err = nil // interrupted during startup
@@ -161,10 +162,10 @@ func (d *dev) printReady(w io.Writer) {
 	if d.adminListener != nil {
 		export(settings.AdminURLFlag, "http://"+d.adminListener.Addr().String())
 	}
-	if d.From["schema"] != "" {
+	if d.Origins["schema"] != "" {
 		export("schema", d.Schema)
 	}
-	if d.From["prefix"] != "" {
+	if d.Origins["prefix"] != "" {
 		export("prefix", d.Prefix)
 	}
 	fmt.Fprintf(w, "\nFor a relay or a webhook sender of your own:\n\n  %s\n  %s\n\n", d.roleURL(mesh.RoleRelay), d.roleURL(mesh.RoleWebhook))
@@ -179,7 +180,7 @@ func (d *dev) printReady(w io.Writer) {
 	} else if d.adminListener != nil {
 		fmt.Fprintf(w, "Metrics are at http://%s/metrics.\n", d.adminListener.Addr())
 	}
-	fmt.Fprintf(w, "State is in %s. Interrupt (Ctrl-C) to stop.\n\n", d.data)
+	fmt.Fprintf(w, "State is in %s. Interrupt (Ctrl-C) to stop.\n\n", d.dataDir)
 	if d.demo {
 		printDemo(w)
 	}

@@ -30,14 +30,14 @@ func (d *dev) startNATS(context.Context) error {
 	if err != nil {
 		return err
 	}
-	if d.passwords, err = readPasswords(filepath.Join(d.data, "nats.passwords"), names, byDefault); err != nil {
+	if d.passwords, err = readPasswords(filepath.Join(d.dataDir, "nats.passwords"), names, byDefault); err != nil {
 		return err
 	}
 	config := natsd.Define(jetmesh.NATSConf, d.passwords)
 	if names != byDefault { // a custom prefix needs other users and permissions than nats.conf has
 		config = append(config, natsroles.Authorization(names)...)
 	}
-	server, err := natsd.Start(natsd.Config{ConfigText: config, StoreDir: filepath.Join(d.data, "nats"), Port: d.natsPort, Logger: d.log})
+	server, err := natsd.Start(natsd.Config{ConfigText: config, StoreDir: filepath.Join(d.dataDir, "nats"), Port: d.natsPort, Logger: d.log})
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%w: give one with --nats-port", err)
 	}

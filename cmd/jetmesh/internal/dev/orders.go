@@ -18,35 +18,35 @@ import (
 
 // An example is a sample application that `jetmesh dev` runs on its mesh.
 type example interface {
-	consumer() string                                    // a consumer whose durable must exist before the relay starts
-	handle(ctx context.Context) error                    // runs its handlers until ctx ends
-	live(ctx context.Context) error                      // simulates customers until ctx ends
-	line(ctx context.Context, f figures) (string, error) // formats f and the example's own counts
-	check(ctx context.Context, w io.Writer) error        // verifies the results at shutdown
+	consumer() string                                               // a consumer whose durable must exist before the relay starts
+	runHandlers(ctx context.Context) error                          // runs its handlers until ctx ends
+	generateLoad(ctx context.Context) error                         // simulates customers until ctx ends
+	statusLine(ctx context.Context, f statusCounts) (string, error) // formats f and the example's own counts
+	check(ctx context.Context, w io.Writer) error                   // verifies the results at shutdown
 }
 
 // ordersExample is the default example: it places random orders, and a handler books them.
-type bookedOrders struct {
+type ordersExample struct {
 	*orders.Service
 	mesh *mesh.Mesh
 	rate float64 // orders per second
 	log  zerolog.Logger
 }
 
-func newBookedOrders(ctx context.Context, d *dev) (example, error) {
+func newOrdersExample(ctx context.Context, d *dev) (example, error) {
 	if err := orders.Prepare(ctx, d.pool); err != nil {
 		return nil, err
 	}
-	o := &bookedOrders{orders.New(d.pool, outbox.Schema(d.Schema)), d.services, d.rate, d.log}
+	o := &ordersExample{orders.New(d.pool, outbox.Schema(d.Schema)), d.exampleMesh, d.rate, d.log}
 	o.mesh.Handle(o.Subscription())
 	return o, nil
 }
 
-func (o *bookedOrders) consumer() string { return orders.Consumer }
+func (o *ordersExample) consumer() string { return orders.Consumer }
 
-func (o *bookedOrders) handle(ctx context.Context) error { return o.mesh.Run(ctx) }
+func (o *ordersExample) runHandlers(ctx context.Context) error { return o.mesh.Run(ctx) }
 
-func (o *bookedOrders) line(ctx context.Context, f figures) (string, error) {
+func (o *ordersExample) statusLine(ctx context.Context, f statusCounts) (string, error) {
 	latency, known, err := o.Latency(ctx, time.Second)
 	p50 := "-"
 	if known { // something was booked in the last second
@@ -56,10 +56,10 @@ func (o *bookedOrders) line(ctx context.Context, f figures) (string, error) {
 	return fmt.Sprintf("placed %d  published %d  booked %d  pending %s  failed %s  p50 %s", did.Placed, f.published, did.Booked, f.pending, f.failed, p50), err
 }
 
-func (o *bookedOrders) check(context.Context, io.Writer) error { return nil }
+func (o *ordersExample) check(context.Context, io.Writer) error { return nil }
 
 // generateLoad places orders at the configured rate, from as many goroutines as that rate needs.
-func (o *bookedOrders) live(ctx context.Context) error {
+func (o *ordersExample) generateLoad(ctx context.Context) error {
 	if o.rate == 0 {
 		return nil
 	}
@@ -67,14 +67,14 @@ func (o *bookedOrders) live(ctx context.Context) error {
 	interval := time.Duration(float64(n) / o.rate * float64(time.Second))
 	var wg sync.WaitGroup
 	for range n {
-		wg.Go(func() { o.placeEvery(ctx, interval) })
+		wg.Go(func() { o.placeOrders(ctx, interval) })
 	}
 	wg.Wait()
 	return nil
 }
 
 // placeOrders places one order per interval until ctx ends. It logs failures and continues.
-func (o *bookedOrders) placeEvery(ctx context.Context, interval time.Duration) {
+func (o *ordersExample) placeOrders(ctx context.Context, interval time.Duration) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {

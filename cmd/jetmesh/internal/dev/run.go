@@ -13,7 +13,7 @@ import (
 
 // runComponents runs all components until ctx ends or one fails. It then drains them in the order in which events flow:
 // new orders stop, handlers finish, and the relay settles.
-func (d *dev) work(ctx context.Context) error {
+func (d *dev) runComponents(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	placing, stopPlacing := detached(ctx)
@@ -34,23 +34,23 @@ func (d *dev) work(ctx context.Context) error {
 	}
 	var servers, handlers, relay, placers sync.WaitGroup
 	part(&servers, ctx, d.watchPostgres)
-	part(&servers, ctx, d.administer)
+	part(&servers, ctx, d.serveAdmin)
 	// Start the handlers first, so that their durable exists before the relay publishes.
-	part(&handlers, handling, d.handlers.Run)
-	part(&handlers, handling, d.example.handle)
+	part(&handlers, handling, d.bridgeMesh.Run)
+	part(&handlers, handling, d.example.runHandlers)
 	part(&handlers, handling, d.webhooks.Run)
-	part(&handlers, handling, command.Sweeper{Mesh: d.handlers, Logger: d.log}.Run)
-	err := d.awaitBound(ctx)
+	part(&handlers, handling, command.Sweeper{Mesh: d.bridgeMesh, Logger: d.log}.Run)
+	err := d.awaitDurable(ctx)
 	if err == nil {
 		part(&relay, relaying, d.relay.Run)
-		part(&relay, relaying, d.sagas.Run)
+		part(&relay, relaying, d.sagaRelay.Run)
 		err = d.awaitRelay(ctx)
 	}
 	ready := err == nil
 	if ready {
 		d.printReady(d.screen)
-		part(&placers, placing, d.example.live)
-		part(&placers, placing, d.showFigures)
+		part(&placers, placing, d.example.generateLoad)
+		part(&placers, placing, d.updateStatus)
 		<-ctx.Done()
 		d.screen.endLine()
 		d.log.Info().Msg("draining")
@@ -67,7 +67,7 @@ func (d *dev) work(ctx context.Context) error {
 	relay.Wait()
 	servers.Wait()
 	if ready {
-		d.printFigures(context.WithoutCancel(ctx))
+		d.printFinalStatus(context.WithoutCancel(ctx))
 		err = errors.Join(err, d.example.check(context.WithoutCancel(ctx), d.screen))
 	}
 	close(failures)
@@ -96,10 +96,10 @@ func (d *dev) watchPostgres(ctx context.Context) error {
 }
 
 // awaitDurable waits until the example's durable consumer exists.
-func (d *dev) awaitBound(ctx context.Context) error {
-	names := d.handlers.Names
+func (d *dev) awaitDurable(ctx context.Context) error {
+	names := d.bridgeMesh.Names
 	return await(ctx, func() (bool, error) {
-		_, err := d.handlers.JetStream().Consumer(ctx, names.EventsStream(), names.OwnerDurable(d.example.consumer()))
+		_, err := d.bridgeMesh.JetStream().Consumer(ctx, names.EventsStream(), names.OwnerDurable(d.example.consumer()))
 		if errors.Is(err, jetstream.ErrConsumerNotFound) {
 			return false, nil
 		}

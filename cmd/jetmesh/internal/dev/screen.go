@@ -19,14 +19,14 @@ type screen struct {
 	out      io.Writer
 	terminal bool
 
-	mu   sync.Mutex
-	line string    // on a terminal: the status line now shown
-	last string    // without a terminal: the last status line printed
-	at   time.Time // when last was printed
+	mu     sync.Mutex
+	line   string    // on a terminal: the status line now shown
+	last   string    // without a terminal: the last status line printed
+	lastAt time.Time // when last was printed
 }
 
 // plainLineInterval is the minimum time between status lines when the output is not a terminal.
-const plainEvery = 5 * time.Second
+const plainLineInterval = 5 * time.Second
 
 func newScreen(out io.Writer) *screen {
 	return &screen{out: out, terminal: operate.IsTerminal(out)}
@@ -43,8 +43,8 @@ func (s *screen) show(line string) {
 	case s.terminal:
 		s.line = line
 		fmt.Fprint(operate.Unescaped(s.out), clearLine, line)
-	case line != s.last && time.Since(s.at) >= plainEvery:
-		s.last, s.at = line, time.Now()
+	case line != s.last && time.Since(s.lastAt) >= plainLineInterval:
+		s.last, s.lastAt = line, time.Now()
 		fmt.Fprintln(s.out, line)
 	}
 }
@@ -60,9 +60,9 @@ func (s *screen) endLine() {
 }
 
 // Write prints whole lines above the status line.
-func (s *screen) Write(p []byte) (int, error) { return s.above(s.out, p) }
+func (s *screen) Write(p []byte) (int, error) { return s.writeAbove(s.out, p) }
 
-func (s *screen) above(w io.Writer, p []byte) (int, error) {
+func (s *screen) writeAbove(w io.Writer, p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.line == "" {
@@ -80,13 +80,13 @@ func (s *screen) logger(set *settings.Settings, stderr io.Writer) zerolog.Logger
 		return set.Logger(stderr)
 	}
 	return set.Logger(stderr).Output(zerolog.ConsoleWriter{
-		Out: aboveLine{s, operate.Unescaped(stderr)}, TimeFormat: time.TimeOnly, NoColor: os.Getenv("NO_COLOR") != "",
+		Out: aboveLineWriter{s, operate.Unescaped(stderr)}, TimeFormat: time.TimeOnly, NoColor: os.Getenv("NO_COLOR") != "",
 	})
 }
 
-type aboveLine struct {
+type aboveLineWriter struct {
 	s *screen
 	w io.Writer
 }
 
-func (a aboveLine) Write(p []byte) (int, error) { return a.s.above(a.w, p) }
+func (a aboveLineWriter) Write(p []byte) (int, error) { return a.s.writeAbove(a.w, p) }

@@ -11,7 +11,7 @@ import (
 func TestLogsStandAboveTheLineOfFigures(t *testing.T) {
 	var terminal bytes.Buffer // both streams lead there
 	s := &screen{out: &terminal, terminal: true}
-	logs := aboveLine{s, &terminal}
+	logs := aboveLineWriter{s, &terminal}
 	fmt.Fprint(logs, "before\n")
 	s.show("placed 1")
 	fmt.Fprint(logs, "meanwhile\n")
@@ -43,7 +43,7 @@ func TestFiguresInAFileComeEveryFiveSecondsIfTheyChange(t *testing.T) {
 }
 
 func TestFiguresSayWhenThereAreMore(t *testing.T) {
-	f := figures{published: 2, pending: mostRows + 7, failed: mostRows - 1}
+	f := statusCounts{published: 2, pending: maxCountedRows + 7, failed: maxCountedRows - 1}
 	if got, want := fmt.Sprint(f.pending, " ", f.failed), "5000+ 4999"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

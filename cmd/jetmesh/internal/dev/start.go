@@ -26,7 +26,7 @@ import (
 
 // start starts the servers and builds the components, but does not run the components yet.
 func (d *dev) start(ctx context.Context) error {
-	for _, step := range []func(context.Context) error{d.openData, d.startPostgres, d.startNATS, d.connect, d.applyTopology, d.migrate, d.assemble, d.observe} {
+	for _, step := range []func(context.Context) error{d.openData, d.startPostgres, d.startNATS, d.connect, d.applyTopology, d.migrate, d.assemble, d.setUpAdminAndMetrics} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -36,24 +36,24 @@ func (d *dev) start(ctx context.Context) error {
 
 // openData creates the state folder and locks it against other `jetmesh dev` processes.
 func (d *dev) openData(context.Context) (err error) {
-	if d.data == "" {
-		if d.data, err = stateDir(os.Geteuid() == 0); err != nil {
+	if d.dataDir == "" {
+		if d.dataDir, err = stateDir(os.Geteuid() == 0); err != nil {
 			return err
 		}
 	}
-	if d.data, err = filepath.Abs(d.data); err != nil {
+	if d.dataDir, err = filepath.Abs(d.dataDir); err != nil {
 		return err
 	}
-	if err := makeDataDir(d.data, os.Geteuid() == 0); err != nil {
+	if err := makeDataDir(d.dataDir, os.Geteuid() == 0); err != nil {
 		return fmt.Errorf("state folder: %w (choose one with --data)", err)
 	}
-	lock := flock.New(filepath.Join(d.data, "dev.lock"))
+	lock := flock.New(filepath.Join(d.dataDir, "dev.lock"))
 	locked, err := lock.TryLock()
 	if err != nil {
-		return fmt.Errorf("lock %s: %w (choose another folder with --data)", d.data, err)
+		return fmt.Errorf("lock %s: %w (choose another folder with --data)", d.dataDir, err)
 	}
 	if !locked {
-		return fmt.Errorf("another `jetmesh dev` is running in %s: stop it, or choose another folder with --data", d.data)
+		return fmt.Errorf("another `jetmesh dev` is running in %s: stop it, or choose another folder with --data", d.dataDir)
 	}
 	d.onStop(lock.Unlock)
 	return nil
@@ -98,8 +98,8 @@ func (d *dev) startPostgres(ctx context.Context) error {
 	if d.DatabaseURL != "" {
 		return nil
 	}
-	note := filepath.Join(d.data, "postgres.port")
-	cfg := postgres.Config{Dir: filepath.Join(d.data, "postgres"), Durable: true, Port: cmp.Or(d.postgresPort, readPort(note)), Logger: d.log}
+	portFile := filepath.Join(d.dataDir, "postgres.port")
+	cfg := postgres.Config{Dir: filepath.Join(d.dataDir, "postgres"), Durable: true, Port: cmp.Or(d.postgresPort, readPort(portFile)), Logger: d.log}
 	server, err := postgres.Start(ctx, cfg)
 	if d.postgresPort != 0 && errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%w: give another with --postgres-port", err)
@@ -114,15 +114,15 @@ func (d *dev) startPostgres(ctx context.Context) error {
 	}
 	d.onStop(server.Stop)
 	d.postgres, d.DatabaseURL = server, server.URL("postgres")
-	if err := os.WriteFile(note, fmt.Appendln(nil, server.Port()), 0o600); err != nil {
+	if err := os.WriteFile(portFile, fmt.Appendln(nil, server.Port()), 0o600); err != nil {
 		return fmt.Errorf("save the Postgres port: %w", err)
 	}
 	return nil
 }
 
 // readPort returns the port saved in the file, or 0 if there is no valid one.
-func readPort(note string) int {
-	text, err := os.ReadFile(note)
+func readPort(portFile string) int {
+	text, err := os.ReadFile(portFile)
 	if err != nil {
 		return 0
 	}
@@ -166,32 +166,32 @@ func (d *dev) assemble(ctx context.Context) (err error) {
 	if d.relay, d.relayMesh, err = serve.NewRelay(ctx, &d.Settings, d.pool, d.relayConn, mesh.Topology{}, outbox.RelayConfig{}, d.log); err != nil {
 		return err
 	}
-	if d.sagas, err = saga.NewRelay(saga.RelayConfig{Pool: d.pool, Schema: outbox.Schema(d.Schema), OrphanAfter: serve.DefaultOrphanAfter, Logger: d.log}); err != nil {
+	if d.sagaRelay, err = saga.NewRelay(saga.RelayConfig{Pool: d.pool, Schema: outbox.Schema(d.Schema), OrphanAfter: serve.DefaultOrphanAfter, Logger: d.log}); err != nil {
 		return d.Explain(err)
 	}
-	if d.handlers, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
+	if d.bridgeMesh, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 		return err
 	}
 	if d.webhooks, err = serve.NewWebhooks(&d.Settings, &d.webhookSettings, d.webhookConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 		return err
 	}
-	d.handlers.Handle(command.Bridge(command.Commands{Mesh: d.handlers}))
-	if d.services, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
+	d.bridgeMesh.Handle(command.Bridge(command.Commands{Mesh: d.bridgeMesh}))
+	if d.exampleMesh, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 		return err
 	}
-	make := newBookedOrders
+	newExample := newOrdersExample
 	if d.demo {
-		make = newPlatformDemo
+		newExample = newPlatformDemo
 	}
-	d.example, err = make(ctx, d)
+	d.example, err = newExample(ctx, d)
 	return err
 }
 
 // setUpAdminAndMetrics builds the admin API and the monitor, and binds their addresses. If the default admin address is
 // taken, dev runs without the admin API.
-func (d *dev) observe(context.Context) (err error) {
+func (d *dev) setUpAdminAndMetrics(context.Context) (err error) {
 	d.monitor = serve.NewMonitor(d.pool, d.Schema, d.log)
-	if err := d.monitor.Listen(d.metrics); err != nil {
+	if err := d.monitor.Listen(d.metricsAddress); err != nil {
 		return err
 	}
 	if d.adminMesh, err = mesh.New(d.adminConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
@@ -215,29 +215,29 @@ func (d *dev) observe(context.Context) (err error) {
 	}
 	if d.Listen != "" && d.Listen != "none" {
 		l, err := net.Listen("tcp", d.Listen)
-		if err != nil && d.demo && !d.mustListen {
+		if err != nil && d.demo && !d.adminAddressGiven {
 			l, err = net.Listen("tcp", "127.0.0.1:0") // the demo's operator needs the API, so use any free port
 		}
 		switch {
 		case err == nil:
 			d.adminListener = l
 			d.onStop(func() error { l.Close(); return nil })
-		case d.mustListen:
+		case d.adminAddressGiven:
 			return fmt.Errorf("--admin-listen: %w", err)
 		default:
 			d.log.Info().Err(err).Msg("the admin API has no address: give one with --admin-listen")
 		}
 	}
 	d.monitor.AddMeshes(func() []*mesh.Mesh {
-		return append([]*mesh.Mesh{d.adminMesh, d.handlers, d.services}, d.webhooks.Meshes()...)
+		return append([]*mesh.Mesh{d.adminMesh, d.bridgeMesh, d.exampleMesh}, d.webhooks.Meshes()...)
 	})
 	d.monitor.Relay.Store(d.relay)
-	_, err = d.monitor.Watch(d.relayMesh, d.relay.Collector(), d.sagas.Collector(), d.webhookSettings.Cfg.Metrics, d.admin.Collector())
+	_, err = d.monitor.Watch(d.relayMesh, d.relay.Collector(), d.sagaRelay.Collector(), d.webhookSettings.Config.Metrics, d.admin.Collector())
 	return err
 }
 
 // serveAdmin serves the admin API until ctx ends.
-func (d *dev) administer(ctx context.Context) error {
+func (d *dev) serveAdmin(ctx context.Context) error {
 	if d.adminListener == nil {
 		return nil
 	}

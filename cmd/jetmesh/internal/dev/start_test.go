@@ -21,11 +21,11 @@ func TestDevTakesAnotherPortWhenItsOwnIsTaken(t *testing.T) {
 	}
 	defer l.Close()
 	taken := l.Addr().(*net.TCPAddr).Port
-	d := &dev{data: dataDir(t), log: zerolog.Nop()}
+	d := &dev{dataDir: dataDir(t), log: zerolog.Nop()}
 	if err := d.openData(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	note := filepath.Join(d.data, "postgres.port")
+	note := filepath.Join(d.dataDir, "postgres.port")
 	if err := os.WriteFile(note, []byte(strconv.Itoa(taken)), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -30,11 +30,11 @@ func withMesh(s *settings.Settings, cmd *cobra.Command, do func(ctx context.Cont
 	if err != nil {
 		return err
 	}
-	return asAdminUser(do(cmd.Context(), m))
+	return adviseAdminUser(do(cmd.Context(), m))
 }
 
 // adviseAdminUser adds the advice to connect as the admin user to a NATS permission error.
-func asAdminUser(err error) error {
+func adviseAdminUser(err error) error {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return fmt.Errorf("%w; this command needs the admin user of nats.conf: give its URL in --nats-url or JETMESH_NATS_URL", err)
 	}
@@ -43,12 +43,12 @@ func asAdminUser(err error) error {
 
 // withMeshAndExitCodes is like withMesh, but uses the exit codes of the admin API's commands. Scripts then get the same
 // codes from NATS and from the API.
-func withSubscriptions(s *settings.Settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
-	return asTheAPI(withMesh(s, cmd, do))
+func withMeshAndExitCodes(s *settings.Settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
+	return toAPIError(withMesh(s, cmd, do))
 }
 
 // toAPIError gives an error the exit code and the JSON error code that the admin API would have produced.
-func asTheAPI(err error) error {
+func toAPIError(err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -73,20 +73,20 @@ func withOperator(s *settings.Settings, cmd *cobra.Command, do func(context.Cont
 		return err
 	}
 	defer pool.Close()
-	return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+	return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 		return do(ctx, outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.Schema)})
 	})
 }
 
 // extraDatabases opens the additional databases that flags such as --inbox-url name, and collects the errors.
-type databases struct {
+type extraDatabases struct {
 	pools []*pgxpool.Pool
 	err   error
 }
 
 // open connects to the database in value, which is URL, URL#SCHEMA or #SCHEMA. An omitted part stays zero in the
 // result.
-func (all *databases) open(ctx context.Context, s *settings.Settings, flag, value string) (d outbox.Database) {
+func (all *extraDatabases) open(ctx context.Context, s *settings.Settings, flag, value string) (d outbox.Database) {
 	other := *s
 	other.DatabaseURL = value
 	if i := strings.LastIndex(value, "#"); i >= 0 && outbox.Schema(value[i+1:]).Check() == nil {
@@ -104,7 +104,7 @@ func (all *databases) open(ctx context.Context, s *settings.Settings, flag, valu
 	return d
 }
 
-func (all *databases) close() {
+func (all *extraDatabases) close() {
 	for _, pool := range all.pools {
 		pool.Close()
 	}

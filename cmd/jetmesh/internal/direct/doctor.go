@@ -51,7 +51,7 @@ or a setting is wrong.`,
 			} else {
 				err = printReport(cmd.OutOrStdout(), report)
 			}
-			return errors.Join(err, verdict(report, strict))
+			return errors.Join(err, findingsError(report, strict))
 		},
 	}
 	o.Register(cmd)
@@ -96,7 +96,7 @@ func printReport(w io.Writer, r doctor.Report) error {
 	return err
 }
 
-func verdict(r doctor.Report, strict bool) error {
+func findingsError(r doctor.Report, strict bool) error {
 	if r.Errors == 0 && (!strict || r.Warnings == 0) {
 		return nil
 	}

@@ -37,7 +37,7 @@ and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6:
 					return err
 				}
 			}
-			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				e.Mesh, e.Schema, e.By = m, outbox.Schema(s.Schema), "shell:"+cmp.Or(os.Getenv("USER"), "unknown")
 				report, err := e.Erase(ctx, args[0], args[1])
 				switch {

@@ -32,7 +32,7 @@ recognise. Give the clone its own NATS server or --prefix.`,
 			}
 			done, err := outbox.Schema(s.Schema).Detach(cmd.Context(), pool)
 			if err != nil {
-				return asTheAPI(err)
+				return toAPIError(err)
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the clone is detached: %d events skipped, %d commands ended, %d sagas deleted\n", done.Events, done.Commands, done.Sagas)
 			return err

@@ -30,7 +30,7 @@ all, its unsettled events are delivered again. If its database has moved, use je
 			if yes {
 				ask = nil
 			}
-			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				purged, err := upkeep.ForgetOutbox(ctx, m, id, ask)
 				switch {
 				case errors.Is(err, upkeep.ErrNoOutbox):

@@ -31,7 +31,7 @@ func newSubs(s *settings.Settings) *cobra.Command {
 
 func newSubsList(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List the subscriptions with their lag, and the gaps of taps", Args: settings.CheckArgs(cobra.NoArgs)}
-	return subsRead(s, cmd, remote.SubsListViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
+	return withNATSOrAPI(s, cmd, remote.SubsListViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
 		list, err := m.Subscriptions(ctx)
 		if err != nil {
 			return err
@@ -93,7 +93,7 @@ const maxBlockedShown = 1000
 
 func newSubsShow(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: remote.CompleteSubscriptions(s)}
-	return subsRead(s, cmd, remote.SubsShowViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
+	return withNATSOrAPI(s, cmd, remote.SubsShowViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
 		names := remote.EndpointNamesFromNATS(ctx, m)
 		name, err := names.Subscription(args[0])
 		if err != nil {
@@ -171,7 +171,7 @@ subscription any more wait in the outbox. Failure records and dead letters stay,
 
 If another subscription is to take over, use jetmesh subs move: after rm it would get every event again.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				sub, err := m.Subscription(ctx, args[0])
 				if err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
 					return err // ErrNoSubscription is fine: a subscription without a durable may still have claims
@@ -211,7 +211,7 @@ listed under both. If handlers use Once, give the --database-url of their databa
 
 For an owner, prefer jetmesh subs move: it works while processes run, and repeats no event.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				if err := m.RenameSubscription(ctx, args[0], args[1], force); err != nil {
 					return err
 				}
@@ -253,7 +253,7 @@ To pass a consumer from one owner to another, use jetmesh subs move: it repeats 
 			if len(consumers) == 0 || slices.Contains(consumers, "") {
 				return settings.NewUsageError(errors.New("which consumers? Give --consumers a,b"))
 			}
-			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				again, err := m.RefilterSubscription(ctx, args[0], consumers, o)
 				if err != nil {
 					return err
@@ -272,7 +272,7 @@ To pass a consumer from one owner to another, use jetmesh subs move: it repeats 
 
 // withNATSOrAPI completes a command that reads subscriptions. With a NATS URL the command reads from NATS, which also
 // has gaps and former names, and needs no admin server. Otherwise it uses the admin API, which needs only a token.
-func subsRead(s *settings.Settings, cmd *cobra.Command, useAPI func(*settings.Settings, *cobra.Command), read func(context.Context, *mesh.Mesh, io.Writer, []string) error) *cobra.Command {
+func withNATSOrAPI(s *settings.Settings, cmd *cobra.Command, useAPI func(*settings.Settings, *cobra.Command), read func(context.Context, *mesh.Mesh, io.Writer, []string) error) *cobra.Command {
 	cmd.Long = cmd.Short + `.
 
 With --nats-url the command reads from NATS, as the admin user of nats.conf. Otherwise it uses the
@@ -283,7 +283,7 @@ admin API, which reports neither gaps nor former names.`
 		if s.NATSURL == "" {
 			return ask(cmd, args)
 		}
-		return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error { return read(ctx, m, cmd.OutOrStdout(), args) })
+		return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error { return read(ctx, m, cmd.OutOrStdout(), args) })
 	}
 	return cmd
 }

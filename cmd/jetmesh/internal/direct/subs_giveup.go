@@ -13,7 +13,7 @@ import (
 
 func newSubsGiveUp(s *settings.Settings) *cobra.Command {
 	var u outbox.Unwanted
-	var before operate.Moment
+	var before operate.TimeFlag
 	var yes, dry bool
 	cmd := &cobra.Command{Use: "give-up CONSUMER", Short: "Skip a consumer's unsettled events, and show which types are still written", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Skip a consumer's unsettled events, and show which types are still written for it.

@@ -41,7 +41,7 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 				return settings.NewUsageError(errors.New("--consumers is empty: name some, or leave it out to move all"))
 			}
 			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
-				var dbs databases
+				var dbs extraDatabases
 				defer dbs.close()
 				opts.Inbox, opts.ToInbox = dbs.open(ctx, s, "--inbox-url", inbox), dbs.open(ctx, s, "--to-inbox-url", toInbox)
 				for _, url := range outboxes {
@@ -95,7 +95,7 @@ without Ordered and then run the command.`,
 			if len(now) == 0 {
 				return settings.NewUsageError(errors.New("which setting? Give --ack-wait, --ordered or --ordered=false"))
 			}
-			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				if err := m.SetSubscription(ctx, args[0], to, wait); err != nil {
 					return err
 				}

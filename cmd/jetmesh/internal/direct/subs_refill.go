@@ -52,7 +52,7 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 				if opts.ForgetNotes || opts.AggregateType+opts.AggregateID != "" {
 					return settings.NewUsageError(errors.New("--dismiss publishes nothing: leave out --forget-notes, --aggregate-type and --aggregate-id"))
 				}
-				return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+				return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 					n, err := outbox.Operator{Mesh: m}.DismissPassed(ctx, args[0], consumer, since, until, opts.Types...)
 					if err != nil {
 						return err
@@ -68,7 +68,7 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 				if sub, err := op.Mesh.Subscription(ctx, args[0]); err == nil && sub.Kind == mesh.KindOwner && !owner {
 					return fmt.Errorf("%s owns %s, so its handler would run again for each event: add --owner to confirm", args[0], strings.Join(sub.Consumers, ", "))
 				}
-				var dbs databases
+				var dbs extraDatabases
 				defer dbs.close()
 				if opts.Inbox = dbs.open(ctx, s, "--inbox-url", inbox); dbs.err != nil {
 					return dbs.err
@@ -76,7 +76,7 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 				done, err := op.RefillWith(ctx, args[0], consumer, since, until, opts)
 				if err == nil || done != (outbox.Refilled{}) {
 					printRefilled(cmd.OutOrStdout(), args[0], done, opts)
-					warnOfRefill(cmd.ErrOrStderr(), args[0], done)
+					printRefillWarnings(cmd.ErrOrStderr(), args[0], done)
 				}
 				if err != nil {
 					return err
@@ -119,7 +119,7 @@ func printRefilled(w io.Writer, name string, done outbox.Refilled, opts outbox.R
 	}
 }
 
-func warnOfRefill(w io.Writer, name string, done outbox.Refilled) {
+func printRefillWarnings(w io.Writer, name string, done outbox.Refilled) {
 	if done.Noted > 0 {
 		fmt.Fprintf(w, "warning: %d events have an inbox note, so their handler does not run again;\n  add --forget-notes to run it\n", done.Noted)
 	}
@@ -136,7 +136,7 @@ func parseTime(flag, text string, def time.Time) (time.Time, error) {
 	if text == "" {
 		return def, nil
 	}
-	var at operate.Moment
+	var at operate.TimeFlag
 	if err := at.Set(text); err != nil {
 		return def, settings.NewUsageError(fmt.Errorf("%s %q %w", flag, settings.Shorten(text), err))
 	}

@@ -49,7 +49,7 @@ hosts, users, consumers and event types: read it before you send it.
 		Args: settings.CheckArgs(cobra.NoArgs),
 		// Record invalid settings in the file instead of failing.
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			c.wrongSettings = s.Complete(cmd)
+			c.settingsErr = s.Complete(cmd)
 			return s.Admin.Output.Check()
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {

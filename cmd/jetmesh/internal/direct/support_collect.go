@@ -28,10 +28,10 @@ import (
 
 // Size limits for the support file.
 const (
-	supportErrors       = 50 // each for events, dead letters and commands
-	supportLogLines     = 200
-	supportLogBytes     = 32 << 20 // read from the end of the log
-	supportMetricsBytes = 8 << 20
+	maxSupportErrors       = 50 // each for events, dead letters and commands
+	maxSupportLogLines     = 200
+	maxSupportLogBytes     = 32 << 20 // read from the end of the log
+	maxSupportMetricsBytes = 8 << 20
 )
 
 type lastError struct {
@@ -47,11 +47,11 @@ type lastError struct {
 // A supportCollector fills a support file. If a section cannot be collected, it records why and continues.
 type supportCollector struct {
 	settings.Settings
-	wrongSettings error
-	metricsURLs   []string
-	logPath       string
-	fullErrors    bool
-	timeout       time.Duration
+	settingsErr error
+	metricsURLs []string
+	logPath     string
+	fullErrors  bool
+	timeout     time.Duration
 
 	secrets secrets
 	file    supportFile
@@ -62,23 +62,23 @@ func (c *supportCollector) collect(cmd *cobra.Command) {
 		ctx, cancel := context.WithTimeout(cmd.Context(), c.timeout)
 		defer cancel()
 		if err := collect(ctx); err != nil {
-			c.file.NotCollected = append(c.file.NotCollected, c.secrets.hide(name+": "+err.Error()))
+			c.file.NotCollected = append(c.file.NotCollected, c.secrets.mask(name+": "+err.Error()))
 		}
 	}
 	part("some settings", func(context.Context) (err error) {
-		c.secrets.learn(cmd)
+		c.secrets.collect(cmd)
 		c.file.Settings, _, err = settings.ListEffective(cmd)
 		for _, other := range settings.CommandsOf(cmd.Root()) {
-			c.secrets.learn(other)
+			c.secrets.collect(other)
 		}
-		if c.wrongSettings != nil {
-			return c.wrongSettings
+		if c.settingsErr != nil {
+			return c.settingsErr
 		}
 		return err
 	})
 	c.file.Doctor = doctor.Run(cmd.Context(), doctorConfig(&c.Settings, c.timeout))
 	for i, f := range c.file.Doctor.Findings {
-		c.file.Doctor.Findings[i].Found = c.secrets.hide(f.Found)
+		c.file.Doctor.Findings[i].Found = c.secrets.mask(f.Found)
 	}
 	part("failed events", c.failedEvents)
 	part("dead letters", c.deadLetters)
@@ -93,7 +93,7 @@ func (c *supportCollector) collect(cmd *cobra.Command) {
 }
 
 func (c *supportCollector) addError(e lastError) {
-	if e.Error = c.secrets.hideWithPaths(e.Error); !c.fullErrors {
+	if e.Error = c.secrets.maskWithPaths(e.Error); !c.fullErrors {
 		e.Error = errorgroup.Pattern(e.Error) // handlers' errors may contain customer data
 	}
 	c.file.LastErrors = append(c.file.LastErrors, e)
@@ -105,7 +105,7 @@ func (c *supportCollector) failedEvents(ctx context.Context) error {
 		return err
 	}
 	defer conn.Close(ctx)
-	page, err := outbox.Schema(c.Schema).Find(ctx, conn, outbox.Query{Statuses: []string{outbox.StatusFailed}, LatestFailed: true}, supportErrors, "")
+	page, err := outbox.Schema(c.Schema).Find(ctx, conn, outbox.Query{Statuses: []string{outbox.StatusFailed}, LatestFailed: true}, maxSupportErrors, "")
 	for _, r := range page.Items {
 		c.addError(lastError{"event", r.UpdatedAt, r.ID, r.Consumer, r.Type, r.ErrorCode, r.ErrorMessage})
 	}
@@ -122,7 +122,7 @@ func (c *supportCollector) deadLetters(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	letters, _, err := m.DeadLetters(ctx, mesh.DeadFilter{}, supportErrors, "")
+	letters, _, err := m.DeadLetters(ctx, mesh.DeadFilter{}, maxSupportErrors, "")
 	for _, d := range letters {
 		c.addError(lastError{"dead letter of " + d.Subscription, d.DiedAt, d.ID, d.Consumer, d.Type, d.ErrorCode, d.ErrorMessage})
 	}
@@ -135,7 +135,7 @@ func (c *supportCollector) failedCommands(ctx context.Context) error {
 		return err
 	}
 	defer api.Close()
-	page, err := api.ListCommands(ctx, client.ListCommandsParams{Status: "failed", Limit: supportErrors})
+	page, err := api.ListCommands(ctx, client.ListCommandsParams{Status: "failed", Limit: maxSupportErrors})
 	for _, r := range page.Items {
 		c.addError(lastError{"command", r.UpdatedAt, r.Id, r.Consumer, r.CommandType, r.ErrorCode, r.ErrorMessage})
 	}
@@ -171,7 +171,7 @@ func (c *supportCollector) scrape(ctx context.Context, url string) error {
 	if kind := response.Header.Get("Content-Type"); response.StatusCode != http.StatusOK || !strings.HasPrefix(kind, "text/plain") {
 		return fmt.Errorf("%s answers %s (%s); give the address with --metrics-url", name, response.Status, kind)
 	}
-	body := &io.LimitedReader{R: response.Body, N: supportMetricsBytes}
+	body := &io.LimitedReader{R: response.Body, N: maxSupportMetricsBytes}
 	lines := bufio.NewScanner(body)
 	for lines.Scan() {
 		if !strings.HasPrefix(lines.Text(), "#") {
@@ -179,7 +179,7 @@ func (c *supportCollector) scrape(ctx context.Context, url string) error {
 		}
 	}
 	if body.N == 0 {
-		return fmt.Errorf("%s: all beyond the first %d MiB", name, supportMetricsBytes>>20)
+		return fmt.Errorf("%s: all beyond the first %d MiB", name, maxSupportMetricsBytes>>20)
 	}
 	return lines.Err()
 }
@@ -193,13 +193,13 @@ func (c *supportCollector) readLog(context.Context) error {
 		return err
 	}
 	defer f.Close()
-	_, _ = f.Seek(-supportLogBytes, io.SeekEnd) // fails for a short file or a pipe, which are read from the start
+	_, _ = f.Seek(-maxSupportLogBytes, io.SeekEnd) // fails for a short file or a pipe, which are read from the start
 	var last []string
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
 		if warningLine.Match(lines.Bytes()) {
-			last = append(last[max(0, len(last)+1-supportLogLines):], lines.Text())
+			last = append(last[max(0, len(last)+1-maxSupportLogLines):], lines.Text())
 		}
 	}
 	for _, line := range last {
@@ -215,7 +215,7 @@ var (
 
 // logLine masks the secrets in a log line. Without --full-errors it also removes the values from a handler's error.
 func (c *supportCollector) logLine(line string) string {
-	if line = c.secrets.hideWithPaths(line); c.fullErrors || !handlerLine.MatchString(line) {
+	if line = c.secrets.maskWithPaths(line); c.fullErrors || !handlerLine.MatchString(line) {
 		return line
 	}
 	return errorField.ReplaceAllStringFunc(line, func(field string) string {

@@ -19,7 +19,7 @@ type secrets []string
 
 // secretNamePattern matches words that precede a secret. It leaves a capture group open for the patterns below to
 // close.
-const secretName = `(?i)((?:password|passwd|passphrase|secret|token|(?:api|access|secret|private|routing)[-_]?key)`
+const secretNamePattern = `(?i)((?:password|passwd|passphrase|secret|token|(?:api|access|secret|private|routing)[-_]?key)`
 
 // urlPath matches a URL's path and query. Go's HTTP errors quote the URL, and chat webhooks have their secret in the
 // path.
@@ -30,9 +30,9 @@ var urlPath = regexp.MustCompile(`(https?://[^\s/?"\\]+[/?])(?:[^\s"\\]|\\u0026)
 var secretInText = []*regexp.Regexp{
 	regexp.MustCompile(`(://[^\s:/@]*:)((?:[^\s,"]|,[^\s,"@/]*)+?)(@[^\s,"@]*(?:[\s,"]|$))`),
 	regexp.MustCompile(`((?:nats|tls|wss?|https?)://)([^\s:/@]+)(@)`),
-	regexp.MustCompile(secretName + `(?:": ?|\s*=\s*|: )")((?:[^"\\]|\\.)+)`),
-	regexp.MustCompile(secretName + `(?:\\": ?|\s*=\s*|: )\\")([^"\\]+)`), // quoted within a JSON string
-	regexp.MustCompile(secretName + `\s*=\s*)('[^']*'|[^\s"&\\]+)`),
+	regexp.MustCompile(secretNamePattern + `(?:": ?|\s*=\s*|: )")((?:[^"\\]|\\.)+)`),
+	regexp.MustCompile(secretNamePattern + `(?:\\": ?|\s*=\s*|: )\\")([^"\\]+)`), // quoted within a JSON string
+	regexp.MustCompile(secretNamePattern + `\s*=\s*)('[^']*'|[^\s"&\\]+)`),
 	regexp.MustCompile(`(?i)(\b(?:password|api[-_]?key): ?)([^\s"\\]+)`),
 	regexp.MustCompile(`((?i:Bearer) |Basic |whsec_)([\w+/=.~-]{6,})`),
 	regexp.MustCompile(`(\bmesh_[[:alnum:]]+_)([\w-]{26,})`),     // a token of the admin API
@@ -40,7 +40,7 @@ var secretInText = []*regexp.Regexp{
 }
 
 // collect adds the secrets found in a command's settings.
-func (s *secrets) learn(cmd *cobra.Command) {
+func (s *secrets) collect(cmd *cobra.Command) {
 	s.add(os.Getenv("PGPASSWORD"))
 	for name, flag := range settings.FlagsOf(cmd) {
 		value := flag.Value.String()
@@ -81,7 +81,7 @@ func (s *secrets) add(secret string) {
 }
 
 // mask replaces the known secrets in text, and anything that matches secretInText.
-func (s secrets) hide(text string) string {
+func (s secrets) mask(text string) string {
 	for _, secret := range s {
 		text = strings.ReplaceAll(text, secret, settings.Masked)
 	}
@@ -92,6 +92,6 @@ func (s secrets) hide(text string) string {
 }
 
 // maskWithPaths is like mask, but also hides URL paths, because handlers' errors and logs may quote third-party URLs.
-func (s secrets) hideWithPaths(text string) string {
-	return urlPath.ReplaceAllString(s.hide(text), "${1}"+settings.Masked)
+func (s secrets) maskWithPaths(text string) string {
+	return urlPath.ReplaceAllString(s.mask(text), "${1}"+settings.Masked)
 }

@@ -41,7 +41,7 @@ func withTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Contex
 }
 
 // tokenBackupTimeout is how long a token change waits to connect to Postgres for the backup.
-const copyWithin = 3 * time.Second
+const tokenBackupTimeout = 3 * time.Second
 
 // changeTokens is like withTokens, but also backs changes up to Postgres if a database is configured and reachable.
 // Otherwise an admin server backs them up later.
@@ -49,13 +49,13 @@ func changeTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Cont
 	if s.DatabaseURL == "" {
 		return withTokens(s, cmd, fn)
 	}
-	return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error { return withCopiedTokens(s, cmd, m, fn) })
+	return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error { return withBackedUpTokens(s, cmd, m, fn) })
 }
 
-func withCopiedTokens(s *settings.Settings, cmd *cobra.Command, m *mesh.Mesh, fn func(context.Context, *admin.Tokens) error) error {
+func withBackedUpTokens(s *settings.Settings, cmd *cobra.Command, m *mesh.Mesh, fn func(context.Context, *admin.Tokens) error) error {
 	ctx, log := cmd.Context(), s.Logger(cmd.ErrOrStderr())
 	tokens := admin.NewTokens(m, log)
-	connecting, cancel := context.WithTimeout(ctx, copyWithin)
+	connecting, cancel := context.WithTimeout(ctx, tokenBackupTimeout)
 	defer cancel()
 	pool, err := s.Pool(connecting, 1)
 	if err != nil {
@@ -90,7 +90,7 @@ func revokeTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Cont
 	if err != nil {
 		return err
 	}
-	return asAdminUser(withCopiedTokens(s, cmd, m, fn))
+	return adviseAdminUser(withBackedUpTokens(s, cmd, m, fn))
 }
 
 func newTokenCreate(s *settings.Settings) *cobra.Command {
@@ -140,7 +140,7 @@ deliveries, and nothing else. It takes no --permission.`,
 					token, text, err = tokens.Create(ctx, name, permissions, lifetime)
 				}
 				if err != nil {
-					return asUsage(err)
+					return fieldUsageError(err)
 				}
 				if o == "json" {
 					return settings.PrintJSON(cmd.OutOrStdout(), struct {
@@ -182,7 +182,7 @@ func newTokenList(s *settings.Settings) *cobra.Command {
 					if t.Tenant != nil {
 						t.Permissions = []string{"tenant:" + t.Tenant.Name}
 					}
-					table.Row(t.ID, t.Name, t.State(time.Now()), day(t.CreatedAt), day(t.ExpiresAt), day(t.LastUsedAt), strings.Join(t.Permissions, ","))
+					table.Row(t.ID, t.Name, t.State(time.Now()), tableTime(t.CreatedAt), tableTime(t.ExpiresAt), tableTime(t.LastUsedAt), strings.Join(t.Permissions, ","))
 				}
 				return table.Flush()
 			})
@@ -199,7 +199,7 @@ func newTokenRevoke(s *settings.Settings) *cobra.Command {
 			return revokeTokens(s, cmd, func(ctx context.Context, tokens *admin.Tokens) error {
 				token, err := tokens.Revoke(ctx, args[0])
 				if err != nil {
-					return asUsage(err)
+					return fieldUsageError(err)
 				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "revoked %s (%s)\n", token.ID, token.Name)
 				return err
@@ -209,7 +209,7 @@ func newTokenRevoke(s *settings.Settings) *cobra.Command {
 }
 
 // tableTime formats a time to the minute in UTC, or as "-" if it is zero.
-func day(t time.Time) string {
+func tableTime(t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
@@ -217,7 +217,7 @@ func day(t time.Time) string {
 }
 
 // fieldUsageError turns a [mesh.FieldError] into a usage error that names the flag or argument.
-func asUsage(err error) error {
+func fieldUsageError(err error) error {
 	field := (*mesh.FieldError)(nil)
 	switch {
 	case !errors.As(err, &field):

@@ -70,7 +70,7 @@ Relays and handlers only check that the streams exist.`,
 				for _, st := range states {
 					switch {
 					case st.Err != nil:
-						fmt.Fprintf(cmd.OutOrStdout(), "%-8s %s: %s\n", st.State, st.Stream, reason(st.Err))
+						fmt.Fprintf(cmd.OutOrStdout(), "%-8s %s: %s\n", st.State, st.Stream, streamProblem(st.Err))
 					case st.Note != "":
 						fmt.Fprintf(cmd.OutOrStdout(), "%-8s %s: %s\n", st.State, st.Stream, st.Note)
 					default:
@@ -78,9 +78,9 @@ Relays and handlers only check that the streams exist.`,
 					}
 				}
 				if !change && slices.ContainsFunc(states, func(st mesh.StreamState) bool { return st.State == mesh.StreamDiffers }) {
-					return fmt.Errorf("%w; --change alters replicas and sizes", summary(states, err))
+					return fmt.Errorf("%w; --change alters replicas and sizes", streamsError(states, err))
 				}
-				return summary(states, err)
+				return streamsError(states, err)
 			})
 		},
 	}
@@ -96,7 +96,7 @@ Relays and handlers only check that the streams exist.`,
 }
 
 // streamsError replaces err's text with a count of the misconfigured streams, whose details were already printed.
-func summary(states []mesh.StreamState, err error) error {
+func streamsError(states []mesh.StreamState, err error) error {
 	wrong := 0
 	for _, st := range states {
 		if st.Err != nil {
@@ -110,7 +110,7 @@ func summary(states []mesh.StreamState, err error) error {
 }
 
 // streamProblem shortens an error to one line. For a stream with the wrong settings, it lists the differences.
-func reason(err error) string {
+func streamProblem(err error) string {
 	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !differs.Missing {
 		return strings.Join(differs.Fields, "; ")
 	}

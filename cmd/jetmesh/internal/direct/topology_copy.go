@@ -39,7 +39,7 @@ During the copy, the admin user of both servers must also be allowed to publish 
 			}
 			target := s.ForRole(mesh.RoleAdmin, url)
 			target.NATS.Keys, target.NATS.Creds, target.NATS.Ca = keys, creds, ca
-			return withSubscriptions(s, cmd, func(_ context.Context, from *mesh.Mesh) error {
+			return withMeshAndExitCodes(s, cmd, func(_ context.Context, from *mesh.Mesh) error {
 				return withMesh(target, cmd, func(ctx context.Context, to *mesh.Mesh) error {
 					opts.Copied = func(info *jetstream.StreamInfo) {
 						fmt.Fprintf(cmd.OutOrStdout(), "copied %-24s %9d messages\n", info.Config.Name, info.State.Msgs)

@@ -65,7 +65,7 @@ admin server's --backup-key, which has encrypted the secrets.`,
 					err = restoreQueues(ctx, m)
 				}
 				if err == nil {
-					err = adviseReplays(ctx, cmd.OutOrStdout(), m, restored)
+					err = printReplayCommands(ctx, cmd.OutOrStdout(), m, restored)
 				}
 				switch {
 				case err != nil:
@@ -100,11 +100,11 @@ func restoreQueues(ctx context.Context, m *mesh.Mesh) error {
 }
 
 // webhookRetryPeriod is roughly how long a webhook is retried by default, and thus the maximum age of a waiting one.
-const retrySpan = 24 * time.Hour
+const webhookRetryPeriod = 24 * time.Hour
 
 // printReplayCommands prints the commands that resend the lost webhooks of the restored endpoints. Endpoints that own a
 // consumer are left out, because the relay republishes their unsettled events.
-func adviseReplays(ctx context.Context, out io.Writer, m *mesh.Mesh, restored map[string]bool) error {
+func printReplayCommands(ctx context.Context, out io.Writer, m *mesh.Mesh, restored map[string]bool) error {
 	list, err := endpoints.NewRegistry(m).Current(ctx)
 	list = slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return e.Owner || !restored[e.ID] })
 	if err != nil || len(list) == 0 {
@@ -130,7 +130,7 @@ against the admin server of each outbox. They also repeat what was delivered in 
 		if st.Disabled && st.ChangedAt.Before(since) {
 			since = st.ChangedAt
 		}
-		if since = since.Add(-retrySpan); since.Before(e.CreatedAt) {
+		if since = since.Add(-webhookRetryPeriod); since.Before(e.CreatedAt) {
 			since = e.CreatedAt
 		}
 		fmt.Fprintf(out, "jetmesh webhooks replay %s --since %s --until %s\n", e.ID, since.UTC().Format(time.RFC3339), until.Add(time.Second).UTC().Format(time.RFC3339))

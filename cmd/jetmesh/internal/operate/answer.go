@@ -18,11 +18,11 @@ type Answer[T any] struct {
 
 // Call runs one request of the admin API client, and also captures the raw body and the ETag. It converts the client's
 // errors to [Error].
-func Ask[T any](ctx context.Context, call func(context.Context) (T, error)) (a Answer[T], err error) {
+func Call[T any](ctx context.Context, call func(context.Context) (T, error)) (a Answer[T], err error) {
 	var r client.Response
 	a.Value, err = call(client.WithResponse(ctx, &r))
 	a.Body, a.ETag = r.Body, r.Header.Get("ETag")
-	return a, explain(err)
+	return a, fromClientError(err)
 }
 
 // WithETag returns the body with the response's ETag inserted as its first field.

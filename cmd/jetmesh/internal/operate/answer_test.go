@@ -24,7 +24,7 @@ func ask(t *testing.T, ctx context.Context, url string, timeout time.Duration) (
 		t.Fatal(err)
 	}
 	defer c.Close()
-	a, err := Ask(ctx, c.ListRelays)
+	a, err := Call(ctx, c.ListRelays)
 	e, ok := errors.AsType[*Error](err)
 	if err != nil && !ok {
 		t.Fatal(err)
@@ -95,9 +95,9 @@ func TestAnswerIsKeptAsItCame(t *testing.T) {
 }
 
 func TestProblemsForProgramsAndPeople(t *testing.T) {
-	e := own("illegal_transition", "Not now", "it cannot be skipped", ExitConflict)
+	e := newError("illegal_transition", "Not now", "it cannot be skipped", ExitConflict)
 	e.CurrentStatus = "dispatched"
-	about := About("event 1\x1b", e)
+	about := WithTarget("event 1\x1b", e)
 	if want := `event 1\x1b: it cannot be skipped; it is dispatched (illegal_transition)`; about.Error() != want {
 		t.Errorf("%q, want %q", about.Error(), want)
 	}
@@ -112,7 +112,7 @@ func TestProblemsForProgramsAndPeople(t *testing.T) {
 	if err := json.Unmarshal(body, &p); err != nil || p.Code != e.Code || p.Target != "event 1\x1b" || p.CurrentStatus != "dispatched" {
 		t.Errorf("%+v, %v", p, err)
 	}
-	exits := []int{Problem(errors.New("a"), true).Exit, Problem(errors.New("a"), false).Exit, Problem(about, false).Exit}
+	exits := []int{AsProblem(errors.New("a"), true).Exit, AsProblem(errors.New("a"), false).Exit, AsProblem(about, false).Exit}
 	if !slices.Equal(exits, []int{ExitUsage, ExitFailed, ExitConflict}) {
 		t.Error(exits)
 	}
@@ -131,7 +131,7 @@ func TestVerdictOfAJob(t *testing.T) {
 		"cancelled":        {client.Job{State: client.JobStateCancelled, Total: 2}, ExitFailed},
 	} {
 		exit := ExitOK
-		if e := (*Error)(nil); errors.As(Verdict(tc.job), &e) {
+		if e := (*Error)(nil); errors.As(JobError(tc.job), &e) {
 			exit = e.Exit
 		}
 		if exit != tc.exit {

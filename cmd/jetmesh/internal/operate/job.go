@@ -7,7 +7,7 @@ import (
 )
 
 // JobVerb returns the past participle for a kind of job, such as "replayed", "skipped" or "marked failed".
-func Done(kind client.JobKind) string {
+func JobVerb(kind client.JobKind) string {
 	verb, _, _ := strings.Cut(string(kind), "-")
 	if done := map[string]string{"skip": "skipped", "fail": "marked failed", "dispatch": "marked dispatched", "succeed": "marked succeeded", "discard": "removed"}[verb]; done != "" {
 		return done
@@ -17,7 +17,7 @@ func Done(kind client.JobKind) string {
 
 // JobState describes a job's state for people. The API's state "succeeded" only means that the job ran to its end, so
 // refusals, new failures and pending outcomes are reported instead.
-func State(job client.Job) string {
+func JobState(job client.Job) string {
 	switch {
 	case job.State != client.JobStateSucceeded:
 		return string(job.State)
@@ -40,8 +40,8 @@ func State(job client.Job) string {
 func FailedAgain(job client.Job) int { return max(job.FailedAgainTotal, job.FailedAgain) }
 
 // JobCounts formats a job's results, such as "300 replayed, 0 refused, 20 failed again".
-func Counts(job client.Job) string {
-	text := Number(job.Replayed) + " " + Done(job.Kind) + ", " + Number(job.RefusedCount) + " refused"
+func JobCounts(job client.Job) string {
+	text := Number(job.Replayed) + " " + JobVerb(job.Kind) + ", " + Number(job.RefusedCount) + " refused"
 	if n := FailedAgain(job); n > 0 {
 		text += ", " + Number(n) + " failed again"
 	}
@@ -52,14 +52,14 @@ func Counts(job client.Job) string {
 }
 
 // JobError returns the error for a finished job that was cancelled or had refusals, and nil otherwise.
-func Verdict(job client.Job) error {
-	done := Number(job.Replayed) + " of " + Number(job.Total) + " were " + Done(job.Kind)
+func JobError(job client.Job) error {
+	done := Number(job.Replayed) + " of " + Number(job.Total) + " were " + JobVerb(job.Kind)
 	var err *Error
 	switch {
 	case job.State == client.JobStateCancelled && job.Replayed > 0:
 		err = Partial(done + ", then the job was cancelled")
 	case job.State == client.JobStateCancelled:
-		err = Failed("the job was cancelled, nothing was "+Done(job.Kind), ExitFailed)
+		err = Failed("the job was cancelled, nothing was "+JobVerb(job.Kind), ExitFailed)
 	case job.RefusedCount == 0:
 		return nil
 	case job.Replayed > 0:

@@ -81,7 +81,7 @@ func (e *Error) Error() string {
 func (e *Error) ExitCode() int { return e.Exit }
 
 // WithTarget sets the target of an [Error] that has none. Other errors are returned unchanged.
-func About(target string, err error) error {
+func WithTarget(target string, err error) error {
 	if e := (*Error)(nil); errors.As(err, &e) && e.Target == "" {
 		about := *e
 		about.Target = target
@@ -91,7 +91,7 @@ func About(target string, err error) error {
 }
 
 // WithAdvice adds advice to an [Error] that has none, unless the record does not exist.
-func Advise(advice string, err error) error {
+func WithAdvice(advice string, err error) error {
 	if e := (*Error)(nil); errors.As(err, &e) && e.Advice == "" && e.Exit != ExitNotFound {
 		advised := *e
 		advised.Advice = advice
@@ -101,50 +101,52 @@ func Advise(advice string, err error) error {
 }
 
 // AsProblem converts any error to an [Error]. usage marks it as a mistake in the command line.
-func Problem(err error, usage bool) *Error {
+func AsProblem(err error, usage bool) *Error {
 	e := (*Error)(nil)
 	switch {
 	case errors.As(err, &e):
 		return e
 	case usage:
-		return own(client.CodeInvalid, "The command line is wrong", err.Error(), ExitUsage)
+		return newError(client.CodeInvalid, "The command line is wrong", err.Error(), ExitUsage)
 	default:
-		return own(codeFailed, "It failed", err.Error(), ExitFailed)
+		return newError(codeFailed, "It failed", err.Error(), ExitFailed)
 	}
 }
 
 // Partial returns the error for an action that succeeded for only some records.
 func Partial(detail string) *Error {
-	return own(codePartial, "Done in part", detail, ExitPartial)
+	return newError(codePartial, "Done in part", detail, ExitPartial)
 }
 
 // Failed returns a general failure with the given exit code.
-func Failed(detail string, exit int) *Error { return own(codeFailed, "It failed", detail, exit) }
+func Failed(detail string, exit int) *Error { return newError(codeFailed, "It failed", detail, exit) }
 
 // NotFound returns the error for an unknown name or id.
 func NotFound(detail string) *Error {
-	return own(client.CodeNotFound, "Not found", detail, ExitNotFound)
+	return newError(client.CodeNotFound, "Not found", detail, ExitNotFound)
 }
 
 // Conflict is the error for an action that the record's state forbids.
 func Conflict(detail string) *Error {
-	return own(client.CodeConflict, "Not possible now", detail, ExitConflict)
+	return newError(client.CodeConflict, "Not possible now", detail, ExitConflict)
 }
 
 // Denied is the error for a failed login or a missing permission.
-func Denied(detail string) *Error { return own(client.CodeDenied, "Not permitted", detail, ExitDenied) }
+func Denied(detail string) *Error {
+	return newError(client.CodeDenied, "Not permitted", detail, ExitDenied)
+}
 
 // Unreachable returns the error for a server that does not respond.
 func Unreachable(detail string) *Error {
-	return own(client.CodeUnavailable, "Not reachable", detail, ExitUnreachable)
+	return newError(client.CodeUnavailable, "Not reachable", detail, ExitUnreachable)
 }
 
 // Interrupted returns the error for a command that the user interrupted.
 func Interrupted(detail string) *Error {
-	return own(client.CodeInterrupted, "Interrupted", detail, ExitInterrupted)
+	return newError(client.CodeInterrupted, "Interrupted", detail, ExitInterrupted)
 }
 
-func own(code, title, detail string, exit int) *Error {
+func newError(code, title, detail string, exit int) *Error {
 	e := &Error{Exit: exit}
 	e.Type, e.Title, e.Detail, e.Code = "about:blank", title, detail, code
 	switch code {
@@ -165,17 +167,17 @@ func own(code, title, detail string, exit int) *Error {
 }
 
 // fromClientError adds an exit code and advice to an error from the API client.
-func explain(err error) error {
+func fromClientError(err error) error {
 	refused, ok := errors.AsType[*client.Error](err)
 	if !ok {
 		return err
 	}
 	if refused.Err == nil {
 		e := &Error{Problem: refused.Problem}
-		e.Exit, e.Advice = meaning(e.Code, e.Status)
+		e.Exit, e.Advice = exitCodeAndAdvice(e.Code, e.Status)
 		return e
 	}
-	e := own(refused.Code, refused.Title, refused.Detail, ExitUnreachable)
+	e := newError(refused.Code, refused.Title, refused.Detail, ExitUnreachable)
 	switch foreign := errors.Is(err, client.ErrForeign); {
 	case foreign && e.Code == "":
 		e.Code, e.Exit, e.Advice = codeFailed, ExitFailed, "Another program or a proxy answered: check --admin-url."
@@ -191,7 +193,7 @@ func explain(err error) error {
 	return e
 }
 
-func meaning(code string, status int) (exit int, advice string) {
+func exitCodeAndAdvice(code string, status int) (exit int, advice string) {
 	switch code {
 	case client.CodeInvalid:
 		return ExitUsage, ""

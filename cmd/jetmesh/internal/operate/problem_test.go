@@ -11,12 +11,12 @@ import (
 func TestNobodyIsSentToARecordThatDoesNotExist(t *testing.T) {
 	const advice = "look at it"
 	for exit, advised := range map[int]bool{operate.ExitConflict: true, operate.ExitNotFound: false} {
-		err := operate.Advise(advice, operate.Failed("no", exit))
+		err := operate.WithAdvice(advice, operate.Failed("no", exit))
 		if strings.Contains(err.Error(), advice) != advised {
 			t.Errorf("exit code %d: %v", exit, err)
 		}
 	}
-	if other := errors.New("another"); operate.Advise(advice, other) != other {
+	if other := errors.New("another"); operate.WithAdvice(advice, other) != other {
 		t.Error("another error was changed")
 	}
 }

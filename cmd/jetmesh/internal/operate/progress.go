@@ -19,17 +19,17 @@ type Progress interface {
 // NewProgress returns a progress bar for a terminal. Other output gets one line for every 10 %.
 func NewProgress(w io.Writer, terminal bool) Progress {
 	if terminal {
-		return &bar{w: Unescaped(w)}
+		return &barProgress{w: Unescaped(w)}
 	}
-	return &lines{w: w, tenth: -1}
+	return &lineProgress{w: w, tenth: -1}
 }
 
-type lines struct {
+type lineProgress struct {
 	w     io.Writer
 	tenth int
 }
 
-func (l *lines) Show(job client.Job) {
+func (l *lineProgress) Show(job client.Job) {
 	if job.Total == 0 {
 		return
 	}
@@ -39,15 +39,15 @@ func (l *lines) Show(job client.Job) {
 	}
 }
 
-func (l *lines) End() {}
+func (l *lineProgress) End() {}
 
-type bar struct {
+type barProgress struct {
 	w   io.Writer
 	all *mpb.Progress
 	bar *mpb.Bar
 }
 
-func (b *bar) Show(job client.Job) {
+func (b *barProgress) Show(job client.Job) {
 	if b.bar == nil {
 		b.all = mpb.New(mpb.WithOutput(b.w), mpb.WithWidth(40))
 		b.bar = b.all.New(int64(max(job.Total, 1)), mpb.BarStyle(),
@@ -57,7 +57,7 @@ func (b *bar) Show(job client.Job) {
 	b.bar.SetCurrent(int64(job.Done))
 }
 
-func (b *bar) End() {
+func (b *barProgress) End() {
 	if b.bar == nil {
 		return
 	}

@@ -51,7 +51,7 @@ func (t *Table) Piped(names ...string) {
 }
 
 // DualText is a cell with one text for a terminal and another for a pipe.
-type Worded struct{ Terminal, Piped string }
+type DualText struct{ Terminal, Piped string }
 
 // Subscription is a cell that holds a subscription's name, see [Table.Label].
 type Subscription string
@@ -65,7 +65,7 @@ func (t *Table) Subscription(name string) string {
 }
 
 // Text returns a cell's text for this table's output.
-func (t *Table) Text(cell Worded) string {
+func (t *Table) Text(cell DualText) string {
 	if t.width == 0 {
 		return cell.Piped
 	}
@@ -95,7 +95,7 @@ func (t *Table) cellText(cell any) string {
 	switch c := cell.(type) {
 	case time.Time:
 		return Time(c)
-	case Worded:
+	case DualText:
 		cell = t.Text(c)
 	case Subscription:
 		cell = t.Subscription(string(c))
@@ -123,7 +123,7 @@ func age(d time.Duration) string {
 	return fmt.Sprintf("%ds", d/time.Second)
 }
 
-const gap = "  "
+const columnGap = "  "
 
 // Flush writes the rows added so far. More rows may follow.
 func (t *Table) Flush() error {
@@ -144,9 +144,9 @@ func (t *Table) Flush() error {
 	}
 	var b strings.Builder
 	for _, row := range t.rows {
-		indent := 3 * len(gap)
+		indent := 3 * len(columnGap)
 		if t.header == nil && len(row) > 1 {
-			indent = t.widths[0] + len(gap) // align wrapped lines with the value column
+			indent = t.widths[0] + len(columnGap) // align wrapped lines with the value column
 		}
 		var text strings.Builder
 		t.write(&text, row)
@@ -160,11 +160,11 @@ func (t *Table) Flush() error {
 }
 
 func (t *Table) write(b *strings.Builder, row []string) {
-	fit := t.fit(len(row))
+	fit := t.columnsThatFit(len(row))
 	for i, cell := range row[:fit] {
 		b.WriteString(cell)
 		if i < fit-1 {
-			b.WriteString(strings.Repeat(" ", t.widths[i]-utf8.RuneCountInString(cell)) + gap)
+			b.WriteString(strings.Repeat(" ", t.widths[i]-utf8.RuneCountInString(cell)) + columnGap)
 		}
 	}
 	used := t.width // width used on the current line; starting full forces a line break
@@ -175,16 +175,16 @@ func (t *Table) write(b *strings.Builder, row []string) {
 			continue
 		}
 		text := strings.ToLower(name) + " " + cell
-		if used += len(gap) + utf8.RuneCountInString(text); used > t.width {
-			b.WriteString("\n" + gap)
-			used = len(gap) + len(gap) + utf8.RuneCountInString(text)
+		if used += len(columnGap) + utf8.RuneCountInString(text); used > t.width {
+			b.WriteString("\n" + columnGap)
+			used = len(columnGap) + len(columnGap) + utf8.RuneCountInString(text)
 		}
-		b.WriteString(gap + text)
+		b.WriteString(columnGap + text)
 	}
 }
 
 // columnsThatFit returns how many columns fit side by side on the terminal.
-func (t *Table) fit(columns int) int {
+func (t *Table) columnsThatFit(columns int) int {
 	if t.width == 0 || t.header == nil {
 		return columns
 	}
@@ -193,7 +193,7 @@ func (t *Table) fit(columns int) int {
 		if used += t.widths[i]; used > t.width && i > 0 {
 			return i
 		}
-		used += len(gap)
+		used += len(columnGap)
 	}
 	return columns
 }

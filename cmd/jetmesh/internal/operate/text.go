@@ -12,9 +12,10 @@ import (
 	"unicode/utf8"
 )
 
-// Printable escapes, in Go syntax, characters that would move a terminal's cursor, or change its colours or text direction.
+// Printable escapes, in Go syntax, characters that would move a terminal's cursor, or change its colours or text
+// direction.
 func Printable(text string) string {
-	if !strings.ContainsFunc(text, unsafe) && utf8.ValidString(text) {
+	if !strings.ContainsFunc(text, isUnsafe) && utf8.ValidString(text) {
 		return text
 	}
 	var b strings.Builder
@@ -23,7 +24,7 @@ func Printable(text string) string {
 		switch {
 		case r == utf8.RuneError && n == 1:
 			fmt.Fprintf(&b, `\x%02x`, text[i])
-		case unsafe(r):
+		case isUnsafe(r):
 			quoted := strconv.QuoteRuneToASCII(r)
 			b.WriteString(quoted[1 : len(quoted)-1])
 		default:
@@ -36,7 +37,7 @@ func Printable(text string) string {
 
 // isUnsafe reports whether r could alter a terminal's display: control and format characters (including text
 // direction), line separators, private-use characters and surrogates.
-func unsafe(r rune) bool {
+func isUnsafe(r rune) bool {
 	return unicode.In(r, unicode.Cc, unicode.Cf, unicode.Zl, unicode.Zp, unicode.Co, unicode.Cs)
 }
 
@@ -55,7 +56,7 @@ func escape(body []byte) string {
 	for len(body) > 0 {
 		r, n := utf8.DecodeRune(body)
 		switch {
-		case r == '\n' || !unsafe(r) && (r != utf8.RuneError || n > 1):
+		case r == '\n' || !isUnsafe(r) && (r != utf8.RuneError || n > 1):
 			b.Write(body[:n])
 		case r > 0xffff:
 			high, low := surrogates(r)
@@ -84,11 +85,11 @@ func PrintJSON(w io.Writer, body []byte) error {
 }
 
 // Clip shortens text to at most limit characters, ending with "…" if it was cut.
-func Clip(text string, most int) string {
-	if utf8.RuneCountInString(text) <= most {
+func Clip(text string, limit int) string {
+	if utf8.RuneCountInString(text) <= limit {
 		return text
 	}
-	return string([]rune(text)[:most-1]) + "…"
+	return string([]rune(text)[:limit-1]) + "…"
 }
 
 // Count formats a number with its noun: "1,234 events".

@@ -28,7 +28,7 @@ func TestPrintableShowsWhatATerminalWouldObey(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		text := string(rapid.SliceOf(rapid.Byte()).Draw(t, "text")) + rapid.String().Draw(t, "runes")
-		if shown := Printable(text); strings.ContainsFunc(shown, unsafe) || Printable(shown) != shown {
+		if shown := Printable(text); strings.ContainsFunc(shown, isUnsafe) || Printable(shown) != shown {
 			t.Fatalf("%q is shown as %q", text, shown)
 		}
 	})
@@ -54,7 +54,7 @@ func TestPrintableJSONSaysTheSame(t *testing.T) {
 				t.Fatalf("%q became %q", text, again[name])
 			}
 		}
-		if strings.ContainsFunc(strings.ReplaceAll(text, "\n", ""), unsafe) {
+		if strings.ContainsFunc(strings.ReplaceAll(text, "\n", ""), isUnsafe) {
 			t.Fatalf("%q", text)
 		}
 	})
@@ -117,13 +117,13 @@ func TestNumbersAreGrouped(t *testing.T) {
 }
 
 func TestMomentsAreTimesOrDurations(t *testing.T) {
-	var at Moment
+	var at TimeFlag
 	if err := at.Set("2026-01-31T09:00:00+01:00"); err != nil || at.Time.Format(time.RFC3339) != "2026-01-31T08:00:00Z" {
 		t.Errorf("%v, %v", at.Time, err)
 	}
 	for text, want := range map[string]time.Duration{"90m": 90 * time.Minute, "7d": 7 * 24 * time.Hour, "0s": 0} {
 		for _, ahead := range []bool{false, true} {
-			m := Moment{Ahead: ahead}
+			m := TimeFlag{Future: ahead}
 			before := time.Now()
 			err := m.Set(text)
 			d := want
@@ -136,7 +136,7 @@ func TestMomentsAreTimesOrDurations(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"", "tomorrow", "-5m", "-1d", "d", "2026-01-31 08:00", "999999d"} {
-		if err := new(Moment).Set(text); err == nil {
+		if err := new(TimeFlag).Set(text); err == nil {
 			t.Errorf("%q is taken", text)
 		}
 	}

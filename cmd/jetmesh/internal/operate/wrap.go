@@ -17,8 +17,8 @@ func Width(w io.Writer) (columns int) {
 	return max(columns, 0)
 }
 
-// Wrap breaks a line at spaces to fit a width, and indents the lines that follow. Words stay whole, so that ids and URLs
-// can be copied. A width of 0 leaves the line as it is.
+// Wrap breaks a line at spaces to fit a width, and indents the lines that follow. Words stay whole, so that ids and
+// URLs can be copied. A width of 0 leaves the line as it is.
 func Wrap(line string, indent, width int) string {
 	if width == 0 || utf8.RuneCountInString(line) <= width {
 		return line

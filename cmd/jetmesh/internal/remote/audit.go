@@ -12,7 +12,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// newAudit returns `jetmesh audit`. Without a subcommand it acts like `audit ls`, which scripts rely on.
+// newAudit returns `jetmesh audit`. Without a subcommand it acts like `audit ls`.
 func newAudit(s *settings.Settings) *cobra.Command {
 	cmd := newAuditList(s, "audit")
 	s.Admin.Register(cmd.PersistentFlags())
@@ -25,7 +25,7 @@ func newAuditList(s *settings.Settings, use string) *cobra.Command {
 	var p paging
 	var file exportFlags
 	var actor, target, outcome string
-	var since, until operate.Moment
+	var since, until operate.TimeFlag
 	outcomes := []string{"ok", "refused", "failed"}
 	cmd := &cobra.Command{Use: use, Short: "List operators' actions and their outcomes, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
@@ -37,11 +37,11 @@ func newAuditList(s *settings.Settings, use string) *cobra.Command {
 		}
 		q := client.ListAuditParams{Actor: actor, Target: target, Outcome: client.ListAuditParamsOutcome(outcome),
 			From: since.Time, To: until.Time}
-		if file.given() {
+		if file.isSet() {
 			return export(c, file, q, c.ExportAudit)
 		}
 		return listing[client.AuditEntry]{
-			many: "audit records",
+			plural: "audit records",
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				q.Limit, q.Cursor = p.limit, p.cursor
 				return c.ListAudit(ctx, q)
@@ -62,10 +62,10 @@ func newAuditList(s *settings.Settings, use string) *cobra.Command {
 	file.register(cmd)
 	cmd.Flags().StringVar(&actor, "actor", "", "only actions by the token with this name")
 	cmd.Flags().StringVar(&target, "target", "", "only actions on this id, or on endpoint:NAME")
-	cmd.Flags().StringVar(&outcome, "outcome", "", "only actions with this outcome: "+oneOf(outcomes))
+	cmd.Flags().StringVar(&outcome, "outcome", "", "only actions with this outcome: "+joinWithOr(outcomes))
 	cmd.Flags().Var(&since, "since", "at or after this time (from): 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
 	cmd.Flags().Var(&until, "until", "before this time (to), in the same form")
 	settings.CommandLineOnly(cmd, "actor", "target", "outcome", "since", "until")
-	complete(cmd, "outcome", outcomes...)
+	completeValues(cmd, "outcome", outcomes...)
 	return cmd
 }

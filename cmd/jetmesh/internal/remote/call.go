@@ -41,7 +41,7 @@ func (c *adminCall) table(header ...string) *operate.Table {
 }
 
 // printHint prints a remark to stderr. With -o json it prints nothing, because the response has the same information.
-func (c *adminCall) note(format string, args ...any) {
+func (c *adminCall) printHint(format string, args ...any) {
 	if !c.json {
 		fmt.Fprintf(c.errs, format+"\n", args...)
 	}
@@ -52,13 +52,13 @@ func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, arg
 	cmd.PreRunE = func(*cobra.Command, []string) error { return s.Admin.Output.Check() }
 	cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + "\n\n" + ExitCodesHelp
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		seen := newReads()
-		asked, err := NewClient(s, seen)
+		recorder := newRequestRecorder()
+		api, err := NewClient(s, recorder)
 		if err != nil {
 			return err
 		}
-		defer asked.Close()
-		c := &adminCall{Client: asked, ctx: cmd.Context(), cmd: cmd, out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr(), json: s.Admin.Output == "json"}
+		defer api.Close()
+		c := &adminCall{Client: api, ctx: cmd.Context(), cmd: cmd, out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr(), json: s.Admin.Output == "json"}
 		c.endpoints.list = c.listEndpointNames
 		if err := c.resolveSubscriptionFlag(); err != nil {
 			return err
@@ -66,7 +66,7 @@ func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, arg
 		if err := do(c, args); err != nil {
 			return err
 		}
-		c.link(seen)
+		c.printConsoleLink(recorder)
 		return nil
 	}
 	return cmd
@@ -89,7 +89,7 @@ func newGroup(s *settings.Settings, use, short string, commands ...*cobra.Comman
 	return cmd
 }
 
-func completeOutput(cmd *cobra.Command) { complete(cmd, "output", "table", "json") }
+func completeOutput(cmd *cobra.Command) { completeValues(cmd, "output", "table", "json") }
 
 func NewClient(s *settings.Settings, transport http.RoundTripper) (*client.Client, error) {
 	token, err := adminToken(s)
@@ -100,8 +100,8 @@ func NewClient(s *settings.Settings, transport http.RoundTripper) (*client.Clien
 		return nil, settings.NewUsageError(fmt.Errorf("%s must not be negative", s.Origin("admin-timeout")))
 	}
 	c, err := client.New(client.Config{URL: s.Admin.URL, Token: token, Timeout: s.Admin.Timeout, Transport: transport})
-	if wrong, ok := errors.AsType[*client.Error](err); ok {
-		field := wrong.Errors[0]
+	if invalid, ok := errors.AsType[*client.Error](err); ok {
+		field := invalid.Errors[0]
 		return nil, settings.NewUsageError(fmt.Errorf("%s %s", map[string]string{"URL": "--admin-url", "Token": "the token"}[field.Field], field.Detail))
 	}
 	return c, err
@@ -112,9 +112,9 @@ func NewClient(s *settings.Settings, transport http.RoundTripper) (*client.Clien
 func adminToken(s *settings.Settings) (string, error) {
 	a := s.Admin
 	switch {
-	case a.TokenFile == "", a.Token != "" && s.From["token"] == "--token" && s.From["token-file"] != "--token-file":
+	case a.TokenFile == "", a.Token != "" && s.Origins["token"] == "--token" && s.Origins["token-file"] != "--token-file":
 		return a.Token, nil
-	case a.Token != "" && (s.From["token-file"] != "--token-file" || s.From["token"] == "--token"):
+	case a.Token != "" && (s.Origins["token-file"] != "--token-file" || s.Origins["token"] == "--token"):
 		return "", settings.NewUsageError(fmt.Errorf("%s and %s are both set: give only one", s.Origin("token"), s.Origin("token-file")))
 	}
 	token, err := input.ReadSecret(a.TokenFile, input.Token)

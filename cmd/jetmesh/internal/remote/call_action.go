@@ -19,10 +19,10 @@ import (
 )
 
 // maxIDs is the most ids that the API accepts in one batch.
-const mostIDs = 10_000
+const maxIDs = 10_000
 
 // A resource is a type of record that commands address by id, such as events or jobs.
-type kind struct {
+type resource struct {
 	noun     string // singular name for messages, such as "event"; the plural adds an s
 	command  string // the parent command, such as "events"
 	id       string // the id's placeholder in help: ID, SEQ or NAME
@@ -30,13 +30,13 @@ type kind struct {
 }
 
 var (
-	ofEvents      = kind{noun: "event", command: "events", id: "ID"}
-	ofCommands    = kind{noun: "command", command: "commands", id: "ID"}
-	ofDeadLetters = kind{noun: "dead letter", command: "dead", id: "SEQ", numbered: true}
-	ofJobs        = kind{noun: "job", command: "jobs", id: "ID"}
+	eventResource      = resource{noun: "event", command: "events", id: "ID"}
+	commandResource    = resource{noun: "command", command: "commands", id: "ID"}
+	deadLetterResource = resource{noun: "dead letter", command: "dead", id: "SEQ", numbered: true}
+	jobResource        = resource{noun: "job", command: "jobs", id: "ID"}
 )
 
-func (k kind) oneOrMore() cobra.PositionalArgs {
+func (k resource) oneOrMore() cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return settings.NewUsageError(fmt.Errorf("which %s? Give one %s or more, or - for stdin", k.noun, k.id))
@@ -46,13 +46,13 @@ func (k kind) oneOrMore() cobra.PositionalArgs {
 }
 
 // named reports whether the ids are user-chosen names, which must not be normalized.
-func (k kind) named() bool { return k.id != "ID" && !k.numbered }
+func (k resource) named() bool { return k.id != "ID" && !k.numbered }
 
 // maxIDListBytes limits the ids read from stdin. It allows for a piped table that has other columns too.
-const maxIDList = 32 << 20
+const maxIDListBytes = 32 << 20
 
-func (k kind) readIDs(stdin io.Reader) ([]string, error) {
-	data, err := input.ReadAll(stdin, maxIDList)
+func (k resource) readIDs(stdin io.Reader) ([]string, error) {
+	data, err := input.ReadAll(stdin, maxIDListBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (k kind) readIDs(stdin io.Reader) ([]string, error) {
 }
 
 // ids returns the validated, deduplicated ids from the arguments, or from stdin if the only argument is "-".
-func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
+func (k resource) ids(cmd *cobra.Command, args []string) ([]string, error) {
 	ids := slices.Clone(args)
 	if len(args) == 1 && args[0] == "-" {
 		var err error
@@ -79,8 +79,8 @@ func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
 			ids[i] = input.ID(id)
 		}
 	}
-	if len(ids) > mostIDs {
-		return nil, settings.NewUsageError(fmt.Errorf("%s ids at most in one call", operate.Number(mostIDs)))
+	if len(ids) > maxIDs {
+		return nil, settings.NewUsageError(fmt.Errorf("%s ids at most in one call", operate.Number(maxIDs)))
 	}
 	for _, id := range ids {
 		// "." and ".." would change the request's path.
@@ -98,21 +98,21 @@ func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
 func distinct(ids []string) []string {
 	seen := map[string]bool{}
 	return slices.DeleteFunc(ids, func(id string) bool {
-		again := seen[id]
+		duplicate := seen[id]
 		seen[id] = true
-		return again
+		return duplicate
 	})
 }
 
 // actionFlags holds the flags shared by commands that change records.
-type actFlags struct {
-	reason, ifMatch, key                  string
-	resetRetries                          bool
-	errorCode, errorMessage               string
-	hasIfMatch, hasReset, hasFailure, one bool
+type actionFlags struct {
+	reason, ifMatch, key                           string
+	resetRetries                                   bool
+	errorCode, errorMessage                        string
+	hasIfMatch, hasReset, hasFailure, singleRecord bool
 }
 
-func (a *actFlags) register(cmd *cobra.Command) {
+func (a *actionFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&a.reason, "reason", "", "reason, kept with the record and in the audit log")
 	flags.StringVar(&a.key, "idempotency-key", "", "a request repeated with this key takes effect once (default: a new key)")
@@ -133,7 +133,7 @@ func (a *actFlags) register(cmd *cobra.Command) {
 }
 
 // prepare checks the flags for n records, and fills in defaults.
-func (a *actFlags) prepare(n int) error {
+func (a *actionFlags) prepare(n int) error {
 	if a.ifMatch != "" {
 		if n > 1 {
 			return settings.NewUsageError(errors.New("--if-match applies to one record: give one id"))
@@ -145,13 +145,13 @@ func (a *actFlags) prepare(n int) error {
 	if a.key == "" {
 		a.key = uuid.NewString()
 	}
-	a.one = n == 1
+	a.singleRecord = n == 1
 	return nil
 }
 
 // idempotencyKey returns the key for one record's request. With several records, each gets its own derived key.
-func (a *actFlags) keyOf(id string) string {
-	if a.one {
+func (a *actionFlags) idempotencyKey(id string) string {
+	if a.singleRecord {
 		return a.key
 	}
 	sum := sha256.Sum256([]byte(id))
@@ -160,7 +160,7 @@ func (a *actFlags) keyOf(id string) string {
 
 // forEach calls do for each id in turn. With several ids it prints each failure as it occurs, and returns an error that
 // summarizes them.
-func (c *adminCall) each(noun string, ids []string, key string, do func(id string) error) error {
+func (c *adminCall) forEach(noun string, ids []string, key string, do func(id string) error) error {
 	var failed []*operate.Error
 	for i, id := range ids {
 		err := do(id)
@@ -168,7 +168,7 @@ func (c *adminCall) each(noun string, ids []string, key string, do func(id strin
 			continue
 		}
 		e := (*operate.Error)(nil)
-		if !errors.As(operate.About(noun+" "+id, err), &e) {
+		if !errors.As(operate.WithTarget(noun+" "+id, err), &e) {
 			return err // not an API error: writing the output failed
 		}
 		if key != "" && (e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable) {
@@ -179,10 +179,10 @@ func (c *adminCall) each(noun string, ids []string, key string, do func(id strin
 			return e
 		}
 		failed = append(failed, e)
-		c.say(e)
+		c.printError(e)
 		if e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable || e.Exit == operate.ExitDenied {
 			// Stop: the user interrupted, or the remaining requests would fail the same way.
-			return c.stopped(noun, len(ids), i, i+1-len(failed), e)
+			return c.stoppedError(noun, len(ids), i, i+1-len(failed), e)
 		}
 	}
 	switch {
@@ -201,7 +201,7 @@ func (c *adminCall) each(noun string, ids []string, key string, do func(id strin
 }
 
 // stoppedError returns the error for an action that stopped before it had tried all records.
-func (c *adminCall) stopped(noun string, all, at, done int, why *operate.Error) error {
+func (c *adminCall) stoppedError(noun string, all, at, done int, why *operate.Error) error {
 	detail := fmt.Sprintf("%d of %s were done, the last %d were not tried", done, operate.Count(all, noun, noun+"s"), all-at-1)
 	switch {
 	case why.Exit == operate.ExitInterrupted:
@@ -213,7 +213,7 @@ func (c *adminCall) stopped(noun string, all, at, done int, why *operate.Error) 
 }
 
 // printError prints one record's error without ending the command.
-func (c *adminCall) say(e *operate.Error) {
+func (c *adminCall) printError(e *operate.Error) {
 	if c.json {
 		PrintProblem(c.errs, e)
 		return

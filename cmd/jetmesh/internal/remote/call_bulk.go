@@ -18,18 +18,18 @@ import (
 )
 
 // maxDirectReplays is the most ids that are replayed one by one. More ids start a job on the admin server.
-const asJob = 100
+const maxDirectReplays = 100
 
 // A verb holds the word forms of a bulk action, for messages.
-type verb struct{ do, done, many string }
+type verb struct{ infinitive, participle, noun string }
 
 var (
-	toReplay   = verb{"replay", "replayed", "a replay"}
-	toSkip     = verb{"skip", "skipped", "skipping"}
-	toFail     = verb{"mark failed", "marked failed", "marking"}
-	toDispatch = verb{"mark dispatched", "marked dispatched", "marking"}
-	toSucceed  = verb{"mark succeeded", "marked succeeded", "marking"}
-	toDiscard  = verb{"remove", "removed", "removing"}
+	verbReplay   = verb{"replay", "replayed", "a replay"}
+	verbSkip     = verb{"skip", "skipped", "skipping"}
+	verbFail     = verb{"mark failed", "marked failed", "marking"}
+	verbDispatch = verb{"mark dispatched", "marked dispatched", "marking"}
+	verbSucceed  = verb{"mark succeeded", "marked succeeded", "marking"}
+	verbDiscard  = verb{"remove", "removed", "removing"}
 )
 
 // bulkFlags are the flags of bulk actions.
@@ -41,7 +41,7 @@ type bulkFlags struct {
 func (b *bulkFlags) register(cmd *cobra.Command, v verb) {
 	flags := cmd.Flags()
 	flags.BoolVar(&b.yes, "yes", false, "do not ask for confirmation")
-	flags.BoolVar(&b.dryRun, "dry-run", false, "show how many would be "+v.done+" and which would be refused; change nothing")
+	flags.BoolVar(&b.dryRun, "dry-run", false, "show how many would be "+v.participle+" and which would be refused; change nothing")
 	flags.BoolVar(&b.detach, "detach", false, "print the job's id and do not wait for the job")
 	flags.IntVar(&b.perSecond, "per-second", 0, "maximum records per second (default: no limit)")
 	settings.CommandLineOnly(cmd, "yes", "dry-run", "detach", "per-second")
@@ -56,16 +56,16 @@ type batch struct {
 
 // runBatch previews a bulk action, asks for confirmation, starts the job and waits for it. keyGiven means that the user
 // chose the idempotency key. A repeated request must then be identical, so it omits the preview's id.
-func (c *adminCall) batch(k kind, v verb, b batch, bulk bulkFlags, key string, again bool) error {
+func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key string, keyGiven bool) error {
 	if bulk.perSecond < 0 {
 		return settings.NewUsageError(errors.New("--per-second must be 1 or more"))
 	}
-	if !bulk.yes && !bulk.dryRun && !c.asksPerson() {
-		return settings.NewUsageError(fmt.Errorf("no terminal to confirm %s of many %ss: give --yes, or --dry-run to see how many", v.many, k.noun))
+	if !bulk.yes && !bulk.dryRun && !c.canPrompt() {
+		return settings.NewUsageError(fmt.Errorf("no terminal to confirm %s of many %ss: give --yes, or --dry-run to see how many", v.noun, k.noun))
 	}
-	shown := ""
+	previewID := ""
 	if bulk.dryRun || !bulk.yes {
-		preview, err := operate.Ask(c.ctx, b.preview)
+		preview, err := operate.Call(c.ctx, b.preview)
 		if err != nil {
 			return err
 		}
@@ -73,25 +73,25 @@ func (c *adminCall) batch(k kind, v verb, b batch, bulk bulkFlags, key string, a
 			return c.printPreview(k, v, preview)
 		}
 		if preview.Value.Count == 0 {
-			return c.nothing(k, v, preview.Value)
+			return c.reportEmptyBatch(k, v, preview.Value)
 		}
-		if err := c.ask(question(k, v, preview.Value)); err != nil {
+		if err := c.confirm(batchQuestion(k, v, preview.Value)); err != nil {
 			return err
 		}
-		if !again {
-			shown = preview.Value.Preview
+		if !keyGiven {
+			previewID = preview.Value.Preview
 		}
 	}
-	started, err := operate.Ask(c.ctx, func(ctx context.Context) (client.Job, error) {
-		return b.start(ctx, key, shown)
+	started, err := operate.Call(c.ctx, func(ctx context.Context) (client.Job, error) {
+		return b.start(ctx, key, previewID)
 	})
 	if err != nil {
-		if e := operate.Problem(err, false); e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable {
+		if e := operate.AsProblem(err, false); e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable {
 			e.Detail += "; the job may have been started"
-			if shown != "" {
-				return operate.Advise("jetmesh jobs ls shows it.", e)
+			if previewID != "" {
+				return operate.WithAdvice("jetmesh jobs ls shows it.", e)
 			}
-			return operate.Advise("jetmesh jobs ls shows it; the same command with --idempotency-key "+key+" is safe to repeat.", e)
+			return operate.WithAdvice("jetmesh jobs ls shows it; the same command with --idempotency-key "+key+" is safe to repeat.", e)
 		}
 		return err
 	}
@@ -102,28 +102,28 @@ func (c *adminCall) batch(k kind, v verb, b batch, bulk bulkFlags, key string, a
 		_, err := fmt.Fprintln(c.out, operate.Printable(started.Value.Id))
 		return err
 	}
-	return c.follow(started.Value.Id)
+	return c.waitForJob(started.Value.Id)
 }
 
-func (c *adminCall) printPreview(k kind, v verb, preview operate.Answer[client.BatchPreview]) error {
+func (c *adminCall) printPreview(k resource, v verb, preview operate.Answer[client.BatchPreview]) error {
 	if c.json {
 		return operate.PrintJSON(c.out, preview.Body)
 	}
-	fmt.Fprintf(c.out, "%s would be %s, %s refused\n", operate.Count(preview.Value.Count, k.noun, k.noun+"s"), v.done, operate.Number(refusals(preview.Value)))
+	fmt.Fprintf(c.out, "%s would be %s, %s refused\n", operate.Count(preview.Value.Count, k.noun, k.noun+"s"), v.participle, operate.Number(refusedCount(preview.Value)))
 	if p := preview.Value; p.Examined < p.Total {
-		c.note("Only the oldest %s were checked: more may be refused.", operate.Number(p.Examined))
+		c.printHint("Only the oldest %s were checked: more may be refused.", operate.Number(p.Examined))
 	}
 	return c.printRefused(preview.Value.Refused)
 }
 
 // refusedCount returns how many records would be refused. Older admin servers send only the list, without a count.
-func refusals(p client.BatchPreview) int { return max(p.RefusedCount, len(p.Refused)) }
+func refusedCount(p client.BatchPreview) int { return max(p.RefusedCount, len(p.Refused)) }
 
 // reportEmptyBatch handles a preview with no eligible records. It returns an error if records matched but all would be
 // refused.
-func (c *adminCall) nothing(k kind, v verb, preview client.BatchPreview) error {
+func (c *adminCall) reportEmptyBatch(k resource, v verb, preview client.BatchPreview) error {
 	if len(preview.Refused) == 0 {
-		c.note("There are no %ss to %s.", k.noun, v.do)
+		c.printHint("There are no %ss to %s.", k.noun, v.infinitive)
 		return nil
 	}
 	if !c.json {
@@ -131,7 +131,7 @@ func (c *adminCall) nothing(k kind, v verb, preview client.BatchPreview) error {
 			return err
 		}
 	}
-	return operate.Failed(fmt.Sprintf("none of %s can be %s", operate.Count(refusals(preview), k.noun, k.noun+"s"), v.done), operate.ExitConflict)
+	return operate.Failed(fmt.Sprintf("none of %s can be %s", operate.Count(refusedCount(preview), k.noun, k.noun+"s"), v.participle), operate.ExitConflict)
 }
 
 func (c *adminCall) printRefused(refused []client.Refusal) error {
@@ -145,22 +145,22 @@ func (c *adminCall) printRefused(refused []client.Refusal) error {
 	return table.Flush()
 }
 
-func question(k kind, v verb, preview client.BatchPreview) string {
-	text := strings.ToUpper(v.do[:1]) + v.do[1:] + " " + operate.Count(preview.Count, k.noun, k.noun+"s")
-	if n := refusals(preview); n > 0 {
+func batchQuestion(k resource, v verb, preview client.BatchPreview) string {
+	text := strings.ToUpper(v.infinitive[:1]) + v.infinitive[1:] + " " + operate.Count(preview.Count, k.noun, k.noun+"s")
+	if n := refusedCount(preview); n > 0 {
 		text += fmt.Sprintf(" (%s more will be refused)", operate.Number(n))
 	}
 	return text + "?"
 }
 
 // canPrompt reports whether stdin is a terminal, so that the command can ask for confirmation.
-func (c *adminCall) asksPerson() bool {
+func (c *adminCall) canPrompt() bool {
 	f, ok := c.cmd.InOrStdin().(*os.File)
 	return ok && isTerminal(f)
 }
 
 // confirm asks a yes-or-no question, and returns an error unless the answer is yes. Ctrl-C interrupts it.
-func (c *adminCall) ask(question string) error {
+func (c *adminCall) confirm(question string) error {
 	fmt.Fprintf(c.errs, "%s [y/N] ", question)
 	type line struct {
 		text string
@@ -190,17 +190,17 @@ func (c *adminCall) ask(question string) error {
 }
 
 // waitForJob shows a job's progress until it ends, and prints its result.
-func (c *adminCall) follow(id string) error {
+func (c *adminCall) waitForJob(id string) error {
 	onTerminal, errs := operate.IsTerminal(c.errs), c.errs
 	if c.json && !onTerminal {
 		errs = io.Discard // with -o json, stderr carries only JSON errors
 	}
 	progress := operate.NewProgress(errs, onTerminal)
-	job, err := operate.Ask(c.ctx, func(ctx context.Context) (client.Job, error) { return c.Wait(ctx, id, progress.Show) })
+	job, err := operate.Call(c.ctx, func(ctx context.Context) (client.Job, error) { return c.Wait(ctx, id, progress.Show) })
 	progress.End()
 	if err != nil {
-		err = operate.About("job "+id, err)
-		if e := operate.Problem(err, false); e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable {
+		err = operate.WithTarget("job "+id, err)
+		if e := operate.AsProblem(err, false); e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable {
 			e.Advice = strings.TrimSpace(e.Advice + fmt.Sprintf(" jetmesh jobs wait %s follows it, jetmesh jobs cancel %s cancels it.", id, id))
 			return e
 		}
@@ -211,31 +211,31 @@ func (c *adminCall) follow(id string) error {
 		if err := operate.PrintJSON(c.out, job.Body); err != nil {
 			return err
 		}
-		return operate.Verdict(job.Value)
+		return operate.JobError(job.Value)
 	}
-	fmt.Fprintf(c.out, "job %s ended (%s): %s\n", operate.Printable(job.Value.Id), operate.Printable(operate.State(job.Value)), operate.Counts(job.Value))
+	fmt.Fprintf(c.out, "job %s ended (%s): %s\n", operate.Printable(job.Value.Id), operate.Printable(operate.JobState(job.Value)), operate.JobCounts(job.Value))
 	if job.Value.FailedAgainTotal > 0 {
-		c.note("jetmesh jobs failed %s lists those that failed again.", id)
+		c.printHint("jetmesh jobs failed %s lists those that failed again.", id)
 	}
 	if err := c.printRefused(job.Value.Refused); err != nil {
 		return err
 	}
-	return operate.Verdict(job.Value)
+	return operate.JobError(job.Value)
 }
 
 // A bulkCommand describes a command that acts on records selected by ids or by a filter.
-type many struct {
+type bulkCommand struct {
 	verb
-	one         action // the same action for one record
-	short, long string
-	filtered    func() bool
-	batch       func(*client.Client, bulkRequest) batch
-	asJob       int // more ids than this start a job
+	single       action // the same action for one record
+	short, long  string
+	hasFilter    func() bool
+	batch        func(*client.Client, bulkRequest) batch
+	maxDirectIDs int // more ids than this start a job
 }
 
 // newBulkReplay returns the replay command for a resource.
-func newReplay(s *settings.Settings, k kind, m many) *cobra.Command {
-	m.verb, m.asJob = toReplay, asJob
+func newBulkReplay(s *settings.Settings, k resource, m bulkCommand) *cobra.Command {
+	m.verb, m.maxDirectIDs = verbReplay, maxDirectReplays
 	m.short = "Replay failed or skipped " + k.noun + "s, by id or by filter"
 	m.long = `Retry counts are kept, so an exhausted record gets one more attempt; --reset-retries resets them.
 Up to 100 ids are replayed one by one; - reads ids from stdin, one per line. More ids, or a filter,
@@ -244,49 +244,49 @@ and is required without a terminal. Ctrl-C leaves the job running. --dry-run cha
 	if !k.numbered {
 		m.long += "\n\nWithout --status a filter selects failing records; --status skipped replays skipped ones."
 	}
-	return newMany(s, k, m)
+	return newBulkCommand(s, k, m)
 }
 
 // newBulkMark returns a bulk command that skips, marks or discards records.
-func newMarks(s *settings.Settings, k kind, m many) *cobra.Command {
-	m.asJob, m.short = mostIDs, m.one.short
+func newBulkMark(s *settings.Settings, k resource, m bulkCommand) *cobra.Command {
+	m.maxDirectIDs, m.short = maxIDs, m.single.short
 	m.long = `Ids are processed one by one; - reads them from stdin, one per line. A filter starts a job on the
 admin server. The command shows the count and asks first; --yes skips the question and is required
 without a terminal. Ctrl-C leaves the job running. --dry-run changes nothing.`
 	if !k.numbered {
 		m.long += " Without --status a filter\nselects failing records."
 	}
-	return newMany(s, k, m)
+	return newBulkCommand(s, k, m)
 }
 
-func newMany(s *settings.Settings, k kind, m many) *cobra.Command {
+func newBulkCommand(s *settings.Settings, k resource, m bulkCommand) *cobra.Command {
 	var bulk bulkFlags
-	cmd := &cobra.Command{Use: m.one.name + " (" + k.id + "... | filter)", Short: m.short, Long: m.short + ".\n\n" + m.long}
+	cmd := &cobra.Command{Use: m.single.name + " (" + k.id + "... | filter)", Short: m.short, Long: m.short + ".\n\n" + m.long}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		switch {
-		case len(args) > 0 && m.filtered():
+		case len(args) > 0 && m.hasFilter():
 			return settings.NewUsageError(errors.New("give ids or a filter, not both"))
-		case len(args) == 0 && !m.filtered():
+		case len(args) == 0 && !m.hasFilter():
 			return settings.NewUsageError(fmt.Errorf("which %ss? Give ids, or a filter such as --consumer", k.noun))
 		}
 		ids, err := k.ids(cmd, args)
 		if err != nil {
 			return err
 		}
-		if len(ids) > 0 && len(ids) <= m.asJob && !bulk.dryRun && !bulk.detach && bulk.perSecond == 0 {
-			return c.act(k, ids, m.one)
+		if len(ids) > 0 && len(ids) <= m.maxDirectIDs && !bulk.dryRun && !bulk.detach && bulk.perSecond == 0 {
+			return c.runAction(k, ids, m.single)
 		}
-		flags := m.one.flags
+		flags := m.single.flags
 		if flags.ifMatch != "" {
 			return settings.NewUsageError(errors.New("--if-match applies to one record: give one id"))
 		}
-		again := flags.key != ""
+		keyGiven := flags.key != ""
 		if err := flags.prepare(1); err != nil {
 			return err
 		}
-		return c.batch(k, m.verb, m.batch(c.Client, bulkRequest{actFlags: &flags, ids: ids, perSecond: bulk.perSecond}), bulk, flags.key, again)
+		return c.runBatch(k, m.verb, m.batch(c.Client, bulkRequest{actionFlags: &flags, ids: ids, perSecond: bulk.perSecond}), bulk, flags.key, keyGiven)
 	})
-	m.one.flags.register(cmd)
+	m.single.flags.register(cmd)
 	bulk.register(cmd, m.verb)
 	return cmd
 }

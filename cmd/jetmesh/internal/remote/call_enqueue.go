@@ -20,26 +20,26 @@ import (
 	"jetmesh/internal/input"
 )
 
-const mostOfPayload = 64 << 20
+const maxPayloadBytes = 64 << 20
 
 // recordFlags holds the flags that describe an event or command to enqueue.
-type newRecord struct {
-	consumer, kind, aggregateType, aggregateID, key, traceID string
-	contentType, payload, payloadFile                        string
-	headerPairs                                              []string
-	maxRetries                                               int
-	requestKey                                               string
-	notBefore                                                operate.Moment
+type recordFlags struct {
+	consumer, recordType, aggregateType, aggregateID, key, traceID string
+	contentType, payload, payloadFile                              string
+	headerPairs                                                    []string
+	maxRetries                                                     int
+	requestKey                                                     string
+	notBefore                                                      operate.TimeFlag
 
 	headers map[string]string
 	json    json.RawMessage
 	base64  string
 }
 
-func (n *newRecord) register(cmd *cobra.Command) {
+func (n *recordFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&n.consumer, "consumer", "", "consumer that handles the record (required)")
-	flags.StringVar(&n.kind, "type", "", "event or command type (required)")
+	flags.StringVar(&n.recordType, "type", "", "event or command type (required)")
 	flags.StringVar(&n.aggregateType, "aggregate-type", "", "aggregate type")
 	flags.StringVar(&n.aggregateID, "aggregate-id", "", "aggregate id")
 	flags.StringVar(&n.key, "key", "", "idempotency key; if the key exists, nothing is written")
@@ -51,12 +51,12 @@ func (n *newRecord) register(cmd *cobra.Command) {
 	flags.StringVar(&n.payloadFile, "payload-file", "", "file with the payload, - for stdin")
 	flags.StringVar(&n.contentType, "content-type", "", "content type of a payload that is not JSON")
 	flags.StringVar(&n.requestKey, "idempotency-key", "", "a request repeated with this key takes effect once (default: a new key)")
-	n.notBefore.Ahead = true
+	n.notBefore.Future = true
 	flags.Var(&n.notBefore, "not-before", "schedule it: a time like 2026-01-31T08:00:00Z, or from now, 90m or 7d")
 	settings.CommandLineOnly(cmd, "not-before", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "max-retries", "header", "payload", "payload-file", "content-type", "idempotency-key")
 }
 
-func (n *newRecord) retries() *int {
+func (n *recordFlags) retries() *int {
 	if n.maxRetries < 0 {
 		return nil
 	}
@@ -64,9 +64,9 @@ func (n *newRecord) retries() *int {
 }
 
 // read parses the headers and loads the payload. It reports all errors together.
-func (n *newRecord) read(stdin io.Reader) error {
+func (n *recordFlags) read(stdin io.Reader) error {
 	var errs []error
-	if n.consumer == "" || n.kind == "" {
+	if n.consumer == "" || n.recordType == "" {
 		errs = append(errs, errors.New("give --consumer and --type"))
 	}
 	for _, pair := range n.headerPairs {
@@ -80,7 +80,7 @@ func (n *newRecord) read(stdin io.Reader) error {
 		}
 		n.headers[name] = value
 	}
-	payload, err := n.bytes(stdin)
+	payload, err := n.readPayload(stdin)
 	if err == nil {
 		err = n.setPayload(payload)
 	}
@@ -91,7 +91,7 @@ func (n *newRecord) read(stdin io.Reader) error {
 	return nil
 }
 
-func (n *newRecord) setPayload(payload []byte) error {
+func (n *recordFlags) setPayload(payload []byte) error {
 	plainJSON := n.contentType == "" || n.contentType == "application/json"
 	media, _, _ := mime.ParseMediaType(n.contentType)
 	if len(payload) == 0 && plainJSON {
@@ -113,16 +113,16 @@ func (n *newRecord) setPayload(payload []byte) error {
 	return nil
 }
 
-func (n *newRecord) bytes(stdin io.Reader) (payload []byte, err error) {
+func (n *recordFlags) readPayload(stdin io.Reader) (payload []byte, err error) {
 	switch {
 	case n.payloadFile == "":
 		return []byte(n.payload), nil
 	case n.payload != "":
 		return nil, errors.New("give --payload or --payload-file, not both")
 	case n.payloadFile == "-":
-		payload, err = input.ReadAll(stdin, mostOfPayload)
+		payload, err = input.ReadAll(stdin, maxPayloadBytes)
 	default:
-		payload, err = input.ReadFile(n.payloadFile, mostOfPayload)
+		payload, err = input.ReadFile(n.payloadFile, maxPayloadBytes)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--payload-file: %w", err)
@@ -131,8 +131,8 @@ func (n *newRecord) bytes(stdin io.Reader) (payload []byte, err error) {
 }
 
 // newEnqueue returns the enqueue command for events or commands.
-func newEnqueue(s *settings.Settings, noun string, send func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error)) *cobra.Command {
-	var n newRecord
+func newEnqueue(s *settings.Settings, noun string, send func(ctx context.Context, c *client.Client, key string, n *recordFlags) (enqueueResult, error)) *cobra.Command {
+	var n recordFlags
 	cmd := &cobra.Command{Use: "enqueue --consumer C --type T", Short: "Write a new " + noun + " to be handled", Args: settings.CheckArgs(noArgsBesideHeaders),
 		Long: "Write a new " + noun + ` to be handled.
 
@@ -142,8 +142,8 @@ If one with the same --key exists, that one is shown and nothing is written.`}
 			return err
 		}
 		key := cmp.Or(n.requestKey, uuid.NewString())
-		return c.each("new "+noun, []string{n.kind}, key, func(string) error {
-			return c.enqueue(noun, func(ctx context.Context) (enqueued, error) { return send(ctx, c.Client, key, &n) })
+		return c.forEach("new "+noun, []string{n.recordType}, key, func(string) error {
+			return c.enqueue(noun, func(ctx context.Context) (enqueueResult, error) { return send(ctx, c.Client, key, &n) })
 		})
 	})
 	n.register(cmd)
@@ -151,14 +151,14 @@ If one with the same --key exists, that one is shown and nothing is written.`}
 }
 
 // enqueueResult holds the fields common to the responses for new events and commands.
-type enqueued struct {
+type enqueueResult struct {
 	existing, differs bool
 	id                string
 	record            any
 }
 
-func (c *adminCall) enqueue(noun string, write func(context.Context) (enqueued, error)) error {
-	answer, err := operate.Ask(c.ctx, write)
+func (c *adminCall) enqueue(noun string, write func(context.Context) (enqueueResult, error)) error {
+	answer, err := operate.Call(c.ctx, write)
 	if err != nil {
 		return err
 	}
@@ -170,11 +170,11 @@ func (c *adminCall) enqueue(noun string, write func(context.Context) (enqueued, 
 	if a.existing {
 		existed = " (it already existed)"
 	}
-	if _, err := fmt.Fprintf(c.out, "%s %s is %s%s\n", noun, operate.Printable(a.id), operate.Printable(c.standingOf(a.record)), existed); err != nil {
+	if _, err := fmt.Fprintf(c.out, "%s %s is %s%s\n", noun, operate.Printable(a.id), operate.Printable(c.describeRecord(a.record)), existed); err != nil {
 		return err
 	}
 	if a.differs {
-		c.note("The existing record has another payload, consumer or type: the key is already used for something else.")
+		c.printHint("The existing record has another payload, consumer or type: the key is already used for something else.")
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ type exportFlags struct {
 func (e *exportFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&e.Format, "export", "", "write everything that matches to stdout, as csv or jsonl")
 	settings.CommandLineOnly(cmd, "export")
-	complete(cmd, "export", "csv", "jsonl")
+	completeValues(cmd, "export", "csv", "jsonl")
 }
 
 func (e *exportFlags) registerPayloads(cmd *cobra.Command) {
@@ -33,7 +33,7 @@ func (e *exportFlags) registerPayloads(cmd *cobra.Command) {
 	settings.CommandLineOnly(cmd, "payloads")
 }
 
-func (e *exportFlags) given() bool { return e.Format != "" || e.Payloads }
+func (e *exportFlags) isSet() bool { return e.Format != "" || e.Payloads }
 
 // export streams a list. filters are the parameters of the list operation, which the export shares.
 func export[P any](c *adminCall, e exportFlags, filters any, start func(context.Context, ...P) (io.ReadCloser, error)) error {
@@ -53,7 +53,7 @@ func export[P any](c *adminCall, e exportFlags, filters any, start func(context.
 			return err
 		}
 	}
-	answer, err := operate.Ask(c.ctx, func(ctx context.Context) (io.ReadCloser, error) { return start(ctx, params) })
+	answer, err := operate.Call(c.ctx, func(ctx context.Context) (io.ReadCloser, error) { return start(ctx, params) })
 	if err != nil {
 		return err
 	}

@@ -12,29 +12,29 @@ import (
 )
 
 // consoleLookupTimeout bounds the request for the console's address.
-const linkWithin = 2 * time.Second
+const consoleLookupTimeout = 2 * time.Second
 
 // requestRecorder is an HTTP transport that records the URLs of GET requests, to find the matching console page.
-type reads struct {
+type requestRecorder struct {
 	*http.Transport
 	mu   sync.Mutex
 	list []*url.URL
 }
 
-func newReads() *reads {
-	return &reads{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute}}
+func newRequestRecorder() *requestRecorder {
+	return &requestRecorder{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute}}
 }
 
-type unlinked struct{}
+type noLinkKey struct{}
 
 // withoutLink marks a request as a helper lookup, which must not affect the console link.
 func withoutLink(ctx context.Context) context.Context {
-	return context.WithValue(ctx, unlinked{}, true)
+	return context.WithValue(ctx, noLinkKey{}, true)
 }
 
 // RoundTrip records the URL of a GET request and sends the request.
-func (r *reads) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.Method == http.MethodGet && req.Context().Value(unlinked{}) == nil {
+func (r *requestRecorder) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.Method == http.MethodGet && req.Context().Value(noLinkKey{}) == nil {
 		r.mu.Lock()
 		r.list = append(r.list, req.URL)
 		r.mu.Unlock()
@@ -43,7 +43,7 @@ func (r *reads) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 // page returns the console page for the recorded requests, or "" if no single page shows them.
-func (r *reads) page(console string) (page string) {
+func (r *requestRecorder) page(console string) (page string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, asked := range r.list {
@@ -59,17 +59,17 @@ func (r *reads) page(console string) (page string) {
 }
 
 // printConsoleLink prints the URL of the console page that shows the same data, if the output is a terminal.
-func (c *adminCall) link(r *reads) {
+func (c *adminCall) printConsoleLink(r *requestRecorder) {
 	if c.json || !operate.IsTerminal(c.out) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, linkWithin)
+	ctx, cancel := context.WithTimeout(c.ctx, consoleLookupTimeout)
 	defer cancel()
 	me, err := c.GetMe(ctx) // fails on older servers, which lack this operation
 	if err != nil || me.ConsoleUrl == "" {
 		return
 	}
 	if page := r.page(me.ConsoleUrl); page != "" {
-		c.note("%s", operate.Printable(page))
+		c.printHint("%s", operate.Printable(page))
 	}
 }

@@ -29,7 +29,7 @@ func (p *paging) register(cmd *cobra.Command) {
 
 // A listing describes how to fetch and print a paginated list.
 type listing[Row any] struct {
-	many   string                                           // the records' name in messages, such as "events"
+	plural string                                           // the records' name in messages, such as "events"
 	fetch  func(ctx context.Context, p paging) (any, error) // the result is ignored: rows are decoded from the raw response body
 	header []string
 	piped  []string // column order for piped output, if it differs from header
@@ -44,8 +44,8 @@ type page[Row any] struct {
 }
 
 // fetchPage fetches one page, and returns both the raw body and the decoded rows.
-func read[Row any](c *adminCall, fetch func(context.Context, paging) (any, error), p paging) (body []byte, rows page[Row], err error) {
-	answer, err := operate.Ask(c.ctx, func(ctx context.Context) (any, error) { return fetch(ctx, p) })
+func fetchPage[Row any](c *adminCall, fetch func(context.Context, paging) (any, error), p paging) (body []byte, rows page[Row], err error) {
+	answer, err := operate.Call(c.ctx, func(ctx context.Context) (any, error) { return fetch(ctx, p) })
 	if err == nil {
 		err = json.Unmarshal(answer.Body, &rows)
 	}
@@ -65,7 +65,7 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 		table.Piped(l.piped...)
 	}
 	for {
-		_, page, err := read[Row](c, l.fetch, p)
+		_, page, err := fetchPage[Row](c, l.fetch, p)
 		if err != nil {
 			return err
 		}
@@ -78,16 +78,16 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 		rows += len(page.Items)
 		next := page.NextCursor
 		if f := page.Freshness; f != nil && !f.Complete && (next == "" || !p.all) {
-			c.note("The latest failure records could not be read; this is as of %s.", operate.Time(f.AsOf))
+			c.printHint("The latest failure records could not be read; this is as of %s.", operate.Time(f.AsOf))
 		}
 		switch {
 		case next == "":
 			return nil
 		case !p.all:
-			c.note("%s shown. For more, use --cursor %s, or --all.", operate.Count(rows, "record", "records"), operate.Printable(next))
+			c.printHint("%s shown. For more, use --cursor %s, or --all.", operate.Count(rows, "record", "records"), operate.Printable(next))
 			return nil
 		case next == p.cursor:
-			return operate.Failed("the server's list of "+l.many+" does not advance", operate.ExitFailed)
+			return operate.Failed("the server's list of "+l.plural+" does not advance", operate.ExitFailed)
 		}
 		p.cursor = next
 	}
@@ -96,7 +96,7 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 // printJSON prints the API's page as JSON. With --all it merges the items of all pages, and omits the other fields.
 func (l listing[Row]) printJSON(c *adminCall, p paging) error {
 	for first := true; ; first = false {
-		body, page, err := read[json.RawMessage](c, l.fetch, p)
+		body, page, err := fetchPage[json.RawMessage](c, l.fetch, p)
 		if err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func (l listing[Row]) printJSON(c *adminCall, p paging) error {
 		case first && (next == "" || !p.all):
 			return operate.PrintJSON(c.out, body)
 		case next != "" && next == p.cursor:
-			return operate.Failed("the server's list of "+l.many+" does not advance", operate.ExitFailed)
+			return operate.Failed("the server's list of "+l.plural+" does not advance", operate.ExitFailed)
 		}
 		if err := printItems(c.out, page.Items, first); err != nil {
 			return err
@@ -141,8 +141,8 @@ func printItems(w io.Writer, items []json.RawMessage, first bool) error {
 }
 
 // printOne fetches one response and prints it: as JSON with its ETag, or as a table that show fills.
-func one[T any](c *adminCall, get func(context.Context) (T, error), show func(table *operate.Table, answer operate.Answer[T])) error {
-	answer, err := operate.Ask(c.ctx, get)
+func printOne[T any](c *adminCall, get func(context.Context) (T, error), show func(table *operate.Table, answer operate.Answer[T])) error {
+	answer, err := operate.Call(c.ctx, get)
 	if err != nil {
 		return err
 	}

@@ -16,15 +16,16 @@ import (
 
 // recordFilter holds the flags that select events or commands.
 type recordFilter struct {
-	status, consumer, kind, aggregateType, aggregateID, key, traceID string
-	since, until                                                     operate.Moment
+	status, consumer, recordType, aggregateType, aggregateID, key, traceID string
+	since, until                                                           operate.TimeFlag
 }
 
-// registerGroup registers the filter flags that also apply to summaries. kind is the API's name of the type: "eventType".
+// registerGroup registers the filter flags that also apply to summaries. kind is the API's name of the type:
+// "eventType".
 func (f *recordFilter) registerGroup(cmd *cobra.Command, kind string) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.consumer, "consumer", "", "only this consumer")
-	flags.StringVar(&f.kind, "type", "", "only this type ("+kind+")")
+	flags.StringVar(&f.recordType, "type", "", "only this type ("+kind+")")
 	flags.StringVar(&f.aggregateType, "aggregate-type", "", "only this aggregate type")
 	settings.CommandLineOnly(cmd, "consumer", "type", "aggregate-type")
 }
@@ -32,49 +33,49 @@ func (f *recordFilter) registerGroup(cmd *cobra.Command, kind string) {
 func (f *recordFilter) register(cmd *cobra.Command, kind string, statuses []string) {
 	f.registerGroup(cmd, kind)
 	flags := cmd.Flags()
-	flags.StringVar(&f.status, "status", "", "only this status: "+oneOf(statuses))
+	flags.StringVar(&f.status, "status", "", "only this status: "+joinWithOr(statuses))
 	flags.StringVar(&f.aggregateID, "aggregate-id", "", "only this aggregate id")
 	flags.StringVar(&f.key, "key", "", "only this idempotency key")
 	flags.StringVar(&f.traceID, "trace-id", "", "only this trace id")
 	flags.Var(&f.since, "since", "created at or after (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
 	flags.Var(&f.until, "until", "created before (createdTo), in the same form")
 	settings.CommandLineOnly(cmd, "status", "aggregate-id", "key", "trace-id", "since", "until")
-	complete(cmd, "status", statuses...)
+	completeValues(cmd, "status", statuses...)
 }
 
 // isSet reports whether any filter flag was given.
-func (f *recordFilter) given() bool {
-	return cmp.Or(f.status, f.consumer, f.kind, f.aggregateType, f.aggregateID, f.key, f.traceID) != "" || !f.since.Time.IsZero() || !f.until.Time.IsZero()
+func (f *recordFilter) isSet() bool {
+	return cmp.Or(f.status, f.consumer, f.recordType, f.aggregateType, f.aggregateID, f.key, f.traceID) != "" || !f.since.Time.IsZero() || !f.until.Time.IsZero()
 }
 
 // An action is an API operation on one record.
 type action struct {
 	name, short string
-	flags       actFlags
-	do          func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error)
-	told        func(answer any) string // formats the result; if nil, the record's status is printed
+	flags       actionFlags
+	do          func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error)
+	describe    func(answer any) string // formats the result; if nil, the record's status is printed
 }
 
 // describeRecord describes the state of an event or a command.
-func (c *adminCall) standingOf(record any) string {
+func (c *adminCall) describeRecord(record any) string {
 	switch r := record.(type) {
 	case client.EventDetail:
 		if r.Status == "pending" && !r.NotBefore.IsZero() {
 			return "scheduled for " + operate.Time(r.NotBefore)
 		}
-		return standing(c.table().Text(stateCell(r.Status, r.NextRetryAt)), r.RetryCount, r.MaxRetries, r.NextRetryAt)
+		return describeStatus(c.table().Text(stateCell(r.Status, r.NextRetryAt)), r.RetryCount, r.MaxRetries, r.NextRetryAt)
 	case client.CommandDetail:
 		if r.Status == "pending" && !r.NotBefore.IsZero() {
 			return "scheduled for " + operate.Time(r.NotBefore)
 		}
-		return standing(c.table().Text(stateCell(r.Status, r.NextRetryAt)), r.RetryCount, r.MaxRetries, r.NextRetryAt)
+		return describeStatus(c.table().Text(stateCell(r.Status, r.NextRetryAt)), r.RetryCount, r.MaxRetries, r.NextRetryAt)
 	}
 	return ""
 }
 
-func standing(status string, count, most int, next time.Time) string {
+func describeStatus(status string, count, limit int, next time.Time) string {
 	if count > 0 {
-		status += ", failed " + outOf(count, " of ", most) + " times"
+		status += ", failed " + countOfLimit(count, " of ", limit) + " times"
 	}
 	if !next.IsZero() {
 		status += ", next attempt " + operate.Time(next)
@@ -83,7 +84,7 @@ func standing(status string, count, most int, next time.Time) string {
 }
 
 // newAction returns a command that applies an action to each given id.
-func newAction(s *settings.Settings, k kind, a action) *cobra.Command {
+func newAction(s *settings.Settings, k resource, a action) *cobra.Command {
 	cmd := &cobra.Command{Use: a.name + " " + k.id + "...", Short: a.short, Args: k.oneOrMore(),
 		Long: a.short + `.
 
@@ -93,32 +94,32 @@ Ids are processed one by one; - reads them from stdin, one per line.`}
 		if err != nil {
 			return err
 		}
-		return c.act(k, ids, a)
+		return c.runAction(k, ids, a)
 	})
 	a.flags.register(cmd)
 	return cmd
 }
 
-func (c *adminCall) act(k kind, ids []string, a action) error {
+func (c *adminCall) runAction(k resource, ids []string, a action) error {
 	flags := &a.flags
 	if err := flags.prepare(len(ids)); err != nil {
 		return err
 	}
-	return c.each(k.noun, ids, flags.key, func(id string) error {
-		name := c.shown(k, id) // look the name up first, because the action may remove the record
-		answer, err := operate.Ask(c.ctx, func(ctx context.Context) (any, error) { return a.do(ctx, c.Client, id, flags) })
+	return c.forEach(k.noun, ids, flags.key, func(id string) error {
+		name := c.displayName(k, id) // look the name up first, because the action may remove the record
+		answer, err := operate.Call(c.ctx, func(ctx context.Context) (any, error) { return a.do(ctx, c.Client, id, flags) })
 		if err != nil {
 			if refused := (*operate.Error)(nil); errors.As(err, &refused) && refused.Exit == operate.ExitConflict {
-				err = operate.Advise(k.advice(id), err)
+				err = operate.WithAdvice(k.advice(id), err)
 			}
 			return err
 		}
 		if c.json {
 			return operate.PrintJSON(c.out, answer.Body)
 		}
-		text := "is " + c.standingOf(answer.Value)
-		if a.told != nil {
-			text = a.told(answer.Value)
+		text := "is " + c.describeRecord(answer.Value)
+		if a.describe != nil {
+			text = a.describe(answer.Value)
 		}
 		_, err = fmt.Fprintf(c.out, "%s %s %s\n", k.noun, operate.Printable(name), operate.Printable(text))
 		return err
@@ -126,12 +127,12 @@ func (c *adminCall) act(k kind, ids []string, a action) error {
 }
 
 // advice returns the default advice for a conflict error.
-func (k kind) advice(id string) string {
+func (k resource) advice(id string) string {
 	return "jetmesh " + k.command + " show " + id + " shows its state."
 }
 
 // newShow returns the show command for a resource.
-func newShow[T any](s *settings.Settings, k kind, short string, get func(c *client.Client, ctx context.Context, id string) (T, error), show func(*operate.Table, operate.Answer[T])) *cobra.Command {
+func newShow[T any](s *settings.Settings, k resource, short string, get func(c *client.Client, ctx context.Context, id string) (T, error), show func(*operate.Table, operate.Answer[T])) *cobra.Command {
 	cmd := &cobra.Command{Use: "show " + k.id + "...", Short: short, Args: k.oneOrMore()}
 	return withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := c.ids(k, args)
@@ -139,18 +140,18 @@ func newShow[T any](s *settings.Settings, k kind, short string, get func(c *clie
 			return err
 		}
 		first := true
-		return c.each(k.noun, ids, "", func(id string) error {
+		return c.forEach(k.noun, ids, "", func(id string) error {
 			if !first && !c.json {
 				fmt.Fprintln(c.out)
 			}
 			first = false
-			return one(c, func(ctx context.Context) (T, error) { return get(c.Client, ctx, id) }, show)
+			return printOne(c, func(ctx context.Context) (T, error) { return get(c.Client, ctx, id) }, show)
 		})
 	})
 }
 
 // aggregateName joins an aggregate's type and id, such as "Order/O-1".
-func what(kind, id string) string {
+func aggregateName(kind, id string) string {
 	if kind == "" || id == "" {
 		return kind + id
 	}
@@ -158,18 +159,18 @@ func what(kind, id string) string {
 }
 
 // retriesCell formats a retry count and its limit, such as "2/5".
-func retries(count, most int) string { return outOf(count, "/", most) }
+func retriesCell(count, limit int) string { return countOfLimit(count, "/", limit) }
 
 // countOfLimit joins a count and its limit with sep. It omits the limit if replays have pushed the count beyond it.
-func outOf(count int, of string, most int) string {
-	if count > most {
+func countOfLimit(count int, sep string, limit int) string {
+	if count > limit {
 		return fmt.Sprint(count)
 	}
-	return fmt.Sprint(count, of, most)
+	return fmt.Sprint(count, sep, limit)
 }
 
 // errorCell formats an error for a table cell.
-func failure(code, message string) string {
+func errorCell(code, message string) string {
 	if code == "" || message == "" { // a successful attempt may have a message without a code
 		return operate.Clip(code+message, 60)
 	}

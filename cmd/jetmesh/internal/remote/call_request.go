@@ -8,7 +8,7 @@ import (
 
 // recordParams matches the header parameters of single-record actions. The client has a separate but identical type for
 // each operation.
-type matched interface {
+type recordParams interface {
 	~struct {
 		IfMatch        client.IfMatch              `json:"If-Match,omitempty,omitzero"`
 		IdempotencyKey client.IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
@@ -16,25 +16,25 @@ type matched interface {
 }
 
 // recordAction adapts a client method to an action on one record. body builds the request body from the flags.
-func onOne[Body, Record any, Params matched](method func(*client.Client, context.Context, string, Body, ...Params) (Record, error), body func(*actFlags) Body) func(context.Context, *client.Client, string, *actFlags) (any, error) {
-	return func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-		return method(c, ctx, id, body(a), Params{IfMatch: a.ifMatch, IdempotencyKey: a.keyOf(id)})
+func recordAction[Body, Record any, Params recordParams](method func(*client.Client, context.Context, string, Body, ...Params) (Record, error), body func(*actionFlags) Body) func(context.Context, *client.Client, string, *actionFlags) (any, error) {
+	return func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+		return method(c, ctx, id, body(a), Params{IfMatch: a.ifMatch, IdempotencyKey: a.idempotencyKey(id)})
 	}
 }
 
-func (a *actFlags) plain() client.Action { return client.Action{Reason: a.reason} }
+func (a *actionFlags) plainBody() client.Action { return client.Action{Reason: a.reason} }
 
-func (a *actFlags) replay() client.ReplayAction {
+func (a *actionFlags) replayBody() client.ReplayAction {
 	return client.ReplayAction{Reason: a.reason, ResetRetries: a.resetRetries}
 }
 
-func (a *actFlags) fail() client.FailAction {
+func (a *actionFlags) failBody() client.FailAction {
 	return client.FailAction{Reason: a.reason, ErrorCode: a.errorCode, ErrorMessage: a.errorMessage}
 }
 
 // A bulkRequest selects the records of a bulk action: by ids, by a preview, or else by the filter.
 type bulkRequest struct {
-	*actFlags
+	*actionFlags
 	ids       []string
 	preview   string
 	perSecond int
@@ -43,21 +43,21 @@ type bulkRequest struct {
 func (r *bulkRequest) byFilter() bool { return len(r.ids) == 0 && r.preview == "" }
 
 // jobParams matches the header parameters of requests that start a job.
-type keyed interface {
+type jobParams interface {
 	~struct {
 		IdempotencyKey client.IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 	}
 }
 
 // batchAction builds a batch from the client's preview and start methods.
-func onMany[Body any, Params keyed](preview func(*client.Client, context.Context, Body) (client.BatchPreview, error),
+func batchAction[Body any, Params jobParams](preview func(*client.Client, context.Context, Body) (client.BatchPreview, error),
 	start func(*client.Client, context.Context, Body, ...Params) (client.Job, error), body func(*bulkRequest) Body) func(*client.Client, bulkRequest) batch {
 	return func(c *client.Client, r bulkRequest) batch {
 		return batch{
 			func(ctx context.Context) (client.BatchPreview, error) { return preview(c, ctx, body(&r)) },
-			func(ctx context.Context, key, shown string) (client.Job, error) {
-				if shown != "" {
-					r.ids, r.preview = nil, shown
+			func(ctx context.Context, key, previewID string) (client.Job, error) {
+				if previewID != "" {
+					r.ids, r.preview = nil, previewID
 				}
 				return start(c, ctx, body(&r), Params{IdempotencyKey: key})
 			},

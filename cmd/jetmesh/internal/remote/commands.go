@@ -14,17 +14,17 @@ var commandStatuses = []string{"pending", "running", "succeeded", "failed", "ski
 
 func newCommands(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetCommand
-	running := action{name: "running", short: "Mark commands running while an operator executes them by hand", flags: actFlags{hasIfMatch: true},
-		do: onOne((*client.Client).RunCommand, (*actFlags).plain)}
+	running := action{name: "running", short: "Mark commands running while an operator executes them by hand", flags: actionFlags{hasIfMatch: true},
+		do: recordAction((*client.Client).RunCommand, (*actionFlags).plainBody)}
 	cmd := newGroup(s, "commands", "Inspect, replay and skip compensation commands",
 		newCommandsList(s),
-		newShow(s, ofCommands, "Show commands in full, with their attempts", get, showCommand),
+		newShow(s, commandResource, "Show commands in full, with their attempts", get, showCommand),
 		newCommandsSummary(s),
 		newCommandsEnqueue(s),
 		newCommandsReplay(s),
 		newCommandsSkip(s),
 		newCommandsFail(s),
-		newAction(s, ofCommands, running),
+		newAction(s, commandResource, running),
 		newCommandsSucceed(s),
 	)
 	completeNames(s, cmd)
@@ -37,15 +37,15 @@ func newCommandsList(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List commands, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Command]{
-			many: "commands",
+			plural: "commands",
 			fetch: func(ctx context.Context, p paging) (any, error) {
-				return c.ListCommands(ctx, client.ListCommandsParams{Limit: p.limit, Cursor: p.cursor, Status: client.CommandStatus(f.status), Consumer: f.consumer, CommandType: f.kind,
+				return c.ListCommands(ctx, client.ListCommandsParams{Limit: p.limit, Cursor: p.cursor, Status: client.CommandStatus(f.status), Consumer: f.consumer, CommandType: f.recordType,
 					AggregateType: f.aggregateType, AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time})
 			},
 			header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR"},
 			piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
 			row: func(e client.Command) []any {
-				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.CommandType, what(e.AggregateType, e.AggregateId), e.Consumer, retries(e.RetryCount, e.MaxRetries), e.NextRetryAt, failure(e.ErrorCode, e.ErrorMessage)}
+				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.CommandType, aggregateName(e.AggregateType, e.AggregateId), e.Consumer, retriesCell(e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage)}
 			},
 		}.run(c, p)
 	})
@@ -59,8 +59,8 @@ func newCommandsSummary(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped commands by consumer, type, aggregate type and status", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		var freshness client.Freshness
-		err := one(c, func(ctx context.Context) (client.CommandSummary, error) {
-			return c.SummarizeCommands(ctx, client.SummarizeCommandsParams{Consumer: f.consumer, CommandType: f.kind, AggregateType: f.aggregateType})
+		err := printOne(c, func(ctx context.Context) (client.CommandSummary, error) {
+			return c.SummarizeCommands(ctx, client.SummarizeCommandsParams{Consumer: f.consumer, CommandType: f.recordType, AggregateType: f.aggregateType})
 		}, func(t *operate.Table, a operate.Answer[client.CommandSummary]) {
 			freshness = a.Value.Freshness
 			t.Header("CONSUMER", "TYPE", "AGGREGATE TYPE", "STATUS", "TOTAL", t.Text(retryingColumn), "EXHAUSTED", "LAST UPDATED")
@@ -68,7 +68,7 @@ func newCommandsSummary(s *settings.Settings) *cobra.Command {
 				t.Row(g.Consumer, g.CommandType, g.AggregateType, groupStateCell(g.Status), g.Total, g.Retryable, g.Exhausted, g.LastUpdatedAt)
 			}
 		})
-		c.noteFreshness(err, freshness)
+		c.warnIfStale(err, freshness)
 		return err
 	})
 	f.registerGroup(cmd, "commandType")
@@ -76,10 +76,10 @@ func newCommandsSummary(s *settings.Settings) *cobra.Command {
 }
 
 func newCommandsEnqueue(s *settings.Settings) *cobra.Command {
-	return newEnqueue(s, "command", func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error) {
-		e, err := c.EnqueueCommand(ctx, client.CommandNew{Consumer: n.consumer, CommandType: n.kind, AggregateType: n.aggregateType, AggregateId: n.aggregateID, IdempotencyKey: n.key,
+	return newEnqueue(s, "command", func(ctx context.Context, c *client.Client, key string, n *recordFlags) (enqueueResult, error) {
+		e, err := c.EnqueueCommand(ctx, client.CommandNew{Consumer: n.consumer, CommandType: n.recordType, AggregateType: n.aggregateType, AggregateId: n.aggregateID, IdempotencyKey: n.key,
 			TraceId: n.traceID, MaxRetries: n.retries(), NotBefore: n.notBefore.Time, ContentType: n.contentType, Headers: n.headers, Payload: n.json, PayloadBase64: n.base64},
 			client.EnqueueCommandParams{IdempotencyKey: key})
-		return enqueued{e.Existing, e.Differs, e.Record.Id, e.Record}, err
+		return enqueueResult{e.Existing, e.Differs, e.Record.Id, e.Record}, err
 	})
 }

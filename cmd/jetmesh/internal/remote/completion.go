@@ -15,22 +15,22 @@ import (
 )
 
 // completionTimeout bounds how long shell completion waits for the admin server.
-const completeWithin = 2 * time.Second
+const completionTimeout = 2 * time.Second
 
 // joinWithOr formats words as "a, b or c".
-func oneOf(words []string) string {
+func joinWithOr(words []string) string {
 	last := len(words) - 1
 	return strings.Join(words[:last], ", ") + " or " + words[last]
 }
 
 // completeValues registers fixed values for a flag's shell completion.
-func complete(cmd *cobra.Command, flag string, values ...string) {
-	completeBy(cmd, flag, func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+func completeValues(cmd *cobra.Command, flag string, values ...string) {
+	completeWith(cmd, flag, func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 		return values, cobra.ShellCompDirectiveNoFileComp
 	})
 }
 
-func completeBy(cmd *cobra.Command, flag string, by cobra.CompletionFunc) {
+func completeWith(cmd *cobra.Command, flag string, by cobra.CompletionFunc) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, by); err != nil {
 		panic(fmt.Errorf("%s: %w", cmd.Name(), err)) // the flag is unknown, or already has a completion
 	}
@@ -40,10 +40,10 @@ func completeBy(cmd *cobra.Command, flag string, by cobra.CompletionFunc) {
 func completeNames(s *settings.Settings, cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		if c.Flags().Lookup("consumer") != nil {
-			completeBy(c, "consumer", completeFromSubscriptions(s, func(sub client.Subscription) []string { return sub.Consumers }))
+			completeWith(c, "consumer", completeFromSubscriptions(s, func(sub client.Subscription) []string { return sub.Consumers }))
 		}
 		if c.Flags().Lookup("subscription") != nil {
-			completeBy(c, "subscription", CompleteSubscriptions(s))
+			completeWith(c, "subscription", CompleteSubscriptions(s))
 		}
 	}
 }
@@ -79,7 +79,7 @@ func completeFrom(s *settings.Settings, list func(context.Context, *client.Clien
 		if s.Complete(cmd) != nil {
 			return nil, nothing
 		}
-		s.Admin.Timeout = completeWithin
+		s.Admin.Timeout = completionTimeout
 		c, err := NewClient(s, nil)
 		if err != nil {
 			return nil, nothing

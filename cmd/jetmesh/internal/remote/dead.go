@@ -16,20 +16,20 @@ import (
 // deadFilter holds the flags that select dead letters.
 type deadFilter struct {
 	errorFilter
-	subscription, consumer, kind string
+	subscription, consumer, eventType string
 }
 
 func (f *deadFilter) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.subscription, "subscription", "", "only dead letters of this subscription, or of endpoint:NAME")
 	flags.StringVar(&f.consumer, "consumer", "", "only dead letters of this consumer")
-	flags.StringVar(&f.kind, "type", "", "only this event type (eventType)")
+	flags.StringVar(&f.eventType, "type", "", "only this event type (eventType)")
 	settings.CommandLineOnly(cmd, "subscription", "consumer", "type")
 	f.errorFilter.register(cmd)
 }
 
-func (f *deadFilter) given() bool {
-	return cmp.Or(f.subscription, f.consumer, f.kind) != "" || f.errorFilter.given()
+func (f *deadFilter) isSet() bool {
+	return cmp.Or(f.subscription, f.consumer, f.eventType) != "" || f.errorFilter.isSet()
 }
 
 // seqOf parses a dead letter's sequence number, which [resource.ids] has already validated.
@@ -44,7 +44,7 @@ func newDead(s *settings.Settings) *cobra.Command {
 	}
 	cmd := newGroup(s, "dead", "Inspect, replay and discard dead letters",
 		newDeadList(s),
-		newShow(s, ofDeadLetters, "Show dead letters in full", get, showDeadLetter),
+		newShow(s, deadLetterResource, "Show dead letters in full", get, showDeadLetter),
 		newDeadReplay(s),
 		newDeadDiscard(s),
 	)
@@ -58,14 +58,14 @@ func newDeadList(s *settings.Settings) *cobra.Command {
 	var file exportFlags
 	cmd := &cobra.Command{Use: "ls", Short: "List dead letters, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		died := c.table().Text(operate.Worded{Terminal: "EXHAUSTED", Piped: "DIED"})
-		q := client.ListDeadLettersParams{Subscription: f.subscription, Consumer: f.consumer, EventType: f.kind,
+		died := c.table().Text(operate.DualText{Terminal: "EXHAUSTED", Piped: "DIED"})
+		q := client.ListDeadLettersParams{Subscription: f.subscription, Consumer: f.consumer, EventType: f.eventType,
 			Fingerprint: &f.groups, Variant: &f.variants, ErrorText: string(f.text)}
-		if file.given() {
+		if file.isSet() {
 			return export(c, file, q, c.ExportDeadLetters)
 		}
 		return listing[client.DeadLetter]{
-			many: "dead letters",
+			plural: "dead letters",
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				q.Limit, q.Cursor = p.limit, p.cursor
 				return c.ListDeadLetters(ctx, q)
@@ -73,7 +73,7 @@ func newDeadList(s *settings.Settings) *cobra.Command {
 			header: []string{"SEQ", "SUBSCRIPTION", died, "TYPE", "AGGREGATE", "ERROR", "RETRIES", "CONSUMER", "EVENT"},
 			piped:  []string{"SEQ", "SUBSCRIPTION", "EVENT", "CONSUMER", "TYPE", "AGGREGATE", "RETRIES", "ERROR", died},
 			row: func(d client.DeadLetter) []any {
-				return []any{d.Seq, operate.Subscription(d.Subscription), d.DiedAt, d.EventType, what(d.AggregateType, d.AggregateId), failure(d.ErrorCode, d.ErrorMessage), d.RetryCount, d.Consumer, d.EventId}
+				return []any{d.Seq, operate.Subscription(d.Subscription), d.DiedAt, d.EventType, aggregateName(d.AggregateType, d.AggregateId), errorCell(d.ErrorCode, d.ErrorMessage), d.RetryCount, d.Consumer, d.EventId}
 			},
 		}.run(c, p)
 	})
@@ -85,16 +85,16 @@ func newDeadList(s *settings.Settings) *cobra.Command {
 
 func newDeadReplay(s *settings.Settings) *cobra.Command {
 	var f deadFilter
-	replayOne := action{name: "replay", flags: actFlags{hasReset: true},
-		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-			return c.ReplayDeadLetter(ctx, seqOf(id), client.ReplayAction{Reason: a.reason, ResetRetries: a.resetRetries}, client.ReplayDeadLetterParams{IdempotencyKey: a.keyOf(id)})
+	replayOne := action{name: "replay", flags: actionFlags{hasReset: true},
+		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+			return c.ReplayDeadLetter(ctx, seqOf(id), client.ReplayAction{Reason: a.reason, ResetRetries: a.resetRetries}, client.ReplayDeadLetterParams{IdempotencyKey: a.idempotencyKey(id)})
 		},
-		told: func(answer any) string {
+		describe: func(answer any) string {
 			r := answer.(client.Replayed)
 			return fmt.Sprintf("was replayed: event %s is sent to subscription %s again (generation %d)", r.EventId, r.Subscription, r.Generation)
 		}}
-	cmd := newReplay(s, ofDeadLetters, many{one: replayOne, filtered: f.given, batch: onMany((*client.Client).PreviewReplayDeadLetters, (*client.Client).ReplayDeadLetters, func(r *bulkRequest) client.DeadLetterReplayBatch {
-		return client.DeadLetterReplayBatch{Seqs: seqsOf(r.ids), Filter: f.body(r), Preview: r.preview, Reason: r.reason, ResetRetries: r.resetRetries, PerSecond: r.perSecond}
+	cmd := newBulkReplay(s, deadLetterResource, bulkCommand{single: replayOne, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewReplayDeadLetters, (*client.Client).ReplayDeadLetters, func(r *bulkRequest) client.DeadLetterReplayBatch {
+		return client.DeadLetterReplayBatch{Seqs: seqsOf(r.ids), Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, ResetRetries: r.resetRetries, PerSecond: r.perSecond}
 	})})
 	f.register(cmd)
 	return cmd
@@ -103,12 +103,12 @@ func newDeadReplay(s *settings.Settings) *cobra.Command {
 func newDeadDiscard(s *settings.Settings) *cobra.Command {
 	var f deadFilter
 	one := action{name: "discard", short: "Remove dead letters; the events' rows and failure records stay",
-		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-			return c.DiscardDeadLetter(ctx, seqOf(id), client.Action{Reason: a.reason}, client.DiscardDeadLetterParams{IdempotencyKey: a.keyOf(id)})
+		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+			return c.DiscardDeadLetter(ctx, seqOf(id), client.Action{Reason: a.reason}, client.DiscardDeadLetterParams{IdempotencyKey: a.idempotencyKey(id)})
 		},
-		told: func(any) string { return "was removed" }}
-	cmd := newMarks(s, ofDeadLetters, many{verb: toDiscard, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewDiscardDeadLetters, (*client.Client).DiscardDeadLetters, func(r *bulkRequest) client.DeadLetterBatch {
-		return client.DeadLetterBatch{Seqs: seqsOf(r.ids), Filter: f.body(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
+		describe: func(any) string { return "was removed" }}
+	cmd := newBulkMark(s, deadLetterResource, bulkCommand{verb: verbDiscard, single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewDiscardDeadLetters, (*client.Client).DiscardDeadLetters, func(r *bulkRequest) client.DeadLetterBatch {
+		return client.DeadLetterBatch{Seqs: seqsOf(r.ids), Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
 	})})
 	f.register(cmd)
 	return cmd
@@ -122,9 +122,9 @@ func seqsOf(ids []string) (seqs []int64) {
 }
 
 // bulkFilter returns the filter for a bulk request, or nil if the request selects by ids or by a preview.
-func (f *deadFilter) body(r *bulkRequest) *client.DeadLetterFilter {
+func (f *deadFilter) bulkFilter(r *bulkRequest) *client.DeadLetterFilter {
 	if !r.byFilter() {
 		return nil
 	}
-	return &client.DeadLetterFilter{Subscription: f.subscription, Consumer: f.consumer, EventType: f.kind, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text)}
+	return &client.DeadLetterFilter{Subscription: f.subscription, Consumer: f.consumer, EventType: f.eventType, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text)}
 }

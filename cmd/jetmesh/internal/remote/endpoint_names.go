@@ -29,7 +29,7 @@ type endpointNames struct {
 }
 
 func (c *adminCall) listEndpointNames() (map[string]string, error) {
-	answer, err := operate.Ask(withoutLink(c.ctx), func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx) })
+	answer, err := operate.Call(withoutLink(c.ctx), func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx) })
 	names := map[string]string{}
 	for _, e := range answer.Value.Items {
 		names[e.Id] = e.Name
@@ -71,7 +71,7 @@ func (n *endpointNames) id(given string) (string, error) {
 		if strings.Contains(given, ".") {
 			return given, nil // may be the id of a configured endpoint, which works without permission to list
 		}
-		return "", operate.About("look up endpoint "+name, err)
+		return "", operate.WithTarget("look up endpoint "+name, err)
 	}
 	if _, isID := n.names[given]; isID {
 		return given, nil
@@ -120,13 +120,13 @@ func (n *endpointNames) Label(subscription string) string {
 }
 
 // ids is like [resource.ids], but also resolves endpoint names. An ambiguous name fails the whole command.
-func (c *adminCall) ids(k kind, args []string) ([]string, error) {
+func (c *adminCall) ids(k resource, args []string) ([]string, error) {
 	ids, err := k.ids(c.cmd, args)
 	for i := 0; err == nil && i < len(ids); i++ {
 		switch k {
-		case ofWebhooks:
+		case endpointResource:
 			ids[i], err = c.endpoints.id(ids[i])
-		case ofSubscriptions:
+		case subscriptionResource:
 			ids[i], err = c.endpoints.Subscription(ids[i])
 		}
 	}
@@ -147,12 +147,12 @@ func (c *adminCall) resolveSubscriptionFlag() error {
 }
 
 // displayName returns how to print a record's id. On a terminal, webhook endpoints appear by name.
-func (c *adminCall) shown(k kind, id string) string {
+func (c *adminCall) displayName(k resource, id string) string {
 	switch {
 	case !c.terminal():
-	case k == ofWebhooks:
+	case k == endpointResource:
 		return c.endpoints.name(id)
-	case k == ofSubscriptions:
+	case k == subscriptionResource:
 		return c.endpoints.Label(id)
 	}
 	return id

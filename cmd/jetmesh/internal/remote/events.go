@@ -16,7 +16,7 @@ func newEvents(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetEvent
 	cmd := newGroup(s, "events", "Inspect, replay and skip the outbox's events",
 		newEventsList(s),
-		newShow(s, ofEvents, "Show events in full, with their attempts and failures", get, showEvent),
+		newShow(s, eventResource, "Show events in full, with their attempts and failures", get, showEvent),
 		newEventsSummary(s),
 		newEventsEnqueue(s),
 		newEventsReplay(s),
@@ -33,7 +33,7 @@ func newEventsList(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	var p paging
 	var sort string
-	var aggregateTypes repeated
+	var aggregateTypes repeatedFlag
 	var file exportFlags
 	cmd := &cobra.Command{Use: "ls", Short: "List events, newest first", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `List events, newest first. --status, --consumer and --type take comma-separated values.
@@ -44,11 +44,11 @@ func newEventsList(s *settings.Settings) *cobra.Command {
 		if sort != "created" { // omit the default: older servers do not know this parameter
 			q.Sort = client.ListEventsParamsSort(sort)
 		}
-		if file.given() {
+		if file.isSet() {
 			return export(c, file, q, c.ExportEvents)
 		}
 		return listing[client.Event]{
-			many: "events",
+			plural: "events",
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				q.Limit, q.Cursor = p.limit, p.cursor
 				return c.ListEvents(ctx, q)
@@ -56,7 +56,7 @@ func newEventsList(s *settings.Settings) *cobra.Command {
 			header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR"},
 			piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
 			row: func(e client.Event) []any {
-				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.EventType, what(e.AggregateType, e.AggregateId), e.Consumer, retries(e.RetryCount, e.MaxRetries), e.NextRetryAt, failure(e.ErrorCode, e.ErrorMessage)}
+				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.EventType, aggregateName(e.AggregateType, e.AggregateId), e.Consumer, retriesCell(e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage)}
 			},
 		}.run(c, p)
 	})
@@ -64,7 +64,7 @@ func newEventsList(s *settings.Settings) *cobra.Command {
 	aggregateTypes.wrap(cmd.Flags().Lookup("aggregate-type"))
 	cmd.Flags().StringVar(&sort, "sort", "created", "sort order: created (newest event first) or failed (latest failure first)")
 	settings.CommandLineOnly(cmd, "sort")
-	complete(cmd, "sort", "created", "failed")
+	completeValues(cmd, "sort", "created", "failed")
 	p.register(cmd)
 	file.register(cmd)
 	file.registerPayloads(cmd)
@@ -81,16 +81,16 @@ func newEventsSummary(s *settings.Settings) *cobra.Command {
 	var file exportFlags
 	file.register(cmd)
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		if file.given() {
-			filters := client.ListFailureGroupsParams{Consumer: f.consumer, EventType: f.kind, AggregateType: f.aggregateType, ErrorText: string(text)}
+		if file.isSet() {
+			filters := client.ListFailureGroupsParams{Consumer: f.consumer, EventType: f.recordType, AggregateType: f.aggregateType, ErrorText: string(text)}
 			return export(c, file, filters, c.ExportFailureGroups)
 		}
 		if *errors || text != "" {
 			return c.showFailureGroups(&f, text)
 		}
 		var freshness client.Freshness
-		err := one(c, func(ctx context.Context) (client.EventSummary, error) {
-			return c.SummarizeEvents(ctx, client.SummarizeEventsParams{Consumer: f.consumer, EventType: f.kind, AggregateType: f.aggregateType})
+		err := printOne(c, func(ctx context.Context) (client.EventSummary, error) {
+			return c.SummarizeEvents(ctx, client.SummarizeEventsParams{Consumer: f.consumer, EventType: f.recordType, AggregateType: f.aggregateType})
 		}, func(t *operate.Table, a operate.Answer[client.EventSummary]) {
 			freshness = a.Value.Freshness
 			t.Header("CONSUMER", "TYPE", "AGGREGATE TYPE", "STATUS", "TOTAL", t.Text(retryingColumn), "EXHAUSTED", "LAST UPDATED", "POSTPONED", "SINCE", "NEXT RETRY")
@@ -98,24 +98,24 @@ func newEventsSummary(s *settings.Settings) *cobra.Command {
 				t.Row(g.Consumer, g.EventType, g.AggregateType, groupStateCell(g.Status), g.Total, g.Retryable, g.Exhausted, g.LastUpdatedAt, g.Postponed, g.FirstSeenAt, g.NextRetryAt)
 			}
 		})
-		c.noteFreshness(err, freshness)
+		c.warnIfStale(err, freshness)
 		return err
 	})
 	f.registerGroup(cmd, "eventType")
 	return cmd
 }
 
-func (c *adminCall) noteFreshness(err error, f client.Freshness) {
+func (c *adminCall) warnIfStale(err error, f client.Freshness) {
 	if err == nil && !f.Complete {
-		c.note("The latest failure records could not be read; this is as of %s.", operate.Time(f.AsOf))
+		c.printHint("The latest failure records could not be read; this is as of %s.", operate.Time(f.AsOf))
 	}
 }
 
 func newEventsEnqueue(s *settings.Settings) *cobra.Command {
-	return newEnqueue(s, "event", func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error) {
-		e, err := c.EnqueueEvent(ctx, client.EventNew{Consumer: n.consumer, EventType: n.kind, AggregateType: n.aggregateType, AggregateId: n.aggregateID, IdempotencyKey: n.key,
+	return newEnqueue(s, "event", func(ctx context.Context, c *client.Client, key string, n *recordFlags) (enqueueResult, error) {
+		e, err := c.EnqueueEvent(ctx, client.EventNew{Consumer: n.consumer, EventType: n.recordType, AggregateType: n.aggregateType, AggregateId: n.aggregateID, IdempotencyKey: n.key,
 			TraceId: n.traceID, MaxRetries: n.retries(), NotBefore: n.notBefore.Time, ContentType: n.contentType, Headers: n.headers, Payload: n.json, PayloadBase64: n.base64},
 			client.EnqueueEventParams{IdempotencyKey: key})
-		return enqueued{e.Existing, e.Differs, e.Record.Id, e.Record}, err
+		return enqueueResult{e.Existing, e.Differs, e.Record.Id, e.Record}, err
 	})
 }

@@ -10,40 +10,40 @@ import (
 )
 
 var (
-	replayable    = []string{"failed", "skipped"} // for both events and commands
-	eventMarkable = []string{"failed", "pending", "dispatching"}
+	replayableStatuses    = []string{"failed", "skipped"} // for both events and commands
+	markableEventStatuses = []string{"failed", "pending", "dispatching"}
 )
 
 func newEventsReplay(s *settings.Settings) *cobra.Command {
 	var f eventFilter
-	one := action{name: "replay", flags: actFlags{hasIfMatch: true, hasReset: true}, do: onOne((*client.Client).ReplayEvent, (*actFlags).replay)}
-	cmd := newReplay(s, ofEvents, many{one: one, filtered: f.given, batch: onMany((*client.Client).PreviewReplayEvents, (*client.Client).ReplayEvents, func(r *bulkRequest) client.EventReplayBatch {
-		return client.EventReplayBatch{Ids: r.ids, Filter: f.body(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ResetRetries: r.resetRetries}
+	one := action{name: "replay", flags: actionFlags{hasIfMatch: true, hasReset: true}, do: recordAction((*client.Client).ReplayEvent, (*actionFlags).replayBody)}
+	cmd := newBulkReplay(s, eventResource, bulkCommand{single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewReplayEvents, (*client.Client).ReplayEvents, func(r *bulkRequest) client.EventReplayBatch {
+		return client.EventReplayBatch{Ids: r.ids, Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ResetRetries: r.resetRetries}
 	})})
-	f.register(cmd, replayable)
+	f.register(cmd, replayableStatuses)
 	return cmd
 }
 
 // batch builds the body of an operation that takes only a reason.
 func (f *eventFilter) batch(r *bulkRequest) client.EventBatch {
-	return client.EventBatch{Ids: r.ids, Filter: f.body(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
+	return client.EventBatch{Ids: r.ids, Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
 }
 
 func newEventsSkip(s *settings.Settings) *cobra.Command {
 	var f eventFilter
-	one := action{name: "skip", short: "Skip events that are not handled yet", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).SkipEvent, (*actFlags).plain)}
-	cmd := newMarks(s, ofEvents, many{verb: toSkip, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewSkipEvents, (*client.Client).SkipEvents, f.batch)})
-	f.register(cmd, eventMarkable)
+	one := action{name: "skip", short: "Skip events that are not handled yet", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).SkipEvent, (*actionFlags).plainBody)}
+	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbSkip, single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewSkipEvents, (*client.Client).SkipEvents, f.batch)})
+	f.register(cmd, markableEventStatuses)
 	return cmd
 }
 
 func newEventsFail(s *settings.Settings) *cobra.Command {
 	var f eventFilter
-	one := action{name: "fail", short: "Mark events failed; this counts as a failed attempt", flags: actFlags{hasIfMatch: true, hasFailure: true}, do: onOne((*client.Client).FailEvent, (*actFlags).fail)}
-	cmd := newMarks(s, ofEvents, many{verb: toFail, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewFailEvents, (*client.Client).FailEvents, func(r *bulkRequest) client.EventFailBatch {
-		return client.EventFailBatch{Ids: r.ids, Filter: f.body(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ErrorCode: r.errorCode, ErrorMessage: r.errorMessage}
+	one := action{name: "fail", short: "Mark events failed; this counts as a failed attempt", flags: actionFlags{hasIfMatch: true, hasFailure: true}, do: recordAction((*client.Client).FailEvent, (*actionFlags).failBody)}
+	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbFail, single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewFailEvents, (*client.Client).FailEvents, func(r *bulkRequest) client.EventFailBatch {
+		return client.EventFailBatch{Ids: r.ids, Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ErrorCode: r.errorCode, ErrorMessage: r.errorMessage}
 	})})
-	f.register(cmd, eventMarkable)
+	f.register(cmd, markableEventStatuses)
 	return cmd
 }
 
@@ -57,8 +57,8 @@ func newEventsDispatch(s *settings.Settings) *cobra.Command {
 
 func newEventsMarkDispatched(s *settings.Settings) *cobra.Command {
 	var f eventFilter
-	one := action{name: "mark-dispatched", short: "Mark events handled without running their handler", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).DispatchEvent, (*actFlags).plain)}
-	cmd := newMarks(s, ofEvents, many{verb: toDispatch, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewDispatchEvents, (*client.Client).DispatchEvents, f.batch)})
-	f.register(cmd, eventMarkable)
+	one := action{name: "mark-dispatched", short: "Mark events handled without running their handler", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).DispatchEvent, (*actionFlags).plainBody)}
+	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbDispatch, single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewDispatchEvents, (*client.Client).DispatchEvents, f.batch)})
+	f.register(cmd, markableEventStatuses)
 	return cmd
 }

@@ -20,7 +20,7 @@ type eventFilter struct {
 	codes       []string
 	exhausted   bool
 	states      eventStates
-	failedSince operate.Moment
+	failedSince operate.TimeFlag
 }
 
 func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
@@ -42,8 +42,8 @@ func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
 }
 
 // isSet reports whether any filter flag was given.
-func (f *eventFilter) given() bool {
-	return f.recordFilter.given() || f.errorFilter.given() || len(f.codes) > 0 || f.isExhausted() != nil || !f.failedSince.Time.IsZero()
+func (f *eventFilter) isSet() bool {
+	return f.recordFilter.isSet() || f.errorFilter.isSet() || len(f.codes) > 0 || f.isExhausted() != nil || !f.failedSince.Time.IsZero()
 }
 
 func (f *eventFilter) isExhausted() *bool {
@@ -54,24 +54,24 @@ func (f *eventFilter) isExhausted() *bool {
 }
 
 // bulkFilter returns the filter for a bulk request, or nil if the request selects by ids or by a preview.
-func (f *eventFilter) body(r *bulkRequest) *client.EventFilter {
+func (f *eventFilter) bulkFilter(r *bulkRequest) *client.EventFilter {
 	if !r.byFilter() {
 		return nil
 	}
-	return &client.EventFilter{Status: several[string](f.status), Consumer: several[string](f.consumer), EventType: several[string](f.kind), AggregateType: listOf(f.aggregateType),
+	return &client.EventFilter{Status: splitCommas[string](f.status), Consumer: splitCommas[string](f.consumer), EventType: splitCommas[string](f.recordType), AggregateType: optionalList(f.aggregateType),
 		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time,
 		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
 }
 
 // query returns the filter as parameters of a list request.
 func (f *eventFilter) query() client.ListEventsParams {
-	return client.ListEventsParams{Status: several[client.EventStatus](f.status), Consumer: several[string](f.consumer), EventType: several[string](f.kind), AggregateType: listOf(f.aggregateType),
+	return client.ListEventsParams{Status: splitCommas[client.EventStatus](f.status), Consumer: splitCommas[string](f.consumer), EventType: splitCommas[string](f.recordType), AggregateType: optionalList(f.aggregateType),
 		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time,
 		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
 }
 
 // optionalList returns a list that holds value, or nil if value is empty.
-func listOf(value string) []string {
+func optionalList(value string) []string {
 	if value == "" {
 		return nil
 	}
@@ -79,7 +79,7 @@ func listOf(value string) []string {
 }
 
 // splitCommas splits a comma-separated flag value. It returns nil for an empty one.
-func several[T ~string](flag string) (values []T) {
+func splitCommas[T ~string](flag string) (values []T) {
 	if flag == "" {
 		return nil
 	}
@@ -92,8 +92,8 @@ func several[T ~string](flag string) (values []T) {
 // showFailureGroups prints failures grouped by cause.
 func (c *adminCall) showFailureGroups(f *recordFilter, text searchText) error {
 	var list client.FailureGroupList
-	err := one(c, func(ctx context.Context) (client.FailureGroupList, error) {
-		return c.ListFailureGroups(ctx, client.ListFailureGroupsParams{Consumer: f.consumer, EventType: f.kind, AggregateType: f.aggregateType, ErrorText: string(text)})
+	err := printOne(c, func(ctx context.Context) (client.FailureGroupList, error) {
+		return c.ListFailureGroups(ctx, client.ListFailureGroupsParams{Consumer: f.consumer, EventType: f.recordType, AggregateType: f.aggregateType, ErrorText: string(text)})
 	}, func(t *operate.Table, a operate.Answer[client.FailureGroupList]) {
 		list = a.Value
 		if operate.Width(c.out) > 0 {
@@ -102,16 +102,16 @@ func (c *adminCall) showFailureGroups(f *recordFilter, text searchText) error {
 		}
 		t.Header("CONSUMER", "TYPE", "STATUS", "TOTAL", "ERROR", "RETRYABLE", "EXHAUSTED", "POSTPONED", "SINCE", "LAST", "NEXT RETRY", "GROUP", "SUBSCRIPTION", "VARIANTS", "SAMPLE ERROR")
 		for _, g := range list.Groups {
-			t.Row(g.Consumer, g.EventType, g.Status, g.Total, failure(g.ErrorCode, g.Error), g.Retryable, g.Exhausted, g.Postponed, g.FirstSeenAt, g.LastSeenAt, g.NextRetryAt, g.Fingerprint, g.Subscription,
+			t.Row(g.Consumer, g.EventType, g.Status, g.Total, errorCell(g.ErrorCode, g.Error), g.Retryable, g.Exhausted, g.Postponed, g.FirstSeenAt, g.LastSeenAt, g.NextRetryAt, g.Fingerprint, g.Subscription,
 				variantCounts(&g), operate.Clip(g.SampleError, 200))
 		}
 	})
-	c.noteFreshness(err, list.Freshness)
+	c.warnIfStale(err, list.Freshness)
 	if err == nil && !c.json && slices.ContainsFunc(list.Groups, func(g client.FailureGroup) bool { return g.VariantCount > 1 }) {
-		c.note("Some groups mix errors with different codes. --group with --variant selects one of them.")
+		c.printHint("Some groups mix errors with different codes. --group with --variant selects one of them.")
 	}
 	if err == nil && list.More {
-		c.note("There are more groups: filter by --consumer or --type.")
+		c.printHint("There are more groups: filter by --consumer or --type.")
 	}
 	return err
 }

@@ -13,25 +13,25 @@ import (
 )
 
 func newEventsReplace(s *settings.Settings) *cobra.Command {
-	var n newRecord
+	var n recordFlags
 	var payload []byte
-	replace := action{flags: actFlags{hasIfMatch: true},
-		do: onOne((*client.Client).ReplaceEvent, func(a *actFlags) client.EventEdit {
+	replace := action{flags: actionFlags{hasIfMatch: true},
+		do: recordAction((*client.Client).ReplaceEvent, func(a *actionFlags) client.EventEdit {
 			return client.EventEdit{Reason: a.reason, PayloadBase64: base64.StdEncoding.EncodeToString(payload), ContentType: n.contentType, IdempotencyKey: n.key}
 		}),
-		told: func(answer any) string { return "was replaced by " + answer.(client.EventDetail).Id }}
+		describe: func(answer any) string { return "was replaced by " + answer.(client.EventDetail).Id }}
 	cmd := &cobra.Command{Use: "replace ID --payload-file FILE --reason TEXT", Short: "Edit and replay: skip a failed event and write a corrected copy", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Edit and replay: skip a failed or skipped event, and write a copy with another payload in its place.
 
 The copy keeps the consumer, type, aggregate, headers and trace id. It follows all newer events, and taps get it too. A hidden field keeps its value if you leave it as "…". The original cannot be replayed afterwards.`}
 	withAPI(s, cmd, func(c *adminCall, args []string) (err error) {
-		switch payload, err = n.bytes(cmd.InOrStdin()); {
+		switch payload, err = n.readPayload(cmd.InOrStdin()); {
 		case err != nil:
 			return settings.NewUsageError(err)
 		case len(payload) == 0 || strings.TrimSpace(replace.flags.reason) == "":
 			return settings.NewUsageError(errors.New("give --reason, and the new payload with --payload or --payload-file"))
 		}
-		return c.act(ofEvents, []string{input.ID(args[0])}, replace)
+		return c.runAction(eventResource, []string{input.ID(args[0])}, replace)
 	})
 	replace.flags.register(cmd)
 	flags := cmd.Flags()

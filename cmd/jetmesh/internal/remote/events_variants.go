@@ -27,7 +27,7 @@ func (f *errorFilter) register(cmd *cobra.Command) {
 	f.text.register(cmd)
 }
 
-func (f *errorFilter) given() bool { return len(f.groups)+len(f.variants) > 0 || f.text != "" }
+func (f *errorFilter) isSet() bool { return len(f.groups)+len(f.variants) > 0 || f.text != "" }
 
 // searchText is the value of --error-text.
 type searchText string

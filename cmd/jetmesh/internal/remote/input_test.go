@@ -16,7 +16,7 @@ import (
 
 func TestOtherPayloadsKeepTheirByteOrderMark(t *testing.T) {
 	t.Parallel()
-	n := newRecord{contentType: "text/csv"}
+	n := recordFlags{contentType: "text/csv"}
 	if err := n.setPayload([]byte(input.BOM + "1")); err != nil || n.base64 != base64.StdEncoding.EncodeToString([]byte(input.BOM+"1")) {
 		t.Errorf("%q, %v", n.base64, err)
 	}
@@ -26,13 +26,13 @@ func TestIDsComeFromPsqlAndNamesStayAsWritten(t *testing.T) {
 	t.Parallel()
 	const id = "019B0000-AAAA-7BBB-8CCC-00000000000A"
 	for _, c := range []struct {
-		kind  kind
+		kind  resource
 		stdin string
 		want  []string
 	}{
-		{ofEvents, input.BOM + " seq | id\r\n-----+----\r\n 7 | " + id + "\r\n(1 row)\r\n", []string{strings.ToLower(id)}},
-		{ofDeadLetters, "seq,id\n7," + id, []string{"7"}},
-		{ofSubscriptions, "id\n" + id, []string{"id", id}},
+		{eventResource, input.BOM + " seq | id\r\n-----+----\r\n 7 | " + id + "\r\n(1 row)\r\n", []string{strings.ToLower(id)}},
+		{deadLetterResource, "seq,id\n7," + id, []string{"7"}},
+		{subscriptionResource, "id\n" + id, []string{"id", id}},
 	} {
 		cmd := &cobra.Command{}
 		cmd.SetIn(strings.NewReader(c.stdin))
@@ -45,19 +45,19 @@ func TestIDsComeFromPsqlAndNamesStayAsWritten(t *testing.T) {
 func TestIDsAreReadFromStdinOnceEach(t *testing.T) {
 	cmd := &cobra.Command{}
 	cmd.SetIn(strings.NewReader("a\n\n b \na\nc"))
-	ids, err := ofEvents.ids(cmd, []string{"-"})
+	ids, err := eventResource.ids(cmd, []string{"-"})
 	if err != nil || !slices.Equal(ids, []string{"a", "b", "c"}) {
 		t.Errorf("%q, %v", ids, err)
 	}
-	cmd.SetIn(strings.NewReader(strings.Repeat("0\n", mostIDs+1)))
-	if ids, err := ofEvents.ids(cmd, []string{"-"}); err == nil {
+	cmd.SetIn(strings.NewReader(strings.Repeat("0\n", maxIDs+1)))
+	if ids, err := eventResource.ids(cmd, []string{"-"}); err == nil {
 		t.Errorf("%d ids are taken", len(ids))
 	}
 }
 
 func TestOAuthSecretDropsTheByteOrderMark(t *testing.T) {
 	t.Parallel()
-	var f hookOptions
+	var f endpointOptions
 	var endpoint client.WebhookEndpointInput
 	cmd := &cobra.Command{}
 	f.register(cmd)

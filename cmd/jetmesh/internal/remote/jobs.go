@@ -13,35 +13,35 @@ import (
 
 func newJobs(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetJob
-	told := func(answer any) string {
+	describe := func(answer any) string {
 		job := answer.(client.Job)
 		return fmt.Sprintf("is %s, %s of %s done", job.State, operate.Number(job.Done), operate.Number(job.Total))
 	}
 	cancel := action{name: "cancel", short: "Cancel jobs after their current step; finished work is not undone",
-		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-			return c.CancelJob(ctx, id, client.Action{Reason: a.reason}, client.CancelJobParams{IdempotencyKey: a.keyOf(id)})
+		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+			return c.CancelJob(ctx, id, client.Action{Reason: a.reason}, client.CancelJobParams{IdempotencyKey: a.idempotencyKey(id)})
 		},
-		told: told}
+		describe: describe}
 	pause := action{name: "pause", short: "Pause jobs after their current step",
-		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-			return c.PauseJob(ctx, id, client.Action{Reason: a.reason}, client.PauseJobParams{IdempotencyKey: a.keyOf(id)})
+		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+			return c.PauseJob(ctx, id, client.Action{Reason: a.reason}, client.PauseJobParams{IdempotencyKey: a.idempotencyKey(id)})
 		},
-		told: told}
+		describe: describe}
 	resume := action{name: "resume", short: "Resume paused jobs",
-		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-			return c.ResumeJob(ctx, id, client.Action{Reason: a.reason}, client.ResumeJobParams{IdempotencyKey: a.keyOf(id)})
+		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+			return c.ResumeJob(ctx, id, client.Action{Reason: a.reason}, client.ResumeJobParams{IdempotencyKey: a.idempotencyKey(id)})
 		},
-		told: told}
+		describe: describe}
 	wait := &cobra.Command{Use: "wait ID", Short: "Wait for a job and show its progress; ctrl-C leaves the job running", Args: settings.CheckArgs(cobra.ExactArgs(1))}
 	withAPI(s, wait, func(c *adminCall, args []string) error {
-		ids, err := ofJobs.ids(wait, args)
+		ids, err := jobResource.ids(wait, args)
 		if err != nil {
 			return err
 		}
-		return c.follow(ids[0])
+		return c.waitForJob(ids[0])
 	})
 	cmd := newGroup(s, "jobs", "List, wait for, pause and cancel bulk jobs",
-		newJobsList(s), newShow(s, ofJobs, "Show jobs and their refused records", get, showJob), newJobsFailed(s), newAction(s, ofJobs, cancel), newAction(s, ofJobs, pause), newAction(s, ofJobs, resume), wait)
+		newJobsList(s), newShow(s, jobResource, "Show jobs and their refused records", get, showJob), newJobsFailed(s), newAction(s, jobResource, cancel), newAction(s, jobResource, pause), newAction(s, jobResource, resume), wait)
 	for _, c := range cmd.Commands() {
 		if c.Name() != "ls" {
 			c.ValidArgsFunction = completeJobs(s)
@@ -55,7 +55,7 @@ func newJobsList(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List the latest jobs, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Job]{
-			many: "jobs",
+			plural: "jobs",
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				return c.ListJobs(ctx, client.ListJobsParams{Limit: p.limit, Cursor: p.cursor})
 			},
@@ -64,7 +64,7 @@ func newJobsList(s *settings.Settings) *cobra.Command {
 			row: func(j client.Job) []any {
 				state := string(j.State) // piped output keeps the API's state, which scripts compare with "succeeded"
 				if operate.Width(c.out) > 0 {
-					state = operate.State(j)
+					state = operate.JobState(j)
 				}
 				return []any{j.Id, state, j.CreatedAt, j.Kind, j.Replayed, j.RefusedCount, j.Total, j.Done, j.By, j.FinishedAt, j.Outbox, j.Selection, j.Reason}
 			},
@@ -80,10 +80,10 @@ func showJob(t *operate.Table, a operate.Answer[client.Job]) {
 	t.Field("kind", j.Kind)
 	t.Field("outbox", j.Outbox)
 	t.Field("state", j.State)
-	if result := operate.State(j); result != string(j.State) {
+	if result := operate.JobState(j); result != string(j.State) {
 		t.Field("result", result)
 	}
-	t.Field("done", fmt.Sprintf("%s of %s: %s %s, %s refused", operate.Number(j.Done), operate.Number(j.Total), operate.Number(j.Replayed), operate.Done(j.Kind), operate.Number(j.RefusedCount)))
+	t.Field("done", fmt.Sprintf("%s of %s: %s %s, %s refused", operate.Number(j.Done), operate.Number(j.Total), operate.Number(j.Replayed), operate.JobVerb(j.Kind), operate.Number(j.RefusedCount)))
 	if n := operate.FailedAgain(j); n > 0 {
 		t.Field("failed again", fmt.Sprintf("%s, of which %s still failing and not replayed since", operate.Number(n), operate.Number(j.FailedAgain)))
 	}

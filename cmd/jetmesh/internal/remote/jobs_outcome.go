@@ -27,7 +27,7 @@ func (c *adminCall) awaitOutcomes(job operate.Answer[client.Job]) operate.Answer
 	changed := time.Now()
 	for b := retry.Start(50*time.Millisecond, 500*time.Millisecond); job.Value.Pending > 0 && time.Since(changed) < outcomesIdle; {
 		b.Wait(ctx)
-		next, err := operate.Ask(ctx, func(ctx context.Context) (client.Job, error) { return c.GetJob(ctx, job.Value.Id) })
+		next, err := operate.Call(ctx, func(ctx context.Context) (client.Job, error) { return c.GetJob(ctx, job.Value.Id) })
 		if err != nil {
 			break // the job has finished, and its last known state shows what is pending
 		}
@@ -43,12 +43,12 @@ func newJobsFailed(s *settings.Settings) *cobra.Command {
 	var p paging
 	cmd := &cobra.Command{Use: "failed ID", Short: "List the events or commands that failed again after a job replayed them", Args: settings.CheckArgs(cobra.ExactArgs(1))}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
-		ids, err := ofJobs.ids(cmd, args)
+		ids, err := jobResource.ids(cmd, args)
 		if err != nil {
 			return err
 		}
 		return listing[client.FailedAgain]{
-			many: "failures",
+			plural: "failures",
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				return c.ListFailedAgain(ctx, ids[0], client.ListFailedAgainParams{Limit: p.limit, Cursor: p.cursor})
 			},

@@ -29,7 +29,7 @@ The others are being retried or will resolve on their own.`}
 	settings.CommandLineOnly(cmd, "all")
 	AddAPIFlags(s, cmd)
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.Overview, error) { return c.GetOverview(ctx) })
+		answer, err := operate.Call(c.ctx, func(ctx context.Context) (client.Overview, error) { return c.GetOverview(ctx) })
 		if err != nil {
 			return err
 		}
@@ -87,7 +87,7 @@ func overviewText(o *client.Overview, all bool) string {
 }
 
 // listCommandByKind maps a kind of problem to the command that lists all problems of that kind.
-var listOfCauses = map[string]string{
+var listCommandByKind = map[string]string{
 	"events": "events summary --errors", "commands": "commands summary", "saga": "sagas ls --outcome dead", "subscription": "subs ls", "webhook": "webhooks ls",
 }
 
@@ -117,7 +117,7 @@ func omittedCauses(o *client.Overview, shown []client.Cause) (text string) {
 		if urgent[kind] > 0 {
 			mark = "!"
 		}
-		text += fmt.Sprintf("\n%s %s, %s needing attention.\n    jetmesh %s\n", mark, operate.Count(total[kind], noun, noun+"s"), operate.Number(urgent[kind]), cmp.Or(listOfCauses[kind], "doctor"))
+		text += fmt.Sprintf("\n%s %s, %s needing attention.\n    jetmesh %s\n", mark, operate.Count(total[kind], noun, noun+"s"), operate.Number(urgent[kind]), cmp.Or(listCommandByKind[kind], "doctor"))
 	}
 	if len(shown) < len(o.Causes) {
 		text += fmt.Sprintf("\n--all lists %s.\n", operate.Count(len(o.Causes), "problem", "problems"))

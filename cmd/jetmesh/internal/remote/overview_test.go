@@ -29,7 +29,7 @@ func TestOverviewOf1000SubscriptionsIsBounded(t *testing.T) {
 }
 
 func TestRetriesBeyondTheLimitAreShownWithoutIt(t *testing.T) {
-	if within, beyond := retries(10, 10), retries(11, 10); within != "10/10" || beyond != "11" {
+	if within, beyond := retriesCell(10, 10), retriesCell(11, 10); within != "10/10" || beyond != "11" {
 		t.Errorf("%q and %q", within, beyond)
 	}
 }

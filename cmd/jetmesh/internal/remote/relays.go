@@ -14,7 +14,7 @@ func newRelays(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "relays", Short: "Show the outbox's relay, its lease and the backlog", Args: settings.CheckArgs(cobra.NoArgs)}
 	AddAPIFlags(s, cmd)
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		return one(c, c.ListRelays, func(t *operate.Table, a operate.Answer[client.RelayList]) {
+		return printOne(c, c.ListRelays, func(t *operate.Table, a operate.Answer[client.RelayList]) {
 			t.Header("OUTBOX", "STATE", "PENDING", "OLDEST UNPUBLISHED", "OLDEST UNSETTLED", "RELAY", "EPOCH", "LEASE LEFT")
 			t.Piped("OUTBOX", "RELAY", "EPOCH", "LEASE LEFT", "STATE", "PENDING", "OLDEST UNPUBLISHED", "OLDEST UNSETTLED")
 			for _, r := range a.Value.Items {
@@ -28,14 +28,14 @@ func newRelays(s *settings.Settings) *cobra.Command {
 				if r.PendingIsEstimated {
 					pending = "about " + pending
 				}
-				t.Row(r.Source, state, pending, seconds(r.OldestUnpublishedSeconds), seconds(r.OldestUnsettledSeconds), r.LeaseHolder, r.LeaseEpoch, seconds(r.LeaseLeftSeconds))
+				t.Row(r.Source, state, pending, formatSeconds(r.OldestUnpublishedSeconds), formatSeconds(r.OldestUnsettledSeconds), r.LeaseHolder, r.LeaseEpoch, formatSeconds(r.LeaseLeftSeconds))
 			}
 		})
 	})
 }
 
 // formatSeconds formats seconds as a rounded duration, or as "" if s is not positive.
-func seconds(s float32) string {
+func formatSeconds(s float32) string {
 	if s <= 0 {
 		return ""
 	}

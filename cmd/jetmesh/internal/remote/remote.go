@@ -10,6 +10,6 @@ import (
 func Commands(s *settings.Settings) []*cobra.Command {
 	return []*cobra.Command{
 		newOverview(s), newEvents(s), newScheduled(s), newCommands(s), newDead(s), newSagas(s), newRelays(s),
-		newAudit(s), newJobs(s), newTrace(s), newRules(s), newWebhooksGroup(s),
+		newAudit(s), newJobs(s), newTrace(s), newRules(s), newWebhooks(s),
 	}
 }

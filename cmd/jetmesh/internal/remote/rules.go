@@ -15,7 +15,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-var ofRules = kind{noun: "rule", command: "rules", id: "NAME"}
+var ruleResource = resource{noun: "rule", command: "rules", id: "NAME"}
 
 // ruleID resolves a rule's name to its id. It returns an id or an unknown name unchanged, and leaves the error to the
 // server.
@@ -46,23 +46,23 @@ func getRule(c *client.Client, ctx context.Context, name string) (client.Notific
 }
 
 func newRules(s *settings.Settings) *cobra.Command {
-	rm := action{name: "rm", short: "Remove rules, and drop their unsent messages", flags: actFlags{hasIfMatch: true},
-		do: func(ctx context.Context, c *client.Client, name string, a *actFlags) (any, error) {
+	rm := action{name: "rm", short: "Remove rules, and drop their unsent messages", flags: actionFlags{hasIfMatch: true},
+		do: func(ctx context.Context, c *client.Client, name string, a *actionFlags) (any, error) {
 			id, err := ruleID(ctx, c, name)
 			if err != nil {
 				return nil, err
 			}
-			return c.DeleteNotificationRule(ctx, id, client.DeleteNotificationRuleParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
+			return c.DeleteNotificationRule(ctx, id, client.DeleteNotificationRuleParams{IdempotencyKey: a.idempotencyKey(id), IfMatch: a.ifMatch})
 		},
-		told: func(any) string { return "was removed" }}
+		describe: func(any) string { return "was removed" }}
 	return newGroup(s, "rules", "Manage the rules that notify people of failures",
-		newRulesList(s), newShow(s, ofRules, "Show rules, by name or id", getRule, showRule), newRulesCreate(s), newRulesUpdate(s), newAction(s, ofRules, rm), newRulesTest(s))
+		newRulesList(s), newShow(s, ruleResource, "Show rules, by name or id", getRule, showRule), newRulesCreate(s), newRulesUpdate(s), newAction(s, ruleResource, rm), newRulesTest(s))
 }
 
 func newRulesList(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List all rules, oldest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		return one(c, c.ListNotificationRules, func(t *operate.Table, a operate.Answer[client.NotificationRuleList]) {
+		return printOne(c, c.ListNotificationRules, func(t *operate.Table, a operate.Answer[client.NotificationRuleList]) {
 			t.Header("ID", "NAME", "ENABLED", "SOURCE", "RECEIVERS", "CONSUMER", "TYPE", "WINDOW")
 			t.Piped("ID", "NAME", "ENABLED", "SOURCE", "CONSUMER", "TYPE", "RECEIVERS", "WINDOW")
 			for _, r := range a.Value.Items {
@@ -70,7 +70,7 @@ func newRulesList(s *settings.Settings) *cobra.Command {
 				for _, receiver := range r.Receivers {
 					to = append(to, receiverText(receiver))
 				}
-				t.Row(r.Id, r.Name, yesNo(r.Enabled), r.Source, operate.Clip(strings.Join(to, " "), 80), r.Consumer, r.Type, window(r))
+				t.Row(r.Id, r.Name, yesNo(r.Enabled), r.Source, operate.Clip(strings.Join(to, " "), 80), r.Consumer, r.Type, dedupeWindow(r))
 			}
 		})
 	})
@@ -92,7 +92,7 @@ func showRule(t *operate.Table, a operate.Answer[client.NotificationRule]) {
 		}
 		t.Field("receiver", text)
 	}
-	t.Field("dedupe window", window(r))
+	t.Field("dedupe window", dedupeWindow(r))
 	t.Field("created", r.CreatedAt)
 	t.Field("updated", r.UpdatedAt)
 	t.Field("updated by", r.UpdatedBy)
@@ -105,11 +105,11 @@ func yesNo(b bool) string {
 	return "no"
 }
 
-func window(r client.NotificationRule) string {
+func dedupeWindow(r client.NotificationRule) string {
 	return (time.Duration(r.DedupeWindowSeconds) * time.Second).String()
 }
 
-func receiverWord(r client.NotificationReceiver) string {
+func receiverKind(r client.NotificationReceiver) string {
 	switch r.Format {
 	case "", "json":
 		return string(r.Kind)
@@ -121,7 +121,7 @@ func receiverWord(r client.NotificationReceiver) string {
 
 // receiverText formats a receiver in the syntax of --to.
 func receiverText(r client.NotificationReceiver) string {
-	kind := receiverWord(r)
+	kind := receiverKind(r)
 	if r.Target == "" {
 		return kind
 	}
@@ -129,17 +129,17 @@ func receiverText(r client.NotificationReceiver) string {
 }
 
 func newRulesTest(s *settings.Settings) *cobra.Command {
-	var flags actFlags
+	var flags actionFlags
 	cmd := &cobra.Command{Use: "test NAME", Short: "Send a test to each receiver of a rule, even if it is disabled", Args: settings.CheckArgs(cobra.ExactArgs(1))}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
-		ids, err := ofRules.ids(cmd, args)
+		ids, err := ruleResource.ids(cmd, args)
 		if err != nil {
 			return err
 		}
 		if err := flags.prepare(1); err != nil {
 			return err
 		}
-		answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.NotificationTest, error) {
+		answer, err := operate.Call(c.ctx, func(ctx context.Context) (client.NotificationTest, error) {
 			id, err := ruleID(ctx, c.Client, ids[0])
 			if err != nil {
 				return client.NotificationTest{}, err
@@ -147,10 +147,10 @@ func newRulesTest(s *settings.Settings) *cobra.Command {
 			return c.TestNotificationRule(ctx, id, client.Action{Reason: flags.reason}, client.TestNotificationRuleParams{IdempotencyKey: flags.key})
 		})
 		if err != nil {
-			return operate.About("rule "+ids[0], err)
+			return operate.WithTarget("rule "+ids[0], err)
 		}
 		if len(answer.Value.Items) == 0 {
-			c.note("warning: the rule has no receiver; add one with jetmesh rules update --to")
+			c.printHint("warning: the rule has no receiver; add one with jetmesh rules update --to")
 		}
 		failed := 0
 		table := operate.NewTable(c.out, "KIND", "TARGET", "SENT", "ERROR")

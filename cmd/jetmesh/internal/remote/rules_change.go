@@ -37,12 +37,12 @@ Sources (--source):
 
 // ruleFlags are the flags for a rule's fields.
 type ruleFlags struct {
-	name, source, consumer, kind string
-	secretFile, keyFile          string
-	to                           []string
-	window                       time.Duration
-	disabled, enabled            bool
-	act                          actFlags
+	name, source, consumer, recordType string
+	secretFile, keyFile                string
+	to                                 []string
+	window                             time.Duration
+	disabled, enabled                  bool
+	act                                actionFlags
 }
 
 func (f *ruleFlags) register(cmd *cobra.Command, update bool) {
@@ -50,7 +50,7 @@ func (f *ruleFlags) register(cmd *cobra.Command, update bool) {
 	flags.StringVar(&f.name, "name", "", "name of the rule")
 	flags.StringVar(&f.source, "source", "", "source to report, see above (default for a new rule: all)")
 	flags.StringVar(&f.consumer, "consumer", "", "only failures of this consumer")
-	flags.StringVar(&f.kind, "type", "", "only failures of this event or command type")
+	flags.StringVar(&f.recordType, "type", "", "only failures of this event or command type")
 	flags.StringArrayVar(&f.to, "to", nil, "a receiver, see above; may be repeated")
 	flags.StringVar(&f.secretFile, "secret-file", "", "file with the secret that signs webhook: and alert: requests")
 	flags.StringVar(&f.keyFile, "pagerduty-key-file", "", "file with PagerDuty's integration key")
@@ -69,7 +69,7 @@ func (f *ruleFlags) register(cmd *cobra.Command, update bool) {
 func (f *ruleFlags) apply(cmd *cobra.Command, r *client.NotificationRuleInput) error {
 	given := cmd.Flags().Changed
 	for name, field := range map[string]struct{ from, to *string }{
-		"name": {&f.name, &r.Name}, "source": {&f.source, &r.Source}, "consumer": {&f.consumer, &r.Consumer}, "type": {&f.kind, &r.Type},
+		"name": {&f.name, &r.Name}, "source": {&f.source, &r.Source}, "consumer": {&f.consumer, &r.Consumer}, "type": {&f.recordType, &r.Type},
 	} {
 		if given(name) {
 			*field.to = *field.from
@@ -116,7 +116,7 @@ func setSecret(r *client.NotificationRuleInput, flag, file string, as input.Secr
 	}
 	err = fmt.Errorf("%s needs a receiver of the kind %s: add one with --to", flag, strings.Join(kinds, " or "))
 	for i, to := range r.Receivers {
-		if slices.Contains(kinds, receiverWord(to)) {
+		if slices.Contains(kinds, receiverKind(to)) {
 			r.Receivers[i].Secret, err = secret, nil
 		}
 	}
@@ -153,8 +153,8 @@ func newRulesCreate(s *settings.Settings) *cobra.Command {
 		if err := errors.Join(f.apply(cmd, &r), f.act.prepare(1)); err != nil {
 			return err
 		}
-		return c.each("new rule", []string{f.name}, f.act.key, func(string) error {
-			return c.toldRule("was created", func(ctx context.Context) (client.NotificationRule, error) {
+		return c.forEach("new rule", []string{f.name}, f.act.key, func(string) error {
+			return c.changeRule("was created", func(ctx context.Context) (client.NotificationRule, error) {
 				return c.CreateNotificationRule(ctx, r, client.CreateNotificationRuleParams{IdempotencyKey: f.act.key})
 			})
 		})
@@ -169,28 +169,28 @@ func newRulesUpdate(s *settings.Settings) *cobra.Command {
 		Long: `Change the given fields of a rule. --to replaces all receivers.
 It is refused if someone else changes the rule meanwhile.` + ruleHelp}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
-		ids, err := ofRules.ids(cmd, args)
+		ids, err := ruleResource.ids(cmd, args)
 		if err != nil {
 			return err
 		}
 		if err := f.act.prepare(1); err != nil {
 			return err
 		}
-		return c.each(ofRules.noun, ids, f.act.key, func(id string) error {
-			before, err := operate.Ask(c.ctx, func(ctx context.Context) (client.NotificationRule, error) {
+		return c.forEach(ruleResource.noun, ids, f.act.key, func(id string) error {
+			before, err := operate.Call(c.ctx, func(ctx context.Context) (client.NotificationRule, error) {
 				return getRule(c.Client, ctx, id)
 			})
 			if err != nil {
 				return err
 			}
-			is := before.Value
-			r := client.NotificationRuleInput{Name: is.Name, Enabled: is.Enabled, Source: is.Source, Consumer: is.Consumer, Type: is.Type, Receivers: is.Receivers,
-				DedupeWindowSeconds: is.DedupeWindowSeconds}
+			current := before.Value
+			r := client.NotificationRuleInput{Name: current.Name, Enabled: current.Enabled, Source: current.Source, Consumer: current.Consumer, Type: current.Type, Receivers: current.Receivers,
+				DedupeWindowSeconds: current.DedupeWindowSeconds}
 			if err := f.apply(cmd, &r); err != nil {
 				return err
 			}
-			return c.toldRule("was updated", func(ctx context.Context) (client.NotificationRule, error) {
-				return c.UpdateNotificationRule(ctx, is.Id, r, client.UpdateNotificationRuleParams{IdempotencyKey: f.act.key, IfMatch: cmp.Or(f.act.ifMatch, before.ETag)})
+			return c.changeRule("was updated", func(ctx context.Context) (client.NotificationRule, error) {
+				return c.UpdateNotificationRule(ctx, current.Id, r, client.UpdateNotificationRuleParams{IdempotencyKey: f.act.key, IfMatch: cmp.Or(f.act.ifMatch, before.ETag)})
 			})
 		})
 	})
@@ -198,8 +198,8 @@ It is refused if someone else changes the rule meanwhile.` + ruleHelp}
 	return cmd
 }
 
-func (c *adminCall) toldRule(what string, change func(context.Context) (client.NotificationRule, error)) error {
-	answer, err := operate.Ask(c.ctx, change)
+func (c *adminCall) changeRule(result string, change func(context.Context) (client.NotificationRule, error)) error {
+	answer, err := operate.Call(c.ctx, change)
 	if err != nil {
 		return err
 	}
@@ -207,8 +207,8 @@ func (c *adminCall) toldRule(what string, change func(context.Context) (client.N
 		return operate.PrintJSON(c.out, answer.Body)
 	}
 	for _, warning := range answer.Value.Warnings {
-		c.note("warning: %s", operate.Printable(warning))
+		c.printHint("warning: %s", operate.Printable(warning))
 	}
-	_, err = fmt.Fprintf(c.out, "rule %s %s\n", operate.Printable(answer.Value.Id), what)
+	_, err = fmt.Fprintf(c.out, "rule %s %s\n", operate.Printable(answer.Value.Id), result)
 	return err
 }

@@ -12,26 +12,26 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-var ofSagas = kind{noun: "saga", command: "sagas", id: "ID"}
+var sagaResource = resource{noun: "saga", command: "sagas", id: "ID"}
 
 var sagaOutcomes = []string{"running", "committed", "aborting", "compensated", "dead"}
 
 func newSagas(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetSaga
-	replay := action{name: "replay", short: "Retry the compensation of dead or waiting sagas now", flags: actFlags{hasIfMatch: true},
-		do: onOne((*client.Client).ReplaySaga, (*actFlags).plain), told: toldOutcome}
+	replay := action{name: "replay", short: "Retry the compensation of dead or waiting sagas now", flags: actionFlags{hasIfMatch: true},
+		do: recordAction((*client.Client).ReplaySaga, (*actionFlags).plainBody), describe: describeSaga}
 	return newGroup(s, "sagas", "Inspect sagas and resolve failed compensations",
-		newSagasList(s), newShow(s, ofSagas, "Show sagas in full, with their steps", get, showSaga), newAction(s, ofSagas, replay), newSagasSkipStep(s))
+		newSagasList(s), newShow(s, sagaResource, "Show sagas in full, with their steps", get, showSaga), newAction(s, sagaResource, replay), newSagasSkipStep(s))
 }
 
 func newSagasList(s *settings.Settings) *cobra.Command {
 	var p paging
 	var outcome, name, traceID string
-	var since, until operate.Moment
+	var since, until operate.TimeFlag
 	cmd := &cobra.Command{Use: "ls", Short: "List sagas, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Saga]{
-			many: "sagas",
+			plural: "sagas",
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				return c.ListSagas(ctx, client.ListSagasParams{Limit: p.limit, Cursor: p.cursor, Outcome: client.SagaOutcome(outcome), Name: name, TraceId: traceID,
 					CreatedFrom: since.Time, CreatedTo: until.Time})
@@ -45,13 +45,13 @@ func newSagasList(s *settings.Settings) *cobra.Command {
 	})
 	p.register(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&outcome, "outcome", "", "only this outcome: "+oneOf(sagaOutcomes))
+	flags.StringVar(&outcome, "outcome", "", "only this outcome: "+joinWithOr(sagaOutcomes))
 	flags.StringVar(&name, "name", "", "only sagas with this name")
 	flags.StringVar(&traceID, "trace-id", "", "only this trace id")
 	flags.Var(&since, "since", "started at or after (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
 	flags.Var(&until, "until", "started before (createdTo), in the same form")
 	settings.CommandLineOnly(cmd, "outcome", "name", "trace-id", "since", "until")
-	complete(cmd, "outcome", sagaOutcomes...)
+	completeValues(cmd, "outcome", sagaOutcomes...)
 	return cmd
 }
 
@@ -87,29 +87,29 @@ func showSaga(t *operate.Table, a operate.Answer[client.SagaDetail]) {
 
 func newSagasSkipStep(s *settings.Settings) *cobra.Command {
 	var step int
-	skip := action{flags: actFlags{hasIfMatch: true}, told: toldOutcome,
-		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-			return c.SkipSagaStep(ctx, id, client.SagaSkipStep{Step: step, Reason: a.reason}, client.SkipSagaStepParams{IfMatch: a.ifMatch, IdempotencyKey: a.keyOf(id)})
+	skip := action{flags: actionFlags{hasIfMatch: true}, describe: describeSaga,
+		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+			return c.SkipSagaStep(ctx, id, client.SagaSkipStep{Step: step, Reason: a.reason}, client.SkipSagaStepParams{IfMatch: a.ifMatch, IdempotencyKey: a.idempotencyKey(id)})
 		}}
 	cmd := &cobra.Command{Use: "skip-step ID STEP", Short: "Skip the compensation of a step", Args: settings.CheckArgs(cobra.ExactArgs(2)),
 		Long: `Skip the compensation of a step that you undid by hand, or whose effect may stay. If no other step
 is left to undo, the saga becomes compensated. STEP is the number that show prints.`}
 	withAPI(s, cmd, func(c *adminCall, args []string) (err error) {
-		ids, err := ofSagas.ids(cmd, args[:1])
+		ids, err := sagaResource.ids(cmd, args[:1])
 		if err != nil {
 			return err
 		}
 		if step, err = strconv.Atoi(args[1]); err != nil || step < 1 {
 			return settings.NewUsageError(fmt.Errorf("STEP is a number, 1 or more, not %q", settings.Shorten(args[1])))
 		}
-		return c.act(ofSagas, ids, skip)
+		return c.runAction(sagaResource, ids, skip)
 	})
 	skip.flags.register(cmd)
 	return cmd
 }
 
 // describeSaga describes a saga's outcome and how many steps are left to undo.
-func toldOutcome(answer any) string {
+func describeSaga(answer any) string {
 	d := answer.(client.SagaDetail)
 	open := 0
 	for _, s := range d.Steps {

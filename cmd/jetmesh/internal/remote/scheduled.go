@@ -11,26 +11,26 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-var ofScheduled = kind{noun: "event", command: "scheduled", id: "ID"}
+var scheduledResource = resource{noun: "event", command: "scheduled", id: "ID"}
 
 func newScheduled(s *settings.Settings) *cobra.Command {
-	to := operate.Moment{Ahead: true}
-	move := newAction(s, ofScheduled, action{name: "move", short: "Reschedule events",
-		told: func(answer any) string { return "is scheduled for " + operate.Time(answer.(client.Event).NotBefore) },
-		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-			return c.MoveScheduledEvent(ctx, id, client.MoveAction{NotBefore: to.Time, Reason: a.reason}, client.MoveScheduledEventParams{IdempotencyKey: a.keyOf(id)})
+	to := operate.TimeFlag{Future: true}
+	move := newAction(s, scheduledResource, action{name: "move", short: "Reschedule events",
+		describe: func(answer any) string { return "is scheduled for " + operate.Time(answer.(client.Event).NotBefore) },
+		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+			return c.MoveScheduledEvent(ctx, id, client.MoveAction{NotBefore: to.Time, Reason: a.reason}, client.MoveScheduledEventParams{IdempotencyKey: a.idempotencyKey(id)})
 		}})
 	move.Flags().Var(&to, "to", "a time like 2026-01-31T08:00:00Z, or from now: 0s, 90m, 7d")
 	settings.CommandLineOnly(move, "to")
-	move.Args = cobra.MatchAll(ofScheduled.oneOrMore(), func(*cobra.Command, []string) error {
+	move.Args = cobra.MatchAll(scheduledResource.oneOrMore(), func(*cobra.Command, []string) error {
 		if to.Time.IsZero() {
 			return settings.NewUsageError(errors.New("give the new time with --to"))
 		}
 		return nil
 	})
-	cancel := newAction(s, ofScheduled, action{name: "cancel", short: "Delete scheduled events", told: func(any) string { return "was cancelled" },
-		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-			return c.CancelScheduledEvent(ctx, id, client.Action{Reason: a.reason}, client.CancelScheduledEventParams{IdempotencyKey: a.keyOf(id)})
+	cancel := newAction(s, scheduledResource, action{name: "cancel", short: "Delete scheduled events", describe: func(any) string { return "was cancelled" },
+		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+			return c.CancelScheduledEvent(ctx, id, client.Action{Reason: a.reason}, client.CancelScheduledEventParams{IdempotencyKey: a.idempotencyKey(id)})
 		}})
 	return newGroup(s, "scheduled", "List, move and cancel scheduled events", newScheduledList(s), move, cancel)
 }
@@ -41,7 +41,7 @@ func newScheduledList(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List scheduled events, earliest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Event]{
-			many: "scheduled events",
+			plural: "scheduled events",
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				f.Limit, f.Cursor = p.limit, p.cursor
 				return c.ListScheduledEvents(ctx, f)

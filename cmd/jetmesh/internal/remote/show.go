@@ -15,14 +15,14 @@ import (
 )
 
 // recordContent is the payload and headers of an event, command or dead letter.
-type content struct {
+type recordContent struct {
 	contentType string
 	headers     map[string]string
 	payload     json.RawMessage
 	base64      string
 }
 
-func (p content) show(t *operate.Table) {
+func (p recordContent) show(t *operate.Table) {
 	t.Field("content type", p.contentType)
 	for _, name := range slices.Sorted(maps.Keys(p.headers)) {
 		t.Field("header", name+": "+p.headers[name])
@@ -52,7 +52,7 @@ func showAttempts(t *operate.Table, name string, attempts []client.Attempt) {
 		if a.Instance != "" {
 			text += ", at " + a.Instance
 		}
-		t.Field(name, strings.Join(slices.DeleteFunc([]string{text, a.Outcome, failure(a.ErrorCode, a.ErrorMessage)}, func(s string) bool { return s == "" }), ", "))
+		t.Field(name, strings.Join(slices.DeleteFunc([]string{text, a.Outcome, errorCell(a.ErrorCode, a.ErrorMessage)}, func(s string) bool { return s == "" }), ", "))
 	}
 	if n := len(attempts); n > 0 {
 		t.Field("stack", attempts[n-1].Stack) // set only if the handler panicked
@@ -72,11 +72,11 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	t.Field("etag", a.ETag)
 	t.Field("consumer", e.Consumer)
 	t.Field("type", e.EventType)
-	t.Field("aggregate", what(e.AggregateType, e.AggregateId))
+	t.Field("aggregate", aggregateName(e.AggregateType, e.AggregateId))
 	t.Field("key", e.IdempotencyKey)
 	t.Field("trace", e.TraceId)
 	t.Field("status", stateCell(e.Status, e.NextRetryAt))
-	t.Field("retries", outOf(e.RetryCount, " of ", e.MaxRetries))
+	t.Field("retries", countOfLimit(e.RetryCount, " of ", e.MaxRetries))
 	t.Field("next retry", e.NextRetryAt)
 	t.Field("error", e.ErrorCode)
 	t.Field("message", e.ErrorMessage)
@@ -95,11 +95,11 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	t.Field("published", e.PublishedAt)
 	t.Field("settled", e.SettledAt)
 	showWithheld(t, e.Withheld)
-	content{e.ContentType, e.Headers, e.Payload, e.PayloadBase64}.show(t)
+	recordContent{e.ContentType, e.Headers, e.Payload, e.PayloadBase64}.show(t)
 	showAttempts(t, "attempt", e.Attempts)
 	for _, r := range e.Records {
 		name, state := t.Subscription(r.Subscription), t.Text(stateCell(r.Status, r.NextRetryAt))
-		text := fmt.Sprintf("%s: %s, generation %d, failed %s times", name, state, r.Generation, outOf(r.RetryCount, " of ", r.MaxRetries))
+		text := fmt.Sprintf("%s: %s, generation %d, failed %s times", name, state, r.Generation, countOfLimit(r.RetryCount, " of ", r.MaxRetries))
 		if r.Exhausted && state != "exhausted" {
 			text += ", exhausted"
 		}
@@ -107,7 +107,7 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 			text += ", next attempt " + operate.Time(r.NextRetryAt)
 		}
 		if r.ErrorCode != "" {
-			text += ", " + failure(r.ErrorCode, r.ErrorMessage)
+			text += ", " + errorCell(r.ErrorCode, r.ErrorMessage)
 		}
 		if r.DecidedBy != "" {
 			text += ", decided by " + r.DecidedBy
@@ -129,11 +129,11 @@ func showCommand(t *operate.Table, a operate.Answer[client.CommandDetail]) {
 	t.Field("etag", a.ETag)
 	t.Field("consumer", e.Consumer)
 	t.Field("type", e.CommandType)
-	t.Field("aggregate", what(e.AggregateType, e.AggregateId))
+	t.Field("aggregate", aggregateName(e.AggregateType, e.AggregateId))
 	t.Field("key", e.IdempotencyKey)
 	t.Field("trace", e.TraceId)
 	t.Field("status", stateCell(e.Status, e.NextRetryAt))
-	t.Field("retries", outOf(e.RetryCount, " of ", e.MaxRetries))
+	t.Field("retries", countOfLimit(e.RetryCount, " of ", e.MaxRetries))
 	t.Field("not before", e.NotBefore)
 	t.Field("next retry", e.NextRetryAt)
 	t.Field("error", e.ErrorCode)
@@ -150,7 +150,7 @@ func showCommand(t *operate.Table, a operate.Answer[client.CommandDetail]) {
 	if e.Trimmed {
 		t.Field("dropped", "everything else, because the commands bucket was half full")
 	}
-	content{e.ContentType, e.Headers, e.Payload, e.PayloadBase64}.show(t)
+	recordContent{e.ContentType, e.Headers, e.Payload, e.PayloadBase64}.show(t)
 	showAttempts(t, "attempt", e.Attempts)
 }
 
@@ -161,14 +161,14 @@ func showDeadLetter(t *operate.Table, a operate.Answer[client.DeadLetter]) {
 	t.Field("subscription", operate.Subscription(d.Subscription))
 	t.Field("consumer", d.Consumer)
 	t.Field("type", d.EventType)
-	t.Field("aggregate", what(d.AggregateType, d.AggregateId))
+	t.Field("aggregate", aggregateName(d.AggregateType, d.AggregateId))
 	t.Field("key", d.IdempotencyKey)
 	t.Field("trace", d.TraceId)
 	t.Field("retries", d.RetryCount)
 	t.Field("error", d.ErrorCode)
 	t.Field("message", d.ErrorMessage)
-	t.Field(t.Text(operate.Worded{Terminal: "exhausted", Piped: "died"}), d.DiedAt)
+	t.Field(t.Text(operate.DualText{Terminal: "exhausted", Piped: "died"}), d.DiedAt)
 	showWithheld(t, d.Withheld)
-	content{d.ContentType, d.Headers, d.Payload, d.PayloadBase64}.show(t)
+	recordContent{d.ContentType, d.Headers, d.Payload, d.PayloadBase64}.show(t)
 	showAttempts(t, "attempt", d.Attempts)
 }

@@ -13,20 +13,20 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-var ofSubscriptions = kind{noun: "subscription", command: "subs", id: "NAME"}
+var subscriptionResource = resource{noun: "subscription", command: "subs", id: "NAME"}
 
 func NewSubsPause(s *settings.Settings) *cobra.Command {
-	until := operate.Moment{Ahead: true}
+	until := operate.TimeFlag{Future: true}
 	pause := action{name: "pause", short: "Pause subscriptions in all their processes, until a given time",
-		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-			return c.PauseSubscription(ctx, id, client.PauseAction{Until: until.Time, Reason: a.reason}, client.PauseSubscriptionParams{IdempotencyKey: a.keyOf(id)})
+		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+			return c.PauseSubscription(ctx, id, client.PauseAction{Until: until.Time, Reason: a.reason}, client.PauseSubscriptionParams{IdempotencyKey: a.idempotencyKey(id)})
 		},
-		told: toldOfSubscription}
-	cmd := newAction(s, ofSubscriptions, pause)
+		describe: describeSubscription}
+	cmd := newAction(s, subscriptionResource, pause)
 	cmd.Flags().Var(&until, "until", "when the pause ends: a time like 2026-01-31T08:00:00Z, or from now, 90m or 7d (required)")
 	settings.CommandLineOnly(cmd, "until")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if err := ofSubscriptions.oneOrMore()(cmd, args); err != nil {
+		if err := subscriptionResource.oneOrMore()(cmd, args); err != nil {
 			return err
 		}
 		if until.Time.IsZero() {
@@ -40,16 +40,16 @@ func NewSubsPause(s *settings.Settings) *cobra.Command {
 
 func NewSubsResume(s *settings.Settings) *cobra.Command {
 	resume := action{name: "resume", short: "Resume paused subscriptions",
-		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-			return c.ResumeSubscription(ctx, id, client.Action{Reason: a.reason}, client.ResumeSubscriptionParams{IdempotencyKey: a.keyOf(id)})
+		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+			return c.ResumeSubscription(ctx, id, client.Action{Reason: a.reason}, client.ResumeSubscriptionParams{IdempotencyKey: a.idempotencyKey(id)})
 		},
-		told: toldOfSubscription}
-	cmd := newAction(s, ofSubscriptions, resume)
+		describe: describeSubscription}
+	cmd := newAction(s, subscriptionResource, resume)
 	cmd.ValidArgsFunction = CompleteSubscriptions(s)
 	return AddAPIFlags(s, cmd)
 }
 
-func toldOfSubscription(answer any) string {
+func describeSubscription(answer any) string {
 	sub := answer.(client.Subscription)
 	switch {
 	case !sub.Paused:
@@ -62,37 +62,37 @@ func toldOfSubscription(answer any) string {
 
 // SubsListViaAPI makes cmd list the subscriptions through the admin API.
 func SubsListViaAPI(s *settings.Settings, cmd *cobra.Command) {
-	withAPI(s, AddAPIFlags(s, cmd), listAsked)
+	withAPI(s, AddAPIFlags(s, cmd), listSubscriptions)
 }
 
 // SubsShowViaAPI makes cmd show one subscription through the admin API.
 func SubsShowViaAPI(s *settings.Settings, cmd *cobra.Command) {
-	withAPI(s, AddAPIFlags(s, cmd), showAsked)
+	withAPI(s, AddAPIFlags(s, cmd), showSubscription)
 }
 
-func listAsked(c *adminCall, _ []string) error {
-	return one(c, c.ListSubscriptions, func(t *operate.Table, a operate.Answer[client.SubscriptionList]) {
+func listSubscriptions(c *adminCall, _ []string) error {
+	return printOne(c, c.ListSubscriptions, func(t *operate.Table, a operate.Answer[client.SubscriptionList]) {
 		t.Header("NAME", "KIND", "LAG", "ACK PENDING", "PARKED", "STATE", "FLOOR", "CONSUMERS")
 		t.Piped("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "PARKED", "FLOOR", "STATE")
 		for _, sub := range a.Value.Items {
-			t.Row(operate.Subscription(sub.Name), sub.Kind, sub.Lag, sub.AckPending, sub.Parked, askedState(sub), sub.Floor, strings.Join(sub.Consumers, ","))
+			t.Row(operate.Subscription(sub.Name), sub.Kind, sub.Lag, sub.AckPending, sub.Parked, subscriptionState(sub), sub.Floor, strings.Join(sub.Consumers, ","))
 		}
 	})
 }
 
-func showAsked(c *adminCall, args []string) error {
+func showSubscription(c *adminCall, args []string) error {
 	name, err := c.endpoints.Subscription(args[0])
 	if err != nil {
 		return err
 	}
-	return one(c, func(ctx context.Context) (client.Subscription, error) {
+	return printOne(c, func(ctx context.Context) (client.Subscription, error) {
 		return c.GetSubscription(ctx, name)
 	}, func(t *operate.Table, a operate.Answer[client.Subscription]) {
 		sub := a.Value
 		t.Field("name", operate.Subscription(sub.Name))
 		t.Field("kind", sub.Kind)
 		t.Field("consumers", strings.Join(sub.Consumers, ", "))
-		t.Field("state", askedState(sub))
+		t.Field("state", subscriptionState(sub))
 		t.Field("lag", fmt.Sprintf("%d pending, %d unacked, %d of them retrying", sub.Lag, sub.AckPending, sub.Parked))
 		t.Field("answered", fmt.Sprintf("up to message %d", sub.Floor))
 		if sub.Counts != nil {
@@ -124,7 +124,7 @@ func BlockedText(aggregate, eventID string, followers int) string {
 	return fmt.Sprintf("%s: %d behind event %s", aggregate, followers, eventID)
 }
 
-func askedState(sub client.Subscription) string {
+func subscriptionState(sub client.Subscription) string {
 	switch {
 	case !sub.Exists:
 		return "removed"

@@ -24,12 +24,12 @@ Webhook-Id of a batch.`}
 	all := cmd.Flags().Bool("all", false, "show each attempt on its own line")
 	settings.CommandLineOnly(cmd, "all")
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
-		ids, err := kind{}.ids(cmd, args)
+		ids, err := resource{}.ids(cmd, args)
 		if err != nil {
 			return err
 		}
 		var incomplete []string
-		err = one(c, func(ctx context.Context) (client.Trace, error) { return c.Trace(ctx, ids[0]) },
+		err = printOne(c, func(ctx context.Context) (client.Trace, error) { return c.Trace(ctx, ids[0]) },
 			func(t *operate.Table, a operate.Answer[client.Trace]) {
 				incomplete = a.Value.Incomplete
 				lines := traceLines(&a.Value)
@@ -47,9 +47,9 @@ Webhook-Id of a batch.`}
 				}
 			})
 		if len(incomplete) > 0 {
-			c.note("The trace is incomplete. Missing: %s.", operate.Printable(strings.Join(incomplete, ", ")))
+			c.printHint("The trace is incomplete. Missing: %s.", operate.Printable(strings.Join(incomplete, ", ")))
 		}
-		return operate.About(ids[0], err)
+		return operate.WithTarget(ids[0], err)
 	})
 	return AddAPIFlags(s, cmd)
 }

@@ -26,7 +26,7 @@ var (
 	attemptNumber = regexp.MustCompile(`\battempt (\d+)`)
 	// varyingText matches the parts that differ between otherwise identical failures: attempt numbers, durations and
 	// batch ids.
-	incidental = regexp.MustCompile(`\battempt \d+|\b(?:[\d.]+(?:[nµm]?s|m|h))+\b|\bbatch_[0-9a-f]{32}\b`)
+	varyingText = regexp.MustCompile(`\battempt \d+|\b(?:[\d.]+(?:[nµm]?s|m|h))+\b|\bbatch_[0-9a-f]{32}\b`)
 )
 
 func traceLines(trace *client.Trace) (lines []traceLine) {
@@ -41,7 +41,8 @@ func traceLines(trace *client.Trace) (lines []traceLine) {
 	return lines
 }
 
-// foldAttempts joins a record's consecutive attempts at one subscription that failed the same way. An operator's action ends a run.
+// foldAttempts joins a record's consecutive attempts at one subscription that failed the same way. An operator's action
+// ends a run.
 func foldAttempts(lines []traceLine) (folded []traceLine) {
 	type chain struct{ record, subscription string }
 	runs := map[chain]int{} // the index in folded of each chain's last attempt
@@ -94,7 +95,7 @@ func mergeDeliveries(lines []traceLine) (merged []traceLine) {
 
 func (l *traceLine) continuedBy(next *traceLine) bool {
 	return next.kind == l.kind && next.status == l.status && next.first == l.last+1 &&
-		incidental.ReplaceAllString(next.summary, "") == incidental.ReplaceAllString(l.summary, "")
+		varyingText.ReplaceAllString(next.summary, "") == varyingText.ReplaceAllString(l.summary, "")
 }
 
 // nextAttempts lists the planned retries, earliest first.

@@ -17,30 +17,30 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-var ofWebhooks = kind{noun: "endpoint", command: "webhooks", id: "ID"}
+var endpointResource = resource{noun: "endpoint", command: "webhooks", id: "ID"}
 
-func newWebhooksGroup(s *settings.Settings) *cobra.Command {
+func newWebhooks(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetWebhookEndpoint
-	told := func(what string) func(any) string { return func(any) string { return what } }
+	describe := func(what string) func(any) string { return func(any) string { return what } }
 	actions := []action{
-		{name: "rm", short: "Remove endpoints, and drop their unsent events", told: told("was removed"),
-			do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-				return c.DeleteWebhookEndpoint(ctx, id, client.DeleteWebhookEndpointParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
+		{name: "rm", short: "Remove endpoints, and drop their unsent events", describe: describe("was removed"),
+			do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+				return c.DeleteWebhookEndpoint(ctx, id, client.DeleteWebhookEndpointParams{IdempotencyKey: a.idempotencyKey(id), IfMatch: a.ifMatch})
 			}},
-		{name: "enable", short: "Enable endpoints; waiting events are sent first", told: told("is enabled"),
-			do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-				return c.EnableWebhookEndpoint(ctx, id, client.Action{Reason: a.reason}, client.EnableWebhookEndpointParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
+		{name: "enable", short: "Enable endpoints; waiting events are sent first", describe: describe("is enabled"),
+			do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+				return c.EnableWebhookEndpoint(ctx, id, client.Action{Reason: a.reason}, client.EnableWebhookEndpointParams{IdempotencyKey: a.idempotencyKey(id), IfMatch: a.ifMatch})
 			}},
-		{name: "disable", short: "Disable endpoints; their events wait until they are enabled", told: told("is disabled"),
-			do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
-				return c.DisableWebhookEndpoint(ctx, id, client.Action{Reason: a.reason}, client.DisableWebhookEndpointParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
+		{name: "disable", short: "Disable endpoints; their events wait until they are enabled", describe: describe("is disabled"),
+			do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+				return c.DisableWebhookEndpoint(ctx, id, client.Action{Reason: a.reason}, client.DisableWebhookEndpointParams{IdempotencyKey: a.idempotencyKey(id), IfMatch: a.ifMatch})
 			}},
 	}
-	commands := []*cobra.Command{newShow(s, ofWebhooks, "Show endpoints", get, showWebhook), newWebhooksUpdate(s), newWebhooksRotate(s), newWebhooksPing(s), newWebhooksDeliveries(s), newWebhooksRedeliver(s),
+	commands := []*cobra.Command{newShow(s, endpointResource, "Show endpoints", get, showWebhook), newWebhooksUpdate(s), newWebhooksRotate(s), newWebhooksPing(s), newWebhooksDeliveries(s), newWebhooksRedeliver(s),
 		newWebhooksStats(s), newWebhooksReplay(s, false), newWebhooksReplay(s, true)}
 	for _, a := range actions {
 		a.flags.hasIfMatch = true
-		commands = append(commands, newAction(s, ofWebhooks, a))
+		commands = append(commands, newAction(s, endpointResource, a))
 	}
 	for _, c := range commands {
 		c.Use = strings.Replace(c.Use, "ID", "NAME|ID", 1)
@@ -65,7 +65,7 @@ func newWebhooksList(s *settings.Settings) *cobra.Command {
 	settings.CommandLineOnly(cmd, "tenant")
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		list := func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx, p) }
-		return one(c, list, func(t *operate.Table, a operate.Answer[client.WebhookEndpointList]) {
+		return printOne(c, list, func(t *operate.Table, a operate.Answer[client.WebhookEndpointList]) {
 			t.Header("ID", "NAME", "ENABLED", "FAILING SINCE", "URL", "TYPES", "CONSUMERS", "PAUSED UNTIL")
 			t.Piped("ID", "NAME", "ENABLED", "URL", "CONSUMERS", "TYPES", "FAILING SINCE")
 			for _, e := range a.Value.Items {
@@ -139,18 +139,18 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 }
 
 func newWebhooksPing(s *settings.Settings) *cobra.Command {
-	var flags actFlags
+	var flags actionFlags
 	cmd := &cobra.Command{Use: "ping ID", Short: "Send a webhook.ping event to an endpoint, even if it is disabled", Args: settings.CheckArgs(cobra.ExactArgs(1))}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		if err := flags.prepare(1); err != nil {
 			return err
 		}
-		ids, err := c.ids(ofWebhooks, args)
+		ids, err := c.ids(endpointResource, args)
 		if err != nil {
 			return err
 		}
-		return c.each(ofWebhooks.noun, ids, flags.key, func(id string) error {
-			answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.WebhookAttempt, error) {
+		return c.forEach(endpointResource.noun, ids, flags.key, func(id string) error {
+			answer, err := operate.Call(c.ctx, func(ctx context.Context) (client.WebhookAttempt, error) {
 				return c.PingWebhookEndpoint(ctx, id, client.Action{Reason: flags.reason}, client.PingWebhookEndpointParams{IdempotencyKey: flags.key})
 			})
 			if err != nil {
@@ -160,7 +160,7 @@ func newWebhooksPing(s *settings.Settings) *cobra.Command {
 			if c.json {
 				err = operate.PrintJSON(c.out, answer.Body)
 			} else if a.Succeeded {
-				_, err = fmt.Fprintf(c.out, "endpoint %s answered %d in %s: %s\n", operate.Printable(c.shown(ofWebhooks, id)), a.Status, took(a.DurationMs), operate.Printable(cmp.Or(a.Answer, "nothing")))
+				_, err = fmt.Fprintf(c.out, "endpoint %s answered %d in %s: %s\n", operate.Printable(c.displayName(endpointResource, id)), a.Status, formatMillis(a.DurationMs), operate.Printable(cmp.Or(a.Answer, "nothing")))
 			}
 			if err == nil && !a.Succeeded {
 				err = operate.Failed("the ping was not delivered: "+operate.Printable(a.Error), operate.ExitFailed)
@@ -173,7 +173,7 @@ func newWebhooksPing(s *settings.Settings) *cobra.Command {
 }
 
 func newWebhooksRedeliver(s *settings.Settings) *cobra.Command {
-	var flags actFlags
+	var flags actionFlags
 	cmd := &cobra.Command{Use: "redeliver ID EVENT...", Short: "Send events to one endpoint again, whatever their earlier outcome",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 2 {
@@ -182,20 +182,20 @@ func newWebhooksRedeliver(s *settings.Settings) *cobra.Command {
 			return nil
 		}}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
-		endpoint, err := c.ids(ofWebhooks, args[:1])
+		endpoint, err := c.ids(endpointResource, args[:1])
 		if err != nil {
 			return err
 		}
-		ids, err := ofEvents.ids(cmd, args[1:])
+		ids, err := eventResource.ids(cmd, args[1:])
 		if err != nil {
 			return err
 		}
 		if err := flags.prepare(len(ids)); err != nil {
 			return err
 		}
-		return c.each(ofEvents.noun, ids, flags.key, func(id string) error {
-			answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.WebhookRedelivered, error) {
-				return c.RedeliverToWebhookEndpoint(ctx, endpoint[0], client.WebhookRedelivery{EventId: id, Reason: flags.reason}, client.RedeliverToWebhookEndpointParams{IdempotencyKey: flags.keyOf(id)})
+		return c.forEach(eventResource.noun, ids, flags.key, func(id string) error {
+			answer, err := operate.Call(c.ctx, func(ctx context.Context) (client.WebhookRedelivered, error) {
+				return c.RedeliverToWebhookEndpoint(ctx, endpoint[0], client.WebhookRedelivery{EventId: id, Reason: flags.reason}, client.RedeliverToWebhookEndpointParams{IdempotencyKey: flags.idempotencyKey(id)})
 			})
 			if err != nil {
 				return err

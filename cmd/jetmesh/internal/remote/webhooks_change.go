@@ -19,17 +19,17 @@ import (
 )
 
 // endpointFlags holds the flags for a webhook endpoint's fields.
-type hookFlags struct {
+type endpointFlags struct {
 	input                        client.WebhookEndpointInput
 	method, scheme               string
 	headers, removeHeaders       []string
 	signing, retryClientErrors   bool
 	requestTimeout, disableAfter time.Duration
-	options                      hookOptions
-	act                          actFlags
+	options                      endpointOptions
+	act                          actionFlags
 }
 
-func (f *hookFlags) register(cmd *cobra.Command) {
+func (f *endpointFlags) register(cmd *cobra.Command) {
 	flags, in := cmd.Flags(), &f.input
 	flags.StringVar(&in.Name, "name", "", "name of the endpoint")
 	flags.StringVar(&in.Url, "url", "", "URL that events are sent to")
@@ -49,14 +49,14 @@ func (f *hookFlags) register(cmd *cobra.Command) {
 	flags.DurationVar(&f.disableAfter, "disable-after", 0, "disable the endpoint after every request has failed for this long; negative: never (default 120h)")
 	settings.CommandLineOnly(cmd, "name", "url", "type", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
 		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-retries", "disable-after")
-	complete(cmd, "signature-scheme", "sha256", "standard", "both")
-	complete(cmd, "method", "POST", "PUT", "PATCH", "DELETE")
+	completeValues(cmd, "signature-scheme", "sha256", "standard", "both")
+	completeValues(cmd, "method", "POST", "PUT", "PATCH", "DELETE")
 	f.options.register(cmd)
 	f.act.register(cmd)
 }
 
 // apply sets the fields whose flags were given. Headers are added; other lists replace the old ones.
-func (f *hookFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) error {
+func (f *endpointFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) error {
 	errs := []error{f.options.apply(cmd, to)}
 	for _, name := range f.removeHeaders {
 		if !removeHeader(to.Headers, name) {
@@ -112,14 +112,14 @@ func removeHeader(headers map[string]string, name string) bool {
 
 // changeWebhook sends a change and prints the endpoint. It also prints a newly generated secret, because the API never
 // returns secrets.
-func (c *adminCall) toldWebhook(what, made string, change func(context.Context) (client.WebhookEndpoint, error)) error {
-	answer, err := operate.Ask(c.ctx, change)
+func (c *adminCall) changeWebhook(result, generated string, change func(context.Context) (client.WebhookEndpoint, error)) error {
+	answer, err := operate.Call(c.ctx, change)
 	if err != nil {
 		return err
 	}
 	for _, warning := range answer.Value.Warnings {
 		if !strings.HasPrefix(warning, "PUT ") { // hide warnings about omitted fields: update omits only what a flag removed
-			c.note("warning: %s", operate.Printable(warning))
+			c.printHint("warning: %s", operate.Printable(warning))
 		}
 	}
 	if !c.json {
@@ -127,20 +127,20 @@ func (c *adminCall) toldWebhook(what, made string, change func(context.Context) 
 		if c.terminal() {
 			name = answer.Value.Name + " (" + name + ")"
 		}
-		text := fmt.Sprintf("endpoint %s %s\n", operate.Printable(name), what)
-		if made != "" {
-			text += fmt.Sprintf("secret %s\n", made)
+		text := fmt.Sprintf("endpoint %s %s\n", operate.Printable(name), result)
+		if generated != "" {
+			text += fmt.Sprintf("secret %s\n", generated)
 		}
 		_, err = fmt.Fprint(c.out, text)
 		return err
 	}
 	body := answer.Body
-	if made != "" {
+	if generated != "" {
 		var fields map[string]any
 		if err := json.Unmarshal(body, &fields); err != nil {
 			return err
 		}
-		fields["secret"] = made
+		fields["secret"] = generated
 		if body, err = json.Marshal(fields); err != nil {
 			return err
 		}
@@ -149,7 +149,7 @@ func (c *adminCall) toldWebhook(what, made string, change func(context.Context) 
 }
 
 func newWebhooksCreate(s *settings.Settings) *cobra.Command {
-	var f hookFlags
+	var f endpointFlags
 	var secret secretFlag
 	var consumers []string
 	var owner, tenant string
@@ -170,18 +170,18 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 		if err := errors.Join(f.apply(cmd, &e), f.act.prepare(1)); err != nil {
 			return err
 		}
-		made := ""
+		generated := ""
 		if f.signing {
 			text, isNew, err := secret.read()
 			if err != nil {
 				return err
 			}
 			if e.Secret = text; isNew {
-				made = text
+				generated = text
 			}
 		}
-		return c.withSecret("new endpoint", []string{f.input.Name}, f.act.key, made, func(string) error {
-			return c.toldWebhook("was created", made, func(ctx context.Context) (client.WebhookEndpoint, error) {
+		return c.withSecret("new endpoint", []string{f.input.Name}, f.act.key, generated, func(string) error {
+			return c.changeWebhook("was created", generated, func(ctx context.Context) (client.WebhookEndpoint, error) {
 				return c.CreateWebhookEndpoint(ctx, e, client.CreateWebhookEndpointParams{IdempotencyKey: f.act.key})
 			})
 		})
@@ -197,12 +197,12 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 }
 
 func newWebhooksUpdate(s *settings.Settings) *cobra.Command {
-	f := hookFlags{act: actFlags{hasIfMatch: true}}
+	f := endpointFlags{act: actionFlags{hasIfMatch: true}}
 	var secret string
 	cmd := &cobra.Command{Use: "update ID", Short: "Change the given fields of an endpoint", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Change the given fields of an endpoint. It is refused if someone else changes the endpoint meanwhile.`}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
-		ids, err := c.ids(ofWebhooks, args)
+		ids, err := c.ids(endpointResource, args)
 		if err != nil {
 			return err
 		}
@@ -215,8 +215,8 @@ func newWebhooksUpdate(s *settings.Settings) *cobra.Command {
 				return settings.NewUsageError(fmt.Errorf("--secret-file: %w", err))
 			}
 		}
-		return c.each(ofWebhooks.noun, ids, f.act.key, func(id string) error {
-			before, err := operate.Ask(c.ctx, func(ctx context.Context) (client.WebhookEndpoint, error) {
+		return c.forEach(endpointResource.noun, ids, f.act.key, func(id string) error {
+			before, err := operate.Call(c.ctx, func(ctx context.Context) (client.WebhookEndpoint, error) {
 				return c.GetWebhookEndpoint(ctx, id)
 			})
 			if err != nil {
@@ -227,7 +227,7 @@ func newWebhooksUpdate(s *settings.Settings) *cobra.Command {
 			if err := f.apply(cmd, &e); err != nil {
 				return err
 			}
-			return c.toldWebhook("was updated", "", func(ctx context.Context) (client.WebhookEndpoint, error) {
+			return c.changeWebhook("was updated", "", func(ctx context.Context) (client.WebhookEndpoint, error) {
 				return c.UpdateWebhookEndpoint(ctx, id, e, client.UpdateWebhookEndpointParams{IdempotencyKey: f.act.key, IfMatch: cmp.Or(f.act.ifMatch, before.ETag)})
 			})
 		})

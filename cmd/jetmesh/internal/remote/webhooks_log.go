@@ -14,14 +14,14 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-func took(ms float32) string {
+func formatMillis(ms float32) string {
 	return time.Duration(float64(ms) * float64(time.Millisecond)).Round(time.Millisecond).String()
 }
 
 func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
 	var p paging
 	var q client.SearchWebhookDeliveriesParams
-	var since, until operate.Moment
+	var since, until operate.TimeFlag
 	cmd := &cobra.Command{Use: "deliveries [ID]", Short: "Search the latest requests to an endpoint, or to all, newest first", Args: settings.CheckArgs(cobra.MaximumNArgs(1)),
 		Long: `Search the latest requests to an endpoint, or to all, newest first.
 
@@ -33,13 +33,13 @@ func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
 		header := []string{"AT", "EVENT", "TYPE", "ATTEMPT", "STATUS", "TOOK", "ANSWER"}
 		if len(args) == 0 {
 			header = []string{"AT", "ENDPOINT", "STATUS", "TYPE", "ANSWER", "EVENT"}
-		} else if ids, err := c.ids(ofWebhooks, args); err != nil {
+		} else if ids, err := c.ids(endpointResource, args); err != nil {
 			return err
 		} else {
 			q.EndpointId = ids[0]
 		}
 		return listing[client.WebhookAttempt]{
-			many: "deliveries", header: header,
+			plural: "deliveries", header: header,
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				if q.Limit, q.Cursor = p.limit, p.cursor; filtered || q.EndpointId == "" {
 					return c.SearchWebhookDeliveries(ctx, q)
@@ -59,9 +59,9 @@ func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
 					text = strings.TrimSpace("(sent again in halves) " + text)
 				}
 				if q.EndpointId == "" {
-					return []any{a.StartedAt, c.shown(ofWebhooks, a.EndpointId), status, a.EventType, operate.Clip(text, 80), a.EventId}
+					return []any{a.StartedAt, c.displayName(endpointResource, a.EndpointId), status, a.EventType, operate.Clip(text, 80), a.EventId}
 				}
-				return []any{a.StartedAt, a.EventId, a.EventType, a.Attempt, status, took(a.DurationMs), operate.Clip(text, 80)}
+				return []any{a.StartedAt, a.EventId, a.EventType, a.Attempt, status, formatMillis(a.DurationMs), operate.Clip(text, 80)}
 			},
 		}.run(c, p)
 	})
@@ -73,19 +73,19 @@ func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
 	flags.Var(&since, "since", "from this time on: 2026-01-31T08:00:00Z, or 90m ago")
 	flags.Var(&until, "until", "before this time")
 	settings.CommandLineOnly(cmd, "outcome", "status", "event", "type", "since", "until")
-	complete(cmd, "outcome", "succeeded", "failed")
+	completeValues(cmd, "outcome", "succeeded", "failed")
 	p.register(cmd)
 	return cmd
 }
 
 func newWebhooksStats(s *settings.Settings) *cobra.Command {
-	cmd := newShow(s, ofWebhooks, "Show the success rate and latency of an endpoint's latest requests", (*client.Client).GetWebhookStats,
+	cmd := newShow(s, endpointResource, "Show the success rate and latency of an endpoint's latest requests", (*client.Client).GetWebhookStats,
 		func(t *operate.Table, a operate.Answer[client.WebhookStats]) {
 			st := a.Value
 			if t.Field("attempts", operate.Number(st.Attempts)); st.Attempts > 0 {
 				t.Field("since", st.Since)
 				t.Field("succeeded", fmt.Sprintf("%s (%.1f%%)", operate.Number(st.Succeeded), 100*st.SuccessRate))
-				t.Field("latency", fmt.Sprintf("median %s, p95 %s, p99 %s", took(st.P50Ms), took(st.P95Ms), took(st.P99Ms)))
+				t.Field("latency", fmt.Sprintf("median %s, p95 %s, p99 %s", formatMillis(st.P50Ms), formatMillis(st.P95Ms), formatMillis(st.P99Ms)))
 			}
 		})
 	cmd.Use, cmd.Aliases = "stats ID...", nil
@@ -94,9 +94,9 @@ func newWebhooksStats(s *settings.Settings) *cobra.Command {
 
 // newWebhooksReplay returns `webhooks replay`, or `webhooks retry` if failedOnly is set.
 func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
-	var act actFlags
+	var act actionFlags
 	var bulk bulkFlags
-	var since, until operate.Moment
+	var since, until operate.TimeFlag
 	cmd := &cobra.Command{Use: "replay ID --since TIME", Short: "Resend all of an endpoint's events in a time range", Args: settings.CheckArgs(cobra.ExactArgs(1))}
 	when := "written"
 	if failedOnly {
@@ -106,16 +106,16 @@ func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
 		if since.Time.IsZero() {
 			return settings.NewUsageError(errors.New("give --since, such as 24h or 2026-01-31T08:00:00Z"))
 		}
-		ids, err := c.ids(ofWebhooks, args)
+		ids, err := c.ids(endpointResource, args)
 		if err != nil {
 			return err
 		}
-		again := act.key != ""
+		keyGiven := act.key != ""
 		if err := act.prepare(1); err != nil {
 			return err
 		}
 		r := client.WebhookReplay{From: since.Time, To: until.Time, FailedOnly: failedOnly, Reason: act.reason, PerSecond: bulk.perSecond}
-		return c.batch(ofEvents, toReplay, batch{
+		return c.runBatch(eventResource, verbReplay, batch{
 			preview: func(ctx context.Context) (client.BatchPreview, error) {
 				return c.PreviewReplayToWebhookEndpoint(ctx, ids[0], r)
 			},
@@ -123,12 +123,12 @@ func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
 				r.Preview = preview
 				return c.ReplayToWebhookEndpoint(ctx, ids[0], r, client.ReplayToWebhookEndpointParams{IdempotencyKey: key})
 			},
-		}, bulk, act.key, again)
+		}, bulk, act.key, keyGiven)
 	})
 	cmd.Flags().Var(&since, "since", "events "+when+" from this time on: 2026-01-31T08:00:00Z, or 90m ago")
 	cmd.Flags().Var(&until, "until", "end of the range (default: now)")
 	settings.CommandLineOnly(cmd, "since", "until")
 	act.register(cmd)
-	bulk.register(cmd, toReplay)
+	bulk.register(cmd, verbReplay)
 	return cmd
 }

@@ -18,12 +18,12 @@ import (
 
 // endpointOptions holds the flags for an endpoint's header filter, batching, transformation and credentials. An empty
 // value removes a setting.
-type hookOptions struct {
+type endpointOptions struct {
 	match, scopes []string
 	batch         int
 }
 
-func (o *hookOptions) register(cmd *cobra.Command) {
+func (o *endpointOptions) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&o.match, "match", nil, "only events with this header, NAME=VALUE; may be given once for each name, and all must match")
 	flags.StringArrayVar(&o.scopes, "oauth-scope", nil, "OAuth scope to request; may be repeated")
@@ -45,7 +45,7 @@ func (o *hookOptions) register(cmd *cobra.Command) {
 }
 
 // apply changes the settings whose flags were given.
-func (o *hookOptions) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) error {
+func (o *endpointOptions) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) error {
 	flags := cmd.Flags()
 	var errs []error
 	tls, oauth, transform := cmp.Or(to.Tls, new(client.WebhookTLS)), cmp.Or(to.Oauth, new(client.WebhookOAuth)), new("")

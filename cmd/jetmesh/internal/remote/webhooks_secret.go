@@ -27,7 +27,7 @@ func (f *secretFlag) register(cmd *cobra.Command) {
 }
 
 // read returns the secret, and whether it was just generated.
-func (f *secretFlag) read() (secret string, made bool, err error) {
+func (f *secretFlag) read() (secret string, generated bool, err error) {
 	if f.file != "" {
 		if secret, err = input.ReadSecret(f.file, input.SigningKey); err != nil {
 			return "", false, settings.NewUsageError(fmt.Errorf("--secret-file: %w", err))
@@ -42,11 +42,11 @@ func (f *secretFlag) read() (secret string, made bool, err error) {
 // withSecret runs a change that stores a secret. generated is that secret if this command created it, and otherwise
 // empty. If the outcome is unknown, the secret is still printed: the endpoint may already sign with it, and a safe
 // retry must send the same one.
-func (c *adminCall) withSecret(noun string, ids []string, key, made string, change func(id string) error) error {
-	if made == "" {
-		return c.each(noun, ids, key, change)
+func (c *adminCall) withSecret(noun string, ids []string, key, generated string, change func(id string) error) error {
+	if generated == "" {
+		return c.forEach(noun, ids, key, change)
 	}
-	err := c.each(noun, ids, "", change)
+	err := c.forEach(noun, ids, "", change)
 	e, ok := errors.AsType[*operate.Error](err)
 	switch {
 	case !ok:
@@ -56,21 +56,21 @@ func (c *adminCall) withSecret(noun string, ids []string, key, made string, chan
 		e.Detail += "; the action may have been applied"
 		e.Advice = strings.TrimSpace(e.Advice + " Save the printed secret in a file. The same command with --secret-file FILE --idempotency-key " + key + " is safe to repeat.")
 		if c.json {
-			_ = operate.PrintJSON(c.out, fmt.Appendf(nil, `{"secret":%q}`, made)) // ignore a print error: the request's error matters more
+			_ = operate.PrintJSON(c.out, fmt.Appendf(nil, `{"secret":%q}`, generated)) // ignore a print error: the request's error matters more
 		} else {
-			fmt.Fprintf(c.out, "secret %s\n", made)
+			fmt.Fprintf(c.out, "secret %s\n", generated)
 		}
 	}
 	return err
 }
 
 func newWebhooksRotate(s *settings.Settings) *cobra.Command {
-	act := actFlags{hasIfMatch: true}
+	act := actionFlags{hasIfMatch: true}
 	var secret secretFlag
 	var overlap time.Duration
 	cmd := &cobra.Command{Use: "rotate ID", Short: "Rotate an endpoint's secret; the old one keeps signing for a while", Args: settings.CheckArgs(cobra.ExactArgs(1))}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
-		ids, err := c.ids(ofWebhooks, args)
+		ids, err := c.ids(endpointResource, args)
 		if err != nil {
 			return err
 		}
@@ -84,13 +84,13 @@ func newWebhooksRotate(s *settings.Settings) *cobra.Command {
 		if err := act.prepare(1); err != nil {
 			return err
 		}
-		made := ""
+		generated := ""
 		if isNew {
-			made = text
+			generated = text
 		}
 		r := client.WebhookRotation{Secret: text, OverlapSeconds: int(overlap / time.Second), ExpireNow: overlap == 0 && cmd.Flags().Changed("overlap"), Reason: act.reason}
-		return c.withSecret(ofWebhooks.noun, ids, act.key, made, func(id string) error {
-			err := c.toldWebhook("has a new secret", made, func(ctx context.Context) (client.WebhookEndpoint, error) {
+		return c.withSecret(endpointResource.noun, ids, act.key, generated, func(id string) error {
+			err := c.changeWebhook("has a new secret", generated, func(ctx context.Context) (client.WebhookEndpoint, error) {
 				return c.RotateWebhookSecret(ctx, id, r, client.RotateWebhookSecretParams{IdempotencyKey: act.key, IfMatch: act.ifMatch})
 			})
 			if e, ok := errors.AsType[*operate.Error](err); ok && len(e.Errors) > 0 && e.Errors[0].Field == "expireNow" {

@@ -20,11 +20,11 @@ import (
 	"jetmesh/webhook/catalog"
 )
 
-var ofEventTypes = kind{noun: "event type", command: "webhooks types", id: "NAME"}
+var eventTypeResource = resource{noun: "event type", command: "webhooks types", id: "NAME"}
 
 func newWebhooksTypes(s *settings.Settings) *cobra.Command {
 	list := withAPI(s, &cobra.Command{Use: "ls", Short: "List the event types", Args: settings.CheckArgs(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
-		return one(c, c.ListWebhookEventTypes, func(t *operate.Table, a operate.Answer[client.WebhookEventTypeList]) {
+		return printOne(c, c.ListWebhookEventTypes, func(t *operate.Table, a operate.Answer[client.WebhookEventTypeList]) {
 			t.Header("NAME", "SCHEMA", "DEPRECATED", "DESCRIPTION")
 			for _, e := range a.Value.Items {
 				t.Row(e.Name, yesNo(e.Schema != nil), yesNo(e.Deprecated), operate.Clip(e.Description, 80))
@@ -32,16 +32,16 @@ func newWebhooksTypes(s *settings.Settings) *cobra.Command {
 		})
 	})
 	document := withAPI(s, &cobra.Command{Use: "asyncapi", Short: "Print the catalogue as an AsyncAPI 3.0 document", Args: settings.CheckArgs(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
-		answer, err := operate.Ask(c.ctx, c.GetWebhookAsyncAPI)
+		answer, err := operate.Call(c.ctx, c.GetWebhookAsyncAPI)
 		if err != nil {
 			return err
 		}
 		return operate.PrintJSON(c.out, answer.Body)
 	})
-	remove := newAction(s, ofEventTypes, action{name: "rm", short: "Remove event types from the catalogue; their events are still sent",
-		told: func(any) string { return "was removed" },
-		do: func(ctx context.Context, c *client.Client, name string, a *actFlags) (any, error) {
-			return c.DeleteWebhookEventType(ctx, name, client.DeleteWebhookEventTypeParams{IdempotencyKey: a.keyOf(name)})
+	remove := newAction(s, eventTypeResource, action{name: "rm", short: "Remove event types from the catalogue; their events are still sent",
+		describe: func(any) string { return "was removed" },
+		do: func(ctx context.Context, c *client.Client, name string, a *actionFlags) (any, error) {
+			return c.DeleteWebhookEventType(ctx, name, client.DeleteWebhookEventTypeParams{IdempotencyKey: a.idempotencyKey(name)})
 		}})
 	cmd := &cobra.Command{Use: "types", Short: "Describe the event types that partners can receive", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
@@ -62,8 +62,8 @@ func newWebhooksTypesApply(s *settings.Settings) *cobra.Command {
 		if err != nil {
 			return settings.NewUsageError(err)
 		}
-		return c.each(ofEventTypes.noun, slices.Sorted(maps.Keys(types)), "", func(name string) error {
-			answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.WebhookEventType, error) {
+		return c.forEach(eventTypeResource.noun, slices.Sorted(maps.Keys(types)), "", func(name string) error {
+			answer, err := operate.Call(c.ctx, func(ctx context.Context) (client.WebhookEventType, error) {
 				return c.PutWebhookEventType(ctx, name, types[name])
 			})
 			if err != nil {
@@ -120,7 +120,7 @@ func readEventTypes(path string) (map[string]client.WebhookEventTypeInput, error
 func newWebhooksGuide(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "guide", Short: "Print the page for partners, with your event types, as Markdown", Args: settings.CheckArgs(cobra.NoArgs)}
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		answer, err := operate.Ask(c.ctx, c.ListWebhookEventTypes)
+		answer, err := operate.Call(c.ctx, c.ListWebhookEventTypes)
 		if err != nil {
 			return err
 		}

@@ -27,10 +27,10 @@ type AdminSettings struct {
 	Notify notifySettings
 
 	consoleURL, traceURL, runbookURL string
-	hidden                           []string
+	hiddenFields                     []string
 	environment                      string
 	userHeader                       string
-	proxies                          []string
+	trustedProxies                   []string
 	backupKey                        string
 	commandRetention                 time.Duration
 }
@@ -42,9 +42,9 @@ func (a *AdminSettings) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.environment, "console-environment", "", "name shown in the console's header and browser tab, such as production (default: none)")
 	flags.StringVar(&a.traceURL, "console-trace-url", "", "URL of a trace in your tracing tool, with the placeholder {traceId} (default: none)")
 	flags.StringVar(&a.runbookURL, "console-runbook-url", "", "URL of your runbook for a failure, with the placeholders {consumer} and {eventType} (default: none)")
-	flags.StringSliceVar(&a.hidden, "admin-hide-fields", nil, "names of JSON fields whose values are hidden in all payloads that the admin API shows (default: none)")
+	flags.StringSliceVar(&a.hiddenFields, "admin-hide-fields", nil, "names of JSON fields whose values are hidden in all payloads that the admin API shows (default: none)")
 	flags.StringVar(&a.userHeader, "admin-proxy-user-header", "", "header by which a trusted proxy names the user for the audit log, such as X-Forwarded-User (default: none)")
-	flags.StringSliceVar(&a.proxies, "admin-trusted-proxies", nil, "networks of the proxies that may name the user, such as 10.0.0.0/8 (default: none)")
+	flags.StringSliceVar(&a.trustedProxies, "admin-trusted-proxies", nil, "networks of the proxies that may name the user, such as 10.0.0.0/8 (default: none)")
 	settings.RegisterBackupKey(flags, &a.backupKey)
 	flags.DurationVar(&a.commandRetention, "command-retention", 0, "how long a compensation command is kept after an operator skipped it or marked it succeeded (default 720h)")
 	a.Notify.register(flags)
@@ -52,12 +52,12 @@ func (a *AdminSettings) Register(flags *pflag.FlagSet) {
 
 // Config returns the admin configuration from the flags. The caller adds the database and the mesh.
 func (a *AdminSettings) Config() admin.Config {
-	return admin.Config{Hosts: a.hosts, ConsoleURL: a.consoleURL, TraceURL: a.traceURL, RunbookURL: a.runbookURL, HiddenFields: a.hidden, ProxyUserHeader: a.userHeader, TrustedProxies: a.proxies,
+	return admin.Config{Hosts: a.hosts, ConsoleURL: a.consoleURL, TraceURL: a.traceURL, RunbookURL: a.runbookURL, HiddenFields: a.hiddenFields, ProxyUserHeader: a.userHeader, TrustedProxies: a.trustedProxies,
 		Environment: a.environment, BackupKey: a.backupKey, CommandRetention: a.commandRetention}
 }
 
 // runAdmin runs the admin role on its own NATS connection, and restarts the role if that connection closes.
-func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pgxpool.Pool, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, say, started func()) error {
+func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpool.Pool, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, printAddress, started func()) error {
 	own := s.ForRole(mesh.RoleAdmin, r.adminURL)
 	if r.admin.Listen == "" || r.admin.Listen == "none" {
 		return settings.NewUsageError(errors.New("the role admin needs an address: --admin-listen"))
@@ -67,7 +67,7 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pg
 		return err
 	}
 	defer client.CloseIdleConnections()
-	notifying, err := r.admin.Notify.Config(client)
+	notifyConfig, err := r.admin.Notify.Config(client)
 	if err != nil {
 		return err
 	}
@@ -86,16 +86,16 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pg
 			return s.Explain(err)
 		}
 		cfg := r.admin.Config()
-		cfg.DB, cfg.Schema, cfg.Mesh, cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = pool, outbox.Schema(s.Schema), m, notifying, r.webhook.ClientConfig(), monitor.Registry, log
+		cfg.DB, cfg.Schema, cfg.Mesh, cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = pool, outbox.Schema(s.Schema), m, notifyConfig, r.webhook.ClientConfig(), monitor.Registry, log
 		a, err := admin.New(cfg)
 		if err != nil {
 			return s.Explain(err)
 		}
-		show := func() (func(), error) { return monitor.addCollectors(a.Collector()) }
-		if !r.has[serveRelay] && !r.has[serveCommands] && !r.has[serveWebhook] {
-			show = func() (func(), error) { return monitor.Watch(m, a.Collector()) }
+		export := func() (func(), error) { return monitor.addCollectors(a.Collector()) }
+		if !r.enabled[roleRelay] && !r.enabled[roleCommands] && !r.enabled[roleWebhook] {
+			export = func() (func(), error) { return monitor.Watch(m, a.Collector()) }
 		}
-		done, err := show()
+		done, err := export()
 		if err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pg
 			return fmt.Errorf("--admin-listen: %w", err)
 		}
 		r.admin.Listen = l.Addr().String() // reuse this port if the role restarts
-		say()
+		printAddress()
 		g, ctx := errgroup.WithContext(ctx)
 		g.Go(func() error { return ServeAPI(ctx, m, a, l) })
 		g.Go(func() error {
@@ -115,7 +115,7 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pg
 			if err := m.ApplyTopology(ctx, topology); err != nil {
 				return s.Explain(err)
 			}
-			r.applied()
+			r.topologyApplied()
 			started()
 			return nil
 		})

@@ -13,7 +13,7 @@ import (
 )
 
 // runCommands runs the commands role on its own NATS connection, and restarts the role if that connection closes.
-func runCommands(ctx context.Context, s *settings.Settings, r *serveRoles, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, started func()) error {
+func runCommands(ctx context.Context, s *settings.Settings, r *roleSet, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, started func()) error {
 	own := s.ForRole(mesh.RoleHandler, r.commandsURL)
 	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
@@ -23,7 +23,7 @@ func runCommands(ctx context.Context, s *settings.Settings, r *serveRoles, topol
 		}
 		m.Handle(command.Bridge(command.Commands{Mesh: m}))
 		defer monitor.AddMeshes(func() []*mesh.Mesh { return []*mesh.Mesh{m} })()
-		if !r.has[serveRelay] {
+		if !r.enabled[roleRelay] {
 			done, err := monitor.Watch(m)
 			if err != nil {
 				return err

@@ -30,20 +30,20 @@ type Monitor struct {
 	listener net.Listener                 // nil if no address was given
 	health   *admin.Health
 
-	mu       sync.Mutex
-	handling []*func() []*mesh.Mesh // each returns the meshes of a component that runs subscriptions
+	mu          sync.Mutex
+	meshSources []*func() []*mesh.Mesh // each returns the meshes of a component that runs subscriptions
 }
 
 func NewMonitor(pool *pgxpool.Pool, schema string, log zerolog.Logger) *Monitor {
 	m := &Monitor{log: log, Registry: prometheus.NewRegistry()}
-	m.health = &admin.Health{DB: pool, Schema: outbox.Schema(schema), Conn: m.conn, Mesh: m.mesh.Load, More: m.problems, Gatherer: m.Registry, Logger: log}
+	m.health = &admin.Health{DB: pool, Schema: outbox.Schema(schema), Conn: m.conn, Mesh: m.mesh.Load, More: m.readinessProblems, Gatherer: m.Registry, Logger: log}
 	m.Registry.MustRegister(mesh.CollectorOf(m.meshes), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
 
 // readinessProblems lists why the relay is not ready, and any permissions that the process's other NATS connections
 // lack.
-func (m *Monitor) problems() (reasons []string) {
+func (m *Monitor) readinessProblems() (reasons []string) {
 	if relay := m.Relay.Load(); relay != nil {
 		if err := relay.Ready(); err != nil {
 			reasons = append(reasons, err.Error())
@@ -52,12 +52,12 @@ func (m *Monitor) problems() (reasons []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	checked := map[*nats.Conn]bool{m.conn(): true} // Health already checks this connection
-	for _, on := range m.meshes() {
-		if checked[on.Conn()] {
+	for _, watched := range m.meshes() {
+		if checked[watched.Conn()] {
 			continue
 		}
-		checked[on.Conn()] = true
-		if err := on.CheckRights(ctx); err != nil {
+		checked[watched.Conn()] = true
+		if err := watched.CheckRights(ctx); err != nil {
 			reasons = append(reasons, err.Error())
 		}
 	}
@@ -66,8 +66,8 @@ func (m *Monitor) problems() (reasons []string) {
 
 // conn returns nil while there is no connection.
 func (m *Monitor) conn() *nats.Conn {
-	if on := m.mesh.Load(); on != nil {
-		return on.Conn()
+	if watched := m.mesh.Load(); watched != nil {
+		return watched.Conn()
 	}
 	return nil
 }
@@ -95,42 +95,42 @@ func (m *Monitor) URL() string {
 func (m *Monitor) AddMeshes(meshes func() []*mesh.Mesh) (done func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.handling = append(m.handling, &meshes)
+	m.meshSources = append(m.meshSources, &meshes)
 	return func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.handling = slices.DeleteFunc(m.handling, func(f *func() []*mesh.Mesh) bool { return f == &meshes })
+		m.meshSources = slices.DeleteFunc(m.meshSources, func(f *func() []*mesh.Mesh) bool { return f == &meshes })
 	}
 }
 
 func (m *Monitor) meshes() (list []*mesh.Mesh) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, of := range m.handling {
-		list = append(list, (*of)()...)
+	for _, source := range m.meshSources {
+		list = append(list, (*source)()...)
 	}
 	return list
 }
 
 // Watch monitors a mesh's connection and streams, and exports the collectors, until done is called.
-func (m *Monitor) Watch(on *mesh.Mesh, works ...prometheus.Collector) (done func(), err error) {
-	m.mesh.Store(on)
-	gone, err := m.addCollectors(works...)
+func (m *Monitor) Watch(watched *mesh.Mesh, metrics ...prometheus.Collector) (done func(), err error) {
+	m.mesh.Store(watched)
+	unregister, err := m.addCollectors(metrics...)
 	if err != nil {
-		m.mesh.CompareAndSwap(on, nil)
+		m.mesh.CompareAndSwap(watched, nil)
 		return nil, err
 	}
-	return func() { m.mesh.CompareAndSwap(on, nil); gone() }, nil
+	return func() { m.mesh.CompareAndSwap(watched, nil); unregister() }, nil
 }
 
 // addCollectors exports the collectors' metrics until done is called.
-func (m *Monitor) addCollectors(works ...prometheus.Collector) (done func(), err error) {
+func (m *Monitor) addCollectors(metrics ...prometheus.Collector) (done func(), err error) {
 	done = func() {
-		for _, c := range works {
+		for _, c := range metrics {
 			m.Registry.Unregister(c)
 		}
 	}
-	for _, c := range works {
+	for _, c := range metrics {
 		if err := m.Registry.Register(c); err != nil {
 			done()
 			return nil, fmt.Errorf("register metrics: %w", err)
@@ -145,8 +145,8 @@ func (m *Monitor) ServeDuring(ctx context.Context, work func(context.Context) er
 		return work(ctx)
 	}
 	app := m.app()
-	var answering sync.WaitGroup
-	answering.Go(func() {
+	var serving sync.WaitGroup
+	serving.Go(func() {
 		if err := app.Listener(m.listener); err != nil && ctx.Err() == nil {
 			m.log.Error().Err(err).Msg("the server for metrics and probes has stopped")
 		}
@@ -156,7 +156,7 @@ func (m *Monitor) ServeDuring(ctx context.Context, work func(context.Context) er
 		m.log.Debug().Err(stopErr).Msg("stop the server for metrics and probes")
 	}
 	m.listener.Close() // Shutdown misses the listener if the server has not started yet
-	answering.Wait()
+	serving.Wait()
 	return err
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // roleSet holds the roles that one `jetmesh serve` process runs, and their settings.
-type serveRoles struct {
+type roleSet struct {
 	names       []string
 	commandsURL string
 	webhookURL  string
@@ -23,19 +23,19 @@ type serveRoles struct {
 	saga        sagaSettings
 	webhook     WebhookSettings
 
-	has     map[string]bool // the validated role names
-	applied func()          // called once the admin role has created the missing streams
+	enabled         map[string]bool // the validated role names
+	topologyApplied func()          // called once the admin role has created the missing streams
 }
 
 const (
-	serveRelay    = "relay"
-	serveCommands = "commands"
-	serveSaga     = "saga"
-	serveWebhook  = "webhook"
-	serveAdmin    = "admin"
+	roleRelay    = "relay"
+	roleCommands = "commands"
+	roleSaga     = "saga"
+	roleWebhook  = "webhook"
+	roleAdmin    = "admin"
 )
 
-func (r *serveRoles) register(flags *pflag.FlagSet) {
+func (r *roleSet) register(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&r.names, "roles", nil, "roles to run: relay, commands, saga, webhook, admin (default: relay, and commands unless their NATS user is the relay's or not in the URL)")
 	flags.StringVar(&r.commandsURL, "commands-nats-url", "", "NATS to use for the role commands, as the handler user (default: --nats-url)")
 	flags.StringVar(&r.webhookURL, "webhook-nats-url", "", "NATS to use for the role webhook, as the webhook user (default: --nats-url)")
@@ -45,60 +45,60 @@ func (r *serveRoles) register(flags *pflag.FlagSet) {
 	r.webhook.Register(flags)
 }
 
-func (r *serveRoles) complete(s *settings.Settings) error {
-	r.has = map[string]bool{}
+func (r *roleSet) complete(s *settings.Settings) error {
+	r.enabled = map[string]bool{}
 	for _, name := range r.names {
 		switch name = strings.TrimSpace(name); name {
-		case serveRelay, serveCommands, serveSaga, serveWebhook, serveAdmin:
-			r.has[name] = true
+		case roleRelay, roleCommands, roleSaga, roleWebhook, roleAdmin:
+			r.enabled[name] = true
 		default:
 			return settings.NewUsageError(fmt.Errorf("%s must be a comma-separated list of relay, commands, saga, webhook and admin, not %q", s.Origin("roles"), settings.Shorten(name)))
 		}
 	}
 	if len(r.names) == 0 {
-		r.has[serveRelay] = true
+		r.enabled[roleRelay] = true
 		if r.commandsURL != "" || s.NATS.HasRoleKey(mesh.RoleHandler) || !s.MayBeRelayUser() {
-			r.has[serveCommands] = true
+			r.enabled[roleCommands] = true
 		}
 	}
 	return nil
 }
 
 // needNATS reports whether any enabled role connects to NATS.
-func (r *serveRoles) needNATS() bool {
-	return r.has[serveRelay] || r.has[serveCommands] || r.has[serveWebhook] || r.has[serveAdmin]
+func (r *roleSet) needNATS() bool {
+	return r.enabled[roleRelay] || r.enabled[roleCommands] || r.enabled[roleWebhook] || r.enabled[roleAdmin]
 }
 
 // A roleFunc runs one role until ctx ends or the role fails. It calls started once the role is running.
-type role func(ctx context.Context, started func()) error
+type roleFunc func(ctx context.Context, started func()) error
 
 // serve runs the enabled roles until ctx ends or one fails, and calls ready once all are running. The admin role first
 // creates missing streams. The relay starts next and the other roles after it, so that a server problem is reported
 // once. The admin role stops last, so that the console stays available while the others drain.
-func (r *serveRoles) serve(ctx context.Context, ready func(), roles map[string]role) error {
+func (r *roleSet) serve(ctx context.Context, ready func(), roles map[string]roleFunc) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	relaying := make(chan struct{})
-	if !r.has[serveRelay] {
+	if !r.enabled[roleRelay] {
 		close(relaying)
 	}
 	applied := make(chan struct{})
-	r.applied = sync.OnceFunc(func() { close(applied) })
-	if !r.has[serveAdmin] {
-		r.applied()
+	r.topologyApplied = sync.OnceFunc(func() { close(applied) })
+	if !r.enabled[roleAdmin] {
+		r.topologyApplied()
 	}
 	var mu sync.Mutex
 	var administering, others sync.WaitGroup
 	adminCtx, endAdmin := context.WithCancel(context.WithoutCancel(ctx))
 	defer endAdmin()
 	var errs []error
-	left := len(r.has)
+	left := len(r.enabled)
 	for name, run := range roles {
-		if !r.has[name] {
+		if !r.enabled[name] {
 			continue
 		}
 		started := sync.OnceFunc(func() {
-			if name == serveRelay {
+			if name == roleRelay {
 				close(relaying)
 			}
 			mu.Lock()
@@ -108,15 +108,15 @@ func (r *serveRoles) serve(ctx context.Context, ready func(), roles map[string]r
 			}
 		})
 		ctx, running := ctx, &others
-		if name == serveAdmin {
+		if name == roleAdmin {
 			ctx, running = adminCtx, &administering
 		}
 		running.Go(func() {
 			before := relaying
-			if name == serveRelay {
+			if name == roleRelay {
 				before = applied
 			}
-			if name != serveAdmin {
+			if name != roleAdmin {
 				select {
 				case <-ctx.Done():
 					return

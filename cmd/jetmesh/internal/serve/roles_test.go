@@ -8,18 +8,18 @@ import (
 
 func TestAdminRoleStopsAfterTheOthersHaveDrained(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		roles := serveRoles{has: map[string]bool{serveAdmin: true, serveRelay: true}}
+		roles := roleSet{enabled: map[string]bool{roleAdmin: true, roleRelay: true}}
 		ctx, interrupt := context.WithCancel(t.Context())
 		drained, adminStopped := make(chan struct{}), make(chan struct{})
-		go roles.serve(ctx, interrupt, map[string]role{
-			serveAdmin: func(ctx context.Context, started func()) error {
-				roles.applied()
+		go roles.serve(ctx, interrupt, map[string]roleFunc{
+			roleAdmin: func(ctx context.Context, started func()) error {
+				roles.topologyApplied()
 				started()
 				<-ctx.Done()
 				close(adminStopped)
 				return nil
 			},
-			serveRelay: func(_ context.Context, started func()) error {
+			roleRelay: func(_ context.Context, started func()) error {
 				started()
 				<-drained
 				return nil

@@ -18,13 +18,14 @@ import (
 	"jetmesh/outbox"
 )
 
+// Command returns `jetmesh serve`.
 func Command(s *settings.Settings) *cobra.Command {
 	var topology mesh.Topology
 	var cfg outbox.RelayConfig
 	var profileFile string
 	var listen string
 	var adoptCopy bool
-	var roles serveRoles
+	var roles roleSet
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run the relay and the other server roles until interrupted",
@@ -64,20 +65,20 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 				return err
 			}
 			openPool := s.Pool
-			if roles.has[serveAdmin] { // operators need the admin API during an outage
-				openPool = func(ctx context.Context, least int32) (*pgxpool.Pool, error) { return s.LazyPool(ctx, least, log) }
+			if roles.enabled[roleAdmin] { // operators need the admin API during an outage
+				openPool = func(ctx context.Context, minSize int32) (*pgxpool.Pool, error) { return s.LazyPool(ctx, minSize, log) }
 			}
 			pool, err := openPool(ctx, 8)
 			if err != nil {
 				return err
 			}
 			defer pool.Close()
-			if err := admitCopy(ctx, s, pool, &roles, adoptCopy, log); err != nil {
+			if err := checkDatabaseCopy(ctx, s, pool, &roles, adoptCopy, log); err != nil {
 				return err
 			}
 			ready := sync.OnceFunc(func() { fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: ready") })
 			monitor := NewMonitor(pool, s.Schema, log)
-			monitor.health.Roles = slices.Collect(maps.Keys(roles.has))
+			monitor.health.Roles = slices.Collect(maps.Keys(roles.enabled))
 			if !roles.needNATS() {
 				monitor.health.Conn = nil
 			}
@@ -88,22 +89,22 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 				fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: metrics at", url)
 			}
 			return monitor.ServeDuring(ctx, func(ctx context.Context) error {
-				return roles.serve(ctx, ready, map[string]role{
-					serveRelay: func(ctx context.Context, started func()) error {
+				return roles.serve(ctx, ready, map[string]roleFunc{
+					roleRelay: func(ctx context.Context, started func()) error {
 						return runRelay(ctx, s, pool, topology, cfg, monitor, log, started)
 					},
-					serveCommands: func(ctx context.Context, started func()) error {
+					roleCommands: func(ctx context.Context, started func()) error {
 						return runCommands(ctx, s, &roles, topology, monitor, log, started)
 					},
-					serveSaga: func(ctx context.Context, started func()) error {
+					roleSaga: func(ctx context.Context, started func()) error {
 						return runSaga(ctx, s, roles.saga, pool, monitor, log, started)
 					},
-					serveWebhook: func(ctx context.Context, started func()) error {
+					roleWebhook: func(ctx context.Context, started func()) error {
 						return runWebhook(ctx, s, &roles, topology, monitor, log, started)
 					},
-					serveAdmin: func(ctx context.Context, started func()) error {
-						say := func() { fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: admin API at http://"+roles.admin.Listen) }
-						return runAdmin(ctx, s, &roles, pool, topology, monitor, log, say, started)
+					roleAdmin: func(ctx context.Context, started func()) error {
+						printAddress := func() { fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: admin API at http://"+roles.admin.Listen) }
+						return runAdmin(ctx, s, &roles, pool, topology, monitor, log, printAddress, started)
 					},
 				})
 			})
@@ -112,7 +113,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	flags := cmd.Flags()
 	flags.StringVar(&listen, "listen", "", "address of GET /metrics, /livez and /readyz, such as 127.0.0.1:9464; they need no authentication (default: none)")
 	roles.register(flags)
-	s.NATS.RegisterRoleKeys(flags, map[string]mesh.Role{serveCommands: mesh.RoleHandler, serveWebhook: mesh.RoleWebhook, serveAdmin: mesh.RoleAdmin})
+	s.NATS.RegisterRoleKeys(flags, map[string]mesh.Role{roleCommands: mesh.RoleHandler, roleWebhook: mesh.RoleWebhook, roleAdmin: mesh.RoleAdmin})
 	settings.RegisterTopology(flags, &topology)
 	flags.DurationVar(&cfg.PollInterval, settings.OutboxFlagPrefix+"poll-interval", 0, "how often the relay polls for events in case it missed a wake-up (default 1s)")
 	flags.DurationVar(&cfg.Grace, settings.OutboxFlagPrefix+"grace", 0, "how long the relay waits for a publish ack before it publishes again (default 10s)")
@@ -131,7 +132,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 
 // checkDatabaseCopy runs before any role starts. If the database is a copy of another, it returns an error, or adopts
 // the copy if adopt is set.
-func admitCopy(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, roles *serveRoles, adopt bool, log zerolog.Logger) error {
+func checkDatabaseCopy(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, roles *roleSet, adopt bool, log zerolog.Logger) error {
 	ctx, cancel := context.WithTimeout(ctx, settings.ConnectTimeout)
 	defer cancel()
 	switch schema := outbox.Schema(s.Schema); {
@@ -141,7 +142,7 @@ func admitCopy(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, ro
 			log.Warn().Msg("this database is a copy, its outbox takes a new source id; if the original is gone, run `jetmesh outbox adopt`")
 		}
 		return err
-	case roles.has[serveRelay] || roles.has[serveCommands] || roles.has[serveSaga]:
+	case roles.enabled[roleRelay] || roles.enabled[roleCommands] || roles.enabled[roleSaga]:
 		if err := schema.RefuseCopy(ctx, pool); errors.Is(err, outbox.ErrCopy) { // the roles report or retry other errors
 			return err
 		}

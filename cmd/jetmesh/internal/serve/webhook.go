@@ -17,40 +17,40 @@ import (
 // Webhooks delivers events to the endpoints in the settings, and to the endpoints that operators create through the
 // API.
 type Webhooks struct {
-	configured *mesh.Mesh     // runs the endpoints in the settings; nil without --webhook-enabled
-	config     webhook.Config // the endpoints in the settings
-	made       *endpoints.Runner
+	configuredMesh *mesh.Mesh     // runs the endpoints in the settings; nil without --webhook-enabled
+	config         webhook.Config // the endpoints in the settings
+	runner         *endpoints.Runner
 }
 
 // NewWebhooks builds the webhook senders on nc, which must have the webhook role's permissions.
 func NewWebhooks(s *settings.Settings, w *WebhookSettings, nc *nats.Conn, cfg mesh.Config) (*Webhooks, error) {
-	config, err := w.config()
+	config, err := w.load()
 	if err != nil {
 		return nil, err
 	}
-	made, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: nc, Mesh: cfg, Client: w.ClientConfig(), Metrics: w.Cfg.Metrics})
+	runner, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: nc, Mesh: cfg, Client: w.ClientConfig(), Metrics: w.Config.Metrics})
 	if err != nil {
 		return nil, s.Explain(err)
 	}
-	works := &Webhooks{made: made, config: config}
+	senders := &Webhooks{runner: runner, config: config}
 	if !w.enabled {
 		if config.Endpoint.URL != "" || len(config.Endpoints) > 0 {
 			cfg.Logger.Warn().Msg("configured webhook endpoints get no events: --webhook-enabled is off")
 		}
-		return works, nil
+		return senders, nil
 	}
-	if works.configured, err = mesh.New(nc, cfg); err != nil {
+	if senders.configuredMesh, err = mesh.New(nc, cfg); err != nil {
 		return nil, s.Explain(err)
 	}
-	config.Mesh, config.Logger = works.configured, cfg.Logger
-	works.configured.Handle(webhook.Subscription(config))
-	return works, nil
+	config.Mesh, config.Logger = senders.configuredMesh, cfg.Logger
+	senders.configuredMesh.Handle(webhook.Subscription(config))
+	return senders, nil
 }
 
 func (w *Webhooks) Meshes() []*mesh.Mesh {
-	list := w.made.Meshes()
-	if w.configured != nil {
-		list = append(list, w.configured)
+	list := w.runner.Meshes()
+	if w.configuredMesh != nil {
+		list = append(list, w.configuredMesh)
 	}
 	return list
 }
@@ -59,11 +59,11 @@ func (w *Webhooks) Meshes() []*mesh.Mesh {
 // problems, such as missing streams, to Run.
 func (w *Webhooks) checkConsumer(ctx context.Context) error {
 	for {
-		err := w.config.CheckConsumer(ctx, w.configured)
-		if wrong := (*mesh.FieldError)(nil); errors.As(err, &wrong) {
-			return settings.NewUsageError(errors.New("--webhook-consumer " + wrong.Reason))
+		err := w.config.CheckConsumer(ctx, w.configuredMesh)
+		if fieldErr := (*mesh.FieldError)(nil); errors.As(err, &fieldErr) {
+			return settings.NewUsageError(errors.New("--webhook-consumer " + fieldErr.Reason))
 		}
-		if !mesh.Unreachable(err) || w.configured.Conn().IsClosed() {
+		if !mesh.Unreachable(err) || w.configuredMesh.Conn().IsClosed() {
 			return nil
 		}
 		select {
@@ -76,8 +76,8 @@ func (w *Webhooks) checkConsumer(ctx context.Context) error {
 
 // Run delivers webhooks until ctx ends or either sender fails.
 func (w *Webhooks) Run(ctx context.Context) error {
-	if w.configured == nil {
-		return w.made.Run(ctx)
+	if w.configuredMesh == nil {
+		return w.runner.Run(ctx)
 	}
 	if err := w.checkConsumer(ctx); err != nil {
 		return err
@@ -85,35 +85,35 @@ func (w *Webhooks) Run(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	ran := make(chan error, 1)
-	go func() { defer end(); ran <- w.made.Run(ctx) }()
-	err := w.configured.Run(ctx)
+	go func() { defer end(); ran <- w.runner.Run(ctx) }()
+	err := w.configuredMesh.Run(ctx)
 	end()
 	return errors.Join(err, <-ran)
 }
 
 // runWebhook runs the webhook role on its own NATS connection, and restarts the role if that connection closes.
-func runWebhook(ctx context.Context, s *settings.Settings, r *serveRoles, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, started func()) error {
+func runWebhook(ctx context.Context, s *settings.Settings, r *roleSet, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, started func()) error {
 	own := s.ForRole(mesh.RoleWebhook, r.webhookURL)
-	if _, err := r.webhook.config(); err != nil { // report invalid settings before waiting for NATS
+	if _, err := r.webhook.load(); err != nil { // report invalid settings before waiting for NATS
 		return err
 	}
 	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
-		works, err := NewWebhooks(s, &r.webhook, nc, mesh.Config{Prefix: s.Prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleWebhook, Logger: log})
+		senders, err := NewWebhooks(s, &r.webhook, nc, mesh.Config{Prefix: s.Prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleWebhook, Logger: log})
 		if err != nil {
 			return err
 		}
-		defer monitor.AddMeshes(works.Meshes)()
-		show := func() (func(), error) { return monitor.addCollectors(r.webhook.Cfg.Metrics) }
-		if !r.has[serveRelay] {
-			show = func() (func(), error) { return monitor.Watch(works.made.Meshes()[0], r.webhook.Cfg.Metrics) }
+		defer monitor.AddMeshes(senders.Meshes)()
+		export := func() (func(), error) { return monitor.addCollectors(r.webhook.Config.Metrics) }
+		if !r.enabled[roleRelay] {
+			export = func() (func(), error) { return monitor.Watch(senders.runner.Meshes()[0], r.webhook.Config.Metrics) }
 		}
-		done, err := show()
+		done, err := export()
 		if err != nil {
 			return err
 		}
 		defer done()
 		started()
-		return works.Run(ctx)
+		return senders.Run(ctx)
 	})
 }

@@ -17,19 +17,19 @@ import (
 
 // WebhookSettings holds the flags for sending events and notifications by HTTP.
 type WebhookSettings struct {
-	Cfg                     webhook.Config
-	secret                  string
-	enabled                 bool
-	signing, block, schemes bool
-	endpointsFile           string
-	denied, nat64           []string
+	Config                          webhook.Config
+	secret                          string
+	enabled                         bool
+	signing, blockPrivate, httpOnly bool
+	endpointsFile                   string
+	deniedNetworks, nat64Prefixes   []string
 }
 
 func (w *WebhookSettings) Register(flags *pflag.FlagSet) {
-	w.Cfg.Metrics = webhook.NewMetrics()
-	e := &w.Cfg.Endpoint
+	w.Config.Metrics = webhook.NewMetrics()
+	e := &w.Config.Endpoint
 	flags.BoolVar(&w.enabled, "webhook-enabled", false, "deliver the events of --webhook-consumer by HTTP with these settings; endpoints from jetmesh webhooks do not need them")
-	flags.StringVar(&w.Cfg.Consumer, "webhook-consumer", "webhook", "consumer whose events go to the configured endpoints")
+	flags.StringVar(&w.Config.Consumer, "webhook-consumer", "webhook", "consumer whose events go to the configured endpoints")
 	flags.StringVar(&e.URL, "webhook-endpoint", "", "URL of the default endpoint (default: none)")
 	flags.StringVar(&w.secret, "webhook-secret", "", "signing secret; prefer JETMESH_WEBHOOK_SECRET, since other users can see command lines")
 	flags.BoolVar(&w.signing, "webhook-signing-enabled", true, "sign requests")
@@ -41,23 +41,23 @@ func (w *WebhookSettings) Register(flags *pflag.FlagSet) {
 	flags.DurationVar(&e.ConnectTimeout, "webhook-connect-timeout", 5*time.Second, "connect timeout")
 	flags.DurationVar(&e.RequestTimeout, "webhook-request-timeout", 15*time.Second, "request timeout, up to the end of the response")
 	flags.StringVar(&w.endpointsFile, "webhook-endpoints-file", "", "YAML file of additional endpoints, keyed by event type or by the key that an event names")
-	flags.BoolVar(&w.Cfg.RefuseOverrides, "webhook-refuse-overrides", false, "turn off the event headers webhook.endpoint, webhook.secret and webhook.signing-enabled")
-	flags.BoolVar(&w.block, "webhook-ssrf-block-private-networks", true, "send webhooks and notifications to public addresses only")
-	flags.StringSliceVar(&w.Cfg.Client.AllowedHosts, "webhook-ssrf-allowed-hosts", nil, "hosts that may be reached though their addresses are not public (default: none)")
-	flags.StringSliceVar(&w.denied, "webhook-ssrf-denied-networks", nil, "networks that are refused though they are public, such as 198.51.100.0/24: your own (default: none)")
-	flags.StringSliceVar(&w.nat64, "webhook-ssrf-nat64-prefixes", nil, "prefixes of NAT64 gateways, beside 64:ff9b::/96 and the one that DNS64 reveals (default: none)")
-	flags.BoolVar(&w.schemes, "webhook-ssrf-restrict-to-http-schemes", true, "refuse URL schemes other than http and https; cannot be turned off")
-	flags.StringVar(&w.Cfg.Client.Proxy, "webhook-proxy-url", "", "egress proxy for all requests (default: none; HTTP_PROXY is ignored)")
+	flags.BoolVar(&w.Config.RefuseOverrides, "webhook-refuse-overrides", false, "turn off the event headers webhook.endpoint, webhook.secret and webhook.signing-enabled")
+	flags.BoolVar(&w.blockPrivate, "webhook-ssrf-block-private-networks", true, "send webhooks and notifications to public addresses only")
+	flags.StringSliceVar(&w.Config.Client.AllowedHosts, "webhook-ssrf-allowed-hosts", nil, "hosts that may be reached though their addresses are not public (default: none)")
+	flags.StringSliceVar(&w.deniedNetworks, "webhook-ssrf-denied-networks", nil, "networks that are refused though they are public, such as 198.51.100.0/24: your own (default: none)")
+	flags.StringSliceVar(&w.nat64Prefixes, "webhook-ssrf-nat64-prefixes", nil, "prefixes of NAT64 gateways, beside 64:ff9b::/96 and the one that DNS64 reveals (default: none)")
+	flags.BoolVar(&w.httpOnly, "webhook-ssrf-restrict-to-http-schemes", true, "refuse URL schemes other than http and https; cannot be turned off")
+	flags.StringVar(&w.Config.Client.Proxy, "webhook-proxy-url", "", "egress proxy for all requests (default: none; HTTP_PROXY is ignored)")
 }
 
 // load builds the webhook configuration from the flags and the endpoints file, and validates it.
-func (w *WebhookSettings) config() (webhook.Config, error) {
-	cfg := w.Cfg
+func (w *WebhookSettings) load() (webhook.Config, error) {
+	cfg := w.Config
 	cfg.Client = w.ClientConfig()
-	if !w.schemes {
+	if !w.httpOnly {
 		return cfg, settings.NewUsageError(errors.New("--webhook-ssrf-restrict-to-http-schemes cannot be turned off: webhooks support only http and https"))
 	}
-	cfg.Endpoint.Signing, cfg.Endpoint.BlockPrivateNetworks = &w.signing, &w.block
+	cfg.Endpoint.Signing, cfg.Endpoint.BlockPrivateNetworks = &w.signing, &w.blockPrivate
 	if w.secret != "" {
 		cfg.Endpoint.Secrets = []webhook.Secret{{Value: w.secret}}
 	}
@@ -76,13 +76,13 @@ func (w *WebhookSettings) config() (webhook.Config, error) {
 // ClientConfig returns the HTTP client's settings, which restrict the addresses that notifications and operators'
 // endpoints may reach.
 func (w *WebhookSettings) ClientConfig() webhook.ClientConfig {
-	cfg := w.Cfg.Client
-	cfg.AllowPrivateNetworks, cfg.ConnectTimeout = !w.block, w.Cfg.Endpoint.ConnectTimeout
-	for _, text := range w.denied {
+	cfg := w.Config.Client
+	cfg.AllowPrivateNetworks, cfg.ConnectTimeout = !w.blockPrivate, w.Config.Endpoint.ConnectTimeout
+	for _, text := range w.deniedNetworks {
 		network, _ := netip.ParsePrefix(strings.TrimSpace(text)) // validation reports an invalid prefix
 		cfg.DeniedNetworks = append(cfg.DeniedNetworks, network)
 	}
-	for _, text := range w.nat64 {
+	for _, text := range w.nat64Prefixes {
 		prefix, _ := netip.ParsePrefix(strings.TrimSpace(text))
 		cfg.NAT64Prefixes = append(cfg.NAT64Prefixes, prefix)
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // adminFlags holds the flags of commands that call the admin API.
-type adminAPI struct {
+type adminFlags struct {
 	URL, Token, TokenFile string
 	Timeout               time.Duration
 	Output                OutputFormat
@@ -15,7 +15,7 @@ type adminAPI struct {
 
 const AdminURLFlag = "admin-url"
 
-func (a *adminAPI) Register(flags *pflag.FlagSet) {
+func (a *adminFlags) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.URL, AdminURLFlag, "http://127.0.0.1:8080", "the admin server (JETMESH_ADMIN_URL)")
 	flags.StringVar(&a.Token, "token", "", "admin API token; prefer JETMESH_TOKEN, since other users can see command lines")
 	flags.StringVar(&a.TokenFile, "token-file", "", "file that holds the token (JETMESH_TOKEN_FILE)")

@@ -51,7 +51,7 @@ func ListEffective(cmd *cobra.Command) (list []*Effective, unknown []string, err
 	}
 	known := knownSettings(root)
 	unknown = slices.DeleteFunc(unknownVariables(src.env, known), func(name string) bool {
-		return nearest(settingOf(name), known) != "" // readSources already reports misspellings as errors
+		return closestName(settingOf(name), known) != "" // readSources already reports misspellings as errors
 	})
 	return list, unknown, errors.Join(errs...)
 }

@@ -12,12 +12,12 @@ import (
 
 // yamlFile is the parsed settings file, which maps flag names to values or lists. One file serves all commands, and
 // each command reads only its own keys.
-type file struct {
+type yamlFile struct {
 	path    string
-	entries map[string]entry
+	entries map[string]fileEntry
 }
 
-type entry struct {
+type fileEntry struct {
 	line   int
 	text   string
 	values []string
@@ -26,8 +26,8 @@ type entry struct {
 
 // readFile parses the settings file. It reports all errors together, and still returns the valid entries. Errors never
 // show a value, because it may be a password.
-func readFile(path string) (file, error) {
-	f := file{path: path, entries: map[string]entry{}}
+func readFile(path string) (yamlFile, error) {
+	f := yamlFile{path: path, entries: map[string]fileEntry{}}
 	read, err := input.ReadYAML(path, input.Settings)
 	if _, unreadable := errors.AsType[*os.PathError](err); unreadable {
 		err = fmt.Errorf("read the settings file: %w", err)
@@ -39,40 +39,40 @@ func readFile(path string) (file, error) {
 	return f, errors.Join(errs...)
 }
 
-func (f file) add(key, value *yaml.Node) error {
-	wrong := func(format string, args ...any) error {
+func (f yamlFile) add(key, value *yaml.Node) error {
+	entryError := func(format string, args ...any) error {
 		return fmt.Errorf("%s:%d: %s %s", f.path, key.Line, Shorten(key.Value), fmt.Sprintf(format, args...))
 	}
-	e := entry{line: key.Line}
+	e := fileEntry{line: key.Line}
 	switch {
 	case value.Tag == "!!null":
-		return wrong("has no value: give one, or delete the line")
+		return entryError("has no value: give one, or delete the line")
 	case value.Kind == yaml.ScalarNode:
 		e.text = value.Value
 	case value.Kind == yaml.SequenceNode:
 		e.list = true
 		for _, item := range value.Content {
 			if item = input.Resolve(item); item.Kind != yaml.ScalarNode || item.Tag == "!!null" {
-				return wrong("must be a list of plain values")
+				return entryError("must be a list of plain values")
 			}
 			e.values = append(e.values, item.Value)
 		}
 	default:
-		return wrong("holds nested settings: write each setting at the top level, under its flag's name")
+		return entryError("holds nested settings: write each setting at the top level, under its flag's name")
 	}
 	f.entries[key.Value] = e
 	return nil
 }
 
 // checkKeys refuses keys that no command knows.
-func (f file) checkKeys(known map[string]bool) error {
+func (f yamlFile) checkKeys(known map[string]bool) error {
 	var errs []error
 	for key, e := range f.entries {
 		if known[key] && key != configFlag {
 			continue
 		}
 		err := fmt.Errorf("%s:%d: there is no setting %s", f.path, e.line, Shorten(key))
-		if near := nearest(key, known); near != "" && near != configFlag {
+		if near := closestName(key, known); near != "" && near != configFlag {
 			err = fmt.Errorf("%w; did you mean %s?", err, near)
 		}
 		errs = append(errs, err)

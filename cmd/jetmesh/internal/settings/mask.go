@@ -20,8 +20,8 @@ var (
 	nextURL = regexp.MustCompile(`,\s*[a-z]+://`)
 )
 
-// Mask hides passwords, tokens and seeds in a setting's value. File names stay visible. A value that cannot be parsed is hidden
-// completely.
+// Mask hides passwords, tokens and seeds in a setting's value. File names stay visible. A value that cannot be parsed
+// is hidden completely.
 func Mask(name, value string) string {
 	switch {
 	case value == "":

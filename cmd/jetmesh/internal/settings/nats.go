@@ -24,9 +24,9 @@ import (
 type NATSSettings struct {
 	Keys, Ca, cert, key, nkey, Creds, inbox string
 
-	user  string                 // the user whose key is read from the Keys folder; "" means admin
-	roles map[mesh.Role]*roleKey // separate keys for the roles of `jetmesh serve`
-	flags string                 // prefix of the flags that set nkey and Creds, for error messages
+	user       string                 // the user whose key is read from the Keys folder; "" means admin
+	roles      map[mesh.Role]*roleKey // separate keys for the roles of `jetmesh serve`
+	flagPrefix string                 // prefix of the flags that set nkey and Creds, for error messages
 }
 
 func (n *NATSSettings) register(flags *pflag.FlagSet) {
@@ -54,14 +54,14 @@ func (n *NATSSettings) check() error {
 // Options returns the NATS options for credentials and TLS. It reads the files now, so that a missing or unreadable
 // file is reported as a usage error. Errors never show file contents.
 func (n *NATSSettings) Options() ([]nats.Option, error) {
-	opts, err := n.read()
+	opts, err := n.loadOptions()
 	if err != nil {
 		return nil, NewUsageError(err)
 	}
 	return opts, nil
 }
 
-func (n *NATSSettings) read() ([]nats.Option, error) {
+func (n *NATSSettings) loadOptions() ([]nats.Option, error) {
 	var opts []nats.Option
 	if n.Keys != "" {
 		opt, err := mesh.KeyFrom(n.Keys, cmp.Or(n.user, string(mesh.RoleAdmin)))
@@ -80,13 +80,13 @@ func (n *NATSSettings) read() ([]nats.Option, error) {
 	if n.nkey != "" {
 		opt, err := natsNkey(n.nkey)
 		if err != nil {
-			return nil, fmt.Errorf("--%snats-nkey: %s holds no user seed (a line that begins with SU): %w", n.flags, n.nkey, err)
+			return nil, fmt.Errorf("--%snats-nkey: %s holds no user seed (a line that begins with SU): %w", n.flagPrefix, n.nkey, err)
 		}
 		opts = append(opts, opt)
 	}
 	if n.Creds != "" {
 		if _, err := input.ReadText(n.Creds); err != nil {
-			return nil, fmt.Errorf("--%snats-creds: %w", n.flags, err)
+			return nil, fmt.Errorf("--%snats-creds: %w", n.flagPrefix, err)
 		}
 		opts = append(opts, natsCredentials(n.Creds))
 	}
@@ -97,7 +97,7 @@ func (n *NATSSettings) read() ([]nats.Option, error) {
 }
 
 // loginRetryPeriod is how long refused logins are retried: a server may refuse briefly while it starts or reloads.
-const refusedFor = 3 * time.Second
+const loginRetryPeriod = 3 * time.Second
 
 // ConnectNATS connects to NATS. It keeps waiting for an unreachable server, but gives up if the server keeps refusing
 // the login.
@@ -122,7 +122,7 @@ func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 	if err != nil {
 		return nil, nil, err
 	}
-	var unreached atomic.Pointer[error] // why the latest attempt failed to reach a server
+	var lastDialErr atomic.Pointer[error] // why the latest attempt failed to reach a server
 	nc, err = mesh.Connect(s.NATSURL, append(opts,
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
 			if !errors.Is(err, nats.ErrPermissionViolation) { // the mesh reports these at the call that fails
@@ -130,7 +130,7 @@ func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 			}
 		}),
 		nats.ReconnectErrHandler(func(nc *nats.Conn, err error) { // await reports the stored error
-			unreached.Store(&err)
+			lastDialErr.Store(&err)
 			nc.Status() // synchronizes on the client's lock: the client overwrites the variable that it passed as err on its next attempt
 		}),
 	)...)
@@ -138,24 +138,24 @@ func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 		return nil, nil, NewUsageError(errors.New("the NATS URL cannot be parsed: it must look like nats://user:password@host:4222"))
 	}
 	if err != nil {
-		return nil, nil, refused(err)
+		return nil, nil, explainConnectError(err)
 	}
 	return nc, func(ctx context.Context) error {
 		began := time.Now()
 		for waited := false; !nc.IsConnected(); waited = true {
-			why := nc.LastError()
-			if err := unreached.Load(); why == nil && err != nil {
-				why = *err
+			cause := nc.LastError()
+			if err := lastDialErr.Load(); cause == nil && err != nil {
+				cause = *err
 			}
-			if isRefusal(why) && time.Since(began) > refusedFor {
-				return refused(why)
+			if isRefusal(cause) && time.Since(began) > loginRetryPeriod {
+				return explainConnectError(cause)
 			}
 			if !waited {
-				log.Warn().AnErr("error", why).Msg("NATS does not answer yet, waiting")
+				log.Warn().AnErr("error", cause).Msg("NATS does not answer yet, waiting")
 			}
 			select {
 			case <-ctx.Done():
-				return unanswered(why, ctx.Err())
+				return gaveUpError(cause, ctx.Err())
 			case <-time.After(100 * time.Millisecond):
 			}
 		}
@@ -164,14 +164,14 @@ func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 }
 
 // gaveUpError returns the error for a connection that was still not established when the context ended.
-func unanswered(why, ended error) error {
-	if isRefusal(why) {
-		return refused(why)
+func gaveUpError(cause, ctxErr error) error {
+	if isRefusal(cause) {
+		return explainConnectError(cause)
 	}
-	if why == nil {
-		why = errors.New("no answer")
+	if cause == nil {
+		cause = errors.New("no answer")
 	}
-	return &toldError{fmt.Sprintf("connect to NATS: %v; is it running there? Check host and port in JETMESH_NATS_URL", why), errors.Join(ended, why)}
+	return &rewordedError{fmt.Sprintf("connect to NATS: %v; is it running there? Check host and port in JETMESH_NATS_URL", cause), errors.Join(ctxErr, cause)}
 }
 
 // isRefusal distinguishes login and certificate errors from an unreachable server.
@@ -191,7 +191,7 @@ func closedAfterHandshake(err error) bool {
 }
 
 // explainConnectError adds the setting to check to a connection error. The NATS client's errors contain no secrets.
-func refused(err error) error {
+func explainConnectError(err error) error {
 	var verify *tls.CertificateVerificationError
 	switch {
 	case err == nil:

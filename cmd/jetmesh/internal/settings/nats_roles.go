@@ -12,15 +12,15 @@ import (
 )
 
 // roleKey holds the credentials that one role of `jetmesh serve` uses instead of --nats-nkey or --nats-creds.
-type roleKey struct{ flags, nkey, creds, inbox string }
+type roleKey struct{ flagPrefix, nkey, creds, inbox string }
 
-func (k *roleKey) given() bool { return k != nil && k.nkey+k.creds != "" }
+func (k *roleKey) isSet() bool { return k != nil && k.nkey+k.creds != "" }
 
 // RegisterRoleKeys adds the key flags of each role. roles maps the prefix of the flags to the NATS role.
 func (n *NATSSettings) RegisterRoleKeys(flags *pflag.FlagSet, roles map[string]mesh.Role) {
 	n.roles = map[mesh.Role]*roleKey{}
 	for name, role := range roles {
-		k := &roleKey{flags: name + "-"}
+		k := &roleKey{flagPrefix: name + "-"}
 		n.roles[role] = k
 		flags.StringVar(&k.nkey, name+"-nats-nkey", "", "NKEY seed file for the role "+name)
 		flags.StringVar(&k.creds, name+"-nats-creds", "", "credentials file for the role "+name)
@@ -29,15 +29,15 @@ func (n *NATSSettings) RegisterRoleKeys(flags *pflag.FlagSet, roles map[string]m
 }
 
 // HasRoleKey reports whether the role was given its own NKEY or credentials.
-func (n *NATSSettings) HasRoleKey(role mesh.Role) bool { return n.roles[role].given() }
+func (n *NATSSettings) HasRoleKey(role mesh.Role) bool { return n.roles[role].isSet() }
 
 func (n *NATSSettings) checkRoles() error {
 	for _, k := range n.roles {
 		switch {
 		case k.nkey != "" && k.creds != "":
-			return fmt.Errorf("give --%snats-nkey or --%[1]snats-creds, not both", k.flags)
-		case k.given() && n.Keys != "":
-			return fmt.Errorf("--nats-keys holds a key for each role: leave out --%snats-nkey and --%[1]snats-creds", k.flags)
+			return fmt.Errorf("give --%snats-nkey or --%[1]snats-creds, not both", k.flagPrefix)
+		case k.isSet() && n.Keys != "":
+			return fmt.Errorf("--nats-keys holds a key for each role: leave out --%snats-nkey and --%[1]snats-creds", k.flagPrefix)
 		}
 	}
 	return nil
@@ -57,8 +57,8 @@ func (s *Settings) ForRole(role mesh.Role, url string) *Settings {
 	}
 	n.user = names.User(role)
 	if k := n.roles[role]; k != nil {
-		if k.given() {
-			n.flags, n.nkey, n.Creds, n.inbox = k.flags, k.nkey, k.creds, names.InboxPrefix(role)
+		if k.isSet() {
+			n.flagPrefix, n.nkey, n.Creds, n.inbox = k.flagPrefix, k.nkey, k.creds, names.InboxPrefix(role)
 		}
 		n.inbox = cmp.Or(k.inbox, n.inbox)
 	}

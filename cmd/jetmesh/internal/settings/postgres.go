@@ -14,9 +14,10 @@ import (
 
 var errNoDatabase = NewUsageError(errors.New("which Postgres? Give --database-url or set JETMESH_DATABASE_URL"))
 
-// ConnectDB opens one connection, and gives up after ConnectTimeout. Errors do not show the URL, which may hold a password.
+// ConnectDB opens one connection, and gives up after ConnectTimeout. Errors do not show the URL, which may hold a
+// password.
 func (s *Settings) ConnectDB(ctx context.Context) (*pgx.Conn, error) {
-	cfg, err := s.database()
+	cfg, err := s.poolConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -25,8 +26,8 @@ func (s *Settings) ConnectDB(ctx context.Context) (*pgx.Conn, error) {
 
 // Pool opens a pool that allows at least minSize connections. It fails if Postgres does not answer within
 // ConnectTimeout.
-func (s *Settings) Pool(ctx context.Context, least int32) (*pgxpool.Pool, error) {
-	cfg, err := s.database()
+func (s *Settings) Pool(ctx context.Context, minSize int32) (*pgxpool.Pool, error) {
+	cfg, err := s.poolConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -35,34 +36,34 @@ func (s *Settings) Pool(ctx context.Context, least int32) (*pgxpool.Pool, error)
 		return nil, err
 	}
 	_ = conn.Close(ctx) // the connection was only a probe
-	return openPool(ctx, cfg, least)
+	return openPool(ctx, cfg, minSize)
 }
 
 // Postgres errors after which a later connection may succeed.
 const (
-	startingUp         = "57P03"
-	tooManyConnections = "53300"
+	codeStartingUp         = "57P03"
+	codeTooManyConnections = "53300"
 )
 
 // LazyPool is like Pool, but also returns a pool while Postgres is unreachable or starting up. It still fails if the
 // server rejects the login.
-func (s *Settings) LazyPool(ctx context.Context, least int32, log zerolog.Logger) (*pgxpool.Pool, error) {
-	pool, err := s.Pool(ctx, least)
+func (s *Settings) LazyPool(ctx context.Context, minSize int32, log zerolog.Logger) (*pgxpool.Pool, error) {
+	pool, err := s.Pool(ctx, minSize)
 	refusal := (*pgconn.PgError)(nil)
 	if err == nil || ctx.Err() != nil || IsUsageError(err) || errors.Is(err, errNoDatabase) ||
-		errors.As(err, &refusal) && refusal.Code != startingUp && refusal.Code != tooManyConnections {
+		errors.As(err, &refusal) && refusal.Code != codeStartingUp && refusal.Code != codeTooManyConnections {
 		return pool, err
 	}
 	log.Warn().Err(err).Msg("Postgres does not answer yet, waiting")
-	cfg, err := s.database()
+	cfg, err := s.poolConfig()
 	if err != nil {
 		return nil, err
 	}
-	return openPool(ctx, cfg, least)
+	return openPool(ctx, cfg, minSize)
 }
 
-func openPool(ctx context.Context, cfg *pgxpool.Config, least int32) (*pgxpool.Pool, error) {
-	cfg.MaxConns = max(cfg.MaxConns, least)
+func openPool(ctx context.Context, cfg *pgxpool.Config, minSize int32) (*pgxpool.Pool, error) {
+	cfg.MaxConns = max(cfg.MaxConns, minSize)
 	pool, err := pgxpool.NewWithConfig(ctx, cfg)
 	if err != nil {
 		return nil, databaseError(err)
@@ -71,7 +72,7 @@ func openPool(ctx context.Context, cfg *pgxpool.Config, least int32) (*pgxpool.P
 }
 
 // poolConfig parses the database URL. The URL may have pool parameters even if the command opens only one connection.
-func (s *Settings) database() (*pgxpool.Config, error) {
+func (s *Settings) poolConfig() (*pgxpool.Config, error) {
 	if s.DatabaseURL == "" {
 		return nil, errNoDatabase
 	}
@@ -104,6 +105,6 @@ func databaseError(err error) error {
 	for i := range lines {
 		lines[i] = strings.TrimSpace(lines[i])
 	}
-	return &toldError{"connect to Postgres: " + strings.Join(slices.Compact(lines), " ") +
+	return &rewordedError{"connect to Postgres: " + strings.Join(slices.Compact(lines), " ") +
 		"; is it running there? Check host, port, user and password in JETMESH_DATABASE_URL", err}
 }

@@ -22,17 +22,17 @@ type Settings struct {
 	Schema      string
 	Prefix      string
 	logLevel    string
-	config      string
+	configFile  string
 	NATS        NATSSettings
-	Admin       adminAPI
+	Admin       adminFlags
 
 	command string // such as "jetmesh serve"
 	level   zerolog.Level
-	From    map[string]string // the origin of each non-default setting: "--name", a variable, or file:line
+	Origins map[string]string // the origin of each non-default setting: "--name", a variable, or file:line
 }
 
 func (s *Settings) Register(flags *pflag.FlagSet) {
-	flags.StringVar(&s.config, configFlag, "", "YAML settings file, keyed by flag name (JETMESH_CONFIG)")
+	flags.StringVar(&s.configFile, configFlag, "", "YAML settings file, keyed by flag name (JETMESH_CONFIG)")
 	flags.StringVar(&s.DatabaseURL, "database-url", "", "Postgres to use (JETMESH_DATABASE_URL, DATABASE_URL)")
 	flags.StringVar(&s.NATSURL, "nats-url", "", "NATS to use (JETMESH_NATS_URL)")
 	s.NATS.register(flags)
@@ -49,14 +49,14 @@ func (s *Settings) Complete(cmd *cobra.Command) error {
 	if takesSettings(cmd) && cmd.HasParent() { // the root only prints its help
 		src, err := readSources(cmd.Root())
 		errs = append(errs, err)
-		s.From, err = src.apply(cmd)
+		s.Origins, err = src.apply(cmd)
 		errs = append(errs, err, s.NATS.check())
 	}
-	wrong := (*mesh.FieldError)(nil)
+	fieldErr := (*mesh.FieldError)(nil)
 	if names, err := mesh.NewNames(s.Prefix); err == nil {
 		s.NATS.user = names.User(mesh.RoleAdmin)
-	} else if errors.As(err, &wrong) {
-		errs = append(errs, fmt.Errorf("%s %s", s.Origin("prefix"), wrong.Reason))
+	} else if errors.As(err, &fieldErr) {
+		errs = append(errs, fmt.Errorf("%s %s", s.Origin("prefix"), fieldErr.Reason))
 	}
 	if err := outbox.Schema(s.Schema).Check(); err != nil {
 		errs = append(errs, fmt.Errorf("%s %s", s.Origin("schema"), strings.TrimPrefix(err.Error(), "outbox: schema ")))
@@ -74,7 +74,7 @@ func (s *Settings) Complete(cmd *cobra.Command) error {
 
 // Origin names the flag, variable or file entry that gave a setting its value.
 func (s *Settings) Origin(name string) string {
-	switch from := s.From[name]; {
+	switch from := s.Origins[name]; {
 	case from == "" || from == "--"+name:
 		return "--" + name
 	case from == VariableOf(name) || from == FallbackVariables[name]:
@@ -106,7 +106,7 @@ func (s *Settings) Explain(err error) error {
 		return errors.Join(other...)
 	}
 	for _, name := range []string{flagOf(field.Field), OutboxFlagPrefix + flagOf(field.Field)} {
-		if s.From[name] != "" {
+		if s.Origins[name] != "" {
 			return NewUsageError(fmt.Errorf("%s %s", s.Origin(name), field.Reason))
 		}
 	}

@@ -22,19 +22,20 @@ const VariablePrefix = "JETMESH_"
 var FallbackVariables = map[string]string{"database-url": "DATABASE_URL"}
 
 // commandLineOnlyAnnotation marks flags that are never read from variables or the file.
-const annotationArgument = "jetmesh_argument"
+const commandLineOnlyAnnotation = "jetmesh_argument"
 
-// CommandLineOnly marks flags as command-line only. They apply to one call, and must not come from a forgotten variable or file.
+// CommandLineOnly marks flags as command-line only. They apply to one call, and must not come from a forgotten variable
+// or file.
 func CommandLineOnly(cmd *cobra.Command, names ...string) {
 	for _, name := range names {
-		if err := cmd.Flags().SetAnnotation(name, annotationArgument, []string{"true"}); err != nil {
+		if err := cmd.Flags().SetAnnotation(name, commandLineOnlyAnnotation, []string{"true"}); err != nil {
 			panic(err) // there is no such flag
 		}
 	}
 }
 
 func isSetting(f *pflag.Flag) bool {
-	return f.Name != "help" && f.Name != "version" && f.Annotations[annotationArgument] == nil
+	return f.Name != "help" && f.Name != "version" && f.Annotations[commandLineOnlyAnnotation] == nil
 }
 
 func VariableOf(name string) string {
@@ -89,11 +90,11 @@ func knownSettings(root *cobra.Command) map[string]bool {
 // sources holds the environment variables and the settings file.
 type sources struct {
 	env  map[string]string
-	file file
+	file yamlFile
 }
 
-// readSources reads the file, if one is named, and checks the names of variables and keys. The partial result is usable after an
-// error.
+// readSources reads the file, if one is named, and checks the names of variables and keys. The partial result is usable
+// after an error.
 func readSources(root *cobra.Command) (sources, error) {
 	src := sources{env: map[string]string{}}
 	for _, v := range os.Environ() {
@@ -122,7 +123,7 @@ func configPath(root *cobra.Command, env map[string]string) string {
 }
 
 // isForeignVariable reports whether a JETMESH_ variable is meant for something other than this program's settings.
-func ofOthers(name, value string) bool {
+func isForeignVariable(name, value string) bool {
 	switch rest := strings.TrimPrefix(name, VariablePrefix); {
 	case strings.HasPrefix(rest, "TEST_"), strings.HasSuffix(rest, "_PASSWORD"): // variables for tests, and passwords for nats.conf
 		return true
@@ -138,7 +139,7 @@ func ofOthers(name, value string) bool {
 func checkVariables(env map[string]string, known map[string]bool) error {
 	var errs []error
 	for _, name := range unknownVariables(env, known) {
-		if near := nearest(settingOf(name), known); near != "" {
+		if near := closestName(settingOf(name), known); near != "" {
 			errs = append(errs, fmt.Errorf("%s: there is no such setting; did you mean %s?", name, VariableOf(near)))
 		}
 	}
@@ -148,7 +149,7 @@ func checkVariables(env map[string]string, known map[string]bool) error {
 func unknownVariables(env map[string]string, known map[string]bool) []string {
 	var unknown []string
 	for _, name := range slices.Sorted(maps.Keys(env)) {
-		if strings.HasPrefix(name, VariablePrefix) && !ofOthers(name, env[name]) && !known[settingOf(name)] {
+		if strings.HasPrefix(name, VariablePrefix) && !isForeignVariable(name, env[name]) && !known[settingOf(name)] {
 			unknown = append(unknown, name)
 		}
 	}
@@ -161,7 +162,7 @@ func settingOf(variable string) string {
 }
 
 // A settingValue is a value from an environment variable or the settings file.
-type given struct {
+type settingValue struct {
 	from   string // the origin, such as "JETMESH_MAX_LAG" or "jetmesh.yaml:3"
 	text   string
 	values []string // the items, if the file gives a list
@@ -169,19 +170,19 @@ type given struct {
 }
 
 // lookUp returns a setting's value from the environment, or else from the file.
-func (src sources) lookUp(name string) (given, bool) {
-	if f := VariableOf(name); src.env[f] != "" && !ofOthers(f, src.env[f]) {
-		return given{from: f, text: src.env[f]}, true
+func (src sources) lookUp(name string) (settingValue, bool) {
+	if f := VariableOf(name); src.env[f] != "" && !isForeignVariable(f, src.env[f]) {
+		return settingValue{from: f, text: src.env[f]}, true
 	}
 	if alias := FallbackVariables[name]; src.env[alias] != "" {
-		return given{from: alias, text: src.env[alias]}, true
+		return settingValue{from: alias, text: src.env[alias]}, true
 	}
 	e, ok := src.file.entries[name]
-	return given{from: fmt.Sprintf("%s:%d", src.file.path, e.line), text: e.text, values: e.values, list: e.list}, ok
+	return settingValue{from: fmt.Sprintf("%s:%d", src.file.path, e.line), text: e.text, values: e.values, list: e.list}, ok
 }
 
 // set assigns the value to the flag. It leaves f.Changed false, which is reserved for flags on the command line.
-func (g given) set(f *pflag.Flag) error {
+func (g settingValue) set(f *pflag.Flag) error {
 	var err error
 	slice, isList := f.Value.(pflag.SliceValue)
 	switch {
@@ -193,12 +194,12 @@ func (g given) set(f *pflag.Flag) error {
 		return fmt.Errorf("%s: %s takes one value, not a list", g.from, f.Name)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %s must be %s, not %q", g.from, f.Name, kindOf(f), Mask(f.Name, Shorten(g.text)))
+		return fmt.Errorf("%s: %s must be %s, not %q", g.from, f.Name, describeType(f), Mask(f.Name, Shorten(g.text)))
 	}
 	return nil
 }
 
-func kindOf(f *pflag.Flag) string {
+func describeType(f *pflag.Flag) string {
 	switch kind := f.Value.Type(); kind {
 	case "bool":
 		return "true or false"

@@ -31,7 +31,7 @@ func TestDurationFromAVariableTakesDays(t *testing.T) {
 	cmd := &cobra.Command{}
 	got := cmd.Flags().Duration("retention", 0, "")
 	AcceptDays(cmd)
-	if err := (given{from: "a variable", text: "2d"}).set(cmd.Flags().Lookup("retention")); err != nil || *got != 48*time.Hour {
+	if err := (settingValue{from: "a variable", text: "2d"}).set(cmd.Flags().Lookup("retention")); err != nil || *got != 48*time.Hour {
 		t.Errorf("2d is read as %s, error %v; want 48h", *got, err)
 	}
 }

@@ -11,9 +11,9 @@ import (
 )
 
 // withSuggestion appends "did you mean …?" to err if name resembles a known name.
-func meant(err error, name, before string, known map[string]bool) error {
-	if near := nearest(name, known); near != "" {
-		return fmt.Errorf("%w; did you mean %s%s?", err, before, near)
+func withSuggestion(err error, name, prefix string, known map[string]bool) error {
+	if near := closestName(name, known); near != "" {
+		return fmt.Errorf("%w; did you mean %s%s?", err, prefix, near)
 	}
 	return err
 }
@@ -37,24 +37,24 @@ func flagNames(cmd *cobra.Command) map[string]bool {
 }
 
 // closestName returns the known name that is most similar to name, or "" if none is within two edits.
-func nearest(name string, known map[string]bool) string {
-	best, least := "", 3
+func closestName(name string, known map[string]bool) string {
+	best, bestDistance := "", 3
 	for _, k := range slices.Sorted(maps.Keys(known)) {
 		// Allow only one edit for short names: two edits would match unrelated words.
-		if d := distance(flat(name), flat(k)); d < least && (d < 2 || len(k) > 5) {
-			best, least = k, d
+		if d := editDistance(normalizeName(name), normalizeName(k)); d < bestDistance && (d < 2 || len(k) > 5) {
+			best, bestDistance = k, d
 		}
 	}
 	return best
 }
 
 // normalizeName maps maxLag, max_lag and max-lag to the same string.
-func flat(name string) string {
+func normalizeName(name string) string {
 	return strings.ToLower(strings.NewReplacer("-", "", "_", "").Replace(name))
 }
 
 // editDistance returns the Levenshtein distance between a and b.
-func distance(a, b string) int {
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j

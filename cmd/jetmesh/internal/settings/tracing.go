@@ -20,7 +20,7 @@ import (
 )
 
 // spanFlushTimeout bounds how long an unreachable collector delays the shutdown.
-const flushSpansWithin = 5 * time.Second
+const spanFlushTimeout = 5 * time.Second
 
 // StartTracing exports spans if OpenTelemetry's environment variables name an endpoint. stop flushes the remaining
 // spans.
@@ -33,8 +33,8 @@ func StartTracing(ctx context.Context, log zerolog.Logger) (stop func()) {
 	if err != nil || exporter == nil {
 		return func() {}
 	}
-	rarely := log.Sample(&zerolog.BurstSampler{Burst: 1, Period: time.Minute})
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { rarely.Warn().Err(err).Msg("tracing failed, spans may be missing") }))
+	sampled := log.Sample(&zerolog.BurstSampler{Burst: 1, Period: time.Minute})
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { sampled.Warn().Err(err).Msg("tracing failed, spans may be missing") }))
 	service, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithHost(),
 		resource.WithAttributes(semconv.ServiceName("jetmesh"), semconv.ServiceVersion(version.Read().Version)), resource.WithFromEnv())
 	if err != nil {
@@ -45,7 +45,7 @@ func StartTracing(ctx context.Context, log zerolog.Logger) (stop func()) {
 	_, endpoint := otlpVariable("ENDPOINT")
 	log.Info().Str("endpoint", MaskURLs(endpoint)).Msg("exporting spans")
 	return func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushSpansWithin)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), spanFlushTimeout)
 		defer cancel()
 		if err := provider.Shutdown(ctx); err != nil {
 			otel.Handle(err)

@@ -25,7 +25,7 @@ func CheckArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 			return nil
 		}
 		if cmd.HasAvailableSubCommands() && len(args) > 0 {
-			err = meant(err, args[0], "", commandNames(cmd))
+			err = withSuggestion(err, args[0], "", commandNames(cmd))
 		}
 		return NewUsageError(err)
 	}
@@ -34,32 +34,33 @@ func CheckArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 // FlagError turns an error of flag parsing into a usage error, with a suggestion for a misspelt flag.
 func (s *Settings) FlagError(cmd *cobra.Command, err error) error {
 	if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "" {
-		err = meant(err, unknown.GetSpecifiedName(), "--", flagNames(cmd))
+		err = withSuggestion(err, unknown.GetSpecifiedName(), "--", flagNames(cmd))
 	}
 	// Report errors in the settings at the same time.
-	if more := (usageError{}); errors.As(s.Complete(cmd), &more) {
-		err = errors.Join(err, more.error)
+	if settingsErr := (usageError{}); errors.As(s.Complete(cmd), &settingsErr) {
+		err = errors.Join(err, settingsErr.error)
 	}
 	return NewUsageError(err)
 }
 
 // rewordedError replaces an error's message and keeps the original for errors.Is and errors.As.
-type toldError struct {
+type rewordedError struct {
 	text string
 	err  error
 }
 
 // Reword returns an error that prints text and wraps err.
-func Reword(err error, text string) error { return &toldError{text, err} }
+func Reword(err error, text string) error { return &rewordedError{text, err} }
 
-func (e *toldError) Error() string { return e.text }
+func (e *rewordedError) Error() string { return e.text }
 
-func (e *toldError) Unwrap() error { return e.err }
+func (e *rewordedError) Unwrap() error { return e.err }
 
+// Shorten cuts a user's input to 60 bytes, for quoting in an error.
 func Shorten(text string) string {
-	const most = 60
-	if len(text) > most {
-		return strings.ToValidUTF8(text[:most], "") + "…"
+	const maxBytes = 60
+	if len(text) > maxBytes {
+		return strings.ToValidUTF8(text[:maxBytes], "") + "…"
 	}
 	return text
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // statusCounts are the status line's numbers: events published since the start, and the outbox's backlog.
-type figures struct {
+type statusCounts struct {
 	published       int64
 	pending, failed rowCount
 }
@@ -18,17 +18,17 @@ type figures struct {
 // A rowCount is a number of outbox rows. Counting stops at maxCountedRows.
 type rowCount int64
 
-const mostRows = 5000
+const maxCountedRows = 5000
 
 func (n rowCount) String() string {
-	if n >= mostRows {
-		return fmt.Sprintf("%d+", mostRows)
+	if n >= maxCountedRows {
+		return fmt.Sprintf("%d+", maxCountedRows)
 	}
 	return fmt.Sprint(int64(n))
 }
 
 // updateStatus refreshes the status line every second until ctx ends.
-func (d *dev) showFigures(ctx context.Context) error {
+func (d *dev) updateStatus(ctx context.Context) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -37,7 +37,7 @@ func (d *dev) showFigures(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
-		line, err := d.figures(ctx)
+		line, err := d.statusLine(ctx)
 		if err == nil {
 			d.screen.show(line)
 		} else if ctx.Err() == nil {
@@ -47,16 +47,16 @@ func (d *dev) showFigures(ctx context.Context) error {
 }
 
 // printFinalStatus prints the status line once more at shutdown, if the database is still reachable.
-func (d *dev) printFigures(ctx context.Context) {
-	if line, err := d.figures(ctx); err == nil {
+func (d *dev) printFinalStatus(ctx context.Context) {
+	if line, err := d.statusLine(ctx); err == nil {
 		fmt.Fprintln(d.screen, line)
 	}
 }
 
-func (d *dev) figures(ctx context.Context) (string, error) {
+func (d *dev) statusLine(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	f := figures{published: d.relay.Stats().Published}
+	f := statusCounts{published: d.relay.Stats().Published}
 	// An unsettled row is either tracked or at or above relay_low, which trails the relay by a few seconds. Each index
 	// scan has a limit, so the query stays cheap in an outbox of any size.
 	query := strings.ReplaceAll(`
@@ -66,8 +66,8 @@ func (d *dev) figures(ctx context.Context) (string, error) {
 			(select count(*) from (
 				select status, tracked_status from {{schema}}.outbox where seq >= (select relay_low from {{schema}}.meta) order by seq desc limit $1
 			) latest where status in ('pending', 'dispatching') and tracked_status is null)`, "{{schema}}", pgx.Identifier{d.Schema}.Sanitize())
-	if err := d.pool.QueryRow(ctx, query, mostRows).Scan(&f.failed, &f.pending); err != nil {
+	if err := d.pool.QueryRow(ctx, query, maxCountedRows).Scan(&f.failed, &f.pending); err != nil {
 		return "", err
 	}
-	return d.example.line(ctx, f)
+	return d.example.statusLine(ctx, f)
 }

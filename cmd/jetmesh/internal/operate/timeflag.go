@@ -9,14 +9,14 @@ import (
 
 // A TimeFlag is a flag value that accepts a time or a duration. A duration counts back from now, or forward if Future
 // is set.
-type Moment struct {
-	Time  time.Time
-	Ahead bool
-	text  string
+type TimeFlag struct {
+	Time   time.Time
+	Future bool
+	text   string
 }
 
 // Set accepts the formats of [input.Time] and [input.Duration].
-func (m *Moment) Set(text string) error {
+func (m *TimeFlag) Set(text string) error {
 	at, err := input.Time(text)
 	if errors.Is(err, input.ErrNoZone) {
 		return err
@@ -26,7 +26,7 @@ func (m *Moment) Set(text string) error {
 		if err != nil || d < 0 {
 			return errors.New("must be an RFC 3339 time like 2026-01-31T08:00:00Z, a date like 2026-01-31, or a duration like 90m or 7d")
 		}
-		if !m.Ahead {
+		if !m.Future {
 			d = -d
 		}
 		at = time.Now().Add(d)
@@ -35,7 +35,7 @@ func (m *Moment) Set(text string) error {
 	return nil
 }
 
-func (m *Moment) String() string { return m.text }
+func (m *TimeFlag) String() string { return m.text }
 
 // Type names the flag's value in help.
-func (m *Moment) Type() string { return "time" }
+func (m *TimeFlag) Type() string { return "time" }
