@@ -37,18 +37,18 @@ func TestBarrierInEachOrder(t *testing.T) {
 			switch {
 			case op == saga.Forward && undone:
 				if !errors.Is(err, saga.ErrCompensated) || first {
-					t.Errorf("%v: a late call: %v, %v", did, first, err)
+					t.Errorf("after %v: a late call got %v, %v; want false, ErrCompensated", did, first, err)
 				}
 			case err != nil:
-				t.Errorf("%v: %v", did, err)
+				t.Errorf("after %v: got %v, want no error", did, err)
 			case op == saga.Forward:
 				if first != (forwards == 0) {
-					t.Errorf("%v: first is %v", did, first)
+					t.Errorf("after %v: Barrier = %v, want true only for the first Forward", did, first)
 				}
 				forwards++
 			default:
 				if first != (forwards > 0 && compensations == 0) {
-					t.Errorf("%v: first is %v", did, first)
+					t.Errorf("after %v: Barrier = %v, want true only for the first Compensate after a Forward", did, first)
 				}
 				compensations++
 				undone = true
@@ -85,7 +85,7 @@ func TestBarrierUnderConcurrency(t *testing.T) {
 					return err
 				})
 				if err != nil && (op == saga.Compensate || !errors.Is(err, saga.ErrCompensated)) {
-					t.Errorf("%s: %v", op, err)
+					t.Errorf("%s: got %v, want no error, or ErrCompensated for a Forward", op, err)
 				}
 			})
 		}
@@ -109,7 +109,7 @@ func TestBarrierRollsBackWithItsTransaction(t *testing.T) {
 			err := pgx.BeginFunc(t.Context(), pool, func(tx pgx.Tx) error {
 				first, err := saga.Barrier(t.Context(), tx, key, op)
 				if err != nil || first != (op == saga.Forward) {
-					t.Errorf("%s: %v, %v", op, first, err)
+					t.Errorf("%s: Barrier = %v, %v; want true only for Forward, and no error", op, first, err)
 				}
 				return boom
 			})

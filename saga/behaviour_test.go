@@ -45,10 +45,10 @@ func TestWhatIsLeftAfterEachFailure(t *testing.T) {
 				o := w.order(c.fail, c.modes...)
 				panicked, err := execute(t.Context(), x, o)
 				if panicked != nil {
-					t.Fatalf("%q, %v: %v", c.fail, c.modes, panicked)
+					t.Fatalf("fail %q, modes %v: unexpected panic: %v", c.fail, c.modes, panicked)
 				}
 				if got := told(err); got != c.told {
-					t.Errorf("%q, %v: told %s: %v", c.fail, c.modes, got, err)
+					t.Errorf("fail %q, modes %v: result is %s (%v), want %s", c.fail, c.modes, got, err, c.told)
 				}
 				if want := orig[c.fail]; want != nil {
 					if c.told == toldOriginal && err != want || !errors.Is(err, want) {
@@ -56,7 +56,7 @@ func TestWhatIsLeftAfterEachFailure(t *testing.T) {
 					}
 				}
 				if events, requirements := o.TakeChanges(); len(events)+len(requirements) > 0 {
-					t.Errorf("%q, %v: the aggregate kept %v, %v", c.fail, c.modes, events, requirements)
+					t.Errorf("fail %q, modes %v: the aggregate kept events %v and requirements %v, want none", c.fail, c.modes, events, requirements)
 				}
 				for i, m := range c.modes {
 					if m == late {
@@ -72,7 +72,7 @@ func TestWhatIsLeftAfterEachFailure(t *testing.T) {
 				if c.told == toldLeft {
 					var all *saga.CompensationError
 					if !errors.As(err, &all) || !all.Relay || len(all.Failed) != 1 || !strings.Contains(err.Error(), "step 2") {
-						t.Errorf("%v", err)
+						t.Errorf("got %v, want a CompensationError for step 2 that the relay continues", err)
 					}
 					w.toTheEnd(r)
 				}
@@ -94,7 +94,7 @@ func (w *world) checkMemory(o *order, toldAs string) {
 	committed := query[bool](w, `select exists (select from orders where id = $1)`, o.ID)
 	events := query[bool](w, `select exists (select from mesh.outbox where aggregate_id = $1)`, o.ID)
 	if committed != (toldAs == toldOK) || events != committed {
-		w.t.Errorf("%v, %q: told %s, committed %v, events %v", o.Modes, o.Fail, toldAs, committed, events)
+		w.t.Errorf("modes %v, fail %q: result %s, committed %v, events %v; want all three to agree", o.Modes, o.Fail, toldAs, committed, events)
 	}
 	checked("I5", "I6")
 	var alive int
@@ -125,16 +125,16 @@ func TestPanicOfACallbackUndoesWhatWasDone(t *testing.T) {
 		}
 		s := w.check(o, toldNothing)
 		if want := map[bool]string{true: "", false: saga.OutcomeCompensated}[where == "logic"]; s.outcome != want {
-			t.Errorf("panic in %s: the saga is %q", where, s.outcome)
+			t.Errorf("panic in %s: the saga is %q, want %q", where, s.outcome, want)
 		}
 	}
 	o := w.order("rule", ok, undoPanics)
 	panicked, err := execute(t.Context(), x, o)
 	if panicked != nil || told(err) != toldLeft || !errors.Is(err, ruleBig) {
-		t.Errorf("panic of a compensation: %v, %v", err, panicked)
+		t.Errorf("panicking compensation: got error %v and panic %v, want a CompensationError for ruleBig and no panic", err, panicked)
 	}
 	if s := w.toTheEnd(r); s.Dead != 1 {
-		t.Errorf("%+v", s)
+		t.Errorf("relay stats = %+v, want 1 dead saga", s)
 	}
 	w.check(o, told(err))
 }
@@ -157,7 +157,7 @@ func TestCallersContextEndsAtEachPoint(t *testing.T) { // not parallel: it sets 
 			saga.SetFaultPoint(nil)
 			cancel()
 			if got := told(err); got == toldUnknown || got == toldLeft {
-				t.Errorf("cancelled at point %d: told %v", at, err)
+				t.Errorf("cancelled at point %d: got %v, want a commit or a complete rollback", at, err)
 			}
 			w.check(o, told(err))
 			reached = points >= at

@@ -26,6 +26,6 @@ func TestDeprecatedNamesWork(t *testing.T) {
 		},
 	})
 	if err != saga.ErrConflict || saga.ErrChanged != saga.ErrStaleDecision {
-		t.Errorf("%v; ErrChanged is %v", err, saga.ErrChanged)
+		t.Errorf("Changed = %v and ErrChanged = %v, want ErrConflict and ErrStaleDecision", err, saga.ErrChanged)
 	}
 }

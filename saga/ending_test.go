@@ -106,22 +106,22 @@ func TestCompensationThatIgnoresItsContextIsGivenUp(t *testing.T) {
 	x := s.executor(func(c *saga.Config) { c.Relay.Concurrency, c.Relay.Backoff = 1, time.Hour })
 	o := s.order("rule", ok, undoFails)
 	if err := saga.Execute(t.Context(), x, o.command()); !errors.Is(err, saga.ErrGivenUp) || told(err) != toldLeft {
-		t.Fatalf("the caller was told %v", err)
+		t.Fatalf("Execute = %v, want a CompensationError with ErrGivenUp", err)
 	}
 	s.exec(`insert into mesh.saga (id, name, owner, trace_id, due_at) values (gen_random_uuid(), 'next in line', '', '', now())`)
 	if did, err := x.Relay().RunOnce(t.Context()); err != nil || did != (saga.Stats{Claimed: 2, Failed: 1, Compensated: 1}) {
-		t.Errorf("the relay's only worker did %+v, %v", did, err)
+		t.Errorf("RunOnce with one worker = %+v, %v; want 2 claimed, 1 failed, 1 compensated", did, err)
 	}
 	d := s.detail(o)
 	if d.StepList[0].State != saga.StepCompensated || d.StepList[1].State != saga.StepFailed || !strings.Contains(d.StepList[1].Error, "given up") {
-		t.Errorf("the steps are %+v", d.StepList)
+		t.Errorf("steps = %+v, want the first compensated and the second failed as given up", d.StepList)
 	}
 	promtest.Check(t, promtest.Gather(t, x.Collector()), map[string]float64{
 		`jetmesh_saga_calls_given_up_total{by="executor",code="get-thing"}`: 1, `jetmesh_saga_calls_hanging{by="executor"}`: 1,
 		`jetmesh_saga_calls_given_up_total{by="relay",code="get-thing"}`: 1, `jetmesh_saga_calls_hanging{by="relay"}`: 1,
 	})
 	if d, err := (saga.Operator{DB: s.pool}).SkipStep(t.Context(), d.ID, 2, saga.Decision{}); err != nil || d.Outcome != saga.OutcomeCompensated {
-		t.Errorf("after skipping the step that hangs: %s, %v", d.Outcome, err)
+		t.Errorf("after skipping the step that hangs: %s, %v; want compensated", d.Outcome, err)
 	}
 	s.release()
 	promtest.Await(t, x.Collector(), map[string]float64{`jetmesh_saga_calls_hanging{by="executor"}`: 0, `jetmesh_saga_calls_hanging{by="relay"}`: 0})
@@ -154,7 +154,7 @@ func TestForwardThatReturnsAfterItWasGivenUpIsCompensatedAgain(t *testing.T) {
 	s.act.Compensate = func(_ context.Context, _ saga.Key, _ thing, a *answer) error { answers <- a; return nil }
 	x, o := s.executor(), s.order("", ok)
 	if err := saga.Execute(t.Context(), x, o.command()); !errors.Is(err, saga.ErrGivenUp) || s.detail(o).Outcome != saga.OutcomeCompensated {
-		t.Fatalf("the caller was told %v", err)
+		t.Fatalf("Execute = %v, want ErrGivenUp and a compensated saga", err)
 	}
 	s.release()
 	promtest.Await(t, x.Collector(), map[string]float64{`jetmesh_saga_calls_hanging{by="executor"}`: 0})
@@ -201,7 +201,7 @@ func TestLookupAndCompensateHaveTimeoutsOfTheirOwn(t *testing.T) {
 	}
 	err := saga.Execute(t.Context(), s.executor(func(c *saga.Config) { c.RollbackTimeout = 24 * time.Hour }), s.order("", lost).command())
 	if err != errAway || time.Until(lookup).Round(time.Hour) != 2*time.Hour || time.Until(compensate).Round(time.Hour) != 5*time.Hour {
-		t.Errorf("%v; the deadlines are %v and %v", err, lookup, compensate)
+		t.Errorf("got %v with deadlines %v and %v; want errAway, 2h for Lookup and 5h for Compensate", err, lookup, compensate)
 	}
 }
 
@@ -243,7 +243,7 @@ func TestLoggedStepThatWasNeverCalledIsNotCompensated(t *testing.T) {
 	o := s.order("", ok, undoFails)
 	err := saga.Execute(t.Context(), x, o.command())
 	if d := s.detail(o); told(err) != toldOriginal || d.Outcome != saga.OutcomeCompensated || d.StepList[1].State != saga.StepNotApplied {
-		t.Errorf("%v: %+v", err, d)
+		t.Errorf("got error %v and saga %+v; want the original error, a compensated saga and step 2 not applied", err, d)
 	}
 }
 

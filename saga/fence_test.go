@@ -47,7 +47,7 @@ func TestStaleEpochWritesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := <-appended; err != saga.ErrFenced {
-		t.Errorf("I8: the append: %v", err)
+		t.Errorf("I8: Append = %v, want ErrFenced", err)
 	}
 	before := query[string](w, `select string_agg(row(h, s)::text, ' ') from mesh.saga h join mesh.saga_step s on s.saga_id = h.id`)
 	for name, write := range map[string]func() error{
@@ -65,12 +65,12 @@ func TestStaleEpochWritesNothing(t *testing.T) {
 		},
 	} {
 		if err := write(); !errors.Is(err, saga.ErrFenced) {
-			t.Errorf("I8: %s: %v", name, err)
+			t.Errorf("I8: %s = %v, want ErrFenced", name, err)
 		}
 		checked("I8")
 	}
 	if d, err := log.Settle(ctx, h, nil, "late"); err != nil || d.Ours || d.Outcome != saga.OutcomeAborting {
-		t.Errorf("I8: settle: %+v, %v", d, err)
+		t.Errorf("I8: Settle = %+v, %v; want an aborting saga that is not ours", d, err)
 	}
 	if after := query[string](w, `select string_agg(row(h, s)::text, ' ') from mesh.saga h join mesh.saga_step s on s.saga_id = h.id`); after != before {
 		t.Errorf("I8: a stale epoch changed\n%s\nto\n%s", before, after)
@@ -91,7 +91,7 @@ func TestClaimFencesTheFormerOwner(t *testing.T) {
 		former := saga.Ref{ID: id, Epoch: query[int64](w, `select epoch from mesh.saga`)}
 		w.expire()
 		if s, err := w.relay().RunOnce(t.Context()); err != nil || s.Failed != 1 {
-			t.Fatalf("%+v, %v", s, err)
+			t.Fatalf("RunOnce = %+v, %v; want 1 failed pass", s, err)
 		}
 		for name, write := range map[string]func() error{
 			"start":  func() error { return log.Start(t.Context(), former, 2) },
@@ -100,7 +100,7 @@ func TestClaimFencesTheFormerOwner(t *testing.T) {
 			"extend": func() error { return log.Extend(t.Context(), former, time.Hour) },
 		} {
 			if err := write(); err != saga.ErrFenced {
-				t.Errorf("I8: %s: %v", name, err)
+				t.Errorf("I8: %s = %v, want ErrFenced", name, err)
 			}
 			checked("I8")
 		}
@@ -136,6 +136,6 @@ func TestLeaseIsKeptUntilItIsLost(t *testing.T) {
 	meshtest.Await(t, "the lease to be renewed", func() bool { return due().After(first) })
 	w.exec(`update mesh.saga set outcome = 'aborting', epoch = epoch + 1, owner = 'thief'`)
 	if err := <-ended; !errors.Is(err, saga.ErrFenced) {
-		t.Errorf("the caller was told %v", err)
+		t.Errorf("Execute = %v, want ErrFenced", err)
 	}
 }

@@ -87,10 +87,10 @@ func TestSagaIsSeenByItsTraceAndItsMetrics(t *testing.T) {
 	w.toTheEnd(r)
 	page, err := saga.Operator{DB: w.pool}.List(ctx, saga.Filter{TraceID: "trace-7"}, 0, "")
 	if err != nil || len(page.Items) != 1 || page.Items[0].Name != o.ID {
-		t.Errorf("%+v, %v", page, err)
+		t.Errorf("List = %+v, %v; want only the order's saga", page, err)
 	}
 	if id := query[string](w, `select trace_id from mesh.outbox where aggregate_id = $1`, o.ID); id != "trace-7" {
-		t.Errorf("the event has trace id %s", id)
+		t.Errorf("the event has trace id %s, want trace-7", id)
 	}
 	reg := prometheus.NewPedanticRegistry()
 	reg.MustRegister(x.Collector(), r.Collector())

@@ -37,7 +37,7 @@ func TestLostAnswerOfCommitIsSettled(t *testing.T) {
 	o := w.order("", ok, ok)
 	_, err := execute(t.Context(), x, o)
 	if err != nil || commits != 1 {
-		t.Errorf("the caller was told: %v; %d commits", err, commits)
+		t.Errorf("Execute = %v after %d commits, want nil after 1", err, commits)
 	}
 	if s := w.check(o, told(err)); !s.committed {
 		t.Error("it did not commit")
@@ -63,7 +63,7 @@ func TestUnknownOutcomeIsLeftToTheRelay(t *testing.T) {
 	go func() { _, err := execute(t.Context(), x, o); ended <- err }()
 	err := <-ended
 	if !errors.Is(err, saga.ErrOutcomeUnknown) {
-		t.Errorf("the caller was told: %v", err)
+		t.Errorf("Execute = %v, want ErrOutcomeUnknown", err)
 	}
 	w.toTheEnd(w.relay())
 	if s := w.check(o, told(err)); !s.committed {
@@ -83,14 +83,14 @@ func TestUnknownOutcomeInMemoryIsNotCompensated(t *testing.T) {
 		o := w.order("", modes...)
 		_, err := execute(t.Context(), x, o)
 		if !errors.Is(err, saga.ErrOutcomeUnknown) {
-			t.Errorf("%v: the caller was told: %v", modes, err)
+			t.Errorf("%v: Execute = %v, want ErrOutcomeUnknown", modes, err)
 		}
 		if !query[bool](w, `select exists (select from orders where id = $1)`, o.ID) {
 			t.Errorf("%v: it did not commit", modes)
 		}
 		for _, e := range w.part.entries(o.saga) {
 			if e.what != "applied" {
-				t.Errorf("it was compensated: %+v", e)
+				t.Errorf("the participant recorded %+v, want no compensation", e)
 			}
 		}
 		checked("I1")
@@ -129,7 +129,7 @@ func TestSagaThatTheLogHasLostIsNotCalledUndone(t *testing.T) {
 	}
 	var left *saga.CompensationError
 	if err := saga.Execute(t.Context(), w.executor(), c); !errors.As(err, &left) || left.Relay || !errors.Is(err, ruleBig) || !strings.Contains(err.Error(), "by hand") {
-		t.Errorf("the caller was told: %v", err)
+		t.Errorf("Execute = %v, want a CompensationError for ruleBig that says to undo it by hand", err)
 	}
 }
 
@@ -151,11 +151,11 @@ func TestFailureThatWasCommittedIsNoSuccess(t *testing.T) {
 	x := w.executor(func(c *saga.Config) { c.Transactor = careless{w.pool} })
 	o := w.order("save", ok)
 	if _, err := execute(t.Context(), x, o); !errors.Is(err, errSave) || !strings.Contains(err.Error(), "Transactor") {
-		t.Errorf("the caller was told: %v", err)
+		t.Errorf("Execute = %v, want errSave and a mention of the Transactor", err)
 	}
 	for _, e := range w.part.entries(o.saga) {
 		if e.what != "applied" {
-			t.Errorf("I1: it was compensated: %+v", e)
+			t.Errorf("I1: the participant recorded %+v, want no compensation", e)
 		}
 	}
 	checked("I1")
@@ -185,19 +185,19 @@ func TestCallerThatGoesAwayLeavesNoSagaInDoubt(t *testing.T) {
 		cancel()
 		committed := query[bool](w, `select exists (select from orders where id = $1)`, o.ID)
 		if got := told(err); got != toldOK && got != toldOriginal || committed != (got == toldOK) {
-			t.Errorf("it committed: %v; its caller was told %v", committed, err)
+			t.Errorf("committed is %v but Execute = %v, want them to agree", committed, err)
 		}
 		var alive int
 		if err := w.part.pool.QueryRow(t.Context(), `select count(*) from effect where key like $1 || '/%' and alive`, o.saga).Scan(&alive); err != nil {
 			t.Fatal(err)
 		}
 		if committed != (alive == 1) {
-			t.Errorf("it committed: %v; %d effects are left", committed, alive)
+			t.Errorf("committed is %v with %d effects, want 1 effect exactly if it committed", committed, alive)
 		}
 		count[told(err)]++
 	}
 	if count[toldOK] == 0 || count[toldOriginal] == 0 {
-		t.Errorf("callers were told: %v", count)
+		t.Errorf("results = %v, want both commits and rollbacks", count)
 	}
 	checked("I1", "I2", "I5")
 }

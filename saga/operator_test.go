@@ -47,14 +47,14 @@ func TestOperatorSeesSagas(t *testing.T) {
 	}
 	page, err := op.List(t.Context(), saga.Filter{Outcome: saga.OutcomeAborting, Name: left.ID}, 0, "")
 	if err != nil || len(page.Items) != 1 || page.Items[0].DueAt.IsZero() {
-		t.Fatalf("%+v, %v", page, err)
+		t.Fatalf("List = %+v, %v; want one saga with a due time", page, err)
 	}
 	d, err := op.Get(t.Context(), page.Items[0].ID)
 	if err != nil || d.Steps != 1 || d.StepList[0].State != saga.StepFailed || d.StepList[0].Attempts != 1 || !d.StepList[0].Answered || !strings.Contains(d.Cause, "too big") {
-		t.Errorf("%+v, %v", d, err)
+		t.Errorf("Get = %+v, %v; want one answered step that failed once, and the broken rule as the cause", d, err)
 	}
 	if s, err := op.Summary(t.Context()); err != nil || s != (saga.Summary{Aborting: 1}) {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("Summary = %+v, %v; want 1 aborting saga", s, err)
 	}
 	if _, err := op.Replay(t.Context(), d.ID, saga.Decision{}); err != nil {
 		t.Error(err)
@@ -62,7 +62,7 @@ func TestOperatorSeesSagas(t *testing.T) {
 	var refused *saga.StateError
 	for _, id := range []string{"x", "01a2300f-05a4-751e-8595-b00ae657b56f"} {
 		if _, err := op.Replay(t.Context(), id, saga.Decision{}); !errors.Is(err, saga.ErrNotFound) {
-			t.Errorf("replay of %s: %v", id, err)
+			t.Errorf("Replay(%s) = %v, want ErrNotFound", id, err)
 		}
 	}
 	done, err := op.List(t.Context(), saga.Filter{Name: names[0]}, 0, "")
@@ -70,10 +70,10 @@ func TestOperatorSeesSagas(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := op.Replay(t.Context(), done.Items[0].ID, saga.Decision{}); !errors.As(err, &refused) {
-		t.Errorf("replay of a committed one: %v", err)
+		t.Errorf("Replay of a committed saga = %v, want a StateError", err)
 	}
 	if _, err := op.SkipStep(t.Context(), d.ID, 7, saga.Decision{By: "ann"}); !errors.Is(err, saga.ErrNotFound) {
-		t.Errorf("skip of no step: %v", err)
+		t.Errorf("SkipStep of a missing step = %v, want ErrNotFound", err)
 	}
 }
 
@@ -89,7 +89,7 @@ func TestMigrationIsNotTakenBackFromOpenSagas(t *testing.T) {
 	}
 	defer conn.Release()
 	if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn.Conn(), 2, false); err == nil || !strings.Contains(err.Error(), "sagas") {
-		t.Errorf("%v", err)
+		t.Errorf("MigrateDown = %v, want an error about open sagas", err)
 	}
 	w.exec(`update mesh.saga set outcome = 'compensated'`)
 	if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn.Conn(), 2, false); err != nil {
@@ -119,7 +119,7 @@ func TestPurgeDeletesWhatIsOld(t *testing.T) {
 		t.Errorf("left are %s, want %s", left, want)
 	}
 	if n := query[int](w, `select count(*)::int from mesh.saga_step`); n != 2 {
-		t.Errorf("%d steps are left", n)
+		t.Errorf("%d steps are left, want 2", n)
 	}
 }
 

@@ -106,7 +106,7 @@ func registry(participant string) *saga.Registry {
 		},
 		Compensate: func(ctx context.Context, k saga.Key, r thing, a *answer) error {
 			if a != nil && a.Ref != "ref-"+k.String() {
-				return fmt.Errorf("the answer is %+v", a)
+				return fmt.Errorf("Compensate got the answer %+v, want the one for its own key", a)
 			}
 			err := ask(ctx, participant+"/compensate", call{k.String(), r.Mode}, new(answer))
 			if r.Mode == undoPanics {

@@ -78,7 +78,7 @@ func TestWorkThatCannotSucceedIsRefusedBeforeTheFirstCall(t *testing.T) {
 		s.expectCalls("an aggregate twice", 0, 0)
 	}
 	if n := query[int](s.world, `select count(*) from mesh.saga`); n != 0 {
-		t.Errorf("%d sagas were logged", n)
+		t.Errorf("%d sagas were logged, want none", n)
 	}
 
 	s.exec(`update mesh.meta set max_payload = 1048576`)
@@ -114,7 +114,7 @@ func TestRegisterRefusesTypesAndNamesThatCannotWork(t *testing.T) {
 	}
 	for i, err := range []error{registerAnswer[tree](), registerAnswer[struct{}](), registerAnswer[[]byte](), registerAnswer[uuid.UUID](), registerAnswer[any]()} {
 		if err != nil {
-			t.Errorf("good type %d: %v", i+1, err)
+			t.Errorf("valid type %d: got %v, want no error", i+1, err)
 		}
 	}
 	_, listed := saga.New(saga.Config{Service: "a/b", Durable: true, Actions: saga.Actions{nil, idle[*order, strings.Builder, int]("a")}})

@@ -33,7 +33,7 @@ func TestParticipantsRefusalIsFinal(t *testing.T) {
 			return errors.Join(applied, err, errAway)
 		})
 		if err == nil || errors.Is(err, saga.ErrCompensated) != final || final && !errors.Is(err, errAway) {
-			t.Errorf("%s: %v", sql, err)
+			t.Errorf("%s: got %v, want an error that is a final refusal: %v", sql, err, final)
 		}
 		var want error
 		effects := 1
@@ -70,9 +70,9 @@ func TestBarrierWithoutAnOutboxIsPurged(t *testing.T) {
 		insert into mesh.barrier select min(key), 'compensate', 'compensate', now() - interval '27 days' from mesh.barrier`)
 	p := saga.Participant{DB: w.pool}
 	if n, err := p.Purge(t.Context(), 0); err != nil || n != 1499 {
-		t.Errorf("by default: %d rows, %v", n, err)
+		t.Errorf("Purge with the default retention = %d, %v; want 1499 rows", n, err)
 	}
 	if n, err := p.Purge(t.Context(), time.Hour); err != nil || n != 2 {
-		t.Errorf("older than an hour: %d rows, %v", n, err)
+		t.Errorf("Purge with one hour = %d, %v; want 2 rows", n, err)
 	}
 }

@@ -40,11 +40,11 @@ func TestSagaIsDeadAfterTheFifthFailedPass(t *testing.T) {
 			want = saga.Stats{Claimed: 1, Dead: 1}
 		}
 		if s != want {
-			t.Fatalf("I10: pass %d: %+v", pass, s)
+			t.Fatalf("I10: pass %d: stats = %+v, want %+v", pass, s, want)
 		}
 		if pass == 1 { // it waits for its next pass
 			if s, err := r.RunOnce(t.Context()); err != nil || s != (saga.Stats{}) {
-				t.Errorf("its pause was not kept: %+v, %v", s, err)
+				t.Errorf("RunOnce during the backoff = %+v, %v; want no pass", s, err)
 			}
 		}
 		checked("I10")
@@ -60,7 +60,7 @@ func TestSagaIsDeadAfterTheFifthFailedPass(t *testing.T) {
 	}
 	if dead.ID != id || dead.Attempts != 5 || !strings.Contains(dead.Cause, "too big") || len(dead.Steps) != 1 || dead.Steps[0].Seq != 2 ||
 		!strings.Contains(dead.Steps[0].Error, "cannot be undone") || consumer != saga.DefaultDeadConsumer {
-		t.Errorf("the event says %s", payload)
+		t.Errorf("the dead event is %s, want the saga's id, 5 attempts, its cause and the error of step 2", payload)
 	}
 	w.exec(`update mesh.saga set due_at = now() - interval '1 day'`)
 	if s, err := r.RunOnce(t.Context()); err != nil || s != (saga.Stats{}) {
@@ -70,17 +70,17 @@ func TestSagaIsDeadAfterTheFifthFailedPass(t *testing.T) {
 	op := saga.Operator{DB: w.pool}
 	d, err := op.Replay(t.Context(), id, saga.Decision{})
 	if err != nil || d.Outcome != saga.OutcomeAborting || d.Attempts != 0 || d.StepList[1].State != saga.StepFailed {
-		t.Fatalf("I10: replayed: %+v, %v", d, err)
+		t.Fatalf("I10: Replay = %+v, %v; want an aborting saga with 0 attempts and step 2 failed", d, err)
 	}
 	if s := w.toTheEnd(r); s.Claimed != saga.MaxPasses || s.Dead != 1 {
-		t.Errorf("I10: after the replay: %+v", s)
+		t.Errorf("I10: stats after the replay = %+v, want 5 claims and 1 dead saga", s)
 	}
 	checked("I10")
 	if d, err = op.SkipStep(t.Context(), id, 2, saga.Decision{By: "ann", Reason: "undone by phone"}); err != nil || d.Outcome != saga.OutcomeCompensated {
-		t.Errorf("skipped: %+v, %v", d, err)
+		t.Errorf("SkipStep = %+v, %v; want a compensated saga", d, err)
 	}
 	if n := query[int](w, `select count(*)::int from mesh.outbox where event_type = 'mesh.saga.dead'`); n != 2 {
-		t.Errorf("%d events tell of two deaths", n)
+		t.Errorf("got %d mesh.saga.dead events, want 2", n)
 	}
 }
 
@@ -110,16 +110,16 @@ func TestCompensationThatKillsTheProcessEndsInDeath(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := d.StepList[0]; s.State != saga.StepCompensated {
-		t.Errorf("the step that no pass had reached: %+v", s)
+		t.Errorf("the step that no pass had reached is %+v, want compensated", s)
 	}
 	if s := d.StepList[1]; s.State != saga.StepDead || s.Attempts != 1+saga.MaxPasses || !strings.Contains(s.Error, "the process ended") {
-		t.Errorf("I10: the step that kills: %+v", s)
+		t.Errorf("I10: the crashing step is %+v, want dead after 6 attempts because the process ended", s)
 	}
 	if s := w.check(o, toldNothing); s.outcome != saga.OutcomeDead {
-		t.Errorf("I10: it is %s", s.outcome)
+		t.Errorf("I10: the saga is %s, want dead", s.outcome)
 	}
 	if n := query[int](w, `select attempts from mesh.saga`); n != saga.MaxPasses {
-		t.Errorf("%d passes were counted", n)
+		t.Errorf("%d passes were counted, want 5", n)
 	}
 }
 
@@ -131,17 +131,17 @@ func TestSagaWithoutAHandlerIsNeverCompensated(t *testing.T) {
 	alien := w.relay(func(c *saga.RelayConfig) { c.Registry, c.OrphanAfter = nil, time.Hour })
 	w.expire()
 	if s, err := alien.RunOnce(t.Context()); err != nil || s != (saga.Stats{}) {
-		t.Errorf("it took the saga at once: %+v, %v", s, err)
+		t.Errorf("RunOnce before OrphanAfter = %+v, %v; want no pass", s, err)
 	}
 	alien = w.relay(func(c *saga.RelayConfig) { c.Registry = nil })
 	if s := w.toTheEnd(alien); s.Compensated != 0 || s.Dead != 1 {
-		t.Errorf("I12: %+v", s)
+		t.Errorf("I12: stats = %+v, want 1 dead saga and none compensated", s)
 	}
 	checked("I12")
 	s := w.check(o, toldLeft)
 	d, err := saga.Operator{DB: w.pool}.Get(t.Context(), s.id)
 	if err != nil || d.Outcome != saga.OutcomeDead || !strings.Contains(d.StepList[0].Error, "no handler") {
-		t.Errorf("I12: %+v, %v", d, err)
+		t.Errorf("I12: Get = %+v, %v; want a dead saga whose step has no handler", d, err)
 	}
 }
 
@@ -180,7 +180,7 @@ func TestOnePoisonedSagaHoldsUpNoOther(t *testing.T) {
 		return query[int](w, `select count(*)::int from mesh.saga where outcome = 'compensated'`) == 3
 	})
 	if o := query[string](w, `select outcome from mesh.saga where name = $1`, poisoned.ID); o != saga.OutcomeAborting {
-		t.Errorf("the poisoned one is %s", o)
+		t.Errorf("the poisoned saga is %s, want aborting", o)
 	}
 	cancel() // and Run waits for what is under way
 	close(goOn)
@@ -221,11 +221,11 @@ func TestPassThatIsCutOffDoesNotCount(t *testing.T) {
 		t.Error(err)
 	}
 	if s := query[string](w, `select concat_ws(' ', outcome, attempts, owner, due_at <= now()) from mesh.saga where name = $1`, o.ID); s != "aborting 0  t" {
-		t.Errorf("the saga is %q", s)
+		t.Errorf("outcome, attempts, owner and due are %q, want aborting, 0, no owner and due now", s)
 	}
 	r = w.relay(func(c *saga.RelayConfig) { c.Schema = "elsewhere" })
 	if err := r.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "migrate up") {
-		t.Errorf("without tables: %v", err)
+		t.Errorf("Run without tables = %v, want an error that says to migrate up", err)
 	}
 }
 
@@ -244,10 +244,10 @@ func TestFifthPassThatUndidEverythingIsNoDeath(t *testing.T) {
 	}
 	w.expire()
 	if s, err := w.relay().RunOnce(t.Context()); err != nil || s != (saga.Stats{Claimed: 1, Compensated: 1}) {
-		t.Errorf("I10: %+v, %v", s, err)
+		t.Errorf("I10: RunOnce = %+v, %v; want 1 saga claimed and compensated", s, err)
 	}
 	if s := w.check(o, toldNothing); s.outcome != saga.OutcomeCompensated {
-		t.Errorf("I10: it is %s", s.outcome)
+		t.Errorf("I10: the saga is %s, want compensated", s.outcome)
 	}
 	checked("I10")
 }
@@ -272,10 +272,10 @@ func TestPassEndsWhenAnotherProcessHasTheSaga(t *testing.T) {
 	// One worker: a second one that starts late would find the short lease over, and claim the saga again.
 	r := w.relay(func(c *saga.RelayConfig) { c.Registry, c.Lease, c.Concurrency = reg, time.Second, 1 })
 	if s, err := r.RunOnce(t.Context()); err != nil || s != (saga.Stats{Claimed: 1}) {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("RunOnce = %+v, %v; want 1 claim and no result", s, err)
 	}
 	if s := query[string](w, `select concat_ws(' ', outcome, attempts, owner) from mesh.saga where name = $1`, o.ID); s != "aborting 1 another" {
-		t.Errorf("I8: the saga is %q", s)
+		t.Errorf("I8: outcome, attempts and owner are %q, want \"aborting 1 another\"", s)
 	}
 	checked("I8")
 }

@@ -47,7 +47,7 @@ func TestRepeatedRequestGetsTheOutcomeOfTheFirst(t *testing.T) {
 		}
 		if e, is := errors.AsType[*saga.RepeatedError](err); !is || e.Cause == "" || !reflect.DeepEqual(saga.BrokenRules(err), saga.BrokenRules(want)) ||
 			saga.IsNotApplied(err) != saga.IsNotApplied(want) || errors.Is(err, saga.ErrConflict) != errors.Is(want, saga.ErrConflict) {
-			t.Errorf("%s: %#v; the first got %v", first.ID, err, want)
+			t.Errorf("%s: the repeat got %#v, want a RepeatedError that matches the first error, %v", first.ID, err, want)
 		}
 	}
 	promtest.Check(t, promtest.Gather(t, x.Collector()), map[string]float64{
@@ -57,7 +57,7 @@ func TestRepeatedRequestGetsTheOutcomeOfTheFirst(t *testing.T) {
 	slow := s.request("slow", "", ok)
 	slow.Rules = func(context.Context, *order) error { _, err := repeat("slow"); return err }
 	if err := saga.Execute(t.Context(), x, slow); !errors.Is(err, saga.ErrInProgress) {
-		t.Errorf("while the first runs: %v", err)
+		t.Errorf("a repeat while the first execution runs: %v, want ErrInProgress", err)
 	}
 
 	// These three are no repeats.
@@ -67,10 +67,10 @@ func TestRepeatedRequestGetsTheOutcomeOfTheFirst(t *testing.T) {
 	err := errors.Join(saga.Execute(t.Context(), x, s.request("rolled back", "")), saga.Execute(t.Context(), x, renamed),
 		saga.Execute(t.Context(), s.executor(service("other")), s.request("commits", "")))
 	if n := query[int](s.world, `select count(*) from orders`); err != nil || n != 2+3 {
-		t.Errorf("%d orders, %v", n, err)
+		t.Errorf("got %d orders, error %v; want 5", n, err)
 	}
 	if page, err := (saga.Operator{DB: s.pool}).List(t.Context(), saga.Filter{RequestID: "commits"}, 0, ""); err != nil || len(page.Items) != 3 {
-		t.Errorf("listed %+v, %v", page, err)
+		t.Errorf("List by request id = %+v, %v; want 3 sagas", page, err)
 	}
 
 	expectError(t, "in memory", saga.Execute(t.Context(), s.executor(inMemory), s.request("a", "")), "needs Config.Durable")
@@ -95,7 +95,7 @@ func TestConcurrentRequestsWithOneIDRunOnce(t *testing.T) {
 			}
 			wg.Go(func() {
 				if err := saga.Execute(t.Context(), x, w); err != nil && (modes == nil || !errors.Is(err, saga.ErrInProgress)) {
-					t.Errorf("%v: %v", modes, err)
+					t.Errorf("%v: Execute = %v, want nil, or ErrInProgress for a saga with calls", modes, err)
 				}
 			})
 		}
@@ -114,7 +114,7 @@ func TestRequestWithoutCallsSurvivesALostAnswerOfCommit(t *testing.T) {
 	p.losing(func(_ int, request []byte) bool { return isCommit(request) })
 	err := saga.Execute(t.Context(), s.executor(func(c *saga.Config) { c.Pool = s.connect(through) }), s.request("a", ""))
 	if n := query[int](s.world, `select count(*) from orders`); err != nil || n != 1 {
-		t.Errorf("%d orders, %v", n, err)
+		t.Errorf("got %d orders, error %v; want 1", n, err)
 	}
 }
 

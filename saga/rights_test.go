@@ -63,7 +63,7 @@ func TestGrantsOfThePageSuffice(t *testing.T) {
 		_, err := outbox.Write(t.Context(), tx, event)
 		return err
 	}); err == nil || !strings.Contains(err.Error(), "sequence of mesh.outbox was reset") {
-		t.Errorf("a write that meets the numbers of others: %v", err)
+		t.Errorf("a write with a colliding sequence number: %v, want an error that the sequence was reset", err)
 	}
 	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the relay to set the sequence right", func() bool { return query[int](w, `select last_value::int from mesh.outbox_seq_seq`) > 3 })
@@ -84,15 +84,15 @@ func TestGrantsOfThePageSuffice(t *testing.T) {
 	x := w.executorOn(pool)
 	for fail, want := range map[string]string{"": toldOK, "rule": toldOriginal} {
 		if _, err := execute(t.Context(), x, w.order(fail, ok, ok)); told(err) != want {
-			t.Errorf("%q: %v", fail, err)
+			t.Errorf("fail %q: got %v, want the result %s", fail, err, want)
 		}
 	}
 	if _, err := execute(t.Context(), x, w.order("rule", undoFails)); told(err) != toldLeft {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want a CompensationError", err)
 	}
 	r := w.relay(func(c *saga.RelayConfig) { c.Pool, c.Retention = pool, time.Nanosecond })
 	if total := w.toTheEnd(r); total.Dead != 1 { // of which an event tells
-		t.Errorf("%+v", total)
+		t.Errorf("relay stats = %+v, want 1 dead saga", total)
 	}
 	for _, op := range []saga.Op{saga.Forward, saga.Compensate} {
 		err := pgx.BeginFunc(t.Context(), pool, func(tx pgx.Tx) error {

@@ -48,11 +48,11 @@ func TestExecutorSaysWhenNoRelayRunsAnywhere(t *testing.T) {
 	var log strings.Builder
 	x := s.executor(service("shop"), func(c *saga.Config) { c.Logger = zerolog.New(&log) })
 	if err := saga.Execute(t.Context(), x, s.order("", ok).command()); err != nil || !strings.Contains(log.String(), "Executor.Run") {
-		t.Errorf("%v; the log is %s", err, &log)
+		t.Errorf("Execute = %v with log %s; want nil and a warning that names Executor.Run", err, &log)
 	}
 	expectError(t, "a saga that needs a relay", saga.Execute(t.Context(), x, s.order("rule", undoFails).command()), "no relay is running")
 	if n := strings.Count(log.String(), "no saga relay"); n != 1 {
-		t.Errorf("%d warnings", n)
+		t.Errorf("got %d warnings, want 1", n)
 	}
 
 	ctx, stop := context.WithCancel(t.Context())
@@ -65,7 +65,7 @@ func TestExecutorSaysWhenNoRelayRunsAnywhere(t *testing.T) {
 	}
 	s.exec(`update mesh.saga_relay set expires_at = expires_at - interval '2 minutes'`)
 	if err := x.Check(t.Context()); !errors.Is(err, saga.ErrNoRelay) {
-		t.Errorf("after the relay has stopped: %v", err)
+		t.Errorf("Check after the relay stopped = %v, want ErrNoRelay", err)
 	}
 	expectError(t, "Run in memory", s.executor(inMemory).Run(t.Context()), "needs Config.Durable")
 }

@@ -31,7 +31,7 @@ func TestCommitThatPostgresRefusesIsUndoneWhateverTheCode(t *testing.T) {
 		s.refuseCommits(code)
 		for _, modes := range [][]string{{ok}, nil} {
 			if err := saga.Execute(t.Context(), x, s.order("", modes...).command()); told(err) != toldOriginal {
-				t.Errorf("%s, %v: the caller was told %v", code, modes, err)
+				t.Errorf("%s, %v: Execute = %v, want the original error", code, modes, err)
 			}
 		}
 		s.expectCalls(code, 1, 1)
@@ -49,7 +49,7 @@ func TestCallerThatLeavesDuringATransactorsCommitGetsItsAnswer(t *testing.T) {
 		})
 	})
 	if err := saga.Execute(ctx, x, s.order("", ok).command()); err != nil || query[int](s.world, `select count(*) from orders`) != 1 {
-		t.Errorf("the caller was told %v", err)
+		t.Errorf("Execute = %v, want nil and one saved order", err)
 	}
 	s.expectCalls("committed", 1, 0)
 }
@@ -66,7 +66,7 @@ func TestTransactorsErrorAfterCommitUndoesNothing(t *testing.T) {
 	})
 	for _, modes := range [][]string{{ok}, nil} {
 		if err := saga.Execute(t.Context(), x, s.order("", modes...).command()); told(err) != toldUnknown {
-			t.Errorf("%v: the caller was told %v", modes, err)
+			t.Errorf("%v: Execute = %v, want ErrOutcomeUnknown", modes, err)
 		}
 	}
 	s.expectCalls("committed", 1, 0)
@@ -89,7 +89,7 @@ func TestTransactorThatRetriesLeavesNothingOfItsFirstTry(t *testing.T) {
 			for _, modes := range [][]string{{ok, ok}, nil} {
 				err := saga.Execute(t.Context(), x, s.order(fail, modes...).command())
 				if told(err) != toldOriginal || !errors.Is(err, saga.ErrRetried) || errors.Is(err, errSave) != (fail == "save") {
-					t.Errorf("%s, %v: the caller was told %v", what, modes, err)
+					t.Errorf("%s, %v: Execute = %v, want ErrRetried, joined with errSave if Save failed", what, modes, err)
 				}
 			}
 			s.expectCalls(what, 2, 2)

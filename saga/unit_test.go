@@ -27,13 +27,13 @@ func TestUnitIsAllOrNothing(t *testing.T) {
 		saga.Add(u, a.command())
 		saga.Add(u, b.command())
 		if err := u.Commit(t.Context()); err != c.want {
-			t.Errorf("%v: %v", c.fail, err)
+			t.Errorf("fail %v: Commit = %v, want %v", c.fail, err, c.want)
 		}
 		if err := u.Commit(t.Context()); err != saga.ErrUnitDone {
-			t.Errorf("a second Commit: %v", err)
+			t.Errorf("second Commit = %v, want ErrUnitDone", err)
 		}
 		if _, err := u.DryRun(t.Context()); err != saga.ErrUnitDone {
-			t.Errorf("a dry-run after Commit: %v", err)
+			t.Errorf("DryRun after Commit = %v, want ErrUnitDone", err)
 		}
 		n := query[int](w, `select count(*)::int from orders where id in ($1, $2)`, a.ID, b.ID)
 		events := query[int](w, `select count(*)::int from mesh.outbox where aggregate_id in ($1, $2)`, a.ID, b.ID)
@@ -48,10 +48,10 @@ func TestUnitIsAllOrNothing(t *testing.T) {
 	saga.Add(u, b.command())
 	err := u.Commit(t.Context())
 	if n := strings.Count(fmt.Sprint(err), "is too big"); n != 2 || !errors.Is(err, ruleBig) {
-		t.Errorf("the findings are %v", err)
+		t.Errorf("Commit = %v, want ruleBig for both aggregates", err)
 	}
 	if err := x.Unit().Commit(t.Context()); err != nil {
-		t.Errorf("an empty unit: %v", err)
+		t.Errorf("Commit of an empty unit = %v, want nil", err)
 	}
 }
 
@@ -79,7 +79,7 @@ func TestNothingCollectedOutlivesAFailure(t *testing.T) {
 			return errSave
 		})
 		if err := saga.Execute(t.Context(), x, cmd); err != errSave {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Execute = %v, want errSave", name, err)
 		}
 		if events, requirements := o.TakeChanges(); len(events)+len(requirements) > 0 {
 			t.Errorf("%s failed, and the aggregate kept %v and %v", name, events, requirements)
@@ -109,15 +109,15 @@ func TestDryRunLeavesNoTrace(t *testing.T) {
 		})
 		if c.err != "" {
 			if err == nil || !strings.Contains(err.Error(), c.err) {
-				t.Errorf("%q: %v", c.fail, err)
+				t.Errorf("fail %q: got %v, want an error containing %q", c.fail, err, c.err)
 			}
 			continue
 		}
 		if err != nil || v.OK() != c.ok || len(v.Requirements) != 2 {
-			t.Errorf("%q: %+v, %v", c.fail, v, err)
+			t.Errorf("fail %q: DryRun = %+v, %v; want OK %v and 2 requirements", c.fail, v, err, c.ok)
 		}
 		if !c.ok && (len(v.Broken) != 1 || v.Broken[0] != ruleBig) {
-			t.Errorf("%q: %+v", c.fail, v)
+			t.Errorf("fail %q: verdict = %+v, want only ruleBig broken", c.fail, v)
 		}
 		if events, requirements := o.TakeChanges(); len(events)+len(requirements) > 0 {
 			t.Error("I11: the aggregate kept what it collected")
@@ -126,7 +126,7 @@ func TestDryRunLeavesNoTrace(t *testing.T) {
 	}
 	for _, table := range []string{"mesh.saga", "mesh.saga_step", "mesh.outbox", "orders"} {
 		if n := query[int](w, `select count(*)::int from `+table); n != 0 {
-			t.Errorf("I11: %s has %d rows", table, n)
+			t.Errorf("I11: %s has %d rows, want none", table, n)
 		}
 	}
 	if len(w.part.journal) > 0 {
@@ -159,7 +159,7 @@ func TestRegistryRefuses(t *testing.T) {
 	refused := func(what string, err error, says string) {
 		t.Helper()
 		if err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: got %v, want an error containing %q", what, err, says)
 		}
 	}
 	refused("a code twice", saga.Register(reg, otherAction), "the code is taken")
@@ -202,7 +202,7 @@ func TestRequirementOfSaveIsRefused(t *testing.T) {
 		return o.save(ctx, tx, o)
 	}
 	if err := saga.Execute(t.Context(), x, cmd); err == nil || !strings.Contains(err.Error(), "required after the actions") {
-		t.Errorf("a requirement of Save: %v", err)
+		t.Errorf("Require in Save: %v, want an error that it was required after the actions", err)
 	}
 	w.check(o, toldOriginal)
 }

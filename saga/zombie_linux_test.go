@@ -31,7 +31,7 @@ func TestProcessThatWasStoppedOverItsLeaseChangesNothing(t *testing.T) {
 		outcome := query[string](w, `select outcome from mesh.saga where name = $1`, o.ID)
 		header := query[string](w, `select row(h)::text from mesh.saga h where name = $1`, o.ID)
 		if outcome != saga.OutcomeCompensated {
-			t.Errorf("stopped at %s: the relay left it %s", point, outcome)
+			t.Errorf("stopped at %s: the relay left it %s, want compensated", point, outcome)
 		}
 		if err := cmd.Process.Signal(syscall.SIGCONT); err != nil {
 			t.Fatal(err)

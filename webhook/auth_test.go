@@ -33,12 +33,12 @@ func TestEndpointHasItsOwnCAAndClientCertificate(t *testing.T) {
 	for i, settings := range []*webhook.TLS{{CA: cert, Certificate: cert, Key: key}, {CA: cert}, {Certificate: cert, Key: key}, nil} {
 		e.TLS = settings
 		if a := send(t, e, meshtest.Event("webhook")); (a.Err == nil) != (i == 0) {
-			t.Errorf("case %d: %v", i, a.Err)
+			t.Errorf("case %d: got %v, want success only in case 0", i, a.Err)
 		}
 	}
 	e.TLS = &webhook.TLS{CA: "none", Certificate: cert}
 	if err := e.Validate(); err == nil || !strings.Contains(err.Error(), "tls.ca") || !strings.Contains(err.Error(), "tls.key") {
-		t.Errorf("wrong settings: %v", err)
+		t.Errorf("Validate = %v, want errors for tls.ca and tls.key", err)
 	}
 }
 
@@ -75,7 +75,7 @@ func TestOAuthTokenIsKeptUntilItIsRejected(t *testing.T) {
 	for i, want := range []string{"1", "1", "2"} {
 		err := sender.Handle(t.Context(), mesh.Delivery[[]byte]{Event: meshtest.Event("webhook")})
 		if got := r.all()[i].Header.Get("Authorization"); got != "Bearer s3cr3t-token-"+want || (err != nil) != (i == 1) {
-			t.Errorf("request %d: %q, %v", i, got, err)
+			t.Errorf("request %d: Authorization %q, error %v; want token %s, and an error only for request 1", i, got, err, want)
 		}
 	}
 	for want, credentials := range map[string]*webhook.OAuth{

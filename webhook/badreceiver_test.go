@@ -137,7 +137,7 @@ func TestBadReceiversEndAsAFailureInTime(t *testing.T) {
 				t.Errorf("code %q, want %q: %v", got, c.want, a.Err)
 			}
 			if len(a.Answer) > 2<<10 {
-				t.Errorf("kept %d bytes", len(a.Answer))
+				t.Errorf("kept %d bytes of the response, want at most 2 KiB", len(a.Answer))
 			}
 		})
 	}
@@ -173,7 +173,7 @@ func TestNothingIsUnpacked(t *testing.T) {
 	}))
 	defer s.Close()
 	if a := send(t, endpoint(s.URL), meshtest.Event("webhook")); a.Err != nil || a.Answer == "" || strings.Contains(a.Answer, "unpacked") {
-		t.Errorf("%q, %v", a.Answer, a.Err)
+		t.Errorf("got answer %q, error %v; want success with the body still compressed", a.Answer, a.Err)
 	}
 }
 
@@ -184,12 +184,12 @@ func TestCertificateMustBeRight(t *testing.T) {
 	s.StartTLS()
 	defer s.Close()
 	if a := send(t, endpoint(s.URL), meshtest.Event("webhook")); codeOf(a.Err) != webhook.CodeNetwork || !strings.Contains(a.Err.Error(), "certificate") {
-		t.Errorf("%v", a.Err)
+		t.Errorf("untrusted certificate: got %v, want a CodeNetwork error about the certificate", a.Err)
 	}
 	silent := endpoint("https://" + rawServer(t, false, forever))
 	silent.ConnectTimeout = 100 * time.Millisecond
 	if a := send(t, silent, meshtest.Event("webhook")); codeOf(a.Err) != webhook.CodeTimeout {
-		t.Errorf("%v", a.Err)
+		t.Errorf("stalled TLS handshake: got %v, want CodeTimeout", a.Err)
 	}
 }
 
@@ -202,11 +202,11 @@ func TestRedirectsAreRetriedAndNotFollowed(t *testing.T) {
 		s.Close()
 		if permanent := (*mesh.PermanentError)(nil); errors.As(a.Err, &permanent) || codeOf(a.Err) != webhook.CodeStatus ||
 			!strings.Contains(a.Err.Error(), "a redirect to "+other.URL+"/new that") {
-			t.Errorf("%d: %v", status, a.Err)
+			t.Errorf("status %d: got %v, want a retryable CodeStatus error that names the redirect target", status, a.Err)
 		}
 	}
 	if n := len(other.all()); n > 0 {
-		t.Errorf("%d requests were sent on", n)
+		t.Errorf("the redirect target got %d requests, want none", n)
 	}
 }
 
@@ -258,9 +258,9 @@ func TestRequestSurvivesGoAway(t *testing.T) {
 	event := meshtest.Event("webhook")
 	a, err := webhook.Send(t.Context(), endpoint("https://"+address), webhook.ClientConfig{TLSConfig: &tls.Config{RootCAs: roots}}, event)
 	if err != nil || a.Err != nil || a.Status != 204 {
-		t.Fatalf("%v, %+v", err, a)
+		t.Fatalf("got error %v, attempt %+v; want status 204", err, a)
 	}
 	if got := <-bodies; got != string(event.Payload) {
-		t.Errorf("body %q", got)
+		t.Errorf("body = %q, want %q", got, event.Payload)
 	}
 }

@@ -66,7 +66,7 @@ func TestBusyClientFollowsTheNameService(t *testing.T) {
 	names.to.Store(new(netip.MustParseAddr("127.0.0.2")))
 	post()
 	if old, now := arrived[0].Load(), arrived[1].Load(); old != 1 || now != 1 {
-		t.Errorf("%d requests at the old address, %d at the new one", old, now)
+		t.Errorf("%d requests at the old address, %d at the new one; want 1 at each", old, now)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestAttemptIsSentOnce(t *testing.T) {
 			answer.Body.Close()
 		}
 		if (err == nil) != (n == 0) || arrived.Load() != n+1 {
-			t.Errorf("request %d: %v, %d arrived", n+1, err, arrived.Load())
+			t.Errorf("request %d: got %v with %d arrivals; want one arrival per request, and success only for the first", n+1, err, arrived.Load())
 		}
 	}
 }
@@ -124,7 +124,7 @@ func TestSecretsAreFoundInEveryForm(t *testing.T) {
 		req.SetBasicAuth("ann", password)
 		e.Headers = map[string]string{"Authorization": req.Header.Get("Authorization"), "X-Key": key}
 		if a := send(t, e, meshtest.Event("webhook")); strings.Contains(a.Answer, "hunter2") || strings.Count(a.Answer, "[secret]") != 3 {
-			t.Errorf("%s: %s", name, a.Answer)
+			t.Errorf("%s: answer = %s, want three masked secrets", name, a.Answer)
 		}
 	}
 	shown := fmt.Sprint(webhook.ShownHeaders(map[string]string{
@@ -132,7 +132,7 @@ func TestSecretsAreFoundInEveryForm(t *testing.T) {
 		"webhook.method": "PUT", "tenant": "t-1",
 	}))
 	if strings.Contains(shown, "hunter2") || !strings.Contains(shown, "PUT") || !strings.Contains(shown, "t-1") || !strings.Contains(shown, "https://h.example/") {
-		t.Errorf("headers are shown as %s", shown)
+		t.Errorf("headers are shown as %s, want the secrets masked and the other values kept", shown)
 	}
 }
 
@@ -158,6 +158,6 @@ func TestErrorsOfTheClientHoldNoSecret(t *testing.T) {
 		answer.Body.Close()
 	}
 	if err == nil || strings.Contains(err.Error(), "hunter2") || !strings.Contains(err.Error(), "malformed") {
-		t.Errorf("it says %v", err)
+		t.Errorf("got %v, want an error about a malformed response without the secret", err)
 	}
 }

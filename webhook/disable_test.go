@@ -45,7 +45,7 @@ func TestEndpointWithNothingButFailuresIsDisabled(t *testing.T) {
 		env.AwaitStatus(env.Write(meshtest.Event("webhook"))[0].Row.ID, outbox.StatusDispatched)
 		st, err := states.Get(t.Context(), "webhook", "order.down")
 		if st.Disabled && (!strings.HasPrefix(st.Reason, "nothing but failures since 2") || st.ChangedBy != webhook.ChangedBySelf || st.ChangedAt.IsZero()) {
-			t.Fatalf("state %+v", st)
+			t.Fatalf("state = %+v, want it disabled by jetmesh, with a time and the failures as its reason", st)
 		}
 		return err == nil && st.Disabled
 	})
@@ -54,7 +54,7 @@ func TestEndpointWithNothingButFailuresIsDisabled(t *testing.T) {
 		return row.ErrorCode == webhook.CodeDisabled && row.NextRetryAt != nil
 	})
 	if st, err := states.Get(t.Context(), "webhook", "default"); err != nil || st.Disabled {
-		t.Errorf("the other endpoint: %+v, %v", st, err)
+		t.Errorf("the other endpoint is %+v (error %v), want enabled", st, err)
 	}
 }
 
@@ -90,11 +90,11 @@ func TestFailuresCountSinceTheLatestSuccessOrEnable(t *testing.T) {
 				test.between(l)
 				fail(3 * time.Hour)
 				if st := l.State(); st.Disabled == test.starts {
-					t.Errorf("soon after: %+v", st)
+					t.Errorf("state soon after = %+v, want Disabled %v", st, !test.starts)
 				}
 				fail(after)
 				if st := l.State(); !st.Disabled {
-					t.Errorf("at last: %+v", st)
+					t.Errorf("final state = %+v, want disabled", st)
 				}
 			})
 		})
@@ -127,7 +127,7 @@ func TestRequestsOfBeforeChangeNoState(t *testing.T) {
 			l.Note(errors.New("no answer"))
 		}
 		if st := l.State(); st != disabled {
-			t.Errorf("%+v has become %+v", disabled, st)
+			t.Errorf("the state changed from %+v to %+v, want no change", disabled, st)
 		}
 	})
 }
@@ -145,7 +145,7 @@ func TestNothingIsSentBeforeTheStateIsKnown(t *testing.T) {
 	env.Handle(webhook.Subscription(webhook.Config{Endpoint: endpoint(r.URL), Mesh: m}))
 	id := env.Write(meshtest.Event("webhook"))[0].Row.ID
 	if row := env.AwaitStatus(id, outbox.StatusFailed); row.ErrorCode != webhook.CodeUnavailable || row.RetryCount != 0 || len(r.all()) > 0 {
-		t.Errorf("%+v after %d requests", row, len(r.all()))
+		t.Errorf("got row %+v after %d requests; want CodeUnavailable, no retries and no requests", row, len(r.all()))
 	}
 	if err := m.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Fatal(err)

@@ -37,7 +37,7 @@ func TestEverythingWrongIsToldAtOnce(t *testing.T) {
 		t.Errorf("fields\n%s, want\n%s", got, want)
 	}
 	if text := fmt.Sprintf("%v %+v %#v %v", err, bad, bad, bad.Secrets); strings.Contains(text, "hunter2") {
-		t.Errorf("it tells a secret: %s", text)
+		t.Errorf("the output reveals a secret: %s", text)
 	}
 	for why, secrets := range map[string][]webhook.Secret{
 		"no secret": nil, "no end": {{Value: secret, NotAfter: time.Now()}}, "24 to 64": {{Value: "whsec_c2hvcnQ="}}, "not base64": {{Value: "whsec_!"}},
@@ -47,7 +47,7 @@ func TestEverythingWrongIsToldAtOnce(t *testing.T) {
 			e.Secrets = []webhook.Secret{}
 		}
 		if err := (webhook.Config{Endpoint: e}).Validate(); err == nil || why != "no end" && !strings.Contains(err.Error(), why) {
-			t.Errorf("%s: %v", why, err)
+			t.Errorf("%s: Validate = %v, want an error for this reason", why, err)
 		}
 	}
 }
@@ -73,7 +73,7 @@ func TestRequestsAreSignedWithEverySecretThatHasNotEnded(t *testing.T) {
 			}
 			theirs := library.Verify([]byte(`{"total":12}`), got.Header) == nil
 			if own != signed || theirs != (signed && scheme != webhook.SchemeMesh) {
-				t.Errorf("%s with %s: own %v, standard %v", scheme, secret, own, theirs)
+				t.Errorf("%s with %s: own verifier %v, standard verifier %v; want %v and %v", scheme, secret, own, theirs, signed, signed && scheme != webhook.SchemeMesh)
 			}
 		}
 	}
@@ -146,11 +146,11 @@ func TestNoSecretOfARequestIsKeptOfItsAnswer(t *testing.T) {
 		e.Headers = map[string]string{"Authorization": key}
 		a := send(t, e, meshtest.Event("webhook"))
 		if a.Err == nil || !strings.Contains(a.Err.Error(), "[secret]") {
-			t.Errorf("%s: %v", name, a.Err)
+			t.Errorf("%s: got %v, want an error with a masked secret", name, a.Err)
 		}
 		for _, one := range []string{"hunter2", token, "abcdefgh", secret[:9]} {
 			if text := fmt.Sprintf("%v %s %+v", a.Err, a, *a); strings.Contains(text, one) {
-				t.Errorf("%s: %q stands in %.300s", name, one, text)
+				t.Errorf("%s: the secret %q appears in %.300s", name, one, text)
 			}
 		}
 	}

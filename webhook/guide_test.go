@@ -125,7 +125,7 @@ func TestGuideVerifiesInEveryLanguage(t *testing.T) {
 	at, _ := strconv.ParseInt(v["timestamp"], 10, 64)
 	m := webhook.Message{Method: "POST", Path: "/hooks", Query: "shop=1", Timestamp: at, EventID: v["id"], Body: []byte(v["body"])}
 	if got, err := webhook.Sign(v["secret"], m); err != nil || got != v["sha256"] {
-		t.Errorf("the vector is signed %s, %v", got, err)
+		t.Errorf("Sign = %s, %v; want the guide's %s", got, err, v["sha256"])
 	}
 	vector, sent := []string{v["secret"], v["id"], v["timestamp"], v["standard"], v["body"], v["timestamp"]}, signedRequest(t, v["secret"])
 	cases := []verifyCase{

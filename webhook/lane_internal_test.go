@@ -13,17 +13,17 @@ func TestOnlySilenceAfterARequestPutsEventsOffFurther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLane("webhook", "default", new((&Endpoint{Concurrency: 1}).withDefaults(endpointDefaults)), nil, NewMetrics(), zerolog.Nop())
 		if wait := l.nextRetryDelay(); wait != minPostpone {
-			t.Errorf("before the first request an event waits %s", wait)
+			t.Errorf("before the first request an event waits %s, want minPostpone", wait)
 		}
 		end := l.beginRequest()
 		time.Sleep(time.Minute)
 		if wait := l.nextRetryDelay(); wait != minPostpone+time.Minute {
-			t.Errorf("after a minute without an answer an event waits %s", wait)
+			t.Errorf("after a minute without an answer an event waits %s, want minPostpone plus a minute", wait)
 		}
 		end()
 		time.Sleep(time.Hour)
 		if wait := l.nextRetryDelay(); wait != minPostpone {
-			t.Errorf("after an idle hour an event waits %s", wait)
+			t.Errorf("after an idle hour an event waits %s, want minPostpone", wait)
 		}
 	})
 }

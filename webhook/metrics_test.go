@@ -71,10 +71,10 @@ func TestMetricsTellOfEachEndpoint(t *testing.T) {
 		add("endpoint_disabled", endpoint, "", disabled)
 	}
 	if promtest.Check(t, got, want); len(got) != len(want) {
-		t.Errorf("series %v", got)
+		t.Errorf("got series %v, want only %v", got, want)
 	}
 	stop()
 	if got := promtest.Gather(t, metrics); len(got) != 0 {
-		t.Errorf("left of a subscription that has ended: %v", got)
+		t.Errorf("series after the subscription ended = %v, want none", got)
 	}
 }

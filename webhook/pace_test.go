@@ -47,16 +47,16 @@ func TestReceiverIsLeftAloneWhenItAsks(t *testing.T) {
 	}
 	for _, id := range others {
 		if row := env.AwaitStatus(id, outbox.StatusDispatched); row.RetryCount != 0 {
-			t.Errorf("%d attempts were spent", row.RetryCount)
+			t.Errorf("retry count = %d, want 0", row.RetryCount)
 		}
 	}
 	if row := env.AwaitStatus(first, outbox.StatusDispatched); row.RetryCount != 1 {
-		t.Errorf("the first event failed %d times", row.RetryCount)
+		t.Errorf("the first event failed %d times, want 1", row.RetryCount)
 	}
 	came.mu.Lock()
 	defer came.mu.Unlock()
 	if early := came.at[1].Sub(came.at[0]); early < pause || len(came.at) != 7 {
-		t.Errorf("%d requests, the second one after %s", len(came.at), early)
+		t.Errorf("got %d requests, the second after %s; want 7, the second after at least %s", len(came.at), early, pause)
 	}
 }
 
@@ -86,6 +86,6 @@ func TestRateIsKept(t *testing.T) {
 		}
 	}
 	if len(came.at) != events {
-		t.Errorf("%d requests", len(came.at))
+		t.Errorf("got %d requests, want %d", len(came.at), events)
 	}
 }

@@ -104,13 +104,13 @@ func TestEndpointThatRefusesEveryNewEventIsFailingButStaysEnabled(t *testing.T) 
 	stateAfter(1, 1, "good")
 	stateAfter(9, 1, "bad")
 	if st := stateAfter(30, 2, "bad"); !st.FailingSince.IsZero() {
-		t.Errorf("after some refused events and their retries: %+v", st)
+		t.Errorf("after some refused events and their retries: %+v, want not failing", st)
 	}
 	if st := stateAfter(30, 1, "bad"); st.FailingSince.IsZero() || st.Disabled || st.FailedFor > 0 {
 		t.Errorf("after many refused events: %+v, want failing with no time counted", st)
 	}
 	if st := stateAfter(1, 1, "good"); !st.FailingSince.IsZero() {
-		t.Errorf("after a success: %+v", st)
+		t.Errorf("state after a success = %+v, want not failing", st)
 	}
 }
 
@@ -128,11 +128,11 @@ func TestTimeWithoutRequestsDisablesNoEndpoint(t *testing.T) {
 			time.Sleep(30 * 24 * time.Hour)
 			fail(after / 4)
 			if st := l.State(); st.Disabled || st.FailingSince.IsZero() {
-				t.Errorf("%s: after an idle month: %+v", after, st)
+				t.Errorf("%s: after an idle month: %+v, want failing but enabled", after, st)
 			}
 			fail(after * 51 / 100)
 			if st := l.State(); !st.Disabled {
-				t.Errorf("%s: after failing for that long: %+v", after, st)
+				t.Errorf("%s: after failing for that long: %+v, want disabled", after, st)
 			}
 		})
 	}
@@ -169,7 +169,7 @@ func TestBatchIsHalvedBeforeEventsAreGivenUp(t *testing.T) {
 			r := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				var items []struct{ ID string }
 				if body, err := webhook.Verify(r, secret); err != nil || json.Unmarshal(body, &items) != nil {
-					t.Errorf("%s, %v", body, err)
+					t.Errorf("got body %s, error %v; want a signed JSON array", body, err)
 				}
 				var ids []string
 				for _, item := range items {
@@ -233,7 +233,7 @@ func TestLastAttemptOfABatchEndsWhenEveryRequestFails(t *testing.T) {
 		t.Skip("the events did not meet in one batch")
 	}
 	if slices.ContainsFunc(codes, func(code string) bool { return code != webhook.CodeStatus }) {
-		t.Errorf("codes %v", codes)
+		t.Errorf("got error codes %v, want only CodeStatus", codes)
 	}
 }
 
@@ -269,7 +269,7 @@ func TestTokenServersAnswerIsReported(t *testing.T) {
 		e.OAuth = &webhook.OAuth{TokenURL: issuer.URL, ClientID: "shop", ClientSecret: "s3cr3t", Scopes: []string{"read"}}
 		a := send(t, e, meshtest.Event("webhook"))
 		if !strings.HasSuffix(fmt.Sprint(a.Err), test.want) || len(issuer.all()) != test.requests || a.RetryAfter() != test.pause {
-			t.Errorf("%s: %v, after %d requests, with a pause of %s", name, a.Err, len(issuer.all()), a.RetryAfter())
+			t.Errorf("%s: got %v after %d requests with a pause of %s; want %q, %d requests and %s", name, a.Err, len(issuer.all()), a.RetryAfter(), test.want, test.requests, test.pause)
 		}
 	}
 }
@@ -291,13 +291,13 @@ func TestOnlyOwnersGetTheEventsHeaders(t *testing.T) {
 	got := owner.all()[0].Header
 	if got.Get("Webhook-Header-Version") != "2" || got.Get("Webhook-Header-User") != "J%C3%BCrgen%20s3cr3t" || strings.Contains(fmt.Sprint(got), "never") ||
 		got.Get("Webhook-Header-Long") != "" || got.Get("Webhook-Headers-Omitted") != "1" {
-		t.Errorf("the owner got %v", got)
+		t.Errorf("the owner got %v, want the event's headers escaped, without webhook.* and the long one", got)
 	}
 	if got := fmt.Sprint(tap.all()[0].Header); strings.Contains(got, "Webhook-Header-") {
-		t.Errorf("the tap got %v", got)
+		t.Errorf("the tap got %v, want none of the event's headers", got)
 	}
 	if a := <-attempts; a.RequestHeaders()["Webhook-Header-Version"] != "…" || strings.Contains(fmt.Sprint(a, a.RequestHeaders()), "s3cr3t") {
-		t.Errorf("logged: %v, %v", a, a.RequestHeaders())
+		t.Errorf("logged %v with headers %v, want the event's header values masked", a, a.RequestHeaders())
 	}
 }
 
@@ -306,6 +306,6 @@ func TestInvalidHeaderNameIsNotQuoted(t *testing.T) {
 	e := endpoint("https://example.com")
 	e.Headers = map[string]string{"Authorization: Basic s3cr3t": "="}
 	if err := e.Validate(); err == nil || strings.Contains(err.Error(), "s3cr3t") {
-		t.Errorf("%v", err)
+		t.Errorf("Validate = %v, want an error that does not quote the header", err)
 	}
 }

@@ -79,15 +79,15 @@ func TestProxyGetsWhatMayBeSent(t *testing.T) {
 		}
 		refusal := (*webhook.RefusedError)(nil)
 		if reached && (err != nil || answer.StatusCode != 200) || !reached && !errors.As(err, &refusal) {
-			t.Errorf("%s: %v", target, err)
+			t.Errorf("%s: got %v, want it reached: %v, and otherwise refused", target, err, reached)
 		}
 	}
 	mu.Lock()
 	defer mu.Unlock()
 	if slices.Sort(asked); !slices.Equal(asked, []string{"CONNECT example.com:443", "POST hooks.example"}) {
-		t.Errorf("the proxy was asked for %q", asked)
+		t.Errorf("the proxy was asked for %q, want one CONNECT to example.com:443 and one POST to hooks.example", asked)
 	}
 	if got := plain.all(); len(got) != 1 || got[0].Header.Get("Proxy-Authorization") != "" {
-		t.Errorf("the receiver got %v", got)
+		t.Errorf("the receiver got %v, want one request without Proxy-Authorization", got)
 	}
 }

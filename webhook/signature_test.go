@@ -122,7 +122,7 @@ func TestVerifyAcceptsNothingButWhatWasSigned(t *testing.T) {
 				t.Fatalf("error %v, want %v", err, c.want)
 			}
 			if err == nil && string(got) != body {
-				t.Errorf("body %q", got)
+				t.Errorf("body = %q, want %q", got, body)
 			}
 		})
 	}
@@ -160,7 +160,7 @@ func TestMiddlewareAnswersWhatIsNotSigned(t *testing.T) {
 		for name, answer := range map[string]*http.Response{"net/http": recorder.Result(), "fiber": answer} {
 			body, _ := io.ReadAll(answer.Body)
 			if ok := answer.StatusCode == 200 && string(body) == "hello"; ok == bad || bad && answer.StatusCode != 401 {
-				t.Errorf("%s, changed %v: %d %s", name, bad, answer.StatusCode, body)
+				t.Errorf("%s, tampered %v: got %d %s; want 401 if tampered, and otherwise 200 hello", name, bad, answer.StatusCode, body)
 			}
 		}
 	}

@@ -81,15 +81,15 @@ func TestEventIsDeliveredAndTheAnswerIsInItsLog(t *testing.T) {
 	id := env.Write(event)[0].Row.ID
 	row := env.AwaitStatus(id, outbox.StatusDispatched)
 	if row.RetryCount != 1 {
-		t.Errorf("retry count %d", row.RetryCount)
+		t.Errorf("retry count = %d, want 1", row.RetryCount)
 	}
 	got := r.all()
 	if len(got) != 2 {
-		t.Fatalf("%d requests", len(got))
+		t.Fatalf("got %d requests, want 2", len(got))
 	}
 	for _, g := range got {
 		if g.err != nil || string(g.body) != string(event.Payload) {
-			t.Errorf("%s, %v", g.body, g.err)
+			t.Errorf("got body %s, verification error %v; want the payload, validly signed", g.body, g.err)
 		}
 		for name, want := range map[string]string{
 			"Webhook-Event-Id": id, "Webhook-Event-Type": event.Type, "Webhook-Aggregate-Type": event.AggregateType, "Webhook-Aggregate-Id": "%C3%9C%201",
@@ -103,10 +103,10 @@ func TestEventIsDeliveredAndTheAnswerIsInItsLog(t *testing.T) {
 	var attempts []outbox.Attempt
 	meshtest.Await(t, "the log of both attempts", func() bool { _, attempts = env.Row(id); return len(attempts) == 2 })
 	if a := attempts[0]; a.ErrorCode != webhook.CodeStatus || !strings.Contains(a.ErrorMessage, "answered 500") || !strings.Contains(a.ErrorMessage, "no stock; your secret is [secret]") {
-		t.Errorf("first attempt %+v", a)
+		t.Errorf("the first attempt is %+v, want CodeStatus with the 500 and its body, the secret masked", a)
 	}
 	if a := attempts[1]; a.ErrorCode != "" || !strings.Contains(a.ErrorMessage, `answered 200`) || !strings.Contains(a.ErrorMessage, `{"booked":true}`) {
-		t.Errorf("second attempt %+v", a)
+		t.Errorf("the second attempt is %+v, want a success with the 200 and its body", a)
 	}
 }
 
@@ -190,7 +190,7 @@ func TestEventChoosesItsEndpoint(t *testing.T) {
 				}
 				n++
 				if r != s.to || got.Method != s.method || got.err != nil && s.has[webhook.HeaderSignature] != "" {
-					t.Errorf("%s %s came to %s (%v)", got.Method, got.RequestURI, r.URL, got.err)
+					t.Errorf("%s %s arrived at %s (verification error %v), want %s at %s", got.Method, got.RequestURI, r.URL, got.err, s.method, s.to.URL)
 				}
 				for name, value := range s.has {
 					if have := got.Header.Get(name); have != value {
@@ -200,13 +200,13 @@ func TestEventChoosesItsEndpoint(t *testing.T) {
 			}
 		}
 		if n != 1 {
-			t.Errorf("%d requests for %+v", n, s)
+			t.Errorf("got %d requests for %+v, want 1", n, s)
 		}
 	}
 	env.AwaitStatus(unsent, outbox.StatusDispatched)
 	for id, why := range dead {
 		if row := env.AwaitStatus(id, outbox.StatusFailed); !strings.Contains(row.ErrorMessage, why) || row.NextRetryAt != nil {
-			t.Errorf("%s: %s", why, row.ErrorMessage)
+			t.Errorf("want a dead letter that says %q, got %s", why, row.ErrorMessage)
 		}
 	}
 }
@@ -230,7 +230,7 @@ func TestEndpointThatIsGoneIsDisabledAndKeepsItsEvents(t *testing.T) {
 	_, stop := env.Handle(webhook.Subscription(cfg))
 	first := env.Write(meshtest.Event("webhook"))[0].Row.ID
 	if row := env.AwaitStatus(first, outbox.StatusFailed); row.ErrorCode != webhook.CodeGone {
-		t.Errorf("code %s", row.ErrorCode)
+		t.Errorf("error code = %s, want CodeGone", row.ErrorCode)
 	}
 	states := webhook.NewStates(m)
 	meshtest.Await(t, "the endpoint to be disabled", func() bool {
@@ -245,15 +245,15 @@ func TestEndpointThatIsGoneIsDisabledAndKeepsItsEvents(t *testing.T) {
 	}
 	for _, id := range waiting {
 		if row := env.AwaitStatus(id, outbox.StatusFailed); row.ErrorCode != webhook.CodeDisabled || row.RetryCount != 0 || row.NextRetryAt == nil {
-			t.Errorf("row %+v", row)
+			t.Errorf("row = %+v, want it postponed with CodeDisabled and no retries", row)
 		}
 	}
 	if n := len(r.all()); n != 1 {
-		t.Errorf("%d requests", n)
+		t.Errorf("got %d requests, want 1", n)
 	}
 	all, err := states.All(t.Context())
 	if err != nil || len(all) != 1 || all[0].Subscription != "webhook" || all[0].Endpoint != "default" || !all[0].Disabled {
-		t.Errorf("states %+v, %v", all, err)
+		t.Errorf("All = %+v, %v; want only the default endpoint, disabled", all, err)
 	}
 	back.Store(true)
 	if _, err := states.Enable(t.Context(), "webhook", "default", "ops", "mended"); err != nil {
@@ -322,7 +322,7 @@ func TestEndpointThatIsDownBurnsFewEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	if dead < 20 || dead > 40 || counted != dead {
-		t.Errorf("%d events are dead, %d failures counted", dead, counted)
+		t.Errorf("%d events are dead, %d failures counted; want 20 to 40, and the two equal", dead, counted)
 	}
 }
 
@@ -351,6 +351,6 @@ func TestOneEventReachesSeveralEndpoints(t *testing.T) {
 	}
 	meshtest.Await(t, "everybody to be told", func() bool { return len(owner.all()) == 2 && len(all.all()) == 6 && len(paid.all()) == 1 })
 	if got := paid.all()[0].Header.Get("Webhook-Event-Type"); got != "order.paid" {
-		t.Errorf("type %s", got)
+		t.Errorf("event type = %s, want order.paid", got)
 	}
 }

@@ -143,7 +143,7 @@ func (f *fixture) restore(b *backup.Backup) (names []string) {
 	f.t.Helper()
 	err := b.Restore(f.t.Context(), false, func(r backup.Restored) {
 		if r.Err != nil {
-			f.t.Errorf("%s %s: %v", r.Kind, r.Name, r.Err)
+			f.t.Errorf("restore %s %s: %v, want no error", r.Kind, r.Name, r.Err)
 		}
 		names = append(names, r.Name)
 	})
@@ -232,7 +232,7 @@ func TestStoreThatWasSetBack(t *testing.T) {
 	meshtest.Await(t, "the token to be revoked again", func() bool { return f.state(leaked) == "revoked" })
 	f.awaitCopies(leaked, kept, later)
 	if names := f.restore(f.backup()); !slices.Equal(names, []string{"later"}) {
-		t.Errorf("%q came back", names)
+		t.Errorf("restored %q, want only \"later\"", names)
 	}
 }
 
@@ -257,7 +257,7 @@ func TestRevocationIsCopiedFirst(t *testing.T) {
 		cfg.DB = watched{f.Pool, func() { states = append(states, f.state(leaked)) }}
 	})
 	if _, err := f.tokens.Revoke(t.Context(), leaked); err != nil || f.state(leaked) != "revoked" || len(states) == 0 || states[0] != "active" {
-		t.Errorf("it is %s, and was %q when it was copied; %v", f.state(leaked), states, err)
+		t.Errorf("the token is %s and was %q when it was copied (error %v); want revoked, and active when copied", f.state(leaked), states, err)
 	}
 
 	data, _, _, err := mesh.Documents{Mesh: f.m, Bucket: "mesh-admin"}.Get(t.Context(), "token."+halfway)
@@ -279,7 +279,7 @@ func TestAnotherKey(t *testing.T) {
 	const bad = "bm90IGEga2V5"
 	wrong := (*mesh.FieldError)(nil)
 	if _, err := backup.New(backup.Config{Key: bad}); !errors.As(err, &wrong) || wrong.Field != "backupKey" || !strings.Contains(err.Error(), "openssl rand -base64 32") || strings.Contains(err.Error(), bad) {
-		t.Errorf("a key of 9 bytes: %v", err)
+		t.Errorf("New with a 9-byte key: %v, want a backupKey error that explains how to make a key and does not quote it", err)
 	}
 	kept, lost := f.endpoint("kept"), f.endpoint("lost")
 	sealed := func(id string) (by string) {
@@ -310,10 +310,10 @@ func TestAnotherKey(t *testing.T) {
 		}
 	}
 	if names := f.restore(f.backup()); !slices.Equal(names, []string{"lost"}) {
-		t.Errorf("%q came back", names)
+		t.Errorf("restored %q, want only \"lost\"", names)
 	}
 	if e, err := f.endpoints.Get(t.Context(), lost); err != nil || e.Settings.Secrets[0].Value != "s3cr3t of lost" {
-		t.Errorf("it has not its secret: %v", err)
+		t.Errorf("the restored endpoint lacks its secret (error %v)", err)
 	}
 }
 
@@ -332,11 +332,11 @@ func TestSecretsOfAnotherRowAreRefused(t *testing.T) {
 	told := 0
 	err := f.backup().Restore(t.Context(), false, func(r backup.Restored) {
 		if told++; r.ID != first || r.Err == nil || !strings.Contains(r.Err.Error(), "was changed and cannot be read") {
-			t.Errorf("%+v", r)
+			t.Errorf("Restore reported %+v, want the first endpoint with an error about its changed copy", r)
 		}
 	})
 	if _, gone := f.endpoints.Get(t.Context(), first); err != nil || told != 1 || !errors.Is(gone, endpoints.ErrNotFound) {
-		t.Errorf("told of %d, %v; the endpoint: %v", told, err, gone)
+		t.Errorf("Restore reported %d documents (error %v) and Get returned %v; want 1 document and ErrNotFound", told, err, gone)
 	}
 }
 
@@ -370,10 +370,10 @@ func TestServerWithoutRightsToTheTable(t *testing.T) {
 	meshtest.Await(t, "it to be said", func() bool { return log.Has(said, "permission denied for table admin_backup") })
 	token := f.token("console")
 	if _, err := f.tokens.Revoke(t.Context(), token); err != nil || f.state(token) != "revoked" {
-		t.Errorf("the token is %s, %v", f.state(token), err)
+		t.Errorf("after Revoke the token is %s (error %v), want revoked", f.state(token), err)
 	}
 	meshtest.Await(t, "another comparison", func() bool { return log.Has("compare the copies in Postgres with NATS") })
 	if n := strings.Count(log.String(), said); n != 1 {
-		t.Errorf("it is said %d times", n)
+		t.Errorf("the message was logged %d times, want once", n)
 	}
 }

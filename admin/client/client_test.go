@@ -90,7 +90,7 @@ func TestWhatIsNotGivenIsNotSent(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := w.requests[0].URL.RawQuery; got != "consumer=a%26b%3Dc&limit=7" {
-		t.Error(got)
+		t.Errorf("query = %q, want only the consumer and the limit", got)
 	}
 }
 
@@ -101,16 +101,16 @@ func TestRequestsAreRepeatedUnderTheirKey(t *testing.T) {
 		problem(http.StatusConflict, client.CodeKeyInUse), says(http.StatusOK, "application/json", record))
 	event, err := skip(t, client.Config{URL: w.url + "/", Token: "t0ken"})
 	if err != nil || event.Status != client.EventStatusSkipped {
-		t.Fatalf("%+v, %v", event, err)
+		t.Fatalf("got event %+v, error %v; want a skipped event", event, err)
 	}
 	if len(w.requests) != 5 {
-		t.Errorf("%d requests", len(w.requests))
+		t.Errorf("got %d requests, want 5", len(w.requests))
 	}
 	key := w.requests[0].Header.Get("Idempotency-Key")
 	for i, r := range w.requests {
 		if key == "" || r.Header.Get("Idempotency-Key") != key || r.Header.Get("Authorization") != "Bearer t0ken" || w.bodies[i] != `{"reason":"because"}` ||
 			r.URL.EscapedPath() != "/api/v1/admin/outbox/events/1%2F%C3%A4%3F/skip" || len(r.Header.Values("If-Match")) > 0 {
-			t.Errorf("request %d: %s %v %s", i, r.URL.EscapedPath(), r.Header, w.bodies[i])
+			t.Errorf("request %d: got %s %v %s, want the escaped skip path, the token, and the first request's key and body", i, r.URL.EscapedPath(), r.Header, w.bodies[i])
 		}
 	}
 }
@@ -123,7 +123,7 @@ func TestRefusalsAreNotRepeated(t *testing.T) {
 		w := newWire(t, problem(status, code))
 		_, err := skip(t, client.Config{URL: w.url})
 		if err == nil || err.Status != status || err.Code != code || !strings.Contains(err.Error(), "because of "+code) || err.Err != nil || len(w.requests) != 1 {
-			t.Errorf("%s: %+v after %d requests", code, err, len(w.requests))
+			t.Errorf("%s: got %+v after %d requests, want the server's problem after 1 request", code, err, len(w.requests))
 		}
 	}
 }
@@ -147,7 +147,7 @@ func TestNoAnswerOfTheAPIIsSaidAsSuch(t *testing.T) {
 	} {
 		_, err := skip(t, client.Config{URL: tc.url, Token: "s3cret", Timeout: tc.timeout})
 		if err == nil || err.Code != tc.code || err.Err == nil || tc.cause != nil && !errors.Is(err, tc.cause) || !strings.Contains(err.Error(), tc.url) || strings.Contains(err.Error(), "s3cret") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want code %q, cause %v, the URL and no token", name, err, tc.code, tc.cause)
 		}
 	}
 	if len(elsewhere.requests) > 0 {
@@ -160,33 +160,33 @@ func TestCallEndsWithItsContext(t *testing.T) {
 	w := newWire(t, func(_ http.ResponseWriter, r *http.Request) { cancel(); <-r.Context().Done() })
 	_, err := newClient(t, client.Config{URL: w.url}).ListRelays(ctx)
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != client.CodeInterrupted || !errors.Is(err, context.Canceled) {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want CodeInterrupted wrapping context.Canceled", err)
 	}
 }
 
 func TestWrongSettingsAndIDsAreNamed(t *testing.T) {
 	for _, url := range []string{"", "127.0.0.1:8080", "ftp://a", "http://", "http://user:s3cret@a", "http://a?x=s3cret"} {
 		if _, err := client.New(client.Config{URL: url}); err == nil || strings.Contains(err.Error(), "s3cret") || !strings.Contains(err.Error(), "URL must") {
-			t.Errorf("%s: %v", url, err)
+			t.Errorf("New with URL %s: %v, want a URL error without the password", url, err)
 		}
 	}
 	for _, token := range []string{"s3cret s3cret", "s3cret\n", "s3cré"} {
 		if _, err := client.New(client.Config{URL: "http://a", Token: token}); err == nil || strings.Contains(err.Error(), "s3cr") || !strings.Contains(err.Error(), "Token holds") {
-			t.Errorf("%q: %v", token, err)
+			t.Errorf("New with token %q: %v, want a Token error without the token", token, err)
 		}
 	}
 	w := newWire(t, says(http.StatusOK, "application/json", record))
 	c := newClient(t, client.Config{URL: w.url})
 	for _, id := range []string{"", ".", ".."} { // each is another path
 		if _, err := c.DeleteWebhookEndpoint(t.Context(), id); err == nil || !strings.Contains(err.Error(), "id must not be") {
-			t.Errorf("%q: %v", id, err)
+			t.Errorf("id %q: got %v, want an invalid id error", id, err)
 		}
 	}
 	if _, err := c.ReplayEvents(t.Context(), client.EventReplayBatch{DryRun: true}); err == nil || !strings.Contains(err.Error(), "DryRun") {
-		t.Errorf("a trial: %v", err)
+		t.Errorf("ReplayEvents with DryRun: %v, want an error that names DryRun", err)
 	}
 	if len(w.requests) > 0 {
-		t.Errorf("%d requests", len(w.requests))
+		t.Errorf("got %d requests, want none", len(w.requests))
 	}
 }
 
@@ -195,7 +195,7 @@ func TestPayloadsAreSentByteForByte(t *testing.T) {
 	const payload = `{ "b":1.0,"a":"<é>" }`
 	answer, err := newClient(t, client.Config{URL: w.url}).EnqueueCommand(t.Context(), client.CommandNew{Consumer: "mail", CommandType: "x", Payload: json.RawMessage(payload)})
 	if err != nil || string(answer.Record.Payload) != payload || !strings.Contains(w.bodies[0], `"payload":`+payload) {
-		t.Errorf("%s, %v after %s", answer.Record.Payload, err, w.bodies[0])
+		t.Errorf("received payload %s (error %v) and sent body %s, want the payload unchanged in both", answer.Record.Payload, err, w.bodies[0])
 	}
 }
 
@@ -218,7 +218,7 @@ func TestIteratorsGoThroughAllPages(t *testing.T) {
 	}
 	w := newWire(t, page("p2", "1", "2"), page("p3"), page("", "3"))
 	if ids, err := read(w); err != nil || !slices.Equal(ids, []string{"1", "2", "3"}) {
-		t.Errorf("%v, %v", ids, err)
+		t.Errorf("got ids %v, error %v; want 1, 2, 3", ids, err)
 	}
 	var asked []string
 	for _, r := range w.requests {
@@ -228,10 +228,10 @@ func TestIteratorsGoThroughAllPages(t *testing.T) {
 		t.Errorf("%q, want %q", asked, want)
 	}
 	if ids, err := read(newWire(t, page("p2", "1"), problem(403, client.CodeDenied))); err == nil || len(ids) != 1 {
-		t.Errorf("a page that is refused: %v, %v", ids, err)
+		t.Errorf("second page refused: got ids %v, error %v; want one id and an error", ids, err)
 	}
 	if ids, err := read(newWire(t, page("p2", "1"))); err == nil || len(ids) != 1 {
-		t.Errorf("a list without an end: %v, %v", ids, err)
+		t.Errorf("cursor does not advance: got ids %v, error %v; want one id and an error", ids, err)
 	}
 }
 
@@ -244,12 +244,12 @@ func TestWaitTellsProgressAndLeavesTheJobToItself(t *testing.T) {
 	var done []int
 	last, err := c.Wait(t.Context(), "7", func(j client.Job) { done = append(done, j.Done) })
 	if err != nil || last.State != client.JobStateSucceeded || !slices.Equal(done, []int{0, 1, 2}) {
-		t.Errorf("%+v, %v after %v", last, err, done)
+		t.Errorf("Wait = %+v, %v with progress %v; want a succeeded job and progress 0, 1, 2", last, err, done)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	c = newClient(t, client.Config{URL: newWire(t, job("running", 1)).url})
 	if last, err = c.Wait(ctx, "7", func(client.Job) { cancel() }); !errors.Is(err, context.Canceled) || last.Done != 1 {
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("cancelled Wait = %+v, %v; want Done 1 and context.Canceled", last, err)
 	}
 }
 
@@ -258,7 +258,7 @@ func TestWaitSeesTheLastStepOfACancelledJob(t *testing.T) {
 	c := newClient(t, client.Config{URL: newWire(t, says(http.StatusOK, "application/json", `{"id":"7","state":"cancelled","replayed":0,"total":2}`),
 		says(http.StatusOK, "application/json", `{"id":"7","state":"cancelled","replayed":1,"total":2,"finishedAt":"2026-01-02T03:04:05Z"}`)).url})
 	if job, err := c.Wait(t.Context(), "7", nil); err != nil || job.Replayed != 1 {
-		t.Errorf("%+v, %v", job, err)
+		t.Errorf("Wait = %+v, %v; want Replayed 1", job, err)
 	}
 }
 
@@ -270,6 +270,6 @@ func TestResponseHasWhatTheTypesLeaveOut(t *testing.T) {
 	var r client.Response
 	_, err := newClient(t, client.Config{URL: w.url}).GetNotificationRule(client.WithResponse(t.Context(), &r), "7")
 	if err != nil || r.Status != 200 || r.Header.Get("ETag") != `"3"` || string(r.Body) != `{"id":"7","new":true}` {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("got response %+v, error %v; want status 200, the ETag and the raw body", r, err)
 	}
 }

@@ -53,7 +53,7 @@ func TestMethodsAreTheOperationsOfTheAPI(t *testing.T) {
 			}
 			results := call.Call(arguments(t, call.Type()))
 			if err := results[1]; !err.IsNil() {
-				t.Errorf("%s: %v", op.ID, err)
+				t.Errorf("%s: got %v, want no error", op.ID, err)
 				continue
 			}
 			var given []parameter

@@ -50,7 +50,7 @@ func TestHangingDurablesShareOneBudget(t *testing.T) {
 			}
 			meshtest.Await(t, "the healthy tap to get all", func() bool { return delivered.Load() == events && hanging.Load() >= 2 })
 			if n := hanging.Load(); n > budget/size+2 {
-				t.Errorf("%d payloads are held", n)
+				t.Errorf("%d payloads are held, want at most %d", n, budget/size+2)
 			}
 			end()
 			meshtest.Await(t, "all events, and the budget to be free", func() bool { return delivered.Load() == 3*events && shared.Allows(budget-1) })

@@ -213,13 +213,13 @@ func TestGoneEndpointIsDisabledAndItsAttemptsAreListed(t *testing.T) {
 		return err == nil && len(list) == 2
 	})
 	if a := list[0]; a.EventID != refused || a.Succeeded || a.Status != 410 || a.ErrorCode != webhook.CodeGone || a.EventType != "order.created" || a.Number != 1 || strings.Contains(a.Error, "t0ken") {
-		t.Errorf("the latest attempt: %+v", a)
+		t.Errorf("the latest attempt is %+v, want a first attempt that failed with 410 and shows no token", a)
 	}
 	if a := list[1]; a.EventID != sent || !a.Succeeded || a.Status != 200 || a.Duration <= 0 || a.StartedAt.IsZero() {
-		t.Errorf("the first attempt: %+v", a)
+		t.Errorf("the first attempt is %+v, want a 200 with its start and duration", a)
 	}
 	if older, err := log.List(t.Context(), e.ID, 1, list[0].Seq); err != nil || len(older) != 1 || older[0].EventID != sent {
-		t.Errorf("before the latest: %+v, %v", older, err)
+		t.Errorf("List before the latest = %+v, %v; want only the first attempt", older, err)
 	}
 
 	// Its metric outlives the tap, and not the endpoint.
@@ -275,11 +275,11 @@ func TestRegistryRefusesWhatCannotWork(t *testing.T) {
 	}, "ann")
 	for _, field := range []string{"name", "consumers", "types", "maxRetries", "url", "method", "secrets"} {
 		if err == nil || !strings.Contains(err.Error(), field) {
-			t.Errorf("%s is not named: %v", field, err)
+			t.Errorf("got an error that does not name %s: %v", field, err)
 		}
 	}
 	if err != nil && strings.Contains(err.Error(), "s3cr3t") {
-		t.Errorf("a secret is told: %v", err)
+		t.Errorf("the error reveals a secret: %v", err)
 	}
 
 	made := f.create(endpoints.Endpoint{Name: "one", Settings: webhook.Endpoint{
@@ -287,28 +287,28 @@ func TestRegistryRefusesWhatCannotWork(t *testing.T) {
 	}})
 	shown := made.Shown()
 	if shown.Settings.URL != "https://example.com/…" || shown.Settings.Headers["Authorization"] != endpoints.Hidden || shown.Settings.Secrets[0].Value != endpoints.Hidden {
-		t.Errorf("it is shown as %s, %v", shown.Settings.URL, shown.Settings.Headers)
+		t.Errorf("Shown has URL %s and headers %v, want the path, header values and secret masked", shown.Settings.URL, shown.Settings.Headers)
 	}
 	shown.Name, shown.Settings.Secrets = "two", nil
 	changed, err := f.registry.Update(t.Context(), shown, "bob")
 	if err != nil || changed.Name != "two" || changed.Settings.URL != made.Settings.URL || changed.Settings.Headers["Authorization"] != "Bearer s3cr3t" ||
 		changed.Settings.Secrets[0].Value != secret || changed.UpdatedBy != "bob" || !changed.CreatedAt.Equal(made.CreatedAt) {
-		t.Errorf("given back as it is shown: %+v, %v", changed, err)
+		t.Errorf("Update with masked values = %+v, %v; want the new name and the stored URL, header and secret", changed, err)
 	}
 	if _, err := f.registry.Update(t.Context(), shown, "bob"); !errors.Is(err, mesh.ErrConflict) {
-		t.Errorf("at an old revision: %v", err)
+		t.Errorf("Update at an old revision = %v, want ErrConflict", err)
 	}
 	elsewhere := changed.Shown()
 	elsewhere.Settings.URL = "https://thief.example.com/"
 	if _, err := f.registry.Update(t.Context(), elsewhere, "bob"); err == nil || !strings.Contains(err.Error(), "headers have only a masked value") {
-		t.Errorf("another host with the headers of before: %v", err)
+		t.Errorf("Update to another host with masked headers = %v, want a refusal", err)
 	}
 	changed.Consumers = []string{"orders"}
 	if _, err := f.registry.Update(t.Context(), changed, "bob"); err == nil || !strings.Contains(err.Error(), "consumers cannot be changed") {
-		t.Errorf("other consumers: %v", err)
+		t.Errorf("Update with other consumers = %v, want a refusal", err)
 	}
 	if _, err := f.registry.Get(t.Context(), "*"); !errors.Is(err, endpoints.ErrNotFound) {
-		t.Errorf("a pattern: %v", err)
+		t.Errorf("Get with a wildcard = %v, want ErrNotFound", err)
 	}
 }
 
@@ -345,7 +345,7 @@ func TestDisabledEndpointSpendsNoAttempt(t *testing.T) {
 	})
 	list, err := endpoints.Attempts{Mesh: f.m}.List(t.Context(), e.ID, 100, 0)
 	if err != nil || slices.ContainsFunc(list, func(a endpoints.Attempt) bool { return a.Number != 1 }) {
-		t.Errorf("attempts %+v, %v", list, err)
+		t.Errorf("got attempts %+v, error %v; want only first attempts", list, err)
 	}
 }
 
@@ -390,6 +390,6 @@ func TestEndpointIsChangedWhileItIsSentEvents(t *testing.T) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.wrong > 0 {
-		t.Errorf("%d requests had no right signature", r.wrong)
+		t.Errorf("%d requests had an invalid signature, want none", r.wrong)
 	}
 }

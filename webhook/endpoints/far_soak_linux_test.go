@@ -70,7 +70,7 @@ func drainRate(t *testing.T, queued bool, aggregates int, answer time.Duration) 
 	e = f.create(e)
 	name := endpoints.SubscriptionOf(e.ID)
 	if err := f.registry.Place(t.Context(), &e); err != nil || e.Queued() != queued {
-		t.Fatalf("%+v, %v", e, err)
+		t.Fatalf("placed %+v, error %v; want Queued %v", e, err, queued)
 	}
 	if _, err := f.m.PauseSubscription(t.Context(), name, time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)

@@ -30,6 +30,6 @@ func TestOwnerEndpointGetsEventsThatOnlyTapsReceived(t *testing.T) {
 		return row.Status == outbox.StatusDispatched && row.Attempt == 1 && row.Generation == 1
 	})
 	if n := requests.Load(); n != 1 {
-		t.Errorf("%d requests", n)
+		t.Errorf("got %d requests, want 1", n)
 	}
 }

@@ -21,7 +21,7 @@ func TestAnswerOfAnOwnerIsTheStatusOfTheEvent(t *testing.T) {
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, err := webhook.Verify(r, secret)
 		if err != nil || !strings.HasPrefix(r.Header.Get("Traceparent"), trace) || r.Header.Get("Webhook-Idempotency-Key") == "" {
-			t.Errorf("headers %v, %v", r.Header, err)
+			t.Errorf("got headers %v, error %v; want the event's traceparent and an idempotency key", r.Header, err)
 		}
 		status, _ := strconv.Atoi(r.Header.Get("Webhook-Aggregate-Id"))
 		w.WriteHeader(status)
@@ -41,7 +41,7 @@ func TestAnswerOfAnOwnerIsTheStatusOfTheEvent(t *testing.T) {
 		f.AwaitStatus(id, outbox.StatusFailed)
 		rec, _, err := f.m.Record(t.Context(), endpoints.SubscriptionOf(e.ID), id)
 		if err != nil || rec.Exhausted != dead || rec.MaxRetries != 10 {
-			t.Errorf("%s: record %+v, %v", status, rec, err)
+			t.Errorf("%s: got record %+v, error %v; want Exhausted %v and MaxRetries 10", status, rec, err, dead)
 		}
 	}
 	f.AwaitStatus(write("204"), outbox.StatusDispatched) // 410 has not disabled it

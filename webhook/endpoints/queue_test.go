@@ -90,7 +90,7 @@ func (f *fixture) queued(p *partners, e endpoints.Endpoint) endpoints.Endpoint {
 	e.Settings = settings(p.URL + "/" + e.Name)
 	e = f.create(e)
 	if err := f.registry.Place(f.t.Context(), &e); err != nil || !e.Queued() {
-		f.t.Fatalf("%+v, %v", e, err)
+		f.t.Fatalf("placed %+v, error %v; want a queued endpoint", e, err)
 	}
 	return e
 }
@@ -133,17 +133,17 @@ func TestQueuesSendEachEndpointItsEventsOnce(t *testing.T) {
 	for _, body := range p.bodies("batch") {
 		var items []struct{ Data int }
 		if err := json.Unmarshal([]byte(body), &items); err != nil || len(items) > 2 {
-			t.Errorf("batch %s, %v", body, err)
+			t.Errorf("got batch %s, error %v; want a JSON array of at most 2 events", body, err)
 		}
 		for _, item := range items {
 			batched = append(batched, item.Data)
 		}
 	}
 	if slices.Sort(batched); !slices.Equal(batched, []int{1, 2, 3, 4}) {
-		t.Errorf("batches: %s", p.bodies("batch"))
+		t.Errorf("got batches %s, want events 1 to 4 once each", p.bodies("batch"))
 	}
 	if durables, err := f.m.Durables(t.Context()); err != nil || len(durables) != 1 || len(f.roles.Denied()) > 0 {
-		t.Errorf("%d durables, %v; denied: %q", len(durables), err, f.roles.Denied())
+		t.Errorf("got %d durables, error %v, denied subjects %q; want 1 durable and nothing denied", len(durables), err, f.roles.Denied())
 	}
 }
 
@@ -176,7 +176,7 @@ func TestQueueKeepsEventsOrderAndAttemptsOverAKill(t *testing.T) {
 	f.awaitEmpty()
 	rec, _, err := f.m.Record(t.Context(), endpoints.SubscriptionOf(e.ID), first)
 	if got := slices.Compact(p.bodies("ordered")); strings.Join(got, "") != "41235" || err != nil || rec.RetryCount != 1 || rec.Status != mesh.RecordDispatched {
-		t.Errorf("order %q, record %+v, %v", got, rec, err)
+		t.Errorf("got order %q, record %+v, error %v; want 4 1 2 3 5, dispatched after 1 retry", got, rec, err)
 	}
 }
 
@@ -215,7 +215,7 @@ func TestFailingAndPausedEndpointsShowAtOnce(t *testing.T) {
 
 	// An operator's pause holds a queue like any subscription.
 	if s, err := f.m.PauseSubscription(t.Context(), down, time.Now().Add(time.Hour)); err != nil || s.Queue.PausedUntil.IsZero() {
-		t.Fatalf("%+v, %v", s, err)
+		t.Fatalf("PauseSubscription = %+v, %v; want a paused queue", s, err)
 	}
 	f.Write(numbered(5, "e", toBusy))
 	p.await(t, "busy", 2)
@@ -259,7 +259,7 @@ func TestHangingQueueHoldsOnlyItsShareOfMemory(t *testing.T) {
 	enqueue("hook_well", 1)
 	meshtest.Await(t, "the other queue's event", func() bool { return delivered.Load() == 1 })
 	if n := hanging.Load(); n != share {
-		t.Errorf("%d payloads are held", n)
+		t.Errorf("%d payloads are held, want %d", n, share)
 	}
 	end()
 	meshtest.Await(t, "all events", func() bool { return delivered.Load() == share+3 })
