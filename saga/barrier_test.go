@@ -54,7 +54,7 @@ func TestBarrierInEachOrder(t *testing.T) {
 				undone = true
 			}
 		}
-		checked("I7")
+		checked("applied-once")
 	}
 }
 
@@ -94,7 +94,7 @@ func TestBarrierUnderConcurrency(t *testing.T) {
 		if err := pool.QueryRow(t.Context(), `select count(*) from effect where key = $1 and (alive or applied > 1)`, key).Scan(&wrong); err != nil || wrong > 0 {
 			t.Fatalf("an effect is left, or came twice: %v", err)
 		}
-		checked("I2", "I7")
+		checked("abort-undoes-effects", "applied-once")
 	}
 }
 

@@ -96,19 +96,19 @@ func (w *world) checkMemory(o *order, toldAs string) {
 	if committed != (toldAs == toldOK) || events != committed {
 		w.t.Errorf("modes %v, fail %q: result %s, committed %v, events %v; want all three to agree", o.Modes, o.Fail, toldAs, committed, events)
 	}
-	checked("I5", "I6")
+	checked("truthful-result", "events-match-commit")
 	var alive int
 	if err := w.part.pool.QueryRow(context.Background(), `select count(*) from effect where alive and key like $1 || '/%'`, o.saga).Scan(&alive); err != nil {
 		w.t.Fatal(err)
 	}
-	checked("I1", "I2", "I4")
+	checked("commit-keeps-effects", "abort-undoes-effects", "saga-ends")
 	if want := map[string]int{toldOK: len(o.Modes), toldLeft: 1}[toldAs]; alive != want {
 		w.t.Errorf("%v, %q: told %s, %d effects remain, want %d", o.Modes, o.Fail, toldAs, alive, want)
 	}
 	journal := w.part.entries(o.saga)
 	durable := w.durable
 	w.durable = false
-	w.checkOrder(journal, func(i, format string, args ...any) { w.t.Errorf(i+": "+format, args...) })
+	w.checkOrder(journal, func(i, format string, args ...any) { w.t.Errorf("invariant "+i+": "+format, args...) })
 	w.durable = durable
 }
 

@@ -1,14 +1,12 @@
 package saga_test
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/jackc/pgx/v5"
@@ -16,7 +14,8 @@ import (
 	"jetmesh/saga"
 )
 
-// How often each invariant was checked, by everything that this process ran.
+// checks counts how often this process has checked each invariant. A violation is reported as "invariant <name>: ",
+// which the mutation gate (make saga-gate) looks for.
 var (
 	checksMu sync.Mutex
 	checks   = map[string]int{}
@@ -37,9 +36,7 @@ func report() {
 	if len(checks) == 0 {
 		return
 	}
-	for _, i := range slices.SortedFunc(maps.Keys(checks), func(a, b string) int {
-		return cmp.Or(len(a)-len(b), strings.Compare(a, b))
-	}) {
+	for _, i := range slices.Sorted(maps.Keys(checks)) {
 		fmt.Fprintf(os.Stderr, "%s checked %d times\n", i, checks[i])
 	}
 }
@@ -79,7 +76,7 @@ func (w *world) check(o *order, toldAs string) (s seen) {
 	ctx := context.Background()
 	bad := func(invariant, format string, args ...any) {
 		w.t.Helper()
-		w.t.Errorf("%s: %s (%v, %q): %s", invariant, o.ID, o.Modes, o.Fail, fmt.Sprintf(format, args...))
+		w.t.Errorf("invariant %s: %s (%v, %q): %s", invariant, o.ID, o.Modes, o.Fail, fmt.Sprintf(format, args...))
 	}
 	s.effects = map[int]bool{}
 	s.committed = query[bool](w, `select exists (select from orders where id = $1)`, o.ID)
@@ -94,60 +91,60 @@ func (w *world) check(o *order, toldAs string) (s seen) {
 		k, err := saga.ParseKey(key)
 		s.effects[k.Seq] = alive
 		if applied > 1 {
-			bad("I7", "key %s was applied %d times", key, applied)
+			bad("applied-once", "key %s was applied %d times", key, applied)
 		}
 		return err
 	}); err != nil {
 		w.t.Fatal(err)
 	}
-	checked("I7")
+	checked("applied-once")
 	w.checkOrphans(bad)
 
-	checked("I4")
+	checked("saga-ends")
 	if s.id != "" && !slices.Contains([]string{saga.OutcomeCommitted, saga.OutcomeCompensated, saga.OutcomeDead}, s.outcome) {
-		bad("I4", "it has not ended, it is %q", s.outcome)
+		bad("saga-ends", "it has not ended, it is %q", s.outcome)
 	}
 	if s.committed {
-		checked("I1")
+		checked("commit-keeps-effects")
 		if s.outcome != saga.OutcomeCommitted {
-			bad("I1", "it committed, but is %q", s.outcome)
+			bad("commit-keeps-effects", "it committed, but is %q", s.outcome)
 		}
 		for seq := range o.Modes {
 			if !s.effects[seq+1] {
-				bad("I1", "it committed, but effect %d is not there", seq+1)
+				bad("commit-keeps-effects", "it committed, but effect %d is not there", seq+1)
 			}
 		}
 		for _, e := range journal {
 			if e.what != "applied" {
-				bad("I1", "it committed, but step %d was compensated: %s", e.seq, e.what)
+				bad("commit-keeps-effects", "it committed, but step %d was compensated: %s", e.seq, e.what)
 			}
 		}
 	} else {
-		checked("I2")
+		checked("abort-undoes-effects")
 		if s.outcome == saga.OutcomeCommitted {
-			bad("I2", "its header says that it committed")
+			bad("abort-undoes-effects", "its header says that it committed")
 		}
 		for seq, alive := range s.effects {
 			if alive && s.outcome != saga.OutcomeDead {
-				bad("I2", "it did not commit, but effect %d remains", seq)
+				bad("abort-undoes-effects", "it did not commit, but effect %d remains", seq)
 			}
 		}
 	}
-	checked("I5")
+	checked("truthful-result")
 	if toldAs == toldOK && !s.committed || toldAs == toldOriginal && s.committed {
-		bad("I5", "its caller was told %q, committed is %v", toldAs, s.committed)
+		bad("truthful-result", "its caller was told %q, committed is %v", toldAs, s.committed)
 	}
-	checked("I6")
+	checked("events-match-commit")
 	events := query[int](w, `select count(*)::int from mesh.outbox where aggregate_id = $1`, o.ID)
 	if want := map[bool]int{true: 1}[s.committed]; events != want {
-		bad("I6", "%d events, want %d", events, want)
+		bad("events-match-commit", "%d events, want %d", events, want)
 	}
 	w.checkOrder(journal, bad)
 	w.checkHeader(s.id, bad)
 	return s
 }
 
-// checkOrphans: I2, no effect of a saga that nobody knows of.
+// checkOrphans checks that every saga that called a participant is in the log.
 func (w *world) checkOrphans(bad func(string, string, ...any)) {
 	w.t.Helper()
 	if !w.durable {
@@ -160,14 +157,14 @@ func (w *world) checkOrphans(bad func(string, string, ...any)) {
 	}
 	w.part.mu.Unlock()
 	if n := query[int](w, `select count(*)::int from unnest($1::uuid[]) as asked (id) where not exists (select from mesh.saga h where h.id = asked.id)`, slices.Collect(maps.Keys(ids))); n > 0 {
-		bad("I2", "%d sagas called a participant and are not in the log", n)
+		bad("abort-undoes-effects", "%d sagas called a participant and are not in the log", n)
 	}
 }
 
-// checkOrder: I3 and I9, by what the participant saw.
+// checkOrder checks in the participant's journal that steps were undone in reverse order, and only after the abort.
 func (w *world) checkOrder(journal []entry, bad func(string, string, ...any)) {
 	w.t.Helper()
-	checked("I3")
+	checked("reverse-order")
 	alive, tried := map[int]bool{}, map[int]bool{}
 	for _, e := range journal {
 		switch e.what {
@@ -180,33 +177,33 @@ func (w *world) checkOrder(journal []entry, bad func(string, string, ...any)) {
 			delete(alive, e.seq)
 			for later := range alive {
 				if later > e.seq && !tried[later] {
-					bad("I3", "step %d was compensated while %d was in effect and had not been tried: %v", e.seq, later, journal)
+					bad("reverse-order", "step %d was compensated while %d was in effect and had not been tried: %v", e.seq, later, journal)
 				}
 			}
 		}
 		if w.durable {
-			checked("I9")
+			checked("abort-before-undo")
 			if e.outcome == "" || e.outcome == saga.OutcomeRunning || e.outcome == saga.OutcomeCommitted {
-				bad("I9", "step %d was compensated while the saga was %q", e.seq, e.outcome)
+				bad("abort-before-undo", "step %d was compensated while the saga was %q", e.seq, e.outcome)
 			}
 		}
 	}
 	for later := range alive { // an effect that came after an earlier one was compensated
 		for _, e := range journal {
 			if (e.what == "undone" || e.what == "empty") && e.seq < later && !tried[later] {
-				bad("I3", "effect %d is there though step %d was compensated", later, e.seq)
+				bad("reverse-order", "effect %d is there though step %d was compensated", later, e.seq)
 			}
 		}
 	}
 }
 
-// checkHeader: I8, no change of a header that its epoch or its end forbids.
+// checkHeader checks that a saga's outcome changed only by legal transitions, and that its epoch never decreased.
 func (w *world) checkHeader(id string, bad func(string, string, ...any)) {
 	w.t.Helper()
 	if id == "" {
 		return
 	}
-	checked("I8")
+	checked("epoch-fence")
 	rows, _ := w.pool.Query(context.Background(), `select old_outcome, new_outcome, old_epoch, new_epoch from audit where id = $1 order by n`, id)
 	var from, to string
 	var before, after int64
@@ -217,7 +214,7 @@ func (w *world) checkHeader(id string, bad func(string, string, ...any)) {
 			saga.OutcomeDead:     {saga.OutcomeAborting, saga.OutcomeCompensated, saga.OutcomeDead},
 		}
 		if !slices.Contains(legal[from], to) || after < before {
-			bad("I8", "its header went from %s (epoch %d) to %s (epoch %d)", from, before, to, after)
+			bad("epoch-fence", "its header went from %s (epoch %d) to %s (epoch %d)", from, before, to, after)
 		}
 		return nil
 	}); err != nil {

@@ -47,7 +47,7 @@ func TestStaleEpochWritesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := <-appended; err != saga.ErrFenced {
-		t.Errorf("I8: Append = %v, want ErrFenced", err)
+		t.Errorf("invariant epoch-fence: Append = %v, want ErrFenced", err)
 	}
 	before := query[string](w, `select string_agg(row(h, s)::text, ' ') from mesh.saga h join mesh.saga_step s on s.saga_id = h.id`)
 	for name, write := range map[string]func() error{
@@ -65,15 +65,15 @@ func TestStaleEpochWritesNothing(t *testing.T) {
 		},
 	} {
 		if err := write(); !errors.Is(err, saga.ErrFenced) {
-			t.Errorf("I8: %s = %v, want ErrFenced", name, err)
+			t.Errorf("invariant epoch-fence: %s = %v, want ErrFenced", name, err)
 		}
-		checked("I8")
+		checked("epoch-fence")
 	}
 	if d, err := log.Settle(ctx, h, nil, "late"); err != nil || d.Ours || d.Outcome != saga.OutcomeAborting {
-		t.Errorf("I8: Settle = %+v, %v; want an aborting saga that is not ours", d, err)
+		t.Errorf("invariant epoch-fence: Settle = %+v, %v; want an aborting saga that is not ours", d, err)
 	}
 	if after := query[string](w, `select string_agg(row(h, s)::text, ' ') from mesh.saga h join mesh.saga_step s on s.saga_id = h.id`); after != before {
-		t.Errorf("I8: a stale epoch changed\n%s\nto\n%s", before, after)
+		t.Errorf("invariant epoch-fence: a stale epoch changed\n%s\nto\n%s", before, after)
 	}
 }
 
@@ -100,9 +100,9 @@ func TestClaimFencesTheFormerOwner(t *testing.T) {
 			"extend": func() error { return log.Extend(t.Context(), former, time.Hour) },
 		} {
 			if err := write(); err != saga.ErrFenced {
-				t.Errorf("I8: %s = %v, want ErrFenced", name, err)
+				t.Errorf("invariant epoch-fence: %s = %v, want ErrFenced", name, err)
 			}
-			checked("I8")
+			checked("epoch-fence")
 		}
 	}
 }

@@ -93,7 +93,7 @@ func TestUnknownOutcomeInMemoryIsNotCompensated(t *testing.T) {
 				t.Errorf("the participant recorded %+v, want no compensation", e)
 			}
 		}
-		checked("I1")
+		checked("commit-keeps-effects")
 	}
 }
 
@@ -155,10 +155,10 @@ func TestFailureThatWasCommittedIsNoSuccess(t *testing.T) {
 	}
 	for _, e := range w.part.entries(o.saga) {
 		if e.what != "applied" {
-			t.Errorf("I1: the participant recorded %+v, want no compensation", e)
+			t.Errorf("invariant commit-keeps-effects: the participant recorded %+v, want no compensation", e)
 		}
 	}
-	checked("I1")
+	checked("commit-keeps-effects")
 }
 
 // Callers go away at random moments after BEGIN, or after COMMIT, was sent. Nobody could tell later what a saga in memory had come to,
@@ -199,5 +199,5 @@ func TestCallerThatGoesAwayLeavesNoSagaInDoubt(t *testing.T) {
 	if count[toldOK] == 0 || count[toldOriginal] == 0 {
 		t.Errorf("results = %v, want both commits and rollbacks", count)
 	}
-	checked("I1", "I2", "I5")
+	checked("commit-keeps-effects", "abort-undoes-effects", "truthful-result")
 }

@@ -40,14 +40,14 @@ func TestSagaIsDeadAfterTheFifthFailedPass(t *testing.T) {
 			want = saga.Stats{Claimed: 1, Dead: 1}
 		}
 		if s != want {
-			t.Fatalf("I10: pass %d: stats = %+v, want %+v", pass, s, want)
+			t.Fatalf("invariant five-passes: pass %d: stats = %+v, want %+v", pass, s, want)
 		}
 		if pass == 1 { // it waits for its next pass
 			if s, err := r.RunOnce(t.Context()); err != nil || s != (saga.Stats{}) {
 				t.Errorf("RunOnce during the backoff = %+v, %v; want no pass", s, err)
 			}
 		}
-		checked("I10")
+		checked("five-passes")
 	}
 	var payload []byte
 	var consumer string
@@ -64,18 +64,18 @@ func TestSagaIsDeadAfterTheFifthFailedPass(t *testing.T) {
 	}
 	w.exec(`update mesh.saga set due_at = now() - interval '1 day'`)
 	if s, err := r.RunOnce(t.Context()); err != nil || s != (saga.Stats{}) {
-		t.Errorf("I10: a dead saga ran by itself: %+v, %v", s, err)
+		t.Errorf("invariant five-passes: a dead saga ran by itself: %+v, %v", s, err)
 	}
 	w.check(o, toldLeft)
 	op := saga.Operator{DB: w.pool}
 	d, err := op.Replay(t.Context(), id, saga.Decision{})
 	if err != nil || d.Outcome != saga.OutcomeAborting || d.Attempts != 0 || d.StepList[1].State != saga.StepFailed {
-		t.Fatalf("I10: Replay = %+v, %v; want an aborting saga with 0 attempts and step 2 failed", d, err)
+		t.Fatalf("invariant five-passes: Replay = %+v, %v; want an aborting saga with 0 attempts and step 2 failed", d, err)
 	}
 	if s := w.toTheEnd(r); s.Claimed != saga.MaxPasses || s.Dead != 1 {
-		t.Errorf("I10: stats after the replay = %+v, want 5 claims and 1 dead saga", s)
+		t.Errorf("invariant five-passes: stats after the replay = %+v, want 5 claims and 1 dead saga", s)
 	}
-	checked("I10")
+	checked("five-passes")
 	if d, err = op.SkipStep(t.Context(), id, 2, saga.Decision{By: "ann", Reason: "undone by phone"}); err != nil || d.Outcome != saga.OutcomeCompensated {
 		t.Errorf("SkipStep = %+v, %v; want a compensated saga", d, err)
 	}
@@ -95,15 +95,15 @@ func TestCompensationThatKillsTheProcessEndsInDeath(t *testing.T) {
 	for pass := 1; pass <= saga.MaxPasses; pass++ {
 		w.expire()
 		if c := w.child(childSpec{Relay: true, Point: "compensate", At: 1}); !c.killed {
-			t.Fatalf("I10: pass %d did not come to the compensation", pass)
+			t.Fatalf("invariant five-passes: pass %d did not come to the compensation", pass)
 		}
-		checked("I10")
+		checked("five-passes")
 	}
 	w.expire()
 	id := query[string](w, `select id::text from mesh.saga`)
 	w.part.note(id+"/2", "undo failed", saga.OutcomeAborting) // its tries never reached the participant
 	if c := w.child(childSpec{Relay: true, Point: "compensate", At: 2}); c.killed {
-		t.Error("I10: there was a sixth pass")
+		t.Error("invariant five-passes: there was a sixth pass")
 	}
 	d, err := saga.Operator{DB: w.pool}.Get(t.Context(), id)
 	if err != nil {
@@ -113,10 +113,10 @@ func TestCompensationThatKillsTheProcessEndsInDeath(t *testing.T) {
 		t.Errorf("the step that no pass had reached is %+v, want compensated", s)
 	}
 	if s := d.StepList[1]; s.State != saga.StepDead || s.Attempts != 1+saga.MaxPasses || !strings.Contains(s.Error, "the process ended") {
-		t.Errorf("I10: the crashing step is %+v, want dead after 6 attempts because the process ended", s)
+		t.Errorf("invariant five-passes: the crashing step is %+v, want dead after 6 attempts because the process ended", s)
 	}
 	if s := w.check(o, toldNothing); s.outcome != saga.OutcomeDead {
-		t.Errorf("I10: the saga is %s, want dead", s.outcome)
+		t.Errorf("invariant five-passes: the saga is %s, want dead", s.outcome)
 	}
 	if n := query[int](w, `select attempts from mesh.saga`); n != saga.MaxPasses {
 		t.Errorf("%d passes were counted, want 5", n)
@@ -135,13 +135,13 @@ func TestSagaWithoutAHandlerIsNeverCompensated(t *testing.T) {
 	}
 	alien = w.relay(func(c *saga.RelayConfig) { c.Registry = nil })
 	if s := w.toTheEnd(alien); s.Compensated != 0 || s.Dead != 1 {
-		t.Errorf("I12: stats = %+v, want 1 dead saga and none compensated", s)
+		t.Errorf("invariant unknown-action-fails: stats = %+v, want 1 dead saga and none compensated", s)
 	}
-	checked("I12")
+	checked("unknown-action-fails")
 	s := w.check(o, toldLeft)
 	d, err := saga.Operator{DB: w.pool}.Get(t.Context(), s.id)
 	if err != nil || d.Outcome != saga.OutcomeDead || !strings.Contains(d.StepList[0].Error, "no handler") {
-		t.Errorf("I12: Get = %+v, %v; want a dead saga whose step has no handler", d, err)
+		t.Errorf("invariant unknown-action-fails: Get = %+v, %v; want a dead saga whose step has no handler", d, err)
 	}
 }
 
@@ -244,12 +244,12 @@ func TestFifthPassThatUndidEverythingIsNoDeath(t *testing.T) {
 	}
 	w.expire()
 	if s, err := w.relay().RunOnce(t.Context()); err != nil || s != (saga.Stats{Claimed: 1, Compensated: 1}) {
-		t.Errorf("I10: RunOnce = %+v, %v; want 1 saga claimed and compensated", s, err)
+		t.Errorf("invariant five-passes: RunOnce = %+v, %v; want 1 saga claimed and compensated", s, err)
 	}
 	if s := w.check(o, toldNothing); s.outcome != saga.OutcomeCompensated {
-		t.Errorf("I10: the saga is %s, want compensated", s.outcome)
+		t.Errorf("invariant five-passes: the saga is %s, want compensated", s.outcome)
 	}
-	checked("I10")
+	checked("five-passes")
 }
 
 // A relay that learns in the middle of a compensation that another process has the saga lets it go: that is no fault of Postgres.
@@ -275,9 +275,9 @@ func TestPassEndsWhenAnotherProcessHasTheSaga(t *testing.T) {
 		t.Errorf("RunOnce = %+v, %v; want 1 claim and no result", s, err)
 	}
 	if s := query[string](w, `select concat_ws(' ', outcome, attempts, owner) from mesh.saga where name = $1`, o.ID); s != "aborting 1 another" {
-		t.Errorf("I8: outcome, attempts and owner are %q, want \"aborting 1 another\"", s)
+		t.Errorf("invariant epoch-fence: outcome, attempts and owner are %q, want \"aborting 1 another\"", s)
 	}
-	checked("I8")
+	checked("epoch-fence")
 }
 
 // The relay is killed at each point of its pass, after the executor was: pairs of crashes.

@@ -40,7 +40,7 @@ func TestUnitIsAllOrNothing(t *testing.T) {
 		if want := map[bool]int{true: 2}[c.want == nil]; n != want || events != want {
 			t.Errorf("%v: %d orders, %d events, want %d", c.fail, n, events, want)
 		}
-		checked("I6")
+		checked("events-match-commit")
 	}
 	a, b := w.order("rule", ok), w.order("rule")
 	u := x.Unit()
@@ -99,7 +99,10 @@ func TestDryRunLeavesNoTrace(t *testing.T) {
 		o := w.order(c.fail, ok, ok)
 		v, err := saga.DryRun(t.Context(), func(context.Context) (saga.Work[*order], error) {
 			cmd := o.command()
-			cmd.Save = func(context.Context, pgx.Tx, *order) error { t.Error("I11: a dry-run saved"); return nil }
+			cmd.Save = func(context.Context, pgx.Tx, *order) error {
+				t.Error("invariant dry-run-has-no-effect: a dry-run saved")
+				return nil
+			}
 			if c.fail == "error" {
 				cmd.Rules = func(context.Context, *order) error {
 					return errors.Join(ruleBig, errors.New("the list of rules is away"))
@@ -120,17 +123,17 @@ func TestDryRunLeavesNoTrace(t *testing.T) {
 			t.Errorf("fail %q: verdict = %+v, want only ruleBig broken", c.fail, v)
 		}
 		if events, requirements := o.TakeChanges(); len(events)+len(requirements) > 0 {
-			t.Error("I11: the aggregate kept what it collected")
+			t.Error("invariant dry-run-has-no-effect: the aggregate kept what it collected")
 		}
-		checked("I11")
+		checked("dry-run-has-no-effect")
 	}
 	for _, table := range []string{"mesh.saga", "mesh.saga_step", "mesh.outbox", "orders"} {
 		if n := query[int](w, `select count(*)::int from `+table); n != 0 {
-			t.Errorf("I11: %s has %d rows, want none", table, n)
+			t.Errorf("invariant dry-run-has-no-effect: %s has %d rows, want none", table, n)
 		}
 	}
 	if len(w.part.journal) > 0 {
-		t.Error("I11: the participant was called")
+		t.Error("invariant dry-run-has-no-effect: the participant was called")
 	}
 	failing := errors.New("no such order")
 	if _, err := saga.DryRun(t.Context(), func(context.Context) (c saga.Work[*order], err error) { return c, failing }); err != failing {

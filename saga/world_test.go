@@ -153,7 +153,7 @@ func query[T any](w *world, sql string, args ...any) T {
 	return v
 }
 
-// toTheEnd runs the relay until every saga has ended. The passes are bounded: I13.
+// toTheEnd runs the relay until every saga has ended. It fails the test if that takes too many passes.
 func (w *world) toTheEnd(r *saga.Relay) (total saga.Stats) {
 	w.t.Helper()
 	const open = `select count(*) from mesh.saga where outcome in ('running', 'aborting')`
@@ -168,10 +168,10 @@ func (w *world) toTheEnd(r *saga.Relay) (total saga.Stats) {
 		total.Failed += s.Failed
 		total.Dead += s.Dead
 		if query[int64](w, open) == 0 {
-			checked("I13")
+			checked("relay-finishes")
 			return total
 		}
 	}
-	w.t.Errorf("I13: %d sagas have not ended", query[int64](w, open))
+	w.t.Errorf("invariant relay-finishes: %d sagas have not ended", query[int64](w, open))
 	return total
 }

@@ -39,9 +39,9 @@ func TestProcessThatWasStoppedOverItsLeaseChangesNothing(t *testing.T) {
 		if err := cmd.Wait(); err != nil {
 			t.Fatal(err)
 		}
-		checked("I8")
+		checked("epoch-fence")
 		if after := query[string](w, `select row(h)::text from mesh.saga h where name = $1`, o.ID); after != header {
-			t.Errorf("I8: stopped at %s: the header went from %s to %s", point, header, after)
+			t.Errorf("invariant epoch-fence: stopped at %s: the header went from %s to %s", point, header, after)
 		}
 		var c child
 		c.parse(out)

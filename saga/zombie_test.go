@@ -45,9 +45,9 @@ func TestExecutorThatStoodStillChangesNothing(t *testing.T) { // not parallel: i
 				close(goOn)
 				err := <-ended
 				if outcome == saga.OutcomeCompensated {
-					checked("I8")
+					checked("epoch-fence")
 					if after := query[string](w, `select row(h)::text from mesh.saga h where name = $1`, o.ID); after != header {
-						t.Errorf("I8: at %s (%d) the header went from %s to %s", point, at, header, after)
+						t.Errorf("invariant epoch-fence: at %s (%d) the header went from %s to %s", point, at, header, after)
 					}
 				}
 				w.toTheEnd(r)

@@ -109,7 +109,7 @@ func (m mutant) try(ctx context.Context, t tests) (verdict string, caught bool) 
 // invariants lists the broken invariants named in the output.
 func invariants(out []byte) string {
 	var found []string
-	for _, hit := range regexp.MustCompile(`\b(I\d+): `).FindAllSubmatch(out, -1) {
+	for _, hit := range regexp.MustCompile(`\binvariant ([a-z-]+): `).FindAllSubmatch(out, -1) {
 		if name := string(hit[1]); !strings.Contains(strings.Join(found, " ")+" ", name+" ") {
 			found = append(found, name)
 		}
