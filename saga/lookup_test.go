@@ -74,7 +74,7 @@ func TestCompensationIsGivenWhatWasPersisted(t *testing.T) {
 }
 
 // A saga and its events have the caller's trace id, and the collectors of executor and relay fit one registry.
-func TestSagaIsSeenByItsTraceAndItsMetrics(t *testing.T) {
+func TestSagaAppearsInTracesAndMetrics(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	x, r := w.executor(inMemory, func(c *saga.Config) { c.Log = must(saga.NewLog(w.pool, "")) }), w.relay()

@@ -118,7 +118,7 @@ func TestLostAnswerOfEachStatement(t *testing.T) {
 }
 
 // The log has lost a saga whose calls were made: a standby that lagged is the primary now. The caller is not told that they were undone.
-func TestSagaThatTheLogHasLostIsNotCalledUndone(t *testing.T) {
+func TestSagaMissingFromTheLogIsReportedAsNotUndone(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	o := w.order("", ok)
@@ -145,7 +145,7 @@ func (c careless) InTx(ctx context.Context, fn func(pgx.Tx) error) error {
 }
 
 // What a Transactor commits though it failed is committed, and its effects stay; but it is no success.
-func TestFailureThatWasCommittedIsNoSuccess(t *testing.T) {
+func TestTransactorThatCommitsAFailedSaveIsReported(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	x := w.executor(func(c *saga.Config) { c.Transactor = careless{w.pool} })

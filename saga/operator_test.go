@@ -78,7 +78,7 @@ func TestOperatorSeesSagas(t *testing.T) {
 }
 
 // Taking the tables back is refused while sagas are open.
-func TestMigrationIsNotTakenBackFromOpenSagas(t *testing.T) {
+func TestMigrateDownIsRefusedWhileSagasAreOpen(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.fail(undoFails)

@@ -193,7 +193,7 @@ func TestOnePoisonedSagaHoldsUpNoOther(t *testing.T) {
 }
 
 // A pass that is cut off at the end of the process does not count, and the saga is free at once. A schema without tables is an error.
-func TestPassThatIsCutOffDoesNotCount(t *testing.T) {
+func TestInterruptedPassDoesNotCount(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	hung := make(chan struct{})
@@ -230,7 +230,7 @@ func TestPassThatIsCutOffDoesNotCount(t *testing.T) {
 }
 
 // A fifth pass that undid everything and did not live to say so leaves a saga that is compensated, not a dead one.
-func TestFifthPassThatUndidEverythingIsNoDeath(t *testing.T) {
+func TestCrashAfterASuccessfulFifthPassEndsCompensated(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	o := w.order("rule", ok)

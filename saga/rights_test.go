@@ -18,7 +18,7 @@ import (
 )
 
 // With what the page for operators grants a service in its database, it writes events, handles them once, and runs sagas and their relay.
-func TestGrantsOfThePageSuffice(t *testing.T) {
+func TestDocumentedGrantsSuffice(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../docs/security.md")
 	if err != nil {

@@ -142,7 +142,7 @@ func TestDryRunLeavesNoTrace(t *testing.T) {
 }
 
 // What is wrong with a registration, or with a requirement, is said at once and loudly.
-func TestRegistryRefuses(t *testing.T) {
+func TestRegistryRejectsInvalidActionsAndRequirements(t *testing.T) {
 	t.Parallel()
 	good := saga.Action[*order, thing, answer]{
 		Code:       "get-thing",
@@ -194,7 +194,7 @@ func TestRegistryRefuses(t *testing.T) {
 }
 
 // What Save requires comes too late, and is refused.
-func TestRequirementOfSaveIsRefused(t *testing.T) {
+func TestRequirementAddedInSaveIsRefused(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	x := w.executor()

@@ -177,7 +177,7 @@ func TestNothingIsUnpacked(t *testing.T) {
 	}
 }
 
-func TestCertificateMustBeRight(t *testing.T) {
+func TestUntrustedCertificateOrStalledHandshakeFails(t *testing.T) {
 	t.Parallel()
 	s := httptest.NewUnstartedServer(http.NotFoundHandler())
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)

@@ -29,7 +29,7 @@ func (m *moving) LookupNetIP(context.Context, string, string) ([]netip.Addr, err
 // A connection that is never idle does not keep an endpoint at an address that it has left.
 //
 //test:race
-func TestBusyClientFollowsTheNameService(t *testing.T) {
+func TestBusyClientFollowsDNSChanges(t *testing.T) {
 	t.Parallel()
 	var arrived [2]atomic.Int32
 	count := func(n int) http.Handler {

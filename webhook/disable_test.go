@@ -103,7 +103,7 @@ func TestFailuresCountSinceTheLatestSuccessOrEnable(t *testing.T) {
 
 // What was under way when an operator enabled an endpoint says nothing of it any more, and of one that is disabled nothing is noted: each
 // change of its state is told to people.
-func TestRequestsOfBeforeChangeNoState(t *testing.T) {
+func TestRequestsFromBeforeAStateChangeAreIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := webhook.NewLane(webhook.Endpoint{URL: "https://example.com"})
 		began := time.Now()

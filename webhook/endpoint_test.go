@@ -16,7 +16,7 @@ import (
 	"jetmesh/webhook"
 )
 
-func TestEverythingWrongIsToldAtOnce(t *testing.T) {
+func TestValidateReportsAllInvalidSettings(t *testing.T) {
 	good := endpoint("https://hooks.example/")
 	bad := webhook.Endpoint{
 		URL: "http://user:hunter2@hooks.example/", Method: "GET", Headers: map[string]string{"Webhook-Signature": "x"}, SuccessMin: 300, SuccessMax: 200,

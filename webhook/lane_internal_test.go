@@ -9,7 +9,7 @@ import (
 )
 
 // The lanes of a subscription share their handlers, so an idle endpoint's event can find no room.
-func TestOnlySilenceAfterARequestPutsEventsOffFurther(t *testing.T) {
+func TestPostponementGrowsOnlyWhileARequestIsUnanswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLane("webhook", "default", new((&Endpoint{Concurrency: 1}).withDefaults(endpointDefaults)), nil, NewMetrics(), zerolog.Nop())
 		if wait := l.nextRetryDelay(); wait != minPostpone {

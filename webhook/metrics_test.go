@@ -10,7 +10,7 @@ import (
 	"jetmesh/webhook"
 )
 
-func TestMetricsTellOfEachEndpoint(t *testing.T) {
+func TestMetricsCoverEachEndpoint(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	r := newReceiver(t, func(w http.ResponseWriter, req *http.Request, _ int) {

@@ -25,7 +25,7 @@ func (a *arrivals) note() (n int) {
 }
 
 // A receiver that asks for a pause gets one, from all events; none of those that wait spends an attempt.
-func TestReceiverIsLeftAloneWhenItAsks(t *testing.T) {
+func TestRetryAfterPausesTheWholeEndpoint(t *testing.T) {
 	t.Parallel()
 	const pause = 2 * time.Second
 	env := meshtest.New(t)
@@ -63,7 +63,7 @@ func TestReceiverIsLeftAloneWhenItAsks(t *testing.T) {
 // An endpoint is sent no more in a second than it is said to take, after a first burst of as many.
 //
 //test:race
-func TestRateIsKept(t *testing.T) {
+func TestRateLimitIsRespected(t *testing.T) {
 	t.Parallel()
 	const rate, events = 10, 30
 	env := meshtest.New(t)

@@ -137,7 +137,7 @@ type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
-func TestMiddlewareAnswersWhatIsNotSigned(t *testing.T) {
+func TestMiddlewareRejectsUnsignedRequests(t *testing.T) {
 	v := webhook.Verifier{Secrets: []string{"a good secret"}}
 	handler := v.Middleware(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.Copy(w, r.Body) }))
 	app := fiber.New()
@@ -166,7 +166,7 @@ func TestMiddlewareAnswersWhatIsNotSigned(t *testing.T) {
 	}
 }
 
-func TestStandardLibraryKnowsOurSignatures(t *testing.T) {
+func TestStandardWebhooksLibraryAcceptsOurSignatures(t *testing.T) {
 	for _, c := range []struct {
 		secret, id, body, want string
 		at                     int64

@@ -111,7 +111,7 @@ func TestEventIsDeliveredAndTheAnswerIsInItsLog(t *testing.T) {
 }
 
 // A partner that is away for an hour costs nobody a dead letter: it has more attempts than a handler of one's own.
-func TestReceiverThatIsAwayForLongGetsItsEvents(t *testing.T) {
+func TestReceiverGetsItsEventsAfterALongOutage(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	const refused = 15 // fewer than open the circuit breaker
@@ -304,7 +304,7 @@ func TestEndpointThatHangsDelaysNoOther(t *testing.T) {
 }
 
 // Once an endpoint is known to be down, its events spend no attempts.
-func TestEndpointThatIsDownBurnsFewEvents(t *testing.T) {
+func TestOpenCircuitBreakerUsesNoAttempts(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	down := newReceiver(t, func(w http.ResponseWriter, _ *http.Request, _ int) { w.WriteHeader(http.StatusBadGateway) })

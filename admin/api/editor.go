@@ -12,15 +12,15 @@ import (
 //
 //	api.NewClient(url, api.WithRequestEditorFn(api.LeaveOutEmpty))
 func LeaveOutEmpty(_ context.Context, r *http.Request) error {
-	none := func(_ string, values []string) bool {
+	isEmpty := func(_ string, values []string) bool {
 		return !slices.ContainsFunc(values, func(v string) bool { return v != "" && v != "0001-01-01T00:00:00Z" })
 	}
 	query := r.URL.Query()
-	maps.DeleteFunc(query, none)
+	maps.DeleteFunc(query, isEmpty)
 	if query.Get("limit") == "0" {
 		query.Del("limit")
 	}
 	r.URL.RawQuery = query.Encode()
-	maps.DeleteFunc(r.Header, none)
+	maps.DeleteFunc(r.Header, isEmpty)
 	return nil
 }

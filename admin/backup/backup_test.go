@@ -273,7 +273,7 @@ func TestRevocationIsCopiedFirst(t *testing.T) {
 }
 
 // With another key everything is encrypted anew, but what NATS has lost: that needs the key that it was encrypted with.
-func TestAnotherKey(t *testing.T) {
+func TestNewKeyReencryptsAllButLostDocuments(t *testing.T) {
 	t.Parallel()
 	f := on(t, meshtest.New(t))
 	const bad = "bm90IGEga2V5"

@@ -83,7 +83,7 @@ func skip(t *testing.T, cfg client.Config) (client.EventDetail, *client.Error) {
 
 const record = `{"id":"1","status":"skipped"}`
 
-func TestWhatIsNotGivenIsNotSent(t *testing.T) {
+func TestUnsetParametersAreNotSent(t *testing.T) {
 	w := newWire(t, says(http.StatusOK, "application/json", `{"items":[]}`))
 	c := newClient(t, client.Config{URL: w.url})
 	if _, err := c.ListEvents(t.Context(), client.ListEventsParams{Limit: 7, Consumer: []string{"a&b=c"}}); err != nil {
@@ -95,7 +95,7 @@ func TestWhatIsNotGivenIsNotSent(t *testing.T) {
 }
 
 // What got no answer, half of one, or a later, goes again with its body and its key.
-func TestRequestsAreRepeatedUnderTheirKey(t *testing.T) {
+func TestRetriesReuseTheIdempotencyKey(t *testing.T) {
 	t.Parallel()
 	w := newWire(t, breaksOff, says(http.StatusBadGateway, "text/html", "<p>"), problem(http.StatusServiceUnavailable, client.CodeUnavailable),
 		problem(http.StatusConflict, client.CodeKeyInUse), says(http.StatusOK, "application/json", record))
@@ -115,7 +115,7 @@ func TestRequestsAreRepeatedUnderTheirKey(t *testing.T) {
 	}
 }
 
-func TestRefusalsAreNotRepeated(t *testing.T) {
+func TestAPIErrorsAreNotRetried(t *testing.T) {
 	for code, status := range map[string]int{
 		client.CodeInvalid: 422, client.CodeUnauthenticated: 401, client.CodeDenied: 403, client.CodeNotFound: 404, client.CodeTransition: 409, client.CodeConflict: 409,
 		client.CodePrecondition: 412, client.CodeKeyReused: 409, "internal": 500, "of_a_later_version": 404,
@@ -128,7 +128,7 @@ func TestRefusalsAreNotRepeated(t *testing.T) {
 	}
 }
 
-func TestNoAnswerOfTheAPIIsSaidAsSuch(t *testing.T) {
+func TestMissingOrForeignResponseIsReported(t *testing.T) {
 	t.Parallel()
 	html := newWire(t, says(http.StatusOK, "text/html", "<html>\x1b[2J"))
 	elsewhere := newWire(t, says(http.StatusOK, "application/json", record))
@@ -164,7 +164,7 @@ func TestCallEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestWrongSettingsAndIDsAreNamed(t *testing.T) {
+func TestInvalidSettingsAndIDsAreNamedInErrors(t *testing.T) {
 	for _, url := range []string{"", "127.0.0.1:8080", "ftp://a", "http://", "http://user:s3cret@a", "http://a?x=s3cret"} {
 		if _, err := client.New(client.Config{URL: url}); err == nil || strings.Contains(err.Error(), "s3cret") || !strings.Contains(err.Error(), "URL must") {
 			t.Errorf("New with URL %s: %v, want a URL error without the password", url, err)
@@ -235,7 +235,7 @@ func TestIteratorsGoThroughAllPages(t *testing.T) {
 	}
 }
 
-func TestWaitTellsProgressAndLeavesTheJobToItself(t *testing.T) {
+func TestWaitReportsProgressAndDoesNotCancelTheJob(t *testing.T) {
 	job := func(state client.JobState, done int) http.HandlerFunc {
 		return says(http.StatusOK, "application/json", fmt.Sprintf(`{"id":"7","state":%q,"done":%d,"total":2}`, state, done))
 	}
@@ -262,7 +262,7 @@ func TestWaitSeesTheLastStepOfACancelledJob(t *testing.T) {
 	}
 }
 
-func TestResponseHasWhatTheTypesLeaveOut(t *testing.T) {
+func TestWithResponseReturnsTheRawResponse(t *testing.T) {
 	w := newWire(t, func(rw http.ResponseWriter, r *http.Request) {
 		rw.Header().Set("ETag", `"3"`)
 		says(http.StatusOK, "application/json", `{"id":"7","new":true}`)(rw, r)

@@ -266,7 +266,7 @@ func TestRunnerEndsWhileEventsWaitForAnEndpoint(t *testing.T) {
 }
 
 // What is wrong with an endpoint is told by field, all at once; secrets are in no error and no text.
-func TestRegistryRefusesWhatCannotWork(t *testing.T) {
+func TestRegistryRejectsInvalidEndpoints(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	_, err := f.registry.Create(t.Context(), endpoints.Endpoint{
