@@ -20,7 +20,7 @@ func TestSoakBenchRunsChosenPhasesAtADistance(t *testing.T) {
 	for _, key := range []string{"write_per_s", "plain_insert_per_s", "write_cost_ratio", "bare_latency_p50_ms", "bare_latency_p99_ms",
 		"once_per_s", "ordered_per_s", "start_s", "takeover_s", "takeover_kill_s", "round_trip_ms"} {
 		if v, ok := got[key].(float64); !ok || v <= 0 {
-			t.Errorf("%s is %v", key, got[key])
+			t.Errorf("%s is %v, want a positive number", key, got[key])
 		}
 	}
 	if got["relay_per_s"] != 0.0 || got["shared_buffers"] != "64MB" {
@@ -38,7 +38,7 @@ func TestSoakSteadyTakesHalfOfWhatItMeasures(t *testing.T) {
 	}
 	parts, _ := got["parts"].([]any)
 	if len(parts) != 3 {
-		t.Fatalf("parts %v", got["parts"])
+		t.Fatalf("want 3 parts, got %v", got["parts"])
 	}
 	for i, part := range parts {
 		part, _ := part.(map[string]any)

@@ -130,7 +130,7 @@ func reportEveryFigure(t *testing.T, slow bool) {
 			checkCosts(t, got, sub.costs...)
 			for _, key := range append(slices.Clone(sub.figures), "cpus", "payload") {
 				if v, ok := got[key].(float64); !ok || v <= 0 {
-					t.Errorf("%s is %v", key, got[key])
+					t.Errorf("%s is %v, want a positive number", key, got[key])
 				}
 				delete(got, key)
 			}
@@ -159,10 +159,10 @@ func runBench(t *testing.T, args ...string) (result map[string]any) {
 		err = c.cmd.Run()
 	}
 	if err != nil {
-		t.Fatalf("%v: %s", err, c.stderr.String())
+		t.Fatalf("bench failed: %v: %s", err, c.stderr.String())
 	}
 	if err := json.Unmarshal([]byte(c.stdout.String()), &result); err != nil {
-		t.Fatalf("%v: %s", err, c.stdout.String())
+		t.Fatalf("want JSON on stdout, got %v: %s", err, c.stdout.String())
 	}
 	c.checkClean(t)
 	return result
@@ -229,7 +229,7 @@ func (c *benchChild) interrupt(t *testing.T, said string) {
 	meshtest.Await(t, "it to say "+said, func() bool {
 		select {
 		case err := <-ended:
-			t.Fatalf("%v: %s", err, c.stderr.String())
+			t.Fatalf("bench ended too early: %v: %s", err, c.stderr.String())
 		default:
 		}
 		return strings.Contains(c.stderr.String(), said)

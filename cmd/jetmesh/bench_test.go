@@ -77,19 +77,19 @@ func TestBenchReportsEveryFigure(t *testing.T) {
 		"latency_p99_ms", "max_rss_mb", "cpus", "handler_concurrency", "insert_connections"}
 	for _, key := range figures {
 		if v, ok := got[key].(float64); !ok || v <= 0 {
-			t.Errorf("%s is %v", key, got[key])
+			t.Errorf("%s is %v, want a positive number", key, got[key])
 		}
 		delete(got, key)
 	}
 	for _, key := range []string{"latency_p50_ms", "silence_ms"} {
 		if v, ok := got[key].(float64); !ok || v < 0 { // 0 where the handler was faster than the commit's answer
-			t.Errorf("%s is %v", key, got[key])
+			t.Errorf("%s is %v, want a number of 0 or more", key, got[key])
 		}
 		delete(got, key)
 	}
 	for _, key := range []string{"go_version", "postgres_version", "nats_version", "shared_buffers"} {
 		if v, ok := got[key].(string); !ok || v == "" {
-			t.Errorf("%s is %v", key, got[key])
+			t.Errorf("%s is %v, want a non-empty string", key, got[key])
 		}
 		delete(got, key)
 	}

@@ -102,7 +102,7 @@ func TestChangeACopyWithSagasAlone(t *testing.T) {
 	pass(original, nil)
 	noNATS := "nats://no URL"
 	if code, _, errs := runCommand(t, "outbox", "adopt", "--yes", "--database-url", clone.Pool.Config().ConnString(), "--nats-url", noNATS); code != exitOK {
-		t.Fatal(errs)
+		t.Fatalf("outbox adopt: exit code %d, want 0: %s", code, errs)
 	}
 	pass(clone, nil)
 	if _, err := original.Pool.Exec(t.Context(), `delete from mesh.meta`); err != nil {

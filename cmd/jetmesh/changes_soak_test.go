@@ -27,7 +27,7 @@ func TestSoakChangesBesideTheFirstRelease(t *testing.T) {
 	jetmesh := func(code int, want string, args ...string) {
 		t.Helper()
 		if got, out, errs := runCommand(t, append(args, urls...)...); got != code || !strings.Contains(out+errs, want) {
-			t.Fatalf("%v: exit code %d\n%s%s", args, got, out, errs)
+			t.Fatalf("%v: exit code %d, want %d and %q\n%s%s", args, got, code, want, out, errs)
 		}
 	}
 	execute(t, "", append([]string{filepath.Join(first.dir, "jetmesh"), "topology", "apply"}, urls...)...)

@@ -44,7 +44,7 @@ func TestServeWithThreeReplicasOutlivesTheLossOfAServer(t *testing.T) {
 			return err == nil
 		})
 		if s.CachedInfo().Config.Replicas != 3 || len(s.CachedInfo().Cluster.Replicas) != 2 {
-			t.Fatalf("stream %s: %+v", name, s.CachedInfo())
+			t.Fatalf("stream %s is %+v, want 3 replicas", name, s.CachedInfo())
 		}
 	}
 	env := meshtest.WithPool(t, pool)
@@ -88,6 +88,6 @@ func TestServeWithThreeReplicasOnASingleServer(t *testing.T) {
 	serve.Env = append(cleanEnv(), "JETMESH_DATABASE_URL="+pool.Config().ConnString(), "JETMESH_NATS_URL="+natstest.Child(t).URL())
 	out, err := serve.CombinedOutput()
 	if exit := (*exec.ExitError)(nil); !errors.As(err, &exit) || exit.ExitCode() != exitFailure || !strings.Contains(string(out), "3 replicas need a cluster of three servers") || strings.Count(string(out), "\n") > 13 { // a line for each stream
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("want exit code 1 and at most 13 lines that ask for a cluster, got %v: %s", err, out)
 	}
 }

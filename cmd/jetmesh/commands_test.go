@@ -33,14 +33,14 @@ func TestCommandsAreOperated(t *testing.T) {
 	raw := `{ "amount": 12.50,  "note": "<\u001b[2J>" }`
 	written := answers[client.CommandEnqueued](o, exitOK, "commands enqueue --consumer refunds --type refund --key refunds:payment:refund:P-1 --aggregate-type Order --aggregate-id O/1 --header a=b --max-retries 3 --payload", raw)
 	if len(written) != 1 || written[0].Existing || written[0].Record.Status != "pending" || written[0].Record.MaxRetries != 3 || written[0].Record.Headers["a"] != "b" {
-		t.Fatalf("%+v", written)
+		t.Fatalf("want one new pending command with 3 retries and the header a=b, got %+v", written)
 	}
 	id := written[0].Record.Id
 	o.expect(exitOK, "already existed", "another payload", "commands enqueue --consumer refunds --type refund --aggregate-type Order --aggregate-id O/1 --key refunds:payment:refund:P-1 --payload 1")
 	o.await(id, "commands ls --consumer refunds --status pending --since 1h")
 	shown := answers[commandDocument](o, exitOK, "commands show "+id)
 	if len(shown) != 1 || shown[0].Id != id || shown[0].IdempotencyKey != "refunds:payment:refund:P-1" || !strings.Contains(string(shown[0].Payload), `12.50`) {
-		t.Errorf("%+v", shown)
+		t.Errorf("want command %s with its key and the payload 12.50, got %+v", id, shown)
 	}
 	table := o.expect(exitOK, "Order/O/1", "", "commands show "+id)
 	_, etag, _ := strings.Cut(table, "etag")
@@ -54,14 +54,14 @@ func TestCommandsAreOperated(t *testing.T) {
 	o.await(`no_money: account \x1b[2J closed`, "commands ls --status failed")
 	o.await("refunds", "commands summary")
 	if page := answers[client.CommandPage](o, exitOK, "commands ls --all --limit 1 --type refund"); len(page) != 1 || len(page[0].Items) != 1 || page[0].Items[0].ErrorMessage != "account \x1b[2J closed" {
-		t.Errorf("%+v", page)
+		t.Errorf("want one command with the unescaped error message, got %+v", page)
 	}
 	o.expect(exitOK, "command "+id+" is pending", "", "commands replay "+id+" --reset-retries --reason again")
 	o.expect(exitOK, "command "+id+" is running", "", "commands running "+id)
 	o.expect(exitOK, "command "+id+" is succeeded", "", "commands succeed "+id)
 	for _, action := range []string{"skip", "fail", "replay"} {
 		if p := o.problems(operate.ExitConflict, "commands "+action+" "+id); len(p) != 1 || p[0].Code != "illegal_transition" || p[0].CurrentStatus != "succeeded" || p[0].Target != "command "+id {
-			t.Errorf("%s: %+v", action, p)
+			t.Errorf("%s: got %+v, want illegal_transition for the succeeded command %s", action, p, id)
 		}
 	}
 	o.expect(operate.ExitNotFound, "", "command nobody", "commands show nobody")
@@ -75,7 +75,7 @@ func TestCommandsAreOperated(t *testing.T) {
 		codes = append(codes, p.Code)
 	}
 	if !slices.Equal(codes, []string{"illegal_transition", "not_found", "partial"}) {
-		t.Errorf("%+v", p)
+		t.Errorf("want the codes illegal_transition, not_found and partial, got %+v", p)
 	}
 	o.expect(exitOK, "skipped", "", "commands show "+other)
 	o.expect(operate.ExitConflict, "", "none of 2 commands was done", "commands skip "+id+" "+other)
@@ -83,7 +83,7 @@ func TestCommandsAreOperated(t *testing.T) {
 	// One key, one effect: what is asked again gets the answer of the first time.
 	again := answers[client.CommandEnqueued](o, exitOK, "commands enqueue --consumer refunds --type refund --aggregate-type Order --aggregate-id O/3 --payload {} --idempotency-key once")
 	if twice := answers[client.CommandEnqueued](o, exitOK, "commands enqueue --consumer refunds --type refund --aggregate-type Order --aggregate-id O/3 --payload {} --idempotency-key once"); twice[0].Record.Id != again[0].Record.Id {
-		t.Errorf("%+v, %+v", again, twice)
+		t.Errorf("want the same command for the same idempotency key, got %+v, %+v", again, twice)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestTokensDecideWhatTheCommandLineMay(t *testing.T) {
 	if len(page) != 1 || !slices.ContainsFunc(page[0].Items, func(e client.AuditEntry) bool {
 		return e.Action == "skipCommand" && e.Reason == "because" && e.Target == "x"
 	}) {
-		t.Errorf("%+v", page)
+		t.Errorf("want the refused skipCommand on x with its reason, got %+v", page)
 	}
 	o.expect(exitUsage, "", "invalid_cursor", "audit --cursor forged")
 }

@@ -45,7 +45,7 @@ func config(t *testing.T, wantCode int, args ...string) (all map[string]settings
 	}
 	var list []settings.Effective
 	if err := json.Unmarshal([]byte(stdout), &list); err != nil {
-		t.Fatalf("%v: %s", err, stdout)
+		t.Fatalf("want a JSON list of settings, got %v: %s", err, stdout)
 	}
 	all = map[string]settings.Effective{}
 	for _, s := range list {
@@ -79,7 +79,7 @@ func TestFlagsGoBeforeVariablesBeforeTheFile(t *testing.T) {
 		}
 	}
 	if got := all["max-lag"]; got.Variable != "JETMESH_MAX_LAG" || !slices.Contains(got.Commands, "serve") || len(all["schema"].Commands) != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("want max-lag with its variable and the command serve, and schema for all commands, got %+v", got)
 	}
 	t.Setenv("JETMESH_DATABASE_URL", "postgres://own/db")
 	if all, _, _ := config(t, exitOK); all["database-url"].Value != "postgres://own/db" {
@@ -87,7 +87,7 @@ func TestFlagsGoBeforeVariablesBeforeTheFile(t *testing.T) {
 	}
 	other := settingsFile(t, "max-lag: 8")
 	if all, _, _ := config(t, exitOK, "--config", other); all["max-lag"].Value != "8" || all["log-level"].From != "default" {
-		t.Errorf("--config: %+v", all)
+		t.Errorf("--config: got %+v, want max-lag 8 and the default log level", all)
 	}
 }
 
@@ -98,10 +98,10 @@ func TestACommandTakesTheFileAndItsVariables(t *testing.T) {
 	t.Setenv("JETMESH_SCHEMA", "billing")
 	path := settingsFile(t, "database-url: "+url, "max-lag: 5 # of serve")
 	if code, out, errs := runCommand(t, "migrate", "up", "--config", path); code != exitOK {
-		t.Fatalf("code %d, %s%s", code, out, errs)
+		t.Fatalf("want exit code 0, got exit code %d, %s%s", code, out, errs)
 	}
 	if code, out, errs := runCommand(t, "migrate", "validate", "--schema", "billing", "--config", path); code != exitOK || !strings.Contains(out, "schema billing is at") {
-		t.Errorf("code %d, %s%s", code, out, errs)
+		t.Errorf("want exit code 0 for the schema billing, got exit code %d, %s%s", code, out, errs)
 	}
 }
 
@@ -124,7 +124,7 @@ func TestEverythingWrongIsReportedAtOnceWithItsSource(t *testing.T) {
 		}
 	}
 	if code != exitUsage || strings.Contains(errs, "s3cret") || t.Failed() {
-		t.Errorf("code %d: %s", code, errs)
+		t.Errorf("want exit code 2 with every error and no secret, got exit code %d: %s", code, errs)
 	}
 	// config shows what is in force, and says the same.
 	all, _, errs := config(t, exitUsage)
@@ -133,12 +133,12 @@ func TestEverythingWrongIsReportedAtOnceWithItsSource(t *testing.T) {
 	}
 	// A flag that cannot be read hides nothing.
 	if code, _, errs := runCommand(t, "serve", "--max-lag", "x"); code != exitUsage || !strings.Contains(errs, `"--max-lag"`) || !strings.Contains(errs, want[7]) {
-		t.Errorf("code %d: %s", code, errs)
+		t.Errorf("want exit code 2 with the errors of both flag and settings, got exit code %d: %s", code, errs)
 	}
 	// A command that does not take a setting does not read its value.
 	t.Setenv("JETMESH_RETENTON", "")
 	if code, _, errs := runCommand(t, "migrate", "sql", "--config", settingsFile(t, "max-lag: many")); code != exitOK {
-		t.Errorf("code %d: %s", code, errs)
+		t.Errorf("want exit code 0, got exit code %d: %s", code, errs)
 	}
 }
 
@@ -156,17 +156,17 @@ func TestFilesThatAreNoSettings(t *testing.T) {
 	} {
 		code, _, errs := runCommand(t, "migrate", "sql", "--config", settingsFile(t, text))
 		if code != exitUsage || !strings.Contains(errs, want) || strings.Contains(errs, "s3cret") {
-			t.Errorf("%.40q: code %d: %.300s", text, code, errs)
+			t.Errorf("%.40q: exit code %d, want 2 with %q and no secret: %.300s", text, code, want, errs)
 		}
 	}
 	for _, text := range []string{"", "# nothing", "---\n", "x: &s mesh\nschema: *s"} {
 		code, _, errs := runCommand(t, "migrate", "sql", "--config", settingsFile(t, text))
 		if want := strings.HasPrefix(text, "x:"); (code != exitOK) != want { // x is unknown, its anchor is not
-			t.Errorf("%q: code %d: %s", text, code, errs)
+			t.Errorf("%q: exit code %d, want failure: %t: %s", text, code, want, errs)
 		}
 	}
 	if code, _, errs := runCommand(t, "migrate", "sql", "--config", "/nowhere/jetmesh.yaml"); code != exitUsage || !strings.Contains(errs, "/nowhere/jetmesh.yaml") {
-		t.Errorf("code %d: %s", code, errs)
+		t.Errorf("want exit code 2 and the missing file's path, got exit code %d: %s", code, errs)
 	}
 }
 
@@ -178,10 +178,10 @@ func TestVariablesOfOthersAreLeftAlone(t *testing.T) {
 	t.Setenv("JETMESH_RELAY_PASSWORD", "s3cret")
 	all, out, errs := config(t, exitOK)
 	if all["nats-port"].From != "default" || !strings.Contains(errs, "JETMESH_NATS_SERVICE_HOST is not a jetmesh setting") || strings.Contains(out+errs, "s3cret") || strings.Contains(errs, "RELAY") {
-		t.Errorf("%+v: %s", all["nats-port"], errs)
+		t.Errorf("want the default nats-port and a remark only about JETMESH_NATS_SERVICE_HOST, got %+v: %s", all["nats-port"], errs)
 	}
 	if code, _, errs := runCommand(t, "migrate", "sql"); code != exitOK || errs != "" {
-		t.Errorf("code %d: %s", code, errs)
+		t.Errorf("want exit code 0 and empty stderr, got exit code %d: %s", code, errs)
 	}
 }
 
@@ -219,7 +219,7 @@ func TestANewFlagIsASetting(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !slices.Equal(hints, []string{"a", "b"}) || !slices.Equal(colours, []string{"red", "green, blue"}) {
-		t.Errorf("%q, %q", hints, colours)
+		t.Errorf("want the hints [a b] and the colours red and 'green, blue', got %q, %q", hints, colours)
 	}
 }
 
@@ -252,7 +252,7 @@ func TestSecretsAreMasked(t *testing.T) {
 	noVariables(t)
 	t.Setenv("JETMESH_NATS_URL", "nats://u:s3cret@h")
 	if _, out, errs := config(t, exitOK, "--database-url", "postgres://u:s3cret@h/db"); strings.Contains(out+errs, "s3cret") || strings.Count(out, "u:xxxxx@h") != 2 {
-		t.Errorf("%s%s", out, errs)
+		t.Errorf("want both passwords masked, got %s%s", out, errs)
 	}
 }
 
@@ -267,10 +267,10 @@ func TestServeNamesTheSourceOfAValueThatIsOutOfRange(t *testing.T) {
 	for _, want := range []string{path + ":1: max-lag must be", "JETMESH_CLAIM_TIMEOUT must be", "--retention must be",
 		path + ":2: outbox-poll-interval must be", "JETMESH_OUTBOX_GRACE must be", "--outbox-batch-size must be", "--outbox-max-attempts must be"} {
 		if !strings.Contains(errs, want) {
-			t.Errorf("no %q", want)
+			t.Errorf("the errors lack %q", want)
 		}
 	}
 	if code != exitUsage || t.Failed() {
-		t.Errorf("code %d: %s", code, errs)
+		t.Errorf("want exit code 2 with every error and no secret, got exit code %d: %s", code, errs)
 	}
 }

@@ -22,7 +22,7 @@ func (d *drilledAPI) operate(k drilledKind) {
 	id := d.enqueue(k, name)
 	failed := d.awaitState(k, id, "failed")
 	if failed["errorMessage"] != "the ledger is down" || failed["retryCount"] != 1.0 || failed["nextRetryAt"] != nil {
-		t.Errorf("failed: %v", failed)
+		t.Errorf("want one failure with the ledger's error and no next retry, got %v", failed)
 	}
 	meshtest.Await(t, "it to be listed and counted", func() bool {
 		list := d.ask("GET", k.path+"?status=failed&consumer=drill&aggregateId="+name, nil, 200)
@@ -52,7 +52,7 @@ func (d *drilledAPI) operate(k drilledKind) {
 	skipped := d.enqueue(k, name+"-skip")
 	d.awaitState(k, skipped, "failed")
 	if r := d.ask("POST", k.path+"/"+skipped+"/skip", object{"reason": "nobody needs it"}, 200); r["status"] != "skipped" {
-		t.Errorf("skipped: %v", r)
+		t.Errorf("want the status skipped, got %v", r)
 	}
 	marked := d.enqueue(k, name+"-mark")
 	d.awaitState(k, marked, "failed")
@@ -68,7 +68,7 @@ func (d *drilledAPI) operate(k drilledKind) {
 		d.ask("POST", k.path+"/"+marked+"/dispatch", object{"reason": "by hand"}, 200)
 	}
 	if r := d.awaitState(k, marked, k.done); r["retryCount"].(float64) < 1 {
-		t.Errorf("marked: %v", r)
+		t.Errorf("want a retry count of at least 1, got %v", r)
 	}
 }
 

@@ -144,7 +144,7 @@ func TestDevOnAGivenDatabaseLeavesItRunning(t *testing.T) {
 	meshtest.Await(t, "orders to be booked", func() bool { return dev.ask(`select count(*) from orders.bookings`) >= 5 })
 	dev.interrupt()
 	if n := dev.ask(`select count(*) from orders.orders`); n < 5 {
-		t.Errorf("%d orders", n)
+		t.Errorf("want at least 5, got %d orders", n)
 	}
 	if _, err := os.Stat(filepath.Join(data, "postgres")); !os.IsNotExist(err) {
 		t.Errorf("a private Postgres was made (%v)", err)
@@ -165,7 +165,7 @@ func TestDevRefusesWrongFlags(t *testing.T) {
 		data := filepath.Join(t.TempDir(), "new")
 		code := run(t.Context(), []string{"dev", "--data", data, test.flag, test.value}, &output{}, &stderr)
 		if code != exitUsage || !strings.Contains(stderr.String(), test.want) {
-			t.Errorf("%s %s: exit code %d, %s", test.flag, test.value, code, stderr.String())
+			t.Errorf("%s %s: exit code %d, want 2 and %q: %s", test.flag, test.value, code, test.want, stderr.String())
 		}
 		if _, err := os.Stat(data); !os.IsNotExist(err) {
 			t.Errorf("%s %s: it made its folder", test.flag, test.value)

@@ -38,12 +38,12 @@ func TestDoctorEndsWithWhatItFound(t *testing.T) {
 		return r
 	}
 	if r := examine(exitFailure, "--nats-url", server.URL()); r.Errors != 1 || r.Findings[0].Check != "jetmesh.version" { // no relay
-		t.Errorf("%+v", r)
+		t.Errorf("want one error, and jetmesh.version as the first finding, got %+v", r)
 	}
 	relay, _ := env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the relay to work", func() bool { return relay.Stats().Active })
 	if r := examine(exitOK); r.Errors != 0 || r.Warnings == 0 { // NATS is not named
-		t.Errorf("%+v", r)
+		t.Errorf("want warnings but no errors, got %+v", r)
 	}
 	examine(exitFailure, "--strict")
 	t.Setenv("JETMESH_NATS_URL", server.URL())
@@ -56,7 +56,7 @@ func TestDoctorEndsWithWhatItFound(t *testing.T) {
 	t.Setenv("JETMESH_DATABASE_URL", "")
 	for _, args := range [][]string{{}, {"--database-url", "postgres://h/d", "--timeout", "1h"}, {"-o", "xml"}} {
 		if code, _, errs := runCommand(t, append([]string{"doctor"}, args...)...); code != exitUsage {
-			t.Errorf("%q: code %d: %s", args, code, errs)
+			t.Errorf("%q: exit code %d, want 2: %s", args, code, errs)
 		}
 	}
 }

@@ -134,7 +134,7 @@ func TestDrillOverSeparateProcesses(t *testing.T) {
 	called(lines, id)
 	row := env.AwaitStatus(id, outbox.StatusFailed)
 	if row.RetryCount != 1 || row.ErrorMessage != "the ledger is down" || row.NextRetryAt == nil {
-		t.Errorf("failed: %+v", row)
+		t.Errorf("want one failure with the ledger's error and a next retry, got %+v", row)
 	}
 	if err := broken.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
@@ -144,7 +144,7 @@ func TestDrillOverSeparateProcesses(t *testing.T) {
 	}
 	row, err = operator.Replay(t.Context(), id, outbox.Action{By: "ada", Reason: "the ledger is back"})
 	if err != nil || row.Status != outbox.StatusPending || row.RetryCount != 1 || row.Generation != 1 {
-		t.Fatalf("replayed: %+v, %v", row, err)
+		t.Fatalf("want a pending row with 1 retry in generation 1, got %+v, %v", row, err)
 	}
 	if err := os.Remove(down); err != nil {
 		t.Fatal(err)
@@ -153,18 +153,18 @@ func TestDrillOverSeparateProcesses(t *testing.T) {
 	called(lines, id)
 	row = env.AwaitStatus(id, outbox.StatusDispatched)
 	if row.RetryCount != 1 || row.Generation != 1 || row.ErrorCode != "" || row.NextRetryAt != nil || row.SettledAt == nil {
-		t.Errorf("dispatched: %+v", row)
+		t.Errorf("want a settled row with 1 retry in generation 1 and no error, got %+v", row)
 	}
 	_, attempts := env.Row(id)
 	if len(attempts) != 1 || attempts[0].ErrorMessage != "the ledger is down" || attempts[0].Generation != 0 {
-		t.Errorf("attempts %+v", attempts)
+		t.Errorf("want one failed attempt in generation 0, got %+v", attempts)
 	}
 	rec, _, err := m.Record(t.Context(), "orders", id)
 	if err != nil || rec.Status != mesh.RecordDispatched || rec.RetryCount != 1 || rec.Generation != 1 || rec.DecidedBy != "ada" || rec.Reason != "the ledger is back" {
-		t.Fatalf("record %+v, %v", rec, err)
+		t.Fatalf("want a dispatched record in generation 1 with ada's reason, got %+v, %v", rec, err)
 	}
 	if len(rec.Attempts) != 2 || rec.Attempts[0].ErrorMessage != "the ledger is down" || rec.Attempts[1].ErrorCode != "" ||
 		rec.Attempts[0].Instance == rec.Attempts[1].Instance {
-		t.Errorf("attempts %+v", rec.Attempts)
+		t.Errorf("the record's attempts are %+v, want two from different instances", rec.Attempts)
 	}
 }

@@ -22,7 +22,7 @@ func TestReplaceAndExportFromTheCommandLine(t *testing.T) {
 	o.expect(5, "", "replaceEvent by ann", "events replay "+id)
 
 	if out := o.expect(0, `"payload":{"amount":10.50}`, "", "events ls --status pending --export jsonl --payloads"); strings.Count(out, "\n") != 1 {
-		t.Errorf("exported %s", out)
+		t.Errorf("want one exported line, got %s", out)
 	}
 	o.expect(0, replacement, "", "events ls --aggregate-type payout --aggregate-type other --export csv")
 	o.expect(0, ",ann,replaceEvent,"+id, "", "audit ls --since 1h --export csv")

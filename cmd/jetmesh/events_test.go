@@ -51,31 +51,31 @@ func TestEventsAreOperated(t *testing.T) {
 	id := o.writeFailed(1)[0]
 	o.await(id, "events ls --consumer mail --status failed --since 1h")
 	if page := answers[client.EventPage](o, exitOK, "events ls --consumer mail --status failed"); len(page) != 1 || len(page[0].Items) != 1 || page[0].Items[0].Id != id || !strings.Contains(page[0].Items[0].ErrorMessage, "\x1b") {
-		t.Errorf("%+v", page)
+		t.Errorf("want the failed event %s with its unescaped error, got %+v", id, page)
 	}
 	o.await(`no \x1b[2J template`, "events ls")
 	if page := answers[client.EventPage](o, exitOK, "events ls --until 1h"); len(page) != 1 || len(page[0].Items) != 0 {
-		t.Errorf("%+v", page)
+		t.Errorf("want no events older than an hour, got %+v", page)
 	}
 	o.await("mail", "events summary")
 	if sums := answers[client.EventSummary](o, exitOK, "events summary --consumer mail"); len(sums) != 1 || len(sums[0].Groups) != 1 || sums[0].Groups[0].Exhausted != 1 {
-		t.Errorf("%+v", sums)
+		t.Errorf("want one group with one exhausted event, got %+v", sums)
 	}
 	groups := answers[client.FailureGroupList](o, exitOK, "events summary --errors --type "+meshtest.Event("mail").Type)
 	if len(groups) != 1 || len(groups[0].Groups) != 1 || groups[0].Groups[0].SampleId != id {
-		t.Fatalf("%+v", groups)
+		t.Fatalf("want one group with the sample %s, got %+v", id, groups)
 	}
 	group := groups[0].Groups[0].Fingerprint
 	o.expect(exitOK, group, "", "events summary --errors")
 	o.expect(exitOK, id, "", "events ls --group "+group+" --status failed,skipped --consumer mail,none --exhausted --sort failed --failed-since 1h")
 	for _, line := range []string{"--exhausted=false", "--error-code other", "--status skipped,pending"} {
 		if page := answers[client.EventPage](o, exitOK, "events ls "+line); len(page) != 1 || len(page[0].Items) != 0 {
-			t.Errorf("%s: %+v", line, page)
+			t.Errorf("%s: got %+v, want no events", line, page)
 		}
 	}
 	o.expect(exitUsage, "", "sort", "events ls --sort latest")
 	if shown := answers[eventDocument](o, exitOK, "events show "+id); len(shown) != 1 || shown[0].ETag == "" || shown[0].Status != "failed" || shown[0].RetryCount == 0 {
-		t.Errorf("%+v", shown)
+		t.Errorf("want one failed event with an ETag and retries, got %+v", shown)
 	}
 	o.expect(operate.ExitNotFound, "", "not_found", "events show 00000000-0000-7000-8000-000000000000")
 	o.expect(operate.ExitConflict, "", "precondition_failed", "events replay "+id+" --if-match other")
@@ -85,16 +85,16 @@ func TestEventsAreOperated(t *testing.T) {
 	o.AwaitStatus(id, "dispatched")
 	for _, action := range []string{"skip", "fail", "replay", "mark-dispatched", "dispatch"} {
 		if p := o.problems(operate.ExitConflict, "events "+action+" "+id); len(p) != 1 || p[0].Code != "illegal_transition" || p[0].CurrentStatus != "dispatched" || p[0].Target != "event "+id {
-			t.Errorf("%s: %+v", action, p)
+			t.Errorf("%s: got %+v, want illegal_transition for the dispatched event %s", action, p, id)
 		}
 	}
 	o.await("dispatched", "trace "+id)
 	if told := answers[client.Trace](o, exitOK, "trace "+id); len(told) != 1 || len(told[0].Items) < 2 {
-		t.Errorf("%+v", told)
+		t.Errorf("want a trace with at least 2 items, got %+v", told)
 	}
 	o.expect(operate.ExitNotFound, "", "nobody", "trace nobody")
 	if relays := answers[client.RelayList](o, exitOK, "relays"); len(relays) != 1 || len(relays[0].Items) != 1 || relays[0].Items[0].LeaseHolder == "" {
-		t.Errorf("%+v", relays)
+		t.Errorf("want one relay that holds the lease, got %+v", relays)
 	}
 	o.expect(exitOK, "OLDEST UNPUBLISHED", "", "relays")
 
@@ -108,7 +108,7 @@ func TestEventsAreOperated(t *testing.T) {
 	raw := `{ "a":  1.50 }`
 	written := answers[client.EventEnqueued](o, exitOK, "events enqueue --consumer mail --type welcome --aggregate-type User --aggregate-id U-1 --payload", raw)
 	if len(written) != 1 || written[0].Existing {
-		t.Fatalf("%+v", written)
+		t.Fatalf("want one new event, got %+v", written)
 	}
 	o.AwaitStatus(written[0].Record.Id, "dispatched")
 	row, _ := o.Row(written[0].Record.Id)
@@ -154,10 +154,10 @@ func TestSubscriptionsArePausedAndCompleted(t *testing.T) {
 	})
 	o.expect(exitOK, "subscription mail is paused until ", "", "subs pause mail --until 90m --reason maintenance")
 	if sub := answers[client.Subscription](o, exitOK, "subs pause mail --until 2h"); len(sub) != 1 || !sub[0].Paused {
-		t.Errorf("%+v", sub)
+		t.Errorf("want one paused subscription, got %+v", sub)
 	}
 	if list := answers[client.SubscriptionList](o, exitOK, "subs ls"); len(list) != 1 || len(list[0].Items) != 1 || !list[0].Items[0].Paused {
-		t.Errorf("%+v", list)
+		t.Errorf("want one paused subscription, got %+v", list)
 	}
 	o.expect(exitOK, "paused until ", "", "subs ls")
 	o.expect(exitOK, "state      paused until ", "", "subs show mail")
@@ -166,7 +166,7 @@ func TestSubscriptionsArePausedAndCompleted(t *testing.T) {
 	o.expect(operate.ExitNotFound, "", "subscription nobody", "subs resume nobody")
 	for _, line := range []string{"events ls --consumer", "events replay --consumer", "dead ls --subscription", "subs pause"} {
 		if out := o.expect(exitOK, "mail", "", "__complete "+line, ""); !strings.HasPrefix(out, "mail\n:4") {
-			t.Errorf("%s: %q", line, out)
+			t.Errorf("%s: completion is %q, want only mail", line, out)
 		}
 	}
 }

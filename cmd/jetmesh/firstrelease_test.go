@@ -80,7 +80,7 @@ func TestUsersOfTheFirstReleaseNeedNoNewRights(t *testing.T) {
 	expect := func(want string, args ...string) {
 		t.Helper()
 		if code, out, errs := runCommand(t, append(args, "--log-level", "error")...); code != exitOK || !strings.Contains(out, want) {
-			t.Fatalf("%v: code %d\n%s%s", args, code, out, errs)
+			t.Fatalf("%v: exit code %d, want 0 and %q\n%s%s", args, code, want, out, errs)
 		}
 	}
 	expect("MESH_EVENTS", "topology", "apply", "--nats-url", roles.URL(mesh.RoleAdmin))

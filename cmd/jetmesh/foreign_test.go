@@ -28,7 +28,7 @@ func TestForeignTextCannotControlTheTerminal(t *testing.T) {
 	for _, args := range [][]string{doctor, append(doctor, "-o", "json"), {"--" + foreign}} {
 		_, out, errs := runCommand(t, args...)
 		if all := out + errs; !strings.Contains(all, `moved\u001b[2J`) || strings.ContainsAny(all, "\x1b\u009b\u202e\a") {
-			t.Errorf("%q: %q", args, all)
+			t.Errorf("%q: output is %q, want control characters escaped", args, all)
 		}
 		if args[len(args)-1] == "json" && !json.Valid([]byte(out)) {
 			t.Errorf("not JSON: %s", out)

@@ -12,7 +12,7 @@ func TestHelpFitsTheTerminal(t *testing.T) {
 	for _, args := range []string{"--help", "serve --help", "bench --help"} {
 		var out strings.Builder
 		if code := run(t.Context(), strings.Fields(args), &out, &out); code != exitOK {
-			t.Fatalf("%s: exit code %d: %s", args, code, out.String())
+			t.Fatalf("%s: exit code %d, want 0: %s", args, code, out.String())
 		}
 		fitted := fitHelp(out.String(), 100)
 		if !slices.Equal(strings.Fields(fitted), strings.Fields(out.String())) {

@@ -27,7 +27,7 @@ func TestEveryDurationFlagTakesDays(t *testing.T) {
 			}
 			count++
 			if err := f.Value.Set("2d"); err != nil || f.Value.String() != "48h0m0s" {
-				t.Errorf("%s --%s: %s, %v", cmd.CommandPath(), f.Name, f.Value, err)
+				t.Errorf("%s --%s: 2d is read as %s, error %v; want 48h", cmd.CommandPath(), f.Name, f.Value, err)
 			}
 		})
 		if strings.Contains(cmd.LocalFlags().FlagUsages(), "(default 0s)") {
@@ -55,7 +55,7 @@ func TestCommandsTakeFilesAsPeopleSaveThem(t *testing.T) {
 		settingsFile(t, `a: {description: "x\/y", example: [00501, 2030-05-06]}`, "---", "b: {description: B, schema: {maximum: 9007199254740993}}"))
 	listed := strings.Join(strings.Fields(o.expect(exitOK, "x/y", "", "webhooks types ls -o json")), "")
 	if !strings.Contains(listed, `["00501","2030-05-06"]`) || !strings.Contains(listed, "9007199254740993") {
-		t.Error(listed)
+		t.Errorf("want 00501, 2030-05-06 and 9007199254740993 unchanged, got %v", listed)
 	}
 
 	for text, cause := range map[string]string{input.BOM + hookSecret: "byte order mark", " " + hookSecret: "begins with a space"} {
@@ -81,7 +81,7 @@ func TestCredentialsOfOtherServersDropTheByteOrderMark(t *testing.T) {
 	}
 	for text, want := range map[string]string{input.BOM + "pass word\r\n": "pass word", "": ""} {
 		if cfg, err := smtp(text); err != nil || cfg.SMTP.Password != want {
-			t.Errorf("%q: %q, %v", text, cfg.SMTP.Password, err)
+			t.Errorf("%q: password %q, error %v; want %q", text, cfg.SMTP.Password, err, want)
 		}
 	}
 	if _, err := smtp("password \n"); err == nil || !strings.Contains(err.Error(), "JETMESH_SMTP_PASSWORD") {

@@ -111,7 +111,7 @@ func TestServeThatCannotListenSaysSo(t *testing.T) {
 	cmd.Env = append(os.Environ(), "JETMESH_DATABASE_URL="+pool.Config().ConnString(), "JETMESH_NATS_URL="+server.URL())
 	out, err := cmd.CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "--listen") || !strings.Contains(string(out), "address already in use") {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("want an error that the --listen address is in use, got %v: %s", err, out)
 	}
 }
 

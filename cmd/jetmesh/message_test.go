@@ -48,7 +48,7 @@ func TestServersThatDoNotAnswerAreNotWaitedForForEver(t *testing.T) {
 			t.Parallel()
 			code, out, errs := runCommand(t, strings.Fields(c.line)...)
 			if code != c.code || out != "" || strings.Contains(errs, "s3cret") || slices.ContainsFunc(c.want, func(w string) bool { return !strings.Contains(errs, w) }) {
-				t.Errorf("%s: code %d, %s%s", c.line, code, out, errs)
+				t.Errorf("%s: exit code %d, want %d with %q and no secret: %s%s", c.line, code, c.code, c.want, out, errs)
 			}
 			if said := errs[strings.Index(errs, "jetmesh: "):]; strings.Count(said, "\n") != 1 || strings.Count(said, "connection refused") > 1 {
 				t.Errorf("%s says it more than once: %s", c.line, said)
@@ -65,7 +65,7 @@ func TestSubscriptionsAreMissedWithTheSameCodeByNATS(t *testing.T) {
 	code, _, errs := runCommand(t, "subs", "show", "nobody", "-o", "json", "--nats-url", server.URL())
 	var p client.Problem
 	if err := json.Unmarshal([]byte(errs), &p); err != nil || code != operate.ExitNotFound || p.Code != "not_found" || p.Status != 404 {
-		t.Errorf("code %d, %v: %s", code, err, errs)
+		t.Errorf("want exit code 3 and a not_found problem in JSON, got exit code %d, %v: %s", code, err, errs)
 	}
 }
 
@@ -83,11 +83,11 @@ func TestWrongCommandLinesNameTheRightOne(t *testing.T) {
 	} {
 		code, out, errs := runCommand(t, strings.Fields(line)...)
 		if code != exitUsage || out != "" || slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(errs, w) }) {
-			t.Errorf("%s: code %d, %s%s", line, code, out, errs)
+			t.Errorf("%s: exit code %d, want 2 with %q: %s%s", line, code, want, out, errs)
 		}
 	}
 	if _, _, errs := runCommand(t, "nothingofthekind"); strings.Contains(errs, "did you mean") {
-		t.Error(errs)
+		t.Errorf("want no suggestion, got %v", errs)
 	}
 }
 
@@ -113,6 +113,6 @@ func TestTopologyThatHasNoRoom(t *testing.T) {
 	server := natstest.Run(t, natsd.Config{MaxStore: 1 << 30})
 	code, out, errs := runCommand(t, "topology", "apply", "--nats-url", server.URL())
 	if code != exitFailure || !strings.HasPrefix(out, "failed   MESH_EVENTS") || !strings.Contains(out, "max_file_store") {
-		t.Errorf("code %d: %s%s", code, out, errs)
+		t.Errorf("want exit code 1 and advice about max_file_store for MESH_EVENTS, got exit code %d: %s%s", code, out, errs)
 	}
 }

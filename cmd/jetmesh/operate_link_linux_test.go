@@ -47,7 +47,7 @@ func TestAnswersLeadToTheConsole(t *testing.T) {
 	}
 	for _, line := range []string{"events show " + ids[0] + " " + ids[1], "events ls -o json", "events skip " + ids[0]} {
 		if shown := screen(line); strings.Contains(shown, console) {
-			t.Errorf("jetmesh %s: %s", line, shown)
+			t.Errorf("jetmesh %s prints %s, want no console link", line, shown)
 		}
 	}
 	if _, out, errs := runCommand(t, "events", "ls"); strings.Contains(out+errs, console) {

@@ -127,7 +127,7 @@ func documents[T any](t *testing.T, text string) (all []T) {
 			return all
 		}
 		if err != nil {
-			t.Fatalf("%v: %s", err, text)
+			t.Fatalf("want JSON documents with known fields, got %v: %s", err, text)
 		}
 		all = append(all, v)
 	}

@@ -134,7 +134,7 @@ func TestNobodyThereIsSaidTheSameWayEverywhere(t *testing.T) {
 			t.Errorf("%s: code %d, stdout %q, stderr %q", line, code, out, errs)
 		}
 		if may := strings.Contains(errs, "the action may have been applied") || strings.Contains(errs, "may have been started"); may != !strings.Contains(line, "ls") && !strings.Contains(line, "trace") {
-			t.Errorf("%s: %s", line, errs)
+			t.Errorf("%s: got %s; want a warning that it may have been applied for actions only", line, errs)
 		}
 	}
 	code, out, errs := runCommand(t, "events", "summary", "-o", "json")
@@ -150,10 +150,10 @@ func TestTokensAreNeverShown(t *testing.T) {
 	t.Setenv("JETMESH_TOKEN_FILE", "/etc/jetmesh/token")
 	all, out, _ := config(t, exitOK)
 	if strings.Contains(out, "s3cret") || all["token"].Value != settings.Masked || all["token"].From != "JETMESH_TOKEN" || all["token-file"].Value != "/etc/jetmesh/token" {
-		t.Errorf("%+v", all)
+		t.Errorf("want a masked token from JETMESH_TOKEN and a visible token-file, got %+v", all)
 	}
 	if got := all[settings.AdminURLFlag]; !slices.Contains(got.Commands, "events") || slices.Contains(got.Commands, "events ls") || !slices.Contains(got.Commands, "subs pause") {
-		t.Errorf("%+v", got)
+		t.Errorf("want events and subs pause among the commands, but not events ls, got %+v", got)
 	}
 }
 

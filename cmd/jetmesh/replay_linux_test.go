@@ -130,7 +130,7 @@ func TestManyAreReplayed(t *testing.T) {
 	}
 	p.ends(operate.ExitInterrupted, "", "nothing was changed")
 	if page := answers[client.JobPage](o, exitOK, "jobs ls"); len(page[0].Items) != 0 {
-		t.Fatalf("%+v", page)
+		t.Fatalf("want no jobs, got %+v", page)
 	}
 
 	// Interrupted, it goes on without us, and is cancelled.
@@ -144,12 +144,12 @@ func TestManyAreReplayed(t *testing.T) {
 	p.ends(operate.ExitInterrupted, "", "jetmesh jobs wait")
 	jobs := answers[client.JobPage](o, exitOK, "jobs ls")[0].Items
 	if len(jobs) != 1 || jobs[0].Total != 12 {
-		t.Fatalf("%+v", jobs)
+		t.Fatalf("want one job of 12 records, got %+v", jobs)
 	}
 	o.expect(exitOK, "job "+jobs[0].Id+" is ", "", "jobs cancel "+jobs[0].Id)
 	code, out, errs := runCommand(t, "jobs", "wait", jobs[0].Id)
 	if code == exitOK || !strings.Contains(errs, "cancelled") {
-		t.Errorf("code %d, %q, %q", code, out, errs)
+		t.Errorf("want a failure that says cancelled, got exit code %d, %q, %q", code, out, errs)
 	}
 	meshtest.Await(t, "the rows to follow the job's decisions", func() bool {
 		open, err := o.admin.Service.Mesh.Engine(sibling.Only).OpenDecisions(t.Context())
@@ -179,12 +179,12 @@ func TestManyAreReplayed(t *testing.T) {
 	o.expect(exitOK, ids[0], "", line+" --dry-run")
 	out = o.expect(operate.ExitPartial, ids[0]+"  dispatched  illegal_transition", "(100 %)", line)
 	if !strings.Contains(out, "3 replayed, 1 refused") {
-		t.Errorf("%q", out)
+		t.Errorf("want 3 replayed and 1 refused, got %q", out)
 	}
 	var job client.Job
 	code, out, errs = runCommand(t, strings.Fields("events replay --yes --per-second 1000 -o json "+ids[0])...)
 	if err := json.Unmarshal([]byte(out), &job); err != nil || code != operate.ExitConflict || job.RefusedCount != 1 || len(documents[problemDocument](t, errs)) != 1 {
-		t.Errorf("code %d, %q, %q, %v", code, out, errs, err)
+		t.Errorf("want exit code 5, a job with 1 refusal and one problem, got exit code %d, %q, %q, %v", code, out, errs, err)
 	}
 	id := strings.TrimSpace(o.expect(exitOK, "", "", fmt.Sprintf("events replay --yes --detach %s", ids[0])))
 	o.expect(operate.ExitConflict, id+" ended (all refused)", "all 1 were refused", "jobs wait "+id)
@@ -204,11 +204,11 @@ func TestDeadLettersAreOperated(t *testing.T) {
 	})
 	letters := answers[client.DeadLetterPage](o, exitOK, "dead ls --all --limit 1")[0].Items
 	if len(letters) != 3 {
-		t.Fatalf("%+v", letters)
+		t.Fatalf("want 3 dead letters, got %+v", letters)
 	}
 	seq := strconv.FormatInt(letters[0].Seq, 10)
 	if shown := answers[client.DeadLetter](o, exitOK, "dead show "+seq); len(shown) != 1 || shown[0].EventId != letters[0].EventId || len(shown[0].Payload) == 0 {
-		t.Errorf("%+v", shown)
+		t.Errorf("want the first dead letter with its payload, got %+v", shown)
 	}
 	o.expect(exitOK, `no \x1b[2J template`, "", "dead ls")
 	o.expect(exitOK, "dead letter "+seq+" was removed", "", "dead discard "+seq+" --reason", "test order")

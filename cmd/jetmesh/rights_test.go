@@ -59,7 +59,7 @@ func TestEachRoleOfServeTakesItsOwnKey(t *testing.T) {
 
 	var out output
 	if code := run(t.Context(), append(servers, "serve", "--roles", "commands", "--commands-nats-creds", key("none")), &out, &out); code != exitUsage || !strings.Contains(out.String(), "--commands-nats-creds: ") {
-		t.Errorf("exit code %d: %s", code, out.String())
+		t.Errorf("want exit code 2 that names --commands-nats-creds, got exit code %d: %s", code, out.String())
 	}
 	write(t, filepath.Join(dir, "ca.pem"), nil)
 	if code := run(t.Context(), append(servers, "topology", "apply", "--prefix", "shop", "--nats-keys", dir), &out, &out); code != exitUsage || !strings.Contains(out.String(), "shop-admin.nk") {
@@ -71,7 +71,7 @@ func TestPermissionsOfTwoMeshesAndAReceiverOfNotifications(t *testing.T) {
 	t.Parallel()
 	var block, stderr output
 	if code := run(t.Context(), strings.Fields("topology permissions --prefix shop --with mesh --receiver"), &block, &stderr); code != exitOK {
-		t.Fatalf("exit code %d: %s", code, stderr.String())
+		t.Fatalf("want exit code 0, got exit code %d: %s", code, stderr.String())
 	}
 	first, _ := mesh.NewNames("")
 	shop, _ := mesh.NewNames("shop")

@@ -18,7 +18,7 @@ func TestRules(t *testing.T) {
 	o.expect(exitOK, "was created", `has the consumer "billing"`, "rules create --name night --source outbox.dispatch-failed --consumer billing --to subject:night --to chat:https://chat.example.com/s3cr3t")
 	rules := answers[client.NotificationRuleList](o, exitOK, "rules ls")[0].Items
 	if len(rules) != 1 || !rules[0].Enabled || rules[0].Consumer != "billing" || len(rules[0].Receivers) != 2 {
-		t.Fatalf("%+v", rules)
+		t.Fatalf("want one enabled rule for billing with 2 receivers, got %+v", rules)
 	}
 	id := rules[0].Id
 	if out := o.expect(exitOK, "chat:https://chat.example.com/…", "", "rules show "+id); strings.Contains(out, "s3cr3t") {
@@ -27,7 +27,7 @@ func TestRules(t *testing.T) {
 	o.expect(exitOK, "was updated", "", "rules update "+id+" --disabled --dedupe-window 2h")
 	changed := answers[ruleDocument](o, exitOK, "rules show "+id)[0]
 	if changed.Enabled || changed.DedupeWindowSeconds != 7200 || changed.Name != "night" || changed.Consumer != "billing" {
-		t.Errorf("changed: %+v", changed)
+		t.Errorf("want the disabled rule night for billing with a window of 2h, got %+v", changed)
 	}
 	if stored, err := o.admin.Service.Notifier.Rules.Get(t.Context(), id); err != nil || stored.Receivers[1].Target != "https://chat.example.com/s3cr3t" {
 		t.Errorf("the secret did not survive: %+v, %v", stored, err)

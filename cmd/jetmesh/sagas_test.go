@@ -23,18 +23,18 @@ func TestSagasAreOperated(t *testing.T) {
 	shop := o.Shop()
 	id, other := shop.Sell(t.Context(), "place-order"), shop.Sell(t.Context(), "refund")
 	if stats := shop.Pass(t.Context()); stats.Dead != 2 {
-		t.Fatalf("%+v", stats)
+		t.Fatalf("want 2 dead sagas, got %+v", stats)
 	}
 	if table := o.expect(exitOK, id, "", "sagas ls --outcome dead --name place-order --since 1h"); strings.Contains(table, other) || !strings.Contains(table, "closed") {
-		t.Errorf("listed %s", table)
+		t.Errorf("want only saga %s, with its cause, got %s", id, table)
 	}
 	if page := answers[client.SagaPage](o, exitOK, "sagas ls --all --limit 1"); len(page) != 1 || len(page[0].Items) != 2 || page[0].Items[0].Id != other || page[0].Items[1].Id != id {
-		t.Errorf("%+v", page)
+		t.Errorf("want the sagas %s and %s in this order, got %+v", other, id, page)
 	}
 	o.expect(exitUsage, "", "invalid_request", "sagas ls --outcome lost")
 	shown := answers[sagaDocument](o, exitOK, "sagas show "+id)
 	if len(shown) != 1 || shown[0].Id != id || shown[0].ETag == "" || len(shown[0].Steps) != 2 {
-		t.Fatalf("%+v", shown)
+		t.Fatalf("want saga %s with an ETag and 2 steps, got %+v", id, shown)
 	}
 	o.expect(exitOK, "2, charge-card, DEAD, no response, compensation tried 6 times", "", "sagas show "+id)
 	o.expect(exitOK, "step 1, reserve-stock, of saga place-order: DEAD", "", "trace "+id)
@@ -44,7 +44,7 @@ func TestSagasAreOperated(t *testing.T) {
 	shop.Mend()
 	shop.Pass(t.Context())
 	if p := o.problems(operate.ExitConflict, "sagas replay "+id); len(p) != 1 || p[0].Code != "illegal_transition" || p[0].CurrentStatus != "compensated" || p[0].Target != "saga "+id {
-		t.Errorf("%+v", p)
+		t.Errorf("want illegal_transition for the compensated saga, got %+v", p)
 	}
 
 	o.expect(operate.ExitNotFound, "", "step 3", "sagas skip-step "+other+" 3")
@@ -88,6 +88,6 @@ func TestServeTakesSagasThatNobodyEnds(t *testing.T) {
 	served.await("/readyz", 200)
 	end()
 	if code := <-ended; code != exitOK || !strings.Contains(stdout.String(), "ready") {
-		t.Errorf("exit code %d: %s%s", code, stdout.String(), stderr.String())
+		t.Errorf("want exit code 0 after ready, got exit code %d: %s%s", code, stdout.String(), stderr.String())
 	}
 }

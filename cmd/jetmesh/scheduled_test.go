@@ -25,7 +25,7 @@ func TestOperatorSchedulesEventsAndCommands(t *testing.T) {
 	t.Log(o.expect(exitOK, "cart/42", "", "scheduled ls --aggregate-id 42"))
 	list := answers[client.EventPage](o, exitOK, "scheduled ls --all --limit 1")[0].Items
 	if len(list) != 2 || list[0].IdempotencyKey != "a" {
-		t.Fatalf("scheduled: %+v", list)
+		t.Fatalf("want 2 scheduled events with the key a first, got %+v", list)
 	}
 	o.expect(exitUsage, "", "--to", "scheduled move "+list[0].Id)
 	o.expect(exitOK, "was cancelled", "", "scheduled cancel "+list[1].Id)

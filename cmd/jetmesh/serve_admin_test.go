@@ -41,7 +41,7 @@ func TestAdminStartsWithoutItsServers(t *testing.T) {
 	}
 	meshtest.Await(t, "the API to answer", func() bool { status, _ := ask("/livez"); return status == 200 || len(ended) > 0 })
 	if status, body := ask("/readyz"); status != 503 || !strings.Contains(body, "NATS is not connected") || !strings.Contains(body, "the database does not answer") {
-		t.Errorf("%d %s%s", status, body, stderr.String())
+		t.Errorf("want 503 that names both NATS and the database, got %d %s%s", status, body, stderr.String())
 	}
 	if err := pg.Restart(t.Context()); err != nil {
 		t.Fatal(err)
@@ -53,6 +53,6 @@ func TestAdminStartsWithoutItsServers(t *testing.T) {
 	meshtest.Await(t, "the API to be ready", func() bool { status, _ := ask("/readyz"); return status == 200 || len(ended) > 0 })
 	end()
 	if code := <-ended; code != exitOK {
-		t.Errorf("exit code %d: %s", code, stderr.String())
+		t.Errorf("want exit code 0, got exit code %d: %s", code, stderr.String())
 	}
 }

@@ -91,7 +91,7 @@ func TestDoctorAndReadyzTellOfLostServers(t *testing.T) {
 			var report doctor.Report
 			_, out, _ := runCommand(t, "doctor", "-o", "json", "--nats-url", survivor.URL(), "--timeout", "2s")
 			if err := json.Unmarshal([]byte(out), &report); err != nil {
-				t.Fatal(err, out)
+				t.Fatalf("want a JSON report, got %v, %v", err, out)
 			}
 			findings := slices.DeleteFunc(report.Findings, func(f doctor.Finding) bool {
 				return f.Check != "streams.replicas" && !strings.Contains(f.Advice, "back")

@@ -69,7 +69,7 @@ func prepare(t *testing.T) (*meshtest.Roles, *pgxpool.Pool) {
 	t.Helper()
 	roles := meshtest.StartRoles(t)
 	if code := run(t.Context(), []string{"topology", "apply", "--nats-url", roles.URL(mesh.RoleAdmin), "--log-level", "error"}, new(output), new(output)); code != exitOK {
-		t.Fatalf("exit code %d", code)
+		t.Fatalf("want exit code 0, got exit code %d", code)
 	}
 	return roles, pgtest.Pool(t, meshtest.Migrate)
 }
@@ -134,7 +134,7 @@ func TestServeIsReadyAsTheRelayAlone(t *testing.T) {
 	meshtest.Await(t, "serve to be ready", func() bool { return strings.Contains(stdout.String(), "jetmesh serve: ready") })
 	end()
 	if code := <-ended; code != exitOK {
-		t.Errorf("exit code %d: %s", code, stderr.String())
+		t.Errorf("want exit code 0, got exit code %d: %s", code, stderr.String())
 	}
 }
 
@@ -144,6 +144,6 @@ func TestServeRefusesUnknownRoles(t *testing.T) {
 	var stdout, stderr output
 	code := run(t.Context(), []string{"serve", "--roles", "relay,commandos", "--nats-url", "nats://127.0.0.1:1", "--database-url", pool.Config().ConnString()}, &stdout, &stderr)
 	if code != exitUsage || !strings.Contains(stderr.String(), `--roles must be a comma-separated list of relay, commands, saga, webhook and admin, not "commandos"`) {
-		t.Errorf("exit code %d: %s", code, stderr.String())
+		t.Errorf("want exit code 2 with the list of roles, got exit code %d: %s", code, stderr.String())
 	}
 }

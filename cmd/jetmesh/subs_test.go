@@ -101,7 +101,7 @@ func TestSubsCommands(t *testing.T) {
 		}
 	}
 	if s := o.state("hooks"); s.Kind != mesh.KindTap || s.Durable == nil || s.Durable.Name != "tap_hooks" || s.Durable.AckPending != 1 || s.Floor == nil {
-		t.Errorf("state %+v", s)
+		t.Errorf("want a tap with the durable tap_hooks, 1 unacked message and a checkpoint, got %+v", s)
 	}
 	o.expect(exitOK, "answered    up to message 1", "", "subs", "show", "orders")
 	if _, err := m.PauseSubscription(t.Context(), "hooks", time.Now().Add(time.Hour)); err != nil {
@@ -127,14 +127,14 @@ func TestSubsCommands(t *testing.T) {
 	o.expect(exitUsage, "", "consumer must be", "subs", "filter", "orders", "--consumers", "a.b")
 	o.expect(exitOK, "subscription orders takes stock, orders; 0 handled messages", "", "subs", "filter", "orders", "--consumers", "stock,orders")
 	if s := o.state("orders"); strings.Join(s.Consumers, " ") != "orders stock" || s.Durable.Pending != 1 {
-		t.Errorf("state %+v", s)
+		t.Errorf("want the consumers orders and stock with 1 pending message, got %+v", s)
 	}
 	o.expect(exitOK, "subscription orders is now sales", "", "subs", "rename", "orders", "sales")
 	o.expect(exitFailure, "", "there is a subscription sales already", "subs", "rename", "hooks", "sales")
 	o.expect(exitOK, "renamed to sales", "", "subs", "ls")
 	o.expect(exitOK, "former name  orders", "", "subs", "show", "sales")
 	if s := o.state("sales"); s.Floor.Seq != 1 || s.Durable == nil || s.Durable.Name != "own_sales" {
-		t.Errorf("state %+v", s)
+		t.Errorf("want the durable own_sales with its checkpoint at 1, got %+v", s)
 	}
 
 	o.expect(exitUsage, "", "give --yes", "subs", "rm", "sales")
@@ -148,7 +148,7 @@ func TestSubsCommands(t *testing.T) {
 		t.Errorf("code %d, stdout %q, stderr %q", code, out, errs)
 	}
 	if s := o.state("sales"); s.Durable != nil || s.Floor.Seq != 1 {
-		t.Errorf("state %+v", s)
+		t.Errorf("want no durable, and the checkpoint still at 1, got %+v", s)
 	}
 	o.expect(exitOK, "subscription sales was removed, and with it 0 failure records and 0 dead letters", "", "subs", "rm", "sales", "--yes", "--forget")
 	o.expect(operate.ExitNotFound, "", "no such subscription", "subs", "rm", "sales", "--yes")
@@ -213,6 +213,6 @@ func TestSubsRefillFillsAGap(t *testing.T) {
 	o.expect(exitOK, "3 events published to orders, 0 were already there, 0 no longer have", "", "subs", "refill", "orders", "--consumer", "orders", "--from", from, "--owner")
 	meshtest.Await(t, "the owner to have them again", func() bool { return owner.Load() == 6 })
 	if g := o.state("hooks").Floor.Gaps[0]; g.RefilledAt.IsZero() || len(g.Open) > 0 {
-		t.Errorf("gap %+v", g)
+		t.Errorf("want a refilled gap, got %+v", g)
 	}
 }

@@ -69,10 +69,10 @@ func TestSupportWorksWhenNothingElseDoes(t *testing.T) {
 	code, _, errs := runCommand(t, args...)
 	data, err := os.ReadFile(path)
 	if code != exitOK || err != nil || !strings.Contains(errs, "Markdown") || strings.Contains(string(data)+errs, "hush") {
-		t.Fatalf("code %d, %v: %s%s", code, err, errs, data)
+		t.Fatalf("want exit code 0, the settings file's error and no secret, got exit code %d, %v: %s%s", code, err, errs, data)
 	}
 	if f := documents[supportFile](t, string(data))[0]; len(f.NotCollected) != 5 || f.Doctor.Errors < 2 {
-		t.Errorf("%q, %+v", f.NotCollected, f.Doctor)
+		t.Errorf("want 5 parts not collected and at least 2 errors from doctor, got %q, %+v", f.NotCollected, f.Doctor)
 	}
 	if code, _, errs := runCommand(t, args...); code != exitUsage || !strings.Contains(errs, "exists") {
 		t.Errorf("a file is overwritten: code %d: %s", code, errs)

@@ -37,7 +37,7 @@ func (c *changingMesh) passedOver(level string) []doctor.Finding {
 	_, out, errs := runCommand(c.t, c.asOperator([]string{"doctor", "--output", "json", "--timeout", "1m"})...)
 	var report doctor.Report
 	if err := json.Unmarshal([]byte(out), &report); err != nil {
-		c.t.Fatal(err, out, errs)
+		c.t.Fatalf("want a JSON report, got %v, %v, %v", err, out, errs)
 	}
 	return slices.DeleteFunc(report.Findings, func(f doctor.Finding) bool { return f.Check != "subscription.passed_over" || f.Level != level })
 }
@@ -78,14 +78,14 @@ func TestDoctorGivesTheRefillForATypeThatATapPassedOver(t *testing.T) {
 	c.awaitAnswered(3)
 	c.advisedRefills(0)
 	if found := c.passedOver(doctor.OK); len(found) != 1 || !strings.Contains(found[0].Found, "order.paid of mail, order.sent of mail") {
-		t.Errorf("findings: %+v", found)
+		t.Errorf("want one finding about order.paid and order.sent, got %+v", found)
 	}
 
 	stop()
 	stop = c.searchTap("order.paid")
 	refill := c.advisedRefills(1)[0]
 	if advice := c.passedOver(doctor.Warning)[0].Advice; strings.Contains(advice, "--database-url") {
-		t.Errorf("advice: %s", advice)
+		t.Errorf("want advice without --database-url, got %s", advice)
 	}
 	c.jetmesh(exitOK, "0 events published", append(refill, "--aggregate-id", "2")...)
 	c.advisedRefills(1)
@@ -101,7 +101,7 @@ func TestDoctorGivesTheRefillForATypeThatATapPassedOver(t *testing.T) {
 		t.Errorf("the dismissed event had %d effects", n)
 	}
 	if denied := c.roles.Denied(); len(denied) > 0 {
-		t.Errorf("denied: %q", denied)
+		t.Errorf("want no denied subjects, got %q", denied)
 	}
 }
 
@@ -122,7 +122,7 @@ func TestPassedOverEventsAreRefilledFromEachOutbox(t *testing.T) {
 	c.awaitEffects(ours, 1)
 	refill := c.advisedRefills(1)[0]
 	if advice := c.passedOver(doctor.Warning)[0].Advice; !strings.Contains(advice, "--database-url of outbox") {
-		t.Errorf("advice: %s", advice)
+		t.Errorf("want advice that names the outbox's --database-url, got %s", advice)
 	}
 	c.jetmesh(exitOK, "1 events published", append(refill, "--database-url", other.Pool.Config().ConnString())...)
 	c.awaitEffects(theirs, 1)

@@ -138,13 +138,13 @@ func TestTLSExampleCarriesEventsAndSaysWhatItRefuses(t *testing.T) {
 		}
 		var stdout, stderr output
 		if code := run(t.Context(), with, &stdout, &stderr); code != test.code || !strings.Contains(stderr.String(), test.want) {
-			t.Errorf("%s: exit code %d, %s", what, code, stderr.String())
+			t.Errorf("%s: exit code %d, want %d and %q: %s", what, code, test.code, test.want, stderr.String())
 		}
 	}
 
 	var stdout, stderr output
 	if code := run(t.Context(), args(mesh.RoleAdmin, "topology", "apply", "--max-bytes", "67108864"), &stdout, &stderr); code != exitOK {
-		t.Fatalf("exit code %d: %s%s", code, stdout.String(), stderr.String())
+		t.Fatalf("want exit code 0, got exit code %d: %s%s", code, stdout.String(), stderr.String())
 	}
 	serving, stop := context.WithCancel(t.Context())
 	served := make(chan int, 1)

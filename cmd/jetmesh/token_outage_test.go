@@ -21,7 +21,7 @@ func TestTokenIsRevokedWhileNATSIsDown(t *testing.T) {
 	server.Kill()
 	code, _, stderr = runCommand(t, append([]string{"token", "revoke", strings.Split(token, "_")[1]}, servers...)...)
 	if code != exitOK || !strings.Contains(stderr, "only in this database") {
-		t.Errorf("exit code %d: %s", code, stderr)
+		t.Errorf("want exit code 0 and a warning that the change is only in the database, got exit code %d: %s", code, stderr)
 	}
 	var revoked bool
 	if err := env.Pool.QueryRow(t.Context(), `select document->>'revokedAt' is not null from mesh.admin_backup`).Scan(&revoked); err != nil || !revoked {

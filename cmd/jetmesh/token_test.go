@@ -32,7 +32,7 @@ func TestTokenOpensTheAdminAPIUntilRevoked(t *testing.T) {
 	}
 	text, stderr, code := call("token", "create", "--name", "console", "--permission", "outbox:audit:view", "--expires-in", "1h")
 	if code != exitOK || !strings.HasPrefix(text, "mesh_") {
-		t.Fatalf("%d %s %s", code, text, stderr)
+		t.Fatalf("want exit code 0 and a token, got %d %s %s", code, text, stderr)
 	}
 	status := func(token string) int {
 		req, err := http.NewRequestWithContext(t.Context(), "GET", url+"/api/v1/admin/outbox/audit", nil)
@@ -51,27 +51,27 @@ func TestTokenOpensTheAdminAPIUntilRevoked(t *testing.T) {
 	listed, _, _ := call("token", "ls", "-o", "json")
 	var list []struct{ ID, Name string }
 	if err := json.Unmarshal([]byte(listed), &list); err != nil || len(list) != 1 || list[0].Name != "console" || strings.Contains(listed, "secret") {
-		t.Fatalf("%s %v", listed, err)
+		t.Fatalf("want the token console without its secret, got %s %v", listed, err)
 	}
 	if said, stderr, code := call("token", "revoke", list[0].ID); code != exitOK {
-		t.Fatal(said, stderr)
+		t.Fatalf("token revoke: exit code %d, want 0: %s%s", code, said, stderr)
 	}
 	meshtest.Await(t, "the token to be refused", func() bool { return status(strings.TrimSpace(text)) == 401 })
 	if said, stderr, code := call("topology", "restore", "--database-url", database); code != exitOK || !strings.Contains(said, "nothing to restore") {
 		t.Errorf("restore: exit code %d, %s%s", code, said, stderr)
 	}
 	if table, _, _ := call("token", "ls"); !strings.Contains(table, "revoked") {
-		t.Error(table)
+		t.Errorf("want a revoked token in the list, got %v", table)
 	}
 	if _, stderr, code := call("token", "create", "--name", "x", "--permission", "*", "--expires-in", "0s"); code != exitUsage || !strings.Contains(stderr, "leave it out for a token that never expires") {
 		t.Errorf("a token of no duration: exit code %d, %s", code, stderr)
 	}
 	for _, wrong := range [][]string{{"token", "create", "--name", "x", "--permission", "outbox:event:all"}, {"token", "create", "--name", "x"}, {"token", "revoke", "no-id"}} {
 		if _, stderr, code := call(wrong...); code != exitUsage {
-			t.Errorf("%q: exit code %d, %s", wrong, code, stderr)
+			t.Errorf("%q: exit code %d, want 2: %s", wrong, code, stderr)
 		}
 	}
 	if denied := roles.Denied(); len(denied) > 0 {
-		t.Errorf("denied: %q", denied)
+		t.Errorf("want no denied subjects, got %q", denied)
 	}
 }

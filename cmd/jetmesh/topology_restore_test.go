@@ -252,7 +252,7 @@ func TestRestoreWithoutABackupKey(t *testing.T) {
 	m.expect(exitOK, "", "", "webhooks enable "+id)
 	stored, err := m.admin.Service.Endpoints.Get(t.Context(), id)
 	if err != nil || stored.Settings.Secrets[0].Value != receiverSecret || stored.Consumers[0] != "orders" || stored.Types[0] != "order.*" {
-		t.Errorf("%+v, %v", stored, err)
+		t.Errorf("want the endpoint with its secret, consumer and types, got %+v, %v", stored, err)
 	}
 	rule := m.idOf("on-call", "rules ls")
 	m.expect(exitOK, "no", "", "rules show "+rule)
@@ -307,14 +307,14 @@ func TestNobodyElseReadsTheBackup(t *testing.T) {
 	}
 	db.exec(`alter default privileges for role relay grant select on tables to watcher`)
 	if code, _, errs := runCommand(t, "migrate", "up", "--database-url", db.url("relay")); code != exitOK {
-		t.Fatal(errs)
+		t.Fatalf("migrate up: exit code %d, want 0: %s", code, errs)
 	}
 	if roles := readers(); !slices.Equal(roles, []string{"relay"}) {
 		t.Errorf("after the migration %q read it", roles)
 	}
 	db.exec(`drop table mesh.admin_backup; delete from mesh.schema_addition where version >= (select version from mesh.schema_addition where name = 'backup')`)
 	if code, _, errs := runCommand(t, "migrate", "up", "--database-url", db.pool.Config().ConnString()); code != exitOK { // by a superuser
-		t.Fatal(errs)
+		t.Fatalf("migrate up: exit code %d, want 0: %s", code, errs)
 	}
 	for grant := range strings.Lines("grant usage on schema mesh to app;" + grants) {
 		if !strings.Contains(grant, " to operator;") { // the admin server's user keeps the backup

@@ -33,7 +33,7 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 		t.Errorf("as handler: exit code %d, %s%s", code, lines, errors)
 	}
 	if lines, errors, code = apply(mesh.RoleAdmin, "--audit-retention", "48h", "--max-command-bytes", "2097152"); code != exitOK || !slices.Equal(lines, all("created ")) {
-		t.Fatalf("exit code %d, %q, %s", code, lines, errors)
+		t.Fatalf("want exit code 0 and every stream created, got exit code %d, %q, %s", code, lines, errors)
 	}
 	if lines, errors, code = apply(mesh.RoleAdmin); code != exitOK || !slices.Equal(lines, all("exists  ")) {
 		t.Fatalf("again: exit code %d, %q, %s", code, lines, errors)
@@ -42,7 +42,7 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 		{"--webhook-queue-depth=50", "add --webhook-queues"}, {"--webhook-queues", "created  MESH_HOOKS"}, {"--webhook-queue-depth=50", "changed  MESH_HOOKS"},
 	} {
 		if lines, errors, _ = apply(mesh.RoleAdmin, step[0]); !strings.Contains(strings.Join(lines, "\n")+errors, step[1]) {
-			t.Errorf("%s: %q, %s", step[0], lines, errors)
+			t.Errorf("%s: got %q, %s; want %q", step[0], lines, errors, step[1])
 		}
 	}
 	lines, _, code = apply(mesh.RoleAdmin, "--audit-retention", "24h")
@@ -86,7 +86,7 @@ func TestServeWithoutStreamsSaysWhoMakesThem(t *testing.T) {
 	code := run(t.Context(), []string{"serve", "--nats-url", url, "--database-url", pool.Config().ConnString(), "--log-level", "trace"}, &stdout, &stderr)
 	said := stdout.String() + stderr.String()
 	if code != exitFailure || !strings.Contains(said, "13 streams do not exist, and this user may not create them") || !strings.Contains(said, "run `jetmesh topology apply` as the admin user") {
-		t.Errorf("exit code %d: %s", code, said)
+		t.Errorf("want exit code 1 and the advice to run topology apply, got exit code %d: %s", code, said)
 	}
 	password := url[strings.Index(url, "relay:")+len("relay:") : strings.Index(url, "@")]
 	if len(password) < 20 || strings.Contains(said, password) {
@@ -101,14 +101,14 @@ func TestWrongPasswordIsSaidSo(t *testing.T) {
 	url := strings.Replace(roles.URL(mesh.RoleAdmin), "admin:", "admin:wrong", 1)
 	code := run(t.Context(), []string{"topology", "apply", "--nats-url", url}, &stdout, &stderr)
 	if code != exitFailure || !strings.Contains(stderr.String(), "does not accept the user, its password") || strings.Contains(stderr.String(), "wrong") {
-		t.Errorf("exit code %d: %s", code, stderr.String())
+		t.Errorf("want exit code 1 for a refused login, without the password, got exit code %d: %s", code, stderr.String())
 	}
 }
 
 func TestTopologyPermissionsOfAnotherMesh(t *testing.T) {
 	var stdout, stderr output
 	if code := run(t.Context(), []string{"topology", "permissions", "--prefix", "shop"}, &stdout, &stderr); code != exitOK {
-		t.Fatalf("exit code %d: %s", code, stderr.String())
+		t.Fatalf("want exit code 0, got exit code %d: %s", code, stderr.String())
 	}
 	if !strings.Contains(stderr.String(), "--with mesh") {
 		t.Errorf("no warning that other users are replaced: %q", stderr.String())

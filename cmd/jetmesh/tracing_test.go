@@ -97,7 +97,7 @@ func TestWrongTracingVariablesAreNamed(t *testing.T) {
 			var log logtest.Log
 			settings.StartTracing(t.Context(), zerolog.New(&log))()
 			if log.Has("exporting spans") || log.Has(c.name, c.want) != (c.want != "") {
-				t.Errorf("log: %s", &log)
+				t.Errorf("the log is %s; want tracing off, and the error %q", &log, c.want)
 			}
 		})
 	}

@@ -21,7 +21,7 @@ func TestVersionTellsWhatRuns(t *testing.T) {
 	_, out, _ := runCommand(t, "version", "-o", "json")
 	var program version.Info
 	if err := json.Unmarshal([]byte(out), &program); err != nil || program != version.Read() {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("want this program's version in JSON, got %v: %s", err, out)
 	}
 	sql, err := outbox.DefaultSchema.MigrationSQL(program.Schema - 1)
 	if err != nil || !strings.Contains(sql, fmt.Sprintf("\n-- %04d ", program.Schema)) || strings.Count(sql, "\n-- 00") != 1 {

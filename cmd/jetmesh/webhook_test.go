@@ -33,7 +33,7 @@ func TestWebhookSettingsAreCheckedAndHidden(t *testing.T) {
 		code := run(t.Context(), []string{"serve", "--roles", "webhook", "--nats-url", "nats://127.0.0.1:1", "--database-url", pool.Config().ConnString(),
 			"--webhook-enabled", "--webhook-secret", hookSecret, "--webhook-endpoints-file", file}, &stdout, &stderr)
 		if code != exitUsage || !strings.Contains(stderr.String(), want) || strings.Contains(stderr.String(), "hunter2") {
-			t.Errorf("%q: exit code %d: %s", text, code, stderr.String())
+			t.Errorf("%q: exit code %d, want 2 with %q and no secret: %s", text, code, want, stderr.String())
 		}
 	}
 }

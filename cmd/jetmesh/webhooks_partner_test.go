@@ -158,7 +158,7 @@ func TestSavingAnEndpointWarns(t *testing.T) {
 		defer resp.Body.Close()
 		var answer struct{ Warnings []string }
 		if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil || resp.StatusCode != http.StatusOK {
-			t.Fatalf("%s, %v", resp.Status, err)
+			t.Fatalf("want 200 with JSON, got %s, %v", resp.Status, err)
 		}
 		return strings.Join(answer.Warnings, "\n")
 	}
@@ -168,7 +168,7 @@ func TestSavingAnEndpointWarns(t *testing.T) {
 	}
 	put(all)
 	if got := put(""); !strings.Contains(got, "every type") || !strings.Contains(got, "X-Key") || !strings.Contains(got, "method") || strings.Contains(got, "s3cr3t") {
-		t.Errorf("warnings: %q", got)
+		t.Errorf("want warnings about the types, X-Key and the method, without the secret, got %q", got)
 	}
 }
 

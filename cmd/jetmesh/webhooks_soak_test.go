@@ -70,7 +70,7 @@ func TestSoakWebhookQueuesSurviveAKilledNATSAndALostStore(t *testing.T) {
 	turnOnQueues()
 	early := endpoints.Endpoint{Name: "early", Consumers: []string{"orders"}, Settings: webhook.Endpoint{URL: receiver.URL + "/early", Signing: new(false)}}
 	if early, err = s.Endpoints.Create(ctx, early, "ann"); err != nil || !early.Queued() {
-		t.Fatal(early, err)
+		t.Fatalf("want a queued endpoint, got %v, %v", early, err)
 	}
 	passed := write()
 	arrives("early", "its event", passed)

@@ -93,11 +93,11 @@ func TestWebhooks(t *testing.T) {
 	r.knows(secretIn(t, o.expect(exitOK, "was created", "", "webhooks create --name acme --url "+r.URL+"/s3cr3t-path --consumer orders --type order.*")))
 	list := answers[client.WebhookEndpointList](o, exitOK, "webhooks ls")[0].Items
 	if len(list) != 1 || !list[0].Enabled || !slices.Equal(list[0].Consumers, []string{"orders"}) || !slices.Equal(list[0].EventTypes, []string{"order.*"}) {
-		t.Fatalf("%+v", list)
+		t.Fatalf("want one enabled endpoint for order.* of orders, got %+v", list)
 	}
 	id := list[0].Id
 	if code, out, _ := runCommand(t, "__complete", "webhooks", "show", ""); code != exitOK || !strings.HasPrefix(out, id+"\nacme\n") {
-		t.Errorf("completion: %q", out)
+		t.Errorf("want the endpoint's id and name as completions, got %q", out)
 	}
 	o.expect(exitOK, "answered 200", "", "webhooks ping "+id)
 
@@ -124,7 +124,7 @@ func TestWebhooks(t *testing.T) {
 		Etag string `json:"etag"`
 	}](o, exitOK, "webhooks show "+id)[0]
 	if changed.Name != "globex" || changed.DisableAfterSeconds != -1 || changed.RequestTimeoutSeconds != 100 || changed.Headers["X-Key"] != endpoints.Hidden || !slices.Equal(changed.EventTypes, []string{"order.*"}) {
-		t.Errorf("changed: %+v", changed)
+		t.Errorf("want globex with the new timeouts, a hidden X-Key and its types kept, got %+v", changed)
 	}
 	o.expect(exitOK, "was updated", "", "webhooks update "+id+" --header X-Shop=1 --header X-Old=1")
 	o.expect(exitOK, "was updated", "", "webhooks update "+id+" --header x-shop=2 --remove-header x-old")
@@ -141,7 +141,7 @@ func TestWebhooks(t *testing.T) {
 		Secret string `json:"secret"`
 	}](o, exitOK, "webhooks rotate "+id)[0]
 	if len(rotated.Secrets) != 3 || !strings.HasPrefix(rotated.Secret, "whsec_") {
-		t.Errorf("rotated: %+v", rotated)
+		t.Errorf("want 3 secrets, and a new one that starts with whsec_, got %+v", rotated)
 	}
 	r.knows("none of them at all")
 	o.expect(exitFailure, "", "answered 401", "webhooks ping "+id)

@@ -51,7 +51,7 @@ func TestRefusalsHaveAnExitCode(t *testing.T) {
 			fmt.Fprintf(w, `{"status":%d,"code":%q,"detail":"because"}`, want.status, code)
 		})
 		if _, err := ask(t, t.Context(), url, 0); err == nil || err.Exit != want.exit || err.Code != code || !strings.Contains(err.Error(), "because") {
-			t.Errorf("%s: %+v", code, err)
+			t.Errorf("%s: got %+v, want exit code %d and the server's detail", code, err, want.exit)
 		}
 	}
 }
@@ -74,13 +74,13 @@ func TestNoAnswerOfTheAPIHasAdvice(t *testing.T) {
 		"silence":        {hangs, client.CodeTimeout, "--admin-timeout", ExitUnreachable, 300 * time.Millisecond},
 	} {
 		if _, err := ask(t, t.Context(), tc.url, tc.timeout); err == nil || err.Code != tc.code || err.Exit != tc.exit || !strings.Contains(err.Error(), tc.url) || !strings.Contains(err.Advice, tc.advice) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want code %s, exit code %d, the URL and the advice %q", name, err, tc.code, tc.exit, tc.advice)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := ask(t, ctx, hangs, 0); err == nil || err.Exit != ExitInterrupted {
-		t.Errorf("interrupted: %v", err)
+		t.Errorf("got %v, want exit code %d", err, ExitInterrupted)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestAnswerIsKeptAsItCame(t *testing.T) {
 		fmt.Fprint(w, `{"items":[], "new":true}`)
 	})
 	if a, err := ask(t, t.Context(), url, 0); err != nil || string(a.WithETag()) != `{"etag":"\"3\"","items":[], "new":true}` {
-		t.Errorf("%s, %v", a.WithETag(), err)
+		t.Errorf("want the body with the ETag as its first field, got %s, %v", a.WithETag(), err)
 	}
 }
 
@@ -110,11 +110,11 @@ func TestProblemsForProgramsAndPeople(t *testing.T) {
 		Target string
 	}
 	if err := json.Unmarshal(body, &p); err != nil || p.Code != e.Code || p.Target != "event 1\x1b" || p.CurrentStatus != "dispatched" {
-		t.Errorf("%+v, %v", p, err)
+		t.Errorf("want the error's code, target and current status, got %+v, %v", p, err)
 	}
 	exits := []int{AsProblem(errors.New("a"), true).Exit, AsProblem(errors.New("a"), false).Exit, AsProblem(about, false).Exit}
 	if !slices.Equal(exits, []int{ExitUsage, ExitFailed, ExitConflict}) {
-		t.Error(exits)
+		t.Errorf("want the exit codes [2 1 5], got %v", exits)
 	}
 }
 

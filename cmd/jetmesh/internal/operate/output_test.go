@@ -13,7 +13,7 @@ func TestEscapedDoesNotDependOnHowTextIsSplit(t *testing.T) {
 		w := Escaped(&got)
 		for _, part := range []string{text[:cut], text[cut:]} {
 			if n, err := w.Write([]byte(part)); n != len(part) || err != nil {
-				t.Fatal(n, err)
+				t.Fatalf("Write returned %d, %v; want %d, nil", n, err, len(part))
 			}
 		}
 		if got.String() != want {

@@ -14,7 +14,7 @@ func TestColumnsHaveAnotherOrderOnATerminal(t *testing.T) {
 		table.Piped("ID", "TYPE", "STATUS")
 		table.Row(1, "failed", "mail")
 		if err := table.Flush(); err != nil || out.String() != want {
-			t.Errorf("width %d: %v, %q", width, err, out.String())
+			t.Errorf("width %d: got %q, %v; want %q", width, out.String(), err, want)
 		}
 	}
 }

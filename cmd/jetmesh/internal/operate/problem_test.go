@@ -13,7 +13,7 @@ func TestNobodyIsSentToARecordThatDoesNotExist(t *testing.T) {
 	for exit, advised := range map[int]bool{operate.ExitConflict: true, operate.ExitNotFound: false} {
 		err := operate.WithAdvice(advice, operate.Failed("no", exit))
 		if strings.Contains(err.Error(), advice) != advised {
-			t.Errorf("exit code %d: %v", exit, err)
+			t.Errorf("exit code %d: got %v, want advice: %t", exit, err, advised)
 		}
 	}
 	if other := errors.New("another"); operate.WithAdvice(advice, other) != other {

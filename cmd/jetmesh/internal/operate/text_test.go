@@ -47,7 +47,7 @@ func TestPrintableJSONSaysTheSame(t *testing.T) {
 		}
 		var again map[string]string
 		if err := json.Unmarshal([]byte(text), &again); err != nil {
-			t.Fatalf("%v: %s", err, text)
+			t.Fatalf("want valid JSON, got %v: %s", err, text)
 		}
 		for name, text := range value {
 			if again[name] != text {
@@ -55,7 +55,7 @@ func TestPrintableJSONSaysTheSame(t *testing.T) {
 			}
 		}
 		if strings.ContainsFunc(strings.ReplaceAll(text, "\n", ""), isUnsafe) {
-			t.Fatalf("%q", text)
+			t.Fatalf("want no unsafe characters, got %q", text)
 		}
 	})
 }
@@ -109,17 +109,17 @@ func TestNumbersAreGrouped(t *testing.T) {
 		}
 	}
 	if got := Count(1, "event", "events") + Count(2, "event", "events"); got != "1 event2 events" {
-		t.Error(got)
+		t.Errorf("want '1 event' and '2 events', got %v", got)
 	}
 	if got := Clip("äöüß", 3); got != "äö…" {
-		t.Error(got)
+		t.Errorf("want äö…, got %v", got)
 	}
 }
 
 func TestMomentsAreTimesOrDurations(t *testing.T) {
 	var at TimeFlag
 	if err := at.Set("2026-01-31T09:00:00+01:00"); err != nil || at.Time.Format(time.RFC3339) != "2026-01-31T08:00:00Z" {
-		t.Errorf("%v, %v", at.Time, err)
+		t.Errorf("want 2026-01-31T08:00:00Z, got %v, %v", at.Time, err)
 	}
 	for text, want := range map[string]time.Duration{"90m": 90 * time.Minute, "7d": 7 * 24 * time.Hour, "0s": 0} {
 		for _, ahead := range []bool{false, true} {
@@ -131,7 +131,7 @@ func TestMomentsAreTimesOrDurations(t *testing.T) {
 				d = -want
 			}
 			if err != nil || m.Time.Before(before.Add(d)) || m.Time.After(time.Now().Add(d)) {
-				t.Errorf("%s: %v, %v", text, m.Time, err)
+				t.Errorf("%s: got %v, %v; want %s from now", text, m.Time, err, d)
 			}
 		}
 	}
@@ -149,6 +149,6 @@ func TestTableWrapsLongCellsAndDropsNoNumber(t *testing.T) {
 	table.Row(1, "the mail server is away", 1)
 	want := "SEQ\n1\n    error the mail\n      server is away\n    retries 1\n"
 	if err := table.Flush(); err != nil || out.String() != want {
-		t.Errorf("%q, %v", &out, err)
+		t.Errorf("want %q, got %q, %v", want, &out, err)
 	}
 }

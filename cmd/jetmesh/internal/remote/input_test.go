@@ -18,7 +18,7 @@ func TestOtherPayloadsKeepTheirByteOrderMark(t *testing.T) {
 	t.Parallel()
 	n := recordFlags{contentType: "text/csv"}
 	if err := n.setPayload([]byte(input.BOM + "1")); err != nil || n.base64 != base64.StdEncoding.EncodeToString([]byte(input.BOM+"1")) {
-		t.Errorf("%q, %v", n.base64, err)
+		t.Errorf("want the payload with its byte order mark in base64, got %q, %v", n.base64, err)
 	}
 }
 
@@ -37,7 +37,7 @@ func TestIDsComeFromPsqlAndNamesStayAsWritten(t *testing.T) {
 		cmd := &cobra.Command{}
 		cmd.SetIn(strings.NewReader(c.stdin))
 		if got, err := c.kind.ids(cmd, []string{"-"}); err != nil || !slices.Equal(got, c.want) {
-			t.Errorf("%q: %q, %v", c.stdin, got, err)
+			t.Errorf("%q: got %q, %v; want %q", c.stdin, got, err, c.want)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func TestIDsAreReadFromStdinOnceEach(t *testing.T) {
 	cmd.SetIn(strings.NewReader("a\n\n b \na\nc"))
 	ids, err := eventResource.ids(cmd, []string{"-"})
 	if err != nil || !slices.Equal(ids, []string{"a", "b", "c"}) {
-		t.Errorf("%q, %v", ids, err)
+		t.Errorf("want the ids a, b and c, got %q, %v", ids, err)
 	}
 	cmd.SetIn(strings.NewReader(strings.Repeat("0\n", maxIDs+1)))
 	if ids, err := eventResource.ids(cmd, []string{"-"}); err == nil {

@@ -16,7 +16,7 @@ func TestOverviewOf1000SubscriptionsIsBounded(t *testing.T) {
 	}
 	text := overviewText(&o, false)
 	if lines := strings.Count(text, "\n"); lines > 50 {
-		t.Errorf("%d lines:\n%s", lines, text)
+		t.Errorf("want at most 50 lines, got %d lines:\n%s", lines, text)
 	}
 	for _, want := range []string{"! 990 more subscription problems, 990 needing attention.", "1 more webhook problem,", "jetmesh webhooks ls", "97 more outboxes"} {
 		if !strings.Contains(text, want) {
@@ -30,6 +30,6 @@ func TestOverviewOf1000SubscriptionsIsBounded(t *testing.T) {
 
 func TestRetriesBeyondTheLimitAreShownWithoutIt(t *testing.T) {
 	if within, beyond := retriesCell(10, 10), retriesCell(11, 10); within != "10/10" || beyond != "11" {
-		t.Errorf("%q and %q", within, beyond)
+		t.Errorf("want 10/10 and 11, got %q and %q", within, beyond)
 	}
 }

@@ -17,11 +17,11 @@ func TestEndpointsOfAllDocumentsAreRead(t *testing.T) {
 	got, err := readEndpoints(settingsFile(t, "a:", "  endpoint: https://a.example", "---", "b:", "  endpoint: https://b.example", "  disable-after: 3d",
 		"  secrets: [{value: 00112233, not-after: 2030-05-06 07:00:00+02}]"))
 	if err != nil || len(got) != 2 {
-		t.Fatalf("%v, %v", got, err)
+		t.Fatalf("want 2 endpoints, got %v, %v", got, err)
 	}
 	b := got["b"]
 	if b.DisableAfter != 72*time.Hour || b.Secrets[0].Value != "00112233" || !b.Secrets[0].NotAfter.Equal(time.Date(2030, 5, 6, 5, 0, 0, 0, time.UTC)) {
-		t.Errorf("%v, %+v", b.DisableAfter, b.Secrets)
+		t.Errorf("want 72h and the secret 00112233 until 2030-05-06 05:00 UTC, got %v, %+v", b.DisableAfter, b.Secrets)
 	}
 }
 
@@ -41,7 +41,7 @@ func TestEndpointsOfThePageAreRead(t *testing.T) {
 	}
 	endpoints, err := readEndpoints(file)
 	if err != nil || len(endpoints) != 2 || endpoints["billing"].AllowedHosts[0] != "billing.internal" || endpoints["order.paid"].Secrets[1].NotAfter.Year() != 2027 {
-		t.Errorf("%v, %v", endpoints, err)
+		t.Errorf("want the page's endpoints billing and order.paid, got %v, %v", endpoints, err)
 	}
 }
 

@@ -21,7 +21,7 @@ func TestHarmlessFormsOfFilesAreRead(t *testing.T) {
 		"name: Ann’s\u00a0shop <ann@example.com>": "Ann’s\u00a0shop <ann@example.com>",
 	} {
 		if f, err := readFile(settingsFile(t, text)); err != nil || f.entries["name"].text != want {
-			t.Errorf("%q: %+v, %v", text, f.entries, err)
+			t.Errorf("%q: got %+v, %v; want the name %q", text, f.entries, err, want)
 		}
 	}
 }
