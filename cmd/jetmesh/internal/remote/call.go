@@ -91,6 +91,7 @@ func newGroup(s *settings.Settings, use, short string, commands ...*cobra.Comman
 
 func completeOutput(cmd *cobra.Command) { completeValues(cmd, "output", "table", "json") }
 
+// NewClient returns an admin API client for the settings. transport may be nil.
 func NewClient(s *settings.Settings, transport http.RoundTripper) (*client.Client, error) {
 	token, err := adminToken(s)
 	if err != nil {
@@ -127,6 +128,7 @@ func adminToken(s *settings.Settings) (string, error) {
 	return token, nil
 }
 
+// PrintProblem prints an error in the API's JSON format.
 func PrintProblem(stderr io.Writer, e *operate.Error) {
 	body, err := e.MarshalJSON()
 	if err == nil {

@@ -48,6 +48,7 @@ func completeNames(s *settings.Settings, cmd *cobra.Command) {
 	}
 }
 
+// CompleteSubscriptions completes subscription names from the admin API.
 func CompleteSubscriptions(s *settings.Settings) cobra.CompletionFunc {
 	return completeFromSubscriptions(s, func(sub client.Subscription) []string { return []string{sub.Name} })
 }

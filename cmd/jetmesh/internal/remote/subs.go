@@ -15,6 +15,7 @@ import (
 
 var subscriptionResource = resource{noun: "subscription", command: "subs", id: "NAME"}
 
+// NewSubsPause returns `jetmesh subs pause`.
 func NewSubsPause(s *settings.Settings) *cobra.Command {
 	until := operate.TimeFlag{Future: true}
 	pause := action{name: "pause", short: "Pause subscriptions in all their processes, until a given time",
@@ -38,6 +39,7 @@ func NewSubsPause(s *settings.Settings) *cobra.Command {
 	return AddAPIFlags(s, cmd)
 }
 
+// NewSubsResume returns `jetmesh subs resume`.
 func NewSubsResume(s *settings.Settings) *cobra.Command {
 	resume := action{name: "resume", short: "Resume paused subscriptions",
 		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
@@ -117,6 +119,7 @@ func showSubscription(c *adminCall, args []string) error {
 	})
 }
 
+// BlockedText describes a blocked aggregate: the event that blocks it, and how many events wait behind that one.
 func BlockedText(aggregate, eventID string, followers int) string {
 	if followers <= 0 {
 		return fmt.Sprintf("%s by event %s", aggregate, eventID)

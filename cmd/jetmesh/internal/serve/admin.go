@@ -35,6 +35,7 @@ type AdminSettings struct {
 	commandRetention                 time.Duration
 }
 
+// Register adds the flags of the admin API, the console and notifications.
 func (a *AdminSettings) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.Listen, "admin-listen", "127.0.0.1:8080", "address of the admin API, or none")
 	flags.StringSliceVar(&a.hosts, "admin-hosts", nil, "host names that the admin API accepts besides localhost and IP addresses (default: none)")

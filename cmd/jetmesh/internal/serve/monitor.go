@@ -34,6 +34,7 @@ type Monitor struct {
 	meshSources []*func() []*mesh.Mesh // each returns the meshes of a component that runs subscriptions
 }
 
+// NewMonitor returns a monitor for the outbox in schema. It does not listen until Listen is called.
 func NewMonitor(pool *pgxpool.Pool, schema string, log zerolog.Logger) *Monitor {
 	m := &Monitor{log: log, Registry: prometheus.NewRegistry()}
 	m.health = &admin.Health{DB: pool, Schema: outbox.Schema(schema), Conn: m.conn, Mesh: m.mesh.Load, More: m.readinessProblems, Gatherer: m.Registry, Logger: log}

@@ -47,6 +47,7 @@ func NewWebhooks(s *settings.Settings, w *WebhookSettings, nc *nats.Conn, cfg me
 	return senders, nil
 }
 
+// Meshes returns the meshes that currently deliver webhooks.
 func (w *Webhooks) Meshes() []*mesh.Mesh {
 	list := w.runner.Meshes()
 	if w.configuredMesh != nil {

@@ -25,6 +25,7 @@ type WebhookSettings struct {
 	deniedNetworks, nat64Prefixes   []string
 }
 
+// Register adds the --webhook flags.
 func (w *WebhookSettings) Register(flags *pflag.FlagSet) {
 	w.Config.Metrics = webhook.NewMetrics()
 	e := &w.Config.Endpoint

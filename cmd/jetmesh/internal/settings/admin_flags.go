@@ -13,6 +13,7 @@ type adminFlags struct {
 	Output                OutputFormat
 }
 
+// AdminURLFlag is the name of the flag that holds the admin server's address.
 const AdminURLFlag = "admin-url"
 
 func (a *adminFlags) Register(flags *pflag.FlagSet) {

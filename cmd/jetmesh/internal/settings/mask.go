@@ -46,6 +46,7 @@ func Mask(name, value string) string {
 	return value
 }
 
+// MaskURLs masks the secrets in a URL, or in a comma-separated list of URLs.
 func MaskURLs(list string) string {
 	var b strings.Builder
 	for {

@@ -12,6 +12,7 @@ import (
 // OutputFormat is the value of the -o flag: table or json.
 type OutputFormat string
 
+// Register adds -o to cmd, and sets cmd.PreRunE to validate it.
 func (o *OutputFormat) Register(cmd *cobra.Command) {
 	o.registerFlag(cmd.Flags())
 	cmd.PreRunE = func(*cobra.Command, []string) error { return o.Check() }
@@ -21,6 +22,7 @@ func (o *OutputFormat) registerFlag(flags *pflag.FlagSet) {
 	flags.StringVarP((*string)(o), "output", "o", "table", "table or json")
 }
 
+// Check returns a usage error unless the format is table or json.
 func (o *OutputFormat) Check() error {
 	if *o != "table" && *o != "json" {
 		return NewUsageError(fmt.Errorf("-o must be table or json, not %q", string(*o)))
@@ -28,6 +30,7 @@ func (o *OutputFormat) Check() error {
 	return nil
 }
 
+// PrintJSON writes v as indented JSON.
 func PrintJSON(w io.Writer, v any) error {
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")

@@ -31,6 +31,7 @@ type Settings struct {
 	Origins map[string]string // the origin of each non-default setting: "--name", a variable, or file:line
 }
 
+// Register adds the flags that all commands inherit.
 func (s *Settings) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&s.configFile, configFlag, "", "YAML settings file, keyed by flag name (JETMESH_CONFIG)")
 	flags.StringVar(&s.DatabaseURL, "database-url", "", "Postgres to use (JETMESH_DATABASE_URL, DATABASE_URL)")

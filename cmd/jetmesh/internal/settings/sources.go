@@ -16,6 +16,7 @@ import (
 // --max-lag), and then its key in the file that --config or JETMESH_CONFIG names. An empty variable is ignored. Flags
 // for a single call, such as --yes, are not settings: see CommandLineOnly.
 
+// VariablePrefix starts the name of every setting's environment variable.
 const VariablePrefix = "JETMESH_"
 
 // FallbackVariables maps a setting to the environment variable that is read if its JETMESH_ variable is unset.
@@ -38,6 +39,7 @@ func isSetting(f *pflag.Flag) bool {
 	return f.Name != "help" && f.Name != "version" && f.Annotations[commandLineOnlyAnnotation] == nil
 }
 
+// VariableOf returns a setting's environment variable, such as JETMESH_MAX_LAG for max-lag.
 func VariableOf(name string) string {
 	return VariablePrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
