@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/view"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
 )
@@ -13,7 +13,7 @@ import (
 // Released programs may compare these with ==, which a slice among their fields would break.
 func TestReleasedTypesStayComparable(t *testing.T) {
 	t.Parallel()
-	for _, v := range []any{mesh.FailureGroup{}, outbox.FailureGroup{}, client.FailureGroup{}, client.ListDeadLettersParams{}, endpoints.Attempt{}} {
+	for _, v := range []any{view.FailureGroup{}, outbox.FailureGroup{}, client.FailureGroup{}, client.ListDeadLettersParams{}, endpoints.Attempt{}} {
 		if !reflect.TypeOf(v).Comparable() {
 			t.Errorf("%T is not comparable", v)
 		}

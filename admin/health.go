@@ -101,7 +101,7 @@ func (h *Health) checkStreams() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	err := m.Engine(sibling.Only).CheckStreams(ctx)
+	err := m.Engine(sibling.Only).Topology.CheckStreams(ctx)
 	if missing := (*mesh.TopologyError)(nil); errors.As(err, &missing) {
 		h.looked = time.Time{} // no grace follows
 		return fmt.Errorf("%w; if NATS has lost its store, `jetmesh topology restore` then restores tokens, rules and webhook endpoints", err)

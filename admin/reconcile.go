@@ -22,7 +22,7 @@ func (a *Admin) reconcile(ctx context.Context) error {
 				a.log.Debug().Err(err).Msg("cannot purge deleted checkpoints")
 			}
 		}
-		if err := a.cfg.Mesh.Engine(sibling.Only).ReconcilePauses(ctx); err != nil && ctx.Err() == nil {
+		if err := a.cfg.Mesh.Engine(sibling.Only).Registry.ReconcilePauses(ctx); err != nil && ctx.Err() == nil {
 			a.log.Debug().Err(err).Msg("look after pauses")
 		}
 		if err := upkeep.ForgetProcesses(ctx, a.cfg.Mesh); err != nil && ctx.Err() == nil {

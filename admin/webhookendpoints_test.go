@@ -292,7 +292,7 @@ func trim(t *testing.T, m *mesh.Mesh, consumer string) {
 	t.Helper()
 	events, err := m.Events(t.Context())
 	if err == nil {
-		err = m.Engine(sibling.Only).NoteTrim(t.Context(), events.CachedInfo().State.LastSeq+1, consumer)
+		err = m.Engine(sibling.Only).Registry.NoteTrim(t.Context(), events.CachedInfo().State.LastSeq+1, consumer)
 	}
 	if err == nil {
 		err = events.Purge(t.Context(), jetstream.WithPurgeSubject(m.Names.ConsumerFilter(consumer)))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
@@ -18,14 +19,14 @@ func TestManyRecordsAreReadAndDecided(t *testing.T) {
 	m := e.mesh(mesh.Config{})
 	const n = 700 // more than one message of decisions has
 	ids := make([]string, n)
-	list := make([]mesh.Recorded, n)
+	list := make([]ledger.Recorded, n)
 	for i := range ids {
 		ids[i] = fmt.Sprintf("event-%d", i)
 		list[i].Record = &mesh.Record{EventID: ids[i], Subscription: "orders", Consumer: "orders", Generation: 1, Status: mesh.RecordReplaying}
 	}
-	decide := func(list []mesh.Recorded, conflict func(i int) bool) {
+	decide := func(list []ledger.Recorded, conflict func(i int) bool) {
 		t.Helper()
-		opened, errs := m.Engine(sibling.Only).DecideMany(t.Context(), list, false)
+		opened, errs := m.Engine(sibling.Only).Ledger.DecideMany(t.Context(), list, false)
 		if len(opened) != 2 {
 			t.Errorf("%d messages of decisions", len(opened))
 		}
@@ -40,7 +41,7 @@ func TestManyRecordsAreReadAndDecided(t *testing.T) {
 
 	gone := n - 1
 	e.store(&nats.Msg{Subject: e.recordSubject("orders", ids[gone]), Header: nats.Header{"KV-Operation": {"DEL"}}})
-	read, err := m.Engine(sibling.Only).Records(t.Context(), "orders", append([]string{"unknown"}, ids...))
+	read, err := m.Engine(sibling.Only).Ledger.Records(t.Context(), "orders", append([]string{"unknown"}, ids...))
 	if err != nil || read[0].Record != nil || read[0].Revision != 0 {
 		t.Fatalf("%+v, %v", read[0], err)
 	}
@@ -57,7 +58,7 @@ func TestManyRecordsAreReadAndDecided(t *testing.T) {
 	for i := range list {
 		next := *list[i].Record
 		next.Generation = 2
-		list[i] = mesh.Recorded{Record: &next, Revision: read[i].Revision}
+		list[i] = ledger.Recorded{Record: &next, Revision: read[i].Revision}
 	}
 	list[5].Revision--
 	decide(list, func(i int) bool { return i == 5 })

@@ -15,63 +15,78 @@ import (
 )
 
 // A Failure describes a failed attempt.
+//
+// Deprecated: only the engine calls handlers. Test a handler with package outboxtest.
 type Failure = invoke.Failure
 
 // Failed makes a failure that did not come from a handler's error.
+//
+// Deprecated: only the engine calls handlers. Test a handler with package outboxtest.
 func Failed(code, format string, args ...any) *Failure { return invoke.Failed(code, format, args...) }
 
-// Try runs a handler under a timeout and stores the result in failed, nil for success: its error, as [Permanent] and [RetryAfter] classify
-// it, its panic, or its timeout. A handler that ends its goroutine does not return from here, and has failed too.
+// Try runs a handler under a timeout and stores the result in failed.
+//
+// Deprecated: only the engine calls handlers. Test a handler with package outboxtest.
 func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler func(context.Context) error) {
 	invoke.Try(ctx, timeout, failed, handler)
 }
 
-// An Outcome is what one attempt came to. It travels from the handler's process to the
-// outbox that wrote the event, whose row it settles, and is the event's delivery log.
-// The JSON names are short because every failure pays for them; stored batches keep them.
+// An Outcome is the result of one attempt.
+//
+// Deprecated: only relays read outcomes. The outbox has the log of attempts.
 type Outcome = wire.Outcome
 
 // An OutcomeBatch is one message of the outcomes stream.
+//
+// Deprecated: only relays read outcomes. The outbox has the log of attempts.
 type OutcomeBatch = wire.OutcomeBatch
 
 // ParseOutcomes reads a message of the outcomes stream: successes first.
+//
+// Deprecated: only relays read outcomes. The outbox has the log of attempts.
 func ParseOutcomes(data []byte) (OutcomeBatch, error) { return wire.ParseOutcomes(data) }
 
 // Unreachable reports whether the server is down or electing a leader, as opposed to refusing the request.
+//
+// Deprecated: [Mesh.Run] and [KeepConnected] wait out outages.
 func Unreachable(err error) bool { return bus.Unreachable(err) }
 
-// Tracer is a provider's tracer for the spans of the mesh. It is nil, and making a span costs nothing, where there is no
-// provider: the one given is nil, or OpenTelemetry's no-op, or the global one while nobody has set it.
+// Tracer is a provider's tracer for the spans of the mesh, or nil.
+//
+// Deprecated: use [Mesh.Tracer].
 func Tracer(p trace.TracerProvider) trace.Tracer { return bus.Tracer(p) }
 
-// A Decision is an operator's word about one event at one subscription: it raised the record's
-// generation, and messages of a lower one count for nothing. While a decision is open, under
-// <subscription>.<eventId>.open beside the record, runners look at the record before they run
-// the handler even of a first delivery, and a relay makes the row follow. The set of open
-// decisions is small; runners watch it.
+// A Decision is an operator's decision about one event at one subscription.
+//
+// Deprecated: use outbox.Operator.
 type Decision = ledger.Decision
 
-// A Recorded is a failure record and the revision at which it was read; nil and 0 where there is none.
+// A Recorded is a failure record and its revision.
+//
+// Deprecated: use [Mesh.Record].
 type Recorded = ledger.Recorded
 
 // An OutcomeReader is the durable through which one outbox reads the outcomes of its events.
+//
+// Deprecated: use `jetmesh doctor`.
 type OutcomeReader = registry.OutcomeReader
 
-// A FailureGroup is how many records a subscription has that failed for the same reason, or were skipped after it.
+// A FailureGroup counts the records that failed for the same reason.
+//
+// Deprecated: use the failure groups and summaries of the admin API.
 type FailureGroup = view.FailureGroup
 
-// A Tally counts failed and skipped events, or commands, in groups as they come and go, so that a summary does not look at
-// each. It is not safe for concurrent use.
+// A Tally counts failed and skipped events in groups.
+//
+// Deprecated: use the failure groups and summaries of the admin API.
 type Tally = view.Tally
 
 // A TallyKey identifies a group.
+//
+// Deprecated: use the failure groups and summaries of the admin API.
 type TallyKey = view.TallyKey
 
-// A Counted is an event or command in a [Tally]. It is ignored unless it is failed or skipped.
+// A Counted is an event or command in a [Tally].
+//
+// Deprecated: use the failure groups and summaries of the admin API.
 type Counted = view.Counted
-
-// A FailureVariant is the failures of a group whose errors have the same HTTP, SMTP, SQLSTATE and gRPC codes.
-type FailureVariant = view.FailureVariant
-
-// An ErrorFilter selects failures by their last error. Fields that are set must all match; of a list, one value must.
-type ErrorFilter = view.ErrorFilter

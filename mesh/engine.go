@@ -4,26 +4,23 @@ import (
 	"context"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/deadletter"
-	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/topology"
-	"jetmesh/internal/engine/wire"
 )
 
-// An engine is the layers of a mesh, for relays, command executors, webhooks and the admin API.
+// An engine holds the layers of a mesh, for relays, command executors, webhooks and the admin API. Its few methods need
+// the private fields of a [Subscription] or a [Delivery].
 type engine struct {
-	*bus.Bus
-	*topology.Manager
-	*ledger.Ledger
-	*registry.Registry
-	*deadletter.Store
+	Bus         *bus.Bus
+	Topology    *topology.Manager
+	Ledger      *ledger.Ledger
+	Registry    *registry.Registry
+	DeadLetters *deadletter.Store
 
 	pool *consume.Pool
 }
@@ -52,24 +49,6 @@ func (engine) Until(s Subscription, t time.Time) Subscription {
 
 // PassesOver reports whether a subscription passes over the event types that it has never handled.
 func (engine) PassesOver(s Subscription) bool { return passesOver(s.tap, s.AwaitHandler) }
-
-// BlockedIn is the view's Blocked.
-func (engine) BlockedIn(ctx context.Context, v *View, ordered map[string]bool) (map[string][]BlockedKey, error) {
-	return v.Blocked(ctx, ordered)
-}
-
-// Handled is the view's Handled.
-func (engine) Handled(v *View, durables []*Durable) map[string]int64 {
-	return v.Handled(durables)
-}
-
-// RecordFailure marks a span as failed.
-func (engine) RecordFailure(span trace.Span, f *invoke.Failure) { invoke.RecordFailure(span, f) }
-
-// SetHeaders sets the headers that [event.Event.Message] would make.
-func (engine) SetHeaders(b *sibling.HeaderBuffer, e *Event, msgID string) {
-	wire.SetHeaders(b, e, msgID)
-}
 
 // InDatabase is for package outbox: no program can name its arguments.
 func (s Subscription) InDatabase(_ sibling.Key, db sibling.Database) Subscription {

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 )
 
@@ -39,7 +40,7 @@ func TestFailureIsRecordedAndRetriedUntilItSucceeds(t *testing.T) {
 			t.Errorf("call %d: attempt %d, redelivered %v, subscription %s", i, d.Attempt, d.Redelivered, d.Subscription)
 		}
 	}
-	want := []mesh.Outcome{
+	want := []wire.Outcome{
 		{Attempt: 1, Code: mesh.CodeError, Message: "boom", RetryCount: 1},
 		{Attempt: 2, Code: mesh.CodeError, Message: "bang", RetryCount: 2},
 		{Attempt: 3, RetryCount: 2},
@@ -52,7 +53,7 @@ func TestFailureIsRecordedAndRetriedUntilItSucceeds(t *testing.T) {
 		if failed := i < 2; o.RetryIn < 0 || o.RetryIn > 10*time.Millisecond || !failed && o.RetryIn != 0 {
 			t.Errorf("outcome %d: retry in %s", i, o.RetryIn)
 		}
-		got := mesh.Outcome{Attempt: o.Attempt, Code: o.Code, Message: o.Message, RetryCount: o.RetryCount, Exhausted: o.Exhausted}
+		got := wire.Outcome{Attempt: o.Attempt, Code: o.Code, Message: o.Message, RetryCount: o.RetryCount, Exhausted: o.Exhausted}
 		if i >= len(want) || !cmp.Equal(got, want[i]) {
 			t.Errorf("outcome %d: %+v", i, got)
 		}

@@ -20,6 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
@@ -89,7 +90,7 @@ type env struct {
 }
 
 type instanceOutcome struct {
-	mesh.Outcome
+	wire.Outcome
 	Instance string
 	Subject  string
 	Batch    uint64 // sequence of the message it came in
@@ -377,7 +378,7 @@ func (e *env) allOutcomes() []instanceOutcome {
 			e.batches = map[string]bool{}
 		}
 		e.batches[string(msg.Data)] = true
-		b, err := mesh.ParseOutcomes(msg.Data)
+		b, err := wire.ParseOutcomes(msg.Data)
 		if err != nil {
 			e.t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 )
 
@@ -229,8 +230,8 @@ func TestEventsThatWaitForARetrySurviveAKillOfTheServer(t *testing.T) {
 	}))
 	const n = 1000
 	events := e.publishAtOnce(n, func(int) mesh.Event { return e.event("orders") })
-	latest := func() map[string]mesh.Outcome {
-		last := map[string]mesh.Outcome{}
+	latest := func() map[string]wire.Outcome {
+		last := map[string]wire.Outcome{}
 		for _, o := range e.allOutcomes() {
 			if was := last[o.EventID]; o.Attempt > was.Attempt || o.Attempt == was.Attempt && o.Succeeded() {
 				last[o.EventID] = o.Outcome

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 )
 
@@ -44,7 +45,7 @@ func TestSuccessIsAckedAndReportedInBatches(t *testing.T) {
 		o := all[0]
 		batches[o.Batch] = true
 		want := instanceOutcome{
-			Outcome: mesh.Outcome{EventID: ev.ID, Attempt: 1, StreamSeq: uint64(i + 1), StartedAt: o.StartedAt, Duration: o.Duration, PublishedAt: o.PublishedAt},
+			Outcome: wire.Outcome{EventID: ev.ID, Attempt: 1, StreamSeq: uint64(i + 1), StartedAt: o.StartedAt, Duration: o.Duration, PublishedAt: o.PublishedAt},
 			Batch:   o.Batch, Instance: p.Instance(), Subject: e.OutcomeSubject(ev.Source),
 		}
 		if diff := cmp.Diff(want, o); diff != "" {

@@ -13,7 +13,7 @@ import (
 
 func (e *env) skip(events []mesh.Event) {
 	e.t.Helper()
-	operator := e.mesh(mesh.Config{}).Engine(sibling.Only)
+	operator := e.mesh(mesh.Config{}).Engine(sibling.Only).Ledger
 	for _, ev := range events {
 		rec := &mesh.Record{Subscription: "orders", EventID: ev.ID, Source: ev.Source, Generation: 1, Status: mesh.RecordSkipped}
 		if err := operator.Decide(e.t.Context(), rec, 0); err != nil {

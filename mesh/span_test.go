@@ -15,7 +15,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh"
 )
 
@@ -127,11 +128,11 @@ func TestSampledIsTheFlagOfTheTraceParent(t *testing.T) {
 }
 
 func TestNoTracerWithoutAProvider(t *testing.T) {
-	if mesh.Tracer(nil) != nil || mesh.Tracer(noop.NewTracerProvider()) != nil {
+	if bus.Tracer(nil) != nil || bus.Tracer(noop.NewTracerProvider()) != nil {
 		t.Error("a tracer for nothing")
 	}
 	_, provider := recorder(t)
-	if mesh.Tracer(provider) == nil {
+	if bus.Tracer(provider) == nil {
 		t.Error("no tracer of a provider")
 	}
 }
@@ -193,7 +194,7 @@ func TestSamplerDecidesAboutAnUntracedEvent(t *testing.T) {
 func TestPostponementIsNoErrorOfTheSpan(t *testing.T) {
 	spans, provider := recorder(t)
 	_, span := provider.Tracer("test").Start(t.Context(), "process")
-	new(mesh.Mesh).Engine(sibling.Only).RecordFailure(span, &mesh.Failure{Code: mesh.CodeError, Postponed: true})
+	invoke.RecordFailure(span, &invoke.Failure{Code: mesh.CodeError, Postponed: true})
 	span.End()
 	if s := spans.Ended()[0]; s.Status().Code != codes.Unset || attributes(s)["jetmesh.postponed"] != "true" {
 		t.Errorf("status %v, attributes %v", s.Status(), attributes(s))

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"jetmesh/internal/engine/view"
 	"jetmesh/mesh"
 )
 
@@ -15,8 +16,8 @@ import (
 func TestTallyAgreesWithACount(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		there := map[int]mesh.Counted{}
-		var tally mesh.Tally
+		there := map[int]view.Counted{}
+		var tally view.Tally
 		remove := func(i int) {
 			if old, ok := there[i]; ok {
 				tally.Remove(old)
@@ -27,7 +28,7 @@ func TestTallyAgreesWithACount(t *testing.T) {
 			i := rapid.IntRange(0, 9).Draw(t, "which")
 			remove(i)
 			if rapid.IntRange(0, 3).Draw(t, "goes") > 0 {
-				c := mesh.Counted{TallyKey: mesh.TallyKey{
+				c := view.Counted{TallyKey: view.TallyKey{
 					Subscription: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "subscription"), Consumer: "orders", Type: rapid.SampledFrom([]string{"x", "y"}).Draw(t, "type"),
 					Status: rapid.SampledFrom([]string{mesh.RecordFailed, mesh.RecordSkipped, mesh.RecordDispatched}).Draw(t, "status"),
 				}, Exhausted: rapid.Bool().Draw(t, "exhausted"), UpdatedAt: time.Unix(int64(rapid.IntRange(1, 5).Draw(t, "at")), 0)}
@@ -35,12 +36,12 @@ func TestTallyAgreesWithACount(t *testing.T) {
 				tally.Add(c)
 				there[i] = c
 			}
-			var fresh mesh.Tally
+			var fresh view.Tally
 			for _, c := range there {
 				fresh.Add(c)
 			}
 			only := rapid.SampledFrom([]string{"", "a"}).Draw(t, "only")
-			want := func(k *mesh.TallyKey) bool { return only == "" || k.Subscription == only }
+			want := func(k *view.TallyKey) bool { return only == "" || k.Subscription == only }
 			if got, counted := tally.Summaries(maps.Values(there), want), fresh.Summaries(maps.Values(there), want); !slices.Equal(got, counted) {
 				t.Fatalf("%+v, counted: %+v", got, counted)
 			}

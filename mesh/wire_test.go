@@ -20,6 +20,7 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
@@ -332,7 +333,7 @@ func TestHeaderBufferKeepsNothingOfTheEventBefore(t *testing.T) {
 		{ID: "e", Consumer: "mail", Type: "sent", AggregateID: "8", Headers: map[string]string{"x-b": "3"}},
 		{ID: "f", Consumer: "mail", Type: "sent", AggregateID: "9"},
 	} {
-		new(mesh.Mesh).Engine(sibling.Only).SetHeaders(&buffer, &e, e.MsgID())
+		wire.SetHeaders(&buffer, &e, e.MsgID())
 		if got, want := buffer.Header(), e.Message("s", e.MsgID()).Header; !cmp.Equal(got, want) {
 			t.Errorf("header %v, want %v", got, want)
 		}

@@ -21,7 +21,7 @@ const sourceID = `select source_id::text from mesh.meta`
 // waiting are the outcomes that wait to be read under a source id.
 func waiting(t *testing.T, m *mesh.Mesh, source string) int {
 	t.Helper()
-	readers, err := m.Engine(sibling.Only).OutcomeReaders(t.Context())
+	readers, err := m.Engine(sibling.Only).Registry.OutcomeReaders(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -126,9 +126,9 @@ func TestEndOfACommandIsNoted(t *testing.T) {
 	id := scan[string](t, env, `select id::text from mesh.outbox where command_ended is null`)
 	tell := func(states ...string) {
 		t.Helper()
-		var all []mesh.Outcome
+		var all []wire.Outcome
 		for _, state := range states {
-			all = append(all, mesh.Outcome{EventID: id, Code: "command", Postponed: true, Command: state})
+			all = append(all, wire.Outcome{EventID: id, Code: "command", Postponed: true, Command: state})
 		}
 		settle(t, env, "bridge", all...)
 	}
@@ -148,7 +148,7 @@ func TestEndOfACommandIsNoted(t *testing.T) {
 	began, tx := scan[int64](t, env, epoch), lock(t, env, id)
 	tell(sibling.CommandEnded)
 	other := env.Write(meshtest.Event("orders"))[0].Row.ID
-	settle(t, env, "orders", mesh.Outcome{EventID: other, Attempt: 1})
+	settle(t, env, "orders", wire.Outcome{EventID: other, Attempt: 1})
 	env.AwaitStatus(other, outbox.StatusDispatched)
 	rollback(t, tx)
 	is("true")

@@ -38,7 +38,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	refuse := func(status, reason string) (DeadReplay, error) {
 		return DeadReplay{}, &StateError{Op: OpReplay, EventID: letter.ID, Status: status, Reason: reason}
 	}
-	s, err := o.Mesh.Engine(sibling.Only).Destination(ctx, letter.Subscription)
+	s, err := o.Mesh.Engine(sibling.Only).Registry.Destination(ctx, letter.Subscription)
 	for hops := 0; err == nil && s.Durable == nil && s.Floor != nil && s.Floor.RenamedTo != "" && hops < 10; hops++ {
 		s, err = o.Mesh.Subscription(ctx, s.Floor.RenamedTo)
 	}

@@ -98,7 +98,7 @@ func TestSettledRecordsMakeRoomForOpenOnes(t *testing.T) {
 	source := scan[string](t, env, `select source_id::text from mesh.meta`)
 	put := func(id, status string, age time.Duration) {
 		rec := &mesh.Record{EventID: id, Subscription: "orders", Source: source, Consumer: "orders", EventType: "order.created", Status: status, UpdatedAt: time.Now().Add(-age)}
-		if err := m.Engine(sibling.Only).Decide(t.Context(), rec, 0); err != nil {
+		if err := m.Engine(sibling.Only).Ledger.Decide(t.Context(), rec, 0); err != nil {
 			t.Fatal(err)
 		}
 	}

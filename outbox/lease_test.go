@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -68,7 +69,7 @@ func TestFormerHolderOfTheLeaseWritesNothing(t *testing.T) {
 	giveBack := takeOver(t, env)
 	ids := scan[[]string](t, env, `select array_agg(id::text) from mesh.outbox`)
 	// An outcome, an unknown consumer's event (which it would set aside), and one that can never be published.
-	settle(t, env, "one", mesh.Outcome{EventID: ids[0], Attempt: 1})
+	settle(t, env, "one", wire.Outcome{EventID: ids[0], Attempt: 1})
 	env.Write(meshtest.Event("nobody"), meshtest.Event("orders"))
 	meshtest.Await(t, "the relay to notice", func() bool { return !relay.Stats().Active })
 	if n := scan[int](t, env, `select count(*) from mesh.outbox where status = 'dispatched' or tracked_status is not null and consumer = 'nobody'`); n > 0 {

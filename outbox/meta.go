@@ -108,7 +108,7 @@ func (s Schema) LostSource(ctx context.Context, conn *pgx.Conn, m *mesh.Mesh) (s
 	if err != nil {
 		return "", fmt.Errorf("outbox: identify the database: %w", err)
 	}
-	readers, err := m.Engine(sibling.Only).OutcomeReaders(ctx)
+	readers, err := m.Engine(sibling.Only).Registry.OutcomeReaders(ctx)
 	if err != nil {
 		return "", err
 	}

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -122,7 +123,7 @@ func (h *history) hurry(e *modelEvent) {
 			return ""
 		}
 		rec.NextRetryAt = time.Now()
-		if err := h.m.Engine(sibling.Only).Decide(ctx, rec, revision); err != nil {
+		if err := h.m.Engine(sibling.Only).Ledger.Decide(ctx, rec, revision); err != nil {
 			return err.Error()
 		}
 		return ""
@@ -262,7 +263,7 @@ func (h *history) crash() {
 	if task.reset {
 		rec.RetriesBefore = rec.RetryCount
 	}
-	if err := h.m.Engine(sibling.Only).Decide(ctx, rec, revision); err != nil {
+	if err := h.m.Engine(sibling.Only).Ledger.Decide(ctx, rec, revision); err != nil {
 		h.t.Fatal(err)
 	}
 	tasks, told := []modelTask{task}, []string{"ok"}
@@ -299,14 +300,14 @@ func (h *history) forge() {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	o := mesh.Outcome{EventID: e.id, Generation: row.Generation, Attempt: row.Attempt, RetryCount: 7, StartedAt: time.Now(), PublishedAt: time.Now()}
+	o := wire.Outcome{EventID: e.id, Generation: row.Generation, Attempt: row.Attempt, RetryCount: 7, StartedAt: time.Now(), PublishedAt: time.Now()}
 	if row.Generation > 0 && rapid.Bool().Draw(h.t, "olderGeneration") {
 		o.Generation, o.Attempt = row.Generation-1, 99
 	}
 	if rapid.Bool().Draw(h.t, "failed") {
 		o.Code, o.Exhausted = "forged", rapid.Bool().Draw(h.t, "exhausted")
 	}
-	data, err := mesh.OutcomeBatch{Instance: "forger", Outcomes: []mesh.Outcome{o}}.Encode()
+	data, err := wire.OutcomeBatch{Instance: "forger", Outcomes: []wire.Outcome{o}}.Encode()
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -38,7 +38,7 @@ func (o Operator) Move(ctx context.Context, mv mesh.Move, opts MoveOptions) (Mov
 	opts.ToInbox = opts.ToInbox.or(opts.Inbox)
 	mv.Wait = cmp.Or(mv.Wait, 2*time.Minute)
 	s := &moveStore{MoveOptions: opts, op: o, move: mv, sources: map[string]Database{}, current: map[string]bool{}}
-	done, err := o.Mesh.Engine(sibling.Only).MoveConsumers(ctx, mv, s)
+	done, err := o.Mesh.Engine(sibling.Only).Registry.MoveConsumers(ctx, mv, s)
 	return Moved{done, s.notes}, err
 }
 

@@ -159,7 +159,7 @@ func (o Operator) owner(ctx context.Context, consumer string) (string, error) {
 func (o Operator) ownerToTell(ctx context.Context, op, consumer string) (string, error) {
 	owner, err := o.owner(ctx, consumer)
 	if err == nil && owner == "" && op != opPark {
-		err = o.Mesh.Engine(sibling.Only).RefuseMoving(ctx, consumer)
+		err = o.Mesh.Engine(sibling.Only).Registry.RefuseMoving(ctx, consumer)
 	}
 	return owner, err
 }

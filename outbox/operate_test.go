@@ -360,7 +360,7 @@ func TestRowFollowsTheRecordOfAnOperatorThatCrashed(t *testing.T) {
 	rec.Generation++
 	rec.Status, rec.Exhausted = mesh.RecordReplaying, false
 	rec.UpdatedAt = time.Now().Add(-time.Minute)
-	if err := m.Engine(sibling.Only).Decide(t.Context(), rec, revision); err != nil {
+	if err := m.Engine(sibling.Only).Ledger.Decide(t.Context(), rec, revision); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(id, outbox.StatusDispatched)

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -339,7 +340,7 @@ func TestSkippedHeadIsNoticedWhenItsRecordComesLate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	store("orders."+head+".open", mesh.Decision{Subscription: "orders", EventID: head, Generation: rec.Generation, At: rec.UpdatedAt})
+	store("orders."+head+".open", ledger.Decision{Subscription: "orders", EventID: head, Generation: rec.Generation, At: rec.UpdatedAt})
 	time.Sleep(200 * time.Millisecond) // the runner looks at the record, of which nobody is told
 	store("orders."+head, rec)
 	env.AwaitStatus(written[1].Row.ID, outbox.StatusDispatched)

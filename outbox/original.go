@@ -7,9 +7,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
-	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -46,7 +46,7 @@ func (o Operator) shares(ctx context.Context, id string) error {
 	if oldest == nil {
 		return err
 	}
-	batch, err := mesh.ParseOutcomes(oldest.Data)
+	batch, err := wire.ParseOutcomes(oldest.Data)
 	if err != nil {
 		return fmt.Errorf("outbox: read the outcomes of %s: %w", id, err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -197,9 +198,9 @@ func TestEventThatIsSettledUnackedIsNotPublishedAgain(t *testing.T) {
 	row := env.Write(meshtest.Event("orders"))[0].Row
 	id := row.ID
 	meshtest.Await(t, "the publish to be refused", func() bool { return relay.Stats().Retried > 0 })
-	settle(t, env, "x", mesh.Outcome{EventID: id, Attempt: 1})
+	settle(t, env, "x", wire.Outcome{EventID: id, Attempt: 1})
 	env.AwaitStatus(id, outbox.StatusDispatched)
-	settle(t, env, "x", mesh.Outcome{EventID: id, Attempt: 1}) // after which the first has been dealt with
+	settle(t, env, "x", wire.Outcome{EventID: id, Attempt: 1}) // after which the first has been dealt with
 	meshtest.Await(t, "the outcome to be ignored", func() bool { return relay.Stats().Ignored > 0 })
 	// A repetition that began before the outcome may still be on its way. The sweep passes the row when the relay has dropped it.
 	meshtest.Await(t, "the relay to drop the event", func() bool { return scan[bool](t, env, `select relay_low > $1 from mesh.meta`, row.Seq) })

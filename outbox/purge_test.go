@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -257,7 +258,7 @@ func TestOutcomeOfAPurgedRowIsIgnored(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	relay, _ := env.Relay(outbox.RelayConfig{})
-	settle(t, env, "other", mesh.Outcome{EventID: uuid.NewString(), Attempt: 1, Code: mesh.CodeError, Message: "no"}, mesh.Outcome{EventID: uuid.NewString(), Attempt: 1})
+	settle(t, env, "other", wire.Outcome{EventID: uuid.NewString(), Attempt: 1, Code: mesh.CodeError, Message: "no"}, wire.Outcome{EventID: uuid.NewString(), Attempt: 1})
 	js := relayJetStream(t, env.NC)
 	meshtest.Await(t, "the outcomes to be acked", func() bool {
 		info, err := js.StreamInfo("MESH_OUTCOMES")

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -257,7 +258,7 @@ func TestLateFailureOfALostMessageDoesNotStopItsRepublication(t *testing.T) {
 	relay, _ = env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the loss to be noticed", func() bool { return relay.Stats().Republished > 0 })
 	id := scan[string](t, env, `select id::text from mesh.outbox`)
-	settle(t, env, "one", mesh.Outcome{EventID: id, Attempt: 1, Code: "handler_error", Message: "down", RetryCount: 1, RetryIn: time.Millisecond, StreamSeq: 1})
+	settle(t, env, "one", wire.Outcome{EventID: id, Attempt: 1, Code: "handler_error", Message: "down", RetryCount: 1, RetryIn: time.Millisecond, StreamSeq: 1})
 	env.AwaitStatus(id, outbox.StatusFailed)
 	var s sink
 	env.Handle(s.on("orders"))

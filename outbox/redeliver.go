@@ -27,7 +27,7 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	if err != nil {
 		return err
 	}
-	s, err := o.Mesh.Engine(sibling.Only).Destination(ctx, tap)
+	s, err := o.Mesh.Engine(sibling.Only).Registry.Destination(ctx, tap)
 	switch {
 	case err != nil:
 		return fmt.Errorf("outbox: redeliver event %s: %w", id, err)

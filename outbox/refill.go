@@ -84,7 +84,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 	if !from.Before(to) {
 		return done, fmt.Errorf("outbox: refill from %s to %s: the span is empty", from.Format(time.RFC3339), to.Format(time.RFC3339))
 	}
-	s, err := o.Mesh.Engine(sibling.Only).Destination(ctx, subscription)
+	s, err := o.Mesh.Engine(sibling.Only).Registry.Destination(ctx, subscription)
 	switch {
 	case err != nil:
 		return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
@@ -193,7 +193,7 @@ func (o Operator) pastSuccess(ctx context.Context, owner string, batch []Row) ([
 	for i := range batch {
 		ids[i] = batch[i].ID
 	}
-	records, err := o.Mesh.Engine(sibling.Only).Records(ctx, owner, ids)
+	records, err := o.Mesh.Engine(sibling.Only).Ledger.Records(ctx, owner, ids)
 	if err != nil {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func TestRefillPublishesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 	}
 	skipped := ids[3] // at the tap
 	rec := mesh.Record{EventID: skipped, Subscription: "hooks", Generation: 1, Status: mesh.RecordSkipped}
-	if err := m.Engine(sibling.Only).Decide(t.Context(), &rec, 0); err != nil {
+	if err := m.Engine(sibling.Only).Ledger.Decide(t.Context(), &rec, 0); err != nil {
 		t.Fatal(err)
 	}
 	before, _ := env.Row(ids[4])
@@ -190,7 +190,7 @@ func TestRowDoesNotFollowATapsDecision(t *testing.T) {
 			return err == nil && rec != nil && rec.RetryCount > 0
 		})
 		rec.Generation, rec.Status, rec.UpdatedAt = 1, mesh.RecordSkipped, time.Now().Add(-time.Minute)
-		if err := m.Engine(sibling.Only).Decide(t.Context(), rec, revision); err != nil {
+		if err := m.Engine(sibling.Only).Ledger.Decide(t.Context(), rec, revision); err != nil {
 			t.Fatal(err)
 		}
 	}

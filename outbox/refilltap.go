@@ -31,7 +31,7 @@ func (o Operator) closeRefilled(ctx context.Context, tap, consumer string, from,
 		return nil
 	}
 	if len(opts.Types) == 0 {
-		if err := o.Mesh.Engine(sibling.Only).MarkRefilled(ctx, tap, consumer, from, to); err != nil {
+		if err := o.Mesh.Engine(sibling.Only).Registry.MarkRefilled(ctx, tap, consumer, from, to); err != nil {
 			return err
 		}
 	}
@@ -74,7 +74,7 @@ func (o Operator) atTap(ctx context.Context, tap string, batch []Row, opts Refil
 	if !opts.ForgetNotes && !opts.CountIgnored {
 		return 0, nil
 	}
-	records, err := o.Mesh.Engine(sibling.Only).Records(ctx, tap, ids)
+	records, err := o.Mesh.Engine(sibling.Only).Ledger.Records(ctx, tap, ids)
 	if err != nil {
 		return 0, err
 	}

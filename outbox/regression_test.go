@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -82,12 +83,12 @@ func bulk(t *testing.T, env *meshtest.Env, consumer string, bytes, n int) {
 }
 
 // settle sends outcomes as a handler's process would.
-func settle(t *testing.T, env *meshtest.Env, instance string, outcomes ...mesh.Outcome) {
+func settle(t *testing.T, env *meshtest.Env, instance string, outcomes ...wire.Outcome) {
 	t.Helper()
 	for i := range outcomes {
 		outcomes[i].StartedAt, outcomes[i].PublishedAt = time.Now(), time.Now()
 	}
-	data, err := mesh.OutcomeBatch{Instance: instance, Outcomes: outcomes}.Encode()
+	data, err := wire.OutcomeBatch{Instance: instance, Outcomes: outcomes}.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,24 +152,24 @@ func TestOutcomeThatCannotBeStoredKeepsNoOtherFromSettling(t *testing.T) {
 	relay, _ := env.Relay(outbox.RelayConfig{})
 	for name, c := range map[string]struct {
 		instance string
-		poison   mesh.Outcome
+		poison   wire.Outcome
 	}{
-		"NUL in the instance":    {"a\x00b", mesh.Outcome{Attempt: 1}},
-		"NUL in the code":        {"a", mesh.Outcome{Attempt: 1, Code: "a\x00", Message: "b\x00"}},
-		"attempt beyond int4":    {"a", mesh.Outcome{Attempt: 1 << 40}},
-		"negative attempt":       {"a", mesh.Outcome{Attempt: -1 << 40}},
-		"generation beyond int4": {"a", mesh.Outcome{Generation: 1 << 40, Attempt: 1}},
-		"retries beyond int4":    {"a", mesh.Outcome{Attempt: 1, Code: "error", RetryCount: 1 << 40}},
-		"sequence beyond int8":   {"a", mesh.Outcome{Attempt: 1, StreamSeq: 1 << 63}},
-		"no event":               {"a", mesh.Outcome{EventID: "nobody", Attempt: 1}},
+		"NUL in the instance":    {"a\x00b", wire.Outcome{Attempt: 1}},
+		"NUL in the code":        {"a", wire.Outcome{Attempt: 1, Code: "a\x00", Message: "b\x00"}},
+		"attempt beyond int4":    {"a", wire.Outcome{Attempt: 1 << 40}},
+		"negative attempt":       {"a", wire.Outcome{Attempt: -1 << 40}},
+		"generation beyond int4": {"a", wire.Outcome{Generation: 1 << 40, Attempt: 1}},
+		"retries beyond int4":    {"a", wire.Outcome{Attempt: 1, Code: "error", RetryCount: 1 << 40}},
+		"sequence beyond int8":   {"a", wire.Outcome{Attempt: 1, StreamSeq: 1 << 63}},
+		"no event":               {"a", wire.Outcome{EventID: "nobody", Attempt: 1}},
 	} {
 		w := env.Write(meshtest.Event("orders"), meshtest.Event("orders"))
 		together, apart := w[0].Row.ID, w[1].Row.ID
 		if c.poison.EventID == "" {
 			c.poison.EventID = uuid.NewString()
 		}
-		settle(t, env, c.instance, mesh.Outcome{EventID: together, Attempt: 1}, c.poison)
-		settle(t, env, "b", mesh.Outcome{EventID: apart, Attempt: 1})
+		settle(t, env, c.instance, wire.Outcome{EventID: together, Attempt: 1}, c.poison)
+		settle(t, env, "b", wire.Outcome{EventID: apart, Attempt: 1})
 		row := env.AwaitStatus(together, outbox.StatusDispatched)
 		env.AwaitStatus(apart, outbox.StatusDispatched)
 		if row.LockedBy != strings.ReplaceAll(c.instance, "\x00", "\uFFFD") {
@@ -311,9 +312,9 @@ func TestRelayThatEndsTellsWritersThatNobodyListens(t *testing.T) {
 
 func TestLockedRowKeepsNoOtherFromSettling(t *testing.T) {
 	t.Parallel()
-	for name, send := range map[string]func(t *testing.T, env *meshtest.Env, a, b mesh.Outcome){
-		"one message": func(t *testing.T, env *meshtest.Env, a, b mesh.Outcome) { settle(t, env, "x", a, b) },
-		"two messages": func(t *testing.T, env *meshtest.Env, a, b mesh.Outcome) {
+	for name, send := range map[string]func(t *testing.T, env *meshtest.Env, a, b wire.Outcome){
+		"one message": func(t *testing.T, env *meshtest.Env, a, b wire.Outcome) { settle(t, env, "x", a, b) },
+		"two messages": func(t *testing.T, env *meshtest.Env, a, b wire.Outcome) {
 			settle(t, env, "x", a)
 			settle(t, env, "x", b)
 		},
@@ -328,7 +329,7 @@ func TestLockedRowKeepsNoOtherFromSettling(t *testing.T) {
 			env.AwaitStatus(locked, outbox.StatusDispatching)
 			env.AwaitStatus(free, outbox.StatusDispatching)
 			stranger := lock(t, env, locked)
-			send(t, env, mesh.Outcome{EventID: locked, Attempt: 1}, mesh.Outcome{EventID: free, Attempt: 1})
+			send(t, env, wire.Outcome{EventID: locked, Attempt: 1}, wire.Outcome{EventID: free, Attempt: 1})
 			env.AwaitStatus(free, outbox.StatusDispatched)
 			if row, _ := env.Row(locked); row.Status != outbox.StatusDispatching {
 				t.Errorf("the locked row is %s", row.Status)
@@ -400,7 +401,7 @@ func TestOfTwoRunsOfOneAttemptTheSuccessWins(t *testing.T) {
 	if err := env.Pool.QueryRow(t.Context(), `select source_id::text from mesh.meta`).Scan(&source); err != nil {
 		t.Fatal(err)
 	}
-	data, err := mesh.OutcomeBatch{Instance: "other", Outcomes: []mesh.Outcome{{EventID: id, Attempt: row.Attempt, StartedAt: time.Now(), PublishedAt: time.Now()}}}.Encode()
+	data, err := wire.OutcomeBatch{Instance: "other", Outcomes: []wire.Outcome{{EventID: id, Attempt: row.Attempt, StartedAt: time.Now(), PublishedAt: time.Now()}}}.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -116,7 +116,7 @@ func (o Operator) commitReplacement(ctx context.Context, r *deciding, e mesh.Eve
 		case err != nil || r.owner == "":
 			return err
 		}
-		return o.Mesh.Engine(sibling.Only).Decide(ctx, r.next, r.revision)
+		return o.Mesh.Engine(sibling.Only).Ledger.Decide(ctx, r.next, r.revision)
 	})
 	if err != nil {
 		return Row{}, err

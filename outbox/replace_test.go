@@ -151,7 +151,7 @@ func TestAnEventWhoseReplacementWasLostIsExhausted(t *testing.T) {
 			}
 			rec.Generation, rec.Status, rec.Exhausted, rec.DecisionID = rec.Generation+1, mesh.RecordSkipped, false, outbox.OpReplace
 			rec.UpdatedAt = rec.UpdatedAt.Add(-time.Minute)
-			if err := op.Mesh.Engine(sibling.Only).Decide(t.Context(), rec, revision); err != nil {
+			if err := op.Mesh.Engine(sibling.Only).Ledger.Decide(t.Context(), rec, revision); err != nil {
 				t.Fatal(err)
 			}
 			var row outbox.Row

@@ -69,7 +69,7 @@ func (o Operator) decideAt(ctx context.Context, to *mesh.SubscriptionState, rec 
 			return cmp.Or(err, hookqueue.ErrFull)
 		}
 	}
-	return o.Mesh.Engine(sibling.Only).DecideAt(ctx, to, rec, revision)
+	return o.Mesh.Engine(sibling.Only).Ledger.DecideAt(ctx, to, rec, revision)
 }
 
 // publishReplay sends an event to one subscription, in the generation of its record.
@@ -202,7 +202,7 @@ func concede(ctx context.Context, m *mesh.Mesh, row Row, decided *mesh.Record) e
 	}
 	rec.Status, rec.RetryCount, rec.Exhausted, rec.NextRetryAt = mesh.RecordDispatched, row.RetryCount, false, time.Time{}
 	rec.ErrorCode, rec.ErrorMessage = "", ""
-	if err := m.Engine(sibling.Only).Decide(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) {
+	if err := m.Engine(sibling.Only).Ledger.Decide(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) {
 		return err
 	}
 	return nil // somebody else sees that the row is dispatched

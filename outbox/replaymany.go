@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -162,7 +163,7 @@ func (o Operator) tryMany(ctx context.Context, todo []*deciding, a Action) (agai
 	overtaken, all := o.followMany(ctx, append(following, decided...))
 	for _, d := range opened {
 		// Otherwise a relay lets the rows follow, and closes it.
-		if !all || o.Mesh.Engine(sibling.Only).CloseDecision(ctx, d) != nil {
+		if !all || o.Mesh.Engine(sibling.Only).Ledger.CloseDecision(ctx, d) != nil {
 			break
 		}
 	}
@@ -208,7 +209,7 @@ func (o Operator) lookUp(ctx context.Context, todo []*deciding) error {
 		for i, r := range all {
 			ids[i] = r.ID
 		}
-		records, err := o.Mesh.Engine(sibling.Only).Records(ctx, owner, ids)
+		records, err := o.Mesh.Engine(sibling.Only).Ledger.Records(ctx, owner, ids)
 		if err != nil {
 			return err
 		}
@@ -263,7 +264,7 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 	err, known := claims[r.row.Consumer]
 	if !known {
 		var name string
-		if name, err = o.Mesh.Engine(sibling.Only).ClaimedBy(ctx, r.row.Consumer); err == nil && name == "" {
+		if name, err = o.Mesh.Engine(sibling.Only).Registry.ClaimedBy(ctx, r.row.Consumer); err == nil && name == "" {
 			err = errUnowned
 		}
 		claims[r.row.Consumer] = err
@@ -278,7 +279,7 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 var errUnowned = errors.New("no subscription owns the consumer")
 
 // decideOwned stores the records. It returns the stored targets, those in conflict, and the decisions to close once the rows have followed.
-func (o Operator) decideOwned(ctx context.Context, todo []*deciding) (decided, again []*deciding, opened []mesh.Decision) {
+func (o Operator) decideOwned(ctx context.Context, todo []*deciding) (decided, again []*deciding, opened []ledger.Decision) {
 	type group struct {
 		owner   string
 		passing bool
@@ -312,15 +313,15 @@ func (o Operator) decideOwned(ctx context.Context, todo []*deciding) (decided, a
 
 // storeRecords opens the decisions of one owner and stores their records. A single event's decision is stored under
 // the event's id, and the relay closes it.
-func (o Operator) storeRecords(ctx context.Context, todo []*deciding, passing bool) ([]mesh.Decision, []error) {
+func (o Operator) storeRecords(ctx context.Context, todo []*deciding, passing bool) ([]ledger.Decision, []error) {
 	if r := todo[0]; r.single {
-		return nil, []error{o.Mesh.Engine(sibling.Only).Decide(ctx, r.next, r.revision)}
+		return nil, []error{o.Mesh.Engine(sibling.Only).Ledger.Decide(ctx, r.next, r.revision)}
 	}
-	list := make([]mesh.Recorded, len(todo))
+	list := make([]ledger.Recorded, len(todo))
 	for i, r := range todo {
-		list[i] = mesh.Recorded{Record: r.next, Revision: r.revision}
+		list[i] = ledger.Recorded{Record: r.next, Revision: r.revision}
 	}
-	return o.Mesh.Engine(sibling.Only).DecideMany(ctx, list, passing)
+	return o.Mesh.Engine(sibling.Only).Ledger.DecideMany(ctx, list, passing)
 }
 
 // followMany lets the rows follow the records, in one statement. It reports whether they all have; of those

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -114,7 +115,7 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 	}
 	// Nothing of an older generation can come: nobody has to remember these. What a repeated call left open, the relay closes.
 	meshtest.Await(t, "only the two single decisions to be open", func() bool {
-		open, err := m.Engine(sibling.Only).OpenDecisions(t.Context())
+		open, err := m.Engine(sibling.Only).Ledger.OpenDecisions(t.Context())
 		return err == nil && len(open) == 2
 	})
 	// An event that was skipped is replayed where that is meant, and where it was not looked at before.
@@ -197,16 +198,16 @@ func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 			targets := failMany(t, env, "orders", 20)
 			h.set(nil)
 			stopRelay()
-			var list []mesh.Recorded
+			var list []ledger.Recorded
 			for _, target := range targets {
 				rec, revision, err := m.Record(t.Context(), "orders", target.ID)
 				if err != nil {
 					t.Fatal(err)
 				}
 				rec.Generation, rec.Status, rec.DecisionID, rec.Exhausted = 1, mesh.RecordReplaying, "job-1", false
-				list = append(list, mesh.Recorded{Record: rec, Revision: revision})
+				list = append(list, ledger.Recorded{Record: rec, Revision: revision})
 			}
-			if _, errs := m.Engine(sibling.Only).DecideMany(t.Context(), list, true); errors.Join(errs...) != nil {
+			if _, errs := m.Engine(sibling.Only).Ledger.DecideMany(t.Context(), list, true); errors.Join(errs...) != nil {
 				t.Fatal(errs)
 			}
 			if repeated {
@@ -225,7 +226,7 @@ func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 				}
 			}
 			meshtest.Await(t, "the decisions to be closed", func() bool {
-				open, err := m.Engine(sibling.Only).OpenDecisions(t.Context())
+				open, err := m.Engine(sibling.Only).Ledger.OpenDecisions(t.Context())
 				return err == nil && len(open) == 0
 			})
 		})

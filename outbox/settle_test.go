@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -41,7 +42,7 @@ func TestAttemptsWhoseOutcomesAreLostAreInTheDeliveryLog(t *testing.T) {
 	close(proceed)
 
 	js := relayJetStream(t, env.NC)
-	var told []mesh.Outcome
+	var told []wire.Outcome
 	var last *nats.RawStreamMsg
 	meshtest.Await(t, "the outcome of the success", func() bool {
 		var err error
@@ -52,7 +53,7 @@ func TestAttemptsWhoseOutcomesAreLostAreInTheDeliveryLog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		batch, err := mesh.ParseOutcomes(last.Data)
+		batch, err := wire.ParseOutcomes(last.Data)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -79,7 +80,7 @@ func TestAttemptsWhoseOutcomesAreLostAreInTheDeliveryLog(t *testing.T) {
 	}
 
 	// They come late after all: nothing is there twice.
-	settle(t, env, "late", mesh.Outcome{EventID: id, Attempt: 2, RetryCount: 2, Code: mesh.CodeError, Message: "late", StreamSeq: uint64(row.StreamSeq)})
+	settle(t, env, "late", wire.Outcome{EventID: id, Attempt: 2, RetryCount: 2, Code: mesh.CodeError, Message: "late", StreamSeq: uint64(row.StreamSeq)})
 	next := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(next, outbox.StatusDispatched)
 	if _, attempts := env.Row(id); len(attempts) != 2 || attempts[1].ErrorMessage != "still down" {

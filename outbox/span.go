@@ -7,6 +7,7 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/mesh"
 )
@@ -14,9 +15,9 @@ import (
 // writeTracer is the tracer that made the context's span, else the global one; nil if there is none.
 func writeTracer(ctx context.Context) trace.Tracer {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
-		return mesh.Tracer(span.TracerProvider())
+		return bus.Tracer(span.TracerProvider())
 	}
-	return mesh.Tracer(otel.GetTracerProvider())
+	return bus.Tracer(otel.GetTracerProvider())
 }
 
 // trace completes the event's trace. Where spans are made the event gets one of its own, whose context travels with it:

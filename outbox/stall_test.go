@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -150,9 +151,9 @@ func TestIgnoredOutcomeDoesNotDropARepublication(t *testing.T) {
 	const n = 400
 	written := env.Write(events("orders", n)...) // all of one aggregate
 	env.AwaitCount(outbox.StatusDispatching, n)
-	var old []mesh.Outcome // a failed attempt of each, told more than once
+	var old []wire.Outcome // a failed attempt of each, told more than once
 	for i, w := range written {
-		old = append(old, mesh.Outcome{EventID: w.Row.ID, Attempt: 1, RetryCount: 1, Code: "error", Message: "not yet", RetryIn: time.Hour, StreamSeq: uint64(i + 2)})
+		old = append(old, wire.Outcome{EventID: w.Row.ID, Attempt: 1, RetryCount: 1, Code: "error", Message: "not yet", RetryIn: time.Hour, StreamSeq: uint64(i + 2)})
 	}
 	settle(t, env, "runner", old...)
 	env.AwaitCount(outbox.StatusFailed, n)

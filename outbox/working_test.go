@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -22,8 +23,8 @@ func TestNewsOfWorkChangeNothingForAnOlderRelay(t *testing.T) {
 	id := env.Write(meshtest.Event("slow"))[0].Row.ID
 	before := env.AwaitStatus(id, outbox.StatusDispatching)
 
-	o := mesh.Outcome{EventID: id, Code: "working", Postponed: true, Working: &sibling.WorkingOn{Attempt: 1}, StartedAt: time.Now()}
-	batch, err := mesh.OutcomeBatch{Instance: "slow-1", Outcomes: []mesh.Outcome{o}}.Encode()
+	o := wire.Outcome{EventID: id, Code: "working", Postponed: true, Working: &sibling.WorkingOn{Attempt: 1}, StartedAt: time.Now()}
+	batch, err := wire.OutcomeBatch{Instance: "slow-1", Outcomes: []wire.Outcome{o}}.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ func (cfg Config) CheckConsumer(ctx context.Context, m *mesh.Mesh) error {
 	if consumer == defaultConsumer {
 		return nil
 	}
-	owner, err := m.Engine(sibling.Only).ClaimedBy(ctx, consumer)
+	owner, err := m.Engine(sibling.Only).Registry.ClaimedBy(ctx, consumer)
 	if err != nil || owner != cmp.Or(cfg.Name, consumer) { // Run itself rejects an owner with another name
 		return err
 	}

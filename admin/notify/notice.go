@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh"
 )
 
@@ -102,7 +103,7 @@ var backoff = mesh.Backoff{Base: 1500 * time.Millisecond, Cap: 5 * time.Minute}
 
 // planRetry records a failed attempt by the same rules as for events and commands, and reports whether a retry follows.
 // attempts is the limit on attempts; 0 means unlimited.
-func (n *notice) planRetry(f mesh.Failure, attempts int, now time.Time) bool {
+func (n *notice) planRetry(f invoke.Failure, attempts int, now time.Time) bool {
 	// Messages for people are retried even after a permanent error: someone may fix the password or the channel.
 	f.Permanent = f.Permanent && !n.Receiver.forPeople()
 	if f.Delay > 0 {

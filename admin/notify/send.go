@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/internal/clip"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
@@ -143,12 +144,12 @@ func (n *Notifier) syncAfterConflict(ctx context.Context) bool {
 }
 
 // attemptSend makes one attempt, with a timeout and panic recovery as for a handler. Shutdown does not cancel it.
-func (n *Notifier) attemptSend(ctx context.Context, r *Rule, to *Receiver, m message) (f *mesh.Failure, err error) {
+func (n *Notifier) attemptSend(ctx context.Context, r *Rule, to *Receiver, m message) (f *invoke.Failure, err error) {
 	if m.Alert == nil && to.forPeople() {
 		m.Alert = n.alertOf(m.Notification, r)
 	}
 	began := time.Now()
-	mesh.Try(context.WithoutCancel(ctx), n.cfg.Timeout, &f, func(ctx context.Context) error {
+	invoke.Try(context.WithoutCancel(ctx), n.cfg.Timeout, &f, func(ctx context.Context) error {
 		err = n.sinks[to.Kind].send(ctx, to, m)
 		return err
 	})

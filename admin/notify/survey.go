@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/consoleurl"
 	"jetmesh/internal/engine/upkeep"
+	failureview "jetmesh/internal/engine/view"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -161,7 +162,7 @@ func failedEvents(consumer, eventType, fingerprint string, exhausted int, since 
 	}
 }
 
-func (s *survey) recordSample(g *mesh.FailureGroup) string {
+func (s *survey) recordSample(g *failureview.FailureGroup) string {
 	records, _ := s.cfg.Failures.Of(g.Sample)
 	for _, r := range records {
 		if r.Subscription == g.Subscription {

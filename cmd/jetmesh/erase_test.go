@@ -19,6 +19,7 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -212,7 +213,7 @@ func TestEraseSeesWorkThatRowsDoNotShow(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	late, err := mesh.OutcomeBatch{Outcomes: []mesh.Outcome{{EventID: row.ID, Attempt: 2, Code: "error", Message: "private"}}}.Encode()
+	late, err := wire.OutcomeBatch{Outcomes: []wire.Outcome{{EventID: row.ID, Attempt: 2, Code: "error", Message: "private"}}}.Encode()
 	if err == nil {
 		_, err = m.JetStream().Publish(ctx, m.Names.OutcomeSubject(source.Load().(string)), late)
 	}

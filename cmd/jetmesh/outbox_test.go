@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -31,8 +32,8 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 			t.Fatal(err)
 		}
 		meshtest.Await(t, "the relay to read outcomes", func() bool {
-			readers, _ := m.Engine(sibling.Only).OutcomeReaders(t.Context())
-			return slices.ContainsFunc(readers, func(r mesh.OutcomeReader) bool { return r.Waiting > 0 })
+			readers, _ := m.Engine(sibling.Only).Registry.OutcomeReaders(t.Context())
+			return slices.ContainsFunc(readers, func(r registry.OutcomeReader) bool { return r.Waiting > 0 })
 		})
 		return stop
 	}

@@ -152,7 +152,7 @@ func TestManyAreReplayed(t *testing.T) {
 		t.Errorf("want a failure that says cancelled, got exit code %d, %q, %q", code, out, errs)
 	}
 	meshtest.Await(t, "the rows to follow the job's decisions", func() bool {
-		open, err := o.admin.Service.Mesh.Engine(sibling.Only).OpenDecisions(t.Context())
+		open, err := o.admin.Service.Mesh.Engine(sibling.Only).Ledger.OpenDecisions(t.Context())
 		return err == nil && len(open) == 0
 	})
 	for _, id := range ids { // those that were replayed have failed again

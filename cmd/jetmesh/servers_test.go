@@ -51,7 +51,7 @@ func (in installation) relay() (m *mesh.Mesh, source string, stop func()) {
 		in.t.Fatal(err)
 	}
 	meshtest.Await(in.t, "the relay to read outcomes", func() bool {
-		if readers, err := m.Engine(sibling.Only).OutcomeReaders(in.t.Context()); err == nil && len(readers) == 1 && readers[0].Waiting > 0 {
+		if readers, err := m.Engine(sibling.Only).Registry.OutcomeReaders(in.t.Context()); err == nil && len(readers) == 1 && readers[0].Waiting > 0 {
 			source = readers[0].Source
 		}
 		return source != ""

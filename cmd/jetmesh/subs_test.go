@@ -179,7 +179,7 @@ func TestSubsRefillFillsAGap(t *testing.T) {
 		env.Write(meshtest.Event("orders"))
 	}
 	env.AwaitCount(outbox.StatusDispatched, 3)
-	if err := m.Engine(sibling.Only).NoteTrim(t.Context(), 4, "orders"); err != nil {
+	if err := m.Engine(sibling.Only).Registry.NoteTrim(t.Context(), 4, "orders"); err != nil {
 		t.Fatal(err)
 	}
 	stream, err := m.JetStream().Stream(t.Context(), m.Names.EventsStream())

@@ -36,7 +36,7 @@ var checkClashes = check{"subscription.programs", func(ctx context.Context, e *e
 
 // checkUnfinishedChange reports an unfinished operator command that has left subscriptions stopped.
 var checkUnfinishedChange = check{"subscription.change", func(ctx context.Context, e *examination) ([]Finding, error) {
-	command, err := e.m.Engine(sibling.Only).UnfinishedChange(ctx)
+	command, err := e.m.Engine(sibling.Only).Registry.UnfinishedChange(ctx)
 	if command == "" {
 		return nil, err
 	}

@@ -421,7 +421,7 @@ func TestUnreadOutcomesAreReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "the relay's durable", func() bool {
-		readers, _ := m.Engine(sibling.Only).OutcomeReaders(t.Context())
+		readers, _ := m.Engine(sibling.Only).Registry.OutcomeReaders(t.Context())
 		return len(readers) == 1
 	})
 	stop() // after a lost lease it would read the outcomes of the ids that this test gives it

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
@@ -177,10 +178,10 @@ var checkDeadLetters = check{"dead_letters", func(ctx context.Context, e *examin
 
 // checkOutboxes checks that each outbox's outcomes have a reader.
 var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) ([]Finding, error) {
-	readers := map[string]mesh.OutcomeReader{}
+	readers := map[string]registry.OutcomeReader{}
 	read := map[string]bool{}
 	for i := range maxSamples {
-		list, err := e.m.Engine(sibling.Only).OutcomeReaders(ctx)
+		list, err := e.m.Engine(sibling.Only).Registry.OutcomeReaders(ctx)
 		if unanswered := (*mesh.UnansweredError)(nil); err != nil && !errors.As(err, &unanswered) {
 			return nil, err
 		}
@@ -208,7 +209,7 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 	}
 	for source, n := range unread {
 		if _, has := readers[source]; !has { // its durable was deleted, but the outcomes remain
-			readers[source] = mesh.OutcomeReader{Pending: n}
+			readers[source] = registry.OutcomeReader{Pending: n}
 		}
 	}
 	var findings []Finding

@@ -12,6 +12,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
@@ -136,7 +138,7 @@ func (s *consumerRunner) pull(ctx, handling context.Context) error {
 	defer deny(nil)
 	names := s.executor.m.Names
 	subject := jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + names.CommandsStream() + "." + names.ExecutorDurable(s.consumer)
-	defer s.executor.m.Engine(sibling.Only).OnDenied(func(e *mesh.PermissionError) bool {
+	defer s.executor.m.Engine(sibling.Only).Bus.OnDenied(func(e *mesh.PermissionError) bool {
 		if e.Subject == subject {
 			deny(e)
 		}
@@ -206,7 +208,7 @@ func (s *consumerRunner) claim(ctx context.Context, id string) (Command, uint64,
 		next := cmd.claim(s.executor.m.Instance(), at, s.executor.lifetimes.claim)
 		_, meters, ok := s.handler(cmd.Type)
 		if next.Status == StatusRunning && !ok {
-			f := mesh.Failed(mesh.CodeNoHandler, "the executors of consumer %s have no handler for command type %s", cmd.Consumer, cmd.Type)
+			f := invoke.Failed(mesh.CodeNoHandler, "the executors of consumer %s have no handler for command type %s", cmd.Consumer, cmd.Type)
 			next = next.withResult(f, 0, at, s.executor.cfg.Backoff, s.executor.lifetimes.retention)
 		}
 		revision, err = s.storeClaim(ctx, next, revision)
@@ -238,7 +240,7 @@ func (s *consumerRunner) storeClaim(ctx context.Context, next Command, revision 
 	for b := retry.Start(50*time.Millisecond, time.Second); ; b.Wait(ctx) {
 		// Shutdown must not cancel the write: if the claim was stored, it has to be released.
 		stored, err := s.executor.store.write(context.WithoutCancel(ctx), write, next, revision)
-		if err == nil || errors.Is(err, ErrConflict) || !mesh.Unreachable(err) || ctx.Err() != nil || now(s.executor.m).After(until) {
+		if err == nil || errors.Is(err, ErrConflict) || !bus.Unreachable(err) || ctx.Err() != nil || now(s.executor.m).After(until) {
 			return stored, err
 		}
 		logFault(s.log, err).Str("command_id", next.ID).Msg("NATS did not confirm the claim on a command, retrying")

@@ -13,7 +13,7 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -31,7 +31,7 @@ type execution struct {
 	revision uint64
 	log      zerolog.Logger
 	fence    func() // cancels the handler; safe to call at any time, from any goroutine
-	failure  *mesh.Failure
+	failure  *invoke.Failure
 }
 
 func newExecution(s *consumerRunner, msg jetstream.Msg, cmd Command, revision uint64) *execution {
@@ -94,11 +94,11 @@ func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 		var span trace.Span
 		ctx, span = spans.Origin{Writer: writer, TraceID: cmd.TraceID, ID: cmd.ID}.Start(ctx, tracer, "execute "+cmd.Consumer, options...)
 		defer func() {
-			e.runner.executor.m.Engine(sibling.Only).RecordFailure(span, e.failure)
+			invoke.RecordFailure(span, e.failure)
 			span.End()
 		}()
 	}
-	mesh.Try(ctx, e.runner.executor.cfg.Timeout, &e.failure, func(ctx context.Context) error {
+	invoke.Try(ctx, e.runner.executor.cfg.Timeout, &e.failure, func(ctx context.Context) error {
 		return handler.fn(ctx, Delivery[[]byte]{Command: cmd, Data: cmd.Payload, Attempt: cmd.lastAttempt() + 1})
 	})
 }
@@ -168,7 +168,7 @@ func (e *execution) refresh(ctx context.Context) (held bool, err error) {
 }
 
 // settle stores the handler's result, and then acks or naks the hint.
-func (e *execution) settle(handling context.Context, meters *typeMeters, f *mesh.Failure, took time.Duration) {
+func (e *execution) settle(handling context.Context, meters *typeMeters, f *invoke.Failure, took time.Duration) {
 	x := e.runner.executor
 	if handling.Err() != nil && f != nil {
 		e.release(handling)
@@ -248,7 +248,7 @@ func (e *execution) abandon(handling context.Context, meters *typeMeters, began 
 			<-s.slots
 		}
 	}()
-	f := mesh.Failed(mesh.CodeTimeout, "handler did not return within %s and ignores its context", s.executor.cfg.Timeout)
+	f := invoke.Failed(mesh.CodeTimeout, "handler did not return within %s and ignores its context", s.executor.cfg.Timeout)
 	e.settle(handling, meters, f, time.Since(began))
 	return free
 }

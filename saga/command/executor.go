@@ -14,6 +14,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
@@ -105,7 +106,7 @@ func (x *Executor) Run(ctx context.Context) error {
 		return errors.Join(err, closedError(x.m.Conn()))
 	}
 	defer x.flood.Flush()
-	defer x.m.Engine(sibling.Only).OnDenied(x.logDenied())()
+	defer x.m.Engine(sibling.Only).Bus.OnDenied(x.logDenied())()
 	// Handlers outlive ctx. The sweep outlives the handlers, because it fences them when an operator overrules a claim.
 	handling, cutOff := context.WithCancel(context.WithoutCancel(ctx))
 	defer cutOff()
@@ -183,7 +184,7 @@ func (x *Executor) start(ctx context.Context, by map[string]*consumerRunner) err
 		if err == nil || ctx.Err() != nil {
 			return nil
 		}
-		if !mesh.Unreachable(err) {
+		if !bus.Unreachable(err) {
 			return err
 		}
 		if b.Pause >= time.Second {

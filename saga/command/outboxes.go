@@ -14,9 +14,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh"
 )
 
 // A command that was written in a transaction has a row in an outbox, which recreates the command if JetStream's store
@@ -53,13 +54,13 @@ func outboxesOf(header string) []string {
 }
 
 // statusOutcome returns the outcome that reports a command's state to its outbox.
-func statusOutcome(id, state string) mesh.Outcome {
-	return mesh.Outcome{EventID: id, Code: "command", Postponed: true, Command: state}
+func statusOutcome(id, state string) wire.Outcome {
+	return wire.Outcome{EventID: id, Code: "command", Postponed: true, Command: state}
 }
 
 // publishOutcomes publishes outcomes to an outbox.
-func (s store) publishOutcomes(ctx context.Context, outbox string, outcomes []mesh.Outcome) error {
-	data, err := mesh.OutcomeBatch{Instance: s.m.Instance(), Outcomes: outcomes}.Encode()
+func (s store) publishOutcomes(ctx context.Context, outbox string, outcomes []wire.Outcome) error {
+	data, err := wire.OutcomeBatch{Instance: s.m.Instance(), Outcomes: outcomes}.Encode()
 	if err != nil {
 		return err
 	}
@@ -176,12 +177,12 @@ func (t *reporter) run(ctx context.Context) {
 }
 
 func (t *reporter) publish(ctx context.Context, all []statusReport) error {
-	by := map[string][]mesh.Outcome{}
+	by := map[string][]wire.Outcome{}
 	for i := range all {
 		n := &all[i]
 		if n.needsLookup {
 			c, _, err := t.store.get(ctx, n.id)
-			if mesh.Unreachable(err) {
+			if bus.Unreachable(err) {
 				return err
 			}
 			if err != nil && !errors.Is(err, ErrNotFound) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh"
 )
 
@@ -87,7 +88,7 @@ func (c Command) decide(op string, a Action, now time.Time, k lifetimes) (Comman
 	case opFail:
 		a.ErrorCode = cmp.Or(a.ErrorCode, "operator")
 		a.ErrorMessage = cmp.Or(a.ErrorMessage, "marked failed by an operator")
-		c.setFailed(mesh.Failed(a.ErrorCode, "%s", a.ErrorMessage), now, mesh.Backoff{})
+		c.setFailed(invoke.Failed(a.ErrorCode, "%s", a.ErrorMessage), now, mesh.Backoff{})
 		c.Lost, c.Marked = 0, true
 	case opReplay:
 		c.setPending()
@@ -119,7 +120,7 @@ func (c Command) claim(instance string, now time.Time, lease time.Duration) Comm
 	c.UpdatedAt = now
 	if c.Status == StatusRunning {
 		c.Lost++
-		f := mesh.Failed(CodeClaimExpired, "%s claimed the command and did not renew the lease, which expired at %s", c.LockedBy, c.LeaseUntil.Format(time.RFC3339))
+		f := invoke.Failed(CodeClaimExpired, "%s claimed the command and did not renew the lease, which expired at %s", c.LockedBy, c.LeaseUntil.Format(time.RFC3339))
 		if c.Lost >= maxLostClaims {
 			f.Code, f.Permanent = mesh.CodeCrashLoop, true
 		}
@@ -135,7 +136,7 @@ func (c Command) claim(instance string, now time.Time, lease time.Duration) Comm
 }
 
 // withResult returns the running command with the result of its attempt applied; a nil f means success.
-func (c Command) withResult(f *mesh.Failure, took time.Duration, now time.Time, b mesh.Backoff, retention time.Duration) Command {
+func (c Command) withResult(f *invoke.Failure, took time.Duration, now time.Time, b mesh.Backoff, retention time.Duration) Command {
 	a := mesh.Attempt{Instance: c.LockedBy, StartedAt: c.LockedAt, Duration: took}
 	c.UpdatedAt, c.Lost = now, 0
 	if f == nil {
@@ -174,7 +175,7 @@ func (c *Command) setSettled(now time.Time, retention time.Duration) {
 }
 
 // setFailed records a failure and plans the retry, by the same rules as for events.
-func (c *Command) setFailed(f *mesh.Failure, now time.Time, b mesh.Backoff) {
+func (c *Command) setFailed(f *invoke.Failure, now time.Time, b mesh.Backoff) {
 	r := mesh.Record{RetryCount: c.RetryCount, RetriesBefore: c.RetriesBefore, MaxRetries: c.MaxRetries, UpdatedAt: now}
 	r.FailWith(f, b)
 	c.Marked = false

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"time"
 
+	"jetmesh/internal/engine/view"
 	"jetmesh/mesh"
 )
 
@@ -45,13 +46,13 @@ func (v *View) Summarize(f Filter) ([]Summary, mesh.Freshness) {
 	defer v.mu.Unlock()
 	tally := &v.mirror.Data().tally
 	if f.splitsGroups() {
-		tally = &mesh.Tally{}
+		tally = &view.Tally{}
 		for c := range v.tallyEntries(f.matches) {
 			tally.Add(c)
 		}
 	}
 	is := func(want, got string) bool { return want == "" || want == got }
-	groups := tally.Summaries(v.tallyEntries(nil), func(k *mesh.TallyKey) bool {
+	groups := tally.Summaries(v.tallyEntries(nil), func(k *view.TallyKey) bool {
 		return is(f.Status, k.Status) && is(f.Consumer, k.Consumer) && is(f.Type, k.Type) && is(f.AggregateType, k.AggregateType)
 	})
 	list := make([]Summary, len(groups))
@@ -101,8 +102,8 @@ func (f *Filter) splitsGroups() bool {
 }
 
 // tallyEntries yields the commands that match, in the form that a tally counts. A nil matches selects all commands.
-func (v *View) tallyEntries(matches func(*Command) bool) iter.Seq[mesh.Counted] {
-	return func(yield func(mesh.Counted) bool) {
+func (v *View) tallyEntries(matches func(*Command) bool) iter.Seq[view.Counted] {
+	return func(yield func(view.Counted) bool) {
 		for _, c := range v.mirror.Data().order {
 			if (matches == nil || matches(&c.Command)) && !yield(c.tallyEntry()) {
 				return
@@ -111,9 +112,9 @@ func (v *View) tallyEntries(matches func(*Command) bool) iter.Seq[mesh.Counted] 
 	}
 }
 
-func (c *entry) tallyEntry() mesh.Counted {
-	return mesh.Counted{
-		TallyKey:  mesh.TallyKey{Consumer: c.Consumer, Type: c.Type, AggregateType: c.AggregateType, Status: c.Status},
+func (c *entry) tallyEntry() view.Counted {
+	return view.Counted{
+		TallyKey:  view.TallyKey{Consumer: c.Consumer, Type: c.Type, AggregateType: c.AggregateType, Status: c.Status},
 		Exhausted: c.Exhausted, UpdatedAt: c.UpdatedAt,
 	}
 }

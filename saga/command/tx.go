@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -95,7 +96,7 @@ func Bridge(c Commands) mesh.Subscription {
 		if e.Command.settled() {
 			state = sibling.CommandEnded
 		}
-		return store{c.Mesh}.publishOutcomes(ctx, outbox, []mesh.Outcome{statusOutcome(cmd.ID, state)})
+		return store{c.Mesh}.publishOutcomes(ctx, outbox, []wire.Outcome{statusOutcome(cmd.ID, state)})
 	})
 	s.Backoff.Cap = time.Minute
 	s.Timeout = time.Minute

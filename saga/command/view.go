@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/view"
 	"jetmesh/internal/jsx/mirror"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
@@ -44,7 +45,7 @@ type listing struct {
 	order   []*entry // ordered by CreatedAt and id, if sorted is true
 	sorted  bool
 	groups  groups // index of order; valid only if sorted is true
-	tally   mesh.Tally
+	tally   view.Tally
 	loaded  bool // the whole bucket has been read into it
 }
 

@@ -112,7 +112,7 @@ func noopHandler(context.Context, mesh.Delivery[[]byte]) error { return nil }
 
 // checkUnowned returns an error if another subscription already owns the endpoint's consumer.
 func (r Registry) checkUnowned(ctx context.Context, e *Endpoint) error {
-	owner, err := r.documents.Mesh.Engine(sibling.Only).ClaimedBy(ctx, e.Consumers[0])
+	owner, err := r.documents.Mesh.Engine(sibling.Only).Registry.ClaimedBy(ctx, e.Consumers[0])
 	if err != nil || owner == "" || owner == SubscriptionOf(e.ID) {
 		return err
 	}

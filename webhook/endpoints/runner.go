@@ -114,7 +114,7 @@ type runningPlan struct {
 // are created, changed, enabled, disabled or removed while it runs. It keeps running through NATS outages, and returns
 // [nats.ErrConnectionClosed] if the connection is closed permanently.
 func (r *Runner) Run(ctx context.Context) error {
-	ctx, stop := r.m.Engine(sibling.Only).UntilClosed(ctx)
+	ctx, stop := r.m.Engine(sibling.Only).Bus.UntilClosed(ctx)
 	defer stop()
 	changed := make(chan struct{}, 1)
 	notify := func() {

@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clip"
+	"jetmesh/internal/engine/view"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -71,7 +72,7 @@ func (s *BulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64
 		if err := access.MaySearch(ctx, f.ErrorText, access.ViewDeadLetters); err != nil {
 			return nil, err
 		}
-		by := mesh.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}
+		by := view.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}
 		filter := mesh.DeadFilter{Subscription: f.Subscription, Consumer: f.Consumer, Type: f.EventType}
 		return func(take func(jobs.Target) error) error {
 			return s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {

@@ -180,7 +180,7 @@ func (x *erasing) eraseRecord(ctx context.Context, subscription, id string) erro
 		} else {
 			r.Generation++
 			r.Status, r.Exhausted, r.NextRetryAt, r.DecidedBy, r.UpdatedAt = mesh.RecordSkipped, false, time.Time{}, x.By, x.Mesh.Now()
-			err = x.Mesh.Engine(sibling.Only).Decide(ctx, r, revision)
+			err = x.Mesh.Engine(sibling.Only).Ledger.Decide(ctx, r, revision)
 		}
 		if !errors.Is(err, mesh.ErrConflict) {
 			return err

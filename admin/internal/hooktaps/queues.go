@@ -62,7 +62,7 @@ func (t *EndpointTaps) Inherit(ctx context.Context, e *endpoints.Endpoint, gap m
 			err = t.addQueueGap(ctx, name, hookqueue.Gap{Consumer: consumer, Since: gap.Since, Until: until})
 		}
 		if err == nil {
-			err = t.s.Mesh.Engine(sibling.Only).MarkRefilled(ctx, name, consumer, gap.Since, gap.Until)
+			err = t.s.Mesh.Engine(sibling.Only).Registry.MarkRefilled(ctx, name, consumer, gap.Since, gap.Until)
 		}
 		if err != nil {
 			return err

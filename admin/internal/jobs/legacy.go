@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -37,11 +38,11 @@ func (j *JobRunner) takesLegacy(ctx context.Context, doc Job, own bucket.OutboxI
 	if err != nil {
 		return false, err
 	}
-	outboxes, err := j.Bucket.Mesh.Engine(sibling.Only).OutcomeReaders(ctx)
+	outboxes, err := j.Bucket.Mesh.Engine(sibling.Only).Registry.OutcomeReaders(ctx)
 	if err != nil {
 		return false, err
 	}
-	if slices.ContainsFunc(outboxes, func(o mesh.OutcomeReader) bool { return !slices.Contains(passed, o.Source) }) {
+	if slices.ContainsFunc(outboxes, func(o registry.OutcomeReader) bool { return !slices.Contains(passed, o.Source) }) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		j.passed[doc.ID] = time.Now()

@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/engine/view"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -17,7 +18,7 @@ import (
 // ListDeadLetters answers the operation.
 func (s *OpsHandlers) ListDeadLetters(ctx context.Context, r handler.In[client.ListDeadLettersParams, handler.None]) (handler.Out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
-	by := mesh.ErrorFilter{Fingerprints: render.OrZero(p.Fingerprint), Variants: render.OrZero(p.Variant), Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}
+	by := view.ErrorFilter{Fingerprints: render.OrZero(p.Fingerprint), Variants: render.OrZero(p.Variant), Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}
 	page, next, err := s.Failures.DeadLetters(ctx, mesh.DeadFilter{Subscription: p.Subscription, Consumer: p.Consumer, Type: p.EventType}, by, limit, p.Cursor)
 	if err != nil {
 		return handler.Out{}, err

@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/engine/view"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -77,7 +78,7 @@ func (s *OpsHandlers) ListFailureGroups(ctx context.Context, r handler.In[client
 		answer.Groups[i] = GroupOfRows(&rows[i], own[0])
 	}
 	records, freshness := s.searchRecordGroups(mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType},
-		mesh.ErrorFilter{Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}, own)
+		view.ErrorFilter{Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}, own)
 	answer.Freshness = freshness
 	answer.Groups = append(answer.Groups, records...)
 	if p.EventType == "" && p.AggregateType == "" && p.ErrorText == "" { // held messages have neither types nor errors
@@ -107,10 +108,10 @@ func GroupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 // RecordGroups groups the failures that have no row in this outbox. Before the records were read for the first time there are none,
 // and the answer is not complete.
 func (s *OpsHandlers) RecordGroups(f mesh.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
-	return s.searchRecordGroups(f, mesh.ErrorFilter{}, own)
+	return s.searchRecordGroups(f, view.ErrorFilter{}, own)
 }
 
-func (s *OpsHandlers) searchRecordGroups(f mesh.RecordFilter, by mesh.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
+func (s *OpsHandlers) searchRecordGroups(f mesh.RecordFilter, by view.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
 	found, fresh := s.Failures.SearchGroupsBeside(f, by, own)
 	freshness, err := render.FreshnessOf(fresh, "failure records")
 	if err != nil {
@@ -193,7 +194,7 @@ func (s *OpsHandlers) nameHandlers(groups []client.FailureGroup) {
 }
 
 // withVariants completes a group with its most frequent variants.
-func withVariants(g client.FailureGroup, variants []mesh.FailureVariant, count int) client.FailureGroup {
+func withVariants(g client.FailureGroup, variants []view.FailureVariant, count int) client.FailureGroup {
 	g.VariantCount = count
 	var list []client.FailureVariant
 	for i, v := range variants {

@@ -43,7 +43,7 @@ func (s *OpsHandlers) ListSubscriptions(ctx context.Context, _ handler.In[handle
 
 // GetSubscription answers the operation.
 func (s *OpsHandlers) GetSubscription(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	state, err := s.Mesh.Engine(sibling.Only).Destination(ctx, r.Name)
+	state, err := s.Mesh.Engine(sibling.Only).Registry.Destination(ctx, r.Name)
 	if err != nil {
 		return handler.Out{}, err
 	}

@@ -3,7 +3,6 @@ package overview
 import (
 	"time"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 
@@ -28,7 +27,7 @@ func (h *handledMeter) read(m *mesh.Mesh, failures *mesh.View, minute int64, sub
 			durables = append(durables, d)
 		}
 	}
-	counters := m.Engine(sibling.Only).Handled(failures, durables)
+	counters := failures.Handled(durables)
 	handled, peaks := map[string]int64{}, map[string]handledPeak{}
 	for _, d := range durables {
 		peak := handledPeak{d.Created, counters[d.Subscription]}

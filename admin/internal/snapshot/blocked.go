@@ -1,10 +1,6 @@
 package snapshot
 
-import (
-	"context"
-
-	"jetmesh/internal/engine/sibling"
-)
+import "context"
 
 // readBlocked follows the reading of subscriptions and endpoints.
 func (l *Lookout) readBlocked(ctx context.Context, seen *Sight) error {
@@ -19,7 +15,7 @@ func (l *Lookout) readBlocked(ctx context.Context, seen *Sight) error {
 			ordered[seen.Endpoints[i].Subscription] = true
 		}
 	}
-	blocked, err := l.deps.Mesh.Engine(sibling.Only).BlockedIn(ctx, l.deps.Failures, ordered)
+	blocked, err := l.deps.Failures.Blocked(ctx, ordered)
 	if err == nil {
 		seen.Blocked = blocked
 	}

@@ -105,7 +105,7 @@ func checkRedelivery(ctx context.Context, m *mesh.Mesh, streams []streamState) e
 	var each []string
 	for _, s := range streams {
 		for _, d := range s.durables {
-			n, err := m.Engine(sibling.Only).RepeatedAfterSnapshot(ctx, d)
+			n, err := m.Engine(sibling.Only).Registry.RepeatedAfterSnapshot(ctx, d)
 			if err != nil {
 				return err
 			}

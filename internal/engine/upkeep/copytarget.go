@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -95,7 +96,7 @@ func awaitStream(ctx context.Context, m *mesh.Mesh, name string, ready func(stre
 			return s, nil
 		case err == nil && late:
 			return s, fmt.Errorf("mesh: the copy of stream %s lacks messages or durables: run the command again", name)
-		case err != nil && (late || !mesh.Unreachable(err)):
+		case err != nil && (late || !bus.Unreachable(err)):
 			return s, fmt.Errorf("mesh: look up stream %s on the new NATS: %w", name, err)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"jetmesh/internal/engine/view"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh"
 )
@@ -12,8 +13,8 @@ import (
 // discarded. The records of those events stay failed, but nothing is left to replay. Dead letters can only be counted
 // by subscription, consumer and type, so among groups that share all three, the oldest groups are assumed to be the
 // discarded ones.
-func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *mesh.View, groups []*mesh.FailureGroup) error {
-	kinds := map[mesh.DeadFilter][]*mesh.FailureGroup{}
+func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *mesh.View, groups []*view.FailureGroup) error {
+	kinds := map[mesh.DeadFilter][]*view.FailureGroup{}
 	for _, g := range groups {
 		if g.Status == mesh.RecordFailed && g.Total > g.Retryable && v.IsTap(g.Subscription) {
 			kind := mesh.DeadFilter{Subscription: g.Subscription, Consumer: g.Consumer, Type: g.EventType}
@@ -46,7 +47,7 @@ func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *mesh.View, groups [
 		for _, name := range past.formerNames {
 			missing -= int(info.State.Subjects[m.Names.DeadSubject(name, kind.Consumer, kind.Type)])
 		}
-		slices.SortFunc(list, func(a, b *mesh.FailureGroup) int { return a.LastSeenAt.Compare(b.LastSeenAt) })
+		slices.SortFunc(list, func(a, b *view.FailureGroup) int { return a.LastSeenAt.Compare(b.LastSeenAt) })
 		for _, g := range list {
 			n := min(max(missing, 0), g.Total-g.Retryable)
 			g.Total, missing = g.Total-n, missing-n

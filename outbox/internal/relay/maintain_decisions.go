@@ -8,9 +8,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -44,7 +44,7 @@ const (
 type decisionSweeper struct {
 	*session
 	routes *routes
-	known  map[mesh.Decision]fate
+	known  map[ledger.Decision]fate
 }
 
 // A fate is the state of a decision.
@@ -57,12 +57,12 @@ const (
 )
 
 func (s *decisionSweeper) run(ctx context.Context) error {
-	open, err := s.m.Engine(sibling.Only).OpenDecisions(ctx)
+	open, err := s.m.Engine(sibling.Only).Ledger.OpenDecisions(ctx)
 	if err != nil {
 		return err
 	}
-	known := map[mesh.Decision]fate{}
-	bySubscription := map[string][]mesh.Decision{} // the decisions to look at
+	known := map[ledger.Decision]fate{}
+	bySubscription := map[string][]ledger.Decision{} // the decisions to look at
 	for _, d := range open {
 		if f, ok := s.known[d]; ok {
 			known[d] = f
@@ -82,7 +82,7 @@ func (s *decisionSweeper) run(ctx context.Context) error {
 }
 
 // look lets the rows of one subscription's decisions follow, where they have not.
-func (s *decisionSweeper) look(ctx context.Context, decisions []mesh.Decision) error {
+func (s *decisionSweeper) look(ctx context.Context, decisions []ledger.Decision) error {
 	ids := make([]string, len(decisions))
 	for i, d := range decisions {
 		ids[i] = d.EventID
@@ -91,7 +91,7 @@ func (s *decisionSweeper) look(ctx context.Context, decisions []mesh.Decision) e
 	if err != nil {
 		return err
 	}
-	var behind []mesh.Decision
+	var behind []ledger.Decision
 	var behindIDs []string
 	for _, d := range decisions {
 		switch row, ours := rows[d.EventID]; {
@@ -106,7 +106,7 @@ func (s *decisionSweeper) look(ctx context.Context, decisions []mesh.Decision) e
 	if len(behind) == 0 {
 		return nil
 	}
-	records, err := s.m.Engine(sibling.Only).Records(ctx, decisions[0].Subscription, behindIDs)
+	records, err := s.m.Engine(sibling.Only).Ledger.Records(ctx, decisions[0].Subscription, behindIDs)
 	if err != nil {
 		return err
 	}
@@ -133,10 +133,10 @@ func (s *decisionSweeper) look(ctx context.Context, decisions []mesh.Decision) e
 }
 
 // close ends the decisions that are no longer needed. The decisions of a batch end together.
-func (s *decisionSweeper) close(ctx context.Context, open []mesh.Decision) error {
+func (s *decisionSweeper) close(ctx context.Context, open []ledger.Decision) error {
 	type key struct{ subscription, id string }
 	keep := map[key]bool{}
-	closing := map[key]mesh.Decision{}
+	closing := map[key]ledger.Decision{}
 	for _, d := range open {
 		k := key{d.Subscription, cmp.Or(d.Batch, d.EventID)}
 		f, ok := s.known[d]
@@ -151,7 +151,7 @@ func (s *decisionSweeper) close(ctx context.Context, open []mesh.Decision) error
 		if keep[k] {
 			continue
 		}
-		if err := s.m.Engine(sibling.Only).CloseDecision(ctx, d); err != nil {
+		if err := s.m.Engine(sibling.Only).Ledger.CloseDecision(ctx, d); err != nil {
 			return err
 		}
 	}

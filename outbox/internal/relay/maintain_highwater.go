@@ -63,7 +63,7 @@ func (t *trimmer) cut(ctx context.Context, first, below uint64) (left uint64, er
 		return until, err
 	}
 	for tap, replay := range replays {
-		switch err := t.s.m.Engine(sibling.Only).MoveReplays(ctx, tap, replay, below); {
+		switch err := t.s.m.Engine(sibling.Only).Registry.MoveReplays(ctx, tap, replay, below); {
 		case natsconn.StreamFull(err):
 			return until, nil
 		case err != nil:

@@ -54,7 +54,7 @@ func (p *purger) ledger(ctx context.Context) error {
 	now := p.m.Now()
 	open := map[string]bool{}
 	var closed []closedRecord
-	err = p.m.Engine(sibling.Only).EachRecord(ctx, func(r *mesh.Record, revision uint64) {
+	err = p.m.Engine(sibling.Only).Ledger.EachRecord(ctx, func(r *mesh.Record, revision uint64) {
 		switch {
 		case !r.Closed():
 			if len(open) <= openMost {
@@ -105,7 +105,7 @@ func (p *purger) records(ctx context.Context, closed []closedRecord, kept time.D
 			key := [3]string{r.subscription, r.consumer, r.eventType}
 			oldest, known := outstanding[key]
 			if !known {
-				if oldest, err = p.m.Engine(sibling.Only).Outstanding(ctx, r.subscription, r.consumer, r.eventType); err != nil {
+				if oldest, err = p.m.Engine(sibling.Only).Registry.Outstanding(ctx, r.subscription, r.consumer, r.eventType); err != nil {
 					return err
 				}
 				outstanding[key] = oldest
@@ -113,7 +113,7 @@ func (p *purger) records(ctx context.Context, closed []closedRecord, kept time.D
 			if !oldest.IsZero() && oldest.Before(r.updatedAt) {
 				continue
 			}
-			if err := p.m.Engine(sibling.Only).ForgetRecord(ctx, r.subscription, r.eventID, r.revision); err != nil {
+			if err := p.m.Engine(sibling.Only).Ledger.ForgetRecord(ctx, r.subscription, r.eventID, r.revision); err != nil {
 				return err
 			}
 		}
@@ -129,7 +129,7 @@ func (p *purger) records(ctx context.Context, closed []closedRecord, kept time.D
 func (p *purger) deadLetters(ctx context.Context, cutoff time.Time, open map[string]bool) error {
 	for seq := uint64(1); seq != 0; {
 		began := time.Now()
-		letters, next, err := p.m.Engine(sibling.Only).DeadLettersFrom(ctx, seq)
+		letters, next, err := p.m.Engine(sibling.Only).DeadLetters.DeadLettersFrom(ctx, seq)
 		if err != nil {
 			return err
 		}

@@ -128,7 +128,7 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 			continue
 		}
 		if s.consumer != "" {
-			if err := t.s.m.Engine(sibling.Only).NoteTrim(ctx, until, s.consumer); err != nil {
+			if err := t.s.m.Engine(sibling.Only).Registry.NoteTrim(ctx, until, s.consumer); err != nil {
 				return err
 			}
 		}
@@ -240,7 +240,7 @@ func (t *trimmer) trim(ctx context.Context, first, below uint64) error {
 			return nil
 		}
 		first = min(first+trimSlice, below)
-		if err := t.s.m.Engine(sibling.Only).NoteTrim(ctx, first, t.routes.withTaps()...); err != nil {
+		if err := t.s.m.Engine(sibling.Only).Registry.NoteTrim(ctx, first, t.routes.withTaps()...); err != nil {
 			return err
 		}
 		began := time.Now()

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/wire"
 )
 
 // meters are a relay's metrics beside [RelayStats].
@@ -16,7 +16,7 @@ type meters struct {
 }
 
 // outcome counts an outcome that came back, whether it changes its row or not.
-func (m *meters) outcome(o *mesh.Outcome) {
+func (m *meters) outcome(o *wire.Outcome) {
 	switch {
 	case o.Postponed: // no attempt
 	case o.Succeeded():

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
 )
 
@@ -227,7 +228,7 @@ func (p *publisher) startAll(list []outgoing, atomic bool) error {
 		batchID = uuid.NewString()
 	}
 	for i, o := range list {
-		p.s.m.Engine(sibling.Only).SetHeaders(buffer, &o.it.event, o.it.msgID)
+		wire.SetHeaders(buffer, &o.it.event, o.it.msgID)
 		if o.it.unowned {
 			buffer.Set(sibling.HeaderUnowned, "1")
 		}

@@ -12,9 +12,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -34,7 +34,7 @@ type commandColumns struct {
 	at    map[string]int
 }
 
-func (c *commandColumns) add(o *mesh.Outcome) {
+func (c *commandColumns) add(o *wire.Outcome) {
 	at, known := c.at[o.EventID]
 	if !known {
 		if c.at == nil {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -34,7 +34,7 @@ func (r *recovery) openNoteCheck(ctx context.Context, streamLast uint64) error {
 // suspects reports whether the handler may have committed before Postgres started. The sequence needs no clock, but also holds after
 // a mere restart of the relay, so it applies only where the inbox gives a certain answer. The time covers a success that a failure
 // record reports again for a newer message.
-func (c *noteCheck) suspects(o *mesh.Outcome, inbox string) bool {
+func (c *noteCheck) suspects(o *wire.Outcome, inbox string) bool {
 	return o.Succeeded() && (o.StartedAt.Before(c.started) || inbox == c.inbox && o.StreamSeq <= c.streamLast)
 }
 
@@ -64,7 +64,7 @@ const (
 // verifyNotes has the events delivered again whose success lacks its note. It precedes the outcomes, which then belong to an
 // older generation.
 func (r *recovery) verifyNotes(ctx context.Context, got []arrived) error {
-	byInbox := map[string][]*mesh.Outcome{}
+	byInbox := map[string][]*wire.Outcome{}
 	for _, a := range got {
 		if !r.notes.mayBeHere(a.inbox) {
 			continue
@@ -98,7 +98,7 @@ func (c *noteCheck) mayBeHere(inbox string) bool {
 	return inbox == "" || named && (home == c.home || home == "") && store.Schema(schema).Check() == nil
 }
 
-func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*mesh.Outcome) ([]doubted, error) {
+func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*wire.Outcome) ([]doubted, error) {
 	ids, generations, streamSeqs := make([]string, len(outcomes)), make([]int, len(outcomes)), make([]int64, len(outcomes))
 	for i, o := range outcomes {
 		ids[i], generations[i], streamSeqs[i] = o.EventID, o.Generation, int64(o.StreamSeq)

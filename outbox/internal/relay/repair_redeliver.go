@@ -11,7 +11,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -57,7 +59,7 @@ func (r *recovery) doubtRows(ctx context.Context) (again int, err error) {
 func (r *recovery) doubtRecords(ctx context.Context) (again int, err error) {
 	var ids []string
 	var generations []int
-	err = r.m.Engine(sibling.Only).EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
+	err = r.m.Engine(sibling.Only).Ledger.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
 		if r.owns(rec.Source) && rec.Subscription == r.routes.subscription(rec.Consumer) && store.CheckUUID("id", rec.EventID) == nil {
 			ids, generations = append(ids, rec.EventID), append(generations, rec.Generation)
 		}
@@ -134,7 +136,7 @@ func (r *recovery) reopenUnowned(ctx context.Context, ids []string, generations 
 }
 
 // doubtful reports whether an outcome may tell of an effect that the database has forgotten: doubtOutcomes knows the event's consumer.
-func (m *memory) doubtful(o *mesh.Outcome) bool { return o.Succeeded() && o.StreamSeq <= m.highest }
+func (m *memory) doubtful(o *wire.Outcome) bool { return o.Succeeded() && o.StreamSeq <= m.highest }
 
 // unsure is Unsure as JSON.
 func (m *memory) unsure() string {
@@ -172,7 +174,7 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []doubted) (again int,
 		for i, d := range rows {
 			wanted[i] = d.id
 		}
-		records, err := r.m.Engine(sibling.Only).Records(ctx, owner, wanted)
+		records, err := r.m.Engine(sibling.Only).Ledger.Records(ctx, owner, wanted)
 		if err != nil {
 			return again, err
 		}
@@ -222,7 +224,7 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []doubted) (again int,
 
 // judge uses the failure record to choose the generation in which an event is delivered again; -1 means no delivery, or a replay.
 // If the generation stays the same, the handler does not run: its process reports the recorded result.
-func (r *recovery) judge(ctx context.Context, d doubted, known mesh.Recorded) (generation int, replayed bool, err error) {
+func (r *recovery) judge(ctx context.Context, d doubted, known ledger.Recorded) (generation int, replayed bool, err error) {
 	rec := known.Record
 	switch {
 	case rec == nil && d.exhausted && !d.succeeded:
@@ -232,7 +234,7 @@ func (r *recovery) judge(ctx context.Context, d doubted, known mesh.Recorded) (g
 	case store.HandlerSucceeded(rec):
 		// With all its retries: those of before belong to the success that is lost.
 		next := r.host.ReplayRecord(*rec, d.generation, "the database lost the handler's committed transaction")
-		err := r.m.Engine(sibling.Only).Decide(ctx, next, known.Revision)
+		err := r.m.Engine(sibling.Only).Ledger.Decide(ctx, next, known.Revision)
 		if errors.Is(err, mesh.ErrConflict) {
 			return -1, false, nil // somebody else decides
 		}

@@ -132,7 +132,7 @@ func (h *handover) answeredUpTo(ctx context.Context, d mesh.Durable, last uint64
 		return last, nil
 	}
 	if d.AckPending > 0 {
-		if skips, err := h.m.Engine(sibling.Only).SkipsUnowned(ctx, d.Subscription); err != nil || !skips {
+		if skips, err := h.m.Engine(sibling.Only).Registry.SkipsUnowned(ctx, d.Subscription); err != nil || !skips {
 			return d.AckFloor, err
 		}
 	}

@@ -118,7 +118,7 @@ func (l *lookout) lookAnew(ctx context.Context) error {
 // watchClaims notices who has claimed a consumer whose rows wait.
 func (l *lookout) watchClaims(ctx context.Context) error {
 	for _, consumer := range l.routes.missed(claimsMost) {
-		name, err := l.m.Engine(sibling.Only).ClaimedBy(ctx, consumer)
+		name, err := l.m.Engine(sibling.Only).Registry.ClaimedBy(ctx, consumer)
 		if err != nil {
 			return err
 		}
@@ -165,7 +165,7 @@ func (l *lookout) claimed(ctx context.Context, consumers []string) (map[string]b
 	asking.SetLimit(askedMost)
 	for i, consumer := range consumers {
 		asking.Go(func() (err error) {
-			names[i], err = l.m.Engine(sibling.Only).ClaimedBy(ctx, consumer)
+			names[i], err = l.m.Engine(sibling.Only).Registry.ClaimedBy(ctx, consumer)
 			return err
 		})
 	}

@@ -105,7 +105,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	r.log.Info().Str("source", s.sourceID).Int64("epoch", l.epoch).Int64("from_seq", loops.reader.cursor+1).Msg("relay works")
 
 	denied := make(chan error, 1)
-	defer r.m.Engine(sibling.Only).OnDenied(func(e *mesh.PermissionError) bool { return loops.reader.publisher.denied(e, denied) })()
+	defer r.m.Engine(sibling.Only).Bus.OnDenied(func(e *mesh.PermissionError) bool { return loops.reader.publisher.denied(e, denied) })()
 	part(&wg, serving, "permissions", func(ctx context.Context) error {
 		select {
 		case <-ctx.Done():

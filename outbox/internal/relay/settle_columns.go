@@ -6,12 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
 
 // checkOutcome refuses numbers that no column takes.
-func checkOutcome(o *mesh.Outcome) error {
+func checkOutcome(o *wire.Outcome) error {
 	outside := func(n int) bool { return n < 0 || n > math.MaxInt32 }
 	for _, n := range [...]int{o.Generation, o.Attempt, o.RetryCount} {
 		if outside(n) {
@@ -54,7 +55,7 @@ func newSettleColumns(most int) settleColumns {
 	}
 }
 
-func (c *settleColumns) add(o *mesh.Outcome, instance string) int {
+func (c *settleColumns) add(o *wire.Outcome, instance string) int {
 	at := len(c.ids)
 	c.ids = append(c.ids, "")
 	c.generations, c.attempts = append(c.generations, 0), append(c.attempts, 0)
@@ -67,7 +68,7 @@ func (c *settleColumns) add(o *mesh.Outcome, instance string) int {
 	return at
 }
 
-func (c *settleColumns) set(at int, o *mesh.Outcome, instance string) {
+func (c *settleColumns) set(at int, o *wire.Outcome, instance string) {
 	c.ids[at], c.generations[at], c.attempts[at] = o.EventID, o.Generation, o.Attempt
 	c.retryIn[at], c.codes[at], c.messages[at] = nil, nil, nil
 	if !o.Succeeded() {
@@ -89,7 +90,7 @@ func (c *settleColumns) set(at int, o *mesh.Outcome, instance string) {
 }
 
 // older reports whether the outcome at a place is older than o.
-func (c *settleColumns) older(at int, o *mesh.Outcome) bool {
+func (c *settleColumns) older(at int, o *wire.Outcome) bool {
 	if c.generations[at] != o.Generation {
 		return c.generations[at] < o.Generation
 	}
@@ -156,7 +157,7 @@ type attemptColumns struct {
 	codes, messages       []string
 }
 
-func (c *attemptColumns) add(o *mesh.Outcome, instance string) {
+func (c *attemptColumns) add(o *wire.Outcome, instance string) {
 	c.ids = append(c.ids, o.EventID)
 	c.generations, c.attempts = append(c.generations, o.Generation), append(c.attempts, o.Attempt)
 	c.instances = append(c.instances, instance)
@@ -166,7 +167,7 @@ func (c *attemptColumns) add(o *mesh.Outcome, instance string) {
 
 // earlier adds a failure that a later outcome tells of.
 func (c *attemptColumns) earlier(eventID string, a *mesh.Attempt) {
-	c.add(&mesh.Outcome{
+	c.add(&wire.Outcome{
 		EventID: eventID, Generation: a.Generation, Attempt: a.Number, Code: a.ErrorCode, Message: a.ErrorMessage,
 		StartedAt: a.StartedAt, Duration: a.Duration,
 	}, store.CleanText(a.Instance))
@@ -191,7 +192,7 @@ type workingColumns struct {
 	started               []time.Time
 }
 
-func (c *workingColumns) add(o *mesh.Outcome, instance string) {
+func (c *workingColumns) add(o *wire.Outcome, instance string) {
 	c.ids, c.instances, c.started = append(c.ids, o.EventID), append(c.instances, instance), append(c.started, o.StartedAt)
 	c.generations, c.attempts = append(c.generations, o.Working.Generation), append(c.attempts, o.Working.Attempt)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/wire"
 )
 
 // settleMost bounds the outcomes that one statement applies in a near database.
@@ -117,7 +117,7 @@ const (
 // gather decodes the outcomes that have arrived. In a backlog it waits for more.
 func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []arrived) {
 	for n, began := 0, time.Now(); ; {
-		batch, err := mesh.ParseOutcomes(msg.Data())
+		batch, err := wire.ParseOutcomes(msg.Data())
 		if err != nil {
 			s.log.Error().Err(err).Str("subject", msg.Subject()).Msg("outcomes are unreadable, their events stay unsettled")
 			msg.TermWithReason("unreadable")

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/wire"
 )
 
 type outcomesMsg struct {
@@ -34,7 +34,7 @@ func TestOnlyABacklogWaitsForMoreOutcomes(t *testing.T) {
 		"a slow backlog":            {500, 10_000, 4, gatherTime},
 		"a full statement":          {settleMost / 2, 10_000, 2, 30 * time.Millisecond},
 	} {
-		data, err := json.Marshal(map[string]any{"instance": "a", "failed": slices.Repeat([]mesh.Outcome{{Code: "handler_error"}}, c.outcomes)})
+		data, err := json.Marshal(map[string]any{"instance": "a", "failed": slices.Repeat([]wire.Outcome{{Code: "handler_error"}}, c.outcomes)})
 		if err != nil {
 			t.Fatal(err)
 		}

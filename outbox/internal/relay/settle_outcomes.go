@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/streamread"
-	"jetmesh/mesh"
 )
 
 // outcomesHeld bounds the unacked messages of a durable, of up to 500 outcomes each.
@@ -18,7 +18,7 @@ const outcomesHeld = 256
 // arrived is a message of the outcomes stream, decoded.
 type arrived struct {
 	msg   jetstream.Msg
-	batch mesh.OutcomeBatch
+	batch wire.OutcomeBatch
 	inbox string // of its handlers; empty if they are too old to name it
 }
 

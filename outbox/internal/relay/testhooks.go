@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -133,7 +134,7 @@ func Succeed(ctx context.Context, r *Relay, events, inFlight []mesh.Event, proce
 	for i, e := range events {
 		batch := &got[i%len(got)].batch
 		batch.Instance = processes[i%len(got)]
-		batch.Outcomes = append(batch.Outcomes, mesh.Outcome{EventID: e.ID, Attempt: 1, StreamSeq: uint64(i + 1), StartedAt: now, PublishedAt: now})
+		batch.Outcomes = append(batch.Outcomes, wire.Outcome{EventID: e.ID, Attempt: 1, StreamSeq: uint64(i + 1), StartedAt: now, PublishedAt: now})
 	}
 	s := &session{Relay: r, lease: l}
 	p := &publisher{s: s, byID: map[string]*inFlightRow{}}

@@ -18,7 +18,7 @@ var LeaseTime = 5 * time.Second
 //   - false: the command is still to be done. The row is not purged, and published again if the bucket has lost the document.
 //   - true: the command succeeded or was skipped. The row is like any other.
 //
-// The bridge and the sweeps of package command tell by [mesh.Outcome].Command.
+// The bridge and the sweeps of package command tell by the Command of a wire.Outcome.
 const CommandsConsumer = "jetmesh-commands"
 
 // Every read is bounded by rows and by bytes.

@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine/bus"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -60,7 +61,7 @@ func toAPIError(err error) error {
 		return settings.NewUsageError(err)
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrPermissionViolation):
 		return operate.Denied(err.Error())
-	case mesh.Unreachable(err):
+	case bus.Unreachable(err):
 		return operate.Unreachable(err.Error())
 	}
 	return err

@@ -99,7 +99,7 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		sub, err := m.Engine(sibling.Only).Destination(ctx, name)
+		sub, err := m.Engine(sibling.Only).Registry.Destination(ctx, name)
 		if err != nil {
 			return err
 		}

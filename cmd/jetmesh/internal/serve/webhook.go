@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine/bus"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -64,7 +65,7 @@ func (w *Webhooks) checkConsumer(ctx context.Context) error {
 		if fieldErr := (*mesh.FieldError)(nil); errors.As(err, &fieldErr) {
 			return settings.NewUsageError(errors.New("--webhook-consumer " + fieldErr.Reason))
 		}
-		if !mesh.Unreachable(err) || w.configuredMesh.Conn().IsClosed() {
+		if !bus.Unreachable(err) || w.configuredMesh.Conn().IsClosed() {
 			return nil
 		}
 		select {
