@@ -17,6 +17,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
+// ValidLimit reports whether the values of a Limit are within their bounds.
 func ValidLimit(l meshtype.Limit) bool {
 	return l.Concurrency >= 0 && l.Rate >= 0 && l.Per >= 0 && l.Per <= bounds.MaxWait && (l.Per == 0 || l.Rate > 0)
 }

@@ -59,6 +59,7 @@ func (s *Subscription) Handler(e *event.Event) (Handler, bool) {
 	return h, ok
 }
 
+// Consumers returns the sorted consumers of the subscription, after the moves that operators have made.
 func (s *Subscription) Consumers() []string {
 	var coded []string
 	for r := range s.Routes {

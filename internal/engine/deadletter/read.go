@@ -32,6 +32,7 @@ type Narrowing struct {
 	Skip func(below uint64) uint64 // lowers a bound past letters that keep would drop
 }
 
+// Search is [Store.DeadLetters] for the letters that a [Narrowing] keeps.
 func (st *Store) Search(ctx context.Context, f meshtype.DeadFilter, limit int, cursor string, by Narrowing) (page []meshtype.DeadLetter, next string, err error) {
 	if limit < 1 || limit > 200 {
 		return nil, "", check.Errorf("limit", "must be 1 to 200, not %d", limit)
@@ -176,6 +177,7 @@ func (st *Store) DeadLetterDepths(ctx context.Context) (map[string]uint64, error
 	return st.DeadDepths(ctx, stream)
 }
 
+// DeadDepths is [Store.DeadLetterDepths] on a stream that is already open.
 func (st *Store) DeadDepths(ctx context.Context, stream jetstream.Stream) (map[string]uint64, error) {
 	depths := map[string]uint64{}
 	if stream.CachedInfo().State.Msgs == 0 {

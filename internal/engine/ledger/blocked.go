@@ -40,6 +40,7 @@ type BlockedHeads map[aggregate]*meshtype.Record
 
 type aggregate struct{ aggregateType, id string }
 
+// Add keeps the record if it is its aggregate's oldest.
 func (h BlockedHeads) Add(rec *meshtype.Record) {
 	key := aggregate{rec.AggregateType, rec.AggregateID}
 	if other := h[key]; other == nil || rec.CreatedAt.Before(other.CreatedAt) {

@@ -59,6 +59,7 @@ func (l *Ledger) OpenDecisions(ctx context.Context) ([]Decision, error) {
 	return list, err
 }
 
+// DecisionSubject is the subject of the open decision about an event. The arguments may be wildcards.
 func (l *Ledger) DecisionSubject(subscription, eventID string) string {
 	return l.RecordSubject(subscription, eventID) + ".open"
 }

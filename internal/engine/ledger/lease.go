@@ -22,6 +22,7 @@ type Needed struct {
 	Type     string `json:"type"`
 }
 
+// LeaseKey is the key of an ordered subscription's lease.
 func LeaseKey(subscription string) string { return subscription + ".order.lease" }
 
 // ReadLease returns nil and no error if the lease was never held.

@@ -28,6 +28,7 @@ func New(b *bus.Bus) *Ledger {
 	return &Ledger{Bucket: kv.Open(b.JS, b.Names.FailuresBucket()), bus: b}
 }
 
+// RecordSubject is the subject of an event's record. The arguments may be wildcards.
 func (l *Ledger) RecordSubject(subscription, eventID string) string {
 	return l.Subject(subscription + "." + eventID)
 }

@@ -24,6 +24,7 @@ func Overtook(r *meshtype.Record, attempt int, instance string) bool {
 		slices.ContainsFunc(r.Attempts, func(a meshtype.Attempt) bool { return a.Number == attempt && a.Instance == instance })
 }
 
+// NewRecord makes the record of an event that has not failed yet.
 func NewRecord(e *event.Event, subscription string, now time.Time) *meshtype.Record {
 	return &meshtype.Record{
 		Status: meshtype.RecordStarted, EventID: e.ID, Subscription: subscription, Source: e.Source, Consumer: e.Consumer, EventType: e.Type,
@@ -43,4 +44,5 @@ func Conclude(r *meshtype.Record, a meshtype.Attempt, f *invoke.Failure, b event
 	r.Attempts = r.Attempts[max(0, len(r.Attempts)-wire.KeptAttempts):]
 }
 
+// RecordKey is the key of a record in the bucket.
 func RecordKey(r *meshtype.Record) string { return r.Subscription + "." + r.EventID }

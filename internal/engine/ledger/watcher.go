@@ -27,10 +27,12 @@ type DecisionWatcher struct {
 // decidedSoon is the delay before a runner is reminded of a decision, whose record is stored only after it.
 const decidedSoon = time.Second
 
+// NewDecisionWatcher makes a watcher that knows no decision until Begin or Follow has read them.
 func NewDecisionWatcher(l *Ledger) *DecisionWatcher {
 	return &DecisionWatcher{l: l, open: map[string]map[string]bool{}, told: map[string]func(){}, look: make(chan struct{}, 1)}
 }
 
+// Has reports whether a decision about the event is open.
 func (d *DecisionWatcher) Has(subscription, eventID string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -29,6 +29,7 @@ func (a *Assignment) Apply(coded []string) []string { return union(except(coded,
 
 func assignmentKey(subscription string) string { return "assignment." + subscription }
 
+// Assignment reads a subscription's assignment. It is zero if no command has changed the subscription.
 func (reg *Registry) Assignment(ctx context.Context, subscription string) (a Assignment, err error) {
 	_, _, err = reg.Checkpoints.Load(ctx, assignmentKey(subscription), &a)
 	return a, err
@@ -68,6 +69,7 @@ type handled struct {
 	At     time.Time `json:"at"` // by the server's clock; a stream that loses its end gives the numbers to later messages
 }
 
+// Has reports whether a message was handled before the move.
 func (h handled) Has(seq uint64, stored time.Time) bool {
 	if seq > h.UpTo || stored.After(h.At.Add(clockSkew)) {
 		return false

@@ -42,6 +42,7 @@ func DurableConfig(n meshtype.Names, kind, subscription string, consumers []stri
 	return cfg
 }
 
+// CompareDurable returns an error that names the settings in which a durable differs from the wanted ones.
 func CompareDurable(want, got jetstream.ConsumerConfig) error {
 	var diff topology.Differences
 	got.FilterSubjects = FiltersOf(got)
@@ -88,6 +89,7 @@ func (reg *Registry) makeDurable(ctx context.Context, f meshtype.Checkpoint, ack
 	return nil
 }
 
+// DeleteDurable deletes a durable. A missing one is no error.
 func (reg *Registry) DeleteDurable(ctx context.Context, name string) error {
 	err := reg.bus.JS.DeleteConsumer(ctx, reg.bus.Names.EventsStream(), name)
 	if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {

@@ -131,6 +131,7 @@ func (reg *Registry) Durable(ctx context.Context, name string) (d meshtype.Durab
 	return d, found, nil
 }
 
+// DurableInfo asks the server for a durable's state.
 func (reg *Registry) DurableInfo(ctx context.Context, name string) (*jetstream.ConsumerInfo, error) {
 	c, err := reg.bus.JS.Consumer(ctx, reg.bus.Names.EventsStream(), name)
 	if err != nil {

@@ -140,6 +140,7 @@ func (reg *Registry) willMiss(ctx context.Context, stream jetstream.Stream, d me
 	}, nil
 }
 
+// LogGap logs that a tap has missed events.
 func LogGap(b *bus.Bus, subscription string, g meshtype.Gap) {
 	b.Log.Error().Str("subscription", subscription).Strs("consumer", g.Consumers).Uint64("from", g.From).Uint64("to", g.To).Uint64("count", g.Count).
 		Msg("events were removed from the stream before the tap had handled them: refill it from the outbox with `jetmesh subs refill`")

@@ -7,6 +7,7 @@ import (
 	"jetmesh/mesh/event"
 )
 
+// Processes lists the processes that have registered themselves.
 func (reg *Registry) Processes(ctx context.Context) ([]roster.Process, error) {
 	return roster.List(ctx, reg.Checkpoints.Bucket, reg.bus.Now())
 }
@@ -40,6 +41,7 @@ func reportKey(subscription, instance string) string {
 	return "stopped." + subscription + "." + instance
 }
 
+// Report stores this process's answer to a command that stops a subscription.
 func (reg *Registry) Report(ctx context.Context, subscription string, r StopReport) error {
 	r.Instance = reg.bus.Instance
 	return reg.Checkpoints.Set(ctx, reportKey(subscription, event.KeyToken(r.Instance)), r)

@@ -38,4 +38,5 @@ func (f Checkpoints) HalfFull(ctx context.Context) bool {
 	return info.Config.MaxBytes > 0 && info.State.Bytes > uint64(info.Config.MaxBytes)/2
 }
 
+// LimitKey is the key of the state that a subscription's processes share to keep its Limit.
 func LimitKey(subscription string) string { return "limit." + subscription }

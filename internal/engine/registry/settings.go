@@ -13,6 +13,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
+// SetCommand is the command line that gives a subscription these settings.
 func SetCommand(s meshtype.Settings, subscription string) string {
 	command := "jetmesh subs set " + subscription
 	if s.AckWait != 0 {

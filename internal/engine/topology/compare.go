@@ -66,6 +66,7 @@ func compareStream(want, got jetstream.StreamConfig) error {
 // Differences lists fields in which something that exists is not as it should be.
 type Differences []string
 
+// Check adds the field if its two values print differently.
 func (d *Differences) Check(field string, got, want any) {
 	if g, w := fmt.Sprint(got), fmt.Sprint(want); g != w {
 		*d = append(*d, fmt.Sprintf("%s is %s, want %s", field, g, w))

@@ -37,6 +37,7 @@ func Consuming(stream, durable string) []string {
 	return []string{jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + stream + "." + durable, "$JS.ACK." + stream + "." + durable + ".>"}
 }
 
+// Need returns a permission error for the first subject that the rights do not allow, and names the role's user.
 func (m *Manager) Need(rights natsrights.Rights, role meshtype.Role, subjects ...string) error {
 	for _, subject := range subjects {
 		if !rights.Some(subject) && !m.allowsLongAck(rights, subject) {

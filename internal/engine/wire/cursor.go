@@ -13,6 +13,7 @@ func CursorOf(version string, filter any, below uint64) string {
 	return base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, "%s.%016x.%d", version, filterHash(filter), below))
 }
 
+// ParseCursor reads a cursor that [CursorOf] made for the same version and filter.
 func ParseCursor(version string, filter any, cursor string) (below uint64, err error) {
 	data, decodeErr := base64.RawURLEncoding.DecodeString(cursor)
 	var hash uint64
