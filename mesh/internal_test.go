@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/obs/spans"
 )
@@ -71,5 +72,13 @@ func TestSpansNameAliasedErrorsAsThoseOfPackageMesh(t *testing.T) {
 		if got := spans.ErrorType(err); got != want {
 			t.Errorf("error.type is %s, want %s", got, want)
 		}
+	}
+}
+
+func TestCallReachesItsHandlerWithoutAllocation(t *testing.T) {
+	handler := Handler(func(context.Context, Delivery[[]byte]) error { return nil }).adapt(Payloads{RefuseUnknown: true})
+	ctx, call := t.Context(), consume.Call{Event: &Event{Payload: []byte("{}")}, Note: new(string)}
+	if n := testing.AllocsPerRun(100, func() { _ = handler(ctx, call) }); n != 0 {
+		t.Errorf("%v allocations for a call, want none", n)
 	}
 }
