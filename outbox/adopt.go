@@ -10,8 +10,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// formerMost bounds the former ids of an outbox, the latest ones: its relay reads a durable for each, and table meta must stay small.
-const formerMost = 20
+// maxFormerSources bounds the former ids of an outbox, the latest ones: its relay reads a durable for each, and table meta must stay small.
+const maxFormerSources = 20
 
 // An Adoption lets an outbox replace the original that it was copied from: after pg_upgrade, a restored dump or logical replication.
 type Adoption struct {
@@ -51,7 +51,7 @@ func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, er
 		return Adoption{}, err
 	}
 	is := was.sources()
-	a := Adoption{Source: was.source, Kept: was.moved && len(is.Original) > 0, was: was}
+	a := Adoption{Source: was.source, Kept: was.copied && len(is.Original) > 0, was: was}
 	for _, id := range slices.Concat(is.Original, further) {
 		if !is.Owns(id) && !slices.Contains(a.Takes, id) {
 			a.Takes = append(a.Takes, id)
@@ -60,10 +60,10 @@ func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, er
 	if !a.Needed() {
 		return a, nil
 	}
-	if was.moved && !a.Kept {
+	if was.copied && !a.Kept {
 		return Adoption{}, &AdoptionError{a.Takes[0], "no relay has worked on this outbox yet: start one, then adopt"}
 	}
-	if err := o.originalRests(ctx, a.Takes); err != nil {
+	if err := o.requireInactive(ctx, a.Takes); err != nil {
 		return Adoption{}, err
 	}
 	a.former = slices.Clone(was.former)
@@ -72,13 +72,13 @@ func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, er
 			continue
 		}
 		if !slices.Contains(is.Original, id) {
-			if err := o.shares(ctx, id); err != nil {
+			if err := o.requireSharedEvents(ctx, id); err != nil {
 				return Adoption{}, err
 			}
 		}
 		a.former = append(a.former, id)
 	}
-	a.former = a.former[max(0, len(a.former)-formerMost):]
+	a.former = a.former[max(0, len(a.former)-maxFormerSources):]
 	return a, nil
 }
 

@@ -57,21 +57,21 @@ begin
 end $$;
 `
 
-// record is the statement that notes the migration as applied.
-func (m Migration) record() string {
+// insertRecordSQL is the statement that notes the migration as applied.
+func (m Migration) insertRecordSQL() string {
 	version := fmt.Sprintf("insert into {{schema}}.schema_version (version, name, checksum) values (%d, '%s', '%s');\n", m.Version, m.Name, m.Checksum)
-	if m.Version <= lastExact {
+	if m.Version <= lastFirstRelease {
 		return version
 	}
 	addition := fmt.Sprintf("insert into {{schema}}.schema_addition (version, name, checksum, oldest_program) values (%d, '%s', '%s', %d);\n", m.Version, m.Name, m.Checksum, m.OldestProgram)
-	if m.OldestProgram > lastExact {
+	if m.OldestProgram > lastFirstRelease {
 		return addition + version // programs of the first release read this table alone, and must refuse the schema
 	}
 	return addition
 }
 
-// forget is the statement that deletes the migration's record.
-func (m Migration) forget() string {
+// deleteRecordSQL is the statement that deletes the migration's record.
+func (m Migration) deleteRecordSQL() string {
 	return fmt.Sprintf(`delete from {{schema}}.schema_addition where version = %d; delete from {{schema}}.schema_version where version = %[1]d`, m.Version)
 }
 
@@ -97,10 +97,10 @@ func (s Schema) applied(ctx context.Context, conn *pgx.Conn) ([]Migration, error
 		query = additionsQuery
 	}
 	scan := func(row pgx.CollectableRow) (m Migration, err error) {
-		err = portable(row.Scan)(&m.Version, &m.Name, &m.Checksum, &m.AppliedAt, &m.OldestProgram)
+		err = withHexTimes(row.Scan)(&m.Version, &m.Name, &m.Checksum, &m.AppliedAt, &m.OldestProgram)
 		return m, err
 	}
-	list, err := store.QueryAll(ctx, conn, scan, s.SQL(`select version, name, checksum, `+portableTimes("applied_at")+`, oldest_program from (`+query+`) m order by version`))
+	list, err := store.QueryAll(ctx, conn, scan, s.SQL(`select version, name, checksum, `+hexTimes("applied_at")+`, oldest_program from (`+query+`) m order by version`))
 	if err != nil {
 		return nil, fmt.Errorf("outbox: read applied migrations: %w", err)
 	}

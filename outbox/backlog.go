@@ -59,9 +59,9 @@ type LeaseState struct {
 func (l LeaseState) Held() bool { return l.Holder != "" && l.Left > 0 }
 
 const (
-	backlogWindow  = 20_000 // rows of one look above relay_low
-	backlogWindows = 25
-	trackedMost    = 100_000 // of each kind are counted
+	backlogWindow   = 20_000 // rows of one look above relay_low
+	backlogWindows  = 25
+	maxTrackedCount = 100_000 // of each kind are counted
 )
 
 // Backlog looks at the table. It takes some milliseconds however many rows there are, a second at most while no relay works
@@ -70,16 +70,16 @@ func (s Schema) Backlog(ctx context.Context, db SnapshotBeginner) (b Backlog, er
 	if err := s.Check(); err != nil {
 		return b, err
 	}
-	err = s.survey(ctx, db, func(tx pgx.Tx, low int64) error {
+	err = s.measureWithLease(ctx, db, func(tx pgx.Tx, low int64) error {
 		_, err := b.measure(ctx, s, tx, low, 0)
 		return err
 	}, &b)
 	return b, err
 }
 
-// survey reads the lease, and measures in the same transaction. Whatever the statistics of the table are worth, no
+// measureWithLease reads the lease, and measures in the same transaction. Whatever the statistics of the table are worth, no
 // statement may read the whole of it.
-func (s Schema) survey(ctx context.Context, db SnapshotBeginner, measure func(tx pgx.Tx, low int64) error, b *Backlog) error {
+func (s Schema) measureWithLease(ctx context.Context, db SnapshotBeginner, measure func(tx pgx.Tx, low int64) error, b *Backlog) error {
 	err := pgx.BeginTxFunc(ctx, db, readcommitted.ReadOnly, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`); err != nil {
 			return err
@@ -107,7 +107,7 @@ func (s Schema) survey(ctx context.Context, db SnapshotBeginner, measure func(tx
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
 // Each kind is counted, and its first row found, in the partial index over tracked_status and seq: an index-only scan of at
-// most trackedMost entries, and one row. A replay waits since it was asked for.
+// most maxTrackedCount entries, and one row. A replay waits since it was asked for.
 //
 // An equality would let the planner order by seq alone, and read the whole table by the index over it in search of a
 // state that no row has: measured, where its statistics are wrong.
@@ -173,7 +173,7 @@ func (b *Backlog) measure(ctx context.Context, s Schema, tx pgx.Tx, low, unread 
 }
 
 func (b *Backlog) measureTracked(ctx context.Context, s Schema, tx pgx.Tx) error {
-	rows, err := tx.Query(ctx, s.SQL(trackedCounts), TrackedStates, trackedMost)
+	rows, err := tx.Query(ctx, s.SQL(trackedCounts), TrackedStates, maxTrackedCount)
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func TestBacklogReadsLittleOfALargeTable(t *testing.T) {
 					scans++
 					rows, _ := node["Actual Rows"].(float64)
 					filtered, _ := node["Rows Removed by Filter"].(float64)
-					if kind := node["Node Type"]; kind != "Index Scan" && kind != "Index Only Scan" || rows+filtered > outbox.BacklogMost {
+					if kind := node["Node Type"]; kind != "Index Scan" && kind != "Index Only Scan" || rows+filtered > outbox.MaxBacklogScan {
 						t.Errorf("analyzed %v: %v reads %v rows in %s", analyzed, kind, rows+filtered, statement)
 					}
 				})

@@ -11,8 +11,8 @@ import (
 
 // The table is looked at when a scrape wants it, at most so often and for at most so long.
 const (
-	sampleEvery = 5 * time.Second
-	sampleTime  = 5 * time.Second // half of what Prometheus waits for a scrape
+	sampleInterval = 5 * time.Second
+	sampleTimeout  = 5 * time.Second // half of what Prometheus waits for a scrape
 )
 
 // Collector tells Prometheus about the relay and its outbox. Register it once:
@@ -53,16 +53,16 @@ type collector struct {
 
 	up, pending, oldestPending, oldestUnsettled, oldest, tracked, exhausted, transaction *prometheus.Desc
 
-	mu     sync.Mutex // a scrape that comes while another one looks waits for what it finds
-	at     time.Time
-	err    error
-	tells  bool // this relay exports the table's metrics
-	sample sample
-	from   int64 // where to look from on while no relay works
-	epoch  int64 // of the last one that did
+	mu           sync.Mutex // a scrape that comes while another one looks waits for what it finds
+	at           time.Time
+	err          error
+	exportsTable bool // this relay exports the table's metrics
+	sample       sample
+	resumeSeq    int64 // where to look from on while no relay works
+	epoch        int64 // of the last one that did
 
-	counted    int64     // exhausted events
-	countAgain time.Time // not before then
+	exhaustedCount int64     // exhausted events
+	nextCountAt    time.Time // not before then
 }
 
 // A sample is the result of one metrics query.
@@ -84,7 +84,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, value float64, label ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, label...)
 	}
-	b, tells, err := c.look()
+	b, tells, err := c.refresh()
 	if err != nil {
 		gauge(c.up, 0)
 		return
@@ -106,35 +106,35 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.transaction, b.transaction.Seconds())
 }
 
-// look looks at the table, unless that was done a moment ago.
-func (c *collector) look() (s sample, tells bool, err error) {
+// refresh looks at the table, unless that was done a moment ago.
+func (c *collector) refresh() (s sample, tells bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Since(c.at) >= sampleEvery {
-		ctx, cancel := context.WithTimeout(context.Background(), sampleTime)
+	if time.Since(c.at) >= sampleInterval {
+		ctx, cancel := context.WithTimeout(context.Background(), sampleTimeout)
 		c.sample = sample{}
-		c.err = c.relay.schema.survey(ctx, c.relay.db, func(tx pgx.Tx, low int64) error { return c.measure(ctx, tx, low) }, &c.sample.Backlog)
+		c.err = c.relay.schema.measureWithLease(ctx, c.relay.db, func(tx pgx.Tx, low int64) error { return c.measure(ctx, tx, low) }, &c.sample.Backlog)
 		cancel()
 		c.at = time.Now()
 		if c.err != nil {
 			c.relay.engine.Logger().Debug().Err(c.err).Msg("cannot query the outbox for metrics")
 		}
 	}
-	return c.sample, c.tells, c.err
+	return c.sample, c.exportsTable, c.err
 }
 
 // measure looks at the rows as this relay knows them, if it works, or from where the last look ended, if none does.
 func (c *collector) measure(ctx context.Context, tx pgx.Tx, low int64) (err error) {
 	b, schema := &c.sample.Backlog, c.relay.schema
 	if b.Lease.Epoch != c.epoch {
-		c.from, c.epoch = 0, b.Lease.Epoch
+		c.resumeSeq, c.epoch = 0, b.Lease.Epoch
 	}
 	readerLow, unread, active := c.relay.engine.Position()
-	switch c.tells = active || !b.Lease.Held(); {
+	switch c.exportsTable = active || !b.Lease.Held(); {
 	case active:
 		_, err = b.measure(ctx, schema, tx, readerLow, unread)
-	case c.tells:
-		c.from, err = b.measure(ctx, schema, tx, max(low, c.from), 0)
+	case c.exportsTable:
+		c.resumeSeq, err = b.measure(ctx, schema, tx, max(low, c.resumeSeq), 0)
 	default:
 		return nil
 	}
@@ -142,13 +142,13 @@ func (c *collector) measure(ctx context.Context, tx pgx.Tx, low int64) (err erro
 		return err
 	}
 	// This reads every failed row: 0.2 s for 100,000, measured, of which a scrape takes a hundredth of the time at most.
-	if began := time.Now(); began.After(c.countAgain) {
-		if _, c.counted, err = schema.Failed(ctx, tx); err != nil {
+	if began := time.Now(); began.After(c.nextCountAt) {
+		if _, c.exhaustedCount, err = schema.Failed(ctx, tx); err != nil {
 			return err
 		}
-		c.countAgain = began.Add(100 * time.Since(began))
+		c.nextCountAt = began.Add(100 * time.Since(began))
 	}
-	c.sample.exhausted = c.counted
+	c.sample.exhausted = c.exhaustedCount
 	var age float64
 	err = tx.QueryRow(ctx, oldestTransaction).Scan(&age)
 	c.sample.transaction = seconds(age)

@@ -10,8 +10,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// A place is where a page ends: below the row of this seq, in a list that is sorted by time below this time.
-type place struct {
+// A pagePosition is where a page ends: below the row of this seq, in a list that is sorted by time below this time.
+type pagePosition struct {
 	seq int64
 	at  time.Time // zero: not known, or the list is sorted by seq
 }
@@ -43,7 +43,7 @@ func (q *Query) hash() []byte {
 	return sum[:8]
 }
 
-func (q *Query) cursor(after place) string {
+func (q *Query) cursor(after pagePosition) string {
 	doc := cursorDoc{Version: 1, Before: after.seq, Filter: q.hash()}
 	if !after.at.IsZero() {
 		doc.At = after.at.UnixMicro()
@@ -52,7 +52,7 @@ func (q *Query) cursor(after place) string {
 	return base64.RawURLEncoding.EncodeToString(data)
 }
 
-func (q *Query) parseCursor(cursor string) (after place, err error) {
+func (q *Query) parseCursor(cursor string) (after pagePosition, err error) {
 	var doc cursorDoc
 	data, err := base64.RawURLEncoding.DecodeString(cursor)
 	if err == nil {
@@ -60,9 +60,9 @@ func (q *Query) parseCursor(cursor string) (after place, err error) {
 	}
 	switch {
 	case err != nil || doc.Version != 1 || doc.Before < 1:
-		return place{}, &mesh.FieldError{Field: "cursor", Reason: "is not a cursor that a list returned"}
+		return pagePosition{}, &mesh.FieldError{Field: "cursor", Reason: "is not a cursor that a list returned"}
 	case !slices.Equal(doc.Filter, q.hash()):
-		return place{}, &mesh.FieldError{Field: "cursor", Reason: "belongs to a list with another filter: request the first page without a cursor"}
+		return pagePosition{}, &mesh.FieldError{Field: "cursor", Reason: "belongs to a list with another filter: request the first page without a cursor"}
 	}
 	after.seq = doc.Before
 	if doc.At != 0 {

@@ -20,8 +20,8 @@ type DeadReplay struct {
 	Generation   int
 }
 
-// deadAgain is the time after which a replay whose dead letter is still there is taken for one that was interrupted.
-const deadAgain = time.Minute
+// replayInterruptedAfter is the time after which a replay whose dead letter is still there is taken for one that was interrupted.
+const replayInterruptedAfter = time.Minute
 
 // ReplayDead replays a dead letter to the subscription that gave it up, an owner or a tap: the record is raised by
 // compare-and-set, the row follows where the owner's is concerned, the event is published, and once the stream has it the
@@ -84,7 +84,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	}
 	now := o.Mesh.Now()
 	interrupted := rec != nil && rec.Status == mesh.RecordReplaying &&
-		(now.Sub(rec.UpdatedAt) > deadAgain || a.ID != "" && rec.DecisionID == a.ID)
+		(now.Sub(rec.UpdatedAt) > replayInterruptedAfter || a.ID != "" && rec.DecisionID == a.ID)
 	switch {
 	case rec == nil, interrupted:
 	case rec.Status != mesh.RecordFailed && rec.Status != mesh.RecordSkipped:
@@ -98,7 +98,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	if err := checkReplaced(OpReplay, row, rec); ours && err != nil {
 		return DeadReplay{}, err
 	}
-	if replacing(rec) { // in another outbox
+	if isReplacement(rec) { // in another outbox
 		return refuse(rec.Status, "it was replaced by an edited copy")
 	}
 	if row.ContentType == mesh.ErasedContentType { // an erasure deletes dead letters last, and may have been interrupted
@@ -115,9 +115,9 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 		}
 	}
 	if ours {
-		if row, err = o.schema().follow(ctx, o.db(), OpReplay, next); err != nil {
+		if row, err = o.schema().applyRecord(ctx, o.db(), OpReplay, next); err != nil {
 			if late := (*StateError)(nil); errors.As(err, &late) {
-				err = errors.Join(err, concede(ctx, o.Mesh, row, next))
+				err = errors.Join(err, closeOvertakenRecord(ctx, o.Mesh, row, next))
 			}
 			return DeadReplay{}, err
 		}

@@ -14,18 +14,18 @@ import (
 
 // The relay's test hooks, for the tests of this package.
 var (
-	SetTrackInterval  = relay.SetTrackInterval
-	SetReclaimEvery   = relay.SetReclaimEvery
-	SetTrimEvery      = relay.SetTrimEvery
-	SetLeaseTime      = relay.SetLeaseTime
-	SetSettleTimeout  = relay.SetSettleTimeout
-	SetNATSAway       = relay.SetNATSAway
-	SetListEvery      = relay.SetListEvery
-	SetTrimSlice      = relay.SetTrimSlice
-	SetDecisionSweep  = relay.SetDecisionSweep
-	SetDeadSweep      = relay.SetDeadSweep
-	SetCommandsLate   = relay.SetCommandsLate
-	SetPurgeIntervals = relay.SetPurgeIntervals
+	SetTrackInterval     = relay.SetTrackInterval
+	SetReclaimInterval   = relay.SetReclaimInterval
+	SetTrimInterval      = relay.SetTrimInterval
+	SetLeaseTime         = relay.SetLeaseTime
+	SetSettleTimeout     = relay.SetSettleTimeout
+	SetNATSOutageTimeout = relay.SetNATSOutageTimeout
+	SetListInterval      = relay.SetListInterval
+	SetTrimSlice         = relay.SetTrimSlice
+	SetDecisionSweep     = relay.SetDecisionSweep
+	SetDeadSweep         = relay.SetDeadSweep
+	SetLateCommandWindow = relay.SetLateCommandWindow
+	SetPurgeIntervals    = relay.SetPurgeIntervals
 )
 
 type Purger = relay.Purger
@@ -70,14 +70,14 @@ func StateQueries() []string {
 // The statements of a Backlog, with their arguments.
 func BacklogStatements(s Schema, low int64) map[string][]any {
 	return map[string][]any{
-		s.SQL(trackedCounts):   {TrackedStates, trackedMost},
+		s.SQL(trackedCounts):   {TrackedStates, maxTrackedCount},
 		s.SQL(untrackedWindow): {low, backlogWindow},
 		s.SQL(highestSeq):      nil,
 	}
 }
 
-// BacklogMost bounds the rows that one scan of a Backlog's statement reads.
-const BacklogMost = trackedMost
+// MaxBacklogScan bounds the rows that one scan of a Backlog's statement reads.
+const MaxBacklogScan = maxTrackedCount
 
 // TraceAllocations is what writing an event costs in memory for its trace, if it has a trace id.
 func TraceAllocations(ctx context.Context, runs int) float64 {
@@ -87,9 +87,9 @@ func TraceAllocations(ctx context.Context, runs int) float64 {
 
 // SetScan bounds the rows that a page looks at, and returns what puts it back.
 func SetScan(first, most int) (undo func()) {
-	f, m := scanFirst, scanMost
-	scanFirst, scanMost = first, most
-	return func() { scanFirst, scanMost = f, m }
+	f, m := minScanRows, maxScanRows
+	minScanRows, maxScanRows = first, most
+	return func() { minScanRows, maxScanRows = f, m }
 }
 
 // AddMigrations has this package know further migrations, by the paths of their files, until undo is called: it is the program of

@@ -16,7 +16,7 @@ import (
 )
 
 // failures reads one page of failed and skipped events, from the table that holds nothing else.
-func (q search) failures(ctx context.Context) (items []Row, next place, err error) {
+func (q search) failures(ctx context.Context) (items []Row, next pagePosition, err error) {
 	f := &q.query
 	c := clauses{args: []any{q.limit + 1}}
 	order := "f.seq desc"
@@ -58,7 +58,7 @@ func (q search) failures(ctx context.Context) (items []Row, next place, err erro
 
 // addFailures adds the conditions on f, a row of the table of failures.
 func (q *Query) addFailures(c *clauses) {
-	q.failedAs(c)
+	q.addFailureStatus(c)
 	for _, v := range []struct {
 		column string
 		values []string
@@ -99,8 +99,8 @@ func (q *Query) addFailures(c *clauses) {
 	}
 }
 
-// failedAs adds what the statuses and Exhausted mean in the table of failures.
-func (q *Query) failedAs(c *clauses) {
+// addFailureStatus adds what the statuses and Exhausted mean in the table of failures.
+func (q *Query) addFailureStatus(c *clauses) {
 	if len(q.Statuses) > 0 {
 		var skipped []bool
 		for _, status := range q.Statuses {

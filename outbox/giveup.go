@@ -93,7 +93,7 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 	if err := d.require(ctx, "outbox", "select", "update"); err != nil {
 		return done, err
 	}
-	owner, err := o.ownerToTell(ctx, OpSkip, u.Consumer)
+	owner, err := o.ownerForDecision(ctx, OpSkip, u.Consumer)
 	if err != nil {
 		return done, err
 	}

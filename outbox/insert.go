@@ -32,7 +32,7 @@ const insertedColumns = `id::text, seq, encode(timestamptz_send(created_at), 'he
 
 // ifAllFit yields one row if the largest event, of size $1, fits. The transaction gets its id here, before a row draws its
 // number: the relay relies on that order when it forgets the number of a transaction that never came.
-const ifAllFit = `from {{schema}}.meta where max_payload >= $1::int and pg_current_xact_id() is not null and (` + survive + `) is distinct from '' {{wake}}`
+const ifAllFit = `from {{schema}}.meta where max_payload >= $1::int and pg_current_xact_id() is not null and (` + durableCommit + `) is distinct from '' {{wake}}`
 
 // withInput begins the statements for lists. {{input}} is how the events come from a driver, with parameters from $2 on.
 const withInput = `
@@ -75,9 +75,9 @@ select ` + insertedColumns + ` from (select id, seq, created_at from at_once uni
 
 func isScheduled(e mesh.Event) bool { return !e.NotBefore.IsZero() }
 
-// waking completes a statement. Its {{wake}} becomes nothing, or a condition that always holds and wakes the relay if that sleeps.
+// withWake completes a statement. Its {{wake}} becomes nothing, or a condition that always holds and wakes the relay if that sleeps.
 // Postgres sends equal notifications of a transaction once.
-func (s Schema) waking(statement string, wake bool) string {
+func (s Schema) withWake(statement string, wake bool) string {
 	condition := ""
 	if wake {
 		condition = `and case when relay_asleep and current_setting('jetmesh.notify', true) is distinct from 'off'
@@ -86,13 +86,13 @@ func (s Schema) waking(statement string, wake bool) string {
 	return s.SQL(strings.Replace(statement, "{{wake}}", condition, 1))
 }
 
-// survive keeps an event from being handled before its transaction is on disk.
-const survive = readcommitted.Durable
+// durableCommit keeps an event from being handled before its transaction is on disk.
+const durableCommit = readcommitted.Durable
 
-// existing finds events by key or by id. Lists come as JSON, which every driver can send.
-var existing = `select ` + portableColumns + ` from {{schema}}.outbox o where o.idempotency_key = any(array(select json_array_elements_text($1::json)))
+// selectExisting finds events by key or by id. Lists come as JSON, which every driver can send.
+var selectExisting = `select ` + hexColumns + ` from {{schema}}.outbox o where o.idempotency_key = any(array(select json_array_elements_text($1::json)))
 	union all
-	select ` + portableColumns + ` from {{schema}}.outbox o where o.id = any(array(select json_array_elements_text($2::json)::uuid))`
+	select ` + hexColumns + ` from {{schema}}.outbox o where o.id = any(array(select json_array_elements_text($2::json)::uuid))`
 
 // A driver runs statements in the caller's transaction.
 type driver interface {
@@ -147,15 +147,15 @@ func (pgxTx) payload(data []byte) (string, any) { return `$8::bytea`, data }
 
 // write writes events that were prepared. With a [*TakenError] the others are written.
 func (s Schema) write(ctx context.Context, d driver, in *input, notify bool) ([]Written, error) {
-	written, err := s.writeFree(ctx, d, in, notify)
+	written, err := s.writeNew(ctx, d, in, notify)
 	if err != nil {
 		return nil, err
 	}
-	return written, taken(in.events, written)
+	return written, takenErrors(in.events, written)
 }
 
-// writeFree writes those whose keys are not known yet, and finds the others.
-func (s Schema) writeFree(ctx context.Context, d driver, in *input, notify bool) (_ []Written, err error) {
+// writeNew writes those whose keys are not known yet, and finds the others.
+func (s Schema) writeNew(ctx context.Context, d driver, in *input, notify bool) (_ []Written, err error) {
 	defer func() { in.endSpans(err) }()
 	written, err := s.insert(ctx, d, in, notify)
 	if err != nil {
@@ -179,7 +179,7 @@ type singleInsert struct {
 func (k singleInsert) statement() string {
 	statement, known := singleInserts.Load(k)
 	if !known {
-		statement = k.schema.waking(strings.Replace(insertOne, "{{payload}}", k.payload, 1), k.wake)
+		statement = k.schema.withWake(strings.Replace(insertOne, "{{payload}}", k.payload, 1), k.wake)
 		singleInserts.Store(k, statement)
 	}
 	return statement.(string)
@@ -214,7 +214,7 @@ func (s Schema) insertFor(d driver, in *input, notify bool) (statement string, a
 		statement = strings.Replace(insertScheduled, "{{times}}", fmt.Sprint("$", len(args)), 1)
 	}
 	wake := notify && slices.ContainsFunc(in.events, func(e mesh.Event) bool { return !isScheduled(e) })
-	return s.waking(strings.Replace(statement, "{{input}}", input, 1), wake), args, nil
+	return s.withWake(strings.Replace(statement, "{{input}}", input, 1), wake), args, nil
 }
 
 // insert reports each event that it did not write as one that existed.
@@ -234,7 +234,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) ([
 		if err != nil {
 			return err
 		}
-		i, ok := in.place(id)
+		i, ok := in.indexOf(id)
 		if !ok {
 			return fmt.Errorf("a trigger or rule on %s.outbox changed an event's id to %s: remove it", string(s), id)
 		}
@@ -283,13 +283,13 @@ func (s Schema) findExisting(ctx context.Context, d driver, events []mesh.Event,
 	if len(ids) == 0 {
 		return nil
 	}
-	statement := existing
+	statement := selectExisting
 	if slices.ContainsFunc(events, isScheduled) {
-		statement += " union all " + strings.ReplaceAll(existing, "{{schema}}.outbox", scheduledRows)
+		statement += " union all " + strings.ReplaceAll(selectExisting, "{{schema}}.outbox", scheduledRows)
 	}
 	var found []Row
 	err := d.query(ctx, s.SQL(statement), []any{jsonText(keys), jsonText(ids)}, func(scan scanner) error {
-		r, err := scanPortable(scan)
+		r, err := scanHexColumns(scan)
 		found = append(found, r)
 		return err
 	})

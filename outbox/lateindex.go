@@ -43,10 +43,10 @@ func (s Schema) MissingIndexes(ctx context.Context, db Querier) ([]string, error
 	for _, i := range lateIndexes {
 		names = append(names, i.name)
 	}
-	return s.missing(ctx, db, names...)
+	return s.missingIndexes(ctx, db, names...)
 }
 
-func (s Schema) missing(ctx context.Context, db Querier, names ...string) ([]string, error) {
+func (s Schema) missingIndexes(ctx context.Context, db Querier, names ...string) ([]string, error) {
 	names, err := store.QueryAll(ctx, db, pgx.RowTo[string], `
 		select name from unnest($2::text[]) with ordinality t (name, n) where not exists (
 			select from pg_class c join pg_index i on i.indexrelid = c.oid join pg_namespace n on n.oid = c.relnamespace

@@ -12,8 +12,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// kindsMost is the number of kinds whose rows are merged for one page. With more of them a filter leaves out little.
-const kindsMost = 1000
+// maxKinds is the number of kinds whose rows are merged for one page. With more of them a filter leaves out little.
+const maxKinds = 1000
 
 // kinds are the leading columns of the index outbox_kind. There are few of them, however many events.
 type kinds struct{ consumers, types, aggregateTypes []string }
@@ -21,17 +21,17 @@ type kinds struct{ consumers, types, aggregateTypes []string }
 // byTime reports whether the page can be read in the order of time, along the indexes that are built late.
 func (q search) byTime() bool {
 	f := q.query
-	return f.IdempotencyKey == "" && f.AggregateID == "" && f.TraceID == "" && !q.tracked()
+	return f.IdempotencyKey == "" && f.AggregateID == "" && f.TraceID == "" && !q.onlyTracked()
 }
 
 // latest reads the latest rows of the kinds that match. Each is one of the page, unless a status is asked for. ok is false where the
 // indexes are not built yet, or there are too many kinds.
-func (q search) latest(ctx context.Context) (items []Row, next place, ok bool, err error) {
-	if missing, err := q.schema.missing(ctx, q.tx, indexKind, indexCreated); err != nil || len(missing) > 0 {
+func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok bool, err error) {
+	if missing, err := q.schema.missingIndexes(ctx, q.tx, indexKind, indexCreated); err != nil || len(missing) > 0 {
 		return nil, next, false, err
 	}
 	f := q.query
-	places, args := placesOfAll, []any(nil)
+	places, args := positionsOfAll, []any(nil)
 	if len(f.Consumers)+len(f.Types)+len(f.AggregateTypes) > 0 {
 		k, enough, err := q.kinds(ctx)
 		if err != nil || !enough {
@@ -40,7 +40,7 @@ func (q search) latest(ctx context.Context) (items []Row, next place, ok bool, e
 		if len(k.consumers) == 0 {
 			return nil, next, true, nil
 		}
-		places, args = placesOfKinds, []any{k.consumers, k.types, k.aggregateTypes}
+		places, args = positionsOfKinds, []any{k.consumers, k.types, k.aggregateTypes}
 	}
 	after := q.after
 	if after.at.IsZero() && after.seq != math.MaxInt64 { // it was sorted by seq
@@ -49,8 +49,8 @@ func (q search) latest(ctx context.Context) (items []Row, next place, ok bool, e
 			return nil, next, false, err
 		}
 	}
-	ends := time.Now().Add(scanTime)
-	for looked, step := 0, q.limit+1; ; step = min(4*step, scanFirst) {
+	ends := time.Now().Add(scanBudget)
+	for looked, step := 0, q.limit+1; ; step = min(4*step, minScanRows) {
 		found, last, more, err := q.latestStep(ctx, places, args, after, step)
 		if err != nil {
 			return nil, next, false, err
@@ -60,10 +60,10 @@ func (q search) latest(ctx context.Context) (items []Row, next place, ok bool, e
 		switch {
 		case len(items) > q.limit:
 			items = items[:q.limit]
-			return items, place{items[q.limit-1].Seq, items[q.limit-1].CreatedAt}, true, nil
+			return items, pagePosition{items[q.limit-1].Seq, items[q.limit-1].CreatedAt}, true, nil
 		case !more:
-			return items, place{}, true, nil
-		case looked >= scanFirst && time.Now().After(ends):
+			return items, pagePosition{}, true, nil
+		case looked >= minScanRows && time.Now().After(ends):
 			return items, last, true, nil
 		}
 		after = last
@@ -72,10 +72,10 @@ func (q search) latest(ctx context.Context) (items []Row, next place, ok bool, e
 
 // Comparisons of rows are one range of the index, in which the planner can neither sort nor filter.
 const (
-	placesOfAll = `
+	positionsOfAll = `
 	select o.created_at, o.seq from {{schema}}.outbox o where (o.created_at, o.seq) < ($1, $2) and o.created_at >= $3
 	order by o.created_at desc, o.seq desc limit $4`
-	placesOfKinds = `
+	positionsOfKinds = `
 	select p.created_at, p.seq from unnest($5::text[], $6::text[], $7::text[]) k (consumer, event_type, aggregate_type), lateral (
 		select o.created_at, o.seq from {{schema}}.outbox o
 		where (o.consumer, o.event_type, o.aggregate_type, o.created_at, o.seq) < (k.consumer, k.event_type, k.aggregate_type, $1, $2)
@@ -86,7 +86,7 @@ const (
 )
 
 // latestStep looks at the latest rows after a place. last is the last of them, and more says whether there may be others.
-func (q search) latestStep(ctx context.Context, places string, kinds []any, after place, step int) (items []Row, last place, more bool, err error) {
+func (q search) latestStep(ctx context.Context, places string, kinds []any, after pagePosition, step int) (items []Row, last pagePosition, more bool, err error) {
 	below := pgtype.Timestamptz{InfinityModifier: pgtype.Infinity, Valid: true}
 	seq := int64(0)
 	if !after.at.IsZero() {
@@ -99,7 +99,7 @@ func (q search) latestStep(ctx context.Context, places string, kinds []any, afte
 	if err != nil || len(items) == 0 {
 		return nil, last, false, err
 	}
-	last, more = place{items[len(items)-1].Seq, items[len(items)-1].CreatedAt}, len(items) == step
+	last, more = pagePosition{items[len(items)-1].Seq, items[len(items)-1].CreatedAt}, len(items) == step
 	if len(q.query.Statuses) > 0 {
 		items = slices.DeleteFunc(items, func(r Row) bool { return !slices.Contains(q.query.Statuses, r.Status) })
 	}
@@ -109,7 +109,7 @@ func (q search) latestStep(ctx context.Context, places string, kinds []any, afte
 // kinds lists the kinds that match. enough is false where there are more than can be looked at.
 func (q search) kinds(ctx context.Context) (k kinds, enough bool, err error) {
 	f := q.query
-	c := clauses{args: []any{kindsMost + 1}}
+	c := clauses{args: []any{maxKinds + 1}}
 	first, within := `(select consumer, event_type, aggregate_type, 1 from {{schema}}.outbox order by consumer, event_type, aggregate_type limit 1)`, ""
 	if len(f.Consumers) > 0 {
 		c.args = append(c.args, f.Consumers)
@@ -143,8 +143,8 @@ func (q search) kinds(ctx context.Context) (k kinds, enough bool, err error) {
 	enough = true
 	_, err = pgx.ForEachRow(rows, []any{&consumer, &eventType, &aggregateType, &n}, func() error {
 		k.consumers, k.types, k.aggregateTypes = append(k.consumers, consumer), append(k.types, eventType), append(k.aggregateTypes, aggregateType)
-		enough = enough && n <= kindsMost
+		enough = enough && n <= maxKinds
 		return nil
 	})
-	return k, enough && len(k.consumers) <= kindsMost, err
+	return k, enough && len(k.consumers) <= maxKinds, err
 }

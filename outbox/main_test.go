@@ -27,14 +27,14 @@ func TestMain(m *testing.M) {
 	outbox.SetLeaseTime(leaseTime)
 	outbox.SetSettleTimeout(3 * meshtest.Patience) // whoever counts on its end fails
 	outbox.SetTrackInterval(trackInterval)
-	outbox.SetReclaimEvery(300 * time.Millisecond)
-	outbox.SetNATSAway(3 * time.Second)
-	outbox.SetListEvery(time.Hour) // nobody waits for it
+	outbox.SetReclaimInterval(300 * time.Millisecond)
+	outbox.SetNATSOutageTimeout(3 * time.Second)
+	outbox.SetListInterval(time.Hour) // nobody waits for it
 	outbox.SetTrimSlice(500)
-	outbox.SetTrimEvery(300 * time.Millisecond)
+	outbox.SetTrimInterval(300 * time.Millisecond)
 	outbox.SetDecisionSweep(time.Second)
 	outbox.SetDeadSweep(time.Hour) // tests of the purge need the letters
-	outbox.SetCommandsLate(time.Second)
+	outbox.SetLateCommandWindow(time.Second)
 	outbox.SetPurgeIntervals(2*time.Second, 4*time.Second)
 	os.Exit(leaktest.Run(func() int { return pgtest.Run(m) }))
 }

@@ -25,12 +25,12 @@ func Migrate(ctx context.Context, conn *pgx.Conn) error { return DefaultSchema.M
 // Then it builds the indexes that are missing, while others write. That takes a minute or two for each million events, and
 // waits for transactions that began earlier; where it is interrupted, the next Migrate goes on.
 func (s Schema) Migrate(ctx context.Context, conn *pgx.Conn) error {
-	err := s.locked(ctx, conn, func(all []Migration) error {
+	err := s.runMigration(ctx, conn, func(all []Migration) error {
 		for _, m := range all {
 			if !m.AppliedAt.IsZero() {
 				continue
 			}
-			if err := s.step(ctx, conn, m, m.up, m.record()); err != nil {
+			if err := s.applyFile(ctx, conn, m, m.up, m.insertRecordSQL()); err != nil {
 				return err
 			}
 		}
@@ -39,7 +39,7 @@ func (s Schema) Migrate(ctx context.Context, conn *pgx.Conn) error {
 	if err != nil {
 		return err
 	}
-	return migrating(ctx, conn, func() error { return s.buildIndexes(ctx, conn) })
+	return withMigrationSettings(ctx, conn, func() error { return s.buildIndexes(ctx, conn) })
 }
 
 // MigrateDown takes back the migrations above version, newest first; 0 takes back all,
@@ -47,7 +47,7 @@ func (s Schema) Migrate(ctx context.Context, conn *pgx.Conn) error {
 // force is set; and always when a newer program applied one of them. Going back to an older program needs none of this: see
 // [Migration].OldestProgram.
 func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, force bool) error {
-	return s.locked(ctx, conn, func(all []Migration) error {
+	return s.runMigration(ctx, conn, func(all []Migration) error {
 		if !force && version < 1 && len(all) > 0 && !all[0].AppliedAt.IsZero() {
 			var unsettled bool
 			if err := conn.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.outbox where status in ('pending', 'dispatching', 'failed'))`)).Scan(&unsettled); err != nil {
@@ -73,7 +73,7 @@ func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, fo
 			if m.Newer {
 				return &SchemaError{fmt.Sprintf("migration %d (%s) of schema %s is newer than this program: revert it with a program that knows it", m.Version, m.Name, string(s))}
 			}
-			if err := s.step(ctx, conn, m, m.down, m.forget()); err != nil {
+			if err := s.applyFile(ctx, conn, m, m.down, m.deleteRecordSQL()); err != nil {
 				return err
 			}
 		}
@@ -119,7 +119,7 @@ func (s Schema) MigrationSQL(version int) (string, error) {
 	b.WriteString(s.SQL(createRecords))
 	for _, m := range all {
 		if m.Version > version {
-			fmt.Fprintf(&b, "\n-- %04d %s\n%s\n%s", m.Version, m.Name, s.SQL(m.up), s.SQL(m.record()))
+			fmt.Fprintf(&b, "\n-- %04d %s\n%s\n%s", m.Version, m.Name, s.SQL(m.up), s.SQL(m.insertRecordSQL()))
 		}
 	}
 	b.WriteString(s.SQL(lateIndexSQL()))
@@ -129,8 +129,8 @@ func (s Schema) MigrationSQL(version int) (string, error) {
 // sagaMigration is the version that makes the tables of sagas.
 const sagaMigration = 3
 
-// locked runs do while no other process migrates this schema.
-func (s Schema) locked(ctx context.Context, conn *pgx.Conn, do func([]Migration) error) error {
+// runMigration runs do while no other process migrates this schema.
+func (s Schema) runMigration(ctx context.Context, conn *pgx.Conn, do func([]Migration) error) error {
 	if err := s.Check(); err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (s Schema) locked(ctx context.Context, conn *pgx.Conn, do func([]Migration)
 	if server/10000 < MinPostgresVersion {
 		return fmt.Errorf("outbox: Postgres %d is too old, %d or newer is needed", server/10000, MinPostgresVersion)
 	}
-	return migrating(ctx, conn, func() error { return s.withMigrationLock(ctx, conn, do) })
+	return withMigrationSettings(ctx, conn, func() error { return s.withMigrationLock(ctx, conn, do) })
 }
 
 func (s Schema) withMigrationLock(ctx context.Context, conn *pgx.Conn, do func([]Migration) error) (err error) {
@@ -163,9 +163,9 @@ func (s Schema) withMigrationLock(ctx context.Context, conn *pgx.Conn, do func([
 	return do(all)
 }
 
-// step runs one file and its bookkeeping in a transaction. It gives up rather than queue
+// applyFile runs one file and its bookkeeping in a transaction. It gives up rather than queue
 // behind a long transaction, which would block every writer behind it.
-func (s Schema) step(ctx context.Context, conn *pgx.Conn, m Migration, file, note string) error {
+func (s Schema) applyFile(ctx context.Context, conn *pgx.Conn, m Migration, file, note string) error {
 	err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `set local lock_timeout = '10s'`); err != nil {
 			return err

@@ -18,8 +18,8 @@ const swapSettings = `
 with former as materialized (select key, value, current_setting(key, true) as was from json_each_text($1::text::json))
 select json_object_agg(key, was)::text, count(set_config(key, value, false)) from former where was is not null`
 
-// migrating runs do with migrationSettings, and gives the connection back as it was.
-func migrating(ctx context.Context, conn *pgx.Conn, do func() error) error {
+// withMigrationSettings runs do with migrationSettings, and gives the connection back as it was.
+func withMigrationSettings(ctx context.Context, conn *pgx.Conn, do func() error) error {
 	var former string
 	if err := conn.QueryRow(ctx, swapSettings, migrationSettings).Scan(&former, nil); err != nil {
 		return fmt.Errorf("outbox: set up the session for migrations: %w", err)

@@ -27,7 +27,7 @@ func init() {
 	version.Schema = len(ups)
 }
 
-// lastExact is the newest migration that programs of the first release know. They refuse a schema whose table
+// lastFirstRelease is the newest migration that programs of the first release know. They refuse a schema whose table
 // schema_version lists any other. Migrations after it are additions, recorded in a table of their own, and these programs
 // work on beside them. Therefore an addition
 //   - leaves everything that programs since its oldest program read and write as it is: it adds tables, indexes, and columns
@@ -36,10 +36,10 @@ func init() {
 //     deletes the records of the additions, not what they made;
 //   - keeps nobody from dropping the tables of migrations 1 to 3: no view and no foreign key refers to them;
 //   - gives services no table that they must use without a new grant.
-const lastExact = 3
+const lastFirstRelease = 3
 
-// oldestProgram begins the first line of an addition that not every program can work with. A version follows.
-const oldestProgram = "-- oldest program:"
+// oldestProgramPrefix begins the first line of an addition that not every program can work with. A version follows.
+const oldestProgramPrefix = "-- oldest program:"
 
 // A Migration is one version of the schema.
 type Migration struct {
@@ -77,12 +77,12 @@ func migrations() ([]Migration, error) {
 			return nil, fmt.Errorf("outbox: read migration %s: %w", path, err)
 		}
 		sum := sha256.Sum256(up)
-		m := Migration{Version: version, Name: name, Checksum: hex.EncodeToString(sum[:]), OldestProgram: min(version, lastExact), up: string(up), down: string(down)}
+		m := Migration{Version: version, Name: name, Checksum: hex.EncodeToString(sum[:]), OldestProgram: min(version, lastFirstRelease), up: string(up), down: string(down)}
 		first, _, _ := strings.Cut(m.up, "\n")
-		if stated, ok := strings.CutPrefix(first, oldestProgram); ok {
+		if stated, ok := strings.CutPrefix(first, oldestProgramPrefix); ok {
 			m.OldestProgram, err = strconv.Atoi(strings.TrimSpace(stated))
-			if err != nil || m.OldestProgram < lastExact || m.OldestProgram > version {
-				return nil, fmt.Errorf("outbox: migration file %s: the oldest program must be a version from %d to %d, not%s", path, lastExact, version, stated)
+			if err != nil || m.OldestProgram < lastFirstRelease || m.OldestProgram > version {
+				return nil, fmt.Errorf("outbox: migration file %s: the oldest program must be a version from %d to %d, not%s", path, lastFirstRelease, version, stated)
 			}
 		}
 		all = append(all, m)

@@ -83,9 +83,9 @@ func (o *onceDB) attach(sub mesh.Subscription) mesh.Subscription {
 	return sub.InDatabase(sibling.Only, o)
 }
 
-// note waits while another transaction that noted the same action is open.
-const note = `
-with me as materialized (select ` + survive + `)
+// insertNote waits while another transaction that noted the same action is open.
+const insertNote = `
+with me as materialized (select ` + durableCommit + `)
 insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id) select $1, $2, $3, $4, $5::uuid from me
 on conflict do nothing`
 
@@ -121,8 +121,8 @@ func (s Schema) RenameInbox(ctx context.Context, db Beginner, from, to string) (
 	return tag.RowsAffected(), nil
 }
 
-// noteTries bounds how often a transaction that could not note the event is retried.
-const noteTries = 3
+// maxNoteTries bounds how often a transaction that could not note the event is retried.
+const maxNoteTries = 3
 
 func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, fn func(pgx.Tx) error) error {
 	s := o.schema
@@ -133,7 +133,7 @@ func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, f
 		}
 		noted, done := false, false
 		err = runTx(ctx, o.db, tx, func(tx pgx.Tx) error {
-			tag, err := tx.Exec(ctx, s.SQL(note), subscription, e.Consumer, e.Type, inboxKey(e), e.ID)
+			tag, err := tx.Exec(ctx, s.SQL(insertNote), subscription, e.Consumer, e.Type, inboxKey(e), e.ID)
 			if err != nil {
 				return fmt.Errorf("outbox: note event %s in the inbox: %w", e.ID, s.explainMissing(err))
 			}
@@ -148,7 +148,7 @@ func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, f
 		switch {
 		case err == nil:
 			return nil
-		case !noted && try < noteTries && store.SQLState(err) == "40001": // serialization failure
+		case !noted && try < maxNoteTries && store.SQLState(err) == "40001": // serialization failure
 			// A stricter isolation hides the note of a transaction that was waited for; the next sees it.
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return fmt.Errorf("outbox: the handler of event %s succeeded although a statement of its transaction had failed: return that error: %w", e.ID, err)

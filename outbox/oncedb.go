@@ -111,12 +111,12 @@ func (c *onceConn) Attach(ctx context.Context) context.Context {
 	return context.WithValue(ctx, onceConnKey{}, c)
 }
 
-// unusedRollback bounds the rollback of a transaction that no handler took. A connection that misses it is closed.
-const unusedRollback = 5 * time.Second
+// rollbackTimeout bounds the rollback of a transaction that no handler took. A connection that misses it is closed.
+const rollbackTimeout = 5 * time.Second
 
 func (c *onceConn) Release() {
 	if c.tx != nil && c.err == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), unusedRollback)
+		ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
 		defer cancel()
 		_ = c.tx.Rollback(ctx)
 	}

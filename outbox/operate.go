@@ -80,12 +80,12 @@ const (
 
 // The relay's own operations.
 const (
-	opPark   = "park"
-	opFollow = "settle"
+	opPark        = "park"
+	opApplyRecord = "settle"
 )
 
-// leadsTo is the status of a row after an operation.
-var leadsTo = map[string]string{OpReplay: StatusPending, OpSkip: StatusSkipped, OpFail: StatusFailed, OpDispatch: StatusDispatched}
+// statusAfter is the status of a row after an operation.
+var statusAfter = map[string]string{OpReplay: StatusPending, OpSkip: StatusSkipped, OpFail: StatusFailed, OpDispatch: StatusDispatched}
 
 // The state table: which statuses an operation may start from.
 var allowedFrom = map[string][]string{
@@ -100,33 +100,33 @@ var allowedFrom = map[string][]string{
 // Replay delivers a failed or skipped event again, to the subscription that owns it. Its
 // retryCount stays. An event that was published before is refused if its consumer no longer has an owner, and waits if the owner is not running.
 func (o Operator) Replay(ctx context.Context, id string, a Action) (Row, error) {
-	return o.do(ctx, OpReplay, id, a)
+	return o.decideOne(ctx, OpReplay, id, a)
 }
 
 // Skip makes an event that is not dispatched unnecessary. A handler that is running may finish;
 // the event stays skipped.
 func (o Operator) Skip(ctx context.Context, id string, a Action) (Row, error) {
-	return o.do(ctx, OpSkip, id, a)
+	return o.decideOne(ctx, OpSkip, id, a)
 }
 
 // Fail marks an event failed like a failed handler does: retryCount + 1, and another attempt
 // while the budget lasts.
 func (o Operator) Fail(ctx context.Context, id string, a Action) (Row, error) {
-	return o.do(ctx, OpFail, id, a)
+	return o.decideOne(ctx, OpFail, id, a)
 }
 
 // Dispatch marks an event as done.
 func (o Operator) Dispatch(ctx context.Context, id string, a Action) (Row, error) {
-	return o.do(ctx, OpDispatch, id, a)
+	return o.decideOne(ctx, OpDispatch, id, a)
 }
 
-// do is [Operator.DecideMany] for one event, whose row it returns.
-func (o Operator) do(ctx context.Context, op, id string, a Action) (Row, error) {
+// decideOne is [Operator.DecideMany] for one event, whose row it returns.
+func (o Operator) decideOne(ctx context.Context, op, id string, a Action) (Row, error) {
 	if err := store.CheckUUID("id", id); err != nil {
 		return Row{}, err
 	}
-	r := &deciding{Replayed: &Replayed{ID: id}, op: op, at: AnyGeneration, single: true}
-	o.decidePart(ctx, []*deciding{r}, a)
+	r := &targetState{Replayed: &Replayed{ID: id}, op: op, wantGeneration: AnyGeneration, single: true}
+	o.decidePart(ctx, []*targetState{r}, a)
 	return r.after, r.Err
 }
 
@@ -154,9 +154,9 @@ func (o Operator) owner(ctx context.Context, consumer string) (string, error) {
 	return strings.TrimPrefix(owners[consumer], o.Mesh.Names.OwnerDurable("")), nil
 }
 
-// ownerToTell is owner for a decision. During a move it refuses: a skip that only the row knows would not stop the event's message.
+// ownerForDecision is owner for a decision. During a move it refuses: a skip that only the row knows would not stop the event's message.
 // An event that the relay parks has no message, and a refusal would stop the relay.
-func (o Operator) ownerToTell(ctx context.Context, op, consumer string) (string, error) {
+func (o Operator) ownerForDecision(ctx context.Context, op, consumer string) (string, error) {
 	owner, err := o.owner(ctx, consumer)
 	if err == nil && owner == "" && op != opPark {
 		err = o.Mesh.Engine(sibling.Only).Registry.RefuseMoving(ctx, consumer)
@@ -164,9 +164,9 @@ func (o Operator) ownerToTell(ctx context.Context, op, consumer string) (string,
 	return owner, err
 }
 
-// check refuses transitions that the state table does not allow. The record decides where it is ahead of
+// checkTransition refuses transitions that the state table does not allow. The record decides where it is ahead of
 // the row; dispatched is absorbing wherever it stands.
-func check(op string, row Row, rec *mesh.Record) error {
+func checkTransition(op string, row Row, rec *mesh.Record) error {
 	if err := checkReplaced(op, row, rec); err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func check(op string, row Row, rec *mesh.Record) error {
 		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "its payload was erased"}
 	}
 	status := row.Status
-	lost := replacing(rec) && rec.Generation == row.Generation && status == StatusFailed // see lostReplacement
+	lost := isReplacement(rec) && rec.Generation == row.Generation && status == StatusFailed // see lostReplacement
 	if rec != nil && rec.Generation >= row.Generation && status != StatusDispatched && !lost {
 		switch rec.Status {
 		case mesh.RecordReplaying:

@@ -13,8 +13,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// originalRests refuses ids whose outcomes a relay reads.
-func (o Operator) originalRests(ctx context.Context, ids []string) error {
+// requireInactive refuses ids whose outcomes a relay reads.
+func (o Operator) requireInactive(ctx context.Context, ids []string) error {
 	for _, id := range ids {
 		seen, err := natsconn.Of(o.Mesh.JetStream()).Observe(ctx, o.Mesh.Names.OutcomesStream(), o.Mesh.Names.OutcomesDurable(id))
 		if err != nil {
@@ -28,8 +28,8 @@ func (o Operator) originalRests(ctx context.Context, ids []string) error {
 	return nil
 }
 
-// shares refuses an id that was named if it is unknown on the mesh, or another outbox's: the event of its oldest outcome has no row here.
-func (o Operator) shares(ctx context.Context, id string) error {
+// requireSharedEvents refuses an id that was named if it is unknown on the mesh, or another outbox's: the event of its oldest outcome has no row here.
+func (o Operator) requireSharedEvents(ctx context.Context, id string) error {
 	names := o.Mesh.Names
 	stream, err := o.Mesh.JetStream().Stream(ctx, names.OutcomesStream())
 	if err != nil {

@@ -47,8 +47,8 @@ type Query struct {
 	Hidden *regexp.Regexp `json:"-"`
 }
 
-// queryMost bounds the values of one list.
-const queryMost = 100
+// maxQueryValues bounds the values of one list.
+const maxQueryValues = 100
 
 var fingerprintText = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
@@ -71,7 +71,7 @@ func (s Schema) Find(ctx context.Context, db SnapshotBeginner, q Query, limit in
 	if err := q.check(); err != nil {
 		return Page{}, err
 	}
-	after := place{seq: math.MaxInt64}
+	after := pagePosition{seq: math.MaxInt64}
 	if cursor != "" {
 		var err error
 		if after, err = q.parseCursor(cursor); err != nil {
@@ -79,7 +79,7 @@ func (s Schema) Find(ctx context.Context, db SnapshotBeginner, q Query, limit in
 		}
 	}
 	var items []Row
-	var next place
+	var next pagePosition
 	err := pgx.BeginTxFunc(ctx, db, readcommitted.Snapshot, func(tx pgx.Tx) (err error) {
 		items, next, err = search{schema: s, tx: tx, query: q, after: after, limit: limit}.run(ctx)
 		return err
@@ -109,8 +109,8 @@ func (q *Query) check() error {
 	}{{"consumer", q.Consumers}, {"eventType", q.Types}, {"aggregateType", q.AggregateTypes}, {"aggregateId", []string{q.AggregateID}},
 		{"idempotencyKey", []string{q.IdempotencyKey}}, {"traceId", []string{q.TraceID}}, {"errorCode", q.ErrorCodes}, {"fingerprint", q.Fingerprints},
 		{"variant", q.Variants}, {"errorText", []string{q.ErrorText}}} {
-		if len(v.values) > queryMost {
-			return &mesh.FieldError{Field: v.field, Reason: fmt.Sprintf("has %d values: give at most %d", len(v.values), queryMost)}
+		if len(v.values) > maxQueryValues {
+			return &mesh.FieldError{Field: v.field, Reason: fmt.Sprintf("has %d values: give at most %d", len(v.values), maxQueryValues)}
 		}
 		for _, value := range v.values {
 			if strings.ToValidUTF8(value, "") != value || strings.ContainsRune(value, 0) {
@@ -142,8 +142,8 @@ func (q *Query) check() error {
 	return nil
 }
 
-// ofFailures reports whether only failed and skipped events can match: they are found in a table of their own.
-func (q *Query) ofFailures() bool {
+// onlyFailures reports whether only failed and skipped events can match: they are found in a table of their own.
+func (q *Query) onlyFailures() bool {
 	failed := func(status string) bool { return status == StatusFailed || status == StatusSkipped }
 	return q.hasFailureFilter() || len(q.Statuses) > 0 && !slices.ContainsFunc(q.Statuses, func(status string) bool { return !failed(status) })
 }

@@ -53,7 +53,7 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	next := cmp.Or(rec, firstRecord(&row.Event, tap, 0, retries, now))
 	resumed := rec != nil && a.ID != "" && rec.DecisionID == a.ID // by a job that was interrupted: the record makes a second message harmless
 	if !resumed {
-		if next.Status == mesh.RecordReplaying && now.Sub(next.UpdatedAt) < deadAgain {
+		if next.Status == mesh.RecordReplaying && now.Sub(next.UpdatedAt) < replayInterruptedAfter {
 			return refuse(next.Status, "")
 		}
 		next = nextRecord(OpReplay, *next, 0, a, now)

@@ -134,9 +134,9 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		}
 		recorded := 0
 		if tap {
-			recorded, err = o.atTap(ctx, subscription, batch, opts)
+			recorded, err = o.setTapGenerations(ctx, subscription, batch, opts)
 		} else {
-			batch, err = o.pastSuccess(ctx, subscription, batch)
+			batch, err = o.raiseGenerations(ctx, subscription, batch)
 		}
 		if done.Recorded += recorded; err != nil {
 			return done, err
@@ -186,9 +186,9 @@ func (o Operator) KeptSince(ctx context.Context, consumer string) (since time.Ti
 	return since, nil
 }
 
-// pastSuccess raises the generation of events beyond that of their owner's failure record, which would answer in the handler's place, and of their
+// raiseGenerations raises the generation of events beyond that of their owner's failure record, which would answer in the handler's place, and of their
 // row, which would ignore a failure. It leaves out those that an operator settled.
-func (o Operator) pastSuccess(ctx context.Context, owner string, batch []Row) ([]Row, error) {
+func (o Operator) raiseGenerations(ctx context.Context, owner string, batch []Row) ([]Row, error) {
 	ids := make([]string, len(batch))
 	for i := range batch {
 		ids[i] = batch[i].ID

@@ -64,9 +64,9 @@ func (o Operator) DismissPassed(ctx context.Context, tap, consumer string, from,
 	return len(spans), nil
 }
 
-// atTap gives events the generation that they have at a tap, and counts those whose failure record answers in the handler's place.
+// setTapGenerations gives events the generation that they have at a tap, and counts those whose failure record answers in the handler's place.
 // With ForgetNotes an event that has succeeded after a failure runs again, like one without a record.
-func (o Operator) atTap(ctx context.Context, tap string, batch []Row, opts RefillOptions) (recorded int, err error) {
+func (o Operator) setTapGenerations(ctx context.Context, tap string, batch []Row, opts RefillOptions) (recorded int, err error) {
 	ids := make([]string, len(batch))
 	for i := range batch {
 		ids[i], batch[i].Generation = batch[i].ID, 0

@@ -50,7 +50,7 @@ func (h relayHost) WaitingConsumers(ctx context.Context) (consumers []string, er
 }
 
 func (h relayHost) Rows(ctx context.Context, ids []string) (map[string]relay.RowRef, error) {
-	rows, err := h.op.Schema.subjects(ctx, h.op.db(), ids)
+	rows, err := h.op.Schema.rowsByID(ctx, h.op.db(), ids)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (h relayHost) Rows(ctx context.Context, ids []string) (map[string]relay.Row
 }
 
 func (h relayHost) Park(ctx context.Context, eventID string, why error) (parked bool, err error) {
-	_, err = h.op.do(ctx, opPark, eventID, Action{ErrorCode: mesh.CodeUnpublished, ErrorMessage: why.Error()})
+	_, err = h.op.decideOne(ctx, opPark, eventID, Action{ErrorCode: mesh.CodeUnpublished, ErrorMessage: why.Error()})
 	if _, changed := errors.AsType[*StateError](err); changed {
 		return false, nil
 	}
@@ -70,7 +70,7 @@ func (h relayHost) Park(ctx context.Context, eventID string, why error) (parked 
 }
 
 func (h relayHost) ApplyRecord(ctx context.Context, rec *mesh.Record) error {
-	_, err := h.op.Schema.follow(ctx, h.op.db(), opFollow, rec)
+	_, err := h.op.Schema.applyRecord(ctx, h.op.db(), opApplyRecord, rec)
 	if _, settled := errors.AsType[*StateError](err); settled || errors.Is(err, ErrNotFound) {
 		return nil
 	}
@@ -78,9 +78,9 @@ func (h relayHost) ApplyRecord(ctx context.Context, rec *mesh.Record) error {
 }
 
 func (h relayHost) ApplyDecision(ctx context.Context, rec *mesh.Record) error {
-	row, err := h.op.Schema.follow(ctx, h.op.db(), opFollow, rec)
+	row, err := h.op.Schema.applyRecord(ctx, h.op.db(), opApplyRecord, rec)
 	if _, settled := errors.AsType[*StateError](err); settled {
-		err = concede(ctx, h.op.Mesh, row, rec)
+		err = closeOvertakenRecord(ctx, h.op.Mesh, row, rec)
 	}
 	if errors.Is(err, ErrNotFound) {
 		return nil

@@ -52,11 +52,11 @@ func (o Operator) Replace(ctx context.Context, id string, edit Edit, a Action) (
 }
 
 func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action) (Row, error) {
-	r := &deciding{Replayed: &Replayed{ID: id}, op: OpReplace, at: AnyGeneration, single: true}
-	if err := o.lookUp(ctx, []*deciding{r}); err != nil {
+	r := &targetState{Replayed: &Replayed{ID: id}, op: OpReplace, wantGeneration: AnyGeneration, single: true}
+	if err := o.lookUp(ctx, []*targetState{r}); err != nil {
 		return Row{}, err
 	}
-	if replacing(r.record) && r.row.ReplacedBy() == "" {
+	if isReplacement(r.record) && r.row.ReplacedBy() == "" {
 		a.Match = nil // the interrupted call changed the version
 	}
 	if err := o.admit(ctx, r, a, nil); err != nil {
@@ -79,7 +79,7 @@ func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action
 	if r.record == nil { // without an owner, only the row has the error
 		r.next.ErrorCode, r.next.ErrorMessage = original.ErrorCode, original.ErrorMessage
 	}
-	return o.commitReplacement(ctx, r, edit.of(&original))
+	return o.commitReplacement(ctx, r, edit.applyTo(&original))
 }
 
 // The column duplicate_of links the original to its replacement, so older programs show the link too.
@@ -91,7 +91,7 @@ where id = $1 and generation < $2 and status <> 'dispatched' and content_type <>
 // replaceTimeout bounds the transaction of a replacement.
 const replaceTimeout = time.Minute
 
-func (o Operator) commitReplacement(ctx context.Context, r *deciding, e mesh.Event) (Row, error) {
+func (o Operator) commitReplacement(ctx context.Context, r *targetState, e mesh.Event) (Row, error) {
 	// Once the skip is stored in NATS, the commit must not depend on the caller's patience.
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), replaceTimeout)
 	defer cancel()
@@ -124,8 +124,8 @@ func (o Operator) commitReplacement(ctx context.Context, r *deciding, e mesh.Eve
 	return written.Row, nil
 }
 
-// of applies the edit to an event.
-func (edit Edit) of(original *Row) mesh.Event {
+// applyTo applies the edit to an event.
+func (edit Edit) applyTo(original *Row) mesh.Event {
 	e := mesh.Event{
 		ID: replacementID(original.ID), Consumer: original.Consumer, Type: original.Type, AggregateType: original.AggregateType, AggregateID: original.AggregateID,
 		IdempotencyKey: edit.IdempotencyKey, Payload: edit.Payload, ContentType: cmp.Or(edit.ContentType, original.ContentType), Headers: map[string]string{},
@@ -162,8 +162,8 @@ func (r Row) Replaces() string {
 	return ""
 }
 
-// replacing reports whether the last decision in a record was a replacement, complete or not.
-func replacing(rec *mesh.Record) bool { return rec != nil && rec.DecisionID == OpReplace }
+// isReplacement reports whether the last decision in a record was a replacement, complete or not.
+func isReplacement(rec *mesh.Record) bool { return rec != nil && rec.DecisionID == OpReplace }
 
 // lostReplacement is what a row becomes when it has to follow the record of a replacement. That happens only if the replacement's
 // transaction did not commit. A skipped row would be purged unnoticed; an exhausted one is kept and reported.
@@ -178,7 +178,7 @@ func checkReplaced(op string, row Row, rec *mesh.Record) error {
 	switch by := row.ReplacedBy(); {
 	case by != "" && (op == OpReplay || op == OpReplace):
 		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "it was replaced by event " + by}
-	case op == OpReplay && replacing(rec):
+	case op == OpReplay && isReplacement(rec):
 		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "its replacement was begun but not written: edit and replay it again, or skip it first"}
 	case op == OpReplace && row.Status == StatusSkipped && row.DuplicateOf != "": // a copy's new key would repeat the action
 		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "it duplicates event " + row.DuplicateOf + " of another outbox: edit and replay that one"}

@@ -22,7 +22,7 @@ import (
 )
 
 // A replay has up to three steps, whoever asks for it: the failure record moves to the next generation (nextRecord),
-// the owner's row follows the record (followAll), and one message goes to the subscription (sendTo).
+// the owner's row follows the record (applyRecords), and one message goes to the subscription (sendTo).
 // Skips and marks take the first two steps. A refill takes only the last.
 
 // firstRecord stands in for the failure record of an event that has none.
@@ -114,7 +114,7 @@ const (
 	skipHeldRows = "for update of o skip locked"
 )
 
-const followRows = `
+const applyRecordsSQL = `
 with due as (
 	select * from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::text[], $6::text[], $7::text[], $8::float8[])
 		as u (id, generation, retry_count, code, message, status, tracked, retry_in)
@@ -130,13 +130,13 @@ from due where o.id = due.id and o.seq in (select seq from mine) returning o.id:
 
 const wakeRelay = `select pg_notify($1, '') from {{schema}}.meta where relay_asleep`
 
-// followAll applies records to their rows, wakes the relay, and returns the ids of the rows that changed.
-func (s Schema) followAll(ctx context.Context, db readcommitted.DB, lock string, records ...*mesh.Record) (changed []string, err error) {
+// applyRecords applies records to their rows, wakes the relay, and returns the ids of the rows that changed.
+func (s Schema) applyRecords(ctx context.Context, db readcommitted.DB, lock string, records ...*mesh.Record) (changed []string, err error) {
 	n := len(records)
 	ids, statuses, generations, retries := make([]string, n), make([]string, n), make([]int, n), make([]int, n)
 	codes, messages, tracked, retryIn := make([]*string, n), make([]*string, n), make([]*string, n), make([]*float64, n)
 	for i, r := range records {
-		if replacing(r) && r.Status == mesh.RecordSkipped {
+		if isReplacement(r) && r.Status == mesh.RecordSkipped {
 			r = lostReplacement(*r)
 		}
 		ids[i], generations[i], retries[i] = r.EventID, r.Generation, r.RetryCount
@@ -149,7 +149,7 @@ func (s Schema) followAll(ctx context.Context, db readcommitted.DB, lock string,
 		}
 	}
 	batch := readcommitted.NewBatch()
-	update := s.SQL(strings.Replace(followRows, "{{lock}}", lock, 1))
+	update := s.SQL(strings.Replace(applyRecordsSQL, "{{lock}}", lock, 1))
 	batch.Queue(update, ids, generations, retries, codes, messages, statuses, tracked, retryIn).Query(func(rows pgx.Rows) (err error) {
 		changed, err = pgx.CollectRows(rows, pgx.RowTo[string])
 		return err
@@ -159,10 +159,10 @@ func (s Schema) followAll(ctx context.Context, db readcommitted.DB, lock string,
 	return changed, err
 }
 
-// follow applies one record to its row and returns the row. If a handler of an older generation has settled the row
+// applyRecord applies one record to its row and returns the row. If a handler of an older generation has settled the row
 // meanwhile, the handler wins and the error is a [StateError].
-func (s Schema) follow(ctx context.Context, db readcommitted.DB, op string, r *mesh.Record) (Row, error) {
-	changed, err := s.followAll(ctx, db, waitForRow, r)
+func (s Schema) applyRecord(ctx context.Context, db readcommitted.DB, op string, r *mesh.Record) (Row, error) {
+	changed, err := s.applyRecords(ctx, db, waitForRow, r)
 	if err != nil {
 		return Row{}, fmt.Errorf("outbox: %s event %s: %w", op, r.EventID, err)
 	}
@@ -194,8 +194,8 @@ func statusOf(r *mesh.Record) (status string, tracked *string) {
 	}
 }
 
-// concede closes the record of a decision that came too late for its row, which had been settled by a handler.
-func concede(ctx context.Context, m *mesh.Mesh, row Row, decided *mesh.Record) error {
+// closeOvertakenRecord closes the record of a decision that came too late for its row, which had been settled by a handler.
+func closeOvertakenRecord(ctx context.Context, m *mesh.Mesh, row Row, decided *mesh.Record) error {
 	rec, revision, err := m.Record(ctx, decided.Subscription, row.ID)
 	if err != nil || rec == nil || rec.Generation != decided.Generation || rec.Status == mesh.RecordDispatched {
 		return err

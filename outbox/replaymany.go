@@ -44,8 +44,8 @@ func Refused(err error) bool {
 	return errors.Is(err, ErrNotFound) || errors.As(err, &state) || errors.As(err, &field)
 }
 
-// replayAtOnce bounds the parts of one call that are under way: each waits for NATS, then for Postgres, then for NATS.
-const replayAtOnce = 4
+// decideConcurrency bounds the parts of one call that are under way: each waits for NATS, then for Postgres, then for NATS.
+const decideConcurrency = 4
 
 // ReplayMany replays failed and skipped events, each with the guarantees of [Operator.Replay], at a rate that
 // single calls do not reach. The answer has one entry for each target, in their order; of an id that is named twice
@@ -61,7 +61,7 @@ func (o Operator) ReplayMany(ctx context.Context, targets []Target, a Action) []
 func (o Operator) DecideMany(ctx context.Context, op string, targets []Target, a Action) []Replayed {
 	done, todo := prepareTargets(op, targets)
 	var parts errgroup.Group
-	parts.SetLimit(replayAtOnce)
+	parts.SetLimit(decideConcurrency)
 	for part := range slices.Chunk(todo, store.MaxDecisionBatch) {
 		parts.Go(func() error {
 			o.decidePart(ctx, part, a)
@@ -73,7 +73,7 @@ func (o Operator) DecideMany(ctx context.Context, op string, targets []Target, a
 }
 
 // prepareTargets makes a result for each target, refuses invalid and repeated ids, and returns the others as work.
-func prepareTargets(op string, targets []Target) (done []Replayed, todo []*deciding) {
+func prepareTargets(op string, targets []Target) (done []Replayed, todo []*targetState) {
 	done = make([]Replayed, len(targets))
 	seen := make(map[string]bool, len(targets))
 	for i, t := range targets {
@@ -82,23 +82,23 @@ func prepareTargets(op string, targets []Target) (done []Replayed, todo []*decid
 			done[i].Err = &mesh.FieldError{Field: "id", Reason: fmt.Sprintf("names event %s twice", t.ID)}
 		} else if done[i].Err == nil {
 			seen[t.ID] = true
-			todo = append(todo, &deciding{Replayed: &done[i], op: op, at: t.Generation})
+			todo = append(todo, &targetState{Replayed: &done[i], op: op, wantGeneration: t.Generation})
 		}
 	}
 	return done, todo
 }
 
-// A deciding is the state of one target during an operation.
-type deciding struct {
+// A targetState is the state of one target during an operation.
+type targetState struct {
 	*Replayed
-	op       string
-	at       int // the generation wanted
-	row      Row
-	record   *mesh.Record // nil: none
-	next     *mesh.Record
-	revision uint64
-	owner    string
-	retries  int // the event's retry limit at its owner
+	op             string
+	wantGeneration int // the generation wanted
+	row            Row
+	record         *mesh.Record // nil: none
+	next           *mesh.Record
+	revision       uint64
+	owner          string
+	retries        int // the event's retry limit at its owner
 
 	unreadable error // why the record cannot be read
 
@@ -106,7 +106,7 @@ type deciding struct {
 	after  Row  // of a single event, once it has followed the record
 }
 
-func (o Operator) decidePart(ctx context.Context, todo []*deciding, a Action) {
+func (o Operator) decidePart(ctx context.Context, todo []*targetState, a Action) {
 	for try := 0; try < 10 && len(todo) > 0; try++ {
 		todo = o.tryMany(ctx, todo, a)
 	}
@@ -115,26 +115,26 @@ func (o Operator) decidePart(ctx context.Context, todo []*deciding, a Action) {
 	}
 }
 
-func fail(todo []*deciding, err error) {
+func failAll(todo []*targetState, err error) {
 	for _, r := range todo {
 		r.Err = err
 	}
 }
 
 // tryMany makes one attempt, and returns the targets that were changed concurrently.
-func (o Operator) tryMany(ctx context.Context, todo []*deciding, a Action) (again []*deciding) {
+func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (again []*targetState) {
 	if err := o.lookUp(ctx, todo); err != nil {
-		fail(todo, err)
+		failAll(todo, err)
 		return nil
 	}
 	state, err := o.schema().State(ctx, o.DB)
 	if err != nil {
-		fail(todo, err)
+		failAll(todo, err)
 		return nil
 	}
 	now := o.Mesh.Now()
 	claims := map[string]error{}
-	var owned, following []*deciding
+	var owned, following []*targetState
 	for _, r := range todo {
 		if r.Err = o.admit(ctx, r, a, claims); r.Err != nil {
 			continue
@@ -160,7 +160,7 @@ func (o Operator) tryMany(ctx context.Context, todo []*deciding, a Action) (agai
 		}
 	}
 	decided, again, opened := o.decideOwned(ctx, owned)
-	overtaken, all := o.followMany(ctx, append(following, decided...))
+	overtaken, all := o.updateRows(ctx, append(following, decided...))
 	for _, d := range opened {
 		// Otherwise a relay lets the rows follow, and closes it.
 		if !all || o.Mesh.Engine(sibling.Only).Ledger.CloseDecision(ctx, d) != nil {
@@ -171,17 +171,17 @@ func (o Operator) tryMany(ctx context.Context, todo []*deciding, a Action) (agai
 }
 
 // lookUp reads rows, owners and records.
-func (o Operator) lookUp(ctx context.Context, todo []*deciding) error {
+func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 	ids := make([]string, len(todo))
 	for i, r := range todo {
 		ids[i] = r.ID
 	}
-	rows, err := o.schema().subjects(ctx, o.db(), ids)
+	rows, err := o.schema().rowsByID(ctx, o.db(), ids)
 	if err != nil {
 		return err
 	}
 	owners := map[string]string{}
-	byOwner := map[string][]*deciding{}
+	byOwner := map[string][]*targetState{}
 	for _, r := range todo {
 		row, ok := rows[r.ID]
 		r.row, r.record, r.revision, r.owner, r.retries, r.unreadable = row, nil, 0, "", mesh.MaxRetries(row.MaxRetries), nil
@@ -191,7 +191,7 @@ func (o Operator) lookUp(ctx context.Context, todo []*deciding) error {
 		}
 		owner, known := owners[row.Consumer]
 		if !known {
-			if owner, err = o.ownerToTell(ctx, r.op, row.Consumer); err != nil {
+			if owner, err = o.ownerForDecision(ctx, r.op, row.Consumer); err != nil {
 				return err
 			}
 			owners[row.Consumer] = owner
@@ -224,7 +224,7 @@ func (o Operator) lookUp(ctx context.Context, todo []*deciding) error {
 }
 
 // admit refuses invalid targets, and recognises those that this action has already handled.
-func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[string]error) error {
+func (o Operator) admit(ctx context.Context, r *targetState, a Action, claims map[string]error) error {
 	if r.row.ID == "" {
 		return fmt.Errorf("%w: %s", ErrNotFound, r.ID)
 	}
@@ -240,21 +240,21 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 	if r.record != nil {
 		generation = max(generation, r.record.Generation)
 	}
-	if a.ID != "" && r.at != AnyGeneration && generation > r.at {
+	if a.ID != "" && r.wantGeneration != AnyGeneration && generation > r.wantGeneration {
 		switch {
 		case r.record != nil && r.record.DecisionID == a.ID:
 			r.Before, r.Generation, r.Subscription = true, r.record.Generation, r.owner
 			return nil
-		case r.owner == "" && generation == r.at+1 && r.row.Status == leadsTo[r.op]:
+		case r.owner == "" && generation == r.wantGeneration+1 && r.row.Status == statusAfter[r.op]:
 			// The row is in the requested state; without a record the actor is unknown.
 			r.Before, r.Generation = true, generation
 			return nil
 		}
 	}
-	if err := check(r.op, r.row, r.record); err != nil {
+	if err := checkTransition(r.op, r.row, r.record); err != nil {
 		return err
 	}
-	if r.at != AnyGeneration && generation != r.at {
+	if r.wantGeneration != AnyGeneration && generation != r.wantGeneration {
 		return &StateError{Op: r.op, EventID: r.ID, Status: r.row.Status, Reason: "another decision changed the event after it was selected"}
 	}
 	if r.op != OpReplay || r.owner != "" || r.row.PublishedAt == nil {
@@ -279,12 +279,12 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 var errUnowned = errors.New("no subscription owns the consumer")
 
 // decideOwned stores the records. It returns the stored targets, those in conflict, and the decisions to close once the rows have followed.
-func (o Operator) decideOwned(ctx context.Context, todo []*deciding) (decided, again []*deciding, opened []ledger.Decision) {
+func (o Operator) decideOwned(ctx context.Context, todo []*targetState) (decided, again []*targetState, opened []ledger.Decision) {
 	type group struct {
 		owner   string
 		passing bool
 	}
-	groups := map[group][]*deciding{}
+	groups := map[group][]*targetState{}
 	for _, r := range todo {
 		// After a failed attempt of the first generation its message comes as a redelivery, if at all; and messages
 		// of a replay always have their record read.
@@ -313,7 +313,7 @@ func (o Operator) decideOwned(ctx context.Context, todo []*deciding) (decided, a
 
 // storeRecords opens the decisions of one owner and stores their records. A single event's decision is stored under
 // the event's id, and the relay closes it.
-func (o Operator) storeRecords(ctx context.Context, todo []*deciding, passing bool) ([]ledger.Decision, []error) {
+func (o Operator) storeRecords(ctx context.Context, todo []*targetState, passing bool) ([]ledger.Decision, []error) {
 	if r := todo[0]; r.single {
 		return nil, []error{o.Mesh.Engine(sibling.Only).Ledger.Decide(ctx, r.next, r.revision)}
 	}
@@ -324,9 +324,9 @@ func (o Operator) storeRecords(ctx context.Context, todo []*deciding, passing bo
 	return o.Mesh.Engine(sibling.Only).Ledger.DecideMany(ctx, list, passing)
 }
 
-// followMany lets the rows follow the records, in one statement. It reports whether they all have; of those
+// updateRows lets the rows follow the records, in one statement. It reports whether they all have; of those
 // without an owner, which have no record, it returns those that were changed concurrently.
-func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*deciding, all bool) {
+func (o Operator) updateRows(ctx context.Context, todo []*targetState) (again []*targetState, all bool) {
 	var moved []string
 	if len(todo) > 0 && !todo[0].single {
 		records := make([]*mesh.Record, len(todo))
@@ -334,8 +334,8 @@ func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*de
 			records[i] = r.next
 		}
 		var err error
-		if moved, err = o.schema().followAll(ctx, o.db(), skipHeldRows, records...); err != nil {
-			fail(todo, fmt.Errorf("outbox: %s events: %w", todo[0].op, err))
+		if moved, err = o.schema().applyRecords(ctx, o.db(), skipHeldRows, records...); err != nil {
+			failAll(todo, fmt.Errorf("outbox: %s events: %w", todo[0].op, err))
 			return nil, false
 		}
 		slices.Sort(moved)
@@ -346,9 +346,9 @@ func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*de
 			continue
 		}
 		// A single event; or its row was locked; or the relay, a later decision or a handler of an older generation was faster.
-		row, err := o.schema().follow(ctx, o.db(), r.op, r.next)
+		row, err := o.schema().applyRecord(ctx, o.db(), r.op, r.next)
 		if late := (*StateError)(nil); errors.As(err, &late) && r.owner != "" {
-			if closing := concede(ctx, o.Mesh, row, r.next); closing != nil {
+			if closing := closeOvertakenRecord(ctx, o.Mesh, row, r.next); closing != nil {
 				all, err = false, errors.Join(err, closing)
 			}
 		}
@@ -364,8 +364,8 @@ func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*de
 	return again, all
 }
 
-// subjects reads the columns that operations need, without payloads.
-func (s Schema) subjects(ctx context.Context, db Querier, ids []string) (map[string]Row, error) {
+// rowsByID reads the columns that operations need, without payloads.
+func (s Schema) rowsByID(ctx context.Context, db Querier, ids []string) (map[string]Row, error) {
 	if err := s.Check(); err != nil {
 		return nil, err
 	}

@@ -63,8 +63,8 @@ const rowColumns = `o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_typ
 	coalesce(o.duration_ms, 0), coalesce(o.stream_seq, 0), coalesce(o.duplicate_of, ''), ` + unownedColumn + `,
 	coalesce(o.occurred_at, o.created_at), o.created_at, o.updated_at, o.published_at, o.settled_at`
 
-func scanRow(row pgx.CollectableRow) (Row, error)         { return scanColumns(row.Scan) }
-func scanPortableRow(row pgx.CollectableRow) (Row, error) { return scanPortable(row.Scan) }
+func scanRow(row pgx.CollectableRow) (Row, error)    { return scanColumns(row.Scan) }
+func scanHexRow(row pgx.CollectableRow) (Row, error) { return scanHexColumns(row.Scan) }
 
 // scanColumns reads rowColumns.
 func scanColumns(scan scanner) (Row, error) {
@@ -103,7 +103,7 @@ func (s Schema) Get(ctx context.Context, db Querier, id string) (Row, []Attempt,
 		return Row{}, nil, err
 	}
 	db = withOwnSettings(db)
-	rows, err := store.QueryAll(ctx, db, scanPortableRow, s.SQL(`select `+portableColumns+` from {{schema}}.outbox o where o.id = $1`), id)
+	rows, err := store.QueryAll(ctx, db, scanHexRow, s.SQL(`select `+hexColumns+` from {{schema}}.outbox o where o.id = $1`), id)
 	if err != nil {
 		return Row{}, nil, fmt.Errorf("outbox: read event %s: %w", id, s.explainMissing(err))
 	}
@@ -111,7 +111,7 @@ func (s Schema) Get(ctx context.Context, db Querier, id string) (Row, []Attempt,
 		return Row{}, nil, fmt.Errorf("%w: %s", ErrNotFound, id)
 	}
 	attempts, err := store.QueryAll(ctx, db, scanAttempt, s.SQL(`
-		select generation, attempt, instance, `+portableTimes("started_at")+`, duration_ms, error_code, error_message
+		select generation, attempt, instance, `+hexTimes("started_at")+`, duration_ms, error_code, error_message
 		from {{schema}}.outbox_attempt where event_id = $1 order by generation, attempt`), id)
 	if err != nil {
 		return Row{}, nil, fmt.Errorf("outbox: read attempts of event %s: %w", id, err)
@@ -121,7 +121,7 @@ func (s Schema) Get(ctx context.Context, db Querier, id string) (Row, []Attempt,
 
 func scanAttempt(row pgx.CollectableRow) (a Attempt, err error) {
 	var ms float64
-	err = portable(row.Scan)(&a.Generation, &a.Attempt, &a.Instance, &a.StartedAt, &ms, &a.ErrorCode, &a.ErrorMessage)
+	err = withHexTimes(row.Scan)(&a.Generation, &a.Attempt, &a.Instance, &a.StartedAt, &ms, &a.ErrorCode, &a.ErrorMessage)
 	a.Duration = time.Duration(ms * float64(time.Millisecond))
 	return a, err
 }

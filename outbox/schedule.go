@@ -70,8 +70,8 @@ func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter
 			where += fmt.Sprintf(" and %s = $%d", c[0], len(args))
 		}
 	}
-	page.Items, err = s.queryScheduled(ctx, db, `select `+strings.Replace(portableColumns, "o.payload", "''", 1)+` from `+scheduledRows+
-		` o where `+where+` order by not_before, id limit $1`, args, scanPortableRow)
+	page.Items, err = s.queryScheduled(ctx, db, `select `+strings.Replace(hexColumns, "o.payload", "''", 1)+` from `+scheduledRows+
+		` o where `+where+` order by not_before, id limit $1`, args, scanHexRow)
 	if len(page.Items) > limit {
 		last := page.Items[limit-1]
 		page.Items, page.NextCursor = page.Items[:limit], fmt.Sprintf("%d_%s", last.NotBefore.UnixMicro(), last.ID)

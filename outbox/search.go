@@ -13,51 +13,51 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A page looks at scanFirst rows in each part of its search, and at more, up to scanMost, while scanTime lasts: how many
+// A page looks at minScanRows rows in each part of its search, and at more, up to maxScanRows, while scanBudget lasts: how many
 // rows that is depends on what is in memory. Variables, since tests change them.
 var (
-	scanFirst = 2_000
-	scanMost  = 100_000
-	scanTime  = 40 * time.Millisecond
+	minScanRows = 2_000
+	maxScanRows = 100_000
+	scanBudget  = 40 * time.Millisecond
 )
 
-// traceMost is the number of events of one trace that are sorted; a larger one is looked for among all.
-var traceMost = 10_000
+// maxTraceRows is the number of events of one trace that are sorted; a larger one is looked for among all.
+var maxTraceRows = 10_000
 
-// valuesMost is the number of consumers or types that are looked for one by one. The rows of more are looked for among all.
-const valuesMost = 10
+// maxIndexValues is the number of consumers or types that are looked for one by one. The rows of more are looked for among all.
+const maxIndexValues = 10
 
 // A search finds one page. Whatever the statistics of the table are worth, it reads along one index, from a place on
 // downwards, and a bounded number of rows.
 type search struct {
-	schema Schema
-	tx     pgx.Tx
-	query  Query
-	after  place // where the page before ended
-	limit  int
-	ends   time.Time // then no part looks further
+	schema   Schema
+	tx       pgx.Tx
+	query    Query
+	after    pagePosition // where the page before ended
+	limit    int
+	deadline time.Time // then no part looks further
 }
 
-// A part of a search reads along one index, whose last column is seq.
-type part struct {
-	equal []equal // its columns before seq
-	floor int64   // seq from which on it reads
+// A indexScan of a search reads along one index, whose last column is seq.
+type indexScan struct {
+	equal []equality // its columns before seq
+	floor int64      // seq from which on it reads
 }
 
-type equal struct{ column, value string }
+type equality struct{ column, value string }
 
 // has reports whether the part's index filters on a column.
-func (p part) has(column string) bool {
-	return slices.ContainsFunc(p.equal, func(e equal) bool { return e.column == column })
+func (p indexScan) has(column string) bool {
+	return slices.ContainsFunc(p.equal, func(e equality) bool { return e.column == column })
 }
 
 // run returns the events of the page, and where the next one begins; seq 0: this is the last one.
-func (q search) run(ctx context.Context) (items []Row, next place, err error) {
+func (q search) run(ctx context.Context) (items []Row, next pagePosition, err error) {
 	// A plan of its own for each search costs less than a wrong one that is kept.
 	if _, err := q.tx.Exec(ctx, `select set_config('jit', 'off', true), set_config('max_parallel_workers_per_gather', '0', true), set_config('plan_cache_mode', 'force_custom_plan', true), set_config('statement_timeout', '5s', true)`); err != nil {
 		return nil, next, err
 	}
-	if q.query.ofFailures() {
+	if q.query.onlyFailures() {
 		return q.failures(ctx)
 	}
 	// A plan that sorts or reads the whole table is never right here.
@@ -76,11 +76,11 @@ func (q search) run(ctx context.Context) (items []Row, next place, err error) {
 
 // scan reads along the indexes that migrations made, a bounded number of rows. It returns the seq below which the next page begins.
 func (q search) scan(ctx context.Context) (items []Row, next int64, err error) {
-	parts, err := q.parts(ctx)
+	parts, err := q.indexScans(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
-	q.ends = time.Now().Add(scanTime)
+	q.deadline = time.Now().Add(scanBudget)
 	cut := int64(0) // below it, not every part has looked
 	for _, p := range parts {
 		found, reached, err := q.read(ctx, p)
@@ -99,47 +99,47 @@ func (q search) scan(ctx context.Context) (items []Row, next int64, err error) {
 	return items, cut, nil
 }
 
-// parts chooses the index by which the search has the least to look at.
-func (q search) parts(ctx context.Context) (list []part, err error) {
+// indexScans chooses the index by which the search has the least to look at.
+func (q search) indexScans(ctx context.Context) (list []indexScan, err error) {
 	f := q.query
 	switch {
 	case f.IdempotencyKey != "":
-		return []part{{equal: []equal{{"idempotency_key", f.IdempotencyKey}}}}, nil
+		return []indexScan{{equal: []equality{{"idempotency_key", f.IdempotencyKey}}}}, nil
 	case f.AggregateID != "":
-		return []part{{equal: []equal{{"aggregate_id", f.AggregateID}}}}, nil
+		return []indexScan{{equal: []equality{{"aggregate_id", f.AggregateID}}}}, nil
 	}
 	if f.TraceID != "" {
 		var n int
-		err := q.tx.QueryRow(ctx, q.schema.SQL(`select count(*) from (select from {{schema}}.outbox o where o.trace_id = $1 limit $2) t`), f.TraceID, traceMost+1).Scan(&n)
-		if err != nil || n <= traceMost {
-			return []part{{equal: []equal{{"trace_id", f.TraceID}}}}, err
+		err := q.tx.QueryRow(ctx, q.schema.SQL(`select count(*) from (select from {{schema}}.outbox o where o.trace_id = $1 limit $2) t`), f.TraceID, maxTraceRows+1).Scan(&n)
+		if err != nil || n <= maxTraceRows {
+			return []indexScan{{equal: []equality{{"trace_id", f.TraceID}}}}, err
 		}
 	}
-	var within []equal // the second column
-	if len(f.Consumers) <= valuesMost {
+	var within []equality // the second column
+	if len(f.Consumers) <= maxIndexValues {
 		for _, consumer := range f.Consumers {
-			within = append(within, equal{"consumer", consumer})
+			within = append(within, equality{"consumer", consumer})
 		}
 	}
-	if !q.tracked() {
+	if !q.onlyTracked() {
 		for _, e := range within {
-			list = append(list, part{equal: []equal{e}})
+			list = append(list, indexScan{equal: []equality{e}})
 		}
 		if list == nil {
-			list = []part{{}}
+			list = []indexScan{{}}
 		}
 		return list, nil
 	}
 	byTracked := within
-	if n := len(f.Types); n > 0 && n <= valuesMost { // a rare one among a large backlog is found by its index alone
-		missing, err := q.schema.missing(ctx, q.tx, indexTrackedType)
+	if n := len(f.Types); n > 0 && n <= maxIndexValues { // a rare one among a large backlog is found by its index alone
+		missing, err := q.schema.missingIndexes(ctx, q.tx, indexTrackedType)
 		if err != nil {
 			return nil, err
 		}
 		if len(missing) == 0 {
 			byTracked = nil
 			for _, eventType := range f.Types {
-				byTracked = append(byTracked, equal{"event_type", eventType})
+				byTracked = append(byTracked, equality{"event_type", eventType})
 			}
 		}
 	}
@@ -149,10 +149,10 @@ func (q search) parts(ctx context.Context) (list []part, err error) {
 		return nil, err
 	}
 	for _, e := range within {
-		list = append(list, part{equal: []equal{e}, floor: low})
+		list = append(list, indexScan{equal: []equality{e}, floor: low})
 	}
 	if within == nil {
-		list = append(list, part{floor: low})
+		list = append(list, indexScan{floor: low})
 	}
 	var values []string
 	for _, status := range f.Statuses {
@@ -161,17 +161,17 @@ func (q search) parts(ctx context.Context) (list []part, err error) {
 	slices.Sort(values)
 	for _, value := range slices.Compact(values) {
 		for _, e := range byTracked {
-			list = append(list, part{equal: []equal{{"tracked_status", value}, e}})
+			list = append(list, indexScan{equal: []equality{{"tracked_status", value}, e}})
 		}
 		if byTracked == nil {
-			list = append(list, part{equal: []equal{{"tracked_status", value}}})
+			list = append(list, indexScan{equal: []equality{{"tracked_status", value}}})
 		}
 	}
 	return list, nil
 }
 
-// tracked reports whether all that matches is tracked, or lies above relay_low.
-func (q search) tracked() bool {
+// onlyTracked reports whether all that matches is tracked, or lies above relay_low.
+func (q search) onlyTracked() bool {
 	return len(q.query.Statuses) > 0 && !slices.Contains(q.query.Statuses, StatusDispatched)
 }
 
@@ -195,41 +195,41 @@ func trackedBy(status string) []string {
 var listColumns = strings.Replace(rowColumns, "o.payload", "null::bytea", 1)
 
 // read returns up to limit + 1 matches, and how far it looked: 0 where nothing is left below.
-func (q search) read(ctx context.Context, p part) (found []Row, reached int64, err error) {
+func (q search) read(ctx context.Context, p indexScan) (found []Row, reached int64, err error) {
 	if p.has("trace_id") || p.has("idempotency_key") { // their indexes know no seq: few rows, to be sorted
-		found, err = q.few(ctx, p)
+		found, err = q.readUnordered(ctx, p)
 		return found, 0, err
 	}
 	before := q.after.seq
 	began := time.Now()
-	for looked, step := 0, scanFirst; ; {
+	for looked, step := 0, minScanRows; ; {
 		more, low, err := q.step(ctx, p, before, q.limit+1-len(found), step)
 		if err != nil {
 			return nil, 0, err
 		}
 		found = append(found, more...)
-		if looked += step; low == 0 || len(found) > q.limit || looked >= scanMost || time.Now().After(q.ends) {
+		if looked += step; low == 0 || len(found) > q.limit || looked >= maxScanRows || time.Now().After(q.deadline) {
 			return found, low, nil
 		}
 		// At the pace so far, within the time that is left.
 		pace := max(time.Since(began)/time.Duration(looked), time.Nanosecond)
-		step = min(max(int(time.Until(q.ends)/pace), scanFirst/2), scanMost-looked)
+		step = min(max(int(time.Until(q.deadline)/pace), minScanRows/2), maxScanRows-looked)
 		before = low
 	}
 }
 
-// few reads by an index over few rows.
-func (q search) few(ctx context.Context, p part) ([]Row, error) {
+// readUnordered reads by an index over few rows.
+func (q search) readUnordered(ctx context.Context, p indexScan) ([]Row, error) {
 	c := clauses{args: []any{p.equal[0].value, q.limit + 1}}
 	c.add("o.seq < $%d", q.after.seq)
-	q.rest(p, &c)
+	q.addUnindexed(p, &c)
 	query := `select ` + listColumns + ` from (select o.* from {{schema}}.outbox o where o.` + p.equal[0].column + ` = $1 offset 0) o where ` + c.where() + ` order by o.seq desc limit $2`
 	return store.QueryAll(ctx, q.tx, scanRow, q.schema.SQL(query), c.args...)
 }
 
 // step looks at a number of rows below a place, for up to limit matches. It returns the seq below which there are
 // more; 0 where nothing is left.
-func (q search) step(ctx context.Context, p part, before int64, limit, most int) (found []Row, low int64, err error) {
+func (q search) step(ctx context.Context, p indexScan, before int64, limit, most int) (found []Row, low int64, err error) {
 	// An equality would let the planner order by seq alone, and read the whole table by the index over it.
 	args, inner, order := []any{before, p.floor, most}, "o.seq < $1 and o.seq >= $2", "o.seq desc"
 	for _, e := range slices.Backward(p.equal) {
@@ -238,7 +238,7 @@ func (q search) step(ctx context.Context, p part, before int64, limit, most int)
 	}
 	c := clauses{args: append(slices.Clone(args), limit)}
 	last := len(c.args)
-	q.rest(p, &c)
+	q.addUnindexed(p, &c)
 	query := `select ` + listColumns + ` from (select o.* from {{schema}}.outbox o where ` + inner + ` order by ` + order + ` limit $3) o where ` + c.where()
 	if found, err = store.QueryAll(ctx, q.tx, scanRow, q.schema.SQL(query+fmt.Sprintf(" order by %s limit $%d", order, last)), c.args...); err != nil || len(found) == limit || len(c.conditions) == 0 && len(found) < most {
 		return found, 0, err
@@ -251,14 +251,14 @@ func (q search) step(ctx context.Context, p part, before int64, limit, most int)
 	return found, low, nil
 }
 
-// rest adds the conditions that the part's index does not cover.
-func (q search) rest(p part, c *clauses) {
+// addUnindexed adds the conditions that the part's index does not cover.
+func (q search) addUnindexed(p indexScan, c *clauses) {
 	q.query.addTo(c, func(column string) bool {
-		return p.has(column) || column == "status" && len(p.equal) > 0 && p.equal[0].column == "tracked_status" && q.always(p.equal[0].value)
+		return p.has(column) || column == "status" && len(p.equal) > 0 && p.equal[0].column == "tracked_status" && q.impliesStatus(p.equal[0].value)
 	})
 }
 
-// always reports whether all rows that are tracked so have a status that is asked for.
-func (q search) always(tracked string) bool {
+// impliesStatus reports whether all rows that are tracked so have a status that is asked for.
+func (q search) impliesStatus(tracked string) bool {
 	return slices.Contains(q.query.Statuses, tracked) || tracked == store.TrackRetry || tracked == store.TrackReplay
 }

@@ -71,7 +71,7 @@ func (o Operator) Select(ctx context.Context, op string, q Query, take func(Sele
 // selectStatement is the statement that finds the events, whatever the planner thinks of the tables.
 func (q *Query) selectStatement() (query string, args []any) {
 	var c clauses
-	if q.ofFailures() {
+	if q.onlyFailures() {
 		q.addFailures(&c)
 		return `select f.seq, o.id::text, o.generation, f.consumer from {{schema}}.failure f, lateral (select id, generation from {{schema}}.outbox o where o.seq = f.seq offset 0) o where ` + c.where(), c.args
 	}
@@ -100,7 +100,7 @@ func (o Operator) Targets(ctx context.Context, ids []string) ([]Target, error) {
 func (o Operator) SelectIDs(ctx context.Context, ids []string) ([]Selected, error) {
 	var selected []Selected
 	for part := range slices.Chunk(ids, 10*store.MaxDecisionBatch) {
-		rows, err := o.schema().subjects(ctx, o.db(), part)
+		rows, err := o.schema().rowsByID(ctx, o.db(), part)
 		if err != nil {
 			return nil, err
 		}

@@ -39,14 +39,14 @@ type identity struct {
 	source           string
 	former, original []string
 	home             string // where it has been
-	moved            bool   // this is another place
+	copied           bool   // this is another place
 	epoch            int64  // of the latest lease
 }
 
 func (s Schema) identity(ctx context.Context, db Querier) (m identity, err error) {
 	err = store.QueryOne(ctx, withOwnSettings(db), s.SQL(`
 		select source_id::text, former_sources::text[], original_sources::text[], home, home <> {{schema}}.home(), lease_epoch from {{schema}}.meta`),
-		nil, &m.source, &m.former, &m.original, &m.home, &m.moved, &m.epoch)
+		nil, &m.source, &m.former, &m.original, &m.home, &m.copied, &m.epoch)
 	if err != nil {
 		return identity{}, fmt.Errorf("outbox: read table meta: %w", err)
 	}
@@ -55,7 +55,7 @@ func (s Schema) identity(ctx context.Context, db Querier) (m identity, err error
 
 func (m identity) sources() Sources {
 	switch {
-	case !m.moved:
+	case !m.copied:
 		return Sources{Source: m.source, Former: m.former, Original: m.original}
 	case m.epoch > 0:
 		return Sources{Original: append(slices.Clone(m.former), m.source)}

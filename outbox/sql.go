@@ -32,7 +32,7 @@ func WriteManySQL(ctx context.Context, tx *sql.Tx, events []mesh.Event) ([]Writt
 // WriteSQL is [WriteSQL] for this schema.
 func (s Schema) WriteSQL(ctx context.Context, tx *sql.Tx, event mesh.Event) (Written, error) {
 	written, err := s.WriteManySQL(ctx, tx, []mesh.Event{event})
-	return only(written), err
+	return singleResult(written), err
 }
 
 // WriteManySQL is [WriteManySQL] for this schema.

@@ -47,7 +47,7 @@ func (s Schema) Failed(ctx context.Context, db Querier) (retrying, exhausted int
 	if err := s.Check(); err != nil {
 		return 0, 0, err
 	}
-	if err := store.QueryOne(ctx, withOwnSettings(db), s.SQL(failedQuery), []any{trackedMost}, &retrying, &exhausted); err != nil {
+	if err := store.QueryOne(ctx, withOwnSettings(db), s.SQL(failedQuery), []any{maxTrackedCount}, &retrying, &exhausted); err != nil {
 		return 0, 0, fmt.Errorf("outbox: count failed events: %w", err)
 	}
 	return retrying, exhausted, nil
@@ -70,7 +70,7 @@ func (s Schema) WaitingConsumers(ctx context.Context, db Querier) ([]WaitingCons
 	if err := s.Check(); err != nil {
 		return nil, err
 	}
-	return s.waitingConsumers(ctx, db, trackedMost)
+	return s.waitingConsumers(ctx, db, maxTrackedCount)
 }
 
 // waitingConsumers counts up to most rows of each.

@@ -24,8 +24,8 @@ func (e *TakenError) Error() string {
 		e.Event.Consumer, e.Event.Type, what, e.Row.Consumer, e.Row.Type, remedy)
 }
 
-// taken joins the errors of events whose key belongs to others.
-func taken(events []mesh.Event, written []Written) error {
+// takenErrors joins the errors of events whose key belongs to others.
+func takenErrors(events []mesh.Event, written []Written) error {
 	var errs []error
 	for i, w := range written {
 		if w.Existed && (w.Row.Consumer != events[i].Consumer || w.Row.Type != events[i].Type) {

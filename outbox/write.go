@@ -63,11 +63,11 @@ func WriteMany(ctx context.Context, tx pgx.Tx, events []mesh.Event) ([]Written, 
 // Write is [Write] for this schema.
 func (s Schema) Write(ctx context.Context, tx pgx.Tx, event mesh.Event) (Written, error) {
 	written, err := s.WriteMany(ctx, tx, []mesh.Event{event})
-	return only(written), err
+	return singleResult(written), err
 }
 
-// only is the result of the one event of a call; it has none if the event was refused.
-func only(written []Written) Written {
+// singleResult is the result of the one event of a call; it has none if the event was refused.
+func singleResult(written []Written) Written {
 	if len(written) == 0 {
 		return Written{}
 	}
@@ -95,16 +95,16 @@ func (s Schema) WriteMany(ctx context.Context, tx pgx.Tx, events []mesh.Event) (
 
 // input holds the events of one call, completed and checked.
 type input struct {
-	events  []mesh.Event
-	headers []string       // the column of each event
-	largest int            // the max_payload that the largest event needs
-	places  map[string]int // in events, by id; nil for a single event
-	spans   []trace.Span   // of the events; none without tracing
+	events    []mesh.Event
+	headers   []string       // the column of each event
+	largest   int            // the max_payload that the largest event needs
+	indexByID map[string]int // in events, by id; nil for a single event
+	spans     []trace.Span   // of the events; none without tracing
 }
 
-// place finds an event by its id.
-func (in *input) place(id string) (i int, found bool) {
-	i = in.places[id]
+// indexOf finds an event by its id.
+func (in *input) indexOf(id string) (i int, found bool) {
+	i = in.indexByID[id]
 	return i, in.events[i].ID == id
 }
 
@@ -112,7 +112,7 @@ func (in *input) place(id string) (i int, found bool) {
 func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 	in := &input{events: slices.Clone(events), headers: make([]string, len(events))}
 	if len(events) > 1 {
-		in.places = make(map[string]int, len(events))
+		in.indexByID = make(map[string]int, len(events))
 	}
 	var errs []error
 	for i := range events {
@@ -130,10 +130,10 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 		if err == nil {
 			err = e.CheckSize(maxMessage)
 		}
-		if _, seen := in.places[e.ID]; seen {
+		if _, seen := in.indexByID[e.ID]; seen {
 			err = &mesh.FieldError{Field: "id", Reason: "appears twice in one call: " + e.ID}
-		} else if in.places != nil {
-			in.places[e.ID] = i
+		} else if in.indexByID != nil {
+			in.indexByID[e.ID] = i
 		}
 		if err != nil {
 			if len(events) > 1 {

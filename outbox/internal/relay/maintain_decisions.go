@@ -17,43 +17,43 @@ import (
 // decisionsLoop lets rows follow decisions whose operator crashed between record and row, and
 // closes those that nothing can contradict any more.
 func (s *decisionSweeper) decisionsLoop(ctx context.Context) error {
-	for range retry.NowAndEvery(ctx, decisionSweep) {
+	for range retry.NowAndEvery(ctx, decisionSweepInterval) {
 		if err := s.run(ctx); err != nil && ctx.Err() == nil {
-			s.fault(zerolog.WarnLevel, err).Msg("cannot finish interrupted operator decisions")
+			s.logFault(zerolog.WarnLevel, err).Msg("cannot finish interrupted operator decisions")
 		}
 	}
 	return nil
 }
 
 var (
-	decisionSweep = 15 * time.Second
-	// decisionKept is how long a decision stays open: until no message of an older generation can
+	decisionSweepInterval = 15 * time.Second
+	// decisionRetention is how long a decision stays open: until no message of an older generation can
 	// still be on its way, with a wide margin. Past it the record alone decides, on a redelivery.
-	decisionKept = 24 * time.Hour
+	decisionRetention = 24 * time.Hour
 )
 
 const (
 	// decisionGrace is the time that an operator may take between record and row.
 	decisionGrace = 5 * time.Second
-	// decisionVoid is the age at which a decision without its record was given up: more than an operator
+	// decisionAbandonAge is the age at which a decision without its record was given up: more than an operator
 	// may take between the two.
-	decisionVoid = time.Minute
+	decisionAbandonAge = time.Minute
 )
 
 // A decisionSweeper remembers the state of decisions that stay open: after a batch they may be many.
 type decisionSweeper struct {
 	*session
 	routes *routes
-	known  map[ledger.Decision]fate
+	known  map[ledger.Decision]decisionState
 }
 
-// A fate is the state of a decision.
-type fate int
+// A decisionState is the state of a decision.
+type decisionState int
 
 const (
-	undecided fate = iota // its record is not there yet
-	followed              // its row, or no row has to follow it
-	foreign               // its row is in another outbox
+	decisionAbandoned decisionState = iota // its record is not there yet
+	decisionApplied                        // its row, or no row has to follow it
+	decisionForeign                        // its row is in another outbox
 )
 
 func (s *decisionSweeper) run(ctx context.Context) error {
@@ -61,7 +61,7 @@ func (s *decisionSweeper) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	known := map[ledger.Decision]fate{}
+	known := map[ledger.Decision]decisionState{}
 	bySubscription := map[string][]ledger.Decision{} // the decisions to look at
 	for _, d := range open {
 		if f, ok := s.known[d]; ok {
@@ -73,7 +73,7 @@ func (s *decisionSweeper) run(ctx context.Context) error {
 	s.known = known
 	for _, all := range bySubscription {
 		for part := range slices.Chunk(all, store.MaxDecisionBatch) {
-			if err := s.look(ctx, part); err != nil {
+			if err := s.apply(ctx, part); err != nil {
 				return err
 			}
 		}
@@ -81,8 +81,8 @@ func (s *decisionSweeper) run(ctx context.Context) error {
 	return s.close(ctx, open)
 }
 
-// look lets the rows of one subscription's decisions follow, where they have not.
-func (s *decisionSweeper) look(ctx context.Context, decisions []ledger.Decision) error {
+// apply lets the rows of one subscription's decisions follow, where they have not.
+func (s *decisionSweeper) apply(ctx context.Context, decisions []ledger.Decision) error {
 	ids := make([]string, len(decisions))
 	for i, d := range decisions {
 		ids[i] = d.EventID
@@ -96,9 +96,9 @@ func (s *decisionSweeper) look(ctx context.Context, decisions []ledger.Decision)
 	for _, d := range decisions {
 		switch row, ours := rows[d.EventID]; {
 		case !ours:
-			s.known[d] = foreign
+			s.known[d] = decisionForeign
 		case row.Generation >= d.Generation && s.routes.subscription(row.Consumer) == d.Subscription:
-			s.known[d] = followed
+			s.known[d] = decisionApplied
 		default:
 			behind, behindIDs = append(behind, d), append(behindIDs, d.EventID)
 		}
@@ -116,8 +116,8 @@ func (s *decisionSweeper) look(ctx context.Context, decisions []ledger.Decision)
 		case records[i].Err != nil:
 			continue // by hand, see mesh.ErrUnreadable
 		case rec == nil || rec.Generation < d.Generation:
-			if s.m.Now().Sub(d.At) >= decisionVoid {
-				s.known[d] = undecided // the operator never got as far as the record
+			if s.m.Now().Sub(d.At) >= decisionAbandonAge {
+				s.known[d] = decisionAbandoned // the operator never got as far as the record
 			}
 			continue
 		case owner == "":
@@ -127,7 +127,7 @@ func (s *decisionSweeper) look(ctx context.Context, decisions []ledger.Decision)
 				return err
 			}
 		}
-		s.known[d] = followed
+		s.known[d] = decisionApplied
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (s *decisionSweeper) close(ctx context.Context, open []ledger.Decision) err
 		k := key{d.Subscription, cmp.Or(d.Batch, d.EventID)}
 		f, ok := s.known[d]
 		switch {
-		case !ok || f == foreign, f == followed && !d.Passing && s.m.Now().Sub(d.At) <= decisionKept:
+		case !ok || f == decisionForeign, f == decisionApplied && !d.Passing && s.m.Now().Sub(d.At) <= decisionRetention:
 			keep[k] = true
 		default:
 			closing[k] = d

@@ -16,9 +16,9 @@ func aboveHighWater(info *jetstream.StreamInfo) bool {
 	return most > 0 && info.State.Bytes > uint64(most)/5*4
 }
 
-// excess is the sequence below which messages must go to bring the stream from above its high-water mark down to 60%.
+// trimTarget is the sequence below which messages must go to bring the stream from above its high-water mark down to 60%.
 // stay counts the older messages that will remain.
-func excess(info *jetstream.StreamInfo, stay uint64) uint64 {
+func trimTarget(info *jetstream.StreamInfo, stay uint64) uint64 {
 	if !aboveHighWater(info) {
 		return 0
 	}
@@ -27,9 +27,9 @@ func excess(info *jetstream.StreamInfo, stay uint64) uint64 {
 	return info.State.LastSeq + 1 - (keep - min(keep, stay))
 }
 
-// unanswered is how many messages would come back if all were removed: those that owners have yet to answer for, and what was
+// countUnacked is how many messages would come back if all were removed: those that owners have yet to answer for, and what was
 // replayed to taps.
-func (t *trimmer) unanswered(info *jetstream.StreamInfo) (owners, replays uint64) {
+func (t *trimmer) countUnacked(info *jetstream.StreamInfo) (owners, replays uint64) {
 	list, _ := t.routes.list()
 	for _, o := range list {
 		owners += o.Lag()
@@ -46,12 +46,12 @@ func (t *trimmer) unanswered(info *jetstream.StreamInfo) (owners, replays uint64
 	return owners, replays
 }
 
-// cut removes all messages below a sequence, and has the unacked ones published again. It returns the first remaining
+// forceTrim removes all messages below a sequence, and has the unacked ones published again. It returns the first remaining
 // sequence, which is that of a replay if the stream has no room to move the replay.
-func (t *trimmer) cut(ctx context.Context, first, below uint64) (left uint64, err error) {
+func (t *trimmer) forceTrim(ctx context.Context, first, below uint64) (left uint64, err error) {
 	replays, until := map[string]uint64{}, below
 	for _, tap := range t.routes.taps() { // no row knows of what was replayed to them
-		replay, err := t.next(ctx, t.s.m.Names.ReplayFilter(tap.Subscription), max(tap.AckFloor+1, first))
+		replay, err := t.nextSeq(ctx, t.s.m.Names.ReplayFilter(tap.Subscription), max(tap.AckFloor+1, first))
 		if err != nil {
 			return first, err
 		}
@@ -59,7 +59,7 @@ func (t *trimmer) cut(ctx context.Context, first, below uint64) (left uint64, er
 			replays[tap.Subscription], until = replay, min(until, replay)
 		}
 	}
-	if err := t.lose(ctx, first, until); err != nil || until == below {
+	if err := t.trimAndRepublish(ctx, first, until); err != nil || until == below {
 		return until, err
 	}
 	for tap, replay := range replays {
@@ -70,20 +70,20 @@ func (t *trimmer) cut(ctx context.Context, first, below uint64) (left uint64, er
 			return until, err
 		}
 	}
-	return below, t.lose(ctx, until, below)
+	return below, t.trimAndRepublish(ctx, until, below)
 }
 
-// lose removes messages, and has this outbox's unacked events among them republished at once. Other outboxes, and this one
-// after an error, notice the loss later: see withoutOutcome.
-func (t *trimmer) lose(ctx context.Context, first, below uint64) error {
-	lost, err := t.reclaimer.unsettled(ctx, `where stream_seq >= $2 and stream_seq < $3`, int64(first), int64(below))
+// trimAndRepublish removes messages, and has this outbox's unacked events among them republished at once. Other outboxes, and this one
+// after an error, notice the loss later: see outcomeWatermark.
+func (t *trimmer) trimAndRepublish(ctx context.Context, first, below uint64) error {
+	lost, err := t.reclaimer.queryUnsettled(ctx, `where stream_seq >= $2 and stream_seq < $3`, int64(first), int64(below))
 	if err != nil {
 		return err
 	}
 	for i := range lost {
-		lost[i].tracked = t.reclaimer.gone(&lost[i], holdsNone)
+		lost[i].tracked = t.reclaimer.statusIfGone(&lost[i], messageMissing)
 	}
-	lost = slices.DeleteFunc(lost, unsettled.intact)
+	lost = slices.DeleteFunc(lost, unsettledRow.intact)
 	if err := t.trim(ctx, first, below); err != nil {
 		return err
 	}

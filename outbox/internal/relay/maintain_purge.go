@@ -13,20 +13,20 @@ import (
 )
 
 const (
-	purgeMost = 1000 // rows that one statement looks at
+	purgeBatch = 1000 // rows that one statement looks at
 
-	// walkEvery is the time between walks over all rows, for those that were settled long after they were
+	// fullScanInterval is the time between walks over all rows, for those that were settled long after they were
 	// written: they lie where nothing else is left to purge. Between them a pass goes on where the last one ended.
-	walkEvery = 24 * time.Hour
+	fullScanInterval = 24 * time.Hour
 )
 
 var (
-	purgeInterval  = time.Minute // between passes over rows
-	ledgerInterval = time.Hour   // between passes over records, dead letters and notes, each of which reads all records
+	purgeInterval       = time.Minute // between passes over rows
+	recordPurgeInterval = time.Hour   // between passes over records, dead letters and notes, each of which reads all records
 )
 
-// scarce is the time between these passes while the bucket of failure records is nearly full. A record then outlives its settled event by no more.
-const scarce = 10 * time.Minute
+// nearlyFullInterval is the time between these passes while the bucket of failure records is nearly full. A record then outlives its settled event by no more.
+const nearlyFullInterval = 10 * time.Minute
 
 // A purger deletes data that has been settled for the retention, or whose event is gone. A failed or
 // otherwise unsettled event keeps its row, its record and its dead letter for ever, and one of a compensation command its row until the
@@ -37,21 +37,21 @@ type purger struct {
 	*session
 	handingOver func() []string // consumers whose unowned rows stay for their owner
 
-	place  int64     // up to this seq nothing is left to purge that a pass would find
-	walked time.Time // when it was at the bottom
+	cursor     int64     // up to this seq nothing is left to purge that a pass would find
+	fullScanAt time.Time // when it was at the bottom
 
-	ledgered time.Time // when the last pass over records ended
+	recordsPurgedAt time.Time // when the last pass over records ended
 }
 
 // purgeLoop purges until ctx ends. Its statements are small, skip locked rows, and pause for as long as they took.
 func (p *purger) purgeLoop(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, purgeInterval) {
-		err := p.rows(ctx)
-		if err == nil && time.Since(p.ledgered) >= min(ledgerInterval, scarce) {
-			err = p.ledger(ctx)
+		err := p.purgeRows(ctx)
+		if err == nil && time.Since(p.recordsPurgedAt) >= min(recordPurgeInterval, nearlyFullInterval) {
+			err = p.purgeRecordsAndInbox(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
-			p.fault(zerolog.WarnLevel, err).Msg("cannot purge data past its retention, retrying")
+			p.logFault(zerolog.WarnLevel, err).Msg("cannot purge data past its retention, retrying")
 		}
 	}
 	return nil
@@ -62,7 +62,7 @@ func (p *purger) purgeLoop(ctx context.Context) error {
 // but for the rows of transactions that took as long; a walk finds them.
 const purgeRows = `
 with looked as materialized (
-	select seq, status in ('dispatched', 'skipped') and settled_at < now() - $3::float8 * interval '1 s' and ` + commandOver + ` as due,
+	select seq, status in ('dispatched', 'skipped') and settled_at < now() - $3::float8 * interval '1 s' and ` + noOpenCommand + ` as due,
 		created_at between now() - $3::float8 * interval '1 s' and now() as young
 	from {{schema}}.outbox where seq > $1 order by seq limit $2::int
 ),
@@ -72,7 +72,7 @@ place as (
 held as materialized (
 	select o.seq from {{schema}}.outbox o
 	where o.seq = any(array(select l.seq from looked l, place where l.due and l.seq <= place.seq))
-		and o.status in ('dispatched', 'skipped') and o.settled_at < now() - $3::float8 * interval '1 s' and ` + commandOver + `
+		and o.status in ('dispatched', 'skipped') and o.settled_at < now() - $3::float8 * interval '1 s' and ` + noOpenCommand + `
 		and not (o.consumer = any($4::text[]) and ` + store.AwaitsOwner + `)
 	for update skip locked
 ),
@@ -84,22 +84,22 @@ attempts as (
 )
 select place.seq, place.more, place.looked, (select count(*) from gone) from place`
 
-// rows purges rows and their attempts.
-func (p *purger) rows(ctx context.Context) error {
-	if time.Since(p.walked) >= walkEvery {
-		p.place, p.walked = 0, time.Now()
+// purgeRows purges rows and their attempts.
+func (p *purger) purgeRows(ctx context.Context) error {
+	if time.Since(p.fullScanAt) >= fullScanInterval {
+		p.cursor, p.fullScanAt = 0, time.Now()
 	}
 	for {
 		began := time.Now()
 		var place, looked, gone int64
 		var more bool
-		err := p.quietly(ctx, purgeRows, []any{p.place, purgeMost, p.cfg.Retention.Seconds(), p.handingOver()}, &place, &more, &looked, &gone)
+		err := p.runAsync(ctx, purgeRows, []any{p.cursor, purgeBatch, p.cfg.Retention.Seconds(), p.handingOver()}, &place, &more, &looked, &gone)
 		if err != nil {
 			return fmt.Errorf("purge rows: %w", err)
 		}
-		p.place = place
+		p.cursor = place
 		p.stats.purged.Add(gone)
-		p.stats.looked.Add(looked)
+		p.stats.purgeScanned.Add(looked)
 		if !more {
 			return nil
 		}
@@ -109,8 +109,8 @@ func (p *purger) rows(ctx context.Context) error {
 	}
 }
 
-// quietly runs a statement that gives one row. Its effect need not survive a crash, because the statement is repeated.
-func (p *purger) quietly(ctx context.Context, statement string, args []any, dest ...any) error {
+// runAsync runs a statement that gives one row. Its effect need not survive a crash, because the statement is repeated.
+func (p *purger) runAsync(ctx context.Context, statement string, args []any, dest ...any) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	batch := p.lease.fenced(time.Second)
@@ -119,15 +119,15 @@ func (p *purger) quietly(ctx context.Context, statement string, args []any, dest
 	return p.lease.commit(ctx, batch)
 }
 
-// unfinished finds, among events, those that are not settled, or not for long enough: whose records, dead
+// retainedEvents finds, among events, those that are not settled, or not for long enough: whose records, dead
 // letters and notes must stay.
-const unfinished = `
+const retainedEvents = `
 select coalesce(array_agg(o.id::text), '{}') from {{schema}}.outbox o
 where o.id = any($1::uuid[]) and not (o.status in ('dispatched', 'skipped') and o.settled_at < now() - $2::float8 * interval '1 s')`
 
-func (p *purger) unfinished(ctx context.Context, ids []string, kept time.Duration) (map[string]bool, error) {
+func (p *purger) retainedEvents(ctx context.Context, ids []string, kept time.Duration) (map[string]bool, error) {
 	var found []string
-	if err := p.db.QueryRow(ctx, p.cfg.Schema.SQL(unfinished), store.OnlyUUIDs(ids), kept.Seconds()).Scan(&found); err != nil {
+	if err := p.db.QueryRow(ctx, p.cfg.Schema.SQL(retainedEvents), store.OnlyUUIDs(ids), kept.Seconds()).Scan(&found); err != nil {
 		return nil, fmt.Errorf("look for unsettled events: %w", err)
 	}
 	set := make(map[string]bool, len(found))
@@ -141,9 +141,9 @@ const oldNotes = `
 select subscription, consumer, event_type, key, event_id, handled_at from {{schema}}.inbox
 where handled_at >= $1 and handled_at < now() - $2::float8 * interval '1 s' order by handled_at limit $3::int`
 
-// notes purges the inbox, but for the notes of events that are not settled where they were handled: such an event may
+// purgeInbox purges the inbox, but for the notes of events that are not settled where they were handled: such an event may
 // be delivered again at any time.
-func (p *purger) notes(ctx context.Context, open map[string]bool) error {
+func (p *purger) purgeInbox(ctx context.Context, open map[string]bool) error {
 	from := time.Unix(0, 0)
 	for {
 		began := time.Now()
@@ -151,7 +151,7 @@ func (p *purger) notes(ctx context.Context, open map[string]bool) error {
 			Subscription, Consumer, EventType, Key, EventID string
 			HandledAt                                       time.Time
 		}
-		list, err := store.QueryAll(ctx, p.db, pgx.RowToStructByPos[old], p.cfg.Schema.SQL(oldNotes), from, p.cfg.InboxRetention.Seconds(), purgeMost)
+		list, err := store.QueryAll(ctx, p.db, pgx.RowToStructByPos[old], p.cfg.Schema.SQL(oldNotes), from, p.cfg.InboxRetention.Seconds(), purgeBatch)
 		if err != nil {
 			return fmt.Errorf("read old inbox notes: %w", err)
 		}
@@ -159,7 +159,7 @@ func (p *purger) notes(ctx context.Context, open map[string]bool) error {
 		for i, n := range list {
 			ids[i] = n.EventID
 		}
-		mine, err := p.unfinished(ctx, ids, p.cfg.Retention)
+		mine, err := p.retainedEvents(ctx, ids, p.cfg.Retention)
 		if err != nil {
 			return err
 		}
@@ -173,11 +173,11 @@ func (p *purger) notes(ctx context.Context, open map[string]bool) error {
 		}
 		var gone int64
 		if len(keys) > 0 {
-			if err := p.quietly(ctx, store.DeleteInboxNotes, []any{subscriptions, consumers, types, keys}, &gone); err != nil {
+			if err := p.runAsync(ctx, store.DeleteInboxNotes, []any{subscriptions, consumers, types, keys}, &gone); err != nil {
 				return fmt.Errorf("purge notes: %w", err)
 			}
 		}
-		if len(list) < purgeMost {
+		if len(list) < purgeBatch {
 			return nil
 		}
 		if last := list[len(list)-1].HandledAt; last.After(from) {

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	ledgerMost = 50_000  // records that one pass forgets; the rest waits for the next
-	openMost   = 200_000 // open records that a pass keeps in mind; with more of them, notes are not purged
-	ledgerStep = 500     // records or dead letters whose rows are looked up at once
+	maxPurgedRecords = 50_000  // records that one pass forgets; the rest waits for the next
+	maxOpenRecords   = 200_000 // open records that a pass keeps in mind; with more of them, notes are not purged
+	recordBatch      = 500     // records or dead letters whose rows are looked up at once
 )
 
 func recordKey(subscription, eventID string) string { return subscription + "." + eventID }
@@ -31,24 +31,24 @@ type closedRecord struct {
 	updatedAt                                  time.Time
 }
 
-// recordsKept is how long records of settled events are kept: for the retention, or less while their bucket is nearly full.
-func (p *purger) recordsKept(ctx context.Context) (time.Duration, error) {
+// recordRetention is how long records of settled events are kept: for the retention, or less while their bucket is nearly full.
+func (p *purger) recordRetention(ctx context.Context) (time.Duration, error) {
 	stream, err := p.m.JetStream().Stream(ctx, "KV_"+p.m.Names.FailuresBucket())
 	if err != nil {
 		return 0, fmt.Errorf("read the size of the failure bucket: %w", err)
 	}
 	if aboveHighWater(stream.CachedInfo()) {
-		return min(p.cfg.Retention, scarce), nil
+		return min(p.cfg.Retention, nearlyFullInterval), nil
 	}
 	return p.cfg.Retention, nil
 }
 
-// ledger purges failure records, dead letters and notes of events of this outbox; other outboxes purge their
+// purgeRecordsAndInbox purges failure records, dead letters and notes of events of this outbox; other outboxes purge their
 // own. The times of records are those of other machines: a retention is long against their differences. Where there is room for
 // records, a pass soon after the last one does nothing.
-func (p *purger) ledger(ctx context.Context) error {
-	kept, err := p.recordsKept(ctx)
-	if err != nil || kept == p.cfg.Retention && time.Since(p.ledgered) < ledgerInterval {
+func (p *purger) purgeRecordsAndInbox(ctx context.Context) error {
+	kept, err := p.recordRetention(ctx)
+	if err != nil || kept == p.cfg.Retention && time.Since(p.recordsPurgedAt) < recordPurgeInterval {
 		return err
 	}
 	now := p.m.Now()
@@ -57,44 +57,44 @@ func (p *purger) ledger(ctx context.Context) error {
 	err = p.m.Engine(sibling.Only).Ledger.EachRecord(ctx, func(r *mesh.Record, revision uint64) {
 		switch {
 		case !r.Closed():
-			if len(open) <= openMost {
+			if len(open) <= maxOpenRecords {
 				open[recordKey(r.Subscription, r.EventID)] = true
 			}
-		case p.owns(r.Source) && r.UpdatedAt.Before(now.Add(-kept)) && len(closed) < ledgerMost:
+		case p.owns(r.Source) && r.UpdatedAt.Before(now.Add(-kept)) && len(closed) < maxPurgedRecords:
 			closed = append(closed, closedRecord{r.Subscription, r.EventID, r.Consumer, r.EventType, revision, r.UpdatedAt})
 		}
 	})
 	if err != nil {
 		return err
 	}
-	if err := p.records(ctx, closed, kept); err != nil {
+	if err := p.purgeRecords(ctx, closed, kept); err != nil {
 		return err
 	}
-	if len(open) > openMost {
+	if len(open) > maxOpenRecords {
 		p.log.Warn().Msg("too many failed events to purge dead letters and the inbox: replay or skip the events")
 	} else {
-		if err := p.deadLetters(ctx, now.Add(-p.cfg.Retention), open); err != nil {
+		if err := p.purgeDeadLetters(ctx, now.Add(-p.cfg.Retention), open); err != nil {
 			return err
 		}
-		if err := p.notes(ctx, open); err != nil {
+		if err := p.purgeInbox(ctx, open); err != nil {
 			return err
 		}
 	}
-	p.ledgered = time.Now()
+	p.recordsPurgedAt = time.Now()
 	return nil
 }
 
-// records forgets closed records. A message that was published before its record was closed, and was never acked,
+// purgeRecords forgets closed records. A message that was published before its record was closed, and was never acked,
 // would be handled without it: such a record stays.
-func (p *purger) records(ctx context.Context, closed []closedRecord, kept time.Duration) error {
+func (p *purger) purgeRecords(ctx context.Context, closed []closedRecord, kept time.Duration) error {
 	outstanding := map[[3]string]time.Time{}
-	for step := range slices.Chunk(closed, ledgerStep) {
+	for step := range slices.Chunk(closed, recordBatch) {
 		began := time.Now()
 		ids := make([]string, len(step))
 		for i, r := range step {
 			ids[i] = r.eventID
 		}
-		keep, err := p.unfinished(ctx, ids, kept)
+		keep, err := p.retainedEvents(ctx, ids, kept)
 		if err != nil {
 			return err
 		}
@@ -124,9 +124,9 @@ func (p *purger) records(ctx context.Context, closed []closedRecord, kept time.D
 	return nil
 }
 
-// deadLetters purges those of events that have been settled for the retention, or are gone, and that their
+// purgeDeadLetters purges those of events that have been settled for the retention, or are gone, and that their
 // own subscription, which may be a tap, does not count as failed.
-func (p *purger) deadLetters(ctx context.Context, cutoff time.Time, open map[string]bool) error {
+func (p *purger) purgeDeadLetters(ctx context.Context, cutoff time.Time, open map[string]bool) error {
 	for seq := uint64(1); seq != 0; {
 		began := time.Now()
 		letters, next, err := p.m.Engine(sibling.Only).DeadLetters.DeadLettersFrom(ctx, seq)
@@ -137,7 +137,7 @@ func (p *purger) deadLetters(ctx context.Context, cutoff time.Time, open map[str
 		for _, d := range letters {
 			ids = append(ids, d.ID)
 		}
-		keep, err := p.unfinished(ctx, ids, p.cfg.Retention)
+		keep, err := p.retainedEvents(ctx, ids, p.cfg.Retention)
 		if err != nil {
 			return err
 		}
@@ -161,7 +161,7 @@ func (p *purger) deadLetters(ctx context.Context, cutoff time.Time, open map[str
 	return nil
 }
 
-var deadSweepEvery = 10 * time.Second
+var deadSweepInterval = 10 * time.Second
 
 // deadSweepLoop removes the dead letters of settled events, so that every dead letter that remains needs an operator.
 func (s *session) deadSweepLoop(ctx context.Context) error {
@@ -169,9 +169,9 @@ func (s *session) deadSweepLoop(ctx context.Context) error {
 	for {
 		began := time.Now()
 		if err := sweeper.Sweep(ctx); err != nil && ctx.Err() == nil {
-			s.fault(zerolog.WarnLevel, err).Msg("dead letters of settled events cannot be removed, trying again")
+			s.logFault(zerolog.WarnLevel, err).Msg("dead letters of settled events cannot be removed, trying again")
 		}
-		if retry.Sleep(ctx, deadSweepEvery+time.Since(began)) != nil { // a long sweep leaves NATS as much time to others
+		if retry.Sleep(ctx, deadSweepInterval+time.Since(began)) != nil { // a long sweep leaves NATS as much time to others
 			return nil
 		}
 	}

@@ -12,28 +12,28 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// scheduleEvery is the pause between looks for due events. A look reads the first entries of two indexes.
-const scheduleEvery = 500 * time.Millisecond
+// scheduleInterval is the pause between looks for due events. A look reads the first entries of two indexes.
+const scheduleInterval = 500 * time.Millisecond
 
 // scheduleLoop moves due events into the outbox. It writes like any service, so it needs no fence.
 //
 // The queue is the scheduled events without a retry_at. An event whose key is not free leaves the queue, so it keeps its time and
-// still holds up nobody. Blocked events return in small portions: one for each scheduleEvery, or more while they get through.
+// still holds up nobody. Blocked events return in small portions: one for each scheduleInterval, or more while they get through.
 func (s *session) scheduleLoop(ctx context.Context) error {
 	var nextRequeue time.Time
 	for {
-		pause := scheduleEvery
+		pause := scheduleInterval
 		requeue := time.Now().After(nextRequeue)
 		switch m, err := s.moveDue(ctx, requeue); {
 		case err != nil && ctx.Err() == nil:
-			s.fault(zerolog.WarnLevel, err).Msg("scheduled events cannot be moved to the outbox, trying again")
+			s.logFault(zerolog.WarnLevel, err).Msg("scheduled events cannot be moved to the outbox, trying again")
 			pause = 2 * time.Second
-		case m.left+m.blocked > 0:
-			if m.left > 0 {
+		case m.moved+m.blocked > 0:
+			if m.moved > 0 {
 				s.wake.signal()
 			}
 			if requeue && m.blocked > 0 {
-				nextRequeue = time.Now().Add(scheduleEvery)
+				nextRequeue = time.Now().Add(scheduleInterval)
 			}
 			pause = 10 * time.Millisecond
 		}
@@ -128,9 +128,9 @@ select (select count(*) from deleted), (select count(*) from taken) + (select co
 from copied where blocked_by is distinct from 'key' and id in (select id from taken)`
 
 // A dueBatch counts the events that left the schedule, and those that left the queue because they are blocked.
-type dueBatch struct{ left, blocked int }
+type dueBatch struct{ moved, blocked int }
 
-// moveDue handles one batch.
+// shiftDueTimes handles one batch.
 func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err error) {
 	var due, blocked bool
 	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(anyDue)).Scan(&due, &blocked); err != nil {
@@ -149,7 +149,7 @@ func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err erro
 		batch.Queue(r.cfg.Schema.SQL(requeueBlocked))
 	}
 	batch.Queue(r.cfg.Schema.SQL(copyDue))
-	batch.Queue(r.cfg.Schema.SQL(finishDue)).QueryRow(func(row pgx.Row) error { return row.Scan(&m.left, &m.blocked, &newlyTaken, &example) })
+	batch.Queue(r.cfg.Schema.SQL(finishDue)).QueryRow(func(row pgx.Row) error { return row.Scan(&m.moved, &m.blocked, &newlyTaken, &example) })
 	if err := r.db.Send(ctx, batch); err != nil {
 		return dueBatch{}, err
 	}

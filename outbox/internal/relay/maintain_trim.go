@@ -16,15 +16,15 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// trimEvery is the time between rounds of trimming: a stream above its high-water mark must not be full before the next one.
-var trimEvery = 10 * time.Second
+// trimInterval is the time between rounds of trimming: a stream above its high-water mark must not be full before the next one.
+var trimInterval = 10 * time.Second
 
 // The server takes no message during a purge: it goes in slices of so many sequences, and at most for a tenth of the time.
 var trimSlice uint64 = 20_000
 
 const (
-	trimRound    = 500 // slices of one round
-	purgeTimeout = 30 * time.Second
+	maxTrimSlices = 500 // slices of one round
+	purgeTimeout  = 30 * time.Second
 )
 
 // A trimmer removes messages from the events stream that their owner has acked and that are no longer needed. The stream has
@@ -38,27 +38,27 @@ const (
 // Then other owners' acked messages go by subject, the oldest first, for which the server reads
 // the whole stream and takes no message meanwhile: seconds at some GiB.
 type trimmer struct {
-	s         *session
-	routes    *routes
-	lookout   *lookout
-	reclaimer *reclaimer
-	full      <-chan struct{} // from the publisher
+	s            *session
+	routes       *routes
+	routeWatcher *routeWatcher
+	reclaimer    *reclaimer
+	full         <-chan struct{} // from the publisher
 
 	stream jetstream.Stream
 }
 
-// A share is the part of the stream for one route: messages below a sequence are acked.
-type share struct {
-	filter   string
-	consumer string // "" for replays, which taps of the consumer do not get
-	answered uint64
-	ordered  bool
-	durable  string // "": nobody's
+// A routeSpan is the part of the stream for one route: messages below a sequence are acked.
+type routeSpan struct {
+	filter     string
+	consumer   string // "" for replays, which taps of the consumer do not get
+	ackedBelow uint64
+	ordered    bool
+	durable    string // "": nobody's
 }
 
 // trimLoop trims now and then. Relays of several outboxes may do so for the same stream, without harm.
 func (t *trimmer) trimLoop(ctx context.Context) error {
-	tick := time.NewTicker(trimEvery)
+	tick := time.NewTicker(trimInterval)
 	defer tick.Stop()
 	var last time.Time
 	for {
@@ -73,7 +73,7 @@ func (t *trimmer) trimLoop(ctx context.Context) error {
 		}
 		last = time.Now()
 		if err := t.round(ctx); err != nil && ctx.Err() == nil {
-			t.s.fault(zerolog.WarnLevel, err).Msg("the events stream cannot be trimmed")
+			t.s.logFault(zerolog.WarnLevel, err).Msg("the events stream cannot be trimmed")
 		}
 	}
 }
@@ -91,39 +91,39 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 		return nil
 	}
 	// By the server's clock, like the times of the messages.
-	below, err := t.before(ctx, info, info.TimeStamp.Add(-t.s.cfg.StreamRetention))
+	below, err := t.firstSeqSince(ctx, info, info.TimeStamp.Add(-t.s.cfg.StreamRetention))
 	if err != nil {
 		return err
 	}
-	below = max(below, excess(info, 0))
+	below = max(below, trimTarget(info, 0))
 	if below <= info.State.FirstSeq {
 		return nil
 	}
 	if aboveHighWater(info) {
-		if err := t.lookout.lookAnew(ctx); err != nil {
+		if err := t.routeWatcher.ensureFresh(ctx); err != nil {
 			return err
 		}
 	}
-	shares, needed, held, by, err := t.needed(ctx, info, below)
+	shares, needed, held, by, err := t.firstNeeded(ctx, info, below)
 	if err == nil && len(by) > 0 { // as far as is known: they may have gone on
-		if err = t.lookout.askFor(ctx, info, by); err == nil {
-			shares, needed, held, _, err = t.needed(ctx, info, below)
+		if err = t.routeWatcher.refreshDurables(ctx, info, by); err == nil {
+			shares, needed, held, _, err = t.firstNeeded(ctx, info, below)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	owners, replays := t.unanswered(info)
+	owners, replays := t.countUnacked(info)
 	if needed == below || !aboveHighWater(info) || replays > info.State.Msgs/2 {
 		return t.trim(ctx, info.State.FirstSeq, needed)
 	}
-	left, err := t.cut(ctx, info.State.FirstSeq, held)
+	left, err := t.forceTrim(ctx, info.State.FirstSeq, held)
 	if err != nil || left == below {
 		return err
 	}
-	below = max(below, excess(info, owners+replays))
+	below = max(below, trimTarget(info, owners+replays))
 	for _, s := range shares {
-		until := min(s.answered, below)
+		until := min(s.ackedBelow, below)
 		if until <= left {
 			continue
 		}
@@ -139,17 +139,17 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 	return nil
 }
 
-// needed finds the first message below a sequence that is still needed, the first one
+// firstNeeded finds the first message below a sequence that is still needed, the first one
 // that an ordered owner needs, and the durables that need any.
-func (t *trimmer) needed(ctx context.Context, info *jetstream.StreamInfo, below uint64) (shares []share, needed, held uint64, by []string, err error) {
-	shares = t.shares(info, below)
+func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, below uint64) (shares []routeSpan, needed, held uint64, by []string, err error) {
+	shares = t.routeSpans(info, below)
 	needed, held = below, below
 	for _, s := range shares {
-		from := max(s.answered, info.State.FirstSeq)
+		from := max(s.ackedBelow, info.State.FirstSeq)
 		if from >= below {
 			continue
 		}
-		seq, err := t.next(ctx, s.filter, from)
+		seq, err := t.nextSeq(ctx, s.filter, from)
 		if err != nil {
 			return nil, 0, 0, nil, err
 		}
@@ -163,29 +163,29 @@ func (t *trimmer) needed(ctx context.Context, info *jetstream.StreamInfo, below 
 	return shares, needed, held, by, nil
 }
 
-// shares lists how far each route has acked, and the subjects without a route. All messages of a consumer that has only taps may go.
-func (t *trimmer) shares(info *jetstream.StreamInfo, below uint64) (all []share) {
+// routeSpans lists how far each route has acked, and the subjects without a route. All messages of a consumer that has only taps may go.
+func (t *trimmer) routeSpans(info *jetstream.StreamInfo, below uint64) (all []routeSpan) {
 	names := t.s.m.Names
 	owners, tapped := t.routes.list()
 	for _, o := range owners {
 		if !aboveHighWater(info) && t.routes.idle(o, below) {
 			o.AckFloor = max(o.AckFloor, below-1)
 		}
-		all = append(all, share{names.ReplayFilter(o.Subscription), "", o.AckFloor + 1, o.Ordered, o.Name})
+		all = append(all, routeSpan{names.ReplayFilter(o.Subscription), "", o.AckFloor + 1, o.Ordered, o.Name})
 		for _, consumer := range o.Consumers {
-			all = append(all, share{names.ConsumerFilter(consumer), consumer, o.AckFloor + 1, o.Ordered, o.Name})
+			all = append(all, routeSpan{names.ConsumerFilter(consumer), consumer, o.AckFloor + 1, o.Ordered, o.Name})
 		}
 	}
 	for _, tap := range t.routes.taps() { // only what was replayed to it alone
-		all = append(all, share{names.ReplayFilter(tap.Subscription), "", tap.AckFloor + 1, false, tap.Name})
+		all = append(all, routeSpan{names.ReplayFilter(tap.Subscription), "", tap.AckFloor + 1, false, tap.Name})
 	}
 	for _, consumer := range tapped {
-		all = append(all, share{names.ConsumerFilter(consumer), consumer, info.State.LastSeq + 1, false, ""})
+		all = append(all, routeSpan{names.ConsumerFilter(consumer), consumer, info.State.LastSeq + 1, false, ""})
 	}
 	taken := len(all)
 	for subject := range info.State.Subjects {
-		if !slices.ContainsFunc(all[:taken], func(s share) bool { return matches(s.filter, subject) }) {
-			all = append(all, share{filter: subject})
+		if !slices.ContainsFunc(all[:taken], func(s routeSpan) bool { return matches(s.filter, subject) }) {
+			all = append(all, routeSpan{filter: subject})
 		}
 	}
 	return all
@@ -196,8 +196,8 @@ func matches(filter, subject string) bool {
 	return strings.HasPrefix(subject, strings.TrimSuffix(filter, ">"))
 }
 
-// before finds the first sequence whose message is not older than a time.
-func (t *trimmer) before(ctx context.Context, info *jetstream.StreamInfo, at time.Time) (uint64, error) {
+// firstSeqSince finds the first sequence whose message is not older than a time.
+func (t *trimmer) firstSeqSince(ctx context.Context, info *jetstream.StreamInfo, at time.Time) (uint64, error) {
 	low, high := info.State.FirstSeq, info.State.LastSeq+1 // the answer is in between
 	if !info.State.FirstTime.Before(at) {
 		return low, nil // each read of the search may load a block of the stream
@@ -221,8 +221,8 @@ func (t *trimmer) before(ctx context.Context, info *jetstream.StreamInfo, at tim
 	return low, nil
 }
 
-// next is the first message of a filter from a sequence on.
-func (t *trimmer) next(ctx context.Context, filter string, from uint64) (uint64, error) {
+// nextSeq is the first message of a filter from a sequence on.
+func (t *trimmer) nextSeq(ctx context.Context, filter string, from uint64) (uint64, error) {
 	msg, err := t.stream.GetMsg(ctx, from, jetstream.WithGetMsgSubject(filter))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return math.MaxUint64, nil
@@ -235,7 +235,7 @@ func (t *trimmer) next(ctx context.Context, filter string, from uint64) (uint64,
 
 // trim removes all messages below a sequence.
 func (t *trimmer) trim(ctx context.Context, first, below uint64) error {
-	for range trimRound {
+	for range maxTrimSlices {
 		if first >= below {
 			return nil
 		}

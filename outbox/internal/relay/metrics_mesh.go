@@ -16,16 +16,16 @@ import (
 
 // The streams' state is asked for when a scrape wants it, at most so often and for at most so long.
 const (
-	streamsEvery = 15 * time.Second
-	streamsTime  = 2 * time.Second
+	streamsInterval = 15 * time.Second
+	streamsTimeout  = 2 * time.Second
 )
 
 // A meshCollector exports the active relay's view of the mesh. It covers subscriptions
 // without a running process, which export no metrics themselves.
 type meshCollector struct {
-	relay                                 *Relay
-	pending, ackPending, idle, dead       *prometheus.Desc
-	streamMessages, streamBytes, fillings *prometheus.Desc
+	relay                                  *Relay
+	pending, ackPending, idle, dead        *prometheus.Desc
+	streamMessages, streamBytes, fillRatio *prometheus.Desc
 
 	mu      sync.Mutex // a scrape that comes while another one asks waits for its answer
 	at      time.Time
@@ -47,26 +47,26 @@ func (r *Relay) meshCollector() *meshCollector {
 			"Stored dead letters of the subscription. Each waits for an operator.", "subscription", "kind"),
 		streamMessages: desc("jetmesh_stream_messages", "Messages that a stream of the mesh holds.", "stream"),
 		streamBytes:    desc("jetmesh_stream_bytes", "Bytes that a stream of the mesh holds.", "stream"),
-		fillings: desc("jetmesh_stream_fill_ratio",
+		fillRatio: desc("jetmesh_stream_fill_ratio",
 			"Share of its limit that a stream holds, 0 to 1; missing where it has none. When it is full, the stream refuses messages (discard new) or drops its oldest ones (discard old).",
 			"stream", "discard"),
 	}
 }
 
 func (c *meshCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.pending, c.ackPending, c.idle, c.dead, c.streamMessages, c.streamBytes, c.fillings} {
+	for _, d := range []*prometheus.Desc{c.pending, c.ackPending, c.idle, c.dead, c.streamMessages, c.streamBytes, c.fillRatio} {
 		ch <- d
 	}
 }
 
 func (c *meshCollector) Collect(ch chan<- prometheus.Metric) {
-	if c.relay.working.Load() == nil {
+	if c.relay.activeLoops.Load() == nil {
 		return
 	}
 	gauge := func(d *prometheus.Desc, value float64, label ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, label...)
 	}
-	streams, letters := c.look()
+	streams, letters := c.refresh()
 	var queued uint64 // dead letters of webhook endpoints that have no durable: there may be thousands of these
 	for name, n := range letters {
 		if strings.HasPrefix(name, hookstream.QueuePrefix) {
@@ -76,7 +76,7 @@ func (c *meshCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, d := range c.relay.subscriptions.all() {
 		gauge(c.pending, float64(d.Pending), d.Subscription, d.Kind)
 		gauge(c.ackPending, float64(d.AckPending), d.Subscription, d.Kind)
-		gauge(c.idle, time.Since(d.active).Seconds(), d.Subscription, d.Kind)
+		gauge(c.idle, time.Since(d.lastActive).Seconds(), d.Subscription, d.Kind)
 		if strings.HasPrefix(d.Subscription, hookstream.QueuePrefix) {
 			queued -= letters[d.Subscription]
 		}
@@ -90,29 +90,29 @@ func (c *meshCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, s := range streams {
 		gauge(c.streamMessages, float64(s.State.Msgs), s.Config.Name)
 		gauge(c.streamBytes, float64(s.State.Bytes), s.Config.Name)
-		if share, limited := filled(s); limited {
+		if share, limited := fillRatio(s); limited {
 			discard := "new"
 			if s.Config.Discard == jetstream.DiscardOld {
 				discard = "old"
 			}
-			gauge(c.fillings, share, s.Config.Name, discard)
+			gauge(c.fillRatio, share, s.Config.Name, discard)
 		}
 	}
 }
 
-// look asks for streams and dead letters, unless that was done a moment ago. Metrics whose lookup fails are left out.
-func (c *meshCollector) look() ([]*jetstream.StreamInfo, map[string]uint64) {
+// refresh asks for streams and dead letters, unless that was done a moment ago. Metrics whose lookup fails are left out.
+func (c *meshCollector) refresh() ([]*jetstream.StreamInfo, map[string]uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Since(c.at) >= streamsEvery {
-		ctx, cancel := context.WithTimeout(context.Background(), streamsTime)
+	if time.Since(c.at) >= streamsInterval {
+		ctx, cancel := context.WithTimeout(context.Background(), streamsTimeout)
 		defer cancel()
 		var streamsErr, lettersErr error
 		c.streams, streamsErr = c.relay.m.Streams(ctx)
 		c.letters, lettersErr = c.relay.m.DeadLetterDepths(ctx)
 		var durablesErr error
-		if s := c.relay.working.Load(); s != nil {
-			durablesErr = s.lookout.lookAnew(ctx)
+		if s := c.relay.activeLoops.Load(); s != nil {
+			durablesErr = s.routeWatcher.ensureFresh(ctx)
 		}
 		if err := errors.Join(streamsErr, lettersErr, durablesErr); err != nil {
 			c.relay.log.Debug().Err(err).Msg("cannot read all streams for metrics")
@@ -122,8 +122,8 @@ func (c *meshCollector) look() ([]*jetstream.StreamInfo, map[string]uint64) {
 	return c.streams, c.letters
 }
 
-// filled is the share of its limits, in bytes or messages, that a stream holds.
-func filled(s *jetstream.StreamInfo) (share float64, limited bool) {
+// fillRatio is the share of its limits, in bytes or messages, that a stream holds.
+func fillRatio(s *jetstream.StreamInfo) (share float64, limited bool) {
 	if most := s.Config.MaxBytes; most > 0 {
 		share, limited = float64(s.State.Bytes)/float64(most), true
 	}
@@ -137,31 +137,31 @@ func filled(s *jetstream.StreamInfo) (share float64, limited bool) {
 // outlive a session, so that a restart does not reset the idle times.
 type subscriptions struct {
 	mu   sync.Mutex
-	list map[string]listed // by durable
+	list map[string]listedDurable // by durable
 }
 
-type listed struct {
+type listedDurable struct {
 	mesh.Durable
-	active time.Time // when a process last asked for messages, or answered some; at first the time of the first listing
+	lastActive time.Time // when a process last asked for messages, or answered some; at first the time of the first listing
 }
 
 // set takes over a listing.
 func (s *subscriptions) set(list []mesh.Durable, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	next := make(map[string]listed, len(list))
+	next := make(map[string]listedDurable, len(list))
 	for _, d := range list {
 		before, known := s.list[d.Name]
 		// A process whose handlers are all busy does not ask for more, and moves the durable with each answer.
 		if !known || d.Waiting > 0 || d.Delivered != before.Delivered || d.AckFloor != before.AckFloor || d.AckPending != before.AckPending {
-			before.active = now
+			before.lastActive = now
 		}
-		next[d.Name] = listed{d, before.active}
+		next[d.Name] = listedDurable{d, before.lastActive}
 	}
 	s.list = next
 }
 
-func (s *subscriptions) all() map[string]listed {
+func (s *subscriptions) all() map[string]listedDurable {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.list // set makes a new one

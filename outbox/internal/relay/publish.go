@@ -19,18 +19,18 @@ import (
 // A publisher keeps a pipeline of messages to the events stream full. Of a publish that was
 // not acked nothing is known: it is repeated under the same message id.
 type publisher struct {
-	s          *session
-	routes     *routes
-	recovery   *recovery
-	streamFull chan struct{} // told when the stream refused a message for want of room
-	acks       *acks
-	stream     jetstream.Stream
-	dedupe     time.Duration // the stream's window
-	verify     chan *item
-	writing    chan struct{} // slots of the verifications that use Postgres
-	done       sync.WaitGroup
-	ctx        context.Context // of the verifications
-	stop       context.CancelFunc
+	s            *session
+	routes       *routes
+	recovery     *recovery
+	streamFull   chan struct{} // told when the stream refused a message for want of room
+	acks         *acks
+	stream       jetstream.Stream
+	dedupeWindow time.Duration // the stream's window
+	verify       chan *item
+	dbSlots      chan struct{} // slots of the verifications that use Postgres
+	done         sync.WaitGroup
+	ctx          context.Context // of the verifications
+	stop         context.CancelFunc
 
 	mu           sync.Mutex
 	room         *sync.Cond
@@ -43,19 +43,19 @@ type publisher struct {
 	inFlightRows []*inFlightRow // in the order of their acks
 	marking      int            // were among them, and are being marked
 	repeats      []*item
-	parked       []refused
+	parked       []rejection
 	closed       bool
-	ended        error         // why sendReady sends nothing more: the session is to end
-	checking     int           // duplicates being verified
-	settling     time.Duration // from publish to settlement, of late
+	endErr       error         // why sendReady sends nothing more: the session is to end
+	verifying    int           // duplicates being verified
+	settleTime   time.Duration // from publish to settlement, of late
 	outcomes     eventRate
 	warnedAt     time.Time
 	spans        publishSpans
 
-	open []outgoing // not published yet; only the reader changes it
+	unsent []outgoing // not published yet; only the reader changes it
 }
 
-type refused struct {
+type rejection struct {
 	it  *item
 	why error
 }
@@ -66,12 +66,12 @@ func newPublisher(ctx context.Context, s *session, routes *routes, recovery *rec
 		return nil, fmt.Errorf("open stream %s: %w", s.m.Names.EventsStream(), err)
 	}
 	p := &publisher{s: s, routes: routes, recovery: recovery, streamFull: make(chan struct{}, 1), stream: stream,
-		dedupe: stream.CachedInfo().Config.Duplicates, writing: make(chan struct{}, 4),
+		dedupeWindow: stream.CachedInfo().Config.Duplicates, dbSlots: make(chan struct{}, 4),
 		verify: make(chan *item, s.cfg.MaxInFlight), byMsg: map[*nats.Msg]*item{}, batches: map[*nats.Msg][]outgoing{}, byID: map[string]*inFlightRow{}, gate: newGate()}
 	p.room = sync.NewCond(&p.mu)
 	p.ctx, p.stop = context.WithCancel(context.WithoutCancel(ctx))
 	p.acks, err = newAcks(s.m.Conn(), s.m.Names.EventsStream(), s.cfg.Grace,
-		func(msg *nats.Msg, ack *jetstream.PubAck) { p.spans.stored(msg, p.acked(msg, ack), ack) }, p.fails)
+		func(msg *nats.Msg, ack *jetstream.PubAck) { p.spans.stored(msg, p.acked(msg, ack), ack) }, p.onFailure)
 	if err != nil {
 		return nil, err
 	}
@@ -85,16 +85,16 @@ func newPublisher(ctx context.Context, s *session, routes *routes, recovery *rec
 	return p, nil
 }
 
-// knows reports whether an event is on its way, or published and not yet marked.
-func (p *publisher) knows(id string) bool {
+// inFlight reports whether an event is on its way, or published and not yet marked.
+func (p *publisher) inFlight(id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_, known := p.byID[id]
 	return known
 }
 
-// knowsEarlier is knows for an earlier generation of the event.
-func (p *publisher) knowsEarlier(it *item) bool {
+// earlierInFlight is knows for an earlier generation of the event.
+func (p *publisher) earlierInFlight(it *item) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	known := p.byID[it.event.ID]
@@ -104,9 +104,9 @@ func (p *publisher) knowsEarlier(it *item) bool {
 // publish sends an item, waiting for room in the pipeline.
 func (p *publisher) publish(ctx context.Context, it *item) error {
 	it.ordered = p.routes.inOrder(it.event.Consumer)
-	p.noteUnowned(it)
+	p.flagUnowned(it)
 	switch {
-	case it.replays() && it.event.Generation > 0:
+	case it.isReplay() && it.event.Generation > 0:
 		it.msgID = p.replayID(it)
 	case it.event.Republished:
 		it.msgID = it.event.ID
@@ -119,10 +119,10 @@ func (p *publisher) publish(ctx context.Context, it *item) error {
 	return p.send(ctx, it)
 }
 
-// replays: what was published under an older generation, or needs its owner's outcome alone, goes to the owner
+// isReplay: what was published under an older generation, or needs its owner's outcome alone, goes to the owner
 // alone, and as something new.
-func (it *item) replays() bool {
-	return it.event.Generation > 0 && it.published || it.tracked == store.TrackRedeliver
+func (it *item) isReplay() bool {
+	return it.event.Generation > 0 && it.publishedBefore || it.tracked == store.TrackRedeliver
 }
 
 func (p *publisher) replayID(it *item) string {
@@ -137,7 +137,7 @@ func (p *publisher) ownerOf(it *item) string {
 
 func (p *publisher) subject(it *item) string {
 	names := p.s.m.Names
-	if it.replays() {
+	if it.isReplay() {
 		return names.ReplaySubject(p.ownerOf(it), it.event.Consumer, it.event.Type)
 	}
 	return names.EventSubject(it.event.Consumer, it.event.Type)
@@ -154,8 +154,8 @@ func (p *publisher) send(ctx context.Context, it *item) error {
 			p.mu.Unlock()
 			return err
 		}
-		stop := p.wakeAtEnd(ctx)
-		for ctx.Err() == nil && p.ended == nil && (p.full(it) || p.inFlightMessages() > p.lowWater()) {
+		stop := p.wakeOnCancel(ctx)
+		for ctx.Err() == nil && p.endErr == nil && (p.full(it) || p.inFlightMessages() > p.lowWater()) {
 			p.room.Wait()
 		}
 		stop()
@@ -164,7 +164,7 @@ func (p *publisher) send(ctx context.Context, it *item) error {
 		p.mu.Unlock()
 		return ctx.Err()
 	}
-	if err := cmp.Or(p.ended, p.s.mayPublish()); err != nil {
+	if err := cmp.Or(p.endErr, p.s.mayPublish()); err != nil {
 		p.mu.Unlock()
 		return err
 	}
@@ -176,24 +176,24 @@ func (p *publisher) send(ctx context.Context, it *item) error {
 	if it.tries > 0 {
 		p.byMsg[msg] = it
 		p.mu.Unlock()
-		return p.startAll([]outgoing{{it, msg}}, false)
+		return p.writeAll([]outgoing{{it, msg}}, false)
 	}
-	p.open = append(p.open, outgoing{it, msg})
+	p.unsent = append(p.unsent, outgoing{it, msg})
 	p.mu.Unlock()
-	if len(p.open) >= batchMost {
+	if len(p.unsent) >= maxBatch {
 		return p.flush()
 	}
 	return nil
 }
 
-// message is an item's message without its headers, which startAll adds.
+// message is an item's message without its headers, which writeAll adds.
 func (p *publisher) message(it *item) *nats.Msg {
 	return &nats.Msg{Subject: p.subject(it), Data: it.event.Payload}
 }
 
 func (p *publisher) window() int { return p.s.pace.window(p.s.cfg.MaxInFlight, p.s.toNATS.roundTrip()) }
 
-func (p *publisher) awaitsMarks() bool { return len(p.inFlightRows)+p.marking >= awaitedMost }
+func (p *publisher) awaitsMarks() bool { return len(p.inFlightRows)+p.marking >= maxUnmarked }
 
 // full: a batch is not begun before there is room for all of it, since each costs the server a flush, of whatever size it is.
 func (p *publisher) full(it *item) bool {
@@ -201,28 +201,28 @@ func (p *publisher) full(it *item) bool {
 		return true
 	}
 	n, most := p.inFlightMessages(), p.window()
-	if p.s.pace.batches && len(p.open) == 0 && most >= batchLeast {
-		most -= min(batchMost, most) - 1
+	if p.s.pace.batches && len(p.unsent) == 0 && most >= minBatch {
+		most -= min(maxBatch, most) - 1
 	}
-	return n > 0 && (n >= most || it.size == 0 && p.bytes+len(it.event.Payload) > bytesInFlight)
+	return n > 0 && (n >= most || it.size == 0 && p.bytes+len(it.event.Payload) > maxBytesInFlight)
 }
 
 func (p *publisher) inFlightMessages() int {
-	return len(p.byMsg) + p.batched + len(p.open) + p.checking + len(p.gate.ready)
+	return len(p.byMsg) + p.batched + len(p.unsent) + p.verifying + len(p.gate.ready)
 }
 
 // lowWater is the level that a reader waits for after filling the pipeline: it goes on with many messages, not with each ack.
 func (p *publisher) lowWater() int { return p.window() * 7 / 8 }
 
-// tellRoom wakes the reader, if it would go on.
-func (p *publisher) tellRoom() {
+// signalRoom wakes the reader, if it would go on.
+func (p *publisher) signalRoom() {
 	if p.gate.queued > 0 || p.inFlightMessages() <= p.lowWater() {
 		p.room.Signal()
 	}
 }
 
-// wakeAtEnd wakes the goroutines waiting for room when ctx ends.
-func (p *publisher) wakeAtEnd(ctx context.Context) (stop func() bool) {
+// wakeOnCancel wakes the goroutines waiting for room when ctx ends.
+func (p *publisher) wakeOnCancel(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
 		p.mu.Lock() // or it could fall between a check and its wait
 		defer p.mu.Unlock()
@@ -235,18 +235,18 @@ func (p *publisher) take(msg *nats.Msg) (*item, bool) {
 	it, ok := p.byMsg[msg]
 	if ok {
 		delete(p.byMsg, msg)
-		p.tellRoom()
+		p.signalRoom()
 	}
 	return it, ok
 }
 
 // release frees the item's share of the memory budget.
 func (p *publisher) release(it *item) {
-	p.passed(it)
+	p.advanceGate(it)
 	p.bytes -= it.size
 	it.size = 0
 	it.event.Payload, it.event.Headers = nil, nil
-	p.tellRoom()
+	p.signalRoom()
 }
 
 // drop forgets an item that needs no mark.
@@ -259,7 +259,7 @@ func (p *publisher) drop(it *item) {
 func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoing) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.s.unstored.acked()
+	p.s.publishFailures.acked()
 	if batch := p.takeBatch(msg); batch != nil {
 		p.storedBatch(batch, ack.Sequence)
 		return batch
@@ -268,11 +268,11 @@ func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoin
 	if !ok {
 		return nil // given up as unknown before, and repeated
 	}
-	p.paced(func(now time.Time) { p.s.pace.acked(false, 1, now) })
+	p.updatePace(func(now time.Time) { p.s.pace.acked(false, 1, now) })
 	it.streamSeq = ack.Sequence
 	if ack.Duplicate {
 		p.s.stats.duplicates.Add(1)
-		p.checking++
+		p.verifying++
 		p.verify <- it // as large as the pipeline: never blocks
 		return nil
 	}
@@ -292,15 +292,15 @@ func (p *publisher) stored(it *item) {
 	p.inFlightRows = append(p.inFlightRows, it.row)
 }
 
-// fails notes that a message was not acked, or the last one of a batch.
-func (p *publisher) fails(msg *nats.Msg, err error) {
+// onFailure notes that a message was not acked, or the last one of a batch.
+func (p *publisher) onFailure(msg *nats.Msg, err error) {
 	p.spans.failed(msg, p.failed(msg, err), err)
 }
 
 func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoing) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.s.unstored.failed(err, p.s.cfg.Grace)
+	p.s.publishFailures.failed(err, p.s.cfg.Grace)
 	if batch := p.takeBatch(msg); batch != nil {
 		p.failedBatch(batch, err)
 		return batch
@@ -311,9 +311,9 @@ func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoing) {
 	}
 	it.tries++
 	p.s.stats.publishErrors.Add(1)
-	if refusedItself(err) {
+	if isMessageError(err) {
 		if it.refusals++; it.refusals >= p.s.cfg.MaxAttempts {
-			p.parked = append(p.parked, refused{it, err})
+			p.parked = append(p.parked, rejection{it, err})
 			p.drop(it)
 			p.s.wake.signal()
 			return nil
@@ -330,15 +330,15 @@ func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoing) {
 		p.warnedAt = now
 		logging.Retry(p.s.log, err).Str("event_id", it.event.ID).Int("repeats", len(p.repeats)+1).AnErr("advice", p.s.Ready()).Msg("events cannot be published, trying again")
 	}
-	p.again(it, retry.Delay(it.tries, 50*time.Millisecond, 2*time.Second))
+	p.scheduleRepeat(it, retry.Delay(it.tries, 50*time.Millisecond, 2*time.Second))
 	return nil
 }
 
-// mayGoOn is mayPublish, and stays an error once events of ordered consumers were held back by one.
-func (p *publisher) mayGoOn() error {
+// mayContinue is mayPublish, and stays an error once events of ordered consumers were held back by one.
+func (p *publisher) mayContinue() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return cmp.Or(p.ended, p.s.mayPublish())
+	return cmp.Or(p.endErr, p.s.mayPublish())
 }
 
 // drain waits for outstanding publish acks, up to the ack timeout.
@@ -346,7 +346,7 @@ func (p *publisher) drain() {
 	ctx, cancel := context.WithTimeout(context.Background(), ackTimeout)
 	defer cancel()
 	p.closeGate()
-	p.awaitAnswers(ctx)
+	p.awaitAcks(ctx)
 	p.mu.Lock()
 	p.stop()                                                               // what is not verified by now the next session publishes again
 	p.byMsg, p.batches = map[*nats.Msg]*item{}, map[*nats.Msg][]outgoing{} // late answers find nothing
@@ -363,13 +363,13 @@ func (p *publisher) drain() {
 	p.spans.end()
 }
 
-// awaitAnswers waits, when reader and gate publish nothing more, until everything that was published is answered.
-func (p *publisher) awaitAnswers(ctx context.Context) {
-	defer p.wakeAtEnd(ctx)()
+// awaitAcks waits, when reader and gate publish nothing more, until everything that was published is answered.
+func (p *publisher) awaitAcks(ctx context.Context) {
+	defer p.wakeOnCancel(ctx)()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.open, p.gate.ready = nil, nil // what takes room and will not be answered
-	for ctx.Err() == nil && (len(p.byMsg) > 0 || p.batched > 0 || p.checking > 0) {
+	p.unsent, p.gate.ready = nil, nil // what takes room and will not be answered
+	for ctx.Err() == nil && (len(p.byMsg) > 0 || p.batched > 0 || p.verifying > 0) {
 		p.room.Wait()
 	}
 }

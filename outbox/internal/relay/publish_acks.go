@@ -23,32 +23,32 @@ type acks struct {
 	stored  func(*nats.Msg, *jetstream.PubAck)
 	failed  func(*nats.Msg, error)
 
-	prefix string // of the subjects of answers
-	known  []byte // how a plain answer begins
-	sub    *nats.Subscription
-	status chan nats.Status // of what breaks the connection
-	closed chan struct{}
+	prefix         string // of the subjects of answers
+	plainAckPrefix []byte // how a plain answer begins
+	sub            *nats.Subscription
+	status         chan nats.Status // of what breaks the connection
+	closed         chan struct{}
 
 	mu      sync.Mutex
 	last    uint64 // number of the last message
 	oldest  uint64 // none below waits
-	waiting map[uint64]unanswered
+	waiting map[uint64]pendingAck
 
-	reached   uint64 // the highest number that was acked
-	reachedAt time.Time
+	highestAcked   uint64 // the highest number that was acked
+	highestAckedAt time.Time
 }
 
-type unanswered struct {
+type pendingAck struct {
 	msg *nats.Msg
 	at  time.Time
 }
 
 func newAcks(nc *nats.Conn, stream string, timeout time.Duration, stored func(*nats.Msg, *jetstream.PubAck), failed func(*nats.Msg, error)) (*acks, error) {
-	a := &acks{nc: nc, timeout: timeout, stored: stored, failed: failed, prefix: nc.NewInbox() + ".", known: fmt.Appendf(nil, `{"stream":%q,`, stream),
-		closed: make(chan struct{}), oldest: 1, waiting: map[uint64]unanswered{}}
+	a := &acks{nc: nc, timeout: timeout, stored: stored, failed: failed, prefix: nc.NewInbox() + ".", plainAckPrefix: fmt.Appendf(nil, `{"stream":%q,`, stream),
+		closed: make(chan struct{}), oldest: 1, waiting: map[uint64]pendingAck{}}
 	a.status = nc.StatusChanged(nats.RECONNECTING, nats.CLOSED)
 	var err error
-	if a.sub, err = nc.Subscribe(a.prefix+"*", a.answered); err != nil {
+	if a.sub, err = nc.Subscribe(a.prefix+"*", a.onReply); err != nil {
 		nc.RemoveStatusListener(a.status)
 		return nil, fmt.Errorf("subscribe to acks: %w", err)
 	}
@@ -60,7 +60,7 @@ func (a *acks) publish(msg *nats.Msg) error {
 	a.mu.Lock()
 	a.last++
 	n := a.last
-	a.waiting[n] = unanswered{msg, time.Now()}
+	a.waiting[n] = pendingAck{msg, time.Now()}
 	a.mu.Unlock()
 	msg.Reply = a.prefix + strconv.FormatUint(n, 10)
 	err := a.nc.PublishMsg(msg)
@@ -80,14 +80,14 @@ func (a *acks) take(n uint64) (*nats.Msg, bool) {
 	return u.msg, ok
 }
 
-func (a *acks) answered(answer *nats.Msg) {
+func (a *acks) onReply(answer *nats.Msg) {
 	n, err := strconv.ParseUint(answer.Subject[len(a.prefix):], 10, 64)
 	if err != nil {
 		return
 	}
 	ack, err := a.parse(answer)
 	if err == nil {
-		a.reach(n, time.Now())
+		a.recordAck(n, time.Now())
 	}
 	switch msg, waits := a.take(n); {
 	case !waits: // given up before
@@ -98,18 +98,18 @@ func (a *acks) answered(answer *nats.Msg) {
 	}
 }
 
-// reach notes how far the server has come. It stores in the order of the publishes; only refusals overtake.
-func (a *acks) reach(n uint64, now time.Time) {
+// recordAck notes how far the server has come. It stores in the order of the publishes; only refusals overtake.
+func (a *acks) recordAck(n uint64, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if n > a.reached {
-		a.reached, a.reachedAt = n, now
+	if n > a.highestAcked {
+		a.highestAcked, a.highestAckedAt = n, now
 	}
 }
 
 // parse reads an answer; the usual one, {"stream":"MESH_EVENTS", "seq":7}, without a decoder.
 func (a *acks) parse(answer *nats.Msg) (*jetstream.PubAck, error) {
-	if data, seq := answer.Data, []byte(`"seq":`); bytes.HasPrefix(data, a.known) && data[len(data)-1] == '}' {
+	if data, seq := answer.Data, []byte(`"seq":`); bytes.HasPrefix(data, a.plainAckPrefix) && data[len(data)-1] == '}' {
 		if at := bytes.LastIndex(data, seq); at > 0 {
 			if n, err := strconv.ParseUint(string(data[at+len(seq):len(data)-1]), 10, 64); err == nil {
 				return &jetstream.PubAck{Sequence: n}, nil
@@ -162,7 +162,7 @@ func (a *acks) fail(before time.Time, why error) {
 		if !waits {
 			continue
 		}
-		queued := a.oldest > a.reached && a.reachedAt.After(before)
+		queued := a.oldest > a.highestAcked && a.highestAckedAt.After(before)
 		if !before.IsZero() && (queued || !u.at.Before(before)) {
 			break
 		}

@@ -81,7 +81,7 @@ func TestEachPublishIsAnsweredOnce(t *testing.T) {
 	if got := publish(patient, "events.a", "1", 1); got.err != nil || got.ack.Sequence != 1 || !got.ack.Duplicate {
 		t.Errorf("a duplicate: %+v", got)
 	}
-	if got := publish(patient, "events.a", "3", 65); !refusedItself(got.err) {
+	if got := publish(patient, "events.a", "3", 65); !isMessageError(got.err) {
 		t.Errorf("too large: %v", got.err)
 	}
 	if got := publish(patient, "nowhere", "4", 1); !errors.Is(got.err, jetstream.ErrNoStreamResponse) {
@@ -116,13 +116,13 @@ func TestEachPublishIsAnsweredOnce(t *testing.T) {
 func TestPublishesThatQueueInASlowServerAreNotRepeated(t *testing.T) {
 	t.Parallel()
 	var failed []string
-	a := &acks{oldest: 1, last: 5, waiting: map[uint64]unanswered{}, stored: func(*nats.Msg, *jetstream.PubAck) {},
+	a := &acks{oldest: 1, last: 5, waiting: map[uint64]pendingAck{}, stored: func(*nats.Msg, *jetstream.PubAck) {},
 		failed: func(msg *nats.Msg, _ error) { failed = append(failed, msg.Subject) }}
 	for i, subject := range []string{"lost", "stored", "queued", "refused", "last"} {
-		a.waiting[uint64(i+1)] = unanswered{&nats.Msg{Subject: subject}, time.Now().Add(-time.Hour)}
+		a.waiting[uint64(i+1)] = pendingAck{&nats.Msg{Subject: subject}, time.Now().Add(-time.Hour)}
 	}
-	a.answered(&nats.Msg{Subject: "2", Data: []byte(`{"stream":"EVENTS","seq":1}`)})
-	a.answered(&nats.Msg{Subject: "4", Data: []byte(`{"error":{"code":429,"err_code":10167},"stream":"EVENTS"}`)})
+	a.onReply(&nats.Msg{Subject: "2", Data: []byte(`{"stream":"EVENTS","seq":1}`)})
+	a.onReply(&nats.Msg{Subject: "4", Data: []byte(`{"error":{"code":429,"err_code":10167},"stream":"EVENTS"}`)})
 	if a.fail(time.Now().Add(-time.Minute), jetstream.ErrAsyncPublishTimeout); !slices.Equal(failed, []string{"refused", "lost"}) {
 		t.Errorf("while the server answers, %v failed", failed)
 	}
@@ -132,7 +132,7 @@ func TestPublishesThatQueueInASlowServerAreNotRepeated(t *testing.T) {
 }
 
 func TestAnswersOfServersAreUnderstood(t *testing.T) {
-	a := &acks{known: []byte(`{"stream":"EVENTS",`)}
+	a := &acks{plainAckPrefix: []byte(`{"stream":"EVENTS",`)}
 	for data, want := range map[string]*jetstream.PubAck{
 		`{"stream":"EVENTS","seq":7}`:                               {Sequence: 7},
 		`{"stream":"EVENTS", "seq":18446744073709551615}`:           {Sequence: 1<<64 - 1},

@@ -22,37 +22,37 @@ import (
 // batches many times faster (measured: 13 to 17 times); otherwise it stages every message of a batch in
 // a file of its own, for nothing. A client cannot ask for that setting, so the relay finds out.
 const (
-	batchLeast = 64   // messages; fewer are published one by one
-	batchMost  = 1000 // as many as a server takes
+	minBatch = 64   // messages; fewer are published one by one
+	maxBatch = 1000 // as many as a server takes
 	// One way is measured by as many messages and for as long, at least.
-	trialLeast = 256
+	minTrialMessages = 256
 	// More single messages than this in flight are published no faster: they wait in the server, and with them what it
 	// delivers from the same stream.
-	singleMost = 2048
+	maxSingleInFlight = 2048
 	// A server that takes so many single messages a second does not sync each (measured: at most 7,700 if it does), and batches
-	// would only cost it time. They are not tried until it has been slower for fastFor.
-	singleFast = 12_000
-	fastFor    = 10 * time.Second
-	trialTime  = 80 * time.Millisecond
-	trialEvery = time.Minute
-	refusedFor = 2 * time.Second // after the first refused batch none is tried for so long; after each further one for twice as long
+	// would only cost it time. They are not tried until it has been slower for fastHoldTime.
+	fastSingleRate = 12_000
+	fastHoldTime   = 10 * time.Second
+	minTrialTime   = 80 * time.Millisecond
+	trialInterval  = time.Minute
+	batchRetryBase = 2 * time.Second // after the first refused batch none is tried for so long; after each further one for twice as long
 )
 
 // pace compares both ways while there is a backlog.
 type pace struct {
-	fixed   bool          // by a test
-	batches bool          // the present way
-	began   time.Time     // of the present measurement: at an ack; zero: it has not begun
-	n       int           // messages acked since
-	ways    [2]way        // single messages, batches
-	doubts  int           // measurements, one after the other, by which the other way is the better one
-	returns int           // to single messages for another measurement, since they were last fast
-	pause   time.Duration // from the last refused batch to the next trial
-	fastAt  time.Time     // when single messages last reached singleFast
-	never   bool          // the stream takes no batches
+	fixed       bool          // by a test
+	batches     bool          // the present way
+	began       time.Time     // of the present measurement: at an ack; zero: it has not begun
+	n           int           // messages acked since
+	modes       [2]modeRate   // single messages, batches
+	losses      int           // measurements, one after the other, by which the other way is the better one
+	rechecks    int           // to single messages for another measurement, since they were last fast
+	pause       time.Duration // from the last refused batch to the next trial
+	fastAt      time.Time     // when single messages last reached fastSingleRate
+	unsupported bool          // the stream takes no batches
 }
 
-type way struct {
+type modeRate struct {
 	rate float64 // messages per second, averaged; 0: not known
 	at   time.Time
 }
@@ -64,21 +64,21 @@ func (p *pace) window(most int, roundTrip time.Duration) int {
 		return most
 	}
 	travelling := int(roundTrip / (10 * time.Microsecond))
-	most = min(most, singleMost+travelling)
-	if p.fixed || p.never || p.ways[0].rate > 0 && !p.better() {
+	most = min(most, maxSingleInFlight+travelling)
+	if p.fixed || p.unsupported || p.modes[0].rate > 0 && !p.batchesWin() {
 		return most
 	}
-	return min(most, max(trialLeast, p.n-trialLeast)+travelling/3)
+	return min(most, max(minTrialMessages, p.n-minTrialMessages)+travelling/3)
 }
 
-// better reports whether batches are so much faster that they justify twice the work for the server.
-func (p *pace) better() bool { return p.ways[1].rate > 1.5*p.ways[0].rate }
+// batchesWin reports whether batches are so much faster that they justify twice the work for the server.
+func (p *pace) batchesWin() bool { return p.modes[1].rate > 1.5*p.modes[0].rate }
 
 // staleAfter is the age at which the rate of single messages is measured again. A cold or busy machine can make them look slow, and
 // batches then cost a third of the throughput. So a small lead of batches is checked soon, and less often with each confirmation.
 func (p *pace) staleAfter() time.Duration {
-	lead := p.ways[1].rate / p.ways[0].rate
-	return time.Duration(min(float64(trialTime)*lead*lead*math.Pow(4, float64(p.returns)), float64(trialEvery)))
+	lead := p.modes[1].rate / p.modes[0].rate
+	return time.Duration(min(float64(minTrialTime)*lead*lead*math.Pow(4, float64(p.rechecks)), float64(trialInterval)))
 }
 
 func (p *pace) index(batches bool) int {
@@ -88,21 +88,21 @@ func (p *pace) index(batches bool) int {
 	return 0
 }
 
-func (p *pace) change(batches bool) {
-	p.batches, p.began, p.n, p.doubts = batches, time.Time{}, 0, 0
+func (p *pace) switchTo(batches bool) {
+	p.batches, p.began, p.n, p.losses = batches, time.Time{}, 0, 0
 }
 
 // idle: the reader has waited for events, and the measurements so far are void.
 func (p *pace) idle() {
 	p.began, p.n = time.Time{}, 0
-	if !p.fixed && p.batches && p.ways[1].rate == 0 {
-		p.change(false) // a trial that does not end proves nothing
+	if !p.fixed && p.batches && p.modes[1].rate == 0 {
+		p.switchTo(false) // a trial that does not end proves nothing
 	}
 }
 
 // acked counts n messages that went one of the ways, and may change to the other.
 func (p *pace) acked(batches bool, n int, now time.Time) {
-	if batches != p.batches || p.never || p.fixed {
+	if batches != p.batches || p.unsupported || p.fixed {
 		return
 	}
 	if p.began.IsZero() {
@@ -111,38 +111,38 @@ func (p *pace) acked(batches bool, n int, now time.Time) {
 	}
 	p.n += n
 	took := now.Sub(p.began)
-	if p.n < trialLeast || took < trialTime {
+	if p.n < minTrialMessages || took < minTrialTime {
 		return
 	}
-	present, other := &p.ways[p.index(batches)], p.ways[p.index(!batches)]
+	present, other := &p.modes[p.index(batches)], p.modes[p.index(!batches)]
 	rate := float64(p.n) / took.Seconds()
-	if !batches && rate >= singleFast {
-		p.fastAt, p.ways[1], p.returns = now, way{}, 0
+	if !batches && rate >= fastSingleRate {
+		p.fastAt, p.modes[1], p.rechecks = now, modeRate{}, 0
 	}
-	if present.rate > 0 && now.Sub(present.at) < trialEvery {
+	if present.rate > 0 && now.Sub(present.at) < trialInterval {
 		rate = (rate + present.rate) / 2
 	}
-	*present = way{rate, now}
+	*present = modeRate{rate, now}
 	p.began, p.n = now, 0
-	rest := trialEvery
+	rest := trialInterval
 	if other.rate == 0 {
 		rest = p.pause
-	} else if batches && p.better() {
+	} else if batches && p.batchesWin() {
 		rest = p.staleAfter()
 	}
 	if batches {
 		p.pause = 0
 	}
 	switch {
-	case now.Sub(p.fastAt) < fastFor:
+	case now.Sub(p.fastAt) < fastHoldTime:
 	case now.Sub(other.at) > rest:
-		p.returns += p.index(batches)
-		p.change(!batches)
-	case p.better() == batches:
-		p.doubts = 0
+		p.rechecks += p.index(batches)
+		p.switchTo(!batches)
+	case p.batchesWin() == batches:
+		p.losses = 0
 	default:
-		if p.doubts++; p.doubts > 1 { // a disk that stalls once is no reason
-			p.change(!batches)
+		if p.losses++; p.losses > 1 { // a disk that stalls once is no reason
+			p.switchTo(!batches)
 		}
 	}
 }
@@ -152,21 +152,21 @@ func (p *pace) refused(err error, now time.Time) {
 	if p.fixed {
 		return
 	}
-	p.never = p.never || atomicDisabled(err)
+	p.unsupported = p.unsupported || atomicDisabled(err)
 	if p.batches { // those that were on the way with it tell nothing new
-		p.pause = retry.Next(p.pause, refusedFor, trialEvery)
-		p.change(false)
+		p.pause = retry.Next(p.pause, batchRetryBase, trialInterval)
+		p.switchTo(false)
 	}
-	p.ways[1] = way{0, now}
+	p.modes[1] = modeRate{0, now}
 }
 
-// paced updates the pace, and logs a switch between batches and single messages.
-func (p *publisher) paced(count func(now time.Time)) {
+// updatePace updates the pace, and logs a switch between batches and single messages.
+func (p *publisher) updatePace(count func(now time.Time)) {
 	pace := &p.s.pace
 	before := pace.batches
 	count(time.Now())
 	if pace.batches != before {
-		p.s.log.Debug().Bool("batches", pace.batches).Float64("single_per_s", pace.ways[0].rate).Float64("batch_per_s", pace.ways[1].rate).Dur("pause", pace.pause).
+		p.s.log.Debug().Bool("batches", pace.batches).Float64("single_per_s", pace.modes[0].rate).Float64("batch_per_s", pace.modes[1].rate).Dur("pause", pace.pause).
 			Msg("switching between batched and single publishes for the backlog")
 	}
 }
@@ -175,7 +175,7 @@ func (p *publisher) paced(count func(now time.Time)) {
 func (p *publisher) idle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.paced(func(time.Time) { p.s.pace.idle() })
+	p.updatePace(func(time.Time) { p.s.pace.idle() })
 }
 
 const codeAtomicDisabled = 10174
@@ -188,25 +188,25 @@ type outgoing struct {
 
 // flush publishes the messages that send has collected. Only the reader calls it.
 func (p *publisher) flush() error {
-	if len(p.open) == 0 {
+	if len(p.unsent) == 0 {
 		return nil
 	}
 	p.mu.Lock()
-	open := p.open
-	p.open = p.open[:0]
-	if err := cmp.Or(p.ended, p.s.mayPublish()); err != nil {
+	open := p.unsent
+	p.unsent = p.unsent[:0]
+	if err := cmp.Or(p.endErr, p.s.mayPublish()); err != nil {
 		p.mu.Unlock()
 		return err
 	}
-	atomic := len(open) >= batchLeast && p.s.pace.batches
-	p.expect(open, atomic)
+	atomic := len(open) >= minBatch && p.s.pace.batches
+	p.registerSent(open, atomic)
 	p.mu.Unlock()
 	defer clear(open) // frees the payloads
-	return p.startAll(open, atomic)
+	return p.writeAll(open, atomic)
 }
 
-// expect notes messages that are about to be published.
-func (p *publisher) expect(list []outgoing, atomic bool) {
+// registerSent notes messages that are about to be published.
+func (p *publisher) registerSent(list []outgoing, atomic bool) {
 	if atomic {
 		p.batches[list[len(list)-1].msg] = slices.Clone(list)
 		p.batched += len(list)
@@ -219,8 +219,8 @@ func (p *publisher) expect(list []outgoing, atomic bool) {
 
 var headerBuffers = sync.Pool{New: func() any { return new(sibling.HeaderBuffer) }}
 
-// startAll hands messages to the connection. They have their headers only during that call, so that one map serves them all.
-func (p *publisher) startAll(list []outgoing, atomic bool) error {
+// writeAll hands messages to the connection. They have their headers only during that call, so that one map serves them all.
+func (p *publisher) writeAll(list []outgoing, atomic bool) error {
 	buffer := headerBuffers.Get().(*sibling.HeaderBuffer)
 	defer headerBuffers.Put(buffer)
 	var batchID string
@@ -249,7 +249,7 @@ func (p *publisher) startAll(list []outgoing, atomic bool) error {
 		if err == nil {
 			continue
 		}
-		p.fails(answered, err)
+		p.onFailure(answered, err)
 		if errors.Is(err, nats.ErrConnectionClosed) {
 			return err
 		}
@@ -266,7 +266,7 @@ func (p *publisher) takeBatch(last *nats.Msg) []outgoing {
 	if batch != nil {
 		delete(p.batches, last)
 		p.batched -= len(batch)
-		p.tellRoom()
+		p.signalRoom()
 	}
 	return batch
 }
@@ -278,8 +278,8 @@ func (p *publisher) storedBatch(batch []outgoing, lastSeq uint64) {
 		p.stored(o.it)
 	}
 	p.s.stats.published.Add(int64(len(batch)))
-	if !batch[0].it.leads {
-		p.paced(func(now time.Time) { p.s.pace.acked(true, len(batch), now) })
+	if !batch[0].it.leadsBatch {
+		p.updatePace(func(now time.Time) { p.s.pace.acked(true, len(batch), now) })
 	}
 }
 
@@ -289,14 +289,14 @@ func (p *publisher) failedBatch(batch []outgoing, err error) {
 	p.s.log.Debug().Err(err).Int("events", len(batch)).Msg("a batch was not acked, its events are published one by one")
 	p.s.stats.retried.Add(int64(len(batch)))
 	p.s.stats.publishErrors.Add(int64(len(batch)))
-	if batch[0].it.leads {
+	if batch[0].it.leadsBatch {
 		p.requeue(batch, err)
 		return
 	}
-	p.paced(func(now time.Time) { p.s.pace.refused(err, now) })
+	p.updatePace(func(now time.Time) { p.s.pace.refused(err, now) })
 	for _, o := range batch {
 		o.it.tries++
-		p.again(o.it, 0)
+		p.scheduleRepeat(o.it, 0)
 	}
 }
 

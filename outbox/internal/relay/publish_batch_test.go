@@ -26,7 +26,7 @@ func (r *paceRun) publish(n int) {
 	for n > 0 {
 		size, rate, batches, window := 1, r.single, r.batches, r.window(4096, 0)
 		if batches {
-			size, rate = batchMost, r.batch
+			size, rate = maxBatch, r.batch
 		} else {
 			r.singly++
 		}
@@ -55,11 +55,11 @@ func TestTheFasterWayOfABacklogIsTaken(t *testing.T) {
 	} {
 		r := newPaceRun(c.single, c.batch)
 		r.publish(20_000)
-		if tried := r.ways[1].rate > 0; r.batches != c.want || tried != (c.single < singleFast) {
+		if tried := r.modes[1].rate > 0; r.batches != c.want || tried != (c.single < fastSingleRate) {
 			t.Errorf("%s: %+v", name, r.pace)
 		}
 		r.idle() // in the next backlog the other way is tried again
-		r.now, r.single, r.batch = r.now.Add(2*trialEvery), c.batch, c.single
+		r.now, r.single, r.batch = r.now.Add(2*trialInterval), c.batch, c.single
 		r.publish(20_000)
 		if r.batches != c.changed {
 			t.Errorf("%s, changed: %+v", name, r.pace)
@@ -71,17 +71,17 @@ func TestTheFasterWayOfABacklogIsTaken(t *testing.T) {
 func TestTrialOfSingleMessagesIsShort(t *testing.T) {
 	r := newPaceRun(3000, 30_000)
 	r.publish(100_000)
-	if !r.batches || r.flips > 0 || r.singly > 2*trialLeast+1 {
+	if !r.batches || r.flips > 0 || r.singly > 2*minTrialMessages+1 {
 		t.Errorf("%d went singly, %d flips, %+v", r.singly, r.flips, r.pace)
 	}
 	r.idle()
-	r.now, r.singly = r.now.Add(2*trialEvery), 0
+	r.now, r.singly = r.now.Add(2*trialInterval), 0
 	r.publish(100_000)
-	if !r.batches || r.flips != 1 || r.singly == 0 || r.singly > 4*trialLeast+1 {
+	if !r.batches || r.flips != 1 || r.singly == 0 || r.singly > 4*minTrialMessages+1 {
 		t.Errorf("tried again: %d went singly, %d flips, %+v", r.singly, r.flips, r.pace)
 	}
 	fast := newPaceRun(60_000, 1)
-	if fast.publish(1500); fast.ways[0].rate > 0 {
+	if fast.publish(1500); fast.modes[0].rate > 0 {
 		t.Errorf("a trial of %s is over, %+v", fast.now.Sub(time.Unix(1_000_000, 0)), fast.pace)
 	}
 	if w := fast.window(4096, 0); w < 1000 {
@@ -110,10 +110,10 @@ func TestAcksAtOnceAreNoMeasurement(t *testing.T) {
 	r := newPaceRun(3000, 30_000)
 	r.publish(600)
 	for range 3 {
-		r.acked(true, batchMost, r.now)
+		r.acked(true, maxBatch, r.now)
 	}
-	if r.ways[1].rate > 0 {
-		t.Errorf("%.0f/s measured in no time", r.ways[1].rate)
+	if r.modes[1].rate > 0 {
+		t.Errorf("%.0f/s measured in no time", r.modes[1].rate)
 	}
 }
 
@@ -125,11 +125,11 @@ func TestOneStallDoesNotChangeTheWay(t *testing.T) {
 		if !r.batches {
 			t.Fatalf("batches are not tried: %+v", r.pace)
 		}
-		r.acked(true, batchMost, r.now) // the first begins the measurement
+		r.acked(true, maxBatch, r.now) // the first begins the measurement
 		r.publish(before)
 		r.now = r.now.Add(5 * time.Second)
 		r.publish(20_000)
-		if !r.batches || r.flips > r.returns || r.ways[1].rate < 10_000 { // a return only measures
+		if !r.batches || r.flips > r.rechecks || r.modes[1].rate < 10_000 { // a return only measures
 			t.Errorf("%d flips by a stall after %d, %+v", r.flips, before, r.pace)
 		}
 		r.batch = 1000
@@ -146,32 +146,32 @@ func TestRefusedBatchesAreTriedAgainAtGrowingPauses(t *testing.T) {
 	for i := range 8 {
 		from := r.now
 		for !r.batches {
-			if r.publish(1); r.now.Sub(from) > 2*trialEvery {
+			if r.publish(1); r.now.Sub(from) > 2*trialInterval {
 				t.Fatalf("never tried again: %+v", r.pace)
 			}
 		}
 		took := r.now.Sub(from)
-		if i == 1 && took > 5*time.Second || took < min(last, trialEvery) {
+		if i == 1 && took > 5*time.Second || took < min(last, trialInterval) {
 			t.Errorf("trial %d after %s, the last one after %s", i, took, last)
 		}
 		last = took
 		for range 4 { // as many as were on the way
 			r.refused(errors.New("duplicate"), r.now)
 		}
-		if r.batches || r.window(4096, 0) != singleMost {
+		if r.batches || r.window(4096, 0) != maxSingleInFlight {
 			t.Errorf("after refusal %d: %+v", i, r.pace)
 		}
 	}
-	if last < trialEvery/2 {
+	if last < trialInterval/2 {
 		t.Errorf("the pause has not grown above %s", last)
 	}
 	r.idle()
-	r.now = r.now.Add(2 * trialEvery)
+	r.now = r.now.Add(2 * trialInterval)
 	if r.publish(20_000); !r.batches || r.pause != 0 {
 		t.Errorf("batches were taken again, %+v", r.pace)
 	}
 	r.refused(&jetstream.APIError{ErrorCode: codeAtomicDisabled}, r.now)
-	r.now = r.now.Add(9 * trialEvery)
+	r.now = r.now.Add(9 * trialInterval)
 	if r.publish(20_000); r.batches {
 		t.Error("tried where the stream takes none")
 	}

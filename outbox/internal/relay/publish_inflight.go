@@ -12,7 +12,7 @@ type inFlightRow struct {
 	seq                     int64
 	id                      string
 	generation, lastAttempt int       // as the row was read
-	lost                    uint64    // see item
+	lostSeq                 uint64    // see item
 	streamSeq               uint64    // of the acked message
 	publishedAt             time.Time // zero: not acked yet
 	settled                 bool      // an outcome came before the mark
@@ -22,32 +22,32 @@ type inFlightRow struct {
 // track makes an item known before its publish, since its outcome may overtake the ack.
 func (p *publisher) track(it *item) {
 	if it.row == nil {
-		it.row = &inFlightRow{seq: it.seq, id: it.event.ID, generation: it.event.Generation, lastAttempt: it.event.LastAttempt, lost: it.lost}
+		it.row = &inFlightRow{seq: it.seq, id: it.event.ID, generation: it.event.Generation, lastAttempt: it.event.LastAttempt, lostSeq: it.lostSeq}
 	}
 	p.byID[it.row.id] = it.row
 }
 
-// inFlightRowsMost is how many events may be published and neither settled nor marked before some are marked at once, and awaitedMost
+// markThreshold is how many events may be published and neither settled nor marked before some are marked at once, and maxUnmarked
 // how many before no more are published: a relay publishes faster than it marks.
 const (
-	inFlightRowsMost = 30_000
-	awaitedMost      = inFlightRowsMost + 10_000
+	markThreshold = 30_000
+	maxUnmarked   = markThreshold + 10_000
 )
 
 // A mark that an outcome makes needless a moment later costs as much as the settlement itself. So marks wait for twice
-// the time in which events are settled now, at least markLeast and at most markMost: a backlog is settled later than
+// the time in which events are settled now, at least minMarkDelay and at most maxMarkDelay: a backlog is settled later than
 // what comes alone.
 const (
-	markLeast = 200 * time.Millisecond
-	markMost  = 5 * time.Second // or a fourth of the dedupe window: what is not marked a new relay publishes again
+	minMarkDelay = 200 * time.Millisecond
+	maxMarkDelay = 5 * time.Second // or a fourth of the dedupe window: what is not marked a new relay publishes again
 )
 
-// Marked events no longer tell how long settling takes, so a backlog is recognised by its outcomes per second. From patientRate on,
-// marks wait for markMost. From pacedRate on, they do so even when that holds the publisher at awaitedMost: the handlers have
+// Marked events no longer tell how long settling takes, so a backlog is recognised by its outcomes per second. From backlogRate on,
+// marks wait for maxMarkDelay. From throttleRate on, they do so even when that holds the publisher at maxUnmarked: the handlers have
 // enough to do, and running further ahead would cost every row a second update.
 const (
-	patientRate = 1000
-	pacedRate   = 10_000
+	backlogRate  = 1000
+	throttleRate = 10_000
 )
 
 // An eventRate is a moving average of events per second.
@@ -63,22 +63,22 @@ func (r *eventRate) perSecond() float64 {
 }
 func (r *eventRate) add(n int) { *r = eventRate{r.perSecond() + float64(n)/rateSeconds, time.Now()} }
 
-// markAfter is the age at which an event that was published is to be marked.
-func (p *publisher) markAfter() time.Duration {
+// markDelay is the age at which an event that was published is to be marked.
+func (p *publisher) markDelay() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	wait := 2 * p.settling
-	if p.outcomes.perSecond() >= patientRate {
-		wait = markMost
+	wait := 2 * p.settleTime
+	if p.outcomes.perSecond() >= backlogRate {
+		wait = maxMarkDelay
 	}
-	return max(min(wait, markMost, p.dedupe/4), markLeast)
+	return max(min(wait, maxMarkDelay, p.dedupeWindow/4), minMarkDelay)
 }
 
-// calm, called twice in each markLeast, lets marks wait half as long after a second without outcomes.
-func (p *publisher) calm() {
+// decaySettleTime, called twice in each minMarkDelay, lets marks wait half as long after a second without outcomes.
+func (p *publisher) decaySettleTime() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.settling -= p.settling / 16
+	p.settleTime -= p.settleTime / 16
 }
 
 // seqsOf returns the rows' numbers, or nil unless all these events are in flight.
@@ -96,8 +96,8 @@ func (p *publisher) seqsOf(ids []string) []int64 {
 	return seqs
 }
 
-// awaited counts the events that are neither settled nor marked.
-func (p *publisher) awaited() int {
+// unsettledCount counts the events that are neither settled nor marked.
+func (p *publisher) unsettledCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.byID)
@@ -114,7 +114,7 @@ func (p *publisher) settledRows(rows *settleColumns) {
 	for len(p.inFlightRows) > 0 && p.inFlightRows[0].settled {
 		p.inFlightRows[0], p.inFlightRows = nil, p.inFlightRows[1:]
 	}
-	p.tellRoom()
+	p.signalRoom()
 }
 
 // settledEvent notes that an event needs no mark any more. An outcome that its row knew when it was read says nothing about
@@ -124,19 +124,19 @@ func (p *publisher) settledEvent(id string, generation, attempt int, streamSeq u
 		if generation < row.generation || generation == row.generation && (attempt < row.lastAttempt || attempt == row.lastAttempt && !succeeded) {
 			return
 		}
-		if row.lost != 0 && row.lost == streamSeq && !succeeded {
+		if row.lostSeq != 0 && row.lostSeq == streamSeq && !succeeded {
 			return // of the message in whose place this one is published
 		}
 		row.settled = true
 		if !row.publishedAt.IsZero() {
-			p.settling += (time.Since(row.publishedAt) - p.settling) / 64
+			p.settleTime += (time.Since(row.publishedAt) - p.settleTime) / 64
 			delete(p.byID, id)
 		}
 	}
 }
 
-// due removes the unsettled events that were published before the given time.
-func (p *publisher) due(before time.Time) []*inFlightRow {
+// takeDue removes the unsettled events that were published before the given time.
+func (p *publisher) takeDue(before time.Time) []*inFlightRow {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var due []*inFlightRow
@@ -153,26 +153,26 @@ func (p *publisher) due(before time.Time) []*inFlightRow {
 	clear(p.inFlightRows[:n])
 	p.inFlightRows = p.inFlightRows[n:]
 	p.marking += len(due)
-	p.tellRoom()
+	p.signalRoom()
 	return due
 }
 
-// overdue returns the events that must be marked even while outcomes keep arriving: the memory is bounded.
-func (p *publisher) overdue() []*inFlightRow {
+// takeOverflow returns the events that must be marked even while outcomes keep arriving: the memory is bounded.
+func (p *publisher) takeOverflow() []*inFlightRow {
 	p.mu.Lock()
-	if len(p.inFlightRows) >= inFlightRowsMost {
+	if len(p.inFlightRows) >= markThreshold {
 		p.inFlightRows = slices.DeleteFunc(p.inFlightRows, func(row *inFlightRow) bool { return row.settled })
-		p.tellRoom()
+		p.signalRoom()
 	}
-	n, paced := len(p.inFlightRows), p.outcomes.perSecond() >= pacedRate
+	n, paced := len(p.inFlightRows), p.outcomes.perSecond() >= throttleRate
 	p.mu.Unlock()
-	if n < inFlightRowsMost {
+	if n < markThreshold {
 		return nil
 	}
 	if paced {
-		return p.due(time.Now().Add(-p.markAfter()))
+		return p.takeDue(time.Now().Add(-p.markDelay()))
 	}
-	return p.due(time.Now().Add(-markLeast))
+	return p.takeDue(time.Now().Add(-minMarkDelay))
 }
 
 // marked forgets rows after their mark was committed.
@@ -183,11 +183,11 @@ func (p *publisher) marked(rows []*inFlightRow) {
 		delete(p.byID, row.id)
 	}
 	p.marking -= len(rows)
-	p.tellRoom()
+	p.signalRoom()
 }
 
-// lowest is the lowest number among the events it knows.
-func (p *publisher) lowest() (seq int64, any bool) {
+// lowestSeq is the lowest number among the events it knows.
+func (p *publisher) lowestSeq() (seq int64, any bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, row := range p.byID {

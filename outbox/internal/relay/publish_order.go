@@ -35,18 +35,18 @@ func (it *item) aggregate() aggregate {
 
 // A gate lets one event of an aggregate through at a time. The publisher's mutex guards it.
 type gate struct {
-	through map[aggregate]*item   // on its way, or to be repeated; of a batch the last one
+	current map[aggregate]*item   // on its way, or to be repeated; of a batch the last one
 	queues  map[aggregate][]*item // the next ones, in order
 	queued  int
 	ready   []*item // have become the one that goes through
-	more    chan struct{}
+	wake    chan struct{}
 	closed  bool
 
 	refusedAt time.Time // when a batch of an aggregate last failed
 }
 
 func newGate() gate {
-	return gate{through: map[aggregate]*item{}, queues: map[aggregate][]*item{}, more: make(chan struct{}, 1)}
+	return gate{current: map[aggregate]*item{}, queues: map[aggregate][]*item{}, wake: make(chan struct{}, 1)}
 }
 
 // holdBack queues an item of an ordered consumer behind an earlier one of its aggregate. While too
@@ -58,29 +58,29 @@ func (p *publisher) holdBack(ctx context.Context, it *item) (held bool, err erro
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	key := it.aggregate()
-	if p.gate.through[key] == it {
+	if p.gate.current[key] == it {
 		return false, nil
 	}
-	if p.gate.through[key] == nil {
-		p.gate.through[key] = it
+	if p.gate.current[key] == nil {
+		p.gate.current[key] = it
 		return false, nil
 	}
 	crowded := func() bool {
-		return p.ended == nil && len(p.repeats) == 0 && len(p.parked) == 0 &&
-			(p.gate.queued >= p.s.cfg.MaxInFlight || p.awaitsMarks() || p.bytes+len(it.event.Payload) > bytesInFlight)
+		return p.endErr == nil && len(p.repeats) == 0 && len(p.parked) == 0 &&
+			(p.gate.queued >= p.s.cfg.MaxInFlight || p.awaitsMarks() || p.bytes+len(it.event.Payload) > maxBytesInFlight)
 	}
 	if crowded() {
 		if err := p.flushLocked(); err != nil {
 			return false, err
 		}
-		stop := p.wakeAtEnd(ctx)
-		for ctx.Err() == nil && crowded() && p.gate.through[key] != nil {
+		stop := p.wakeOnCancel(ctx)
+		for ctx.Err() == nil && crowded() && p.gate.current[key] != nil {
 			p.room.Wait()
 		}
 		stop()
 	}
-	if p.gate.through[key] == nil {
-		p.gate.through[key] = it
+	if p.gate.current[key] == nil {
+		p.gate.current[key] = it
 		return false, nil
 	}
 	p.track(it)
@@ -91,16 +91,16 @@ func (p *publisher) holdBack(ctx context.Context, it *item) (held bool, err erro
 	return true, nil
 }
 
-// passed lets the next event of an aggregate through, once an item's publish has a result.
-func (p *publisher) passed(it *item) {
+// advanceGate lets the next event of an aggregate through, once an item's publish has a result.
+func (p *publisher) advanceGate(it *item) {
 	if !it.ordered {
 		return
 	}
 	key := it.aggregate()
-	if p.gate.through[key] != it {
+	if p.gate.current[key] != it {
 		return
 	}
-	delete(p.gate.through, key)
+	delete(p.gate.current, key)
 	queue := p.gate.queues[key]
 	if len(queue) == 0 || p.gate.closed {
 		return
@@ -112,10 +112,10 @@ func (p *publisher) passed(it *item) {
 		delete(p.gate.queues, key)
 	}
 	p.gate.queued--
-	p.gate.through[key] = next
+	p.gate.current[key] = next
 	p.gate.ready = append(p.gate.ready, next)
 	select {
-	case p.gate.more <- struct{}{}:
+	case p.gate.wake <- struct{}{}:
 	default:
 	}
 }
@@ -126,13 +126,13 @@ func (p *publisher) closeGate() {
 	defer p.mu.Unlock()
 	if !p.gate.closed {
 		p.gate.closed = true
-		close(p.gate.more)
+		close(p.gate.wake)
 	}
 }
 
 // sendReady sends the events that are now first in their aggregates.
 func (p *publisher) sendReady() {
-	for range p.gate.more {
+	for range p.gate.wake {
 		for {
 			p.mu.Lock()
 			if p.gate.closed || len(p.gate.ready) == 0 {
@@ -147,7 +147,7 @@ func (p *publisher) sendReady() {
 				continue
 			}
 			if err := p.s.mayPublish(); err != nil {
-				p.ended = err
+				p.endErr = err
 				p.room.Broadcast() // the reader, who may wait for what is not sent any more
 				p.mu.Unlock()
 				p.s.wake.signal()
@@ -157,21 +157,21 @@ func (p *publisher) sendReady() {
 			for _, next := range p.takeFollowers(it) {
 				list = append(list, outgoing{next, p.message(next)})
 			}
-			p.expect(list, len(list) > 1)
+			p.registerSent(list, len(list) > 1)
 			p.mu.Unlock()
-			if err := p.startAll(list, len(list) > 1); err != nil {
+			if err := p.writeAll(list, len(list) > 1); err != nil {
 				p.s.log.Debug().Err(err).Msg("publish failed")
 			}
 		}
 	}
 }
 
-// publishInPlace publishes rows that were read next, each at its place among those that have come into the gaps meanwhile, if
+// publishInOrder publishes rows that were read next, each at its place among those that have come into the gaps meanwhile, if
 // one of them is of an ordered consumer: a row in a gap may have been committed before them, and between two of them.
-func (r *reader) publishInPlace(ctx context.Context, items []*item) error {
-	ordered := slices.ContainsFunc(items, func(it *item) bool { return it.publish && r.routes.inOrder(it.event.Consumer) })
+func (r *reader) publishInOrder(ctx context.Context, items []*item) error {
+	ordered := slices.ContainsFunc(items, func(it *item) bool { return it.publishable && r.routes.inOrder(it.event.Consumer) })
 	for more := ordered; more && !r.seqGaps.empty(); {
-		late, left, err := r.lookIntoGaps(ctx)
+		late, left, err := r.queryGaps(ctx)
 		if err != nil {
 			return err
 		}
@@ -189,8 +189,8 @@ func (r *reader) publishInPlace(ctx context.Context, items []*item) error {
 	return r.publish(ctx, items)
 }
 
-// lookForWaiting sets aside the rows that appeared in the gaps before waiting rows of an ordered consumer are read.
-func (r *reader) lookForWaiting(ctx context.Context, consumers []string) error {
+// readGapsIfOrdered sets aside the rows that appeared in the gaps before waiting rows of an ordered consumer are read.
+func (r *reader) readGapsIfOrdered(ctx context.Context, consumers []string) error {
 	for more := slices.ContainsFunc(consumers, r.routes.inOrder); more && !r.seqGaps.empty(); {
 		var err error
 		if _, more, err = r.readGaps(ctx); err != nil {
@@ -212,9 +212,9 @@ const (
 func (p *publisher) takeFollowers(first *item) []*item {
 	g, key := &p.gate, first.aggregate()
 	queue := g.queues[key]
-	n := min(len(queue), batchMost-1, p.s.cfg.MaxInFlight-p.inFlightMessages()-1)
+	n := min(len(queue), maxBatch-1, p.s.cfg.MaxInFlight-p.inFlightMessages()-1)
 	saved := time.Duration(n) * (p.s.toNATS.roundTrip() + publishCost)
-	if saved < time.Duration(len(g.through))*batchCost || p.s.pace.never || time.Since(g.refusedAt) < refusedFor {
+	if saved < time.Duration(len(g.current))*batchCost || p.s.pace.unsupported || time.Since(g.refusedAt) < batchRetryBase {
 		return nil
 	}
 	// The server does not answer a batch with a message that is too large for the stream.
@@ -234,9 +234,9 @@ func (p *publisher) takeFollowers(first *item) []*item {
 		delete(g.queues, key)
 	}
 	g.queued -= n
-	g.through[key] = followers[n-1]
-	first.leads = true
-	p.tellRoom()
+	g.current[key] = followers[n-1]
+	first.leadsBatch = true
+	p.signalRoom()
 	return followers
 }
 
@@ -250,13 +250,13 @@ func (p *publisher) requeue(batch []outgoing, err error) {
 		queue = append(queue, o.it)
 	}
 	g.queued += len(queue)
-	g.through[key], g.queues[key], g.refusedAt = first, append(queue, g.queues[key]...), time.Now()
+	g.current[key], g.queues[key], g.refusedAt = first, append(queue, g.queues[key]...), time.Now()
 	if atomicDisabled(err) {
 		p.s.pace.refused(err, g.refusedAt)
 	}
-	first.leads = false
+	first.leadsBatch = false
 	first.tries++
-	p.again(first, 0)
+	p.scheduleRepeat(first, 0)
 	p.room.Broadcast()
 }
 

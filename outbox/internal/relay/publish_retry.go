@@ -15,8 +15,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// again plans another publish.
-func (p *publisher) again(it *item, after time.Duration) {
+// scheduleRepeat plans another publish.
+func (p *publisher) scheduleRepeat(it *item, after time.Duration) {
 	it.notBefore = time.Now().Add(after)
 	p.repeats = append(p.repeats, it)
 	p.s.wake.signal()
@@ -88,10 +88,10 @@ func (s *session) mayPublish() error {
 
 var errReconnected = errors.New("the connection to NATS was lost and is back")
 
-// refusedItself tells a message that the server refuses for its own sake from one that could not be
+// isMessageError tells a message that the server refuses for its own sake from one that could not be
 // delivered now: a broken connection, a stream that is full or has no leader, an account at its
 // limit. In doubt it is the server's state and will pass, not the message's fault.
-func refusedItself(err error) bool {
+func isMessageError(err error) bool {
 	switch {
 	case errors.Is(err, nats.ErrMaxPayload), errors.Is(err, nats.ErrBadSubject), errors.Is(err, nats.ErrBadHeaderMsg):
 		return true
@@ -121,8 +121,8 @@ func (p *publisher) denied(e *mesh.PermissionError, end chan<- error) bool {
 	names := p.s.m.Names
 	switch {
 	case e.Inbox:
-	case p.giveUp(e.Subject):
-	case slices.ContainsFunc(p.s.sources(), func(source string) bool {
+	case p.failSubject(e.Subject):
+	case slices.ContainsFunc(p.s.sourceIDs(), func(source string) bool {
 		durable := names.OutcomesStream() + "." + names.OutcomesDurable(source)
 		return e.Subject == "$JS.API.CONSUMER.MSG.NEXT."+durable || strings.HasPrefix(e.Subject, "$JS.ACK."+durable+".")
 	}):
@@ -136,9 +136,9 @@ func (p *publisher) denied(e *mesh.PermissionError, end chan<- error) bool {
 	return true
 }
 
-// giveUp counts the outstanding publishes to a subject as failed: no ack will come. The batch of such a message
+// failSubject counts the outstanding publishes to a subject as failed: no ack will come. The batch of such a message
 // is not stored, and nobody is told so if it was the last one.
-func (p *publisher) giveUp(subject string) (any bool) {
+func (p *publisher) failSubject(subject string) (any bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for msg := range p.byMsg {

@@ -16,7 +16,7 @@ func TestUnpublishedEventsDoNotHoldUpTheEnd(t *testing.T) {
 	for name, unpublished := range map[string]func(*publisher, []*item){
 		"collected": func(p *publisher, items []*item) {
 			for _, it := range items {
-				p.open = append(p.open, outgoing{it, &nats.Msg{}})
+				p.unsent = append(p.unsent, outgoing{it, &nats.Msg{}})
 			}
 		},
 		"let through": func(p *publisher, items []*item) { p.gate.ready = items },
@@ -31,7 +31,7 @@ func TestUnpublishedEventsDoNotHoldUpTheEnd(t *testing.T) {
 				p.closeGate()
 				ended := false
 				go func() {
-					p.awaitAnswers(t.Context())
+					p.awaitAcks(t.Context())
 					ended = true
 				}()
 				synctest.Wait()
@@ -52,16 +52,16 @@ func TestOnlyUnsettledEventsBecomeOverdue(t *testing.T) {
 	p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}, gate: newGate()}
 	p.room = sync.NewCond(&p.mu)
 	published := time.Now().Add(-time.Second)
-	for range inFlightRowsMost {
+	for range markThreshold {
 		p.inFlightRows = append(p.inFlightRows, &inFlightRow{publishedAt: published, settled: true}, &inFlightRow{publishedAt: published})
 	}
 	p.inFlightRows = p.inFlightRows[2:] // one too few
-	if due := p.overdue(); len(due) > 0 {
-		t.Errorf("%d of %d are to be marked", len(due), inFlightRowsMost-1)
+	if due := p.takeOverflow(); len(due) > 0 {
+		t.Errorf("%d of %d are to be marked", len(due), markThreshold-1)
 	}
 	p.inFlightRows = append(p.inFlightRows, &inFlightRow{publishedAt: published})
-	if due := p.overdue(); len(due) != inFlightRowsMost {
-		t.Errorf("%d of %d are to be marked", len(due), inFlightRowsMost)
+	if due := p.takeOverflow(); len(due) != markThreshold {
+		t.Errorf("%d of %d are to be marked", len(due), markThreshold)
 	}
 }
 
@@ -82,7 +82,7 @@ func TestBatchIsBegunWithRoomForAllOfIt(t *testing.T) {
 		{64, 64, 0, true},
 		{32, 16, 0, false}, // no batch is as small
 	} {
-		p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: c.most}}}, batched: c.batched, open: make([]outgoing, c.open), gate: newGate()}
+		p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: c.most}}}, batched: c.batched, unsent: make([]outgoing, c.open), gate: newGate()}
 		p.s.pace = pace{fixed: true, batches: true}
 		if full := p.full(&item{}); full != c.full {
 			t.Errorf("%+v: full is %v", c, full)
@@ -97,7 +97,7 @@ func TestPublishingWaitsForMarks(t *testing.T) {
 		p := &publisher{s: s, byID: map[string]*inFlightRow{}, gate: newGate()}
 		s.pace.fixed = true
 		p.room = sync.NewCond(&p.mu)
-		for range awaitedMost {
+		for range maxUnmarked {
 			p.inFlightRows = append(p.inFlightRows, &inFlightRow{publishedAt: time.Now()})
 		}
 		sent := make(chan error)
@@ -122,7 +122,7 @@ func TestPublishingWaitsForMarks(t *testing.T) {
 		if !waits() {
 			t.Fatal("nothing waits for marks")
 		}
-		due := p.due(time.Now().Add(time.Hour))
+		due := p.takeDue(time.Now().Add(time.Hour))
 		if !waits() {
 			t.Error("nothing waits for what is being marked")
 		}

@@ -22,11 +22,11 @@ func (p *publisher) verifyLoop() {
 		err := p.verifyOne(ctx, it)
 		cancel()
 		p.mu.Lock()
-		p.checking--
+		p.verifying--
 		if err != nil {
-			p.s.fault(zerolog.DebugLevel, err).Str("event_id", it.event.ID).Msg("duplicate could not be verified, published again")
+			p.s.logFault(zerolog.DebugLevel, err).Str("event_id", it.event.ID).Msg("duplicate could not be verified, published again")
 			it.tries++
-			p.again(it, time.Second)
+			p.scheduleRepeat(it, time.Second)
 		}
 		p.room.Broadcast()
 		p.mu.Unlock()
@@ -38,7 +38,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		it.msgID = msgID
-		p.again(it, 0)
+		p.scheduleRepeat(it, 0)
 		return nil
 	}
 	// The row's own id in place of that message. It is the same after a crash, so that the event is not stored twice.
@@ -52,8 +52,8 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	if err != nil {
 		return err
 	}
-	p.writing <- struct{}{} // so that the renewal of the lease finds a connection
-	defer func() { <-p.writing }()
+	p.dbSlots <- struct{}{} // so that the renewal of the lease finds a connection
+	defer func() { <-p.dbSlots }()
 	other, parseErr := mesh.ParseMessage(raw.Header, raw.Data)
 	switch {
 	case parseErr == nil && other.ID == it.event.ID && other.Generation < it.event.Generation:
@@ -62,7 +62,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		if it.unowned {
 			return again(own)
 		}
-		it.published = true
+		it.publishedBefore = true
 		return again(p.replayID(it))
 	case parseErr == nil && other.ID == it.event.ID && raw.Header.Get(sibling.HeaderUnowned) != "" && !it.unowned && p.ownerOf(it) != "":
 		// An earlier relay published the event for taps and did not mark its row. The owner skips that message.
@@ -71,7 +71,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		return again(own)
 	case parseErr == nil && other.ID == it.event.ID:
 		p.s.stats.duplicateOwn.Add(1)
-		again, err := p.recovery.reconsider(ctx, it)
+		again, err := p.recovery.recheckDuplicate(ctx, it)
 		if err != nil {
 			return err
 		}

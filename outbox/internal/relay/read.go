@@ -14,13 +14,13 @@ import (
 
 // A frontier says how far the table has been read. The reader advances it, and the sweep follows.
 type frontier struct {
-	progress atomic.Int64 // up to here the rows that were read are with the publisher, or done
-	low      atomic.Int64 // every row below is settled, tracked, or in a gap
-	marked   atomic.Int64 // no untracked row above is dispatching
-	seqGaps  seqGaps
-	sweeping sync.Mutex // a look into the gaps and a sweep exclude each other
-	aside    chan int64 // rows that the reader passed, for the sweep to track early
-	numbers  uint32     // the sequence's file, another one after each restart
+	progress      atomic.Int64 // up to here the rows that were read are with the publisher, or done
+	low           atomic.Int64 // every row below is settled, tracked, or in a gap
+	highestMarked atomic.Int64 // no untracked row above is dispatching
+	seqGaps       seqGaps
+	sweeping      sync.Mutex // a look into the gaps and a sweep exclude each other
+	passedSeqs    chan int64 // rows that the reader passed, for the sweep to track early
+	sequenceFile  uint32     // the sequence's file, another one after each restart
 }
 
 // A reader finds the rows to publish.
@@ -31,17 +31,17 @@ type reader struct {
 	publisher  *publisher
 	maxPayload int
 
-	cursor   int64 // every seq up to here was read, or is a gap
-	large    bool  // the latest rows had large payloads, so the next read counts bytes
-	highest  int64 // seq handed to the publisher
-	scanned  int64 // up to here a skip has looked, and stopped earlier
-	prefetch *prefetch
+	cursor        int64 // every seq up to here was read, or is a gap
+	largePayloads bool  // the latest rows had large payloads, so the next read counts bytes
+	highestSent   int64 // seq handed to the publisher
+	skipScanned   int64 // up to here a skip has looked, and stopped earlier
+	prefetch      *prefetch
 
-	waiting map[string]int64 // by consumer: how far its waiting rows were read; see waiting.go
-	passed  map[string]int64 // by consumer: the first row that was passed
-	ahead   map[string]int64 // by consumer: how far it was read beyond the cursor; see ahead.go
-	served  map[string]bool  // consumers of the latest batch
-	aheads  pacer
+	waiting    map[string]int64 // by consumer: how far its waiting rows were read; see waiting.go
+	passed     map[string]int64 // by consumer: the first row that was passed
+	ahead      map[string]int64 // by consumer: how far it was read beyond the cursor; see ahead.go
+	served     map[string]bool  // consumers of the latest batch
+	aheadPacer pacer
 
 	replays, retries, republish, redeliver scan // one for each tracked status that is published again
 }
@@ -50,12 +50,12 @@ type reader struct {
 // there is to do, so that no backlog starves a late row or another consumer's.
 func (r *reader) read(ctx context.Context) error {
 	defer r.endPrefetch()
-	looks := pacer{most: r.cfg.PollInterval}
+	looks := pacer{maxPause: r.cfg.PollInterval}
 	for ctx.Err() == nil {
 		if err := r.publisher.repeat(ctx); err != nil {
 			return err
 		}
-		if err := r.publisher.mayGoOn(); err != nil {
+		if err := r.publisher.mayContinue(); err != nil {
 			return err
 		}
 		// Waiting rows go first: younger rows of their consumer wait behind them.
@@ -74,7 +74,7 @@ func (r *reader) read(ctx context.Context) error {
 		}
 		more = more || waiting
 		if arrived > 0 {
-			looks.hurry()
+			looks.resetPause()
 		}
 		if !r.seqGaps.empty() && looks.due() {
 			began := time.Now()
@@ -84,7 +84,7 @@ func (r *reader) read(ctx context.Context) error {
 			}
 			looks.done(time.Since(began), found > 0)
 			if cut { // there is more, and it is not searched for in vain
-				looks.hurry()
+				looks.resetPause()
 				more = true
 			}
 		}
@@ -92,7 +92,7 @@ func (r *reader) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := r.wake.arrived(ctx, arrived); err != nil {
+		if err := r.wake.recordArrivals(ctx, arrived); err != nil {
 			return err
 		}
 		if more || decided {
@@ -119,38 +119,38 @@ func (r *reader) read(ctx context.Context) error {
 // A pacer spaces looks into the gaps: soon after rows arrived, at doubling pauses while nothing is
 // found, and never more than a tenth of the time.
 type pacer struct {
-	most, pause time.Duration
-	last        time.Time
+	maxPause, pause time.Duration
+	last            time.Time
 }
 
-const minLook = 10 * time.Millisecond
+const minPacerPause = 10 * time.Millisecond
 
-func (p *pacer) hurry()    { p.pause = minLook }
-func (p *pacer) due() bool { return time.Since(p.last) >= p.pause }
+func (p *pacer) resetPause() { p.pause = minPacerPause }
+func (p *pacer) due() bool   { return time.Since(p.last) >= p.pause }
 func (p *pacer) wait() time.Duration {
 	return max(p.pause-time.Since(p.last), time.Millisecond)
 }
 
 func (p *pacer) done(took time.Duration, found bool) {
 	p.last = time.Now()
-	p.pause = retry.Next(p.pause, 2*minLook, p.most)
+	p.pause = retry.Next(p.pause, 2*minPacerPause, p.maxPause)
 	if found {
-		p.pause = minLook
+		p.pause = minPacerPause
 	}
 	p.pause = max(p.pause, 10*took)
 }
 
 // readGaps looks whether rows have come where none was.
 func (r *reader) readGaps(ctx context.Context) (found int, more bool, err error) {
-	items, more, err := r.lookIntoGaps(ctx)
+	items, more, err := r.queryGaps(ctx)
 	if err != nil {
 		return 0, false, err
 	}
 	return len(items), more, r.publish(ctx, items)
 }
 
-// lookIntoGaps is a look, during which no sweep may pass by the rows it finds before the gaps know of it.
-func (r *reader) lookIntoGaps(ctx context.Context) (items []*item, more bool, err error) {
+// queryGaps is a look, during which no sweep may pass by the rows it finds before the gaps know of it.
+func (r *reader) queryGaps(ctx context.Context) (items []*item, more bool, err error) {
 	r.sweeping.Lock()
 	defer r.sweeping.Unlock()
 	from, to := r.seqGaps.ranges()
@@ -163,13 +163,13 @@ func (r *reader) lookIntoGaps(ctx context.Context) (items []*item, more bool, er
 	var oldest, next int64
 	q.first = func(batch *pgx.Batch) {
 		batch.Queue(`select pg_snapshot_xmin(s)::text::bigint, case when $1 then pg_current_xact_id()::text::bigint else 0 end from pg_current_snapshot() s`,
-			r.seqGaps.fresh()).QueryRow(func(row pgx.Row) error { return row.Scan(&oldest, &next) })
+			r.seqGaps.hasUnchecked()).QueryRow(func(row pgx.Row) error { return row.Scan(&oldest, &next) })
 	}
 	got, err := r.readRows(ctx, q)
 	if err != nil {
 		return nil, false, err
 	}
-	r.noteSizes(got)
+	r.recordSizes(got)
 	items, more = got.items, got.more
 	upTo := int64(math.MaxInt64)
 	if more {
@@ -183,23 +183,27 @@ func (r *reader) lookIntoGaps(ctx context.Context) (items []*item, more bool, er
 		}
 	}
 	// No sweep comes by here again.
-	if err := r.setAside(ctx, below); err != nil {
+	if err := r.trackPending(ctx, below); err != nil {
 		return nil, false, err
 	}
-	r.seqGaps.looked(found, upTo, uint64(oldest), uint64(next))
+	r.seqGaps.applyResult(found, upTo, uint64(oldest), uint64(next))
 	return items, more, nil
 }
 
 // publish hands rows to the publisher, and passes those that no durable takes now or whose consumer has older rows waiting.
-func (r *reader) publish(ctx context.Context, items []*item) error { return r.hand(ctx, items, true) }
+func (r *reader) publish(ctx context.Context, items []*item) error {
+	return r.handToPublisher(ctx, items, true)
+}
 
 // send hands rows to the publisher whose turn has come.
-func (r *reader) send(ctx context.Context, items []*item) error { return r.hand(ctx, items, false) }
+func (r *reader) send(ctx context.Context, items []*item) error {
+	return r.handToPublisher(ctx, items, false)
+}
 
-// hand parks the rows that can never be published.
-func (r *reader) hand(ctx context.Context, items []*item, mayWait bool) error {
+// handToPublisher parks the rows that can never be published.
+func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait bool) error {
 	for _, it := range items {
-		if !it.publish || mayWait && r.waitsForRetry(it) || r.unowned(it) || r.publisher.knows(it.event.ID) {
+		if !it.publishable || mayWait && r.waitsForRetry(it) || r.lacksOwner(it) || r.publisher.inFlight(it.event.ID) {
 			continue
 		}
 		_, behind := r.waiting[it.event.Consumer]
@@ -211,7 +215,7 @@ func (r *reader) hand(ctx context.Context, items []*item, mayWait bool) error {
 		case mayWait && (behind || !r.routes.admit(it.event.Consumer, len(it.event.Payload))):
 			r.pass(it)
 		default:
-			r.highest = max(r.highest, it.seq)
+			r.highestSent = max(r.highestSent, it.seq)
 			if err := r.publisher.publish(ctx, it); err != nil {
 				return err
 			}

@@ -14,7 +14,7 @@ import (
 // readDecided publishes rows that an operator replayed, manually failed rows that are due, and rows marked for
 // republishing. Those rows keep their mark until the publish is acked, so they are read again after a crash.
 func (r *reader) readDecided(ctx context.Context) (any bool, err error) {
-	looks, err := r.lookForDecided(ctx)
+	looks, err := r.stepScans(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -26,7 +26,7 @@ func (r *reader) readDecided(ctx context.Context) (any bool, err error) {
 		var due []*item
 		for _, it := range items {
 			again := it.event.Republished && r.routes.inOrder(it.event.Consumer) // see readWaiting
-			if !again && !r.waitsForRetry(it) && r.routes.takes(it.event.Consumer) && !r.unowned(it) && !r.publisher.knows(it.event.ID) {
+			if !again && !r.waitsForRetry(it) && r.routes.accepts(it.event.Consumer) && !r.lacksOwner(it) && !r.publisher.inFlight(it.event.ID) {
 				due = append(due, it)
 			}
 		}
@@ -50,11 +50,11 @@ type scan struct {
 	skipped bool          // it was asked for before that
 }
 
-const scanPortion = 5000
+const scanBatch = 5000
 
-// lookForDue finds among the next rows of a state those that can go now. A replay needs an owner. The lists are
+// findDueRows finds among the next rows of a state those that can go now. A replay needs an owner. The lists are
 // subqueries so that Postgres hashes them: in a kept plan it would search an array for each row.
-const lookForDue = `
+const findDueRows = `
 with looked as materialized (
 	select r.seq, coalesce(r.next_retry_at <= now(), true) and (r.consumer in (select unnest($4::text[]))
 		or r.consumer in (select unnest($5::text[])) and not (r.generation > 0 and r.published_at is not null)) as due
@@ -62,8 +62,8 @@ with looked as materialized (
 )
 select coalesce(max(seq), 0), count(*) = $3, coalesce(array_agg(seq) filter (where due), '{}') from looked`
 
-// A dueLook is one step of a scan.
-type dueLook struct {
+// A scanStep is one step of a scan.
+type scanStep struct {
 	*scan
 	state string
 	pause time.Duration
@@ -73,10 +73,10 @@ type dueLook struct {
 	due  []int64
 }
 
-// lookForDecided takes a step in each scan whose pause is over, in one round trip.
-func (r *reader) lookForDecided(ctx context.Context) (looks []*dueLook, err error) {
+// stepScans takes a step in each scan whose pause is over, in one round trip.
+func (r *reader) stepScans(ctx context.Context) (looks []*scanStep, err error) {
 	began := time.Now()
-	for _, c := range []*dueLook{
+	for _, c := range []*scanStep{
 		{scan: &r.replays, state: store.TrackReplay, pause: decidedPause},
 		{scan: &r.retries, state: store.TrackRetry, pause: decidedPause},
 		{scan: &r.republish, state: store.TrackRepublish, pause: r.cfg.PollInterval},
@@ -89,11 +89,11 @@ func (r *reader) lookForDecided(ctx context.Context) (looks []*dueLook, err erro
 	if len(looks) == 0 {
 		return nil, nil
 	}
-	owned, tapped := r.routes.open()
+	owned, tapped := r.routes.accepting()
 	batch := readcommitted.NewBatch()
-	batch.Queue(plannedOnce)
+	batch.Queue(forceGenericPlan)
 	for _, c := range looks {
-		batch.Queue(r.cfg.Schema.SQL(lookForDue), c.state, c.from, scanPortion, owned, tapped).QueryRow(func(row pgx.Row) error { return row.Scan(&c.last, &c.more, &c.due) })
+		batch.Queue(r.cfg.Schema.SQL(findDueRows), c.state, c.from, scanBatch, owned, tapped).QueryRow(func(row pgx.Row) error { return row.Scan(&c.last, &c.more, &c.due) })
 	}
 	if err := r.db.Send(ctx, batch); err != nil {
 		return nil, fmt.Errorf("look for rows to be published again: %w", err)
@@ -106,7 +106,7 @@ func (r *reader) lookForDecided(ctx context.Context) (looks []*dueLook, err erro
 }
 
 // readDue reads the rows that a step has found, and moves its scan on.
-func (r *reader) readDue(ctx context.Context, c *dueLook) (items []*item, more bool, err error) {
+func (r *reader) readDue(ctx context.Context, c *scanStep) (items []*item, more bool, err error) {
 	began := time.Now()
 	last, more, due := c.last, c.more, c.due
 	if len(due) > 0 {

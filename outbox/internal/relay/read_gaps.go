@@ -28,11 +28,11 @@ const maxSeqGaps = 2_000
 func (h *seqGaps) add(from, to int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.list = bound(append(h.list, seqGap{from: from, to: to}))
+	h.list = mergeGaps(append(h.list, seqGap{from: from, to: to}))
 }
 
-// bound joins neighbours, which are in order, until there are few enough.
-func bound(list []seqGap) []seqGap {
+// mergeGaps joins neighbours, which are in order, until there are few enough.
+func mergeGaps(list []seqGap) []seqGap {
 	for len(list) > maxSeqGaps {
 		joined := list[:0]
 		for i := 0; i < len(list); i += 2 {
@@ -63,11 +63,11 @@ func (h *seqGaps) ranges() (from, to []int64) {
 	return from, to
 }
 
-// looked records the result of a look: found are the numbers up to upTo that have a pending row
+// applyResult records the result of a look: found are the numbers up to lastSeqAtListing that have a pending row
 // now, in order; oldest is the id of the oldest transaction that was open just before the look,
 // next an id given out just before it, if there is a fresh gap. A gap whose transactions had all ended by then, and
 // that still has no row, never will have one.
-func (h *seqGaps) looked(found []int64, upTo int64, oldest, next uint64) {
+func (h *seqGaps) applyResult(found []int64, upTo int64, oldest, next uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var left []seqGap
@@ -95,7 +95,7 @@ func (h *seqGaps) looked(found []int64, upTo int64, oldest, next uint64) {
 			left = append(left, x)
 		}
 	}
-	h.list = bound(append(left, rest...))
+	h.list = mergeGaps(append(left, rest...))
 }
 
 // lowest is the lowest number that may still come.
@@ -108,8 +108,8 @@ func (h *seqGaps) lowest() (seq int64, any bool) {
 	return slices.MinFunc(h.list, func(a, b seqGap) int { return cmp.Compare(a.from, b.from) }).from, true
 }
 
-// fresh reports whether a gap has not been looked at yet.
-func (h *seqGaps) fresh() bool {
+// hasUnchecked reports whether a gap has not been looked at yet.
+func (h *seqGaps) hasUnchecked() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.ContainsFunc(h.list, func(x seqGap) bool { return x.horizon == 0 })

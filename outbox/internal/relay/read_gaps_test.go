@@ -55,7 +55,7 @@ func (m *seqGapsModel) look() {
 		m.found[seq]++
 	}
 	oldest, next := m.snapshot()
-	m.h.looked(found, math.MaxInt64, oldest, next)
+	m.h.applyResult(found, math.MaxInt64, oldest, next)
 }
 
 func (m *seqGapsModel) end(xid uint64, commit bool) {

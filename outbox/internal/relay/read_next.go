@@ -24,12 +24,12 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 	if err != nil {
 		return 0, false, err
 	}
-	r.noteSizes(got)
+	r.recordSizes(got)
 	clear(r.served)
 	work := false
 	for _, it := range got.items {
 		r.served[it.event.Consumer] = true
-		work = work || it.publish
+		work = work || it.publishable
 		r.advance(it.seq)
 	}
 	if got.more && work && got.bytes <= store.MaxReadBytes/2 { // two full reads would take too much memory
@@ -39,7 +39,7 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 			return 0, false, err
 		}
 	}
-	if err := r.publishInPlace(ctx, got.items); err != nil {
+	if err := r.publishInOrder(ctx, got.items); err != nil {
 		return 0, false, err
 	}
 	r.progress.Store(r.cursor)
@@ -55,12 +55,12 @@ func (r *reader) advance(seq int64) {
 }
 
 func (r *reader) nextQuery(passing []string) rowQuery {
-	q := r.newQuery(nextRows, r.cursor, r.numbers, passing)
-	q.publishable, q.settings, q.conn = publishableNow, plannedOnce, r.readConn
+	q := r.newQuery(nextRows, r.cursor, r.sequenceFile, passing)
+	q.publishable, q.settings, q.conn = publishableNow, forceGenericPlan, r.readConn
 	return q
 }
 
-func (r *reader) readInTime(ctx context.Context, q rowQuery) (rowsRead, error) {
+func (r *reader) readWithTimeout(ctx context.Context, q rowQuery) (rowsRead, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.readTimeout)
 	defer cancel()
 	return r.readRows(ctx, q)
@@ -74,22 +74,22 @@ type prefetch struct {
 	err   error
 }
 
-// prefetchKept limits the age of prefetched rows: while the stream refuses events, an operator may skip or erase some.
-const prefetchKept = time.Second
+// maxPrefetchAge limits the age of prefetched rows: while the stream refuses events, an operator may skip or erase some.
+const maxPrefetchAge = time.Second
 
 // mayPrefetch reports whether rows beyond the cursor can be read early. They cannot while waiting rows are read, which changes the
 // rows to publish, nor when some were published ahead: those could be settled meanwhile, and would be published twice.
-func (r *reader) mayPrefetch() bool { return len(r.waiting) == 0 && r.highest <= r.cursor }
+func (r *reader) mayPrefetch() bool { return len(r.waiting) == 0 && r.highestSent <= r.cursor }
 
 func (r *reader) startPrefetch(ctx context.Context) {
 	if !r.mayPrefetch() {
 		return
 	}
-	p, q := &prefetch{began: time.Now(), done: make(chan struct{})}, r.nextQuery(r.passing())
+	p, q := &prefetch{began: time.Now(), done: make(chan struct{})}, r.nextQuery(r.blockedConsumers())
 	r.prefetch = p
 	go func() {
 		defer close(p.done)
-		p.got, p.err = r.readInTime(ctx, q)
+		p.got, p.err = r.readWithTimeout(ctx, q)
 	}()
 }
 
@@ -105,10 +105,10 @@ func (r *reader) endPrefetch() *prefetch {
 
 func (r *reader) takeNext(ctx context.Context) (rowsRead, error) {
 	now := time.Now()
-	if p := r.endPrefetch(); p != nil && r.mayPrefetch() && now.Sub(p.began) < prefetchKept {
+	if p := r.endPrefetch(); p != nil && r.mayPrefetch() && now.Sub(p.began) < maxPrefetchAge {
 		return p.got, p.err
 	}
-	return r.readInTime(ctx, r.nextQuery(r.passing()))
+	return r.readWithTimeout(ctx, r.nextQuery(r.blockedConsumers()))
 }
 
 // skipRows returns, of the next $1 rows, those after a gap, those to publish, and the last one.
@@ -126,7 +126,7 @@ const skipReads = 20
 // or a flood for an absent consumer. It scans up to skipReads batches and may stop at the first row, so it runs only after
 // a whole batch without work, and not again within the rows it has scanned.
 func (r *reader) skip(ctx context.Context) error {
-	if r.cursor < r.scanned {
+	if r.cursor < r.skipScanned {
 		return nil
 	}
 	type stop struct {
@@ -135,8 +135,8 @@ func (r *reader) skip(ctx context.Context) error {
 	}
 	var stops []stop
 	batch := readcommitted.NewBatch()
-	batch.Queue(alongIndexes)
-	batch.Queue(r.cfg.Schema.SQL(skipRows), skipReads*r.readMost(), r.cursor, r.numbers, r.passing(), r.readMost()).Query(func(rows pgx.Rows) (err error) {
+	batch.Queue(forceIndexScans)
+	batch.Queue(r.cfg.Schema.SQL(skipRows), skipReads*r.readLimit(), r.cursor, r.sequenceFile, r.blockedConsumers(), r.readLimit()).Query(func(rows pgx.Rows) (err error) {
 		stops, err = pgx.CollectRows(rows, pgx.RowToStructByPos[stop])
 		return err
 	})
@@ -146,7 +146,7 @@ func (r *reader) skip(ctx context.Context) error {
 	for _, s := range stops {
 		r.cursor = s.Previous
 		if s.Publish {
-			r.scanned = stops[len(stops)-1].Seq
+			r.skipScanned = stops[len(stops)-1].Seq
 			break
 		}
 		r.advance(s.Seq)
@@ -158,8 +158,8 @@ func (r *reader) skip(ctx context.Context) error {
 // the relay also looks ahead: it publishes the next rows beyond its cursor of each consumer that its latest read brought nothing of. When
 // the cursor comes to them they are published already. It costs one look into an index for each of these consumers.
 
-// aheadEvery is the longest pause between two reads ahead, unless a read takes more than a tenth of it.
-const aheadEvery = 250 * time.Millisecond
+// maxAheadPause is the longest pause between two reads ahead, unless a read takes more than a tenth of it.
+const maxAheadPause = 250 * time.Millisecond
 
 // Its limit shares a batch among the consumers. A row to be republished must go before
 // younger events where order is kept; else readDecided finds it.
@@ -173,13 +173,13 @@ const aheadRows = `(
 ) r`
 
 func (r *reader) readAhead(ctx context.Context) error {
-	if !r.aheads.due() {
+	if !r.aheadPacer.due() {
 		return nil
 	}
 	var consumers []string
 	var places []int64
 	var ordered []bool
-	owned, tapped := r.routes.open()
+	owned, tapped := r.routes.accepting()
 	for _, consumer := range append(owned, tapped...) {
 		if _, behind := r.waiting[consumer]; behind || r.served[consumer] {
 			continue
@@ -190,7 +190,7 @@ func (r *reader) readAhead(ctx context.Context) error {
 		}
 		consumers, places, ordered = append(consumers, consumer), append(places, place), append(ordered, inOrder)
 	}
-	most := r.readMost()
+	most := r.readLimit()
 	n := min(len(consumers), most) // with more of them, others the next time: open lists them in any order
 	if n == 0 {
 		return nil
@@ -200,9 +200,9 @@ func (r *reader) readAhead(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.aheads.done(time.Since(began), len(items) > 0)
+	r.aheadPacer.done(time.Since(began), len(items) > 0)
 	for _, it := range items {
 		r.ahead[it.event.Consumer] = it.seq
 	}
-	return r.publishInPlace(ctx, items)
+	return r.publishInOrder(ctx, items)
 }

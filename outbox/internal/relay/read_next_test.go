@@ -26,7 +26,7 @@ func TestPrefetchedRowsAreUsedOnlyWhileTheyAreCurrent(t *testing.T) {
 	run(`insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
 		values (gen_random_uuid(), 'orders', 'order.created', 'order', 'O-1', '1', 'application/json', '')`)
 	front := new(frontier)
-	must(pool.QueryRow(t.Context(), `select pg_relation_filenode('mesh.outbox_seq_seq')`).Scan(&front.numbers))
+	must(pool.QueryRow(t.Context(), `select pg_relation_filenode('mesh.outbox_seq_seq')`).Scan(&front.sequenceFile))
 	relay := &Relay{db: readcommitted.DB{Pool: pool}, cfg: Config{Schema: "mesh", BatchSize: 10}, readTimeout: readTimeout}
 
 	for name, c := range map[string]struct {
@@ -34,9 +34,9 @@ func TestPrefetchedRowsAreUsedOnlyWhileTheyAreCurrent(t *testing.T) {
 		used      bool
 	}{
 		"nothing":                   {func(*reader) {}, true},
-		"too much time":             {func(r *reader) { r.prefetch.began = time.Now().Add(-2 * prefetchKept) }, false},
+		"too much time":             {func(r *reader) { r.prefetch.began = time.Now().Add(-2 * maxPrefetchAge) }, false},
 		"a consumer has come back":  {func(r *reader) { r.waiting["orders"] = 0 }, false},
-		"a row was published ahead": {func(r *reader) { r.highest = 1 }, false},
+		"a row was published ahead": {func(r *reader) { r.highestSent = 1 }, false},
 	} {
 		run(`update mesh.outbox set status = 'pending'`)
 		r := &reader{session: &session{Relay: relay}, frontier: front, waiting: map[string]int64{}}
@@ -47,7 +47,7 @@ func TestPrefetchedRowsAreUsedOnlyWhileTheyAreCurrent(t *testing.T) {
 		c.meanwhile(r)
 		got, err := r.takeNext(t.Context())
 		must(err)
-		if len(got.items) != 1 || got.items[0].publish != c.used {
+		if len(got.items) != 1 || got.items[0].publishable != c.used {
 			t.Errorf("after %s: %d rows, want one that is to be published: %v", name, len(got.items), c.used)
 		}
 	}

@@ -43,14 +43,14 @@ const readLarge = `select ` + itemColumns + ` from (
 		from {{from}} order by r.seq limit $1
 	) r where r.before < {{bytes}} order by r.seq`
 
-// alongIndexes is for statements that read a few rows of a queue, in order. Statistics of a queue are wrong within minutes, and by them
+// forceIndexScans is for statements that read a few rows of a queue, in order. Statistics of a queue are wrong within minutes, and by them
 // Postgres would read the whole table, or all rows that match to sort them.
-const alongIndexes = `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('enable_sort', 'off', true),
+const forceIndexScans = `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('enable_sort', 'off', true),
 	set_config('enable_incremental_sort', 'off', true), set_config('jit', 'off', true)`
 
-// plannedOnce is alongIndexes for a statement that only one index can serve. With a limit as a parameter Postgres would plan
+// forceGenericPlan is forceIndexScans for a statement that only one index can serve. With a limit as a parameter Postgres would plan
 // it at every call, which takes longer than reading one event.
-const plannedOnce = alongIndexes + `, set_config('plan_cache_mode', 'force_generic_plan', true)`
+const forceGenericPlan = forceIndexScans + `, set_config('plan_cache_mode', 'force_generic_plan', true)`
 
 // A rowQuery reads the rows r of a from clause.
 type rowQuery struct {
@@ -60,7 +60,7 @@ type rowQuery struct {
 	settings    string           // the statement that steers the planner
 	conn        *pgx.Conn        // has these settings already; nil: the pool
 	first       func(*pgx.Batch) // queues further statements before the read; may be nil
-	most        int              // rows
+	limit       int              // rows
 	large       bool             // large payloads are expected
 }
 
@@ -73,24 +73,24 @@ type rowsRead struct {
 }
 
 func (r *reader) newQuery(from string, args ...any) rowQuery {
-	return rowQuery{from: from, args: args, publishable: publishable, settings: alongIndexes, most: r.readMost(), large: r.large}
+	return rowQuery{from: from, args: args, publishable: publishable, settings: forceIndexScans, limit: r.readLimit(), large: r.largePayloads}
 }
 
 // query reads rows; more reports that a bound cut them off.
 func (r *reader) query(ctx context.Context, from string, args ...any) (items []*item, more bool, err error) {
 	got, err := r.readRows(ctx, r.newQuery(from, args...))
-	r.noteSizes(got)
+	r.recordSizes(got)
 	return got.items, got.more, err
 }
 
-func (r *reader) noteSizes(got rowsRead) {
+func (r *reader) recordSizes(got rowsRead) {
 	if len(got.items) > 0 {
-		r.large = got.large
+		r.largePayloads = got.large
 	}
 }
 
 func (q rowQuery) statement() string {
-	text, fits := readSmall, "octet_length(r.payload) <= "+strconv.Itoa(store.MaxReadBytes/q.most)
+	text, fits := readSmall, "octet_length(r.payload) <= "+strconv.Itoa(store.MaxReadBytes/q.limit)
 	if q.large {
 		text, fits = strings.ReplaceAll(readLarge, "{{bytes}}", strconv.Itoa(store.MaxReadBytes)), "true"
 	}
@@ -101,24 +101,24 @@ func (q rowQuery) statement() string {
 
 // statementOf builds each statement once. A session has few kinds of reads, in few sizes.
 func (s *session) statementOf(q rowQuery) string {
-	key := readKind{q.from, q.publishable, q.most, q.large}
-	text, known := s.reads.Load(key)
+	key := readKind{q.from, q.publishable, q.limit, q.large}
+	text, known := s.readStatements.Load(key)
 	if !known {
 		text = s.cfg.Schema.SQL(q.statement())
-		s.reads.Store(key, text)
+		s.readStatements.Store(key, text)
 	}
 	return text.(string)
 }
 
 type readKind struct {
 	from, publishable string
-	most              int
+	limit             int
 	large             bool
 }
 
 // sendRead gives the rows of a query to collect.
 func (s *session) sendRead(ctx context.Context, q rowQuery, collect func(pgx.Rows) error) error {
-	statement, args := s.statementOf(q), append([]any{q.most}, q.args...)
+	statement, args := s.statementOf(q), append([]any{q.limit}, q.args...)
 	if q.conn != nil {
 		rows, err := q.conn.Query(ctx, statement, args...)
 		if err != nil {
@@ -141,7 +141,7 @@ func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err e
 		_, err := pgx.ForEachRow(rows, row.targets(), func() error {
 			it, err := row.item(rows.RawValues(), s.sourceID)
 			got.items = append(got.items, it)
-			got.large = got.large || int(row.size.Int32) > store.MaxReadBytes/q.most
+			got.large = got.large || int(row.size.Int32) > store.MaxReadBytes/q.limit
 			got.bytes += int(row.size.Int32)
 			return err
 		})
@@ -154,7 +154,7 @@ func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err e
 		q.large = true
 		return s.readRows(ctx, q)
 	}
-	got.more = len(got.items) == q.most || got.bytes >= store.MaxReadBytes
+	got.more = len(got.items) == q.limit || got.bytes >= store.MaxReadBytes
 	return got, nil
 }
 
@@ -177,7 +177,7 @@ func (r *itemRow) targets() []any {
 }
 
 func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
-	it := &item{seq: r.seq, publish: r.size.Valid, due: true}
+	it := &item{seq: r.seq, publishable: r.size.Valid, due: true}
 	e := &it.event
 	r.texts = r.texts[:0]
 	for _, text := range raw[:itemTexts] {
@@ -198,17 +198,17 @@ func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
 		if err := json.Unmarshal(r.history, &past); err != nil {
 			return nil, fmt.Errorf("decode the history of event %s: %w", e.ID, err)
 		}
-		it.published, it.due, it.streamSeq = past.Published, !past.Early, past.StreamSeq
+		it.publishedBefore, it.due, it.streamSeq = past.Published, !past.Early, past.StreamSeq
 		e.Generation, e.Failures, e.LastAttempt = past.Generation, past.Failures, past.Attempt
 	}
 	if e.Republished = it.tracked == store.TrackRepublish || it.tracked == store.TrackRedeliver; e.Republished {
-		it.lost = it.streamSeq
+		it.lostSeq = it.streamSeq
 	}
 	store.SetMaxRetries(e, r.maxRetries)
 	return it, store.SetHeaders(e, r.headers)
 }
 
-// readSettings gives a session the settings that package readcommitted and plannedOnce give a transaction. Older servers lack some.
+// readSettings gives a session the settings that package readcommitted and forceGenericPlan give a transaction. Older servers lack some.
 // It sets nothing behind a proxy, which reports another process id than $1 and may pass the session on.
 const readSettings = `
 select set_config(name, value, false) from (values
@@ -239,7 +239,7 @@ func (l *lease) openReadConn(ctx context.Context) (*pgx.Conn, error) {
 	}
 	if err == nil {
 		// After a failover the pool may still hold connections to the former primary, which never shows a new row.
-		check := l.fenced(leaseRenew())
+		check := l.fenced(leaseRenewInterval())
 		check.Queue("commit")
 		err = fenceError(conn.SendBatch(ctx, check).Close())
 	}
@@ -258,24 +258,24 @@ func closeConn(conn *pgx.Conn) {
 
 // An item is a row on its way into the stream.
 type item struct {
-	seq       int64
-	publish   bool   // it is pending, or due again by an operator's word
-	published bool   // before now, under an older generation
-	due       bool   // it does not wait for a retry
-	tracked   string // the row's tracked_status
-	event     mesh.Event
+	seq             int64
+	publishable     bool   // it is pending, or due again by an operator's word
+	publishedBefore bool   // before now, under an older generation
+	due             bool   // it does not wait for a retry
+	tracked         string // the row's tracked_status
+	event           mesh.Event
 
-	size      int    // what it takes of bytesInFlight; 0: nothing yet
-	msgID     string // under which it was published last
-	tries     int    // publishes whose fate is unknown, or that the server refused
-	refusals  int    // of them those for its own sake
-	notBefore time.Time
-	streamSeq uint64 // of its latest message
-	lost      uint64 // the message that it is published in place of; 0: none
-	ordered   bool   // its consumer's owner keeps the order
-	unowned   bool   // its message is for taps alone
-	owner     string // the subscription that owned its consumer last
-	leads     bool   // it is the first in a batch of its aggregate
+	size       int    // what it takes of maxBytesInFlight; 0: nothing yet
+	msgID      string // under which it was published last
+	tries      int    // publishes whose fate is unknown, or that the server refused
+	refusals   int    // of them those for its own sake
+	notBefore  time.Time
+	streamSeq  uint64 // of its latest message
+	lostSeq    uint64 // the message that it is published in place of; 0: none
+	ordered    bool   // its consumer's owner keeps the order
+	unowned    bool   // its message is for taps alone
+	owner      string // the subscription that owned its consumer last
+	leadsBatch bool   // it is the first in a batch of its aggregate
 
 	row *inFlightRow // set when the publisher takes the item
 }

@@ -27,7 +27,7 @@ func TestReadsAreBoundedByBytes(t *testing.T) {
 	}
 	relay := &Relay{db: readcommitted.DB{Pool: pool}, cfg: Config{Schema: "mesh", BatchSize: 1000}}
 	s := &reader{session: &session{Relay: relay}}
-	last, reads, way := int64(0), 0, s.large
+	last, reads, way := int64(0), 0, s.largePayloads
 	ways := 0
 	for more := true; more; reads++ {
 		var items []*item
@@ -46,8 +46,8 @@ func TestReadsAreBoundedByBytes(t *testing.T) {
 		if bytes > store.MaxReadBytes+large+rows {
 			t.Errorf("read %d bytes at once", bytes)
 		}
-		if s.large != way {
-			way = s.large
+		if s.largePayloads != way {
+			way = s.largePayloads
 			ways++
 		}
 	}
@@ -55,7 +55,7 @@ func TestReadsAreBoundedByBytes(t *testing.T) {
 		t.Errorf("read %d rows of %d, %d times, %d changes of the way", last, rows, reads, ways)
 	}
 	relay.cfg.BatchSize = 50 // what follows is small, up to 8 MiB / 50
-	if items, more, err := s.query(t.Context(), `{{schema}}.outbox r where r.seq > $2`, 0); err != nil || len(items) != 50 || !more || s.large {
-		t.Errorf("%d small rows, more %v, large %v: %v", len(items), more, s.large, err)
+	if items, more, err := s.query(t.Context(), `{{schema}}.outbox r where r.seq > $2`, 0); err != nil || len(items) != 50 || !more || s.largePayloads {
+		t.Errorf("%d small rows, more %v, large %v: %v", len(items), more, s.largePayloads, err)
 	}
 }

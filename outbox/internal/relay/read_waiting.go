@@ -13,8 +13,8 @@ import (
 // found by that; an untracked row lies between frontier.low and the cursor. So a consumer that is slow for some seconds
 // costs its rows no update, and a flood for an absent consumer holds up no other.
 
-// asideMost is how many passed rows are tracked before the sweep comes by, so that operators see at once whose events wait.
-const asideMost = 200
+// maxPassedSeqs is how many passed rows are tracked before the sweep comes by, so that operators see at once whose events wait.
+const maxPassedSeqs = 200
 
 // pass leaves a row to the time when its consumer is taken again.
 func (r *reader) pass(it *item) {
@@ -29,16 +29,16 @@ func (r *reader) pass(it *item) {
 		r.waiting[consumer] = it.seq - 1 // it is to be found there
 	}
 	select {
-	case r.aside <- it.seq:
+	case r.passedSeqs <- it.seq:
 	default:
 	}
 }
 
-// passing lists the consumers of which further rows would be passed. One that is taken from now on is so only when readAllWaiting knows.
-func (r *reader) passing() []string {
+// blockedConsumers lists the consumers of which further rows would be passed. One that is taken from now on is so only when readAllWaiting knows.
+func (r *reader) blockedConsumers() []string {
 	consumers := []string{}
 	for consumer := range r.passed {
-		if _, behind := r.waiting[consumer]; behind || !r.routes.takes(consumer) {
+		if _, behind := r.waiting[consumer]; behind || !r.routes.accepts(consumer) {
 			consumers = append(consumers, consumer)
 		}
 	}
@@ -49,7 +49,7 @@ func (r *reader) passing() []string {
 func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 	r.rewind()
 	for _, consumer := range r.routes.takeAppeared() {
-		r.leave(consumer)
+		r.stopReadingWaiting(consumer)
 		r.waiting[consumer] = 0
 		delete(r.ahead, consumer)
 	}
@@ -58,7 +58,7 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 	}
 	r.endPrefetch() // it lacks the payloads of these consumers
 	consumers := slices.Collect(maps.Keys(r.waiting))
-	if err := r.lookForWaiting(ctx, consumers); err != nil {
+	if err := r.readGapsIfOrdered(ctx, consumers); err != nil {
 		return false, err
 	}
 	// Nothing is read twice: waiting rows below low are tracked, and from the first passed one to the cursor all rows wait.
@@ -66,8 +66,8 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 	var tracked, recent []string
 	for _, consumer := range consumers {
 		switch {
-		case !r.routes.takes(consumer):
-			r.leave(consumer)
+		case !r.routes.accepts(consumer):
+			r.stopReadingWaiting(consumer)
 		case r.waiting[consumer] < low-1:
 			tracked = append(tracked, consumer)
 		default:
@@ -98,8 +98,8 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 	return more || left, err
 }
 
-// leave ends the reading of a consumer's waiting rows, of which some may be left.
-func (r *reader) leave(consumer string) {
+// stopReadingWaiting ends the reading of a consumer's waiting rows, of which some may be left.
+func (r *reader) stopReadingWaiting(consumer string) {
 	if upTo, reading := r.waiting[consumer]; reading {
 		if first, any := r.passed[consumer]; any {
 			r.passed[consumer] = max(first, upTo+1)
@@ -136,7 +136,7 @@ const passedWaiting = `(
 // to the given seq, and whether others can go on at once.
 func (r *reader) readWaiting(ctx context.Context, from string, consumers []string, upTo int64) (done []string, more bool, err error) {
 	for len(consumers) > 0 {
-		most := r.readMost()
+		most := r.readLimit()
 		n := min(len(consumers), most)
 		asked, share := consumers[:n], most/n
 		consumers = consumers[n:]
@@ -177,7 +177,7 @@ func (r *reader) readWaiting(ctx context.Context, from string, consumers []strin
 // generation, and must wait for that mark: behind the place that is read, nobody would find it.
 func (r *reader) admitWaiting(rows []*item) (n int, early bool) {
 	for i, it := range rows {
-		if early = r.publisher.knowsEarlier(it); early || !r.routes.admit(it.event.Consumer, len(it.event.Payload)) {
+		if early = r.publisher.earlierInFlight(it); early || !r.routes.admit(it.event.Consumer, len(it.event.Payload)) {
 			return i, early
 		}
 		r.waiting[it.event.Consumer] = it.seq
@@ -185,9 +185,9 @@ func (r *reader) admitWaiting(rows []*item) (n int, early bool) {
 	return len(rows), false
 }
 
-// unowned reports whether a row is to go to its owner alone, and there is none. It is tracked, and found later.
-func (r *reader) unowned(it *item) bool {
-	return it.replays() && r.routes.subscription(it.event.Consumer) == ""
+// lacksOwner reports whether a row is to go to its owner alone, and there is none. It is tracked, and found later.
+func (r *reader) lacksOwner(it *item) bool {
+	return it.isReplay() && r.routes.subscription(it.event.Consumer) == ""
 }
 
 // waitsForRetry reports whether a row is to be published again when its retry is due. Where
@@ -196,8 +196,8 @@ func (r *reader) waitsForRetry(it *item) bool {
 	return !it.due && !(it.event.Republished && r.routes.inOrder(it.event.Consumer))
 }
 
-// setAside tracks pending rows, so that they are found wherever they lie.
-func (r *reader) setAside(ctx context.Context, seqs []int64) error {
+// trackPending tracks pending rows, so that they are found wherever they lie.
+func (r *reader) trackPending(ctx context.Context, seqs []int64) error {
 	if len(seqs) == 0 {
 		return nil
 	}

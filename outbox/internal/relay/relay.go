@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	ackTimeout    = 10 * time.Second // how long the relay waits for an answer from NATS
-	bytesInFlight = 8 << 20
+	ackTimeout       = 10 * time.Second // how long the relay waits for an answer from NATS
+	maxBytesInFlight = 8 << 20
 )
 
 // Config is outbox.RelayConfig with its defaults applied and its values checked. The fields are documented there.
@@ -49,22 +49,22 @@ type Relay struct {
 	log   zerolog.Logger
 	stats relayStats
 
-	readTimeout   time.Duration
-	working       atomic.Pointer[loops]  // nil: none
-	denial        atomic.Pointer[denial] // that ended the latest session
-	validated     bool                   // the streams have existed, so a missing one was lost and is waited for
-	durables      map[string]*owner      // as the last session knew them; how far they were outlives it
-	subscriptions subscriptions          // for metrics
-	pace          pace                   // the publisher's; what was measured outlives the session
-	clock         dbClock
-	searched      int64 // up to here the search for stranded rows has come; strandedLoop's own
+	readTimeout    time.Duration
+	activeLoops    atomic.Pointer[loops]  // nil: none
+	denial         atomic.Pointer[denial] // that ended the latest session
+	streamsExisted bool                   // the streams have existed, so a missing one was lost and is waited for
+	durables       map[string]*owner      // as the last session knew them; how far they were outlives it
+	subscriptions  subscriptions          // for metrics
+	pace           pace                   // the publisher's; what was measured outlives the session
+	clock          dbClock
+	strandedCursor int64 // up to here the search for stranded rows has come; strandedLoop's own
 
-	unstored unstored
+	publishFailures failureStreak
 }
 
 type relayStats struct {
 	published, duplicates, settled, ignored, parked, retried atomic.Int64
-	republished, stranded, purged, looked                    atomic.Int64
+	republished, stranded, purged, purgeScanned              atomic.Int64
 	active                                                   atomic.Bool
 	meters
 }
@@ -95,7 +95,7 @@ func (r *Relay) Stats() Stats {
 // Position reports how far the reader is: rows below low are settled or tracked, and rows from unread on have not been
 // read. active is false unless this relay has a running session.
 func (r *Relay) Position() (low, unread int64, active bool) {
-	s := r.working.Load()
+	s := r.activeLoops.Load()
 	if s == nil {
 		return 0, 0, false
 	}
@@ -110,11 +110,11 @@ func (r *Relay) Run(ctx context.Context) error {
 	for b := retry.Start(100*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
 		err := r.session(ctx)
 		r.stats.active.Store(false)
-		r.working.Store(nil)
+		r.activeLoops.Store(nil)
 		if ctx.Err() != nil {
 			return nil
 		}
-		r.noteDenial(err)
+		r.recordDenial(err)
 		if fatal := (*fatalError)(nil); errors.As(err, &fatal) {
 			return fatal.error
 		}
@@ -146,9 +146,9 @@ func (r *Relay) validate(ctx context.Context) error {
 		return err
 	}
 	err = r.m.EnsureTopology(ctx)
-	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !(r.validated && differs.Missing) {
+	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !(r.streamsExisted && differs.Missing) {
 		return &fatalError{err}
 	}
-	r.validated = r.validated || err == nil
+	r.streamsExisted = r.streamsExisted || err == nil
 	return err
 }

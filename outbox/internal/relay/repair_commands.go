@@ -18,16 +18,16 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// commandOver says that a row waits for the end of no command. That of a command whose end nobody told of goes after a year.
-const commandOver = `(command_ended is not false or status <> 'dispatched' or settled_at < now() - interval '1 year')`
+// noOpenCommand says that a row waits for the end of no command. That of a command whose end nobody told of goes after a year.
+const noOpenCommand = `(command_ended is not false or status <> 'dispatched' or settled_at < now() - interval '1 year')`
 
-// noteCommands writes only changes: several processes report each command's end.
-const noteCommands = `
+// updateCommands writes only changes: several processes report each command's end.
+const updateCommands = `
 update {{schema}}.outbox o set command_ended = coalesce(u.ended, o.command_ended, false)
 from unnest($1::uuid[], $2::bool[]) as u (id, ended)
 where o.id = u.id and o.command_ended is distinct from coalesce(u.ended, o.command_ended, false)`
 
-// commandColumns are the arguments of noteCommands, with one entry for each command.
+// commandColumns are the arguments of updateCommands, with one entry for each command.
 type commandColumns struct {
 	ids   []string
 	ended []*bool // null: false, unless the row knows better
@@ -53,12 +53,12 @@ func (c *commandColumns) add(o *wire.Outcome) {
 func (c *commandColumns) args() []any { return []any{store.UUIDs(c.ids), c.ended} }
 
 const (
-	commandsEvery = 3 * time.Second // between looks at the bucket
-	commandsStep  = 1000            // rows that one statement looks at
+	commandsInterval = 3 * time.Second // between looks at the bucket
+	commandsBatch    = 1000            // rows that one statement looks at
 )
 
-// commandsLate is how long after the loss of the bucket the bridge may still report documents that it created earlier.
-var commandsLate = 30 * time.Second
+// lateCommandWindow is how long after the loss of the bucket the bridge may still report documents that it created earlier.
+var lateCommandWindow = 30 * time.Second
 
 // A commandsBucket is the bucket's state as recorded in table meta.
 type commandsBucket struct {
@@ -71,17 +71,17 @@ type commandsBucket struct {
 // A commandsKeeper restores the commands that the bucket has lost.
 type commandsKeeper struct {
 	*session
-	known *commandsBucket // nil: not read yet
-	to    string          // the bucket to which rows are being brought back,
-	from  int64           // and the last one that was looked at: a fault does not begin anew
-	first time.Time       // when all had been looked at once
+	known       *commandsBucket // nil: not read yet
+	target      string          // the bucket to which rows are being brought back,
+	cursor      int64           // and the last one that was looked at: a fault does not begin anew
+	firstPassAt time.Time       // when all had been looked at once
 }
 
 // commandsLoop looks after the bucket until ctx ends.
 func (k *commandsKeeper) commandsLoop(ctx context.Context) error {
-	for range retry.NowAndEvery(ctx, commandsEvery) {
-		if err := k.look(ctx); err != nil && ctx.Err() == nil {
-			k.fault(zerolog.WarnLevel, err).Msg("cannot check the command bucket for lost commands, retrying")
+	for range retry.NowAndEvery(ctx, commandsInterval) {
+		if err := k.check(ctx); err != nil && ctx.Err() == nil {
+			k.logFault(zerolog.WarnLevel, err).Msg("cannot check the command bucket for lost commands, retrying")
 		}
 	}
 	return nil
@@ -94,8 +94,8 @@ func (b commandsBucket) continuedBy(stream *jetstream.StreamInfo, sourceID strin
 	return err == nil && source == sourceID && natsconn.Continues(stream, created)
 }
 
-// look compares the bucket with its recorded state.
-func (k *commandsKeeper) look(ctx context.Context) error {
+// check compares the bucket with its recorded state.
+func (k *commandsKeeper) check(ctx context.Context) error {
 	if k.known == nil {
 		var b commandsBucket
 		if err := k.db.QueryRow(ctx, k.cfg.Schema.SQL(`select coalesce(commands_bucket, ''), coalesce(commands_last, 0) from {{schema}}.meta`)).Scan(&b.name, &b.last); err != nil {
@@ -115,18 +115,18 @@ func (k *commandsKeeper) look(ctx context.Context) error {
 	if is == *k.known {
 		return nil
 	}
-	if k.to != "" || k.known.name != "" && (!k.known.continuedBy(info, k.sourceID) || is.last < k.known.last) {
-		if k.to != is.name {
-			k.to, k.from, k.first = is.name, 0, time.Time{}
+	if k.target != "" || k.known.name != "" && (!k.known.continuedBy(info, k.sourceID) || is.last < k.known.last) {
+		if k.target != is.name {
+			k.target, k.cursor, k.firstPassAt = is.name, 0, time.Time{}
 		}
-		if !k.first.IsZero() && time.Since(k.first) < commandsLate {
+		if !k.firstPassAt.IsZero() && time.Since(k.firstPassAt) < lateCommandWindow {
 			return nil
 		}
-		if err := k.bringBack(ctx); err != nil {
+		if err := k.restore(ctx); err != nil {
 			return err
 		}
-		if k.first.IsZero() { // once more, for those that the bridge tells of late
-			k.first, k.from = time.Now(), 0
+		if k.firstPassAt.IsZero() { // once more, for those that the bridge tells of late
+			k.firstPassAt, k.cursor = time.Now(), 0
 			return nil
 		}
 	}
@@ -135,13 +135,13 @@ func (k *commandsKeeper) look(ctx context.Context) error {
 	if err := k.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("record the state of the command bucket: %w", err)
 	}
-	k.known, k.to = &is, ""
+	k.known, k.target = &is, ""
 	return nil
 }
 
-// bringBackCommands is the one way back for rows that are dispatched: as an operator's replay, which goes to
+// restoreCommands is the one way back for rows that are dispatched: as an operator's replay, which goes to
 // the bridge alone. The bridge leaves commands that are still in the bucket unchanged.
-const bringBackCommands = `
+const restoreCommands = `
 with looked as materialized (
 	select seq, status = 'dispatched' and command_ended is false as lost from {{schema}}.outbox
 	where consumer between '` + store.CommandsConsumer + `' and '` + store.CommandsConsumer + `' and seq > $1 order by consumer, seq limit $2::int -- by the index outbox_consumer
@@ -153,8 +153,8 @@ back as (
 )
 select coalesce(max(seq), $1), count(*) = $2::int, (select count(*) from back) from looked`
 
-// bringBack publishes the events of all commands that have not ended to the bridge again. After an error it goes on where it was.
-func (k *commandsKeeper) bringBack(ctx context.Context) error {
+// restore publishes the events of all commands that have not ended to the bridge again. After an error it goes on where it was.
+func (k *commandsKeeper) restore(ctx context.Context) error {
 	var total int64
 	defer func() {
 		k.stats.republished.Add(total)
@@ -166,11 +166,11 @@ func (k *commandsKeeper) bringBack(ctx context.Context) error {
 		began := time.Now()
 		var next, back int64
 		batch := k.lease.fenced(3 * time.Second)
-		batch.Queue(k.cfg.Schema.SQL(bringBackCommands), k.from, commandsStep).QueryRow(func(row pgx.Row) error { return row.Scan(&next, &more, &back) })
+		batch.Queue(k.cfg.Schema.SQL(restoreCommands), k.cursor, commandsBatch).QueryRow(func(row pgx.Row) error { return row.Scan(&next, &more, &back) })
 		if err := k.lease.commit(ctx, batch); err != nil {
 			return fmt.Errorf("restore commands: %w", err)
 		}
-		k.from, total = next, total+back
+		k.cursor, total = next, total+back
 		if back > 0 {
 			k.wake.signal()
 		}

@@ -17,15 +17,15 @@ import (
 
 // A noteCheck verifies successes against the inbox. Its zero value trusts all of them.
 type noteCheck struct {
-	inbox      string    // this outbox's own, as outcomes name it
-	home       string    // of the database
-	started    time.Time // Postgres
-	streamLast uint64    // of the events stream, when the session began
+	inbox         string    // this outbox's own, as outcomes name it
+	home          string    // of the database
+	postgresStart time.Time // Postgres
+	streamLast    uint64    // of the events stream, when the session began
 }
 
 func (r *recovery) openNoteCheck(ctx context.Context, streamLast uint64) error {
 	r.notes = noteCheck{inbox: r.cfg.Schema.InboxName(r.lease.home), home: r.lease.home, streamLast: streamLast}
-	if err := r.db.QueryRow(ctx, `select pg_postmaster_start_time()`).Scan(&r.notes.started); err != nil {
+	if err := r.db.QueryRow(ctx, `select pg_postmaster_start_time()`).Scan(&r.notes.postgresStart); err != nil {
 		return fmt.Errorf("ask when Postgres started: %w", err)
 	}
 	return nil
@@ -35,7 +35,7 @@ func (r *recovery) openNoteCheck(ctx context.Context, streamLast uint64) error {
 // a mere restart of the relay, so it applies only where the inbox gives a certain answer. The time covers a success that a failure
 // record reports again for a newer message.
 func (c *noteCheck) suspects(o *wire.Outcome, inbox string) bool {
-	return o.Succeeded() && (o.StartedAt.Before(c.started) || inbox == c.inbox && o.StreamSeq <= c.streamLast)
+	return o.Succeeded() && (o.StartedAt.Before(c.postgresStart) || inbox == c.inbox && o.StreamSeq <= c.streamLast)
 }
 
 // withoutNote finds the unsettled events whose note is missing. The subqueries keep the planner from scanning the outbox or the inbox.
@@ -50,7 +50,7 @@ with missing as materialized (
 const (
 	noteOfRow = `(select true from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type, i.key) =
 		($4::jsonb ->> o.consumer, o.consumer, o.event_type, coalesce(o.idempotency_key, '#' || o.id)))`
-	missingRows = ` ` + doubtColumns + `o.outcome_seq from missing o `
+	missingRows = ` ` + suspectColumns + `o.outcome_seq from missing o `
 	// An older handler does not name its inbox. It is taken to use this one if it has notes here, and if the latest event that it
 	// handled has one too: notes outlast a handler's change to another database or to mesh.On.
 	missingRowsOfOlderHandlers = `, once as materialized (
@@ -63,7 +63,7 @@ const (
 
 // verifyNotes has the events delivered again whose success lacks its note. It precedes the outcomes, which then belong to an
 // older generation.
-func (r *recovery) verifyNotes(ctx context.Context, got []arrived) error {
+func (r *recovery) verifyNotes(ctx context.Context, got []outcomeMsg) error {
 	byInbox := map[string][]*wire.Outcome{}
 	for _, a := range got {
 		if !r.notes.mayBeHere(a.inbox) {
@@ -98,7 +98,7 @@ func (c *noteCheck) mayBeHere(inbox string) bool {
 	return inbox == "" || named && (home == c.home || home == "") && store.Schema(schema).Check() == nil
 }
 
-func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*wire.Outcome) ([]doubted, error) {
+func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*wire.Outcome) ([]suspectRow, error) {
 	ids, generations, streamSeqs := make([]string, len(outcomes)), make([]int, len(outcomes)), make([]int64, len(outcomes))
 	for i, o := range outcomes {
 		ids[i], generations[i], streamSeqs[i] = o.EventID, o.Generation, int64(o.StreamSeq)
@@ -117,8 +117,8 @@ func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*w
 	if err != nil {
 		return nil, fmt.Errorf("encode the owners of consumers: %w", err)
 	}
-	find := func(note, rows string) ([]doubted, error) {
-		found, err := r.doubted(ctx, strings.Replace(withoutNote, "{{note}}", note, 1)+rows, store.UUIDs(ids), generations, streamSeqs, string(byConsumer))
+	find := func(note, rows string) ([]suspectRow, error) {
+		found, err := r.querySuspects(ctx, strings.Replace(withoutNote, "{{note}}", note, 1)+rows, store.UUIDs(ids), generations, streamSeqs, string(byConsumer))
 		setSucceeded(found, ids, generations)
 		return found, err
 	}

@@ -27,13 +27,13 @@ import (
 //
 // The first kind goes to everybody, the others to the owner alone.
 
-// reclaimEvery is the time between looks at rows that have waited for long.
-var reclaimEvery = time.Minute
+// reclaimInterval is the time between looks at rows that have waited for long.
+var reclaimInterval = time.Minute
 
 const (
-	reclaimMost  = 2_000 // rows that one look verifies against the stream
-	reclaimChunk = 256   // rows at the stream's end that must be intact before the rest is believed to be
-	reclaimGets  = 16    // messages asked for at once; three times as many from a distant server
+	maxReclaimRows     = 2_000 // rows that one look verifies against the stream
+	reclaimChunk       = 256   // rows at the stream's end that must be intact before the rest is believed to be
+	reclaimConcurrency = 16    // messages asked for at once; three times as many from a distant server
 )
 
 // errStreamChanged ends a session: its knowledge of the stream is void.
@@ -43,16 +43,16 @@ var errStreamChanged = errors.New("the events stream was recreated or lost its l
 type reclaimer struct {
 	*session
 	*frontier
-	routes  *routes
-	lookout *lookout
-	lost    chan []unsettled // to the settler
+	routes       *routes
+	routeWatcher *routeWatcher
+	lost         chan []unsettledRow // to the settler
 
-	overdueFrom int64     // the seq at which the search for overdue rows continues
-	began       beginning // at the latest look
+	overdueFrom int64       // the seq at which the search for overdue rows continues
+	lastStart   streamStart // at the latest look
 }
 
-// An unsettled is a row that was published and has no final outcome.
-type unsettled struct {
+// An unsettledRow is a row that was published and has no final outcome.
+type unsettledRow struct {
 	seq       int64
 	id        string
 	consumer  string
@@ -60,7 +60,7 @@ type unsettled struct {
 	tracked   string // its next tracked_status; "": it need not be published again
 }
 
-func (u unsettled) intact() bool { return u.tracked == "" }
+func (u unsettledRow) intact() bool { return u.tracked == "" }
 
 // unsettledRows are those that wait for an outcome or a retry, as far as they were marked. Its parameter is
 // the first and the last seq of those that may not be tracked yet.
@@ -77,16 +77,16 @@ with u as (
 )
 select seq, id::text, consumer, stream_seq from u `
 
-func (r *reclaimer) unsettled(ctx context.Context, where string, args ...any) ([]unsettled, error) {
-	scan := func(row pgx.CollectableRow) (u unsettled, err error) {
+func (r *reclaimer) queryUnsettled(ctx context.Context, where string, args ...any) ([]unsettledRow, error) {
+	scan := func(row pgx.CollectableRow) (u unsettledRow, err error) {
 		return u, row.Scan(&u.seq, &u.id, &u.consumer, &u.streamSeq)
 	}
-	list, err := store.QueryAll(ctx, r.db, scan, r.cfg.Schema.SQL(unsettledRows+where), append([]any{[]int64{r.low.Load(), r.marked.Load()}}, args...)...)
+	list, err := store.QueryAll(ctx, r.db, scan, r.cfg.Schema.SQL(unsettledRows+where), append([]any{[]int64{r.low.Load(), r.highestMarked.Load()}}, args...)...)
 	if err != nil {
 		return nil, fmt.Errorf("look for lost messages: %w", err)
 	}
 	if len(list) > 0 { // what becomes of them depends on how far their owners are
-		err = r.lookout.lookAnew(ctx)
+		err = r.routeWatcher.ensureFresh(ctx)
 	}
 	return list, err
 }
@@ -98,11 +98,11 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(lastMarked), r.low.Load()).Scan(&marked); err != nil {
 		return fmt.Errorf("look for published rows: %w", err)
 	}
-	r.marked.Store(marked)
+	r.highestMarked.Store(marked)
 
 	created := info.Created.Truncate(time.Microsecond) // as Postgres keeps it
 	renewed := known != nil && !natsconn.Continues(info, *known)
-	gone, err := r.unsettled(ctx, `where stream_seq > $2`, int64(info.State.LastSeq))
+	gone, err := r.queryUnsettled(ctx, `where stream_seq > $2`, int64(info.State.LastSeq))
 	if err != nil {
 		return err
 	}
@@ -113,19 +113,19 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 	if renewed {
 		below = info.State.FirstSeq
 	}
-	trimmed, err := r.trimmed(ctx, info, below)
+	trimmed, err := r.findTrimmed(ctx, info, below)
 	if err != nil {
 		return err
 	}
 	gone = append(gone, trimmed...)
 	if renewed {
 		r.log.Warn().Time("created", info.Created).Msg("the events stream was recreated: republishing unsettled events")
-		rest, err := r.unsettled(ctx, `where stream_seq between $2 and $3`, int64(info.State.FirstSeq), int64(info.State.LastSeq))
+		rest, err := r.queryUnsettled(ctx, `where stream_seq between $2 and $3`, int64(info.State.FirstSeq), int64(info.State.LastSeq))
 		if err != nil {
 			return err
 		}
-		lost, err := r.verify(ctx, rest, func(u *unsettled, there presence) string {
-			if there == holdsIt {
+		lost, err := r.verify(ctx, rest, func(u *unsettledRow, there presence) string {
+			if there == messagePresent {
 				return ""
 			}
 			return store.TrackRepublish
@@ -135,13 +135,13 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 		}
 		gone = append(gone, lost...)
 	} else {
-		lost, err := r.lostEnd(ctx, info)
+		lost, err := r.findLostTail(ctx, info)
 		if err != nil {
 			return err
 		}
 		gone = append(gone, lost...)
 	}
-	if err := r.flag(ctx, gone); err != nil {
+	if err := r.flagLost(ctx, gone); err != nil {
 		return err
 	}
 	batch := r.lease.fenced(3 * time.Second)
@@ -160,55 +160,55 @@ func (r *Relay) streamInfo(ctx context.Context) (*jetstream.StreamInfo, error) {
 	return stream.CachedInfo(), nil
 }
 
-// trimmed finds rows whose message lies before the stream's first sequence. For those below a sequence no outcome is on the way.
-func (r *reclaimer) trimmed(ctx context.Context, info *jetstream.StreamInfo, below uint64) ([]unsettled, error) {
-	list, err := r.unsettled(ctx, `where stream_seq < $2`, int64(info.State.FirstSeq))
+// findTrimmed finds rows whose message lies before the stream's first sequence. For those below a sequence no outcome is on the way.
+func (r *reclaimer) findTrimmed(ctx context.Context, info *jetstream.StreamInfo, below uint64) ([]unsettledRow, error) {
+	list, err := r.queryUnsettled(ctx, `where stream_seq < $2`, int64(info.State.FirstSeq))
 	if err != nil {
 		return nil, err
 	}
 	for i := range list {
 		u := &list[i]
-		if u.tracked = r.gone(u, holdsNone); uint64(u.streamSeq) < below {
+		if u.tracked = r.statusIfGone(u, messageMissing); uint64(u.streamSeq) < below {
 			u.tracked = store.TrackRepublish
 		}
 	}
-	return slices.DeleteFunc(list, unsettled.intact), nil
+	return slices.DeleteFunc(list, unsettledRow.intact), nil
 }
 
-// A beginning is where the events stream began at some time, and the last outcome that was stored by then.
-type beginning struct{ first, outcome uint64 }
+// A streamStart is where the events stream began at some time, and the last outcome that was stored by then.
+type streamStart struct{ first, outcome uint64 }
 
-// withoutOutcome is the sequence below which no more outcomes can arrive. The owner's ack floor cannot show this, because the
+// outcomeWatermark is the sequence below which no more outcomes can arrive. The owner's ack floor cannot show this, because the
 // server moves it over purged messages. But an outcome is stored before its message is acked. So once all outcomes stored by the
 // previous look are applied, an unsettled row whose message was already gone at that look will never get one.
-func (r *reclaimer) withoutOutcome(ctx context.Context, info *jetstream.StreamInfo) (below uint64, err error) {
+func (r *reclaimer) outcomeWatermark(ctx context.Context, info *jetstream.StreamInfo) (below uint64, err error) {
 	stream, err := r.m.JetStream().Stream(ctx, r.m.Names.OutcomesStream())
 	if err != nil {
 		return 0, fmt.Errorf("open stream %s: %w", r.m.Names.OutcomesStream(), err)
 	}
-	below = r.began.first
-	for _, source := range r.sources() {
+	below = r.lastStart.first
+	for _, source := range r.sourceIDs() {
 		durable, err := stream.Consumer(ctx, r.m.Names.OutcomesDurable(source))
 		if err != nil {
 			return 0, fmt.Errorf("look up durable %s: %w", r.m.Names.OutcomesDurable(source), err)
 		}
-		if applied := durable.CachedInfo(); applied.AckFloor.Stream < r.began.outcome && (applied.NumPending > 0 || applied.NumAckPending > 0) {
+		if applied := durable.CachedInfo(); applied.AckFloor.Stream < r.lastStart.outcome && (applied.NumPending > 0 || applied.NumAckPending > 0) {
 			below = 0
 		}
 	}
-	r.began = beginning{info.State.FirstSeq, stream.CachedInfo().State.LastSeq}
+	r.lastStart = streamStart{info.State.FirstSeq, stream.CachedInfo().State.LastSeq}
 	return below, nil
 }
 
-// lostEnd walks down from the highest sequence until a whole chunk is intact.
-func (r *reclaimer) lostEnd(ctx context.Context, info *jetstream.StreamInfo) (lost []unsettled, err error) {
+// findLostTail walks down from the highest sequence until a whole chunk is intact.
+func (r *reclaimer) findLostTail(ctx context.Context, info *jetstream.StreamInfo) (lost []unsettledRow, err error) {
 	for below := int64(info.State.LastSeq) + 1; ; {
-		list, err := r.unsettled(ctx, `where stream_seq < $2 and stream_seq >= $3 order by stream_seq desc limit $4`, below, int64(info.State.FirstSeq), reclaimChunk)
+		list, err := r.queryUnsettled(ctx, `where stream_seq < $2 and stream_seq >= $3 order by stream_seq desc limit $4`, below, int64(info.State.FirstSeq), reclaimChunk)
 		if err != nil || len(list) == 0 {
 			return lost, err
 		}
 		below = list[len(list)-1].streamSeq
-		found, err := r.verify(ctx, list, r.gone)
+		found, err := r.verify(ctx, list, r.statusIfGone)
 		if err != nil {
 			return nil, err
 		}
@@ -219,33 +219,33 @@ func (r *reclaimer) lostEnd(ctx context.Context, info *jetstream.StreamInfo) (lo
 	}
 }
 
-// overdue finds, among rows that have waited longer than the claim timeout, those whose message is gone or was
+// findOverdue finds, among rows that have waited longer than the claim timeout, those whose message is gone or was
 // answered for. It looks at some and remembers where it was.
-func (r *reclaimer) overdue(ctx context.Context) ([]unsettled, error) {
-	list, err := r.unsettled(ctx, `
+func (r *reclaimer) findOverdue(ctx context.Context) ([]unsettledRow, error) {
+	list, err := r.queryUnsettled(ctx, `
 		where seq > $2 and (next_retry_at is null and published_at < now() - $3 * interval '1 ms' or next_retry_at < now() - $3 * interval '1 ms')
-		order by seq limit $4`, r.overdueFrom, r.cfg.ClaimTimeout.Milliseconds(), reclaimMost)
+		order by seq limit $4`, r.overdueFrom, r.cfg.ClaimTimeout.Milliseconds(), maxReclaimRows)
 	if err != nil {
 		return nil, err
 	}
 	r.overdueFrom = 0
-	if len(list) == reclaimMost {
+	if len(list) == maxReclaimRows {
 		r.overdueFrom = list[len(list)-1].seq
 	}
-	return r.verify(ctx, list, func(u *unsettled, there presence) string {
-		if there == holdsIt && uint64(u.streamSeq) <= r.routes.answered(u.consumer) {
+	return r.verify(ctx, list, func(u *unsettledRow, there presence) string {
+		if there == messagePresent && uint64(u.streamSeq) <= r.routes.agedAckFloor(u.consumer) {
 			return store.TrackRedeliver
 		}
-		return r.gone(u, there)
+		return r.statusIfGone(u, there)
 	})
 }
 
-// gone is how a row is tracked whose message the stream does not hold. A message that its owner has acked may
+// statusIfGone is how a row is tracked whose message the stream does not hold. A message that its owner has acked may
 // have been trimmed while its outcome is on the way: it counts as gone a claim timeout later.
-func (r *reclaimer) gone(u *unsettled, there presence) string {
+func (r *reclaimer) statusIfGone(u *unsettledRow, there presence) string {
 	seq := uint64(u.streamSeq)
 	switch {
-	case there == holdsOther, there == holdsNone && (seq > r.routes.floor(u.consumer) || seq <= r.routes.answered(u.consumer)):
+	case there == otherMessage, there == messageMissing && (seq > r.routes.ackFloor(u.consumer) || seq <= r.routes.agedAckFloor(u.consumer)):
 		return store.TrackRepublish
 	default:
 		return ""
@@ -253,17 +253,17 @@ func (r *reclaimer) gone(u *unsettled, there presence) string {
 }
 
 // verify asks the stream for the rows' messages and returns the rows that are to be published again. It overwrites list.
-func (r *reclaimer) verify(ctx context.Context, list []unsettled, judge func(*unsettled, presence) string) ([]unsettled, error) {
+func (r *reclaimer) verify(ctx context.Context, list []unsettledRow, judge func(*unsettledRow, presence) string) ([]unsettledRow, error) {
 	stream, err := r.m.JetStream().Stream(ctx, r.m.Names.EventsStream())
 	if err != nil {
 		return nil, fmt.Errorf("open stream %s: %w", r.m.Names.EventsStream(), err)
 	}
 	asking, ctx := errgroup.WithContext(ctx)
-	asking.SetLimit(reclaimGets * min(r.toNATS.scale(), 3))
+	asking.SetLimit(reclaimConcurrency * min(r.toNATS.scale(), 3))
 	for i := range list {
 		asking.Go(func() error {
 			u := &list[i]
-			there, err := holds(ctx, stream, u)
+			there, err := checkPresence(ctx, stream, u)
 			if err == nil {
 				u.tracked = judge(u, there)
 			}
@@ -273,37 +273,37 @@ func (r *reclaimer) verify(ctx context.Context, list []unsettled, judge func(*un
 	if err := asking.Wait(); err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(list, unsettled.intact), nil
+	return slices.DeleteFunc(list, unsettledRow.intact), nil
 }
 
 // presence is what the stream holds at a row's sequence.
 type presence int
 
 const (
-	holdsNone presence = iota
-	holdsOther
-	holdsIt
+	messageMissing presence = iota
+	otherMessage
+	messagePresent
 )
 
-func holds(ctx context.Context, stream jetstream.Stream, u *unsettled) (presence, error) {
+func checkPresence(ctx context.Context, stream jetstream.Stream, u *unsettledRow) (presence, error) {
 	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
 	defer cancel()
 	raw, err := stream.GetMsg(ctx, uint64(u.streamSeq))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return holdsNone, nil
+		return messageMissing, nil
 	}
 	if err != nil {
-		return holdsNone, fmt.Errorf("read message %d of the events stream: %w", u.streamSeq, err)
+		return messageMissing, fmt.Errorf("read message %d of the events stream: %w", u.streamSeq, err)
 	}
 	event, err := mesh.ParseMessage(raw.Header, raw.Data)
 	if err != nil || event.ID != u.id {
-		return holdsOther, nil
+		return otherMessage, nil
 	}
-	return holdsIt, nil
+	return messagePresent, nil
 }
 
-// flag notes that rows are to be published again, unless something has happened to them since.
-func (r *reclaimer) flag(ctx context.Context, list []unsettled) error {
+// flagLost notes that rows are to be published again, unless something has happened to them since.
+func (r *reclaimer) flagLost(ctx context.Context, list []unsettledRow) error {
 	for chunk := range slices.Chunk(list, 1000) {
 		seqs, streamSeqs, tracked := make([]int64, len(chunk)), make([]int64, len(chunk)), make([]string, len(chunk))
 		for i, u := range chunk {
@@ -323,7 +323,7 @@ func (r *reclaimer) flag(ctx context.Context, list []unsettled) error {
 	if len(list) > 0 {
 		r.log.Warn().Int("events", len(list)).Str("first", list[0].id).Msg("messages are lost; their events are published again")
 		r.stats.republished.Add(int64(len(list)))
-		r.routes.behind()
+		r.routes.rereadOrdered()
 		r.wake.signal()
 	}
 	return nil
@@ -331,11 +331,11 @@ func (r *reclaimer) flag(ctx context.Context, list []unsettled) error {
 
 // reclaimLoop looks for lost messages now and then, and leaves it to settleLoop to note them.
 func (r *reclaimer) reclaimLoop(ctx context.Context) error {
-	for range retry.Every(ctx, reclaimEvery) {
+	for range retry.Every(ctx, reclaimInterval) {
 		lost, err := r.reclaim(ctx)
 		if err != nil {
 			if ctx.Err() == nil {
-				r.fault(zerolog.WarnLevel, err).Msg("cannot check for lost messages")
+				r.logFault(zerolog.WarnLevel, err).Msg("cannot check for lost messages")
 			}
 			continue
 		}
@@ -349,19 +349,19 @@ func (r *reclaimer) reclaimLoop(ctx context.Context) error {
 	return nil
 }
 
-func (r *reclaimer) reclaim(ctx context.Context) ([]unsettled, error) {
+func (r *reclaimer) reclaim(ctx context.Context) ([]unsettledRow, error) {
 	info, err := r.streamInfo(ctx)
 	if err != nil {
 		return nil, err
 	}
-	below, err := r.withoutOutcome(ctx, info)
+	below, err := r.outcomeWatermark(ctx, info)
 	if err != nil {
 		return nil, err
 	}
-	gone, err := r.trimmed(ctx, info, below)
+	gone, err := r.findTrimmed(ctx, info, below)
 	if err != nil {
 		return nil, err
 	}
-	overdue, err := r.overdue(ctx)
+	overdue, err := r.findOverdue(ctx)
 	return append(gone, overdue...), err
 }

@@ -20,34 +20,34 @@ import (
 // since the effect may be gone with its transaction: the event is delivered again, as a new generation. What its handler did with [Once]
 // and is still there is not done again. Failures and operators' decisions stand in their records, and rows follow those.
 
-// A position is one in a database's write-ahead log.
-type position struct {
+// A walPosition is one in a database's write-ahead log.
+type walPosition struct {
 	Timeline string `json:"timeline"`
 	WAL      string `json:"wal"` // as Postgres writes it
 	// Lease is when the relay's lease was to end then. It only grows, also where the log of a restored backup has grown past that of before.
 	Lease time.Time `json:"lease"`
 }
 
-// herePosition are the columns of a position. What follows it in the log is on the disk when the statement that asked has committed.
-const herePosition = `left(pg_walfile_name(pg_current_wal_lsn()), 8), pg_current_wal_lsn()::text`
+// walPositionColumns are the columns of a position. What follows it in the log is on the disk when the statement that asked has committed.
+const walPositionColumns = `left(pg_walfile_name(pg_current_wal_lsn()), 8), pg_current_wal_lsn()::text`
 
 // follows reports whether a database at this place has everything that it had at the earlier one.
-func (p position) follows(earlier position) bool {
+func (p walPosition) follows(earlier walPosition) bool {
 	return p.Timeline == earlier.Timeline && p.offset() >= earlier.offset()
 }
 
-func (p position) offset() uint64 {
+func (p walPosition) offset() uint64 {
 	high, low, _ := strings.Cut(p.WAL, "/")
 	h, _ := strconv.ParseUint(high, 16, 32)
 	l, _ := strconv.ParseUint(low, 16, 32)
 	return h<<32 | l
 }
 
-// memory is the state of an outbox's database that NATS keeps with the durable of its outcomes.
-type memory struct {
-	Database position `json:"database"`
-	Home     string   `json:"home"`  // where the database was: a copy in its place has a log of its own
-	Epoch    int64    `json:"epoch"` // of the relay's lease, which each later one exceeds
+// dbCheckpoint is the state of an outbox's database that NATS keeps with the durable of its outcomes.
+type dbCheckpoint struct {
+	Database walPosition `json:"database"`
+	Home     string      `json:"home"`  // where the database was: a copy in its place has a log of its own
+	Epoch    int64       `json:"epoch"` // of the relay's lease, which each later one exceeds
 	// Unsure is, by consumer, the sequence in the events stream up to which its owner had been given messages when the database
 	// had forgotten something last.
 	Unsure map[string]uint64 `json:"unsure,omitempty"`
@@ -57,23 +57,23 @@ type memory struct {
 }
 
 const (
-	metaMemory  = "mesh.database" // stored on the server
-	memoryEvery = time.Minute     // between notes of the place
+	checkpointKey      = "mesh.database" // stored on the server
+	checkpointInterval = time.Minute     // between notes of the place
 )
 
 // metadata is that of the outcomes' durable.
-func (m memory) metadata() (map[string]string, error) {
+func (m dbCheckpoint) metadata() (map[string]string, error) {
 	data, err := json.Marshal(m)
 	if err != nil {
 		return nil, fmt.Errorf("encode the database's WAL position: %w", err)
 	}
-	return map[string]string{metaMemory: string(data)}, nil
+	return map[string]string{checkpointKey: string(data)}, nil
 }
 
 // RecordedHome returns the database that a relay recorded in the metadata of its outcomes durable.
 func RecordedHome(metadata map[string]string) (home string, ok bool) {
-	var m memory
-	err := json.Unmarshal([]byte(metadata[metaMemory]), &m)
+	var m dbCheckpoint
+	err := json.Unmarshal([]byte(metadata[checkpointKey]), &m)
 	return m.Home, err == nil
 }
 
@@ -81,54 +81,54 @@ func RecordedHome(metadata map[string]string) (home string, ok bool) {
 type recovery struct {
 	*session
 	*frontier
-	routes *routes
-	memory memory // constant after recall
-	notes  noteCheck
+	routes     *routes
+	checkpoint dbCheckpoint // constant after recall
+	notes      noteCheck
 }
 
-// recall compares the database with its state recorded in NATS, before any outcome is applied.
-func (r *recovery) recall(ctx context.Context, seen *lookout) error {
+// checkForDataLoss compares the database with its state recorded in NATS, before any outcome is applied.
+func (r *recovery) checkForDataLoss(ctx context.Context, seen *routeWatcher) error {
 	if err := r.openNoteCheck(ctx, seen.streamLast); err != nil {
 		return err
 	}
 	here := *r.lease.position.Load()
-	earlier, known, err := r.remembered(ctx)
+	earlier, known, err := r.loadCheckpoint(ctx)
 	if err != nil {
 		return err
 	}
-	r.memory = memory{Database: here, Home: r.lease.home, Epoch: r.lease.epoch, Stream: seen.streamCreated}
+	r.checkpoint = dbCheckpoint{Database: here, Home: r.lease.home, Epoch: r.lease.epoch, Stream: seen.streamCreated}
 	if len(earlier.Unsure) > 0 {
 		stream, err := r.streamInfo(ctx)
 		if err != nil {
 			return err
 		}
 		if natsconn.Continues(stream, earlier.Stream) {
-			r.memory.Unsure = earlier.Unsure
+			r.checkpoint.Unsure = earlier.Unsure
 		}
 	}
 	defer func() {
-		for _, upTo := range r.memory.Unsure {
-			r.memory.highest = max(r.memory.highest, upTo)
+		for _, upTo := range r.checkpoint.Unsure {
+			r.checkpoint.highest = max(r.checkpoint.highest, upTo)
 		}
 	}()
-	if !known || r.complete(earlier) {
+	if !known || r.hasAllWrites(earlier) {
 		return nil
 	}
-	if seen.silent {
+	if seen.incomplete {
 		return errors.New("the database lacks its latest transactions, and some durables do not report their position")
 	}
 	owners, _ := r.routes.list()
-	r.memory.Unsure = map[string]uint64{}
+	r.checkpoint.Unsure = map[string]uint64{}
 	for _, d := range owners {
 		for _, consumer := range d.Consumers {
-			r.memory.Unsure[consumer] = d.Delivered
+			r.checkpoint.Unsure[consumer] = d.Delivered
 		}
 	}
-	again, err := r.doubtRows(ctx)
+	again, err := r.recheckRows(ctx)
 	if err != nil {
 		return err
 	}
-	more, err := r.doubtRecords(ctx)
+	more, err := r.recheckRecords(ctx)
 	if again += more; err != nil {
 		return err
 	}
@@ -137,18 +137,18 @@ func (r *recovery) recall(ctx context.Context, seen *lookout) error {
 	return nil
 }
 
-// complete reports whether the database has all that it had when NATS heard of it last.
-func (r *recovery) complete(earlier memory) bool {
+// hasAllWrites reports whether the database has all that it had when NATS heard of it last.
+func (r *recovery) hasAllWrites(earlier dbCheckpoint) bool {
 	l := r.lease
 	if earlier.Home != l.home {
 		// A copy in the place of its original. It is complete if it was made when the latest relay had ended in good order; the adoption has
 		// raised the epoch once.
 		return !l.inherited && l.epoch > earlier.Epoch+1
 	}
-	return l.position.Load().follows(earlier.Database) && l.epoch > earlier.Epoch && (l.before == nil || !l.before.Before(earlier.Database.Lease))
+	return l.position.Load().follows(earlier.Database) && l.epoch > earlier.Epoch && (l.previousEnd == nil || !l.previousEnd.Before(earlier.Database.Lease))
 }
 
-func (r *recovery) remembered(ctx context.Context) (m memory, known bool, err error) {
+func (r *recovery) loadCheckpoint(ctx context.Context) (m dbCheckpoint, known bool, err error) {
 	durable, err := r.m.JetStream().Consumer(ctx, r.m.Names.OutcomesStream(), r.m.Names.OutcomesDurable(r.sourceID))
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return m, false, nil
@@ -156,19 +156,19 @@ func (r *recovery) remembered(ctx context.Context) (m memory, known bool, err er
 	if err != nil {
 		return m, false, fmt.Errorf("look up durable %s: %w", r.m.Names.OutcomesDurable(r.sourceID), err)
 	}
-	text := durable.CachedInfo().Config.Metadata[metaMemory]
+	text := durable.CachedInfo().Config.Metadata[checkpointKey]
 	if text == "" {
 		return m, false, nil // of a relay that noted nothing
 	}
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
-		return m, false, fmt.Errorf("decode metadata %s of durable %s: %w", metaMemory, r.m.Names.OutcomesDurable(r.sourceID), err)
+		return m, false, fmt.Errorf("decode metadata %s of durable %s: %w", checkpointKey, r.m.Names.OutcomesDurable(r.sourceID), err)
 	}
 	return m, true, nil
 }
 
-// memoryLoop notes how far the database's log has come.
-func (r *recovery) memoryLoop(ctx context.Context) error {
-	for range retry.Every(ctx, memoryEvery) {
+// checkpointLoop notes how far the database's log has come.
+func (r *recovery) checkpointLoop(ctx context.Context) error {
+	for range retry.Every(ctx, checkpointInterval) {
 		if _, err := r.bindOutcomes(ctx, r.sourceID); err != nil && ctx.Err() == nil {
 			r.log.Debug().Err(err).Msg("cannot record the database's WAL position")
 		}

@@ -18,8 +18,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A doubted event was published before the database forgot something, and is not settled in it.
-type doubted struct {
+// A suspectRow event was published before the database forgot something, and is not settled in it.
+type suspectRow struct {
 	seq          int64
 	id, consumer string
 	generation   int
@@ -31,18 +31,18 @@ type doubted struct {
 }
 
 const (
-	doubtMost    = 1000 // rows that are looked at at once
-	doubtColumns = `select o.seq, o.id::text, o.consumer, o.generation, o.status, o.status = 'failed' and o.next_retry_at is null, `
-	// before holds for what had been delivered by then. Its parameter is that of memory.unsure.
-	before = ` <= ($1::jsonb ->> o.consumer)::bigint `
+	suspectBatch   = 1000 // rows that are looked at at once
+	suspectColumns = `select o.seq, o.id::text, o.consumer, o.generation, o.status, o.status = 'failed' and o.next_retry_at is null, `
+	// deliveredBeforeLoss holds for what had been delivered by then. Its parameter is that of memory.unsure.
+	deliveredBeforeLoss = ` <= ($1::jsonb ->> o.consumer)::bigint `
 )
 
-// doubtRows looks at all events that were published.
-func (r *recovery) doubtRows(ctx context.Context) (again int, err error) {
+// recheckRows looks at all events that were published.
+func (r *recovery) recheckRows(ctx context.Context) (again int, err error) {
 	for seq := int64(0); ; {
-		rows, err := r.doubted(ctx, doubtColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
+		rows, err := r.querySuspects(ctx, suspectColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
 			where o.seq > $2 and (o.tracked_status in ('dispatching', 'failed') or o.seq >= $3 and o.tracked_status is null and o.status = 'dispatching')
-				and o.stream_seq`+before+`order by o.seq limit $4`, r.memory.unsure(), seq, r.low.Load(), doubtMost)
+				and o.stream_seq`+deliveredBeforeLoss+`order by o.seq limit $4`, r.checkpoint.unsureJSON(), seq, r.low.Load(), suspectBatch)
 		if err != nil || len(rows) == 0 {
 			return again, err
 		}
@@ -54,9 +54,9 @@ func (r *recovery) doubtRows(ctx context.Context) (again int, err error) {
 	}
 }
 
-// doubtRecords looks at all events that are not settled here and have a failure record: it would answer in the handler's place, also where
+// recheckRecords looks at all events that are not settled here and have a failure record: it would answer in the handler's place, also where
 // the database knows of no publish.
-func (r *recovery) doubtRecords(ctx context.Context) (again int, err error) {
+func (r *recovery) recheckRecords(ctx context.Context) (again int, err error) {
 	var ids []string
 	var generations []int
 	err = r.m.Engine(sibling.Only).Ledger.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
@@ -70,8 +70,8 @@ func (r *recovery) doubtRecords(ctx context.Context) (again int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	for part := range slices.Chunk(ids, doubtMost) {
-		rows, err := r.doubted(ctx, doubtColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
+	for part := range slices.Chunk(ids, suspectBatch) {
+		rows, err := r.querySuspects(ctx, suspectColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
 			where o.id = any($1) and o.status in ('pending', 'dispatching', 'failed')`, store.UUIDs(part))
 		if err != nil {
 			return again, err
@@ -84,16 +84,16 @@ func (r *recovery) doubtRecords(ctx context.Context) (again int, err error) {
 	return again, nil
 }
 
-// doubtOutcomes looks at events that succeeded according to their outcomes.
-func (r *recovery) doubtOutcomes(ctx context.Context, ids []string, generations []int, streamSeqs []int64) error {
+// recheckOutcomes looks at events that succeeded according to their outcomes.
+func (r *recovery) recheckOutcomes(ctx context.Context, ids []string, generations []int, streamSeqs []int64) error {
 	if len(ids) == 0 {
 		return nil
 	}
 	if err := r.reopenUnowned(ctx, ids, generations); err != nil {
 		return err
 	}
-	rows, err := r.doubted(ctx, doubtColumns+`u.stream_seq from {{schema}}.outbox o join unnest($2::uuid[], $3::int[], $4::bigint[]) u (id, generation, stream_seq) on u.id = o.id
-		where o.status in ('pending', 'dispatching', 'failed') and o.generation <= u.generation and u.stream_seq`+before, r.memory.unsure(), store.UUIDs(ids), generations, streamSeqs)
+	rows, err := r.querySuspects(ctx, suspectColumns+`u.stream_seq from {{schema}}.outbox o join unnest($2::uuid[], $3::int[], $4::bigint[]) u (id, generation, stream_seq) on u.id = o.id
+		where o.status in ('pending', 'dispatching', 'failed') and o.generation <= u.generation and u.stream_seq`+deliveredBeforeLoss, r.checkpoint.unsureJSON(), store.UUIDs(ids), generations, streamSeqs)
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (r *recovery) doubtOutcomes(ctx context.Context, ids []string, generations 
 }
 
 // setSucceeded notes the successes that are about to be applied to rows.
-func setSucceeded(rows []doubted, ids []string, generations []int) {
+func setSucceeded(rows []suspectRow, ids []string, generations []int) {
 	latest := map[string]int{}
 	for i, id := range ids {
 		latest[id] = max(latest[id], generations[i])
@@ -123,10 +123,10 @@ where seq = any(array(
 // reopenUnowned unsettles the unowned rows among events that their owner has run, so that they are doubted like any other.
 // The database may have lost their handover.
 func (r *recovery) reopenUnowned(ctx context.Context, ids []string, generations []int) error {
-	for from := 0; from < len(ids); from += settleMost {
-		to := min(from+settleMost, len(ids))
+	for from := 0; from < len(ids); from += maxSettleBatch {
+		to := min(from+maxSettleBatch, len(ids))
 		batch := r.lease.fenced(3 * time.Second)
-		batch.Queue(alongIndexes)
+		batch.Queue(forceIndexScans)
 		batch.Queue(r.cfg.Schema.SQL(reopenUnownedRows), store.UUIDs(ids[from:to]), generations[from:to])
 		if err := r.lease.commit(ctx, batch); err != nil {
 			return fmt.Errorf("look for events whose handover was lost: %w", err)
@@ -135,11 +135,13 @@ func (r *recovery) reopenUnowned(ctx context.Context, ids []string, generations 
 	return nil
 }
 
-// doubtful reports whether an outcome may tell of an effect that the database has forgotten: doubtOutcomes knows the event's consumer.
-func (m *memory) doubtful(o *wire.Outcome) bool { return o.Succeeded() && o.StreamSeq <= m.highest }
+// isSuspect reports whether an outcome may tell of an effect that the database has forgotten: recheckOutcomes knows the event's consumer.
+func (m *dbCheckpoint) isSuspect(o *wire.Outcome) bool {
+	return o.Succeeded() && o.StreamSeq <= m.highest
+}
 
-// unsure is Unsure as JSON.
-func (m *memory) unsure() string {
+// unsureJSON is Unsure as JSON.
+func (m *dbCheckpoint) unsureJSON() string {
 	data, err := json.Marshal(m.Unsure)
 	if err != nil {
 		panic(err) // numbers by text
@@ -147,8 +149,8 @@ func (m *memory) unsure() string {
 	return string(data)
 }
 
-func (r *recovery) doubted(ctx context.Context, query string, args ...any) ([]doubted, error) {
-	scan := func(row pgx.CollectableRow) (d doubted, err error) {
+func (r *recovery) querySuspects(ctx context.Context, query string, args ...any) ([]suspectRow, error) {
+	scan := func(row pgx.CollectableRow) (d suspectRow, err error) {
 		return d, row.Scan(&d.seq, &d.id, &d.consumer, &d.generation, &d.status, &d.exhausted, &d.streamSeq)
 	}
 	rows, err := store.QueryAll(ctx, r.db, scan, r.cfg.Schema.SQL(query), args...)
@@ -159,8 +161,8 @@ func (r *recovery) doubted(ctx context.Context, query string, args ...any) ([]do
 }
 
 // deliverAgain has events published to their owners, those of them for which no failure and no operator's decision stands.
-func (r *recovery) deliverAgain(ctx context.Context, rows []doubted) (again int, err error) {
-	byOwner := map[string][]doubted{}
+func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again int, err error) {
+	byOwner := map[string][]suspectRow{}
 	for _, d := range rows {
 		if owner := r.routes.subscription(d.consumer); owner != "" {
 			byOwner[owner] = append(byOwner[owner], d)
@@ -179,7 +181,7 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []doubted) (again int,
 			return again, err
 		}
 		for i, d := range rows {
-			as, replayed, err := r.judge(ctx, d, records[i])
+			as, replayed, err := r.redeliveryGeneration(ctx, d, records[i])
 			if err != nil {
 				return again, err
 			}
@@ -210,21 +212,21 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []doubted) (again int,
 		return r.lease.commit(ctx, batch)
 	}
 	err = try("")
-	if lockTimeout(err) { // a row that somebody holds comes again after the claim timeout
+	if isLockTimeout(err) { // a row that somebody holds comes again after the claim timeout
 		err = try(skipLocked)
 	}
 	if err != nil {
 		return again, fmt.Errorf("deliver events again whose effect may be lost: %w", err)
 	}
 	r.stats.republished.Add(int64(again))
-	r.routes.behind()
+	r.routes.rereadOrdered()
 	r.wake.signal()
 	return again, nil
 }
 
-// judge uses the failure record to choose the generation in which an event is delivered again; -1 means no delivery, or a replay.
+// redeliveryGeneration uses the failure record to choose the generation in which an event is delivered again; -1 means no delivery, or a replay.
 // If the generation stays the same, the handler does not run: its process reports the recorded result.
-func (r *recovery) judge(ctx context.Context, d doubted, known ledger.Recorded) (generation int, replayed bool, err error) {
+func (r *recovery) redeliveryGeneration(ctx context.Context, d suspectRow, known ledger.Recorded) (generation int, replayed bool, err error) {
 	rec := known.Record
 	switch {
 	case rec == nil && d.exhausted && !d.succeeded:
@@ -265,12 +267,12 @@ func (r *recovery) followRecord(ctx context.Context, rec *mesh.Record) error {
 	return err
 }
 
-// reconsider calls deliverAgain for a pending row whose message turned out to be in the stream already.
-func (r *recovery) reconsider(ctx context.Context, it *item) (again bool, err error) {
+// recheckDuplicate calls deliverAgain for a pending row whose message turned out to be in the stream already.
+func (r *recovery) recheckDuplicate(ctx context.Context, it *item) (again bool, err error) {
 	e := &it.event
-	if it.streamSeq > r.memory.Unsure[e.Consumer] {
+	if it.streamSeq > r.checkpoint.Unsure[e.Consumer] {
 		return false, nil
 	}
-	n, err := r.deliverAgain(ctx, []doubted{{seq: it.seq, id: e.ID, consumer: e.Consumer, generation: e.Generation, status: store.StatusPending, streamSeq: int64(it.streamSeq)}})
+	n, err := r.deliverAgain(ctx, []suspectRow{{seq: it.seq, id: e.ID, consumer: e.Consumer, generation: e.Generation, status: store.StatusPending, streamSeq: int64(it.streamSeq)}})
 	return n > 0, err
 }

@@ -17,7 +17,7 @@ import (
 // restart identity`, by setval, and in a copy of the database that lacks the sequence's value. Then
 // writers draw numbers that exist, and new rows lie where the relay has been.
 //
-// The working relay notices that within strandedEvery: its session ends, and the next one sets the sequence right when it begins. After a
+// The working relay notices that within strandedInterval: its session ends, and the next one sets the sequence right when it begins. After a
 // truncate it reads no row until then, so that none overtakes one with a lower number.
 //
 // Statements here name the table before the sequence: a truncate locks them in that order, too.
@@ -29,17 +29,17 @@ type strandedSearch struct {
 	routes *routes
 }
 
-// errNumbers ends a session: rows may lie where it has been.
-var errNumbers = errors.New("the outbox's sequence was reset (truncated, restored, or set back)")
+// errSequenceReset ends a session: rows may lie where it has been.
+var errSequenceReset = errors.New("the outbox's sequence was reset (truncated, restored, or set back)")
 
-// numbersAhead is how far the sequence is set beyond the highest known number: writers draw numbers meanwhile.
-const numbersAhead = 10_000
+// sequenceMargin is how far the sequence is set beyond the highest known number: writers draw numbers meanwhile.
+const sequenceMargin = 10_000
 
-// openNumbers is for the begin of a session, whose first row is low. After a restart of the numbers rows lie below that, and a transaction that
+// prepareSequence is for the begin of a session, whose first row is low. After a restart of the numbers rows lie below that, and a transaction that
 // is open may bring more: these numbers are gaps, so that its events keep their place before younger ones. Of a large table the search for
 // stranded rows finds them later.
-func (s *strandedSearch) openNumbers(ctx context.Context, low int64) error {
-	drawn, err := s.setNumbers(ctx)
+func (s *strandedSearch) prepareSequence(ctx context.Context, low int64) error {
+	drawn, err := s.repairSequence(ctx)
 	if err != nil {
 		return err
 	}
@@ -57,16 +57,16 @@ func (s *strandedSearch) openNumbers(ctx context.Context, low int64) error {
 	return nil
 }
 
-// setNumbers sets the sequence beyond all rows and beyond meta.relay_low, if it stands below. It returns the number below which some were drawn
+// repairSequence sets the sequence beyond all rows and beyond meta.relay_low, if it stands below. It returns the number below which some were drawn
 // before then, 0 if it did nothing.
-func (s *strandedSearch) setNumbers(ctx context.Context) (drawn int64, err error) {
+func (s *strandedSearch) repairSequence(ctx context.Context) (drawn int64, err error) {
 	var set int64
 	err = s.db.QueryRow(ctx, s.cfg.Schema.SQL(`
 		select s.last_value, setval('{{schema}}.outbox_seq_seq', p.place + $1)
 		from (
 			select greatest((select max(seq) from {{schema}}.outbox), (select relay_low - 1 from {{schema}}.meta)) as place
 		) p, {{schema}}.outbox_seq_seq s
-		where s.last_value - (not s.is_called)::int < p.place`), numbersAhead).Scan(&drawn, &set)
+		where s.last_value - (not s.is_called)::int < p.place`), sequenceMargin).Scan(&drawn, &set)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return 0, nil
 	}
@@ -74,12 +74,12 @@ func (s *strandedSearch) setNumbers(ctx context.Context) (drawn int64, err error
 		return 0, fmt.Errorf("set the sequence of the outbox: %w", err)
 	}
 	s.log.Warn().Msg("the outbox's sequence was reset: the relay advanced it past all rows")
-	return drawn + numbersAhead/10, nil // some may have been drawn in between
+	return drawn + sequenceMargin/10, nil // some may have been drawn in between
 }
 
-// checkNumbers compares the sequence with the rows, with the place of the reader, and with the file that it had when the session began: a
+// checkSequence compares the sequence with the rows, with the place of the reader, and with the file that it had when the session began: a
 // truncate gives it another one.
-func (s *strandedSearch) checkNumbers(ctx context.Context) error {
+func (s *strandedSearch) checkSequence(ctx context.Context) error {
 	progress := s.progress.Load() // from before the look at the sequence: both go on meanwhile
 	var last, highest int64
 	var numbers uint32
@@ -89,8 +89,8 @@ func (s *strandedSearch) checkNumbers(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read the outbox's sequence: %w", err)
 	}
-	if last < max(progress, highest) || numbers != s.numbers {
-		return errNumbers
+	if last < max(progress, highest) || numbers != s.sequenceFile {
+		return errSequenceReset
 	}
 	return nil
 }
@@ -102,8 +102,8 @@ func (s *strandedSearch) checkNumbers(ctx context.Context) error {
 // that reads at most 10,000 rows through the index over seq. Measured on Postgres 15 and 2 cores, that took 6 to 14 ms with the pages in
 // memory, and 40 to 110 ms without.
 const (
-	strandedEvery = 3 * time.Second
-	strandedMost  = 10_000
+	strandedInterval = 3 * time.Second
+	strandedBatch    = 10_000
 )
 
 // Locked rows are left to the next search.
@@ -136,7 +136,7 @@ func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, fo
 		var consumers []string
 		batch := s.lease.fenced(time.Second)
 		batch.Queue(`select set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`)
-		batch.Queue(s.cfg.Schema.SQL(trackStranded), next, strandedMost).QueryRow(func(row pgx.Row) error { return row.Scan(&next, &n, &consumers) })
+		batch.Queue(s.cfg.Schema.SQL(trackStranded), next, strandedBatch).QueryRow(func(row pgx.Row) error { return row.Scan(&next, &n, &consumers) })
 		if err := s.lease.commit(ctx, batch); err != nil {
 			return next, found, fmt.Errorf("look for stranded rows: %w", err)
 		}
@@ -145,7 +145,7 @@ func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, fo
 		}
 		found += n
 		s.stats.stranded.Add(n)
-		s.routes.wait(consumers)
+		s.routes.rereadWaiting(consumers)
 		s.wake.signal()
 		if next == 0 {
 			return next, found, nil
@@ -158,16 +158,16 @@ func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, fo
 
 // strandedLoop looks after the numbers, and searches, until ctx ends.
 func (s *strandedSearch) strandedLoop(ctx context.Context) error {
-	for range retry.Every(ctx, strandedEvery) {
-		err := s.checkNumbers(ctx)
-		if errors.Is(err, errNumbers) {
+	for range retry.Every(ctx, strandedInterval) {
+		err := s.checkSequence(ctx)
+		if errors.Is(err, errSequenceReset) {
 			return err
 		}
 		if err == nil {
-			s.searched, _, err = s.findStranded(ctx, s.searched)
+			s.strandedCursor, _, err = s.findStranded(ctx, s.strandedCursor)
 		}
 		if err != nil && ctx.Err() == nil {
-			s.fault(zerolog.WarnLevel, err).Msg("cannot check for stranded events, retrying")
+			s.logFault(zerolog.WarnLevel, err).Msg("cannot check for stranded events, retrying")
 		}
 	}
 	return nil

@@ -13,67 +13,67 @@ import (
 // The rows of a consumer without a durable wait in the table, and so do those of an owner that lags too
 // far behind: one absent consumer never fills the stream for the others.
 type routes struct {
-	maxLag uint64
-	part   portion
-	claim  time.Duration
+	maxLag       uint64
+	lagShare     lagShare
+	claimTimeout time.Duration
 
-	mu       sync.Mutex
-	owners   map[string]*owner // by consumer
-	tapped   map[string]bool   // the set of tapped consumers that no subscription owns or has claimed
-	durables map[string]*owner // by durable
-	all      []mesh.Durable    // as listed last
-	ordered  map[string]bool   // by consumer; kept when its owner goes
-	appeared []string          // consumers whose waiting rows may go since the last call of takeAppeared
-	missing  map[string]bool   // consumers whose rows wait, and that nobody takes
-	upTo     uint64            // the stream's last message when durables were listed
+	mu               sync.Mutex
+	owners           map[string]*owner // by consumer
+	tapped           map[string]bool   // the set of tapped consumers that no subscription owns or has claimed
+	durables         map[string]*owner // by durable
+	all              []mesh.Durable    // as listed last
+	ordered          map[string]bool   // by consumer; kept when its owner goes
+	appeared         []string          // consumers whose waiting rows may go since the last call of takeAppeared
+	missing          map[string]bool   // consumers whose rows wait, and that nobody takes
+	lastSeqAtListing uint64            // the stream's last message when durables were listed
 
 	unowned unownedConsumers
 }
 
 // An owner is the durable that owns a consumer.
 type owner struct {
-	durable mesh.Durable
-	asked   time.Time // when the server told of the durable
-	given   int64     // room that it had then
-	room    int64     // messages it may still get before that is asked again; 0: it is closed
-	bytes   int64     // likewise
-	lags    bool      // it had no room when that was asked
-	floors  []floorAt
+	durable       mesh.Durable
+	refreshedAt   time.Time // when the server told of the durable
+	initialCredit int64     // room that it had then
+	credit        int64     // messages it may still get before that is asked again; 0: it is closed
+	byteCredit    int64     // likewise
+	lagging       bool      // it had no room when that was asked
+	floors        []floorSample
 }
 
 // newOwner builds an owner from a durable's current state.
 func (t *routes) newOwner(d mesh.Durable) (o *owner, lagsNow bool) {
-	before, room := t.durables[d.Name], t.roomOf(d)
-	o = &owner{durable: d, asked: time.Now(), given: room, room: room, bytes: t.part.bytes - int64(float64(d.Lag())*t.part.each), lags: room == 0, floors: floorsOf(before, d, t.claim)}
-	return o, o.lags && (before == nil || !before.lags)
+	before, room := t.durables[d.Name], t.creditOf(d)
+	o = &owner{durable: d, refreshedAt: time.Now(), initialCredit: room, credit: room, byteCredit: t.lagShare.bytes - int64(float64(d.Lag())*t.lagShare.avgMsgBytes), lagging: room == 0, floors: floorsOf(before, d, t.claimTimeout)}
+	return o, o.lagging && (before == nil || !before.lagging)
 }
 
-// floorAt is how far an owner had answered everything at some time, by this process's monotonic clock.
-type floorAt struct {
+// floorSample is how far an owner had answered everything at some time, by this process's monotonic clock.
+type floorSample struct {
 	at    time.Time
 	floor uint64
 }
 
-// takes reports whether events of a consumer may be published now.
-func (t *routes) takes(consumer string) bool {
+// accepts reports whether events of a consumer may be published now.
+func (t *routes) accepts(consumer string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.takesLocked(consumer)
+	return t.acceptsLocked(consumer)
 }
 
-func (t *routes) takesLocked(consumer string) bool {
+func (t *routes) acceptsLocked(consumer string) bool {
 	if o := t.owners[consumer]; o != nil {
-		return o.room > 0 && !t.heldLocked(consumer)
+		return o.credit > 0 && !t.heldLocked(consumer)
 	}
 	return t.tapped[consumer]
 }
 
-// open lists the consumers whose owner takes events now, and those that only taps take.
-func (t *routes) open() (owned, tapped []string) {
+// accepting lists the consumers whose owner takes events now, and those that only taps take.
+func (t *routes) accepting() (owned, tapped []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for consumer := range t.owners {
-		if t.takesLocked(consumer) {
+		if t.acceptsLocked(consumer) {
 			owned = append(owned, consumer)
 		}
 	}
@@ -90,61 +90,61 @@ func (t *routes) admit(consumer string, bytes int) bool {
 		return false
 	case o == nil:
 		if !t.tapped[consumer] {
-			t.miss(consumer)
+			t.addMissing(consumer)
 		}
 		return t.tapped[consumer]
-	case o.room == 0, t.heldLocked(consumer):
+	case o.credit == 0, t.heldLocked(consumer):
 		return false
 	default:
-		o.room--
-		if o.bytes -= int64(bytes); o.bytes <= 0 && t.part.bytes > 0 {
-			o.room = 0
+		o.credit--
+		if o.byteCredit -= int64(bytes); o.byteCredit <= 0 && t.lagShare.bytes > 0 {
+			o.credit = 0
 		}
 		return true
 	}
 }
 
-// missingMost bounds the consumers that are known to be missing: an outbox can name any number.
-const missingMost = 1000
+// maxMissing bounds the consumers that are known to be missing: an outbox can name any number.
+const maxMissing = 1000
 
-func (t *routes) miss(consumer string) {
+func (t *routes) addMissing(consumer string) {
 	if t.missing == nil {
 		t.missing = map[string]bool{}
 	}
-	if len(t.missing) < missingMost {
+	if len(t.missing) < maxMissing {
 		t.missing[consumer] = true
 	}
 }
 
-// expect notes whose rows have waited since before the session.
-func (t *routes) expect(waiting []string) {
+// seedMissing notes whose rows have waited since before the session.
+func (t *routes) seedMissing(waiting []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, consumer := range waiting {
 		if t.owners[consumer] == nil && !t.tapped[consumer] {
-			t.miss(consumer)
+			t.addMissing(consumer)
 		}
 	}
 }
 
-// behind has the waiting rows of all ordered consumers read again: rows are to be published once more, and younger ones
+// rereadOrdered has the waiting rows of all ordered consumers read again: rows are to be published once more, and younger ones
 // must not overtake them.
-func (t *routes) behind() {
+func (t *routes) rereadOrdered() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for consumer, o := range t.owners {
-		if o.durable.Ordered && o.room > 0 && !slices.Contains(t.appeared, consumer) {
+		if o.durable.Ordered && o.credit > 0 && !slices.Contains(t.appeared, consumer) {
 			t.appeared = append(t.appeared, consumer)
 		}
 	}
 }
 
-// wait has the waiting rows of consumers read again: there are more of them than were read.
-func (t *routes) wait(consumers []string) {
+// rereadWaiting has the waiting rows of consumers read again: there are more of them than were read.
+func (t *routes) rereadWaiting(consumers []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, consumer := range consumers {
-		if t.takesLocked(consumer) && !slices.Contains(t.appeared, consumer) {
+		if t.acceptsLocked(consumer) && !slices.Contains(t.appeared, consumer) {
 			t.appeared = append(t.appeared, consumer)
 		}
 	}
@@ -186,20 +186,20 @@ func (t *routes) takeAppeared() []string {
 	return a
 }
 
-// answered is the sequence up to which a consumer's owner had answered everything a claim timeout ago; 0 while
+// agedAckFloor is the sequence up to which a consumer's owner had answered everything a claim timeout ago; 0 while
 // that is not known.
-func (t *routes) answered(consumer string) uint64 {
+func (t *routes) agedAckFloor(consumer string) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	o := t.owners[consumer]
-	if o == nil || len(o.floors) == 0 || time.Since(o.floors[0].at) < t.claim {
+	if o == nil || len(o.floors) == 0 || time.Since(o.floors[0].at) < t.claimTimeout {
 		return 0
 	}
 	return o.floors[0].floor
 }
 
-// floor is the sequence up to which a consumer's owner has answered everything; 0 if there is no owner.
-func (t *routes) floor(consumer string) uint64 {
+// ackFloor is the sequence up to which a consumer's owner has answered everything; 0 if there is no owner.
+func (t *routes) ackFloor(consumer string) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if o := t.owners[consumer]; o != nil {
@@ -212,7 +212,7 @@ func (t *routes) floor(consumer string) uint64 {
 func (t *routes) idle(d mesh.Durable, below uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return d.Lag() == 0 && below <= t.upTo+1
+	return d.Lag() == 0 && below <= t.lastSeqAtListing+1
 }
 
 // list returns the durables listed last, and the consumers that have taps only.
@@ -278,7 +278,7 @@ func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) 
 		if t.owners != nil && t.owners[consumer] == nil { // rows for the owner alone have waited, even where taps took the others
 			t.rereadLocked(consumer, 0)
 		}
-		if o.room > 0 && (!t.takesLocked(consumer) || t.tapped[consumer]) {
+		if o.credit > 0 && (!t.acceptsLocked(consumer) || t.tapped[consumer]) {
 			t.appeared = append(t.appeared, consumer)
 		}
 	}
@@ -288,21 +288,21 @@ func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) 
 		}
 		tapped[consumer] = true
 		delete(t.missing, consumer)
-		if !t.takesLocked(consumer) {
+		if !t.acceptsLocked(consumer) {
 			t.appeared = append(t.appeared, consumer)
 		}
 	}
-	t.owners, t.tapped, t.durables, t.all, t.upTo = owners, tapped, durables, list, upTo
+	t.owners, t.tapped, t.durables, t.all, t.lastSeqAtListing = owners, tapped, durables, list, upTo
 	return len(t.appeared) > 0, lagging
 }
 
 // stale lists the owners whose state needs a refresh: closed owners, and owners that have received messages and are either
-// short of room or were last read askedFor ago.
+// short of room or were last read maxDurableAge ago.
 func (t *routes) stale() (durables []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name, o := range t.durables {
-		if o.room == 0 || o.room < o.given/2 || o.room < o.given && (o.given > 2*int64(t.most()) || time.Since(o.asked) >= askedFor) {
+		if o.credit == 0 || o.credit < o.initialCredit/2 || o.credit < o.initialCredit && (o.initialCredit > 2*int64(t.lagLimit()) || time.Since(o.refreshedAt) >= maxDurableAge) {
 			durables = append(durables, name)
 		}
 	}
@@ -324,7 +324,7 @@ func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
 		return false, false, false
 	}
 	o, lags := t.newOwner(d)
-	opened := before.room == 0 && o.room > 0
+	opened := before.credit == 0 && o.credit > 0
 	for _, consumer := range d.Consumers {
 		if opened && t.owners[consumer] == before {
 			t.appeared = append(t.appeared, consumer)
@@ -334,8 +334,8 @@ func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
 	return true, opened, lags
 }
 
-// missed lists up to n consumers that need an owner: first those whose rows wait, then those that only taps take.
-func (t *routes) missed(n int) (consumers []string) {
+// needingOwner lists up to n consumers that need an owner: first those whose rows wait, then those that only taps take.
+func (t *routes) needingOwner(n int) (consumers []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, set := range []map[string]bool{t.missing, t.tapped} {

@@ -29,26 +29,26 @@ type handover struct {
 }
 
 const (
-	handoverEvery   = 250 * time.Millisecond
-	handoverSlowest = 4 * time.Second // between looks at an owner that does not move
-	handoverTurn    = time.Second     // that one consumer may take before the next one's turn
-	handoverStep    = 1000            // rows that one statement looks at
+	handoverInterval = 250 * time.Millisecond
+	maxHandoverPause = 4 * time.Second // between looks at an owner that does not move
+	handoverTurn     = time.Second     // that one consumer may take before the next one's turn
+	handoverBatch    = 1000            // rows that one statement looks at
 )
 
 func (h *handover) handoverLoop(ctx context.Context) error {
 	h.given = map[string]int64{}
-	for pause := handoverEvery; retry.Sleep(ctx, pause) == nil; {
+	for pause := handoverInterval; retry.Sleep(ctx, pause) == nil; {
 		due := h.routes.dueHandovers()
 		if len(due) == 0 {
-			pause = handoverEvery
+			pause = handoverInterval
 			continue
 		}
-		pause = retry.Next(pause, handoverEvery, handoverSlowest)
+		pause = retry.Next(pause, handoverInterval, maxHandoverPause)
 		inFlight := h.publisher.unownedInFlight()
 		for durable, consumers := range due {
 			moved, err := h.toOwner(ctx, durable, consumers, inFlight)
 			if err != nil && ctx.Err() == nil {
-				h.fault(zerolog.WarnLevel, err).Msg("cannot hand events over to their new owner, retrying")
+				h.logFault(zerolog.WarnLevel, err).Msg("cannot hand events over to their new owner, retrying")
 			}
 			if moved {
 				pause = 0
@@ -118,16 +118,16 @@ func (h *handover) openMessages(ctx context.Context, durable string) (owner stri
 	if err != nil || !found {
 		return "", open, err
 	}
-	answered, err := h.answeredUpTo(ctx, d, info.State.LastSeq)
+	answered, err := h.finishedUpTo(ctx, d, info.State.LastSeq)
 	if err != nil {
 		return "", open, err
 	}
 	return d.Subscription, seqRange{max(answered+1, info.State.FirstSeq), info.State.LastSeq}, h.awaitOutcomes(ctx)
 }
 
-// answeredUpTo is the sequence up to which an owner runs no handler for an unowned message any more. One retry of any other event
+// finishedUpTo is the sequence up to which an owner runs no handler for an unowned message any more. One retry of any other event
 // holds the ack floor back for hours, so a delivery is enough where the processes skip these messages.
-func (h *handover) answeredUpTo(ctx context.Context, d mesh.Durable, last uint64) (uint64, error) {
+func (h *handover) finishedUpTo(ctx context.Context, d mesh.Durable, last uint64) (uint64, error) {
 	if d.Lag() == 0 {
 		return last, nil
 	}
@@ -141,7 +141,7 @@ func (h *handover) answeredUpTo(ctx context.Context, d mesh.Durable, last uint64
 
 // awaitOutcomes waits until the outcomes that are stored now have been applied. An outcome is stored before its message is acked.
 func (h *handover) awaitOutcomes(ctx context.Context) error {
-	for _, source := range h.sources() {
+	for _, source := range h.sourceIDs() {
 		if err := AwaitOutcomes(ctx, h.m, source); err != nil {
 			return err
 		}
@@ -213,8 +213,8 @@ func (h *handover) step(ctx context.Context, c dueHandover, open seqRange) (r ha
 		return r, nil
 	}
 	batch := h.lease.fenced(3 * time.Second)
-	batch.Queue(alongIndexes)
-	batch.Queue(h.cfg.Schema.SQL(handOverRows), c.consumer, handoverStep, int64(open.first), int64(open.last)).
+	batch.Queue(forceIndexScans)
+	batch.Queue(h.cfg.Schema.SQL(handOverRows), c.consumer, handoverBatch, int64(open.first), int64(open.last)).
 		QueryRow(func(row pgx.Row) error { return row.Scan(&r.given, &r.from, &r.next, &r.done) })
 	if err := h.lease.commit(ctx, batch); err != nil {
 		h.routes.reread(c.consumer, 0) // it may have committed

@@ -8,45 +8,45 @@ import (
 	"jetmesh/mesh"
 )
 
-// A portion is the share of the stream that each lagging owner may take.
-type portion struct {
-	bytes int64   // 0: any
-	each  float64 // bytes of a message, on average
+// A lagShare is the share of the stream that each lagging owner may take.
+type lagShare struct {
+	bytes       int64   // 0: any
+	avgMsgBytes float64 // bytes of a message, on average
 }
 
-// divide bounds the owners' unacked messages by the size of the stream: a quarter of it is for all that lag. An abandoned
+// updateLagShare bounds the owners' unacked messages by the size of the stream: a quarter of it is for all that lag. An abandoned
 // owner never fills the stream for the others, however large its events are, and neither do ten.
-func (t *routes) divide(info *jetstream.StreamInfo) {
+func (t *routes) updateLagShare(info *jetstream.StreamInfo) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.part = portion{}
+	t.lagShare = lagShare{}
 	if info.Config.MaxBytes <= 0 {
 		return
 	}
-	t.part.each = float64(info.State.Bytes) / float64(max(info.State.Msgs, 1))
+	t.lagShare.avgMsgBytes = float64(info.State.Bytes) / float64(max(info.State.Msgs, 1))
 	lagging := int64(0)
 	for _, o := range t.durables {
-		if float64(o.durable.Lag())*t.part.each > float64(info.Config.MaxBytes)/100 {
+		if float64(o.durable.Lag())*t.lagShare.avgMsgBytes > float64(info.Config.MaxBytes)/100 {
 			lagging++
 		}
 	}
-	t.part.bytes = max(info.Config.MaxBytes/4/max(lagging, 1), 1)
+	t.lagShare.bytes = max(info.Config.MaxBytes/4/max(lagging, 1), 1)
 }
 
-// most is how many messages an owner may leave unanswered.
-func (t *routes) most() uint64 {
-	if t.part.bytes == 0 || t.part.each == 0 {
+// lagLimit is how many messages an owner may leave unanswered.
+func (t *routes) lagLimit() uint64 {
+	if t.lagShare.bytes == 0 || t.lagShare.avgMsgBytes == 0 {
 		return t.maxLag
 	}
-	return min(t.maxLag, max(uint64(float64(t.part.bytes)/t.part.each), 1))
+	return min(t.maxLag, max(uint64(float64(t.lagShare.bytes)/t.lagShare.avgMsgBytes), 1))
 }
 
-// roomOf is how many messages a durable may get until it is asked again. A closed durable opens when it
+// creditOf is how many messages a durable may get until it is asked again. A closed durable opens when it
 // has worked off half of its limit, so that it is not opened and closed every second.
-func (t *routes) roomOf(d mesh.Durable) int64 {
-	lag, most := d.Lag(), t.most()
+func (t *routes) creditOf(d mesh.Durable) int64 {
+	lag, most := d.Lag(), t.lagLimit()
 	open := most
-	if before := t.durables[d.Name]; before != nil && before.room == 0 {
+	if before := t.durables[d.Name]; before != nil && before.credit == 0 {
 		open = max(most/2, 1)
 	}
 	if lag >= open {
@@ -57,9 +57,9 @@ func (t *routes) roomOf(d mesh.Durable) int64 {
 
 // floorsOf adds a durable's floor to those known before: the first one is at least a claim timeout old, as soon
 // as one is.
-func floorsOf(before *owner, d mesh.Durable, claim time.Duration) []floorAt {
+func floorsOf(before *owner, d mesh.Durable, claim time.Duration) []floorSample {
 	now := time.Now()
-	var floors []floorAt
+	var floors []floorSample
 	if before != nil && before.durable.Created.Equal(d.Created) && before.durable.AckFloor <= d.AckFloor {
 		floors = before.floors
 	}
@@ -67,7 +67,7 @@ func floorsOf(before *owner, d mesh.Durable, claim time.Duration) []floorAt {
 		floors = floors[1:]
 	}
 	if n := len(floors); n == 0 || now.Sub(floors[n-1].at) >= claim/16 {
-		floors = append(floors, floorAt{now, d.AckFloor})
+		floors = append(floors, floorSample{now, d.AckFloor})
 	}
 	return floors
 }

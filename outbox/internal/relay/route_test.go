@@ -13,7 +13,7 @@ func ownerOf(name string, lag uint64, consumers ...string) mesh.Durable {
 
 // Owners whose durables do not answer are kept; those that are gone, or own something else now, are not.
 func TestOwnersOfUnansweredDurablesAreKept(t *testing.T) {
-	routes := routes{maxLag: 10, claim: time.Minute}
+	routes := routes{maxLag: 10, claimTimeout: time.Minute}
 	routes.set([]mesh.Durable{ownerOf("orders", 0, "orders"), ownerOf("audit", 0, "stock", "mail"), ownerOf("gone", 0, "gone")}, 0, nil)
 	routes.takeAppeared()
 	routes.set(routes.withUnanswered([]mesh.Durable{ownerOf("mail", 0, "mail")}, []string{"own_audit", "own_new"}), 0, nil)
@@ -29,7 +29,7 @@ func TestOwnersOfUnansweredDurablesAreKept(t *testing.T) {
 
 // An owner that lags is closed at the bound, and opens when it has worked off half of it.
 func TestOwnerThatLagsOpensAtHalfTheBound(t *testing.T) {
-	routes := routes{maxLag: 10, claim: time.Minute}
+	routes := routes{maxLag: 10, claimTimeout: time.Minute}
 	for _, step := range []struct {
 		lag      uint64
 		admitted int
@@ -41,7 +41,7 @@ func TestOwnerThatLagsOpensAtHalfTheBound(t *testing.T) {
 		for routes.admit("orders", 1) {
 			n++
 		}
-		if n != step.admitted || len(a) != step.appeared || routes.takes("orders") {
+		if n != step.admitted || len(a) != step.appeared || routes.accepts("orders") {
 			t.Errorf("lag %d: admitted %d, want %d; appeared %v", step.lag, n, step.admitted, a)
 		}
 	}
@@ -55,18 +55,18 @@ func TestFloorsAreKnownAClaimTimeoutLater(t *testing.T) {
 		d.AckFloor, d.Created = floor, time.Unix(created, 0)
 		return d
 	}
-	routes.claim = time.Hour
+	routes.claimTimeout = time.Hour
 	routes.set([]mesh.Durable{at(5, 1)}, 0, nil)
-	if n := routes.answered("orders"); n != 0 {
+	if n := routes.agedAckFloor("orders"); n != 0 {
 		t.Errorf("answered %d at once", n)
 	}
-	routes.claim = 0
+	routes.claimTimeout = 0
 	routes.set([]mesh.Durable{at(7, 1)}, 0, nil)
-	if n := routes.answered("orders"); n != 5 && n != 7 {
+	if n := routes.agedAckFloor("orders"); n != 5 && n != 7 {
 		t.Errorf("answered %d", n)
 	}
 	routes.set([]mesh.Durable{at(3, 2)}, 0, nil)
-	if n := routes.answered("orders"); n != 3 {
+	if n := routes.agedAckFloor("orders"); n != 3 {
 		t.Errorf("answered %d by another durable", n)
 	}
 }

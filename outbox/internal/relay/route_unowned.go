@@ -34,7 +34,7 @@ returning array(select jsonb_object_keys(m.unowned_from))`
 func (s *session) loadUnowned(ctx context.Context, t *routes) error {
 	var consumers []string
 	batch := s.lease.fenced(settleTimeout)
-	batch.Queue(alongIndexes)
+	batch.Queue(forceIndexScans)
 	batch.Queue(s.cfg.Schema.SQL(loadUnowned)).QueryRow(func(row pgx.Row) error { return row.Scan(&consumers) })
 	if err := s.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("look for events without an owner: %w", err)
@@ -77,11 +77,11 @@ func (s *settler) commitMarks(ctx context.Context, batch *pgx.Batch, rows []*inF
 	return s.lease.commit(ctx, batch)
 }
 
-// noteUnowned decides whether an item goes to taps alone. If so, it is tracked before it is counted: a handover that has read the
+// flagUnowned decides whether an item goes to taps alone. If so, it is tracked before it is counted: a handover that has read the
 // count finds the item in flight.
-func (p *publisher) noteUnowned(it *item) {
+func (p *publisher) flagUnowned(it *item) {
 	consumer := it.event.Consumer
-	if it.replays() || !p.routes.forTaps(consumer) {
+	if it.isReplay() || !p.routes.forTaps(consumer) {
 		return
 	}
 	it.unowned = true

@@ -15,41 +15,41 @@ import (
 	"jetmesh/mesh"
 )
 
-// A lookout keeps the routes up to date. A listing of all durables is long, and a mesh may have many relays, so there is one only when
-// the stream has another number of consumers, or after listEvery. In between the relay asks for its own alone: see routes.stale. A
+// A routeWatcher keeps the routes up to date. A listing of all durables is long, and a mesh may have many relays, so there is one only when
+// the stream has another number of consumers, or after listInterval. In between the relay asks for its own alone: see routes.stale. A
 // durable that is made in place of another, as by `jetmesh subs filter`, changes no number; but the consumer is claimed first.
-type lookout struct {
+type routeWatcher struct {
 	*session
 	routes *routes
 
 	mu        sync.Mutex // one look at a time
 	consumers int        // of the stream, at the latest listing
-	listed    time.Time
-	until     time.Time         // until then each look is a listing: a consumer was claimed
+	listedAt  time.Time
+	listUntil time.Time         // until then each look is a listing: a consumer was claimed
 	claims    map[string]string // by consumer whose rows wait: the subscription that has claimed it
 
 	streamCreated time.Time // of the events stream, when the session began
 	streamLast    uint64
-	silent        bool // some durables did not answer the latest listing
+	incomplete    bool // some durables did not answer the latest listing
 }
 
 const (
-	// routesEvery is the time between looks. A relay whose looks failed for natsAway leaves the work to another one, whose
+	// routesInterval is the time between looks. A relay whose looks failed for natsOutageTimeout leaves the work to another one, whose
 	// connection may be better.
-	routesEvery = time.Second
-	askedFor    = 5 * time.Second // see routes.stale
-	askedMost   = 50              // durables; to list all is cheaper then
-	claimsMost  = 10              // asked for at each look
-	claimTime   = 5 * time.Second // from a claim to its durable
+	routesInterval     = time.Second
+	maxDurableAge      = 5 * time.Second // see routes.stale
+	maxDurableRequests = 50              // durables; to list all is cheaper then
+	maxClaimChecks     = 10              // asked for at each look
+	claimToDurableTime = 5 * time.Second // from a claim to its durable
 )
 
 var (
-	listEvery = time.Minute
-	natsAway  = 15 * time.Second
+	listInterval      = time.Minute
+	natsOutageTimeout = 15 * time.Second
 )
 
-// look reads the stream's state and refreshes the stale durables. With fresh, it lists all durables.
-func (l *lookout) look(ctx context.Context, fresh bool) error {
+// refresh reads the stream's state and refreshes the stale durables. With fresh, it lists all durables.
+func (l *routeWatcher) refresh(ctx context.Context, fresh bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	l.mu.Lock()
@@ -62,27 +62,27 @@ func (l *lookout) look(ctx context.Context, fresh bool) error {
 	if err := l.checkStream(info); err != nil {
 		return err
 	}
-	l.routes.divide(info)
+	l.routes.updateLagShare(info)
 	if err := l.watchClaims(ctx); err != nil {
 		return err
 	}
-	if fresh || l.silent || info.State.Consumers != l.consumers || time.Since(l.listed) >= listEvery || time.Now().Before(l.until) {
+	if fresh || l.incomplete || info.State.Consumers != l.consumers || time.Since(l.listedAt) >= listInterval || time.Now().Before(l.listUntil) {
 		return l.list(ctx, info)
 	}
-	return l.ask(ctx, info, l.routes.stale())
+	return l.refreshDurablesLocked(ctx, info, l.routes.stale())
 }
 
-// askFor is a look at some durables alone.
-func (l *lookout) askFor(ctx context.Context, info *jetstream.StreamInfo, durables []string) error {
+// refreshDurables is a look at some durables alone.
+func (l *routeWatcher) refreshDurables(ctx context.Context, info *jetstream.StreamInfo, durables []string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.ask(ctx, info, durables)
+	return l.refreshDurablesLocked(ctx, info, durables)
 }
 
-func (l *lookout) ask(ctx context.Context, info *jetstream.StreamInfo, durables []string) error {
-	if len(durables) > askedMost {
+func (l *routeWatcher) refreshDurablesLocked(ctx context.Context, info *jetstream.StreamInfo, durables []string) error {
+	if len(durables) > maxDurableRequests {
 		return l.list(ctx, info)
 	}
 	for _, name := range durables {
@@ -98,34 +98,34 @@ func (l *lookout) ask(ctx context.Context, info *jetstream.StreamInfo, durables 
 			l.wake.signal()
 		}
 		if lags {
-			l.tellLag(d)
+			l.logLag(d)
 		}
 	}
 	return nil
 }
 
-// lookAnew lists the durables unless the last listing is younger than routesEvery. Call it before judging a message as lost.
-func (l *lookout) lookAnew(ctx context.Context) error {
+// ensureFresh lists the durables unless the last listing is younger than routesInterval. Call it before judging a message as lost.
+func (l *routeWatcher) ensureFresh(ctx context.Context) error {
 	l.mu.Lock()
-	known := time.Since(l.listed) < routesEvery
+	known := time.Since(l.listedAt) < routesInterval
 	l.mu.Unlock()
 	if known {
 		return nil
 	}
-	return l.look(ctx, true)
+	return l.refresh(ctx, true)
 }
 
 // watchClaims notices who has claimed a consumer whose rows wait.
-func (l *lookout) watchClaims(ctx context.Context) error {
-	for _, consumer := range l.routes.missed(claimsMost) {
+func (l *routeWatcher) watchClaims(ctx context.Context) error {
+	for _, consumer := range l.routes.needingOwner(maxClaimChecks) {
 		name, err := l.m.Engine(sibling.Only).Registry.ClaimedBy(ctx, consumer)
 		if err != nil {
 			return err
 		}
 		if l.claims[consumer] != name {
-			l.until = time.Now().Add(claimTime)
+			l.listUntil = time.Now().Add(claimToDurableTime)
 		}
-		if len(l.claims) >= missingMost {
+		if len(l.claims) >= maxMissing {
 			clear(l.claims)
 		}
 		l.claims[consumer] = name
@@ -133,13 +133,13 @@ func (l *lookout) watchClaims(ctx context.Context) error {
 	return nil
 }
 
-func (l *lookout) list(ctx context.Context, info *jetstream.StreamInfo) error {
+func (l *routeWatcher) list(ctx context.Context, info *jetstream.StreamInfo) error {
 	list, err := l.m.Durables(ctx)
 	unanswered := (*mesh.UnansweredError)(nil)
 	if err != nil && !errors.As(err, &unanswered) {
 		return err
 	}
-	if l.silent = unanswered != nil; l.silent {
+	if l.incomplete = unanswered != nil; l.incomplete {
 		list = l.routes.withUnanswered(list, unanswered.Durables)
 	}
 	l.subscriptions.set(list, time.Now())
@@ -152,17 +152,17 @@ func (l *lookout) list(ctx context.Context, info *jetstream.StreamInfo) error {
 		l.wake.signal()
 	}
 	for _, d := range lagging {
-		l.tellLag(d)
+		l.logLag(d)
 	}
-	l.consumers, l.listed = info.State.Consumers, time.Now()
+	l.consumers, l.listedAt = info.State.Consumers, time.Now()
 	return nil
 }
 
 // claimed reports for each consumer whether a subscription has claimed it.
-func (l *lookout) claimed(ctx context.Context, consumers []string) (map[string]bool, error) {
+func (l *routeWatcher) claimed(ctx context.Context, consumers []string) (map[string]bool, error) {
 	names := make([]string, len(consumers))
 	var asking errgroup.Group
-	asking.SetLimit(askedMost)
+	asking.SetLimit(maxDurableRequests)
 	for i, consumer := range consumers {
 		asking.Go(func() (err error) {
 			names[i], err = l.m.Engine(sibling.Only).Registry.ClaimedBy(ctx, consumer)
@@ -177,7 +177,7 @@ func (l *lookout) claimed(ctx context.Context, consumers []string) (map[string]b
 	return claimed, err
 }
 
-func (l *lookout) tellLag(d mesh.Durable) {
+func (l *routeWatcher) logLag(d mesh.Durable) {
 	l.log.Warn().Str("subscription", d.Subscription).Uint64("lag", d.Lag()).Int("ack_pending", d.AckPending).
 		Msg("a subscription lags: further events of its consumers wait in the outbox until it has caught up")
 }
@@ -200,24 +200,24 @@ func tappedOnly(list []mesh.Durable) (consumers []string) {
 
 // routesLoop keeps the routes up to date. While NATS does not answer the old ones stay, for a while; that the stream is
 // another one, or gone, ends the session.
-func (l *lookout) routesLoop(ctx context.Context) error {
+func (l *routeWatcher) routesLoop(ctx context.Context) error {
 	last := time.Now()
-	for range retry.Every(ctx, routesEvery) {
-		err := l.look(ctx, false)
+	for range retry.Every(ctx, routesInterval) {
+		err := l.refresh(ctx, false)
 		switch {
 		case err == nil:
 			last = time.Now()
-		case errors.Is(err, errStreamChanged), errors.Is(err, jetstream.ErrStreamNotFound), time.Since(last) > natsAway:
+		case errors.Is(err, errStreamChanged), errors.Is(err, jetstream.ErrStreamNotFound), time.Since(last) > natsOutageTimeout:
 			return err
 		default:
-			l.fault(zerolog.DebugLevel, err).Msg("durables cannot be listed")
+			l.logFault(zerolog.DebugLevel, err).Msg("durables cannot be listed")
 		}
 	}
 	return nil
 }
 
 // checkStream ends the session when the stream is not the one it began with.
-func (l *lookout) checkStream(info *jetstream.StreamInfo) error {
+func (l *routeWatcher) checkStream(info *jetstream.StreamInfo) error {
 	last := info.State.LastSeq
 	if !info.Created.Equal(l.streamCreated) || last < l.streamLast {
 		return errStreamChanged

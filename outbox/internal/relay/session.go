@@ -19,25 +19,25 @@ import (
 // table again. It holds only the state that all loops share. Each loop has a type of its own, and open connects them.
 type session struct {
 	*Relay
-	lease      *lease
-	held       context.Context // ends when the lease is lost, or needed no more
-	lose       context.CancelFunc
-	wake       *waker
-	readConn   *pgx.Conn // nil behind a proxy
-	sourceID   string
-	former     []string    // source ids that the outbox had before
-	reconnects uint64      // of the NATS connection, when the session began
-	stopping   func() bool // the relay was told to stop
+	lease         *lease
+	leaseCtx      context.Context // ends when the lease is lost, or needed no more
+	cancelLease   context.CancelFunc
+	wake          *waker
+	readConn      *pgx.Conn // nil behind a proxy
+	sourceID      string
+	formerSources []string    // source ids that the outbox had before
+	reconnects    uint64      // of the NATS connection, when the session began
+	stopping      func() bool // the relay was told to stop
 
-	toPostgres, toNATS distance
-	reads              sync.Map // statements by readKind
+	toPostgres, toNATS latency
+	readStatements     sync.Map // statements by readKind
 }
 
 // loops are the parts of an open session.
 type loops struct {
-	reader     *reader
-	lookout    *lookout
-	background map[string]func(context.Context) error // by the name that its error gets
+	reader       *reader
+	routeWatcher *routeWatcher
+	background   map[string]func(context.Context) error // by the name that its error gets
 }
 
 // session waits until no other relay works on this outbox, then works until ctx ends or
@@ -66,32 +66,32 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	if s.readConn != nil {
 		defer closeConn(s.readConn)
 	}
-	routes := &routes{maxLag: uint64(r.cfg.MaxLag), claim: r.cfg.ClaimTimeout, durables: r.durables}
+	routes := &routes{maxLag: uint64(r.cfg.MaxLag), claimTimeout: r.cfg.ClaimTimeout, durables: r.durables}
 	defer func() { r.durables = routes.durables }()
 	// The parts end together. Outstanding publish acks are awaited by the reader; marking and settling go on until it is done.
 	reading, stopReading := context.WithCancelCause(ctx)
 	defer stopReading(nil)
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServing()
-	s.held, s.lose = context.WithCancel(context.WithoutCancel(ctx))
+	s.leaseCtx, s.cancelLease = context.WithCancel(context.WithoutCancel(ctx))
 	var wg, renewing sync.WaitGroup
 	defer renewing.Wait()
-	defer s.lose()
+	defer s.cancelLease()
 	part := func(wg *sync.WaitGroup, ctx context.Context, name string, run func(context.Context) error) {
 		wg.Go(func() {
 			if err := run(ctx); err != nil && ctx.Err() == nil {
 				stopReading(fmt.Errorf("%s: %w", name, err))
 				if errors.Is(err, errLeaseLost) { // whatever is under way would change nothing any more
 					stopServing()
-					s.lose()
+					s.cancelLease()
 				}
 			}
 		})
 	}
 	// From now on, since with a large backlog it takes longer to open than a lease lasts, and until the last row is written.
-	part(&renewing, s.held, "lease", l.renewLoop)
-	renewing.Go(func() { s.toPostgres.measure(s.held, r.db.Pool.Ping) })
-	renewing.Go(func() { s.toNATS.measure(s.held, r.m.Conn().FlushWithContext) })
+	part(&renewing, s.leaseCtx, "lease", l.renewLoop)
+	renewing.Go(func() { s.toPostgres.measure(s.leaseCtx, r.db.Pool.Ping) })
+	renewing.Go(func() { s.toNATS.measure(s.leaseCtx, r.m.Conn().FlushWithContext) })
 	loops, err := s.open(reading, routes)
 	if err != nil {
 		if cause := context.Cause(reading); cause != nil && ctx.Err() == nil {
@@ -100,7 +100,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 		return err
 	}
 	r.stats.active.Store(true)
-	r.working.Store(loops)
+	r.activeLoops.Store(loops)
 	r.stats.epoch.Store(l.epoch)
 	r.log.Info().Str("source", s.sourceID).Int64("epoch", l.epoch).Int64("from_seq", loops.reader.cursor+1).Msg("relay works")
 
@@ -129,7 +129,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 
 // open reads table meta, notes the server's payload limit there, repairs what was lost since the last session, and builds the loops.
 func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
-	front := &frontier{aside: make(chan int64, asideMost)}
+	front := &frontier{passedSeqs: make(chan int64, maxPassedSeqs)}
 	maxPayload := int(s.m.Conn().MaxPayload())
 	s.reconnects = s.m.Conn().Stats().Reconnects
 	if err := s.openSources(ctx); err != nil {
@@ -142,7 +142,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 			source_id = case when home = {{schema}}.home() then source_id else gen_random_uuid() end
 		where lease_epoch = $2
 		returning source_id::text, relay_low, stream_created, pg_relation_filenode('{{schema}}.outbox_seq_seq')`), maxPayload, s.lease.epoch).
-		Scan(&s.sourceID, &low, &stream, &front.numbers)
+		Scan(&s.sourceID, &low, &stream, &front.sequenceFile)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, errLeaseLost
 	}
@@ -150,7 +150,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		return nil, fmt.Errorf("read table meta: %w", err)
 	}
 	stranded := &strandedSearch{session: s, frontier: front, routes: routes}
-	if err := stranded.openNumbers(ctx, low); err != nil {
+	if err := stranded.prepareSequence(ctx, low); err != nil {
 		return nil, err
 	}
 	cursor := max(low-1, 0)
@@ -163,21 +163,21 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	if err := s.loadUnowned(ctx, routes); err != nil {
 		return nil, err
 	}
-	lookout := &lookout{session: s, routes: routes, claims: map[string]string{}, streamCreated: info.Created, streamLast: info.State.LastSeq}
-	if err := lookout.look(ctx, true); err != nil {
+	lookout := &routeWatcher{session: s, routes: routes, claims: map[string]string{}, streamCreated: info.Created, streamLast: info.State.LastSeq}
+	if err := lookout.refresh(ctx, true); err != nil {
 		return nil, err
 	}
 	waiting, err := s.host.WaitingConsumers(ctx)
 	if err != nil {
 		return nil, err
 	}
-	routes.expect(waiting)
-	reclaimer := &reclaimer{session: s, frontier: front, routes: routes, lookout: lookout, lost: make(chan []unsettled)}
+	routes.seedMissing(waiting)
+	reclaimer := &reclaimer{session: s, frontier: front, routes: routes, routeWatcher: lookout, lost: make(chan []unsettledRow)}
 	if err := reclaimer.reclaimAtStart(ctx, info, stream); err != nil {
 		return nil, err
 	}
 	recovery := &recovery{session: s, frontier: front, routes: routes}
-	if err := recovery.recall(ctx, lookout); err != nil {
+	if err := recovery.checkForDataLoss(ctx, lookout); err != nil {
 		return nil, err
 	}
 	publisher, err := newPublisher(ctx, s, routes, recovery)
@@ -185,19 +185,19 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		return nil, err
 	}
 	reader := &reader{session: s, frontier: front, routes: routes, publisher: publisher, maxPayload: maxPayload, cursor: cursor,
-		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheads: pacer{most: aheadEvery}}
+		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheadPacer: pacer{maxPause: maxAheadPause}}
 	return &loops{reader, lookout, map[string]func(context.Context) error{
 		"listen":       s.wake.listen,
 		"settle":       (&settler{session: s, frontier: front, publisher: publisher, recovery: recovery, reclaimer: reclaimer}).settleLoop,
 		"routes":       lookout.routesLoop,
 		"reclaim":      reclaimer.reclaimLoop,
-		"trim":         (&trimmer{s: s, routes: routes, lookout: lookout, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,
+		"trim":         (&trimmer{s: s, routes: routes, routeWatcher: lookout, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,
 		"decisions":    (&decisionSweeper{session: s, routes: routes}).decisionsLoop,
 		"purge":        (&purger{session: s, handingOver: routes.handingOver}).purgeLoop,
 		"handover":     (&handover{session: s, routes: routes, publisher: publisher}).handoverLoop,
 		"commands":     (&commandsKeeper{session: s}).commandsLoop,
 		"stranded":     stranded.strandedLoop,
-		"memory":       recovery.memoryLoop,
+		"memory":       recovery.checkpointLoop,
 		"dead letters": s.deadSweepLoop,
 		"schedule":     s.scheduleLoop,
 	}}, nil
@@ -205,24 +205,24 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 
 // openSources reads the former ids before open may change the present one. An adoption in between ends the lease.
 func (s *session) openSources(ctx context.Context) (err error) {
-	s.former, err = s.host.FormerSources(ctx)
+	s.formerSources, err = s.host.FormerSources(ctx)
 	return err
 }
 
-// sources are the ids whose outcomes this session reads, the present one first.
-func (s *session) sources() []string { return append([]string{s.sourceID}, s.former...) }
+// sourceIDs are the ids whose outcomes this session reads, the present one first.
+func (s *session) sourceIDs() []string { return append([]string{s.sourceID}, s.formerSources...) }
 
 // owns reports whether an event, record or dead letter of a source is one of this outbox.
 func (s *session) owns(source string) bool {
-	return source == s.sourceID || slices.Contains(s.former, source)
+	return source == s.sourceID || slices.Contains(s.formerSources, source)
 }
 
-// A distance is the round trip to a server. Requests grow with it, so that the relay spends the same share of its time waiting.
-type distance struct{ shortest atomic.Int64 }
+// A latency is the round trip to a server. Requests grow with it, so that the relay spends the same share of its time waiting.
+type latency struct{ shortest atomic.Int64 }
 
 // measure keeps the shortest of a few pings, since a busy machine makes some of them longer. A failed ping only leaves
 // the requests small: the loops that need the server report the fault.
-func (d *distance) measure(ctx context.Context, ping func(context.Context) error) {
+func (d *latency) measure(ctx context.Context, ping func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
 	defer cancel()
 	for i := range 8 {
@@ -236,10 +236,10 @@ func (d *distance) measure(ctx context.Context, ping func(context.Context) error
 	}
 }
 
-func (d *distance) roundTrip() time.Duration { return time.Duration(d.shortest.Load()) }
+func (d *latency) roundTrip() time.Duration { return time.Duration(d.shortest.Load()) }
 
 // scale is the factor by which requests grow.
-func (d *distance) scale() int {
+func (d *latency) scale() int {
 	switch trip := d.roundTrip(); {
 	case trip < time.Millisecond:
 		return 1
@@ -252,8 +252,8 @@ func (d *distance) scale() int {
 	}
 }
 
-// readMost is how many rows one read returns. A configured batch size does not grow.
-func (s *session) readMost() int {
+// readLimit is how many rows one read returns. A configured batch size does not grow.
+func (s *session) readLimit() int {
 	if s.cfg.GrowBatchSize {
 		return s.cfg.BatchSize * s.toPostgres.scale()
 	}

@@ -15,50 +15,50 @@ import (
 //
 // The relay compares the clock with its own monotonic one at each renewal of the lease. It counts jumps alone, since clocks drift.
 type dbClock struct {
-	mu     sync.Mutex
-	said   time.Time // by the database
-	at     time.Time // when it said so, by this process's monotonic clock
-	epoch  int64     // of the lease then: whoever had it later has looked after the clock
-	offset time.Duration
-	jumped time.Time     // when the clock was right for the last time before the jump
-	moved  time.Duration // by which due times were moved
+	mu        sync.Mutex
+	dbTime    time.Time // by the database
+	localTime time.Time // when it said so, by this process's monotonic clock
+	epoch     int64     // of the lease then: whoever had it later has looked after the clock
+	offset    time.Duration
+	jumpedAt  time.Time     // when the clock was right for the last time before the jump
+	applied   time.Duration // by which due times were moved
 }
 
-// clockJump is the smallest change that counts as a jump. Slow requests and ordinary clock corrections stay below it.
-const clockJump = 3 * time.Second
+// minClockJump is the smallest change that counts as a jump. Slow requests and ordinary clock corrections stay below it.
+const minClockJump = 3 * time.Second
 
-// tell records the database's time, with the local times of query and reply.
-func (c *dbClock) tell(epoch int64, said, asked, answered time.Time) {
+// observe records the database's time, with the local times of query and reply.
+func (c *dbClock) observe(epoch int64, said, asked, answered time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.at.IsZero() || epoch != c.epoch && epoch != c.epoch+1:
-		c.offset, c.moved = 0, 0
-	case said.Before(c.said.Add(asked.Sub(c.at) - clockJump)):
-		c.jumped = c.at
-		c.offset -= c.said.Add(asked.Sub(c.at)).Sub(said)
-	case said.After(c.said.Add(answered.Sub(c.at) + clockJump)):
-		c.jumped = c.at
-		c.offset += said.Sub(c.said.Add(answered.Sub(c.at)))
+	case c.localTime.IsZero() || epoch != c.epoch && epoch != c.epoch+1:
+		c.offset, c.applied = 0, 0
+	case said.Before(c.dbTime.Add(asked.Sub(c.localTime) - minClockJump)):
+		c.jumpedAt = c.localTime
+		c.offset -= c.dbTime.Add(asked.Sub(c.localTime)).Sub(said)
+	case said.After(c.dbTime.Add(answered.Sub(c.localTime) + minClockJump)):
+		c.jumpedAt = c.localTime
+		c.offset += said.Sub(c.dbTime.Add(answered.Sub(c.localTime)))
 	}
-	c.epoch, c.said, c.at = epoch, said, answered
+	c.epoch, c.dbTime, c.localTime = epoch, said, answered
 }
 
-// due is by how much due times are to be moved, and for how long the clock may have told another time.
-func (c *dbClock) due() (by, since time.Duration) {
+// pendingShift is by how much due times are to be moved, and for how long the clock may have told another time.
+func (c *dbClock) pendingShift() (by, since time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return min(c.offset, 0) - c.moved, time.Since(c.jumped)
+	return min(c.offset, 0) - c.applied, time.Since(c.jumpedAt)
 }
 
-func (c *dbClock) done(by time.Duration) {
+func (c *dbClock) recordShift(by time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.moved += by
+	c.applied += by
 }
 
 // Rows that were updated since the clock jumped have their times by the present one.
-const moveDue = `
+const shiftDueTimes = `
 with late as materialized (
 	select seq from {{schema}}.outbox where tracked_status in ('failed', 'retry', 'republish', 'redeliver') and next_retry_at is not null
 		and updated_at not between now() - $2::float8 * interval '1 s' and now()
@@ -72,19 +72,19 @@ moved as (
 )
 select count(*) from moved`
 
-// followClock moves due times when the database's clock was set back.
-func (s *settler) followClock(ctx context.Context) error {
-	by, since := s.clock.due()
+// correctClockJump moves due times when the database's clock was set back.
+func (s *settler) correctClockJump(ctx context.Context) error {
+	by, since := s.clock.pendingShift()
 	if by == 0 {
 		return nil
 	}
 	var events int64
 	batch := s.lease.fenced(time.Second)
-	batch.Queue(s.cfg.Schema.SQL(moveDue), by.Seconds(), since.Seconds()).QueryRow(func(row pgx.Row) error { return row.Scan(&events) })
+	batch.Queue(s.cfg.Schema.SQL(shiftDueTimes), by.Seconds(), since.Seconds()).QueryRow(func(row pgx.Row) error { return row.Scan(&events) })
 	if err := s.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("move due times with the clock: %w", err)
 	}
-	s.clock.done(by)
+	s.clock.recordShift(by)
 	s.log.Warn().Dur("by", by).Int64("events", events).Msg("the Postgres clock jumped: due times of retries and postponed events were adjusted")
 	s.wake.signal()
 	return nil

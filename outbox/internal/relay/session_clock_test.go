@@ -22,9 +22,9 @@ func TestClockIsFollowedBelowItsPlace(t *testing.T) {
 	} {
 		passed, set, epoch = passed+time.Minute, set+step.set, epoch+step.epoch
 		at := began.Add(passed)
-		c.tell(epoch, at.Add(set).Round(0), at, at)
-		by, _ := c.due()
-		c.done(by)
+		c.observe(epoch, at.Add(set).Round(0), at, at)
+		by, _ := c.pendingShift()
+		c.recordShift(by)
 		if (by - step.want).Abs() > 10*time.Second {
 			t.Errorf("step %d: due times move by %s, want %s", i, by, step.want)
 		}

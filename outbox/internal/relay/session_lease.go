@@ -22,19 +22,19 @@ import (
 type lease struct {
 	relay    *Relay
 	epoch    int64
-	ends     atomic.Pointer[expiry.Deadline]
-	position atomic.Pointer[position]
+	deadline atomic.Pointer[expiry.Deadline]
+	position atomic.Pointer[walPosition]
 
-	home      string     // of the database
-	inherited bool       // the one before had not been given back
-	before    *time.Time // when that was to end; nil: it was given back
-	noted     atomic.Bool
+	home             string     // of the database
+	inherited        bool       // the one before had not been given back
+	previousEnd      *time.Time // when that was to end; nil: it was given back
+	positionRecorded atomic.Bool
 }
 
-const leaseTry = time.Second // the most between two tries of a relay that waits
+const maxLeaseRetry = time.Second // the most between two tries of a relay that waits
 
-// leaseRenew is the time between renewals, and the timeout of each.
-func leaseRenew() time.Duration { return store.LeaseTime / 4 }
+// leaseRenewInterval is the time between renewals, and the timeout of each.
+func leaseRenewInterval() time.Duration { return store.LeaseTime / 4 }
 
 // errLeaseLost ends a session; the relay then waits for its turn like any other.
 var errLeaseLost = errors.New("the lease was lost: another relay has taken over, Postgres did not renew it in time, or another database has taken over")
@@ -45,14 +45,14 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 	const take = `update {{schema}}.meta m set lease_holder = $1, lease_epoch = m.lease_epoch + 1, lease_until = clock_timestamp() + $2 * interval '1 ms'
 		from (select lease_holder, lease_until from {{schema}}.meta) earlier
 		where m.lease_until is null or m.lease_until not between clock_timestamp() and clock_timestamp() + $2 * interval '2 ms'
-		returning m.lease_epoch, earlier.lease_holder is not null, earlier.lease_until, {{schema}}.home(), m.lease_until, ` + herePosition
+		returning m.lease_epoch, earlier.lease_holder is not null, earlier.lease_until, {{schema}}.home(), m.lease_until, ` + walPositionColumns
 	for waiting := false; ; waiting = true {
-		l, here, asked := &lease{relay: r}, new(position), time.Now()
+		l, here, asked := &lease{relay: r}, new(walPosition), time.Now()
 		l.position.Store(here)
 		l.extend(asked)
-		err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(take), r.m.Instance(), store.LeaseTime.Milliseconds()).Scan(&l.epoch, &l.inherited, &l.before, &l.home, &here.Lease, &here.Timeline, &here.WAL)
+		err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(take), r.m.Instance(), store.LeaseTime.Milliseconds()).Scan(&l.epoch, &l.inherited, &l.previousEnd, &l.home, &here.Lease, &here.Timeline, &here.WAL)
 		if err == nil {
-			r.clock.tell(l.epoch, here.Lease.Add(-store.LeaseTime), asked, time.Now())
+			r.clock.observe(l.epoch, here.Lease.Add(-store.LeaseTime), asked, time.Now())
 			return l, nil
 		}
 		if !errors.Is(err, pgx.ErrNoRows) {
@@ -64,7 +64,7 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 		if !waiting {
 			r.log.Info().Msg("another relay works on this outbox, waiting to take over")
 		}
-		if err := retry.Sleep(ctx, min(r.cfg.PollInterval, leaseTry)); err != nil {
+		if err := retry.Sleep(ctx, min(r.cfg.PollInterval, maxLeaseRetry)); err != nil {
 			return nil, err
 		}
 	}
@@ -72,18 +72,18 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 
 // valid reports whether no other relay can have taken over yet.
 func (l *lease) valid() bool {
-	ends := l.ends.Load()
+	ends := l.deadline.Load()
 	return ends != nil && !ends.Passed()
 }
 
 // extend counts the lease from the moment it was asked for, which is before the database began to count.
 func (l *lease) extend(asked time.Time) {
-	l.ends.Store(new(expiry.After(asked, store.LeaseTime)))
+	l.deadline.Store(new(expiry.After(asked, store.LeaseTime)))
 }
 
 // renewLoop renews the lease until ctx ends.
 func (l *lease) renewLoop(ctx context.Context) error {
-	for range retry.Every(ctx, leaseRenew()) {
+	for range retry.Every(ctx, leaseRenewInterval()) {
 		err := l.renew(ctx)
 		switch {
 		case err == nil || ctx.Err() != nil:
@@ -97,12 +97,12 @@ func (l *lease) renewLoop(ctx context.Context) error {
 }
 
 func (l *lease) renew(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, leaseRenew())
+	ctx, cancel := context.WithTimeout(ctx, leaseRenewInterval())
 	defer cancel()
 	asked := time.Now()
-	here := new(position)
+	here := new(walPosition)
 	err := l.relay.db.QueryRow(ctx, l.relay.cfg.Schema.SQL(`
-		update {{schema}}.meta set lease_until = clock_timestamp() + $2 * interval '1 ms' where lease_epoch = $1 returning lease_until, `+herePosition),
+		update {{schema}}.meta set lease_until = clock_timestamp() + $2 * interval '1 ms' where lease_epoch = $1 returning lease_until, `+walPositionColumns),
 		l.epoch, store.LeaseTime.Milliseconds()).Scan(&here.Lease, &here.Timeline, &here.WAL)
 	if errors.Is(err, pgx.ErrNoRows) || err == nil && !here.follows(*l.position.Load()) {
 		return errLeaseLost
@@ -112,29 +112,29 @@ func (l *lease) renew(ctx context.Context) error {
 	}
 	l.extend(asked)
 	l.position.Store(here)
-	l.relay.clock.tell(l.epoch, here.Lease.Add(-store.LeaseTime), asked, time.Now())
+	l.relay.clock.observe(l.epoch, here.Lease.Add(-store.LeaseTime), asked, time.Now())
 	return nil
 }
 
 // release lets the next relay begin at once. If it fails, the lease expires. If the session ended before it recorded the database's
 // position in NATS, release restores the state of the previous lease, which the next relay needs to detect lost transactions.
 func (l *lease) release() {
-	before := l.before
-	if l.noted.Load() {
+	before := l.previousEnd
+	if l.positionRecorded.Load() {
 		before = nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	_, err := l.relay.db.Exec(ctx, l.relay.cfg.Schema.SQL(`
 		update {{schema}}.meta set lease_holder = case when $2 then lease_holder end, lease_until = $3, relay_asleep = false where lease_epoch = $1`),
-		l.epoch, l.inherited && !l.noted.Load(), before)
+		l.epoch, l.inherited && !l.positionRecorded.Load(), before)
 	if err != nil {
 		l.relay.log.Debug().Err(err).Msg("cannot release the relay's lease; it will expire")
 	}
 }
 
 // fenced begins a transaction of the lease's holder: the statements queued after it change nothing when another relay or another
-// database has taken over, and give up when another transaction locks a row for longer than lockTimeout.
+// database has taken over, and give up when another transaction locks a row for longer than isLockTimeout.
 func (l *lease) fenced(lockTimeout time.Duration) *pgx.Batch {
 	b, since := readcommitted.NewBatch(), l.position.Load()
 	b.Queue(l.relay.cfg.Schema.SQL(`select {{schema}}.fence($1), set_config('lock_timeout', $2, true),

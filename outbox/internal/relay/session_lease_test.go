@@ -12,7 +12,7 @@ func TestRelayPublishesNothingAfterTheMachineWasSuspended(t *testing.T) {
 	if !s.lease.valid() {
 		t.Fatal("a fresh lease is over")
 	}
-	s.lease.ends.Load().Wall = time.Now().Add(-time.Hour) // only the wall clock went on
+	s.lease.deadline.Load().Wall = time.Now().Add(-time.Hour) // only the wall clock went on
 	if s.lease.valid() || !errors.Is(s.mayPublish(), errLeaseLost) {
 		t.Error("the relay trusts its lease")
 	}

@@ -24,46 +24,46 @@ func (r *Relay) Ready() error {
 	if denied := r.recentDenial(); denied != "" {
 		return errors.New("the relay cannot work: " + denied)
 	}
-	if f := r.unstored.current(r.cfg.Grace); f != nil && f.last.Sub(f.first) >= r.cfg.Grace {
+	if f := r.publishFailures.current(r.cfg.Grace); f != nil && f.last.Sub(f.first) >= r.cfg.Grace {
 		return errNothingStored
 	}
 	return nil
 }
 
-// unstored tracks publishes that failed with no ack between them.
-type unstored struct{ run atomic.Pointer[failureRun] }
+// failureStreak tracks publishes that failed with no ack between them.
+type failureStreak struct{ span atomic.Pointer[failureSpan] }
 
-type failureRun struct{ first, last time.Time }
+type failureSpan struct{ first, last time.Time }
 
 // current is nil if nothing has failed lately: the relay may have lost its lease, or the events were skipped.
-func (u *unstored) current(grace time.Duration) *failureRun {
-	if f := u.run.Load(); f != nil && time.Since(f.last) < grace+ackTimeout {
+func (u *failureStreak) current(grace time.Duration) *failureSpan {
+	if f := u.span.Load(); f != nil && time.Since(f.last) < grace+ackTimeout {
 		return f
 	}
 	return nil
 }
 
-func (u *unstored) acked() {
-	if u.run.Load() != nil {
-		u.run.Store(nil)
+func (u *failureStreak) acked() {
+	if u.span.Load() != nil {
+		u.span.Store(nil)
 	}
 }
 
-func (u *unstored) failed(err error, grace time.Duration) {
+func (u *failureStreak) failed(err error, grace time.Duration) {
 	// A server that does answer uses the code of a full stream.
 	if !errors.Is(err, jetstream.ErrAsyncPublishTimeout) && !(natsconn.StreamFull(err) && strings.Contains(err.Error(), "no space left")) {
 		return
 	}
-	next := failureRun{time.Now(), time.Now()}
+	next := failureSpan{time.Now(), time.Now()}
 	if f := u.current(grace); f != nil {
 		next.first = f.first
 	}
-	u.run.Store(&next)
+	u.span.Store(&next)
 }
 
-// fault is a log entry about a retried operation: an error, with its subject, where it
+// logFault is a log entry about a retried operation: an error, with its subject, where it
 // takes a person to mend the permissions, else of the given level.
-func (r *Relay) fault(level zerolog.Level, err error) *zerolog.Event {
+func (r *Relay) logFault(level zerolog.Level, err error) *zerolog.Event {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return r.log.Error().Err(err).Str("subject", denied.Subject)
 	}
@@ -79,10 +79,10 @@ type denial struct {
 	at   time.Time
 }
 
-// denialLasts is longer than the pause between two starts, so a right that is still missing is denied again within it.
-const denialLasts = 5 * time.Second
+// denialTTL is longer than the pause between two starts, so a right that is still missing is denied again within it.
+const denialTTL = 5 * time.Second
 
-func (r *Relay) noteDenial(err error) {
+func (r *Relay) recordDenial(err error) {
 	text := pgrights.Denied(err)
 	if denied, ok := errors.AsType[*mesh.PermissionError](err); ok {
 		text = denied.Error()
@@ -92,7 +92,7 @@ func (r *Relay) noteDenial(err error) {
 
 // recentDenial names the right whose lack has restarted the relay within the last 5 s; "" if there is none.
 func (r *Relay) recentDenial() string {
-	if d := r.denial.Load(); d != nil && time.Since(d.at) < denialLasts {
+	if d := r.denial.Load(); d != nil && time.Since(d.at) < denialTTL {
 		return d.text
 	}
 	return ""

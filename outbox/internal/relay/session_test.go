@@ -27,11 +27,11 @@ func TestRequestsGrowWithTheDistance(t *testing.T) {
 			}
 			s.toPostgres.measure(t.Context(), ping)
 			s.toNATS.measure(t.Context(), ping)
-			if rows, messages := s.readMost(), (&publisher{s: s}).window(); rows != want.rows || messages != want.messages {
+			if rows, messages := s.readLimit(), (&publisher{s: s}).window(); rows != want.rows || messages != want.messages {
 				t.Errorf("%s away: %d rows and %d messages at once, want %+v", trip, rows, messages, want)
 			}
-			if s.cfg.GrowBatchSize = false; s.readMost() != 1000 {
-				t.Errorf("%s away: the configured batch size grew to %d", trip, s.readMost())
+			if s.cfg.GrowBatchSize = false; s.readLimit() != 1000 {
+				t.Errorf("%s away: the configured batch size grew to %d", trip, s.readLimit())
 			}
 		}
 	})
@@ -40,21 +40,21 @@ func TestRequestsGrowWithTheDistance(t *testing.T) {
 // The outcomes are those of events that were marked already, which tell nothing about the time to settle.
 func TestMarksWaitWhileOutcomesArriveQuickly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}, dedupe: time.Minute}
+		p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}, dedupeWindow: time.Minute}
 		p.room = sync.NewCond(&p.mu)
 		it := &inFlightRow{publishedAt: time.Now()}
-		for range inFlightRowsMost {
+		for range markThreshold {
 			p.inFlightRows = append(p.inFlightRows, it)
 		}
 		for range 10 {
 			time.Sleep(100 * time.Millisecond)
 			p.outcomes.add(2000)
 		}
-		if due, after := len(p.overdue()), p.markAfter(); due > 0 || after != markMost {
+		if due, after := len(p.takeOverflow()), p.markDelay(); due > 0 || after != maxMarkDelay {
 			t.Errorf("with fast handlers %d events are marked now, others after %s", due, after)
 		}
 		time.Sleep(2 * time.Second)
-		if due, after := len(p.overdue()), p.markAfter(); due != inFlightRowsMost || after != markLeast {
+		if due, after := len(p.takeOverflow()), p.markDelay(); due != markThreshold || after != minMarkDelay {
 			t.Errorf("without outcomes %d events are marked now, others after %s", due, after)
 		}
 	})

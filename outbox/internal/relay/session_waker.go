@@ -25,18 +25,18 @@ type waker struct {
 	asleep   bool
 	nextPoll time.Duration
 
-	window time.Time // the current quarter of a second, in which rows counts arrivals
-	rows   int
-	heard  atomic.Int64 // notifications in the window: a write of duplicates notifies, and brings no row
-	busy   bool
+	windowStart   time.Time // the current quarter of a second, in which rows counts arrivals
+	rows          int
+	notifications atomic.Int64 // notifications in the window: a write of duplicates notifies, and brings no row
+	busy          bool
 }
 
 const (
-	busyWindow = 250 * time.Millisecond
-	busyAbove  = 100 // rows in a window; notifying commits queue at 200 to 250, so it must lie well below
-	idleBelow  = 75  // close to busyAbove: at rates in between, one burst keeps the relay polling, which adds latency
-	busyPause  = 2 * time.Millisecond
-	pingEvery  = 10 * time.Second
+	busyWindow    = 250 * time.Millisecond
+	busyThreshold = 100 // rows in a window; notifying commits queue at 200 to 250, so it must lie well below
+	idleThreshold = 75  // close to busyThreshold: at rates in between, one burst keeps the relay polling, which adds latency
+	busyPause     = 2 * time.Millisecond
+	pingInterval  = 10 * time.Second
 )
 
 // newWaker listens. That takes a session of its own, so the connection leaves the pool. (Through a
@@ -59,19 +59,19 @@ func (r *Relay) newWaker(ctx context.Context, l *lease) (*waker, error) {
 // listen turns notifications into wake-ups, and notices a connection that died silently.
 func (w *waker) listen(ctx context.Context) error {
 	for {
-		waiting, cancel := context.WithTimeout(ctx, pingEvery)
+		waiting, cancel := context.WithTimeout(ctx, pingInterval)
 		_, err := w.conn.WaitForNotification(waiting)
 		cancel()
 		switch {
 		case err == nil:
-			w.heard.Add(1)
+			w.notifications.Add(1)
 			w.signal()
 		case ctx.Err() != nil:
 			return nil
 		case !errors.Is(err, context.DeadlineExceeded):
 			return err
 		default:
-			pinging, cancel := context.WithTimeout(ctx, pingEvery/2)
+			pinging, cancel := context.WithTimeout(ctx, pingInterval/2)
 			err := w.conn.Ping(pinging)
 			cancel()
 			if err != nil {
@@ -88,22 +88,22 @@ func (w *waker) signal() {
 	}
 }
 
-// arrived notes how many rows the last look found; when they become many, writers are told not
+// recordArrivals notes how many rows the last look found; when they become many, writers are told not
 // to notify.
-func (w *waker) arrived(ctx context.Context, n int) error {
+func (w *waker) recordArrivals(ctx context.Context, n int) error {
 	now := time.Now()
-	if now.Sub(w.window) > busyWindow {
-		if w.rows < idleBelow {
+	if now.Sub(w.windowStart) > busyWindow {
+		if w.rows < idleThreshold {
 			w.busy = false
 		}
-		w.window, w.rows = now, 0
-		w.heard.Store(0)
+		w.windowStart, w.rows = now, 0
+		w.notifications.Store(0)
 	}
-	if w.rows += n; w.rows > busyAbove || w.heard.Load() > busyAbove {
+	if w.rows += n; w.rows > busyThreshold || w.notifications.Load() > busyThreshold {
 		w.busy = true
 	}
 	if w.busy && w.asleep {
-		return w.announce(ctx, false)
+		return w.setAsleep(ctx, false)
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (w *waker) arrived(ctx context.Context, n int) error {
 func (w *waker) wait(ctx context.Context, most time.Duration) error {
 	if !w.busy && !w.asleep {
 		w.nextPoll = busyPause
-		return w.announce(ctx, true) // and look once more
+		return w.setAsleep(ctx, true) // and look once more
 	}
 	pause := busyPause
 	if w.asleep {
@@ -129,9 +129,9 @@ func (w *waker) wait(ctx context.Context, most time.Duration) error {
 	return nil
 }
 
-// announce tells writers whether to notify. It need not survive a crash, so it does not wait
+// setAsleep tells writers whether to notify. It need not survive a crash, so it does not wait
 // for the disk.
-func (w *waker) announce(ctx context.Context, asleep bool) error {
+func (w *waker) setAsleep(ctx context.Context, asleep bool) error {
 	w.asleep = w.asleep || asleep // even if the answer never comes
 	batch := w.lease.fenced(3 * time.Second)
 	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)

@@ -65,7 +65,7 @@ from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::timestamptz[], $6:
 join {{schema}}.outbox o on o.id = u.id
 on conflict do nothing`
 
-const logLate = `
+const logLateSuccesses = `
 insert into {{schema}}.outbox_attempt (event_id, generation, attempt, instance, started_at, duration_ms, error_code, error_message)
 select u.id, u.generation, u.attempt, ($8::text[])[u.instance], u.started_at, u.duration_ms, '', ''
 from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::int[], $6::timestamptz[], $7::float8[])
@@ -79,14 +79,14 @@ const skipLocked = ` and o.id in (select l.id from {{schema}}.outbox l where l.i
 
 // settle applies messages of outcomes. When Postgres refuses them for their content, each is tried alone; when a row is locked, all but
 // that one are settled, and the messages are redelivered: one outcome must not keep the others from being settled.
-func (s *settler) settle(ctx context.Context, got []arrived) error {
+func (s *settler) settle(ctx context.Context, got []outcomeMsg) error {
 	if len(got) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	err := s.applyOutcomes(ctx, got, settleRows)
-	locked := lockTimeout(err)
+	locked := isLockTimeout(err)
 	if locked {
 		s.log.Warn().Err(err).Msg("outbox rows are locked; their outcomes are stored later")
 		err = s.applyOutcomes(ctx, got, settleRows+skipLocked)
@@ -104,14 +104,14 @@ func (s *settler) settle(ctx context.Context, got []arrived) error {
 			}
 		}
 		return nil
-	case !refusedContent(err):
+	case !isDataError(err):
 		for _, a := range got {
 			a.msg.Nak()
 		}
 		return err
 	case len(got) > 1:
 		for _, a := range got {
-			if err := s.settle(ctx, []arrived{a}); err != nil {
+			if err := s.settle(ctx, []outcomeMsg{a}); err != nil {
 				return err
 			}
 		}
@@ -123,14 +123,14 @@ func (s *settler) settle(ctx context.Context, got []arrived) error {
 	}
 }
 
-// refusedContent recognises data that no repetition will make acceptable: what Postgres calls a
+// isDataError recognises data that no repetition will make acceptable: what Postgres calls a
 // data exception or a violated constraint.
-func refusedContent(err error) bool {
+func isDataError(err error) bool {
 	var pg *pgconn.PgError
 	return errors.As(err, &pg) && (strings.HasPrefix(pg.Code, "22") || strings.HasPrefix(pg.Code, "23"))
 }
 
-func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update string) error {
+func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update string) error {
 	most := 0
 	for _, a := range got {
 		most += len(a.batch.Outcomes)
@@ -138,7 +138,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update strin
 	last := make(map[string]int, most) // event id → index in rows
 	rows := newSettleColumns(most)
 	var failed attemptColumns
-	var working workingColumns
+	var working runningColumns
 	var unsure []string
 	var unsureGenerations []int
 	var unsureSeqs []int64
@@ -162,23 +162,23 @@ func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update strin
 			}
 			total++
 			s.stats.outcome(o)
-			if s.recovery.memory.doubtful(o) {
+			if s.recovery.checkpoint.isSuspect(o) {
 				unsure, unsureGenerations, unsureSeqs = append(unsure, o.EventID), append(unsureGenerations, o.Generation), append(unsureSeqs, int64(o.StreamSeq))
 			}
 			for j := range o.Earlier {
-				failed.earlier(o.EventID, &o.Earlier[j])
+				failed.addEarlier(o.EventID, &o.Earlier[j])
 			}
 			if !o.Postponed && (!o.Succeeded() || o.Message != "") {
 				failed.add(o, instance)
 			}
 			if at, twice := last[o.EventID]; !twice {
 				last[o.EventID] = rows.add(o, instance)
-			} else if rows.older(at, o) {
+			} else if rows.olderThan(at, o) {
 				rows.set(at, o, instance)
 			}
 		}
 	}
-	if err := s.recovery.doubtOutcomes(ctx, unsure, unsureGenerations, unsureSeqs); err != nil { // as a later generation, to which these outcomes are nothing
+	if err := s.recovery.recheckOutcomes(ctx, unsure, unsureGenerations, unsureSeqs); err != nil { // as a later generation, to which these outcomes are nothing
 		return err
 	}
 	if err := s.recovery.verifyNotes(ctx, got); err != nil {
@@ -195,7 +195,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update strin
 		seqs = s.publisher.seqsOf(rows.ids)
 	}
 	if seqs != nil {
-		batch.Queue(alongIndexes)
+		batch.Queue(forceIndexScans)
 		batch.Queue(s.cfg.Schema.SQL(settleFresh), rows.freshArgs(seqs)...).Exec(count)
 	} else {
 		batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
@@ -204,10 +204,10 @@ func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update strin
 		batch.Queue(s.cfg.Schema.SQL(logAttempts), failed.args()...)
 	}
 	if len(working.ids) > 0 {
-		batch.Queue(s.cfg.Schema.SQL(showWorking), working.args()...)
+		batch.Queue(s.cfg.Schema.SQL(recordRunning), working.args()...)
 	}
 	if len(commands.ids) > 0 {
-		batch.Queue(s.cfg.Schema.SQL(noteCommands+strings.TrimPrefix(update, settleRows)), commands.args()...)
+		batch.Queue(s.cfg.Schema.SQL(updateCommands+strings.TrimPrefix(update, settleRows)), commands.args()...)
 	}
 	if err := s.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("settle rows: %w", err)
@@ -219,7 +219,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update strin
 			batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
 		}
 		// Among those that changed nothing may be successes that an operator had overtaken.
-		batch.Queue(s.cfg.Schema.SQL(logLate), rows.lateArgs()...)
+		batch.Queue(s.cfg.Schema.SQL(logLateSuccesses), rows.lateArgs()...)
 		if err := s.lease.commit(ctx, batch); err != nil {
 			return fmt.Errorf("settle rows that have changed meanwhile: %w", err)
 		}

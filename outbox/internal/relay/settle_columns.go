@@ -89,8 +89,8 @@ func (c *settleColumns) set(at int, o *wire.Outcome, instance string) {
 	c.streamSeqs[at], c.published[at], c.postponed[at] = int64(o.StreamSeq), o.PublishedAt, o.Postponed
 }
 
-// older reports whether the outcome at a place is older than o.
-func (c *settleColumns) older(at int, o *wire.Outcome) bool {
+// olderThan reports whether the outcome at a place is older than o.
+func (c *settleColumns) olderThan(at int, o *wire.Outcome) bool {
 	if c.generations[at] != o.Generation {
 		return c.generations[at] < o.Generation
 	}
@@ -142,7 +142,7 @@ func (c *settleColumns) freshArgs(seqs []int64) []any {
 	return []any{seqs, store.UUIDs(c.ids), c.started, c.durations, c.streamSeqs, c.published, instance, c.instances}
 }
 
-// lateArgs are those of logLate.
+// lateArgs are those of logLateSuccesses.
 func (c *settleColumns) lateArgs() []any {
 	return []any{store.UUIDs(c.ids), c.generations, c.attempts, c.codes, c.instance, c.started, c.durations, c.instances}
 }
@@ -165,8 +165,8 @@ func (c *attemptColumns) add(o *wire.Outcome, instance string) {
 	c.codes, c.messages = append(c.codes, store.CleanText(o.Code)), append(c.messages, store.CleanText(o.Message))
 }
 
-// earlier adds a failure that a later outcome tells of.
-func (c *attemptColumns) earlier(eventID string, a *mesh.Attempt) {
+// addEarlier adds a failure that a later outcome tells of.
+func (c *attemptColumns) addEarlier(eventID string, a *mesh.Attempt) {
 	c.add(&wire.Outcome{
 		EventID: eventID, Generation: a.Generation, Attempt: a.Number, Code: a.ErrorCode, Message: a.ErrorMessage,
 		StartedAt: a.StartedAt, Duration: a.Duration,
@@ -177,26 +177,26 @@ func (c *attemptColumns) args() []any {
 	return []any{store.UUIDs(c.ids), c.generations, c.attempts, c.instances, c.started, c.durations, c.codes, c.messages}
 }
 
-// showWorking says in the rows who works on events whose handler runs for long. A row that is locked or settled goes without.
-const showWorking = `
+// recordRunning says in the rows who works on events whose handler runs for long. A row that is locked or settled goes without.
+const recordRunning = `
 update {{schema}}.outbox o set locked_by = u.instance, locked_at = u.started_at
 from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::timestamptz[]) as u (id, generation, attempt, instance, started_at)
 where o.id = u.id and o.generation = u.generation and o.attempt < u.attempt and o.status in ('pending', 'dispatching', 'failed')
 	and o.seq in (select l.seq from {{schema}}.outbox l where l.id = any($1) for update skip locked)`
 
-// workingColumns are the arguments of showWorking.
-type workingColumns struct {
+// runningColumns are the arguments of recordRunning.
+type runningColumns struct {
 	ids                   []string
 	generations, attempts []int
 	instances             []string
 	started               []time.Time
 }
 
-func (c *workingColumns) add(o *wire.Outcome, instance string) {
+func (c *runningColumns) add(o *wire.Outcome, instance string) {
 	c.ids, c.instances, c.started = append(c.ids, o.EventID), append(c.instances, instance), append(c.started, o.StartedAt)
 	c.generations, c.attempts = append(c.generations, o.Working.Generation), append(c.attempts, o.Working.Attempt)
 }
 
-func (c *workingColumns) args() []any {
+func (c *runningColumns) args() []any {
 	return []any{store.UUIDs(c.ids), c.generations, c.attempts, c.instances, c.started}
 }

@@ -10,8 +10,8 @@ import (
 	"jetmesh/internal/engine/wire"
 )
 
-// settleMost bounds the outcomes that one statement applies in a near database.
-const settleMost = 4000
+// maxSettleBatch bounds the outcomes that one statement applies in a near database.
+const maxSettleBatch = 4000
 
 // settleTimeout bounds how long one of settleLoop's statements waits for Postgres.
 var settleTimeout = 30 * time.Second
@@ -37,12 +37,12 @@ func (s *settler) settleLoop(ctx context.Context) error {
 
 	// The end of ctx must not cancel a running statement, only prevent the next. The end of the lease
 	// does, so that outcomes go back at once to who has it now.
-	work := s.held
-	marks := time.NewTicker(markLeast / 2)
+	work := s.leaseCtx
+	marks := time.NewTicker(minMarkDelay / 2)
 	defer marks.Stop()
-	tracks := time.NewTicker(trackEvery)
+	tracks := time.NewTicker(sweepStepInterval)
 	defer tracks.Stop()
-	sweep := &sweep{settler: s, reached: s.reached(), at: time.Now()}
+	sweep := &sweep{settler: s, nextUpTo: s.markedUpTo(), at: time.Now()}
 	for ctx.Err() == nil {
 		// First the work that would otherwise starve while outcomes keep arriving.
 		select {
@@ -51,14 +51,14 @@ func (s *settler) settleLoop(ctx context.Context) error {
 				return err
 			}
 		case lost := <-s.reclaimer.lost:
-			if err := s.reclaimer.flag(work, lost); err != nil {
+			if err := s.reclaimer.flagLost(work, lost); err != nil {
 				return err
 			}
 		case err := <-outcomes.closed:
 			return err
 		default:
 		}
-		if err := s.mark(work, s.publisher.overdue()); err != nil {
+		if err := s.mark(work, s.publisher.takeOverflow()); err != nil {
 			return err
 		}
 		select {
@@ -78,7 +78,7 @@ func (s *settler) settleLoop(ctx context.Context) error {
 				return err
 			}
 		case lost := <-s.reclaimer.lost:
-			if err := s.reclaimer.flag(work, lost); err != nil {
+			if err := s.reclaimer.flagLost(work, lost); err != nil {
 				return err
 			}
 		case <-tracks.C:
@@ -86,56 +86,56 @@ func (s *settler) settleLoop(ctx context.Context) error {
 				return err
 			}
 		case now := <-marks.C:
-			if err := s.mark(work, s.publisher.due(now.Add(-s.publisher.markAfter()))); err != nil {
+			if err := s.mark(work, s.publisher.takeDue(now.Add(-s.publisher.markDelay()))); err != nil {
 				return err
 			}
-			s.publisher.calm()
+			s.publisher.decaySettleTime()
 		}
 	}
-	if s.held.Err() != nil {
+	if s.leaseCtx.Err() != nil {
 		return errLeaseLost
 	}
 	// Everything, so that the next relay need not publish it again.
-	err = s.mark(work, s.publisher.due(time.Now().Add(time.Hour)))
+	err = s.mark(work, s.publisher.takeDue(time.Now().Add(time.Hour)))
 	if err == nil && s.stopping() {
 		sweep.finish(work)
 	}
-	s.lose() // nothing is written any more: another relay need not wait until NATS has answered this one
+	s.cancelLease() // nothing is written any more: another relay need not wait until NATS has answered this one
 	if err == nil && s.stopping() {
-		s.recovery.noteStop(ctx)
+		s.recovery.recordStop(ctx)
 	}
 	return err
 }
 
-// In a backlog, outcomes come in messages of gatherFrom and more. These wait up to gatherTime for the next ones, since each statement
+// In a backlog, outcomes come in messages of minGatherBatch and more. These wait up to maxGatherWait for the next ones, since each statement
 // has a fixed cost and a commit.
 const (
-	gatherFrom = 250
-	gatherTime = 100 * time.Millisecond
+	minGatherBatch = 250
+	maxGatherWait  = 100 * time.Millisecond
 )
 
 // gather decodes the outcomes that have arrived. In a backlog it waits for more.
-func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []arrived) {
+func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []outcomeMsg) {
 	for n, began := 0, time.Now(); ; {
 		batch, err := wire.ParseOutcomes(msg.Data())
 		if err != nil {
 			s.log.Error().Err(err).Str("subject", msg.Subject()).Msg("outcomes are unreadable, their events stay unsettled")
 			msg.TermWithReason("unreadable")
 		} else {
-			got, n = append(got, arrived{msg, batch, msg.Headers().Get(sibling.InboxHeader)}), n+len(batch.Outcomes)
+			got, n = append(got, outcomeMsg{msg, batch, msg.Headers().Get(sibling.InboxHeader)}), n+len(batch.Outcomes)
 		}
 		switch {
-		case n >= settleMost*max(s.toPostgres.scale()/2, 1):
+		case n >= maxSettleBatch*max(s.toPostgres.scale()/2, 1):
 			return got
 		case len(queue) > 0:
 			msg = <-queue
 			continue
-		case len(batch.Outcomes) < gatherFrom || s.publisher.awaited() < n+gatherFrom:
+		case len(batch.Outcomes) < minGatherBatch || s.publisher.unsettledCount() < n+minGatherBatch:
 			return got
 		}
 		select {
 		case msg = <-queue:
-		case <-time.After(gatherTime - time.Since(began)):
+		case <-time.After(maxGatherWait - time.Since(began)):
 			return got
 		}
 	}

@@ -28,11 +28,11 @@ func TestOnlyABacklogWaitsForMoreOutcomes(t *testing.T) {
 		outcomes, inFlight, messages int
 		waits                        time.Duration
 	}{
-		"a small message":           {gatherFrom - 1, 10_000, 1, 0},
+		"a small message":           {minGatherBatch - 1, 10_000, 1, 0},
 		"the last of a backlog":     {500, 500, 1, 0},
 		"the last two of a backlog": {500, 1000, 2, 30 * time.Millisecond},
-		"a slow backlog":            {500, 10_000, 4, gatherTime},
-		"a full statement":          {settleMost / 2, 10_000, 2, 30 * time.Millisecond},
+		"a slow backlog":            {500, 10_000, 4, maxGatherWait},
+		"a full statement":          {maxSettleBatch / 2, 10_000, 2, 30 * time.Millisecond},
 	} {
 		data, err := json.Marshal(map[string]any{"instance": "a", "failed": slices.Repeat([]wire.Outcome{{Code: "handler_error"}}, c.outcomes)})
 		if err != nil {

@@ -40,7 +40,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 			seqs[i], streamSeqs[i], ages[i] = row.seq, int64(row.streamSeq), float64(now.Sub(row.publishedAt))/float64(time.Millisecond)
 			generations[i], done[i], ids[i] = row.generation, row.unowned != "", row.id
 		}
-		s.marked.Store(max(s.marked.Load(), slices.Max(seqs)))
+		s.highestMarked.Store(max(s.highestMarked.Load(), slices.Max(seqs)))
 		update := func(statement string) error {
 			// A mark that a crash forgets is made again after the row was published again under the
 			// same message id, so the disk is not waited for.
@@ -50,7 +50,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 			return s.commitMarks(ctx, batch, chunk)
 		}
 		err := update(markRows)
-		if lockTimeout(err) {
+		if isLockTimeout(err) {
 			err = update(markRows + skipLockedMarks)
 		}
 		if err != nil {
@@ -61,14 +61,14 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 	return nil
 }
 
-// reached is the number below which every row that was read is published and marked.
-func (s *settler) reached() int64 {
+// markedUpTo is the number below which every row that was read is published and marked.
+func (s *settler) markedUpTo() int64 {
 	reached := s.progress.Load() + 1
-	if seq, any := s.publisher.lowest(); any {
+	if seq, any := s.publisher.lowestSeq(); any {
 		reached = min(reached, seq)
 	}
 	return reached
 }
 
-// lockTimeout recognises that a statement gave up because a row is locked.
-func lockTimeout(err error) bool { return store.SQLState(err) == "55P03" }
+// isLockTimeout recognises that a statement gave up because a row is locked.
+func isLockTimeout(err error) bool { return store.SQLState(err) == "55P03" }

@@ -12,11 +12,11 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// outcomesHeld bounds the unacked messages of a durable, of up to 500 outcomes each.
-const outcomesHeld = 256
+// maxUnackedOutcomes bounds the unacked messages of a durable, of up to 500 outcomes each.
+const maxUnackedOutcomes = 256
 
-// arrived is a message of the outcomes stream, decoded.
-type arrived struct {
+// outcomeMsg is a message of the outcomes stream, decoded.
+type outcomeMsg struct {
 	msg   jetstream.Msg
 	batch wire.OutcomeBatch
 	inbox string // of its handlers; empty if they are too old to name it
@@ -34,8 +34,8 @@ type outcomeReader struct {
 
 // readOutcomes begins to read; the caller stops it.
 func (s *settler) readOutcomes(ctx context.Context) (*outcomeReader, error) {
-	sources := s.sources()
-	r := &outcomeReader{queue: make(chan jetstream.Msg, outcomesHeld), closed: make(chan error, len(sources)), stopped: make(chan struct{})}
+	sources := s.sourceIDs()
+	r := &outcomeReader{queue: make(chan jetstream.Msg, maxUnackedOutcomes), closed: make(chan error, len(sources)), stopped: make(chan struct{})}
 	for _, source := range sources {
 		if err := s.readSource(ctx, source, r); err != nil {
 			r.stop()
@@ -58,7 +58,7 @@ func (s *settler) readSource(ctx context.Context, source string, r *outcomeReade
 				msg.Nak()
 			}
 		},
-		jetstream.PullMaxMessages(streamread.Batch(durable, outcomesHeld)), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second),
+		jetstream.PullMaxMessages(streamread.Batch(durable, maxUnackedOutcomes)), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second),
 		jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { s.log.Debug().Err(err).Msg("cannot pull outcomes") }),
 	)
 	if err != nil {
@@ -89,7 +89,7 @@ func (r *outcomeReader) stop() {
 func (r *recovery) bindOutcomes(ctx context.Context, source string) (jetstream.Consumer, error) {
 	var metadata map[string]string
 	if source == r.sourceID {
-		known := r.memory
+		known := r.checkpoint
 		known.Database = *r.lease.position.Load()
 		var err error
 		if metadata, err = known.metadata(); err != nil {
@@ -104,26 +104,26 @@ func (r *recovery) bindOutcomes(ctx context.Context, source string) (jetstream.C
 		AckPolicy:     jetstream.AckExplicitPolicy,
 		AckWait:       10 * time.Second, // what a relay that was killed held comes to the next one
 		MaxDeliver:    -1,
-		MaxAckPending: outcomesHeld,
+		MaxAckPending: maxUnackedOutcomes,
 		Metadata:      metadata,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("bind durable %s: %w", name, err)
 	}
 	if source == r.sourceID {
-		r.lease.noted.Store(true)
+		r.lease.positionRecorded.Store(true)
 	}
 	return durable, nil
 }
 
-// stopNoteTimeout bounds the delay that noteStop adds to a shutdown.
-const stopNoteTimeout = time.Second
+// recordStopTimeout bounds the delay that recordStop adds to a shutdown.
+const recordStopTimeout = time.Second
 
-// noteStop notes the position of a relay that stops, so that the restore of any backup taken while it worked is noticed.
-func (r *recovery) noteStop(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopNoteTimeout)
+// recordStop notes the position of a relay that stops, so that the restore of any backup taken while it worked is noticed.
+func (r *recovery) recordStop(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordStopTimeout)
 	defer cancel()
-	if !r.lease.noted.Load() || !r.m.Conn().IsConnected() {
+	if !r.lease.positionRecorded.Load() || !r.m.Conn().IsConnected() {
 		return
 	}
 	err := r.lease.renew(ctx) // moves the position past that of every backup so far

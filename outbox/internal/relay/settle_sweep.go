@@ -14,19 +14,19 @@ import (
 // costs it as much as a settlement, and there may be a million that wait for a consumer that is away.
 type sweep struct {
 	*settler
-	reached int64 // when the interval began
-	at      time.Time
-	upTo    int64 // this sweep's end
-	noted   int64 // meta.relay_low
+	nextUpTo  int64 // when the interval began
+	at        time.Time
+	upTo      int64 // this sweep's end
+	storedLow int64 // meta.relay_low
 }
 
 // trackInterval is the time between sweeps.
 var trackInterval = 15 * time.Second
 
 const (
-	trackEvery = 100 * time.Millisecond // between steps
-	trackReads = 10_000                 // numbers that one step looks at
-	trackMost  = 1000                   // rows that it tracks
+	sweepStepInterval = 100 * time.Millisecond // between steps
+	maxSweepScan      = 10_000                 // numbers that one step looks at
+	maxSweepRows      = 1000                   // rows that it tracks
 )
 
 const trackRows = `
@@ -41,24 +41,24 @@ tracked as (
 select case when count(*) = $3::int then max(seq) + 1 else $2 end from looked`
 
 func (w *sweep) step(ctx context.Context) error {
-	if err := errors.Join(w.followClock(ctx), w.trackAside(ctx)); err != nil {
+	if err := errors.Join(w.correctClockJump(ctx), w.trackPassed(ctx)); err != nil {
 		return err
 	}
 	if now := time.Now(); now.Sub(w.at) >= trackInterval && w.low.Load() >= w.upTo {
-		w.upTo, w.reached, w.at = w.reached, w.settler.reached(), now
+		w.upTo, w.nextUpTo, w.at = w.nextUpTo, w.settler.markedUpTo(), now
 	}
 	return w.advance(ctx)
 }
 
-// finishTime bounds the last sweep, for which the next relay waits.
-const finishTime = 500 * time.Millisecond
+// finalSweepTimeout bounds the last sweep, for which the next relay waits.
+const finalSweepTimeout = 500 * time.Millisecond
 
 // finish stores the position of a relay that stops, so that the next one need not read the same rows again.
 func (w *sweep) finish(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 2*finishTime)
+	ctx, cancel := context.WithTimeout(ctx, 2*finalSweepTimeout)
 	defer cancel()
-	w.upTo = w.settler.reached()
-	for began := time.Now(); w.low.Load() < w.upTo && time.Since(began) < finishTime; {
+	w.upTo = w.settler.markedUpTo()
+	for began := time.Now(); w.low.Load() < w.upTo && time.Since(began) < finalSweepTimeout; {
 		if err := w.advance(ctx); err != nil {
 			w.log.Debug().Err(err).Msg("cannot store the relay's position; the next relay starts earlier")
 			return
@@ -66,15 +66,15 @@ func (w *sweep) finish(ctx context.Context) {
 	}
 }
 
-// advance tracks the next rows below upTo, and stores the position.
+// advance tracks the next rows below lastSeqAtListing, and stores the position.
 func (w *sweep) advance(ctx context.Context) error {
 	w.sweeping.Lock()
 	defer w.sweeping.Unlock()
 	low := w.low.Load()
 	if low < w.upTo {
-		batch, scale := w.quickly(), int64(w.toPostgres.scale())
-		batch.Queue(w.cfg.Schema.SQL(trackRows), low, min(low+trackReads*scale, w.upTo), trackMost*scale).QueryRow(func(row pgx.Row) error { return row.Scan(&low) })
-		if err := w.lease.commit(ctx, batch); lockTimeout(err) {
+		batch, scale := w.asyncBatch(), int64(w.toPostgres.scale())
+		batch.Queue(w.cfg.Schema.SQL(trackRows), low, min(low+maxSweepScan*scale, w.upTo), maxSweepRows*scale).QueryRow(func(row pgx.Row) error { return row.Scan(&low) })
+		if err := w.lease.commit(ctx, batch); isLockTimeout(err) {
 			w.log.Warn().Err(err).Msg("outbox rows are locked; a relay takeover would take longer")
 			w.upTo = low
 			return nil
@@ -87,36 +87,36 @@ func (w *sweep) advance(ctx context.Context) error {
 	if seq, any := w.seqGaps.lowest(); any {
 		low = min(low, seq)
 	}
-	if low <= w.noted {
+	if low <= w.storedLow {
 		return nil
 	}
-	batch := w.quickly()
+	batch := w.asyncBatch()
 	batch.Queue(w.cfg.Schema.SQL(`update {{schema}}.meta set relay_low = $1 where relay_low < $1`), low)
 	if err := w.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("note progress: %w", err)
 	}
-	w.noted = low
+	w.storedLow = low
 	return nil
 }
 
-// quickly begins a transaction that does not wait for the disk: work lost in a crash is done again, the earlier step no later than the next.
-func (w *sweep) quickly() *pgx.Batch {
+// asyncBatch begins a transaction that does not wait for the disk: work lost in a crash is done again, the earlier step no later than the next.
+func (w *sweep) asyncBatch() *pgx.Batch {
 	batch := w.lease.fenced(3 * time.Second)
-	batch.Queue(alongIndexes)
+	batch.Queue(forceIndexScans)
 	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
 	return batch
 }
 
-// trackAside tracks the rows that the reader has passed just now, as far as it told. Locked rows are left to the sweep.
-func (w *sweep) trackAside(ctx context.Context) error {
+// trackPassed tracks the rows that the reader has passed just now, as far as it told. Locked rows are left to the sweep.
+func (w *sweep) trackPassed(ctx context.Context) error {
 	var seqs []int64
-	for range len(w.aside) {
-		seqs = append(seqs, <-w.aside)
+	for range len(w.passedSeqs) {
+		seqs = append(seqs, <-w.passedSeqs)
 	}
 	if len(seqs) == 0 {
 		return nil
 	}
-	batch := w.quickly()
+	batch := w.asyncBatch()
 	batch.Queue(w.cfg.Schema.SQL(`
 		update {{schema}}.outbox o set tracked_status = o.status
 		where o.status = 'pending' and o.tracked_status is null and o.seq = any(array(select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked))`), seqs)

@@ -16,9 +16,9 @@ import (
 // SetTrackInterval shortens what takes too long for a test; call it before relays run.
 func SetTrackInterval(d time.Duration) { trackInterval = d }
 
-// SetReclaimEvery shortens the time between looks for lost messages, SetTrimEvery that between rounds of trimming.
-func SetReclaimEvery(d time.Duration) { reclaimEvery = d }
-func SetTrimEvery(d time.Duration)    { trimEvery = d }
+// SetReclaimInterval shortens the time between looks for lost messages, SetTrimInterval that between rounds of trimming.
+func SetReclaimInterval(d time.Duration) { reclaimInterval = d }
+func SetTrimInterval(d time.Duration)    { trimInterval = d }
 
 // SetLeaseTime lengthens leases for a machine that is busy.
 func SetLeaseTime(d time.Duration) { store.LeaseTime = d }
@@ -32,34 +32,34 @@ func SetPollInterval(r *Relay, d time.Duration) { r.cfg.PollInterval = d }
 // SetReadTimeout shortens the wait for new rows of a relay that is not running yet.
 func SetReadTimeout(r *Relay, d time.Duration) { r.readTimeout = d }
 
-// SetNATSAway shortens what a relay that works waits for NATS.
-func SetNATSAway(d time.Duration) { natsAway = d }
+// SetNATSOutageTimeout shortens what a relay that works waits for NATS.
+func SetNATSOutageTimeout(d time.Duration) { natsOutageTimeout = d }
 
-// SetListEvery has relays list all durables more or less often.
-func SetListEvery(d time.Duration) { listEvery = d }
+// SetListInterval has relays list all durables more or less often.
+func SetListInterval(d time.Duration) { listInterval = d }
 
 // SetClockBack has a relay believe that the database's clock was ahead.
 // The jump happened at the given time, even if the relay has read the clock since.
 func SetClockBack(r *Relay, by time.Duration, at time.Time) {
 	r.clock.mu.Lock()
 	defer r.clock.mu.Unlock()
-	r.clock.said, r.clock.at = r.clock.said.Add(at.Sub(r.clock.at)+by), at
+	r.clock.dbTime, r.clock.localTime = r.clock.dbTime.Add(at.Sub(r.clock.localTime)+by), at
 }
 
 // SetTrimSlice lets few messages be many.
 func SetTrimSlice(n uint64) { trimSlice = n }
 
 // SetDecisionSweep shortens the time between looks at operators' decisions.
-func SetDecisionSweep(d time.Duration) { decisionSweep = d }
+func SetDecisionSweep(d time.Duration) { decisionSweepInterval = d }
 
 // SetDeadSweep sets the time between sweeps for dead letters of settled events.
-func SetDeadSweep(d time.Duration) { deadSweepEvery = d }
+func SetDeadSweep(d time.Duration) { deadSweepInterval = d }
 
-// SetCommandsLate shortens what the bridge may take to tell of commands that were lost.
-func SetCommandsLate(d time.Duration) { commandsLate = d }
+// SetLateCommandWindow shortens what the bridge may take to tell of commands that were lost.
+func SetLateCommandWindow(d time.Duration) { lateCommandWindow = d }
 
 // SetPurgeIntervals shortens the time between passes over rows, and over records and notes.
-func SetPurgeIntervals(rows, ledger time.Duration) { purgeInterval, ledgerInterval = rows, ledger }
+func SetPurgeIntervals(rows, ledger time.Duration) { purgeInterval, recordPurgeInterval = rows, ledger }
 
 // A Purger is what a relay purges with, at hand and with any retention.
 type Purger struct{ p *purger }
@@ -71,9 +71,9 @@ func NewPurger(r *Relay, source string, retention, inbox time.Duration) *Purger 
 
 // join acts in the name of whoever holds the lease.
 func (p *Purger) join(ctx context.Context) error {
-	here := new(position)
+	here := new(walPosition)
 	p.p.lease.position.Store(here)
-	return p.p.db.QueryRow(ctx, p.p.cfg.Schema.SQL(`select lease_epoch, `+herePosition+` from {{schema}}.meta`)).Scan(&p.p.lease.epoch, &here.Timeline, &here.WAL)
+	return p.p.db.QueryRow(ctx, p.p.cfg.Schema.SQL(`select lease_epoch, `+walPositionColumns+` from {{schema}}.meta`)).Scan(&p.p.lease.epoch, &here.Timeline, &here.WAL)
 }
 
 // Rows is one pass: how many rows it deleted, and how many it looked at.
@@ -81,13 +81,13 @@ func (p *Purger) Rows(ctx context.Context) (gone, looked int64, err error) {
 	if err := p.join(ctx); err != nil {
 		return 0, 0, err
 	}
-	gone, looked = p.p.stats.purged.Load(), p.p.stats.looked.Load()
-	err = p.p.rows(ctx)
-	return p.p.stats.purged.Load() - gone, p.p.stats.looked.Load() - looked, err
+	gone, looked = p.p.stats.purged.Load(), p.p.stats.purgeScanned.Load()
+	err = p.p.purgeRows(ctx)
+	return p.p.stats.purged.Load() - gone, p.p.stats.purgeScanned.Load() - looked, err
 }
 
 // Walk begins again at the bottom, as once a day.
-func (p *Purger) Walk() { p.p.walked = time.Time{} }
+func (p *Purger) Walk() { p.p.fullScanAt = time.Time{} }
 
 func (p *Purger) Ledger(ctx context.Context) error {
 	if err := p.join(ctx); err != nil {
@@ -96,8 +96,8 @@ func (p *Purger) Ledger(ctx context.Context) error {
 	if err := p.p.openSources(ctx); err != nil {
 		return err
 	}
-	p.p.ledgered = time.Time{}
-	return p.p.ledger(ctx)
+	p.p.recordsPurgedAt = time.Time{}
+	return p.p.purgeRecordsAndInbox(ctx)
 }
 
 // PublishByBatches has a relay that is not running yet publish every backlog by atomic batches.
@@ -105,8 +105,8 @@ func PublishByBatches(r *Relay) { r.pace.fixed, r.pace.batches = true, true }
 
 // PlannedOnce returns the statements whose plans are kept, and their settings.
 func PlannedOnce(s store.Schema) (settings, next, due string) {
-	q := rowQuery{from: nextRows, publishable: publishableNow, most: 1000}
-	return plannedOnce, s.SQL(q.statement()), s.SQL(lookForDue)
+	q := rowQuery{from: nextRows, publishable: publishableNow, limit: 1000}
+	return forceGenericPlan, s.SQL(q.statement()), s.SQL(findDueRows)
 }
 
 // LeaseBefore takes the lease and gives it back, as a relay does that cannot begin, and returns when the one before was to end.
@@ -116,7 +116,7 @@ func LeaseBefore(ctx context.Context, r *Relay) (*time.Time, error) {
 		return nil, err
 	}
 	l.release()
-	return l.before, nil
+	return l.previousEnd, nil
 }
 
 // Succeed applies a success to each event as a relay does, and does nothing else of its work. The relay has just published inFlight.
@@ -130,7 +130,7 @@ func Succeed(ctx context.Context, r *Relay, events, inFlight []mesh.Event, proce
 	if len(processes) == 0 {
 		processes = []string{r.m.Instance()}
 	}
-	got, now := make([]arrived, len(processes)), time.Now()
+	got, now := make([]outcomeMsg, len(processes)), time.Now()
 	for i, e := range events {
 		batch := &got[i%len(got)].batch
 		batch.Instance = processes[i%len(got)]

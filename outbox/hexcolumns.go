@@ -11,23 +11,23 @@ import (
 // Write and Get run in the caller's transaction, whose settings they must not change. In the text protocols datestyle and
 // bytea_output decide how times and bytes arrive, and drivers parse only the defaults. So these statements select both as hex.
 
-// portableTimes selects timestamptz expressions for [portable].
-func portableTimes(expressions ...string) string {
+// hexTimes selects timestamptz expressions for [portable].
+func hexTimes(expressions ...string) string {
 	return "encode(timestamptz_send(" + strings.Join(expressions, "), 'hex'), encode(timestamptz_send(") + "), 'hex')"
 }
 
-// portableColumns are rowColumns for [scanPortable].
-var portableColumns = func() string {
+// hexColumns are rowColumns for [scanHexColumns].
+var hexColumns = func() string {
 	pairs := []string{"o.payload", "encode(o.payload, 'hex')"}
 	for _, column := range []string{"coalesce(o.occurred_at, o.created_at)", "o.next_retry_at", "o.locked_at", "o.started_at",
 		"o.created_at", "o.updated_at", "o.published_at", "o.settled_at"} {
-		pairs = append(pairs, column, portableTimes(column))
+		pairs = append(pairs, column, hexTimes(column))
 	}
 	return strings.NewReplacer(pairs...).Replace(rowColumns)
 }()
 
-func scanPortable(scan scanner) (Row, error) {
-	r, err := scanColumns(portable(scan))
+func scanHexColumns(scan scanner) (Row, error) {
+	r, err := scanColumns(withHexTimes(scan))
 	if err == nil {
 		r.Payload, err = hex.DecodeString(string(r.Payload))
 	}
@@ -37,8 +37,8 @@ func scanPortable(scan scanner) (Row, error) {
 	return r, err
 }
 
-// portable is a scanner for a row whose times were all selected by [portableTimes].
-func portable(scan scanner) scanner {
+// withHexTimes is a scanner for a row whose times were all selected by [hexTimes].
+func withHexTimes(scan scanner) scanner {
 	return func(dest ...any) error {
 		for i, d := range dest {
 			switch d := d.(type) {
