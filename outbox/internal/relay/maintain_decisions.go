@@ -14,8 +14,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// decisionsLoop lets rows follow decisions whose operator crashed between record and row, and
-// closes those that nothing can contradict any more.
+// decisionsLoop applies operators' decisions that reached the failure record but not the row, because the operator
+// crashed in between. It also closes decisions that are no longer needed.
 func (s *decisionSweeper) decisionsLoop(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, decisionSweepInterval) {
 		if err := s.run(ctx); err != nil && ctx.Err() == nil {
@@ -27,33 +27,32 @@ func (s *decisionSweeper) decisionsLoop(ctx context.Context) error {
 
 var (
 	decisionSweepInterval = 15 * time.Second
-	// decisionRetention is how long a decision stays open: until no message of an older generation can
-	// still be on its way, with a wide margin. Past it the record alone decides, on a redelivery.
+	// decisionRetention is how long a decision stays open. It is far longer than a message of an older generation can
+	// be in flight. After that, only the failure record guards against such a redelivery.
 	decisionRetention = 24 * time.Hour
 )
 
 const (
-	// decisionGrace is the time that an operator may take between record and row.
+	// decisionGrace is how long an operator has to update the row after the record before the relay does it.
 	decisionGrace = 5 * time.Second
-	// decisionAbandonAge is the age at which a decision without its record was given up: more than an operator
-	// may take between the two.
+	// decisionAbandonAge is the age at which a decision that still has no failure record counts as abandoned.
 	decisionAbandonAge = time.Minute
 )
 
-// A decisionSweeper remembers the state of decisions that stay open: after a batch they may be many.
+// A decisionSweeper caches the state of open decisions, because a bulk operation can leave many open.
 type decisionSweeper struct {
 	*session
 	routes *routes
 	known  map[ledger.Decision]decisionState
 }
 
-// A decisionState is the state of a decision.
+// A decisionState says whether an open decision has reached its row.
 type decisionState int
 
 const (
-	decisionAbandoned decisionState = iota // its record is not there yet
-	decisionApplied                        // its row, or no row has to follow it
-	decisionForeign                        // its row is in another outbox
+	decisionAbandoned decisionState = iota // the operator never wrote the failure record
+	decisionApplied                        // the row is up to date, or the decision does not affect the row
+	decisionForeign                        // the event belongs to another outbox
 )
 
 func (s *decisionSweeper) run(ctx context.Context) error {
@@ -62,7 +61,7 @@ func (s *decisionSweeper) run(ctx context.Context) error {
 		return err
 	}
 	known := map[ledger.Decision]decisionState{}
-	bySubscription := map[string][]ledger.Decision{} // the decisions to look at
+	bySubscription := map[string][]ledger.Decision{} // decisions whose state is not cached yet
 	for _, d := range open {
 		if f, ok := s.known[d]; ok {
 			known[d] = f
@@ -81,7 +80,7 @@ func (s *decisionSweeper) run(ctx context.Context) error {
 	return s.close(ctx, open)
 }
 
-// apply lets the rows of one subscription's decisions follow, where they have not.
+// apply updates the rows that are behind their decisions. All decisions must belong to one subscription.
 func (s *decisionSweeper) apply(ctx context.Context, decisions []ledger.Decision) error {
 	ids := make([]string, len(decisions))
 	for i, d := range decisions {
@@ -114,14 +113,14 @@ func (s *decisionSweeper) apply(ctx context.Context, decisions []ledger.Decision
 		rec, owner := records[i].Record, s.routes.subscription(rows[d.EventID].Consumer)
 		switch {
 		case records[i].Err != nil:
-			continue // by hand, see mesh.ErrUnreadable
+			continue // an unreadable record needs manual repair; see mesh.ErrUnreadable
 		case rec == nil || rec.Generation < d.Generation:
 			if s.m.Now().Sub(d.At) >= decisionAbandonAge {
-				s.known[d] = decisionAbandoned // the operator never got as far as the record
+				s.known[d] = decisionAbandoned
 			}
 			continue
 		case owner == "":
-			continue // until the routes know the owner
+			continue // try again once the routes know the owner
 		case owner == d.Subscription: // a tap's decision does not affect the row
 			if err := s.host.ApplyDecision(ctx, rec); err != nil {
 				return err
@@ -132,7 +131,7 @@ func (s *decisionSweeper) apply(ctx context.Context, decisions []ledger.Decision
 	return nil
 }
 
-// close ends the decisions that are no longer needed. The decisions of a batch end together.
+// close closes the decisions that are no longer needed. The decisions of one bulk operation close together.
 func (s *decisionSweeper) close(ctx context.Context, open []ledger.Decision) error {
 	type key struct{ subscription, id string }
 	keep := map[key]bool{}

@@ -10,25 +10,25 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 )
 
-// aboveHighWater reports that the stream is filled so far that it keeps less for late taps.
+// aboveHighWater reports whether a stream holds more than 80% of its MaxBytes.
 func aboveHighWater(info *jetstream.StreamInfo) bool {
 	most := info.Config.MaxBytes
 	return most > 0 && info.State.Bytes > uint64(most)/5*4
 }
 
-// trimTarget is the sequence below which messages must go to bring the stream from above its high-water mark down to 60%.
-// stay counts the older messages that will remain.
+// trimTarget returns the sequence below which to trim, to bring a stream above its high-water mark down to 60%. stay is
+// the number of older messages that will remain. It returns 0 for a stream below the mark.
 func trimTarget(info *jetstream.StreamInfo, stay uint64) uint64 {
 	if !aboveHighWater(info) {
 		return 0
 	}
-	// By the newest ones: at the beginning, where something is kept, others may be missing.
+	// Count back from the newest message: earlier purges may have left holes near the start of the stream.
 	keep := uint64(float64(info.Config.MaxBytes) * 3 / 5 / float64(info.State.Bytes) * float64(info.State.Msgs))
 	return info.State.LastSeq + 1 - (keep - min(keep, stay))
 }
 
-// countUnacked is how many messages would come back if all were removed: those that owners have yet to answer for, and what was
-// replayed to taps.
+// countUnacked counts the messages that would be published again if the whole stream were trimmed: owners' unacked
+// messages, and unacked replays to taps.
 func (t *trimmer) countUnacked(info *jetstream.StreamInfo) (owners, replays uint64) {
 	list, _ := t.routes.list()
 	for _, o := range list {
@@ -46,11 +46,11 @@ func (t *trimmer) countUnacked(info *jetstream.StreamInfo) (owners, replays uint
 	return owners, replays
 }
 
-// forceTrim removes all messages below a sequence, and has the unacked ones published again. It returns the first remaining
-// sequence, which is that of a replay if the stream has no room to move the replay.
+// forceTrim removes all messages below a sequence and has the unacked ones republished. It returns the first remaining
+// sequence. If the stream is too full to move a tap's replay to its end, forceTrim stops at that message.
 func (t *trimmer) forceTrim(ctx context.Context, first, below uint64) (left uint64, err error) {
 	replays, until := map[string]uint64{}, below
-	for _, tap := range t.routes.taps() { // no row knows of what was replayed to them
+	for _, tap := range t.routes.taps() { // replays to taps have no row to be republished from
 		replay, err := t.nextSeq(ctx, t.s.m.Names.ReplayFilter(tap.Subscription), max(tap.AckFloor+1, first))
 		if err != nil {
 			return first, err
@@ -73,8 +73,8 @@ func (t *trimmer) forceTrim(ctx context.Context, first, below uint64) (left uint
 	return below, t.trimAndRepublish(ctx, until, below)
 }
 
-// trimAndRepublish removes messages, and has this outbox's unacked events among them republished at once. Other outboxes, and this one
-// after an error, notice the loss later: see outcomeWatermark.
+// trimAndRepublish removes messages and has this outbox's unacked events among them republished at once. Other outboxes
+// notice the loss later, and so does this one after an error; see outcomeWatermark.
 func (t *trimmer) trimAndRepublish(ctx context.Context, first, below uint64) error {
 	lost, err := t.reclaimer.queryUnsettled(ctx, `where stream_seq >= $2 and stream_seq < $3`, int64(first), int64(below))
 	if err != nil {

@@ -13,37 +13,39 @@ import (
 )
 
 const (
-	purgeBatch = 1000 // rows that one statement looks at
+	purgeBatch = 1000 // rows scanned per statement
 
-	// fullScanInterval is the time between walks over all rows, for those that were settled long after they were
-	// written: they lie where nothing else is left to purge. Between them a pass goes on where the last one ended.
+	// fullScanInterval is the time between purge passes that start at the first row. They find rows that were settled
+	// long after they were written. Other passes resume where the last one ended.
 	fullScanInterval = 24 * time.Hour
 )
 
 var (
-	purgeInterval       = time.Minute // between passes over rows
-	recordPurgeInterval = time.Hour   // between passes over records, dead letters and notes, each of which reads all records
+	purgeInterval       = time.Minute // time between purges of outbox rows
+	recordPurgeInterval = time.Hour   // time between purges of records, dead letters and the inbox; each reads all records
 )
 
-// nearlyFullInterval is the time between these passes while the bucket of failure records is nearly full. A record then outlives its settled event by no more.
+// nearlyFullInterval replaces both recordPurgeInterval and the retention of closed records while the failure bucket is
+// nearly full.
 const nearlyFullInterval = 10 * time.Minute
 
-// A purger deletes data that has been settled for the retention, or whose event is gone. A failed or
-// otherwise unsettled event keeps its row, its record and its dead letter for ever, and one of a compensation command its row until the
-// command has ended; a note in the inbox
-// is kept for longer than these, and as long as its event is not settled. Records of settled events go
-// earlier when their bucket is nearly full: the room is for records that need an operator.
+// A purger deletes rows, failure records, dead letters and inbox notes that are past their retention.
+//
+// A failed or otherwise unsettled event keeps its row, record, dead letter and inbox note indefinitely. A compensation
+// command keeps its row until the command has ended. Inbox notes have a longer retention than rows. When the failure
+// bucket is nearly full, records of settled events are deleted early to make room for new failures.
 type purger struct {
 	*session
-	handingOver func() []string // consumers whose unowned rows stay for their owner
+	handingOver func() []string // consumers in a handover, whose unowned rows must not be purged
 
-	cursor     int64     // up to this seq nothing is left to purge that a pass would find
-	fullScanAt time.Time // when it was at the bottom
+	cursor     int64     // the seq after which the next pass resumes
+	fullScanAt time.Time // when cursor was last reset to 0
 
 	recordsPurgedAt time.Time // when the last pass over records ended
 }
 
-// purgeLoop purges until ctx ends. Its statements are small, skip locked rows, and pause for as long as they took.
+// purgeLoop purges until ctx ends. Its statements are small and skip locked rows, and it pauses after each for as long
+// as the statement took.
 func (p *purger) purgeLoop(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, purgeInterval) {
 		err := p.purgeRows(ctx)
@@ -57,9 +59,8 @@ func (p *purger) purgeLoop(ctx context.Context) error {
 	return nil
 }
 
-// purgeRows walks by seq, in which order rows were written, since no index knows when they were settled. It ends below the
-// first row that is younger than the retention. Later rows cannot have been settled earlier,
-// but for the rows of transactions that took as long; a walk finds them.
+// purgeRows scans in seq order, because no index covers settled_at. It stops before the first row created within the
+// retention. Later rows are younger still, unless their transaction ran for that long; a full scan finds those.
 const purgeRows = `
 with looked as materialized (
 	select seq, status in ('dispatched', 'skipped') and settled_at < now() - $3::float8 * interval '1 s' and ` + noOpenCommand + ` as due,
@@ -84,7 +85,7 @@ attempts as (
 )
 select place.seq, place.more, place.looked, (select count(*) from gone) from place`
 
-// purgeRows purges rows and their attempts.
+// purgeRows deletes settled rows that are past the retention, with their attempts.
 func (p *purger) purgeRows(ctx context.Context) error {
 	if time.Since(p.fullScanAt) >= fullScanInterval {
 		p.cursor, p.fullScanAt = 0, time.Now()
@@ -109,7 +110,8 @@ func (p *purger) purgeRows(ctx context.Context) error {
 	}
 }
 
-// runAsync runs a statement that gives one row. Its effect need not survive a crash, because the statement is repeated.
+// runAsync runs a statement that returns one row, and commits asynchronously. If a crash loses the commit, a later pass
+// repeats the statement.
 func (p *purger) runAsync(ctx context.Context, statement string, args []any, dest ...any) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -119,8 +121,8 @@ func (p *purger) runAsync(ctx context.Context, statement string, args []any, des
 	return p.lease.commit(ctx, batch)
 }
 
-// retainedEvents finds, among events, those that are not settled, or not for long enough: whose records, dead
-// letters and notes must stay.
+// retainedEvents selects the given events that are unsettled or were settled within the retention. Their records, dead
+// letters and inbox notes must stay.
 const retainedEvents = `
 select coalesce(array_agg(o.id::text), '{}') from {{schema}}.outbox o
 where o.id = any($1::uuid[]) and not (o.status in ('dispatched', 'skipped') and o.settled_at < now() - $2::float8 * interval '1 s')`
@@ -141,8 +143,8 @@ const oldNotes = `
 select subscription, consumer, event_type, key, event_id, handled_at from {{schema}}.inbox
 where handled_at >= $1 and handled_at < now() - $2::float8 * interval '1 s' order by handled_at limit $3::int`
 
-// purgeInbox purges the inbox, but for the notes of events that are not settled where they were handled: such an event may
-// be delivered again at any time.
+// purgeInbox deletes old inbox notes. It keeps the notes of events that are unsettled here or have an open failure
+// record, because those events may be delivered again at any time.
 func (p *purger) purgeInbox(ctx context.Context, open map[string]bool) error {
 	from := time.Unix(0, 0)
 	for {
@@ -183,7 +185,7 @@ func (p *purger) purgeInbox(ctx context.Context, open map[string]bool) error {
 		if last := list[len(list)-1].HandledAt; last.After(from) {
 			from = last
 		} else if gone == 0 {
-			from = from.Add(time.Microsecond) // a thousand of one instant, all to be kept
+			from = from.Add(time.Microsecond) // the whole batch has one timestamp and must be kept: step past it
 		}
 		if err := store.Throttle(ctx, time.Since(began)); err != nil {
 			return err

@@ -17,21 +17,22 @@ import (
 )
 
 const (
-	maxPurgedRecords = 50_000  // records that one pass forgets; the rest waits for the next
-	maxOpenRecords   = 200_000 // open records that a pass keeps in mind; with more of them, notes are not purged
+	maxPurgedRecords = 50_000  // records deleted per pass; the rest wait for the next pass
+	maxOpenRecords   = 200_000 // open records held in memory; above this, dead letters and the inbox are not purged
 	recordBatch      = 500     // records or dead letters whose rows are looked up at once
 )
 
 func recordKey(subscription, eventID string) string { return subscription + "." + eventID }
 
-// A closedRecord may be forgotten once its event is.
+// A closedRecord is a closed failure record that may be deleted once its event is past the retention.
 type closedRecord struct {
 	subscription, eventID, consumer, eventType string
 	revision                                   uint64
 	updatedAt                                  time.Time
 }
 
-// recordRetention is how long records of settled events are kept: for the retention, or less while their bucket is nearly full.
+// recordRetention returns how long to keep the records of settled events: the configured retention, or less while the
+// failure bucket is nearly full.
 func (p *purger) recordRetention(ctx context.Context) (time.Duration, error) {
 	stream, err := p.m.JetStream().Stream(ctx, "KV_"+p.m.Names.FailuresBucket())
 	if err != nil {
@@ -43,9 +44,9 @@ func (p *purger) recordRetention(ctx context.Context) (time.Duration, error) {
 	return p.cfg.Retention, nil
 }
 
-// purgeRecordsAndInbox purges failure records, dead letters and notes of events of this outbox; other outboxes purge their
-// own. The times of records are those of other machines: a retention is long against their differences. Where there is room for
-// records, a pass soon after the last one does nothing.
+// purgeRecordsAndInbox purges the failure records, dead letters and inbox notes of this outbox's events; other outboxes
+// purge their own. Records carry other machines' timestamps, but clock skew is small next to a retention. Unless the
+// bucket is nearly full, it runs at most once per recordPurgeInterval.
 func (p *purger) purgeRecordsAndInbox(ctx context.Context) error {
 	kept, err := p.recordRetention(ctx)
 	if err != nil || kept == p.cfg.Retention && time.Since(p.recordsPurgedAt) < recordPurgeInterval {
@@ -84,8 +85,8 @@ func (p *purger) purgeRecordsAndInbox(ctx context.Context) error {
 	return nil
 }
 
-// purgeRecords forgets closed records. A message that was published before its record was closed, and was never acked,
-// would be handled without it: such a record stays.
+// purgeRecords deletes closed records. It keeps a record while its subscription has an unacked message from before the
+// record was closed: without the record, that message would run the handler again.
 func (p *purger) purgeRecords(ctx context.Context, closed []closedRecord, kept time.Duration) error {
 	outstanding := map[[3]string]time.Time{}
 	for step := range slices.Chunk(closed, recordBatch) {
@@ -124,8 +125,8 @@ func (p *purger) purgeRecords(ctx context.Context, closed []closedRecord, kept t
 	return nil
 }
 
-// purgeDeadLetters purges those of events that have been settled for the retention, or are gone, and that their
-// own subscription, which may be a tap, does not count as failed.
+// purgeDeadLetters deletes the dead letters of events that are gone or have been settled for the retention. It keeps a
+// dead letter while its subscription, which may be a tap, has an open failure record for the event.
 func (p *purger) purgeDeadLetters(ctx context.Context, cutoff time.Time, open map[string]bool) error {
 	for seq := uint64(1); seq != 0; {
 		began := time.Now()
@@ -143,7 +144,7 @@ func (p *purger) purgeDeadLetters(ctx context.Context, cutoff time.Time, open ma
 		}
 		for _, d := range letters {
 			if d.DiedAt.After(cutoff) {
-				return nil // and so did all that follow
+				return nil // all later dead letters are younger still
 			}
 			if !p.owns(d.Source) || keep[d.ID] || open[recordKey(d.Subscription, d.ID)] {
 				continue
@@ -171,7 +172,7 @@ func (s *session) deadSweepLoop(ctx context.Context) error {
 		if err := sweeper.Sweep(ctx); err != nil && ctx.Err() == nil {
 			s.logFault(zerolog.WarnLevel, err).Msg("dead letters of settled events cannot be removed, trying again")
 		}
-		if retry.Sleep(ctx, deadSweepInterval+time.Since(began)) != nil { // a long sweep leaves NATS as much time to others
+		if retry.Sleep(ctx, deadSweepInterval+time.Since(began)) != nil { // pause longer after a long sweep, to limit the load on NATS
 			return nil
 		}
 	}

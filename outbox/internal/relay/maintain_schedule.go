@@ -12,13 +12,14 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// scheduleInterval is the pause between looks for due events. A look reads the first entries of two indexes.
+// scheduleInterval is the pause between polls for due events. A poll reads the first entries of two indexes.
 const scheduleInterval = 500 * time.Millisecond
 
 // scheduleLoop moves due events into the outbox. It writes like any service, so it needs no fence.
 //
-// The queue is the scheduled events without a retry_at. An event whose key is not free leaves the queue, so it keeps its time and
-// still holds up nobody. Blocked events return in small portions: one for each scheduleInterval, or more while they get through.
+// The queue is the scheduled events without a retry_at. An event whose idempotency key is in use is blocked: it leaves
+// the queue, so it keeps its time and delays no other event. Blocked events return in small batches: one batch per
+// scheduleInterval, or more while they succeed.
 func (s *session) scheduleLoop(ctx context.Context) error {
 	var nextRequeue time.Time
 	for {
@@ -43,31 +44,33 @@ func (s *session) scheduleLoop(ctx context.Context) error {
 	}
 }
 
-// anyDue tells whether the queue has a due event, and whether a blocked event is to be tried again.
+// anyDue reports whether the queue has a due event, and whether a blocked event is due for another try.
 const anyDue = `select coalesce((select not_before <= now() from {{schema}}.scheduled where retry_at is null order by not_before, write_order limit 1), false),
 	exists (select from unnest(array['key', 'transaction']) reason
 		where (select retry_at from {{schema}}.scheduled where blocked_by = reason order by retry_at limit 1) <= now())`
 
-// requeueBlocked takes a portion for each reason: many taken keys must not delay an event whose transaction has ended.
+// requeueBlocked returns up to 100 blocked events per reason to the queue. The limit is per reason so that many events
+// with taken keys cannot delay an event that only waited for a transaction.
 const requeueBlocked = `
 update {{schema}}.scheduled set retry_at = null where id = any(array(
 	select b.id from unnest(array['key', 'transaction']) reason, lateral (
 		select id from {{schema}}.scheduled where blocked_by = reason and retry_at <= now()
 		order by retry_at, write_order limit 100 for update skip locked) b))`
 
-// sameKey finds the outbox rows that keep the scheduled event s out. The offset keeps outer conditions from choosing another
-// index: planned for a small outbox, they would read all events of the consumer.
+// sameKey finds the outbox rows that conflict with the scheduled event s. "offset 0" keeps outer conditions from
+// choosing another index: a plan made for a small outbox would read all events of the consumer.
 const sameKey = `select from (
 	select consumer, event_type from {{schema}}.outbox where id = s.id union all
 	select consumer, event_type from {{schema}}.outbox where idempotency_key = s.idempotency_key offset 0) o`
 
-// copyDue copies the head of the queue into the outbox. It leaves the ids that it is done with in the setting jetmesh.copied, and
-// those whose keys an open transaction has written in jetmesh.held.
+// copyDue copies the head of the queue into the outbox. It stores the ids that it has processed in the setting
+// jetmesh.copied. It stores the ids whose keys an open transaction has written in jetmesh.held.
 //
-// Only an insert that waits reveals an uncommitted key. So after a lock timeout it goes on with one event, and doubles the number
-// with each success. A held key costs about 1 ms. The tries stay below the 64 subtransactions that Postgres tracks cheaply.
+// An uncommitted key shows only when an insert waits for it. So after a lock timeout the block continues with one
+// event, and doubles the number after each success. A held key costs about 1 ms. The number of tries stays below the 64
+// subtransactions that Postgres tracks cheaply.
 //
-// Locking the rows gives the transaction its id before a row draws its number, as in [insert].
+// Locking the rows assigns the transaction id before a row takes its seq, which seqGaps relies on.
 const copyDue = `
 do $$
 declare
@@ -106,8 +109,8 @@ begin
 	perform set_config('lock_timeout', '250', true), set_config('jetmesh.copied', copied::text, true), set_config('jetmesh.held', held::text, true);
 end $$`
 
-// finishDue deletes an event only if the outbox has it now, or has the same action under its key. An event that is neither deleted
-// nor blocked stays in the queue: its number collided after a reset of the sequence.
+// finishDue deletes a scheduled event only if the outbox now has it, or has the same action under its key. An event
+// that is neither deleted nor blocked stays in the queue: its seq collided after a reset of the sequence.
 const finishDue = `
 with copied as materialized (
 	select id, blocked_by, exists (` + sameKey + ` where o.consumer = s.consumer and o.event_type = s.event_type) as arrived
@@ -127,10 +130,10 @@ held as (
 select (select count(*) from deleted), (select count(*) from taken) + (select count(*) from held), count(*), coalesce(min(id::text), '')
 from copied where blocked_by is distinct from 'key' and id in (select id from taken)`
 
-// A dueBatch counts the events that left the schedule, and those that left the queue because they are blocked.
+// A dueBatch counts the scheduled events that one batch moved to the outbox, and the ones it found blocked.
 type dueBatch struct{ moved, blocked int }
 
-// shiftDueTimes handles one batch.
+// moveDue moves one batch of due events into the outbox. With requeue, it first retries blocked events.
 func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err error) {
 	var due, blocked bool
 	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(anyDue)).Scan(&due, &blocked); err != nil {
@@ -142,7 +145,7 @@ func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err erro
 	var newlyTaken int
 	var example string
 	batch := readcommitted.NewBatch()
-	// The statistics of a queue are often wrong; no statement may read a whole table.
+	// Planner statistics of a queue table are often stale, so forbid full scans.
 	batch.Queue(`select set_config('lock_timeout', '250', true), set_config('enable_seqscan', 'off', true),
 		set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true), ` + readcommitted.Durable)
 	if requeue {

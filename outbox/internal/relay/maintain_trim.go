@@ -16,47 +16,50 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// trimInterval is the time between rounds of trimming: a stream above its high-water mark must not be full before the next one.
+// trimInterval is the time between rounds of trimming. It is short, so that a stream above its high-water mark does not
+// fill up before the next round.
 var trimInterval = 10 * time.Second
 
-// The server takes no message during a purge: it goes in slices of so many sequences, and at most for a tenth of the time.
+// trimSlice is the number of sequences per stream purge. The server accepts no publish during a purge, so the relay
+// purges in slices and for at most a tenth of the time.
 var trimSlice uint64 = 20_000
 
 const (
-	maxTrimSlices = 500 // slices of one round
+	maxTrimSlices = 500 // slices per round
 	purgeTimeout  = 30 * time.Second
 )
 
-// A trimmer removes messages from the events stream that their owner has acked and that are no longer needed. The stream has
-// no age limit: a message that waits for its retry would vanish with its age, and the durable's floor would
-// move over it.
+// A trimmer removes acked messages from the events stream. The stream has no age limit, because a message that waits
+// for its retry would expire, and the durable's ack floor would move past it.
 //
-// It loses its beginning, up to the first message that is still needed. When that leaves too little room it loses more: one event
-// that waits for its retry must not stop all others. Unacked events there are republished from their rows.
+// Normally the trimmer purges up to the first message that is still needed. If that frees too little space, it purges
+// further, so that one event waiting for a retry cannot block all others. The unacked events in that range are
+// republished from their rows.
 //
-// Only a message that an ordered owner needs must stay, since younger messages would overtake it, and for a while a replay to a tap, see cut.
-// Then other owners' acked messages go by subject, the oldest first, for which the server reads
-// the whole stream and takes no message meanwhile: seconds at some GiB.
+// A message that an ordered owner needs must stay, or newer messages would overtake it. A replay to a tap may have to
+// stay for a while too; see forceTrim. In these cases the trimmer purges other owners' acked messages by subject,
+// oldest first. That makes the server read the whole stream and block publishes, for seconds at a few GiB.
 type trimmer struct {
 	s            *session
 	routes       *routes
 	routeWatcher *routeWatcher
 	reclaimer    *reclaimer
-	full         <-chan struct{} // from the publisher
+	full         <-chan struct{} // the publisher signals here when the stream is full
 
 	stream jetstream.Stream
 }
 
-// A routeSpan is the part of the stream for one route: messages below a sequence are acked.
+// A routeSpan is the messages that match one subject filter, with how far their durable has acked them.
 type routeSpan struct {
 	filter     string
-	consumer   string // "" for replays, which taps of the consumer do not get
+	consumer   string // "" for replay subjects, which the consumer's taps do not receive
 	ackedBelow uint64
 	ordered    bool
-	durable    string // "": nobody's
+	durable    string // "" if no durable has to ack these messages
 }
 
-// trimLoop trims now and then. Relays of several outboxes may do so for the same stream, without harm.
+// trimLoop trims every trimInterval, and when the stream is full. Relays of several outboxes may safely trim the same
+// stream.
 func (t *trimmer) trimLoop(ctx context.Context) error {
 	tick := time.NewTicker(trimInterval)
 	defer tick.Stop()
@@ -66,7 +69,7 @@ func (t *trimmer) trimLoop(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-		case <-t.full: // told at every refusal
+		case <-t.full: // signalled for every rejected publish, so limit the rate
 			if time.Since(last) < time.Second {
 				continue
 			}
@@ -90,7 +93,7 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 	if info.State.Msgs == 0 {
 		return nil
 	}
-	// By the server's clock, like the times of the messages.
+	// Use the server's clock, which also stamps the messages.
 	below, err := t.firstSeqSince(ctx, info, info.TimeStamp.Add(-t.s.cfg.StreamRetention))
 	if err != nil {
 		return err
@@ -105,7 +108,7 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 		}
 	}
 	shares, needed, held, by, err := t.firstNeeded(ctx, info, below)
-	if err == nil && len(by) > 0 { // as far as is known: they may have gone on
+	if err == nil && len(by) > 0 { // the cached ack floors may be stale: refresh them and check again
 		if err = t.routeWatcher.refreshDurables(ctx, info, by); err == nil {
 			shares, needed, held, _, err = t.firstNeeded(ctx, info, below)
 		}
@@ -139,8 +142,8 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 	return nil
 }
 
-// firstNeeded finds the first message below a sequence that is still needed, the first one
-// that an ordered owner needs, and the durables that need any.
+// firstNeeded finds the first unacked message below a sequence (needed), the first one of an ordered owner (held), and
+// the durables that have any (by).
 func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, below uint64) (shares []routeSpan, needed, held uint64, by []string, err error) {
 	shares = t.routeSpans(info, below)
 	needed, held = below, below
@@ -163,7 +166,8 @@ func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, b
 	return shares, needed, held, by, nil
 }
 
-// routeSpans lists how far each route has acked, and the subjects without a route. All messages of a consumer that has only taps may go.
+// routeSpans lists how far each route has acked, and the subjects without a route. All messages of a consumer that has
+// only taps count as acked.
 func (t *trimmer) routeSpans(info *jetstream.StreamInfo, below uint64) (all []routeSpan) {
 	names := t.s.m.Names
 	owners, tapped := t.routes.list()
@@ -176,7 +180,7 @@ func (t *trimmer) routeSpans(info *jetstream.StreamInfo, below uint64) (all []ro
 			all = append(all, routeSpan{names.ConsumerFilter(consumer), consumer, o.AckFloor + 1, o.Ordered, o.Name})
 		}
 	}
-	for _, tap := range t.routes.taps() { // only what was replayed to it alone
+	for _, tap := range t.routes.taps() { // a tap holds back only its own replays
 		all = append(all, routeSpan{names.ReplayFilter(tap.Subscription), "", tap.AckFloor + 1, false, tap.Name})
 	}
 	for _, consumer := range tapped {
@@ -191,20 +195,20 @@ func (t *trimmer) routeSpans(info *jetstream.StreamInfo, below uint64) (all []ro
 	return all
 }
 
-// matches is for filters that end in ">".
+// matches reports whether a subject matches a filter that ends in ">".
 func matches(filter, subject string) bool {
 	return strings.HasPrefix(subject, strings.TrimSuffix(filter, ">"))
 }
 
-// firstSeqSince finds the first sequence whose message is not older than a time.
+// firstSeqSince finds, by binary search, the first sequence whose message is not older than at.
 func (t *trimmer) firstSeqSince(ctx context.Context, info *jetstream.StreamInfo, at time.Time) (uint64, error) {
-	low, high := info.State.FirstSeq, info.State.LastSeq+1 // the answer is in between
+	low, high := info.State.FirstSeq, info.State.LastSeq+1
 	if !info.State.FirstTime.Before(at) {
-		return low, nil // each read of the search may load a block of the stream
+		return low, nil // skip the search: each of its reads may load a block of the stream
 	}
 	for low < high {
 		middle := low + (high-low)/2
-		msg, err := t.stream.GetMsg(ctx, middle, jetstream.WithGetMsgSubject(">")) // that one, or the next there is
+		msg, err := t.stream.GetMsg(ctx, middle, jetstream.WithGetMsgSubject(">")) // the first message at or after middle
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			high = middle
 			continue
@@ -221,7 +225,7 @@ func (t *trimmer) firstSeqSince(ctx context.Context, info *jetstream.StreamInfo,
 	return low, nil
 }
 
-// nextSeq is the first message of a filter from a sequence on.
+// nextSeq returns the first sequence at or after from that matches a filter, or MaxUint64 if there is none.
 func (t *trimmer) nextSeq(ctx context.Context, filter string, from uint64) (uint64, error) {
 	msg, err := t.stream.GetMsg(ctx, from, jetstream.WithGetMsgSubject(filter))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {

@@ -8,17 +8,17 @@ import (
 	"jetmesh/internal/engine/wire"
 )
 
-// meters are a relay's metrics beside [RelayStats].
+// meters are the counters that only Prometheus sees; [Stats] has the others.
 type meters struct {
 	publishErrors, epoch, handedOver                                               atomic.Int64
 	duplicateOwn, duplicateFormer, duplicateForeign, duplicateOther, duplicateGone atomic.Int64
 	succeeded, failed, exhausted                                                   atomic.Int64
 }
 
-// outcome counts an outcome that came back, whether it changes its row or not.
+// outcome counts a received outcome, whether or not it changes its row.
 func (m *meters) outcome(o *wire.Outcome) {
 	switch {
-	case o.Postponed: // no attempt
+	case o.Postponed: // postponing is not an attempt
 	case o.Succeeded():
 		m.succeeded.Add(1)
 	case o.Exhausted:
@@ -33,7 +33,7 @@ type meter struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
 	value func() float64
-	label []string // its value, of a desc that has one
+	label []string // the label's value, if desc has a variable label
 }
 
 // NewDesc describes a metric with the constant label schema.

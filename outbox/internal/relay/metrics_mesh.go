@@ -14,7 +14,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// The streams' state is asked for when a scrape wants it, at most so often and for at most so long.
+// A scrape fetches the streams' state at most once per streamsInterval, and waits at most streamsTimeout.
 const (
 	streamsInterval = 15 * time.Second
 	streamsTimeout  = 2 * time.Second
@@ -27,10 +27,10 @@ type meshCollector struct {
 	pending, ackPending, idle, dead        *prometheus.Desc
 	streamMessages, streamBytes, fillRatio *prometheus.Desc
 
-	mu      sync.Mutex // a scrape that comes while another one asks waits for its answer
+	mu      sync.Mutex // concurrent scrapes share one fetch
 	at      time.Time
 	streams []*jetstream.StreamInfo
-	letters map[string]uint64 // by subscription; nil: not known
+	letters map[string]uint64 // dead letters per subscription; nil if the lookup failed
 }
 
 func (r *Relay) meshCollector() *meshCollector {
@@ -67,7 +67,7 @@ func (c *meshCollector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, label...)
 	}
 	streams, letters := c.refresh()
-	var queued uint64 // dead letters of webhook endpoints that have no durable: there may be thousands of these
+	var queued uint64 // dead letters of webhook endpoints without a durable, summed because endpoints may number thousands
 	for name, n := range letters {
 		if strings.HasPrefix(name, hookstream.QueuePrefix) {
 			queued += n
@@ -100,7 +100,8 @@ func (c *meshCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// refresh asks for streams and dead letters, unless that was done a moment ago. Metrics whose lookup fails are left out.
+// refresh returns the streams' state and the dead letter counts, cached for streamsInterval. A lookup that fails leaves
+// its metrics out.
 func (c *meshCollector) refresh() ([]*jetstream.StreamInfo, map[string]uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -122,7 +123,7 @@ func (c *meshCollector) refresh() ([]*jetstream.StreamInfo, map[string]uint64) {
 	return c.streams, c.letters
 }
 
-// fillRatio is the share of its limits, in bytes or messages, that a stream holds.
+// fillRatio returns how full a stream is, by bytes or by messages, whichever is higher.
 func fillRatio(s *jetstream.StreamInfo) (share float64, limited bool) {
 	if most := s.Config.MaxBytes; most > 0 {
 		share, limited = float64(s.State.Bytes)/float64(most), true
@@ -133,8 +134,8 @@ func fillRatio(s *jetstream.StreamInfo) (share float64, limited bool) {
 	return share, limited
 }
 
-// subscriptions are all of the mesh, as the relay listed their durables last. They
-// outlive a session, so that a restart does not reset the idle times.
+// subscriptions holds the latest listing of the mesh's durables, for metrics. It outlives a session, so that a restart
+// does not reset the idle times.
 type subscriptions struct {
 	mu   sync.Mutex
 	list map[string]listedDurable // by durable
@@ -142,17 +143,17 @@ type subscriptions struct {
 
 type listedDurable struct {
 	mesh.Durable
-	lastActive time.Time // when a process last asked for messages, or answered some; at first the time of the first listing
+	lastActive time.Time // when a process last pulled or acked; initially, when the durable was first listed
 }
 
-// set takes over a listing.
+// set stores a new listing and updates the activity times.
 func (s *subscriptions) set(list []mesh.Durable, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := make(map[string]listedDurable, len(list))
 	for _, d := range list {
 		before, known := s.list[d.Name]
-		// A process whose handlers are all busy does not ask for more, and moves the durable with each answer.
+		// A process whose handlers are all busy does not pull, but its acks still move the durable.
 		if !known || d.Waiting > 0 || d.Delivered != before.Delivered || d.AckFloor != before.AckFloor || d.AckPending != before.AckPending {
 			before.lastActive = now
 		}
@@ -164,5 +165,5 @@ func (s *subscriptions) set(list []mesh.Durable, now time.Time) {
 func (s *subscriptions) all() map[string]listedDurable {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.list // set makes a new one
+	return s.list // safe to share: set replaces the map and never changes it
 }

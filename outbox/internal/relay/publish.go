@@ -16,43 +16,43 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A publisher keeps a pipeline of messages to the events stream full. Of a publish that was
-// not acked nothing is known: it is repeated under the same message id.
+// A publisher keeps a window of publishes to the events stream in flight. A publish without an ack may or may not be
+// stored, so the publisher repeats it with the same message id.
 type publisher struct {
 	s            *session
 	routes       *routes
 	recovery     *recovery
-	streamFull   chan struct{} // told when the stream refused a message for want of room
+	streamFull   chan struct{} // signals the trimmer that the stream rejected a message because it is full
 	acks         *acks
 	stream       jetstream.Stream
-	dedupeWindow time.Duration // the stream's window
+	dedupeWindow time.Duration
 	verify       chan *item
-	dbSlots      chan struct{} // slots of the verifications that use Postgres
+	dbSlots      chan struct{} // semaphore for the duplicate checks that use Postgres
 	done         sync.WaitGroup
-	ctx          context.Context // of the verifications
+	ctx          context.Context // context of the duplicate checks
 	stop         context.CancelFunc
 
 	mu           sync.Mutex
 	room         *sync.Cond
-	byMsg        map[*nats.Msg]*item      // published, no answer yet
-	batches      map[*nats.Msg][]outgoing // the same of atomic batches, by their last message
-	batched      int                      // events in them
-	byID         map[string]*inFlightRow  // those, those to be repeated, and those not yet marked
+	byMsg        map[*nats.Msg]*item      // single messages that await their ack
+	batches      map[*nats.Msg][]outgoing // atomic batches that await their ack, by last message
+	batched      int                      // number of events in batches
+	byID         map[string]*inFlightRow  // every event that is in flight, to be repeated, or not yet marked
 	gate         gate
 	bytes        int
-	inFlightRows []*inFlightRow // in the order of their acks
-	marking      int            // were among them, and are being marked
+	inFlightRows []*inFlightRow // acked rows that are not yet marked, in ack order
+	marking      int            // rows taken from inFlightRows whose mark is not yet committed
 	repeats      []*item
 	parked       []rejection
 	closed       bool
-	endErr       error         // why sendReady sends nothing more: the session is to end
+	endErr       error         // the error that stopped sendReady; it ends the session
 	verifying    int           // duplicates being verified
-	settleTime   time.Duration // from publish to settlement, of late
+	settleTime   time.Duration // moving average of the time from publish ack to settlement
 	outcomes     eventRate
 	warnedAt     time.Time
 	spans        publishSpans
 
-	unsent []outgoing // not published yet; only the reader changes it
+	unsent []outgoing // messages collected for the next flush; only the reader changes it
 }
 
 type rejection struct {
@@ -76,7 +76,8 @@ func newPublisher(ctx context.Context, s *session, routes *routes, recovery *rec
 		return nil, err
 	}
 	p.done.Go(p.acks.watch)
-	// After a relay was killed, each event that it had in flight is a duplicate, and takes a round trip to verify.
+	// After a relay is killed, every event it had in flight is a duplicate that takes a round trip to verify. So a
+	// distant server needs more workers.
 	scale := s.toNATS.scale()
 	for range 4 * scale * scale {
 		p.done.Go(p.verifyLoop)
@@ -85,7 +86,7 @@ func newPublisher(ctx context.Context, s *session, routes *routes, recovery *rec
 	return p, nil
 }
 
-// inFlight reports whether an event is on its way, or published and not yet marked.
+// inFlight reports whether an event is being published, or is published and not yet marked.
 func (p *publisher) inFlight(id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -93,7 +94,7 @@ func (p *publisher) inFlight(id string) bool {
 	return known
 }
 
-// earlierInFlight is knows for an earlier generation of the event.
+// earlierInFlight reports whether an earlier generation of the event is in flight.
 func (p *publisher) earlierInFlight(it *item) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -114,13 +115,13 @@ func (p *publisher) publish(ctx context.Context, it *item) error {
 		it.msgID = it.event.MsgID()
 	}
 	if it.event.Republished {
-		it.msgID += fmt.Sprintf("~%d", it.streamSeq) // in place of that message
+		it.msgID += fmt.Sprintf("~%d", it.streamSeq) // a new id, or the stream would drop it as a duplicate
 	}
 	return p.send(ctx, it)
 }
 
-// isReplay: what was published under an older generation, or needs its owner's outcome alone, goes to the owner
-// alone, and as something new.
+// isReplay reports whether the item goes to its owner alone, on the replay subject. That applies if an older generation
+// was published before, or if only the owner's outcome is missing.
 func (it *item) isReplay() bool {
 	return it.event.Generation > 0 && it.publishedBefore || it.tracked == store.TrackRedeliver
 }
@@ -129,7 +130,8 @@ func (p *publisher) replayID(it *item) string {
 	return store.ReplayID(&it.event, p.ownerOf(it))
 }
 
-// ownerOf keeps the last known name while a move replaces the owner's durable.
+// ownerOf returns the subscription that owns the item's consumer. While a move replaces the owner's durable, it returns
+// the last known name.
 func (p *publisher) ownerOf(it *item) string {
 	it.owner = cmp.Or(p.routes.subscription(it.event.Consumer), it.owner)
 	return it.owner
@@ -186,7 +188,7 @@ func (p *publisher) send(ctx context.Context, it *item) error {
 	return nil
 }
 
-// message is an item's message without its headers, which writeAll adds.
+// message builds an item's message. writeAll adds the headers.
 func (p *publisher) message(it *item) *nats.Msg {
 	return &nats.Msg{Subject: p.subject(it), Data: it.event.Payload}
 }
@@ -195,7 +197,8 @@ func (p *publisher) window() int { return p.s.pace.window(p.s.cfg.MaxInFlight, p
 
 func (p *publisher) awaitsMarks() bool { return len(p.inFlightRows)+p.marking >= maxUnmarked }
 
-// full: a batch is not begun before there is room for all of it, since each costs the server a flush, of whatever size it is.
+// full reports whether the item must wait for room in the pipeline. A new batch waits until there is room for a whole
+// batch, because each batch costs the server one flush regardless of size.
 func (p *publisher) full(it *item) bool {
 	if p.awaitsMarks() {
 		return true
@@ -211,10 +214,11 @@ func (p *publisher) inFlightMessages() int {
 	return len(p.byMsg) + p.batched + len(p.unsent) + p.verifying + len(p.gate.ready)
 }
 
-// lowWater is the level that a reader waits for after filling the pipeline: it goes on with many messages, not with each ack.
+// lowWater is the level to which a full pipeline must drain before the reader resumes, so that the reader does not wake
+// for every ack.
 func (p *publisher) lowWater() int { return p.window() * 7 / 8 }
 
-// signalRoom wakes the reader, if it would go on.
+// signalRoom wakes the reader if it can continue.
 func (p *publisher) signalRoom() {
 	if p.gate.queued > 0 || p.inFlightMessages() <= p.lowWater() {
 		p.room.Signal()
@@ -224,7 +228,7 @@ func (p *publisher) signalRoom() {
 // wakeOnCancel wakes the goroutines waiting for room when ctx ends.
 func (p *publisher) wakeOnCancel(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
-		p.mu.Lock() // or it could fall between a check and its wait
+		p.mu.Lock() // without the lock, a waiter could miss the broadcast
 		defer p.mu.Unlock()
 		p.room.Broadcast()
 	})
@@ -255,7 +259,7 @@ func (p *publisher) drop(it *item) {
 	delete(p.byID, it.event.ID)
 }
 
-// acked notes an answer of the stream; it returns the batch that it was for, if it was for one.
+// acked handles a publish ack. If the ack is for an atomic batch, it returns the batch.
 func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoing) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -266,14 +270,14 @@ func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoin
 	}
 	it, ok := p.take(msg)
 	if !ok {
-		return nil // given up as unknown before, and repeated
+		return nil // a late ack: the publish timed out and was repeated
 	}
 	p.updatePace(func(now time.Time) { p.s.pace.acked(false, 1, now) })
 	it.streamSeq = ack.Sequence
 	if ack.Duplicate {
 		p.s.stats.duplicates.Add(1)
 		p.verifying++
-		p.verify <- it // as large as the pipeline: never blocks
+		p.verify <- it // never blocks: the channel's capacity is MaxInFlight
 		return nil
 	}
 	p.s.stats.published.Add(1)
@@ -281,7 +285,7 @@ func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoin
 	return nil
 }
 
-// stored notes that the stream holds the event.
+// stored records that the stream holds the event, which now awaits its outcome or mark.
 func (p *publisher) stored(it *item) {
 	if it.row.settled {
 		p.drop(it)
@@ -292,7 +296,7 @@ func (p *publisher) stored(it *item) {
 	p.inFlightRows = append(p.inFlightRows, it.row)
 }
 
-// onFailure notes that a message was not acked, or the last one of a batch.
+// onFailure handles a failed publish. For an atomic batch, msg is its last message.
 func (p *publisher) onFailure(msg *nats.Msg, err error) {
 	p.spans.failed(msg, p.failed(msg, err), err)
 }
@@ -334,7 +338,7 @@ func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoing) {
 	return nil
 }
 
-// mayContinue is mayPublish, and stays an error once events of ordered consumers were held back by one.
+// mayContinue returns an error if the session must stop publishing: mayPublish fails now, or has failed in sendReady.
 func (p *publisher) mayContinue() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -348,8 +352,8 @@ func (p *publisher) drain() {
 	p.closeGate()
 	p.awaitAcks(ctx)
 	p.mu.Lock()
-	p.stop()                                                               // what is not verified by now the next session publishes again
-	p.byMsg, p.batches = map[*nats.Msg]*item{}, map[*nats.Msg][]outgoing{} // late answers find nothing
+	p.stop()                                                               // the next session republishes the duplicates that are still unverified
+	p.byMsg, p.batches = map[*nats.Msg]*item{}, map[*nats.Msg][]outgoing{} // ignore late acks
 	closed := p.closed
 	p.closed = true
 	p.mu.Unlock()
@@ -363,12 +367,12 @@ func (p *publisher) drain() {
 	p.spans.end()
 }
 
-// awaitAcks waits, when reader and gate publish nothing more, until everything that was published is answered.
+// awaitAcks waits until every publish is acked or has failed. Call it after the reader and the gate have stopped.
 func (p *publisher) awaitAcks(ctx context.Context) {
 	defer p.wakeOnCancel(ctx)()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.unsent, p.gate.ready = nil, nil // what takes room and will not be answered
+	p.unsent, p.gate.ready = nil, nil // never sent, but they would count as in flight
 	for ctx.Err() == nil && (len(p.byMsg) > 0 || p.batched > 0 || p.verifying > 0) {
 		p.room.Wait()
 	}

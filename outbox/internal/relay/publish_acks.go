@@ -13,28 +13,28 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// acks publishes messages and receives their acks. The client's own asynchronous publish makes a timer, a future, a
-// copy and a JSON decoder for each message, which was an eighth of all that the relay does for an event.
+// acks publishes messages and receives their acks. It replaces the client's PublishAsync, which makes a timer, a
+// future, a copy and a JSON decoder for each message: an eighth of the relay's work per event.
 //
-// Each message gets one answer: stored or failed is called, on another goroutine, unless publish returned an error.
+// Unless publish returns an error, exactly one of stored and failed is called for each message, on another goroutine.
 type acks struct {
 	nc      *nats.Conn
-	timeout time.Duration // then a message counts as failed, unless the server is still answering earlier ones
+	timeout time.Duration // a publish fails after this long, unless the server is still acking earlier ones
 	stored  func(*nats.Msg, *jetstream.PubAck)
 	failed  func(*nats.Msg, error)
 
-	prefix         string // of the subjects of answers
-	plainAckPrefix []byte // how a plain answer begins
+	prefix         string // prefix of the reply subjects
+	plainAckPrefix []byte // start of an ordinary ack's JSON, for the fast path in parse
 	sub            *nats.Subscription
-	status         chan nats.Status // of what breaks the connection
+	status         chan nats.Status // receives disconnects and the closing of the connection
 	closed         chan struct{}
 
 	mu      sync.Mutex
-	last    uint64 // number of the last message
-	oldest  uint64 // none below waits
+	last    uint64 // number of the latest publish
+	oldest  uint64 // no publish with a lower number awaits its ack
 	waiting map[uint64]pendingAck
 
-	highestAcked   uint64 // the highest number that was acked
+	highestAcked   uint64
 	highestAckedAt time.Time
 }
 
@@ -66,7 +66,7 @@ func (a *acks) publish(msg *nats.Msg) error {
 	err := a.nc.PublishMsg(msg)
 	if err != nil {
 		if _, waited := a.take(n); !waited {
-			return nil // told already, with the connection
+			return nil // watch has already reported the failure
 		}
 	}
 	return err
@@ -90,7 +90,7 @@ func (a *acks) onReply(answer *nats.Msg) {
 		a.recordAck(n, time.Now())
 	}
 	switch msg, waits := a.take(n); {
-	case !waits: // given up before
+	case !waits: // already failed by timeout or disconnect
 	case err != nil:
 		a.failed(msg, err)
 	default:
@@ -98,7 +98,7 @@ func (a *acks) onReply(answer *nats.Msg) {
 	}
 }
 
-// recordAck notes how far the server has come. It stores in the order of the publishes; only refusals overtake.
+// recordAck records the server's progress. The server acks in publish order; only errors arrive out of order.
 func (a *acks) recordAck(n uint64, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -107,7 +107,7 @@ func (a *acks) recordAck(n uint64, now time.Time) {
 	}
 }
 
-// parse reads an answer; the usual one, {"stream":"MESH_EVENTS", "seq":7}, without a decoder.
+// parse decodes a publish ack. It reads the usual form, {"stream":"MESH_EVENTS", "seq":7}, without a JSON decoder.
 func (a *acks) parse(answer *nats.Msg) (*jetstream.PubAck, error) {
 	if data, seq := answer.Data, []byte(`"seq":`); bytes.HasPrefix(data, a.plainAckPrefix) && data[len(data)-1] == '}' {
 		if at := bytes.LastIndex(data, seq); at > 0 {
@@ -152,8 +152,8 @@ func (a *acks) watch() {
 	}
 }
 
-// fail gives up the publishes made before a time, or all if the time is zero. It spares those that queue behind a recent
-// answer: a slow server would get each of them twice, and fall further behind.
+// fail fails the publishes made before a time, or all of them if the time is zero. It spares publishes that are queued
+// behind a recent ack: a slow server would receive each of them twice and fall further behind.
 func (a *acks) fail(before time.Time, why error) {
 	var lost []*nats.Msg
 	a.mu.Lock()

@@ -17,39 +17,39 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A backlog is published by single messages or by atomic batches, whichever this server takes faster. With
-// `sync_interval: always` a server syncs the disk once for a batch instead of once for each message, which makes
-// batches many times faster (measured: 13 to 17 times); otherwise it stages every message of a batch in
-// a file of its own, for nothing. A client cannot ask for that setting, so the relay finds out.
+// The relay publishes a backlog in one of two modes, single messages or atomic batches, whichever the server takes
+// faster. With `sync_interval: always` the server syncs once per batch instead of once per message, which makes batches
+// 13 to 17 times faster (measured). Without it, the server stages each batched message in a file for no gain. A client
+// cannot read that setting, so the relay measures both modes.
 const (
-	minBatch = 64   // messages; fewer are published one by one
-	maxBatch = 1000 // as many as a server takes
-	// One way is measured by as many messages and for as long, at least.
+	minBatch = 64   // fewer messages are published one by one
+	maxBatch = 1000 // the server's limit for an atomic batch
+	// A measurement of one mode covers at least minTrialMessages and minTrialTime.
 	minTrialMessages = 256
-	// More single messages than this in flight are published no faster: they wait in the server, and with them what it
-	// delivers from the same stream.
+	// More single messages in flight add no throughput. They queue in the server and delay deliveries from the same
+	// stream.
 	maxSingleInFlight = 2048
-	// A server that takes so many single messages a second does not sync each (measured: at most 7,700 if it does), and batches
-	// would only cost it time. They are not tried until it has been slower for fastHoldTime.
+	// A server that takes this many single messages per second does not sync each one (measured: at most 7,700 if it
+	// does), so batches would only slow it down. They are not tried until it has been slower for fastHoldTime.
 	fastSingleRate = 12_000
 	fastHoldTime   = 10 * time.Second
 	minTrialTime   = 80 * time.Millisecond
 	trialInterval  = time.Minute
-	batchRetryBase = 2 * time.Second // after the first refused batch none is tried for so long; after each further one for twice as long
+	batchRetryBase = 2 * time.Second // pause after the first rejected batch; doubles with each further one
 )
 
-// pace compares both ways while there is a backlog.
+// pace chooses between single messages and atomic batches by measuring both during a backlog.
 type pace struct {
-	fixed       bool          // by a test
-	batches     bool          // the present way
-	began       time.Time     // of the present measurement: at an ack; zero: it has not begun
-	n           int           // messages acked since
-	modes       [2]modeRate   // single messages, batches
-	losses      int           // measurements, one after the other, by which the other way is the better one
-	rechecks    int           // to single messages for another measurement, since they were last fast
-	pause       time.Duration // from the last refused batch to the next trial
+	fixed       bool          // a test has fixed the mode
+	batches     bool          // the current mode
+	began       time.Time     // first ack of the current measurement; zero before that ack
+	n           int           // messages acked since began
+	modes       [2]modeRate   // index 0: single messages; index 1: batches
+	losses      int           // consecutive measurements in which the other mode was better
+	rechecks    int           // times that single messages were measured again since they were last fast
+	pause       time.Duration // backoff from the last rejected batch to the next trial
 	fastAt      time.Time     // when single messages last reached fastSingleRate
-	unsupported bool          // the stream takes no batches
+	unsupported bool          // the stream has atomic batches disabled
 }
 
 type modeRate struct {
@@ -57,8 +57,9 @@ type modeRate struct {
 	at   time.Time
 }
 
-// window is how many messages may be in flight: few while single messages are only tried, since they are all on the way
-// when the trial ends. The messages on the network come on top: for 100,000 a second, in a trial for a third of that.
+// window returns how many messages may be in flight. It is small during a trial of single messages, because all of them
+// are still in flight when the trial ends. It adds the messages in transit on the network: enough for 100,000 per
+// second, or a third of that during a trial.
 func (p *pace) window(most int, roundTrip time.Duration) int {
 	if p.batches {
 		return most
@@ -92,15 +93,15 @@ func (p *pace) switchTo(batches bool) {
 	p.batches, p.began, p.n, p.losses = batches, time.Time{}, 0, 0
 }
 
-// idle: the reader has waited for events, and the measurements so far are void.
+// idle discards the current measurement, because the reader has run out of events.
 func (p *pace) idle() {
 	p.began, p.n = time.Time{}, 0
 	if !p.fixed && p.batches && p.modes[1].rate == 0 {
-		p.switchTo(false) // a trial that does not end proves nothing
+		p.switchTo(false) // an unfinished trial of batches proves nothing
 	}
 }
 
-// acked counts n messages that went one of the ways, and may change to the other.
+// acked counts n messages acked in the given mode. When a measurement is complete, it may switch modes.
 func (p *pace) acked(batches bool, n int, now time.Time) {
 	if batches != p.batches || p.unsupported || p.fixed {
 		return
@@ -141,7 +142,7 @@ func (p *pace) acked(batches bool, n int, now time.Time) {
 	case p.batchesWin() == batches:
 		p.losses = 0
 	default:
-		if p.losses++; p.losses > 1 { // a disk that stalls once is no reason
+		if p.losses++; p.losses > 1 { // do not switch because of one disk stall
 			p.switchTo(!batches)
 		}
 	}
@@ -153,7 +154,7 @@ func (p *pace) refused(err error, now time.Time) {
 		return
 	}
 	p.unsupported = p.unsupported || atomicDisabled(err)
-	if p.batches { // those that were on the way with it tell nothing new
+	if p.batches { // back off only once for batches that were in flight together
 		p.pause = retry.Next(p.pause, batchRetryBase, trialInterval)
 		p.switchTo(false)
 	}
@@ -171,7 +172,7 @@ func (p *publisher) updatePace(count func(now time.Time)) {
 	}
 }
 
-// idle: see [pace.idle].
+// idle tells the pace that the reader has run out of events.
 func (p *publisher) idle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -180,7 +181,7 @@ func (p *publisher) idle() {
 
 const codeAtomicDisabled = 10174
 
-// outgoing is a message that is to be published with others.
+// An outgoing is an item with the message that carries it.
 type outgoing struct {
 	it  *item
 	msg *nats.Msg
@@ -205,7 +206,7 @@ func (p *publisher) flush() error {
 	return p.writeAll(open, atomic)
 }
 
-// registerSent notes messages that are about to be published.
+// registerSent records messages as in flight. Call it before writing them, because an ack can arrive at once.
 func (p *publisher) registerSent(list []outgoing, atomic bool) {
 	if atomic {
 		p.batches[list[len(list)-1].msg] = slices.Clone(list)
@@ -219,7 +220,8 @@ func (p *publisher) registerSent(list []outgoing, atomic bool) {
 
 var headerBuffers = sync.Pool{New: func() any { return new(sibling.HeaderBuffer) }}
 
-// writeAll hands messages to the connection. They have their headers only during that call, so that one map serves them all.
+// writeAll writes messages to the connection. A message has headers only during its write, so all messages can share
+// one header map.
 func (p *publisher) writeAll(list []outgoing, atomic bool) error {
 	buffer := headerBuffers.Get().(*sibling.HeaderBuffer)
 	defer headerBuffers.Put(buffer)
@@ -271,7 +273,7 @@ func (p *publisher) takeBatch(last *nats.Msg) []outgoing {
 	return batch
 }
 
-// storedBatch notes the ack of a batch: its messages lie one after the other in the stream.
+// storedBatch handles the ack of a batch, whose messages have consecutive stream sequences up to lastSeq.
 func (p *publisher) storedBatch(batch []outgoing, lastSeq uint64) {
 	for i, o := range batch {
 		o.it.streamSeq = lastSeq - uint64(len(batch)-1-i)
@@ -283,8 +285,8 @@ func (p *publisher) storedBatch(batch []outgoing, lastSeq uint64) {
 	}
 }
 
-// failedBatch has each message published alone: one that the stream knows already is enough for a batch to be refused,
-// and when its ack is lost it may be stored.
+// failedBatch repeats each message of a failed batch singly. The server rejects a whole batch for one duplicate, and a
+// batch whose ack was lost may be stored.
 func (p *publisher) failedBatch(batch []outgoing, err error) {
 	p.s.log.Debug().Err(err).Int("events", len(batch)).Msg("a batch was not acked, its events are published one by one")
 	p.s.stats.retried.Add(int64(len(batch)))
@@ -300,7 +302,8 @@ func (p *publisher) failedBatch(batch []outgoing, err error) {
 	}
 }
 
-// flushLocked is flush for a reader that is about to wait for room.
+// flushLocked calls flush for a reader that holds the mutex and is about to wait for room. It releases the mutex
+// meanwhile.
 func (p *publisher) flushLocked() error {
 	p.mu.Unlock()
 	defer p.mu.Lock()

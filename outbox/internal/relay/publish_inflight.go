@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// An inFlightRow is all that the relay keeps of an item from its ack until its outcome or mark. A backlog has tens of thousands,
-// and whole items would be most of the relay's memory.
+// An inFlightRow is the part of an item that the relay keeps from the publish ack until the row is settled or marked as
+// dispatching. A backlog has tens of thousands of them, and whole items would take most of the relay's memory.
 type inFlightRow struct {
 	seq                     int64
 	id                      string
-	generation, lastAttempt int       // as the row was read
-	lostSeq                 uint64    // see item
-	streamSeq               uint64    // of the acked message
+	generation, lastAttempt int       // values of the row when it was read
+	lostSeq                 uint64    // stream sequence of the lost message that this publish replaces; 0 if none
+	streamSeq               uint64    // stream sequence from the publish ack
 	publishedAt             time.Time // zero: not acked yet
-	settled                 bool      // an outcome came before the mark
-	unowned                 string    // its consumer, if the message is for taps alone, which send no outcome
+	settled                 bool      // an outcome settled the row, so it needs no mark
+	unowned                 string    // the event's consumer if only taps get the message, since they send no outcome
 }
 
-// track makes an item known before its publish, since its outcome may overtake the ack.
+// track registers an item before its publish, because its outcome may arrive before the ack.
 func (p *publisher) track(it *item) {
 	if it.row == nil {
 		it.row = &inFlightRow{seq: it.seq, id: it.event.ID, generation: it.event.Generation, lastAttempt: it.event.LastAttempt, lostSeq: it.lostSeq}
@@ -27,24 +27,23 @@ func (p *publisher) track(it *item) {
 	p.byID[it.row.id] = it.row
 }
 
-// markThreshold is how many events may be published and neither settled nor marked before some are marked at once, and maxUnmarked
-// how many before no more are published: a relay publishes faster than it marks.
+// A relay publishes faster than it marks. When markThreshold published events are neither settled nor marked, the relay
+// marks some early. At maxUnmarked it stops publishing.
 const (
 	markThreshold = 30_000
 	maxUnmarked   = markThreshold + 10_000
 )
 
-// A mark that an outcome makes needless a moment later costs as much as the settlement itself. So marks wait for twice
-// the time in which events are settled now, at least minMarkDelay and at most maxMarkDelay: a backlog is settled later than
-// what comes alone.
+// Marking a row costs as much as settling it, and is wasted if the outcome arrives a moment later. So a mark waits for
+// twice the current time to settle, which grows in a backlog, within these bounds.
 const (
 	minMarkDelay = 200 * time.Millisecond
-	maxMarkDelay = 5 * time.Second // or a fourth of the dedupe window: what is not marked a new relay publishes again
+	maxMarkDelay = 5 * time.Second // also capped at a quarter of the dedupe window: a new relay republishes unmarked rows
 )
 
-// Marked events no longer tell how long settling takes, so a backlog is recognised by its outcomes per second. From backlogRate on,
-// marks wait for maxMarkDelay. From throttleRate on, they do so even when that holds the publisher at maxUnmarked: the handlers have
-// enough to do, and running further ahead would cost every row a second update.
+// Marked events no longer feed the settle time, so the relay detects a backlog by outcomes per second. From backlogRate
+// up, marks wait for maxMarkDelay. From throttleRate up, they wait even if that blocks the publisher at maxUnmarked:
+// the handlers have enough work, and publishing further ahead would cost every row a second update.
 const (
 	backlogRate  = 1000
 	throttleRate = 10_000
@@ -63,7 +62,7 @@ func (r *eventRate) perSecond() float64 {
 }
 func (r *eventRate) add(n int) { *r = eventRate{r.perSecond() + float64(n)/rateSeconds, time.Now()} }
 
-// markDelay is the age at which an event that was published is to be marked.
+// markDelay returns how long after its publish an unsettled row is marked as dispatching.
 func (p *publisher) markDelay() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,14 +73,15 @@ func (p *publisher) markDelay() time.Duration {
 	return max(min(wait, maxMarkDelay, p.dedupeWindow/4), minMarkDelay)
 }
 
-// decaySettleTime, called twice in each minMarkDelay, lets marks wait half as long after a second without outcomes.
+// decaySettleTime lowers the settle time estimate. Called twice per minMarkDelay, it halves the estimate after a second
+// without outcomes.
 func (p *publisher) decaySettleTime() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.settleTime -= p.settleTime / 16
 }
 
-// seqsOf returns the rows' numbers, or nil unless all these events are in flight.
+// seqsOf returns the seqs of the events' rows, or nil unless all the events are in flight.
 func (p *publisher) seqsOf(ids []string) []int64 {
 	seqs := make([]int64, len(ids))
 	p.mu.Lock()
@@ -103,7 +103,7 @@ func (p *publisher) unsettledCount() int {
 	return len(p.byID)
 }
 
-// settledRows notes the outcomes that were committed.
+// settledRows updates the in-flight rows after their outcomes have been committed.
 func (p *publisher) settledRows(rows *settleColumns) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,15 +117,15 @@ func (p *publisher) settledRows(rows *settleColumns) {
 	p.signalRoom()
 }
 
-// settledEvent notes that an event needs no mark any more. An outcome that its row knew when it was read says nothing about
-// the publish that is on its way.
+// settledEvent records that an event no longer needs a mark. It ignores an outcome that the row already reflected when
+// it was read, because that outcome belongs to an earlier publish.
 func (p *publisher) settledEvent(id string, generation, attempt int, streamSeq uint64, succeeded bool) {
 	if row, ok := p.byID[id]; ok {
 		if generation < row.generation || generation == row.generation && (attempt < row.lastAttempt || attempt == row.lastAttempt && !succeeded) {
 			return
 		}
 		if row.lostSeq != 0 && row.lostSeq == streamSeq && !succeeded {
-			return // of the message in whose place this one is published
+			return // the failure belongs to the lost message that this publish replaces
 		}
 		row.settled = true
 		if !row.publishedAt.IsZero() {
@@ -135,7 +135,7 @@ func (p *publisher) settledEvent(id string, generation, attempt int, streamSeq u
 	}
 }
 
-// takeDue removes the unsettled events that were published before the given time.
+// takeDue removes and returns the unsettled rows that were published before the given time.
 func (p *publisher) takeDue(before time.Time) []*inFlightRow {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -157,7 +157,7 @@ func (p *publisher) takeDue(before time.Time) []*inFlightRow {
 	return due
 }
 
-// takeOverflow returns the events that must be marked even while outcomes keep arriving: the memory is bounded.
+// takeOverflow returns the rows that must be marked now to bound memory, even while outcomes keep arriving.
 func (p *publisher) takeOverflow() []*inFlightRow {
 	p.mu.Lock()
 	if len(p.inFlightRows) >= markThreshold {
@@ -186,7 +186,7 @@ func (p *publisher) marked(rows []*inFlightRow) {
 	p.signalRoom()
 }
 
-// lowestSeq is the lowest number among the events it knows.
+// lowestSeq returns the lowest seq among the events in flight.
 func (p *publisher) lowestSeq() (seq int64, any bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,21 +10,21 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Events of a consumer whose owner is ordered are stored in the stream in the order of their
-// commits, aggregate by aggregate, as far as the writer serialises the aggregate: by a lock on its
-// row, or a check of its version, so that of two transactions the second draws its number after
-// the first has committed. Then the order of the numbers is that of the commits, and it is kept:
+// For a consumer with an ordered owner, the stream stores each aggregate's events in commit order. This requires
+// writers to serialise the aggregate, by a row lock or a version check, so that a transaction takes its seq after the
+// previous one has committed. Then seq order is commit order, and three rules preserve it.
 //
-//   - Of an aggregate one event, or one atomic batch, is on its way at a time. Until the stream is known to hold it the
-//     next ones queue here, whatever becomes of its publish: an ack that is lost, a stream that is
-//     full, a duplicate that has to be verified. What can never be published is parked as failed, and
-//     the next ones go on.
-//   - A row with a higher number is published only after a look into the gaps, since one with a lower
-//     number may have been committed before it and after the last look.
-//   - While rows wait that were written before the consumer had an owner, later ones wait behind them; of
-//     those, too, none is read before a look into the gaps.
+// First, only one event or atomic batch of an aggregate is in flight at a time. Later events queue in the gate until
+// the stream is known to hold it, even if an ack is lost, the stream is full, or a duplicate must be verified. An event
+// that can never be published is parked as failed, and the queue moves on.
 //
-// Replays, and what an operator fails by hand, are published when the operator says.
+// Second, the reader checks the gaps before it publishes newly read rows, because a row with a lower seq may have
+// committed since the last check.
+//
+// Third, while rows wait that were written before the consumer had an owner, later rows wait behind them. The reader
+// checks the gaps before it reads waiting rows, too.
+//
+// Replays and events that an operator marks as failed are published outside this order.
 
 // An aggregate is the unit of ordering.
 type aggregate struct{ consumer, aggregateType, aggregateID string }
@@ -35,10 +35,10 @@ func (it *item) aggregate() aggregate {
 
 // A gate lets one event of an aggregate through at a time. The publisher's mutex guards it.
 type gate struct {
-	current map[aggregate]*item   // on its way, or to be repeated; of a batch the last one
-	queues  map[aggregate][]*item // the next ones, in order
+	current map[aggregate]*item   // the event in flight or to be repeated; for a batch, its last event
+	queues  map[aggregate][]*item // the events that wait behind current, in order
 	queued  int
-	ready   []*item // have become the one that goes through
+	ready   []*item // events that have just become current, for sendReady
 	wake    chan struct{}
 	closed  bool
 
@@ -49,8 +49,8 @@ func newGate() gate {
 	return gate{current: map[aggregate]*item{}, queues: map[aggregate][]*item{}, wake: make(chan struct{}, 1)}
 }
 
-// holdBack queues an item of an ordered consumer behind an earlier one of its aggregate. While too
-// much is queued it waits; but not while something is to be repeated, which its caller does.
+// holdBack queues an ordered item behind an earlier item of its aggregate. It blocks while the queues are full, unless
+// a publish must be repeated: repeats are the caller's job, so blocking would deadlock.
 func (p *publisher) holdBack(ctx context.Context, it *item) (held bool, err error) {
 	if !it.ordered {
 		return false, nil
@@ -91,7 +91,7 @@ func (p *publisher) holdBack(ctx context.Context, it *item) (held bool, err erro
 	return true, nil
 }
 
-// advanceGate lets the next event of an aggregate through, once an item's publish has a result.
+// advanceGate lets the aggregate's next event through once an item is stored or dropped.
 func (p *publisher) advanceGate(it *item) {
 	if !it.ordered {
 		return
@@ -148,10 +148,10 @@ func (p *publisher) sendReady() {
 			}
 			if err := p.s.mayPublish(); err != nil {
 				p.endErr = err
-				p.room.Broadcast() // the reader, who may wait for what is not sent any more
+				p.room.Broadcast() // the reader may be waiting for events that will no longer be sent
 				p.mu.Unlock()
 				p.s.wake.signal()
-				return // the session ends, and the next one finds it in the table
+				return // the next session reads the event from the table again
 			}
 			list := []outgoing{{it, p.message(it)}}
 			for _, next := range p.takeFollowers(it) {
@@ -166,8 +166,8 @@ func (p *publisher) sendReady() {
 	}
 }
 
-// publishInOrder publishes rows that were read next, each at its place among those that have come into the gaps meanwhile, if
-// one of them is of an ordered consumer: a row in a gap may have been committed before them, and between two of them.
+// publishInOrder publishes newly read rows. If any belongs to an ordered consumer, it first merges them in seq order
+// with rows that have appeared in the gaps, because those may have committed earlier.
 func (r *reader) publishInOrder(ctx context.Context, items []*item) error {
 	ordered := slices.ContainsFunc(items, func(it *item) bool { return it.publishable && r.routes.inOrder(it.event.Consumer) })
 	for more := ordered; more && !r.seqGaps.empty(); {
@@ -176,7 +176,7 @@ func (r *reader) publishInOrder(ctx context.Context, items []*item) error {
 			return err
 		}
 		n := len(items)
-		if more = left; more { // what lies above the last one waits for the rest of them
+		if more = left; more { // items above the last late row wait for the next gap query
 			n, _ = slices.BinarySearchFunc(items, late[len(late)-1].seq, func(it *item, seq int64) int { return cmp.Compare(it.seq, seq) })
 		}
 		portion := append(late, items[:n]...)
@@ -189,7 +189,8 @@ func (r *reader) publishInOrder(ctx context.Context, items []*item) error {
 	return r.publish(ctx, items)
 }
 
-// readGapsIfOrdered sets aside the rows that appeared in the gaps before waiting rows of an ordered consumer are read.
+// readGapsIfOrdered processes the rows that have appeared in the gaps, if any of the consumers is ordered. Call it
+// before reading their waiting rows.
 func (r *reader) readGapsIfOrdered(ctx context.Context, consumers []string) error {
 	for more := slices.ContainsFunc(consumers, r.routes.inOrder); more && !r.seqGaps.empty(); {
 		var err error
@@ -204,11 +205,11 @@ func (r *reader) readGapsIfOrdered(ctx context.Context, consumers []string) erro
 // stores one of its messages without the earlier ones.
 const (
 	batchCost   = 4 * time.Millisecond   // the server's time for a batch of any size
-	publishCost = 100 * time.Microsecond // of a single publish and its ack, beside the round trip
+	publishCost = 100 * time.Microsecond // time for a single publish and its ack, excluding the round trip
 )
 
-// takeFollowers removes the queued events that go in one batch with the first of their aggregate. It takes none where single
-// publishes are faster: those of different aggregates overlap, while the server takes batches one after the other.
+// takeFollowers removes the queued events that will share an atomic batch with first. It takes none if single publishes
+// are faster: single publishes of different aggregates overlap, but the server processes batches serially.
 func (p *publisher) takeFollowers(first *item) []*item {
 	g, key := &p.gate, first.aggregate()
 	queue := g.queues[key]
@@ -217,7 +218,7 @@ func (p *publisher) takeFollowers(first *item) []*item {
 	if saved < time.Duration(len(g.current))*batchCost || p.s.pace.unsupported || time.Since(g.refusedAt) < batchRetryBase {
 		return nil
 	}
-	// The server does not answer a batch with a message that is too large for the stream.
+	// The server never replies to a batch that contains a message too large for the stream.
 	limit := int(p.stream.CachedInfo().Config.MaxMsgSize)
 	fits := func(it *item) bool { return !it.row.settled && (limit <= 0 || it.event.NeededMaxPayload() <= limit) }
 	var followers []*item
@@ -240,8 +241,8 @@ func (p *publisher) takeFollowers(first *item) []*item {
 	return followers
 }
 
-// requeue takes back an aggregate's batch that was not acked. Its first event is repeated alone, and the others wait behind it again.
-// Should the batch still arrive after that, the server refuses it for the duplicate.
+// requeue handles an aggregate's failed batch: it repeats the first event alone and queues the others behind it. If the
+// batch still arrives afterwards, the server rejects it because it contains a duplicate.
 func (p *publisher) requeue(batch []outgoing, err error) {
 	g, first := &p.gate, batch[0].it
 	key := first.aggregate()

@@ -15,14 +15,15 @@ import (
 	"jetmesh/mesh"
 )
 
-// scheduleRepeat plans another publish.
+// scheduleRepeat queues an item to be published again after a delay.
 func (p *publisher) scheduleRepeat(it *item, after time.Duration) {
 	it.notBefore = time.Now().Add(after)
 	p.repeats = append(p.repeats, it)
 	p.s.wake.signal()
 }
 
-// repeat republishes due messages, and returns only when none is left: no more rows are read while the stream refuses those already read.
+// repeat parks rejected events and publishes failed ones again. It returns only when no repeat is queued, so the reader
+// reads no new rows while the stream rejects earlier ones.
 func (p *publisher) repeat(ctx context.Context) error {
 	for {
 		p.mu.Lock()
@@ -52,7 +53,7 @@ func (p *publisher) repeat(ctx context.Context) error {
 	}
 }
 
-// dropSettled forgets an item whose outcome came although its publish was not acked.
+// dropSettled drops an item if its outcome has arrived although its publish was not acked.
 func (p *publisher) dropSettled(it *item) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,8 +75,8 @@ func (p *publisher) nextRepeat() (at time.Time, waiting bool) {
 	return p.repeats[0].notBefore, true
 }
 
-// mayPublish refuses once the lease may have expired. It also refuses after a reconnect: the server may have lost
-// messages, which the next session looks for first.
+// mayPublish returns an error once the lease may have expired. It also fails after a reconnect: the server may have
+// lost messages, and a new session checks for that first.
 func (s *session) mayPublish() error {
 	if !s.lease.valid() {
 		return errLeaseLost
@@ -88,20 +89,20 @@ func (s *session) mayPublish() error {
 
 var errReconnected = errors.New("the connection to NATS was lost and is back")
 
-// isMessageError tells a message that the server refuses for its own sake from one that could not be
-// delivered now: a broken connection, a stream that is full or has no leader, an account at its
-// limit. In doubt it is the server's state and will pass, not the message's fault.
+// isMessageError reports whether the server rejected a publish because of the message itself. Other errors, such as a
+// broken connection, a full or leaderless stream, or an account limit, are temporary. Unknown errors count as
+// temporary.
 func isMessageError(err error) bool {
 	switch {
 	case errors.Is(err, nats.ErrMaxPayload), errors.Is(err, nats.ErrBadSubject), errors.Is(err, nats.ErrBadHeaderMsg):
 		return true
 	}
 	var api *jetstream.APIError
-	return errors.As(err, &api) && (api.ErrorCode == 10054 || api.ErrorCode == 10097) // message, header exceeds the maximum
+	return errors.As(err, &api) && (api.ErrorCode == 10054 || api.ErrorCode == 10097) // message or header too large
 }
 
-// park fails a row that can never be published, so that it blocks no other row. Like every failure that is
-// no handler's, it goes into the record first.
+// park marks a row that can never be published as failed, so that it blocks no other row. As with an operator's
+// decision, the failure record is written before the row.
 func (p *publisher) park(ctx context.Context, it *item, why error) error {
 	p.s.log.Error().Err(why).Str("event_id", it.event.ID).Str("consumer", it.event.Consumer).Str("type", it.event.Type).
 		Msg("event can never be published, parked as failed")
@@ -115,8 +116,8 @@ func (p *publisher) park(ctx context.Context, it *item, why error) error {
 	return nil
 }
 
-// denied ends the session when the server denies an asynchronous operation of the relay: to publish, to pull
-// outcomes, to ack them. Another relay, whose user may, can then take over; the rows stay as they are.
+// denied ends the session when NATS denies one of the relay's asynchronous operations: publishing, or pulling or acking
+// outcomes. The rows stay unchanged, and a relay with the right permissions can take over.
 func (p *publisher) denied(e *mesh.PermissionError, end chan<- error) bool {
 	names := p.s.m.Names
 	switch {
@@ -131,13 +132,13 @@ func (p *publisher) denied(e *mesh.PermissionError, end chan<- error) bool {
 	}
 	select {
 	case end <- fmt.Errorf("outbox: %w", e):
-	default: // it ends already
+	default: // the session is already ending
 	}
 	return true
 }
 
-// failSubject counts the outstanding publishes to a subject as failed: no ack will come. The batch of such a message
-// is not stored, and nobody is told so if it was the last one.
+// failSubject drops the outstanding publishes to a denied subject and counts them as errors, because no ack will come.
+// It also drops each batch that contains such a message: the batch is not stored, and the server may never reply.
 func (p *publisher) failSubject(subject string) (any bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

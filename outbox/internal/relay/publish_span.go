@@ -15,8 +15,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// publishSpans are those of publishes that were not answered yet. They have a
-// mutex of their own: the end of a span may take its exporter's time.
+// publishSpans holds the trace spans of publishes that await their ack. It has its own mutex, because ending a span may
+// block on the exporter.
 type publishSpans struct {
 	count atomic.Int64
 	mu    sync.Mutex
@@ -60,7 +60,7 @@ func (s *publishSpans) take(msg *nats.Msg) trace.Span {
 	return span
 }
 
-// stored ends the span of a message, or those of a batch's.
+// stored ends the span of an acked message, or all spans of an acked batch.
 func (s *publishSpans) stored(msg *nats.Msg, batch []outgoing, ack *jetstream.PubAck) {
 	for i := 0; i < len(batch)-1; i++ {
 		s.stored(batch[i].msg, nil, &jetstream.PubAck{Sequence: batch[i].it.streamSeq})

@@ -14,8 +14,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// verifyLoop looks at the message that a publish was a duplicate of. JetStream deduplicates by
-// message id alone, over the whole stream and all outboxes.
+// verifyLoop checks each publish that the stream reported as a duplicate against the stored message. JetStream
+// deduplicates by message id alone, across the whole stream and all outboxes.
 func (p *publisher) verifyLoop() {
 	for it := range p.verify {
 		ctx, cancel := context.WithTimeout(p.ctx, ackTimeout)
@@ -41,18 +41,18 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		p.scheduleRepeat(it, 0)
 		return nil
 	}
-	// The row's own id in place of that message. It is the same after a crash, so that the event is not stored twice.
+	// A fallback message id, unique to this row. It is deterministic, so a repeat after a crash is deduplicated.
 	own := fmt.Sprintf("%s~%d", it.event.ID, it.streamSeq)
 	raw, err := p.stream.GetMsg(ctx, it.streamSeq)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		// The id is remembered, the message is gone.
+		// The dedupe window still has the id, but the message is gone.
 		p.s.stats.duplicateGone.Add(1)
 		return again(own)
 	}
 	if err != nil {
 		return err
 	}
-	p.dbSlots <- struct{}{} // so that the renewal of the lease finds a connection
+	p.dbSlots <- struct{}{} // leave pool connections free for lease renewal
 	defer func() { <-p.dbSlots }()
 	other, parseErr := mesh.ParseMessage(raw.Header, raw.Data)
 	switch {
@@ -84,11 +84,11 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		}
 		return nil
 	case parseErr == nil && sameAction(&other, &it.event) && p.s.owns(other.Source):
-		// A key is unique in an outbox: the row of that event is gone, and this one has taken its place.
+		// Keys are unique within an outbox, so the earlier event's row is gone and this event reuses its key.
 		p.s.stats.duplicateFormer.Add(1)
 		return again(own)
 	case parseErr == nil && sameAction(&other, &it.event):
-		// Written to another outbox as well.
+		// Another outbox has already published the same action.
 		if err := p.skipDuplicate(ctx, it, other.ID); err != nil {
 			return err
 		}
@@ -98,7 +98,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		p.mu.Unlock()
 		return nil
 	default:
-		// Another action under the same key: the key is ours only together with the names.
+		// A different action uses the same key: add consumer and type to the message id.
 		p.s.stats.duplicateOther.Add(1)
 		msgID := fmt.Sprintf("%s|%s|%s", it.event.MsgID(), it.event.Consumer, it.event.Type)
 		if it.msgID == msgID {
@@ -108,7 +108,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	}
 }
 
-// sameAction reports whether two events are one action: their key counts only together with the names.
+// sameAction reports whether two events have the same idempotency key, consumer and type.
 func sameAction(a, b *mesh.Event) bool {
 	return a.IdempotencyKey != "" && a.IdempotencyKey == b.IdempotencyKey && a.Consumer == b.Consumer && a.Type == b.Type
 }

@@ -14,13 +14,13 @@ import (
 
 // A frontier says how far the table has been read. The reader advances it, and the sweep follows.
 type frontier struct {
-	progress      atomic.Int64 // up to here the rows that were read are with the publisher, or done
-	low           atomic.Int64 // every row below is settled, tracked, or in a gap
-	highestMarked atomic.Int64 // no untracked row above is dispatching
+	progress      atomic.Int64 // rows up to this seq were handed to the publisher or need no publish
+	low           atomic.Int64 // every row below this seq is settled, tracked, or in a gap
+	highestMarked atomic.Int64 // no untracked row above this seq is dispatching
 	seqGaps       seqGaps
-	sweeping      sync.Mutex // a look into the gaps and a sweep exclude each other
-	passedSeqs    chan int64 // rows that the reader passed, for the sweep to track early
-	sequenceFile  uint32     // the sequence's file, another one after each restart
+	sweeping      sync.Mutex // keeps gap queries and sweep steps from overlapping
+	passedSeqs    chan int64 // rows that the reader passed over, for the sweep to track early
+	sequenceFile  uint32     // filenode of the outbox's sequence; changes when the sequence is restarted
 }
 
 // A reader finds the rows to publish.
@@ -33,21 +33,21 @@ type reader struct {
 
 	cursor        int64 // every seq up to here was read, or is a gap
 	largePayloads bool  // the latest rows had large payloads, so the next read counts bytes
-	highestSent   int64 // seq handed to the publisher
-	skipScanned   int64 // up to here a skip has looked, and stopped earlier
+	highestSent   int64 // highest seq handed to the publisher
+	skipScanned   int64 // last seq scanned by a skip that stopped early
 	prefetch      *prefetch
 
-	waiting    map[string]int64 // by consumer: how far its waiting rows were read; see waiting.go
-	passed     map[string]int64 // by consumer: the first row that was passed
-	ahead      map[string]int64 // by consumer: how far it was read beyond the cursor; see ahead.go
-	served     map[string]bool  // consumers of the latest batch
+	waiting    map[string]int64 // by consumer: how far its waiting rows were read; see read_waiting.go
+	passed     map[string]int64 // by consumer: the first seq that was passed over
+	ahead      map[string]int64 // by consumer: how far readAhead has read beyond the cursor
+	served     map[string]bool  // consumers that had rows in the latest batch
 	aheadPacer pacer
 
-	replays, retries, republish, redeliver scan // one for each tracked status that is published again
+	replays, retries, republish, redeliver scan // one scan per tracked_status that needs another publish
 }
 
-// read finds rows and publishes them until ctx ends. Each round takes a share of everything
-// there is to do, so that no backlog starves a late row or another consumer's.
+// read finds rows and publishes them until ctx ends. Each round does a bounded part of every kind of read, so that a
+// backlog cannot starve late commits or other consumers.
 func (r *reader) read(ctx context.Context) error {
 	defer r.endPrefetch()
 	looks := pacer{maxPause: r.cfg.PollInterval}
@@ -58,7 +58,7 @@ func (r *reader) read(ctx context.Context) error {
 		if err := r.publisher.mayContinue(); err != nil {
 			return err
 		}
-		// Waiting rows go first: younger rows of their consumer wait behind them.
+		// Waiting rows go first, because newer rows of their consumer wait behind them.
 		waiting, err := r.readAllWaiting(ctx)
 		if err != nil {
 			return err
@@ -83,7 +83,7 @@ func (r *reader) read(ctx context.Context) error {
 				return err
 			}
 			looks.done(time.Since(began), found > 0)
-			if cut { // there is more, and it is not searched for in vain
+			if cut { // the gaps hold more rows: query again soon
 				looks.resetPause()
 				more = true
 			}
@@ -105,7 +105,7 @@ func (r *reader) read(ctx context.Context) error {
 		if at, waiting := r.publisher.nextRepeat(); waiting {
 			most = min(most, max(time.Until(at), time.Millisecond))
 		}
-		if r.replays.skipped { // what woke it may be one of them
+		if r.replays.skipped { // the wake-up may have been for a replay, so do not sleep past the next scan
 			most = min(most, max(time.Until(r.replays.next), time.Millisecond))
 		}
 		if err := r.wake.wait(ctx, most); err != nil {
@@ -116,8 +116,8 @@ func (r *reader) read(ctx context.Context) error {
 	return nil
 }
 
-// A pacer spaces looks into the gaps: soon after rows arrived, at doubling pauses while nothing is
-// found, and never more than a tenth of the time.
+// A pacer spaces out a repeated query. The pause is short after rows arrive and doubles while the query finds nothing.
+// The query never takes more than a tenth of the time.
 type pacer struct {
 	maxPause, pause time.Duration
 	last            time.Time
@@ -140,7 +140,7 @@ func (p *pacer) done(took time.Duration, found bool) {
 	p.pause = max(p.pause, 10*took)
 }
 
-// readGaps looks whether rows have come where none was.
+// readGaps publishes the rows that have appeared in the gaps.
 func (r *reader) readGaps(ctx context.Context) (found int, more bool, err error) {
 	items, more, err := r.queryGaps(ctx)
 	if err != nil {
@@ -149,17 +149,18 @@ func (r *reader) readGaps(ctx context.Context) (found int, more bool, err error)
 	return len(items), more, r.publish(ctx, items)
 }
 
-// queryGaps is a look, during which no sweep may pass by the rows it finds before the gaps know of it.
+// queryGaps reads the rows that have appeared in the gaps, and updates the gaps. It locks out the sweep, which could
+// otherwise move past a row before the gaps are updated.
 func (r *reader) queryGaps(ctx context.Context) (items []*item, more bool, err error) {
 	r.sweeping.Lock()
 	defer r.sweeping.Unlock()
 	from, to := r.seqGaps.ranges()
-	// In order and limited, each gap is looked up in the index. Postgres, which finds next to no row pending, would rather read the
-	// whole table once.
+	// The order and limit make Postgres look up each gap in the index. It expects almost no pending rows, and would
+	// otherwise scan the whole table.
 	q := r.newQuery(`unnest($2::bigint[], $3::bigint[]) as gap (a, b)
 		cross join lateral (select * from {{schema}}.outbox r where r.seq between gap.a and gap.b and r.status = 'pending' order by r.seq limit $1) r`, from, to)
-	// An older snapshot than that of the look: what it calls ended has ended for the look too.
-	// A snapshot's xmax will not do as the next id: transactions with higher ids than that may be open.
+	// Take the snapshot before the read, so that every transaction it shows as ended has also ended for the read. The
+	// snapshot's xmax cannot serve as the next id, because transactions with higher ids may be open.
 	var oldest, next int64
 	q.first = func(batch *pgx.Batch) {
 		batch.Queue(`select pg_snapshot_xmin(s)::text::bigint, case when $1 then pg_current_xact_id()::text::bigint else 0 end from pg_current_snapshot() s`,
@@ -182,7 +183,7 @@ func (r *reader) queryGaps(ctx context.Context) (items []*item, more bool, err e
 			below = append(below, it.seq)
 		}
 	}
-	// No sweep comes by here again.
+	// The sweep has already passed these seqs, so track them here.
 	if err := r.trackPending(ctx, below); err != nil {
 		return nil, false, err
 	}
@@ -190,17 +191,18 @@ func (r *reader) queryGaps(ctx context.Context) (items []*item, more bool, err e
 	return items, more, nil
 }
 
-// publish hands rows to the publisher, and passes those that no durable takes now or whose consumer has older rows waiting.
+// publish hands rows to the publisher. It passes over rows whose consumer accepts no events now or has older rows
+// waiting.
 func (r *reader) publish(ctx context.Context, items []*item) error {
 	return r.handToPublisher(ctx, items, true)
 }
 
-// send hands rows to the publisher whose turn has come.
+// send hands rows to the publisher without checking their route; the caller has done that.
 func (r *reader) send(ctx context.Context, items []*item) error {
 	return r.handToPublisher(ctx, items, false)
 }
 
-// handToPublisher parks the rows that can never be published.
+// handToPublisher implements publish and send. It parks rows that can never be published.
 func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait bool) error {
 	for _, it := range items {
 		if !it.publishable || mayWait && r.waitsForRetry(it) || r.lacksOwner(it) || r.publisher.inFlight(it.event.ID) {

@@ -11,8 +11,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// readDecided publishes rows that an operator replayed, manually failed rows that are due, and rows marked for
-// republishing. Those rows keep their mark until the publish is acked, so they are read again after a crash.
+// readDecided publishes rows that an operator replayed, manually failed rows that are due, and rows flagged for
+// republishing. A row keeps its tracked_status until its publish is recorded, so it is read again after a crash.
 func (r *reader) readDecided(ctx context.Context) (any bool, err error) {
 	looks, err := r.stepScans(ctx)
 	if err != nil {
@@ -25,7 +25,7 @@ func (r *reader) readDecided(ctx context.Context) (any bool, err error) {
 		}
 		var due []*item
 		for _, it := range items {
-			again := it.event.Republished && r.routes.inOrder(it.event.Consumer) // see readWaiting
+			again := it.event.Republished && r.routes.inOrder(it.event.Consumer) // readWaiting publishes these, in order
 			if !again && !r.waitsForRetry(it) && r.routes.accepts(it.event.Consumer) && !r.lacksOwner(it) && !r.publisher.inFlight(it.event.ID) {
 				due = append(due, it)
 			}
@@ -40,20 +40,21 @@ func (r *reader) readDecided(ctx context.Context) (any bool, err error) {
 
 const decidedPause = 50 * time.Millisecond
 
-// A scan goes through the rows of one tracked state. They stay what they are until they are marked, and there may be very many that cannot go
-// yet. So it looks at a portion each time, remembers how far it is, and begins anew after a pause; while it finds nothing it takes a tenth of the time at most.
+// A scan pages through the rows of one tracked_status. Rows keep that status until they are marked, and very many may
+// not be due yet. So a scan reads one page per step, and restarts after a pause when it reaches the end. While it finds
+// nothing, it takes at most a tenth of the time.
 type scan struct {
-	from    int64         // seq up to which it has read; 0: it begins
-	took    time.Duration // since it began
-	found   bool          // something, since it began
-	next    time.Time     // when it may begin
-	skipped bool          // it was asked for before that
+	from    int64         // last seq read; 0 at the start of a pass
+	took    time.Duration // query time spent in this pass
+	found   bool          // this pass has found due rows
+	next    time.Time     // earliest start of the next pass
+	skipped bool          // the latest step was skipped because next had not come yet
 }
 
 const scanBatch = 5000
 
-// findDueRows finds among the next rows of a state those that can go now. A replay needs an owner. The lists are
-// subqueries so that Postgres hashes them: in a kept plan it would search an array for each row.
+// findDueRows finds the rows that can be published now in the next page of one tracked_status. A replay needs an owner.
+// The consumer lists are subqueries so that Postgres hashes them; a generic plan would search an array for each row.
 const findDueRows = `
 with looked as materialized (
 	select r.seq, coalesce(r.next_retry_at <= now(), true) and (r.consumer in (select unnest($4::text[]))
@@ -68,7 +69,7 @@ type scanStep struct {
 	state string
 	pause time.Duration
 
-	last int64 // seq looked at
+	last int64 // last seq of the page
 	more bool
 	due  []int64
 }

@@ -6,23 +6,23 @@ import (
 	"sync"
 )
 
-// seqGaps are the numbers behind the cursor that no row was seen for: drawn by a transaction that
-// is still open, or that rolled back. Which of the two cannot be known, until every
-// transaction that was open at the time has ended. They are told by their ids, so one must have its id before it draws a
-// number; a plain insert would get it a moment later, with its first change.
+// seqGaps are the seqs behind the cursor for which the reader has seen no row. The transaction that took such a seq is
+// either still open or has rolled back; which one is known only after every transaction open at that time has ended.
+// Transactions are compared by id, so a writer must get its transaction id before it takes a seq. A plain insert would
+// get the id a moment too late.
 type seqGaps struct {
 	mu   sync.Mutex
 	list []seqGap
 }
 
-// A seqGap is a range of numbers.
+// A seqGap is a range of missing seqs.
 type seqGap struct {
 	from, to int64  // both inclusive
 	horizon  uint64 // transactions from this id on began after the gap was seen; 0: not yet known
 }
 
-// maxSeqGaps bounds the memory; beyond it neighbours are joined, which only means that rows
-// between them, long dealt with, are looked at again.
+// maxSeqGaps bounds memory. Beyond it, neighbouring gaps are merged, which is safe: the rows between them are merely
+// checked again.
 const maxSeqGaps = 2_000
 
 func (h *seqGaps) add(from, to int64) {
@@ -31,7 +31,7 @@ func (h *seqGaps) add(from, to int64) {
 	h.list = mergeGaps(append(h.list, seqGap{from: from, to: to}))
 }
 
-// mergeGaps joins neighbours, which are in order, until there are few enough.
+// mergeGaps merges neighbours in a sorted list until it has at most maxSeqGaps entries.
 func mergeGaps(list []seqGap) []seqGap {
 	for len(list) > maxSeqGaps {
 		joined := list[:0]
@@ -53,7 +53,7 @@ func mergeGaps(list []seqGap) []seqGap {
 	return list
 }
 
-// ranges returns all gaps for a look into the table.
+// ranges returns the bounds of all gaps, as arguments for a query.
 func (h *seqGaps) ranges() (from, to []int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -63,15 +63,14 @@ func (h *seqGaps) ranges() (from, to []int64) {
 	return from, to
 }
 
-// applyResult records the result of a look: found are the numbers up to lastSeqAtListing that have a pending row
-// now, in order; oldest is the id of the oldest transaction that was open just before the look,
-// next an id given out just before it, if there is a fresh gap. A gap whose transactions had all ended by then, and
-// that still has no row, never will have one.
+// applyResult updates the gaps after a query that covered seqs up to upTo. found is the sorted seqs that now have a
+// pending row. oldest is the oldest transaction id open just before the query. next is a transaction id assigned just
+// before it, if any gap was unchecked. A gap is dropped once all transactions below its horizon have ended.
 func (h *seqGaps) applyResult(found []int64, upTo int64, oldest, next uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var left []seqGap
-	var rest []seqGap // not looked at
+	var rest []seqGap // gaps beyond upTo, which the query did not cover
 	for _, x := range h.list {
 		if x.to > upTo {
 			rest = append(rest, seqGap{max(x.from, upTo+1), x.to, x.horizon})
@@ -83,7 +82,7 @@ func (h *seqGaps) applyResult(found []int64, upTo int64, oldest, next uint64) {
 		if x.horizon == 0 {
 			x.horizon = next
 		}
-		// Remove the numbers that were found.
+		// Split the gap around the seqs that were found.
 		i, _ := slices.BinarySearch(found, x.from)
 		for ; i < len(found) && found[i] <= x.to; i++ {
 			if found[i] > x.from {
@@ -98,7 +97,7 @@ func (h *seqGaps) applyResult(found []int64, upTo int64, oldest, next uint64) {
 	h.list = mergeGaps(append(left, rest...))
 }
 
-// lowest is the lowest number that may still come.
+// lowest returns the lowest seq for which a row may still appear.
 func (h *seqGaps) lowest() (seq int64, any bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -108,7 +107,7 @@ func (h *seqGaps) lowest() (seq int64, any bool) {
 	return slices.MinFunc(h.list, func(a, b seqGap) int { return cmp.Compare(a.from, b.from) }).from, true
 }
 
-// hasUnchecked reports whether a gap has not been looked at yet.
+// hasUnchecked reports whether any gap has not been queried yet, and so has no horizon.
 func (h *seqGaps) hasUnchecked() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

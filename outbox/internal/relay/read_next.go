@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// nextRows follow the cursor, while the numbers are those that the session knows: see stranded.go.
+	// nextRows selects the rows after the cursor, or none if the sequence was restarted; see repair_stranded.go.
 	nextRows = `{{schema}}.outbox r where r.seq > $2 and pg_relation_filenode('{{schema}}.outbox_seq_seq') = $3`
-	// For consumers whose rows are being passed, the numbers will do.
+	// publishableNow excludes blocked consumers, so that their payloads are not transferred.
 	publishableNow = publishable + ` and r.consumer <> all($4::text[])`
 )
 
@@ -46,7 +46,7 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 	return len(got.items), got.more, nil
 }
 
-// advance moves the cursor to the next row.
+// advance moves the cursor to seq, and records the seqs in between as a gap.
 func (r *reader) advance(seq int64) {
 	if seq > r.cursor+1 {
 		r.seqGaps.add(r.cursor+1, seq-1)
@@ -77,8 +77,9 @@ type prefetch struct {
 // maxPrefetchAge limits the age of prefetched rows: while the stream refuses events, an operator may skip or erase some.
 const maxPrefetchAge = time.Second
 
-// mayPrefetch reports whether rows beyond the cursor can be read early. They cannot while waiting rows are read, which changes the
-// rows to publish, nor when some were published ahead: those could be settled meanwhile, and would be published twice.
+// mayPrefetch reports whether rows beyond the cursor can be read early. They cannot while waiting rows are being read,
+// because that changes which rows are publishable. They also cannot after rows were published ahead of the cursor:
+// those could be settled after the prefetch, and would be published twice.
 func (r *reader) mayPrefetch() bool { return len(r.waiting) == 0 && r.highestSent <= r.cursor }
 
 func (r *reader) startPrefetch(ctx context.Context) {
@@ -111,7 +112,7 @@ func (r *reader) takeNext(ctx context.Context) (rowsRead, error) {
 	return r.readWithTimeout(ctx, r.nextQuery(r.blockedConsumers()))
 }
 
-// skipRows returns, of the next $1 rows, those after a gap, those to publish, and the last one.
+// skipRows scans the next $1 rows and returns only those that follow a gap, are publishable, or come last.
 const skipRows = `
 select previous, seq, publish from (
 	select lag(r.seq, 1, $2::bigint) over w as previous, r.seq, r.publish, lead(r.seq) over w is null as last
@@ -122,9 +123,9 @@ select previous, seq, publish from (
 // skipReads is how many reads one skip replaces.
 const skipReads = 20
 
-// skip moves the cursor over rows that need no publish without transferring them: the rows that a killed relay had settled,
-// or a flood for an absent consumer. It scans up to skipReads batches and may stop at the first row, so it runs only after
-// a whole batch without work, and not again within the rows it has scanned.
+// skip moves the cursor past rows that need no publish, without transferring them. Examples are rows that a killed
+// relay had settled, or a flood for an absent consumer. A skip scans up to skipReads batches and may stop at the first
+// row. So it runs only after a whole batch without work, and never twice over the same rows.
 func (r *reader) skip(ctx context.Context) error {
 	if r.cursor < r.skipScanned {
 		return nil
@@ -154,15 +155,15 @@ func (r *reader) skip(ctx context.Context) error {
 	return nil
 }
 
-// The relay reads the table by seq, and a consumer that has written very much would keep all others waiting. So while there is a backlog
-// the relay also looks ahead: it publishes the next rows beyond its cursor of each consumer that its latest read brought nothing of. When
-// the cursor comes to them they are published already. It costs one look into an index for each of these consumers.
+// The relay reads in seq order, so a flood for one consumer would delay all others. During a backlog the relay
+// therefore also reads ahead: for each consumer that had no row in the latest batch, it publishes the next rows beyond
+// the cursor. This costs one index lookup per consumer.
 
 // maxAheadPause is the longest pause between two reads ahead, unless a read takes more than a tenth of it.
 const maxAheadPause = 250 * time.Millisecond
 
-// Its limit shares a batch among the consumers. A row to be republished must go before
-// younger events where order is kept; else readDecided finds it.
+// aheadRows reads the next $5 rows of each consumer, so the consumers share one batch. For an ordered consumer it
+// includes rows to be republished, which must precede newer events. For other consumers readDecided finds those.
 const aheadRows = `(
 	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
 		select * from {{schema}}.outbox r
@@ -185,13 +186,13 @@ func (r *reader) readAhead(ctx context.Context) error {
 			continue
 		}
 		place, inOrder := r.cursor, r.routes.inOrder(consumer)
-		if !inOrder { // else a row that was committed since may have to go before what follows
+		if !inOrder { // ordered consumers restart at the cursor: an earlier row may have committed since
 			place = max(place, r.ahead[consumer])
 		}
 		consumers, places, ordered = append(consumers, consumer), append(places, place), append(ordered, inOrder)
 	}
 	most := r.readLimit()
-	n := min(len(consumers), most) // with more of them, others the next time: open lists them in any order
+	n := min(len(consumers), most) // the others get their turn later: accepting returns a random order
 	if n == 0 {
 		return nil
 	}

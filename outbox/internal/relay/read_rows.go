@@ -17,11 +17,12 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// Rows that are not to be published are read for their number alone.
+// publishable is the SQL condition for a row that needs a publish. Other rows are read without payload and headers.
 const publishable = `(r.status = 'pending' or r.tracked_status in ('retry', 'republish', 'redeliver')) is true`
 
-// itemColumns begin with the texts. Each value costs both sides time, so a row's history is one column, and null for a new row.
-// The payload's size is null for a row that is not to be published. Empty headers are told by their size, without parsing them.
+// itemColumns are the columns of an item, text columns first. Every value costs time in Postgres and in the relay, so a
+// row's history is packed into one column that is null for a new row. The payload size is null unless the row is
+// publishable. Empty headers are detected by their size, without parsing.
 const itemColumns = `r.consumer, r.event_type, r.aggregate_type, r.aggregate_id, r.idempotency_key, r.content_type, r.trace_id, r.tracked_status,
 	r.seq, r.id, coalesce(r.occurred_at, r.created_at), r.max_retries,
 	case when {{publishable}} then octet_length(r.payload) end,
@@ -32,51 +33,51 @@ const itemColumns = `r.consumer, r.event_type, r.aggregate_type, r.aggregate_id,
 	then json_build_object('Published', r.published_at is not null, 'Early', r.next_retry_at > now(), 'StreamSeq', r.stream_seq,
 		'Generation', r.generation, 'Failures', r.retry_count, 'Attempt', r.attempt) end`
 
-// readSmall is a query of outbox rows, in the order of seq, without the payload of those with which it could exceed the bound on
-// bytes. Its first parameter is the number of rows.
+// readSmall reads up to $1 outbox rows in seq order. It leaves out any payload so large that $1 of them would exceed
+// store.MaxReadBytes.
 const readSmall = `select ` + itemColumns + ` from {{from}} order by r.seq limit $1`
 
-// readLarge is the same with every payload; the row that crosses the bound is the last. To add up the sizes takes Postgres nearly as
-// long as the rows themselves (measured: 8.8 instead of 5 µs a row).
+// readLarge is readSmall with every payload. It stops after the row that crosses store.MaxReadBytes. Summing the sizes
+// makes it slower (measured: 8.8 instead of 5 µs per row).
 const readLarge = `select ` + itemColumns + ` from (
 		select r.*, coalesce(sum(octet_length(r.payload)) filter (where {{publishable}}) over (order by r.seq rows between unbounded preceding and 1 preceding), 0) as before
 		from {{from}} order by r.seq limit $1
 	) r where r.before < {{bytes}} order by r.seq`
 
-// forceIndexScans is for statements that read a few rows of a queue, in order. Statistics of a queue are wrong within minutes, and by them
-// Postgres would read the whole table, or all rows that match to sort them.
+// forceIndexScans is for statements that read a few rows of a queue table in order. Such a table's statistics are stale
+// within minutes, and Postgres would then scan the whole table or sort all matching rows.
 const forceIndexScans = `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('enable_sort', 'off', true),
 	set_config('enable_incremental_sort', 'off', true), set_config('jit', 'off', true)`
 
-// forceGenericPlan is forceIndexScans for a statement that only one index can serve. With a limit as a parameter Postgres would plan
-// it at every call, which takes longer than reading one event.
+// forceGenericPlan is forceIndexScans plus a cached plan, for a statement that only one index can serve. With a limit
+// as a parameter Postgres would otherwise plan every call, which takes longer than reading one event.
 const forceGenericPlan = forceIndexScans + `, set_config('plan_cache_mode', 'force_generic_plan', true)`
 
-// A rowQuery reads the rows r of a from clause.
+// A rowQuery describes a read of outbox rows. Its from clause must name the rows r.
 type rowQuery struct {
 	from        string
-	args        []any            // from $2 on
+	args        []any            // parameters from $2 on; $1 is limit
 	publishable string           // the condition for rows to publish
 	settings    string           // the statement that steers the planner
-	conn        *pgx.Conn        // has these settings already; nil: the pool
+	conn        *pgx.Conn        // a connection that already has these settings; nil means the pool
 	first       func(*pgx.Batch) // queues further statements before the read; may be nil
-	limit       int              // rows
+	limit       int              // maximum number of rows
 	large       bool             // large payloads are expected
 }
 
 // rowsRead is the result of a rowQuery.
 type rowsRead struct {
 	items []*item
-	bytes int  // of their payloads
-	more  bool // a bound cut the rows off
-	large bool // a full read of payloads like one of these would exceed MaxReadBytes
+	bytes int  // total size of the payloads
+	more  bool // the row or byte limit was reached, so more rows may follow
+	large bool // a payload was too large for readSmall
 }
 
 func (r *reader) newQuery(from string, args ...any) rowQuery {
 	return rowQuery{from: from, args: args, publishable: publishable, settings: forceIndexScans, limit: r.readLimit(), large: r.largePayloads}
 }
 
-// query reads rows; more reports that a bound cut them off.
+// query reads rows. more reports that the row or byte limit was reached.
 func (r *reader) query(ctx context.Context, from string, args ...any) (items []*item, more bool, err error) {
 	got, err := r.readRows(ctx, r.newQuery(from, args...))
 	r.recordSizes(got)
@@ -99,7 +100,7 @@ func (q rowQuery) statement() string {
 	return strings.ReplaceAll(text, "{{from}}", q.from)
 }
 
-// statementOf builds each statement once. A session has few kinds of reads, in few sizes.
+// statementOf returns the query's SQL from a cache. A session uses only a few distinct statements.
 func (s *session) statementOf(q rowQuery) string {
 	key := readKind{q.from, q.publishable, q.limit, q.large}
 	text, known := s.readStatements.Load(key)
@@ -116,7 +117,7 @@ type readKind struct {
 	large             bool
 }
 
-// sendRead gives the rows of a query to collect.
+// sendRead runs a query and passes its rows to collect.
 func (s *session) sendRead(ctx context.Context, q rowQuery, collect func(pgx.Rows) error) error {
 	statement, args := s.statementOf(q), append([]any{q.limit}, q.args...)
 	if q.conn != nil {
@@ -150,7 +151,7 @@ func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err e
 	if err != nil {
 		return rowsRead{}, fmt.Errorf("read rows: %w", err)
 	}
-	if got.large && !q.large { // payloads are missing
+	if got.large && !q.large { // readSmall left out payloads: read again with readLarge
 		q.large = true
 		return s.readRows(ctx, q)
 	}
@@ -158,7 +159,7 @@ func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err e
 	return got, nil
 }
 
-// An itemRow receives itemColumns, one row after the other.
+// An itemRow is a reusable scan target for itemColumns.
 type itemRow struct {
 	seq                       int64
 	id                        pgtype.UUID
@@ -171,7 +172,7 @@ type itemRow struct {
 
 const itemTexts = 8
 
-// targets skip the texts, which item copies into one string.
+// targets returns the scan destinations. The text columns are nil, because item copies them all into one string.
 func (r *itemRow) targets() []any {
 	return append(make([]any, itemTexts), &r.seq, &r.id, &r.time, &r.maxRetries, &r.size, &r.payload, &r.headers, &r.history)
 }
@@ -208,8 +209,9 @@ func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
 	return it, store.SetHeaders(e, r.headers)
 }
 
-// readSettings gives a session the settings that package readcommitted and forceGenericPlan give a transaction. Older servers lack some.
-// It sets nothing behind a proxy, which reports another process id than $1 and may pass the session on.
+// readSettings applies to a whole connection the settings that package readcommitted and forceGenericPlan apply to a
+// transaction. It skips settings that an older server lacks. It sets nothing behind a proxy, which may hand the session
+// to other clients; a proxy shows by a backend pid other than $1.
 const readSettings = `
 select set_config(name, value, false) from (values
 	('default_transaction_isolation', 'read committed'), ('datestyle', 'ISO'), ('bytea_output', 'hex'), ('standard_conforming_strings', 'on'),
@@ -221,8 +223,8 @@ select set_config(name, value, false) from (values
 // readTimeout bounds a read of new rows. Its connection may die silently while the pool keeps renewing the lease.
 const readTimeout = time.Minute
 
-// openReadConn takes a connection out of the pool for reading new rows. There a read is one statement instead of five, which
-// shortens the latency of every event. Behind a proxy it returns nil, and reads use the pool.
+// openReadConn takes a connection out of the pool for reading new rows. On it a read is one statement instead of five,
+// which lowers the latency of every event. Behind a proxy it returns nil, and reads use the pool.
 func (l *lease) openReadConn(ctx context.Context) (*pgx.Conn, error) {
 	r := l.relay
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
@@ -256,26 +258,26 @@ func closeConn(conn *pgx.Conn) {
 	conn.Close(ctx)
 }
 
-// An item is a row on its way into the stream.
+// An item is an outbox row from the time it is read until its publish is acked.
 type item struct {
 	seq             int64
-	publishable     bool   // it is pending, or due again by an operator's word
-	publishedBefore bool   // before now, under an older generation
-	due             bool   // it does not wait for a retry
+	publishable     bool   // the row is pending, or tracked for another publish
+	publishedBefore bool   // the row has a published_at
+	due             bool   // next_retry_at is null or has passed
 	tracked         string // the row's tracked_status
 	event           mesh.Event
 
-	size       int    // what it takes of maxBytesInFlight; 0: nothing yet
-	msgID      string // under which it was published last
-	tries      int    // publishes whose fate is unknown, or that the server refused
-	refusals   int    // of them those for its own sake
+	size       int    // bytes counted against maxBytesInFlight; 0 until it is sent or queued
+	msgID      string // message id of the latest publish
+	tries      int    // publishes that failed or timed out
+	refusals   int    // tries that the server rejected because of the message itself
 	notBefore  time.Time
-	streamSeq  uint64 // of its latest message
-	lostSeq    uint64 // the message that it is published in place of; 0: none
-	ordered    bool   // its consumer's owner keeps the order
-	unowned    bool   // its message is for taps alone
-	owner      string // the subscription that owned its consumer last
-	leadsBatch bool   // it is the first in a batch of its aggregate
+	streamSeq  uint64 // stream sequence of the event's latest message
+	lostSeq    uint64 // stream sequence of the lost message that this publish replaces; 0 if none
+	ordered    bool   // the consumer's owner is ordered
+	unowned    bool   // the consumer has no owner, so the message is for taps only
+	owner      string // last known subscription that owns the consumer
+	leadsBatch bool   // the item is the first in an atomic batch of its aggregate
 
 	row *inFlightRow // set when the publisher takes the item
 }

@@ -8,25 +8,26 @@ import (
 	"time"
 )
 
-// A row whose consumer no durable takes now, or whose owner lags, is passed: it stays as it is, and the reader remembers
-// the first one of each consumer. A row that is still unsettled when the sweep comes by is tracked, see sweep.go, and then
-// found by that; an untracked row lies between frontier.low and the cursor. So a consumer that is slow for some seconds
-// costs its rows no update, and a flood for an absent consumer holds up no other.
+// The reader passes over a row if its consumer has no durable or its owner lags. The row stays unchanged, and the
+// reader remembers the first such seq for each consumer. Later the reader finds the row again, either between
+// frontier.low and the cursor, or by its tracked_status if the sweep has reached it; see settle_sweep.go. So a consumer
+// that is slow for a few seconds costs no row updates, and a flood for an absent consumer delays no other consumer.
 
-// maxPassedSeqs is how many passed rows are tracked before the sweep comes by, so that operators see at once whose events wait.
+// maxPassedSeqs bounds the passed-over rows that are tracked ahead of the sweep. Tracking a few early shows operators
+// at once which consumers have waiting events.
 const maxPassedSeqs = 200
 
-// pass leaves a row to the time when its consumer is taken again.
+// pass passes over a row, to be published when its consumer accepts events again.
 func (r *reader) pass(it *item) {
 	if it.seq > r.cursor {
-		return // it was read ahead, and comes again
+		return // the row was read ahead; the cursor will reach it again
 	}
 	consumer := it.event.Consumer
 	if first, any := r.passed[consumer]; !any || it.seq < first {
 		r.passed[consumer] = it.seq
 	}
 	if upTo, behind := r.waiting[consumer]; behind && it.seq <= upTo {
-		r.waiting[consumer] = it.seq - 1 // it is to be found there
+		r.waiting[consumer] = it.seq - 1 // rewind, so that readWaiting finds the row
 	}
 	select {
 	case r.passedSeqs <- it.seq:
@@ -34,7 +35,8 @@ func (r *reader) pass(it *item) {
 	}
 }
 
-// blockedConsumers lists the consumers of which further rows would be passed. One that is taken from now on is so only when readAllWaiting knows.
+// blockedConsumers lists the consumers whose new rows would be passed over. A consumer that accepts events again stays
+// blocked until readAllWaiting has caught up on its rows.
 func (r *reader) blockedConsumers() []string {
 	consumers := []string{}
 	for consumer := range r.passed {
@@ -45,7 +47,7 @@ func (r *reader) blockedConsumers() []string {
 	return consumers
 }
 
-// readAllWaiting publishes the next rows of each consumer that is taken again.
+// readAllWaiting publishes the next waiting rows of each consumer that accepts events again.
 func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 	r.rewind()
 	for _, consumer := range r.routes.takeAppeared() {
@@ -56,12 +58,13 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 	if len(r.waiting) == 0 {
 		return false, nil
 	}
-	r.endPrefetch() // it lacks the payloads of these consumers
+	r.endPrefetch() // the prefetched rows lack these consumers' payloads
 	consumers := slices.Collect(maps.Keys(r.waiting))
 	if err := r.readGapsIfOrdered(ctx, consumers); err != nil {
 		return false, err
 	}
-	// Nothing is read twice: waiting rows below low are tracked, and from the first passed one to the cursor all rows wait.
+	// Two ranges cover all waiting rows without overlap: tracked rows below low, then rows from the first passed-over
+	// seq to the cursor.
 	low := r.low.Load()
 	var tracked, recent []string
 	for _, consumer := range consumers {
@@ -98,7 +101,7 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 	return more || left, err
 }
 
-// stopReadingWaiting ends the reading of a consumer's waiting rows, of which some may be left.
+// stopReadingWaiting stops reading a consumer's waiting rows, and remembers where the unread ones begin.
 func (r *reader) stopReadingWaiting(consumer string) {
 	if upTo, reading := r.waiting[consumer]; reading {
 		if first, any := r.passed[consumer]; any {
@@ -108,9 +111,9 @@ func (r *reader) stopReadingWaiting(consumer string) {
 	}
 }
 
-// trackedWaiting reads the next $6 tracked rows of each consumer, up to seq $5. An ordered consumer also waits for its rows that are to be
-// published again, retries before their time among them: the messages behind them were lost too. The conditions avoid a plain
-// equality, so that only the index outbox_tracked_consumer gives the order.
+// trackedWaiting reads the next $6 tracked rows of each consumer, up to seq $5. For an ordered consumer it includes
+// rows to be republished, even retries that are not due: the messages behind them were lost too. The conditions avoid a
+// plain equality, so that only the index outbox_tracked_consumer provides the order.
 const trackedWaiting = `(
 	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
 		select r.* from unnest(case when c.ordered then array['pending', 'republish', 'redeliver'] else array['pending'] end) as s (state), lateral (
@@ -122,7 +125,7 @@ const trackedWaiting = `(
 	) r
 ) r`
 
-// passedWaiting is the same for rows that may not be tracked, by the index outbox_consumer.
+// passedWaiting is trackedWaiting for rows that may be untracked. It uses the index outbox_consumer.
 const passedWaiting = `(
 	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
 		select * from {{schema}}.outbox r
@@ -132,8 +135,8 @@ const passedWaiting = `(
 	) r
 ) r`
 
-// readWaiting publishes the next waiting rows of consumers, which share one read. It returns the consumers that have none left up
-// to the given seq, and whether others can go on at once.
+// readWaiting publishes the next waiting rows of several consumers, which share one read. done lists the consumers with
+// no waiting row left up to upTo. more reports whether another consumer can continue at once.
 func (r *reader) readWaiting(ctx context.Context, from string, consumers []string, upTo int64) (done []string, more bool, err error) {
 	for len(consumers) > 0 {
 		most := r.readLimit()
@@ -173,8 +176,9 @@ func (r *reader) readWaiting(ctx context.Context, from string, consumers []strin
 	return done, more, nil
 }
 
-// admitWaiting counts how many of one consumer's rows may go now. early reports that the next one was published as an earlier
-// generation, and must wait for that mark: behind the place that is read, nobody would find it.
+// admitWaiting returns how many of one consumer's rows may be published now. early reports that the next row has an
+// earlier generation in flight. The reader must wait for that publish to be marked, because it would never return to
+// the row after moving past it.
 func (r *reader) admitWaiting(rows []*item) (n int, early bool) {
 	for i, it := range rows {
 		if early = r.publisher.earlierInFlight(it); early || !r.routes.admit(it.event.Consumer, len(it.event.Payload)) {
@@ -185,18 +189,18 @@ func (r *reader) admitWaiting(rows []*item) (n int, early bool) {
 	return len(rows), false
 }
 
-// lacksOwner reports whether a row is to go to its owner alone, and there is none. It is tracked, and found later.
+// lacksOwner reports whether a row is a replay whose consumer has no owner. The row is tracked, so it is found later.
 func (r *reader) lacksOwner(it *item) bool {
 	return it.isReplay() && r.routes.subscription(it.event.Consumer) == ""
 }
 
-// waitsForRetry reports whether a row is to be published again when its retry is due. Where
-// order is kept that is at once: the messages behind it were lost with it.
+// waitsForRetry reports whether a row must wait until its retry is due. A lost message of an ordered consumer does not
+// wait, because the messages behind it were lost too.
 func (r *reader) waitsForRetry(it *item) bool {
 	return !it.due && !(it.event.Republished && r.routes.inOrder(it.event.Consumer))
 }
 
-// trackPending tracks pending rows, so that they are found wherever they lie.
+// trackPending sets tracked_status on pending rows, so that they are found even below the watermark.
 func (r *reader) trackPending(ctx context.Context, seqs []int64) error {
 	if len(seqs) == 0 {
 		return nil

@@ -50,14 +50,14 @@ type Relay struct {
 	stats relayStats
 
 	readTimeout    time.Duration
-	activeLoops    atomic.Pointer[loops]  // nil: none
-	denial         atomic.Pointer[denial] // that ended the latest session
-	streamsExisted bool                   // the streams have existed, so a missing one was lost and is waited for
-	durables       map[string]*owner      // as the last session knew them; how far they were outlives it
+	activeLoops    atomic.Pointer[loops]  // nil unless a session is running
+	denial         atomic.Pointer[denial] // the permission error, if any, that ended the latest session
+	streamsExisted bool                   // the topology was valid once, so a missing stream is waited for and is not fatal
+	durables       map[string]*owner      // owners from the last session, kept for their ack floor history
 	subscriptions  subscriptions          // for metrics
-	pace           pace                   // the publisher's; what was measured outlives the session
+	pace           pace                   // the publish mode and its measurements, kept across sessions
 	clock          dbClock
-	strandedCursor int64 // up to here the search for stranded rows has come; strandedLoop's own
+	strandedCursor int64 // seq at which the search for stranded rows resumes; only strandedLoop uses it
 
 	publishFailures failureStreak
 }
@@ -132,7 +132,7 @@ func (r *Relay) Run(ctx context.Context) error {
 	return nil
 }
 
-// validate refuses to work on a schema of another version, or a topology that differs.
+// validate checks the schema's version and the topology. A mismatch is a fatal error.
 func (r *Relay) validate(ctx context.Context) error {
 	conn, err := r.db.Pool.Acquire(ctx)
 	if err != nil {

@@ -18,10 +18,11 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// noOpenCommand says that a row waits for the end of no command. That of a command whose end nobody told of goes after a year.
+// noOpenCommand is the SQL condition that no unfinished compensation command needs the row. A command whose end was
+// never reported stops counting after a year.
 const noOpenCommand = `(command_ended is not false or status <> 'dispatched' or settled_at < now() - interval '1 year')`
 
-// updateCommands writes only changes: several processes report each command's end.
+// updateCommands sets command_ended. It writes only changes, because several processes report each command's end.
 const updateCommands = `
 update {{schema}}.outbox o set command_ended = coalesce(u.ended, o.command_ended, false)
 from unnest($1::uuid[], $2::bool[]) as u (id, ended)
@@ -30,7 +31,7 @@ where o.id = u.id and o.command_ended is distinct from coalesce(u.ended, o.comma
 // commandColumns are the arguments of updateCommands, with one entry for each command.
 type commandColumns struct {
 	ids   []string
-	ended []*bool // null: false, unless the row knows better
+	ended []*bool // nil: keep the row's value, or set false if it has none
 	at    map[string]int
 }
 
@@ -53,8 +54,8 @@ func (c *commandColumns) add(o *wire.Outcome) {
 func (c *commandColumns) args() []any { return []any{store.UUIDs(c.ids), c.ended} }
 
 const (
-	commandsInterval = 3 * time.Second // between looks at the bucket
-	commandsBatch    = 1000            // rows that one statement looks at
+	commandsInterval = 3 * time.Second // time between checks of the commands bucket
+	commandsBatch    = 1000            // rows scanned per statement
 )
 
 // lateCommandWindow is how long after the loss of the bucket the bridge may still report documents that it created earlier.
@@ -62,22 +63,23 @@ var lateCommandWindow = 30 * time.Second
 
 // A commandsBucket is the bucket's state as recorded in table meta.
 type commandsBucket struct {
-	// name changes when the bucket is recreated, and when the outbox gets another source id, by which no document knows it yet.
+	// name is the bucket's creation time and the source id. It changes when the bucket is recreated, and when the
+	// outbox gets a new source id, which no stored command carries yet.
 	name string
-	// last is lower than before when the bucket has lost its end, as by a power cut.
+	// last is the bucket's last sequence. It goes down if the bucket loses its latest writes, as in a power cut.
 	last int64
 }
 
 // A commandsKeeper restores the commands that the bucket has lost.
 type commandsKeeper struct {
 	*session
-	known       *commandsBucket // nil: not read yet
-	target      string          // the bucket to which rows are being brought back,
-	cursor      int64           // and the last one that was looked at: a fault does not begin anew
-	firstPassAt time.Time       // when all had been looked at once
+	known       *commandsBucket // the state in table meta; nil until it is read
+	target      string          // name of the bucket being restored; "" if no restore is running
+	cursor      int64           // last seq that the restore has scanned, so that it resumes after an error
+	firstPassAt time.Time       // when the restore finished its first pass
 }
 
-// commandsLoop looks after the bucket until ctx ends.
+// commandsLoop checks the commands bucket for data loss until ctx ends.
 func (k *commandsKeeper) commandsLoop(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, commandsInterval) {
 		if err := k.check(ctx); err != nil && ctx.Err() == nil {
@@ -94,7 +96,7 @@ func (b commandsBucket) continuedBy(stream *jetstream.StreamInfo, sourceID strin
 	return err == nil && source == sourceID && natsconn.Continues(stream, created)
 }
 
-// check compares the bucket with its recorded state.
+// check compares the bucket with its recorded state, and restores commands if the bucket has lost any.
 func (k *commandsKeeper) check(ctx context.Context) error {
 	if k.known == nil {
 		var b commandsBucket
@@ -105,7 +107,7 @@ func (k *commandsKeeper) check(ctx context.Context) error {
 	}
 	stream, err := k.m.JetStream().Stream(ctx, "KV_"+k.m.Names.CommandsBucket())
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return nil // until somebody makes it
+		return nil // the bucket has not been created yet
 	}
 	if err != nil {
 		return fmt.Errorf("look up bucket %s: %w", k.m.Names.CommandsBucket(), err)
@@ -125,7 +127,7 @@ func (k *commandsKeeper) check(ctx context.Context) error {
 		if err := k.restore(ctx); err != nil {
 			return err
 		}
-		if k.firstPassAt.IsZero() { // once more, for those that the bridge tells of late
+		if k.firstPassAt.IsZero() { // plan a second pass, for commands that the bridge reports late
 			k.firstPassAt, k.cursor = time.Now(), 0
 			return nil
 		}
@@ -139,8 +141,8 @@ func (k *commandsKeeper) check(ctx context.Context) error {
 	return nil
 }
 
-// restoreCommands is the one way back for rows that are dispatched: as an operator's replay, which goes to
-// the bridge alone. The bridge leaves commands that are still in the bucket unchanged.
+// restoreCommands makes the dispatched rows of unfinished commands pending again, as replays that go to the bridge
+// alone. The bridge leaves commands that are still in the bucket unchanged.
 const restoreCommands = `
 with looked as materialized (
 	select seq, status = 'dispatched' and command_ended is false as lost from {{schema}}.outbox
@@ -153,7 +155,8 @@ back as (
 )
 select coalesce(max(seq), $1), count(*) = $2::int, (select count(*) from back) from looked`
 
-// restore publishes the events of all commands that have not ended to the bridge again. After an error it goes on where it was.
+// restore has the events of all unfinished commands republished to the bridge. After an error, the next call resumes at
+// cursor.
 func (k *commandsKeeper) restore(ctx context.Context) error {
 	var total int64
 	defer func() {

@@ -11,16 +11,16 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A restored backup looks like a restart of Postgres if no relay noted a WAL position after the backup was taken. So a success from
-// before the restart counts only if its note is in the inbox, provided that its handler keeps notes in this database. Nothing can
-// verify other handlers, and a restart must not repeat them.
+// A restored backup looks like a restart of Postgres if no relay recorded a WAL position after the backup was taken. So
+// if a handler keeps its inbox in this database, a success from before the restart counts only if the inbox has its
+// note. Other handlers cannot be verified, and are trusted, because a mere restart must not repeat them.
 
 // A noteCheck verifies successes against the inbox. Its zero value trusts all of them.
 type noteCheck struct {
-	inbox         string    // this outbox's own, as outcomes name it
-	home          string    // of the database
-	postgresStart time.Time // Postgres
-	streamLast    uint64    // of the events stream, when the session began
+	inbox         string // name of this outbox's own inbox, as outcomes carry it
+	home          string // identity of the database
+	postgresStart time.Time
+	streamLast    uint64 // last sequence of the events stream when the session began
 }
 
 func (r *recovery) openNoteCheck(ctx context.Context, streamLast uint64) error {
@@ -31,9 +31,9 @@ func (r *recovery) openNoteCheck(ctx context.Context, streamLast uint64) error {
 	return nil
 }
 
-// suspects reports whether the handler may have committed before Postgres started. The sequence needs no clock, but also holds after
-// a mere restart of the relay, so it applies only where the inbox gives a certain answer. The time covers a success that a failure
-// record reports again for a newer message.
+// suspects reports whether a success may have committed before Postgres started. It tests the start time and the stream
+// sequence. The sequence test needs no clock, but also matches after a mere restart of the relay, so it applies only to
+// this outbox's own inbox. The time test covers a success that a failure record reports again for a newer message.
 func (c *noteCheck) suspects(o *wire.Outcome, inbox string) bool {
 	return o.Succeeded() && (o.StartedAt.Before(c.postgresStart) || inbox == c.inbox && o.StreamSeq <= c.streamLast)
 }
@@ -51,8 +51,9 @@ const (
 	noteOfRow = `(select true from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type, i.key) =
 		($4::jsonb ->> o.consumer, o.consumer, o.event_type, coalesce(o.idempotency_key, '#' || o.id)))`
 	missingRows = ` ` + suspectColumns + `o.outcome_seq from missing o `
-	// An older handler does not name its inbox. It is taken to use this one if it has notes here, and if the latest event that it
-	// handled has one too: notes outlast a handler's change to another database or to mesh.On.
+	// Handlers of older releases do not name their inbox. Such a handler is assumed to use this inbox if it has notes
+	// here and its latest handled event has one too. Old notes alone prove nothing, because the handler may have moved
+	// to another database or to mesh.On.
 	missingRowsOfOlderHandlers = `, once as materialized (
 	select k.consumer, k.event_type from (select distinct subscription, consumer, event_type from missing) k
 	where case when exists (select from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type) = (k.subscription, k.consumer, k.event_type))
@@ -61,8 +62,8 @@ const (
 )` + missingRows + `join once using (consumer, event_type)`
 )
 
-// verifyNotes has the events delivered again whose success lacks its note. It precedes the outcomes, which then belong to an
-// older generation.
+// verifyNotes redelivers the events whose success has no inbox note. It runs before the outcomes are applied, which
+// then belong to an older generation and change nothing.
 func (r *recovery) verifyNotes(ctx context.Context, got []outcomeMsg) error {
 	byInbox := map[string][]*wire.Outcome{}
 	for _, a := range got {
@@ -92,7 +93,7 @@ func (r *recovery) verifyNotes(ctx context.Context, got []outcomeMsg) error {
 	return nil
 }
 
-// mayBeHere reports whether an inbox is in this database, or may be.
+// mayBeHere reports whether an inbox may be in this database. An unnamed inbox may be.
 func (c *noteCheck) mayBeHere(inbox string) bool {
 	schema, home, named := strings.Cut(inbox, "@")
 	return inbox == "" || named && (home == c.home || home == "") && store.Schema(schema).Check() == nil
@@ -127,8 +128,8 @@ func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*w
 	}
 	schema, _, _ := strings.Cut(inbox, "@")
 	rows, err := find(store.Schema(schema).SQL(noteOfRow), missingRows)
-	if state := store.SQLState(err); state == "42501" || state == "42P01" { // no right, no table
-		return find("null", missingRows) // the handler will find its notes, if they are there
+	if state := store.SQLState(err); state == "42501" || state == "42P01" { // insufficient_privilege, undefined_table
+		return find("null", missingRows) // redeliver all: the handler skips events that have a note
 	}
 	return rows, err
 }

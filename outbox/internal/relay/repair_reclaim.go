@@ -18,25 +18,25 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// The row guarantees delivery, not the stream. A row that was published and is unsettled is published again
+// The row guarantees delivery, not the stream. A published, unsettled row is published again in these cases.
 //
-//   - when its message is gone: another stream has taken the place of the one it was published to, its
-//     sequence lies outside of what the stream holds, or another event stands there (the stream lost its end with a power cut),
-//   - when its owner has answered for the message a claim timeout ago, and no outcome came,
-//   - when its retry was due a claim timeout ago, and its message is gone or answered for.
+// If its message is gone, the event goes to all subscriptions again. A message is gone if the stream was recreated, if
+// its sequence is outside the stream's range, or if another event has that sequence because the stream lost its tail in
+// a power cut.
 //
-// The first kind goes to everybody, the others to the owner alone.
+// If its message is still there, but the owner acked it a claim timeout ago and no outcome or due retry has followed,
+// the event goes to the owner alone.
 
-// reclaimInterval is the time between looks at rows that have waited for long.
+// reclaimInterval is the time between checks for lost messages.
 var reclaimInterval = time.Minute
 
 const (
-	maxReclaimRows     = 2_000 // rows that one look verifies against the stream
-	reclaimChunk       = 256   // rows at the stream's end that must be intact before the rest is believed to be
-	reclaimConcurrency = 16    // messages asked for at once; three times as many from a distant server
+	maxReclaimRows     = 2_000 // overdue rows checked against the stream per round
+	reclaimChunk       = 256   // findLostTail stops after this many consecutive intact rows
+	reclaimConcurrency = 16    // concurrent message lookups; up to three times as many for a distant server
 )
 
-// errStreamChanged ends a session: its knowledge of the stream is void.
+// errStreamChanged ends a session, because the session's stream sequences are no longer valid.
 var errStreamChanged = errors.New("the events stream was recreated or lost its latest messages")
 
 // A reclaimer finds rows whose message or outcome was lost.
@@ -45,10 +45,10 @@ type reclaimer struct {
 	*frontier
 	routes       *routes
 	routeWatcher *routeWatcher
-	lost         chan []unsettledRow // to the settler
+	lost         chan []unsettledRow // lost rows, for settleLoop to flag
 
 	overdueFrom int64       // the seq at which the search for overdue rows continues
-	lastStart   streamStart // at the latest look
+	lastStart   streamStart // the streams' positions at the previous check
 }
 
 // An unsettledRow is a row that was published and has no final outcome.
@@ -57,13 +57,13 @@ type unsettledRow struct {
 	id        string
 	consumer  string
 	streamSeq int64
-	tracked   string // its next tracked_status; "": it need not be published again
+	tracked   string // the tracked_status to set; "" if the row needs no republish
 }
 
 func (u unsettledRow) intact() bool { return u.tracked == "" }
 
-// unsettledRows are those that wait for an outcome or a retry, as far as they were marked. Its parameter is
-// the first and the last seq of those that may not be tracked yet.
+// unsettledRows selects the marked rows that wait for an outcome or a retry. $1 holds the first and last seq of the
+// range in which such rows may be untracked.
 const unsettledRows = `
 with u as (
 	select seq, id, consumer, stream_seq, published_at, next_retry_at from {{schema}}.outbox
@@ -85,7 +85,7 @@ func (r *reclaimer) queryUnsettled(ctx context.Context, where string, args ...an
 	if err != nil {
 		return nil, fmt.Errorf("look for lost messages: %w", err)
 	}
-	if len(list) > 0 { // what becomes of them depends on how far their owners are
+	if len(list) > 0 { // judging these rows needs current ack floors
 		err = r.routeWatcher.ensureFresh(ctx)
 	}
 	return list, err
@@ -93,14 +93,14 @@ func (r *reclaimer) queryUnsettled(ctx context.Context, where string, args ...an
 
 // reclaimAtStart finds messages that the stream lost between sessions, before anything is published to it.
 func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamInfo, known *time.Time) error {
-	var marked int64 // the only search through the whole backlog
+	var marked int64 // the only query that scans the whole backlog
 	const lastMarked = `select coalesce(max(seq) filter (where status = 'dispatching'), 0) from {{schema}}.outbox where seq >= $1`
 	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(lastMarked), r.low.Load()).Scan(&marked); err != nil {
 		return fmt.Errorf("look for published rows: %w", err)
 	}
 	r.highestMarked.Store(marked)
 
-	created := info.Created.Truncate(time.Microsecond) // as Postgres keeps it
+	created := info.Created.Truncate(time.Microsecond) // the precision of Postgres
 	renewed := known != nil && !natsconn.Continues(info, *known)
 	gone, err := r.queryUnsettled(ctx, `where stream_seq > $2`, int64(info.State.LastSeq))
 	if err != nil {
@@ -160,7 +160,8 @@ func (r *Relay) streamInfo(ctx context.Context) (*jetstream.StreamInfo, error) {
 	return stream.CachedInfo(), nil
 }
 
-// findTrimmed finds rows whose message lies before the stream's first sequence. For those below a sequence no outcome is on the way.
+// findTrimmed finds lost rows whose message lies before the stream's first sequence. A row whose stream sequence is
+// less than below always counts as lost, because no outcome can arrive for it.
 func (r *reclaimer) findTrimmed(ctx context.Context, info *jetstream.StreamInfo, below uint64) ([]unsettledRow, error) {
 	list, err := r.queryUnsettled(ctx, `where stream_seq < $2`, int64(info.State.FirstSeq))
 	if err != nil {
@@ -175,12 +176,13 @@ func (r *reclaimer) findTrimmed(ctx context.Context, info *jetstream.StreamInfo,
 	return slices.DeleteFunc(list, unsettledRow.intact), nil
 }
 
-// A streamStart is where the events stream began at some time, and the last outcome that was stored by then.
+// A streamStart is the first sequence of the events stream and the last sequence of the outcomes stream at one moment.
 type streamStart struct{ first, outcome uint64 }
 
-// outcomeWatermark is the sequence below which no more outcomes can arrive. The owner's ack floor cannot show this, because the
-// server moves it over purged messages. But an outcome is stored before its message is acked. So once all outcomes stored by the
-// previous look are applied, an unsettled row whose message was already gone at that look will never get one.
+// outcomeWatermark returns the stream sequence below which no more outcomes can arrive. The owner's ack floor cannot
+// show this, because the server moves it past purged messages. But an outcome is stored before its message is acked. So
+// once all outcomes stored by the previous check are applied, an unsettled row whose message was already gone at that
+// check will never get one.
 func (r *reclaimer) outcomeWatermark(ctx context.Context, info *jetstream.StreamInfo) (below uint64, err error) {
 	stream, err := r.m.JetStream().Stream(ctx, r.m.Names.OutcomesStream())
 	if err != nil {
@@ -200,7 +202,8 @@ func (r *reclaimer) outcomeWatermark(ctx context.Context, info *jetstream.Stream
 	return below, nil
 }
 
-// findLostTail walks down from the highest sequence until a whole chunk is intact.
+// findLostTail finds messages lost from the end of the stream. It checks rows from the highest stream sequence down,
+// until a whole chunk is intact.
 func (r *reclaimer) findLostTail(ctx context.Context, info *jetstream.StreamInfo) (lost []unsettledRow, err error) {
 	for below := int64(info.State.LastSeq) + 1; ; {
 		list, err := r.queryUnsettled(ctx, `where stream_seq < $2 and stream_seq >= $3 order by stream_seq desc limit $4`, below, int64(info.State.FirstSeq), reclaimChunk)
@@ -219,8 +222,8 @@ func (r *reclaimer) findLostTail(ctx context.Context, info *jetstream.StreamInfo
 	}
 }
 
-// findOverdue finds, among rows that have waited longer than the claim timeout, those whose message is gone or was
-// answered for. It looks at some and remembers where it was.
+// findOverdue checks rows that have waited longer than the claim timeout, and returns those whose message is gone or
+// was acked. It checks up to maxReclaimRows, and the next call resumes there.
 func (r *reclaimer) findOverdue(ctx context.Context) ([]unsettledRow, error) {
 	list, err := r.queryUnsettled(ctx, `
 		where seq > $2 and (next_retry_at is null and published_at < now() - $3 * interval '1 ms' or next_retry_at < now() - $3 * interval '1 ms')
@@ -240,8 +243,9 @@ func (r *reclaimer) findOverdue(ctx context.Context) ([]unsettledRow, error) {
 	})
 }
 
-// statusIfGone is how a row is tracked whose message the stream does not hold. A message that its owner has acked may
-// have been trimmed while its outcome is on the way: it counts as gone a claim timeout later.
+// statusIfGone returns the tracked_status for a row whose message is gone, or "" if the message does not count as gone.
+// An acked message may have been trimmed while its outcome is in transit, so it counts as gone only after a claim
+// timeout.
 func (r *reclaimer) statusIfGone(u *unsettledRow, there presence) string {
 	seq := uint64(u.streamSeq)
 	switch {
@@ -302,7 +306,7 @@ func checkPresence(ctx context.Context, stream jetstream.Stream, u *unsettledRow
 	return messagePresent, nil
 }
 
-// flagLost notes that rows are to be published again, unless something has happened to them since.
+// flagLost sets the tracked_status that has rows published again. It skips rows that have changed or are locked.
 func (r *reclaimer) flagLost(ctx context.Context, list []unsettledRow) error {
 	for chunk := range slices.Chunk(list, 1000) {
 		seqs, streamSeqs, tracked := make([]int64, len(chunk)), make([]int64, len(chunk)), make([]string, len(chunk))
@@ -329,7 +333,7 @@ func (r *reclaimer) flagLost(ctx context.Context, list []unsettledRow) error {
 	return nil
 }
 
-// reclaimLoop looks for lost messages now and then, and leaves it to settleLoop to note them.
+// reclaimLoop checks for lost messages every reclaimInterval, and sends their rows to settleLoop to be flagged.
 func (r *reclaimer) reclaimLoop(ctx context.Context) error {
 	for range retry.Every(ctx, reclaimInterval) {
 		lost, err := r.reclaim(ctx)

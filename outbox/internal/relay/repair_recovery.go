@@ -15,23 +15,26 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A standby that is promoted, or a backup that is restored, lacks the latest transactions; NATS remembers their outcomes. The relay
-// notices such a database by its write-ahead log. From then on the success of an event that had been delivered before proves nothing,
-// since the effect may be gone with its transaction: the event is delivered again, as a new generation. What its handler did with [Once]
-// and is still there is not done again. Failures and operators' decisions stand in their records, and rows follow those.
+// A promoted standby or a restored backup lacks the latest transactions, while NATS still has their outcomes. The relay
+// detects such a database by its WAL position. A success of an event delivered before the loss then proves nothing,
+// because the handler's effect may be lost too. So the relay delivers the event again as a new generation. A handler
+// made with outbox.Once skips the event if its effect survived. Failures and operators' decisions are in the failure
+// records, and the rows are updated from those.
 
-// A walPosition is one in a database's write-ahead log.
+// A walPosition is a position in a database's write-ahead log.
 type walPosition struct {
 	Timeline string `json:"timeline"`
-	WAL      string `json:"wal"` // as Postgres writes it
-	// Lease is when the relay's lease was to end then. It only grows, also where the log of a restored backup has grown past that of before.
+	WAL      string `json:"wal"` // an LSN in Postgres' text form
+	// Lease is the end of the relay's lease at that moment. It reveals a restored backup even after the backup's WAL
+	// has grown past the recorded position.
 	Lease time.Time `json:"lease"`
 }
 
-// walPositionColumns are the columns of a position. What follows it in the log is on the disk when the statement that asked has committed.
+// walPositionColumns selects the timeline and LSN of a walPosition. The WAL up to that LSN is on disk once the
+// selecting statement has committed.
 const walPositionColumns = `left(pg_walfile_name(pg_current_wal_lsn()), 8), pg_current_wal_lsn()::text`
 
-// follows reports whether a database at this place has everything that it had at the earlier one.
+// follows reports whether p is on the same timeline as earlier, and not behind it.
 func (p walPosition) follows(earlier walPosition) bool {
 	return p.Timeline == earlier.Timeline && p.offset() >= earlier.offset()
 }
@@ -43,25 +46,26 @@ func (p walPosition) offset() uint64 {
 	return h<<32 | l
 }
 
-// dbCheckpoint is the state of an outbox's database that NATS keeps with the durable of its outcomes.
+// A dbCheckpoint is the state of an outbox's database that the relay stores in NATS, in the metadata of its outcomes
+// durable.
 type dbCheckpoint struct {
 	Database walPosition `json:"database"`
-	Home     string      `json:"home"`  // where the database was: a copy in its place has a log of its own
-	Epoch    int64       `json:"epoch"` // of the relay's lease, which each later one exceeds
-	// Unsure is, by consumer, the sequence in the events stream up to which its owner had been given messages when the database
-	// had forgotten something last.
+	Home     string      `json:"home"`  // identity of the database; a copy has another one, and its own WAL
+	Epoch    int64       `json:"epoch"` // epoch of the relay's lease; every later lease has a higher one
+	// Unsure holds, by consumer, the last stream sequence delivered to its owner when the database last lost
+	// transactions. Successes up to that sequence are not trusted.
 	Unsure map[string]uint64 `json:"unsure,omitempty"`
-	Stream time.Time         `json:"stream,omitzero"` // when the events stream was created that Unsure counts in
+	Stream time.Time         `json:"stream,omitzero"` // creation time of the events stream that Unsure refers to
 
-	highest uint64 // in Unsure: each outcome is compared with it
+	highest uint64 // the maximum of Unsure, as a quick filter for outcomes
 }
 
 const (
-	checkpointKey      = "mesh.database" // stored on the server
-	checkpointInterval = time.Minute     // between notes of the place
+	checkpointKey      = "mesh.database" // metadata key on the outcomes durable; stored, so it must not change
+	checkpointInterval = time.Minute     // time between updates of the checkpoint
 )
 
-// metadata is that of the outcomes' durable.
+// metadata encodes the checkpoint as metadata for the outcomes durable.
 func (m dbCheckpoint) metadata() (map[string]string, error) {
 	data, err := json.Marshal(m)
 	if err != nil {
@@ -82,11 +86,12 @@ type recovery struct {
 	*session
 	*frontier
 	routes     *routes
-	checkpoint dbCheckpoint // constant after recall
+	checkpoint dbCheckpoint // constant after checkForDataLoss
 	notes      noteCheck
 }
 
-// checkForDataLoss compares the database with its state recorded in NATS, before any outcome is applied.
+// checkForDataLoss compares the database with the checkpoint in NATS, and redelivers events if transactions were lost.
+// It must run before any outcome is applied.
 func (r *recovery) checkForDataLoss(ctx context.Context, seen *routeWatcher) error {
 	if err := r.openNoteCheck(ctx, seen.streamLast); err != nil {
 		return err
@@ -137,12 +142,12 @@ func (r *recovery) checkForDataLoss(ctx context.Context, seen *routeWatcher) err
 	return nil
 }
 
-// hasAllWrites reports whether the database has all that it had when NATS heard of it last.
+// hasAllWrites reports whether the database still has every transaction that it had at the earlier checkpoint.
 func (r *recovery) hasAllWrites(earlier dbCheckpoint) bool {
 	l := r.lease
 	if earlier.Home != l.home {
-		// A copy in the place of its original. It is complete if it was made when the latest relay had ended in good order; the adoption has
-		// raised the epoch once.
+		// A copy has replaced the original. It is complete if it was made after the last relay had released its lease.
+		// The adoption itself has raised the epoch by one.
 		return !l.inherited && l.epoch > earlier.Epoch+1
 	}
 	return l.position.Load().follows(earlier.Database) && l.epoch > earlier.Epoch && (l.previousEnd == nil || !l.previousEnd.Before(earlier.Database.Lease))
@@ -158,7 +163,7 @@ func (r *recovery) loadCheckpoint(ctx context.Context) (m dbCheckpoint, known bo
 	}
 	text := durable.CachedInfo().Config.Metadata[checkpointKey]
 	if text == "" {
-		return m, false, nil // of a relay that noted nothing
+		return m, false, nil // the previous relay stored no checkpoint
 	}
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
 		return m, false, fmt.Errorf("decode metadata %s of durable %s: %w", checkpointKey, r.m.Names.OutcomesDurable(r.sourceID), err)
@@ -166,7 +171,7 @@ func (r *recovery) loadCheckpoint(ctx context.Context) (m dbCheckpoint, known bo
 	return m, true, nil
 }
 
-// checkpointLoop notes how far the database's log has come.
+// checkpointLoop stores the database's WAL position in NATS every checkpointInterval.
 func (r *recovery) checkpointLoop(ctx context.Context) error {
 	for range retry.Every(ctx, checkpointInterval) {
 		if _, err := r.bindOutcomes(ctx, r.sourceID); err != nil && ctx.Err() == nil {

@@ -18,7 +18,7 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A suspectRow event was published before the database forgot something, and is not settled in it.
+// A suspectRow is an unsettled row that was published before the database lost transactions.
 type suspectRow struct {
 	seq          int64
 	id, consumer string
@@ -26,18 +26,19 @@ type suspectRow struct {
 	status       string
 	exhausted    bool
 	streamSeq    int64
-	succeeded    bool // by an outcome that is about to be applied
+	succeeded    bool // a success for the row is about to be applied
 	succeededIn  int  // that outcome's generation, which exceeds the row's if a handover was lost
 }
 
 const (
-	suspectBatch   = 1000 // rows that are looked at at once
+	suspectBatch   = 1000 // rows checked per statement
 	suspectColumns = `select o.seq, o.id::text, o.consumer, o.generation, o.status, o.status = 'failed' and o.next_retry_at is null, `
-	// deliveredBeforeLoss holds for what had been delivered by then. Its parameter is that of memory.unsure.
+	// deliveredBeforeLoss completes a condition on a stream sequence: the message was delivered before the data loss.
+	// $1 is dbCheckpoint.unsureJSON.
 	deliveredBeforeLoss = ` <= ($1::jsonb ->> o.consumer)::bigint `
 )
 
-// recheckRows looks at all events that were published.
+// recheckRows redelivers the published, unsettled events that were delivered before the data loss.
 func (r *recovery) recheckRows(ctx context.Context) (again int, err error) {
 	for seq := int64(0); ; {
 		rows, err := r.querySuspects(ctx, suspectColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
@@ -54,8 +55,8 @@ func (r *recovery) recheckRows(ctx context.Context) (again int, err error) {
 	}
 }
 
-// recheckRecords looks at all events that are not settled here and have a failure record: it would answer in the handler's place, also where
-// the database knows of no publish.
+// recheckRecords checks the unsettled events that have a failure record, even those that the database does not show as
+// published. Otherwise the record would supply the outcome, and the handler would not run again.
 func (r *recovery) recheckRecords(ctx context.Context) (again int, err error) {
 	var ids []string
 	var generations []int
@@ -84,7 +85,7 @@ func (r *recovery) recheckRecords(ctx context.Context) (again int, err error) {
 	return again, nil
 }
 
-// recheckOutcomes looks at events that succeeded according to their outcomes.
+// recheckOutcomes redelivers the events whose success belongs to a message delivered before the data loss.
 func (r *recovery) recheckOutcomes(ctx context.Context, ids []string, generations []int, streamSeqs []int64) error {
 	if len(ids) == 0 {
 		return nil
@@ -102,7 +103,7 @@ func (r *recovery) recheckOutcomes(ctx context.Context, ids []string, generation
 	return err
 }
 
-// setSucceeded notes the successes that are about to be applied to rows.
+// setSucceeded records in rows the successes that are about to be applied to them.
 func setSucceeded(rows []suspectRow, ids []string, generations []int) {
 	latest := map[string]int{}
 	for i, id := range ids {
@@ -120,8 +121,8 @@ where seq = any(array(
 	select o.seq from unnest($1::uuid[], $2::int[]) u (id, generation), lateral (
 		select o.seq from {{schema}}.outbox o where o.id = u.id and o.generation <= u.generation and ` + store.AwaitsOwner + ` for update skip locked) o))`
 
-// reopenUnowned unsettles the unowned rows among events that their owner has run, so that they are doubted like any other.
-// The database may have lost their handover.
+// reopenUnowned sets unowned rows back to dispatching if their owner has handled them, so that they are rechecked like
+// other rows. The database may have lost their handover.
 func (r *recovery) reopenUnowned(ctx context.Context, ids []string, generations []int) error {
 	for from := 0; from < len(ids); from += maxSettleBatch {
 		to := min(from+maxSettleBatch, len(ids))
@@ -135,7 +136,8 @@ func (r *recovery) reopenUnowned(ctx context.Context, ids []string, generations 
 	return nil
 }
 
-// isSuspect reports whether an outcome may tell of an effect that the database has forgotten: recheckOutcomes knows the event's consumer.
+// isSuspect reports whether an outcome may describe an effect that the database has lost. It is only a quick filter;
+// recheckOutcomes makes the exact check by consumer.
 func (m *dbCheckpoint) isSuspect(o *wire.Outcome) bool {
 	return o.Succeeded() && o.StreamSeq <= m.highest
 }
@@ -144,7 +146,7 @@ func (m *dbCheckpoint) isSuspect(o *wire.Outcome) bool {
 func (m *dbCheckpoint) unsureJSON() string {
 	data, err := json.Marshal(m.Unsure)
 	if err != nil {
-		panic(err) // numbers by text
+		panic(err) // a map of strings to numbers always encodes
 	}
 	return string(data)
 }
@@ -160,7 +162,8 @@ func (r *recovery) querySuspects(ctx context.Context, query string, args ...any)
 	return rows, nil
 }
 
-// deliverAgain has events published to their owners, those of them for which no failure and no operator's decision stands.
+// deliverAgain has events published again to their owners, except events with a failure or an operator's decision that
+// still holds.
 func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again int, err error) {
 	byOwner := map[string][]suspectRow{}
 	for _, d := range rows {
@@ -212,7 +215,7 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 		return r.lease.commit(ctx, batch)
 	}
 	err = try("")
-	if isLockTimeout(err) { // a row that somebody holds comes again after the claim timeout
+	if isLockTimeout(err) { // skip locked rows; they are reclaimed after the claim timeout
 		err = try(skipLocked)
 	}
 	if err != nil {
@@ -234,18 +237,18 @@ func (r *recovery) redeliveryGeneration(ctx context.Context, d suspectRow, known
 	case rec == nil:
 		return max(d.generation, d.succeededIn) + 1, false, nil
 	case store.HandlerSucceeded(rec):
-		// With all its retries: those of before belong to the success that is lost.
+		// Reset the retry budget: the earlier retries led to the success that was lost.
 		next := r.host.ReplayRecord(*rec, d.generation, "the database lost the handler's committed transaction")
 		err := r.m.Engine(sibling.Only).Ledger.Decide(ctx, next, known.Revision)
 		if errors.Is(err, mesh.ErrConflict) {
-			return -1, false, nil // somebody else decides
+			return -1, false, nil // another process has changed the record
 		}
 		if err == nil {
 			err = r.followRecord(ctx, next)
 		}
 		return -1, true, err
 	case rec.Status == mesh.RecordStarted, rec.Generation == d.generation && d.succeeded:
-		// The result of another run is not known, or may be lost.
+		// A run has started with an unknown result, or its success may be lost.
 		return max(d.generation, rec.Generation) + 1, false, nil
 	case rec.Generation > d.generation:
 		return -1, false, r.followRecord(ctx, rec)
@@ -256,7 +259,8 @@ func (r *recovery) redeliveryGeneration(ctx context.Context, d suspectRow, known
 	}
 }
 
-// followRecord leaves a locked row to decisionsLoop.
+// followRecord updates a row to match its failure record. If the row stays locked for 3 s, it leaves the row to
+// decisionsLoop.
 func (r *recovery) followRecord(ctx context.Context, rec *mesh.Record) error {
 	short, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()

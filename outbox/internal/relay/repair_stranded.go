@@ -13,14 +13,14 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// Rows are read by their numbers, so a relay relies on numbers that grow. They are reset by `truncate …
-// restart identity`, by setval, and in a copy of the database that lacks the sequence's value. Then
-// writers draw numbers that exist, and new rows lie where the relay has been.
+// The relay reads rows in seq order, so it relies on a sequence that only grows. The sequence is reset by `truncate …
+// restart identity`, by setval, and in a copy of the database that lacks its value. Writers then take seqs that already
+// exist, and new rows appear behind the cursor.
 //
-// The working relay notices that within strandedInterval: its session ends, and the next one sets the sequence right when it begins. After a
-// truncate it reads no row until then, so that none overtakes one with a lower number.
+// The active relay notices a reset within strandedInterval and ends its session. The next session repairs the sequence.
+// After a truncate the relay reads no row until then, so that no row overtakes one with a lower seq.
 //
-// Statements here name the table before the sequence: a truncate locks them in that order, too.
+// Statements here name the table before the sequence, because a truncate locks them in that order.
 
 // A strandedSearch watches the sequence, and finds unsettled rows below the frontier.
 type strandedSearch struct {
@@ -29,21 +29,21 @@ type strandedSearch struct {
 	routes *routes
 }
 
-// errSequenceReset ends a session: rows may lie where it has been.
+// errSequenceReset ends a session, because new rows may lie behind its cursor.
 var errSequenceReset = errors.New("the outbox's sequence was reset (truncated, restored, or set back)")
 
-// sequenceMargin is how far the sequence is set beyond the highest known number: writers draw numbers meanwhile.
+// sequenceMargin is how far past the highest known seq the sequence is set, since writers keep taking seqs meanwhile.
 const sequenceMargin = 10_000
 
-// prepareSequence is for the begin of a session, whose first row is low. After a restart of the numbers rows lie below that, and a transaction that
-// is open may bring more: these numbers are gaps, so that its events keep their place before younger ones. Of a large table the search for
-// stranded rows finds them later.
+// prepareSequence repairs the sequence at the start of a session that reads from low. After a reset, rows lie below
+// low, and open transactions may add more. That range becomes a gap, so that its events are published before newer
+// ones. In a large table, the search for stranded rows finds them later.
 func (s *strandedSearch) prepareSequence(ctx context.Context, low int64) error {
 	drawn, err := s.repairSequence(ctx)
 	if err != nil {
 		return err
 	}
-	// Before anything is read, so that they go before younger ones.
+	// Search before the reader starts, so that stranded rows are published before newer ones.
 	next, found, err := s.findStranded(ctx, 0)
 	if err != nil {
 		return err
@@ -57,8 +57,8 @@ func (s *strandedSearch) prepareSequence(ctx context.Context, low int64) error {
 	return nil
 }
 
-// repairSequence sets the sequence beyond all rows and beyond meta.relay_low, if it stands below. It returns the number below which some were drawn
-// before then, 0 if it did nothing.
+// repairSequence advances the sequence past all rows and past meta.relay_low, if it is behind them. It returns an upper
+// bound of the seqs taken before the repair, or 0 if no repair was needed.
 func (s *strandedSearch) repairSequence(ctx context.Context) (drawn int64, err error) {
 	var set int64
 	err = s.db.QueryRow(ctx, s.cfg.Schema.SQL(`
@@ -74,13 +74,13 @@ func (s *strandedSearch) repairSequence(ctx context.Context) (drawn int64, err e
 		return 0, fmt.Errorf("set the sequence of the outbox: %w", err)
 	}
 	s.log.Warn().Msg("the outbox's sequence was reset: the relay advanced it past all rows")
-	return drawn + sequenceMargin/10, nil // some may have been drawn in between
+	return drawn + sequenceMargin/10, nil // writers may have taken seqs between the read and the setval
 }
 
-// checkSequence compares the sequence with the rows, with the place of the reader, and with the file that it had when the session began: a
-// truncate gives it another one.
+// checkSequence returns errSequenceReset if the sequence is behind the rows or the reader, or if its filenode has
+// changed, as it does after a truncate.
 func (s *strandedSearch) checkSequence(ctx context.Context) error {
-	progress := s.progress.Load() // from before the look at the sequence: both go on meanwhile
+	progress := s.progress.Load() // load it before the query: the reader and the sequence both keep advancing
 	var last, highest int64
 	var numbers uint32
 	err := s.db.QueryRow(ctx, s.cfg.Schema.SQL(`
@@ -95,18 +95,19 @@ func (s *strandedSearch) checkSequence(ctx context.Context) error {
 	return nil
 }
 
-// A stranded row is unsettled and not tracked, though it lies below meta.relay_low: no relay would read it. The relay searches along seq,
-// from the bottom to relay_low and again from the bottom, because no index may cover the status (see migration 0001).
+// A stranded row is unsettled and untracked although it lies below meta.relay_low, so no relay would read it. The relay
+// scans by seq from the first row to relay_low, over and over, because no index may cover the status (see migration
+// 0001).
 //
-// The search takes 50 minutes for 10,000,000 rows, and 3 seconds for 10,000. It costs the same at any size: every 3 seconds one statement
-// that reads at most 10,000 rows through the index over seq. Measured on Postgres 15 and 2 cores, that took 6 to 14 ms with the pages in
-// memory, and 40 to 110 ms without.
+// One pass takes 50 minutes for 10,000,000 rows, and 3 seconds for 10,000. The load is the same at any size: every 3
+// seconds, one statement reads at most 10,000 rows through the index on seq. On Postgres 15 with 2 cores that took 6 to
+// 14 ms with the pages in memory, and 40 to 110 ms without.
 const (
 	strandedInterval = 3 * time.Second
 	strandedBatch    = 10_000
 )
 
-// Locked rows are left to the next search.
+// trackStranded tracks the stranded rows among the next $2 rows. It leaves locked rows to the next pass.
 const trackStranded = `
 with looked as materialized (
 	select o.seq, o.status in ('pending', 'dispatching') and o.tracked_status is null as stranded
@@ -122,8 +123,8 @@ tracked as (
 )
 select case when count(*) = $2::int then max(seq) + 1 else 0 end, (select count(*) from tracked), array(select distinct consumer from tracked) from looked`
 
-// findStranded looks at the next rows from a number on, and goes on while it finds stranded ones. They are tracked, and published like others that
-// have waited. It returns where the next search begins.
+// findStranded scans one batch from a seq on, and continues while it finds stranded rows. It tracks them, so they are
+// published like other waiting rows. next is where the following search starts.
 func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, found int64, err error) {
 	defer func() {
 		if found > 0 {
@@ -156,7 +157,7 @@ func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, fo
 	}
 }
 
-// strandedLoop looks after the numbers, and searches, until ctx ends.
+// strandedLoop checks the sequence and searches for stranded rows until ctx ends.
 func (s *strandedSearch) strandedLoop(ctx context.Context) error {
 	for range retry.Every(ctx, strandedInterval) {
 		err := s.checkSequence(ctx)

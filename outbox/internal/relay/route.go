@@ -9,9 +9,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// routes are the durables that take events from the stream, as the server told of them last, see lookout.
-// The rows of a consumer without a durable wait in the table, and so do those of an owner that lags too
-// far behind: one absent consumer never fills the stream for the others.
+// routes is the relay's cached view of the durables on the events stream; routeWatcher refreshes it. Rows wait in the
+// table if their consumer has no durable or its owner lags too far, so one absent consumer never fills the stream.
 type routes struct {
 	maxLag       uint64
 	lagShare     lagShare
@@ -21,11 +20,11 @@ type routes struct {
 	owners           map[string]*owner // by consumer
 	tapped           map[string]bool   // the set of tapped consumers that no subscription owns or has claimed
 	durables         map[string]*owner // by durable
-	all              []mesh.Durable    // as listed last
-	ordered          map[string]bool   // by consumer; kept when its owner goes
-	appeared         []string          // consumers whose waiting rows may go since the last call of takeAppeared
-	missing          map[string]bool   // consumers whose rows wait, and that nobody takes
-	lastSeqAtListing uint64            // the stream's last message when durables were listed
+	all              []mesh.Durable    // the latest listing of all durables
+	ordered          map[string]bool   // by consumer: whether its owner is ordered; kept when the owner disappears
+	appeared         []string          // consumers whose waiting rows the reader must read; see takeAppeared
+	missing          map[string]bool   // consumers that have waiting rows and no durable
+	lastSeqAtListing uint64            // the stream's last sequence when the durables were listed
 
 	unowned unownedConsumers
 }
@@ -33,11 +32,11 @@ type routes struct {
 // An owner is the durable that owns a consumer.
 type owner struct {
 	durable       mesh.Durable
-	refreshedAt   time.Time // when the server told of the durable
-	initialCredit int64     // room that it had then
-	credit        int64     // messages it may still get before that is asked again; 0: it is closed
-	byteCredit    int64     // likewise
-	lagging       bool      // it had no room when that was asked
+	refreshedAt   time.Time // when durable was fetched from the server
+	initialCredit int64     // credit at refreshedAt
+	credit        int64     // messages that may be published before the next refresh; 0 stops publishing
+	byteCredit    int64     // payload bytes that may be published before the next refresh
+	lagging       bool      // the owner had no credit at refreshedAt
 	floors        []floorSample
 }
 
@@ -48,7 +47,7 @@ func (t *routes) newOwner(d mesh.Durable) (o *owner, lagsNow bool) {
 	return o, o.lagging && (before == nil || !before.lagging)
 }
 
-// floorSample is how far an owner had answered everything at some time, by this process's monotonic clock.
+// A floorSample is an owner's ack floor at one moment of this process's monotonic clock.
 type floorSample struct {
 	at    time.Time
 	floor uint64
@@ -68,7 +67,7 @@ func (t *routes) acceptsLocked(consumer string) bool {
 	return t.tapped[consumer]
 }
 
-// accepting lists the consumers whose owner takes events now, and those that only taps take.
+// accepting lists the consumers whose owner accepts events now, and the consumers that have only taps.
 func (t *routes) accepting() (owned, tapped []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -80,7 +79,8 @@ func (t *routes) accepting() (owned, tapped []string) {
 	return owned, slices.Collect(maps.Keys(t.tapped))
 }
 
-// admit is takes for one event of so many bytes that is then published; not while older rows of the consumer are about to be read.
+// admit reports whether one event may be published now, and charges it to the owner's credit. It refuses while older
+// rows of the consumer are about to be read.
 func (t *routes) admit(consumer string, bytes int) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -104,7 +104,7 @@ func (t *routes) admit(consumer string, bytes int) bool {
 	}
 }
 
-// maxMissing bounds the consumers that are known to be missing: an outbox can name any number.
+// maxMissing bounds routes.missing, because an outbox can name any number of consumers.
 const maxMissing = 1000
 
 func (t *routes) addMissing(consumer string) {
@@ -116,7 +116,7 @@ func (t *routes) addMissing(consumer string) {
 	}
 }
 
-// seedMissing notes whose rows have waited since before the session.
+// seedMissing adds to routes.missing the consumers without a durable whose rows have waited since before the session.
 func (t *routes) seedMissing(waiting []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -127,8 +127,8 @@ func (t *routes) seedMissing(waiting []string) {
 	}
 }
 
-// rereadOrdered has the waiting rows of all ordered consumers read again: rows are to be published once more, and younger ones
-// must not overtake them.
+// rereadOrdered makes the reader read the waiting rows of all ordered consumers again. Call it after flagging rows for
+// republishing, so that newer rows do not overtake them.
 func (t *routes) rereadOrdered() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -139,7 +139,7 @@ func (t *routes) rereadOrdered() {
 	}
 }
 
-// rereadWaiting has the waiting rows of consumers read again: there are more of them than were read.
+// rereadWaiting makes the reader read these consumers' waiting rows again, because more have been found.
 func (t *routes) rereadWaiting(consumers []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -150,8 +150,8 @@ func (t *routes) rereadWaiting(consumers []string) {
 	}
 }
 
-// inOrder reports whether the owner of a consumer keeps the order of its aggregates, or did when it was listed last: a
-// listing may lack it for a moment.
+// inOrder reports whether a consumer's owner is ordered. It keeps the last known answer, because a listing may briefly
+// lack the owner.
 func (t *routes) inOrder(consumer string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -168,7 +168,7 @@ func (t *routes) subscription(consumer string) string {
 	return ""
 }
 
-// withTaps lists the consumers that taps take, beside an owner or without one.
+// withTaps lists the consumers that have a tap, with or without an owner.
 func (t *routes) withTaps() (consumers []string) {
 	for _, tap := range t.taps() {
 		consumers = append(consumers, tap.Consumers...)
@@ -177,7 +177,7 @@ func (t *routes) withTaps() (consumers []string) {
 	return slices.Compact(consumers)
 }
 
-// takeAppeared returns the consumers whose events are taken again since the last call.
+// takeAppeared returns and clears the list of consumers whose waiting rows must be read.
 func (t *routes) takeAppeared() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -186,8 +186,8 @@ func (t *routes) takeAppeared() []string {
 	return a
 }
 
-// agedAckFloor is the sequence up to which a consumer's owner had answered everything a claim timeout ago; 0 while
-// that is not known.
+// agedAckFloor returns the ack floor that a consumer's owner had at least a claim timeout ago, or 0 if that is not
+// known yet.
 func (t *routes) agedAckFloor(consumer string) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -198,7 +198,7 @@ func (t *routes) agedAckFloor(consumer string) uint64 {
 	return o.floors[0].floor
 }
 
-// ackFloor is the sequence up to which a consumer's owner has answered everything; 0 if there is no owner.
+// ackFloor returns the ack floor of a consumer's owner, or 0 if there is no owner.
 func (t *routes) ackFloor(consumer string) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -208,14 +208,14 @@ func (t *routes) ackFloor(consumer string) uint64 {
 	return 0
 }
 
-// idle reports whether an owner had answered everything below a sequence when durables were listed.
+// idle reports whether an owner had acked all its messages below a sequence at the latest listing.
 func (t *routes) idle(d mesh.Durable, below uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return d.Lag() == 0 && below <= t.lastSeqAtListing+1
 }
 
-// list returns the durables listed last, and the consumers that have taps only.
+// list returns the owners' durables from the latest listing, and the consumers that have only taps.
 func (t *routes) list() (owners []mesh.Durable, tapped []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -225,7 +225,7 @@ func (t *routes) list() (owners []mesh.Durable, tapped []string) {
 	return owners, slices.Collect(maps.Keys(t.tapped))
 }
 
-// taps returns the taps' durables listed last.
+// taps returns the taps' durables from the latest listing.
 func (t *routes) taps() (taps []mesh.Durable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -237,11 +237,11 @@ func (t *routes) taps() (taps []mesh.Durable) {
 	return taps
 }
 
-// withUnanswered adds to a listing the last known state of durables that do not answer now: they are not gone.
+// withUnanswered adds to a listing the last known state of durables that did not respond, because they still exist.
 func (t *routes) withUnanswered(list []mesh.Durable, unanswered []string) []mesh.Durable {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var all []mesh.Durable // first, so that what was listed now counts
+	var all []mesh.Durable // old entries go first, so that current ones override them
 	for _, d := range t.all {
 		if slices.Contains(unanswered, d.Name) {
 			all = append(all, d)
@@ -250,8 +250,8 @@ func (t *routes) withUnanswered(list []mesh.Durable, unanswered []string) []mesh
 	return append(all, list...)
 }
 
-// set takes over a listing, with the consumers among those tapped that an owner has claimed. It reports whether rows
-// that waited may go, and which owners lag that did not before.
+// set replaces the routes with a new listing. claimed marks the tapped consumers that an owner has claimed. news
+// reports whether waiting rows can now be published; lagging lists the owners that have started to lag.
 func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) (news bool, lagging []mesh.Durable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -275,7 +275,7 @@ func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) 
 	}
 	for consumer, o := range owners {
 		delete(t.missing, consumer)
-		if t.owners != nil && t.owners[consumer] == nil { // rows for the owner alone have waited, even where taps took the others
+		if t.owners != nil && t.owners[consumer] == nil { // a new owner: replays have waited for it, even if taps got the other rows
 			t.rereadLocked(consumer, 0)
 		}
 		if o.credit > 0 && (!t.acceptsLocked(consumer) || t.tapped[consumer]) {
@@ -296,8 +296,8 @@ func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) 
 	return len(t.appeared) > 0, lagging
 }
 
-// stale lists the owners whose state needs a refresh: closed owners, and owners that have received messages and are either
-// short of room or were last read maxDurableAge ago.
+// stale lists the owners that need a refresh: those without credit, and those that have used some credit and are either
+// running short or were fetched more than maxDurableAge ago.
 func (t *routes) stale() (durables []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -309,7 +309,8 @@ func (t *routes) stale() (durables []string) {
 	return durables
 }
 
-// update copies the server's state of one durable, if only its position has changed. Its result is as for set.
+// update refreshes one durable. same is false if its configuration has changed, which calls for a full listing. news
+// and lags are as for set.
 func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -334,12 +335,12 @@ func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
 	return true, opened, lags
 }
 
-// needingOwner lists up to n consumers that need an owner: first those whose rows wait, then those that only taps take.
+// needingOwner lists up to n consumers without an owner: first those whose rows wait, then those that have only taps.
 func (t *routes) needingOwner(n int) (consumers []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, set := range []map[string]bool{t.missing, t.tapped} {
-		for consumer := range set { // in another order each time
+		for consumer := range set { // map order is random, so every consumer gets a turn
 			if len(consumers) == n {
 				return consumers
 			}

@@ -14,25 +14,27 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A handover gives a consumer's unowned events to the owner that it has now. Each row becomes pending in its next generation, so it is
-// published to the owner alone, in the order of seq and as fast as the owner has room. Relays of older releases do that part, too.
+// A handover gives a consumer's unowned events to its new owner. Each row becomes pending in its next generation. It is
+// then published to the owner alone, in seq order and as fast as the owner's credit allows; relays of older releases do
+// this step too.
 //
-// The owner's durable also gets the first messages, as far as the stream holds them. A process of this release skips them. An older
-// process handles them, and its outcomes settle the rows. So a row is handed over only when its first message can have no outcome any more.
+// The owner's durable also receives the original messages, if the stream still holds them. Current processes skip these
+// messages, but a process of an older release handles them, and its outcomes settle the rows. So a row is handed over
+// only when its original message can no longer produce an outcome.
 //
-// Events of an ordered owner wait until all its unowned rows are pending, see routes.heldLocked.
+// New events of an ordered owner wait until all its unowned rows are pending; see routes.heldLocked.
 type handover struct {
 	*session
 	routes    *routes
 	publisher *publisher
-	given     map[string]int64 // by consumer, for the log
+	given     map[string]int64 // events handed over so far, by consumer, for the log
 }
 
 const (
 	handoverInterval = 250 * time.Millisecond
-	maxHandoverPause = 4 * time.Second // between looks at an owner that does not move
-	handoverTurn     = time.Second     // that one consumer may take before the next one's turn
-	handoverBatch    = 1000            // rows that one statement looks at
+	maxHandoverPause = 4 * time.Second // longest backoff while a handover makes no progress
+	handoverTurn     = time.Second     // time that one consumer gets before the next one's turn
+	handoverBatch    = 1000            // rows scanned per statement
 )
 
 func (h *handover) handoverLoop(ctx context.Context) error {
@@ -105,8 +107,8 @@ func (h *handover) toOwner(ctx context.Context, durable string, consumers []dueH
 // A seqRange is the stream sequences from first to last, inclusive.
 type seqRange struct{ first, last uint64 }
 
-// openMessages returns a durable's subscription, and the messages for which it may still produce an outcome. All other outcomes
-// are in their rows by then. The name is "" if the durable is gone.
+// openMessages returns a durable's subscription, and the range of messages that may still produce an outcome. It waits
+// until all other outcomes are applied. The name is "" if the durable is gone.
 func (h *handover) openMessages(ctx context.Context, durable string) (owner string, open seqRange, err error) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
@@ -125,8 +127,9 @@ func (h *handover) openMessages(ctx context.Context, durable string) (owner stri
 	return d.Subscription, seqRange{max(answered+1, info.State.FirstSeq), info.State.LastSeq}, h.awaitOutcomes(ctx)
 }
 
-// finishedUpTo is the sequence up to which an owner runs no handler for an unowned message any more. One retry of any other event
-// holds the ack floor back for hours, so a delivery is enough where the processes skip these messages.
+// finishedUpTo returns the sequence up to which an owner will run no more handlers for unowned messages. A retry of any
+// other event can hold the ack floor back for hours. So if the owner's processes skip unowned messages, it uses the
+// last delivered sequence instead.
 func (h *handover) finishedUpTo(ctx context.Context, d mesh.Durable, last uint64) (uint64, error) {
 	if d.Lag() == 0 {
 		return last, nil
@@ -169,8 +172,8 @@ func AwaitOutcomes(ctx context.Context, m *mesh.Mesh, source string) error {
 	}
 }
 
-// handOverRows moves meta.unowned_from with the rows, so the next relay goes on from there. It stays at a row that is locked, or whose
-// message is still open.
+// handOverRows hands over the next rows of a consumer and advances meta.unowned_from, so the next relay resumes there.
+// The cursor stops at a row that is locked or whose message may still produce an outcome.
 const handOverRows = `
 with place as materialized (select (unowned_from ->> $1::text)::bigint as seq from {{schema}}.meta),
 looked as materialized (
@@ -196,7 +199,7 @@ moved as (
 )
 select (select count(*) from held), coalesce(place.seq, 0), coalesce(next.seq, 0), next.seq is null from place, next`
 
-// A handoverResult is what one statement did.
+// A handoverResult is the result of one handOverRows statement.
 type handoverResult struct {
 	given      int64
 	from, next int64 // meta.unowned_from before and after
@@ -217,7 +220,7 @@ func (h *handover) step(ctx context.Context, c dueHandover, open seqRange) (r ha
 	batch.Queue(h.cfg.Schema.SQL(handOverRows), c.consumer, handoverBatch, int64(open.first), int64(open.last)).
 		QueryRow(func(row pgx.Row) error { return row.Scan(&r.given, &r.from, &r.next, &r.done) })
 	if err := h.lease.commit(ctx, batch); err != nil {
-		h.routes.reread(c.consumer, 0) // it may have committed
+		h.routes.reread(c.consumer, 0) // the transaction may have committed despite the error
 		return r, fmt.Errorf("hand over the events of %s: %w", c.consumer, err)
 	}
 	return r, nil

@@ -10,12 +10,12 @@ import (
 
 // A lagShare is the share of the stream that each lagging owner may take.
 type lagShare struct {
-	bytes       int64   // 0: any
-	avgMsgBytes float64 // bytes of a message, on average
+	bytes       int64 // 0: no limit
+	avgMsgBytes float64
 }
 
-// updateLagShare bounds the owners' unacked messages by the size of the stream: a quarter of it is for all that lag. An abandoned
-// owner never fills the stream for the others, however large its events are, and neither do ten.
+// updateLagShare divides a quarter of the stream's MaxBytes among the owners that lag. So abandoned owners never fill
+// the stream, however many they are and however large their events.
 func (t *routes) updateLagShare(info *jetstream.StreamInfo) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -33,7 +33,7 @@ func (t *routes) updateLagShare(info *jetstream.StreamInfo) {
 	t.lagShare.bytes = max(info.Config.MaxBytes/4/max(lagging, 1), 1)
 }
 
-// lagLimit is how many messages an owner may leave unanswered.
+// lagLimit returns how many unacked messages an owner may have.
 func (t *routes) lagLimit() uint64 {
 	if t.lagShare.bytes == 0 || t.lagShare.avgMsgBytes == 0 {
 		return t.maxLag
@@ -41,8 +41,8 @@ func (t *routes) lagLimit() uint64 {
 	return min(t.maxLag, max(uint64(float64(t.lagShare.bytes)/t.lagShare.avgMsgBytes), 1))
 }
 
-// creditOf is how many messages a durable may get until it is asked again. A closed durable opens when it
-// has worked off half of its limit, so that it is not opened and closed every second.
+// creditOf returns how many messages may be published to a durable before its next refresh. A durable that ran out of
+// credit gets more only when its lag is below half the limit, so that publishing does not stop and start every second.
 func (t *routes) creditOf(d mesh.Durable) int64 {
 	lag, most := d.Lag(), t.lagLimit()
 	open := most
@@ -55,8 +55,8 @@ func (t *routes) creditOf(d mesh.Durable) int64 {
 	return int64(most - lag)
 }
 
-// floorsOf adds a durable's floor to those known before: the first one is at least a claim timeout old, as soon
-// as one is.
+// floorsOf appends a durable's ack floor to its history. It drops old samples, but keeps the newest one that is at
+// least a claim timeout old as the first entry.
 func floorsOf(before *owner, d mesh.Durable, claim time.Duration) []floorSample {
 	now := time.Now()
 	var floors []floorSample

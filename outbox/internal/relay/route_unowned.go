@@ -9,12 +9,14 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// An event is unowned if only taps took its consumer when it was published. Its message says so in a header, its row is dispatched
-// with the column unowned set, and meta.unowned_from says where a consumer's unowned rows begin. See handover.go for their way to an owner.
+// An event is unowned if its consumer had only taps when the event was published. Its message has a header that says
+// so, and its row is dispatched with the column unowned set. meta.unowned_from holds the first unowned seq of each
+// consumer. route_handover.go gives these events to a later owner.
 
 // unownedConsumers is the relay's knowledge of the consumers that may have unowned events.
 type unownedConsumers struct {
-	// published counts a consumer's unowned events, so that a handover notices new ones. The mutex of routes guards it and rereads.
+	// published counts each consumer's unowned events, so that a handover notices new ones. routes.mu guards published
+	// and rereads.
 	published map[string]int
 	rereads   map[string]int64 // by consumer: the seq from which the reader must look for pending rows again
 
@@ -22,7 +24,7 @@ type unownedConsumers struct {
 	rows sync.Mutex
 }
 
-// loadUnowned drops the entries of consumers whose rows were purged.
+// loadUnowned returns the consumers in meta.unowned_from, after removing those whose rows were purged.
 const loadUnowned = `
 update {{schema}}.meta m set unowned_from = m.unowned_from - array(
 	select u.key from jsonb_each_text(m.unowned_from) u
@@ -30,7 +32,7 @@ update {{schema}}.meta m set unowned_from = m.unowned_from - array(
 		order by o.consumer, o.seq limit 1) is null)
 returning array(select jsonb_object_keys(m.unowned_from))`
 
-// loadUnowned must run before the first event is published.
+// loadUnowned loads the consumers that have unowned rows. It must run before the first event is published.
 func (s *session) loadUnowned(ctx context.Context, t *routes) error {
 	var consumers []string
 	batch := s.lease.fenced(settleTimeout)
@@ -53,7 +55,7 @@ update {{schema}}.meta m set unowned_from = m.unowned_from || lower.seqs from (
 	where coalesce(u.seq < (k.unowned_from ->> u.consumer)::bigint, true)
 ) lower where lower.seqs is not null`
 
-// commitMarks commits the marks of rows, together with the place where those without an owner begin.
+// commitMarks commits a batch of marks. If some rows are unowned, it lowers meta.unowned_from in the same transaction.
 func (s *settler) commitMarks(ctx context.Context, batch *pgx.Batch, rows []*inFlightRow) error {
 	var consumers []string
 	var seqs []int64
@@ -77,8 +79,8 @@ func (s *settler) commitMarks(ctx context.Context, batch *pgx.Batch, rows []*inF
 	return s.lease.commit(ctx, batch)
 }
 
-// flagUnowned decides whether an item goes to taps alone. If so, it is tracked before it is counted: a handover that has read the
-// count finds the item in flight.
+// flagUnowned flags an item as unowned if it goes to taps only. It registers the item as in flight before counting it,
+// so a handover that has read the count also finds the item.
 func (p *publisher) flagUnowned(it *item) {
 	consumer := it.event.Consumer
 	if it.isReplay() || !p.routes.forTaps(consumer) {
@@ -130,10 +132,10 @@ func (t *routes) countUnownedLocked(consumer string) {
 // A dueHandover is a consumer that has an owner, and may have unowned events.
 type dueHandover struct {
 	consumer  string
-	published int // see unownedConsumers
+	published int // the consumer's unownedConsumers.published when it was listed
 }
 
-// dueHandovers lists them by the owner's durable.
+// dueHandovers lists the consumers that need a handover, by their owner's durable.
 func (t *routes) dueHandovers() map[string][]dueHandover {
 	due := map[string][]dueHandover{}
 	t.mu.Lock()
@@ -157,7 +159,7 @@ func (t *routes) handingOver() []string {
 	return consumers
 }
 
-// stillDue reports whether no further event of the consumer was published for taps.
+// stillDue reports whether the consumer has had no new unowned event since h was listed.
 func (t *routes) stillDue(h dueHandover) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -174,11 +176,11 @@ func (t *routes) handedOver(h dueHandover) {
 	if t.heldLocked(h.consumer) {
 		t.appeared = append(t.appeared, h.consumer)
 	}
-	t.rereadLocked(h.consumer, 0) // a row that was locked has missed its mark, and is still pending
+	t.rereadLocked(h.consumer, 0) // a locked row may have missed its mark and still be pending
 	delete(t.unowned.published, h.consumer)
 }
 
-// reread tells the reader that a consumer has pending rows from a seq on, which it may have passed.
+// reread tells the reader that a consumer has pending rows from a seq on, possibly behind the cursor.
 func (t *routes) reread(consumer string, from int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -194,7 +196,7 @@ func (t *routes) rereadLocked(consumer string, from int64) {
 	}
 }
 
-// rewind sets the reader back to the rows that reread has named, as if it had passed them.
+// rewind applies the calls of reread: the reader treats those rows as passed over, and reads them again.
 func (r *reader) rewind() {
 	r.routes.mu.Lock()
 	rereads := maps.Clone(r.routes.unowned.rereads)

@@ -15,32 +15,33 @@ import (
 	"jetmesh/mesh"
 )
 
-// A routeWatcher keeps the routes up to date. A listing of all durables is long, and a mesh may have many relays, so there is one only when
-// the stream has another number of consumers, or after listInterval. In between the relay asks for its own alone: see routes.stale. A
-// durable that is made in place of another, as by `jetmesh subs filter`, changes no number; but the consumer is claimed first.
+// A routeWatcher keeps the routes up to date. Listing all durables is expensive, and a mesh may have many relays. So
+// the watcher lists only when the stream's consumer count changes, or after listInterval. In between it fetches only
+// the durables that this relay publishes to; see routes.stale. Replacing a durable, as `jetmesh subs filter` does,
+// keeps the count, so the watcher also lists after a consumer is claimed.
 type routeWatcher struct {
 	*session
 	routes *routes
 
-	mu        sync.Mutex // one look at a time
-	consumers int        // of the stream, at the latest listing
+	mu        sync.Mutex // serialises refreshes
+	consumers int        // the stream's JetStream consumer count at the latest listing
 	listedAt  time.Time
-	listUntil time.Time         // until then each look is a listing: a consumer was claimed
+	listUntil time.Time         // after a new claim, every refresh is a full listing until this time
 	claims    map[string]string // by consumer whose rows wait: the subscription that has claimed it
 
-	streamCreated time.Time // of the events stream, when the session began
+	streamCreated time.Time // creation time of the events stream when the session began
 	streamLast    uint64
 	incomplete    bool // some durables did not answer the latest listing
 }
 
 const (
-	// routesInterval is the time between looks. A relay whose looks failed for natsOutageTimeout leaves the work to another one, whose
-	// connection may be better.
+	// routesInterval is the time between refreshes. If they fail for natsOutageTimeout, the session ends, so that a
+	// relay with a better connection can take over.
 	routesInterval     = time.Second
-	maxDurableAge      = 5 * time.Second // see routes.stale
-	maxDurableRequests = 50              // durables; to list all is cheaper then
-	maxClaimChecks     = 10              // asked for at each look
-	claimToDurableTime = 5 * time.Second // from a claim to its durable
+	maxDurableAge      = 5 * time.Second // a durable in use is fetched again after this long
+	maxDurableRequests = 50              // above this many single fetches, a full listing is cheaper
+	maxClaimChecks     = 10              // consumers whose claim is checked per refresh
+	claimToDurableTime = 5 * time.Second // time allowed for a durable to appear after its claim
 )
 
 var (
@@ -72,7 +73,7 @@ func (l *routeWatcher) refresh(ctx context.Context, fresh bool) error {
 	return l.refreshDurablesLocked(ctx, info, l.routes.stale())
 }
 
-// refreshDurables is a look at some durables alone.
+// refreshDurables refreshes only the named durables.
 func (l *routeWatcher) refreshDurables(ctx context.Context, info *jetstream.StreamInfo, durables []string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -87,7 +88,7 @@ func (l *routeWatcher) refreshDurablesLocked(ctx context.Context, info *jetstrea
 	}
 	for _, name := range durables {
 		d, _, err := l.m.Durable(ctx, name)
-		if err != nil { // a listing tells whether its leader is away
+		if err != nil { // a listing shows whether the durable is gone or only lacks a leader
 			return l.list(ctx, info)
 		}
 		same, news, lags := l.routes.update(d)
@@ -115,7 +116,8 @@ func (l *routeWatcher) ensureFresh(ctx context.Context) error {
 	return l.refresh(ctx, true)
 }
 
-// watchClaims notices who has claimed a consumer whose rows wait.
+// watchClaims checks whether a subscription has claimed a consumer without an owner. A changed claim triggers full
+// listings for a while.
 func (l *routeWatcher) watchClaims(ctx context.Context) error {
 	for _, consumer := range l.routes.needingOwner(maxClaimChecks) {
 		name, err := l.m.Engine(sibling.Only).Registry.ClaimedBy(ctx, consumer)
@@ -198,8 +200,8 @@ func tappedOnly(list []mesh.Durable) (consumers []string) {
 	return consumers
 }
 
-// routesLoop keeps the routes up to date. While NATS does not answer the old ones stay, for a while; that the stream is
-// another one, or gone, ends the session.
+// routesLoop keeps the routes up to date. While NATS does not respond, the old routes stay valid for up to
+// natsOutageTimeout. A deleted or recreated stream ends the session.
 func (l *routeWatcher) routesLoop(ctx context.Context) error {
 	last := time.Now()
 	for range retry.Every(ctx, routesInterval) {
@@ -216,7 +218,7 @@ func (l *routeWatcher) routesLoop(ctx context.Context) error {
 	return nil
 }
 
-// checkStream ends the session when the stream is not the one it began with.
+// checkStream returns errStreamChanged if the stream was recreated or its last sequence went back.
 func (l *routeWatcher) checkStream(info *jetstream.StreamInfo) error {
 	last := info.State.LastSeq
 	if !info.Created.Equal(l.streamCreated) || last < l.streamLast {

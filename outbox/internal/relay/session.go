@@ -15,33 +15,33 @@ import (
 	"jetmesh/mesh"
 )
 
-// A session is one uninterrupted time at work: it ends with the first fault, and the next one finds its state in the
-// table again. It holds only the state that all loops share. Each loop has a type of its own, and open connects them.
+// A session is one uninterrupted period as the active relay. It ends at the first failure, and the next session
+// rebuilds its state from the table. It holds only the state that all loops share; each loop has its own type, and open
+// connects them.
 type session struct {
 	*Relay
 	lease         *lease
-	leaseCtx      context.Context // ends when the lease is lost, or needed no more
+	leaseCtx      context.Context // ends when the lease is lost or no longer needed
 	cancelLease   context.CancelFunc
 	wake          *waker
-	readConn      *pgx.Conn // nil behind a proxy
+	readConn      *pgx.Conn // dedicated connection for reading new rows; nil behind a proxy
 	sourceID      string
 	formerSources []string    // source ids that the outbox had before
-	reconnects    uint64      // of the NATS connection, when the session began
-	stopping      func() bool // the relay was told to stop
+	reconnects    uint64      // the NATS connection's reconnect count when the session began
+	stopping      func() bool // reports whether Run's context has ended
 
 	toPostgres, toNATS latency
-	readStatements     sync.Map // statements by readKind
+	readStatements     sync.Map // cached SQL by readKind
 }
 
-// loops are the parts of an open session.
+// loops are the loops of an open session.
 type loops struct {
 	reader       *reader
 	routeWatcher *routeWatcher
-	background   map[string]func(context.Context) error // by the name that its error gets
+	background   map[string]func(context.Context) error // by name, which prefixes the loop's error
 }
 
-// session waits until no other relay works on this outbox, then works until ctx ends or
-// something breaks.
+// session waits for the lease, then runs the loops until ctx ends or one of them fails.
 func (r *Relay) session(ctx context.Context) (err error) {
 	if err := r.validate(ctx); err != nil {
 		return err
@@ -68,7 +68,8 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	}
 	routes := &routes{maxLag: uint64(r.cfg.MaxLag), claimTimeout: r.cfg.ClaimTimeout, durables: r.durables}
 	defer func() { r.durables = routes.durables }()
-	// The parts end together. Outstanding publish acks are awaited by the reader; marking and settling go on until it is done.
+	// The loops stop together. The reader stops first and waits for its publish acks; marking and settling continue
+	// until then.
 	reading, stopReading := context.WithCancelCause(ctx)
 	defer stopReading(nil)
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
@@ -81,14 +82,14 @@ func (r *Relay) session(ctx context.Context) (err error) {
 		wg.Go(func() {
 			if err := run(ctx); err != nil && ctx.Err() == nil {
 				stopReading(fmt.Errorf("%s: %w", name, err))
-				if errors.Is(err, errLeaseLost) { // whatever is under way would change nothing any more
+				if errors.Is(err, errLeaseLost) { // the fence would reject all further writes, so stop at once
 					stopServing()
 					s.cancelLease()
 				}
 			}
 		})
 	}
-	// From now on, since with a large backlog it takes longer to open than a lease lasts, and until the last row is written.
+	// Start renewing before open, which can outlast a lease with a large backlog. Renew until the last row is written.
 	part(&renewing, s.leaseCtx, "lease", l.renewLoop)
 	renewing.Go(func() { s.toPostgres.measure(s.leaseCtx, r.db.Pool.Ping) })
 	renewing.Go(func() { s.toNATS.measure(s.leaseCtx, r.m.Conn().FlushWithContext) })
@@ -127,7 +128,8 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	return err
 }
 
-// open reads table meta, notes the server's payload limit there, repairs what was lost since the last session, and builds the loops.
+// open reads table meta, stores the server's max_payload there, repairs what was lost since the last session, and
+// builds the loops.
 func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	front := &frontier{passedSeqs: make(chan int64, maxPassedSeqs)}
 	maxPayload := int(s.m.Conn().MaxPayload())
@@ -203,25 +205,27 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	}}, nil
 }
 
-// openSources reads the former ids before open may change the present one. An adoption in between ends the lease.
+// openSources reads the former source ids. It runs before open may change the current id; an adoption in between ends
+// the lease.
 func (s *session) openSources(ctx context.Context) (err error) {
 	s.formerSources, err = s.host.FormerSources(ctx)
 	return err
 }
 
-// sourceIDs are the ids whose outcomes this session reads, the present one first.
+// sourceIDs returns the source ids whose outcomes this session reads, the current one first.
 func (s *session) sourceIDs() []string { return append([]string{s.sourceID}, s.formerSources...) }
 
-// owns reports whether an event, record or dead letter of a source is one of this outbox.
+// owns reports whether a source id belongs to this outbox, now or formerly.
 func (s *session) owns(source string) bool {
 	return source == s.sourceID || slices.Contains(s.formerSources, source)
 }
 
-// A latency is the round trip to a server. Requests grow with it, so that the relay spends the same share of its time waiting.
+// A latency is the round-trip time to a server. Batch sizes grow with it, so that the relay spends the same share of
+// its time waiting.
 type latency struct{ shortest atomic.Int64 }
 
-// measure keeps the shortest of a few pings, since a busy machine makes some of them longer. A failed ping only leaves
-// the requests small: the loops that need the server report the fault.
+// measure keeps the shortest of eight pings, because a busy machine delays some. It ignores a failed ping: batches then
+// stay small, and the loops that need the server report the error.
 func (d *latency) measure(ctx context.Context, ping func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
 	defer cancel()
@@ -238,7 +242,7 @@ func (d *latency) measure(ctx context.Context, ping func(context.Context) error)
 
 func (d *latency) roundTrip() time.Duration { return time.Duration(d.shortest.Load()) }
 
-// scale is the factor by which requests grow.
+// scale returns the factor, 1 to 8, by which batch sizes grow.
 func (d *latency) scale() int {
 	switch trip := d.roundTrip(); {
 	case trip < time.Millisecond:

@@ -9,19 +9,20 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// The due times of postponed events and retries are told by the database's clock. When that is set back, they would come later by as much;
-// so their times are set back with it, and forward again when the clock is. A clock that was set forward first has let them
-// come early, and what follows is its return.
+// A dbClock detects jumps of the database's clock. Retries and postponed events are due by that clock, so setting it
+// back would delay them. The relay therefore shifts their due times back by the same amount, and forward again if the
+// clock returns. A jump forward shifts nothing, and neither does the jump back that corrects it.
 //
-// The relay compares the clock with its own monotonic one at each renewal of the lease. It counts jumps alone, since clocks drift.
+// The relay compares the database's clock with its own monotonic clock at each lease renewal. It counts only jumps, not
+// drift.
 type dbClock struct {
 	mu        sync.Mutex
-	dbTime    time.Time // by the database
-	localTime time.Time // when it said so, by this process's monotonic clock
-	epoch     int64     // of the lease then: whoever had it later has looked after the clock
+	dbTime    time.Time // the database's time at the latest observation
+	localTime time.Time // this process's monotonic time at that observation
+	epoch     int64     // lease epoch at that observation; if another relay held the lease since, it handled any jump
 	offset    time.Duration
-	jumpedAt  time.Time     // when the clock was right for the last time before the jump
-	applied   time.Duration // by which due times were moved
+	jumpedAt  time.Time     // local time of the last observation before the latest jump
+	applied   time.Duration // total shift already applied to due times
 }
 
 // minClockJump is the smallest change that counts as a jump. Slow requests and ordinary clock corrections stay below it.
@@ -44,7 +45,7 @@ func (c *dbClock) observe(epoch int64, said, asked, answered time.Time) {
 	c.epoch, c.dbTime, c.localTime = epoch, said, answered
 }
 
-// pendingShift is by how much due times are to be moved, and for how long the clock may have told another time.
+// pendingShift returns the shift still to apply to due times, and the time since the clock jumped.
 func (c *dbClock) pendingShift() (by, since time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -57,7 +58,8 @@ func (c *dbClock) recordShift(by time.Duration) {
 	c.applied += by
 }
 
-// Rows that were updated since the clock jumped have their times by the present one.
+// shiftDueTimes shifts due times by $1 seconds. It skips rows updated in the last $2 seconds, which already use the new
+// clock.
 const shiftDueTimes = `
 with late as materialized (
 	select seq from {{schema}}.outbox where tracked_status in ('failed', 'retry', 'republish', 'redeliver') and next_retry_at is not null

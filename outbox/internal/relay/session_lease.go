@@ -15,32 +15,35 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A lease makes its holder the active relay. It stands in table meta, by the database's clock. Each new holder raises the epoch,
-// and every write of a relay checks the epoch first, so late writes of a former holder change nothing. A former holder limits its
-// own publishing: it sends nothing once LeaseTime has passed, by either of its clocks, since it asked for the latest renewal. It
-// also ends when the database has lost what it had at the latest renewal, see recovery.go.
+// A lease makes its holder the active relay. It is stored in table meta and expires by the database's clock. Each new
+// holder raises the epoch, and every write of a relay checks the epoch first, so late writes of a former holder change
+// nothing.
+//
+// Publishes cannot be fenced that way. So the holder stops publishing once store.LeaseTime has passed since it
+// requested the latest renewal, by its wall clock or its monotonic clock. The lease also ends if the database has lost
+// transactions since the latest renewal; see repair_recovery.go.
 type lease struct {
 	relay    *Relay
 	epoch    int64
 	deadline atomic.Pointer[expiry.Deadline]
 	position atomic.Pointer[walPosition]
 
-	home             string     // of the database
-	inherited        bool       // the one before had not been given back
-	previousEnd      *time.Time // when that was to end; nil: it was given back
+	home             string     // identity of the database
+	inherited        bool       // the previous holder did not release its lease
+	previousEnd      *time.Time // when the previous lease was to expire; nil if it was released
 	positionRecorded atomic.Bool
 }
 
-const maxLeaseRetry = time.Second // the most between two tries of a relay that waits
+const maxLeaseRetry = time.Second // longest pause between a standby's tries for the lease
 
 // leaseRenewInterval is the time between renewals, and the timeout of each.
 func leaseRenewInterval() time.Duration { return store.LeaseTime / 4 }
 
-// errLeaseLost ends a session; the relay then waits for its turn like any other.
+// errLeaseLost ends a session. The relay then becomes a standby.
 var errLeaseLost = errors.New("the lease was lost: another relay has taken over, Postgres did not renew it in time, or another database has taken over")
 
-// takeLease waits until no other relay works on the outbox. A lease that ends far in the future is one of a clock that
-// was set back, and void.
+// takeLease waits until the lease is free, and takes it. A lease that ends far in the future counts as free: the
+// database's clock was set back.
 func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 	const take = `update {{schema}}.meta m set lease_holder = $1, lease_epoch = m.lease_epoch + 1, lease_until = clock_timestamp() + $2 * interval '1 ms'
 		from (select lease_holder, lease_until from {{schema}}.meta) earlier
@@ -70,13 +73,13 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 	}
 }
 
-// valid reports whether no other relay can have taken over yet.
+// valid reports whether the lease is certain not to have expired.
 func (l *lease) valid() bool {
 	ends := l.deadline.Load()
 	return ends != nil && !ends.Passed()
 }
 
-// extend counts the lease from the moment it was asked for, which is before the database began to count.
+// extend sets the local deadline. It counts from the time of the request, so it expires before the database's deadline.
 func (l *lease) extend(asked time.Time) {
 	l.deadline.Store(new(expiry.After(asked, store.LeaseTime)))
 }
@@ -116,8 +119,9 @@ func (l *lease) renew(ctx context.Context) error {
 	return nil
 }
 
-// release lets the next relay begin at once. If it fails, the lease expires. If the session ended before it recorded the database's
-// position in NATS, release restores the state of the previous lease, which the next relay needs to detect lost transactions.
+// release lets the next relay start at once. If it fails, the lease expires. If the session ended before it recorded
+// the database's position in NATS, release restores the state of the previous lease, which the next relay needs to
+// detect lost transactions.
 func (l *lease) release() {
 	before := l.previousEnd
 	if l.positionRecorded.Load() {
@@ -133,8 +137,8 @@ func (l *lease) release() {
 	}
 }
 
-// fenced begins a transaction of the lease's holder: the statements queued after it change nothing when another relay or another
-// database has taken over, and give up when another transaction locks a row for longer than isLockTimeout.
+// fenced begins a transaction that checks the lease first. The statements queued after it change nothing if another
+// relay or database has taken over. They fail if they wait for a lock for longer than lockTimeout.
 func (l *lease) fenced(lockTimeout time.Duration) *pgx.Batch {
 	b, since := readcommitted.NewBatch(), l.position.Load()
 	b.Queue(l.relay.cfg.Schema.SQL(`select {{schema}}.fence($1), set_config('lock_timeout', $2, true),
@@ -143,13 +147,13 @@ func (l *lease) fenced(lockTimeout time.Duration) *pgx.Batch {
 	return b
 }
 
-// commit runs the queued statements.
+// commit runs and commits a batch begun by fenced.
 func (l *lease) commit(ctx context.Context, b *pgx.Batch) error {
 	return fenceError(l.relay.db.Send(ctx, b))
 }
 
 func fenceError(err error) error {
-	if store.SQLState(err) == "JM001" { // raised by the function fence
+	if store.SQLState(err) == "JM001" { // raised by the SQL function fence
 		return errLeaseLost
 	}
 	return err

@@ -15,8 +15,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// After a failed write to its disk, NATS stores nothing more in that stream until it is restarted. It stays connected and answers
-// every request but a publish.
+// After a failed disk write, NATS stores nothing more in that stream until it is restarted. It stays connected and
+// answers every request except publishes.
 var errNothingStored = errors.New("NATS stores no event: every publish fails. If its /healthz names a write error, free the disk, then restart NATS")
 
 // Ready returns an error while every publish fails, or if a missing permission has just restarted the relay.
@@ -35,7 +35,8 @@ type failureStreak struct{ span atomic.Pointer[failureSpan] }
 
 type failureSpan struct{ first, last time.Time }
 
-// current is nil if nothing has failed lately: the relay may have lost its lease, or the events were skipped.
+// current returns the streak, or nil if no publish has failed lately, for example because the lease was lost or the
+// events were skipped.
 func (u *failureStreak) current(grace time.Duration) *failureSpan {
 	if f := u.span.Load(); f != nil && time.Since(f.last) < grace+ackTimeout {
 		return f
@@ -50,7 +51,7 @@ func (u *failureStreak) acked() {
 }
 
 func (u *failureStreak) failed(err error, grace time.Duration) {
-	// A server that does answer uses the code of a full stream.
+	// A server with a full disk either does not reply, or replies with the error code of a full stream.
 	if !errors.Is(err, jetstream.ErrAsyncPublishTimeout) && !(natsconn.StreamFull(err) && strings.Contains(err.Error(), "no space left")) {
 		return
 	}
@@ -61,8 +62,8 @@ func (u *failureStreak) failed(err error, grace time.Duration) {
 	u.span.Store(&next)
 }
 
-// logFault is a log entry about a retried operation: an error, with its subject, where it
-// takes a person to mend the permissions, else of the given level.
+// logFault starts a log entry for an operation that will be retried. A missing permission needs an operator, so it is
+// logged as an error, with its subject. Other errors use the given level.
 func (r *Relay) logFault(level zerolog.Level, err error) *zerolog.Event {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return r.log.Error().Err(err).Str("subject", denied.Subject)
@@ -73,13 +74,14 @@ func (r *Relay) logFault(level zerolog.Level, err error) *zerolog.Event {
 	return r.log.WithLevel(level).Err(err)
 }
 
-// A denial is a right that Postgres or NATS refused.
+// A denial is a permission error from Postgres or NATS.
 type denial struct {
 	text string
 	at   time.Time
 }
 
-// denialTTL is longer than the pause between two starts, so a right that is still missing is denied again within it.
+// denialTTL is how long Ready reports a denial. It exceeds the pause between sessions, so a permission that is still
+// missing is reported without interruption.
 const denialTTL = 5 * time.Second
 
 func (r *Relay) recordDenial(err error) {
@@ -90,7 +92,7 @@ func (r *Relay) recordDenial(err error) {
 	r.denial.Store(&denial{text, time.Now()})
 }
 
-// recentDenial names the right whose lack has restarted the relay within the last 5 s; "" if there is none.
+// recentDenial describes the missing permission that restarted the relay within denialTTL, or returns "".
 func (r *Relay) recentDenial() string {
 	if d := r.denial.Load(); d != nil && time.Since(d.at) < denialTTL {
 		return d.text

@@ -10,13 +10,14 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A waker knows when it is worth looking for new rows.
+// A waker decides when the reader queries for new rows.
 //
-// While few rows arrive, the relay sleeps: meta.relay_asleep tells writers to notify, and every
-// commit wakes it at once. While many arrive it polls, since notifying commits queue behind one
-// lock (measured with 64 writers: a quarter of their rate is left). Falling asleep it announces
-// that first and looks once more; a commit that raced with the announcement is found by polls
-// that follow at doubling pauses, or at the latest by the poll interval.
+// While few rows arrive, the relay sleeps: meta.relay_asleep tells writers to NOTIFY, and every commit wakes the relay
+// at once. While many arrive, the relay polls instead, because notifying commits queue behind one lock (measured with
+// 64 writers: the rate drops to a quarter).
+//
+// Before it sleeps, the relay sets relay_asleep and queries once more. A commit that races with that update is found by
+// polls with doubling pauses, up to the poll interval.
 type waker struct {
 	relay    *Relay
 	lease    *lease
@@ -25,22 +26,22 @@ type waker struct {
 	asleep   bool
 	nextPoll time.Duration
 
-	windowStart   time.Time // the current quarter of a second, in which rows counts arrivals
+	windowStart   time.Time // start of the current busyWindow, over which rows is counted
 	rows          int
-	notifications atomic.Int64 // notifications in the window: a write of duplicates notifies, and brings no row
+	notifications atomic.Int64 // received in this window; a duplicate write notifies but adds no row
 	busy          bool
 }
 
 const (
 	busyWindow    = 250 * time.Millisecond
-	busyThreshold = 100 // rows in a window; notifying commits queue at 200 to 250, so it must lie well below
-	idleThreshold = 75  // close to busyThreshold: at rates in between, one burst keeps the relay polling, which adds latency
+	busyThreshold = 100 // rows per window that start polling; notifying commits begin to queue at 200 to 250
+	idleThreshold = 75  // rows per window that end polling; close to busyThreshold, because polling adds latency
 	busyPause     = 2 * time.Millisecond
 	pingInterval  = 10 * time.Second
 )
 
-// newWaker listens. That takes a session of its own, so the connection leaves the pool. (Through a
-// proxy that pools transactions nothing is ever heard; then the polls find the rows.)
+// newWaker takes a connection out of the pool and runs LISTEN on it. Behind a proxy that pools transactions no
+// notification arrives, and only the polls find new rows.
 func (r *Relay) newWaker(ctx context.Context, l *lease) (*waker, error) {
 	pooled, err := r.db.Pool.Acquire(ctx)
 	if err != nil {
@@ -88,8 +89,7 @@ func (w *waker) signal() {
 	}
 }
 
-// recordArrivals notes how many rows the last look found; when they become many, writers are told not
-// to notify.
+// recordArrivals counts the rows of the latest read. Above busyThreshold it tells writers to stop notifying.
 func (w *waker) recordArrivals(ctx context.Context, n int) error {
 	now := time.Now()
 	if now.Sub(w.windowStart) > busyWindow {
@@ -108,11 +108,11 @@ func (w *waker) recordArrivals(ctx context.Context, n int) error {
 	return nil
 }
 
-// wait returns when it is worth looking again, at the latest after most.
+// wait blocks until the reader should query again, for at most maxWait.
 func (w *waker) wait(ctx context.Context, most time.Duration) error {
 	if !w.busy && !w.asleep {
 		w.nextPoll = busyPause
-		return w.setAsleep(ctx, true) // and look once more
+		return w.setAsleep(ctx, true) // return at once, so that the reader queries once more
 	}
 	pause := busyPause
 	if w.asleep {
@@ -129,10 +129,9 @@ func (w *waker) wait(ctx context.Context, most time.Duration) error {
 	return nil
 }
 
-// setAsleep tells writers whether to notify. It need not survive a crash, so it does not wait
-// for the disk.
+// setAsleep tells writers whether to notify. The flag need not survive a crash, so it commits asynchronously.
 func (w *waker) setAsleep(ctx context.Context, asleep bool) error {
-	w.asleep = w.asleep || asleep // even if the answer never comes
+	w.asleep = w.asleep || asleep // the update may commit even if its reply is lost
 	batch := w.lease.fenced(3 * time.Second)
 	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
 	batch.Queue(w.relay.cfg.Schema.SQL(`update {{schema}}.meta set relay_asleep = $1`), asleep)

@@ -13,13 +13,18 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// settleRows applies the last outcome of each event. Of two runs of one attempt the success wins. An outcome of
-// an older generation or attempt changes nothing, and neither does any outcome of a row that is skipped, or dispatched: but for the failure of a
-// later generation, of an event that its owner was given again by [Operator.Refill].
-// An unowned row takes any outcome: an owner of an older release handles the message that was published for taps.
-// A failure of a message that is lost, told late, does not keep its row from being published again; and what was published
-// again and marked stays where it is. A postponed event waits here alone, and is published to its owner when it is due. What a success sets leaves tracked_status and the error columns as they are unless the event had
-// failed: see the table's indexes. In a from clause, unnest would first copy each array into a table, for a tenth of the statement's time.
+// settleRows applies the last outcome of each event. If one attempt ran twice, the success wins.
+//
+// An outcome of an older generation or attempt changes nothing. A skipped or dispatched row ignores all outcomes, with
+// two exceptions. A dispatched row accepts a failure of a later generation, which comes from outbox.Operator.Refill. An
+// unowned row accepts any outcome, because an owner of an older release handles the message published for taps.
+//
+// A late failure of a lost message does not cancel the row's republish, nor replace the stream_seq of a marked
+// republish. A postponed event waits in its row only, and is published to its owner when due.
+//
+// A success leaves tracked_status and the error columns unchanged unless the event had failed, so it needs no index
+// update. The unnest calls are in a select list because a from clause would copy each array into a table first, which
+// takes a tenth of the statement's time.
 const settleRows = `
 update {{schema}}.outbox o set
 	status = u.status, tracked_status = case
@@ -44,9 +49,9 @@ where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.
 	or o.status = 'dispatched' and u.status = 'failed' and u.generation > o.generation
 	or ` + store.AwaitsOwner + ` and u.generation >= o.generation)`
 
-// settleFresh is settleRows for the usual case, at less cost to Postgres: first attempts that succeeded, of rows that are
-// not marked yet. It finds them by seq, whose index the read has just used. The case hides the other conditions from the planner,
-// which expects no pending row and would compare each with every outcome.
+// settleFresh is a cheaper settleRows for the usual case: successful first attempts of rows that are not marked yet. It
+// finds rows by seq, whose index the read has just used. The case expression hides the other conditions from the
+// planner, which expects no pending row and would compare each one with every outcome.
 const settleFresh = `
 update {{schema}}.outbox o set
 	status = 'dispatched', tracked_status = null, attempt = 1, locked_by = ($8::text[])[coalesce(u.instance, 1)], locked_at = u.started_at, started_at = u.started_at,
@@ -55,7 +60,7 @@ from (select unnest($1::bigint[]), unnest($2::uuid[]), unnest($3::timestamptz[])
 	as u (seq, id, started_at, duration_ms, stream_seq, published_at, instance)
 where o.seq = u.seq and case when o.id = u.id then o.status = 'pending' and o.generation = 0 end`
 
-// logAttempts leaves out the events that were purged meanwhile, and the texts of those that were erased.
+// logAttempts adds attempts to the delivery log. It skips purged events, and omits the error text of erased events.
 const logAttempts = `
 insert into {{schema}}.outbox_attempt (event_id, generation, attempt, instance, started_at, duration_ms, error_code, error_message)
 select u.id, u.generation, u.attempt, u.instance, u.started_at, u.duration_ms, u.code,
@@ -74,11 +79,11 @@ join {{schema}}.outbox o on o.id = u.id
 where u.code is null and u.generation < o.generation
 on conflict do nothing`
 
-// Locked rows are left out of settleRows.
+// skipLocked is appended to an update by id, such as settleRows, to skip locked rows.
 const skipLocked = ` and o.id in (select l.id from {{schema}}.outbox l where l.id = any($1) for update skip locked)`
 
-// settle applies messages of outcomes. When Postgres refuses them for their content, each is tried alone; when a row is locked, all but
-// that one are settled, and the messages are redelivered: one outcome must not keep the others from being settled.
+// settle applies outcome messages and acks them. One bad outcome must not block the others: if Postgres rejects the
+// data, settle tries each message alone. If a row is locked, it settles the other rows and naks the messages.
 func (s *settler) settle(ctx context.Context, got []outcomeMsg) error {
 	if len(got) == 0 {
 		return nil
@@ -123,8 +128,7 @@ func (s *settler) settle(ctx context.Context, got []outcomeMsg) error {
 	}
 }
 
-// isDataError recognises data that no repetition will make acceptable: what Postgres calls a
-// data exception or a violated constraint.
+// isDataError reports whether Postgres raised a data exception or a constraint violation, which no retry can fix.
 func isDataError(err error) bool {
 	var pg *pgconn.PgError
 	return errors.As(err, &pg) && (strings.HasPrefix(pg.Code, "22") || strings.HasPrefix(pg.Code, "23"))
@@ -178,7 +182,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 			}
 		}
 	}
-	if err := s.recovery.recheckOutcomes(ctx, unsure, unsureGenerations, unsureSeqs); err != nil { // as a later generation, to which these outcomes are nothing
+	if err := s.recovery.recheckOutcomes(ctx, unsure, unsureGenerations, unsureSeqs); err != nil { // redelivery raises the generation, so these outcomes then change nothing
 		return err
 	}
 	if err := s.recovery.verifyNotes(ctx, got); err != nil {
@@ -215,10 +219,10 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	s.stats.settled.Add(settledRows)
 	if first := settledRows; int(first) < len(rows.ids) {
 		batch := s.lease.fenced(3 * time.Second)
-		if seqs != nil { // some rows were not fresh
+		if seqs != nil { // settleFresh missed some rows: use the general statement
 			batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
 		}
-		// Among those that changed nothing may be successes that an operator had overtaken.
+		// Log successes that changed no row because an operator's decision came first.
 		batch.Queue(s.cfg.Schema.SQL(logLateSuccesses), rows.lateArgs()...)
 		if err := s.lease.commit(ctx, batch); err != nil {
 			return fmt.Errorf("settle rows that have changed meanwhile: %w", err)

@@ -11,7 +11,7 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// checkOutcome refuses numbers that no column takes.
+// checkOutcome returns an error if an outcome's id or numbers do not fit their columns.
 func checkOutcome(o *wire.Outcome) error {
 	outside := func(n int) bool { return n < 0 || n > math.MaxInt32 }
 	for _, n := range [...]int{o.Generation, o.Attempt, o.RetryCount} {
@@ -36,9 +36,9 @@ type settleColumns struct {
 	generations, attempts []int
 	retryCounts           []int
 	retryIn               []*float64
-	codes, messages       []*string // null: a success
-	instances             []string  // each once
-	instance              []int     // place in instances, from 1
+	codes, messages       []*string // nil for a success
+	instances             []string  // distinct instance names
+	instance              []int     // 1-based index into instances
 	started               []time.Time
 	durations             []float64
 	streamSeqs            []int64
@@ -89,7 +89,7 @@ func (c *settleColumns) set(at int, o *wire.Outcome, instance string) {
 	c.streamSeqs[at], c.published[at], c.postponed[at] = int64(o.StreamSeq), o.PublishedAt, o.Postponed
 }
 
-// olderThan reports whether the outcome at a place is older than o.
+// olderThan reports whether o supersedes the outcome at index at.
 func (c *settleColumns) olderThan(at int, o *wire.Outcome) bool {
 	if c.generations[at] != o.Generation {
 		return c.generations[at] < o.Generation
@@ -102,7 +102,8 @@ func (c *settleColumns) olderThan(at int, o *wire.Outcome) bool {
 
 func (c *settleColumns) succeeded(at int) bool { return c.codes[at] == nil }
 
-// args leaves out columns that would hold nothing but null or 0: unnest fills up short columns with null.
+// args returns the arguments of settleRows. It omits columns that hold only null or 0, because unnest pads short arrays
+// with null.
 func (c *settleColumns) args() []any {
 	generations, retryCounts := c.generations, c.retryCounts
 	retryIn, codes, messages := c.retryIn, c.codes, c.messages
@@ -133,7 +134,7 @@ func (c *settleColumns) firstSuccesses() bool {
 	return len(c.ids) > 0
 }
 
-// freshArgs are those of settleFresh.
+// freshArgs returns the arguments of settleFresh.
 func (c *settleColumns) freshArgs(seqs []int64) []any {
 	instance := c.instance
 	if len(c.instances) == 1 {
@@ -142,7 +143,7 @@ func (c *settleColumns) freshArgs(seqs []int64) []any {
 	return []any{seqs, store.UUIDs(c.ids), c.started, c.durations, c.streamSeqs, c.published, instance, c.instances}
 }
 
-// lateArgs are those of logLateSuccesses.
+// lateArgs returns the arguments of logLateSuccesses.
 func (c *settleColumns) lateArgs() []any {
 	return []any{store.UUIDs(c.ids), c.generations, c.attempts, c.codes, c.instance, c.started, c.durations, c.instances}
 }
@@ -165,7 +166,7 @@ func (c *attemptColumns) add(o *wire.Outcome, instance string) {
 	c.codes, c.messages = append(c.codes, store.CleanText(o.Code)), append(c.messages, store.CleanText(o.Message))
 }
 
-// addEarlier adds a failure that a later outcome tells of.
+// addEarlier adds an earlier failed attempt that an outcome carries.
 func (c *attemptColumns) addEarlier(eventID string, a *mesh.Attempt) {
 	c.add(&wire.Outcome{
 		EventID: eventID, Generation: a.Generation, Attempt: a.Number, Code: a.ErrorCode, Message: a.ErrorMessage,
@@ -177,7 +178,8 @@ func (c *attemptColumns) args() []any {
 	return []any{store.UUIDs(c.ids), c.generations, c.attempts, c.instances, c.started, c.durations, c.codes, c.messages}
 }
 
-// recordRunning says in the rows who works on events whose handler runs for long. A row that is locked or settled goes without.
+// recordRunning stores in each row which instance is running its long-running handler. It skips locked and settled
+// rows.
 const recordRunning = `
 update {{schema}}.outbox o set locked_by = u.instance, locked_at = u.started_at
 from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::timestamptz[]) as u (id, generation, attempt, instance, started_at)

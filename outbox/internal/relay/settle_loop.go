@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/engine/wire"
 )
 
-// maxSettleBatch bounds the outcomes that one statement applies in a near database.
+// maxSettleBatch bounds the outcomes per statement. The bound grows with the latency to Postgres.
 const maxSettleBatch = 4000
 
 // settleTimeout bounds how long one of settleLoop's statements waits for Postgres.
@@ -25,9 +25,9 @@ type settler struct {
 	reclaimer *reclaimer
 }
 
-// settleLoop keeps the table up to date: it applies outcomes and acks them after the commit, marks rows that stay unsettled,
-// and tracks rows that stay so for long. It is one loop because these statements take many rows in different orders and would
-// deadlock; and so that marks, which a waiting outcome is about to make needless, come last.
+// settleLoop applies outcomes and acks them after the commit, marks unsettled rows as dispatching, and runs the sweep.
+// These jobs share one loop because their statements lock many rows in different orders and would deadlock. It also
+// lets outcomes go first, which makes many marks unnecessary.
 func (s *settler) settleLoop(ctx context.Context) error {
 	outcomes, err := s.readOutcomes(ctx)
 	if err != nil {
@@ -35,8 +35,8 @@ func (s *settler) settleLoop(ctx context.Context) error {
 	}
 	defer outcomes.stop()
 
-	// The end of ctx must not cancel a running statement, only prevent the next. The end of the lease
-	// does, so that outcomes go back at once to who has it now.
+	// The end of ctx lets a running statement finish. Losing the lease cancels it, so that the outcomes are nakked at
+	// once for the next relay.
 	work := s.leaseCtx
 	marks := time.NewTicker(minMarkDelay / 2)
 	defer marks.Stop()
@@ -44,7 +44,7 @@ func (s *settler) settleLoop(ctx context.Context) error {
 	defer tracks.Stop()
 	sweep := &sweep{settler: s, nextUpTo: s.markedUpTo(), at: time.Now()}
 	for ctx.Err() == nil {
-		// First the work that would otherwise starve while outcomes keep arriving.
+		// Start with the work that would otherwise starve while outcomes keep arriving.
 		select {
 		case <-tracks.C:
 			if err := sweep.step(work); err != nil {
@@ -95,20 +95,20 @@ func (s *settler) settleLoop(ctx context.Context) error {
 	if s.leaseCtx.Err() != nil {
 		return errLeaseLost
 	}
-	// Everything, so that the next relay need not publish it again.
+	// Mark all published rows, so that the next relay need not publish them again.
 	err = s.mark(work, s.publisher.takeDue(time.Now().Add(time.Hour)))
 	if err == nil && s.stopping() {
 		sweep.finish(work)
 	}
-	s.cancelLease() // nothing is written any more: another relay need not wait until NATS has answered this one
+	s.cancelLease() // the writes are done: stop renewing, so that a slow NATS cannot delay the next relay
 	if err == nil && s.stopping() {
 		s.recovery.recordStop(ctx)
 	}
 	return err
 }
 
-// In a backlog, outcomes come in messages of minGatherBatch and more. These wait up to maxGatherWait for the next ones, since each statement
-// has a fixed cost and a commit.
+// A message with at least minGatherBatch outcomes indicates a backlog. The settler then waits up to maxGatherWait for
+// more messages, because each statement has a fixed cost and a commit.
 const (
 	minGatherBatch = 250
 	maxGatherWait  = 100 * time.Millisecond

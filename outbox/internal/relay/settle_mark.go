@@ -9,8 +9,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// An operator's decision after the publish needs a publish of its own. After a restart of the numbers another event may have the
-// seq of one that was published.
+// markRows records the publish of rows. It compares the generation, because an operator's decision after the publish
+// needs its own publish. It compares the id, because another event may have the same seq after a reset of the sequence.
 const markRows = `
 update {{schema}}.outbox o set
 	status = case when u.done then 'dispatched' when o.status = 'pending' then 'dispatching' else o.status end,
@@ -21,11 +21,11 @@ from (select unnest($1::bigint[]), unnest($2::bigint[]), unnest($3::float8[]), u
 	as u (seq, stream_seq, age, generation, done, id)
 where o.seq = u.seq and o.id = u.id and o.generation = u.generation and (o.status = 'pending' or o.tracked_status in ('retry', 'republish', 'redeliver'))`
 
-// Locked rows are left out of markRows: they stay pending, and are tracked in time.
-// Only where it must be, since each row is then locked before it is updated.
+// skipLockedMarks makes markRows skip locked rows, which stay pending until the sweep tracks them. It is only a
+// fallback, because it locks each row before updating it.
 const skipLockedMarks = ` and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked)`
 
-// mark marks rows as dispatching that were published a while ago and are still unsettled.
+// mark sets published rows that are still unsettled to dispatching. Unowned rows become dispatched.
 func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 	if len(rows) == 0 {
 		return nil
@@ -42,8 +42,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 		}
 		s.highestMarked.Store(max(s.highestMarked.Load(), slices.Max(seqs)))
 		update := func(statement string) error {
-			// A mark that a crash forgets is made again after the row was published again under the
-			// same message id, so the disk is not waited for.
+			// Commit asynchronously. If a crash loses the mark, the row is republished, deduplicated and marked again.
 			batch := s.lease.fenced(time.Second)
 			batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
 			batch.Queue(s.cfg.Schema.SQL(statement), seqs, streamSeqs, ages, generations, done, store.UUIDs(ids))
@@ -61,7 +60,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 	return nil
 }
 
-// markedUpTo is the number below which every row that was read is published and marked.
+// markedUpTo returns the seq below which no row is still in flight.
 func (s *settler) markedUpTo() int64 {
 	reached := s.progress.Load() + 1
 	if seq, any := s.publisher.lowestSeq(); any {
@@ -70,5 +69,5 @@ func (s *settler) markedUpTo() int64 {
 	return reached
 }
 
-// isLockTimeout recognises that a statement gave up because a row is locked.
+// isLockTimeout reports whether a statement failed by lock_timeout.
 func isLockTimeout(err error) bool { return store.SQLState(err) == "55P03" }

@@ -12,27 +12,27 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// maxUnackedOutcomes bounds the unacked messages of a durable, of up to 500 outcomes each.
+// maxUnackedOutcomes is the MaxAckPending of an outcomes durable. Each message holds up to 500 outcomes.
 const maxUnackedOutcomes = 256
 
-// outcomeMsg is a message of the outcomes stream, decoded.
+// An outcomeMsg is a decoded message of the outcomes stream.
 type outcomeMsg struct {
 	msg   jetstream.Msg
 	batch wire.OutcomeBatch
-	inbox string // of its handlers; empty if they are too old to name it
+	inbox string // name of the handlers' inbox; empty for handlers of an older release
 }
 
-// An outcomeReader reads the events' outcomes, through one durable for each source id of
-// the outbox: a relay's user may create none that reads several.
+// An outcomeReader reads outcomes through one durable per source id of the outbox. The relay's NATS user may not create
+// a durable that reads several sources.
 type outcomeReader struct {
 	queue     chan jetstream.Msg
-	closed    chan error // told when a durable can be read no more
+	closed    chan error // receives an error when a durable's consumer closes
 	stopped   chan struct{}
 	consumers []jetstream.ConsumeContext
 	watching  sync.WaitGroup
 }
 
-// readOutcomes begins to read; the caller stops it.
+// readOutcomes starts consuming outcomes. The caller must call stop.
 func (s *settler) readOutcomes(ctx context.Context) (*outcomeReader, error) {
 	sources := s.sourceIDs()
 	r := &outcomeReader{queue: make(chan jetstream.Msg, maxUnackedOutcomes), closed: make(chan error, len(sources)), stopped: make(chan struct{})}
@@ -72,7 +72,7 @@ func (s *settler) readSource(ctx context.Context, source string, r *outcomeReade
 	return nil
 }
 
-// stop hands back unsettled outcomes at once; otherwise they would be redelivered only after the durable's AckWait.
+// stop naks the outcomes that were not applied. Otherwise they would be redelivered only after the durable's AckWait.
 func (r *outcomeReader) stop() {
 	close(r.stopped)
 	for _, c := range r.consumers {
@@ -85,7 +85,8 @@ func (r *outcomeReader) stop() {
 	}
 }
 
-// bindOutcomes makes the durable of a source id. That of the present one notes how far the database has come.
+// bindOutcomes creates or updates the outcomes durable of a source id. For the current source id it also stores the
+// database's checkpoint in the durable's metadata.
 func (r *recovery) bindOutcomes(ctx context.Context, source string) (jetstream.Consumer, error) {
 	var metadata map[string]string
 	if source == r.sourceID {
@@ -102,7 +103,7 @@ func (r *recovery) bindOutcomes(ctx context.Context, source string) (jetstream.C
 		Description:   "outcomes of an outbox",
 		FilterSubject: r.m.Names.OutcomeSubject(source),
 		AckPolicy:     jetstream.AckExplicitPolicy,
-		AckWait:       10 * time.Second, // what a relay that was killed held comes to the next one
+		AckWait:       10 * time.Second, // how soon a killed relay's outcomes reach the next relay
 		MaxDeliver:    -1,
 		MaxAckPending: maxUnackedOutcomes,
 		Metadata:      metadata,
@@ -119,14 +120,15 @@ func (r *recovery) bindOutcomes(ctx context.Context, source string) (jetstream.C
 // recordStopTimeout bounds the delay that recordStop adds to a shutdown.
 const recordStopTimeout = time.Second
 
-// recordStop notes the position of a relay that stops, so that the restore of any backup taken while it worked is noticed.
+// recordStop stores the WAL position when the relay stops, so that the next relay detects the restore of any backup
+// taken until now.
 func (r *recovery) recordStop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordStopTimeout)
 	defer cancel()
 	if !r.lease.positionRecorded.Load() || !r.m.Conn().IsConnected() {
 		return
 	}
-	err := r.lease.renew(ctx) // moves the position past that of every backup so far
+	err := r.lease.renew(ctx) // this write moves the WAL position past every earlier backup
 	if err == nil {
 		_, err = r.bindOutcomes(ctx, r.sourceID)
 	}

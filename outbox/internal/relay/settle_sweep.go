@@ -9,24 +9,24 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A sweep lets meta.relay_low advance, where a new relay begins to read: a row that lies below the place that the relay had
-// reached one interval ago, and is unsettled still, becomes tracked. It goes in steps, between which outcomes are applied: a row
-// costs it as much as a settlement, and there may be a million that wait for a consumer that is away.
+// A sweep advances the watermark meta.relay_low, where a new relay starts reading. It tracks each row that is still
+// unsettled one trackInterval after the relay passed it. It works in small steps, with outcomes applied in between:
+// tracking a row costs as much as settling it, and a million rows may wait for an absent consumer.
 type sweep struct {
 	*settler
-	nextUpTo  int64 // when the interval began
+	nextUpTo  int64 // the relay's position when this interval began; the next sweep ends there
 	at        time.Time
-	upTo      int64 // this sweep's end
-	storedLow int64 // meta.relay_low
+	upTo      int64 // the seq at which the current sweep ends
+	storedLow int64 // the value last written to meta.relay_low
 }
 
 // trackInterval is the time between sweeps.
 var trackInterval = 15 * time.Second
 
 const (
-	sweepStepInterval = 100 * time.Millisecond // between steps
-	maxSweepScan      = 10_000                 // numbers that one step looks at
-	maxSweepRows      = 1000                   // rows that it tracks
+	sweepStepInterval = 100 * time.Millisecond
+	maxSweepScan      = 10_000 // seqs scanned per step
+	maxSweepRows      = 1000   // rows tracked per step
 )
 
 const trackRows = `
@@ -66,7 +66,7 @@ func (w *sweep) finish(ctx context.Context) {
 	}
 }
 
-// advance tracks the next rows below lastSeqAtListing, and stores the position.
+// advance tracks the next unsettled rows below upTo, and stores the new watermark.
 func (w *sweep) advance(ctx context.Context) error {
 	w.sweeping.Lock()
 	defer w.sweeping.Unlock()
@@ -83,7 +83,7 @@ func (w *sweep) advance(ctx context.Context) error {
 		}
 		w.low.Store(low)
 	}
-	// A row that may still come must be found by a new relay.
+	// Keep the watermark at or below the gaps, so that a new relay finds rows that commit late.
 	if seq, any := w.seqGaps.lowest(); any {
 		low = min(low, seq)
 	}
@@ -99,7 +99,8 @@ func (w *sweep) advance(ctx context.Context) error {
 	return nil
 }
 
-// asyncBatch begins a transaction that does not wait for the disk: work lost in a crash is done again, the earlier step no later than the next.
+// asyncBatch begins a fenced transaction that commits asynchronously. Steps that a crash loses are repeated, and the
+// WAL order ensures that a later step never survives an earlier one.
 func (w *sweep) asyncBatch() *pgx.Batch {
 	batch := w.lease.fenced(3 * time.Second)
 	batch.Queue(forceIndexScans)
@@ -107,7 +108,7 @@ func (w *sweep) asyncBatch() *pgx.Batch {
 	return batch
 }
 
-// trackPassed tracks the rows that the reader has passed just now, as far as it told. Locked rows are left to the sweep.
+// trackPassed tracks the passed-over rows that the reader has queued in passedSeqs. It leaves locked rows to the sweep.
 func (w *sweep) trackPassed(ctx context.Context) error {
 	var seqs []int64
 	for range len(w.passedSeqs) {

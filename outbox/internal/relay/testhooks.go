@@ -13,55 +13,55 @@ import (
 // The end-to-end tests of the relay are in package outbox, where an export_test.go of this package is not visible. So
 // their hooks are in this ordinary file. Only tests may call them.
 
-// SetTrackInterval shortens what takes too long for a test; call it before relays run.
+// SetTrackInterval sets the time between sweeps. Like the other setters, it must be called before a relay runs.
 func SetTrackInterval(d time.Duration) { trackInterval = d }
 
-// SetReclaimInterval shortens the time between looks for lost messages, SetTrimInterval that between rounds of trimming.
+// SetReclaimInterval sets the time between checks for lost messages, and SetTrimInterval the time between trims.
 func SetReclaimInterval(d time.Duration) { reclaimInterval = d }
 func SetTrimInterval(d time.Duration)    { trimInterval = d }
 
-// SetLeaseTime lengthens leases for a machine that is busy.
+// SetLeaseTime sets the duration of a lease. Tests lengthen it for busy machines.
 func SetLeaseTime(d time.Duration) { store.LeaseTime = d }
 
-// SetSettleTimeout lengthens what a statement of a working relay may wait.
+// SetSettleTimeout sets the timeout of the settler's statements.
 func SetSettleTimeout(d time.Duration) { settleTimeout = d }
 
-// SetPollInterval has a relay that is not running yet poll less often than its settings allow.
+// SetPollInterval sets a relay's poll interval, bypassing the range check.
 func SetPollInterval(r *Relay, d time.Duration) { r.cfg.PollInterval = d }
 
-// SetReadTimeout shortens the wait for new rows of a relay that is not running yet.
+// SetReadTimeout sets a relay's timeout for reading new rows.
 func SetReadTimeout(r *Relay, d time.Duration) { r.readTimeout = d }
 
-// SetNATSOutageTimeout shortens what a relay that works waits for NATS.
+// SetNATSOutageTimeout sets how long the active relay waits for NATS before it ends its session.
 func SetNATSOutageTimeout(d time.Duration) { natsOutageTimeout = d }
 
-// SetListInterval has relays list all durables more or less often.
+// SetListInterval sets the time between full listings of the durables.
 func SetListInterval(d time.Duration) { listInterval = d }
 
-// SetClockBack has a relay believe that the database's clock was ahead.
-// The jump happened at the given time, even if the relay has read the clock since.
+// SetClockBack makes a running relay believe that the database's clock was set back at the given time, even if the
+// relay has read the clock since.
 func SetClockBack(r *Relay, by time.Duration, at time.Time) {
 	r.clock.mu.Lock()
 	defer r.clock.mu.Unlock()
 	r.clock.dbTime, r.clock.localTime = r.clock.dbTime.Add(at.Sub(r.clock.localTime)+by), at
 }
 
-// SetTrimSlice lets few messages be many.
+// SetTrimSlice sets the number of sequences per stream purge.
 func SetTrimSlice(n uint64) { trimSlice = n }
 
-// SetDecisionSweep shortens the time between looks at operators' decisions.
+// SetDecisionSweep sets the time between checks of operators' decisions.
 func SetDecisionSweep(d time.Duration) { decisionSweepInterval = d }
 
 // SetDeadSweep sets the time between sweeps for dead letters of settled events.
 func SetDeadSweep(d time.Duration) { deadSweepInterval = d }
 
-// SetLateCommandWindow shortens what the bridge may take to tell of commands that were lost.
+// SetLateCommandWindow sets how long a restore of commands waits before its second pass.
 func SetLateCommandWindow(d time.Duration) { lateCommandWindow = d }
 
-// SetPurgeIntervals shortens the time between passes over rows, and over records and notes.
+// SetPurgeIntervals sets the time between purges of rows, and between purges of records and the inbox.
 func SetPurgeIntervals(rows, ledger time.Duration) { purgeInterval, recordPurgeInterval = rows, ledger }
 
-// A Purger is what a relay purges with, at hand and with any retention.
+// A Purger runs a relay's purge passes on demand, with any retention.
 type Purger struct{ p *purger }
 
 func NewPurger(r *Relay, source string, retention, inbox time.Duration) *Purger {
@@ -69,14 +69,14 @@ func NewPurger(r *Relay, source string, retention, inbox time.Duration) *Purger 
 	return &Purger{&purger{session: &session{Relay: r, lease: &lease{relay: r}, sourceID: source}, handingOver: new(routes).handingOver}}
 }
 
-// join acts in the name of whoever holds the lease.
+// join borrows the current lease's epoch, so that the purger's writes pass the fence.
 func (p *Purger) join(ctx context.Context) error {
 	here := new(walPosition)
 	p.p.lease.position.Store(here)
 	return p.p.db.QueryRow(ctx, p.p.cfg.Schema.SQL(`select lease_epoch, `+walPositionColumns+` from {{schema}}.meta`)).Scan(&p.p.lease.epoch, &here.Timeline, &here.WAL)
 }
 
-// Rows is one pass: how many rows it deleted, and how many it looked at.
+// Rows runs one pass over the rows, and returns how many it deleted and how many it scanned.
 func (p *Purger) Rows(ctx context.Context) (gone, looked int64, err error) {
 	if err := p.join(ctx); err != nil {
 		return 0, 0, err
@@ -86,7 +86,7 @@ func (p *Purger) Rows(ctx context.Context) (gone, looked int64, err error) {
 	return p.p.stats.purged.Load() - gone, p.p.stats.purgeScanned.Load() - looked, err
 }
 
-// Walk begins again at the bottom, as once a day.
+// Walk makes the next pass a full scan.
 func (p *Purger) Walk() { p.p.fullScanAt = time.Time{} }
 
 func (p *Purger) Ledger(ctx context.Context) error {
@@ -100,16 +100,17 @@ func (p *Purger) Ledger(ctx context.Context) error {
 	return p.p.purgeRecordsAndInbox(ctx)
 }
 
-// PublishByBatches has a relay that is not running yet publish every backlog by atomic batches.
+// PublishByBatches makes a relay publish every backlog in atomic batches. Call it before the relay runs.
 func PublishByBatches(r *Relay) { r.pace.fixed, r.pace.batches = true, true }
 
-// PlannedOnce returns the statements whose plans are kept, and their settings.
+// PlannedOnce returns the statements that use a generic plan, and their planner settings.
 func PlannedOnce(s store.Schema) (settings, next, due string) {
 	q := rowQuery{from: nextRows, publishable: publishableNow, limit: 1000}
 	return forceGenericPlan, s.SQL(q.statement()), s.SQL(findDueRows)
 }
 
-// LeaseBefore takes the lease and gives it back, as a relay does that cannot begin, and returns when the one before was to end.
+// LeaseBefore takes and releases the lease, like a relay whose session fails to open. It returns when the previous
+// lease was to expire.
 func LeaseBefore(ctx context.Context, r *Relay) (*time.Time, error) {
 	l, err := r.takeLease(ctx)
 	if err != nil {
@@ -119,8 +120,8 @@ func LeaseBefore(ctx context.Context, r *Relay) (*time.Time, error) {
 	return l.previousEnd, nil
 }
 
-// Succeed applies a success to each event as a relay does, and does nothing else of its work. The relay has just published inFlight.
-// The given processes take turns at handling.
+// Succeed applies a success to each event, without running a session. inFlight lists the events that count as just
+// published; their Sequence must be the row's seq. The outcomes are spread over the given process names.
 func Succeed(ctx context.Context, r *Relay, events, inFlight []mesh.Event, processes ...string) error {
 	l, err := r.takeLease(ctx)
 	if err != nil {

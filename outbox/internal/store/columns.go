@@ -11,7 +11,7 @@ import (
 
 const WrittenColumns = `id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at`
 
-// The column max_retries is null where the event leaves it to its subscription.
+// SetMaxRetries sets an event's MaxRetries from column max_retries, which is null if the subscription's limit applies.
 func SetMaxRetries(e *mesh.Event, column *int) {
 	switch {
 	case column == nil:
@@ -60,7 +60,7 @@ func SetHeaders(e *mesh.Event, column []byte) error {
 		return nil
 	}
 	if json.Unmarshal(column, &e.Headers) != nil {
-		// Written by another program: a value that is not a string is taken as its JSON text.
+		// Another program wrote a value that is not a string: use its JSON text.
 		var values map[string]json.RawMessage
 		if err := json.Unmarshal(column, &values); err != nil {
 			return fmt.Errorf("outbox: decode headers of event %s: %w", e.ID, err)
@@ -83,8 +83,8 @@ func SetHeaders(e *mesh.Event, column []byte) error {
 	return nil
 }
 
-// CleanText makes a handler's error text fit for a text column, which takes no NUL and no
-// broken UTF-8: one such message must not keep a batch of outcomes from being stored.
+// CleanText replaces NUL and invalid UTF-8, which a text column rejects. One such error message must not block a whole
+// batch of outcomes.
 func CleanText(s string) string {
 	return strings.ToValidUTF8(strings.ReplaceAll(s, "\x00", "\uFFFD"), "\uFFFD")
 }

@@ -33,16 +33,16 @@ func QueryOne(ctx context.Context, db Querier, query string, args []any, dest ..
 	return err
 }
 
-// SQLState is the code of an error from Postgres, and "" for any other error.
+// SQLState returns the SQLSTATE code of a Postgres error, or "" for any other error.
 func SQLState(err error) string {
-	var pg interface{ SQLState() string } // of pgx and of lib/pq
+	var pg interface{ SQLState() string } // pgx and lib/pq errors both have this method
 	if !errors.As(err, &pg) {
 		return ""
 	}
 	return pg.SQLState()
 }
 
-// Throttle leaves the database to others for as long as it was used.
+// Throttle pauses for as long as the last statement took, between 5 ms and 5 s, to limit the load of background work.
 func Throttle(ctx context.Context, took time.Duration) error {
 	return retry.Sleep(ctx, min(max(took, 5*time.Millisecond), 5*time.Second))
 }

@@ -7,24 +7,24 @@ import (
 	"jetmesh/mesh"
 )
 
-// LeaseTime is how long a lease lasts.
+// LeaseTime is how long a relay's lease lasts. It is a variable so that tests can lengthen it.
 var LeaseTime = 5 * time.Second
 
-// A compensation command that was written in a transaction is an event of CommandsConsumer, whose handler, the bridge, makes a document of it
-// in a bucket of JetStream. Then the row is dispatched, and the document is all there is to the command: a store that is lost takes it along.
-// So the row has a column more, command_ended:
+// CommandsConsumer is the consumer of compensation commands that were written in a transaction. Its handler, the
+// bridge, stores each command in a JetStream bucket, and the row becomes dispatched. Losing the bucket would then lose
+// the command, so the row also has the column command_ended.
 //
-//   - null: nobody has told. A bridge of the first release made the command, and never will. The row is like any other.
-//   - false: the command is still to be done. The row is not purged, and published again if the bucket has lost the document.
-//   - true: the command succeeded or was skipped. The row is like any other.
+// If command_ended is false, the command is unfinished: the row is not purged, and is republished if the bucket loses
+// the command. If it is true, the command succeeded or was skipped. If it is null, nothing was reported; a bridge of
+// the first release never reports. In these two cases the row is treated like any other.
 //
-// The bridge and the sweeps of package command tell by the Command of a wire.Outcome.
+// The bridge and the sweeps of package command report through [wire.Outcome].Command.
 const CommandsConsumer = "jetmesh-commands"
 
-// Every read is bounded by rows and by bytes.
+// MaxReadBytes bounds the payload bytes that one read of outbox rows returns.
 const MaxReadBytes = 8 << 20
 
-// MaxDecisionBatch bounds the targets of one statement and of one message of decisions.
+// MaxDecisionBatch bounds the events in one statement or NATS message of a bulk decision.
 const MaxDecisionBatch = 250
 
 // ReplayID is the message id of a replay. An operator and the relay may both publish a generation: the stream keeps one message.
@@ -32,7 +32,7 @@ func ReplayID(e *mesh.Event, subscription string) string {
 	return fmt.Sprintf("%s#%s#%d", e.ID, subscription, e.Generation)
 }
 
-// HandlerSucceeded reports whether a handler closed the record, and not an operator.
+// HandlerSucceeded reports whether a failure record was closed by a successful attempt, not by an operator.
 func HandlerSucceeded(rec *mesh.Record) bool {
 	if rec.Status != mesh.RecordDispatched || len(rec.Attempts) == 0 {
 		return false

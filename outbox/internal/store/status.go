@@ -8,18 +8,19 @@ const (
 	StatusFailed  = "failed"
 )
 
-// Values of tracked_status beside the statuses themselves.
+// Values of tracked_status for rows that an operator has changed. tracked_status can also equal the row's status.
 const (
-	TrackReplay = "replay" // pending: to be published to its owner alone
-	TrackRetry  = "retry"  // failed by hand: to be published so when next_retry_at has come
+	TrackReplay = "replay" // the row is pending, and goes to its owner alone
+	TrackRetry  = "retry"  // the row was marked failed, and goes to its owner alone at next_retry_at
 )
 
 // Values of tracked_status for rows that are to be published again. The status stays as it is.
 const (
-	TrackRepublish = "republish" // the message is gone
-	TrackRedeliver = "redeliver" // the message was answered for, and the outcome is lost or postponed the event
+	TrackRepublish = "republish" // the message is gone from the stream
+	TrackRedeliver = "redeliver" // the message was acked, but its outcome was lost or postponed the event
 )
 
-// AwaitsOwner holds for a row o that an owner is still to get. A row without its payload is left alone, see [Row.Purged].
+// AwaitsOwner is the SQL condition for an unowned row o that must still be handed over to an owner. It excludes rows
+// without a payload; see outbox.Row.Purged.
 const AwaitsOwner = `(o.unowned is true and o.status = 'dispatched' and o.content_type <> '` + mesh.ErasedContentType + `'
 	and (octet_length(o.payload) > 0 or trim(split_part(o.content_type, ';', 1)) not like '%json'))`

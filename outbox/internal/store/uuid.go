@@ -17,12 +17,12 @@ func CheckUUID(field, s string) error {
 	return nil
 }
 
-// OnlyUUIDs leaves out the ids that no row can have.
+// OnlyUUIDs returns the ids that are canonical UUIDs. No row has any other id.
 func OnlyUUIDs(ids []string) []string {
 	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return CheckUUID("id", id) != nil })
 }
 
-// UUIDs are ids that were checked, in the form in which pgx and Postgres write and parse no text.
+// UUIDs converts ids to binary form, which saves pgx and Postgres from parsing text. It panics on an invalid id.
 func UUIDs(ids []string) []pgtype.UUID {
 	list := make([]pgtype.UUID, len(ids))
 	for i, id := range ids {
