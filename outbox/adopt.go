@@ -10,38 +10,41 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// maxFormerSources bounds the former ids of an outbox, the latest ones: its relay reads a durable for each, and table meta must stay small.
+// maxFormerSources is how many former source ids an outbox keeps, newest last. The relay reads a durable for each, and
+// table meta must stay small.
 const maxFormerSources = 20
 
-// An Adoption lets an outbox replace the original that it was copied from: after pg_upgrade, a restored dump or logical replication.
+// An Adoption is a plan for a copied outbox to replace its original, after pg_upgrade, a restored dump or logical
+// replication.
 type Adoption struct {
-	// Source is the id under which the outbox publishes afterwards. A copy in which no relay has worked yet keeps that of the original.
+	// Source is the id under which the outbox publishes afterwards. A copy in which no relay has run yet keeps the
+	// original's id.
 	Source string
-	Kept   bool     // it does
-	Takes  []string // ids of the original, whose outcomes, records and dead letters are to be this outbox's own; none: there is nothing to adopt
+	Kept   bool     // Source is the original's id
+	Takes  []string // source ids whose outcomes, records and dead letters this outbox takes over; empty if there is nothing to adopt
 	was    identity
-	former []string // afterwards
+	former []string // meta.former_sources after the adoption
 }
 
-// Needed is false where there is nothing to adopt, as after [Operator.Adopt].
+// Needed reports whether there is anything to adopt. It is false after [Operator.Adopt].
 func (a Adoption) Needed() bool { return len(a.Takes) > 0 }
 
-// An AdoptionError refuses an adoption.
+// An AdoptionError says why a source id cannot be adopted.
 type AdoptionError struct{ Source, Reason string }
 
 func (e *AdoptionError) Error() string {
 	return fmt.Sprintf("outbox: cannot adopt %s: %s", e.Source, e.Reason)
 }
 
-// Adoption says what [Operator.Adopt] would do, or refuses it. The original's ids are known; further ones
-// may be named, such as an id that a relay of an older release has not recorded.
+// Adoption returns what [Operator.Adopt] would do, or an [AdoptionError]. The outbox knows its original's source ids.
+// further names additional ones, such as an id that a relay of an older release did not record.
 func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, error) {
 	for _, id := range further {
 		if err := store.CheckUUID("source", id); err != nil {
 			return Adoption{}, err
 		}
 	}
-	// The database may come from before the ids were noted.
+	// The copied schema may predate the columns that record source ids.
 	err := o.DB.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return o.schema().ValidateMigrations(ctx, conn.Conn()) })
 	if err != nil {
 		return Adoption{}, err
@@ -82,13 +85,13 @@ func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, er
 	return a, nil
 }
 
-// Adopt carries out an [Adoption]. The active relay restarts within seconds to apply it. Between the two calls the outbox must
-// not have changed.
+// Adopt carries out an [Adoption]. The active relay restarts within seconds to apply it. Adopt fails if the outbox's
+// ids have changed since [Operator.Adoption].
 func (o Operator) Adopt(ctx context.Context, a Adoption) error {
 	if !a.Needed() {
 		return nil
 	}
-	// The active relay loses its lease, which no other relay takes before it expires.
+	// Raising the epoch ends the active relay's session. No relay can take the lease until it expires.
 	tag, err := o.db().Exec(ctx, o.schema().SQL(`
 		update {{schema}}.meta set home = {{schema}}.home(), former_sources = $1::uuid[], original_sources = '{}', lease_epoch = lease_epoch + 1
 		where source_id = $2 and home = $3 and former_sources = $4::uuid[] and original_sources = $5::uuid[]`),

@@ -14,8 +14,8 @@ type SchemaError struct{ Reason string }
 
 func (e *SchemaError) Error() string { return "outbox: " + e.Reason }
 
-// createRecords makes the schema and the two tables that record its migrations. The newer table gets the owner and the readers of
-// the older one, whoever makes it: doctor, /readyz and relays go on with the grants that they had.
+// createRecords creates the schema and the two tables that record its migrations. schema_addition gets the owner and
+// the readers of schema_version, so that doctor, /readyz and relays need no new grant.
 const createRecords = `do $$
 begin
     if to_regnamespace('{{schema}}') is null then -- even "if not exists" needs CREATE on the database
@@ -57,32 +57,32 @@ begin
 end $$;
 `
 
-// insertRecordSQL is the statement that notes the migration as applied.
+// insertRecordSQL returns the statement that records the migration as applied.
 func (m Migration) insertRecordSQL() string {
 	version := fmt.Sprintf("insert into {{schema}}.schema_version (version, name, checksum) values (%d, '%s', '%s');\n", m.Version, m.Name, m.Checksum)
-	if m.Version <= lastFirstRelease {
+	if m.Version <= firstReleaseVersion {
 		return version
 	}
 	addition := fmt.Sprintf("insert into {{schema}}.schema_addition (version, name, checksum, oldest_program) values (%d, '%s', '%s', %d);\n", m.Version, m.Name, m.Checksum, m.OldestProgram)
-	if m.OldestProgram > lastFirstRelease {
-		return addition + version // programs of the first release read this table alone, and must refuse the schema
+	if m.OldestProgram > firstReleaseVersion {
+		return addition + version // first-release programs read only schema_version, and must refuse this schema
 	}
 	return addition
 }
 
-// deleteRecordSQL is the statement that deletes the migration's record.
+// deleteRecordSQL returns the statement that deletes the migration's record.
 func (m Migration) deleteRecordSQL() string {
 	return fmt.Sprintf(`delete from {{schema}}.schema_addition where version = %d; delete from {{schema}}.schema_version where version = %[1]d`, m.Version)
 }
 
 const (
 	versionsQuery = `select version, name, checksum, applied_at, version as oldest_program from {{schema}}.schema_version v`
-	// One statement: a migration that is applied meanwhile is in both tables, or in none.
+	// additionsQuery reads both tables in one statement, so it sees a concurrent migration in both or in neither.
 	additionsQuery = versionsQuery + ` where not exists (select from {{schema}}.schema_addition a where a.version = v.version)
 		union all select version, name, checksum, applied_at, oldest_program from {{schema}}.schema_addition`
 )
 
-// applied reads the records of both tables. The newer table is missing until a program that knows it has migrated.
+// applied reads the applied migrations. Table schema_addition is missing until a program that knows it has migrated.
 func (s Schema) applied(ctx context.Context, conn *pgx.Conn) ([]Migration, error) {
 	var versions, additions bool
 	err := conn.QueryRow(ctx, `select to_regclass($1) is not null, to_regclass($2) is not null`, string(s)+".schema_version", string(s)+".schema_addition").Scan(&versions, &additions)
@@ -107,7 +107,7 @@ func (s Schema) applied(ctx context.Context, conn *pgx.Conn) ([]Migration, error
 	return list, nil
 }
 
-// status joins the program's migrations with those applied, and refuses mismatches.
+// status merges the program's migrations with the applied ones. It returns a [SchemaError] if they do not match.
 func (s Schema) status(ctx context.Context, conn *pgx.Conn) ([]Migration, error) {
 	all, err := migrations()
 	if err != nil {

@@ -14,23 +14,24 @@ import (
 
 // A Backlog describes an outbox's unfinished events and its relay.
 type Backlog struct {
-	// Pending is the number of events that are committed and not known to be published. Beyond 20,000 in a row it is
-	// reckoned from their numbers, see Estimated; of those set aside for an owner that is absent or lags, up to 100,000 count.
+	// Pending is the number of committed events that are not known to be published. Beyond 20,000 consecutive events it
+	// is an estimate; see Estimated. It includes at most 100,000 events that wait for an absent or lagging owner.
 	Pending int64
-	// Estimated: Pending counts numbers that were drawn, among which are those of transactions that were rolled back.
+	// Estimated reports that Pending was computed from seqs, which includes seqs taken by transactions that rolled
+	// back.
 	Estimated bool
-	// OldestPending is the age of the oldest pending event, OldestUnsettled that of the oldest one without an
-	// outcome: pending, or published. Failed events, retried or exhausted, have had an outcome. 0 if there is none.
+	// OldestPending is the age of the oldest pending event. OldestUnsettled is the age of the oldest event without an
+	// outcome, whether published or not; a failed event has had an outcome. Both are 0 if there is no such event.
 	OldestPending, OldestUnsettled time.Duration
-	// Tracked counts the rows that have left the fast path, up to 100,000 of each kind: see [TrackedStates].
+	// Tracked counts the rows in each of the [TrackedStates], up to 100,000 per state.
 	Tracked map[string]int64
 	Lease   LeaseState
 
 	oldest oldestAges
 }
 
-// oldestAges are those of the oldest unsettled events, by what they wait for: the relay that is to publish them, an owner of
-// their consumer that is absent or lags, or their outcome.
+// oldestAges holds the age of the oldest event that waits for the relay, for an absent or lagging owner, and for an
+// outcome.
 type oldestAges struct{ relay, owner, outcome time.Duration }
 
 // OldestUnpublished is the age of the oldest event that waits for the relay, and not for an owner; 0 if there is none.
@@ -38,34 +39,34 @@ func (b Backlog) OldestUnpublished() time.Duration { return b.oldest.relay }
 
 // TrackedStates are the keys of [Backlog].Tracked.
 var TrackedStates = []string{
-	StatusPending,        // wait for an owner that is absent or lags
+	StatusPending,        // waiting for an absent or lagging owner
 	StatusDispatching,    // published, without an outcome for 15 s
-	StatusFailed,         // their last attempt failed; they are tried again, or are exhausted
-	StatusSkipped,        // an operator, or another outbox's event, made them unnecessary
-	store.TrackReplay,    // an operator's replay, to be published
+	StatusFailed,         // the last attempt failed; will be retried, or is exhausted
+	StatusSkipped,        // skipped by an operator, or as a duplicate of another outbox's event
+	store.TrackReplay,    // replayed by an operator, not yet published
 	store.TrackRetry,     // failed by an operator, to be published when due
-	store.TrackRepublish, // their message was lost, to be published again
-	store.TrackRedeliver, // their outcome was lost, to be published again to their owner
+	store.TrackRepublish, // the message was lost, and will be published again
+	store.TrackRedeliver, // the outcome was lost; will be published again to the owner
 }
 
-// A LeaseState says which relay works on an outbox.
+// A LeaseState says which relay is active on an outbox.
 type LeaseState struct {
-	Holder string        // its mesh's Instance; "" if no relay is active
-	Epoch  int64         // +1 with each holder
-	Left   time.Duration // until it ends unless it is renewed; negative: it has run out
+	Holder string        // the Instance of the relay's mesh; "" if no relay is active
+	Epoch  int64         // increases with each new holder
+	Left   time.Duration // time until the lease expires unless renewed; negative once it has expired
 }
 
-// Held reports whether a relay holds it.
+// Held reports whether a relay holds the lease and it has not expired.
 func (l LeaseState) Held() bool { return l.Holder != "" && l.Left > 0 }
 
 const (
-	backlogWindow   = 20_000 // rows of one look above relay_low
+	backlogWindow   = 20_000 // untracked rows scanned per statement
 	backlogWindows  = 25
-	maxTrackedCount = 100_000 // of each kind are counted
+	maxTrackedCount = 100_000 // rows counted per tracked state
 )
 
-// Backlog looks at the table. It takes some milliseconds however many rows there are, a second at most while no relay works
-// and very many were written; bound it by ctx.
+// Backlog measures the outbox's unfinished events. It takes a few milliseconds at any table size, or up to a second if
+// very many events were written while no relay was active. Use ctx to limit the time.
 func (s Schema) Backlog(ctx context.Context, db SnapshotBeginner) (b Backlog, err error) {
 	if err := s.Check(); err != nil {
 		return b, err
@@ -77,8 +78,8 @@ func (s Schema) Backlog(ctx context.Context, db SnapshotBeginner) (b Backlog, er
 	return b, err
 }
 
-// measureWithLease reads the lease, and measures in the same transaction. Whatever the statistics of the table are worth, no
-// statement may read the whole of it.
+// measureWithLease reads the lease into b, then calls measure in the same transaction. It disables full table scans,
+// because the table's statistics may be stale.
 func (s Schema) measureWithLease(ctx context.Context, db SnapshotBeginner, measure func(tx pgx.Tx, low int64) error, b *Backlog) error {
 	err := pgx.BeginTxFunc(ctx, db, readcommitted.ReadOnly, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`); err != nil {
@@ -106,11 +107,11 @@ func (s Schema) measureWithLease(ctx context.Context, db SnapshotBeginner, measu
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// Each kind is counted, and its first row found, in the partial index over tracked_status and seq: an index-only scan of at
-// most maxTrackedCount entries, and one row. A replay waits since it was asked for.
+// trackedCounts counts the rows of each tracked state and finds the age of the first. Each state costs an index-only
+// scan of at most maxTrackedCount entries, and one row fetch. A replay's age counts from its request.
 //
-// An equality would let the planner order by seq alone, and read the whole table by the index over it in search of a
-// state that no row has: measured, where its statistics are wrong.
+// It uses "between" because an equality lets the planner order by seq alone. With stale statistics, Postgres then
+// scanned the whole table for a state that no row had.
 const trackedCounts = `
 select s.state,
 	(select count(*) from (
@@ -122,8 +123,7 @@ select s.state,
 	), 0)::float8
 from unnest($1::text[]) as s (state)`
 
-// Rows that are not tracked lie above relay_low. They are looked at in the order of the unique index over seq, at most
-// backlogWindow of them.
+// untrackedWindow summarises up to $2 rows from seq $1 on. Untracked rows that are unsettled have seq >= relay_low.
 const untrackedWindow = `
 with w as materialized (
 	select o.seq, o.created_at, o.status = 'pending' and o.tracked_status is null as pending, o.status = 'dispatching' and o.tracked_status is null as dispatching
@@ -134,11 +134,11 @@ select count(*), coalesce(max(seq), 0), count(*) filter (where pending),
 	coalesce(extract(epoch from now() - min(created_at) filter (where dispatching)), 0)::float8
 from w`
 
-// One probe of the index over seq.
+// highestSeq costs one probe of the index on seq.
 const highestSeq = `select coalesce(max(o.seq), 0) from {{schema}}.outbox o`
 
-// measure looks at the rows from low on; unread is where those begin that no relay has read, 0 where that is not known. It
-// returns from where on a later look may begin as long as no relay works.
+// measure fills in b from the tracked rows and the rows from low on. unread is the first seq that no relay has read, or
+// 0 if unknown. It returns the seq at which a later call may start, as long as no relay becomes active.
 func (b *Backlog) measure(ctx context.Context, s Schema, tx pgx.Tx, low, unread int64) (next int64, err error) {
 	if err := b.measureTracked(ctx, s, tx); err != nil {
 		return 0, err
@@ -159,7 +159,7 @@ func (b *Backlog) measure(ctx context.Context, s Schema, tx pgx.Tx, low, unread 
 		case n < backlogWindow:
 			return next, nil
 		case unread > 0 && last >= unread || unread == 0 && pending > n/2:
-			// From here on nothing was published.
+			// Nothing beyond this window was published, so estimate the rest from the highest seq.
 			var highest int64
 			if err := tx.QueryRow(ctx, s.SQL(highestSeq)).Scan(&highest); err != nil {
 				return 0, err

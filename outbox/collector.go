@@ -9,20 +9,23 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// The table is looked at when a scrape wants it, at most so often and for at most so long.
+// A scrape queries the table at most once per sampleInterval, and waits at most sampleTimeout.
 const (
 	sampleInterval = 5 * time.Second
-	sampleTimeout  = 5 * time.Second // half of what Prometheus waits for a scrape
+	sampleTimeout  = 5 * time.Second // half of Prometheus' default scrape timeout
 )
 
-// Collector tells Prometheus about the relay and its outbox. Register it once:
+// Collector returns the Prometheus metrics of the relay and its outbox. Register it once:
 //
 //	prometheus.MustRegister(relay.Collector())
 //
-// Every metric has the label schema, so that relays of several outboxes fit one registry. A scrape looks at the table at most
-// every 5 s, for at most 5 s; when Postgres does not answer it omits the table's metrics. The relay that works exports that, or
-// each of them while none does. The relay that works also exports the state of the mesh: of its subscriptions, which it lists
-// anyway, and of its streams, for which a scrape asks at most every 15 s, for at most 2 s.
+// Every metric has the label schema, so relays of several outboxes can share a registry.
+//
+// The active relay exports the table's gauges. If no relay is active, every standby does. A scrape queries the table at
+// most every 5 s, for at most 5 s, and omits these gauges if Postgres does not respond.
+//
+// The active relay also exports the state of the mesh's subscriptions and streams. A scrape fetches the streams' state
+// at most every 15 s, for at most 2 s.
 func (r *Relay) Collector() prometheus.Collector {
 	desc := r.engine.NewDesc
 	return &collector{
@@ -53,23 +56,23 @@ type collector struct {
 
 	up, pending, oldestPending, oldestUnsettled, oldest, tracked, exhausted, transaction *prometheus.Desc
 
-	mu           sync.Mutex // a scrape that comes while another one looks waits for what it finds
+	mu           sync.Mutex // concurrent scrapes share one query
 	at           time.Time
 	err          error
 	exportsTable bool // this relay exports the table's metrics
 	sample       sample
-	resumeSeq    int64 // where to look from on while no relay works
-	epoch        int64 // of the last one that did
+	resumeSeq    int64 // the seq at which the next scan starts while no relay is active
+	epoch        int64 // the lease epoch for which resumeSeq is valid
 
-	exhaustedCount int64     // exhausted events
-	nextCountAt    time.Time // not before then
+	exhaustedCount int64     // cached number of exhausted events
+	nextCountAt    time.Time // when exhaustedCount may be refreshed
 }
 
 // A sample is the result of one metrics query.
 type sample struct {
 	Backlog
-	exhausted   int64         // events
-	transaction time.Duration // age of the oldest
+	exhausted   int64         // number of exhausted events
+	transaction time.Duration // age of the oldest open transaction
 }
 
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
@@ -84,13 +87,13 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, value float64, label ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, label...)
 	}
-	b, tells, err := c.refresh()
+	b, exports, err := c.refresh()
 	if err != nil {
 		gauge(c.up, 0)
 		return
 	}
 	gauge(c.up, 1)
-	if !tells {
+	if !exports {
 		return
 	}
 	gauge(c.pending, float64(b.Pending))
@@ -106,8 +109,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.transaction, b.transaction.Seconds())
 }
 
-// refresh looks at the table, unless that was done a moment ago.
-func (c *collector) refresh() (s sample, tells bool, err error) {
+// refresh returns the table's sample, cached for sampleInterval.
+func (c *collector) refresh() (s sample, exports bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.at) >= sampleInterval {
@@ -123,7 +126,8 @@ func (c *collector) refresh() (s sample, tells bool, err error) {
 	return c.sample, c.exportsTable, c.err
 }
 
-// measure looks at the rows as this relay knows them, if it works, or from where the last look ended, if none does.
+// measure fills in the sample. The active relay scans from its reader's position. If no relay is active, the scan
+// resumes where the last one ended. A standby beside an active relay measures nothing.
 func (c *collector) measure(ctx context.Context, tx pgx.Tx, low int64) (err error) {
 	b, schema := &c.sample.Backlog, c.relay.schema
 	if b.Lease.Epoch != c.epoch {
@@ -141,7 +145,7 @@ func (c *collector) measure(ctx context.Context, tx pgx.Tx, low int64) (err erro
 	if err != nil {
 		return err
 	}
-	// This reads every failed row: 0.2 s for 100,000, measured, of which a scrape takes a hundredth of the time at most.
+	// Counting reads every failed row (measured: 0.2 s for 100,000), so spend at most 1% of the time on it.
 	if began := time.Now(); began.After(c.nextCountAt) {
 		if _, c.exhaustedCount, err = schema.Failed(ctx, tx); err != nil {
 			return err
@@ -155,7 +159,8 @@ func (c *collector) measure(ctx context.Context, tx pgx.Tx, low int64) (err erro
 	return err
 }
 
-// Transactions of other databases keep no dead row of this one, but for those of standbys, which report theirs. Vacuum's own do not either.
+// oldestTransaction finds the age of the oldest transaction that can keep vacuum from removing dead rows. It includes
+// standbys that report their xmin, and excludes autovacuum and other databases.
 const oldestTransaction = `
 select greatest(0, extract(epoch from clock_timestamp() - least(
 	(select min(xact_start) from pg_stat_activity

@@ -13,15 +13,16 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// ErrCopy ends a relay of events or sagas that finds itself in a copy of a database.
+// ErrCopy is returned by an event relay or a saga relay that starts in a copy of a database.
 var ErrCopy = errors.New("outbox: this database is a copy, whose waiting events, commands and sagas belong to its original:\n" +
 	"  - if it replaces the original, as after pg_upgrade or a restore, run `jetmesh outbox adopt`;\n" +
 	"  - if it is a clone for tests, run `jetmesh outbox detach`, which drops that work;\n" +
 	"  - to do that work here as well, start once with `jetmesh serve --adopt-copy`")
 
-// RefuseCopy returns [ErrCopy] for a restored dump, a database made from another one, or one that went through pg_upgrade or logical
-// replication. It cannot recognise a physical copy, nor any copy for a user who may not read table meta. It accepts the copy of a
-// database in which no relay has ever worked, such as a template for tests.
+// RefuseCopy returns [ErrCopy] for a restored dump, a database created from another one, or a database that went
+// through pg_upgrade or logical replication. It cannot recognise a physical copy, and recognises no copy if the user
+// may not read table meta. It accepts the copy of a database in which no relay has ever run, such as a template for
+// tests.
 func (s Schema) RefuseCopy(ctx context.Context, pool *pgxpool.Pool) error {
 	if err := s.Check(); err != nil {
 		return err
@@ -37,21 +38,22 @@ func (s Schema) RefuseCopy(ctx context.Context, pool *pgxpool.Pool) error {
 		return ErrCopy
 	case err == nil, errors.Is(err, pgx.ErrNoRows): // an emptied table meta must not stop compensations
 		return nil
-	case store.SQLState(err) == "42501", store.SQLState(err) == "42P01": // nor a right or a table that is missing
+	case store.SQLState(err) == "42501", store.SQLState(err) == "42P01": // neither must a missing privilege or table
 		return nil
 	}
 	return fmt.Errorf("outbox: check whether the database is a copy: %w", err)
 }
 
-// AdoptCopy lets the relays of a copy work beside its original, under a new source id: they publish the waiting events and compensate
-// the running sagas that were copied. It reports false, and changes nothing, if the database is no copy. See also [Operator.Adopt].
+// AdoptCopy lets the relays of a copy run beside the original, under a new source id. They then publish the waiting
+// events and compensate the running sagas that were copied. It reports false and changes nothing if the database is not
+// a copy. See also [Operator.Adopt].
 func (s Schema) AdoptCopy(ctx context.Context, pool *pgxpool.Pool) (adopted bool, err error) {
 	if err := s.RefuseCopy(ctx, pool); !errors.Is(err, ErrCopy) {
 		return false, err
 	}
 	const isCopy = `home <> {{schema}}.home()`
 	batch := readcommitted.NewBatch()
-	// The trigger that remembers the original expects that a lease was taken before.
+	// The trigger that records the original's source id expects that a lease was taken first.
 	batch.Queue(s.SQL(`update {{schema}}.meta set lease_epoch = lease_epoch + 1 where stream_created is not null and ` + isCopy))
 	batch.Queue(s.SQL(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid() where ` + isCopy)).
 		Exec(func(tag pgconn.CommandTag) error { adopted = tag.RowsAffected() > 0; return nil })
@@ -64,12 +66,13 @@ func (s Schema) AdoptCopy(ctx context.Context, pool *pgxpool.Pool) (adopted bool
 // Detached counts the work that [Schema.Detach] has dropped.
 type Detached struct{ Events, Commands, Sagas int64 }
 
-// ErrRelayWorks refuses to detach a database that may be the original.
+// ErrRelayWorks is returned by [Schema.Detach] if a relay is active, because the database may then be the original.
 var ErrRelayWorks = errors.New("outbox: a relay works in this database, so it may be the original: check the URL; if it is the clone, stop its relay and try again in 5 s")
 
-// Detach makes a clone, a physical one too, independent of its original, in one transaction. It skips unsettled events, ends
-// compensation commands, deletes scheduled events, unfinished sagas and the backup of tokens, rules and endpoints, and takes a new source id.
-// No owner gets the unowned events afterwards. Never call it on the original.
+// Detach makes a clone independent of its original, in one transaction. It also works on a physical clone. It skips
+// unsettled events and ends compensation commands. It deletes scheduled events, unfinished sagas, and the backup of
+// tokens, rules and endpoints. The outbox gets a new source id, and unowned events are never handed over to an owner.
+// Never call it on the original.
 func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, err error) {
 	if err := pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return s.ValidateMigrations(ctx, conn.Conn()) }); err != nil {
 		return done, err
@@ -91,14 +94,14 @@ func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, 
 		run(`set local statement_timeout = 0`)
 		done.Events = run(`update {{schema}}.outbox set ` + skipRow + ` where ` + unsettledRow)
 		done.Events += run(`delete from {{schema}}.scheduled`)
-		run(`update {{schema}}.outbox set unowned = null where unowned`) // or an owner would get them
+		run(`update {{schema}}.outbox set unowned = null where unowned`) // prevents a later handover
 		done.Commands = run(`update {{schema}}.outbox set command_ended = true where consumer = '` + store.CommandsConsumer + `' and not command_ended`)
 		run(`delete from {{schema}}.saga_step where saga_id in (select id from ` + unfinished + `)`)
 		done.Sagas = run(`delete from ` + unfinished)
 		run(`delete from {{schema}}.admin_backup`)
 		run(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid(), lease_epoch = lease_epoch + 1, lease_holder = null, lease_until = null,
 			unowned_from = '{}'`)
-		run(`update {{schema}}.meta set original_sources = '{}'`) // which a trigger has just noted
+		run(`update {{schema}}.meta set original_sources = '{}'`) // a trigger has just filled it
 		if err != nil {
 			return fmt.Errorf("outbox: detach the clone: %w", err)
 		}

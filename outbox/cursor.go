@@ -10,14 +10,14 @@ import (
 	"jetmesh/mesh"
 )
 
-// A pagePosition is where a page ends: below the row of this seq, in a list that is sorted by time below this time.
+// A pagePosition is the last row of a page. The next page starts below it.
 type pagePosition struct {
 	seq int64
-	at  time.Time // zero: not known, or the list is sorted by seq
+	at  time.Time // the row's sort time; zero if unknown, or if the list is sorted by seq
 }
 
-// A cursor names the place below which the next page begins, and the filter it belongs to. Programs of the first release read it, too,
-// and know nothing of its time.
+// A cursorDoc is a decoded cursor: the position of the next page and a hash of its filter. First-release programs read
+// cursors too, and ignore At.
 type cursorDoc struct {
 	Version int    `json:"v"`
 	Before  int64  `json:"s"`
@@ -25,9 +25,10 @@ type cursorDoc struct {
 	Filter  []byte `json:"f"`
 }
 
-// hash is that of the first release's filter, where that could ask the same.
+// hash identifies a query in its cursors. A query that a [Filter] can express hashes as that filter, so its cursors
+// stay valid for first-release programs.
 func (q *Query) hash() []byte {
-	var data []byte // strings, times and such only: cannot fail
+	var data []byte // these types always encode
 	if f, ok := q.filter(); ok {
 		f.CreatedFrom, f.CreatedTo = f.CreatedFrom.UTC(), f.CreatedTo.UTC()
 		data, _ = json.Marshal(f)

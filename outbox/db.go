@@ -27,7 +27,8 @@ type SnapshotBeginner interface {
 	BeginTx(ctx context.Context, o pgx.TxOptions) (pgx.Tx, error)
 }
 
-// withOwnSettings runs reads on a pool with the mesh's isolation and settings. A transaction or a connection keeps the caller's.
+// withOwnSettings wraps a pool so that reads use jetmesh's isolation level and settings. A transaction or a connection
+// keeps the caller's settings.
 func withOwnSettings(db Querier) Querier {
 	if pool, ok := db.(*pgxpool.Pool); ok {
 		return readcommitted.DB{Pool: pool}

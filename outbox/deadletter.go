@@ -16,20 +16,20 @@ import (
 // A DeadReplay is a dead letter that was replayed.
 type DeadReplay struct {
 	EventID      string
-	Subscription string // under its present name, where it was renamed
+	Subscription string // its current name, if it was renamed
 	Generation   int
 }
 
-// replayInterruptedAfter is the time after which a replay whose dead letter is still there is taken for one that was interrupted.
+// replayInterruptedAfter is the age at which a replay that has not finished counts as interrupted, and may be repeated.
 const replayInterruptedAfter = time.Minute
 
-// ReplayDead replays a dead letter to the subscription that gave it up, an owner or a tap: the record is raised by
-// compare-and-set, the row follows where the owner's is concerned, the event is published, and once the stream has it the
-// dead letter goes. Of several at once one wins, the others get a [StateError]. After an interruption the dead letter is
-// still there, and may be replayed again a minute later.
+// ReplayDead replays a dead letter to the subscription that gave up on it, an owner or a tap. It raises the failure
+// record's generation by compare-and-set, updates the row if the subscription is the owner, publishes the event, and
+// then deletes the dead letter. Of several concurrent calls one wins, and the others get a [StateError]. After an
+// interruption the dead letter remains, and may be replayed again a minute later.
 //
-// The error is [mesh.ErrNoDeadLetter] where there is none of that number, and a StateError where the event was settled since,
-// was replayed since and has another dead letter, or its subscription is no more.
+// It returns [mesh.ErrNoDeadLetter] if no dead letter has that sequence. It returns a StateError if the event has been
+// settled since, if it was replayed and has a newer dead letter, or if the subscription no longer exists.
 func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadReplay, error) {
 	letter, err := o.Mesh.DeadLetter(ctx, seq)
 	if err != nil {
@@ -69,7 +69,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 		}
 		ours = err == nil
 	}
-	if letter.Sequence == 0 && store.CheckUUID("id", letter.ID) == nil { // an older release published or buried it
+	if letter.Sequence == 0 && store.CheckUUID("id", letter.ID) == nil { // an older release did not store the sequence
 		if r, _, err := o.schema().Get(ctx, o.db(), letter.ID); err == nil {
 			letter.Sequence = r.Seq
 		}
@@ -98,7 +98,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	if err := checkReplaced(OpReplay, row, rec); ours && err != nil {
 		return DeadReplay{}, err
 	}
-	if isReplacement(rec) { // in another outbox
+	if isReplacement(rec) { // the event was replaced in another outbox
 		return refuse(rec.Status, "it was replaced by an edited copy")
 	}
 	if row.ContentType == mesh.ErasedContentType { // an erasure deletes dead letters last, and may have been interrupted

@@ -7,8 +7,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// Unrecorded sums up failed and skipped events of consumers without an owner, by consumer, type, aggregate type
-// and status: an operator's decision about them is stored in the row alone, since no subscription has a record.
+// Unrecorded counts the failed and skipped events of consumers without an owner, by consumer, type, aggregate type and
+// status. These events have no failure record, so an operator's decision is stored only in the row.
 //
 // Deprecated: [Schema.FailureSummary] counts all events that failed.
 func (o Operator) Unrecorded(ctx context.Context) ([]mesh.Summary, error) {

@@ -92,8 +92,8 @@
 //   - cache_statement, the default of pgx, needs pgbouncer 1.21 or later with max_prepared_statements above 0 (the
 //     default since 1.24).
 //   - describe_exec does not work: its two round trips may reach different sessions.
-//   - lib/pq needs no setting inside a transaction. Like any driver that sends extra_float_digits, it needs that name in
-//     pgbouncer's ignore_startup_parameters.
+//   - lib/pq needs no setting inside a transaction. Like any driver that sends extra_float_digits, it needs that name
+//     in pgbouncer's ignore_startup_parameters.
 //
 // A [Relay] works through the proxy too, but receives no notifications. [Migrate] takes a session lock and needs a
 // direct connection.

@@ -15,7 +15,7 @@ import (
 	"jetmesh/internal/pg/readcommitted"
 )
 
-// failures reads one page of failed and skipped events, from the table that holds nothing else.
+// failures reads one page of failed and skipped events, using table failure.
 func (q search) failures(ctx context.Context) (items []Row, next pagePosition, err error) {
 	f := &q.query
 	c := clauses{args: []any{q.limit + 1}}
@@ -56,7 +56,7 @@ func (q search) failures(ctx context.Context) (items []Row, next pagePosition, e
 	return items, next, nil
 }
 
-// addFailures adds the conditions on f, a row of the table of failures.
+// addFailures adds the query's conditions on f, a row of table failure.
 func (q *Query) addFailures(c *clauses) {
 	q.addFailureStatus(c)
 	for _, v := range []struct {
@@ -78,7 +78,7 @@ func (q *Query) addFailures(c *clauses) {
 	if len(q.Fingerprints) > 0 {
 		list := make([]int64, len(q.Fingerprints))
 		for i, text := range q.Fingerprints {
-			bits, _ := strconv.ParseUint(text, 16, 64) // check has seen it
+			bits, _ := strconv.ParseUint(text, 16, 64) // Query.check has validated it
 			list[i] = int64(bits)
 		}
 		c.add("f.fingerprint = any($%d)", list)
@@ -99,7 +99,7 @@ func (q *Query) addFailures(c *clauses) {
 	}
 }
 
-// addFailureStatus adds what the statuses and Exhausted mean in the table of failures.
+// addFailureStatus adds the conditions for Statuses and Exhausted on table failure.
 func (q *Query) addFailureStatus(c *clauses) {
 	if len(q.Statuses) > 0 {
 		var skipped []bool
@@ -115,23 +115,23 @@ func (q *Query) addFailureStatus(c *clauses) {
 	}
 }
 
-// A FailureGroup is how many events failed for the same reason, or were skipped after it.
+// A FailureGroup counts the events that failed for the same reason, or were skipped after such a failure.
 type FailureGroup struct {
-	Fingerprint   string // names the group but for its status; see [Query]
+	Fingerprint   string // identifies the group, ignoring Status; see [Query]
 	Consumer      string
 	EventType     string
 	AggregateType string
 	Status        string // failed or skipped
 	ErrorCode     string
-	Error         string    // numbers, ids and quoted values are an asterisk
-	Total         int       // events
-	Retryable     int       // of them, another attempt is planned
-	Exhausted     int       // of them, they wait for an operator
-	Postponed     int       // of Retryable: the handler asked for a later delivery, which was no attempt
+	Error         string    // the message, with an asterisk for each number, id and quoted value
+	Total         int       // number of events
+	Retryable     int       // events that have another attempt planned
+	Exhausted     int       // events that wait for an operator
+	Postponed     int       // Retryable events whose handler asked for a later delivery
 	FirstSeenAt   time.Time // the first failure of an event that is in the group now
 	LastSeenAt    time.Time
-	NextRetryAt   *time.Time // the first one planned
-	Sample        string     // id of the youngest event of the largest variant
+	NextRetryAt   *time.Time // the earliest planned retry
+	Sample        string     // id of the newest event of the largest variant
 	VariantCount  int
 
 	variants [errorgroup.MaxVariants]FailureVariant // an array keeps groups comparable
@@ -152,10 +152,11 @@ type GroupFilter struct {
 	Hidden                             *regexp.Regexp // as in [Query]
 }
 
-// GroupsMost is the number of groups that [Schema.FailureGroups] returns.
+// GroupsMost is the maximum number of groups that [Schema.FailureGroups] returns.
 const GroupsMost = 1000
 
-// largestVariants unpacks g.variants, only for the groups that are listed: there may be as many groups as failures.
+// largestVariants unpacks g.variants. It runs only for the listed groups, because there may be as many groups as
+// failures.
 var largestVariants = fmt.Sprintf(`
 	select (array_agg(t.seq order by t.total desc, t.variant))[1] as seq,
 		json_agg(json_build_object('Key', t.variant, 'Total', t.total, 'Retryable', t.retryable, 'Sample', s.id, 'Error', left(s.error_message, %d))
@@ -166,8 +167,9 @@ var largestVariants = fmt.Sprintf(`
 		from generate_subscripts(g.variants, 1) i order by total desc, variant limit %d
 	) t, lateral (select id, error_message from {{schema}}.outbox s where s.seq = t.seq offset 0) s`, errorgroup.SampleLength, errorgroup.MaxVariants)
 
-// FailureGroups groups all events that are failed or skipped now: by consumer, type, aggregate type, status and error. Those that need an
-// operator come first, then the largest. more says that there are more than [GroupsMost].
+// FailureGroups groups the events that are now failed or skipped by consumer, type, aggregate type, status and error.
+// Groups with the most exhausted events come first, then the largest. more reports that there are more than
+// [GroupsMost] groups.
 func (s Schema) FailureGroups(ctx context.Context, db SnapshotBeginner, f GroupFilter) (groups []FailureGroup, more bool, err error) {
 	groups, err = groupFailures(ctx, s, db, f, `
 		select g.fingerprint, f.consumer, f.event_type, f.aggregate_type, g.skipped, f.error_code, {{schema}}.error_pattern(coalesce(o.error_message, '')),
@@ -182,7 +184,8 @@ func (s Schema) FailureGroups(ctx context.Context, db SnapshotBeginner, f GroupF
 	return groups, false, err
 }
 
-// FailureSummary groups them without regard to their errors: Fingerprint, ErrorCode, Error, Sample and Variants are empty.
+// FailureSummary is [Schema.FailureGroups] without grouping by error. Fingerprint, ErrorCode, Error, Sample and
+// Variants are empty.
 func (s Schema) FailureSummary(ctx context.Context, db SnapshotBeginner, f GroupFilter) ([]FailureGroup, error) {
 	return groupFailures(ctx, s, db, f, `
 		select 0::bigint, f.consumer, f.event_type, f.aggregate_type, g.skipped, '', '', sum(g.total)::bigint, sum(g.retryable)::bigint, sum(g.postponed)::bigint,

@@ -12,18 +12,18 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// An Unwanted selects the events of a consumer that is given up.
+// An Unwanted selects the events of one consumer for [Operator.GiveUp].
 type Unwanted struct {
 	Consumer string
 	Types    []string  // default all
-	Before   time.Time // written before; default now
+	Before   time.Time // only events written before this time; default now
 }
 
-// A WrittenType is an event type of which the outbox has rows for a consumer.
+// A WrittenType summarises a consumer's events of one type.
 type WrittenType struct {
 	Type        string    `json:"type"`
 	Events      int64     `json:"events"`
-	ToSkip      int64     `json:"toSkip"` // unsettled or scheduled, and selected
+	ToSkip      int64     `json:"toSkip"` // unsettled or scheduled events that the [Unwanted] selects
 	LastWritten time.Time `json:"lastWritten"`
 }
 
@@ -56,7 +56,7 @@ from (
 	union all select consumer, event_type, 'pending', created_at from {{schema}}.scheduled
 ) e where consumer = $1 group by event_type order by max(created_at) desc, event_type`
 
-// WrittenTypes lists all event types of a consumer, the last written first. It reads every row of the consumer.
+// WrittenTypes lists a consumer's event types, most recently written first. It reads every row of the consumer.
 func (o Operator) WrittenTypes(ctx context.Context, u Unwanted) (list []WrittenType, err error) {
 	d := o.database()
 	if err := d.require(ctx, "outbox", "select"); err != nil {
@@ -69,7 +69,8 @@ func (o Operator) WrittenTypes(ctx context.Context, u Unwanted) (list []WrittenT
 	return list, nil
 }
 
-// The relay marks a row up to 5 s after it has published it. So where there is an owner ($6), young rows count as published.
+// skipUnpublished skips unpublished rows directly, and returns the ids of the others. The relay marks a row up to 5 s
+// after publishing it, so if the consumer has an owner ($6), recent rows count as published.
 const skipUnpublished = `
 with looked as materialized (
 	select seq, id, ` + unwantedRow + ` as unwanted from {{schema}}.outbox
@@ -83,8 +84,9 @@ with looked as materialized (
 )
 select coalesce(max(seq), $5), (select count(*) from skipped), array(select id::text from looked where unwanted except select id::text from skipped) from looked`
 
-// GiveUp skips the unsettled events of a consumer: unpublished rows in Postgres alone, the others in batches, as [Operator.Skip] does.
-// It cancels the scheduled ones. Events that are written meanwhile stay. It may be run again after an error.
+// GiveUp skips a consumer's unsettled events and cancels its scheduled ones. It skips unpublished rows in Postgres
+// alone, and the others in batches, as [Operator.Skip] does. Events written during the call are not affected. After an
+// error it is safe to run again.
 func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenUp, err error) {
 	d := o.database()
 	if u.Consumer == "" {
@@ -97,7 +99,7 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 	if err != nil {
 		return done, err
 	}
-	// First, so that an event that becomes due meanwhile is found in the outbox.
+	// Cancel first, so that an event that becomes due meanwhile is still found in the outbox.
 	cancelled, err := d.db().Exec(ctx, d.Schema.SQL(`delete from {{schema}}.scheduled where consumer = $1 and `+selectedRow), u.args()...)
 	if err != nil {
 		return done, fmt.Errorf("outbox: cancel the scheduled events of %s: %w", u.Consumer, d.Schema.explainMissing(err))
@@ -121,7 +123,7 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 		for _, r := range o.DecideMany(ctx, OpSkip, targets, a) {
 			if r.Err == nil {
 				done.Published++
-			} else if !Refused(r.Err) { // a refused one was settled meanwhile
+			} else if !Refused(r.Err) { // a refusal means that the event was settled meanwhile
 				err = cmp.Or(err, r.Err)
 			}
 		}

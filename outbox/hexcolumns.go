@@ -8,15 +8,16 @@ import (
 	"time"
 )
 
-// Write and Get run in the caller's transaction, whose settings they must not change. In the text protocols datestyle and
-// bytea_output decide how times and bytes arrive, and drivers parse only the defaults. So these statements select both as hex.
+// Write and Get run in the caller's transaction, and must not change its settings. In the text protocols, datestyle and
+// bytea_output decide how times and bytes are formatted, and drivers parse only the defaults. So these statements
+// select both as hex.
 
-// hexTimes selects timestamptz expressions for [portable].
+// hexTimes returns a select list that encodes timestamptz expressions for [withHexTimes].
 func hexTimes(expressions ...string) string {
 	return "encode(timestamptz_send(" + strings.Join(expressions, "), 'hex'), encode(timestamptz_send(") + "), 'hex')"
 }
 
-// hexColumns are rowColumns for [scanHexColumns].
+// hexColumns is rowColumns with times and payload in hex, for [scanHexColumns].
 var hexColumns = func() string {
 	pairs := []string{"o.payload", "encode(o.payload, 'hex')"}
 	for _, column := range []string{"coalesce(o.occurred_at, o.created_at)", "o.next_retry_at", "o.locked_at", "o.started_at",
@@ -52,7 +53,7 @@ func withHexTimes(scan scanner) scanner {
 	}
 }
 
-// hexTime scans Postgres' binary form of a time, microseconds since the year 2000. Null sets nothing.
+// hexTime scans the hex of Postgres' binary timestamp: microseconds since the year 2000. For null it does not call set.
 type hexTime struct{ set func(time.Time) }
 
 const year2000 = 946_684_800 // in Unix seconds

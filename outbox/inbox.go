@@ -13,7 +13,7 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A Database is where an outbox, or the inbox of handlers made with [Once], is kept. A zero field is that of the [Operator].
+// A Database locates an outbox, or the inbox of handlers made with [Once]. A zero field defaults to the [Operator]'s.
 type Database struct {
 	DB     *pgxpool.Pool
 	Schema Schema
@@ -31,7 +31,7 @@ func (d Database) name() string {
 	return fmt.Sprintf("schema %s of database %s", d.Schema, d.DB.Config().ConnConfig.Database)
 }
 
-// require checks that a table exists and that the user has rights on it.
+// require checks that a table exists and that the user has the given privileges on it.
 func (d Database) require(ctx context.Context, table string, rights ...string) error {
 	if err := d.Schema.Check(); err != nil {
 		return err
@@ -62,9 +62,10 @@ const writeNotes = `
 insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, handled_at)
 select $1, $2, * from unnest($3::text[], $4::text[], $5::text[], $6::timestamptz[]) on conflict do nothing`
 
-// copyNotes copies a consumer's notes since a time to another subscription, and counts the new ones.
+// copyNotes copies a consumer's inbox notes from one subscription to another, starting at since. It returns the number
+// of new notes.
 func (d Database) copyNotes(ctx context.Context, into Database, from, to, consumer string, since time.Time) (copied int64, err error) {
-	var eventType, key, id string // of the last note that was read
+	var eventType, key, id string // the last note read, which is the cursor for the next page
 	var at time.Time
 	for {
 		var types, keys, ids []string
@@ -94,7 +95,8 @@ select array(select virtualtransaction from pg_locks
 	where relation = '{{schema}}.inbox'::regclass and mode = 'RowExclusiveLock' and ($1::text[] is null or virtualtransaction = any($1))
 		and database = (select oid from pg_database where datname = current_database()))`
 
-// awaitHandlers waits for the transactions of [Once] handlers that are open now, and blocks none.
+// awaitHandlers waits until the open transactions of [Once] handlers have ended. It takes no lock, so new handlers can
+// start.
 func (d Database) awaitHandlers(ctx context.Context, wait time.Duration) error {
 	var open []string
 	for began := time.Now(); ; {
@@ -113,7 +115,7 @@ func (d Database) awaitHandlers(ctx context.Context, wait time.Duration) error {
 	}
 }
 
-// forgetNotes lets a subscription's [Once] handlers run again for some events.
+// forgetNotes deletes the inbox notes of some events, so that the subscription's [Once] handlers run again for them.
 func (d Database) forgetNotes(ctx context.Context, subscription string, rows []Row) (n int, err error) {
 	var subscriptions, consumers, types, keys []string
 	for _, r := range rows {

@@ -18,8 +18,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// insertOne writes an event if it fits the server's max_payload; $1 is its size. It is [insert] without lists, whose plan takes
-// Postgres longer to set up than the row takes to write. {{payload}} is how the payload comes from a driver.
+// insertOne writes one event if its size, $1, fits the server's max_payload. It exists because Postgres takes longer to
+// set up the plan of [insert] than to write one row. {{payload}} is the driver's expression for the payload.
 const insertOne = `
 insert into {{schema}}.outbox (` + store.WrittenColumns + `)
 select $2::uuid, $3::text, $4::text, $5::text, $6::text, $7::text, {{payload}}, $9::text, $10::jsonb, $11::text, $12::int, $13::timestamptz
@@ -27,29 +27,31 @@ select $2::uuid, $3::text, $4::text, $5::text, $6::text, $7::text, {{payload}}, 
 on conflict do nothing
 returning ` + insertedColumns
 
-// insertedColumns are what each insert yields of a new event. Texts are the quickest for pgx to scan into strings.
+// insertedColumns are returned for each new event. The id and the time come as text, which pgx scans into strings
+// fastest.
 const insertedColumns = `id::text, seq, encode(timestamptz_send(created_at), 'hex')`
 
-// ifAllFit yields one row if the largest event, of size $1, fits. The transaction gets its id here, before a row draws its
-// number: the relay relies on that order when it forgets the number of a transaction that never came.
+// ifAllFit yields one row if the largest event, of size $1, fits. It also assigns the transaction id before any row
+// takes its seq. The relay relies on that order to decide when a gap in the seqs can no longer be filled.
 const ifAllFit = `from {{schema}}.meta where max_payload >= $1::int and pg_current_xact_id() is not null and (` + durableCommit + `) is distinct from '' {{wake}}`
 
-// withInput begins the statements for lists. {{input}} is how the events come from a driver, with parameters from $2 on.
+// withInput is the start of the statements that write several events. {{input}} is the driver's select of the events,
+// with parameters from $2 on.
 const withInput = `
 with fits as materialized (select ` + ifAllFit + ` limit 1),
 input (` + store.WrittenColumns + `, ord) as (
 	{{input}}
 )`
 
-// insert writes events, all or none.
+// insert writes several events, or none if one is too large.
 const insert = withInput + `
 insert into {{schema}}.outbox (` + store.WrittenColumns + `)
 select ` + store.WrittenColumns + ` from fits, input order by ord
 on conflict do nothing
 returning ` + insertedColumns
 
-// insertScheduled is insert for a call in which an event has a NotBefore. Other calls do not touch the table of scheduled events,
-// and need no right to it. {{times}} is a JSON list with a time, or "", for each event.
+// insertScheduled replaces insert if any event has a NotBefore. Other calls do not touch table scheduled, and need no
+// privilege on it. {{times}} is a JSON list with a time, or "", for each event.
 const insertScheduled = withInput + `,
 timed as materialized (
 	select i.*, nullif(t.at, '')::timestamptz as not_before
@@ -75,8 +77,8 @@ select ` + insertedColumns + ` from (select id, seq, created_at from at_once uni
 
 func isScheduled(e mesh.Event) bool { return !e.NotBefore.IsZero() }
 
-// withWake completes a statement. Its {{wake}} becomes nothing, or a condition that always holds and wakes the relay if that sleeps.
-// Postgres sends equal notifications of a transaction once.
+// withWake completes a statement. If wake is set, {{wake}} becomes a condition that is always true and notifies a
+// sleeping relay; otherwise it is removed. Postgres merges identical notifications within a transaction.
 func (s Schema) withWake(statement string, wake bool) string {
 	condition := ""
 	if wake {
@@ -89,25 +91,25 @@ func (s Schema) withWake(statement string, wake bool) string {
 // durableCommit keeps an event from being handled before its transaction is on disk.
 const durableCommit = readcommitted.Durable
 
-// selectExisting finds events by key or by id. Lists come as JSON, which every driver can send.
+// selectExisting finds events by key or by id. The lists are JSON, which every driver can send.
 var selectExisting = `select ` + hexColumns + ` from {{schema}}.outbox o where o.idempotency_key = any(array(select json_array_elements_text($1::json)))
 	union all
 	select ` + hexColumns + ` from {{schema}}.outbox o where o.id = any(array(select json_array_elements_text($2::json)::uuid))`
 
 // A driver runs statements in the caller's transaction.
 type driver interface {
-	// query gives each row's Scan to fn.
+	// query runs a statement and calls fn with each row's Scan.
 	query(ctx context.Context, statement string, args []any, fn func(scan scanner) error) error
-	// input is a select of the events' columns and their place, with parameters from $2 on.
+	// input returns a select of the events' columns and ordinal, with parameters from $2 on.
 	input(in *input) (query string, args []any, err error)
-	// payload is an expression for the payload of a single event, and its parameter $8.
+	// payload returns the SQL expression for a single event's payload, and the value of its parameter $8.
 	payload(data []byte) (expression string, arg any)
 }
 
 // A scanner copies a row's columns as Scan does.
 type scanner func(dest ...any) error
 
-// pgxTx is a driver.
+// pgxTx implements driver for pgx.
 type pgxTx struct{ tx pgx.Tx }
 
 func (d pgxTx) query(ctx context.Context, statement string, args []any, fn func(scan scanner) error) error {
@@ -124,8 +126,8 @@ func (d pgxTx) query(ctx context.Context, statement string, args []any, fn func(
 	return rows.Err()
 }
 
-// input sends no null in an array: with array_nulls = off the text protocols would make the key "NULL" of it.
-// The subquery hides the number of events from the planner, which would plan each short list anew.
+// input avoids nulls in arrays: with array_nulls = off, the text protocols would turn a null key into "NULL". The
+// subquery hides the number of events from the planner, which would otherwise plan each short list again.
 func (d pgxTx) input(in *input) (string, []any, error) {
 	texts := func() []string { return make([]string, len(in.events)) }
 	ids, consumers, types, aggTypes, aggIDs, keys, contentTypes, traceIDs := texts(), texts(), texts(), texts(), texts(), texts(), texts(), texts()
@@ -145,7 +147,7 @@ func (d pgxTx) input(in *input) (string, []any, error) {
 
 func (pgxTx) payload(data []byte) (string, any) { return `$8::bytea`, data }
 
-// write writes events that were prepared. With a [*TakenError] the others are written.
+// write writes prepared events. If it returns a [*TakenError], the other events are still written.
 func (s Schema) write(ctx context.Context, d driver, in *input, notify bool) ([]Written, error) {
 	written, err := s.writeNew(ctx, d, in, notify)
 	if err != nil {
@@ -154,7 +156,7 @@ func (s Schema) write(ctx context.Context, d driver, in *input, notify bool) ([]
 	return written, takenErrors(in.events, written)
 }
 
-// writeNew writes those whose keys are not known yet, and finds the others.
+// writeNew inserts the new events, and reads the rows of those that already exist.
 func (s Schema) writeNew(ctx context.Context, d driver, in *input, notify bool) (_ []Written, err error) {
 	defer func() { in.endSpans(err) }()
 	written, err := s.insert(ctx, d, in, notify)
@@ -167,7 +169,8 @@ func (s Schema) writeNew(ctx context.Context, d driver, in *input, notify bool) 
 	return written, nil
 }
 
-// singleInserts holds [insertOne] for each singleInsert in use. Filling it in took a tenth of Write's time in the process.
+// singleInserts caches the completed [insertOne] by singleInsert. Building it on each call took a tenth of Write's
+// client time.
 var singleInserts sync.Map
 
 type singleInsert struct {
@@ -217,7 +220,7 @@ func (s Schema) insertFor(d driver, in *input, notify bool) (statement string, a
 	return s.withWake(strings.Replace(statement, "{{input}}", input, 1), wake), args, nil
 }
 
-// insert reports each event that it did not write as one that existed.
+// insert runs the insert. It sets Existed for every event that was not inserted.
 func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) ([]Written, error) {
 	statement, args, err := s.insertFor(d, in, notify)
 	if err != nil {
@@ -267,9 +270,8 @@ func (s Schema) checkFit(ctx context.Context, d driver, events []mesh.Event) err
 	return checkSizes(events, maxPayload)
 }
 
-// findExisting fills in the events that were there already. It is a statement of its own
-// because a concurrent writer's event, committed while the insert waited for it, is invisible
-// to the insert's snapshot.
+// findExisting reads the rows of the events that already existed. It needs its own statement: if the insert waited for
+// a concurrent writer, that writer's event is invisible to the insert's snapshot.
 func (s Schema) findExisting(ctx context.Context, d driver, events []mesh.Event, written []Written) error {
 	ids, keys := []string{}, []string{}
 	for i := range written {
@@ -323,7 +325,8 @@ func (s Schema) findExisting(ctx context.Context, d driver, events []mesh.Event,
 	return nil
 }
 
-// A row that only the number it draws can keep out, in a savepoint: a service may not read the sequence.
+// The trial inserts, inside a savepoint, a row that can conflict only on seq. It detects a reset sequence without
+// reading the sequence, for which a service has no privilege.
 const (
 	beginTrial = `savepoint jetmesh_trial`
 	trial      = `insert into {{schema}}.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
@@ -331,7 +334,7 @@ const (
 	endTrial = `rollback to savepoint jetmesh_trial`
 )
 
-// whyNotWritten finds out why an event was not written that did not exist either.
+// whyNotWritten explains why an event was neither inserted nor found.
 func (s Schema) whyNotWritten(ctx context.Context, d driver, e *mesh.Event) error {
 	run := func(statement string) error {
 		return d.query(ctx, s.SQL(statement), nil, func(scanner) error { return nil })
@@ -343,7 +346,7 @@ func (s Schema) whyNotWritten(ctx context.Context, d driver, e *mesh.Event) erro
 	if err := run(endTrial); err != nil {
 		return fmt.Errorf("outbox: write events: %w", errors.Join(met, err))
 	}
-	// Ids are new, so without a key it was the number that existed.
+	// The id is fresh, so without an idempotency key the conflict must be on seq.
 	if e.IdempotencyKey == "" || met != nil && strings.Contains(met.Error(), "outbox_seq") {
 		return fmt.Errorf("outbox: the sequence of %s.outbox was reset and collides with existing rows: roll back, and write again in 30 s, when the relay has repaired the sequence", string(s))
 	}

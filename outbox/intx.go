@@ -15,19 +15,20 @@ import (
 // wakeTimeout bounds the wake-up of the relay after a commit. wakeAfterCommit has the same limit.
 const wakeTimeout = time.Second
 
-// InTx runs fn in a transaction: it commits if fn returns nil and rolls back otherwise.
-// If ctx ends before COMMIT, the transaction is rolled back. COMMIT itself does not end with ctx, but is
-// given up after 30 s: only then, or when the connection breaks, is it unknown whether it committed.
+// InTx runs fn in a transaction. It commits if fn returns nil, and rolls back otherwise or if ctx ends before COMMIT.
+// COMMIT itself ignores ctx, but times out after 30 s. Only then, or if the connection breaks, is it unknown whether
+// the transaction committed.
 //
-// After the commit it wakes the relay of each schema that fn wrote to, if that sleeps; the notification stays out of the
-// transaction, where notifying commits would queue behind one another. An error of that
-// wake-up is not reported: the events are committed, and the relay looks by itself
-// within its poll interval.
+// After the commit, InTx wakes the sleeping relay of each schema that fn wrote to. It notifies outside the transaction,
+// because notifying commits queue behind one another. A failed wake-up is not reported: the events are committed, and
+// the relay finds them within its poll interval.
 //
-// On a *pgxpool.Pool, InTx adds one round trip to those of fn: BEGIN travels with fn's first statement, and the wake-up with
-// COMMIT. So now() is the time of that statement, and that statement reports a broken connection. See docs/transactions.md.
+// On a *pgxpool.Pool, InTx adds only one round trip: BEGIN is sent with fn's first statement, and the wake-up with
+// COMMIT. So now() is the time of that first statement, and that statement reports a broken connection. See
+// docs/transactions.md.
 //
-// If the database is read-only and db is a pool, the pool's connections are replaced, so that a later call finds the new primary.
+// If the database is read-only and db is a pool, InTx replaces the pool's connections, so that a later call finds the
+// new primary.
 func InTx(ctx context.Context, db Beginner, fn func(tx pgx.Tx) error) error {
 	return DefaultSchema.InTx(ctx, db, fn)
 }
@@ -71,7 +72,8 @@ func runTx(ctx context.Context, db Beginner, tx pgx.Tx, fn func(tx pgx.Tx) error
 	return nil
 }
 
-// beginOn saves round trips on the types of pgx. Any other type may do more in its Begin, such as setting a role.
+// beginOn begins a transaction. On pgx's own types it defers BEGIN to save a round trip. On other types it calls Begin,
+// which may do more, such as setting a role.
 func beginOn(ctx context.Context, db Beginner) (pgx.Tx, error) {
 	switch db := db.(type) {
 	case *pgxpool.Pool:
@@ -84,7 +86,8 @@ func beginOn(ctx context.Context, db Beginner) (pgx.Tx, error) {
 	return db.Begin(ctx)
 }
 
-// wakeAfterCommit waits only briefly for a lock, such as a migration's on meta: the answer to COMMIT waits with it.
+// wakeAfterCommit returns the SQL that notifies sleeping relays. Its lock timeout is short, because a lock on meta,
+// such as a migration's, also delays the reply to COMMIT.
 func wakeAfterCommit(schemas []Schema) string {
 	sql := `set local lock_timeout = '1s'`
 	for _, s := range schemas {
@@ -99,7 +102,7 @@ type ownedTx struct {
 	wrote *[]Schema
 }
 
-// Begin opens a savepoint, in which a write is as quiet as outside.
+// Begin opens a savepoint. Writes in it also leave the relay's wake-up to [InTx].
 func (tx *ownedTx) Begin(ctx context.Context) (pgx.Tx, error) {
 	nested, err := tx.Tx.Begin(ctx)
 	if err != nil {

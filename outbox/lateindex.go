@@ -13,8 +13,9 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A lateIndex is built once the migrations are applied, beside writers: a large outbox takes minutes, and a migration's transaction would
-// have them wait. Lists do without it until then, see [List]. Its columns never change, so that a success stays HOT.
+// A lateIndex is built concurrently after the migrations. On a large outbox the build takes minutes, and inside a
+// migration it would block writers. [List] works without it until then. Settling a successful event changes none of its
+// columns, so that update stays HOT.
 type lateIndex struct{ name, columns string }
 
 const (
@@ -26,15 +27,15 @@ const (
 var lateIndexes = []lateIndex{
 	{indexKind, "(consumer, event_type, aggregate_type, created_at, seq)"},
 	{indexCreated, "(created_at, seq)"},
-	{indexTrackedType, "(tracked_status, event_type, seq) where tracked_status is not null"}, // no fast event is in it
+	{indexTrackedType, "(tracked_status, event_type, seq) where tracked_status is not null"}, // partial: events that succeed at once never enter it
 }
 
 func (i lateIndex) create(how string) string {
 	return "create index " + how + "if not exists " + i.name + " on {{schema}}.outbox " + i.columns + ";"
 }
 
-// MissingIndexes names the indexes that [Migrate] has yet to build, or that an interrupted build has left unusable. Lists are slow or come in
-// short pages without them; nothing else needs them.
+// MissingIndexes names the indexes that [Migrate] has not built yet, or that an interrupted build left invalid. Without
+// them, lists are slow or return short pages; nothing else needs them.
 func (s Schema) MissingIndexes(ctx context.Context, db Querier) ([]string, error) {
 	if err := s.Check(); err != nil {
 		return nil, err
@@ -60,8 +61,8 @@ func (s Schema) missingIndexes(ctx context.Context, db Querier, names ...string)
 
 // buildIndexes builds the missing indexes. An index left by an interrupted build is rebuilt.
 //
-// The build waits for all older transactions, including those that wait for a lock. So other processes poll for the index lock,
-// and the builder does not hold the migration lock, on which older programs block.
+// The build waits for all older transactions, including those that wait for a lock. So other processes poll for the
+// index lock, and the builder does not hold the migration lock, on which older programs block.
 func (s Schema) buildIndexes(ctx context.Context, conn *pgx.Conn) (err error) {
 	const lock, unlock = `select pg_try_advisory_lock(hashtextextended('jetmesh.index.' || $1, 0))`, `select pg_advisory_unlock(hashtextextended('jetmesh.index.' || $1, 0))`
 	for {
@@ -99,7 +100,8 @@ func (s Schema) buildIndexes(ctx context.Context, conn *pgx.Conn) (err error) {
 	return nil
 }
 
-// lateIndexSQL is for those who migrate by SQL. In a transaction, where nothing is built beside writers, it finds what was built before.
+// lateIndexSQL returns the late indexes for [Schema.MigrationSQL]. That SQL may run in a transaction, so it cannot
+// build concurrently; it skips indexes that were built beforehand.
 func lateIndexSQL() string {
 	var b strings.Builder
 	b.WriteString("\n-- These hold up writers of a large outbox. There, run them first, each for itself, as `create index concurrently`.\n")

@@ -12,26 +12,28 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// maxKinds is the number of kinds whose rows are merged for one page. With more of them a filter leaves out little.
+// maxKinds bounds the kinds whose rows are merged for one page. A filter that matches more kinds is not selective, so a
+// plain scan serves it.
 const maxKinds = 1000
 
-// kinds are the leading columns of the index outbox_kind. There are few of them, however many events.
+// kinds lists combinations of consumer, event type and aggregate type, the leading columns of the index outbox_kind. An
+// outbox has few kinds, however many events it has.
 type kinds struct{ consumers, types, aggregateTypes []string }
 
-// byTime reports whether the page can be read in the order of time, along the indexes that are built late.
+// byTime reports whether the page can be read in created_at order, using the late indexes.
 func (q search) byTime() bool {
 	f := q.query
 	return f.IdempotencyKey == "" && f.AggregateID == "" && f.TraceID == "" && !q.onlyTracked()
 }
 
-// latest reads the latest rows of the kinds that match. Each is one of the page, unless a status is asked for. ok is false where the
-// indexes are not built yet, or there are too many kinds.
+// latest reads a page of the newest rows of the matching kinds. Every row that it reads matches, unless the query
+// filters by status. ok is false if the indexes are not built yet, or there are too many kinds.
 func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok bool, err error) {
 	if missing, err := q.schema.missingIndexes(ctx, q.tx, indexKind, indexCreated); err != nil || len(missing) > 0 {
 		return nil, next, false, err
 	}
 	f := q.query
-	places, args := positionsOfAll, []any(nil)
+	positions, args := positionsOfAll, []any(nil)
 	if len(f.Consumers)+len(f.Types)+len(f.AggregateTypes) > 0 {
 		k, enough, err := q.kinds(ctx)
 		if err != nil || !enough {
@@ -40,10 +42,10 @@ func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok 
 		if len(k.consumers) == 0 {
 			return nil, next, true, nil
 		}
-		places, args = positionsOfKinds, []any{k.consumers, k.types, k.aggregateTypes}
+		positions, args = positionsOfKinds, []any{k.consumers, k.types, k.aggregateTypes}
 	}
 	after := q.after
-	if after.at.IsZero() && after.seq != math.MaxInt64 { // it was sorted by seq
+	if after.at.IsZero() && after.seq != math.MaxInt64 { // the cursor comes from a page sorted by seq: look up its time
 		err := q.tx.QueryRow(ctx, q.schema.SQL(`select coalesce((select created_at from {{schema}}.outbox o where o.seq <= $1 order by o.seq desc limit 1), '0001-01-01')`), after.seq).Scan(&after.at)
 		if err != nil {
 			return nil, next, false, err
@@ -51,7 +53,7 @@ func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok 
 	}
 	ends := time.Now().Add(scanBudget)
 	for looked, step := 0, q.limit+1; ; step = min(4*step, minScanRows) {
-		found, last, more, err := q.latestStep(ctx, places, args, after, step)
+		found, last, more, err := q.latestStep(ctx, positions, args, after, step)
 		if err != nil {
 			return nil, next, false, err
 		}
@@ -70,7 +72,7 @@ func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok 
 	}
 }
 
-// Comparisons of rows are one range of the index, in which the planner can neither sort nor filter.
+// Row comparisons map to a single index range, which leaves the planner nothing to sort or filter.
 const (
 	positionsOfAll = `
 	select o.created_at, o.seq from {{schema}}.outbox o where (o.created_at, o.seq) < ($1, $2) and o.created_at >= $3
@@ -85,8 +87,9 @@ const (
 	order by p.created_at desc, p.seq desc limit $4`
 )
 
-// latestStep looks at the latest rows after a place. last is the last of them, and more says whether there may be others.
-func (q search) latestStep(ctx context.Context, places string, kinds []any, after pagePosition, step int) (items []Row, last pagePosition, more bool, err error) {
+// latestStep reads up to step rows after a position, and returns the matching ones. last is the last row read, and more
+// reports whether others may follow.
+func (q search) latestStep(ctx context.Context, positions string, kinds []any, after pagePosition, step int) (items []Row, last pagePosition, more bool, err error) {
 	below := pgtype.Timestamptz{InfinityModifier: pgtype.Infinity, Valid: true}
 	seq := int64(0)
 	if !after.at.IsZero() {
@@ -94,7 +97,7 @@ func (q search) latestStep(ctx context.Context, places string, kinds []any, afte
 	} else if !q.query.CreatedTo.IsZero() {
 		below = pgtype.Timestamptz{Time: q.query.CreatedTo, Valid: true}
 	}
-	items, err = store.QueryAll(ctx, q.tx, scanRow, q.schema.SQL(`select `+listColumns+` from (`+places+`) p, lateral (select * from {{schema}}.outbox o where o.seq = p.seq offset 0) o
+	items, err = store.QueryAll(ctx, q.tx, scanRow, q.schema.SQL(`select `+listColumns+` from (`+positions+`) p, lateral (select * from {{schema}}.outbox o where o.seq = p.seq offset 0) o
 		order by p.created_at desc, p.seq desc`), append([]any{below, seq, q.query.CreatedFrom, step}, kinds...)...)
 	if err != nil || len(items) == 0 {
 		return nil, last, false, err
@@ -106,7 +109,7 @@ func (q search) latestStep(ctx context.Context, places string, kinds []any, afte
 	return items, last, more, nil
 }
 
-// kinds lists the kinds that match. enough is false where there are more than can be looked at.
+// kinds lists the kinds that match the query. enough is false if there are more than maxKinds.
 func (q search) kinds(ctx context.Context) (k kinds, enough bool, err error) {
 	f := q.query
 	c := clauses{args: []any{maxKinds + 1}}

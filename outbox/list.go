@@ -18,7 +18,7 @@ type Filter struct {
 	CreatedTo      time.Time // exclusive
 }
 
-// Bounds of a page.
+// The default and the maximum number of events in a page.
 const (
 	DefaultLimit = 50
 	MaxLimit     = 200
@@ -30,14 +30,14 @@ type Page struct {
 	NextCursor string // empty: this is the last page
 }
 
-// List reads one page of the events that match, newest first, without their payloads. [Find] knows more filters.
-// limit is 1 to [MaxLimit]; 0 means [DefaultLimit]. cursor is the NextCursor of the page
-// before, "" for the first; it belongs to one filter. Rows written meanwhile do not shift the
-// pages.
+// List reads one page of the matching events, newest first, without their payloads. [Find] has more filters.
 //
-// However many rows there are, a page takes some tens of milliseconds. It is full, or the last, with two exceptions, in which it may be short,
-// even empty, and its NextCursor says where to go on: while [Migrate] still builds indexes, and where next to none of very many rows of the
-// consumers and types that are asked for has the status.
+// limit is 1 to [MaxLimit]; 0 means [DefaultLimit]. cursor is the previous page's NextCursor, or "" for the first page,
+// and is valid only with the same filter. Rows written meanwhile do not shift the pages.
+//
+// A page takes tens of milliseconds at any table size. Every page but the last is full, with two exceptions: while
+// [Migrate] is still building indexes, and when almost none of very many rows of the requested consumers and types have
+// the requested status. A page may then be short or empty; continue with its NextCursor.
 func List(ctx context.Context, db SnapshotBeginner, f Filter, limit int, cursor string) (Page, error) {
 	return DefaultSchema.List(ctx, db, f, limit, cursor)
 }
@@ -47,13 +47,13 @@ func (s Schema) List(ctx context.Context, db SnapshotBeginner, f Filter, limit i
 	return s.Find(ctx, db, f.query(), limit, cursor)
 }
 
-// query asks the same.
+// query converts the filter to an equivalent Query.
 func (f Filter) query() Query {
 	return Query{Statuses: listOf(f.Status), Consumers: listOf(f.Consumer), Types: listOf(f.Type), AggregateTypes: listOf(f.AggregateType), AggregateID: f.AggregateID,
 		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceID, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo}
 }
 
-// filter asks the same, if a filter can.
+// filter converts the query to an equivalent Filter. ok is false if there is none.
 func (q *Query) filter() (f Filter, ok bool) {
 	if q.hasFailureFilter() {
 		return f, false

@@ -15,14 +15,16 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// ErrMetaEmpty comes with a [*SchemaError] when the one row of table meta was deleted. See [Schema.RestoreMeta].
+// ErrMetaEmpty is returned, joined with a [*SchemaError], when the only row of table meta was deleted. See
+// [Schema.RestoreMeta].
 var ErrMetaEmpty = errors.New("no event can be written or relayed until table meta is restored")
 
 func (s Schema) metaEmpty(remedy string) error {
 	return fmt.Errorf("%w; %w", &SchemaError{fmt.Sprintf("table %s.meta is empty: %s", string(s), remedy)}, ErrMetaEmpty)
 }
 
-// checkMeta passes for a user who may not read the table: validating never needed that grant.
+// checkMeta returns [ErrMetaEmpty] if table meta is empty. It passes if the user may not read the table, because
+// validation must not need that privilege.
 func (s Schema) checkMeta(ctx context.Context, conn *pgx.Conn) error {
 	filled := true
 	look := func(pgx.Tx) error {
@@ -47,7 +49,8 @@ func (s Schema) checkMeta(ctx context.Context, conn *pgx.Conn) error {
 	return nil
 }
 
-// repairMeta restores the row of an outbox without events. One with events needs the source id under which they were published.
+// repairMeta restores an empty table meta if the outbox has no events. An outbox with events needs its former source
+// id, which the operator must supply.
 func (s Schema) repairMeta(ctx context.Context, conn *pgx.Conn) error {
 	if err := s.checkMeta(ctx, conn); !errors.Is(err, ErrMetaEmpty) {
 		return err
@@ -62,7 +65,8 @@ func (s Schema) repairMeta(ctx context.Context, conn *pgx.Conn) error {
 	return s.RestoreMeta(ctx, conn, "")
 }
 
-// The time in milliseconds exceeds every earlier epoch, which counts leases. A relay that still trusts its lease is waited out.
+// restoreMeta uses the time in milliseconds as the epoch, which exceeds every earlier one. It sets lease_until one
+// lease ahead, to wait out a relay that still trusts its lease.
 const restoreMeta = `
 insert into {{schema}}.meta (home, source_id, lease_epoch, lease_until{{column}})
 values ({{schema}}.home(), coalesce(nullif($1, '')::uuid, gen_random_uuid()), extract(epoch from clock_timestamp()) * 1000, clock_timestamp() + $2 * interval '1 ms'{{value}})
@@ -72,8 +76,9 @@ on conflict do nothing`
 const firstUnowned = `(select coalesce(jsonb_object_agg(consumer, seq), '{}') from (
 	select o.consumer, min(o.seq) as seq from {{schema}}.outbox o where ` + store.AwaitsOwner + ` and not exists (select from {{schema}}.meta) group by o.consumer) firsts)`
 
-// RestoreMeta puts the row of table meta back, and changes nothing if it is there. source is the outbox's former source id, see
-// [Schema.LostSource]. With "" the outbox gets a new one, and outcomes under the former id wait for [Operator.Adopt].
+// RestoreMeta restores the row of table meta, and changes nothing if the row exists. source is the outbox's former
+// source id; see [Schema.LostSource]. With "" the outbox gets a new id, and outcomes under the former id wait for
+// [Operator.Adopt].
 func (s Schema) RestoreMeta(ctx context.Context, conn *pgx.Conn, source string) error {
 	if err := s.Check(); err != nil {
 		return err
@@ -81,7 +86,7 @@ func (s Schema) RestoreMeta(ctx context.Context, conn *pgx.Conn, source string) 
 	if err := store.CheckUUID("source", source); err != nil && source != "" {
 		return err
 	}
-	var hasUnowned bool // the schema may lack that migration
+	var hasUnowned bool // the schema may predate column unowned_from
 	err := conn.QueryRow(ctx, s.SQL(`select exists (select from pg_attribute where attrelid = '{{schema}}.meta'::regclass and attname = 'unowned_from')`)).Scan(&hasUnowned)
 	if err == nil {
 		statement := strings.NewReplacer("{{column}}", "", "{{value}}", "").Replace(restoreMeta)
@@ -96,8 +101,8 @@ func (s Schema) RestoreMeta(ctx context.Context, conn *pgx.Conn, source string) 
 	return nil
 }
 
-// LostSource finds the outbox's source id in NATS, where its relay has noted the database. It returns "" unless exactly one id
-// fits and the database holds no other outbox. It needs the admin role.
+// LostSource finds the outbox's source id in NATS, where each relay records its database. It returns "" unless exactly
+// one id matches and the database holds no other outbox. It needs the admin role.
 func (s Schema) LostSource(ctx context.Context, conn *pgx.Conn, m *mesh.Mesh) (string, error) {
 	if err := s.Check(); err != nil {
 		return "", err

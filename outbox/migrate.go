@@ -10,20 +10,20 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// MinPostgresVersion is the oldest major version of Postgres that an outbox works on: gen_random_uuid and pg_current_xact_id
-// are built in since then.
+// MinPostgresVersion is the oldest supported major version of Postgres, the first with gen_random_uuid and
+// pg_current_xact_id built in.
 const MinPostgresVersion = 13
 
 // Migrate brings the schema to the newest version, see [Schema.Migrate].
 func Migrate(ctx context.Context, conn *pgx.Conn) error { return DefaultSchema.Migrate(ctx, conn) }
 
-// Migrate creates the schema and applies every migration it lacks, each in a transaction of
-// its own. It is safe in many processes at once: an advisory lock lets one work while the
-// others wait. It refuses a schema whose applied migrations differ from this program's; those
-// of a newer program it leaves as they are. It restores an emptied table meta if the outbox has no events, else returns [ErrMetaEmpty].
+// Migrate creates the schema and applies every missing migration, each in its own transaction. Many processes may call
+// it at once: an advisory lock makes them take turns. It returns an error if the applied migrations differ from this
+// program's, and leaves a newer program's migrations alone. If table meta is empty, it restores the table's row, or
+// returns [ErrMetaEmpty] if the outbox has events.
 //
-// Then it builds the indexes that are missing, while others write. That takes a minute or two for each million events, and
-// waits for transactions that began earlier; where it is interrupted, the next Migrate goes on.
+// It then builds missing indexes without blocking writers. That takes a minute or two per million events, and waits for
+// older transactions. After an interruption, the next Migrate continues.
 func (s Schema) Migrate(ctx context.Context, conn *pgx.Conn) error {
 	err := s.runMigration(ctx, conn, func(all []Migration) error {
 		for _, m := range all {
@@ -42,9 +42,9 @@ func (s Schema) Migrate(ctx context.Context, conn *pgx.Conn) error {
 	return withMigrationSettings(ctx, conn, func() error { return s.buildIndexes(ctx, conn) })
 }
 
-// MigrateDown takes back the migrations above version, newest first; 0 takes back all,
-// and the events with them. It refuses while the outbox holds unsettled events, or there are sagas that are not done, unless
-// force is set; and always when a newer program applied one of them. Going back to an older program needs none of this: see
+// MigrateDown reverts the migrations above version, newest first. Version 0 reverts all of them and deletes the events.
+// Unless force is set, it refuses to delete unsettled events or unfinished sagas. It always refuses to revert a
+// migration of a newer program. Going back to an older program does not need MigrateDown; see
 // [Migration].OldestProgram.
 func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, force bool) error {
 	return s.runMigration(ctx, conn, func(all []Migration) error {
@@ -81,8 +81,8 @@ func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, fo
 	})
 }
 
-// MigrationStatus lists all migrations, those that a newer program has applied among them, and when they were applied. It
-// writes nothing. It returns a [SchemaError] when this program cannot use the schema.
+// MigrationStatus lists all migrations and when they were applied, including those of a newer program. It writes
+// nothing. It returns a [SchemaError] if this program cannot use the schema.
 func (s Schema) MigrationStatus(ctx context.Context, conn *pgx.Conn) ([]Migration, error) {
 	if err := s.Check(); err != nil {
 		return nil, err
@@ -90,8 +90,8 @@ func (s Schema) MigrationStatus(ctx context.Context, conn *pgx.Conn) ([]Migratio
 	return s.status(ctx, conn)
 }
 
-// ValidateMigrations returns an error unless this program can use the schema: all its migrations are applied, table meta has its row, and the oldest
-// program that the schema asks for is not newer than this one.
+// ValidateMigrations returns an error unless this program can use the schema: all its migrations are applied, table
+// meta has its row, and no migration requires a newer program.
 func (s Schema) ValidateMigrations(ctx context.Context, conn *pgx.Conn) error {
 	all, err := s.MigrationStatus(ctx, conn)
 	if err != nil {
@@ -105,8 +105,8 @@ func (s Schema) ValidateMigrations(ctx context.Context, conn *pgx.Conn) error {
 	return s.checkMeta(ctx, conn)
 }
 
-// MigrationSQL is the SQL of all migrations above version, for those who run it with a
-// tool of their own. It records itself like Migrate does.
+// MigrationSQL returns the SQL of all migrations above version, for use with another migration tool. The SQL records
+// the migrations as Migrate does.
 func (s Schema) MigrationSQL(version int) (string, error) {
 	if err := s.Check(); err != nil {
 		return "", err
@@ -126,7 +126,7 @@ func (s Schema) MigrationSQL(version int) (string, error) {
 	return b.String(), nil
 }
 
-// sagaMigration is the version that makes the tables of sagas.
+// sagaMigration is the version that creates the saga tables.
 const sagaMigration = 3
 
 // runMigration runs do while no other process migrates this schema.
@@ -163,8 +163,8 @@ func (s Schema) withMigrationLock(ctx context.Context, conn *pgx.Conn, do func([
 	return do(all)
 }
 
-// applyFile runs one file and its bookkeeping in a transaction. It gives up rather than queue
-// behind a long transaction, which would block every writer behind it.
+// applyFile runs one migration file and its bookkeeping in a transaction. It waits at most 10 s for a lock, because all
+// writers would queue behind a waiting migration.
 func (s Schema) applyFile(ctx context.Context, conn *pgx.Conn, m Migration, file, note string) error {
 	err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `set local lock_timeout = '10s'`); err != nil {

@@ -8,17 +8,17 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// migrationSettings are those of a session that migrates. Waiting for another migration, or building an index, takes minutes;
-// a migration that could block writers sets its own lock_timeout.
+// migrationSettings are the session settings for migrating. They disable timeouts, because waiting for another
+// migration or building an index takes minutes. A migration that could block writers sets its own lock_timeout.
 const migrationSettings = `{"statement_timeout": "0", "lock_timeout": "0", "transaction_timeout": "0", "idle_session_timeout": "0",
 	"idle_in_transaction_session_timeout": "0", "default_transaction_isolation": "read committed", "standard_conforming_strings": "on"}`
 
-// swapSettings applies those of the settings that the server knows, and returns their former values.
+// swapSettings applies the settings that the server knows, and returns their former values.
 const swapSettings = `
 with former as materialized (select key, value, current_setting(key, true) as was from json_each_text($1::text::json))
 select json_object_agg(key, was)::text, count(set_config(key, value, false)) from former where was is not null`
 
-// withMigrationSettings runs do with migrationSettings, and gives the connection back as it was.
+// withMigrationSettings runs do with migrationSettings, then restores the connection's settings.
 func withMigrationSettings(ctx context.Context, conn *pgx.Conn, do func() error) error {
 	var former string
 	if err := conn.QueryRow(ctx, swapSettings, migrationSettings).Scan(&former, nil); err != nil {

@@ -16,7 +16,7 @@ import (
 //go:embed migrations/*.sql
 var embedded embed.FS
 
-// migrationFiles has the folder migrations; tests add to it.
+// migrationFiles holds the folder migrations. Tests replace it to add migrations.
 var migrationFiles fs.FS = embedded
 
 func init() {
@@ -27,18 +27,18 @@ func init() {
 	version.Schema = len(ups)
 }
 
-// lastFirstRelease is the newest migration that programs of the first release know. They refuse a schema whose table
-// schema_version lists any other. Migrations after it are additions, recorded in a table of their own, and these programs
-// work on beside them. Therefore an addition
-//   - leaves everything that programs since its oldest program read and write as it is: it adds tables, indexes, and columns
+// firstReleaseVersion is the newest migration that first-release programs know. They refuse a schema whose table
+// schema_version lists a later one. So later migrations are additions, recorded in table schema_addition, and those
+// programs keep working. An addition must:
+//   - change nothing that programs since its OldestProgram read or write: it only adds tables, indexes, and columns
 //     with defaults;
-//   - can be applied again (if not exists, or replace): when a program of the first release takes back migrations, it
-//     deletes the records of the additions, not what they made;
-//   - keeps nobody from dropping the tables of migrations 1 to 3: no view and no foreign key refers to them;
-//   - gives services no table that they must use without a new grant.
-const lastFirstRelease = 3
+//   - be repeatable ("if not exists", "or replace"): a first-release program that reverts migrations deletes the
+//     additions' records, but not their objects;
+//   - not prevent dropping the tables of migrations 1 to 3: no view or foreign key may refer to them;
+//   - not require a new grant for services.
+const firstReleaseVersion = 3
 
-// oldestProgramPrefix begins the first line of an addition that not every program can work with. A version follows.
+// oldestProgramPrefix, followed by a version, is the first line of an addition that older programs cannot work with.
 const oldestProgramPrefix = "-- oldest program:"
 
 // A Migration is one version of the schema.
@@ -47,10 +47,10 @@ type Migration struct {
 	Name      string
 	Checksum  string    // SHA-256 of the up file, hexadecimal
 	AppliedAt time.Time // zero: not applied
-	// OldestProgram is the version that a program must know at least to use a schema with this migration. Programs that are
-	// older refuse the schema.
+	// OldestProgram is the lowest schema version that a program must know to use a schema with this migration. Older
+	// programs refuse the schema.
 	OldestProgram int
-	Newer         bool // this program does not know it: a newer one has applied it
+	Newer         bool // a newer program applied it, and this program does not know it
 	up, down      string
 }
 
@@ -77,12 +77,12 @@ func migrations() ([]Migration, error) {
 			return nil, fmt.Errorf("outbox: read migration %s: %w", path, err)
 		}
 		sum := sha256.Sum256(up)
-		m := Migration{Version: version, Name: name, Checksum: hex.EncodeToString(sum[:]), OldestProgram: min(version, lastFirstRelease), up: string(up), down: string(down)}
+		m := Migration{Version: version, Name: name, Checksum: hex.EncodeToString(sum[:]), OldestProgram: min(version, firstReleaseVersion), up: string(up), down: string(down)}
 		first, _, _ := strings.Cut(m.up, "\n")
 		if stated, ok := strings.CutPrefix(first, oldestProgramPrefix); ok {
 			m.OldestProgram, err = strconv.Atoi(strings.TrimSpace(stated))
-			if err != nil || m.OldestProgram < lastFirstRelease || m.OldestProgram > version {
-				return nil, fmt.Errorf("outbox: migration file %s: the oldest program must be a version from %d to %d, not%s", path, lastFirstRelease, version, stated)
+			if err != nil || m.OldestProgram < firstReleaseVersion || m.OldestProgram > version {
+				return nil, fmt.Errorf("outbox: migration file %s: the oldest program must be a version from %d to %d, not%s", path, firstReleaseVersion, version, stated)
 			}
 		}
 		all = append(all, m)

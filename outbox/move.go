@@ -12,27 +12,27 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// MoveOptions name the databases of [Operator.Move]. The zero value is right where there is only the operator's.
+// MoveOptions name the databases that [Operator.Move] uses. Leave it zero if everything is in the operator's database.
 type MoveOptions struct {
-	Inbox    Database   // of the former owner's [Once] handlers
-	ToInbox  Database   // of the new owner's; default Inbox
+	Inbox    Database   // database of the former owner's [Once] handlers
+	ToInbox  Database   // database of the new owner's Once handlers; default Inbox
 	NoInbox  bool       // the handlers are not made with Once
-	Outboxes []Database // further ones that write events for either subscription
+	Outboxes []Database // other outboxes that write events for either subscription
 }
 
 // Moved is the result of [Operator.Move].
 type Moved struct {
 	mesh.Moved
-	Notes int64 // of the inbox, copied by this call
+	Notes int64 // inbox notes copied by this call
 }
 
-// Move gives consumers to another owner while the mesh runs, and copies the notes of their [Once] handlers. Both subscriptions stop for
-// some seconds. The new owner gets every event that the former one has not settled, in the order of the stream and with its failure
-// record, and no other. Processes go on with the consumers that their subscription has now, whatever their code says. The notes under
-// the former name stay until their retention ends.
+// Move transfers consumers to another owner while the mesh runs, and copies the inbox notes of their [Once] handlers.
+// Both subscriptions pause for a few seconds. The new owner receives exactly the events that the former owner has not
+// settled, in stream order and with their failure records. Running processes continue with their subscription's new
+// consumers, whatever their code declares. The notes under the former name stay until their retention ends.
 //
-// It needs the admin role. Databases and rights are checked before anything stops. After an error either nothing was changed, or the
-// error says that the same move must be run again.
+// Move needs the admin role. It checks databases and privileges before it pauses anything. After an error, either
+// nothing has changed, or the error says to run the same move again.
 func (o Operator) Move(ctx context.Context, mv mesh.Move, opts MoveOptions) (Moved, error) {
 	opts.Inbox = opts.Inbox.or(o.database())
 	opts.ToInbox = opts.ToInbox.or(opts.Inbox)
@@ -47,8 +47,8 @@ type moveStore struct {
 	op      Operator
 	move    mesh.Move
 	sources map[string]Database // by source id
-	current map[string]bool     // sources whose rows have all outcomes of the stopped handlers
-	since   time.Time           // notes before this time are copied
+	current map[string]bool     // sources whose relay has applied all outcomes of the paused handlers
+	since   time.Time           // Prepare has copied the notes older than this
 	notes   int64
 }
 
@@ -64,7 +64,8 @@ func (s *moveStore) Target() string {
 	return fmt.Sprintf("%s at %s:%d", s.ToInbox.name(), at.Host, at.Port)
 }
 
-// Prepare copies the notes while the subscriptions run, so that they stop only for the latest ones.
+// Prepare copies the notes while the subscriptions still run, so that only the newest notes are copied during the
+// pause.
 func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []string) error {
 	for _, d := range append([]Database{{}}, s.Outboxes...) {
 		d = d.or(s.op.database())
@@ -90,7 +91,8 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 	if err := cmp.Or(s.Inbox.require(ctx, "inbox", "select"), s.ToInbox.require(ctx, "inbox", "insert")); err != nil {
 		return err
 	}
-	// A note has the time at which its transaction began, a moment before awaitHandlers can see that.
+	// Allow a margin: a note carries its transaction's start time, which is earlier than awaitHandlers can see the
+	// transaction.
 	const look = `select now() - interval '5 min', exists (select from {{schema}}.inbox where subscription = $1)`
 	var noted bool
 	if err := s.Inbox.db().QueryRow(ctx, s.Inbox.Schema.SQL(look), from.Subscription).Scan(&s.since, &noted); err != nil {
@@ -123,8 +125,9 @@ func (s *moveStore) copyNotes(ctx context.Context, consumers []string, since tim
 	return nil
 }
 
-// A message is still to be handled if its row waits for it: not for a later message, nor for the relay to publish one. A message of a
-// higher generation than its row's is a refill, whose success no row shows.
+// unsettledMessages selects the messages that must still be handled. That is so if the row waits for this message, not
+// for a later one or for a republish. A message with a higher generation than its row is a refill, whose success no row
+// shows, so it is included.
 const unsettledMessages = `
 select array(
 	select u.stream_seq from unnest($1::uuid[], $2::int[], $3::bigint[]) as u (id, generation, stream_seq) join {{schema}}.outbox o on o.id = u.id
@@ -136,7 +139,7 @@ func (s *moveStore) Unsettled(ctx context.Context, messages []sibling.Delivered)
 	bySource := map[string][]sibling.Delivered{}
 	for _, m := range messages {
 		if m.Source == "" || store.CheckUUID("id", m.EventID) != nil {
-			open = append(open, m.StreamSeq) // no row knows better
+			open = append(open, m.StreamSeq) // the message has no row, so assume that it is unsettled
 			continue
 		}
 		bySource[m.Source] = append(bySource[m.Source], m)
@@ -186,8 +189,8 @@ select exists (select from {{schema}}.meta where unowned_from ?| $1::text[]) or 
 	select from {{schema}}.outbox o where o.tracked_status in ('pending', 'dispatching', 'failed', 'republish', 'redeliver') and o.consumer = any($1)
 		and o.unowned is false and (o.status <> 'failed' or o.next_retry_at is not null))`
 
-// awaitHandover waits until an ordered owner has settled the events that were handed over to it. They are published as replays, which
-// a move puts behind the newer events.
+// awaitHandover waits until an ordered owner has settled the events that were handed over to it. They are published as
+// replays, which a move puts behind the newer events.
 func (s *moveStore) awaitHandover(ctx context.Context, d Database, consumers []string) error {
 	for began := time.Now(); ; {
 		var open bool

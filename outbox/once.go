@@ -14,32 +14,30 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// Once makes a subscription whose handler has its effect in Postgres exactly once: fn's work in tx, further
-// events that it writes there with [Write] included, commits together with a note in the inbox that the event
-// was handled. An event that is noted there succeeds without fn being called, however often and by whomever it
-// is delivered again. Effects outside tx have no such guarantee.
+// Once makes a subscription whose handler has its effect in Postgres exactly once. fn's work in tx, including events
+// that it writes with [Write], commits together with an inbox note that the event was handled. If the note exists, any
+// further delivery succeeds without calling fn. Effects outside tx have no such guarantee.
 //
-// The note says which action was handled: subscription, consumer, event type and idempotency key,
-// or the event's id where it has no key. So the same action that was written to two outboxes has
-// one effect. A subscription that is given another name has handled nothing yet: [Operator.Move]
-// (jetmesh subs move) takes its notes along.
-// Notes are kept for [RelayConfig].InboxRetention, longer than the events themselves.
+// A note identifies an action by subscription, consumer, event type and idempotency key, or by the event's id if it has
+// no key. So an action that was written to two outboxes has one effect. Notes belong to the subscription's name, so a
+// renamed subscription starts without any; [Operator.Move] (jetmesh subs move) copies them. Notes are kept for
+// [RelayConfig].InboxRetention, longer than the events.
 //
-// An error of fn, a panic, a transaction that cannot be committed (since a statement in it failed, for one) or
-// that has not come to its COMMIT within the subscription's Timeout leaves nothing behind, not even the note,
-// and counts as a failed attempt; [mesh.Permanent] and [mesh.RetryAfter] work as usual. When the answer to a
-// commit is lost, the next attempt finds the note and succeeds.
+// The attempt fails, and everything including the note is rolled back, if fn returns an error or panics, if the
+// transaction cannot commit, or if it does not reach COMMIT within the subscription's Timeout. [mesh.Permanent] and
+// [mesh.RetryAfter] work as usual. If the reply to a commit is lost, the next attempt finds the note and succeeds.
 //
-// Of two runs of one event at the same time the second waits for the first, up to its own Timeout: then it
-// succeeds without fn, or calls fn if the first one rolled back. fn must not end tx itself. The
-// transaction's isolation is the database's default.
+// If one event runs twice at the same time, the second run waits for the first, up to its own Timeout. It then succeeds
+// without calling fn, or calls fn if the first run rolled back. fn must not end tx itself. The transaction has the
+// database's default isolation level.
 //
-// db is a pool, or a wrapper of one; nil is refused at start. Each running handler holds one connection. Waiting for it costs no
-// attempt and does not count against Timeout; a wait of more than 5 s is logged. On a *pgxpool.Pool an event takes two round trips
-// beside those of fn: BEGIN with the note, and COMMIT.
+// db is a pool or a wrapper of one; nil is an error at start. Each running handler holds one connection. Waiting for a
+// connection costs no attempt and does not count against Timeout; a wait of more than 5 s is logged. On a
+// *pgxpool.Pool, Once adds two round trips per event: BEGIN with the note, and COMMIT.
 //
-// Handlers that share a *pgx.Conn, *pgxpool.Conn or pgx.Tx take turns, across subscriptions, and a warning is logged. Nothing else
-// may use that connection meanwhile, and once it breaks, as it does when a statement times out, every attempt fails.
+// Handlers that share a *pgx.Conn, *pgxpool.Conn or pgx.Tx take turns, across subscriptions, and a warning is logged.
+// Nothing else may use that connection meanwhile. Once it breaks, as it does when a statement times out, every attempt
+// fails.
 func Once[T any](db Beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
 	return OnceIn(DefaultSchema, db, consumer, eventType, fn)
 }
@@ -72,7 +70,8 @@ func (s Schema) OnceRaw(db Beginner, consumer, eventType string, fn func(ctx con
 	}))
 }
 
-// attach gives the subscription its database. Invalid arguments are reported at start, beside the subscription's other settings.
+// attach gives the subscription its database. Invalid arguments are reported at start, beside the subscription's other
+// settings.
 func (o *onceDB) attach(sub mesh.Subscription) mesh.Subscription {
 	if err := o.schema.Check(); err != nil {
 		sub = sub.Invalid(err)
@@ -83,14 +82,14 @@ func (o *onceDB) attach(sub mesh.Subscription) mesh.Subscription {
 	return sub.InDatabase(sibling.Only, o)
 }
 
-// insertNote waits while another transaction that noted the same action is open.
+// insertNote records an action in the inbox. It blocks while another open transaction has recorded the same action.
 const insertNote = `
 with me as materialized (select ` + durableCommit + `)
 insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id) select $1, $2, $3, $4, $5::uuid from me
 on conflict do nothing`
 
-// inboxKey is the idempotency key, or the event's id, marked by a character that no key holds: the key
-// of one event may well be the id of another, that of its cause.
+// inboxKey returns the idempotency key, or else the event's id prefixed with "#", which no key contains. The prefix is
+// needed because one event's key is often the id of the event that caused it.
 func inboxKey(e *mesh.Event) string {
 	if e.IdempotencyKey != "" {
 		return e.IdempotencyKey
@@ -98,7 +97,8 @@ func inboxKey(e *mesh.Event) string {
 	return "#" + e.ID
 }
 
-// RenameInbox carries a renamed subscription's inbox notes over to the new name, and returns their number. It may be run again.
+// RenameInbox moves a renamed subscription's inbox notes to the new name, and returns how many it moved. It is safe to
+// run again.
 func RenameInbox(ctx context.Context, db Beginner, from, to string) (int64, error) {
 	return DefaultSchema.RenameInbox(ctx, db, from, to)
 }
@@ -121,7 +121,7 @@ func (s Schema) RenameInbox(ctx context.Context, db Beginner, from, to string) (
 	return tag.RowsAffected(), nil
 }
 
-// maxNoteTries bounds how often a transaction that could not note the event is retried.
+// maxNoteTries bounds the tries of a transaction whose insertNote has a serialization failure.
 const maxNoteTries = 3
 
 func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, fn func(pgx.Tx) error) error {
@@ -149,7 +149,7 @@ func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, f
 		case err == nil:
 			return nil
 		case !noted && try < maxNoteTries && store.SQLState(err) == "40001": // serialization failure
-			// A stricter isolation hides the note of a transaction that was waited for; the next sees it.
+			// Above read committed, the note of a concurrent transaction is invisible. The next try sees it.
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return fmt.Errorf("outbox: the handler of event %s succeeded although a statement of its transaction had failed: return that error: %w", e.ID, err)
 		case done:

@@ -22,7 +22,7 @@ import (
 type onceDB struct {
 	db     Beginner
 	schema Schema
-	turn   chan struct{} // of a single connection; nil for a pool
+	turn   chan struct{} // semaphore if db is a single connection; nil for a pool
 	inbox  atomic.Pointer[string]
 }
 
@@ -43,7 +43,8 @@ func isNil(db Beginner) bool {
 	return !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil()
 }
 
-// singleConn is the connection behind a *pgx.Conn, a *pgxpool.Conn, a pgx.Tx or a type that embeds one. It is nil for a pool.
+// singleConn is the connection behind a *pgx.Conn, a *pgxpool.Conn, a pgx.Tx or a type that embeds one. It is nil for a
+// pool.
 func singleConn(db Beginner) *pgconn.PgConn {
 	switch db := db.(type) {
 	case interface{ PgConn() *pgconn.PgConn }:
@@ -71,8 +72,9 @@ func turnOf(conn *pgconn.PgConn) chan struct{} {
 func (o *onceDB) Shared() bool  { return o.turn != nil }
 func (o *onceDB) Inbox() string { return *o.inbox.Load() }
 
-// Acquire begins a transaction on a pool, since a wrapper has no other way to hand out a connection. On a single connection it
-// only takes the turn: pgx closes a connection whose statement is cancelled.
+// Acquire reserves a connection for one handler run. On a pool it begins a transaction, because a wrapper has no other
+// way to hand out a connection. On a single connection it only takes the semaphore, because pgx closes a connection
+// whose statement is cancelled.
 func (o *onceDB) Acquire(ctx context.Context) sibling.Connection {
 	c := new(onceConn)
 	if o.turn == nil {
@@ -90,12 +92,12 @@ func (o *onceDB) Acquire(ctx context.Context) sibling.Connection {
 
 // A onceConn is the result of [onceDB.Acquire].
 type onceConn struct {
-	tx   pgx.Tx // until the handler takes it
+	tx   pgx.Tx // nil once the handler has taken it
 	err  error
 	turn chan struct{}
 }
 
-// begin leaves a wrapper's panic to the handler's run, where it fails an attempt instead of the process.
+// begin turns a panic in a wrapper's Begin into an error, so that it fails the attempt instead of the process.
 func (c *onceConn) begin(ctx context.Context, db Beginner) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -111,7 +113,7 @@ func (c *onceConn) Attach(ctx context.Context) context.Context {
 	return context.WithValue(ctx, onceConnKey{}, c)
 }
 
-// rollbackTimeout bounds the rollback of a transaction that no handler took. A connection that misses it is closed.
+// rollbackTimeout bounds the rollback of a transaction that no handler took. After a timeout the connection is closed.
 const rollbackTimeout = 5 * time.Second
 
 func (c *onceConn) Release() {
@@ -136,7 +138,8 @@ func (o *onceDB) begin(ctx context.Context) (pgx.Tx, error) {
 	return tx, err
 }
 
-// identify learns which database a transaction is in. It asks once per connection, since a pool may outlive a move of its database.
+// identify updates the inbox's name from the database that tx is in. It queries once per connection, because a pool may
+// outlive a move of its database.
 func (o *onceDB) identify(ctx context.Context, tx pgx.Tx) {
 	const key = "jetmesh.home"
 	conn := tx.Conn()
@@ -146,7 +149,7 @@ func (o *onceDB) identify(ctx context.Context, tx pgx.Tx) {
 	data := conn.PgConn().CustomData()
 	home, known := data[key].(string)
 	if !known {
-		// In a savepoint: a user who may not call the function can still handle events.
+		// Use a savepoint, so that a user who may not call the function can still handle events.
 		_ = pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error {
 			return tx.QueryRow(ctx, o.schema.SQL(`select {{schema}}.home()`)).Scan(&home)
 		})

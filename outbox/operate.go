@@ -16,10 +16,11 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// An Operator replays, skips and marks events by hand. Each
-// operation raises the event's generation in the failure record by compare-and-set, and the row
-// follows; whatever still runs for an older generation changes nothing any more. Its methods
-// are safe for concurrent use: of two that meet, one wins and the other gets a [StateError].
+// An Operator replays, skips and marks events manually. Each operation raises the event's generation in the failure
+// record by compare-and-set, and then updates the row. Attempts of an older generation that are still running no longer
+// change the event.
+//
+// Its methods are safe for concurrent use. Of two conflicting calls, one wins and the other gets a [StateError].
 type Operator struct {
 	DB     *pgxpool.Pool
 	Mesh   *mesh.Mesh
@@ -29,18 +30,19 @@ type Operator struct {
 func (o Operator) db() readcommitted.DB { return readcommitted.DB{Pool: o.DB} }
 func (o Operator) schema() Schema       { return cmp.Or(o.Schema, DefaultSchema) }
 
-// An Action says who does something and why; both are kept in the failure record.
+// An Action says who performs an operation and why. Both are stored in the failure record.
 type Action struct {
 	By, Reason string
-	// ID of the job or request, if any. [Operator.ReplayMany] uses it to recognise targets that it has already replayed.
+	// ID of the job or request, if any. [Operator.ReplayMany] uses it to recognise targets that it has already
+	// replayed.
 	ID string
 	// ResetRetries gives a replayed event a fresh budget of retries. Without it an exhausted
 	// event gets one more attempt.
 	ResetRetries bool
 	// ErrorCode and ErrorMessage of an event that is marked failed; default "operator".
 	ErrorCode, ErrorMessage string
-	// Match, where it is set, refuses the operation by its error if the event is at another [Version] than the operator
-	// has seen. It is asked before each attempt, which fails if the event's record changes after that.
+	// Match, if set, is called with the event's current [Version]. If it returns an error, the operation fails with
+	// that error. If the event's record changes after the call, the operation starts over and calls Match again.
 	Match func(version string) error
 }
 
@@ -55,12 +57,12 @@ func Version(row Row, rec *mesh.Record) string {
 	return fmt.Sprintf("%d.%d.%016x", row.Generation, row.Attempt, h.Sum64())
 }
 
-// A StateError refuses an operation that the event's state does not allow.
+// A StateError reports that an event's state does not allow an operation.
 type StateError struct {
 	Op      string // replay, replace, skip, fail or dispatch
 	EventID string
-	Status  string // of the event when it was refused
-	Reason  string // where it is not the status
+	Status  string // the event's status at that time
+	Reason  string // set if the status is not the reason
 }
 
 func (e *StateError) Error() string {
@@ -87,7 +89,7 @@ const (
 // statusAfter is the status of a row after an operation.
 var statusAfter = map[string]string{OpReplay: StatusPending, OpSkip: StatusSkipped, OpFail: StatusFailed, OpDispatch: StatusDispatched}
 
-// The state table: which statuses an operation may start from.
+// allowedFrom lists the statuses from which each operation may start.
 var allowedFrom = map[string][]string{
 	OpReplay:   {StatusFailed, StatusSkipped},
 	OpSkip:     {StatusPending, StatusDispatching, StatusFailed},
@@ -97,20 +99,21 @@ var allowedFrom = map[string][]string{
 	opPark:     {StatusPending},
 }
 
-// Replay delivers a failed or skipped event again, to the subscription that owns it. Its
-// retryCount stays. An event that was published before is refused if its consumer no longer has an owner, and waits if the owner is not running.
+// Replay delivers a failed or skipped event again, to the subscription that owns its consumer. The event keeps its
+// RetryCount. Replay refuses an event that was published before if its consumer no longer has an owner. If the owner is
+// merely not running, the event waits.
 func (o Operator) Replay(ctx context.Context, id string, a Action) (Row, error) {
 	return o.decideOne(ctx, OpReplay, id, a)
 }
 
-// Skip makes an event that is not dispatched unnecessary. A handler that is running may finish;
+// Skip marks an event that is not dispatched as skipped, so it is not delivered again. A running handler may finish;
 // the event stays skipped.
 func (o Operator) Skip(ctx context.Context, id string, a Action) (Row, error) {
 	return o.decideOne(ctx, OpSkip, id, a)
 }
 
-// Fail marks an event failed like a failed handler does: retryCount + 1, and another attempt
-// while the budget lasts.
+// Fail marks an event as failed, as a failed attempt does: RetryCount increases by 1, and the event is retried if it
+// has retries left.
 func (o Operator) Fail(ctx context.Context, id string, a Action) (Row, error) {
 	return o.decideOne(ctx, OpFail, id, a)
 }
@@ -130,8 +133,8 @@ func (o Operator) decideOne(ctx context.Context, op, id string, a Action) (Row, 
 	return r.after, r.Err
 }
 
-// Get reads an event, its failed attempts and the failure record of the subscription that owns it; nil: it has none. Of
-// the row and the record [Version] makes the version.
+// Get reads an event, its failed attempts, and its owner's failure record, which is nil if there is none. Pass the row
+// and the record to [Version] for the event's version.
 func (o Operator) Get(ctx context.Context, id string) (Row, []Attempt, *mesh.Record, error) {
 	row, attempts, err := o.schema().Get(ctx, o.db(), id)
 	if err != nil {
@@ -154,8 +157,8 @@ func (o Operator) owner(ctx context.Context, consumer string) (string, error) {
 	return strings.TrimPrefix(owners[consumer], o.Mesh.Names.OwnerDurable("")), nil
 }
 
-// ownerForDecision is owner for a decision. During a move it refuses: a skip that only the row knows would not stop the event's message.
-// An event that the relay parks has no message, and a refusal would stop the relay.
+// ownerForDecision is like owner, but fails while the consumer is being moved: a skip stored only in the row would not
+// stop the event's message. Parking is exempt, because that event has no message and an error would stop the relay.
 func (o Operator) ownerForDecision(ctx context.Context, op, consumer string) (string, error) {
 	owner, err := o.owner(ctx, consumer)
 	if err == nil && owner == "" && op != opPark {
@@ -164,8 +167,8 @@ func (o Operator) ownerForDecision(ctx context.Context, op, consumer string) (st
 	return owner, err
 }
 
-// checkTransition refuses transitions that the state table does not allow. The record decides where it is ahead of
-// the row; dispatched is absorbing wherever it stands.
+// checkTransition returns a [StateError] unless allowedFrom permits the operation. It uses the record's status if the
+// record is ahead of the row. Dispatched is final, whether the row or the record says so.
 func checkTransition(op string, row Row, rec *mesh.Record) error {
 	if err := checkReplaced(op, row, rec); err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// requireInactive refuses ids whose outcomes a relay reads.
+// requireInactive returns an error if a relay is reading the outcomes of any of the source ids.
 func (o Operator) requireInactive(ctx context.Context, ids []string) error {
 	for _, id := range ids {
 		seen, err := natsconn.Of(o.Mesh.JetStream()).Observe(ctx, o.Mesh.Names.OutcomesStream(), o.Mesh.Names.OutcomesDurable(id))
@@ -28,7 +28,8 @@ func (o Operator) requireInactive(ctx context.Context, ids []string) error {
 	return nil
 }
 
-// requireSharedEvents refuses an id that was named if it is unknown on the mesh, or another outbox's: the event of its oldest outcome has no row here.
+// requireSharedEvents checks a source id that the operator named. It returns an error if the mesh does not know the id,
+// or if no event in the id's oldest outcome message has a row here, which means that the id is another outbox's.
 func (o Operator) requireSharedEvents(ctx context.Context, id string) error {
 	names := o.Mesh.Names
 	stream, err := o.Mesh.JetStream().Stream(ctx, names.OutcomesStream())

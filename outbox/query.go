@@ -16,7 +16,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Query selects events. Fields that are set must all match; of a list, one value must.
+// A Query selects events. All fields that are set must match; a list matches if any of its values does.
 type Query struct {
 	Statuses       []string
 	Consumers      []string
@@ -31,19 +31,19 @@ type Query struct {
 	// With any of the following, only events that are failed or skipped now match.
 
 	ErrorCodes   []string
-	Fingerprints []string  // of [FailureGroup]
-	Exhausted    *bool     // whether a failed event has no other attempt
-	FailedFrom   time.Time // of the last failure, inclusive
+	Fingerprints []string  // values of [FailureGroup].Fingerprint
+	Exhausted    *bool     // true: failed with no retry left; false: failed with a retry planned
+	FailedFrom   time.Time // earliest time of the last failure, inclusive
 	LatestFailed bool      // sorts by the last failure, the latest first
 
-	// The tags keep the cursors of queries without these fields valid for older programs.
+	// The JSON tags keep the cursor hash unchanged when these fields are empty, so older programs accept those cursors.
 
 	Variants  []string `json:",omitempty"` // keys of [FailureVariant]
-	ErrorText string   `json:",omitempty"` // part of the last error's message, in any case
+	ErrorText string   `json:",omitempty"` // substring of the last error's message, case-insensitive
 	// Unsearched is a consumer whose errors the caller may not read: ErrorText matches none of its events.
 	Unsearched string `json:"-"`
-	// Hidden marks the part of an error that the caller may not read: ErrorText must be found before it matches. It is applied to
-	// lower-case text, and must be valid in Postgres too.
+	// Hidden marks where the part of an error begins that the caller may not read: ErrorText must occur before Hidden
+	// matches. It is applied to lower-case text, and must also be a valid Postgres regular expression.
 	Hidden *regexp.Regexp `json:"-"`
 }
 
@@ -142,7 +142,7 @@ func (q *Query) check() error {
 	return nil
 }
 
-// onlyFailures reports whether only failed and skipped events can match: they are found in a table of their own.
+// onlyFailures reports whether only failed and skipped events can match. Table failure then serves the query.
 func (q *Query) onlyFailures() bool {
 	failed := func(status string) bool { return status == StatusFailed || status == StatusSkipped }
 	return q.hasFailureFilter() || len(q.Statuses) > 0 && !slices.ContainsFunc(q.Statuses, func(status string) bool { return !failed(status) })
@@ -164,12 +164,13 @@ func (c *clauses) add(condition string, value any) {
 	c.conditions = append(c.conditions, fmt.Sprintf(condition, len(c.args)))
 }
 
-// where are the conditions, true if there is none.
+// where joins the conditions with "and". It returns "true" if there are none.
 func (c *clauses) where() string {
 	return strings.Join(append([]string{"true"}, c.conditions...), " and ")
 }
 
-// addTo adds conditions on the columns of o, without those that the caller sees to.
+// addTo adds the query's conditions on outbox row o. It skips the columns for which seen is true, because the caller
+// filters those.
 func (q *Query) addTo(c *clauses, seen func(column string) bool) {
 	for _, v := range []struct {
 		column string
@@ -188,7 +189,7 @@ func (q *Query) addTo(c *clauses, seen func(column string) bool) {
 	}
 }
 
-// listOf is a list of a value, empty if the value is.
+// listOf returns a list with one value, or nil for "".
 func listOf(value string) []string {
 	if value == "" {
 		return nil

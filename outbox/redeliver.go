@@ -12,13 +12,13 @@ import (
 
 const opRedeliver = "redeliver"
 
-// Redeliver sends an event of this outbox to one tap once more, whatever became of it there: its row and its owner see nothing of
-// it. The redelivery supersedes the tap's pending retries of the event. The event counts as
-// replayed there, with the retries it had; see [Action].ResetRetries.
+// Redeliver sends an event of this outbox to one tap again, whatever its result there was. The event's row and its
+// owner are not affected. The redelivery supersedes the tap's pending retries of the event. For the tap it counts as a
+// replay, and keeps its retry count; see [Action].ResetRetries.
 //
-// The error is [ErrNotFound] where the outbox has no such event, and a [StateError] where the tap takes none of that consumer, where the
-// payload is purged, or where the event is just being replayed to it. It is [mesh.ErrConflict] if the tap or another operator
-// changed the event's record meanwhile.
+// It returns [ErrNotFound] if the outbox has no such event. It returns a [StateError] if the tap does not subscribe to
+// the event's consumer, if the payload was purged, or if a replay to the tap is in progress. It returns
+// [mesh.ErrConflict] if the tap or another operator changed the event's record meanwhile.
 func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error {
 	refuse := func(status, reason string) error {
 		return &StateError{Op: opRedeliver, EventID: id, Status: status, Reason: reason}
@@ -51,7 +51,7 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	now := o.Mesh.Now()
 	row.Source, row.Sequence, row.Generation = state.Source, row.Seq, 0 // a tap counts its own generations
 	next := cmp.Or(rec, firstRecord(&row.Event, tap, 0, retries, now))
-	resumed := rec != nil && a.ID != "" && rec.DecisionID == a.ID // by a job that was interrupted: the record makes a second message harmless
+	resumed := rec != nil && a.ID != "" && rec.DecisionID == a.ID // an interrupted job is retrying; the record makes a second message harmless
 	if !resumed {
 		if next.Status == mesh.RecordReplaying && now.Sub(next.UpdatedAt) < replayInterruptedAfter {
 			return refuse(next.Status, "")

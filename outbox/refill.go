@@ -20,32 +20,33 @@ import (
 
 // Refilled is the result of [Operator.Refill].
 type Refilled struct {
-	Published int // events, this time
-	Duplicate int // events that were published to the subscription moments ago
+	Published int // events published by this call
+	Duplicate int // events deduplicated because an earlier call has just published them
 	Missing   int // events whose row has no payload any more
-	Forgotten int // notes of the inbox that were deleted
+	Forgotten int // inbox notes deleted
 
-	// With CountIgnored, of the published events:
-	Noted    int // those that a [Once] handler will skip, since the inbox has their note
-	Recorded int // those that a tap will skip, since its failure record has their result
+	// Set only with CountIgnored:
+	Noted    int // published events that a [Once] handler will skip, because the inbox has their note
+	Recorded int // published events that a tap will skip, because its failure record has their result
 
-	// OutOfOrder says that the subscription is ordered, and gets these events after newer ones; see [mesh.Event].Sequence.
+	// OutOfOrder says that the subscription is ordered, and gets these events after newer ones; see
+	// [mesh.Event].Sequence.
 	OutOfOrder bool
 }
 
-// RefillOptions of [Operator.RefillWith]. Filters that are set must all match.
+// RefillOptions configures [Operator.RefillWith]. All filters that are set must match.
 type RefillOptions struct {
 	Types                      []string
 	AggregateType, AggregateID string
-	// ForgetNotes deletes the events' notes from Inbox, so that [Once] handlers have their effect again, with each call. For a tap
-	// it is refused if Inbox has no note of that tap at all.
+	// ForgetNotes deletes the events' notes from Inbox, so that [Once] handlers have their effect again, on every call.
+	// For a tap, the refill fails if Inbox has no note of that tap at all.
 	ForgetNotes bool
 	Inbox       Database
 	// CountIgnored counts the events that will not reach the handler, see [Refilled]. It costs further reads.
 	CountIgnored bool
 }
 
-// refillBatch bounds the rows that are read, and published, at once; MaxReadBytes their payloads.
+// refillBatch bounds the rows that are read and published at once. store.MaxReadBytes bounds their payloads.
 const refillBatch = 200
 
 const refillRows = `
@@ -58,19 +59,21 @@ select ` + rowColumns + ` from (
 	) r
 ) o where coalesce(o.before, 0) < $6 order by o.seq`
 
-// Refill publishes a consumer's events once more, to one subscription alone. The events are those of this outbox that were
-// written before to and published at from or later. The rows do not change by it.
+// Refill publishes a consumer's events again, to one subscription only. It selects the events of this outbox that were
+// published at or after from, and written before to. It does not change their rows.
 //
-// A tap gets the events that it missed because the stream was trimmed, see [mesh.Gap], events that it passed over, or events that
-// it should see once more. If an event has a failure record, the record decides; other events are handled again.
+// For a tap, use it for events that the tap missed because the stream was trimmed (see [mesh.Gap]), passed over, or
+// should see again. If an event has a failure record at the tap, the record decides whether the handler runs; other
+// events are handled again.
 //
-// The owner of the consumer gets the events that it has handled, in case their effects are lost, as when its
-// database was restored from a backup. Its handler runs for each event, also for one that had failed before it
-// succeeded; only events that an operator settled stay settled. A handler made with [Once] skips events whose inbox
-// notes still exist. An event that fails this time is failed like any other.
+// For the consumer's owner, Refill publishes the events that it has already handled. Use it when their effects are
+// lost, for example after the owner's database was restored from a backup. The handler runs for each event, even one
+// that failed before it succeeded; only events that an operator settled are left out. A handler made with [Once] skips
+// events whose inbox notes still exist. An event that fails this time becomes failed like any other.
 //
-// When all is published, the tap's gaps within the span are closed for the consumer, and so are its records of passed-over types
-// that have a handler now. After an error Refill may be run again: an event published within the server's dedupe window is not published twice.
+// Afterwards, Refill closes the tap's gaps for the consumer within the time span, and its records of passed-over types
+// that now have a handler. After an error it is safe to run again: events published within the server's dedupe window
+// are not published twice.
 func (o Operator) Refill(ctx context.Context, subscription, consumer string, from, to time.Time) (Refilled, error) {
 	return o.RefillWith(ctx, subscription, consumer, from, to, RefillOptions{})
 }
@@ -168,13 +171,14 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 	}
 }
 
-// Rows that were settled late outlive their neighbours, so the row that is purged next tells.
+// keptSince finds the creation time of the row that will be purged next. The oldest row would mislead, because rows
+// that were settled late outlive their neighbours.
 const keptSince = `
 select created_at from (
 	select created_at, settled_at from {{schema}}.outbox where consumer = $1 and settled_at is not null order by seq limit 10000
 ) oldest order by settled_at, created_at limit 1`
 
-// KeptSince is the time from which on the outbox still has the settled events of a consumer; zero if it has none.
+// KeptSince returns the time since which the outbox still has a consumer's settled events, or zero if it has none.
 func (o Operator) KeptSince(ctx context.Context, consumer string) (since time.Time, err error) {
 	d := o.database()
 	if err := d.Schema.Check(); err != nil {
@@ -186,8 +190,9 @@ func (o Operator) KeptSince(ctx context.Context, consumer string) (since time.Ti
 	return since, nil
 }
 
-// raiseGenerations raises the generation of events beyond that of their owner's failure record, which would answer in the handler's place, and of their
-// row, which would ignore a failure. It leaves out those that an operator settled.
+// raiseGenerations prepares events for a refill of their owner. It raises each generation above the failure record's,
+// which would otherwise supply the outcome without running the handler, and above the row's, which would otherwise
+// ignore a failure. It leaves out events that an operator settled.
 func (o Operator) raiseGenerations(ctx context.Context, owner string, batch []Row) ([]Row, error) {
 	ids := make([]string, len(batch))
 	for i := range batch {
@@ -213,7 +218,7 @@ func (o Operator) raiseGenerations(ctx context.Context, owner string, batch []Ro
 	return kept, nil
 }
 
-// Purged reports whether a row has lost its payload: JSON is never empty.
+// Purged reports whether a row's payload was erased or removed. An empty JSON payload counts as removed.
 func (r Row) Purged() bool {
 	media, _, _ := strings.Cut(r.ContentType, ";")
 	return r.Payload == nil || r.ContentType == mesh.ErasedContentType || len(r.Payload) == 0 && strings.HasSuffix(strings.TrimSpace(media), "json")

@@ -17,15 +17,16 @@ func (o Operator) floors() *kv.Bucket {
 	return kv.Open(o.Mesh.JetStream(), o.Mesh.Names.FloorsBucket())
 }
 
-// passedWithin lists the due spans that a refill covers, whichever outbox they are of.
+// passedWithin lists the spans of passed-over events that are due for a refill and lie within the given range, for all
+// outboxes.
 func passedWithin(t taptypes.Types, consumer string, from, to time.Time, types []string) []taptypes.Span {
 	return slices.DeleteFunc(t.Due(), func(s taptypes.Span) bool {
 		return s.Consumer != consumer || len(types) > 0 && !slices.Contains(types, s.Type) || s.Since.Before(from) || s.Until.After(to)
 	})
 }
 
-// closeRefilled closes the gaps and the passed-over spans that a complete refill has covered. before is the tap's document when
-// the refill began: events of a type that had no handler then were passed over again.
+// closeRefilled closes the gaps and the passed-over spans that a complete refill has covered. before is the tap's state
+// when the refill began: types that had no handler then were passed over again, so their spans stay open.
 func (o Operator) closeRefilled(ctx context.Context, tap, consumer string, from, to time.Time, opts RefillOptions, before taptypes.Types) error {
 	if opts.AggregateType+opts.AggregateID != "" {
 		return nil
@@ -46,9 +47,9 @@ func (o Operator) closeRefilled(ctx context.Context, tap, consumer string, from,
 	return taptypes.Close(ctx, o.floors(), tap, slices.DeleteFunc(spans, func(s taptypes.Span) bool { return s.Source != "" && !ids.Owns(s.Source) }))
 }
 
-// DismissPassed declares that a tap does not need the events that it passed over before it had a handler for them, so that jetmesh
-// doctor stops advising their refill. It applies to the events of all outboxes; without types, to all types. It returns the
-// number of records removed, one for each type and outbox, and does not use the database.
+// DismissPassed declares that a tap does not need the events that it passed over before it had a handler for them, so
+// that jetmesh doctor stops advising their refill. It applies to the events of all outboxes; without types, to all
+// types. It returns the number of records removed, one for each type and outbox, and does not use the database.
 func (o Operator) DismissPassed(ctx context.Context, tap, consumer string, from, to time.Time, types ...string) (int, error) {
 	if _, err := o.Mesh.Subscription(ctx, tap); err != nil {
 		return 0, err
@@ -64,8 +65,9 @@ func (o Operator) DismissPassed(ctx context.Context, tap, consumer string, from,
 	return len(spans), nil
 }
 
-// setTapGenerations gives events the generation that they have at a tap, and counts those whose failure record answers in the handler's place.
-// With ForgetNotes an event that has succeeded after a failure runs again, like one without a record.
+// setTapGenerations sets each event's generation for a tap. It counts the events for which the tap's failure record
+// will supply the outcome, so that the handler does not run. With ForgetNotes, an event that succeeded after a failure
+// runs again, like one without a record.
 func (o Operator) setTapGenerations(ctx context.Context, tap string, batch []Row, opts RefillOptions) (recorded int, err error) {
 	ids := make([]string, len(batch))
 	for i := range batch {
@@ -90,7 +92,8 @@ func (o Operator) setTapGenerations(ctx context.Context, tap string, batch []Row
 	return recorded, nil
 }
 
-// requireNotes refuses an inbox that the tap's handlers do not seem to use: the refill would have no effect.
+// requireNotes returns an error if the inbox has no note of the tap. The tap then probably uses another inbox, and the
+// refill would have no effect.
 func (d Database) requireNotes(ctx context.Context, tap string) error {
 	var found bool
 	err := d.db().QueryRow(ctx, d.Schema.SQL(`select exists (select from {{schema}}.inbox where subscription = $1)`), tap).Scan(&found)
@@ -115,7 +118,7 @@ func (d Database) countNotes(ctx context.Context, subscription, consumer string,
 		types[i], keys[i] = events[i].Type, inboxKey(&events[i])
 	}
 	err = d.db().QueryRow(ctx, d.Schema.SQL(countNotes), subscription, consumer, types, keys).Scan(&n)
-	if err != nil && store.SQLState(err) != "42501" { // insufficient_privilege: a refill needs no right on the inbox
+	if err != nil && store.SQLState(err) != "42501" { // ignore insufficient_privilege: a refill must work without access to the inbox
 		return 0, fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
 	}
 	return n, nil

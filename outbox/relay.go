@@ -16,37 +16,38 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// RelayConfig of a [Relay]. The zero value means the documented defaults.
+// RelayConfig configures a [Relay]. Zero values mean the documented defaults.
 type RelayConfig struct {
 	Schema       Schema        // default "mesh"
 	PollInterval time.Duration // fallback when no wake-up arrives; default 1s, 10ms to 10min
 	BatchSize    int           // rows read at once; 1 to 10,000; default 1,000, growing to 8,000 with the round trip to Postgres
-	// Grace is how long the server may leave a publish without an answer before it is repeated; default 10s, 1s to 1min.
-	// Each answer to an earlier publish starts that time anew.
+	// Grace is how long the relay waits for a publish ack before it repeats the publish; default 10s, 1s to 1min. Each
+	// ack of an earlier publish restarts the wait.
 	Grace time.Duration
-	// MaxAttempts is how often the server may refuse an event itself, such as one that is too large for the stream, before it
-	// fails; default 1, since it would refuse it again, up to 100. Other events wait for the
-	// repetitions. An unreachable server or a full stream costs no attempt.
+	// MaxAttempts is how often the server may reject an event itself, for example as too large for the stream, before
+	// the event is marked failed; 1 to 100. The default is 1, because the server would reject it again. Other events
+	// wait during the repeats. An unreachable server or a full stream costs no attempt.
 	MaxAttempts int
-	MaxInFlight int // messages published and not yet acked; default 4096, 1 to 65,536. Outside of atomic batches at most 2,048, plus 100 per millisecond of round trip
-	// MaxLag is how many messages the owner of a consumer may have unanswered, those that wait for a retry
-	// included, before further events of it wait in the table; default 100,000, 1 to 10,000,000. All owners that lag
-	// share a quarter of the stream's bytes, so large events wait earlier.
+	// MaxInFlight bounds the messages that are published and not yet acked; default 4096, 1 to 65,536. Outside of
+	// atomic batches the bound is at most 2,048, plus 100 per millisecond of round trip.
+	MaxInFlight int
+	// MaxLag is how many unacked messages a consumer's owner may have, including those that wait for a retry; default
+	// 100,000, 1 to 10,000,000. Above it, the owner's events wait in the table. All lagging owners also share a quarter
+	// of the stream's bytes, so large events start to wait earlier.
 	MaxLag int
-	// ClaimTimeout is how long an event that was published, handled and acked may be without an outcome, and a
-	// retry overdue, before it is published again; default 10 min, at least 1s.
+	// ClaimTimeout is how long the relay waits for the outcome of an acked event, or for an overdue retry, before it
+	// publishes the event again; default 10 min, at least 1s.
 	ClaimTimeout time.Duration
-	// StreamRetention is how long the stream keeps messages that their owner has answered for, for taps that
-	// come late; default 1 h. It keeps fewer when it is filled above four fifths, and more while an older message waits for
-	// its owner.
+	// StreamRetention is how long the stream keeps messages that their owner has acked, for taps that fall behind;
+	// default 1 h. The stream keeps less when it is over 80% full, and more while an older message waits for its owner.
 	StreamRetention time.Duration
-	// Retention is how long a settled event is kept, with its attempts, failure records and dead letters;
-	// default 7 days, 1 min to 10 years. So long is its idempotency key known, too. An event that is not settled is
-	// kept for ever, and the row of a compensation command until that has ended, a year at most.
+	// Retention is how long a settled event is kept, with its attempts, failure records and dead letters; default 7
+	// days, 1 min to 10 years. Its idempotency key is known for just as long. An unsettled event is never purged. The
+	// row of a compensation command is kept until the command has ended, for at most a year.
 	Retention time.Duration
-	// InboxRetention is how long the inbox notes of handlers made with [Once] in this database are kept; default 30 days,
-	// longer than Retention. An event that is delivered again later has its effect again, unless it has failed or stands
-	// unsettled in this outbox: notes of those stay. In a database without a relay nothing is purged.
+	// InboxRetention is how long this database keeps the inbox notes of handlers made with [Once]; default 30 days, and
+	// it must exceed Retention. An event that is delivered again after that has its effect again. Notes stay while
+	// their event is failed, or unsettled in this outbox. Only a running relay purges.
 	InboxRetention time.Duration
 	Logger         zerolog.Logger
 }
@@ -68,23 +69,24 @@ type Relay struct {
 	schema Schema
 }
 
-// RelayStats counts since the relay was made.
+// RelayStats holds a relay's counters since [NewRelay].
 type RelayStats struct {
-	Active      bool  // this relay works; false: it waits, or cannot
+	Active      bool  // this relay holds the lease; false for a standby or a relay that cannot run
 	Published   int64 // messages stored in the events stream for the first time
-	Duplicates  int64 // publishes that the stream had already
+	Duplicates  int64 // publishes that the stream reported as duplicates
 	Settled     int64 // rows settled by outcomes
-	Ignored     int64 // outcomes that changed no row: doubled, overtaken, or of a purged row
+	Ignored     int64 // outcomes that changed no row: duplicate, superseded, or for a purged row
 	Parked      int64 // rows that can never be published
-	Retried     int64 // publishes that were repeated because their fate was unknown
+	Retried     int64 // publishes that were repeated because they were not acked
 	Republished int64 // events published again because their message or its outcome was lost
-	Stranded    int64 // events found where no relay would have read them, since the outbox's numbers had begun anew
+	Stranded    int64 // events found behind the relay's position after the outbox's sequence was reset
 	Purged      int64 // rows deleted past their retention
 }
 
-// NewRelay makes a relay; [Relay.Run] runs it. It never closes pool or connection. The pool
-// needs at least 4 connections. They should be sessions: through a proxy that pools transactions the
-// relay hears no notifications, and an idle one finds an event only by its poll interval.
+// NewRelay makes a relay; [Relay.Run] runs it. The relay never closes the pool or the NATS connection.
+//
+// The pool needs at least 4 connections, preferably direct ones. Through a proxy that pools transactions the relay
+// receives no notifications, so an idle relay finds new events only at its poll interval.
 func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	if db == nil || m == nil {
 		return nil, errors.New("outbox: make a relay: the pool or the mesh is missing")
@@ -142,15 +144,16 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	return &Relay{engine: engine, db: db, schema: cfg.Schema}, nil
 }
 
-// Run relays until ctx ends; then it waits for outstanding publish acks and returns nil.
-// It waits out faults of Postgres and NATS, and returns an error for faults that need an operator: a schema of
-// another version, [ErrCopy], a topology that differs, a closed connection. If its NATS user lacks a permission,
+// Run relays events until ctx ends, then waits for outstanding publish acks and returns nil.
+//
+// It retries after failures of Postgres and NATS. It returns an error only if an operator is needed: for a schema of
+// another version, [ErrCopy], a mismatched topology, or a closed NATS connection. If its NATS user lacks a permission,
 // it logs an error and retries, without counting an attempt against any row.
 func (r *Relay) Run(ctx context.Context) error { return r.engine.Run(ctx) }
 
-// Ready returns an error while all publishes of the relay fail, as they do once the disk of NATS was full. It is meant for
-// readiness probes, and asks no server. A relay that stands by, or waits for room in a full stream, is ready.
-// It also names a right whose lack has restarted the relay within the last 5 s.
+// Ready is for readiness probes, and contacts no server. It returns an error while all of the relay's publishes fail,
+// as they do after NATS has run out of disk space, or if a missing permission has restarted the relay within the last 5
+// s. A standby is ready, and so is a relay that waits for room in a full stream.
 func (r *Relay) Ready() error { return r.engine.Ready() }
 
 // Stats returns the relay's counters. It is safe for concurrent use.

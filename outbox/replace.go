@@ -27,17 +27,18 @@ const HeaderReplaces = "jetmesh-replaces"
 type Edit struct {
 	Payload     []byte
 	ContentType string // default: the original's
-	// IdempotencyKey must be new, because the original keeps its key. Default: the original's key, if it has one, with a suffix.
+	// IdempotencyKey must be new, because the original keeps its key. Default: the original's key, if it has one, with
+	// a suffix.
 	IdempotencyKey string
 }
 
-// Replace skips a failed or skipped event and writes an edited copy, which it returns. The copy keeps the original's consumer,
-// type, aggregate, headers, time and trace. It is a new event: it follows all events written so far, and taps get it too.
-// An event is replaced at most once, and cannot be replayed afterwards.
+// Replace skips a failed or skipped event and writes an edited copy, which it returns. The copy keeps the original's
+// consumer, type, aggregate, headers, time and trace. It is a new event: it follows all events written so far, and taps
+// get it too. An event is replaced at most once, and cannot be replayed afterwards.
 //
-// Both rows change in one transaction, which commits after the skip is stored in NATS. If that commit is lost, the relay marks
-// the original exhausted with the error code replacement_lost: repeat the call, or skip the event. As with [Operator.Skip], a handler
-// that is running may finish.
+// Both rows change in one transaction, which commits after the skip is stored in NATS. If that commit is lost, the
+// relay marks the original exhausted with the error code replacement_lost: repeat the call, or skip the event. As with
+// [Operator.Skip], a handler that is running may finish.
 func (o Operator) Replace(ctx context.Context, id string, edit Edit, a Action) (replacement Row, err error) {
 	if err := store.CheckUUID("id", id); err != nil {
 		return Row{}, err
@@ -92,7 +93,7 @@ where id = $1 and generation < $2 and status <> 'dispatched' and content_type <>
 const replaceTimeout = time.Minute
 
 func (o Operator) commitReplacement(ctx context.Context, r *targetState, e mesh.Event) (Row, error) {
-	// Once the skip is stored in NATS, the commit must not depend on the caller's patience.
+	// Once the skip is stored in NATS, the caller's cancellation must not abort the commit.
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), replaceTimeout)
 	defer cancel()
 	var written Written
@@ -141,7 +142,8 @@ func (edit Edit) applyTo(original *Row) mesh.Event {
 	return e
 }
 
-// replacementID derives from the original's id, so the primary key allows one replacement. It is stored: changing it breaks the links.
+// replacementID derives the replacement's id from the original's, so the primary key allows only one replacement. The
+// ids are stored: changing this function breaks existing links.
 func replacementID(original string) string {
 	return uuid.NewSHA1(uuid.NameSpaceURL, []byte("jetmesh:replacement:"+original)).String()
 }
@@ -165,8 +167,9 @@ func (r Row) Replaces() string {
 // isReplacement reports whether the last decision in a record was a replacement, complete or not.
 func isReplacement(rec *mesh.Record) bool { return rec != nil && rec.DecisionID == OpReplace }
 
-// lostReplacement is what a row becomes when it has to follow the record of a replacement. That happens only if the replacement's
-// transaction did not commit. A skipped row would be purged unnoticed; an exhausted one is kept and reported.
+// lostReplacement returns the record to apply to a row that is behind its replacement's record. That happens only if
+// the replacement's transaction did not commit. The row becomes exhausted, so it is kept and reported; a skipped row
+// would be purged unnoticed.
 func lostReplacement(rec mesh.Record) *mesh.Record {
 	rec.Status, rec.Exhausted = mesh.RecordFailed, true
 	rec.ErrorCode, rec.ErrorMessage = "replacement_lost", "the edited copy was not written: edit and replay the event again, or skip it"

@@ -21,11 +21,11 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A replay has up to three steps, whoever asks for it: the failure record moves to the next generation (nextRecord),
-// the owner's row follows the record (applyRecords), and one message goes to the subscription (sendTo).
-// Skips and marks take the first two steps. A refill takes only the last.
+// Every replay has up to three steps. The failure record moves to the next generation (nextRecord), the owner's row is
+// updated to match (applyRecords), and one message goes to the subscription (sendTo). Skips and marks take the first
+// two steps. A refill takes only the last.
 
-// firstRecord stands in for the failure record of an event that has none.
+// firstRecord builds an initial failure record for an event that has none.
 func firstRecord(e *mesh.Event, subscription string, retryCount, maxRetries int, now time.Time) *mesh.Record {
 	return &mesh.Record{
 		EventID: e.ID, Subscription: subscription, Source: e.Source, Consumer: e.Consumer, EventType: e.Type,
@@ -37,7 +37,7 @@ func firstRecord(e *mesh.Event, subscription string, retryCount, maxRetries int,
 // nextRecord is the record after an operation. Its generation exceeds both the record's and the row's.
 func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.Time) *mesh.Record {
 	r.Generation, r.UpdatedAt = max(r.Generation, rowGeneration)+1, now
-	r.Starts = 0 // those were runs of an older generation
+	r.Starts = 0 // starts are counted per generation
 	r.DecidedBy, r.Reason, r.DecisionID = a.By, a.Reason, a.ID
 	r.NextRetryAt, r.Exhausted = time.Time{}, false
 	switch op {
@@ -62,7 +62,8 @@ func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.
 	return &r
 }
 
-// decideAt stores the record of a replay to a subscription. It changes nothing if that is a queue without room.
+// decideAt stores the record of a replay to a subscription. If the subscription is a webhook queue that is full, it
+// stores nothing and returns an error.
 func (o Operator) decideAt(ctx context.Context, to *mesh.SubscriptionState, rec *mesh.Record, revision uint64) error {
 	if to.Queue != nil {
 		if depths, err := hookqueue.Of(o.Mesh).Depths(ctx, to.Name); err != nil || depths.Room(to.Name) == 0 {
@@ -81,8 +82,8 @@ func (o Operator) publishReplay(ctx context.Context, to *mesh.SubscriptionState,
 	return o.sendTo(ctx, to, "", new(Refilled), e)
 }
 
-// sendTo publishes events to one subscription alone, and counts them in done. A refill raises no record's generation,
-// so the name of its run takes that place in the message ids.
+// sendTo publishes events to one subscription only, and counts them in done. A refill does not raise the records'
+// generation, so it passes a run name that replaces the generation in the message ids.
 func (o Operator) sendTo(ctx context.Context, to *mesh.SubscriptionState, run string, done *Refilled, events ...mesh.Event) error {
 	msgs := make([]*nats.Msg, len(events))
 	for i, e := range events {
@@ -108,7 +109,8 @@ func (o Operator) sendTo(ctx context.Context, to *mesh.SubscriptionState, run st
 	return cmp.Or(errs...)
 }
 
-// Only a statement about one row may wait for a lock. A statement that holds other rows meanwhile could deadlock with the relay.
+// Only a single-row statement may wait for a lock. A statement that holds other rows while it waits could deadlock with
+// the relay.
 const (
 	waitForRow   = "for no key update of o"
 	skipHeldRows = "for update of o skip locked"
@@ -145,7 +147,7 @@ func (s Schema) applyRecords(ctx context.Context, db readcommitted.DB, lock stri
 			codes[i], messages[i] = &r.ErrorCode, new(store.CleanText(r.ErrorMessage))
 		}
 		if !r.NextRetryAt.IsZero() {
-			retryIn[i] = new(store.Milliseconds(r.NextRetryAt.Sub(r.UpdatedAt))) // a span, because the record's times are from another clock
+			retryIn[i] = new(store.Milliseconds(r.NextRetryAt.Sub(r.UpdatedAt))) // send a duration, because the record's times come from another clock
 		}
 	}
 	batch := readcommitted.NewBatch()
@@ -159,15 +161,15 @@ func (s Schema) applyRecords(ctx context.Context, db readcommitted.DB, lock stri
 	return changed, err
 }
 
-// applyRecord applies one record to its row and returns the row. If a handler of an older generation has settled the row
-// meanwhile, the handler wins and the error is a [StateError].
+// applyRecord applies one record to its row and returns the row. If a handler of an older generation has settled the
+// row meanwhile, the handler wins and the error is a [StateError].
 func (s Schema) applyRecord(ctx context.Context, db readcommitted.DB, op string, r *mesh.Record) (Row, error) {
 	changed, err := s.applyRecords(ctx, db, waitForRow, r)
 	if err != nil {
 		return Row{}, fmt.Errorf("outbox: %s event %s: %w", op, r.EventID, err)
 	}
 	if r.Subscription == "" && len(changed) == 0 {
-		return Row{}, mesh.ErrConflict // without a record the row alone decides between two
+		return Row{}, mesh.ErrConflict // no owner, so no record: the row's generation decides between concurrent calls
 	}
 	row, _, err := s.Get(ctx, db, r.EventID)
 	if err == nil && row.Generation < r.Generation {
@@ -176,8 +178,7 @@ func (s Schema) applyRecord(ctx context.Context, db readcommitted.DB, op string,
 	return row, err
 }
 
-// statusOf is the row's status for a record's, and how the row is found by a relay that has to
-// publish it.
+// statusOf returns the status and the tracked_status that a row gets from a failure record.
 func statusOf(r *mesh.Record) (status string, tracked *string) {
 	switch r.Status {
 	case mesh.RecordReplaying:
@@ -194,7 +195,8 @@ func statusOf(r *mesh.Record) (status string, tracked *string) {
 	}
 }
 
-// closeOvertakenRecord closes the record of a decision that came too late for its row, which had been settled by a handler.
+// closeOvertakenRecord sets a decision's record to dispatched, because a handler settled the row before the decision
+// reached it.
 func closeOvertakenRecord(ctx context.Context, m *mesh.Mesh, row Row, decided *mesh.Record) error {
 	rec, revision, err := m.Record(ctx, decided.Subscription, row.ID)
 	if err != nil || rec == nil || rec.Generation != decided.Generation || rec.Status == mesh.RecordDispatched {
@@ -205,10 +207,11 @@ func closeOvertakenRecord(ctx context.Context, m *mesh.Mesh, row Row, decided *m
 	if err := m.Engine(sibling.Only).Ledger.Decide(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) {
 		return err
 	}
-	return nil // somebody else sees that the row is dispatched
+	return nil // whoever changed the record will also find the row dispatched
 }
 
-// retriesAt is how many failures exhaust an event at a subscription. own is the event's MaxRetries, which binds its owner alone; 0: it has none.
+// retriesAt returns how many failures exhaust an event at a subscription. own is the event's MaxRetries, which applies
+// only at its owner; 0 means not set.
 func (o Operator) retriesAt(ctx context.Context, subscription string, own int) (int, error) {
 	n := mesh.MaxRetries(own)
 	if own != 0 || subscription == "" {

@@ -16,43 +16,44 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A Target is an event about which something is to be decided.
+// A Target is one event of a bulk operation.
 type Target struct {
 	ID string
-	// Generation of the event when it was selected. If a later decision has changed the
-	// generation, the target is refused. [AnyGeneration]: whatever it has.
+	// Generation is the event's generation when it was selected. If a later decision has changed it, the target is
+	// refused. [AnyGeneration] turns this check off.
 	Generation int
 }
 
-// AnyGeneration is for a [Target] that was not looked at before.
+// AnyGeneration in a [Target] matches every generation.
 const AnyGeneration = -1
 
 // Replayed is the result for one target of [Operator.ReplayMany] and [Operator.DecideMany].
 type Replayed struct {
 	ID           string
-	Generation   int    // that it has now; 0 if it was refused
-	Subscription string // that it goes to; "" if nobody owns its consumer yet
-	Before       bool   // by this very [Action.ID], in an earlier call
-	// Err is nil if the requested operation was accepted. A refusal, see [Refused], is final; any other error is a fault
-	// of which the event's fate is unknown, and a call with the same target and Action.ID finds out.
+	Generation   int    // the event's generation afterwards; 0 if the target was refused
+	Subscription string // the owner of the event's consumer; "" if it has none yet
+	Before       bool   // an earlier call with the same [Action.ID] has already applied the operation
+	// Err is nil if the operation was accepted. A refusal (see [Refused]) is final. After any other error it is unknown
+	// whether the operation was applied; call again with the same target and Action.ID.
 	Err error
 }
 
-// Refused reports whether an error of an operation says that the event does not allow it, or is none.
+// Refused reports whether an operation's error is final: the event does not exist, its state does not allow the
+// operation, or the input is invalid.
 func Refused(err error) bool {
 	state, field := (*StateError)(nil), (*mesh.FieldError)(nil)
 	return errors.Is(err, ErrNotFound) || errors.As(err, &state) || errors.As(err, &field)
 }
 
-// decideConcurrency bounds the parts of one call that are under way: each waits for NATS, then for Postgres, then for NATS.
+// decideConcurrency bounds the batches that one call processes at once. Each batch mostly waits for NATS and Postgres.
 const decideConcurrency = 4
 
-// ReplayMany replays failed and skipped events, each with the guarantees of [Operator.Replay], at a rate that
-// single calls do not reach. The answer has one entry for each target, in their order; of an id that is named twice
-// the later ones are refused. Of two concurrent calls, each event is replayed by one of them.
+// ReplayMany replays failed and skipped events with the guarantees of [Operator.Replay], but much faster than single
+// calls. The result has one entry per target, in the same order. If an id appears twice, the later target is refused.
+// If two calls run concurrently, each event is replayed by only one of them.
 //
-// With an [Action.ID] and targets that name generations, a call may be repeated after a
-// fault or a crash: earlier replays are reported again but not repeated.
+// With an [Action.ID] and targets that name generations, a call is safe to repeat after an error or a crash: earlier
+// replays are reported again but not repeated.
 func (o Operator) ReplayMany(ctx context.Context, targets []Target, a Action) []Replayed {
 	return o.DecideMany(ctx, OpReplay, targets, a)
 }
@@ -92,9 +93,9 @@ func prepareTargets(op string, targets []Target) (done []Replayed, todo []*targe
 type targetState struct {
 	*Replayed
 	op             string
-	wantGeneration int // the generation wanted
+	wantGeneration int // [Target].Generation
 	row            Row
-	record         *mesh.Record // nil: none
+	record         *mesh.Record // nil if the event has no failure record
 	next           *mesh.Record
 	revision       uint64
 	owner          string
@@ -103,7 +104,7 @@ type targetState struct {
 	unreadable error // why the record cannot be read
 
 	single bool // the call is about this event alone: Action.Match applies, and the caller wants the row
-	after  Row  // of a single event, once it has followed the record
+	after  Row  // the updated row; set only if single
 }
 
 func (o Operator) decidePart(ctx context.Context, todo []*targetState, a Action) {
@@ -142,7 +143,7 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 		if r.Before {
 			if r.record != nil && r.record.Generation > r.row.Generation {
 				r.next = r.record
-				following = append(following, r) // it had not come to the row
+				following = append(following, r) // the earlier call stored the record but did not update the row
 			}
 			continue
 		}
@@ -162,7 +163,7 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 	decided, again, opened := o.decideOwned(ctx, owned)
 	overtaken, all := o.updateRows(ctx, append(following, decided...))
 	for _, d := range opened {
-		// Otherwise a relay lets the rows follow, and closes it.
+		// A decision left open here is applied and closed by a relay.
 		if !all || o.Mesh.Engine(sibling.Only).Ledger.CloseDecision(ctx, d) != nil {
 			break
 		}
@@ -278,7 +279,8 @@ func (o Operator) admit(ctx context.Context, r *targetState, a Action, claims ma
 
 var errUnowned = errors.New("no subscription owns the consumer")
 
-// decideOwned stores the records. It returns the stored targets, those in conflict, and the decisions to close once the rows have followed.
+// decideOwned stores the records of events that have an owner. It returns the targets that were stored, the ones that
+// had a conflict, and the decisions to close once the rows are updated.
 func (o Operator) decideOwned(ctx context.Context, todo []*targetState) (decided, again []*targetState, opened []ledger.Decision) {
 	type group struct {
 		owner   string
@@ -286,8 +288,8 @@ func (o Operator) decideOwned(ctx context.Context, todo []*targetState) (decided
 	}
 	groups := map[group][]*targetState{}
 	for _, r := range todo {
-		// After a failed attempt of the first generation its message comes as a redelivery, if at all; and messages
-		// of a replay always have their record read.
+		// Such a decision can close early. After a failed attempt in generation 0, the message can only come as a
+		// redelivery, and redeliveries and replays always read the record.
 		g := group{r.owner, r.record != nil && r.record.Generation == 0 && len(r.record.Attempts) > 0}
 		groups[g] = append(groups[g], r)
 	}
@@ -301,7 +303,7 @@ func (o Operator) decideOwned(ctx context.Context, todo []*targetState) (decided
 			case errors.Is(errs[i], mesh.ErrConflict):
 				again = append(again, r)
 			default:
-				r.Err, known = errs[i], false // the record may be there in a moment
+				r.Err, known = errs[i], false // the write may still succeed, so keep the decision open
 			}
 		}
 		if g.passing && known {
@@ -324,8 +326,8 @@ func (o Operator) storeRecords(ctx context.Context, todo []*targetState, passing
 	return o.Mesh.Engine(sibling.Only).Ledger.DecideMany(ctx, list, passing)
 }
 
-// updateRows lets the rows follow the records, in one statement. It reports whether they all have; of those
-// without an owner, which have no record, it returns those that were changed concurrently.
+// updateRows applies the records to their rows, in one statement where possible. all reports whether every row was
+// dealt with. again lists the targets without an owner that were changed concurrently.
 func (o Operator) updateRows(ctx context.Context, todo []*targetState) (again []*targetState, all bool) {
 	var moved []string
 	if len(todo) > 0 && !todo[0].single {
@@ -345,7 +347,8 @@ func (o Operator) updateRows(ctx context.Context, todo []*targetState) (again []
 		if _, ok := slices.BinarySearch(moved, r.ID); ok {
 			continue
 		}
-		// A single event; or its row was locked; or the relay, a later decision or a handler of an older generation was faster.
+		// Fall back to a single-row update. This is a single call, or the row was locked, or the relay, a later
+		// decision or an older handler changed it first.
 		row, err := o.schema().applyRecord(ctx, o.db(), r.op, r.next)
 		if late := (*StateError)(nil); errors.As(err, &late) && r.owner != "" {
 			if closing := closeOvertakenRecord(ctx, o.Mesh, row, r.next); closing != nil {

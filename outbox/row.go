@@ -12,7 +12,7 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// The states of a row. They are stored and stand in the API: renaming one breaks both.
+// The statuses of a row. They are stored in the table and appear in the admin API.
 const (
 	StatusPending     = "pending"     // committed, not known to be published
 	StatusDispatching = "dispatching" // published, not settled
@@ -26,27 +26,26 @@ type Row struct {
 	mesh.Event
 	Seq          int64
 	Status       string
-	Attempt      int // the last one applied, within the event's generation
+	Attempt      int // number of the last attempt that was applied, within the event's generation
 	RetryCount   int
 	NextRetryAt  *time.Time
 	ErrorCode    string
 	ErrorMessage string
-	LockedBy     string // the instance of the last attempt
+	LockedBy     string // the instance that ran the last attempt
 	LockedAt     *time.Time
-	StartedAt    *time.Time // of the last attempt
+	StartedAt    *time.Time // start of the last attempt
 	Duration     time.Duration
-	StreamSeq    int64  // of its message in the events stream; 0: none known
-	DuplicateOf  string // the event of another outbox that carries the same action, or see [Row.ReplacedBy]
-	Unowned      bool   // dispatched to taps alone: no owner has handled it. One that starts while the row exists gets it
+	StreamSeq    int64  // sequence of the event's message in the events stream; 0 if unknown
+	DuplicateOf  string // id of another outbox's event with the same action, or of a replacement; see [Row.ReplacedBy]
+	Unowned      bool   // only taps have received the event; an owner that starts before the row is purged gets it
 	CreatedAt    time.Time
 	UpdatedAt    time.Time
 	PublishedAt  *time.Time
 	SettledAt    *time.Time
 }
 
-// An Attempt is a failed attempt in the delivery log; the successful one stands in the row. An
-// attempt without an ErrorCode is a late success: of a handler that was still running when an
-// operator decided otherwise.
+// An Attempt is a failed attempt in the delivery log; the successful attempt is stored in the row. An attempt without
+// an ErrorCode is a late success: its handler was still running when an operator replayed, skipped or marked the event.
 type Attempt struct {
 	Generation   int
 	Attempt      int
@@ -85,11 +84,11 @@ func scanColumns(scan scanner) (Row, error) {
 	return r, store.SetHeaders(&r.Event, headers)
 }
 
-// ErrNotFound: there is no such event.
+// ErrNotFound is returned when the outbox has no event with the given id.
 var ErrNotFound = errors.New("outbox: no such event")
 
-// Get reads an event and its failed attempts, oldest first, with successes that have a note. The error is [ErrNotFound] if
-// there is no event of that id.
+// Get reads an event and its logged attempts, oldest first: failures, and successes that have a note. It returns
+// [ErrNotFound] if there is no event with that id.
 func Get(ctx context.Context, db Querier, id string) (Row, []Attempt, error) {
 	return DefaultSchema.Get(ctx, db, id)
 }
@@ -126,6 +125,6 @@ func scanAttempt(row pgx.CollectableRow) (a Attempt, err error) {
 	return a, err
 }
 
-// unownedColumn is [Row].Unowned. Where the row o lacks the column, the name refers to the outer null: scheduled events lack it,
-// and so does a schema that a service writes to before it is migrated.
+// unownedColumn selects [Row].Unowned. If row o has no column unowned, the name resolves to the outer null. Scheduled
+// events lack the column, and so does a schema that a service writes to before it is migrated.
 const unownedColumn = `(select (select unowned is true and status = 'dispatched' from (select o.*) r) from (select null::boolean as unowned) absent)`

@@ -16,14 +16,15 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// StatusScheduled is the status of an event that waits for its NotBefore. It is not in the outbox yet: [ListScheduled] finds
-// it, [Get] and [List] do not.
+// StatusScheduled is the status of an event that waits for its NotBefore. It is not in the outbox yet: [ListScheduled]
+// finds it, [Get] and [List] do not.
 const StatusScheduled = "scheduled"
 
-// ErrNotScheduled says that no event waits under an id or key.
+// ErrNotScheduled is returned when no scheduled event has the given id or key.
 var ErrNotScheduled = errors.New("outbox: no such scheduled event (it may have been cancelled, or be in the outbox already)")
 
-// scheduledRows has the columns of the outbox, so that one scanner reads both tables. next_retry_at carries NotBefore.
+// scheduledRows gives table scheduled the columns of the outbox, so that one scanner reads both. next_retry_at carries
+// NotBefore.
 const scheduledRows = `(select *, 0::bigint as seq, 'scheduled' as status, 0 as generation, 0 as attempt, 0 as retry_count, not_before as next_retry_at,
 	null as error_code, null as error_message, null as locked_by, null::timestamptz as locked_at, null::timestamptz as started_at,
 	null::float8 as duration_ms, null::bigint as stream_seq, null as duplicate_of, created_at as updated_at,
@@ -32,19 +33,20 @@ const scheduledRows = `(select *, 0::bigint as seq, 'scheduled' as status, 0 as 
 // A ScheduledFilter selects scheduled events; fields that are set must all match.
 type ScheduledFilter struct{ ID, Consumer, Type, AggregateType, AggregateID, IdempotencyKey, TraceID string }
 
-// ListScheduled reads a page of the events that wait for their time, the earliest first, without their payloads. limit and
-// cursor are as for [List]. db may be a transaction.
+// ListScheduled reads a page of the events that wait for their time, the earliest first, without their payloads. limit
+// and cursor are as for [List]. db may be a transaction.
 func ListScheduled(ctx context.Context, db Querier, f ScheduledFilter, limit int, cursor string) (Page, error) {
 	return DefaultSchema.ListScheduled(ctx, db, f, limit, cursor)
 }
 
-// Reschedule gives a scheduled event another time, or returns [ErrNotScheduled]. The event is named by its id or its idempotency
-// key. db may be a transaction: the relay leaves the event alone until that ends.
+// Reschedule gives a scheduled event another time, or returns [ErrNotScheduled]. The event is named by its id or its
+// idempotency key. db may be a transaction: the relay leaves the event alone until that ends.
 func Reschedule(ctx context.Context, db Querier, idOrKey string, notBefore time.Time) error {
 	return DefaultSchema.Reschedule(ctx, db, idOrKey, notBefore)
 }
 
-// Cancel deletes a scheduled event and frees its key, or returns [ErrNotScheduled]. The arguments are those of [Reschedule].
+// Cancel deletes a scheduled event and frees its key, or returns [ErrNotScheduled]. The arguments are those of
+// [Reschedule].
 func Cancel(ctx context.Context, db Querier, idOrKey string) error {
 	return DefaultSchema.Cancel(ctx, db, idOrKey)
 }
@@ -92,7 +94,8 @@ func (s Schema) Cancel(ctx context.Context, db Querier, idOrKey string) error {
 	return s.changeScheduled(ctx, db, `delete from {{schema}}.scheduled`, idOrKey)
 }
 
-// changeScheduled changes one event. If a key equals another event's id, the id counts.
+// changeScheduled runs a statement on one scheduled event. If idOrKey matches one event's id and another's key, the id
+// wins.
 func (s Schema) changeScheduled(ctx context.Context, db Querier, statement, idOrKey string, args ...any) error {
 	var id *string
 	if store.CheckUUID("", idOrKey) == nil {

@@ -13,47 +13,49 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A page looks at minScanRows rows in each part of its search, and at more, up to maxScanRows, while scanBudget lasts: how many
-// rows that is depends on what is in memory. Variables, since tests change them.
+// Each index scan of a page reads at least minScanRows rows, and continues up to maxScanRows while scanBudget lasts.
+// They are variables so that tests can change them.
 var (
 	minScanRows = 2_000
 	maxScanRows = 100_000
 	scanBudget  = 40 * time.Millisecond
 )
 
-// maxTraceRows is the number of events of one trace that are sorted; a larger one is looked for among all.
+// maxTraceRows bounds the events of one trace that are read by the trace index and sorted. A larger trace is searched
+// by a plain scan.
 var maxTraceRows = 10_000
 
-// maxIndexValues is the number of consumers or types that are looked for one by one. The rows of more are looked for among all.
+// maxIndexValues bounds the consumers or types that get an index scan each. With more, one unfiltered scan serves them
+// all.
 const maxIndexValues = 10
 
-// A search finds one page. Whatever the statistics of the table are worth, it reads along one index, from a place on
-// downwards, and a bounded number of rows.
+// A search finds one page. It reads a bounded number of rows backwards along an index, regardless of the table's
+// statistics.
 type search struct {
 	schema   Schema
 	tx       pgx.Tx
 	query    Query
-	after    pagePosition // where the page before ended
+	after    pagePosition // where the previous page ended
 	limit    int
-	deadline time.Time // then no part looks further
+	deadline time.Time // index scans stop at this time
 }
 
-// A indexScan of a search reads along one index, whose last column is seq.
+// An indexScan reads along one index whose last column is seq.
 type indexScan struct {
-	equal []equality // its columns before seq
-	floor int64      // seq from which on it reads
+	equal []equality // values of the index's columns before seq
+	floor int64      // lowest seq to read
 }
 
 type equality struct{ column, value string }
 
-// has reports whether the part's index filters on a column.
+// has reports whether the scan's index filters on a column.
 func (p indexScan) has(column string) bool {
 	return slices.ContainsFunc(p.equal, func(e equality) bool { return e.column == column })
 }
 
-// run returns the events of the page, and where the next one begins; seq 0: this is the last one.
+// run returns the page's events and the position of the next page. next.seq is 0 on the last page.
 func (q search) run(ctx context.Context) (items []Row, next pagePosition, err error) {
-	// A plan of its own for each search costs less than a wrong one that is kept.
+	// Planning each search costs less than reusing a wrong plan.
 	if _, err := q.tx.Exec(ctx, `select set_config('jit', 'off', true), set_config('max_parallel_workers_per_gather', '0', true), set_config('plan_cache_mode', 'force_custom_plan', true), set_config('statement_timeout', '5s', true)`); err != nil {
 		return nil, next, err
 	}
@@ -74,14 +76,15 @@ func (q search) run(ctx context.Context) (items []Row, next pagePosition, err er
 	return items, next, err
 }
 
-// scan reads along the indexes that migrations made, a bounded number of rows. It returns the seq below which the next page begins.
+// scan reads a bounded number of rows without needing the late indexes. It returns the seq below which the next page
+// begins.
 func (q search) scan(ctx context.Context) (items []Row, next int64, err error) {
 	parts, err := q.indexScans(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
 	q.deadline = time.Now().Add(scanBudget)
-	cut := int64(0) // below it, not every part has looked
+	cut := int64(0) // rows below this seq were not covered by every index scan
 	for _, p := range parts {
 		found, reached, err := q.read(ctx, p)
 		if err != nil {
@@ -99,7 +102,7 @@ func (q search) scan(ctx context.Context) (items []Row, next int64, err error) {
 	return items, cut, nil
 }
 
-// indexScans chooses the index by which the search has the least to look at.
+// indexScans chooses the most selective indexes for the query.
 func (q search) indexScans(ctx context.Context) (list []indexScan, err error) {
 	f := q.query
 	switch {
@@ -115,7 +118,7 @@ func (q search) indexScans(ctx context.Context) (list []indexScan, err error) {
 			return []indexScan{{equal: []equality{{"trace_id", f.TraceID}}}}, err
 		}
 	}
-	var within []equality // the second column
+	var within []equality // one equality per consumer, if there are few
 	if len(f.Consumers) <= maxIndexValues {
 		for _, consumer := range f.Consumers {
 			within = append(within, equality{"consumer", consumer})
@@ -131,7 +134,7 @@ func (q search) indexScans(ctx context.Context) (list []indexScan, err error) {
 		return list, nil
 	}
 	byTracked := within
-	if n := len(f.Types); n > 0 && n <= maxIndexValues { // a rare one among a large backlog is found by its index alone
+	if n := len(f.Types); n > 0 && n <= maxIndexValues { // only the type index finds a rare type in a large backlog
 		missing, err := q.schema.missingIndexes(ctx, q.tx, indexTrackedType)
 		if err != nil {
 			return nil, err
@@ -143,7 +146,7 @@ func (q search) indexScans(ctx context.Context) (list []indexScan, err error) {
 			}
 		}
 	}
-	// Those that never left the fast path lie above relay_low.
+	// Untracked rows that are unsettled have seq >= relay_low.
 	var low int64
 	if err := q.tx.QueryRow(ctx, q.schema.SQL(`select relay_low from {{schema}}.meta`)).Scan(&low); err != nil {
 		return nil, err
@@ -170,13 +173,13 @@ func (q search) indexScans(ctx context.Context) (list []indexScan, err error) {
 	return list, nil
 }
 
-// onlyTracked reports whether all that matches is tracked, or lies above relay_low.
+// onlyTracked reports whether every matching row is tracked or has seq >= relay_low.
 func (q search) onlyTracked() bool {
 	return len(q.query.Statuses) > 0 && !slices.Contains(q.query.Statuses, StatusDispatched)
 }
 
-// trackedBy are the values of tracked_status that rows of a status can have; nil for one whose rows are not tracked. A row
-// that is unsettled and not tracked lies above relay_low.
+// trackedBy returns the values of tracked_status that rows of a status can have, or nil for dispatched, which is never
+// tracked.
 func trackedBy(status string) []string {
 	switch status {
 	case StatusPending:
@@ -191,12 +194,12 @@ func trackedBy(status string) []string {
 	return nil
 }
 
-// listColumns leaves out the payload, of which a page could hold very much.
+// listColumns is rowColumns without the payload, which could make a page very large.
 var listColumns = strings.Replace(rowColumns, "o.payload", "null::bytea", 1)
 
-// read returns up to limit + 1 matches, and how far it looked: 0 where nothing is left below.
+// read returns up to limit + 1 matches, and the lowest seq that it scanned, or 0 if no scan below that is needed.
 func (q search) read(ctx context.Context, p indexScan) (found []Row, reached int64, err error) {
-	if p.has("trace_id") || p.has("idempotency_key") { // their indexes know no seq: few rows, to be sorted
+	if p.has("trace_id") || p.has("idempotency_key") { // these indexes lack seq, but match few enough rows to sort
 		found, err = q.readUnordered(ctx, p)
 		return found, 0, err
 	}
@@ -211,14 +214,14 @@ func (q search) read(ctx context.Context, p indexScan) (found []Row, reached int
 		if looked += step; low == 0 || len(found) > q.limit || looked >= maxScanRows || time.Now().After(q.deadline) {
 			return found, low, nil
 		}
-		// At the pace so far, within the time that is left.
+		// Size the next step to fill the remaining time at the speed so far.
 		pace := max(time.Since(began)/time.Duration(looked), time.Nanosecond)
 		step = min(max(int(time.Until(q.deadline)/pace), minScanRows/2), maxScanRows-looked)
 		before = low
 	}
 }
 
-// readUnordered reads by an index over few rows.
+// readUnordered reads all matches of a selective index that lacks seq, and sorts them.
 func (q search) readUnordered(ctx context.Context, p indexScan) ([]Row, error) {
 	c := clauses{args: []any{p.equal[0].value, q.limit + 1}}
 	c.add("o.seq < $%d", q.after.seq)
@@ -227,11 +230,11 @@ func (q search) readUnordered(ctx context.Context, p indexScan) ([]Row, error) {
 	return store.QueryAll(ctx, q.tx, scanRow, q.schema.SQL(query), c.args...)
 }
 
-// step looks at a number of rows below a place, for up to limit matches. It returns the seq below which there are
-// more; 0 where nothing is left.
-func (q search) step(ctx context.Context, p indexScan, before int64, limit, most int) (found []Row, low int64, err error) {
-	// An equality would let the planner order by seq alone, and read the whole table by the index over it.
-	args, inner, order := []any{before, p.floor, most}, "o.seq < $1 and o.seq >= $2", "o.seq desc"
+// step scans up to maxRows rows below before, and returns up to limit matches. low is the seq below which to continue,
+// or 0 if there is no need to.
+func (q search) step(ctx context.Context, p indexScan, before int64, limit, maxRows int) (found []Row, low int64, err error) {
+	// Use "between": an equality would let the planner order by seq alone, and scan the whole table by that index.
+	args, inner, order := []any{before, p.floor, maxRows}, "o.seq < $1 and o.seq >= $2", "o.seq desc"
 	for _, e := range slices.Backward(p.equal) {
 		args = append(args, e.value)
 		inner, order = fmt.Sprintf("o.%s between $%d and $%[2]d and ", e.column, len(args))+inner, "o."+e.column+" desc, "+order
@@ -240,25 +243,25 @@ func (q search) step(ctx context.Context, p indexScan, before int64, limit, most
 	last := len(c.args)
 	q.addUnindexed(p, &c)
 	query := `select ` + listColumns + ` from (select o.* from {{schema}}.outbox o where ` + inner + ` order by ` + order + ` limit $3) o where ` + c.where()
-	if found, err = store.QueryAll(ctx, q.tx, scanRow, q.schema.SQL(query+fmt.Sprintf(" order by %s limit $%d", order, last)), c.args...); err != nil || len(found) == limit || len(c.conditions) == 0 && len(found) < most {
+	if found, err = store.QueryAll(ctx, q.tx, scanRow, q.schema.SQL(query+fmt.Sprintf(" order by %s limit $%d", order, last)), c.args...); err != nil || len(found) == limit || len(c.conditions) == 0 && len(found) < maxRows {
 		return found, 0, err
 	}
 	var n int
 	query = `select count(*), coalesce(min(o.seq), 0) from (select o.seq from {{schema}}.outbox o where ` + inner + ` order by ` + order + ` limit $3) o`
-	if err := q.tx.QueryRow(ctx, q.schema.SQL(query), args...).Scan(&n, &low); err != nil || n < most {
+	if err := q.tx.QueryRow(ctx, q.schema.SQL(query), args...).Scan(&n, &low); err != nil || n < maxRows {
 		return found, 0, err
 	}
 	return found, low, nil
 }
 
-// addUnindexed adds the conditions that the part's index does not cover.
+// addUnindexed adds the conditions that the scan's index does not cover.
 func (q search) addUnindexed(p indexScan, c *clauses) {
 	q.query.addTo(c, func(column string) bool {
 		return p.has(column) || column == "status" && len(p.equal) > 0 && p.equal[0].column == "tracked_status" && q.impliesStatus(p.equal[0].value)
 	})
 }
 
-// impliesStatus reports whether all rows that are tracked so have a status that is asked for.
+// impliesStatus reports whether every row with this tracked_status has one of the query's statuses.
 func (q search) impliesStatus(tracked string) bool {
 	return slices.Contains(q.query.Statuses, tracked) || tracked == store.TrackRetry || tracked == store.TrackReplay
 }

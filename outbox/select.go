@@ -13,8 +13,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// Choose calls take with every failed or skipped event that matches, oldest first, as they stand at one moment. The filter's
-// status is failed or skipped; "" means failed. An error of take ends it.
+// Choose calls take for every failed or skipped event that matches, oldest first, from one snapshot. The filter's
+// Status must be failed or skipped; "" means failed. If take returns an error, Choose stops and returns it.
 func (o Operator) Choose(ctx context.Context, f Filter, take func(Target) error) error {
 	return o.Select(ctx, OpReplay, f.query(), func(c Selected) error { return take(c.Target) })
 }
@@ -22,11 +22,12 @@ func (o Operator) Choose(ctx context.Context, f Filter, take func(Target) error)
 // Selected is a target with its position and consumer.
 type Selected struct {
 	Target
-	Seq      int64  // its place in the outbox; 0: there is no such event
-	Consumer string // of the event
+	Seq      int64 // the row's seq; 0 if there is no such event
+	Consumer string
 }
 
-// Select is Choose for any operation, with all filters of [Find]. For all but [OpReplay] a status is pending, dispatching or failed.
+// Select is [Operator.Choose] for any operation, with all filters of [Find]. For operations other than [OpReplay], the
+// statuses must be pending, dispatching or failed.
 func (o Operator) Select(ctx context.Context, op string, q Query, take func(Selected) error) error {
 	if err := o.schema().Check(); err != nil {
 		return err
@@ -45,7 +46,7 @@ func (o Operator) Select(ctx context.Context, op string, q Query, take func(Sele
 	query, args := q.selectStatement()
 	var stopped error
 	err := pgx.BeginTxFunc(ctx, o.DB, readcommitted.Snapshot, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, `select set_config('jit', 'off', true)`); err != nil { // it takes longer than the statement
+		if _, err := tx.Exec(ctx, `select set_config('jit', 'off', true)`); err != nil { // JIT compilation takes longer than the query
 			return err
 		}
 		rows, err := tx.Query(ctx, o.schema().SQL(query+` order by seq`), args...)
@@ -68,7 +69,7 @@ func (o Operator) Select(ctx context.Context, op string, q Query, take func(Sele
 	return nil
 }
 
-// selectStatement is the statement that finds the events, whatever the planner thinks of the tables.
+// selectStatement returns the statement for Select. It is written to use indexes even if the statistics are stale.
 func (q *Query) selectStatement() (query string, args []any) {
 	var c clauses
 	if q.onlyFailures() {
@@ -82,8 +83,8 @@ func (q *Query) selectStatement() (query string, args []any) {
 	c.args = []any{tracked}
 	q.addTo(&c, func(string) bool { return false })
 	const columns = `select o.seq, o.id::text, o.generation, o.consumer from {{schema}}.outbox o where `
-	return columns + `o.tracked_status = any($1) and ` + c.where() + // by the index
-		` union all ` + columns + `o.tracked_status is null and o.seq >= (select relay_low from {{schema}}.meta) and ` + c.where(), c.args // those that never left the fast path
+	return columns + `o.tracked_status = any($1) and ` + c.where() + // tracked rows, by their index
+		` union all ` + columns + `o.tracked_status is null and o.seq >= (select relay_low from {{schema}}.meta) and ` + c.where(), c.args // untracked rows, which have seq >= relay_low
 }
 
 // Targets returns the events' current generations, in the order of the ids; an unknown event has generation 0.
@@ -112,8 +113,8 @@ func (o Operator) SelectIDs(ctx context.Context, ids []string) ([]Selected, erro
 	return selected, nil
 }
 
-// Refusals says which targets [Operator.ReplayMany] would refuse now, and why: an entry for each target, nil if it would be replayed.
-// It changes nothing.
+// Refusals reports which targets [Operator.ReplayMany] would refuse now, and why. The result has one entry per target,
+// nil if it would be replayed. It changes nothing.
 func (o Operator) Refusals(ctx context.Context, targets []Target) ([]error, error) {
 	return o.RefusalsOf(ctx, OpReplay, targets)
 }

@@ -8,21 +8,21 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// Sources are the ids that name an outbox in messages.
+// Sources are the ids that identify an outbox in messages.
 type Sources struct {
-	Source string   // under which its relay publishes; "" until one has worked in this database
-	Former []string // under which it has published before; outcomes, records and dead letters under them are its own
-	// Original are the ids of the outbox that this one is a copy of, the latest one last. They become its own by [Operator.Adopt].
-	// None: it is no copy, or no relay had ever worked on the original.
+	Source string   // the id under which the relay publishes; "" until a relay has run in this database
+	Former []string // earlier ids; their outcomes, records and dead letters still belong to this outbox
+	// Original holds the ids of the outbox that this one was copied from, the latest last. [Operator.Adopt] takes them
+	// over. It is empty if this is no copy, or if no relay had ever run on the original.
 	Original []string
 }
 
-// Owns reports whether an id is the present one or a former one.
+// Owns reports whether source is the outbox's current id or a former one.
 func (s Sources) Owns(source string) bool {
 	return source != "" && source == s.Source || slices.Contains(s.Former, source)
 }
 
-// Sources reads them from table meta, and needs the right to select from it.
+// Sources reads the outbox's source ids. It needs the select privilege on table meta.
 func (s Schema) Sources(ctx context.Context, db Querier) (Sources, error) {
 	if err := s.Check(); err != nil {
 		return Sources{}, err
@@ -38,9 +38,9 @@ func (s Schema) Sources(ctx context.Context, db Querier) (Sources, error) {
 type identity struct {
 	source           string
 	former, original []string
-	home             string // where it has been
-	copied           bool   // this is another place
-	epoch            int64  // of the latest lease
+	home             string // identity of the database that the ids belong to
+	copied           bool   // the current database is not home
+	epoch            int64  // epoch of the latest lease
 }
 
 func (s Schema) identity(ctx context.Context, db Querier) (m identity, err error) {

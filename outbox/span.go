@@ -12,7 +12,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// writeTracer is the tracer that made the context's span, else the global one; nil if there is none.
+// writeTracer returns a tracer from the provider of the context's span, or else from the global provider. It returns
+// nil if tracing is off.
 func writeTracer(ctx context.Context) trace.Tracer {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		return bus.Tracer(span.TracerProvider())
@@ -20,8 +21,8 @@ func writeTracer(ctx context.Context) trace.Tracer {
 	return bus.Tracer(otel.GetTracerProvider())
 }
 
-// trace completes the event's trace. Where spans are made the event gets one of its own, whose context travels with it:
-// what its delivery does, now or at a replay after weeks, names that span.
+// trace fills in the event's trace fields. If tracing is on, the event gets its own span. The span's context is stored
+// with the event, so every delivery refers to it, even a replay weeks later.
 func (in *input) trace(ctx context.Context, e *mesh.Event) {
 	if e.TraceParent == "" {
 		if tracer := writeTracer(ctx); tracer != nil {
@@ -35,7 +36,7 @@ func (in *input) startSpan(ctx context.Context, tracer trace.Tracer, e *mesh.Eve
 	ctx, span := tracer.Start(ctx, "create "+e.Consumer, trace.WithSpanKind(trace.SpanKindProducer))
 	in.spans = append(in.spans, span)
 	if span.IsRecording() {
-		named := *e // the trace id is that of the span, or what stands before it
+		named := *e // a copy, to compute the attributes with the event's final trace id
 		named.Trace(ctx)
 		span.SetAttributes(named.SpanAttributes()...)
 		span.SetAttributes(semconv.MessagingOperationName("create"), semconv.MessagingOperationTypeCreate)
@@ -43,7 +44,7 @@ func (in *input) startSpan(ctx context.Context, tracer trace.Tracer, e *mesh.Eve
 	return ctx
 }
 
-// endSpans ends the events' spans when they are in the table: whether the transaction commits is not known by then.
+// endSpans ends the events' spans after the insert. They cannot show whether the transaction commits.
 func (in *input) endSpans(err error) {
 	for _, span := range in.spans {
 		if err != nil {

@@ -13,13 +13,12 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// WriteSQL is [Write] in a transaction of database/sql, for those who have no pgx: with the same
-// guarantees, in one statement, and one more when the event existed. It needs no more of a driver
-// than parameters $1, $2, … and the types of database/sql itself: github.com/lib/pq and
-// github.com/jackc/pgx/v5/stdlib do.
+// WriteSQL is [Write] for a database/sql transaction, with the same guarantees. It takes one statement, and one more if
+// the event existed. The driver needs only parameters $1, $2, … and the types of database/sql; github.com/lib/pq and
+// github.com/jackc/pgx/v5/stdlib both work.
 //
-// The errors of Postgres are the driver's own. The reads of this package ([Get], [List]) and [InTx] want
-// pgx; a relay that sleeps is notified in the transaction itself.
+// Postgres errors have the driver's own types. A sleeping relay is notified inside the transaction. [InTx] and this
+// package's reads, such as [Get] and [List], need pgx.
 func WriteSQL(ctx context.Context, tx *sql.Tx, event mesh.Event) (Written, error) {
 	return DefaultSchema.WriteSQL(ctx, tx, event)
 }
@@ -50,7 +49,7 @@ func (s Schema) WriteManySQL(ctx context.Context, tx *sql.Tx, events []mesh.Even
 	return s.write(ctx, sqlTx{tx}, in, true)
 }
 
-// sqlTx is a driver. Drivers differ in how they send arrays and bytes, and agree on text.
+// sqlTx implements driver for database/sql. It sends arrays and bytes as text, the only form that all drivers agree on.
 type sqlTx struct{ tx *sql.Tx }
 
 func (d sqlTx) query(ctx context.Context, statement string, args []any, fn func(scan scanner) error) error {
@@ -71,7 +70,7 @@ func (sqlTx) payload(data []byte) (string, any) {
 	return `decode($8::text, 'base64')`, base64.StdEncoding.EncodeToString(data)
 }
 
-// jsonRow is an event in the one parameter. Its payload, any bytes, goes as base64.
+// A jsonRow is one event in the JSON parameter of a multi-event insert. The payload is encoded as base64.
 type jsonRow struct {
 	ID             string          `json:"id"`
 	Consumer       string          `json:"consumer"`
@@ -106,7 +105,7 @@ func (d sqlTx) input(in *input) (string, []any, error) {
 		as r (id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at, ord)`, []any{string(data)}, nil
 }
 
-// timeText is a time as Postgres reads it, nil for the zero time. Postgres has no year 0, which is 1 BC.
+// timeText formats a time for Postgres, or returns nil for the zero time. Postgres has no year 0, so that becomes 1 BC.
 func timeText(t time.Time) *string {
 	if t.IsZero() {
 		return nil

@@ -12,14 +12,14 @@ import (
 
 // A State describes an outbox's identity and its relay.
 type State struct {
-	Source string // names the outbox in messages; its relay makes a new one where Copied
-	Copied bool   // this database is a copy of the one that the outbox was made in, and no relay has worked here yet
-	// Lease has a holder that does not work any more when that was killed, and none when it ended in good order.
+	Source string // identifies the outbox in messages; if Copied, the relay replaces it
+	Copied bool   // this database is a copy of the outbox's original one, and no relay has run here yet
+	// Lease still names its holder after that relay was killed. After a clean stop it has no holder.
 	Lease  LeaseState
 	Asleep bool // the relay waits for a notification
 }
 
-// State reads the one row of table meta, and needs the right to select from it.
+// State reads the outbox's state. It needs the select privilege on table meta.
 func (s Schema) State(ctx context.Context, db Querier) (State, error) {
 	if err := s.Check(); err != nil {
 		return State{}, err
@@ -37,12 +37,12 @@ func (s Schema) State(ctx context.Context, db Querier) (State, error) {
 	return st, nil
 }
 
-// Void reports whether the lease ends too far in the future to be one: the database's clock was set back. A relay that
-// waits takes it.
+// Void reports whether the lease ends implausibly far in the future, because the database's clock was set back. A
+// standby takes over such a lease.
 func (l LeaseState) Void() bool { return l.Left > 2*store.LeaseTime }
 
-// Failed counts the events whose last attempt failed, each at most 100,000: those that are tried again, and those that are
-// exhausted, which wait for an operator.
+// Failed counts the events whose last attempt failed: those that will be retried, and exhausted ones, which wait for an
+// operator. It reads at most 100,000 failed rows.
 func (s Schema) Failed(ctx context.Context, db Querier) (retrying, exhausted int64, err error) {
 	if err := s.Check(); err != nil {
 		return 0, 0, err
@@ -53,19 +53,20 @@ func (s Schema) Failed(ctx context.Context, db Querier) (retrying, exhausted int
 	return retrying, exhausted, nil
 }
 
-// By the index outbox_tracked; as many rows as there are failed ones are read, up to the bound.
+// failedQuery reads failed rows through the index outbox_tracked, up to $1 per tracked_status.
 const failedQuery = `
 select (select count(*) from (select from {{schema}}.outbox where tracked_status between 'retry' and 'retry' order by tracked_status, seq limit $1) r) + count(next_retry_at), count(*) - count(next_retry_at)
 from (select next_retry_at from {{schema}}.outbox where tracked_status between 'failed' and 'failed' order by tracked_status, seq limit $1) f`
 
-// A WaitingConsumer has rows that were not published when the relay read them: the consumer had no owner, or its owner lagged.
+// A WaitingConsumer has rows that were not published when the relay read them: the consumer had no owner, or its owner
+// lagged.
 type WaitingConsumer struct {
 	Consumer string
 	Rows     int64 // at most 100,000
 	Oldest   time.Duration
 }
 
-// WaitingConsumers lists them by name, at most 100.
+// WaitingConsumers lists up to 100 consumers that have waiting rows, sorted by name.
 func (s Schema) WaitingConsumers(ctx context.Context, db Querier) ([]WaitingConsumer, error) {
 	if err := s.Check(); err != nil {
 		return nil, err
@@ -73,15 +74,15 @@ func (s Schema) WaitingConsumers(ctx context.Context, db Querier) ([]WaitingCons
 	return s.waitingConsumers(ctx, db, maxTrackedCount)
 }
 
-// waitingConsumers counts up to most rows of each.
-func (s Schema) waitingConsumers(ctx context.Context, db Querier, most int) ([]WaitingConsumer, error) {
+// waitingConsumers is WaitingConsumers, counting up to limit rows per consumer.
+func (s Schema) waitingConsumers(ctx context.Context, db Querier, limit int) ([]WaitingConsumer, error) {
 	scan := func(row pgx.CollectableRow) (w WaitingConsumer, err error) {
 		var oldest float64
 		err = row.Scan(&w.Consumer, &w.Rows, &oldest)
 		w.Oldest = seconds(oldest)
 		return w, err
 	}
-	list, err := store.QueryAll(ctx, withOwnSettings(db), scan, s.SQL(waitingQuery), most)
+	list, err := store.QueryAll(ctx, withOwnSettings(db), scan, s.SQL(waitingQuery), limit)
 	if err != nil {
 		return nil, fmt.Errorf("outbox: look for consumers that wait: %w", err)
 	}

@@ -7,12 +7,11 @@ import (
 	"jetmesh/mesh"
 )
 
-// A TakenError is an event that [Write] did not write, since its idempotency key belongs to an
-// event for another consumer or of another type: it would never be delivered. The transaction
-// stays usable. If the event is needed, write it with a key of its own.
+// A TakenError reports that [Write] did not write an event, because an event for another consumer or of another type
+// has its idempotency key. The transaction stays usable. If the event is needed, write it with its own key.
 type TakenError struct {
-	Event mesh.Event // that was not written
-	Row   Row        // the event that has its key, or its id
+	Event mesh.Event // the event that was not written
+	Row   Row        // the existing event with the same key or id
 }
 
 func (e *TakenError) Error() string {
@@ -24,7 +23,7 @@ func (e *TakenError) Error() string {
 		e.Event.Consumer, e.Event.Type, what, e.Row.Consumer, e.Row.Type, remedy)
 }
 
-// takenErrors joins the errors of events whose key belongs to others.
+// takenErrors returns a joined [*TakenError] for each event whose key belongs to a different consumer or type.
 func takenErrors(events []mesh.Event, written []Written) error {
 	var errs []error
 	for i, w := range written {

@@ -14,7 +14,8 @@ func (s Schema) migrateCommand() string {
 	return "`jetmesh migrate up --schema " + string(s) + "`"
 }
 
-// explainMissing adds the remedy to an error about a part of the schema that does not exist. Other errors pass unchanged.
+// explainMissing adds the remedy to an error about a part of the schema that does not exist. Other errors pass
+// unchanged.
 func (s Schema) explainMissing(err error) error {
 	switch store.SQLState(err) {
 	case "3F000", "42P01", "42703", "42883": // no such schema, table, column, function

@@ -17,45 +17,45 @@ import (
 
 // Written is the result of [Write] for one event.
 type Written struct {
-	// Row is the event as it stands in the outbox.
+	// Row is the event as stored in the outbox.
 	Row Row
-	// Existed: an event with this idempotency key (or id) was there already. Row is that event, and nothing was
-	// written.
+	// Existed reports that an event with this idempotency key or id was already there. Row is that event, and nothing
+	// was written.
 	Existed bool
-	// Differs: the event that existed has another payload, content type, consumer, type or
-	// aggregate than the one given.
+	// Differs reports that the existing event has a different payload, content type, consumer, type or aggregate.
 	Differs bool
 }
 
-// Write adds an event to the outbox in the caller's transaction: it is published if, and
-// only if, the transaction commits. One round trip; one more when the event existed.
+// Write adds an event to the outbox in the caller's transaction. The event is published if, and only if, the
+// transaction commits. Write takes one round trip, and one more if the event existed.
 //
-// An invalid event is reported before anything is written, as [mesh.FieldError]s and [mesh.KeyError]s joined, and leaves the
-// transaction usable. An idempotency key that is known already is no error, see [Written], unless it belongs to an event for
-// another consumer or of another type: then a [*TakenError] comes beside the result. A concurrent transaction that wrote the
-// same key is waited for. (In a repeatable-read or serializable transaction, which cannot see that other event, Postgres
-// reports a serialization failure instead, to be retried as always.)
+// For an invalid event, Write returns joined [mesh.FieldError]s and [mesh.KeyError]s before it writes anything, and the
+// transaction stays usable.
 //
-// A key is known for as long as its row is there: a row that is settled is purged after
-// [RelayConfig].Retention, and its key then makes a new event.
+// A known idempotency key is not an error; see [Written]. But if the key belongs to an event for another consumer or of
+// another type, Write also returns a [*TakenError]. If a concurrent transaction has written the same key, Write waits
+// for it. In a repeatable-read or serializable transaction, Postgres reports a serialization failure instead; retry it
+// as usual. A key is known for as long as its row exists. A settled row is purged after [RelayConfig].Retention, and
+// its key then makes a new event.
 //
-// An event with a NotBefore waits outside the outbox until then, see [ListScheduled], [Reschedule] and [Cancel].
+// An event with a NotBefore waits outside the outbox until that time; see [ListScheduled], [Reschedule] and [Cancel].
 //
-// The event's trace id is its own, else the context's, else a new one, see [mesh.Event.Trace].
+// An event without a trace id gets the context's, or else a new one; see [mesh.Event.Trace].
 //
 // Write wakes a sleeping relay with NOTIFY, after which Postgres refuses PREPARE TRANSACTION. In such a transaction run
 // `set local jetmesh.notify = off` first: the relay then finds the event within its poll interval.
 //
-// [WriteSQL] is Write for a transaction of database/sql.
+// [WriteSQL] is Write for a database/sql transaction.
 func Write(ctx context.Context, tx pgx.Tx, event mesh.Event) (Written, error) {
 	return DefaultSchema.Write(ctx, tx, event)
 }
 
-// WriteMany is [Write] for several events, in one round trip: all of them, or none if one is
-// invalid; with [*TakenError]s all but those. They are published in the order given, as far as no publish must be repeated. Transactions
-// that write the same keys in opposite order can deadlock, as with any unique column.
+// WriteMany is [Write] for several events, in one round trip. If any event is invalid, it writes none. If it returns
+// [*TakenError]s, it has written all other events. The events are published in the given order, unless a publish must
+// be repeated. Transactions that write the same keys in opposite order can deadlock, as with any unique column.
 //
-// Roll back after an error that is no [mesh.FieldError], [mesh.KeyError] or [*TakenError]: some events may have been written.
+// Roll back after any error other than a [mesh.FieldError], [mesh.KeyError] or [*TakenError], because some events may
+// have been written.
 func WriteMany(ctx context.Context, tx pgx.Tx, events []mesh.Event) ([]Written, error) {
 	return DefaultSchema.WriteMany(ctx, tx, events)
 }
@@ -66,7 +66,7 @@ func (s Schema) Write(ctx context.Context, tx pgx.Tx, event mesh.Event) (Written
 	return singleResult(written), err
 }
 
-// singleResult is the result of the one event of a call; it has none if the event was refused.
+// singleResult returns the result of a call with one event, or the zero value if the event was refused.
 func singleResult(written []Written) Written {
 	if len(written) == 0 {
 		return Written{}
@@ -86,7 +86,7 @@ func (s Schema) WriteMany(ctx context.Context, tx pgx.Tx, events []mesh.Event) (
 	if err != nil {
 		return nil, err
 	}
-	owned, quiet := tx.(*ownedTx) // whoever opened it wakes the relay after the commit
+	owned, quiet := tx.(*ownedTx) // InTx wakes the relay after the commit, so do not notify here
 	if quiet && !slices.Contains(*owned.wrote, s) {
 		*owned.wrote = append(*owned.wrote, s)
 	}
@@ -96,10 +96,10 @@ func (s Schema) WriteMany(ctx context.Context, tx pgx.Tx, events []mesh.Event) (
 // input holds the events of one call, completed and checked.
 type input struct {
 	events    []mesh.Event
-	headers   []string       // the column of each event
+	headers   []string       // each event's value for column headers
 	largest   int            // the max_payload that the largest event needs
-	indexByID map[string]int // in events, by id; nil for a single event
-	spans     []trace.Span   // of the events; none without tracing
+	indexByID map[string]int // index into events; nil for a single event
+	spans     []trace.Span   // the events' spans; empty without tracing
 }
 
 // indexOf finds an event by its id.
@@ -161,7 +161,7 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 	return in, nil
 }
 
-// maxMessage bounds an event before Postgres sees it: no NATS server takes more than 64 MiB.
+// maxMessage bounds an event's size before it is sent to Postgres. No NATS server accepts more than 64 MiB.
 const maxMessage = 64 << 20
 
 func checkSizes(events []mesh.Event, maxPayload int) error {

@@ -10,8 +10,9 @@
 //		env.RequireDispatched(id)
 //	}
 //
-// The first test starts Postgres from the binaries installed on this machine, or uses the server that JETMESH_TEST_DATABASE_URL
-// names. Each test gets its own copy of a migrated database and its own NATS server, so tests may run in parallel.
+// The first test starts Postgres from the binaries installed on this machine, or uses the server that
+// JETMESH_TEST_DATABASE_URL names. Each test gets its own copy of a migrated database and its own NATS server, so tests
+// may run in parallel.
 //
 // Methods fail the test instead of returning errors: call them from the goroutine of the test that made the [Env].
 package outboxtest

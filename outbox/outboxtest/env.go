@@ -19,11 +19,11 @@ import (
 	"jetmesh/outbox"
 )
 
-// Config of an [Env]. Zero values mean the documented defaults.
+// Config configures an [Env]. Zero values mean the documented defaults.
 type Config struct {
-	Schema outbox.Schema // default "mesh"; another one is migrated for each test
-	// RealDelays keeps the subscriptions' Backoff and AwaitHandler. By default a failed event is retried at once, and an event
-	// without a handler fails at once, unless a tap passes it over.
+	Schema outbox.Schema // default "mesh"; any other schema is migrated for each test
+	// RealDelays keeps the subscriptions' Backoff and AwaitHandler. By default a failed event is retried at once, and
+	// an event without a handler fails at once, unless a tap passes it over.
 	RealDelays bool
 }
 
@@ -31,11 +31,11 @@ type Config struct {
 type Env struct {
 	Pool        *pgxpool.Pool
 	Schema      outbox.Schema
-	Mesh        *mesh.Mesh // for code that needs one, such as an outbox.Operator; give subscriptions to [Env.Handle]
+	Mesh        *mesh.Mesh // for code that needs a mesh, such as an outbox.Operator; give subscriptions to [Env.Handle]
 	DatabaseURL string
 	NATSURL     string
 	Logger      zerolog.Logger // its last lines are shown if the test fails
-	Timeout     time.Duration  // of [Env.Settle]; 1 min unless the test changes it
+	Timeout     time.Duration  // how long [Env.Settle] waits; 1 min unless the test changes it
 
 	tb        testing.TB
 	cfg       Config
@@ -49,7 +49,7 @@ const (
 	drainTime = time.Second
 )
 
-// topology is small, because JetStream reserves it on the disk.
+// topology has small limits, because JetStream reserves that much disk space.
 var topology = mesh.Topology{MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}
 
 // New makes an empty outbox and mesh for a test. The package's TestMain must call [Main] or [Run].
@@ -127,7 +127,8 @@ func (e *Env) Go(run func(context.Context) error) {
 	e.tb.Cleanup(func() { cancel(); <-done })
 }
 
-// Write commits an event and returns its id. AggregateType and AggregateID default to "test" and "1", the payload to {}.
+// Write commits an event and returns its id. AggregateType and AggregateID default to "test" and "1", the payload to
+// {}.
 func (e *Env) Write(event mesh.Event) (id string) {
 	e.tb.Helper()
 	event.AggregateType, event.AggregateID = cmp.Or(event.AggregateType, "test"), cmp.Or(event.AggregateID, "1")

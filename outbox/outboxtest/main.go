@@ -30,7 +30,8 @@ func SQL(statements string) Migration {
 // template fills the database that tests get copies of. It is nil outside of Run.
 var template Migration
 
-// Main is a whole TestMain: it runs the tests, removes their databases, and exits. The migrations run once, after the outbox's.
+// Main is a whole TestMain: it runs the tests, removes their databases, and exits. The migrations run once, after the
+// outbox's.
 func Main(m *testing.M, migrations ...Migration) { os.Exit(Run(m, migrations...)) }
 
 // Run is [Main] for a TestMain that has more to do. It returns the exit code.

@@ -65,8 +65,8 @@ func (e *Env) RequireGivenUp(id, text string) outbox.Row {
 	return row
 }
 
-// RequireDeadLetters fails the test unless a subscription has exactly n dead letters, and returns them. It shows how a tap
-// fared, which an event's status does not.
+// RequireDeadLetters fails the test unless a subscription has exactly n dead letters, and returns them. Use it to check
+// a tap, whose failures do not show in an event's status.
 func (e *Env) RequireDeadLetters(n int, subscription string) (letters []mesh.DeadLetter) {
 	e.tb.Helper()
 	if !slices.ContainsFunc(e.durables(), func(d mesh.Durable) bool { return d.Subscription == subscription }) {
@@ -104,15 +104,15 @@ func (e *Env) list(f outbox.Filter) (rows []outbox.Row) {
 	}
 }
 
-// listing shows the outbox to the reader of a failed test. Of many events it leaves out the dispatched ones first.
+// listing formats up to 20 events for a failure message. If there are more, it leaves out the dispatched ones.
 func (e *Env) listing() string {
-	const most = 20
+	const maxLines = 20
 	rows := e.list(outbox.Filter{})
 	lines := []string{fmt.Sprintf("events in the outbox: %d", len(rows))}
-	if len(rows) > most {
+	if len(rows) > maxLines {
 		rows = slices.DeleteFunc(rows, func(r outbox.Row) bool { return r.Status == outbox.StatusDispatched })
 	}
-	for _, row := range rows[:min(len(rows), most)] {
+	for _, row := range rows[:min(len(rows), maxLines)] {
 		lines = append(lines, describe(row))
 	}
 	return strings.Join(lines, "\n  ")

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// advance stops at the earliest time that the table accepts.
+// advance moves scheduled events earlier, but not before 1970, the earliest time that the table accepts.
 const advance = `update {{schema}}.scheduled set not_before = greatest(not_before - $1::bigint * interval '1 microsecond', 'epoch')`
 
-// Advance brings every scheduled event d closer to its time, so those that are scheduled within d become due, in their order.
-// Calls add up. Call [Env.Settle] to have the events handled.
+// Advance brings every scheduled event d closer to its time, so those that are scheduled within d become due, in their
+// order. Calls add up. Call [Env.Settle] to have the events handled.
 //
 // No clock changes: retries, delayed commands and events that are scheduled afterwards keep their times.
 func (e *Env) Advance(d time.Duration) {
@@ -23,11 +23,12 @@ func (e *Env) Advance(d time.Duration) {
 	e.check("advance the scheduled events", err)
 }
 
-// dueEvents selects whether each due event's key is taken, in which case it never enters the outbox.
+// dueEvents selects the due scheduled events. taken means that another event has the key, so the event never enters the
+// outbox.
 const dueEvents = `(select s.*, exists (select from {{schema}}.outbox o where (o.id = s.id or o.idempotency_key = s.idempotency_key)
 	and (o.consumer, o.event_type) <> (s.consumer, s.event_type)) as taken from {{schema}}.scheduled s where not_before <= now()) due`
 
-// logTaken explains the due events that Settle has not waited for.
+// logTaken logs the due events that Settle did not wait for because their keys are taken.
 func (e *Env) logTaken() {
 	e.tb.Helper()
 	var n int

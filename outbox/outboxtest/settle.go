@@ -9,9 +9,10 @@ import (
 	"jetmesh/outbox"
 )
 
-// Settle runs the relay and the handlers until every event is dispatched, skipped or given up, also at taps, and also the events
-// that handlers write. Events for a consumer without a subscription stay pending: they are another service's.
-// Scheduled events count once they are due, see [Env.Advance], unless another event has taken their key.
+// Settle runs the relay and the handlers until every event is dispatched, skipped or exhausted. It also waits for taps,
+// and for events that handlers write. Events for a consumer without a subscription stay pending, because they belong to
+// another service. Scheduled events count once they are due (see [Env.Advance]), unless another event has taken their
+// key.
 //
 // After Env.Timeout it fails the test and lists the events.
 func (e *Env) Settle() {
@@ -54,8 +55,8 @@ select count(*), count(*) filter (where consumer = any($1) and (status in ('pend
 	(select count(*) from ` + dueEvents + ` where not taken)
 from {{schema}}.outbox`
 
-// unsettled says what is still under way, "" if nothing is. It reads the table before and after the stream, because a tap may
-// write an event and ack its own between the two looks.
+// unsettled describes the work that is still in progress, or returns "". It reads the table before and after the
+// stream, because a tap may write an event and ack its own message in between.
 func (e *Env) unsettled() string {
 	var consumers, owned []string
 	for _, d := range e.durables() {
@@ -91,8 +92,8 @@ func (e *Env) durables() []mesh.Durable {
 	return list
 }
 
-// await polls until obstacle has returned "" twice in a row: NATS counts a new message for its consumers a moment after it
-// has stored it.
+// await polls until obstacle has returned "" twice in a row: NATS counts a new message for its consumers a moment after
+// it has stored it.
 func (e *Env) await(obstacle func() string) {
 	e.tb.Helper()
 	deadline := time.Now().Add(e.Timeout)

@@ -60,5 +60,6 @@
 // Rows wait in the table, not in the stream, if their consumer has no durable, or if its owner has more than MaxLag
 // unacked messages or more than its share of a quarter of the stream. The relay reads past these rows and tracks them
 // in the background. It trims the stream up to the first message that is still needed or is younger than
-// StreamRetention. When the stream is over 80% full, it trims further and republishes the unacked events from their rows.
+// StreamRetention. When the stream is over 80% full, it trims further and republishes the unacked events from their
+// rows.
 package relay

@@ -12,8 +12,8 @@ import (
 
 // aboveHighWater reports whether a stream holds more than 80% of its MaxBytes.
 func aboveHighWater(info *jetstream.StreamInfo) bool {
-	most := info.Config.MaxBytes
-	return most > 0 && info.State.Bytes > uint64(most)/5*4
+	limit := info.Config.MaxBytes
+	return limit > 0 && info.State.Bytes > uint64(limit)/5*4
 }
 
 // trimTarget returns the sequence below which to trim, to bring a stream above its high-water mark down to 60%. stay is

@@ -94,7 +94,7 @@ func (p *purger) purgeRows(ctx context.Context) error {
 		began := time.Now()
 		var place, looked, gone int64
 		var more bool
-		err := p.runAsync(ctx, purgeRows, []any{p.cursor, purgeBatch, p.cfg.Retention.Seconds(), p.handingOver()}, &place, &more, &looked, &gone)
+		err := p.queryAsyncCommit(ctx, purgeRows, []any{p.cursor, purgeBatch, p.cfg.Retention.Seconds(), p.handingOver()}, &place, &more, &looked, &gone)
 		if err != nil {
 			return fmt.Errorf("purge rows: %w", err)
 		}
@@ -110,9 +110,9 @@ func (p *purger) purgeRows(ctx context.Context) error {
 	}
 }
 
-// runAsync runs a statement that returns one row, and commits asynchronously. If a crash loses the commit, a later pass
-// repeats the statement.
-func (p *purger) runAsync(ctx context.Context, statement string, args []any, dest ...any) error {
+// queryAsyncCommit runs a statement that returns one row, and commits asynchronously. If a crash loses the commit, a
+// later pass repeats the statement.
+func (p *purger) queryAsyncCommit(ctx context.Context, statement string, args []any, dest ...any) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	batch := p.lease.fenced(time.Second)
@@ -175,7 +175,7 @@ func (p *purger) purgeInbox(ctx context.Context, open map[string]bool) error {
 		}
 		var gone int64
 		if len(keys) > 0 {
-			if err := p.runAsync(ctx, store.DeleteInboxNotes, []any{subscriptions, consumers, types, keys}, &gone); err != nil {
+			if err := p.queryAsyncCommit(ctx, store.DeleteInboxNotes, []any{subscriptions, consumers, types, keys}, &gone); err != nil {
 				return fmt.Errorf("purge notes: %w", err)
 			}
 		}

@@ -125,11 +125,11 @@ func (c *meshCollector) refresh() ([]*jetstream.StreamInfo, map[string]uint64) {
 
 // fillRatio returns how full a stream is, by bytes or by messages, whichever is higher.
 func fillRatio(s *jetstream.StreamInfo) (share float64, limited bool) {
-	if most := s.Config.MaxBytes; most > 0 {
-		share, limited = float64(s.State.Bytes)/float64(most), true
+	if limit := s.Config.MaxBytes; limit > 0 {
+		share, limited = float64(s.State.Bytes)/float64(limit), true
 	}
-	if most := s.Config.MaxMsgs; most > 0 {
-		share, limited = max(share, float64(s.State.Msgs)/float64(most)), true
+	if limit := s.Config.MaxMsgs; limit > 0 {
+		share, limited = max(share, float64(s.State.Msgs)/float64(limit)), true
 	}
 	return share, limited
 }

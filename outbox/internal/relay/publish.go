@@ -203,11 +203,11 @@ func (p *publisher) full(it *item) bool {
 	if p.awaitsMarks() {
 		return true
 	}
-	n, most := p.inFlightMessages(), p.window()
-	if p.s.pace.batches && len(p.unsent) == 0 && most >= minBatch {
-		most -= min(maxBatch, most) - 1
+	n, limit := p.inFlightMessages(), p.window()
+	if p.s.pace.batches && len(p.unsent) == 0 && limit >= minBatch {
+		limit -= min(maxBatch, limit) - 1
 	}
-	return n > 0 && (n >= most || it.size == 0 && p.bytes+len(it.event.Payload) > maxBytesInFlight)
+	return n > 0 && (n >= limit || it.size == 0 && p.bytes+len(it.event.Payload) > maxBytesInFlight)
 }
 
 func (p *publisher) inFlightMessages() int {

@@ -60,23 +60,24 @@ type modeRate struct {
 // window returns how many messages may be in flight. It is small during a trial of single messages, because all of them
 // are still in flight when the trial ends. It adds the messages in transit on the network: enough for 100,000 per
 // second, or a third of that during a trial.
-func (p *pace) window(most int, roundTrip time.Duration) int {
+func (p *pace) window(limit int, roundTrip time.Duration) int {
 	if p.batches {
-		return most
+		return limit
 	}
 	travelling := int(roundTrip / (10 * time.Microsecond))
-	most = min(most, maxSingleInFlight+travelling)
+	limit = min(limit, maxSingleInFlight+travelling)
 	if p.fixed || p.unsupported || p.modes[0].rate > 0 && !p.batchesWin() {
-		return most
+		return limit
 	}
-	return min(most, max(minTrialMessages, p.n-minTrialMessages)+travelling/3)
+	return min(limit, max(minTrialMessages, p.n-minTrialMessages)+travelling/3)
 }
 
 // batchesWin reports whether batches are so much faster that they justify twice the work for the server.
 func (p *pace) batchesWin() bool { return p.modes[1].rate > 1.5*p.modes[0].rate }
 
-// staleAfter is the age at which the rate of single messages is measured again. A cold or busy machine can make them look slow, and
-// batches then cost a third of the throughput. So a small lead of batches is checked soon, and less often with each confirmation.
+// staleAfter is the age at which the rate of single messages is measured again. A cold or busy machine can make them
+// look slow, and batches then cost a third of the throughput. So a small lead of batches is checked soon, and less
+// often with each confirmation.
 func (p *pace) staleAfter() time.Duration {
 	lead := p.modes[1].rate / p.modes[0].rate
 	return time.Duration(min(float64(minTrialTime)*lead*lead*math.Pow(4, float64(p.rechecks)), float64(trialInterval)))

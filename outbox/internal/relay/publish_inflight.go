@@ -187,13 +187,13 @@ func (p *publisher) marked(rows []*inFlightRow) {
 }
 
 // lowestSeq returns the lowest seq among the events in flight.
-func (p *publisher) lowestSeq() (seq int64, any bool) {
+func (p *publisher) lowestSeq() (seq int64, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, row := range p.byID {
-		if !any || row.seq < seq {
-			seq, any = row.seq, true
+		if !ok || row.seq < seq {
+			seq, ok = row.seq, true
 		}
 	}
-	return seq, any
+	return seq, ok
 }

@@ -139,22 +139,22 @@ func (p *publisher) denied(e *mesh.PermissionError, end chan<- error) bool {
 
 // failSubject drops the outstanding publishes to a denied subject and counts them as errors, because no ack will come.
 // It also drops each batch that contains such a message: the batch is not stored, and the server may never reply.
-func (p *publisher) failSubject(subject string) (any bool) {
+func (p *publisher) failSubject(subject string) (found bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for msg := range p.byMsg {
 		if msg.Subject == subject {
 			p.take(msg)
 			p.s.stats.publishErrors.Add(1)
-			any = true
+			found = true
 		}
 	}
 	for last, batch := range p.batches {
 		if slices.ContainsFunc(batch, func(o outgoing) bool { return o.msg.Subject == subject }) {
 			p.takeBatch(last)
 			p.s.stats.publishErrors.Add(int64(len(batch)))
-			any = true
+			found = true
 		}
 	}
-	return any
+	return found
 }

@@ -50,7 +50,7 @@ type reader struct {
 // backlog cannot starve late commits or other consumers.
 func (r *reader) read(ctx context.Context) error {
 	defer r.endPrefetch()
-	looks := pacer{maxPause: r.cfg.PollInterval}
+	gapPacer := pacer{maxPause: r.cfg.PollInterval}
 	for ctx.Err() == nil {
 		if err := r.publisher.repeat(ctx); err != nil {
 			return err
@@ -74,17 +74,17 @@ func (r *reader) read(ctx context.Context) error {
 		}
 		more = more || waiting
 		if arrived > 0 {
-			looks.resetPause()
+			gapPacer.resetPause()
 		}
-		if !r.seqGaps.empty() && looks.due() {
+		if !r.seqGaps.empty() && gapPacer.due() {
 			began := time.Now()
-			found, cut, err := r.readGaps(ctx)
+			found, truncated, err := r.readGaps(ctx)
 			if err != nil {
 				return err
 			}
-			looks.done(time.Since(began), found > 0)
-			if cut { // the gaps hold more rows: query again soon
-				looks.resetPause()
+			gapPacer.done(time.Since(began), found > 0)
+			if truncated { // the gaps hold more rows: query again soon
+				gapPacer.resetPause()
 				more = true
 			}
 		}
@@ -98,17 +98,17 @@ func (r *reader) read(ctx context.Context) error {
 		if more || decided {
 			continue
 		}
-		most := r.cfg.PollInterval
+		maxWait := r.cfg.PollInterval
 		if !r.seqGaps.empty() {
-			most = looks.wait()
+			maxWait = gapPacer.wait()
 		}
 		if at, waiting := r.publisher.nextRepeat(); waiting {
-			most = min(most, max(time.Until(at), time.Millisecond))
+			maxWait = min(maxWait, max(time.Until(at), time.Millisecond))
 		}
 		if r.replays.skipped { // the wake-up may have been for a replay, so do not sleep past the next scan
-			most = min(most, max(time.Until(r.replays.next), time.Millisecond))
+			maxWait = min(maxWait, max(time.Until(r.replays.next), time.Millisecond))
 		}
-		if err := r.wake.wait(ctx, most); err != nil {
+		if err := r.wake.wait(ctx, maxWait); err != nil {
 			return err
 		}
 		r.publisher.idle()

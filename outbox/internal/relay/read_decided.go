@@ -13,13 +13,13 @@ import (
 
 // readDecided publishes rows that an operator replayed, manually failed rows that are due, and rows flagged for
 // republishing. A row keeps its tracked_status until its publish is recorded, so it is read again after a crash.
-func (r *reader) readDecided(ctx context.Context) (any bool, err error) {
-	looks, err := r.stepScans(ctx)
+func (r *reader) readDecided(ctx context.Context) (found bool, err error) {
+	steps, err := r.stepScans(ctx)
 	if err != nil {
 		return false, err
 	}
-	for _, look := range looks {
-		items, more, err := r.readDue(ctx, look)
+	for _, step := range steps {
+		items, more, err := r.readDue(ctx, step)
 		if err != nil {
 			return false, err
 		}
@@ -33,9 +33,9 @@ func (r *reader) readDecided(ctx context.Context) (any bool, err error) {
 		if err := r.send(ctx, due); err != nil {
 			return false, err
 		}
-		any = any || more || len(due) > 0
+		found = found || more || len(due) > 0
 	}
-	return any, nil
+	return found, nil
 }
 
 const decidedPause = 50 * time.Millisecond
@@ -75,7 +75,7 @@ type scanStep struct {
 }
 
 // stepScans takes a step in each scan whose pause is over, in one round trip.
-func (r *reader) stepScans(ctx context.Context) (looks []*scanStep, err error) {
+func (r *reader) stepScans(ctx context.Context) (steps []*scanStep, err error) {
 	began := time.Now()
 	for _, c := range []*scanStep{
 		{scan: &r.replays, state: store.TrackReplay, pause: decidedPause},
@@ -84,26 +84,26 @@ func (r *reader) stepScans(ctx context.Context) (looks []*scanStep, err error) {
 		{scan: &r.redeliver, state: store.TrackRedeliver, pause: r.cfg.PollInterval},
 	} {
 		if c.skipped = c.from == 0 && began.Before(c.next); !c.skipped {
-			looks = append(looks, c)
+			steps = append(steps, c)
 		}
 	}
-	if len(looks) == 0 {
+	if len(steps) == 0 {
 		return nil, nil
 	}
 	owned, tapped := r.routes.accepting()
 	batch := readcommitted.NewBatch()
 	batch.Queue(forceGenericPlan)
-	for _, c := range looks {
+	for _, c := range steps {
 		batch.Queue(r.cfg.Schema.SQL(findDueRows), c.state, c.from, scanBatch, owned, tapped).QueryRow(func(row pgx.Row) error { return row.Scan(&c.last, &c.more, &c.due) })
 	}
 	if err := r.db.Send(ctx, batch); err != nil {
 		return nil, fmt.Errorf("look for rows to be published again: %w", err)
 	}
 	took := time.Since(began)
-	for _, c := range looks {
+	for _, c := range steps {
 		c.took += took
 	}
-	return looks, nil
+	return steps, nil
 }
 
 // readDue reads the rows that a step has found, and moves its scan on.
@@ -111,12 +111,12 @@ func (r *reader) readDue(ctx context.Context, c *scanStep) (items []*item, more 
 	began := time.Now()
 	last, more, due := c.last, c.more, c.due
 	if len(due) > 0 {
-		var cut bool
-		items, cut, err = r.query(ctx, `unnest($2::bigint[]) as due (n) cross join lateral (select * from {{schema}}.outbox r where r.seq = due.n offset 0) r`, due)
+		var truncated bool
+		items, truncated, err = r.query(ctx, `unnest($2::bigint[]) as due (n) cross join lateral (select * from {{schema}}.outbox r where r.seq = due.n offset 0) r`, due)
 		if err != nil {
 			return nil, false, err
 		}
-		if cut {
+		if truncated {
 			last, more = items[len(items)-1].seq, true
 		}
 	}

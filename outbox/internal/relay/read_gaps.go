@@ -98,7 +98,7 @@ func (h *seqGaps) applyResult(found []int64, upTo int64, oldest, next uint64) {
 }
 
 // lowest returns the lowest seq for which a row may still appear.
-func (h *seqGaps) lowest() (seq int64, any bool) {
+func (h *seqGaps) lowest() (seq int64, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.list) == 0 {

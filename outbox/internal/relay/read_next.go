@@ -74,7 +74,8 @@ type prefetch struct {
 	err   error
 }
 
-// maxPrefetchAge limits the age of prefetched rows: while the stream refuses events, an operator may skip or erase some.
+// maxPrefetchAge limits the age of prefetched rows: while the stream refuses events, an operator may skip or erase
+// some.
 const maxPrefetchAge = time.Second
 
 // mayPrefetch reports whether rows beyond the cursor can be read early. They cannot while waiting rows are being read,
@@ -178,26 +179,26 @@ func (r *reader) readAhead(ctx context.Context) error {
 		return nil
 	}
 	var consumers []string
-	var places []int64
+	var cursors []int64
 	var ordered []bool
 	owned, tapped := r.routes.accepting()
 	for _, consumer := range append(owned, tapped...) {
 		if _, behind := r.waiting[consumer]; behind || r.served[consumer] {
 			continue
 		}
-		place, inOrder := r.cursor, r.routes.inOrder(consumer)
+		cursor, inOrder := r.cursor, r.routes.inOrder(consumer)
 		if !inOrder { // ordered consumers restart at the cursor: an earlier row may have committed since
-			place = max(place, r.ahead[consumer])
+			cursor = max(cursor, r.ahead[consumer])
 		}
-		consumers, places, ordered = append(consumers, consumer), append(places, place), append(ordered, inOrder)
+		consumers, cursors, ordered = append(consumers, consumer), append(cursors, cursor), append(ordered, inOrder)
 	}
-	most := r.readLimit()
-	n := min(len(consumers), most) // the others get their turn later: accepting returns a random order
+	limit := r.readLimit()
+	n := min(len(consumers), limit) // the others get their turn later: accepting returns a random order
 	if n == 0 {
 		return nil
 	}
 	began := time.Now()
-	items, _, err := r.query(ctx, aheadRows, consumers[:n], places[:n], ordered[:n], most/n)
+	items, _, err := r.query(ctx, aheadRows, consumers[:n], cursors[:n], ordered[:n], limit/n)
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ func (r *reader) pass(it *item) {
 		return // the row was read ahead; the cursor will reach it again
 	}
 	consumer := it.event.Consumer
-	if first, any := r.passed[consumer]; !any || it.seq < first {
+	if first, ok := r.passed[consumer]; !ok || it.seq < first {
 		r.passed[consumer] = it.seq
 	}
 	if upTo, behind := r.waiting[consumer]; behind && it.seq <= upTo {
@@ -83,10 +83,10 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 	}
 	var passed []string
 	for _, consumer := range append(recent, done...) {
-		first, any := r.passed[consumer]
+		first, ok := r.passed[consumer]
 		if r.routes.inOrder(consumer) {
 			first = low
-		} else if !any {
+		} else if !ok {
 			delete(r.waiting, consumer)
 			continue
 		}
@@ -104,7 +104,7 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 // stopReadingWaiting stops reading a consumer's waiting rows, and remembers where the unread ones begin.
 func (r *reader) stopReadingWaiting(consumer string) {
 	if upTo, reading := r.waiting[consumer]; reading {
-		if first, any := r.passed[consumer]; any {
+		if first, ok := r.passed[consumer]; ok {
 			r.passed[consumer] = max(first, upTo+1)
 		}
 		delete(r.waiting, consumer)
@@ -139,15 +139,15 @@ const passedWaiting = `(
 // no waiting row left up to upTo. more reports whether another consumer can continue at once.
 func (r *reader) readWaiting(ctx context.Context, from string, consumers []string, upTo int64) (done []string, more bool, err error) {
 	for len(consumers) > 0 {
-		most := r.readLimit()
-		n := min(len(consumers), most)
-		asked, share := consumers[:n], most/n
+		limit := r.readLimit()
+		n := min(len(consumers), limit)
+		asked, share := consumers[:n], limit/n
 		consumers = consumers[n:]
-		places, ordered := make([]int64, n), make([]bool, n)
+		cursors, ordered := make([]int64, n), make([]bool, n)
 		for i, consumer := range asked {
-			places[i], ordered[i] = r.waiting[consumer], r.routes.inOrder(consumer)
+			cursors[i], ordered[i] = r.waiting[consumer], r.routes.inOrder(consumer)
 		}
-		items, cut, err := r.query(ctx, from, asked, places, ordered, upTo, share)
+		items, truncated, err := r.query(ctx, from, asked, cursors, ordered, upTo, share)
 		if err != nil {
 			return nil, false, err
 		}
@@ -161,9 +161,9 @@ func (r *reader) readWaiting(ctx context.Context, from string, consumers []strin
 			admitted, early := r.admitWaiting(rows)
 			due = append(due, rows[:admitted]...)
 			switch {
-			case cut && len(rows) == 0: // large payloads of other consumers have filled the read
+			case truncated && len(rows) == 0: // large payloads of other consumers have filled the read
 				consumers = append(consumers, consumer)
-			case !cut && admitted == len(rows) && admitted < share:
+			case !truncated && admitted == len(rows) && admitted < share:
 				done = append(done, consumer)
 			case !early:
 				more = true

@@ -58,7 +58,8 @@ const (
 	commandsBatch    = 1000            // rows scanned per statement
 )
 
-// lateCommandWindow is how long after the loss of the bucket the bridge may still report documents that it created earlier.
+// lateCommandWindow is how long after the loss of the bucket the bridge may still report documents that it created
+// earlier.
 var lateCommandWindow = 30 * time.Second
 
 // A commandsBucket is the bucket's state as recorded in table meta.

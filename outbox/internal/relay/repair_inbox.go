@@ -38,7 +38,8 @@ func (c *noteCheck) suspects(o *wire.Outcome, inbox string) bool {
 	return o.Succeeded() && (o.StartedAt.Before(c.postgresStart) || inbox == c.inbox && o.StreamSeq <= c.streamLast)
 }
 
-// withoutNote finds the unsettled events whose note is missing. The subqueries keep the planner from scanning the outbox or the inbox.
+// withoutNote finds the unsettled events whose note is missing. The subqueries keep the planner from scanning the
+// outbox or the inbox.
 const withoutNote = `
 with missing as materialized (
 	select o.*, u.stream_seq as outcome_seq, $4::jsonb ->> o.consumer as subscription

@@ -256,7 +256,8 @@ func (r *reclaimer) statusIfGone(u *unsettledRow, there presence) string {
 	}
 }
 
-// verify asks the stream for the rows' messages and returns the rows that are to be published again. It overwrites list.
+// verify asks the stream for the rows' messages and returns the rows that are to be published again. It overwrites
+// list.
 func (r *reclaimer) verify(ctx context.Context, list []unsettledRow, judge func(*unsettledRow, presence) string) ([]unsettledRow, error) {
 	stream, err := r.m.JetStream().Stream(ctx, r.m.Names.EventsStream())
 	if err != nil {

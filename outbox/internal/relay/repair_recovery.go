@@ -92,8 +92,8 @@ type recovery struct {
 
 // checkForDataLoss compares the database with the checkpoint in NATS, and redelivers events if transactions were lost.
 // It must run before any outcome is applied.
-func (r *recovery) checkForDataLoss(ctx context.Context, seen *routeWatcher) error {
-	if err := r.openNoteCheck(ctx, seen.streamLast); err != nil {
+func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) error {
+	if err := r.openNoteCheck(ctx, watcher.streamLast); err != nil {
 		return err
 	}
 	here := *r.lease.position.Load()
@@ -101,7 +101,7 @@ func (r *recovery) checkForDataLoss(ctx context.Context, seen *routeWatcher) err
 	if err != nil {
 		return err
 	}
-	r.checkpoint = dbCheckpoint{Database: here, Home: r.lease.home, Epoch: r.lease.epoch, Stream: seen.streamCreated}
+	r.checkpoint = dbCheckpoint{Database: here, Home: r.lease.home, Epoch: r.lease.epoch, Stream: watcher.streamCreated}
 	if len(earlier.Unsure) > 0 {
 		stream, err := r.streamInfo(ctx)
 		if err != nil {
@@ -119,7 +119,7 @@ func (r *recovery) checkForDataLoss(ctx context.Context, seen *routeWatcher) err
 	if !known || r.hasAllWrites(earlier) {
 		return nil
 	}
-	if seen.incomplete {
+	if watcher.incomplete {
 		return errors.New("the database lacks its latest transactions, and some durables do not report their position")
 	}
 	owners, _ := r.routes.list()

@@ -227,8 +227,9 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 	return again, nil
 }
 
-// redeliveryGeneration uses the failure record to choose the generation in which an event is delivered again; -1 means no delivery, or a replay.
-// If the generation stays the same, the handler does not run: its process reports the recorded result.
+// redeliveryGeneration uses the failure record to choose the generation in which an event is delivered again; -1 means
+// no delivery, or a replay. If the generation stays the same, the handler does not run: its process reports the
+// recorded result.
 func (r *recovery) redeliveryGeneration(ctx context.Context, d suspectRow, known ledger.Recorded) (generation int, replayed bool, err error) {
 	rec := known.Record
 	switch {

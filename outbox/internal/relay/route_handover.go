@@ -142,7 +142,8 @@ func (h *handover) finishedUpTo(ctx context.Context, d mesh.Durable, last uint64
 	return d.Delivered, nil
 }
 
-// awaitOutcomes waits until the outcomes that are stored now have been applied. An outcome is stored before its message is acked.
+// awaitOutcomes waits until the outcomes that are stored now have been applied. An outcome is stored before its message
+// is acked.
 func (h *handover) awaitOutcomes(ctx context.Context) error {
 	for _, source := range h.sourceIDs() {
 		if err := AwaitOutcomes(ctx, h.m, source); err != nil {

@@ -44,15 +44,15 @@ func (t *routes) lagLimit() uint64 {
 // creditOf returns how many messages may be published to a durable before its next refresh. A durable that ran out of
 // credit gets more only when its lag is below half the limit, so that publishing does not stop and start every second.
 func (t *routes) creditOf(d mesh.Durable) int64 {
-	lag, most := d.Lag(), t.lagLimit()
-	open := most
+	lag, limit := d.Lag(), t.lagLimit()
+	open := limit
 	if before := t.durables[d.Name]; before != nil && before.credit == 0 {
-		open = max(most/2, 1)
+		open = max(limit/2, 1)
 	}
 	if lag >= open {
 		return 0
 	}
-	return int64(most - lag)
+	return int64(limit - lag)
 }
 
 // floorsOf appends a durable's ack floor to its history. It drops old samples, but keeps the newest one that is at

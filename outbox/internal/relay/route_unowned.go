@@ -109,8 +109,8 @@ func (p *publisher) unownedInFlight() map[string]bool {
 	return consumers
 }
 
-// forTaps reports whether a consumer's events are published for taps alone. That includes an event that was admitted just before
-// an ordered owner appeared: it must not overtake the unowned events.
+// forTaps reports whether a consumer's events are published for taps alone. That includes an event that was admitted
+// just before an ordered owner appeared: it must not overtake the unowned events.
 func (t *routes) forTaps(consumer string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -203,7 +203,7 @@ func (r *reader) rewind() {
 	clear(r.routes.unowned.rereads)
 	r.routes.mu.Unlock()
 	for consumer, from := range rereads {
-		if first, any := r.passed[consumer]; any {
+		if first, ok := r.passed[consumer]; ok {
 			from = min(from, first)
 		}
 		place, reading := r.waiting[consumer]

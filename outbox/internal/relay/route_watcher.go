@@ -105,7 +105,8 @@ func (l *routeWatcher) refreshDurablesLocked(ctx context.Context, info *jetstrea
 	return nil
 }
 
-// ensureFresh lists the durables unless the last listing is younger than routesInterval. Call it before judging a message as lost.
+// ensureFresh lists the durables unless the last listing is younger than routesInterval. Call it before judging a
+// message as lost.
 func (l *routeWatcher) ensureFresh(ctx context.Context) error {
 	l.mu.Lock()
 	known := time.Since(l.listedAt) < routesInterval

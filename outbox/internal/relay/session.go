@@ -165,8 +165,8 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	if err := s.loadUnowned(ctx, routes); err != nil {
 		return nil, err
 	}
-	lookout := &routeWatcher{session: s, routes: routes, claims: map[string]string{}, streamCreated: info.Created, streamLast: info.State.LastSeq}
-	if err := lookout.refresh(ctx, true); err != nil {
+	watcher := &routeWatcher{session: s, routes: routes, claims: map[string]string{}, streamCreated: info.Created, streamLast: info.State.LastSeq}
+	if err := watcher.refresh(ctx, true); err != nil {
 		return nil, err
 	}
 	waiting, err := s.host.WaitingConsumers(ctx)
@@ -174,12 +174,12 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		return nil, err
 	}
 	routes.seedMissing(waiting)
-	reclaimer := &reclaimer{session: s, frontier: front, routes: routes, routeWatcher: lookout, lost: make(chan []unsettledRow)}
+	reclaimer := &reclaimer{session: s, frontier: front, routes: routes, routeWatcher: watcher, lost: make(chan []unsettledRow)}
 	if err := reclaimer.reclaimAtStart(ctx, info, stream); err != nil {
 		return nil, err
 	}
 	recovery := &recovery{session: s, frontier: front, routes: routes}
-	if err := recovery.checkForDataLoss(ctx, lookout); err != nil {
+	if err := recovery.checkForDataLoss(ctx, watcher); err != nil {
 		return nil, err
 	}
 	publisher, err := newPublisher(ctx, s, routes, recovery)
@@ -188,12 +188,12 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	}
 	reader := &reader{session: s, frontier: front, routes: routes, publisher: publisher, maxPayload: maxPayload, cursor: cursor,
 		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheadPacer: pacer{maxPause: maxAheadPause}}
-	return &loops{reader, lookout, map[string]func(context.Context) error{
+	return &loops{reader, watcher, map[string]func(context.Context) error{
 		"listen":       s.wake.listen,
 		"settle":       (&settler{session: s, frontier: front, publisher: publisher, recovery: recovery, reclaimer: reclaimer}).settleLoop,
-		"routes":       lookout.routesLoop,
+		"routes":       watcher.routesLoop,
 		"reclaim":      reclaimer.reclaimLoop,
-		"trim":         (&trimmer{s: s, routes: routes, routeWatcher: lookout, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,
+		"trim":         (&trimmer{s: s, routes: routes, routeWatcher: watcher, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,
 		"decisions":    (&decisionSweeper{session: s, routes: routes}).decisionsLoop,
 		"purge":        (&purger{session: s, handingOver: routes.handingOver}).purgeLoop,
 		"handover":     (&handover{session: s, routes: routes, publisher: publisher}).handoverLoop,

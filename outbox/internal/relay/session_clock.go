@@ -25,24 +25,25 @@ type dbClock struct {
 	applied   time.Duration // total shift already applied to due times
 }
 
-// minClockJump is the smallest change that counts as a jump. Slow requests and ordinary clock corrections stay below it.
+// minClockJump is the smallest change that counts as a jump. Slow requests and ordinary clock corrections stay below
+// it.
 const minClockJump = 3 * time.Second
 
 // observe records the database's time, with the local times of query and reply.
-func (c *dbClock) observe(epoch int64, said, asked, answered time.Time) {
+func (c *dbClock) observe(epoch int64, dbTime, sentAt, repliedAt time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.localTime.IsZero() || epoch != c.epoch && epoch != c.epoch+1:
 		c.offset, c.applied = 0, 0
-	case said.Before(c.dbTime.Add(asked.Sub(c.localTime) - minClockJump)):
+	case dbTime.Before(c.dbTime.Add(sentAt.Sub(c.localTime) - minClockJump)):
 		c.jumpedAt = c.localTime
-		c.offset -= c.dbTime.Add(asked.Sub(c.localTime)).Sub(said)
-	case said.After(c.dbTime.Add(answered.Sub(c.localTime) + minClockJump)):
+		c.offset -= c.dbTime.Add(sentAt.Sub(c.localTime)).Sub(dbTime)
+	case dbTime.After(c.dbTime.Add(repliedAt.Sub(c.localTime) + minClockJump)):
 		c.jumpedAt = c.localTime
-		c.offset += said.Sub(c.dbTime.Add(answered.Sub(c.localTime)))
+		c.offset += dbTime.Sub(c.dbTime.Add(repliedAt.Sub(c.localTime)))
 	}
-	c.epoch, c.dbTime, c.localTime = epoch, said, answered
+	c.epoch, c.dbTime, c.localTime = epoch, dbTime, repliedAt
 }
 
 // pendingShift returns the shift still to apply to due times, and the time since the clock jumped.

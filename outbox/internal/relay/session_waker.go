@@ -109,7 +109,7 @@ func (w *waker) recordArrivals(ctx context.Context, n int) error {
 }
 
 // wait blocks until the reader should query again, for at most maxWait.
-func (w *waker) wait(ctx context.Context, most time.Duration) error {
+func (w *waker) wait(ctx context.Context, maxWait time.Duration) error {
 	if !w.busy && !w.asleep {
 		w.nextPoll = busyPause
 		return w.setAsleep(ctx, true) // return at once, so that the reader queries once more
@@ -119,7 +119,7 @@ func (w *waker) wait(ctx context.Context, most time.Duration) error {
 		pause = w.nextPoll
 		w.nextPoll = min(2*w.nextPoll, w.relay.cfg.PollInterval)
 	}
-	timer := time.NewTimer(min(pause, most))
+	timer := time.NewTimer(min(pause, maxWait))
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():

@@ -135,12 +135,12 @@ func isDataError(err error) bool {
 }
 
 func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update string) error {
-	most := 0
+	capacity := 0
 	for _, a := range got {
-		most += len(a.batch.Outcomes)
+		capacity += len(a.batch.Outcomes)
 	}
-	last := make(map[string]int, most) // event id → index in rows
-	rows := newSettleColumns(most)
+	last := make(map[string]int, capacity) // event id → index in rows
+	rows := newSettleColumns(capacity)
 	var failed attemptColumns
 	var working runningColumns
 	var unsure []string

@@ -46,12 +46,12 @@ type settleColumns struct {
 	postponed             []bool
 }
 
-func newSettleColumns(most int) settleColumns {
+func newSettleColumns(capacity int) settleColumns {
 	return settleColumns{
-		ids: make([]string, 0, most), generations: make([]int, 0, most), attempts: make([]int, 0, most),
-		retryCounts: make([]int, 0, most), retryIn: make([]*float64, 0, most), codes: make([]*string, 0, most), messages: make([]*string, 0, most),
-		instance: make([]int, 0, most), started: make([]time.Time, 0, most), durations: make([]float64, 0, most),
-		streamSeqs: make([]int64, 0, most), published: make([]time.Time, 0, most), postponed: make([]bool, 0, most),
+		ids: make([]string, 0, capacity), generations: make([]int, 0, capacity), attempts: make([]int, 0, capacity),
+		retryCounts: make([]int, 0, capacity), retryIn: make([]*float64, 0, capacity), codes: make([]*string, 0, capacity), messages: make([]*string, 0, capacity),
+		instance: make([]int, 0, capacity), started: make([]time.Time, 0, capacity), durations: make([]float64, 0, capacity),
+		streamSeqs: make([]int64, 0, capacity), published: make([]time.Time, 0, capacity), postponed: make([]bool, 0, capacity),
 	}
 }
 

@@ -63,7 +63,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 // markedUpTo returns the seq below which no row is still in flight.
 func (s *settler) markedUpTo() int64 {
 	reached := s.progress.Load() + 1
-	if seq, any := s.publisher.lowestSeq(); any {
+	if seq, ok := s.publisher.lowestSeq(); ok {
 		reached = min(reached, seq)
 	}
 	return reached

@@ -72,7 +72,7 @@ func (w *sweep) advance(ctx context.Context) error {
 	defer w.sweeping.Unlock()
 	low := w.low.Load()
 	if low < w.upTo {
-		batch, scale := w.asyncBatch(), int64(w.toPostgres.scale())
+		batch, scale := w.asyncCommitBatch(), int64(w.toPostgres.scale())
 		batch.Queue(w.cfg.Schema.SQL(trackRows), low, min(low+maxSweepScan*scale, w.upTo), maxSweepRows*scale).QueryRow(func(row pgx.Row) error { return row.Scan(&low) })
 		if err := w.lease.commit(ctx, batch); isLockTimeout(err) {
 			w.log.Warn().Err(err).Msg("outbox rows are locked; a relay takeover would take longer")
@@ -84,13 +84,13 @@ func (w *sweep) advance(ctx context.Context) error {
 		w.low.Store(low)
 	}
 	// Keep the watermark at or below the gaps, so that a new relay finds rows that commit late.
-	if seq, any := w.seqGaps.lowest(); any {
+	if seq, ok := w.seqGaps.lowest(); ok {
 		low = min(low, seq)
 	}
 	if low <= w.storedLow {
 		return nil
 	}
-	batch := w.asyncBatch()
+	batch := w.asyncCommitBatch()
 	batch.Queue(w.cfg.Schema.SQL(`update {{schema}}.meta set relay_low = $1 where relay_low < $1`), low)
 	if err := w.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("note progress: %w", err)
@@ -99,9 +99,9 @@ func (w *sweep) advance(ctx context.Context) error {
 	return nil
 }
 
-// asyncBatch begins a fenced transaction that commits asynchronously. Steps that a crash loses are repeated, and the
-// WAL order ensures that a later step never survives an earlier one.
-func (w *sweep) asyncBatch() *pgx.Batch {
+// asyncCommitBatch begins a fenced transaction that commits asynchronously. Steps that a crash loses are repeated, and
+// the WAL order ensures that a later step never survives an earlier one.
+func (w *sweep) asyncCommitBatch() *pgx.Batch {
 	batch := w.lease.fenced(3 * time.Second)
 	batch.Queue(forceIndexScans)
 	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
@@ -117,7 +117,7 @@ func (w *sweep) trackPassed(ctx context.Context) error {
 	if len(seqs) == 0 {
 		return nil
 	}
-	batch := w.asyncBatch()
+	batch := w.asyncCommitBatch()
 	batch.Queue(w.cfg.Schema.SQL(`
 		update {{schema}}.outbox o set tracked_status = o.status
 		where o.status = 'pending' and o.tracked_status is null and o.seq = any(array(select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked))`), seqs)

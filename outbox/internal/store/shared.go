@@ -27,7 +27,8 @@ const MaxReadBytes = 8 << 20
 // MaxDecisionBatch bounds the events in one statement or NATS message of a bulk decision.
 const MaxDecisionBatch = 250
 
-// ReplayID is the message id of a replay. An operator and the relay may both publish a generation: the stream keeps one message.
+// ReplayID is the message id of a replay. An operator and the relay may both publish a generation: the stream keeps one
+// message.
 func ReplayID(e *mesh.Event, subscription string) string {
 	return fmt.Sprintf("%s#%s#%d", e.ID, subscription, e.Generation)
 }
