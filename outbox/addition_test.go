@@ -71,7 +71,7 @@ func TestOlderProgramsWorkOnASchemaWithAdditions(t *testing.T) {
 	}
 	all, err := outbox.DefaultSchema.MigrationStatus(t.Context(), conn)
 	if err != nil || len(all) != known+2 || all[known-1].Newer || !all[known].Newer || all[known+1].Name != "search" || all[known+1].AppliedAt.IsZero() || all[known+1].OldestProgram != 3 {
-		t.Errorf("status %+v, error %v", all, err)
+		t.Errorf("status %+v, error %v; want the known migrations and two newer ones, the last being search, applied, with oldest program 3", all, err)
 	}
 	for _, to := range []int{0, known + 1} {
 		if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn, to, true); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("migration %d (search) of schema mesh is newer", known+2)) {
@@ -165,7 +165,7 @@ func TestMigrationsThatStateNoOldestProgramOfTheirs(t *testing.T) {
 	for _, stated := range []string{" 2", fmt.Sprintf(" %d", known+2), " three", ""} {
 		outbox.AddMigrations(t, map[string]string{migration(1, "x.up"): "-- oldest program:" + stated + "\nselect 1;", migration(1, "x.down"): "select 1;"})
 		if err := outbox.Migrate(t.Context(), conn); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("_x.up.sql: the oldest program must be a version from 3 to %d, not%s", known+1, stated)) {
-			t.Errorf("%q: %v", stated, err)
+			t.Errorf("oldest program %q: %v; want an error that names the valid range", stated, err)
 		}
 	}
 }

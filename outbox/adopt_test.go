@@ -116,7 +116,7 @@ func TestAdoptedOutboxGoesOnAsItsOriginal(t *testing.T) {
 					t.Errorf("a copy took the outcomes of its original: %+v", row)
 				}
 				if row := env.AwaitStatus(env.Write(keyed("first"))[0].Row.ID, outbox.StatusSkipped); row.DuplicateOf != purged {
-					t.Errorf("%+v", row)
+					t.Errorf("row %+v; want a duplicate of the purged event", row)
 				}
 				if present := scan[string](t, env, sourceID); present == former {
 					t.Error("a copy has the source id of its original")
@@ -124,7 +124,7 @@ func TestAdoptedOutboxGoesOnAsItsOriginal(t *testing.T) {
 			}
 			a := adopt(t, op)
 			if a.Kept == relayFirst || !slices.Equal(a.Takes, []string{former}) || a.Source != scan[string](t, env, sourceID) || (a.Source == former) == relayFirst {
-				t.Errorf("%+v, the original was %s", a, former)
+				t.Errorf("adoption %+v, the original was %s; want it to take the original's id, and keep it only if no relay ran first", a, former)
 			}
 			if relayFirst {
 				runOut(t, env)
@@ -172,7 +172,7 @@ func TestCopyOfAnAdoptedOutboxTakesNothingFromIt(t *testing.T) {
 	stop := began(t, third)
 	is, err := outbox.DefaultSchema.Sources(t.Context(), third.Pool)
 	if err != nil || len(is.Former) > 0 || !slices.Equal(is.Original, ids) || slices.Contains(ids, is.Source) {
-		t.Errorf("%+v, %v; the original is %v", is, err, ids)
+		t.Errorf("sources %+v, %v; the original is %v; want those as Original, no former id, and a new source", is, err, ids)
 	}
 	began(t, second)
 	_, err = operator(third, op.Mesh).Adoption(t.Context())
@@ -251,7 +251,7 @@ func TestFormerIDThatNobodyNotedIsNamed(t *testing.T) {
 	handlers.Handle((&sink{}).on("orders"))
 	awaitAcked(t, admin, "orders", 1)
 	if a := adopt(t, operator(admin, mustMesh(t, admin)), former); !slices.Equal(a.Takes, []string{former}) {
-		t.Errorf("%+v", a)
+		t.Errorf("adoption %+v; want it to take only the former source", a)
 	}
 	runOut(t, admin)
 	admin.AwaitStatus(id, outbox.StatusDispatched)

@@ -113,7 +113,7 @@ func TestBacklogGoesByAtomicBatches(t *testing.T) {
 	in := checkPlaces(t, env, 2001)
 	// What was acked too late for the relay counts as a duplicate too.
 	if stats := relay.Stats(); in < 500 || in > 1999 || stats.Published+stats.Duplicates != 2000 || stats.Duplicates == 0 {
-		t.Errorf("%d in batches, %+v", in, stats)
+		t.Errorf("%d in batches, %+v; want 500 to 1999 in batches, and 2000 publishes with some duplicates", in, stats)
 	}
 }
 

@@ -78,7 +78,7 @@ func TestBacklogReadsLittleOfALargeTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	if b.Pending != 50_000 || !b.Estimated || b.Tracked[outbox.StatusFailed] != 15_000 || b.OldestPending < time.Hour || b.OldestUnsettled < time.Hour || b.Lease.Held() {
-		t.Errorf("%+v", b)
+		t.Errorf("backlog %+v; want an estimate of 50000 pending, 15000 failed, ages of at least 1h, and no lease held", b)
 	}
 }
 
@@ -101,7 +101,7 @@ func TestBacklogOfAnEmptyOutbox(t *testing.T) {
 	env := meshtest.New(t)
 	b, err := outbox.Schema("mesh").Backlog(t.Context(), env.Pool)
 	if err != nil || b.Pending != 0 || b.Estimated || b.OldestPending != 0 || b.OldestUnsettled != 0 || b.Lease.Held() || b.Lease.Epoch != 0 {
-		t.Errorf("%+v, %v", b, err)
+		t.Errorf("backlog %+v, %v; want an empty backlog and no lease", b, err)
 	}
 	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "a relay to hold the lease", func() bool {

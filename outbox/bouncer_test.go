@@ -169,7 +169,7 @@ func chain(t *testing.T, env *meshtest.Env, url string, mode pgx.QueryExecMode) 
 	}
 	row, attempts := env.Row(rest.Items[0].ID)
 	if want := event(0, 0); !bytes.Equal(row.Payload[:4], want.Payload[:4]) || row.Headers["x-shop"] != want.Headers["x-shop"] || row.MaxRetries != 5 || !row.Time.Equal(want.Time) || len(attempts) != row.RetryCount {
-		t.Errorf("row %+v, attempts %+v", row, attempts)
+		t.Errorf("row %+v, attempts %+v; want the event as written, and one attempt per failure", row, attempts)
 	}
 
 	op := operator(env, m)
@@ -180,7 +180,7 @@ func chain(t *testing.T, env *meshtest.Env, url string, mode pgx.QueryExecMode) 
 	}
 	failed, err := outbox.List(t.Context(), env.Pool, outbox.Filter{Status: outbox.StatusFailed}, 0, "")
 	if err != nil || len(failed.Items) != 2 || failed.Items[0].ErrorMessage != `it's \ no` {
-		t.Errorf("%+v, error %v", failed, err)
+		t.Errorf("failed events %+v, error %v; want 2, with the handler's message", failed, err)
 	}
 	failing.Store(false)
 	for i, do := range []func(context.Context, string, outbox.Action) (outbox.Row, error){op.Replay, op.Skip, op.Dispatch, op.Fail} {

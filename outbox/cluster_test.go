@@ -189,7 +189,7 @@ func (c *clusterChain) check(t *testing.T) {
 	}
 	c.each(t, "MESH_DEAD", func(msg jetstream.Msg) { t.Errorf("dead letter %s: %v", msg.Subject(), msg.Headers()) })
 	if s := c.relay.Stats(); s.Parked != 0 {
-		t.Errorf("%+v", s)
+		t.Errorf("stats %+v; want no parked event", s)
 	}
 	t.Logf("%d events so far, %+v", len(c.written), c.relay.Stats())
 }

@@ -156,6 +156,6 @@ func TestEndOfACommandIsNoted(t *testing.T) {
 		t.Error("the relay gave up over a row that somebody held")
 	}
 	if row, attempts := env.Row(id); row.Status != outbox.StatusDispatched || row.Attempt != 1 || len(attempts) != 0 {
-		t.Errorf("row %+v with attempts %+v", row, attempts)
+		t.Errorf("row %+v with attempts %+v; want it dispatched at attempt 1 without failures", row, attempts)
 	}
 }

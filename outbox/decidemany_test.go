@@ -102,7 +102,7 @@ func TestOperatorsKnowTheSubscription(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, rec, err := op.Get(t.Context(), slow); err != nil || rec.MaxRetries != 300 || rec.Exhausted {
-		t.Errorf("record %+v, %v", rec, err)
+		t.Errorf("record %+v, %v; want MaxRetries 300, not exhausted", rec, err)
 	}
 	close(end)
 }

@@ -89,15 +89,15 @@ func TestFailureGroupsCountEveryFailedEventUntilItSucceeds(t *testing.T) {
 	env.AwaitCount(outbox.StatusFailed, 30)
 	groups := groupsOf(t, env)
 	if len(groups) != 3 || groups[0].EventType != "order.never" {
-		t.Fatalf("groups %+v", groups)
+		t.Fatalf("groups %+v; want 3, with order.never first", groups)
 	}
 	for _, g := range groups {
 		want := map[string][3]int{"order.never": {0, 10, 0}, "order.later": {10, 0, 10}, "order.retried": {10, 0, 0}}[g.EventType]
 		if g.Total != 10 || [3]int{g.Retryable, g.Exhausted, g.Postponed} != want || g.Status != "failed" || g.Error != "order *: the ledger is down" || g.Consumer != "orders" {
-			t.Errorf("group %+v", g)
+			t.Errorf("group %+v; want 10 failed events of consumer orders with the ledger error, in the expected states", g)
 		}
 		if (g.NextRetryAt == nil) != (g.Retryable == 0) || g.FirstSeenAt.IsZero() || g.LastSeenAt.Before(g.FirstSeenAt) {
-			t.Errorf("times of %+v", g)
+			t.Errorf("times of %+v; want NextRetryAt only if retryable, and FirstSeenAt <= LastSeenAt", g)
 		}
 		page, err := outbox.Find(t.Context(), env.Pool, outbox.Query{Fingerprints: []string{g.Fingerprint}}, 200, "")
 		if err != nil || len(page.Items) != 10 || !slices.ContainsFunc(page.Items, func(r outbox.Row) bool { return r.ID == g.Sample && r.Type == g.EventType }) {
@@ -123,7 +123,7 @@ func TestFailureGroupsCountEveryFailedEventUntilItSucceeds(t *testing.T) {
 		t.Fatal(err)
 	}
 	if groups := groupsOf(t, env); len(groups) != 0 {
-		t.Errorf("after the purge: %+v", groups)
+		t.Errorf("after the purge: %+v; want no group", groups)
 	}
 }
 
@@ -147,7 +147,7 @@ func TestMigrateTakesOverFailures(t *testing.T) {
 	fail("4, 5")
 	groups := groupsOf(t, env)
 	if len(groups) != 1 || groups[0].Total != 5 || groups[0].Exhausted != 5 || groups[0].Error != "order * is lost" {
-		t.Errorf("groups %+v", groups)
+		t.Errorf("groups %+v; want one group of 5 exhausted events with error 'order * is lost'", groups)
 	}
 }
 
@@ -268,12 +268,12 @@ func TestFailuresAreFoundInEveryQueryMode(t *testing.T) {
 				found, cursor = found+len(page.Items), page.NextCursor
 			}
 			if found != 5 {
-				t.Errorf("%s: %d events match %+v", mode, found, q)
+				t.Errorf("%s: %d events match %+v; want 5", mode, found, q)
 			}
 		}
 		groups, _, err := outbox.DefaultSchema.FailureGroups(t.Context(), pool, outbox.GroupFilter{Consumer: "orders"})
 		if err != nil || len(groups) != 1 || groups[0].Total != 5 {
-			t.Errorf("%s: %+v, %v", mode, groups, err)
+			t.Errorf("%s: %+v, %v; want one group of 5 events", mode, groups, err)
 		}
 	}
 }
@@ -284,7 +284,7 @@ func TestFindRefusesBadInputByName(t *testing.T) {
 	env.Write(events("orders", 3)...)
 	page, err := outbox.Find(t.Context(), env.Pool, outbox.Query{Consumers: []string{"orders", "bills"}}, 1, "")
 	if err != nil || page.NextCursor == "" {
-		t.Fatal(page, err)
+		t.Fatalf("page %+v, error %v; want a next cursor", page, err)
 	}
 	if next, err := outbox.Find(t.Context(), env.Pool, outbox.Query{Consumers: []string{"bills", "orders"}}, 1, page.NextCursor); err != nil || len(next.Items) != 1 {
 		t.Errorf("the same filter in another order: %+v, %v", next, err)
@@ -301,7 +301,7 @@ func TestFindRefusesBadInputByName(t *testing.T) {
 	} {
 		_, err := outbox.Find(t.Context(), env.Pool, c.query, 0, c.cursor)
 		if wrong := (*mesh.FieldError)(nil); !errors.As(err, &wrong) || wrong.Field != field {
-			t.Errorf("%s: %v", field, err)
+			t.Errorf("%s: %v; want a FieldError for that field", field, err)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func TestEventsInFlightAreSettledLikeOthers(t *testing.T) {
 		t.Errorf("in flight: %q\nothers:    %q", got, want)
 	}
 	if stats := relay.Stats(); stats.Settled != 2*5 || stats.Ignored != 2*2 {
-		t.Errorf("%+v", stats)
+		t.Errorf("stats %+v; want 10 settled and 4 ignored", stats)
 	}
 	if row, _ := env.Row(bystander.ID); row.Status != outbox.StatusPending {
 		t.Errorf("another event with the same number is %s", row.Status)

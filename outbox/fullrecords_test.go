@@ -63,10 +63,10 @@ func TestFullBucketOfRecordsStopsNobody(t *testing.T) {
 			return row.Status == outbox.StatusFailed && row.NextRetryAt == nil && len(attempts) == 3
 		})
 		if row.RetryCount != 3 || row.ErrorMessage != "out of paper" || attempts[0].ErrorMessage != "out of paper" {
-			t.Errorf("row %+v, attempts %+v", row, attempts)
+			t.Errorf("row %+v, attempts %+v; want RetryCount 3 and the error 'out of paper' in both", row, attempts)
 		}
 		if rec, _, err := m.Record(t.Context(), "labels", w.Row.ID); rec != nil || err != nil {
-			t.Errorf("record %+v, %v", rec, err)
+			t.Errorf("record %+v, %v; want no record", rec, err)
 		}
 	}
 	env.AwaitStatus(written[2].Row.ID, outbox.StatusDispatched)

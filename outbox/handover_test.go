@@ -408,6 +408,6 @@ func TestUnownedColumnIsAddedToStoredRows(t *testing.T) {
 	before, _ := env.Row(id) // a service may be deployed before the migration
 	migrated(t, conn)
 	if after, _ := env.Row(id); before.Unowned || after.Unowned || after.Status != outbox.StatusDispatched {
-		t.Errorf("before %+v, after %+v", before, after)
+		t.Errorf("before %+v, after %+v; want it dispatched and never unowned", before, after)
 	}
 }

@@ -250,7 +250,7 @@ func TestLeaseIsRenewedWhileTheRelayOpens(t *testing.T) {
 	first := lease("lease_until")
 	meshtest.Await(t, "the time of the first lease to be over", func() bool { return lease("clock_timestamp() > '"+first+"'") == "true" })
 	if lease("lease_until > clock_timestamp()") != "true" || lease("lease_epoch") != "1" || relay.Stats().Active {
-		t.Errorf("lease until %s, epoch %s, %+v", lease("lease_until"), lease("lease_epoch"), relay.Stats())
+		t.Errorf("lease until %s, epoch %s, %+v; want an unexpired lease of epoch 1, and this relay not active", lease("lease_until"), lease("lease_epoch"), relay.Stats())
 	}
 	if err := slow.Rollback(t.Context()); err != nil {
 		t.Fatal(err)

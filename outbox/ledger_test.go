@@ -126,7 +126,7 @@ func TestRowRecordAndDeadLetterLiveEquallyLong(t *testing.T) {
 		t.Errorf("rows %v", left(t, env))
 	}
 	if open, err := m.Engine(sibling.Only).Ledger.OpenDecisions(t.Context()); err != nil || len(open) != 0 {
-		t.Errorf("open decisions %+v, error %v", open, err)
+		t.Errorf("open decisions %+v, error %v; want none", open, err)
 	}
 	// The failed one can still be replayed.
 	if _, err := op.Replay(t.Context(), ids["failed"], outbox.Action{}); err != nil {
@@ -200,16 +200,16 @@ func TestRecordThatChangedIsNotForgotten(t *testing.T) {
 	}
 	got, now, err := m.Record(t.Context(), "orders", rec.EventID)
 	if open, _ := m.Engine(sibling.Only).Ledger.OpenDecisions(t.Context()); err != nil || got == nil || got.Generation != 2 || len(open) != 1 || open[0].Generation != 2 {
-		t.Fatalf("record %+v, open %+v, error %v", got, open, err)
+		t.Fatalf("record %+v, open %+v, error %v; want a record and one open decision, both of generation 2", got, open, err)
 	}
 	if err := m.Engine(sibling.Only).Ledger.ForgetRecord(t.Context(), "orders", rec.EventID, now); err != nil {
 		t.Fatal(err)
 	}
 	if got, _, err := m.Record(t.Context(), "orders", rec.EventID); err != nil || got != nil {
-		t.Errorf("record %+v, error %v", got, err)
+		t.Errorf("record %+v, error %v; want no record", got, err)
 	}
 	if open, err := m.Engine(sibling.Only).Ledger.OpenDecisions(t.Context()); err != nil || len(open) != 0 {
-		t.Errorf("open %+v, error %v", open, err)
+		t.Errorf("open %+v, error %v; want no open decision", open, err)
 	}
 }
 

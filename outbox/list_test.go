@@ -107,7 +107,7 @@ func TestPagesDoNotShiftWhenRowsAreWritten(t *testing.T) {
 	env.Write(events("bills", 5)...)
 	next, err := outbox.List(t.Context(), env.Pool, outbox.Filter{}, 2, page.NextCursor)
 	if err != nil || len(next.Items) != 2 || next.Items[0].ID != old[1].Row.ID || next.NextCursor != "" {
-		t.Errorf("%+v, %v", next, err)
+		t.Errorf("next page %+v, %v; want the last page, with 2 events, starting at the second old one", next, err)
 	}
 }
 
@@ -139,7 +139,7 @@ func TestListRefusesBadInputByName(t *testing.T) {
 		_, err := outbox.List(t.Context(), env.Pool, c.filter, c.limit, c.cursor)
 		var field *mesh.FieldError
 		if !errors.As(err, &field) || field.Field != c.field {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: %v; want a FieldError for the invalid field", name, err)
 		}
 	}
 	if _, _, err := outbox.Get(t.Context(), env.Pool, "42"); err == nil {

@@ -107,7 +107,7 @@ func (h *history) again() {
 	event := meshtest.Event(h.consumer)
 	event.IdempotencyKey = e.key
 	if w := h.env.Write(event)[0]; !w.Existed || w.Row.ID != e.id {
-		h.t.Fatalf("written twice: %+v", w)
+		h.t.Fatalf("written twice: %+v; want Existed, with the first event's id", w)
 	}
 }
 

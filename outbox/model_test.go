@@ -255,7 +255,7 @@ func (h *history) end() {
 	for _, e := range h.events {
 		s := e.possible[0]
 		if s.status != outbox.StatusDispatched || s.ok && h.handler.runs[e.id].successes == 0 {
-			h.t.Fatalf("event %s is lost: %+v", e.id, s)
+			h.t.Fatalf("event %s is lost: %+v; want it dispatched, after a successful run if the handler settled it", e.id, s)
 		}
 	}
 }

@@ -246,7 +246,7 @@ func TestFailedRunLeavesNothingBehind(t *testing.T) {
 			id := env.Write(order)[0].Row.ID
 			row := env.AwaitStatus(id, outbox.StatusFailed)
 			if row.ErrorCode != c.code || !strings.Contains(row.ErrorMessage, c.message) || (row.NextRetryAt == nil) != c.exhausted {
-				t.Errorf("row %+v", row)
+				t.Errorf("row %+v; want this case's error code, message and exhaustion", row)
 			}
 			const traces = `select (select count(*) from effect where event = $1) + (select count(*) from mesh.inbox where event_id::text = $1) + (select count(*) from mesh.outbox where consumer = $2)`
 			if n := scan[int](t, env, traces, id, bills); n != 0 {
@@ -352,7 +352,7 @@ func TestNotesBelongToASubscriptionByName(t *testing.T) {
 		}
 		if c.carry {
 			if n, err := outbox.RenameInbox(t.Context(), env.Pool, c.before, c.name); n != 1 || err != nil {
-				t.Fatal(n, err)
+				t.Fatalf("RenameInbox moved %d notes, error %v; want 1", n, err)
 			}
 		}
 		_, stop := env.Handle(named(c.name)) // whose durable begins at the beginning
@@ -496,7 +496,7 @@ func TestRunThatWaitsInVainTimesOut(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	id := env.Write(keyed("k"))[0].Row.ID
 	if row := env.AwaitStatus(id, outbox.StatusFailed); row.ErrorCode != mesh.CodeTimeout {
-		t.Errorf("row %+v", row)
+		t.Errorf("row %+v; want error code handler_timeout", row)
 	}
 	rollback(t, stranger)
 	env.AwaitStatus(id, outbox.StatusDispatched)
@@ -512,7 +512,7 @@ func TestPayloadThatDoesNotDecodeIsDeadAtOnce(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	id := env.Write(keyed("k"))[0].Row.ID
 	if row := env.AwaitStatus(id, outbox.StatusFailed); row.ErrorCode != mesh.CodeUndecodable || row.NextRetryAt != nil || notes(t, env) != 0 {
-		t.Errorf("row %+v", row)
+		t.Errorf("row %+v; want it exhausted as undecodable, without an inbox note", row)
 	}
 }
 

@@ -60,16 +60,16 @@ func TestFailedEventIsReplayedAndItsTrailIsKept(t *testing.T) {
 	h.set(nil)
 	row, err := op.Replay(t.Context(), id, outbox.Action{By: "ada", Reason: "it is back"})
 	if err != nil || row.Status != outbox.StatusPending || row.RetryCount != 1 || row.Generation != 1 {
-		t.Fatalf("replay: %+v, %v", row, err)
+		t.Fatalf("replay: %+v, %v; want pending, RetryCount 1, generation 1", row, err)
 	}
 	row = env.AwaitStatus(id, outbox.StatusDispatched)
 	_, attempts := env.Row(id)
 	if row.RetryCount != 1 || row.Generation != 1 || row.ErrorCode != "" || len(attempts) != 1 || h.deliveries(id) != 2 {
-		t.Errorf("row %+v, attempts %+v, %d deliveries", row, attempts, h.deliveries(id))
+		t.Errorf("row %+v, attempts %+v, %d deliveries; want RetryCount 1, generation 1, no error, 1 attempt, 2 deliveries", row, attempts, h.deliveries(id))
 	}
 	rec, _, err := m.Record(t.Context(), "orders", id)
 	if err != nil || rec == nil || rec.Status != mesh.RecordDispatched || rec.RetryCount != 1 || rec.DecidedBy != "ada" || len(rec.Attempts) != 2 {
-		t.Errorf("record %+v, %v", rec, err)
+		t.Errorf("record %+v, %v; want dispatched, RetryCount 1, decided by ada, 2 attempts", rec, err)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestExhaustedEventGetsOneMoreAttemptOrAFreshBudget(t *testing.T) {
 	id := env.Write(e)[0].Row.ID
 	row := env.AwaitStatus(id, outbox.StatusFailed)
 	if row.NextRetryAt != nil || row.RetryCount != 1 {
-		t.Fatalf("exhausted: %+v", row)
+		t.Fatalf("exhausted: %+v; want RetryCount 1 and no retry planned", row)
 	}
 	failedAgain := func(reset bool) outbox.Row {
 		t.Helper()
@@ -101,15 +101,15 @@ func TestExhaustedEventGetsOneMoreAttemptOrAFreshBudget(t *testing.T) {
 		return row
 	}
 	if row := failedAgain(false); row.RetryCount != 2 || row.NextRetryAt != nil {
-		t.Errorf("one more attempt: %+v", row)
+		t.Errorf("one more attempt: %+v; want RetryCount 2 and no retry planned", row)
 	}
 	// A budget of one retry: the first failure exhausts it here too, the count goes on.
 	if row := failedAgain(true); row.RetryCount != 3 || row.NextRetryAt != nil {
-		t.Errorf("a fresh budget: %+v", row)
+		t.Errorf("a fresh budget: %+v; want RetryCount 3 and no retry planned", row)
 	}
 	dead, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{Consumer: "orders"}, 50, "")
 	if err != nil || len(dead) != 3 || dead[0].ID != id || dead[0].Generation != 2 || dead[2].Generation != 0 || dead[0].RetryCount != 3 {
-		t.Errorf("dead letters %+v, %v", dead, err)
+		t.Errorf("dead letters %+v, %v; want 3 of the event, from generation 2 (RetryCount 3) down to 0", dead, err)
 	}
 }
 
@@ -130,10 +130,10 @@ func TestSkippedEventIsNotHandled(t *testing.T) {
 	}
 	op := operator(env, m)
 	if row, err := op.Skip(t.Context(), ids[0], outbox.Action{By: "ada"}); err != nil || row.Status != outbox.StatusSkipped || row.SettledAt == nil {
-		t.Fatalf("skip: %+v, %v", row, err)
+		t.Fatalf("skip: %+v, %v; want skipped and settled", row, err)
 	}
 	if row, err := op.Dispatch(t.Context(), ids[1], outbox.Action{By: "ada"}); err != nil || row.Status != outbox.StatusDispatched {
-		t.Fatalf("dispatch: %+v, %v", row, err)
+		t.Fatalf("dispatch: %+v, %v; want dispatched", row, err)
 	}
 	last := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.Handle(sub)
@@ -171,7 +171,7 @@ func TestEventFailedByHandIsTriedAgainWhenItIsDue(t *testing.T) {
 	stopRelay() // which may find it due at once
 	row, err := operator(env, m).Fail(t.Context(), id, outbox.Action{ErrorCode: "stuck", ErrorMessage: "it hangs"})
 	if err != nil || row.Status != outbox.StatusFailed || row.RetryCount != 1 || row.NextRetryAt == nil || row.ErrorCode != "stuck" {
-		t.Fatalf("fail: %+v, %v", row, err)
+		t.Fatalf("fail: %+v, %v; want failed with code stuck, RetryCount 1, and a retry planned", row, err)
 	}
 	page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{Status: outbox.StatusFailed}, 0, "")
 	if err != nil || len(page.Items) != 1 {
@@ -180,7 +180,7 @@ func TestEventFailedByHandIsTriedAgainWhenItIsDue(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	row = env.AwaitStatus(id, outbox.StatusDispatched)
 	if row.Generation != 1 || row.RetryCount != 1 {
-		t.Errorf("row %+v", row)
+		t.Errorf("row %+v; want generation 1 and RetryCount 1", row)
 	}
 	close(release) // the first handler succeeds, too late
 	meshtest.Await(t, "the late success in the log", func() bool {
@@ -188,7 +188,7 @@ func TestEventFailedByHandIsTriedAgainWhenItIsDue(t *testing.T) {
 		return len(attempts) == 1 && attempts[0].Generation == 0 && attempts[0].ErrorCode == ""
 	})
 	if late, _ := env.Row(id); late.Generation != 1 || late.Status != outbox.StatusDispatched {
-		t.Errorf("row %+v", late)
+		t.Errorf("row %+v; want it still dispatched in generation 1", late)
 	}
 }
 
@@ -203,7 +203,7 @@ func TestFailureOfAnEventThatNobodyTakesCounts(t *testing.T) {
 	}
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	if row, err := operator(env, m).Fail(t.Context(), id, outbox.Action{}); err != nil || row.RetryCount != 1 {
-		t.Fatalf("fail: %+v, %v", row, err)
+		t.Fatalf("fail: %+v, %v; want RetryCount 1", row, err)
 	}
 	var h switchable
 	h.set(mesh.Permanent(errors.New("no")))
@@ -259,16 +259,16 @@ func TestUnpublishedEventIsSkippedAndReplayed(t *testing.T) {
 	op := operator(env, m)
 	id := env.Write(keyed("nobody"))[0].Row.ID
 	if row, err := op.Skip(t.Context(), id, outbox.Action{}); err != nil || row.Status != outbox.StatusSkipped {
-		t.Fatalf("skip: %+v, %v", row, err)
+		t.Fatalf("skip: %+v, %v; want skipped", row, err)
 	}
 	if row, err := op.Replay(t.Context(), id, outbox.Action{}); err != nil || row.Status != outbox.StatusPending {
-		t.Fatalf("replay: %+v, %v", row, err)
+		t.Fatalf("replay: %+v, %v; want pending", row, err)
 	}
 	var h switchable
 	env.Handle(h.on("orders"))
 	row := env.AwaitStatus(id, outbox.StatusDispatched)
 	if row.Generation != 2 || h.deliveries(id) != 1 {
-		t.Errorf("row %+v, %d deliveries", row, h.deliveries(id))
+		t.Errorf("row %+v, %d deliveries; want generation 2 and 1 delivery", row, h.deliveries(id))
 	}
 }
 
@@ -354,7 +354,7 @@ func TestRowFollowsTheRecordOfAnOperatorThatCrashed(t *testing.T) {
 	env.AwaitStatus(id, outbox.StatusFailed)
 	rec, revision, err := m.Record(t.Context(), "orders", id)
 	if err != nil || rec == nil {
-		t.Fatal(rec, err)
+		t.Fatalf("record %+v, error %v; want a record", rec, err)
 	}
 	h.set(nil)
 	rec.Generation++

@@ -42,7 +42,7 @@ func TestPostponedEventWaitsInItsRow(t *testing.T) {
 		return len(numbers) == 3 && row.Status == outbox.StatusFailed && row.NextRetryAt != nil && time.Until(*row.NextRetryAt) > 30*time.Minute
 	})
 	if row.RetryCount != 1 || row.ErrorMessage != errAway.Error() {
-		t.Errorf("row %+v", row)
+		t.Errorf("row %+v; want RetryCount 1 and the postponing error", row)
 	}
 	durable, err := m.JetStream().Consumer(t.Context(), m.Names.EventsStream(), m.Names.OwnerDurable("labels"))
 	if err != nil {
@@ -63,7 +63,7 @@ func TestPostponedEventWaitsInItsRow(t *testing.T) {
 	var attempts []outbox.Attempt
 	meshtest.Await(t, "the log", func() bool { _, attempts = env.Row(id); return len(attempts) == 2 })
 	if attempts[0].ErrorMessage != "out of paper" || attempts[1].ErrorCode != "" || attempts[1].ErrorMessage != "printed" {
-		t.Errorf("attempts %+v", attempts)
+		t.Errorf("attempts %+v; want the failure 'out of paper', then a success with the note 'printed'", attempts)
 	}
 }
 

@@ -136,12 +136,12 @@ func TestRefusedEventFailsAfterItsAttempts(t *testing.T) {
 	large.Payload = []byte(`"` + strings.Repeat("a", 20_000) + `"`)
 	written := env.Write(large, meshtest.Event("orders"))
 	if row := env.AwaitStatus(written[0].Row.ID, outbox.StatusFailed); row.ErrorCode != mesh.CodeUnpublished || !strings.Contains(row.ErrorMessage, "maximum") {
-		t.Errorf("%+v", row)
+		t.Errorf("row %+v; want error code unpublishable and a message that names the maximum", row)
 	}
 	env.AwaitStatus(written[1].Row.ID, outbox.StatusDispatched)
 	got := promtest.Await(t, relay.Collector(), map[string]float64{metric("parked_total"): 1}) // counted after the row's change
 	if now := relay.Stats(); now.Parked != 1 || now.Retried != before+2 {
-		t.Errorf("%+v, %d were repeated before", now, before)
+		t.Errorf("%+v, %d were repeated before; want 1 parked and 2 more repeats", now, before)
 	}
 	if failed := got[metric("publish_errors_total")]; failed < float64(before)+3 {
 		t.Errorf("%v publishes failed, %d were repeated before", failed, before)
@@ -182,7 +182,7 @@ func TestOverloadedServerParksNoEvent(t *testing.T) {
 	}
 	stats := relay.Stats()
 	if n := env.Count(outbox.StatusDispatching); n != written || stats.Parked > 0 || stats.Retried == 0 {
-		t.Errorf("%d published, %+v", n, stats)
+		t.Errorf("%d published, %+v; want all published, none parked, some repeated", n, stats)
 	}
 }
 
@@ -208,7 +208,7 @@ func TestEventThatIsSettledUnackedIsNotPublishedAgain(t *testing.T) {
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 	meshtest.Await(t, "the ack, which its outcome may overtake", func() bool { return relay.Stats().Published >= 2 })
 	if s.has(id) || relay.Stats().Published != 2 {
-		t.Errorf("published again: %+v", relay.Stats())
+		t.Errorf("published again: %+v; want 2 publishes and no delivery of the event", relay.Stats())
 	}
 }
 
@@ -276,7 +276,7 @@ func TestCleanStopLeavesNothingUnmarked(t *testing.T) {
 		// them from an outcome or a duplicate.
 		marked, s := 30_000-int64(env.Count(outbox.StatusPending)), relay.Stats()
 		if stored := int64(eventsInfo(t, env.NC).State.LastSeq); marked < s.Published || marked > stored {
-			t.Errorf("%d marked, %d stored, %+v", marked, stored, s)
+			t.Errorf("%d marked, %d stored, %+v; want published <= marked <= stored", marked, stored, s)
 		}
 	})
 	t.Run("with a row that somebody locks", func(t *testing.T) {

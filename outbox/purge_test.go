@@ -250,7 +250,7 @@ func TestDuplicateOfARowThatIsPurgedMeanwhileIsAnError(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 	if w := env.Write(e)[0]; w.Existed {
-		t.Errorf("written again: %+v", w)
+		t.Errorf("written again: %+v; want a new event", w)
 	}
 }
 
@@ -265,7 +265,7 @@ func TestOutcomeOfAPurgedRowIsIgnored(t *testing.T) {
 		return err == nil && info.State.LastSeq == 1 && info.State.Msgs == 0
 	})
 	if s := relay.Stats(); s.Ignored != 2 || s.Settled != 0 {
-		t.Errorf("stats %+v", s)
+		t.Errorf("stats %+v; want 2 ignored and none settled", s)
 	}
 	if n := scan[int](t, env, `select count(*) from mesh.outbox_attempt`); n != 0 {
 		t.Errorf("%d attempts of no row", n)
@@ -294,7 +294,7 @@ func TestWorkingRelayPurges(t *testing.T) {
 		return a.Purged+b.Purged == 5
 	})
 	if a.Active && b.Purged != 0 || b.Active && a.Purged != 0 {
-		t.Errorf("stats %+v and %+v", a, b)
+		t.Errorf("stats %+v and %+v; want no purge by the standby", a, b)
 	}
 	if _, _, err := outbox.Get(t.Context(), env.Pool, id); !errors.Is(err, outbox.ErrNotFound) {
 		t.Errorf("Get of a purged event: %v", err)
@@ -327,7 +327,7 @@ func TestWrongRetentionsAreNamed(t *testing.T) {
 	} {
 		_, err := outbox.NewRelay(env.Pool, m, outbox.RelayConfig{Retention: c.retention, InboxRetention: c.inbox})
 		if (err != nil) != (c.want != nil) {
-			t.Errorf("%s, %s: %v", c.retention, c.inbox, err)
+			t.Errorf("retention and inbox retention %s, %s: %v; want an error only for an invalid pair", c.retention, c.inbox, err)
 		}
 		for _, want := range c.want {
 			if err != nil && !strings.Contains(err.Error(), want) {

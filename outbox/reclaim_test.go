@@ -166,7 +166,7 @@ func TestWipedStoreLosesNoUnsettledEvent(t *testing.T) {
 		t.Errorf("the retry begins to count anew: %+v", row)
 	}
 	if row, _ := env.Row(dead); row.Status != outbox.StatusFailed || row.RetryCount != 1 || row.NextRetryAt != nil {
-		t.Errorf("given up before: %+v", row)
+		t.Errorf("given up before: %+v; want it still exhausted with RetryCount 1", row)
 	}
 }
 
@@ -234,7 +234,7 @@ func TestAckedWithoutAnOutcomeIsDeliveredToItsOwnerAgain(t *testing.T) {
 	env.Handle(s.on("orders"))
 	env.AwaitCount(outbox.StatusDispatched, 5)
 	if len(s.twice()) > 0 || relay.Stats().Republished < 5 {
-		t.Errorf("twice %v, %+v", s.twice(), relay.Stats())
+		t.Errorf("twice %v, %+v; want no event handled twice, and at least 5 republished", s.twice(), relay.Stats())
 	}
 	if n := streamCount(t, js, "mesh.replay.orders.>"); n != 5 {
 		t.Errorf("%d messages for the owner alone", n)
@@ -264,7 +264,7 @@ func TestLateFailureOfALostMessageDoesNotStopItsRepublication(t *testing.T) {
 	env.Handle(s.on("orders"))
 	row := env.AwaitStatus(id, outbox.StatusDispatched)
 	if row.RetryCount != 1 || row.Attempt != 2 || row.StreamSeq == 1 {
-		t.Errorf("%+v", row)
+		t.Errorf("row %+v; want RetryCount 1, attempt 2, and a republished message", row)
 	}
 }
 
@@ -295,7 +295,7 @@ func TestOverdueRetryIsDeliveredAgain(t *testing.T) {
 	env.Handle(s.on("orders"))
 	row = env.AwaitStatus(id, outbox.StatusDispatched)
 	if row.RetryCount != 1 || row.Attempt != 2 || len(s.twice()) > 0 {
-		t.Errorf("%+v, twice %v", row, s.twice())
+		t.Errorf("row %+v, twice %v; want RetryCount 1, attempt 2, and no event handled twice", row, s.twice())
 	}
 }
 

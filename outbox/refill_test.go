@@ -96,7 +96,7 @@ func TestRefillPublishesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 	}
 	d := got[ids[4]]
 	if calls != n-4 || d.Headers["x-shop"] != "é" || string(d.Payload) != string(before.Payload) || d.IdempotencyKey != before.IdempotencyKey || !d.Time.Equal(before.Time) || d.Source == "" {
-		t.Errorf("%d calls, one with %+v", calls, d.Event)
+		t.Errorf("%d calls, one with %+v; want all but 4 events, each as written and with a source", calls, d.Event)
 	}
 	after, attempts := env.Row(ids[4])
 	if diff := cmp.Diff(before, after); diff != "" || len(attempts) > 0 {
@@ -155,7 +155,7 @@ func TestRefillGivesAnOwnerWhatItHadHandled(t *testing.T) {
 
 	// One that fails this time is failed, and can be replayed.
 	if row := env.AwaitStatus(once, outbox.StatusFailed); row.ErrorMessage != "sold out" || row.Generation != 1 || row.NextRetryAt != nil {
-		t.Errorf("row %+v", row)
+		t.Errorf("row %+v; want it exhausted in generation 1 with the error 'sold out'", row)
 	}
 	if _, err := operator(env, m).Replay(t.Context(), once, outbox.Action{}); err != nil {
 		t.Fatal(err)

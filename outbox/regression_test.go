@@ -219,7 +219,7 @@ func TestTableRefusesWhatNobodyCanRead(t *testing.T) {
 	} {
 		_, err := env.Pool.Exec(t.Context(), `update mesh.outbox set `+set)
 		if pg := (*pgconn.PgError)(nil); !errors.As(err, &pg) || !strings.HasPrefix(pg.Code, "23") {
-			t.Errorf("%s: %v", set, err)
+			t.Errorf("%s: %v; want a constraint violation", set, err)
 		}
 	}
 }
@@ -289,7 +289,7 @@ func TestDuplicateOfAForeignEventIsRecordedWhateverItsID(t *testing.T) {
 	row := env.AwaitStatus(w[0].Row.ID, outbox.StatusSkipped)
 	env.AwaitStatus(w[1].Row.ID, outbox.StatusDispatched)
 	if row.DuplicateOf != "not-a-uuid" || row.SettledAt == nil || s.has(row.ID) || !relay.Stats().Active {
-		t.Errorf("row %+v", row)
+		t.Errorf("row %+v; want it settled as a duplicate of not-a-uuid, undelivered, with the relay still active", row)
 	}
 }
 
@@ -367,10 +367,10 @@ func TestEveryQueryExecModeWillDo(t *testing.T) {
 			again := env.Write(e)[0]
 			row, _ := env.Row(first.Row.ID)
 			if !again.Existed || again.Differs || again.Row.ID != row.ID {
-				t.Errorf("written again: %+v", again)
+				t.Errorf("written again: %+v; want the same event, unchanged", again)
 			}
 			if !bytes.Equal(row.Payload, e.Payload) || row.Headers["A"] != e.Headers["A"] || row.MaxRetries != 3 || !row.Time.Equal(e.Time) {
-				t.Errorf("row %+v", row)
+				t.Errorf("row %+v; want the payload, header, MaxRetries and time as written", row)
 			}
 			sub := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
 				if d.Attempt == 1 {
@@ -410,6 +410,6 @@ func TestOfTwoRunsOfOneAttemptTheSuccessWins(t *testing.T) {
 	}
 	row = env.AwaitStatus(id, outbox.StatusDispatched)
 	if row.RetryCount != 1 || row.ErrorCode != "" {
-		t.Errorf("row %+v", row)
+		t.Errorf("row %+v; want RetryCount 1 and no error code", row)
 	}
 }

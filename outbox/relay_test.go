@@ -102,11 +102,11 @@ func TestWrittenEventReachesItsHandlerAndIsDispatched(t *testing.T) {
 	d := <-got
 	if d.ID != w.Row.ID || string(d.Data) != `{"total":12}` || d.TraceID != "t-1" || d.IdempotencyKey != "k:1" || d.Headers["x-shop"] != "Zürich" ||
 		d.AggregateID != "O-1" || d.Attempt != 1 || d.Source == "" || !d.Time.Equal(w.Row.CreatedAt) {
-		t.Errorf("delivered %+v, wrote %+v", d, w.Row)
+		t.Errorf("delivered %+v, wrote %+v; want the written event at attempt 1, with a source", d, w.Row)
 	}
 	row := env.AwaitStatus(w.Row.ID, outbox.StatusDispatched)
 	if row.StreamSeq == 0 || row.PublishedAt == nil || row.SettledAt == nil || row.LockedBy == "" || row.StartedAt == nil || row.RetryCount != 0 || row.Attempt != 1 {
-		t.Errorf("row %+v", row)
+		t.Errorf("row %+v; want it published and settled at attempt 1, with stream sequence, instance and start time", row)
 	}
 }
 
@@ -300,7 +300,7 @@ func TestUnsettledRowIsMarkedDispatching(t *testing.T) {
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	row := env.AwaitStatus(id, outbox.StatusDispatching)
 	if row.StreamSeq == 0 || row.PublishedAt == nil || row.SettledAt != nil {
-		t.Errorf("row %+v", row)
+		t.Errorf("row %+v; want it published but not settled", row)
 	}
 	close(release)
 	env.AwaitStatus(id, outbox.StatusDispatched)
@@ -324,11 +324,11 @@ func TestHandlerThatFailsTwiceLeavesItsTrail(t *testing.T) {
 	row := env.AwaitStatus(id, outbox.StatusDispatched)
 	_, attempts := env.Row(id)
 	if row.RetryCount != 2 || row.Attempt != 3 || row.NextRetryAt != nil || row.ErrorCode != "" || len(attempts) != 2 {
-		t.Fatalf("row %+v, attempts %+v", row, attempts)
+		t.Fatalf("row %+v, attempts %+v; want a success at attempt 3 after 2 logged failures", row, attempts)
 	}
 	for i, a := range attempts {
 		if a.Attempt != i+1 || a.ErrorCode != mesh.CodeError || !strings.HasPrefix(a.ErrorMessage, "not yet") || a.Instance == "" || a.StartedAt.IsZero() {
-			t.Errorf("attempt %+v", a)
+			t.Errorf("attempt %+v; want the next number, the handler's error, an instance and a start time", a)
 		}
 	}
 	if got := []int{<-calls, <-calls, <-calls}; !slices.Equal(got, []int{1, 2, 3}) {
@@ -382,7 +382,7 @@ func TestFailedHandlerLeavesAFailedRow(t *testing.T) {
 		row := env.AwaitStatus(ids[c.consumer], outbox.StatusFailed)
 		_, attempts := env.Row(row.ID)
 		if row.ErrorCode != c.code || row.ErrorMessage == "" || row.RetryCount != 1 || (row.NextRetryAt == nil) != c.exhausted || row.SettledAt != nil || len(attempts) != 1 {
-			t.Errorf("%s: row %+v, attempts %+v", c.consumer, row, attempts)
+			t.Errorf("%s: row %+v, attempts %+v; want one failure with this case's code and exhaustion, not settled", c.consumer, row, attempts)
 		}
 	}
 	page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{Status: outbox.StatusFailed}, 0, "")
@@ -423,7 +423,7 @@ func TestRowThatCanNeverBePublishedIsParked(t *testing.T) {
 	for name, id := range poison {
 		row := env.AwaitStatus(id, outbox.StatusFailed)
 		if row.ErrorCode != mesh.CodeUnpublished || row.ErrorMessage == "" || row.NextRetryAt != nil || row.RetryCount != 1 || s.has(id) {
-			t.Errorf("%s: %+v", name, row)
+			t.Errorf("%s: %+v; want an exhausted row with code unpublishable, a message and RetryCount 1, never delivered", name, row)
 		}
 	}
 	if n := relay.Stats().Parked; n != int64(len(poison)) {
@@ -508,7 +508,7 @@ func TestDuplicateOfAMessageThatIsGoneIsPublishedAgain(t *testing.T) {
 	env.Handle(s.on("orders"))
 	env.AwaitStatus(id, outbox.StatusDispatched)
 	if !s.has(id) || relay.Stats().Duplicates == 0 {
-		t.Errorf("stats %+v", relay.Stats())
+		t.Errorf("stats %+v; want the event handled, and a duplicate publish", relay.Stats())
 	}
 }
 
@@ -582,7 +582,7 @@ func TestPostgresRestarted(t *testing.T) {
 			meshtest.WithPool(t, pgtest.Reopen(t, pg.Pool, func(*pgx.ConnConfig) {})).AwaitCount(outbox.StatusDispatched, 250)
 			meshtest.Await(t, "the relay to work", func() bool { return relay.Stats().Active })
 			if s.count() != 250 {
-				t.Errorf("handled %d, %+v", s.count(), relay.Stats())
+				t.Errorf("handled %d, %+v; want 250 handled", s.count(), relay.Stats())
 			}
 		})
 	}

@@ -44,7 +44,7 @@ func TestAnEventIsReplacedOnce(t *testing.T) {
 	env, op, original := exhaustedPayout(t)
 	for _, refused := range []outbox.Edit{{Payload: []byte(`{`)}, {Payload: corrected.Payload, IdempotencyKey: "p-1"}} {
 		if _, err := op.Replace(t.Context(), original.ID, refused, outbox.Action{}); !outbox.Refused(err) {
-			t.Fatalf("%+v: %v", refused, err)
+			t.Fatalf("Replace with %+v: %v; want a refusal", refused, err)
 		}
 		if row, _, rec, err := op.Get(t.Context(), original.ID); err != nil || row.Status != outbox.StatusFailed || rec.Status != mesh.RecordFailed {
 			t.Fatalf("a refused edit left the original %s: %v", row.Status, err)
@@ -70,7 +70,7 @@ func TestAnEventIsReplacedOnce(t *testing.T) {
 	env.AwaitStatus(row.ReplacedBy(), outbox.StatusDispatched)
 	copied, _, _, err := op.Get(t.Context(), row.ReplacedBy())
 	if err != nil || copied.Replaces() != original.ID || copied.TraceID != "trace-1" || copied.Headers["tenant"] != "a" || !strings.HasPrefix(copied.IdempotencyKey, "p-1/edit-") {
-		t.Errorf("the replacement is %+v: %v", copied, err)
+		t.Errorf("the replacement is %+v: %v; want a link to the original, its trace and headers, and a key p-1/edit-*", copied, err)
 	}
 	if r := op.ReplayMany(t.Context(), []outbox.Target{{ID: original.ID, Generation: outbox.AnyGeneration}}, outbox.Action{})[0]; !outbox.Refused(r.Err) {
 		t.Errorf("the original was replayed beside its replacement: %v", r.Err)

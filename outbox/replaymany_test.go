@@ -96,7 +96,7 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 			case r.Err == nil && r.Generation == 1 && r.Subscription == "orders" && (r.Before || round == 0):
 				continue
 			default:
-				t.Fatalf("round %d: result %+v", round, r)
+				t.Fatalf("round %d: result %+v; want a replay or a refusal", round, r)
 			}
 			if !outbox.Refused(r.Err) {
 				t.Errorf("%v is no refusal", r.Err)
@@ -111,7 +111,7 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 	}
 	rec, _, err := m.Record(t.Context(), "orders", targets[0].ID)
 	if err != nil || rec == nil || rec.Status != mesh.RecordDispatched || rec.DecidedBy != "ada" || rec.Reason != "it is back" || rec.DecisionID != "job-1" {
-		t.Errorf("record %+v, %v", rec, err)
+		t.Errorf("record %+v, %v; want dispatched, with the action's By, Reason and ID", rec, err)
 	}
 	// Nothing of an older generation can come: nobody has to remember these. What a repeated call left open, the relay closes.
 	meshtest.Await(t, "only the two single decisions to be open", func() bool {
@@ -120,7 +120,7 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 	})
 	// An event that was skipped is replayed where that is meant, and where it was not looked at before.
 	if r := op.ReplayMany(t.Context(), []outbox.Target{{ID: skipped, Generation: outbox.AnyGeneration}}, a); r[0].Err != nil || r[0].Generation != 2 {
-		t.Errorf("skipped: %+v", r)
+		t.Errorf("skipped: %+v; want a replay in generation 2", r)
 	}
 	env.AwaitStatus(skipped, outbox.StatusDispatched)
 }
@@ -214,7 +214,7 @@ func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 				results := replayUntilDecided(t, op, targets, outbox.Action{ID: "job-1"})
 				for _, r := range results {
 					if r.Err != nil || !r.Before || r.Generation != 1 {
-						t.Errorf("%+v", r)
+						t.Errorf("result %+v; want generation 1, reported as replayed before", r)
 					}
 				}
 			}
@@ -268,7 +268,7 @@ func TestReplaysThatNobodyOwnsAreToldOnce(t *testing.T) {
 		}
 	}
 	if row, _ := env.Row(id); n != 1 || row.Status != outbox.StatusPending || row.Generation != 2 {
-		t.Errorf("%d won; row %+v", n, row)
+		t.Errorf("%d won; row %+v; want 1 winner, and the row pending in generation 2", n, row)
 	}
 }
 

@@ -75,7 +75,7 @@ func TestEventsOfAConsumerWithTapsOnlyAreDispatchedOncePublished(t *testing.T) {
 	tap(t, js, "archive", "audit")
 	row := env.AwaitStatus(id, outbox.StatusDispatched)
 	if row.PublishedAt == nil || row.SettledAt == nil || row.StreamSeq != 1 {
-		t.Errorf("%+v", row)
+		t.Errorf("row %+v; want it published as message 1 and settled", row)
 	}
 	if n := streamCount(t, js, "mesh.events.audit.>"); n != 1 {
 		t.Errorf("%d messages", n)

@@ -84,7 +84,7 @@ func TestScheduledEventsFollowTheRulesOfWrite(t *testing.T) {
 	at := time.Now().Add(time.Hour).Truncate(time.Second)
 	first := e.Write(eventAt("a", at), eventAt("now", time.Time{}))
 	if first[0].Row.Status != outbox.StatusScheduled || first[1].Row.Status != outbox.StatusPending {
-		t.Errorf("written: %+v", first)
+		t.Errorf("written: %+v; want one scheduled and one pending event", first)
 	}
 	db := stdlib.OpenDBFromPool(e.Pool)
 	defer db.Close()
@@ -97,7 +97,7 @@ func TestScheduledEventsFollowTheRulesOfWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !again[0].Existed || again[0].Differs || !again[0].Row.NotBefore.Equal(at) || again[1].Row.ID != first[1].Row.ID || again[2].Existed {
-		t.Errorf("written again: %+v", again)
+		t.Errorf("written again: %+v; want the first two to exist unchanged, and the third to be new", again)
 	}
 
 	large, taken := eventAt("large", at), eventAt("a", at)

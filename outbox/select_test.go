@@ -49,7 +49,7 @@ func TestChoiceIsWhatTheListShows(t *testing.T) {
 		var got, want []string
 		err := op.Select(t.Context(), c.op, c.query, func(c outbox.Selected) error {
 			if c.Consumer == "" || c.Seq == 0 {
-				t.Errorf("%s: %+v", name, c)
+				t.Errorf("%s: %+v; want a consumer and a seq", name, c)
 			}
 			got = append(got, c.ID)
 			return nil
@@ -79,7 +79,7 @@ func TestChoiceIsWhatTheListShows(t *testing.T) {
 	for field, q := range map[string]outbox.Query{"status": {Statuses: []string{"failed", "dispatched"}}, "fingerprint": {Fingerprints: []string{"x"}}} {
 		err := op.Select(t.Context(), outbox.OpSkip, q, func(outbox.Selected) error { return nil })
 		if wrong := (*mesh.FieldError)(nil); !errors.As(err, &wrong) || wrong.Field != field {
-			t.Errorf("%s: %v", field, err)
+			t.Errorf("%s: %v; want a FieldError for that field", field, err)
 		}
 	}
 }

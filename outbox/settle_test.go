@@ -61,7 +61,7 @@ func TestAttemptsWhoseOutcomesAreLostAreInTheDeliveryLog(t *testing.T) {
 		return told[len(told)-1].Succeeded()
 	})
 	if len(told) != 1 || told[0].Attempt != 3 {
-		t.Fatalf("%+v", told)
+		t.Fatalf("outcomes %+v; want one, of attempt 3", told)
 	}
 	if err := js.PurgeStream(m.Names.OutcomesStream(), &nats.StreamPurgeRequest{Sequence: last.Sequence}); err != nil {
 		t.Fatal(err)
@@ -75,7 +75,7 @@ func TestAttemptsWhoseOutcomesAreLostAreInTheDeliveryLog(t *testing.T) {
 	for i, message := range []string{"down", "still down"} {
 		a := attempts[i]
 		if a.Generation != 0 || a.Attempt != i+1 || a.ErrorMessage != message || a.Instance != m.Instance() || a.ErrorCode == "" || a.StartedAt.IsZero() {
-			t.Errorf("attempt %+v", a)
+			t.Errorf("attempt %+v; want the next failure of generation 0, with its message, instance, code and start time", a)
 		}
 	}
 
@@ -84,6 +84,6 @@ func TestAttemptsWhoseOutcomesAreLostAreInTheDeliveryLog(t *testing.T) {
 	next := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(next, outbox.StatusDispatched)
 	if _, attempts := env.Row(id); len(attempts) != 2 || attempts[1].ErrorMessage != "still down" {
-		t.Errorf("attempts %+v", attempts)
+		t.Errorf("attempts %+v; want 2, the second with the error 'still down'", attempts)
 	}
 }

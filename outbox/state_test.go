@@ -69,7 +69,7 @@ func TestFailedAndWaitingRowsAreCountedByIndexes(t *testing.T) {
 		}
 		plan := strings.Join(lines, "\n")
 		if strings.Contains(plan, "Seq Scan on outbox") || manyRemoved.MatchString(plan) || !strings.Contains(plan, "outbox_tracked") {
-			t.Errorf("%s", plan)
+			t.Errorf("plan: %s; want a scan of outbox_tracked that discards few rows", plan)
 		}
 	}
 }
@@ -94,20 +94,20 @@ func TestStateShowsWhoHoldsTheLease(t *testing.T) {
 		_, stop := env.Relay(outbox.RelayConfig{})
 		meshtest.Await(t, "the relay to hold the lease", func() bool { st := read(env.Pool); return st.Lease.Held() && !st.Copied })
 		if st := read(env.Pool); st.Lease.Holder == "" || st.Lease.Epoch != epoch || st.Lease.Void() || len(st.Source) != 36 {
-			t.Errorf("at work: %+v", st)
+			t.Errorf("at work: %+v; want a valid lease of the relay's epoch, and a source id", st)
 		}
 		stop()
 		return gaveBack(t, env)
 	})
 	if st := read(env.Pool); st.Lease.Held() || st.Lease.Holder != "" || st.Lease.Epoch != epoch {
-		t.Errorf("ended: %+v", st)
+		t.Errorf("ended: %+v; want a released lease of the same epoch", st)
 	}
 	for set, void := range map[string]bool{"- interval '1 min'": false, "+ interval '1 h'": true} {
 		if _, err := env.Pool.Exec(t.Context(), `update mesh.meta set lease_holder = 'host-1', lease_until = clock_timestamp() `+set); err != nil {
 			t.Fatal(err)
 		}
 		if st := read(env.Pool); st.Lease.Holder != "host-1" || st.Lease.Void() != void || st.Lease.Left > 0 != void {
-			t.Errorf("%s: %+v", set, st)
+			t.Errorf("%s: %+v; want holder host-1, and a void lease only if it ends in the future", set, st)
 		}
 	}
 }

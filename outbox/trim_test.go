@@ -70,7 +70,7 @@ func TestHandledMessagesStayForAWhileUnlessTheStreamIsFull(t *testing.T) {
 	env.Write(more...)
 	env.AwaitCount(outbox.StatusDispatched, 40)
 	if stats := relay.Stats(); stats.Parked > 0 || s.count() != 40 || len(s.twice()) > 0 {
-		t.Errorf("%+v, handled %d, twice %v", stats, s.count(), s.twice())
+		t.Errorf("stats %+v, handled %d, twice %v; want none parked, 40 handled, none twice", stats, s.count(), s.twice())
 	}
 }
 
@@ -285,7 +285,7 @@ func TestFullStreamKeepsItsLatestEventsForTaps(t *testing.T) {
 	env.Handle(listener)
 	meshtest.Await(t, "the latest ones", func() bool { return s.count() == 40 })
 	if gaps, err := m.Gaps(t.Context(), "listener"); err != nil || len(gaps) > 0 {
-		t.Errorf("%+v, %v", gaps, err)
+		t.Errorf("gaps %+v, %v; want none", gaps, err)
 	}
 }
 

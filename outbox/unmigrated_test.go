@@ -26,7 +26,7 @@ func TestMissingMigrationsAreNamedWithTheCommand(t *testing.T) {
 	_, find := schema.Find(ctx, pool, outbox.Query{}, 0, "")
 	for name, err := range map[string]error{"Write": write, "Get": get, "Find": find, "ValidateMigrations": validate} {
 		if !errors.As(err, new(*outbox.SchemaError)) || !strings.Contains(err.Error(), "run `jetmesh migrate up --schema shop`") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: %v; want a SchemaError that names the migrate command", name, err)
 		}
 	}
 	if !errors.As(write, new(*pgconn.PgError)) {

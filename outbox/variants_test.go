@@ -74,11 +74,11 @@ func TestFailuresOfOlderProgramsHaveVariantsAndAreSearched(t *testing.T) {
 
 	groups := groupsOf(t, env)
 	if len(groups) != 1 || groups[0].Total != 40 || groups[0].VariantCount != 13 || len(groups[0].Variants()) != 10 {
-		t.Fatalf("groups %+v", groups)
+		t.Fatalf("groups %+v; want one group of 40 events with 13 variants, 10 of them listed", groups)
 	}
 	g := groups[0]
 	if first, second := g.Variants()[0], g.Variants()[1]; first.Key != "503" || first.Total != 27 || first.Error != "Payout P_28: status 503" || first.Sample != g.Sample || second.Key != "440" || second.Total != 2 {
-		t.Errorf("group %+v", g)
+		t.Errorf("group %+v; want variant 503 with 27 events and the group's sample, then 440 with 2", g)
 	}
 	finds := func(want int, q outbox.Query) {
 		t.Helper()
@@ -91,7 +91,7 @@ func TestFailuresOfOlderProgramsHaveVariantsAndAreSearched(t *testing.T) {
 	finds(0, outbox.Query{ErrorText: "P%1"})
 	finds(0, outbox.Query{ErrorText: "payout", Unsearched: "payouts"})
 	if found, _, err := outbox.DefaultSchema.FailureGroups(t.Context(), env.Pool, outbox.GroupFilter{ErrorText: "STATUS 44"}); err != nil || len(found) != 1 || found[0].Total != 2 {
-		t.Errorf("searched groups %+v: %v", found, err)
+		t.Errorf("searched groups %+v: %v; want one group of 2 events", found, err)
 	}
 
 	exec(t, env, `update mesh.outbox set error_message = null where seq = 1`)

@@ -22,7 +22,7 @@ func TestKeyOfARowThatIsGoneMakesANewEvent(t *testing.T) {
 		id := env.Write(event)[0].Row.ID
 		row := env.AwaitStatus(id, outbox.StatusDispatched)
 		if !s.has(id) || row.DuplicateOf != "" {
-			t.Errorf("%s: not handled: %+v", consumer, row)
+			t.Errorf("%s: not handled: %+v; want it handled and not a duplicate", consumer, row)
 		}
 		exec(t, env, `delete from mesh.outbox`)
 		return id

@@ -30,7 +30,7 @@ func TestReplaysPassThoseThatAreNotMarkedYet(t *testing.T) {
 	}
 	defer tx.Rollback(context.Background())
 	if tag, err := tx.Exec(t.Context(), `select from mesh.outbox where tracked_status = 'replay' order by seq limit $1 for update`, each); err != nil || tag.RowsAffected() != each {
-		t.Fatalf("%s, %v", tag, err)
+		t.Fatalf("locking the replays: %s, %v; want all of them locked", tag, err)
 	}
 	env.Relay(outbox.RelayConfig{BatchSize: each})
 	env.AwaitCount(outbox.StatusDispatched, n-each)

@@ -33,7 +33,7 @@ func TestNewsOfWorkChangeNothingForAnOlderRelay(t *testing.T) {
 		Failed   []map[string]any `json:"failed"`
 	}
 	if err := json.Unmarshal(batch, &old); err != nil || len(old.Failed) != 1 {
-		t.Fatalf("%s: %v", batch, err)
+		t.Fatalf("decoding %s: %v; want one failed outcome", batch, err)
 	}
 	delete(old.Failed[0], "working")
 	if batch, err = json.Marshal(old); err != nil {
@@ -49,7 +49,7 @@ func TestNewsOfWorkChangeNothingForAnOlderRelay(t *testing.T) {
 	env.AwaitStatus(env.Write(meshtest.Event("fast"))[0].Row.ID, outbox.StatusDispatched) // outcomes are applied in their order
 	row, attempts := env.Row(id)
 	if row.Status != before.Status || row.RetryCount != 0 || row.Attempt != 0 || row.ErrorCode != "" || row.LockedBy != "" || len(attempts) != 0 {
-		t.Errorf("row %+v, attempts %+v", row, attempts)
+		t.Errorf("row %+v, attempts %+v; want the row unchanged, without attempts", row, attempts)
 	}
 	env.Handle(new(sink).on("slow"))
 	env.AwaitStatus(id, outbox.StatusDispatched)

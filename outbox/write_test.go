@@ -112,14 +112,14 @@ func TestKnownKeyGivesBackTheExistingEvent(t *testing.T) {
 	eachWay(t, func(t *testing.T, w *way) {
 		first := w.write(keyed("order:1"))[0]
 		if first.Existed || first.Differs || first.Row.Status != outbox.StatusPending || first.Row.Seq == 0 {
-			t.Fatalf("first %+v", first)
+			t.Fatalf("first %+v; want a new pending event with a seq", first)
 		}
 		changed := keyed("order:1")
 		changed.Payload = []byte(`{"total":13}`)
 		same := keyed("order:1")
 		again := w.write(keyed("order:2"), same, changed, keyed("order:2"))
 		if again[0].Existed || !again[1].Existed || again[1].Differs || !again[2].Existed || !again[2].Differs {
-			t.Errorf("again %+v", again)
+			t.Errorf("again %+v; want a new event, an identical duplicate, and a differing duplicate", again)
 		}
 		if !again[3].Existed || again[3].Row.ID != again[0].Row.ID {
 			t.Errorf("a key twice in one call: %+v", again[3])
@@ -150,7 +150,7 @@ func TestKeyOfAnotherConsumersEventIsAnError(t *testing.T) {
 			t.Errorf("the error says %s", text)
 		}
 		if len(written) != 4 || !written[0].Differs || written[1].Existed || !written[2].Differs || written[3].Differs {
-			t.Errorf("written %+v", written)
+			t.Errorf("written %+v; want 4 results: differs, new, differs, same", written)
 		}
 		if err := tx.Commit(); err != nil {
 			t.Fatal(err)
@@ -167,7 +167,7 @@ func TestKnownIDGivesBackTheExistingEvent(t *testing.T) {
 		e := meshtest.Event("orders")
 		e.ID = first.Row.ID
 		if again := w.write(e)[0]; !again.Existed || again.Row.Seq != first.Row.Seq {
-			t.Errorf("%+v", again)
+			t.Errorf("second write %+v; want Existed, with the seq of the first", again)
 		}
 	})
 }
@@ -209,7 +209,7 @@ func TestTwoOpenTransactionsRaceForAKey(t *testing.T) {
 				t.Fatal(err)
 			}
 			if two[0].Existed != c.existed || (two[0].Row.ID == one[0].Row.ID) != c.existed {
-				t.Errorf("%s: second writer got %+v", name, two)
+				t.Errorf("%s: second writer got %+v; want the first writer's event only if that writer committed", name, two)
 			}
 			if err := second.Commit(); err != nil {
 				t.Errorf("%s: second commit: %v", name, err)
@@ -253,7 +253,7 @@ func TestManyEventsAreOneStatementInTheOrderGiven(t *testing.T) {
 		}
 		for i, w := range written {
 			if w.Existed || w.Row.IdempotencyKey != events[i].IdempotencyKey || i > 0 && w.Row.Seq != written[i-1].Row.Seq+1 {
-				t.Fatalf("event %d: %+v", i, w)
+				t.Fatalf("event %d: %+v; want a new event with its key and the next seq", i, w)
 			}
 		}
 	})
@@ -389,7 +389,7 @@ func TestSchemaIsASetting(t *testing.T) {
 		t.Fatal(err)
 	}
 	if row, _, err := billing.Get(t.Context(), conn, w.Row.ID); err != nil || row.Seq != w.Row.Seq {
-		t.Errorf("%+v, %v", row, err)
+		t.Errorf("Get returned %+v, %v; want the written row", row, err)
 	}
 	for _, bad := range []outbox.Schema{"", "Mesh", `m"; drop table x; --`, "pg_mesh", "1a", outbox.Schema(strings.Repeat("a", 49))} {
 		if err := bad.Migrate(t.Context(), conn); err == nil {
@@ -448,14 +448,14 @@ func TestWrittenRowIsWhatGetReads(t *testing.T) {
 				t.Errorf("%s (-written +read):\n%s%v", name, diff, attempts)
 			}
 			if !bytes.Equal(row.Payload, e.Payload) || !e.Time.IsZero() && !row.Time.Equal(e.Time.Truncate(time.Microsecond)) || row.AggregateID != e.AggregateID {
-				t.Errorf("%s: read %+v", name, row)
+				t.Errorf("%s: read %+v; want the payload, time and aggregate id as written", name, row)
 			}
 			if row.CreatedAt.IsZero() || time.Since(row.CreatedAt).Abs() > time.Hour {
 				t.Errorf("%s: created at %s", name, row.CreatedAt)
 			}
 			e.ID = written.Row.ID
 			if again := w.write(e)[0]; !again.Existed || again.Differs || cmp.Diff(row, again.Row, cmp.Comparer(bytes.Equal)) != "" {
-				t.Errorf("%s: written again %+v", name, again)
+				t.Errorf("%s: written again %+v; want the same row, unchanged", name, again)
 			}
 		}
 	})

@@ -19,6 +19,6 @@ func TestSettleWaitsForAnOwnerThatStartsAfterATap(t *testing.T) {
 	env.Handle(mesh.OnRaw("orders", "placed", succeed))
 	env.Settle()
 	if row := env.RequireDispatched(id); row.Unowned || row.Attempt != 1 {
-		t.Errorf("%+v", row)
+		t.Errorf("row %+v; want it owned and dispatched at attempt 1", row)
 	}
 }

@@ -71,7 +71,7 @@ func TestSettleWaitsForRetriesTapsAndTheirEvents(t *testing.T) {
 
 	asked := env.RequireEvent(outbox.Filter{Type: "asked"})
 	if row := env.RequireGivenUp(asked.ID, "no mail server"); row.RetryCount != 10 || outboxtest.Payload[[]int](env, asked)[0] != 7 {
-		t.Errorf("given up: %+v", row)
+		t.Errorf("given up: %+v; want RetryCount 10 and a payload that starts with 7", row)
 	}
 	env.RequireGivenUp(unknown, mesh.CodeNoHandler)
 	env.RequireEvent(outbox.Filter{Consumer: "stock", Status: outbox.StatusPending})

@@ -73,13 +73,13 @@ func TestEachPublishIsAnsweredOnce(t *testing.T) {
 		return got
 	}
 	if got := publish(patient, "events.a", "1", 1); got.err != nil || got.ack.Sequence != 1 || got.ack.Duplicate {
-		t.Errorf("stored: %+v", got)
+		t.Errorf("stored: %+v; want sequence 1, no duplicate", got)
 	}
 	if got := publish(patient, "events.b", "2", 1); got.err != nil || got.ack.Sequence != 2 || got.ack.Duplicate {
-		t.Errorf("stored: %+v", got)
+		t.Errorf("stored: %+v; want sequence 2, no duplicate", got)
 	}
 	if got := publish(patient, "events.a", "1", 1); got.err != nil || got.ack.Sequence != 1 || !got.ack.Duplicate {
-		t.Errorf("a duplicate: %+v", got)
+		t.Errorf("a duplicate: %+v; want a duplicate of sequence 1", got)
 	}
 	if got := publish(patient, "events.a", "3", 65); !isMessageError(got.err) {
 		t.Errorf("too large: %v", got.err)
@@ -101,11 +101,11 @@ func TestEachPublishIsAnsweredOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := <-answers; got.msg != msg || !errors.Is(got.err, nats.ErrDisconnected) {
-		t.Errorf("disconnected: %+v", got)
+		t.Errorf("disconnected: %+v; want ErrDisconnected for the message", got)
 	}
 	select {
 	case got := <-answers:
-		t.Errorf("answered again: %+v", got)
+		t.Errorf("answered again: %+v; want one result per message", got)
 	default:
 	}
 	if len(patient.waiting)+len(hasty.waiting) > 0 {
@@ -151,7 +151,7 @@ func TestAnswersOfServersAreUnderstood(t *testing.T) {
 		switch {
 		case want == nil:
 			if err == nil || natsconn.StreamFull(err) != (data[:min(len(data), 8)] == `{"error"`) {
-				t.Errorf("%s: %+v, %v", data, got, err)
+				t.Errorf("parsing %s: %+v, %v; want an error, which means a full stream only for an API error", data, got, err)
 			}
 		case err != nil || *got != *want:
 			t.Errorf("%s: %+v, want %+v (%v)", data, got, want, err)

@@ -56,13 +56,13 @@ func TestTheFasterWayOfABacklogIsTaken(t *testing.T) {
 		r := newPaceRun(c.single, c.batch)
 		r.publish(20_000)
 		if tried := r.modes[1].rate > 0; r.batches != c.want || tried != (c.single < fastSingleRate) {
-			t.Errorf("%s: %+v", name, r.pace)
+			t.Errorf("%s: %+v; want the faster mode, and a trial of batches only below fastSingleRate", name, r.pace)
 		}
 		r.idle() // in the next backlog the other way is tried again
 		r.now, r.single, r.batch = r.now.Add(2*trialInterval), c.batch, c.single
 		r.publish(20_000)
 		if r.batches != c.changed {
-			t.Errorf("%s, changed: %+v", name, r.pace)
+			t.Errorf("%s, changed: %+v; want the mode that is faster after the change", name, r.pace)
 		}
 	}
 }
@@ -72,7 +72,7 @@ func TestTrialOfSingleMessagesIsShort(t *testing.T) {
 	r := newPaceRun(3000, 30_000)
 	r.publish(100_000)
 	if !r.batches || r.flips > 0 || r.singly > 2*minTrialMessages+1 {
-		t.Errorf("%d went singly, %d flips, %+v", r.singly, r.flips, r.pace)
+		t.Errorf("%d went singly, %d flips, %+v; want batches, no flip, and only one short trial of single messages", r.singly, r.flips, r.pace)
 	}
 	r.idle()
 	r.now, r.singly = r.now.Add(2*trialInterval), 0
@@ -96,7 +96,7 @@ func TestSlowStartDoesNotKeepTheRelayOnBatches(t *testing.T) {
 	}
 	r.single = 30_000
 	if r.publish(15_000); r.batches {
-		t.Errorf("still batches: %+v", r.pace)
+		t.Errorf("still batches: %+v; want single messages", r.pace)
 	}
 
 	r = newPaceRun(6000, 13_000) // their lead is real
@@ -147,7 +147,7 @@ func TestRefusedBatchesAreTriedAgainAtGrowingPauses(t *testing.T) {
 		from := r.now
 		for !r.batches {
 			if r.publish(1); r.now.Sub(from) > 2*trialInterval {
-				t.Fatalf("never tried again: %+v", r.pace)
+				t.Fatalf("never tried again: %+v; want another trial within two intervals", r.pace)
 			}
 		}
 		took := r.now.Sub(from)
@@ -159,7 +159,7 @@ func TestRefusedBatchesAreTriedAgainAtGrowingPauses(t *testing.T) {
 			r.refused(errors.New("duplicate"), r.now)
 		}
 		if r.batches || r.window(4096, 0) != maxSingleInFlight {
-			t.Errorf("after refusal %d: %+v", i, r.pace)
+			t.Errorf("after refusal %d: %+v; want single messages with the full window", i, r.pace)
 		}
 	}
 	if last < trialInterval/2 {

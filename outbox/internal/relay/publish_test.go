@@ -85,7 +85,7 @@ func TestBatchIsBegunWithRoomForAllOfIt(t *testing.T) {
 		p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: c.most}}}, batched: c.batched, unsent: make([]outgoing, c.open), gate: newGate()}
 		p.s.pace = pace{fixed: true, batches: true}
 		if full := p.full(&item{}); full != c.full {
-			t.Errorf("%+v: full is %v", c, full)
+			t.Errorf("%+v: full is %v; want the opposite", c, full)
 		}
 	}
 }

@@ -130,7 +130,7 @@ func TestHolesLoseNoLateRowAndForgetEveryDeadNumber(t *testing.T) {
 			}
 		}
 		if !m.h.empty() {
-			t.Fatalf("holes left: %+v", m.h.list)
+			t.Fatalf("holes left: %+v; want none", m.h.list)
 		}
 	})
 }
