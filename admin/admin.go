@@ -35,7 +35,7 @@ type Admin struct {
 
 	cfg    Config
 	log    zerolog.Logger
-	server *server.APIServer
+	server *server.Server
 	loops  []func(context.Context) error // background work that New has set up
 
 	deps    *handler.Deps // shared by all handlers
@@ -45,7 +45,7 @@ type Admin struct {
 // New makes an Admin. It starts nothing, and closes neither pool nor connection.
 func New(cfg Config) (*Admin, error) {
 	proxies, errs := cfg.prepare()
-	apiSpec, err := spec.LoadSpec(openapiYAML)
+	apiSpec, err := spec.Load(openapiYAML)
 	errs = append(errs, err)
 	cfg.Notify.Mesh, cfg.Notify.Logger, cfg.Notify.ConsoleURL = cfg.Mesh, cfg.Logger, cfg.ConsoleURL
 	var notifier *notify.Notifier
@@ -64,9 +64,9 @@ func New(cfg Config) (*Admin, error) {
 	a.deps = a.currentDeps()
 	health := &Health{
 		DB: cfg.DB, Roles: []string{"admin"}, Schema: cfg.Schema, Conn: cfg.Mesh.Conn, Mesh: func() *mesh.Mesh { return cfg.Mesh },
-		Gatherer: cfg.Gatherer, More: a.missing, Logger: a.log,
+		Gatherer: cfg.Gatherer, More: a.notReady, Logger: a.log,
 	}
-	a.server, err = server.NewServer(server.ServerConfig{
+	a.server, err = server.New(server.Config{
 		Spec: apiSpec, Deps: a.deps, Handlers: a.newHandlers(), Hosts: cfg.Hosts, Anonymous: cfg.Anonymous,
 		RequestTimeout: cfg.RequestTimeout, MaxInFlight: cfg.MaxInFlight, MaxConns: cfg.MaxConns,
 		ProxyUserHeader: cfg.ProxyUserHeader, TrustedProxies: proxies, MountHealth: health.Mount, Logger: a.log,
@@ -84,16 +84,16 @@ func New(cfg Config) (*Admin, error) {
 }
 
 // newHandlers connects the handlers to one snapshot cache, and adds their background work to a.loops.
-func (a *Admin) newHandlers() server.APIHandlers {
-	hooks := &webhooks.WebhookHandlers{Deps: a.deps}
-	snapshots := snapshot.NewLookout(a.deps, hooks.All, a.log)
+func (a *Admin) newHandlers() server.Handlers {
+	hooks := &webhooks.Handlers{Deps: a.deps}
+	snapshots := snapshot.NewCache(a.deps, hooks.All, a.log)
 	hooks.Snapshots = snapshots
-	h := server.APIHandlers{
-		Ops:      &ops.OpsHandlers{Deps: a.deps, Snapshots: snapshots},
-		Bulk:     &bulk.BulkHandlers{Deps: a.deps},
+	h := server.Handlers{
+		Ops:      &ops.Handlers{Deps: a.deps, Snapshots: snapshots},
+		Bulk:     &bulk.Handlers{Deps: a.deps},
 		Webhooks: hooks,
-		Trace:    &trace.TraceHandlers{Deps: a.deps, Snapshots: snapshots},
-		Overview: overview.NewOverview(a.deps, snapshots, a.log),
+		Trace:    &trace.Handlers{Deps: a.deps, Snapshots: snapshots},
+		Overview: overview.New(a.deps, snapshots, a.log),
 	}
 	a.loops = append(h.Overview.Loops(), snapshots.Run)
 	return h
@@ -101,7 +101,7 @@ func (a *Admin) newHandlers() server.APIHandlers {
 
 func (a *Admin) currentDeps() *handler.Deps {
 	d, cfg := a.Service.deps(), &a.cfg
-	d.Bucket = bucket.NewBucket(cfg.Mesh)
+	d.Bucket = bucket.New(cfg.Mesh)
 	d.Console = handler.ConsoleSettings{
 		URL: cfg.ConsoleURL, TraceURL: cfg.TraceURL, RunbookURL: cfg.RunbookURL, HiddenFields: cfg.HiddenFields, Environment: cfg.Environment,
 	}
@@ -114,8 +114,8 @@ func (a *Admin) start() { a.started.Do(func() { *a.deps = *a.currentDeps() }) }
 // Collector has the metrics of the API and of notifications.
 func (a *Admin) Collector() prometheus.Collector { return a.server.Collector() }
 
-// missing lists the parts of the API that are not ready yet.
-func (a *Admin) missing() (missing []string) {
+// notReady lists the parts of the API that are not ready yet.
+func (a *Admin) notReady() (missing []string) {
 	if !a.cfg.Anonymous && !a.Service.Tokens.store.Ready() {
 		missing = append(missing, "tokens were not read yet")
 	}
@@ -132,10 +132,10 @@ func (a *Admin) missing() (missing []string) {
 // Postgres and NATS.
 func (a *Admin) Run(ctx context.Context) error {
 	a.start()
-	s, taps := a.Service, hooktaps.NewEndpointTaps(a.deps, a.log)
+	s, taps := a.Service, hooktaps.NewReconciler(a.deps, a.log)
 	parts := slices.Concat(a.loops, a.server.Loops(), []func(context.Context) error{
 		s.Tokens.Run, s.Failures.Run, s.CommandView.Run, s.Jobs.Run, s.Notifier.Run, s.Backup.Run,
-		sagadeaths.NewSagaDeaths(a.deps, a.log).Run, taps.Run, taps.RefillQueues, a.reconcile,
+		sagadeaths.NewWatcher(a.deps, a.log).Run, taps.Run, taps.RefillQueues, a.reconcile,
 	})
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

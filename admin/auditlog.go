@@ -12,10 +12,10 @@ import (
 
 // Audit is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A
 // second entry records the outcome. Entries hold no payload and no secret. Methods are safe for concurrent use.
-type Audit struct{ log *audit.AuditLog }
+type Audit struct{ log *audit.Log }
 
 // NewAudit returns the audit log of a mesh.
-func NewAudit(m *mesh.Mesh) *Audit { return &Audit{audit.NewAuditLog(m)} }
+func NewAudit(m *mesh.Mesh) *Audit { return &Audit{audit.NewLog(m)} }
 
 // An AuditFilter selects audit entries. An entry must match every field that is set.
 type AuditFilter struct {
@@ -28,9 +28,9 @@ type AuditFilter struct {
 //
 // Deprecated: ask the API with package client.
 func (a *Audit) List(ctx context.Context, f AuditFilter, limit int, cursor string) (page []api.AuditEntry, next string, err error) {
-	found, next, err := a.log.List(ctx, audit.AuditQuery(f), limit, cursor)
+	found, next, err := a.log.List(ctx, audit.Filter(f), limit, cursor)
 	if err == nil && found != nil {
-		err = render.Convert(found, &page)
+		err = render.ViaJSON(found, &page)
 	}
 	return page, next, err
 }

@@ -50,7 +50,7 @@ type ErasedPlace struct {
 // and it is safe to call Erase again. A handler that runs during the erasure can store a new error text, which a second
 // call removes.
 func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (report Erasure, err error) {
-	found, err := erase.EraseRequest(e).Erase(ctx, aggregateType, aggregateID)
+	found, err := erase.Request(e).Erase(ctx, aggregateType, aggregateID)
 	report = Erasure{Unfinished: found.Unfinished, OtherOutboxes: found.OtherOutboxes, NotReached: found.NotReached}
 	for _, place := range found.Places {
 		report.Places = append(report.Places, ErasedPlace(place))

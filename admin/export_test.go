@@ -28,7 +28,7 @@ func (a *Admin) Routes() (all []string) {
 
 // BeginRepeat leaves the mark of a request that is at work.
 func (a *Admin) BeginRepeat(ctx context.Context, tokenID, key, fingerprint string) error {
-	_, _, _, err := idempotency.NewRepeats(a.cfg.Mesh).Begin(ctx, bucket.OutboxID{}, tokenID, key, fingerprint)
+	_, _, _, err := idempotency.NewStore(a.cfg.Mesh).Begin(ctx, bucket.OutboxID{}, tokenID, key, fingerprint)
 	return err
 }
 
@@ -51,13 +51,13 @@ func (a *Admin) SummarizeRefusals(ctx context.Context) { a.server.Refusals.Summa
 
 // NoteRefusal notes a refusal of somebody who is not known, and returns how many addresses are remembered.
 func (a *Admin) NoteRefusal(ctx context.Context, e client.AuditEntry) (addresses int, err error) {
-	err = a.server.Refusals.Note(ctx, e)
+	err = a.server.Refusals.Record(ctx, e)
 	return a.server.Refusals.Addresses(), err
 }
 
 // LookAtEndpoints does now what an admin server does every 15 seconds.
 func (a *Admin) LookAtEndpoints(ctx context.Context) {
-	_ = hooktaps.NewEndpointTaps(a.deps, a.log).Look(ctx)
+	_ = hooktaps.NewReconciler(a.deps, a.log).Reconcile(ctx)
 }
 
 // Knows reports whether the watch has brought a token.
@@ -79,4 +79,4 @@ func (j *Jobs) HoldPaced() (release func()) {
 }
 
 // PreviewLookFor is how long a preview examines its targets.
-const PreviewLookFor = bulk.PreviewLookFor
+const PreviewLookFor = bulk.ExamineTimeout

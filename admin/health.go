@@ -35,10 +35,10 @@ type Health struct {
 	Logger   zerolog.Logger
 	Roles    []string // of "relay", "saga" and "admin": whose grants the user of DB must have
 
-	mu      sync.Mutex
-	asked   time.Time
-	missing []string  // why the process is not ready, as found then
-	looked  time.Time // for streams, and found all usable
+	mu          sync.Mutex
+	checkedAt   time.Time
+	reasons     []string  // why the process is not ready, as found then
+	streamsOKAt time.Time // for streams, and found all usable
 }
 
 // Mount adds the three paths. The last line of /readyz tells the program's version.
@@ -60,39 +60,39 @@ func (h *Health) Mount(router fiber.Router) {
 func (h *Health) notReady() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if time.Since(h.asked) < time.Second {
-		return h.missing
+	if time.Since(h.checkedAt) < time.Second {
+		return h.reasons
 	}
-	h.missing = nil
+	h.reasons = nil
 	if h.Conn == nil {
 		// It works with Postgres alone.
 	} else if nc := h.Conn(); nc == nil || !nc.IsConnected() {
-		h.missing = append(h.missing, "NATS is not connected")
+		h.reasons = append(h.reasons, "NATS is not connected")
 	} else if err := h.checkStreams(); err != nil {
-		h.missing = append(h.missing, err.Error())
+		h.reasons = append(h.reasons, err.Error())
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	if err := h.checkSchema(ctx); err != nil {
-		h.missing = append(h.missing, err.Error())
+		h.reasons = append(h.reasons, err.Error())
 	}
 	if h.More != nil {
-		h.missing = append(h.missing, h.More()...)
+		h.reasons = append(h.reasons, h.More()...)
 	}
-	h.asked = time.Now()
-	return h.missing
+	h.checkedAt = time.Now()
+	return h.reasons
 }
 
-// streamsEvery is the time between looks at streams that were all there: each look is a request for every stream.
-const streamsEvery = 5 * time.Second
+// streamCheckInterval is the time between looks at streams that were all there: each look is a request for every stream.
+const streamCheckInterval = 5 * time.Second
 
-// electionGrace is how long after the last good look an unavailable JetStream is taken for an election: streamsEvery, and the 10 s
+// electionGrace is how long after the last good look an unavailable JetStream is taken for an election: streamCheckInterval, and the 10 s
 // that an election may take.
-const electionGrace = streamsEvery + 10*time.Second
+const electionGrace = streamCheckInterval + 10*time.Second
 
 // checkStreams names the streams that are missing, why JetStream is unavailable, or a right that the user lacks.
 func (h *Health) checkStreams() error {
-	if h.Mesh == nil || time.Since(h.looked) < streamsEvery {
+	if h.Mesh == nil || time.Since(h.streamsOKAt) < streamCheckInterval {
 		return nil
 	}
 	m := h.Mesh()
@@ -103,10 +103,10 @@ func (h *Health) checkStreams() error {
 	defer cancel()
 	err := m.Engine(sibling.Only).Topology.CheckStreams(ctx)
 	if missing := (*mesh.TopologyError)(nil); errors.As(err, &missing) {
-		h.looked = time.Time{} // no grace follows
+		h.streamsOKAt = time.Time{} // no grace follows
 		return fmt.Errorf("%w; if NATS has lost its store, `jetmesh topology restore` then restores tokens, rules and webhook endpoints", err)
 	}
-	if err != nil && time.Since(h.looked) < electionGrace {
+	if err != nil && time.Since(h.streamsOKAt) < electionGrace {
 		h.Logger.Debug().Err(err).Msg("look at the streams")
 		return nil
 	}
@@ -116,7 +116,7 @@ func (h *Health) checkStreams() error {
 	if err := m.CheckRights(ctx); err != nil {
 		return err
 	}
-	h.looked = time.Now()
+	h.streamsOKAt = time.Now()
 	return nil
 }
 

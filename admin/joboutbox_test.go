@@ -21,13 +21,13 @@ import (
 // A jobsOutbox is a database with an admin server that claims jobs only when the test says so.
 type jobsOutbox struct {
 	*meshtest.Env
-	*bulk.BulkHandlers
+	*bulk.Handlers
 	t         *testing.T
 	stopRelay func()
 }
 
 func newJobsOutbox(t *testing.T, env *meshtest.Env) *jobsOutbox {
-	return &jobsOutbox{Env: env, BulkHandlers: jobsService(t, env).bulk(), t: t}
+	return &jobsOutbox{Env: env, Handlers: jobsService(t, env).bulk(), t: t}
 }
 
 // besideIt is another database on the same NATS.
@@ -48,7 +48,7 @@ func (o *jobsOutbox) work() {
 	o.t.Helper()
 	var workers sync.WaitGroup
 	defer workers.Wait()
-	if err := o.Jobs.Look(o.t.Context(), &workers); err != nil {
+	if err := o.Jobs.ClaimJobs(o.t.Context(), &workers); err != nil {
 		o.t.Fatal(err)
 	}
 }
@@ -88,7 +88,7 @@ func TestJobRunsOnlyAtItsOutbox(t *testing.T) {
 	waiting := []string{shop.skip(shop.pending()), shop.skip(shop.pending(), uuid.NewString())}
 	behind := billing.skip(uuid.NewString())
 	for _, key := range []string{"jobs", "batches"} {
-		var list []jobs.Queued
+		var list []jobs.QueueEntry
 		if _, _, err := shop.Jobs.Get(t.Context(), key, &list); err != nil || len(list) > 0 {
 			t.Errorf("released servers find %+v under %s, %v", list, key, err)
 		}
@@ -141,8 +141,8 @@ func TestJobOfTheSecondReleaseRunsWhereItsEventsAre(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		err := shop.Jobs.ChangeQueue(t.Context(), "batches", func(list []jobs.Queued) ([]jobs.Queued, error) {
-			return append(list, jobs.Queued{ID: id, At: now}), nil
+		err := shop.Jobs.ChangeQueue(t.Context(), "batches", func(list []jobs.QueueEntry) ([]jobs.QueueEntry, error) {
+			return append(list, jobs.QueueEntry{ID: id, At: now}), nil
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -174,7 +174,7 @@ func TestJobWithoutAnAdminServerIsFoundAndCanBeCancelled(t *testing.T) {
 	}
 	doc, revision, err := gone.Jobs.Load(ctx, id)
 	if doc.Holder, doc.UpdatedAt = "killed", doc.UpdatedAt.Add(-time.Hour); err == nil {
-		_, err = gone.Jobs.Put(ctx, jobs.JobKey(id), doc, revision, 0)
+		_, err = gone.Jobs.Put(ctx, jobs.Key(id), doc, revision, 0)
 	}
 	if list := stalled(); err != nil || len(list) != 1 || list[0].ID != id || list[0].OutboxName != doc.OutboxName || list[0].Held {
 		t.Errorf("stalled are %+v, %v", list, err)
@@ -191,7 +191,7 @@ func TestCancelledJobOfADeadServerIsFoundAndEnds(t *testing.T) {
 	id := gone.skip(gone.pending())
 	doc, revision, err := gone.Jobs.Load(ctx, id)
 	if doc.Holder, doc.Canceled, doc.UpdatedAt = "killed", true, doc.UpdatedAt.Add(-35*time.Second); err == nil {
-		_, err = gone.Jobs.Put(ctx, jobs.JobKey(id), doc, revision, 0)
+		_, err = gone.Jobs.Put(ctx, jobs.Key(id), doc, revision, 0)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -282,13 +282,13 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 	if len(first.Items) != 1 || first.Items[0].Id != second.Id || len(rest.Items) != 1 || rest.Items[0].Id != job.Id || rest.NextCursor != "" {
 		t.Errorf("jobs %+v, %+v", first, rest)
 	}
-	if _, err := s.ReplayEvents(t.Context(), api.ReplayEventsRequestObject{Body: &api.EventReplayBatch{}}); problem.ProblemOf(err).Status != 422 {
+	if _, err := s.ReplayEvents(t.Context(), api.ReplayEventsRequestObject{Body: &api.EventReplayBatch{}}); problem.Of(err).Status != 422 {
 		t.Errorf("neither ids nor a filter: %v", err)
 	}
 }
 
 // awaitHeartbeat waits for a worker's next write of its job. The worker then knows of every earlier cancel and pause.
-func awaitHeartbeat(t *testing.T, jobs *jobs.JobRunner, id string) {
+func awaitHeartbeat(t *testing.T, jobs *jobs.Runner, id string) {
 	t.Helper()
 	_, before, err := jobs.Load(t.Context(), id)
 	if err != nil {
@@ -349,10 +349,10 @@ func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 	if d := time.Duration(longest.Load()); d < 38*time.Second {
 		t.Errorf("39 events at 1 per second had waited for %s", d)
 	}
-	if _, err := cancel(job.Id); problem.ProblemOf(err).Status != 409 || problem.ProblemOf(err).CurrentStatus != "cancelled" {
+	if _, err := cancel(job.Id); problem.Of(err).Status != 409 || problem.Of(err).CurrentStatus != "cancelled" {
 		t.Errorf("cancelled twice: %v", err)
 	}
-	if _, err := cancel(uuid.NewString()); problem.ProblemOf(err).Status != 404 {
+	if _, err := cancel(uuid.NewString()); problem.Of(err).Status != 404 {
 		t.Errorf("an unknown job: %v", err)
 	}
 }
@@ -389,8 +389,8 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 		return err == nil && doc.Holder == ""
 	})
 	stop()
-	var chunk jobs.JobChunkDoc
-	if _, _, err := s.Jobs.runner.Get(t.Context(), jobs.ChunkKey(jobs.JobKey(begun.Id), 0), &chunk); err != nil || chunk.Done < 9 || chunk.Done > 10 || chunk.Done+len(chunk.Targets) != 30 {
+	var chunk jobs.Chunk
+	if _, _, err := s.Jobs.runner.Get(t.Context(), jobs.ChunkKey(jobs.Key(begun.Id), 0), &chunk); err != nil || chunk.Done < 9 || chunk.Done > 10 || chunk.Done+len(chunk.Targets) != 30 {
 		t.Fatalf("%d are done and %d left, %v", chunk.Done, len(chunk.Targets), err)
 	}
 	for i, left := range chunk.Targets {
@@ -430,7 +430,7 @@ func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := s.Jobs.runner.Pause(t.Context(), id, true); err == nil || problem.ProblemOf(err).Status != 409 {
+	if _, err := s.Jobs.runner.Pause(t.Context(), id, true); err == nil || problem.Of(err).Status != 409 {
 		t.Errorf("it is paused: %v", err)
 	}
 	env.Run("jobs", s.Jobs.Run)
@@ -438,13 +438,13 @@ func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 		t.Errorf("job %+v", got)
 	}
 	meshtest.Await(t, "the ended job to leave the list", func() bool {
-		var list []jobs.Queued
+		var list []jobs.QueueEntry
 		_, _, err := s.Jobs.runner.Get(t.Context(), "jobs", &list)
 		return err == nil && len(list) == 0
 	})
 	// Its servers must not find new ones: their list stays empty.
 	replayEvents(t, s, api.EventReplayBatch{Ids: ids})
-	var list []jobs.Queued
+	var list []jobs.QueueEntry
 	if _, _, err := s.Jobs.runner.Get(t.Context(), "jobs", &list); err != nil || len(list) > 0 {
 		t.Errorf("%+v, %v", list, err)
 	}
@@ -536,7 +536,7 @@ func TestSetOfAJobThatIsNotMadeIsForgotten(t *testing.T) {
 	s := jobsService(t, meshtest.New(t))
 	broken := errors.New("broken")
 	_, err := s.Jobs.runner.Create(t.Context(), jobs.Job{Kind: string(api.ReplayEvents)}, func(take func(jobs.Target) error) error {
-		for range 2 * jobs.JobChunk {
+		for range 2 * jobs.ChunkSize {
 			if err := take(jobs.Target{ID: uuid.NewString()}); err != nil {
 				return err
 			}
@@ -559,7 +559,7 @@ func TestSetOfAJobThatIsNotMadeIsForgotten(t *testing.T) {
 func TestRefusalOfTheMomentIsNotKept(t *testing.T) {
 	t.Parallel()
 	s := jobsService(t, meshtest.New(t))
-	r := idempotency.NewRepeats(s.Mesh)
+	r := idempotency.NewStore(s.Mesh)
 	for _, c := range []struct {
 		status int
 		code   string
@@ -570,7 +570,7 @@ func TestRefusalOfTheMomentIsNotKept(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := r.End(t.Context(), name, mark, idempotency.Answer{Fingerprint: "print", Status: c.status}, c.code); err != nil {
+		if err := r.End(t.Context(), name, mark, idempotency.Response{Fingerprint: "print", Status: c.status}, c.code); err != nil {
 			t.Fatal(err)
 		}
 		if earlier, _, _, err := r.Begin(t.Context(), bucket.OutboxID{}, "token", key, "print"); err != nil || (earlier != nil) != c.kept {
@@ -591,8 +591,8 @@ func TestDecisionThatLostIsRefusedWhateverItMatches(t *testing.T) {
 		cmd, revision, err := s.Commands.Get(ctx, id)
 		return cmd, revision, errors.Join(command.ErrConflict, err)
 	}
-	for ifMatch, want := range map[string]int{"*": 409, "": 409, handler.Etag(fmt.Sprint(e.Revision)): 409} {
-		if _, _, err := s.ops().DecideCommand(t.Context(), e.Command.ID, ifMatch, command.Action{}, lost); err == nil || problem.ProblemOf(err).Status != want {
+	for ifMatch, want := range map[string]int{"*": 409, "": 409, handler.ETag(fmt.Sprint(e.Revision)): 409} {
+		if _, _, err := s.ops().DecideCommand(t.Context(), e.Command.ID, ifMatch, command.Action{}, lost); err == nil || problem.Of(err).Status != want {
 			t.Errorf("If-Match %q: %v", ifMatch, err)
 		}
 	}

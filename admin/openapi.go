@@ -18,7 +18,7 @@ func Permissions() ([]string, error) {
 }
 
 var permissions = sync.OnceValues(func() ([]string, error) {
-	s, err := spec.LoadSpec(openapiYAML)
+	s, err := spec.Load(openapiYAML)
 	if err != nil {
 		return nil, err
 	}

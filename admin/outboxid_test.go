@@ -20,10 +20,10 @@ func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	deathsOf := func(o *jobsOutbox) *sagadeaths.SagaDeaths {
-		return sagadeaths.NewSagaDeaths(o.Deps, o.Log)
+	deathsOf := func(o *jobsOutbox) *sagadeaths.Watcher {
+		return sagadeaths.NewWatcher(o.Deps, o.Log)
 	}
-	must(deathsOf(original).Look(ctx))
+	must(deathsOf(original).Poll(ctx))
 	id, err := original.Outbox.Read(ctx)
 	must(err)
 	original.stopRelay()
@@ -40,15 +40,15 @@ func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {
 
 	// Another outbox has reported its dead sagas up to a later time.
 	deaths, ahead := deathsOf(copied), time.Now().Add(time.Hour)
-	_, revision, err := deaths.Load(ctx, sagadeaths.DeathsKey)
+	_, revision, err := deaths.Load(ctx, sagadeaths.CheckpointKey)
 	must(err)
-	must(deaths.Store(ctx, sagadeaths.DeathsKey, ahead, revision))
+	must(deaths.Store(ctx, sagadeaths.CheckpointKey, ahead, revision))
 	meshtest.Await(t, "the adoption", func() bool {
 		a, err := copied.Operator.Adoption(ctx)
 		return err == nil && copied.Operator.Adopt(ctx, a) == nil
 	})
-	must(deaths.Look(ctx))
-	must(deaths.Bucket.All(ctx, sagadeaths.DeathsKey+".*", func(key string, data []byte, _ uint64) {
+	must(deaths.Poll(ctx))
+	must(deaths.Bucket.All(ctx, sagadeaths.CheckpointKey+".*", func(key string, data []byte, _ uint64) {
 		if at := new(time.Time); at.UnmarshalJSON(data) != nil || !at.Before(ahead) {
 			t.Errorf("%s skips the deaths up to %s", key, data)
 		}

@@ -10,12 +10,12 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// reconcileEvery bounds how long a durable's pause may differ from the operator's setting.
-const reconcileEvery = 15 * time.Second
+// reconcileInterval bounds how long a durable's pause may differ from the operator's setting.
+const reconcileInterval = 15 * time.Second
 
 func (a *Admin) reconcile(ctx context.Context) error {
 	var swept time.Time
-	for range retry.NowAndEvery(ctx, reconcileEvery) {
+	for range retry.NowAndEvery(ctx, reconcileInterval) {
 		if time.Since(swept) > time.Hour {
 			swept = time.Now()
 			if err := kv.Open(a.cfg.Mesh.JetStream(), a.cfg.Mesh.Names.FloorsBucket()).ForgetDeleted(ctx, a.cfg.Mesh.Now().Add(-time.Hour)); err != nil && ctx.Err() == nil {

@@ -26,14 +26,14 @@ func TestRevokedTokenCancelsItsJobs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ask := func(who access.Caller, ids []string, perSecond int) string {
+	ask := func(who access.Actor, ids []string, perSecond int) string {
 		r, err := s.ReplayEvents(access.WithActor(t.Context(), who), api.ReplayEventsRequestObject{Body: &api.EventReplayBatch{Ids: ids, PerSecond: perSecond}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return r.(api.ReplayEvents202JSONResponse).Id
 	}
-	revoked := access.Caller{Name: token.Name, TokenID: token.ID}
+	revoked := access.Actor{Name: token.Name, TokenID: token.ID}
 	midst, steps := make(chan struct{}), 0
 	s.Jobs.runner.Sleep = func(ctx context.Context, _ time.Duration) {
 		if steps++; steps != 5 {
@@ -57,7 +57,7 @@ func TestRevokedTokenCancelsItsJobs(t *testing.T) {
 	if got := awaitJob(t, s, ask(revoked, ids[4:10], 0)); got.State != api.JobStateCancelled || got.Done != 0 {
 		t.Errorf("before it began: %+v", got)
 	}
-	if got := awaitJob(t, s, ask(access.Caller{Name: "other", TokenID: "abcdefghij"}, ids[4:], 0)); got.State != api.JobStateSucceeded || got.Replayed != 16 {
+	if got := awaitJob(t, s, ask(access.Actor{Name: "other", TokenID: "abcdefghij"}, ids[4:], 0)); got.State != api.JobStateSucceeded || got.Replayed != 16 {
 		t.Errorf("of another token: %+v", got)
 	}
 }

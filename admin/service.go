@@ -49,7 +49,7 @@ func newService(cfg Config, notifier *notify.Notifier, copies *backup.Backup) *S
 		Endpoints: endpoints.NewRegistry(cfg.Mesh), EndpointStates: webhook.NewStates(cfg.Mesh), WebhookClient: cfg.Webhooks,
 	}
 	s.Tokens.Backup = copies
-	s.Jobs = &Jobs{jobs.NewJobs(cfg.Mesh, s.Operator, s.Commands, s.Tokens.store, cfg.Logger)}
+	s.Jobs = &Jobs{jobs.NewRunner(cfg.Mesh, s.Operator, s.Commands, s.Tokens.store, cfg.Logger)}
 	return s
 }
 
@@ -57,7 +57,7 @@ func newService(cfg Config, notifier *notify.Notifier, copies *backup.Backup) *S
 // belongs to the outbox of the process that created it, unless its kind needs no database. Any number of processes may
 // run an outbox's jobs: one process holds each job, and another takes over when its lease expires. Targets that a
 // killed process had finished are not processed again.
-type Jobs struct{ runner *jobs.JobRunner }
+type Jobs struct{ runner *jobs.Runner }
 
 // Run processes jobs until ctx ends. It then finishes the current step and releases its jobs. It keeps running through
 // outages of Postgres and NATS.
@@ -74,7 +74,7 @@ func (s *Service) deps() *handler.Deps {
 		WebhookClient: func() webhook.ClientConfig { return s.WebhookClient },
 	}
 	if s.Jobs != nil && s.Jobs.runner != nil {
-		d.Jobs, d.Outbox = s.Jobs.runner, s.Jobs.runner.Own
+		d.Jobs, d.Outbox = s.Jobs.runner, s.Jobs.runner.Outbox
 	}
 	if s.Audit != nil {
 		d.Audit = s.Audit.log

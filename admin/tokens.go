@@ -30,7 +30,7 @@ type Token struct {
 
 // May reports whether the token has a permission.
 func (t *Token) May(permission string) bool {
-	return (&access.StoredToken{Permissions: t.Permissions}).May(permission)
+	return (&access.Token{Permissions: t.Permissions}).May(permission)
 }
 
 // State returns "active", "expired" or "revoked", as of now.
@@ -38,7 +38,7 @@ func (t *Token) State(now time.Time) string {
 	switch {
 	case !t.RevokedAt.IsZero():
 		return "revoked"
-	case !(&access.StoredToken{ExpiresAt: t.ExpiresAt}).Valid(now):
+	case !(&access.Token{ExpiresAt: t.ExpiresAt}).Valid(now):
 		return "expired"
 	}
 	return "active"
@@ -58,13 +58,13 @@ type Tokens struct {
 	// Backup keeps a copy of each token in Postgres. If it is nil, no copies are made. Set it before the first use.
 	Backup *backup.Backup
 
-	store *access.TokenStore
+	store *access.Tokens
 }
 
 // NewTokens creates the store. Without Run it knows only the tokens that it looks up.
 func NewTokens(m *mesh.Mesh, log zerolog.Logger) *Tokens {
 	t := new(Tokens)
-	t.store = access.NewTokenStore(m, log, func() *backup.Backup { return t.Backup })
+	t.store = access.NewTokens(m, log, func() *backup.Backup { return t.Backup })
 	return t
 }
 
@@ -83,13 +83,13 @@ func (t *Tokens) Create(ctx context.Context, name string, permissions []string, 
 			return Token{}, "", &mesh.FieldError{Field: "permission", Reason: fmt.Sprintf("%.80q is not a permission: choose from %s, and *", p, strings.Join(all, ", "))}
 		}
 	}
-	token, text, err := t.store.Create(ctx, access.StoredToken{Name: name, Permissions: slices.Compact(slices.Sorted(slices.Values(permissions)))}, lifetime)
+	token, text, err := t.store.Create(ctx, access.Token{Name: name, Permissions: slices.Compact(slices.Sorted(slices.Values(permissions)))}, lifetime)
 	return publicToken(token), text, err
 }
 
 // CreateForTenant is like [Tokens.Create], but limits the token to a tenant's webhook endpoints.
 func (t *Tokens) CreateForTenant(ctx context.Context, name string, tenant Tenant, lifetime time.Duration) (Token, string, error) {
-	token, text, err := t.store.CreateForTenant(ctx, name, access.TenantScope(tenant), lifetime)
+	token, text, err := t.store.CreateForTenant(ctx, name, access.Tenant(tenant), lifetime)
 	return publicToken(token), text, err
 }
 
@@ -117,7 +117,7 @@ func (t *Tokens) Revoke(ctx context.Context, id string) (Token, error) {
 // Run caches the tokens and records when each is used, until ctx ends. It keeps running through NATS outages.
 func (t *Tokens) Run(ctx context.Context) error { return t.store.Run(ctx) }
 
-func publicToken(t access.StoredToken) Token {
+func publicToken(t access.Token) Token {
 	return Token{
 		ID: t.ID, Name: t.Name, Permissions: t.Permissions, CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt,
 		RevokedAt: t.RevokedAt, LastUsedAt: t.LastUsedAt, Tenant: (*Tenant)(t.Tenant), SecretHash: t.SecretHash,

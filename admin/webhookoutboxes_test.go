@@ -35,25 +35,25 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 	}
 	m, _ := shop.Handle(mesh.Tap("router", mesh.OnRaw("orders", mesh.AnyType, handle)))
 	var ids []string
-	var taps []*hooktaps.EndpointTaps
+	var taps []*hooktaps.Reconciler
 	for _, o := range []*jobsOutbox{shop, billing} {
 		o.Relay(outbox.RelayConfig{})
 		id := o.AwaitStatus(o.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched).ID
 		meshtest.Await(t, "the tap to get the event", func() bool { return h.times(id) == 1 })
 		own, err := o.OwnSources(ctx)
 		must(err)
-		o.Bucket = bucket.NewBucket(m)
-		snapshot.NewLookout(o.Deps, nil, o.Log).Register(ctx, &snapshot.Sight{Relay: client.Relay{Source: own[0]}})
-		ids, taps = append(ids, id), append(taps, hooktaps.NewEndpointTaps(o.Deps, o.Log))
+		o.Bucket = bucket.New(m)
+		snapshot.NewCache(o.Deps, nil, o.Log).Register(ctx, &snapshot.Snapshot{Relay: client.Relay{Source: own[0]}})
+		ids, taps = append(ids, id), append(taps, hooktaps.NewReconciler(o.Deps, o.Log))
 	}
 	gap := mesh.Gap{Open: []string{"orders"}, Since: time.Now().Add(-time.Hour), Until: time.Now()}
 
 	must(taps[0].Refill(ctx, &mesh.SubscriptionState{Name: "router", Durable: &mesh.Durable{}, Floor: &mesh.Checkpoint{Gaps: []mesh.Gap{gap}}}))
-	must(taps[1].Look(ctx))
+	must(taps[1].Reconcile(ctx))
 	meshtest.Await(t, "the events of both outboxes to come again", func() bool { return h.times(ids[0]) == 2 && h.times(ids[1]) == 2 })
-	must(shop.Bucket.All(ctx, hooktaps.RefillKey+">", func(key string, _ []byte, _ uint64) { t.Errorf("%s is left", key) }))
+	must(shop.Bucket.All(ctx, hooktaps.SharedGapKey+">", func(key string, _ []byte, _ uint64) { t.Errorf("%s is left", key) }))
 
-	must(taps[0].Inherit(ctx, &endpoints.Endpoint{ID: "partner", QueuedAt: time.Now()}, gap))
+	must(taps[0].InheritGap(ctx, &endpoints.Endpoint{ID: "partner", QueuedAt: time.Now()}, gap))
 	all, err := hookqueue.Of(m).Gaps(ctx)
 	if gaps := all[endpoints.SubscriptionOf("partner")]; err != nil || len(gaps) != 2 || gaps[0].Source == gaps[1].Source {
 		t.Errorf("the queue's gaps are %+v, %v", gaps, err)

@@ -5,8 +5,8 @@ import "golang.org/x/time/rate"
 // A failedLoginLimit bounds the lookups of unknown tokens, at once and per second. Each lookup waits for NATS, and would
 // take the place of a request whose token is known.
 type failedLoginLimit struct {
-	pace *rate.Limiter
-	at   chan struct{} // holds one for each
+	limiter *rate.Limiter
+	slots   chan struct{} // holds one for each
 }
 
 func newFailedLoginLimit(perSecond rate.Limit, burst, atOnce int) failedLoginLimit {
@@ -16,12 +16,12 @@ func newFailedLoginLimit(perSecond rate.Limit, burst, atOnce int) failedLoginLim
 // enter reports whether another one may be let in; then leave must be called.
 func (l failedLoginLimit) enter() (leave func(), ok bool) {
 	select {
-	case l.at <- struct{}{}:
+	case l.slots <- struct{}{}:
 	default:
 		return nil, false
 	}
-	leave = func() { <-l.at }
-	if !l.pace.Allow() {
+	leave = func() { <-l.slots }
+	if !l.limiter.Allow() {
 		leave()
 		return nil, false
 	}

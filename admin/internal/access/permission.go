@@ -26,16 +26,16 @@ const (
 	ViewAudit       = "outbox:audit:view"
 )
 
-// Lacks is the problem for a missing permission.
-func Lacks(permission string) *problem.Problem {
-	return problem.Problemf(403, problem.CodeDenied, "the token lacks the permission "+permission).
-		Header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh", error="insufficient_scope", scope="`+permission+`"`)
+// Denied is the problem for a missing permission.
+func Denied(permission string) *problem.Problem {
+	return problem.New(403, problem.CodeDenied, "the token lacks the permission "+permission).
+		WithHeader(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh", error="insufficient_scope", scope="`+permission+`"`)
 }
 
-// MayDecide returns a function that names the permission the token lacks for a consumer's events, or "".
-func MayDecide(ctx context.Context) func(consumer string) (lacking string) {
+// MissingForConsumer returns a function that names the permission the token lacks for a consumer's events, or "".
+func MissingForConsumer(ctx context.Context) func(consumer string) (lacking string) {
 	actor := ActorOf(ctx)
-	verb := actor.Needs[strings.LastIndex(actor.Needs, ":")+1:]
+	verb := actor.Permission[strings.LastIndex(actor.Permission, ":")+1:]
 	if verb == "discard" {
 		verb = "skip"
 	}
@@ -49,24 +49,24 @@ func MayDecide(ctx context.Context) func(consumer string) (lacking string) {
 	}
 }
 
-// Decides refuses an operation about an event of a consumer to a token that lacks a permission for it.
-func Decides(ctx context.Context, consumer string) error {
-	if needs := MayDecide(ctx)(consumer); needs != "" {
-		return Lacks(needs)
+// CheckConsumer refuses an operation about an event of a consumer to a token that lacks a permission for it.
+func CheckConsumer(ctx context.Context, consumer string) error {
+	if needs := MissingForConsumer(ctx)(consumer); needs != "" {
+		return Denied(needs)
 	}
 	return nil
 }
 
-// Sends refuses endpoints that would send commands to a caller that may not view them.
-func Sends(ctx context.Context, consumers []string) error {
+// CheckEndpointConsumers refuses endpoints that would send commands to a caller that may not view them.
+func CheckEndpointConsumers(ctx context.Context, consumers []string) error {
 	if slices.Contains(consumers, command.BridgeConsumer) && !ActorOf(ctx).May(ViewCommands) {
-		return Lacks(ViewCommands)
+		return Denied(ViewCommands)
 	}
 	return nil
 }
 
-// Hidden is the permission without which the actor sees no more than the state of a record; "" if it sees all.
-func (a Caller) Hidden(view, consumer string) string {
+// MissingPermission is the permission without which the actor sees no more than the state of a record; "" if it sees all.
+func (a Actor) MissingPermission(view, consumer string) string {
 	switch {
 	case !a.May(view):
 		return view
@@ -76,27 +76,27 @@ func (a Caller) Hidden(view, consumer string) string {
 	return ""
 }
 
-// Shown strips the fields that the token may not view, since an action responds with its record.
-func (a Caller) Shown(body any) any {
+// Redact strips the fields that the token may not view, since an action responds with its record.
+func (a Actor) Redact(body any) any {
 	switch b := body.(type) {
 	case client.EventDetail:
-		a.ShowEvent(&b)
+		a.RedactEvent(&b)
 		return b
 	case client.EventEnqueued:
 		if b.Existing { // else it is the token's own
-			a.ShowEvent(&b.Record)
+			a.RedactEvent(&b.Record)
 		}
 		return b
 	case client.CommandDetail:
-		a.showCommand(&b)
+		a.redactCommand(&b)
 		return b
 	case client.CommandEnqueued:
 		if b.Existing {
-			a.showCommand(&b.Record)
+			a.redactCommand(&b.Record)
 		}
 		return b
 	case client.SagaDetail:
-		if b.Withheld = a.Hidden(ViewSagas, ""); b.Withheld != "" {
+		if b.Withheld = a.MissingPermission(ViewSagas, ""); b.Withheld != "" {
 			b.Cause, b.UndoError = "", ""
 			for i := range b.Steps {
 				b.Steps[i].Error = ""
@@ -104,46 +104,46 @@ func (a Caller) Shown(body any) any {
 		}
 		return b
 	case client.WebhookEndpoint:
-		a.showEndpoint(&b)
+		a.redactEndpoint(&b)
 		return b
 	case client.WebhookEndpointList:
 		for i := range b.Items {
-			a.showEndpoint(&b.Items[i])
+			a.redactEndpoint(&b.Items[i])
 		}
 		return b
 	case client.DeadLetter:
-		a.showDeadLetter(&b)
+		a.redactDeadLetter(&b)
 		return b
 	case client.DeadLetterPage:
 		for i := range b.Items {
-			a.showDeadLetter(&b.Items[i])
+			a.redactDeadLetter(&b.Items[i])
 		}
 		return b
 	}
 	return body
 }
 
-func (a Caller) ShowEvent(d *client.EventDetail) {
-	if d.Withheld = a.Hidden(ViewEvents, d.Consumer); d.Withheld != "" {
+func (a Actor) RedactEvent(d *client.EventDetail) {
+	if d.Withheld = a.MissingPermission(ViewEvents, d.Consumer); d.Withheld != "" {
 		d.Payload, d.PayloadBase64, d.Headers, d.Attempts, d.Records, d.ErrorMessage = nil, "", nil, nil, nil, ""
 	}
 }
 
-func (a Caller) showCommand(d *client.CommandDetail) {
-	if d.Withheld = a.Hidden(ViewCommands, ""); d.Withheld != "" {
+func (a Actor) redactCommand(d *client.CommandDetail) {
+	if d.Withheld = a.MissingPermission(ViewCommands, ""); d.Withheld != "" {
 		d.Payload, d.PayloadBase64, d.Headers, d.Attempts, d.ErrorMessage = nil, "", nil, nil, ""
 	}
 }
 
-func (a Caller) showDeadLetter(d *client.DeadLetter) {
-	if d.Withheld = a.Hidden(ViewDeadLetters, d.Consumer); d.Withheld != "" {
+func (a Actor) redactDeadLetter(d *client.DeadLetter) {
+	if d.Withheld = a.MissingPermission(ViewDeadLetters, d.Consumer); d.Withheld != "" {
 		d.Payload, d.PayloadBase64, d.Headers, d.Attempts, d.ErrorMessage = nil, "", nil, nil, ""
 	}
 }
 
-// ShowGroup removes the real errors that the token may not read.
-func (a Caller) ShowGroup(g *client.FailureGroup) {
-	if a.Hidden(ViewEvents, g.Consumer) == "" {
+// RedactGroup removes the real errors that the token may not read.
+func (a Actor) RedactGroup(g *client.FailureGroup) {
+	if a.MissingPermission(ViewEvents, g.Consumer) == "" {
 		return
 	}
 	g.SampleError = ""
@@ -153,24 +153,24 @@ func (a Caller) ShowGroup(g *client.FailureGroup) {
 	}
 }
 
-// Unsearched is the consumer whose errors the token may not read, or "". A search would reveal them by its hits.
-func Unsearched(ctx context.Context) string {
+// UnsearchableConsumer is the consumer whose errors the token may not read, or "". A search would reveal them by its hits.
+func UnsearchableConsumer(ctx context.Context) string {
 	if ActorOf(ctx).May(ViewCommands) {
 		return ""
 	}
 	return command.BridgeConsumer
 }
 
-// MaySearch refuses a bulk action's search to a token that may act on records, but not view them.
-func MaySearch(ctx context.Context, text, view string) error {
+// CheckSearch refuses a bulk action's search to a token that may act on records, but not view them.
+func CheckSearch(ctx context.Context, text, view string) error {
 	if text != "" && !ActorOf(ctx).May(view) {
-		return Lacks(view)
+		return Denied(view)
 	}
 	return nil
 }
 
-// showEndpoint hides from a tenant who else changed an endpoint: it may have been an operator.
-func (a Caller) showEndpoint(e *client.WebhookEndpoint) {
+// redactEndpoint hides from a tenant who else changed an endpoint: it may have been an operator.
+func (a Actor) redactEndpoint(e *client.WebhookEndpoint) {
 	if a.Token != nil && a.Token.Tenant != nil && e.UpdatedBy != a.Name {
 		e.UpdatedBy = ""
 	}

@@ -13,9 +13,9 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// A TenantScope limits a token to one customer's webhook endpoints and their deliveries. Such a token has no permissions, so an admin server of the
+// A Tenant limits a token to one customer's webhook endpoints and their deliveries. Such a token has no permissions, so an admin server of the
 // first release refuses it everything.
-type TenantScope struct {
+type Tenant struct {
 	Name      string   `json:"name"`      // see [endpoints.Endpoint].Tenant
 	Consumers []string `json:"consumers"` // whose events its endpoints may get; default webhook
 }
@@ -23,43 +23,43 @@ type TenantScope struct {
 var consumerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
 // CreateForTenant is create for a customer.
-func (t *TokenStore) CreateForTenant(ctx context.Context, name string, tenant TenantScope, lifetime time.Duration) (StoredToken, string, error) {
+func (t *Tokens) CreateForTenant(ctx context.Context, name string, tenant Tenant, lifetime time.Duration) (Token, string, error) {
 	if err := endpoints.CheckTenant(tenant.Name); err != nil {
-		return StoredToken{}, "", err
+		return Token{}, "", err
 	}
 	if len(tenant.Consumers) == 0 {
 		tenant.Consumers = []string{"webhook"}
 	}
 	for _, consumer := range tenant.Consumers {
 		if !consumerName.MatchString(consumer) || consumer == command.BridgeConsumer {
-			return StoredToken{}, "", &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be a consumer of yours, not %.80q", consumer)}
+			return Token{}, "", &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be a consumer of yours, not %.80q", consumer)}
 		}
 	}
-	return t.Create(ctx, StoredToken{Name: name, Permissions: []string{}, Tenant: &tenant}, lifetime)
+	return t.Create(ctx, Token{Name: name, Permissions: []string{}, Tenant: &tenant}, lifetime)
 }
 
 // TenantOf is nil for an operator.
-func TenantOf(ctx context.Context) *TenantScope {
+func TenantOf(ctx context.Context) *Tenant {
 	if token := ActorOf(ctx).Token; token != nil {
 		return token.Tenant
 	}
 	return nil
 }
 
-// Sees reports whether an endpoint is the tenant's. A nil tenant sees all.
-func (t *TenantScope) Sees(e *endpoints.Endpoint) bool {
+// CanSee reports whether an endpoint is the tenant's. A nil tenant sees all.
+func (t *Tenant) CanSee(e *endpoints.Endpoint) bool {
 	return t == nil || e.Tenant == t.Name && !slices.ContainsFunc(e.Consumers, func(c string) bool { return !slices.Contains(t.Consumers, c) })
 }
 
 // Limits per tenant on shared resources.
 const (
-	tenantEndpoints   = 20
-	tenantConcurrency = 16
-	tenantTimeout     = 30 * time.Second
-	TenantReplay      = 5000 // events of one job
+	maxTenantEndpoints   = 20
+	maxTenantConcurrency = 16
+	maxTenantTimeout     = 30 * time.Second
+	MaxTenantReplay      = 5000 // events of one job
 )
 
-func (t *TenantScope) Limit(e, old *endpoints.Endpoint) error {
+func (t *Tenant) Restrict(e, old *endpoints.Endpoint) error {
 	wrong := func(field, format string, args ...any) error {
 		return &mesh.FieldError{Field: field, Reason: fmt.Sprintf(format, args...)}
 	}
@@ -74,34 +74,34 @@ func (t *TenantScope) Limit(e, old *endpoints.Endpoint) error {
 		return wrong("tenant", "must be left out, or be %s", t.Name)
 	case e.Owner:
 		return wrong("owner", "can be set by an operator only")
-	case !t.Sees(e):
+	case !t.CanSee(e):
 		return wrong("consumers", "must be among %v", t.Consumers)
 	case e.Transform != old.Transform:
 		return wrong("transform", "can be set by an operator only")
-	case e.Settings.Concurrency > max(tenantConcurrency, old.Settings.Concurrency):
-		return wrong("concurrency", "above %d can be set by an operator only", tenantConcurrency)
-	case e.Settings.RequestTimeout > max(tenantTimeout, old.Settings.RequestTimeout):
-		return wrong("requestTimeoutSeconds", "above %s can be set by an operator only", tenantTimeout)
+	case e.Settings.Concurrency > max(maxTenantConcurrency, old.Settings.Concurrency):
+		return wrong("concurrency", "above %d can be set by an operator only", maxTenantConcurrency)
+	case e.Settings.RequestTimeout > max(maxTenantTimeout, old.Settings.RequestTimeout):
+		return wrong("requestTimeoutSeconds", "above %s can be set by an operator only", maxTenantTimeout)
 	}
 	return nil
 }
 
-// HasRoom refuses a new endpoint to a tenant that has reached its limit. A nil tenant has none.
-func (t *TenantScope) HasRoom(existing []*endpoints.Endpoint) error {
+// CheckEndpointLimit refuses a new endpoint to a tenant that has reached its limit. A nil tenant has none.
+func (t *Tenant) CheckEndpointLimit(existing []*endpoints.Endpoint) error {
 	own := 0
 	for _, e := range existing {
-		if t != nil && t.Sees(e) {
+		if t != nil && t.CanSee(e) {
 			own++
 		}
 	}
-	if own >= tenantEndpoints {
-		return &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("exceeds the limit of %d endpoints: remove one", tenantEndpoints)}
+	if own >= maxTenantEndpoints {
+		return &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("exceeds the limit of %d endpoints: remove one", maxTenantEndpoints)}
 	}
 	return nil
 }
 
-// State is an endpoint's state as the tenant may see it: without an operator's name and reason.
-func (t *TenantScope) State(st webhook.State) webhook.State {
+// RedactState is an endpoint's state as the tenant may see it: without an operator's name and reason.
+func (t *Tenant) RedactState(st webhook.State) webhook.State {
 	if t != nil && !st.ByTenant && st.ChangedBy != "" && st.ChangedBy != webhook.ChangedBySelf {
 		st.ChangedBy, st.Reason = "operator", ""
 	}

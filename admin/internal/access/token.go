@@ -27,42 +27,42 @@ import (
 	"jetmesh/mesh"
 )
 
-// A StoredToken grants access to the API. Only the SHA-256 of its secret is stored, which is safe because the secret has 130 random bits.
-type StoredToken struct {
-	ID          string       `json:"id"`
-	Name        string       `json:"name"`
-	Permissions []string     `json:"permissions"` // as in openapi.yaml; "*" is all
-	CreatedAt   time.Time    `json:"createdAt"`
-	ExpiresAt   time.Time    `json:"expiresAt,omitzero"` // zero: never
-	RevokedAt   time.Time    `json:"revokedAt,omitzero"`
-	LastUsedAt  time.Time    `json:"lastUsedAt,omitzero"` // to the minute; zero: never
-	Tenant      *TenantScope `json:"tenant,omitempty"`    // nil: it is an operator's
-	SecretHash  string       `json:"secretHash,omitempty"`
+// A Token grants access to the API. Only the SHA-256 of its secret is stored, which is safe because the secret has 130 random bits.
+type Token struct {
+	ID          string    `json:"id"`
+	Name        string    `json:"name"`
+	Permissions []string  `json:"permissions"` // as in openapi.yaml; "*" is all
+	CreatedAt   time.Time `json:"createdAt"`
+	ExpiresAt   time.Time `json:"expiresAt,omitzero"` // zero: never
+	RevokedAt   time.Time `json:"revokedAt,omitzero"`
+	LastUsedAt  time.Time `json:"lastUsedAt,omitzero"` // to the minute; zero: never
+	Tenant      *Tenant   `json:"tenant,omitempty"`    // nil: it is an operator's
+	SecretHash  string    `json:"secretHash,omitempty"`
 }
 
 // May reports whether the token has a permission.
-func (t *StoredToken) May(permission string) bool {
+func (t *Token) May(permission string) bool {
 	return permission == spec.AnyToken || slices.Contains(t.Permissions, permission) || slices.Contains(t.Permissions, "*")
 }
 
 // Valid reports whether the token is good at a time.
-func (t *StoredToken) Valid(now time.Time) bool {
+func (t *Token) Valid(now time.Time) bool {
 	return t.RevokedAt.IsZero() && (t.ExpiresAt.IsZero() || now.Before(t.ExpiresAt))
 }
 
-// TokenStore stores the API's tokens in the bucket mesh-admin. [Tokens.Run] caches them and watches for changes. While NATS is
+// Tokens stores the API's tokens in the bucket mesh-admin. [Tokens.Run] caches them and watches for changes. While NATS is
 // unreachable, a token is valid if the cache or the copy in Postgres has it, and neither says that it is revoked. Methods are safe for concurrent use.
-type TokenStore struct {
+type Tokens struct {
 	backup func() *backup.Backup // returns nil if tokens are not copied to Postgres
 	bucket bucket.Bucket
 	log    zerolog.Logger
 	Now    func() time.Time
 
-	mu     sync.Mutex
-	known  map[string]*StoredToken
-	loaded bool
-	used   map[string]time.Time // last uses that were noted, by id
-	uses   chan use
+	mu      sync.Mutex
+	known   map[string]*Token
+	loaded  bool
+	lastUse map[string]time.Time // last uses that were noted, by id
+	uses    chan tokenUse
 
 	watchedAt time.Time            // when known was last confirmed
 	copies    map[string]tokenCopy // read from Postgres
@@ -70,36 +70,36 @@ type TokenStore struct {
 	lookups failedLoginLimit // of ids that are not known
 }
 
-type use struct {
+type tokenUse struct {
 	id string
 	at time.Time
 }
 
-// NewTokenStore creates the store. Without Run it knows only the tokens that it looks up.
-func NewTokenStore(m *mesh.Mesh, log zerolog.Logger, copies func() *backup.Backup) *TokenStore {
-	return &TokenStore{backup: copies, bucket: bucket.NewBucket(m), log: log, Now: time.Now, known: map[string]*StoredToken{}, copies: map[string]tokenCopy{}, used: map[string]time.Time{}, uses: make(chan use, 64), lookups: newFailedLoginLimit(20, 50, 4)}
+// NewTokens creates the store. Without Run it knows only the tokens that it looks up.
+func NewTokens(m *mesh.Mesh, log zerolog.Logger, copies func() *backup.Backup) *Tokens {
+	return &Tokens{backup: copies, bucket: bucket.New(m), log: log, Now: time.Now, known: map[string]*Token{}, copies: map[string]tokenCopy{}, lastUse: map[string]time.Time{}, uses: make(chan tokenUse, 64), lookups: newFailedLoginLimit(20, 50, 4)}
 }
 
 const (
-	tokenPrefix = "mesh_"
-	tokenKey    = "token."
-	usedKey     = "used."
-	usedEvery   = time.Minute
+	tokenPrefix     = "mesh_"
+	tokenKey        = "token."
+	usedKey         = "used."
+	lastUseInterval = time.Minute
 )
 
 var (
-	tokenText = regexp.MustCompile(`^mesh_([a-z0-9]{10})_([A-Z2-7]{26})$`)
-	tokenID   = regexp.MustCompile(`^[a-z0-9]{10}$`)
+	tokenPattern   = regexp.MustCompile(`^mesh_([a-z0-9]{10})_([A-Z2-7]{26})$`)
+	tokenIDPattern = regexp.MustCompile(`^[a-z0-9]{10}$`)
 )
 
 // Create stores a new token and returns its text. The caller has checked the permissions.
-func (t *TokenStore) Create(ctx context.Context, token StoredToken, lifetime time.Duration) (StoredToken, string, error) {
+func (t *Tokens) Create(ctx context.Context, token Token, lifetime time.Duration) (Token, string, error) {
 	name := token.Name
 	if name == "" || len(name) > 128 || strings.ToValidUTF8(name, "") != name || strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-		return StoredToken{}, "", &mesh.FieldError{Field: "name", Reason: "must be 1 to 128 bytes of text in one line"}
+		return Token{}, "", &mesh.FieldError{Field: "name", Reason: "must be 1 to 128 bytes of text in one line"}
 	}
 	if lifetime < 0 {
-		return StoredToken{}, "", &mesh.FieldError{Field: "expires-in", Reason: "must not be negative"}
+		return Token{}, "", &mesh.FieldError{Field: "expires-in", Reason: "must not be negative"}
 	}
 	secret := rand.Text()
 	token.ID, token.CreatedAt, token.SecretHash = strings.ToLower(rand.Text()[:10]), t.Now().UTC().Truncate(time.Second), hashSecret(secret)
@@ -108,10 +108,10 @@ func (t *TokenStore) Create(ctx context.Context, token StoredToken, lifetime tim
 	}
 	data, err := json.Marshal(token)
 	if err != nil {
-		return StoredToken{}, "", fmt.Errorf("admin: encode token: %w", err)
+		return Token{}, "", fmt.Errorf("admin: encode token: %w", err)
 	}
 	if _, err := t.bucket.Put(ctx, tokenKey+token.ID, data, 0, 0); err != nil {
-		return StoredToken{}, "", err
+		return Token{}, "", err
 	}
 	t.backup().Save(ctx, backup.Token, token.ID)
 	token.SecretHash = ""
@@ -124,9 +124,9 @@ func hashSecret(secret string) string {
 }
 
 // List reads all tokens, oldest first, without their secrets' hashes.
-func (t *TokenStore) List(ctx context.Context) ([]StoredToken, error) {
-	byID, used := map[string]*StoredToken{}, map[string]time.Time{}
-	err := t.bucket.All(ctx, tokenKey+"*", func(key string, data []byte, _ uint64) { takeToken(byID, key, data) })
+func (t *Tokens) List(ctx context.Context) ([]Token, error) {
+	byID, used := map[string]*Token{}, map[string]time.Time{}
+	err := t.bucket.All(ctx, tokenKey+"*", func(key string, data []byte, _ uint64) { applyToken(byID, key, data) })
 	if err != nil {
 		return nil, err
 	}
@@ -138,12 +138,12 @@ func (t *TokenStore) List(ctx context.Context) ([]StoredToken, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := make([]StoredToken, 0, len(byID))
+	list := make([]Token, 0, len(byID))
 	for id, token := range byID {
 		token.SecretHash, token.LastUsedAt = "", used[id]
 		list = append(list, *token)
 	}
-	slices.SortFunc(list, func(a, b StoredToken) int {
+	slices.SortFunc(list, func(a, b Token) int {
 		if n := a.CreatedAt.Compare(b.CreatedAt); n != 0 {
 			return n
 		}
@@ -154,24 +154,24 @@ func (t *TokenStore) List(ctx context.Context) ([]StoredToken, error) {
 
 // Revoke invalidates a token permanently. The token stays in the list. Its backup is revoked first, so that a restore cannot revive
 // it. An unreachable backup does not prevent the revocation. While NATS is unreachable, revoking the backup suffices.
-func (t *TokenStore) Revoke(ctx context.Context, id string) (StoredToken, error) {
-	if !tokenID.MatchString(id) {
-		return StoredToken{}, &mesh.FieldError{Field: "id", Reason: "must be 10 letters and digits, as `jetmesh token ls` shows: not the token itself"}
+func (t *Tokens) Revoke(ctx context.Context, id string) (Token, error) {
+	if !tokenIDPattern.MatchString(id) {
+		return Token{}, &mesh.FieldError{Field: "id", Reason: "must be 10 letters and digits, as `jetmesh token ls` shows: not the token itself"}
 	}
 	for range 5 {
 		data, revision, found, err := t.bucket.Get(ctx, tokenKey+id)
 		if err != nil {
 			return t.revokeCopy(ctx, id, err)
 		}
-		var token StoredToken
+		var token Token
 		if !found || json.Unmarshal(data, &token) != nil {
-			return StoredToken{}, fmt.Errorf("%w: token %s", problem.ErrNotFound, id)
+			return Token{}, fmt.Errorf("%w: token %s", problem.ErrNotFound, id)
 		}
 		revoked := !token.RevokedAt.IsZero()
 		if !revoked {
 			token.RevokedAt = t.Now().UTC().Truncate(time.Second)
 			if data, err = json.Marshal(token); err != nil {
-				return StoredToken{}, fmt.Errorf("admin: encode token: %w", err)
+				return Token{}, fmt.Errorf("admin: encode token: %w", err)
 			}
 		}
 		if err := t.backup().Revoke(ctx, id, data); err != nil {
@@ -185,12 +185,12 @@ func (t *TokenStore) Revoke(ctx context.Context, id string) (StoredToken, error)
 		token.SecretHash = ""
 		return token, err
 	}
-	return StoredToken{}, mesh.ErrConflict
+	return Token{}, mesh.ErrConflict
 }
 
-func takeToken(into map[string]*StoredToken, key string, data []byte) {
+func applyToken(into map[string]*Token, key string, data []byte) {
 	id := strings.TrimPrefix(key, tokenKey)
-	token := new(StoredToken)
+	token := new(Token)
 	if data == nil || json.Unmarshal(data, token) != nil || token.ID != id {
 		delete(into, id)
 		return
@@ -199,22 +199,22 @@ func takeToken(into map[string]*StoredToken, key string, data []byte) {
 }
 
 // Run keeps the tokens in memory and notes their uses until ctx ends. Faults of NATS it waits out.
-func (t *TokenStore) Run(ctx context.Context) error {
+func (t *Tokens) Run(ctx context.Context) error {
 	var noting sync.WaitGroup
-	noting.Go(func() { t.noteUses(ctx) })
+	noting.Go(func() { t.storeUses(ctx) })
 	defer noting.Wait()
-	var reading map[string]*StoredToken // until it holds them all
+	var reading map[string]*Token // until it holds them all
 	t.bucket.Follow(ctx, tokenKey+"*", func(key string, data []byte) {
 		if reading != nil {
-			takeToken(reading, key, data)
+			applyToken(reading, key, data)
 			return
 		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		takeToken(t.known, key, data)
+		applyToken(t.known, key, data)
 	}, streamread.Follower{
-		Every: tokensEvery,
-		Begin: func() { reading = map[string]*StoredToken{} },
+		Every: watchCheckInterval,
+		Begin: func() { reading = map[string]*Token{} },
 		Current: func(streamread.Moment) {
 			t.mu.Lock()
 			defer t.mu.Unlock()
@@ -230,29 +230,29 @@ func (t *TokenStore) Run(ctx context.Context) error {
 }
 
 // Ready reports whether the tokens were read at least once.
-func (t *TokenStore) Ready() bool {
+func (t *Tokens) Ready() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.loaded
 }
 
 // Knows reports whether the watch has delivered a token.
-func (t *TokenStore) Knows(id string) bool {
+func (t *Tokens) Knows(id string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.known[id] != nil
 }
 
-// nobody stands in for an unknown id, so that the comparison takes the same time.
-var nobody = &StoredToken{SecretHash: hashSecret("")}
+// dummyToken stands in for an unknown id, so that the comparison takes the same time.
+var dummyToken = &Token{SecretHash: hashSecret("")}
 
-var ErrNoToken = errors.New("admin: the token is unknown, expired or revoked")
+var ErrInvalidToken = errors.New("admin: the token is unknown, expired or revoked")
 
-// Authenticate finds the token of a text. The error is ErrNoToken whatever is wrong with the text.
-func (t *TokenStore) Authenticate(ctx context.Context, text string) (*StoredToken, error) {
-	parts := tokenText.FindStringSubmatch(text)
+// Authenticate finds the token of a text. The error is ErrInvalidToken whatever is wrong with the text.
+func (t *Tokens) Authenticate(ctx context.Context, text string) (*Token, error) {
+	parts := tokenPattern.FindStringSubmatch(text)
 	if parts == nil {
-		return nil, ErrNoToken
+		return nil, ErrInvalidToken
 	}
 	token, err := t.find(ctx, parts[1])
 	if err != nil {
@@ -260,20 +260,20 @@ func (t *TokenStore) Authenticate(ctx context.Context, text string) (*StoredToke
 	}
 	known := token != nil
 	if !known {
-		token = nobody
+		token = dummyToken
 	}
 	same := subtle.ConstantTimeCompare([]byte(hashSecret(parts[2])), []byte(token.SecretHash)) == 1
 	if !same || !known || !token.Valid(t.Now()) {
-		return nil, ErrNoToken
+		return nil, ErrInvalidToken
 	}
-	t.use(token.ID)
+	t.queueUse(token.ID)
 	return token, nil
 }
 
-var errTokensUnread = fmt.Errorf("%w: tokens were not read from NATS yet, and the copy in Postgres cannot confirm this one", problem.ErrUnavailable)
+var errTokensNotLoaded = fmt.Errorf("%w: tokens were not read from NATS yet, and the copy in Postgres cannot confirm this one", problem.ErrUnavailable)
 
 // Revoked reports whether a token is known to be revoked.
-func (t *TokenStore) Revoked(id string) bool {
+func (t *Tokens) Revoked(id string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	token := t.known[id]
@@ -281,7 +281,7 @@ func (t *TokenStore) Revoked(id string) bool {
 }
 
 // find looks in memory, then in the bucket: the token may have been created a moment ago. Without NATS it asks Postgres.
-func (t *TokenStore) find(ctx context.Context, id string) (*StoredToken, error) {
+func (t *Tokens) find(ctx context.Context, id string) (*Token, error) {
 	loaded := t.Ready()
 	token := t.cached(ctx, id)
 	if token != nil {
@@ -292,7 +292,7 @@ func (t *TokenStore) find(ctx context.Context, id string) (*StoredToken, error) 
 	case !ok && loaded:
 		return nil, nil
 	case !ok:
-		return nil, errTokensUnread
+		return nil, errTokensNotLoaded
 	}
 	defer leave()
 	asking, cancel := context.WithTimeout(ctx, time.Second)
@@ -308,39 +308,39 @@ func (t *TokenStore) find(ctx context.Context, id string) (*StoredToken, error) 
 		return nil, nil // treat the token as unknown
 	case err != nil:
 		t.log.Debug().Err(err).Msg("look up a token")
-		return nil, errTokensUnread // no details for unauthenticated callers
+		return nil, errTokensNotLoaded // no details for unauthenticated callers
 	case !found:
 		return nil, nil
 	}
-	token = new(StoredToken)
+	token = new(Token)
 	if json.Unmarshal(data, token) != nil || token.ID != id {
 		return nil, nil
 	}
 	return token, nil
 }
 
-// use notes that a token was used, at most once a minute; when NATS is slow, not at all.
-func (t *TokenStore) use(id string) {
+// queueUse notes that a token was used, at most once a minute; when NATS is slow, not at all.
+func (t *Tokens) queueUse(id string) {
 	now := t.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now.Sub(t.used[id]) < usedEvery {
+	if now.Sub(t.lastUse[id]) < lastUseInterval {
 		return
 	}
 	select {
-	case t.uses <- use{id, now}:
-		t.used[id] = now
+	case t.uses <- tokenUse{id, now}:
+		t.lastUse[id] = now
 	default:
 	}
 }
 
-func (t *TokenStore) noteUses(ctx context.Context) {
+func (t *Tokens) storeUses(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case u := <-t.uses:
-			ctx, cancel := context.WithTimeout(ctx, bucket.BucketTimeout)
+			ctx, cancel := context.WithTimeout(ctx, bucket.Timeout)
 			// The later of two processes' notes stays: it need not be exact.
 			_, err := t.bucket.Mesh.JetStream().Publish(ctx, t.bucket.Subject(usedKey+u.id), []byte(u.at.UTC().Format(time.RFC3339)), jetstream.WithRetryAttempts(0))
 			cancel()

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	tokensEvery = 2 * time.Second // between checks that the watch has missed nothing
-	tokensFresh = 5 * time.Second // without such a check the cache may lack a revocation
-	copyFresh   = time.Second     // between reads of a token's copy during an outage
+	watchCheckInterval = 2 * time.Second // between checks that the watch has missed nothing
+	maxCacheAge        = 5 * time.Second // without such a check the cache may lack a revocation
+	maxCopyAge         = time.Second     // between reads of a token's copy during an outage
 )
 
 // A tokenCopy is a token as the copy in Postgres had it.
 type tokenCopy struct {
-	token  *StoredToken
+	token  *Token
 	readAt time.Time
 }
 
@@ -27,13 +27,13 @@ func (c tokenCopy) revoked() bool { return c.token != nil && !c.token.RevokedAt.
 
 // cached returns a token that this server has seen, or nil. It asks Postgres even while the watch is current: a revocation that was
 // made without NATS reaches it only with the backup's next comparison.
-func (t *TokenStore) cached(ctx context.Context, id string) *StoredToken {
+func (t *Tokens) cached(ctx context.Context, id string) *Token {
 	t.mu.Lock()
-	token, copied, current := t.known[id], t.copies[id], time.Since(t.watchedAt) < tokensFresh
+	token, copied, current := t.known[id], t.copies[id], time.Since(t.watchedAt) < maxCacheAge
 	t.mu.Unlock()
-	maxAge := copyFresh
+	maxAge := maxCopyAge
 	if current = current && t.bucket.Mesh.Conn().IsConnected(); current {
-		maxAge = tokensFresh
+		maxAge = maxCacheAge
 	}
 	switch {
 	case copied.revoked():
@@ -50,7 +50,7 @@ func (t *TokenStore) cached(ctx context.Context, id string) *StoredToken {
 }
 
 // readCopy reads a token from Postgres. If that fails, the previous result stands.
-func (t *TokenStore) readCopy(ctx context.Context, id string) tokenCopy {
+func (t *Tokens) readCopy(ctx context.Context, id string) tokenCopy {
 	data, err := t.backup().Document(ctx, backup.Token, id)
 	if err != nil {
 		t.log.Debug().Err(err).Msg("cannot read the copy of a token")
@@ -59,7 +59,7 @@ func (t *TokenStore) readCopy(ctx context.Context, id string) tokenCopy {
 	defer t.mu.Unlock()
 	copied := t.copies[id]
 	if err == nil && !copied.revoked() {
-		copied.token = new(StoredToken)
+		copied.token = new(Token)
 		if json.Unmarshal(data, copied.token) != nil || copied.token.ID != id {
 			copied.token = nil
 		}
@@ -74,13 +74,13 @@ func (t *TokenStore) readCopy(ctx context.Context, id string) tokenCopy {
 }
 
 // revokeCopy revokes a token in Postgres alone, after NATS failed with natsErr. Admin servers carry the revocation over to NATS.
-func (t *TokenStore) revokeCopy(ctx context.Context, id string, natsErr error) (StoredToken, error) {
+func (t *Tokens) revokeCopy(ctx context.Context, id string, natsErr error) (Token, error) {
 	if errors.As(natsErr, new(*mesh.PermissionError)) {
-		return StoredToken{}, natsErr
+		return Token{}, natsErr
 	}
 	copied := t.readCopy(ctx, id)
 	if copied.token == nil {
-		return StoredToken{}, natsErr
+		return Token{}, natsErr
 	}
 	token := *copied.token
 	token.RevokedAt = cmp.Or(token.RevokedAt, t.Now().UTC().Truncate(time.Second))
@@ -89,7 +89,7 @@ func (t *TokenStore) revokeCopy(ctx context.Context, id string, natsErr error) (
 		err = t.backup().Revoke(ctx, id, data)
 	}
 	if err != nil {
-		return StoredToken{}, errors.Join(natsErr, err)
+		return Token{}, errors.Join(natsErr, err)
 	}
 	t.log.Warn().Err(natsErr).Str("token", id).Msg("token is revoked only in this database until NATS is back")
 	token.SecretHash = ""

@@ -22,15 +22,15 @@ import (
 	"jetmesh/mesh"
 )
 
-// AuditLog is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A second entry
+// Log is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A second entry
 // records the outcome. Entries hold no payload and no secret. Methods are safe for concurrent use.
-type AuditLog struct {
+type Log struct {
 	m   *mesh.Mesh
 	Now func() time.Time
 }
 
-// NewAuditLog makes the log on a mesh.
-func NewAuditLog(m *mesh.Mesh) *AuditLog { return &AuditLog{m: m, Now: time.Now} }
+// NewLog makes the log on a mesh.
+func NewLog(m *mesh.Mesh) *Log { return &Log{m: m, Now: time.Now} }
 
 const (
 	OutcomeOK      = "ok"
@@ -42,11 +42,11 @@ const (
 	unfinishedAfter = time.Minute
 	codeUnfinished  = "unfinished"
 
-	auditTimeout = 2 * time.Second
+	writeTimeout = 2 * time.Second
 )
 
-// actorToken stands for a name in a subject.
-func actorToken(name string) string {
+// subjectToken stands for a name in a subject.
+func subjectToken(name string) string {
 	if name == "" {
 		return "nobody"
 	}
@@ -54,41 +54,41 @@ func actorToken(name string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-func (a *AuditLog) Write(ctx context.Context, e client.AuditEntry) error { return a.publish(ctx, e) }
+func (a *Log) Write(ctx context.Context, e client.AuditEntry) error { return a.publish(ctx, e) }
 
-func (a *AuditLog) publish(ctx context.Context, e client.AuditEntry, opts ...jetstream.PublishOpt) error {
+func (a *Log) publish(ctx context.Context, e client.AuditEntry, opts ...jetstream.PublishOpt) error {
 	e.Target, e.Reason, e.Remote = clip.Text(e.Target, 256), clip.Text(e.Reason, 1024), clip.Text(e.Remote, 64)
 	data, err := json.Marshal(e)
 	if err != nil {
 		return fmt.Errorf("admin: encode audit entry: %w", err)
 	}
 	// An entry is written also for a request whose time is over.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout)
 	defer cancel()
-	msg := &nats.Msg{Subject: a.m.Names.AuditSubject(actorToken(e.Actor), string(e.Outcome)), Data: data}
+	msg := &nats.Msg{Subject: a.m.Names.AuditSubject(subjectToken(e.Actor), string(e.Outcome)), Data: data}
 	if _, err := a.m.JetStream().PublishMsg(ctx, msg, append(opts, jetstream.WithRetryAttempts(0))...); err != nil {
 		return fmt.Errorf("admin: write audit entry: %w", err)
 	}
 	return nil
 }
 
-// An AuditQuery selects entries; fields that are set must all match.
-type AuditQuery struct {
+// An Filter selects entries; fields that are set must all match.
+type Filter struct {
 	Actor, Target, Outcome string
 	From, To               time.Time // inclusive, exclusive
 }
 
 const (
-	auditWindow   = 256    // entries read at once, at first,
-	AuditMost     = 16_384 // and at last
-	AuditScan     = 50_000 // sequences looked at for one page: then it is short, and goes on with its cursor
-	auditOverlap  = 512    // entries above a page in which the end of an action is looked for
-	auditReadTime = 5 * time.Second
+	firstBatch       = 256    // entries read at once, at first,
+	MaxBatch         = 16_384 // and at last
+	MaxScan          = 50_000 // sequences looked at for one page: then it is short, and goes on with its cursor
+	outcomeLookahead = 512    // entries above a page in which the end of an action is looked for
+	readTimeout      = 5 * time.Second
 )
 
 // List reads a page of entries, newest first. limit is 1 to 200. A page may hold less than limit, even nothing, while there
 // is a next cursor: it looked at many entries that do not match.
-func (a *AuditLog) List(ctx context.Context, f AuditQuery, limit int, cursor string) (page []client.AuditEntry, next string, err error) {
+func (a *Log) List(ctx context.Context, f Filter, limit int, cursor string) (page []client.AuditEntry, next string, err error) {
 	s, err := a.m.JetStream().Stream(ctx, a.m.Names.AuditStream())
 	if err != nil {
 		return nil, "", fmt.Errorf("admin: open the audit log: %w", err)
@@ -101,19 +101,19 @@ func (a *AuditLog) List(ctx context.Context, f AuditQuery, limit int, cursor str
 		}
 		before = min(before, state.LastSeq+1)
 	}
-	if state.FirstSeq, before, err = a.narrow(ctx, f, state, before); err != nil {
+	if state.FirstSeq, before, err = a.periodRange(ctx, f, state, before); err != nil {
 		return nil, "", err
 	}
 	ended := map[string]bool{} // request ids of actions whose end was seen
 	if before <= state.LastSeq {
-		if err := a.Read(ctx, before, min(before+auditOverlap, state.LastSeq+1), func(e client.AuditEntry) {
+		if err := a.Read(ctx, before, min(before+outcomeLookahead, state.LastSeq+1), func(e client.AuditEntry) {
 			ended[e.RequestId] = ended[e.RequestId] || e.Outcome != OutcomeBegun
 		}); err != nil {
 			return nil, "", err
 		}
 	}
 	scanned := uint64(0)
-	for window := uint64(auditWindow); before > state.FirstSeq && scanned < AuditScan; window = min(4*window, AuditMost) {
+	for window := uint64(firstBatch); before > state.FirstSeq && scanned < MaxScan; window = min(4*window, MaxBatch) {
 		from := max(state.FirstSeq, before-min(window, before))
 		var found []client.AuditEntry
 		if err := a.Read(ctx, from, before, func(e client.AuditEntry) { found = append(found, e) }); err != nil {
@@ -121,7 +121,7 @@ func (a *AuditLog) List(ctx context.Context, f AuditQuery, limit int, cursor str
 		}
 		slices.Reverse(found)
 		for _, e := range found {
-			if e, ok := a.shown(e, ended); ok && f.matches(e) {
+			if e, ok := a.listed(e, ended); ok && f.matches(e) {
 				if len(page) == limit {
 					return page, f.cursor(uint64(page[limit-1].Seq)), nil
 				}
@@ -137,9 +137,9 @@ func (a *AuditLog) List(ctx context.Context, f AuditQuery, limit int, cursor str
 	return page, next, nil
 }
 
-// About reads the entries since a moment that match, the newest first, with the time at which their actions began. It looks at the latest
-// AuditScan entries, and reports whether that was all.
-func (a *AuditLog) About(ctx context.Context, since time.Time, matches func(*client.AuditEntry) bool) (list []client.AuditEntry, whole bool, err error) {
+// Since reads the entries since a moment that match, the newest first, with the time at which their actions began. It looks at the latest
+// MaxScan entries, and reports whether that was all.
+func (a *Log) Since(ctx context.Context, since time.Time, matches func(*client.AuditEntry) bool) (list []client.AuditEntry, whole bool, err error) {
 	s, err := a.m.JetStream().Stream(ctx, a.m.Names.AuditStream())
 	if err != nil {
 		return nil, false, fmt.Errorf("admin: open the audit log: %w", err)
@@ -148,7 +148,7 @@ func (a *AuditLog) About(ctx context.Context, since time.Time, matches func(*cli
 	ended, places := map[string]bool{}, map[string]int{} // by request id
 	since = since.Add(-unfinishedAfter)                  // clocks differ
 	before, scanned := state.LastSeq+1, uint64(0)
-	for window := uint64(auditWindow); before > state.FirstSeq && scanned < AuditScan; window = min(4*window, AuditMost) {
+	for window := uint64(firstBatch); before > state.FirstSeq && scanned < MaxScan; window = min(4*window, MaxBatch) {
 		from := max(state.FirstSeq, before-min(window, before))
 		var found []client.AuditEntry
 		if err := a.Read(ctx, from, before, func(e client.AuditEntry) { found = append(found, e) }); err != nil {
@@ -161,7 +161,7 @@ func (a *AuditLog) About(ctx context.Context, since time.Time, matches func(*cli
 			if at, known := places[e.RequestId]; known && e.Outcome == OutcomeBegun {
 				list[at].At = e.At
 			}
-			if e, ok := a.shown(e, ended); ok && matches(&e) {
+			if e, ok := a.listed(e, ended); ok && matches(&e) {
 				places[e.RequestId] = len(list)
 				list = append(list, e)
 			}
@@ -172,8 +172,8 @@ func (a *AuditLog) About(ctx context.Context, since time.Time, matches func(*cli
 	return list, before <= state.FirstSeq, nil
 }
 
-// shown picks the entry that a list shows for an action: its outcome, or its start if it never ended.
-func (a *AuditLog) shown(e client.AuditEntry, ended map[string]bool) (client.AuditEntry, bool) {
+// listed picks the entry that a list shows for an action: its outcome, or its start if it never ended.
+func (a *Log) listed(e client.AuditEntry, ended map[string]bool) (client.AuditEntry, bool) {
 	if e.Outcome != OutcomeBegun {
 		repeated := ended[e.RequestId] && IsSession(e.Action) // NATS stored it, but its answer was lost
 		ended[e.RequestId] = true
@@ -186,14 +186,14 @@ func (a *AuditLog) shown(e client.AuditEntry, ended map[string]bool) (client.Aud
 	return e, true
 }
 
-func (f AuditQuery) matches(e client.AuditEntry) bool {
+func (f Filter) matches(e client.AuditEntry) bool {
 	return (f.Actor == "" || f.Actor == e.Actor) && (f.Target == "" || f.Target == e.Target) && (f.Outcome == "" || f.Outcome == string(e.Outcome)) &&
 		!e.At.Before(f.From) && (f.To.IsZero() || e.At.Before(f.To))
 }
 
 // Read calls fn with the entries from one sequence up to another, in order.
-func (a *AuditLog) Read(ctx context.Context, from, before uint64, fn func(client.AuditEntry)) error {
-	ctx, cancel := context.WithTimeout(ctx, auditReadTime)
+func (a *Log) Read(ctx context.Context, from, before uint64, fn func(client.AuditEntry)) error {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	entries := streamread.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*")}
 	err := entries.Log(ctx, from, before, func(msg *streamread.Message) {
@@ -209,25 +209,25 @@ func (a *AuditLog) Read(ctx context.Context, from, before uint64, fn func(client
 	return nil
 }
 
-type auditCursor struct {
+type pageCursor struct {
 	Version int    `json:"v"`
 	Before  uint64 `json:"s"`
 	Filter  []byte `json:"f"`
 }
 
-func (f AuditQuery) hash() []byte {
+func (f Filter) hash() []byte {
 	// The times are left out: "the last hour" moves between two pages, and a cursor is a valid place in any period.
 	sum := sha256.Sum256([]byte(strings.Join([]string{f.Actor, f.Target, f.Outcome}, "\x00")))
 	return sum[:8]
 }
 
-func (f AuditQuery) cursor(before uint64) string {
-	data, _ := json.Marshal(auditCursor{1, before, f.hash()})
+func (f Filter) cursor(before uint64) string {
+	data, _ := json.Marshal(pageCursor{1, before, f.hash()})
 	return base64.RawURLEncoding.EncodeToString(data)
 }
 
-func (f AuditQuery) parseCursor(text string) (uint64, error) {
-	var c auditCursor
+func (f Filter) parseCursor(text string) (uint64, error) {
+	var c pageCursor
 	data, err := base64.RawURLEncoding.DecodeString(text)
 	if err == nil {
 		err = json.Unmarshal(data, &c)
@@ -241,4 +241,4 @@ func (f AuditQuery) parseCursor(text string) (uint64, error) {
 	return c.Before, nil
 }
 
-var ErrAuditAway = errors.New("admin: the audit log cannot be written, so the action is refused: NATS is unreachable or slow, or the stream is missing")
+var ErrUnavailable = errors.New("admin: the audit log cannot be written, so the action is refused: NATS is unreachable or slow, or the stream is missing")

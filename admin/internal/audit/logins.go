@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	loginsEvery     = 2 * time.Second
-	loginsOfOthers  = 30 * time.Second // between looks for entries that another server left in Postgres
-	maxMemoryLogins = 1000
+	loginFlushInterval = 2 * time.Second
+	loginPollInterval  = 30 * time.Second // between looks for entries that another server left in Postgres
+	maxMemoryLogins    = 1000
 )
 
 // IsSession reports whether an operation only sets or removes the cookie. It changes nothing else, so it works without the audit log.
@@ -27,16 +27,16 @@ func IsSession(operation string) bool {
 
 // Logins writes the audit entries of sessions. An entry that NATS does not take waits in Postgres, or else in memory.
 type Logins struct {
-	audit  *AuditLog
+	audit  *Log
 	backup *backup.Backup
 	log    zerolog.Logger
 
 	mu       sync.Mutex
 	inMemory []client.AuditEntry
-	nextLook time.Time // into Postgres
+	nextPoll time.Time // into Postgres
 }
 
-func NewLogins(audit *AuditLog, copies *backup.Backup, log zerolog.Logger) *Logins {
+func NewLogins(audit *Log, copies *backup.Backup, log zerolog.Logger) *Logins {
 	return &Logins{audit: audit, backup: copies, log: log}
 }
 
@@ -57,7 +57,7 @@ func (l *Logins) Record(ctx context.Context, e client.AuditEntry) string {
 	defer l.mu.Unlock()
 	switch {
 	case err == nil:
-		l.nextLook = time.Time{}
+		l.nextPoll = time.Time{}
 	case len(l.inMemory) < maxMemoryLogins:
 		l.inMemory = append(l.inMemory, e)
 	default:
@@ -69,14 +69,14 @@ func (l *Logins) Record(ctx context.Context, e client.AuditEntry) string {
 // write sets a message id, because a slow NATS may store an entry whose request timed out.
 func (l *Logins) write(ctx context.Context, e client.AuditEntry) error {
 	if !l.audit.m.Conn().IsConnected() {
-		return ErrAuditAway
+		return ErrUnavailable
 	}
 	return l.audit.publish(ctx, e, jetstream.WithMsgID(e.RequestId))
 }
 
 // Run moves waiting entries to the audit log until ctx ends.
 func (l *Logins) Run(ctx context.Context) error {
-	for range retry.NowAndEvery(ctx, loginsEvery) {
+	for range retry.NowAndEvery(ctx, loginFlushInterval) {
 		if !l.audit.m.Conn().IsConnected() {
 			continue
 		}
@@ -100,9 +100,9 @@ func (l *Logins) flush(ctx context.Context) error {
 		l.mu.Unlock()
 	}
 	l.mu.Lock()
-	due := time.Now().After(l.nextLook)
+	due := time.Now().After(l.nextPoll)
 	if due {
-		l.nextLook = time.Now().Add(loginsOfOthers)
+		l.nextPoll = time.Now().Add(loginPollInterval)
 	}
 	l.mu.Unlock()
 	if !due {
@@ -117,7 +117,7 @@ func (l *Logins) flush(ctx context.Context) error {
 		if err != nil {
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			l.nextLook = time.Time{}
+			l.nextPoll = time.Time{}
 		}
 		return err
 	})

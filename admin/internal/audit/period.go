@@ -13,32 +13,32 @@ import (
 
 // An entry's time differs from the time at which the stream stored it: clocks differ, and logins during an outage are stored after it.
 const (
-	auditStoredEarly = time.Hour
-	auditStoredLate  = 24 * time.Hour
+	maxStoredEarly = time.Hour
+	maxStoredLate  = 24 * time.Hour
 )
 
-// narrow returns the sequences, from first up to before, that may hold entries of the filter's period.
-func (a *AuditLog) narrow(ctx context.Context, f AuditQuery, state jetstream.StreamState, end uint64) (first, before uint64, err error) {
+// periodRange returns the sequences, from first up to before, that may hold entries of the filter's period.
+func (a *Log) periodRange(ctx context.Context, f Filter, state jetstream.StreamState, end uint64) (first, before uint64, err error) {
 	if !f.To.IsZero() && !f.From.Before(f.To) {
 		return 0, 0, &mesh.FieldError{Field: "from", Reason: "must be earlier than to"}
 	}
 	first, before = state.FirstSeq, end
-	if at := f.To.Add(auditStoredLate); !f.To.IsZero() && at.Before(state.LastTime) {
+	if at := f.To.Add(maxStoredLate); !f.To.IsZero() && at.Before(state.LastTime) {
 		if _, before, err = a.bisect(ctx, at, first, before); err != nil {
 			return 0, 0, err
 		}
-		before = min(before+auditWindow, end) // the logins of an outage are stored right after it
+		before = min(before+firstBatch, end) // the logins of an outage are stored right after it
 	}
-	if at := f.From.Add(-auditStoredEarly); at.After(state.FirstTime) {
+	if at := f.From.Add(-maxStoredEarly); at.After(state.FirstTime) {
 		first, _, err = a.bisect(ctx, at, first, before)
 	}
 	return first, before, err
 }
 
 // bisect narrows a range of sequences to a small one around the first entry that was stored at or after a time.
-func (a *AuditLog) bisect(ctx context.Context, at time.Time, low, high uint64) (uint64, uint64, error) {
+func (a *Log) bisect(ctx context.Context, at time.Time, low, high uint64) (uint64, uint64, error) {
 	entries := streamread.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*"), HeadersOnly: true}
-	for low+auditWindow < high {
+	for low+firstBatch < high {
 		middle := low + (high-low)/2
 		var stored time.Time // stays zero if the entry has just expired
 		if err := entries.Log(ctx, middle, middle+1, func(msg *streamread.Message) { stored = msg.Time }); err != nil {

@@ -14,55 +14,55 @@ import (
 // of those that follow in one entry a minute. When many addresses go on for long there is one entry a minute for all: a year of that
 // takes half of the log.
 type Refusals struct {
-	audit *AuditLog
-	pace  *rate.Limiter // of entries
+	audit   *Log
+	limiter *rate.Limiter // of entries
 
-	mu sync.Mutex
-	by map[string]*unknownCaller // by address; "" collects the overflow
+	mu        sync.Mutex
+	byAddress map[string]*unknownCaller // by address; "" collects the overflow
 }
 
 type unknownCaller struct {
-	latest client.AuditEntry
-	untold int
+	latest   client.AuditEntry
+	unlogged int
 }
 
 const (
-	refusalsEvery = time.Minute
-	refusalsBurst = 100  // entries that may come at once
-	refusalsMost  = 1000 // addresses that are known
+	refusalInterval = time.Minute
+	refusalBurst    = 100  // entries that may come at once
+	maxAddresses    = 1000 // addresses that are known
 )
 
-func NewRefusals(audit *AuditLog) *Refusals {
-	return &Refusals{audit: audit, pace: rate.NewLimiter(rate.Every(refusalsEvery), refusalsBurst), by: map[string]*unknownCaller{}}
+func NewRefusals(audit *Log) *Refusals {
+	return &Refusals{audit: audit, limiter: rate.NewLimiter(rate.Every(refusalInterval), refusalBurst), byAddress: map[string]*unknownCaller{}}
 }
 
-// Note counts a refusal, and writes the entry if it is the first of its address.
-func (r *Refusals) Note(ctx context.Context, e client.AuditEntry) error {
+// Record counts a refusal, and writes the entry if it is the first of its address.
+func (r *Refusals) Record(ctx context.Context, e client.AuditEntry) error {
 	r.mu.Lock()
-	of := r.by[e.Remote]
-	if of == nil && len(r.by) >= refusalsMost {
+	of := r.byAddress[e.Remote]
+	if of == nil && len(r.byAddress) >= maxAddresses {
 		e.Remote = ""
-		of = r.by[e.Remote]
+		of = r.byAddress[e.Remote]
 	}
 	first := of == nil
 	if first {
 		of = new(unknownCaller)
-		r.by[e.Remote] = of
+		r.byAddress[e.Remote] = of
 	}
 	of.latest = e
-	of.untold++
+	of.unlogged++
 	r.mu.Unlock()
-	if !first || !r.pace.Allow() {
+	if !first || !r.limiter.Allow() {
 		return nil
 	}
-	return r.tell(ctx, of)
+	return r.flush(ctx, of)
 }
 
-// tell writes an entry for an address's refusals that are not logged yet.
-func (r *Refusals) tell(ctx context.Context, of *unknownCaller) error {
+// flush writes an entry for an address's refusals that are not logged yet.
+func (r *Refusals) flush(ctx context.Context, of *unknownCaller) error {
 	r.mu.Lock()
-	e, n := of.latest, of.untold
-	of.untold = 0
+	e, n := of.latest, of.unlogged
+	of.unlogged = 0
 	r.mu.Unlock()
 	if n > 1 {
 		e.Count = n
@@ -70,7 +70,7 @@ func (r *Refusals) tell(ctx context.Context, of *unknownCaller) error {
 	err := r.audit.Write(ctx, e)
 	if err != nil {
 		r.mu.Lock()
-		of.untold += n
+		of.unlogged += n
 		r.mu.Unlock()
 	}
 	return err
@@ -78,7 +78,7 @@ func (r *Refusals) tell(ctx context.Context, of *unknownCaller) error {
 
 // Run tells every minute until ctx ends, and then once more.
 func (r *Refusals) Run(ctx context.Context) error {
-	tick := time.NewTicker(refusalsEvery)
+	tick := time.NewTicker(refusalInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -95,20 +95,20 @@ func (r *Refusals) Run(ctx context.Context) error {
 func (r *Refusals) Summarize(ctx context.Context) {
 	var waiting []*unknownCaller
 	r.mu.Lock()
-	for remote, of := range r.by {
+	for remote, of := range r.byAddress {
 		switch {
-		case of.untold > 0:
+		case of.unlogged > 0:
 			waiting = append(waiting, of)
-		case r.audit.Now().Sub(of.latest.At) > refusalsEvery:
-			delete(r.by, remote)
+		case r.audit.Now().Sub(of.latest.At) > refusalInterval:
+			delete(r.byAddress, remote)
 		}
 	}
 	r.mu.Unlock()
 	for _, of := range waiting {
-		if !r.pace.Allow() {
+		if !r.limiter.Allow() {
 			return
 		}
-		if err := r.tell(ctx, of); err != nil {
+		if err := r.flush(ctx, of); err != nil {
 			return // logged in a minute instead
 		}
 	}
@@ -118,5 +118,5 @@ func (r *Refusals) Summarize(ctx context.Context) {
 func (r *Refusals) Addresses() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.by)
+	return len(r.byAddress)
 }

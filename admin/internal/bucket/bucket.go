@@ -12,13 +12,13 @@ import (
 	"jetmesh/mesh"
 )
 
-// BucketTimeout bounds background operations on the bucket.
-const BucketTimeout = 3 * time.Second
+// Timeout bounds background operations on the bucket.
+const Timeout = 3 * time.Second
 
 // Bucket is the KV bucket mesh-admin.
 type Bucket struct{ mesh.Documents }
 
-func NewBucket(m *mesh.Mesh) Bucket {
+func New(m *mesh.Mesh) Bucket {
 	return Bucket{mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}}
 }
 
@@ -41,8 +41,8 @@ func (b Bucket) Follow(ctx context.Context, pattern string, set func(key string,
 	streamread.Source{JS: b.Mesh.JetStream(), Stream: b.Stream(), Subject: b.Subject(pattern)}.Follow(ctx, f)
 }
 
-// Family returns a key's kind, for messages. The rest of the key could identify a caller or a request.
-func Family(key string) string {
+// KeyKind returns a key's kind, for messages. The rest of the key could identify a caller or a request.
+func KeyKind(key string) string {
 	kind, _, _ := strings.Cut(key, ".")
 	return kind
 }

@@ -36,65 +36,65 @@ type (
 
 // The operations about many.
 
-func (s *BulkHandlers) ReplayEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
+func (s *Handlers) ReplayEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.ReplayEvents, r.Body)
 }
 
-func (s *BulkHandlers) SkipEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
+func (s *Handlers) SkipEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.SkipEvents, r.Body)
 }
 
-func (s *BulkHandlers) DispatchEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
+func (s *Handlers) DispatchEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.DispatchEvents, r.Body)
 }
 
-func (s *BulkHandlers) FailEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
+func (s *Handlers) FailEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.FailEvents, r.Body)
 }
 
-func (s *BulkHandlers) ReplayCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
+func (s *Handlers) ReplayCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.ReplayCommands, r.Body)
 }
 
-func (s *BulkHandlers) SkipCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
+func (s *Handlers) SkipCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.SkipCommands, r.Body)
 }
 
-func (s *BulkHandlers) SucceedCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
+func (s *Handlers) SucceedCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.SucceedCommands, r.Body)
 }
 
-func (s *BulkHandlers) FailCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
+func (s *Handlers) FailCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.FailCommands, r.Body)
 }
 
-func (s *BulkHandlers) ReplayDeadLetters(ctx context.Context, r letterBatch) (handler.Out, error) {
+func (s *Handlers) ReplayDeadLetters(ctx context.Context, r letterBatch) (handler.Out, error) {
 	return s.bulkDead(ctx, client.ReplayDeadLetters, r.Body)
 }
 
-func (s *BulkHandlers) DiscardDeadLetters(ctx context.Context, r letterBatch) (handler.Out, error) {
+func (s *Handlers) DiscardDeadLetters(ctx context.Context, r letterBatch) (handler.Out, error) {
 	return s.bulkDead(ctx, client.DiscardDeadLetters, r.Body)
 }
 
-func (s *BulkHandlers) bulkEvents(ctx context.Context, kind client.JobKind, b *Batch[client.EventFilter]) (handler.Out, error) {
-	return inBulk(ctx, s, kind, "ids", b, func() (jobs.Selection, error) { return s.selectEvents(ctx, jobs.JobKinds[kind].Event, b.Ids, b.Filter) })
+func (s *Handlers) bulkEvents(ctx context.Context, kind client.JobKind, b *Batch[client.EventFilter]) (handler.Out, error) {
+	return handleBatch(ctx, s, kind, "ids", b, func() (jobs.Selection, error) { return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter) })
 }
 
-func (s *BulkHandlers) bulkCommands(ctx context.Context, kind client.JobKind, b *Batch[client.CommandFilter]) (handler.Out, error) {
-	return inBulk(ctx, s, kind, "ids", b, func() (jobs.Selection, error) {
-		return s.selectCommands(ctx, jobs.JobKinds[kind].Command, b.Ids, b.Filter)
+func (s *Handlers) bulkCommands(ctx context.Context, kind client.JobKind, b *Batch[client.CommandFilter]) (handler.Out, error) {
+	return handleBatch(ctx, s, kind, "ids", b, func() (jobs.Selection, error) {
+		return s.selectCommands(ctx, jobs.Kinds[kind].Command, b.Ids, b.Filter)
 	})
 }
 
-func (s *BulkHandlers) bulkDead(ctx context.Context, kind client.JobKind, b *Batch[client.DeadLetterFilter]) (handler.Out, error) {
-	return inBulk(ctx, s, kind, "seqs", b, func() (jobs.Selection, error) {
+func (s *Handlers) bulkDead(ctx context.Context, kind client.JobKind, b *Batch[client.DeadLetterFilter]) (handler.Out, error) {
+	return handleBatch(ctx, s, kind, "seqs", b, func() (jobs.Selection, error) {
 		return s.selectDead(ctx, kind == client.ReplayDeadLetters, b.Seqs, b.Filter)
 	})
 }
 
-// inBulk answers with a preview or a job. list is the field that names targets one by one.
-func inBulk[F any](ctx context.Context, s *BulkHandlers, kind client.JobKind, list string, b *Batch[F], selectTargets func() (jobs.Selection, error)) (handler.Out, error) {
-	if err := oneOf(list, len(b.Ids)+len(b.Seqs), b.Filter != nil, b.Preview); err != nil {
+// handleBatch answers with a preview or a job. list is the field that names targets one by one.
+func handleBatch[F any](ctx context.Context, s *Handlers, kind client.JobKind, list string, b *Batch[F], selectTargets func() (jobs.Selection, error)) (handler.Out, error) {
+	if err := checkOneSelector(list, len(b.Ids)+len(b.Seqs), b.Filter != nil, b.Preview); err != nil {
 		return handler.Out{}, err
 	}
 	var targets jobs.Selection
@@ -106,10 +106,10 @@ func inBulk[F any](ctx context.Context, s *BulkHandlers, kind client.JobKind, li
 	}
 	doc := jobs.Job{Kind: string(kind), Reason: b.Reason, ResetRetries: b.ResetRetries, PerSecond: b.PerSecond, ErrorCode: b.ErrorCode, ErrorMessage: b.ErrorMessage}
 	doc.Selection = describeFilter(b.Filter)
-	return s.Bulk(ctx, doc, Asked{DryRun: b.DryRun, Preview: b.Preview}, targets)
+	return s.Start(ctx, doc, Options{DryRun: b.DryRun, Preview: b.Preview}, targets)
 }
 
-func (s *BulkHandlers) JobOf(doc jobs.Job) client.Job {
+func (s *Handlers) JobOf(doc jobs.Job) client.Job {
 	state := doc.State
 	switch {
 	case doc.Canceled: // it ends in a moment
@@ -118,7 +118,7 @@ func (s *BulkHandlers) JobOf(doc jobs.Job) client.Job {
 		state = jobs.StatePaused
 	}
 	again := 0
-	if doc.Replays() { // others run nothing
+	if doc.IsReplay() { // others run nothing
 		again = s.Failures.FailedAgain(doc.ID)
 	}
 	return client.Job{
@@ -130,7 +130,7 @@ func (s *BulkHandlers) JobOf(doc jobs.Job) client.Job {
 }
 
 // ListJobs answers the operation.
-func (s *BulkHandlers) ListJobs(ctx context.Context, r handler.In[client.ListJobsParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListJobs(ctx context.Context, r handler.In[client.ListJobsParams, handler.None]) (handler.Out, error) {
 	docs, err := s.Jobs.List(ctx)
 	if err != nil {
 		return handler.Out{}, err
@@ -147,22 +147,22 @@ func (s *BulkHandlers) ListJobs(ctx context.Context, r handler.In[client.ListJob
 	var page []jobs.Job
 	next := ""
 	for i, doc := range docs {
-		if place := placeOf(doc); below != "" && place >= below {
+		if place := sortKey(doc); below != "" && place >= below {
 			continue
 		}
 		if page = append(page, doc); len(page) == limit && i < len(docs)-1 {
-			next = base64.RawURLEncoding.EncodeToString([]byte("j1." + placeOf(doc)))
+			next = base64.RawURLEncoding.EncodeToString([]byte("j1." + sortKey(doc)))
 			break
 		}
 	}
 	return handler.Out{Body: client.JobPage{Items: s.jobsOf(ctx, page), NextCursor: next}}, nil
 }
 
-// placeOf grows with the job's place from the end of the list.
-func placeOf(doc jobs.Job) string { return doc.CreatedAt.Format("20060102150405.000000000") + doc.ID }
+// sortKey grows with the job's place from the end of the list.
+func sortKey(doc jobs.Job) string { return doc.CreatedAt.Format("20060102150405.000000000") + doc.ID }
 
 // GetJob answers the operation.
-func (s *BulkHandlers) GetJob(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) GetJob(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	doc, revision, err := s.Jobs.Load(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -175,28 +175,28 @@ func (s *BulkHandlers) GetJob(ctx context.Context, r handler.In[handler.None, ha
 	for _, f := range list {
 		body.Refused = append(body.Refused, client.Refusal{Id: f.ID, Code: f.Code, Status: f.Status, Detail: f.Detail})
 	}
-	return handler.Out{ETag: handler.Etag(strconv.FormatUint(revision, 10)), Body: body}, nil
+	return handler.Out{ETag: handler.ETag(strconv.FormatUint(revision, 10)), Body: body}, nil
 }
 
 // CancelJob answers the operation.
-func (s *BulkHandlers) CancelJob(ctx context.Context, r handler.In[client.CancelJobParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) CancelJob(ctx context.Context, r handler.In[client.CancelJobParams, client.Action]) (handler.Out, error) {
 	return s.changeJob(ctx, r.Id, s.Jobs.Cancel)
 }
 
 // PauseJob answers the operation.
-func (s *BulkHandlers) PauseJob(ctx context.Context, r handler.In[client.PauseJobParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) PauseJob(ctx context.Context, r handler.In[client.PauseJobParams, client.Action]) (handler.Out, error) {
 	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (jobs.Job, error) { return s.Jobs.Pause(ctx, id, true) })
 }
 
 // ResumeJob answers the operation.
-func (s *BulkHandlers) ResumeJob(ctx context.Context, r handler.In[client.ResumeJobParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) ResumeJob(ctx context.Context, r handler.In[client.ResumeJobParams, client.Action]) (handler.Out, error) {
 	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (jobs.Job, error) { return s.Jobs.Pause(ctx, id, false) })
 }
 
-func (s *BulkHandlers) changeJob(ctx context.Context, id string, change func(context.Context, string) (jobs.Job, error)) (handler.Out, error) {
+func (s *Handlers) changeJob(ctx context.Context, id string, change func(context.Context, string) (jobs.Job, error)) (handler.Out, error) {
 	doc, err := change(ctx, id)
-	if ended := (*jobs.JobStateError)(nil); errors.As(err, &ended) {
-		p := problem.Problemf(409, problem.CodeTransition, problem.Plain(err))
+	if ended := (*jobs.StateError)(nil); errors.As(err, &ended) {
+		p := problem.New(409, problem.CodeTransition, problem.Message(err))
 		p.CurrentStatus = ended.State
 		return handler.Out{}, p
 	}
@@ -206,14 +206,14 @@ func (s *BulkHandlers) changeJob(ctx context.Context, id string, change func(con
 	return handler.Out{Body: s.jobsOf(ctx, []jobs.Job{doc})[0]}, nil
 }
 
-// Asked holds a bulk request's selection fields other than its list and filter.
-type Asked struct {
+// Options holds a bulk request's selection fields other than its list and filter.
+type Options struct {
 	DryRun  bool
 	Preview string
 }
 
-// oneOf refuses a request that names its targets in no way, or in several.
-func oneOf(list string, given int, filter bool, preview string) error {
+// checkOneSelector refuses a request that names its targets in no way, or in several.
+func checkOneSelector(list string, given int, filter bool, preview string) error {
 	ways := 0
 	for _, way := range []bool{given > 0, filter, preview != ""} {
 		if way {
@@ -226,20 +226,20 @@ func oneOf(list string, given int, filter bool, preview string) error {
 	return nil
 }
 
-// Bulk answers a bulk request: with a preview, or 202 with the job and where it is. Where it names a preview, selected is not needed.
-func (s *BulkHandlers) Bulk(ctx context.Context, doc jobs.Job, ask Asked, selected jobs.Selection) (handler.Out, error) {
+// Start answers a bulk request: with a preview, or 202 with the job and where it is. Where it names a preview, selected is not needed.
+func (s *Handlers) Start(ctx context.Context, doc jobs.Job, ask Options, selected jobs.Selection) (handler.Out, error) {
 	doc.By, doc.TokenID = access.ActorOf(ctx).Name, access.ActorOf(ctx).TokenID
 	var own bucket.OutboxID
 	if jobs.NeedsOutbox(doc.Kind) {
 		var err error
-		if own, err = s.Outbox.Known(ctx); err != nil {
+		if own, err = s.Outbox.ReadOrLast(ctx); err != nil {
 			return handler.Out{}, err
 		}
-		doc.Outbox, doc.OutboxName = own.Mark(), s.Outbox.Name
+		doc.Outbox, doc.OutboxName = own.Current(), s.Outbox.Name
 	}
 	if ask.Preview != "" {
 		var err error
-		if selected, err = s.Jobs.Previewed(ctx, ask.Preview, &doc, own); err != nil {
+		if selected, err = s.Jobs.PreviewTargets(ctx, ask.Preview, &doc, own); err != nil {
 			return handler.Out{}, err
 		}
 	}
@@ -249,7 +249,7 @@ func (s *BulkHandlers) Bulk(ctx context.Context, doc jobs.Job, ask Asked, select
 	}
 	doc, err := s.Jobs.Create(ctx, doc, selected)
 	if errors.Is(err, jobs.ErrTooMany) {
-		err = problem.Problemf(429, problem.CodeTooMany, problem.Plain(err))
+		err = problem.New(429, problem.CodeTooMany, problem.Message(err))
 	}
 	return handler.Out{Status: 202, Location: "/api/v1/admin/outbox/jobs/" + doc.ID, Body: s.JobOf(doc)}, err
 }

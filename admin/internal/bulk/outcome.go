@@ -24,13 +24,13 @@ type replayStates struct {
 	events, commands func() (map[string]*mesh.Replays, mesh.Freshness)
 }
 
-func (s *BulkHandlers) replayStates() replayStates {
+func (s *Handlers) replayStates() replayStates {
 	return replayStates{sync.OnceValues(s.Failures.Replays), sync.OnceValues(s.CommandView.Replays)}
 }
 
 // outcomeOf returns the targets that have failed since a job replayed them, and how many have no outcome yet.
-func (s *BulkHandlers) outcomeOf(ctx context.Context, doc jobs.Job, states replayStates) (failed []string, pending int) {
-	if !doc.Replays() {
+func (s *Handlers) outcomeOf(ctx context.Context, doc jobs.Job, states replayStates) (failed []string, pending int) {
+	if !doc.IsReplay() {
 		return nil, 0
 	}
 	read := states.events
@@ -47,10 +47,10 @@ func (s *BulkHandlers) outcomeOf(ctx context.Context, doc jobs.Job, states repla
 }
 
 // jobsOf converts jobs for responses.
-func (s *BulkHandlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job {
+func (s *Handlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job {
 	list, states := make([]client.Job, len(docs)), s.replayStates()
 	commandsFailing := sync.OnceValue(s.CommandView.FailedAgain)
-	_ = jobs.Each(len(docs), func(i int) error {
+	_ = jobs.InParallel(len(docs), func(i int) error {
 		failed, pending := s.outcomeOf(ctx, docs[i], states)
 		if list[i] = s.JobOf(docs[i]); docs[i].Kind == string(client.ReplayCommands) {
 			list[i].FailedAgain = commandsFailing()[docs[i].ID]
@@ -65,7 +65,7 @@ func (s *BulkHandlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job
 }
 
 // ListFailedAgain answers the operation.
-func (s *BulkHandlers) ListFailedAgain(ctx context.Context, r handler.In[client.ListFailedAgainParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListFailedAgain(ctx context.Context, r handler.In[client.ListFailedAgainParams, handler.None]) (handler.Out, error) {
 	doc, _, err := s.Jobs.Load(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -80,7 +80,7 @@ func (s *BulkHandlers) ListFailedAgain(ctx context.Context, r handler.In[client.
 	if to < len(keys) {
 		page.NextCursor = strconv.Itoa(to)
 	}
-	err = jobs.Each(to-from, func(i int) (err error) {
+	err = jobs.InParallel(to-from, func(i int) (err error) {
 		page.Items[i], err = s.failedAgainItem(ctx, keys[from+i])
 		return err
 	})
@@ -88,7 +88,7 @@ func (s *BulkHandlers) ListFailedAgain(ctx context.Context, r handler.In[client.
 }
 
 // failedAgainItem adds a target's present state, if that is still kept and the token may view it.
-func (s *BulkHandlers) failedAgainItem(ctx context.Context, key string) (client.FailedAgain, error) {
+func (s *Handlers) failedAgainItem(ctx context.Context, key string) (client.FailedAgain, error) {
 	actor := access.ActorOf(ctx)
 	subscription, id, isEvent := strings.Cut(key, ".")
 	if !isEvent {
@@ -101,15 +101,15 @@ func (s *BulkHandlers) failedAgainItem(ctx context.Context, key string) (client.
 			return item, nil
 		}
 		item.Type, item.AggregateId, item.Status, item.Exhausted = c.Type, c.AggregateID, c.Status, c.Exhausted
-		item.ErrorMessage, _ = render.Apart(c.ErrorMessage)
+		item.ErrorMessage, _ = render.SplitStack(c.ErrorMessage)
 		return item, err
 	}
 	item := client.FailedAgain{EventId: id, Subscription: subscription}
 	records, _ := s.Failures.Of(id)
 	for i := range records {
-		if r := &records[i]; r.Subscription == subscription && actor.Hidden(access.ViewEvents, r.Consumer) == "" {
+		if r := &records[i]; r.Subscription == subscription && actor.MissingPermission(access.ViewEvents, r.Consumer) == "" {
 			item.Type, item.AggregateId, item.Status, item.Exhausted = r.EventType, r.AggregateID, r.Status, r.Exhausted
-			item.ErrorMessage, _ = render.Apart(r.ErrorMessage)
+			item.ErrorMessage, _ = render.SplitStack(r.ErrorMessage)
 		}
 	}
 	return item, nil

@@ -15,19 +15,19 @@ import (
 )
 
 const (
-	previewed      = 10_000 // targets are looked at one by one; of the others nothing is said
-	previewStep    = 1000
-	PreviewLookFor = 4 * time.Second // at most
-	previewLeaves  = 3 * time.Second // of the request's time, for a step that has begun
+	maxExamined    = 10_000 // targets are looked at one by one; of the others nothing is said
+	examineBatch   = 1000
+	ExamineTimeout = 4 * time.Second // at most
+	examineMargin  = 3 * time.Second // of the request's time, for a step that has begun
 )
 
 // preview counts a job's targets, and reports which would be refused now.
-func (s *BulkHandlers) preview(ctx context.Context, doc jobs.Job, selected jobs.Selection) (client.BatchPreview, error) {
+func (s *Handlers) preview(ctx context.Context, doc jobs.Job, selected jobs.Selection) (client.BatchPreview, error) {
 	id, now := uuid.NewString(), s.Mesh.Now().UTC()
 	var first []jobs.Target
-	total, err := s.Jobs.KeepPreview(ctx, id, jobs.Preview{Kind: doc.Kind, TokenID: doc.TokenID, Outbox: doc.Outbox, Selection: doc.Selection}, func(take func(jobs.Target) error) error {
+	total, err := s.Jobs.StorePreview(ctx, id, jobs.Preview{Kind: doc.Kind, TokenID: doc.TokenID, Outbox: doc.Outbox, Selection: doc.Selection}, func(take func(jobs.Target) error) error {
 		return selected(func(t jobs.Target) error {
-			if len(first) < previewed {
+			if len(first) < maxExamined {
 				first = append(first, t)
 			}
 			return take(t)
@@ -36,13 +36,13 @@ func (s *BulkHandlers) preview(ctx context.Context, doc jobs.Job, selected jobs.
 	if err != nil {
 		return client.BatchPreview{}, err
 	}
-	p := client.BatchPreview{Total: total, Refused: []client.Refusal{}, Preview: id, PreviewEndsAt: now.Add(jobs.PreviewKept)}
-	until := time.Now().Add(PreviewLookFor)
-	if end, bounded := ctx.Deadline(); bounded && end.Add(-previewLeaves).Before(until) {
-		until = end.Add(-previewLeaves)
+	p := client.BatchPreview{Total: total, Refused: []client.Refusal{}, Preview: id, PreviewEndsAt: now.Add(jobs.PreviewTTL)}
+	until := time.Now().Add(ExamineTimeout)
+	if end, bounded := ctx.Deadline(); bounded && end.Add(-examineMargin).Before(until) {
+		until = end.Add(-examineMargin)
 	}
 	for p.Examined < len(first) && time.Now().Before(until) {
-		part := first[p.Examined:min(p.Examined+previewStep, len(first))]
+		part := first[p.Examined:min(p.Examined+examineBatch, len(first))]
 		errs, err := s.refusals(ctx, doc.Kind, part)
 		if err != nil {
 			return client.BatchPreview{}, err
@@ -53,8 +53,8 @@ func (s *BulkHandlers) preview(ctx context.Context, doc jobs.Job, selected jobs.
 				continue
 			}
 			p.RefusedCount++
-			if len(p.Refused) < jobs.JobRefusals {
-				about := problem.ProblemOf(why)
+			if len(p.Refused) < jobs.MaxRefusals {
+				about := problem.Of(why)
 				p.Refused = append(p.Refused, client.Refusal{Id: jobs.RefusedID(part[i]), Code: about.Code, Status: about.CurrentStatus, Detail: about.Detail})
 			}
 		}
@@ -64,14 +64,14 @@ func (s *BulkHandlers) preview(ctx context.Context, doc jobs.Job, selected jobs.
 }
 
 // refusals says which targets would be refused now, and why.
-func (s *BulkHandlers) refusals(ctx context.Context, of string, targets []jobs.Target) ([]error, error) {
+func (s *Handlers) refusals(ctx context.Context, of string, targets []jobs.Target) ([]error, error) {
 	errs := make([]error, len(targets))
-	switch kind := jobs.JobKinds[client.JobKind(of)]; {
+	switch kind := jobs.Kinds[client.JobKind(of)]; {
 	case of == string(client.ReplayWebhooks): // takes an event in any state
 	case kind.Event != "":
 		list := make([]outbox.Target, len(targets))
 		for i, t := range targets {
-			list[i] = t.Event()
+			list[i] = t.OutboxTarget()
 		}
 		var err error
 		if errs, err = s.Operator.RefusalsOf(ctx, kind.Event, list); err != nil {
@@ -87,13 +87,13 @@ func (s *BulkHandlers) refusals(ctx context.Context, of string, targets []jobs.T
 			}
 		}
 	default:
-		err := jobs.Each(len(targets), func(i int) error {
+		err := jobs.InParallel(len(targets), func(i int) error {
 			t := targets[i]
 			if t.ID == "" {
 				errs[i] = mesh.ErrNoDeadLetter
 				return nil
 			}
-			if kind.Letter == jobs.DiscardLetter {
+			if kind.Letter == jobs.OpDiscard {
 				return nil
 			}
 			rec, _, err := s.Mesh.Record(ctx, t.Subscription, t.ID)
@@ -107,7 +107,7 @@ func (s *BulkHandlers) refusals(ctx context.Context, of string, targets []jobs.T
 		}
 	}
 	for i, t := range targets {
-		if err := t.Denied(); err != nil {
+		if err := t.PermissionError(); err != nil {
 			errs[i] = err
 		}
 	}

@@ -20,39 +20,39 @@ import (
 )
 
 // selectEvents yields the events that a request for an operation means.
-func (s *BulkHandlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (jobs.Selection, error) {
-	may := access.MayDecide(ctx)
+func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (jobs.Selection, error) {
+	may := access.MissingForConsumer(ctx)
 	of := func(c outbox.Selected) jobs.Target {
 		return jobs.Target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer)}
 	}
 	if f == nil {
-		list, err := s.Operator.SelectIDs(ctx, jobs.Once(ids))
+		list, err := s.Operator.SelectIDs(ctx, jobs.Unique(ids))
 		if err != nil {
 			return nil, err
 		}
-		slices.SortStableFunc(list, func(a, b outbox.Selected) int { return older(a.Seq, b.Seq) })
+		slices.SortStableFunc(list, func(a, b outbox.Selected) int { return compareSeq(a.Seq, b.Seq) })
 		targets := make([]jobs.Target, len(list))
 		for i, c := range list {
 			targets[i] = of(c)
 		}
 		return jobs.FixedSelection(targets), nil
 	}
-	if err := access.MaySearch(ctx, f.ErrorText, access.ViewEvents); err != nil {
+	if err := access.CheckSearch(ctx, f.ErrorText, access.ViewEvents); err != nil {
 		return nil, err
 	}
 	query := outbox.Query{
 		Statuses: f.Status, Consumers: f.Consumer, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
 		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
 		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, FailedFrom: f.FailedFrom,
-		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch(),
+		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch(),
 	}
 	return func(take func(jobs.Target) error) error {
 		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error { return take(of(c)) })
 	}, nil
 }
 
-// older orders ascending. 0 means unknown and comes last.
-func older(a, b int64) int {
+// compareSeq orders ascending. 0 means unknown and comes last.
+func compareSeq(a, b int64) int {
 	switch {
 	case a == b:
 		return 0
@@ -63,16 +63,16 @@ func older(a, b int64) int {
 }
 
 // selectDead yields the dead letters that a request means.
-func (s *BulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (jobs.Selection, error) {
-	may := access.MayDecide(ctx)
+func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (jobs.Selection, error) {
+	may := access.MissingForConsumer(ctx)
 	of := func(d *mesh.DeadLetter) jobs.Target {
 		return jobs.Target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
 	}
 	if f != nil {
-		if err := access.MaySearch(ctx, f.ErrorText, access.ViewDeadLetters); err != nil {
+		if err := access.CheckSearch(ctx, f.ErrorText, access.ViewDeadLetters); err != nil {
 			return nil, err
 		}
-		by := view.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}
+		by := view.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch()}
 		filter := mesh.DeadFilter{Subscription: f.Subscription, Consumer: f.Consumer, Type: f.EventType}
 		return func(take func(jobs.Target) error) error {
 			return s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {
@@ -83,10 +83,10 @@ func (s *BulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64
 			})
 		}, nil
 	}
-	seqs = jobs.Once(seqs)
+	seqs = jobs.Unique(seqs)
 	slices.Sort(seqs)
 	targets := make([]jobs.Target, len(seqs))
-	err := jobs.Each(len(seqs), func(i int) error {
+	err := jobs.InParallel(len(seqs), func(i int) error {
 		letter, err := s.Mesh.DeadLetter(ctx, uint64(seqs[i]))
 		if errors.Is(err, mesh.ErrNoDeadLetter) {
 			targets[i] = jobs.Target{Seq: uint64(seqs[i])}
@@ -99,11 +99,11 @@ func (s *BulkHandlers) selectDead(ctx context.Context, replay bool, seqs []int64
 }
 
 // selectCommands yields the commands that a request for an operation means.
-func (s *BulkHandlers) selectCommands(ctx context.Context, op string, ids []string, f *client.CommandFilter) (jobs.Selection, error) {
+func (s *Handlers) selectCommands(ctx context.Context, op string, ids []string, f *client.CommandFilter) (jobs.Selection, error) {
 	if f == nil {
-		ids = jobs.Once(ids)
+		ids = jobs.Unique(ids)
 		found := make([]command.Command, len(ids))
-		err := jobs.Each(len(ids), func(i int) error {
+		err := jobs.InParallel(len(ids), func(i int) error {
 			c, _, err := s.Commands.Get(ctx, ids[i])
 			if errors.Is(err, command.ErrNotFound) {
 				c, err = command.Command{}, nil

@@ -23,9 +23,9 @@ import (
 	"jetmesh/saga/command"
 )
 
-// An EraseRequest forgets a person: it removes the payloads, headers and error texts of one aggregate from an outbox and its mesh. Ids,
+// An Request forgets a person: it removes the payloads, headers and error texts of one aggregate from an outbox and its mesh. Ids,
 // keys, types, times, statuses and error codes stay.
-type EraseRequest struct {
+type Request struct {
 	DB     *pgxpool.Pool // as the schema's owner
 	Mesh   *mesh.Mesh    // as the NATS user admin
 	Schema outbox.Schema // default "mesh"
@@ -41,7 +41,7 @@ var ErrUnfinished = errors.New("admin: the aggregate has events or commands that
 
 // An eraseReport reports what [Eraser.Erase] found.
 type eraseReport struct {
-	Places []erasePlace
+	Places []placeReport
 	// Unfinished are the ids of events and commands that are scheduled, under way or failed, also at taps and webhook endpoints.
 	Unfinished []string
 	// OtherOutboxes are the source ids of outboxes that also have events of the aggregate in NATS. Each needs its own erasure.
@@ -49,8 +49,8 @@ type eraseReport struct {
 	NotReached    []string // for a person to see to
 }
 
-// An erasePlace is a table, stream or bucket, and how many of its entries had content to erase.
-type erasePlace struct {
+// An placeReport is a table, stream or bucket, and how many of its entries had content to erase.
+type placeReport struct {
 	Name  string
 	Count int
 	Error string // the place was not erased completely
@@ -65,15 +65,15 @@ var neverReached = []string{
 	"the webhook log of events whose rows were purged; it expires within 30 days",
 }
 
-// erasing is one erasure. It first finds everything, so that it can refuse before it changes anything.
-type erasing struct {
-	EraseRequest
+// erasure is one erasure. It first finds everything, so that it can refuse before it changes anything.
+type erasure struct {
+	Request
 	aggregateType, aggregateID string
 
 	outbox   bucket.OutboxID
 	durables []mesh.Durable
 	// Sets. ids are those of the aggregate's events and commands; recipients are the subscriptions of their consumers.
-	ids, unfinished, others, recipients map[string]bool
+	ids, unfinished, otherOutboxes, recipients map[string]bool
 }
 
 // A finder returns one step for each entry of a place that has content.
@@ -81,7 +81,7 @@ type finder func(context.Context) (steps []func() error, err error)
 
 // Erase erases an aggregate. It reads every stream once. After an error the report says which places are incomplete, and Erase
 // may be repeated. A handler that runs meanwhile can store a new error text, which a repetition removes.
-func (e EraseRequest) Erase(ctx context.Context, aggregateType, aggregateID string) (report eraseReport, err error) {
+func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (report eraseReport, err error) {
 	e.Schema = cmp.Or(e.Schema, outbox.DefaultSchema)
 	if e.DB == nil || e.Mesh == nil {
 		return report, errors.New("admin: an Eraser needs DB and Mesh")
@@ -90,8 +90,8 @@ func (e EraseRequest) Erase(ctx context.Context, aggregateType, aggregateID stri
 	if err := errors.Join(e.Schema.Check(), probe.Validate()); err != nil {
 		return report, err
 	}
-	x := &erasing{EraseRequest: e, aggregateType: aggregateType, aggregateID: aggregateID,
-		ids: map[string]bool{}, unfinished: map[string]bool{}, others: map[string]bool{}, recipients: map[string]bool{}}
+	x := &erasure{Request: e, aggregateType: aggregateType, aggregateID: aggregateID,
+		ids: map[string]bool{}, unfinished: map[string]bool{}, otherOutboxes: map[string]bool{}, recipients: map[string]bool{}}
 	own := bucket.NewOwnOutbox(e.DB, e.Schema)
 	if x.outbox, err = own.Read(ctx); err != nil {
 		return report, err
@@ -108,28 +108,28 @@ func (e EraseRequest) Erase(ctx context.Context, aggregateType, aggregateID stri
 	}
 	byAggregate := []place{
 		{"scheduled events", x.scheduled}, {"events and their delivery logs", x.rows}, {"commands", x.commands}, {"failure records", x.records},
-		{"events stream", x.messages(n.EventsStream())}, {"webhook queues", x.optional(hookstream.Of(n).Queues(), x.messages)}, {"dead letters", x.messages(n.DeadStream())},
+		{"events stream", x.messages(n.EventsStream())}, {"webhook queues", x.ifStreamExists(hookstream.Of(n).Queues(), x.messages)}, {"dead letters", x.messages(n.DeadStream())},
 	}
 	byID := []place{
-		{"webhook log", x.mentions(n.AttemptsStream())}, {"webhook failure log", x.optional(hookstream.Of(n).Failures(), x.mentions)},
-		{"notifications", x.notifications}, {"stored API answers", x.answers}, {"waiting notifications and alerts", x.notices},
+		{"webhook log", x.logEntries(n.AttemptsStream())}, {"webhook failure log", x.ifStreamExists(hookstream.Of(n).Failures(), x.logEntries)},
+		{"notifications", x.sentNotifications}, {"stored API answers", x.storedResponses}, {"waiting notifications and alerts", x.pendingNotifications},
 	}
 	for _, place := range slices.Concat(byAggregate, byID) {
 		found, err := place.find(ctx)
 		if err != nil {
 			return eraseReport{}, fmt.Errorf("admin: search %s: %w", place.name, err)
 		}
-		steps, report.Places = append(steps, found), append(report.Places, erasePlace{Name: place.name, Count: len(found)})
+		steps, report.Places = append(steps, found), append(report.Places, placeReport{Name: place.name, Count: len(found)})
 	}
 	sorted := func(set map[string]bool) []string { return append([]string{}, slices.Sorted(maps.Keys(set))...) }
-	report.Unfinished, report.OtherOutboxes, report.NotReached = sorted(x.unfinished), sorted(x.others), append(sorted(x.recipients), neverReached...)
+	report.Unfinished, report.OtherOutboxes, report.NotReached = sorted(x.unfinished), sorted(x.otherOutboxes), append(sorted(x.recipients), neverReached...)
 	switch {
 	case e.DryRun:
 		return report, nil
 	case len(x.unfinished) > 0 && !e.SkipUnfinished:
 		return report, ErrUnfinished
 	}
-	log, entry := audit.NewAuditLog(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
+	log, entry := audit.NewLog(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
 		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: audit.OutcomeBegun, Outbox: own.Name}
 	if err := log.Write(ctx, entry); err != nil {
 		return eraseReport{}, fmt.Errorf("admin: nothing was erased: %w", err)
@@ -146,7 +146,7 @@ func (e EraseRequest) Erase(ctx context.Context, aggregateType, aggregateID stri
 }
 
 // erasePlaces stops at the first error: a message whose row is not settled would be published again.
-func erasePlaces(places []erasePlace, steps [][]func() error, firstPlace int) (err error) {
+func erasePlaces(places []placeReport, steps [][]func() error, firstPlace int) (err error) {
 	for n := range places {
 		i := (firstPlace + n) % len(places)
 		for _, step := range steps[i] {
@@ -162,8 +162,8 @@ func erasePlaces(places []erasePlace, steps [][]func() error, firstPlace int) (e
 }
 
 // eraseDerived follows the other places. Until these were erased, notifiers and ANALYZE could still copy from them.
-func (x *erasing) eraseDerived(ctx context.Context) error {
-	steps, err := x.notices(ctx)
+func (x *erasure) eraseDerived(ctx context.Context) error {
+	steps, err := x.pendingNotifications(ctx)
 	for _, step := range steps {
 		if err == nil {
 			err = step()
@@ -175,10 +175,10 @@ func (x *erasing) eraseDerived(ctx context.Context) error {
 	return x.resample(ctx)
 }
 
-func (x *erasing) db() readcommitted.DB { return readcommitted.DB{Pool: x.DB} }
+func (x *erasure) db() readcommitted.DB { return readcommitted.DB{Pool: x.DB} }
 
-// found notes an event of the aggregate.
-func (x *erasing) found(id, consumer string, unfinished bool) {
+// addEvent notes an event of the aggregate.
+func (x *erasure) addEvent(id, consumer string, unfinished bool) {
 	if x.ids[id] = true; unfinished {
 		x.unfinished[id] = true
 	}
@@ -189,8 +189,8 @@ func (x *erasing) found(id, consumer string, unfinished bool) {
 	}
 }
 
-func (x *erasing) scheduled(ctx context.Context) ([]func() error, error) {
-	return x.table(ctx, `true, true from {{schema}}.scheduled`+ofAggregate, func(id string, _ bool) error { return x.Schema.Cancel(ctx, x.DB, id) })
+func (x *erasure) scheduled(ctx context.Context) ([]func() error, error) {
+	return x.findRows(ctx, `true, true from {{schema}}.scheduled`+ofAggregate, func(id string, _ bool) error { return x.Schema.Cancel(ctx, x.DB, id) })
 }
 
 const ofAggregate = ` where aggregate_type = $1 and aggregate_id = $2`
@@ -206,11 +206,11 @@ update {{schema}}.outbox set payload = '', headers = '{}', content_type = '` + m
 	command_ended = case when command_ended is not null then true end, updated_at = now()
 where id = $1 and status in ('dispatched', 'skipped')`
 
-func (x *erasing) rows(ctx context.Context) ([]func() error, error) {
+func (x *erasure) rows(ctx context.Context) ([]func() error, error) {
 	if err := x.findHandovers(ctx); err != nil {
 		return nil, err
 	}
-	return x.table(ctx, rowsToErase, func(id string, unfinished bool) (err error) {
+	return x.findRows(ctx, rowsToErase, func(id string, unfinished bool) (err error) {
 		if unfinished {
 			_, err = outbox.Operator{DB: x.DB, Mesh: x.Mesh, Schema: x.Schema}.Skip(ctx, id, outbox.Action{By: x.By})
 		}
@@ -230,7 +230,7 @@ const unownedRows = `select id::text from {{schema}}.outbox o` + ofAggregate + `
 	and to_jsonb(o) @> '{"unowned": true}'`
 
 // findHandovers notes the events that only taps have received, and that wait for an owner that exists now. Erased, they would never reach it.
-func (x *erasing) findHandovers(ctx context.Context) error {
+func (x *erasure) findHandovers(ctx context.Context) error {
 	var owned []string
 	for _, d := range x.durables {
 		if d.Kind == mesh.KindOwner {
@@ -257,8 +257,8 @@ func (x *erasing) findHandovers(ctx context.Context) error {
 	return nil
 }
 
-// table finds rows. query begins with two columns: whether a row is unfinished, and whether it has content.
-func (x *erasing) table(ctx context.Context, query string, erase func(id string, unfinished bool) error) (steps []func() error, err error) {
+// findRows finds rows. query begins with two columns: whether a row is unfinished, and whether it has content.
+func (x *erasure) findRows(ctx context.Context, query string, erase func(id string, unfinished bool) error) (steps []func() error, err error) {
 	rows, err := x.db().Query(ctx, x.Schema.SQL(`select id::text, consumer, `+query), x.aggregateType, x.aggregateID)
 	if err != nil {
 		return nil, err
@@ -270,7 +270,7 @@ func (x *erasing) table(ctx context.Context, query string, erase func(id string,
 		if err := rows.Scan(&id, &consumer, &unfinished, &content); err != nil {
 			return nil, err
 		}
-		if x.found(id, consumer, unfinished); content || unfinished {
+		if x.addEvent(id, consumer, unfinished); content || unfinished {
 			steps = append(steps, func() error { return erase(id, unfinished) })
 		}
 	}

@@ -16,7 +16,7 @@ where c.oid in ('{{schema}}.outbox'::regclass, '{{schema}}.outbox_attempt'::regc
 		or exists (select from pg_stats s where s.schemaname = $1 and s.tablename = c.relname and s.attname in ('payload', 'headers', 'error_message')))`
 
 // resample replaces the samples in pg_stats with new ones, taken from the erased rows.
-func (x *erasing) resample(ctx context.Context) error {
+func (x *erasure) resample(ctx context.Context) error {
 	rows, err := x.db().Query(ctx, x.Schema.SQL(sampledTables), string(x.Schema))
 	if err != nil {
 		return fmt.Errorf("admin: read pg_stats: %w", err)

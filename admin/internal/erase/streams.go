@@ -21,7 +21,7 @@ import (
 )
 
 // scan reads a stream and collects the steps that match returns; nil: the message stays.
-func (x *erasing) scan(ctx context.Context, source streamread.Source, match func(jetstream.Stream, *streamread.Message) func() error) (steps []func() error, err error) {
+func (x *erasure) scan(ctx context.Context, source streamread.Source, match func(jetstream.Stream, *streamread.Message) func() error) (steps []func() error, err error) {
 	source.JS = x.Mesh.JetStream()
 	if source.Opened, err = x.Mesh.Open(ctx, source.Stream); err != nil {
 		return nil, err
@@ -35,7 +35,7 @@ func (x *erasing) scan(ctx context.Context, source streamread.Source, match func
 	return steps, err
 }
 
-func (x *erasing) optional(stream string, find func(string) finder) finder {
+func (x *erasure) ifStreamExists(stream string, find func(string) finder) finder {
 	return func(ctx context.Context) ([]func() error, error) {
 		if has, err := hookstream.Usable(ctx, x.Mesh.JetStream(), stream); !has {
 			return nil, err
@@ -44,21 +44,21 @@ func (x *erasing) optional(stream string, find func(string) finder) finder {
 	}
 }
 
-// ours reports whether an event is of the aggregate and of this outbox. Another outbox may mean another thing by the same name,
+// belongsToAggregate reports whether an event is of the aggregate and of this outbox. Another outbox may mean another thing by the same name,
 // and would publish a deleted message again.
-func (x *erasing) ours(id, source, aggregateType, aggregateID string) bool {
+func (x *erasure) belongsToAggregate(id, source, aggregateType, aggregateID string) bool {
 	if aggregateType != x.aggregateType || aggregateID != x.aggregateID {
 		return false
 	}
 	if x.ids[id] || source == "" || x.outbox.Owns(source) {
 		return true
 	}
-	x.others[source] = true
+	x.otherOutboxes[source] = true
 	return false
 }
 
-// deletion overwrites a message on the server's disk. A message that is already gone counts as deleted.
-func deletion(ctx context.Context, s jetstream.Stream, seq uint64) func() error {
+// deleteStep overwrites a message on the server's disk. A message that is already gone counts as deleted.
+func deleteStep(ctx context.Context, s jetstream.Stream, seq uint64) func() error {
 	return func() error {
 		err := s.SecureDeleteMsg(ctx, seq)
 		if err != nil {
@@ -71,59 +71,59 @@ func deletion(ctx context.Context, s jetstream.Stream, seq uint64) func() error 
 }
 
 // messages finds events in a stream.
-func (x *erasing) messages(stream string) finder {
+func (x *erasure) messages(stream string) finder {
 	return func(ctx context.Context) ([]func() error, error) {
 		return x.scan(ctx, streamread.Source{Stream: stream, Subject: ">", HeadersOnly: true}, func(s jetstream.Stream, msg *streamread.Message) func() error {
 			e, _ := mesh.ParseMessage(msg.Header, nil) // a malformed message may still name the aggregate
-			if !x.ours(e.ID, e.Source, e.AggregateType, e.AggregateID) {
+			if !x.belongsToAggregate(e.ID, e.Source, e.AggregateType, e.AggregateID) {
 				return nil
 			}
 			awaited := func(d mesh.Durable) bool { // no row tells of a tap's message, or of a refill
 				rowless := d.Kind == mesh.KindTap || msg.Subject == x.Mesh.Names.ReplaySubject(d.Subscription, e.Consumer, e.Type)
 				return rowless && d.Lag() > 0 && d.AckFloor < msg.Seq && slices.Contains(d.Consumers, e.Consumer)
 			}
-			x.found(e.ID, e.Consumer, stream == hookstream.Of(x.Mesh.Names).Queues() || stream == x.Mesh.Names.EventsStream() && slices.ContainsFunc(x.durables, awaited))
-			return deletion(ctx, s, msg.Seq)
+			x.addEvent(e.ID, e.Consumer, stream == hookstream.Of(x.Mesh.Names).Queues() || stream == x.Mesh.Names.EventsStream() && slices.ContainsFunc(x.durables, awaited))
+			return deleteStep(ctx, s, msg.Seq)
 		})
 	}
 }
 
 var anyUUID = regexp.MustCompile(`[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 
-func (x *erasing) mentioned(data []byte) bool {
+func (x *erasure) containsID(data []byte) bool {
 	return slices.ContainsFunc(anyUUID.FindAll(data, -1), func(id []byte) bool { return x.ids[string(id)] })
 }
 
-// mentions finds the entries of a log that name one of the events or commands.
-func (x *erasing) mentions(stream string) finder {
+// logEntries finds the entries of a log that name one of the events or commands.
+func (x *erasure) logEntries(stream string) finder {
 	return func(ctx context.Context) ([]func() error, error) {
 		return x.scan(ctx, streamread.Source{Stream: stream, Subject: ">"}, func(s jetstream.Stream, msg *streamread.Message) func() error {
-			if !x.mentioned(msg.Data) {
+			if !x.containsID(msg.Data) {
 				return nil
 			}
-			return deletion(ctx, s, msg.Seq)
+			return deleteStep(ctx, s, msg.Seq)
 		})
 	}
 }
 
-func (x *erasing) covers(n *notify.Notification) bool {
-	return x.ids[n.BusinessID] || x.ours(n.BusinessID, n.OutboxID, n.AggregateType, n.AggregateID)
+func (x *erasure) covers(n *notify.Notification) bool {
+	return x.ids[n.BusinessID] || x.belongsToAggregate(n.BusinessID, n.OutboxID, n.AggregateType, n.AggregateID)
 }
 
-// notifications finds those that were sent to a subject. They may outlive the rows that they are about.
-func (x *erasing) notifications(ctx context.Context) ([]func() error, error) {
+// sentNotifications finds those that were sent to a subject. They may outlive the rows that they are about.
+func (x *erasure) sentNotifications(ctx context.Context) ([]func() error, error) {
 	return x.scan(ctx, streamread.Source{Stream: x.Mesh.Names.NotificationsStream(), Subject: ">"}, func(s jetstream.Stream, msg *streamread.Message) func() error {
 		var n notify.Notification
-		if !x.mentioned(msg.Data) && (json.Unmarshal(msg.Data, &n) != nil || !x.covers(&n)) {
+		if !x.containsID(msg.Data) && (json.Unmarshal(msg.Data, &n) != nil || !x.covers(&n)) {
 			return nil
 		}
-		return deletion(ctx, s, msg.Seq)
+		return deleteStep(ctx, s, msg.Seq)
 	})
 }
 
-// notices finds error texts in what notifiers have yet to send.
-func (x *erasing) notices(ctx context.Context) (steps []func() error, err error) {
-	e := notify.Erasure{Mesh: x.Mesh, AggregateType: x.aggregateType, AggregateID: x.aggregateID, Sources: x.outbox.Marks(), Covers: x.covers}
+// pendingNotifications finds error texts in what notifiers have yet to send.
+func (x *erasure) pendingNotifications(ctx context.Context) (steps []func() error, err error) {
+	e := notify.Erasure{Mesh: x.Mesh, AggregateType: x.aggregateType, AggregateID: x.aggregateID, Sources: x.outbox.All(), Covers: x.covers}
 	keys, err := e.Find(ctx, sibling.Only)
 	for _, key := range keys {
 		steps = append(steps, func() error { return e.Erase(ctx, sibling.Only, key) })
@@ -131,28 +131,28 @@ func (x *erasing) notices(ctx context.Context) (steps []func() error, err error)
 	return steps, err
 }
 
-func (x *erasing) commands(ctx context.Context) ([]func() error, error) {
+func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
 	return x.scan(ctx, streamread.Source{Stream: "KV_" + x.Mesh.Names.CommandsBucket(), Subject: ">"}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
 		var c command.Command
-		if json.Unmarshal(msg.Data, &c) != nil || !x.ours(c.ID, "", c.AggregateType, c.AggregateID) {
+		if json.Unmarshal(msg.Data, &c) != nil || !x.belongsToAggregate(c.ID, "", c.AggregateType, c.AggregateID) {
 			return nil
 		}
 		id := c.ID
 		x.recipients["data that executor "+c.Consumer+" has stored or sent on"] = true
-		if x.found(id, "", c.SettledAt.IsZero()); c.ContentType == mesh.ErasedContentType || c.Digest != "" {
+		if x.addEvent(id, "", c.SettledAt.IsZero()); c.ContentType == mesh.ErasedContentType || c.Digest != "" {
 			return nil
 		}
 		return func() error { return command.Commands{Mesh: x.Mesh}.Erase(ctx, id, x.By) }
 	})
 }
 
-func (x *erasing) records(ctx context.Context) ([]func() error, error) {
+func (x *erasure) records(ctx context.Context) ([]func() error, error) {
 	return x.scan(ctx, streamread.Source{Stream: "KV_" + x.Mesh.Names.FailuresBucket(), Subject: ">"}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
 		var r mesh.Record
-		if json.Unmarshal(msg.Data, &r) != nil || !x.ours(r.EventID, r.Source, r.AggregateType, r.AggregateID) {
+		if json.Unmarshal(msg.Data, &r) != nil || !x.belongsToAggregate(r.EventID, r.Source, r.AggregateType, r.AggregateID) {
 			return nil
 		}
-		if x.found(r.EventID, r.Consumer, !r.Closed()); !eraseTexts(&r) && r.Closed() {
+		if x.addEvent(r.EventID, r.Consumer, !r.Closed()); !eraseTexts(&r) && r.Closed() {
 			return nil
 		}
 		return func() error { return x.eraseRecord(ctx, r.Subscription, r.EventID) }
@@ -168,7 +168,7 @@ func eraseTexts(r *mesh.Record) (had bool) {
 }
 
 // eraseRecord also skips the event at a tap, which has no row to skip it by.
-func (x *erasing) eraseRecord(ctx context.Context, subscription, id string) error {
+func (x *erasure) eraseRecord(ctx context.Context, subscription, id string) error {
 	for range 10 {
 		r, revision, err := x.Mesh.Record(ctx, subscription, id)
 		if r == nil {
@@ -189,8 +189,8 @@ func (x *erasing) eraseRecord(ctx context.Context, subscription, id string) erro
 	return mesh.ErrConflict
 }
 
-// shows reports whether an answer is a record of the aggregate. The record may be gone, as a cancelled scheduled event is.
-func (x *erasing) shows(a *idempotency.Answer) bool {
+// responseHasAggregate reports whether an answer is a record of the aggregate. The record may be gone, as a cancelled scheduled event is.
+func (x *erasure) responseHasAggregate(a *idempotency.Response) bool {
 	type record struct{ AggregateType, AggregateID string }
 	var body struct {
 		record
@@ -200,19 +200,19 @@ func (x *erasing) shows(a *idempotency.Answer) bool {
 	return x.outbox.Accepts(a.Outbox) && json.Unmarshal(a.Body, &body) == nil && (body.record == wanted || body.Record == wanted)
 }
 
-// answers finds the answers that are kept for repeated requests. Their keys stay, so a repetition still does nothing twice.
-func (x *erasing) answers(ctx context.Context) ([]func() error, error) {
+// storedResponses finds the answers that are kept for repeated requests. Their keys stay, so a repetition still does nothing twice.
+func (x *erasure) storedResponses(ctx context.Context) ([]func() error, error) {
 	b := mesh.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.AdminBucket()}
 	return x.scan(ctx, streamread.Source{Stream: b.Stream(), Subject: b.Subject("idem.*")}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
-		var a idempotency.Answer
-		if json.Unmarshal(msg.Data, &a) != nil || !x.mentioned(a.Body) && !x.shows(&a) {
+		var a idempotency.Response
+		if json.Unmarshal(msg.Data, &a) != nil || !x.containsID(a.Body) && !x.responseHasAggregate(&a) {
 			return nil
 		}
 		a.Body, a.TooLarge = nil, true
 		key, revision := strings.TrimPrefix(msg.Subject, b.Subject("")), msg.Seq
 		return func() error {
 			data, _ := json.Marshal(a)
-			_, err := b.Put(ctx, key, data, revision, idempotency.AnswerKept)
+			_, err := b.Put(ctx, key, data, revision, idempotency.ResponseTTL)
 			return err
 		}
 	})

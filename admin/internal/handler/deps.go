@@ -30,10 +30,10 @@ type Deps struct {
 	Failures    *mesh.View
 	Commands    command.Commands
 	CommandView *command.View
-	Jobs        *jobs.JobRunner
+	Jobs        *jobs.Runner
 	Notifier    *notify.Notifier
-	Audit       *audit.AuditLog
-	Tokens      *access.TokenStore
+	Audit       *audit.Log
+	Tokens      *access.Tokens
 	Backup      *backup.Backup // copies tokens, rules and webhook endpoints to Postgres; may be nil
 	Now         func() time.Time
 

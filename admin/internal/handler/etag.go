@@ -7,8 +7,8 @@ import (
 	"jetmesh/admin/internal/problem"
 )
 
-// Etag is the ETag of a record at a version, which holds letters, digits and . - _ only.
-func Etag(version string) string { return `"` + version + `"` }
+// ETag is the ETag of a record at a version, which holds letters, digits and . - _ only.
+func ETag(version string) string { return `"` + version + `"` }
 
 // CheckMatch refuses an action on a record that is not at the version its If-Match names any more. An If-Match that is
 // empty or * matches every version; a list matches if one of its tags does.
@@ -17,9 +17,9 @@ func CheckMatch(ifMatch, version string) error {
 		return nil
 	}
 	for tag := range strings.SplitSeq(ifMatch, ",") {
-		if tag = strings.TrimSpace(tag); tag == "*" || tag == Etag(version) {
+		if tag = strings.TrimSpace(tag); tag == "*" || tag == ETag(version) {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: its ETag is now %s", problem.ErrPrecondition, Etag(version))
+	return fmt.Errorf("%w: its ETag is now %s", problem.ErrPrecondition, ETag(version))
 }

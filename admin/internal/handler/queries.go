@@ -19,8 +19,8 @@ func (s *Deps) OwnSources(ctx context.Context) ([]string, error) {
 	return append([]string{state.Source}, sources.Former...), err
 }
 
-// WaitingIn counts the events in and beyond one queue, or all for "*". Endpoints can be seen and mended without it; doctor reports a missing stream.
-func (s *Deps) WaitingIn(ctx context.Context, queue string) map[string]int {
+// QueueBacklog counts the events in and beyond one queue, or all for "*". Endpoints can be seen and mended without it; doctor reports a missing stream.
+func (s *Deps) QueueBacklog(ctx context.Context, queue string) map[string]int {
 	waiting, err := hookqueue.Of(s.Mesh).Waiting(ctx, queue)
 	if err != nil {
 		s.Mesh.Logger().Debug().Err(err).Msg("count the events that wait for webhook endpoints")
@@ -33,7 +33,7 @@ func (s *Deps) HiddenFromSearch() *regexp.Regexp {
 	if len(s.Console.HiddenFields) == 0 {
 		return nil
 	}
-	return regexp.MustCompile(`(?s)` + redact.AnyName(s.Console.HiddenFields) + redact.Separator + `.`)
+	return regexp.MustCompile(`(?s)` + redact.NamePattern(s.Console.HiddenFields) + redact.Separator + `.`)
 }
 
 // Relay reads the state of this outbox's relay and its backlog.

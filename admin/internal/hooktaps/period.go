@@ -29,7 +29,7 @@ where consumer = $1 and seq > $2 and created_at < $4
 	and not exists (select from unnest($6::text[], $7::text[]) h (name, value) where headers ->> h.name is distinct from h.value)
 order by seq limit $8`
 
-const periodPage = 5000
+const periodPageSize = 5000
 
 type periodRow struct {
 	ID   string
@@ -40,11 +40,11 @@ type periodRow struct {
 // EachWritten calls fn with the id of every selected event of a consumer that was written from one time up to, and without, another; the
 // oldest first. Events that an operator kept from being published are left out.
 func EachWritten(ctx context.Context, o outbox.Operator, consumer string, from, to time.Time, s eventSelection, fn func(id string) error) error {
-	return eachIn(ctx, o, hookqueue.Gap{Consumer: consumer, Since: from, Until: to}, false, s, func(r periodRow) error { return fn(r.ID) })
+	return eachRowInPeriod(ctx, o, hookqueue.Gap{Consumer: consumer, Since: from, Until: to}, false, s, func(r periodRow) error { return fn(r.ID) })
 }
 
-// eachIn goes through the rows that were written in a period, or else that may have been published in it.
-func eachIn(ctx context.Context, o outbox.Operator, p hookqueue.Gap, published bool, s eventSelection, fn func(periodRow) error) error {
+// eachRowInPeriod goes through the rows that were written in a period, or else that may have been published in it.
+func eachRowInPeriod(ctx context.Context, o outbox.Operator, p hookqueue.Gap, published bool, s eventSelection, fn func(periodRow) error) error {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
 	if err := o.Schema.Check(); err != nil {
 		return err
@@ -55,7 +55,7 @@ func eachIn(ctx context.Context, o outbox.Operator, p hookqueue.Gap, published b
 	}
 	for {
 		var page []periodRow
-		rows, err := readcommitted.DB{Pool: o.DB}.Query(ctx, o.Schema.SQL(periodRows), p.Consumer, p.After, p.Since, p.Until, published, names, values, periodPage)
+		rows, err := readcommitted.DB{Pool: o.DB}.Query(ctx, o.Schema.SQL(periodRows), p.Consumer, p.After, p.Since, p.Until, published, names, values, periodPageSize)
 		if err == nil {
 			page, err = pgx.CollectRows(rows, pgx.RowToStructByPos[periodRow])
 		}
@@ -70,7 +70,7 @@ func eachIn(ctx context.Context, o outbox.Operator, p hookqueue.Gap, published b
 				return err
 			}
 		}
-		if len(page) < periodPage {
+		if len(page) < periodPageSize {
 			return nil
 		}
 	}
@@ -79,7 +79,7 @@ func eachIn(ctx context.Context, o outbox.Operator, p hookqueue.Gap, published b
 // gapSkew is how far the clocks of Postgres and NATS may be apart. Events that are this close to a gap may be sent twice.
 const gapSkew = 2 * time.Second
 
-var errRefilledEnough = errors.New("the queue has no more room")
+var errQueueLimit = errors.New("the queue has no more room")
 
 // refillQueue stores up to most selected events of a gap in their queue, and notes how far it got. It does nothing before the gap's time has
 // passed. The gap must be of this outbox.
@@ -90,9 +90,9 @@ func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookq
 	if o.Mesh.Now().Before(wide.Until) {
 		return done, nil
 	}
-	err = eachIn(ctx, o, wide, true, s, func(r periodRow) error {
+	err = eachRowInPeriod(ctx, o, wide, true, s, func(r periodRow) error {
 		if done.Published >= most {
-			return errRefilledEnough
+			return errQueueLimit
 		}
 		row, _, err := o.Schema.Get(ctx, o.DB, r.ID)
 		switch {
@@ -115,7 +115,7 @@ func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookq
 	if errors.Is(err, hookqueue.ErrFull) {
 		gap.Refusals++
 	}
-	if errors.Is(err, errRefilledEnough) || errors.Is(err, hookqueue.ErrFull) {
+	if errors.Is(err, errQueueLimit) || errors.Is(err, hookqueue.ErrFull) {
 		err = nil
 	}
 	return done, errors.Join(err, hookqueue.Of(o.Mesh).AdvanceGap(ctx, queue, gap, done.Published+done.Missing, whole))

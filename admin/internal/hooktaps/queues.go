@@ -15,12 +15,12 @@ import (
 )
 
 // movable returns whether an endpoint's tap may become a queue now: some process delivers queues, and nobody has paused the tap.
-func (t *EndpointTaps) movable(ctx context.Context, list []*endpoints.Endpoint) (func(*mesh.SubscriptionState) bool, error) {
+func (t *Reconciler) movable(ctx context.Context, list []*endpoints.Endpoint) (func(*mesh.SubscriptionState) bool, error) {
 	never := func(*mesh.SubscriptionState) bool { return false }
 	if !slices.ContainsFunc(list, func(e *endpoints.Endpoint) bool { return !e.Queued() && !e.Owner }) {
 		return never, nil
 	}
-	m := t.s.Mesh
+	m := t.deps.Mesh
 	able, _, err := hookqueue.Of(m).Runners(ctx)
 	if err != nil || len(able) == 0 {
 		return never, err
@@ -32,28 +32,28 @@ func (t *EndpointTaps) movable(ctx context.Context, list []*endpoints.Endpoint) 
 }
 
 // finishMove takes the next step from an endpoint's tap to its queue. The queue inherits the tap's gaps.
-func (t *EndpointTaps) finishMove(ctx context.Context, e *endpoints.Endpoint, tap *mesh.SubscriptionState) error {
+func (t *Reconciler) finishMove(ctx context.Context, e *endpoints.Endpoint, tap *mesh.SubscriptionState) error {
 	if tap == nil || tap.Name == "" {
 		return nil
 	}
 	if tap.Floor != nil {
 		for _, gap := range tap.Floor.Gaps {
-			if err := t.Inherit(ctx, e, gap); err != nil {
+			if err := t.InheritGap(ctx, e, gap); err != nil {
 				return err
 			}
 		}
 	}
 	if e.Draining {
-		return t.s.Endpoints.EndMove(ctx, *e, tap.Durable)
+		return t.deps.Endpoints.EndMove(ctx, *e, tap.Durable)
 	}
-	if err := hookqueue.Of(t.s.Mesh).RetireTap(ctx, tap.Name); err != nil {
+	if err := hookqueue.Of(t.deps.Mesh).RetireTap(ctx, tap.Name); err != nil {
 		return err
 	}
 	t.log.Info().Str("endpoint", e.ID).Msg("a webhook endpoint has moved from its durable to a queue")
 	return nil
 }
 
-func (t *EndpointTaps) Inherit(ctx context.Context, e *endpoints.Endpoint, gap mesh.Gap) error {
+func (t *Reconciler) InheritGap(ctx context.Context, e *endpoints.Endpoint, gap mesh.Gap) error {
 	name := endpoints.SubscriptionOf(e.ID)
 	for _, consumer := range gap.Open {
 		var err error
@@ -62,7 +62,7 @@ func (t *EndpointTaps) Inherit(ctx context.Context, e *endpoints.Endpoint, gap m
 			err = t.addQueueGap(ctx, name, hookqueue.Gap{Consumer: consumer, Since: gap.Since, Until: until})
 		}
 		if err == nil {
-			err = t.s.Mesh.Engine(sibling.Only).Registry.MarkRefilled(ctx, name, consumer, gap.Since, gap.Until)
+			err = t.deps.Mesh.Engine(sibling.Only).Registry.MarkRefilled(ctx, name, consumer, gap.Since, gap.Until)
 		}
 		if err != nil {
 			return err
@@ -71,23 +71,23 @@ func (t *EndpointTaps) Inherit(ctx context.Context, e *endpoints.Endpoint, gap m
 	return nil
 }
 
-// placeQueue makes an endpoint's missing queue. An endpoint that is older than the stream of events was restored after a lost store. The
+// createQueue makes an endpoint's missing queue. An endpoint that is older than the stream of events was restored after a lost store. The
 // router has passed it over until then, so that time becomes a gap.
-func (t *EndpointTaps) placeQueue(ctx context.Context, e *endpoints.Endpoint) error {
-	events, err := t.s.Mesh.Events(ctx)
+func (t *Reconciler) createQueue(ctx context.Context, e *endpoints.Endpoint) error {
+	events, err := t.deps.Mesh.Events(ctx)
 	if err != nil {
 		return err
 	}
 	if created := natsconn.Began(events.CachedInfo()); e.QueuedAt.Before(created) {
-		if err := t.noteAbsence(ctx, e, created); err != nil {
+		if err := t.addRestoreGaps(ctx, e, created); err != nil {
 			return err
 		}
 	}
-	return t.s.Endpoints.Place(ctx, e)
+	return t.deps.Endpoints.Place(ctx, e)
 }
 
-func (t *EndpointTaps) noteAbsence(ctx context.Context, e *endpoints.Endpoint, since time.Time) error {
-	m := t.s.Mesh
+func (t *Reconciler) addRestoreGaps(ctx context.Context, e *endpoints.Endpoint, since time.Time) error {
+	m := t.deps.Mesh
 	bucket, err := m.Open(ctx, "KV_"+m.Names.WebhooksBucket())
 	if err != nil {
 		return err
@@ -105,11 +105,11 @@ func (t *EndpointTaps) noteAbsence(ctx context.Context, e *endpoints.Endpoint, s
 	return nil
 }
 
-const refillEvery = 3 * time.Second
+const refillInterval = 3 * time.Second
 
 // RefillQueues brings the events of this outbox that found their queue full, until ctx ends.
-func (t *EndpointTaps) RefillQueues(ctx context.Context) error {
-	for tick := time.Tick(refillEvery); ; {
+func (t *Reconciler) RefillQueues(ctx context.Context) error {
+	for tick := time.Tick(refillInterval); ; {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -122,8 +122,8 @@ func (t *EndpointTaps) RefillQueues(ctx context.Context) error {
 }
 
 // refillGaps works on the oldest gap of each queue that is at least half empty.
-func (t *EndpointTaps) refillGaps(ctx context.Context) error {
-	m := t.s.Mesh
+func (t *Reconciler) refillGaps(ctx context.Context) error {
+	m := t.deps.Mesh
 	all, err := hookqueue.Of(m).Gaps(ctx)
 	if err != nil || len(all) == 0 {
 		return err
@@ -148,16 +148,16 @@ func (t *EndpointTaps) refillGaps(ctx context.Context) error {
 	return err
 }
 
-func (t *EndpointTaps) refillGap(ctx context.Context, queue string, gap hookqueue.Gap, room int) error {
+func (t *Reconciler) refillGap(ctx context.Context, queue string, gap hookqueue.Gap, room int) error {
 	id, _ := endpoints.IDOf(queue)
-	e, err := t.s.Endpoints.Get(ctx, id)
+	e, err := t.deps.Endpoints.Get(ctx, id)
 	if errors.Is(err, endpoints.ErrNotFound) {
-		return hookqueue.Of(t.s.Mesh).Remove(ctx, queue)
+		return hookqueue.Of(t.deps.Mesh).Remove(ctx, queue)
 	}
 	if err != nil {
 		return err
 	}
-	done, err := refillQueue(ctx, t.s.Operator, queue, gap, SelectionOf(&e), room)
+	done, err := refillQueue(ctx, t.deps.Operator, queue, gap, SelectionOf(&e), room)
 	if done.Missing > 0 {
 		t.log.Warn().Str("endpoint", id).Int("events", done.Missing).Msg("events that waited for a webhook endpoint were purged and are not sent")
 	}

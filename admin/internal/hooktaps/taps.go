@@ -16,45 +16,45 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// EndpointTaps maintains the taps of webhook endpoints that operators created. It refills from the outbox the events that were
+// Reconciler maintains the taps of webhook endpoints that operators created. It refills from the outbox the events that were
 // trimmed while an endpoint was disabled, unreachable or never served. It also deletes the taps of removed endpoints.
-type EndpointTaps struct {
-	s   *handler.Deps
-	log zerolog.Logger
+type Reconciler struct {
+	deps *handler.Deps
+	log  zerolog.Logger
 }
 
-func NewEndpointTaps(d *handler.Deps, log zerolog.Logger) *EndpointTaps { return &EndpointTaps{d, log} }
+func NewReconciler(d *handler.Deps, log zerolog.Logger) *Reconciler { return &Reconciler{d, log} }
 
-// tapsEvery bounds how long an enabled endpoint waits for a refill.
-const tapsEvery = 15 * time.Second
+// reconcileInterval bounds how long an enabled endpoint waits for a refill.
+const reconcileInterval = 15 * time.Second
 
 // ClockSkew is how far the clocks of Postgres and NATS may be apart. Events that are that close to a gap are sent again.
 const ClockSkew = 2 * time.Second
 
 // Run looks until ctx ends.
-func (t *EndpointTaps) Run(ctx context.Context) error {
-	for range retry.NowAndEvery(ctx, tapsEvery) {
-		if err := t.Look(ctx); err != nil && ctx.Err() == nil {
+func (t *Reconciler) Run(ctx context.Context) error {
+	for range retry.NowAndEvery(ctx, reconcileInterval) {
+		if err := t.Reconcile(ctx); err != nil && ctx.Err() == nil {
 			t.log.Debug().Err(err).Msg("reconcile the taps of webhook endpoints")
 		}
 	}
 	return nil
 }
 
-func (t *EndpointTaps) Look(ctx context.Context) error {
-	subs, err := t.s.Mesh.Subscriptions(ctx)
+func (t *Reconciler) Reconcile(ctx context.Context) error {
+	subs, err := t.deps.Mesh.Subscriptions(ctx)
 	if err != nil {
 		return err
 	}
-	states, err := t.s.EndpointStates.All(ctx)
+	states, err := t.deps.EndpointStates.All(ctx)
 	if err != nil {
 		return err
 	}
-	queues, err := hookqueue.Of(t.s.Mesh).List(ctx)
+	queues, err := hookqueue.Of(t.deps.Mesh).List(ctx)
 	if err != nil {
 		return err
 	}
-	list, err := t.s.Endpoints.Current(ctx) // read after the taps, so that a new endpoint's tap does not look orphaned
+	list, err := t.deps.Endpoints.Current(ctx) // read after the taps, so that a new endpoint's tap does not look orphaned
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (t *EndpointTaps) Look(ctx context.Context) error {
 			taps[st.Subscription] = new(mesh.SubscriptionState)
 		}
 	}
-	for _, name := range slices.AppendSeq(t.s.Failures.Subscriptions(), maps.Keys(queues)) { // a request may have failed after its endpoint was removed
+	for _, name := range slices.AppendSeq(t.deps.Failures.Subscriptions(), maps.Keys(queues)) { // a request may have failed after its endpoint was removed
 		if taps[name] == nil {
 			taps[name] = new(mesh.SubscriptionState)
 		}
@@ -78,7 +78,7 @@ func (t *EndpointTaps) Look(ctx context.Context) error {
 			t.log.Debug().Err(err).Str("subscription", tap).Msg("reconcile the tap of a webhook endpoint")
 		}
 	}
-	note(t.refillHanded(ctx, func(name string) bool { _, has := queues[name]; return has }), "")
+	note(t.refillSharedGaps(ctx, func(name string) bool { _, has := queues[name]; return has }), "")
 	movable, err := t.movable(ctx, list)
 	note(err, "")
 	routed := map[string]bool{}
@@ -96,14 +96,14 @@ func (t *EndpointTaps) Look(ctx context.Context) error {
 		}
 		switch {
 		case e.Queued() && !hasQueue:
-			note(t.placeQueue(ctx, e), name)
+			note(t.createQueue(ctx, e), name)
 		case !placed:
-			note(t.s.Endpoints.Place(ctx, e), name)
+			note(t.deps.Endpoints.Place(ctx, e), name)
 		case e.Queued():
 			note(t.finishMove(ctx, e, tap), name)
 		case disabled[name]:
 		case movable(tap):
-			note(t.s.Endpoints.Move(ctx, *e), name)
+			note(t.deps.Endpoints.Move(ctx, *e), name)
 		default:
 			note(t.Refill(ctx, tap), name)
 		}
@@ -116,36 +116,36 @@ func (t *EndpointTaps) Look(ctx context.Context) error {
 		case routed[name]:
 			note(t.Refill(ctx, tap), name)
 		case endpoints.IsRouter(tap):
-			note(t.s.Mesh.RemoveSubscription(ctx, name, mesh.RemoveOptions{Forget: true}), name)
+			note(t.deps.Mesh.RemoveSubscription(ctx, name, mesh.RemoveOptions{Forget: true}), name)
 		}
 	}
 	return ctx.Err()
 }
 
 // remove deletes a tap with its failures and the log of its requests. It is refused while a process runs the tap; then the next look does it.
-func (t *EndpointTaps) remove(ctx context.Context, tap string, queued bool) error {
+func (t *Reconciler) remove(ctx context.Context, tap string, queued bool) error {
 	id, _ := endpoints.IDOf(tap)
-	if _, err := t.s.Endpoints.Get(ctx, id); !errors.Is(err, endpoints.ErrNotFound) { // a list may lack one; its place would be lost
+	if _, err := t.deps.Endpoints.Get(ctx, id); !errors.Is(err, endpoints.ErrNotFound) { // a list may lack one; its place would be lost
 		return err
 	}
 	if queued {
-		if err := hookqueue.Of(t.s.Mesh).Remove(ctx, tap); err != nil {
+		if err := hookqueue.Of(t.deps.Mesh).Remove(ctx, tap); err != nil {
 			return err
 		}
 	}
-	done, err := t.s.Mesh.EndSubscription(ctx, tap, mesh.RemoveOptions{Forget: true})
+	done, err := t.deps.Mesh.EndSubscription(ctx, tap, mesh.RemoveOptions{Forget: true})
 	if err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
 		return err
 	}
-	t.s.Failures.Forget(tap)
-	if err := (endpoints.Attempts{Mesh: t.s.Mesh}).Forget(ctx, id); err != nil {
+	t.deps.Failures.Forget(tap)
+	if err := (endpoints.Attempts{Mesh: t.deps.Mesh}).Forget(ctx, id); err != nil {
 		return err
 	}
 	t.log.Info().Str("endpoint", id).Int("records", done.Records).Int("dead_letters", done.DeadLetters).Msg("deleted the failure records and dead letters of a removed webhook endpoint")
-	return t.s.EndpointStates.Forget(ctx, tap, endpoints.StateKey)
+	return t.deps.EndpointStates.Forget(ctx, tap, endpoints.StateKey)
 }
 
-func (t *EndpointTaps) Refill(ctx context.Context, s *mesh.SubscriptionState) error {
+func (t *Reconciler) Refill(ctx context.Context, s *mesh.SubscriptionState) error {
 	if s.Durable == nil || s.Floor == nil {
 		return nil
 	}
@@ -155,7 +155,7 @@ func (t *EndpointTaps) Refill(ctx context.Context, s *mesh.SubscriptionState) er
 		}
 		for _, consumer := range gap.Open {
 			span := hookqueue.Gap{Consumer: consumer, Since: gap.Since, Until: gap.Until}
-			if err := t.handOn(ctx, s.Name, span); err != nil {
+			if err := t.shareGap(ctx, s.Name, span); err != nil {
 				return err
 			}
 			if err := t.refillTap(ctx, s.Name, span); err != nil {
@@ -166,8 +166,8 @@ func (t *EndpointTaps) Refill(ctx context.Context, s *mesh.SubscriptionState) er
 	return nil
 }
 
-func (t *EndpointTaps) refillTap(ctx context.Context, tap string, gap hookqueue.Gap) error {
-	done, err := t.s.Operator.Refill(ctx, tap, gap.Consumer, gap.Since.Add(-ClockSkew), gap.Until.Add(ClockSkew))
+func (t *Reconciler) refillTap(ctx context.Context, tap string, gap hookqueue.Gap) error {
+	done, err := t.deps.Operator.Refill(ctx, tap, gap.Consumer, gap.Since.Add(-ClockSkew), gap.Until.Add(ClockSkew))
 	if err == nil {
 		t.log.Info().Str("subscription", tap).Str("consumer", gap.Consumer).Int("events", done.Published).Int("missing", done.Missing).
 			Msg("refilled a webhook endpoint with events that the stream no longer holds")

@@ -10,15 +10,15 @@ import (
 	"jetmesh/mesh"
 )
 
-// A JobStateError refuses to cancel or pause a job that has ended.
-type JobStateError struct{ op, id, State string }
+// A StateError refuses to cancel or pause a job that has ended.
+type StateError struct{ op, id, State string }
 
-func (e *JobStateError) Error() string {
+func (e *StateError) Error() string {
 	return fmt.Sprintf("admin: cannot %s job %s: it has %s", e.op, e.id, e.State)
 }
 
 // Cancel ends a job after its current step.
-func (j *JobRunner) Cancel(ctx context.Context, id string) (Job, error) {
+func (j *Runner) Cancel(ctx context.Context, id string) (Job, error) {
 	doc, err := j.change(ctx, "cancel", id, func(doc *Job) bool {
 		// If the holder has died, the job's outbox may have no other server that would end the job.
 		now := j.Bucket.Mesh.Now().UTC()
@@ -38,7 +38,7 @@ func (j *JobRunner) Cancel(ctx context.Context, id string) (Job, error) {
 }
 
 // Pause pauses a job after its current step, or resumes it.
-func (j *JobRunner) Pause(ctx context.Context, id string, paused bool) (Job, error) {
+func (j *Runner) Pause(ctx context.Context, id string, paused bool) (Job, error) {
 	op := "resume"
 	if paused {
 		op = "pause"
@@ -49,14 +49,14 @@ func (j *JobRunner) Pause(ctx context.Context, id string, paused bool) (Job, err
 		return changed
 	})
 	if err == nil && !doc.CanPause {
-		err = problem.Problemf(409, problem.CodeConflict, "a job that an earlier release started cannot be paused: cancel it, and start another")
+		err = problem.New(409, problem.CodeConflict, "a job that an earlier release started cannot be paused: cancel it, and start another")
 	}
-	j.lookSoon()
+	j.wakeUp()
 	return doc, err
 }
 
-// BegunBy reports whether a token began a job.
-func (j *JobRunner) BegunBy(ctx context.Context, id, tokenID string) (bool, error) {
+// StartedBy reports whether a token began a job.
+func (j *Runner) StartedBy(ctx context.Context, id, tokenID string) (bool, error) {
 	doc, _, err := j.Load(ctx, id)
 	if errors.Is(err, problem.ErrNotFound) {
 		return false, nil
@@ -65,24 +65,24 @@ func (j *JobRunner) BegunBy(ctx context.Context, id, tokenID string) (bool, erro
 }
 
 // change applies fn to an unfinished job and stores it, unless fn returns false.
-func (j *JobRunner) change(ctx context.Context, op, id string, fn func(*Job) bool) (Job, error) {
+func (j *Runner) change(ctx context.Context, op, id string, fn func(*Job) bool) (Job, error) {
 	for range 20 {
 		doc, revision, err := j.Load(ctx, id)
 		if err != nil {
 			return doc, err
 		}
 		if doc.Finished() {
-			return doc, &JobStateError{op, id, doc.State}
+			return doc, &StateError{op, id, doc.State}
 		}
 		if !fn(&doc) {
 			return doc, nil
 		}
-		ttl := jobMost
+		ttl := unfinishedTTL
 		if doc.Finished() {
-			ttl = jobKept
+			ttl = finishedTTL
 		}
 		doc.UpdatedAt = j.Bucket.Mesh.Now().UTC()
-		if _, err := j.Put(ctx, JobKey(id), doc, revision, ttl); !errors.Is(err, mesh.ErrConflict) {
+		if _, err := j.Put(ctx, Key(id), doc, revision, ttl); !errors.Is(err, mesh.ErrConflict) {
 			return doc, err
 		}
 	}

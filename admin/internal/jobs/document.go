@@ -46,7 +46,7 @@ type Job struct {
 
 func (j *Job) Finished() bool { return !j.FinishedAt.IsZero() }
 
-func (j *Job) Replays() bool { return strings.HasPrefix(j.Kind, "replay-") }
+func (j *Job) IsReplay() bool { return strings.HasPrefix(j.Kind, "replay-") }
 
 // Result says what a finished job has achieved. Its state only says that it ran to its end.
 func (j *Job) Result() client.JobResult {
@@ -63,12 +63,12 @@ func (j *Job) Result() client.JobResult {
 	return client.JobResultPartial
 }
 
-// A JobChunkDoc is the document under job.<id>.chunk.<n>.
-type JobChunkDoc struct {
-	Targets []Target  `json:"targets,omitempty"`
-	Ended   bool      `json:"ended,omitempty"`
-	Done    int       `json:"done,omitempty"` // fewer than there were, in a job that was cancelled; before its end, those that are no targets any more
-	Refused []refusal `json:"refused,omitempty"`
+// A Chunk is the document under job.<id>.chunk.<n>.
+type Chunk struct {
+	Targets []Target       `json:"targets,omitempty"`
+	Ended   bool           `json:"ended,omitempty"`
+	Done    int            `json:"done,omitempty"` // fewer than there were, in a job that was cancelled; before its end, those that are no targets any more
+	Refused []refusalGroup `json:"refused,omitempty"`
 }
 
 // A Target is an event, a dead letter or a command of a job, as it stood when it was chosen.
@@ -81,15 +81,15 @@ type Target struct {
 	Withheld     string `json:"no,omitempty"` // the permission that the job's token lacks for it
 }
 
-// A refusal is a reason and the targets refused for it. In the detail, $id stands for a target's id.
-type refusal struct {
+// A refusalGroup is a reason and the targets refused for it. In the detail, $id stands for a target's id.
+type refusalGroup struct {
 	Code   string   `json:"code"`
 	Status string   `json:"status,omitempty"`
 	Detail string   `json:"detail"`
 	IDs    []string `json:"ids"`
 }
 
-func JobKey(id string) string { return upkeep.JobKey(id) }
+func Key(id string) string { return upkeep.JobKey(id) }
 
 func ChunkKey(under string, n int) string { return fmt.Sprintf("%s.chunk.%d", under, n) }
 

@@ -17,15 +17,15 @@ import (
 
 // FailedAgain keeps, for each replay job, which of its targets have failed since. A failure record forgets that with the next
 // decision, so every admin server appends what its views show to job.<id>.again.<n>. The list only grows, and expires after its job.
-type failedAgain struct {
-	jobs *JobRunner
+type failureTracker struct {
+	jobs *Runner
 
-	mu    sync.Mutex
-	noted map[string]map[string]bool // not yet stored, by job
-	lists map[string]*againList      // copies of the stored lists that were used lately
+	mu       sync.Mutex
+	unstored map[string]map[string]bool // not yet stored, by job
+	lists    map[string]*failureList    // copies of the stored lists that were used lately
 }
 
-type againList struct {
+type failureList struct {
 	usedAt time.Time // guarded by FailedAgain.mu
 
 	mu   sync.Mutex
@@ -34,39 +34,39 @@ type againList struct {
 }
 
 const (
-	againPart   = 500 // keys in one message; all parts but the last are full
-	againCached = 10 * time.Minute
+	failuresPerPart = 500 // keys in one message; all parts but the last are full
+	failureCacheTTL = 10 * time.Minute
 )
 
-// newFailedAgain must be called before the views run.
-func newFailedAgain(jobs *JobRunner, records *mesh.View, commands *command.View) *failedAgain {
-	f := &failedAgain{jobs: jobs, noted: map[string]map[string]bool{}, lists: map[string]*againList{}}
-	records.OnFailedAgain = func(job, key string) { f.note(job, key) }
+// newFailureTracker must be called before the views run.
+func newFailureTracker(jobs *Runner, records *mesh.View, commands *command.View) *failureTracker {
+	f := &failureTracker{jobs: jobs, unstored: map[string]map[string]bool{}, lists: map[string]*failureList{}}
+	records.OnFailedAgain = func(job, key string) { f.add(job, key) }
 	commands.OnChange = func(c command.Command) {
 		if c.DecisionID != "" && c.Status == command.StatusFailed && !c.Marked {
-			f.note(c.DecisionID, c.ID)
+			f.add(c.DecisionID, c.ID)
 		}
 	}
 	return f
 }
 
-func (f *failedAgain) note(job string, keys ...string) {
+func (f *failureTracker) add(job string, keys ...string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, key := range keys {
-		if f.noted[job] == nil {
-			f.noted[job] = map[string]bool{}
+		if f.unstored[job] == nil {
+			f.unstored[job] = map[string]bool{}
 		}
-		f.noted[job][key] = true
+		f.unstored[job][key] = true
 	}
 }
 
 // run stores what was noted, until ctx ends.
-func (f *failedAgain) run(ctx context.Context) error {
-	for range retry.Every(ctx, jobPoll) {
+func (f *failureTracker) run(ctx context.Context) error {
+	for range retry.Every(ctx, pollInterval) {
 		f.mu.Lock()
-		ids := slices.Collect(maps.Keys(f.noted))
-		maps.DeleteFunc(f.lists, func(_ string, l *againList) bool { return time.Since(l.usedAt) > againCached })
+		ids := slices.Collect(maps.Keys(f.unstored))
+		maps.DeleteFunc(f.lists, func(_ string, l *failureList) bool { return time.Since(l.usedAt) > failureCacheTTL })
 		f.mu.Unlock()
 		for _, id := range ids {
 			if err := f.flush(ctx, id); err != nil {
@@ -78,27 +78,27 @@ func (f *failedAgain) run(ctx context.Context) error {
 	return nil
 }
 
-func (f *failedAgain) flush(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, jobStepTime)
+func (f *failureTracker) flush(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	doc, _, err := f.jobs.Load(ctx, id)
 	switch {
-	case errors.Is(err, problem.ErrNotFound), err == nil && !doc.Replays():
+	case errors.Is(err, problem.ErrNotFound), err == nil && !doc.IsReplay():
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		delete(f.noted, id)
+		delete(f.unstored, id)
 		return nil
 	case err != nil:
 		return err
 	}
-	_, err = f.of(ctx, doc, nil)
+	_, err = f.merge(ctx, doc, nil)
 	return err
 }
 
 // FailedAgain returns the targets that have failed since a job replayed them. current are those that a view shows now.
 // The caller must not change the list.
-func (j *JobRunner) FailedAgain(ctx context.Context, doc Job, current []string) []string {
-	failed, err := j.again.of(ctx, doc, current)
+func (j *Runner) FailedAgain(ctx context.Context, doc Job, current []string) []string {
+	failed, err := j.failures.merge(ctx, doc, current)
 	if err != nil {
 		j.log.Debug().Err(err).Str("job", doc.ID).Msg("cannot store which targets failed again")
 	}
@@ -107,18 +107,18 @@ func (j *JobRunner) FailedAgain(ctx context.Context, doc Job, current []string) 
 
 // TrackFailures makes the runner record which replayed targets fail again. Call it before the views run, and run the
 // returned function beside them.
-func (j *JobRunner) TrackFailures(records *mesh.View, commands *command.View) func(context.Context) error {
-	j.again = newFailedAgain(j, records, commands)
-	return j.again.run
+func (j *Runner) TrackFailures(records *mesh.View, commands *command.View) func(context.Context) error {
+	j.failures = newFailureTracker(j, records, commands)
+	return j.failures.run
 }
 
-// of adds current and the noted keys to a job's list, and returns the whole list, which the caller must not change. After an error
+// merge adds current and the noted keys to a job's list, and returns the whole list, which the caller must not change. After an error
 // it also has the keys that are not stored yet.
-func (f *failedAgain) of(ctx context.Context, doc Job, current []string) ([]string, error) {
+func (f *failureTracker) merge(ctx context.Context, doc Job, current []string) ([]string, error) {
 	f.mu.Lock()
 	list := f.lists[doc.ID]
 	if list == nil {
-		list = &againList{has: map[string]bool{}}
+		list = &failureList{has: map[string]bool{}}
 		f.lists[doc.ID] = list
 	}
 	list.usedAt = time.Now()
@@ -127,41 +127,41 @@ func (f *failedAgain) of(ctx context.Context, doc Job, current []string) ([]stri
 	list.mu.Lock()
 	defer list.mu.Unlock()
 	f.mu.Lock()
-	news := slices.AppendSeq(slices.Clone(current), maps.Keys(f.noted[doc.ID]))
-	delete(f.noted, doc.ID)
+	news := slices.AppendSeq(slices.Clone(current), maps.Keys(f.unstored[doc.ID]))
+	delete(f.unstored, doc.ID)
 	f.mu.Unlock()
 
 	stored := func(key string) bool { return list.has[key] }
-	news = Once(slices.DeleteFunc(news, stored))
+	news = Unique(slices.DeleteFunc(news, stored))
 	if err := f.store(ctx, doc, list, news); err != nil {
 		news = slices.DeleteFunc(news, stored)
-		f.note(doc.ID, news...)
+		f.add(doc.ID, news...)
 		return slices.Concat(list.keys, news), err
 	}
 	return list.keys, nil
 }
 
 // store reads what other servers have appended, and appends the news that are still missing.
-func (f *failedAgain) store(ctx context.Context, doc Job, list *againList, news []string) error {
-	ttl := jobMost + jobKept
+func (f *failureTracker) store(ctx context.Context, doc Job, list *failureList, news []string) error {
+	ttl := unfinishedTTL + finishedTTL
 	if doc.Finished() {
-		ttl = max(doc.FinishedAt.Add(jobKept).Sub(f.jobs.Bucket.Mesh.Now()), 0).Truncate(time.Second) + time.Hour
+		ttl = max(doc.FinishedAt.Add(finishedTTL).Sub(f.jobs.Bucket.Mesh.Now()), 0).Truncate(time.Second) + time.Hour
 	}
 	for {
-		key := fmt.Sprintf("%s.again.%d", JobKey(doc.ID), len(list.keys)/againPart)
+		key := fmt.Sprintf("%s.again.%d", Key(doc.ID), len(list.keys)/failuresPerPart)
 		var part []string
 		revision, _, err := f.jobs.Get(ctx, key, &part)
 		if err != nil {
 			return err
 		}
-		for _, k := range part[min(len(list.keys)%againPart, len(part)):] {
+		for _, k := range part[min(len(list.keys)%failuresPerPart, len(part)):] {
 			list.keys, list.has[k] = append(list.keys, k), true
 		}
-		if len(part) >= againPart {
+		if len(part) >= failuresPerPart {
 			continue
 		}
 		before, rest := len(part), news
-		for ; len(rest) > 0 && len(part) < againPart; rest = rest[1:] {
+		for ; len(rest) > 0 && len(part) < failuresPerPart; rest = rest[1:] {
 			if !list.has[rest[0]] {
 				part = append(part, rest[0])
 			}

@@ -17,15 +17,15 @@ import (
 	"jetmesh/saga/command"
 )
 
-// A jobKind is the operation that a job applies to its targets. Exactly one field is set.
-type jobKind struct{ Event, Command, Letter string }
+// A targetOperation is the operation that a job applies to its targets. Exactly one field is set.
+type targetOperation struct{ Event, Command, Letter string }
 
 const (
-	replayLetter  = "replay"
-	DiscardLetter = "discard"
+	opReplay  = "replay"
+	OpDiscard = "discard"
 )
 
-var JobKinds = map[client.JobKind]jobKind{
+var Kinds = map[client.JobKind]targetOperation{
 	client.ReplayEvents:       {Event: outbox.OpReplay},
 	client.SkipEvents:         {Event: outbox.OpSkip},
 	client.FailEvents:         {Event: outbox.OpFail},
@@ -34,39 +34,39 @@ var JobKinds = map[client.JobKind]jobKind{
 	client.SkipCommands:       {Command: command.OpSkip},
 	client.FailCommands:       {Command: command.OpFail},
 	client.SucceedCommands:    {Command: command.OpSucceed},
-	client.ReplayDeadLetters:  {Letter: replayLetter},
-	client.DiscardDeadLetters: {Letter: DiscardLetter},
+	client.ReplayDeadLetters:  {Letter: opReplay},
+	client.DiscardDeadLetters: {Letter: OpDiscard},
 }
 
 // NeedsOutbox reports whether a kind of job reads or changes rows. The other kinds work in NATS alone, so any server may run them.
 func NeedsOutbox(kind string) bool {
-	k := JobKinds[client.JobKind(kind)]
-	return k.Command == "" && k.Letter != DiscardLetter
+	k := Kinds[client.JobKind(kind)]
+	return k.Command == "" && k.Letter != OpDiscard
 }
 
-// atOnce bounds the requests to NATS of one job or list that are under way.
-const atOnce = 16
+// maxConcurrency bounds the requests to NATS of one job or list that are under way.
+const maxConcurrency = 16
 
-// Each calls fn for each place of a list, some at once.
-func Each(n int, fn func(i int) error) error {
+// InParallel calls fn for each place of a list, some at once.
+func InParallel(n int, fn func(i int) error) error {
 	var doing errgroup.Group
-	doing.SetLimit(atOnce)
+	doing.SetLimit(maxConcurrency)
 	for i := range n {
 		doing.Go(func() error { return fn(i) })
 	}
 	return doing.Wait()
 }
 
-// do processes targets and returns an error, or nil, for each. A target that this job already processed is no error.
-func (j *JobRunner) do(ctx context.Context, doc Job, targets []Target) []error {
+// apply processes targets and returns an error, or nil, for each. A target that this job already processed is no error.
+func (j *Runner) apply(ctx context.Context, doc Job, targets []Target) []error {
 	errs := make([]error, len(targets))
 	var places []int // indexes of the targets that the token may act on
 	for i, t := range targets {
-		if errs[i] = t.Denied(); errs[i] == nil {
+		if errs[i] = t.PermissionError(); errs[i] == nil {
 			places = append(places, i)
 		}
 	}
-	kind := JobKinds[client.JobKind(doc.Kind)]
+	kind := Kinds[client.JobKind(doc.Kind)]
 	a := outbox.Action{By: doc.By, Reason: doc.Reason, ID: doc.ID, ResetRetries: doc.ResetRetries, ErrorCode: doc.ErrorCode, ErrorMessage: doc.ErrorMessage}
 	switch {
 	case doc.Kind == string(client.ReplayWebhooks):
@@ -74,7 +74,7 @@ func (j *JobRunner) do(ctx context.Context, doc Job, targets []Target) []error {
 	case kind.Event != "":
 		list := make([]outbox.Target, len(places))
 		for i, at := range places {
-			list[i] = targets[at].Event()
+			list[i] = targets[at].OutboxTarget()
 		}
 		for i, r := range j.operator.DecideMany(ctx, kind.Event, list, a) {
 			errs[places[i]] = r.Err
@@ -90,12 +90,12 @@ func (j *JobRunner) do(ctx context.Context, doc Job, targets []Target) []error {
 			errs[places[i]] = err
 		}
 	default:
-		_ = Each(len(places), func(i int) error { // the errors stand in errs
+		_ = InParallel(len(places), func(i int) error { // the errors stand in errs
 			t := targets[places[i]]
-			if kind.Letter == DiscardLetter {
+			if kind.Letter == OpDiscard {
 				errs[places[i]] = j.Bucket.Mesh.DiscardDeadLetter(ctx, t.Seq)
 			} else {
-				errs[places[i]] = j.unlessHopeless(ctx, doc, t, j.replayDead(ctx, t, a))
+				errs[places[i]] = j.refuseIfPermanent(ctx, doc, t, j.replayDead(ctx, t, a))
 			}
 			return nil
 		})
@@ -103,18 +103,20 @@ func (j *JobRunner) do(ctx context.Context, doc Job, targets []Target) []error {
 	return errs
 }
 
-func (t Target) Event() outbox.Target { return outbox.Target{ID: t.ID, Generation: t.Generation} }
+func (t Target) OutboxTarget() outbox.Target {
+	return outbox.Target{ID: t.ID, Generation: t.Generation}
+}
 
-// Denied refuses a target that the job's token may not act on.
-func (t Target) Denied() error {
+// PermissionError refuses a target that the job's token may not act on.
+func (t Target) PermissionError() error {
 	if t.Withheld == "" {
 		return nil
 	}
-	return access.Lacks(t.Withheld)
+	return access.Denied(t.Withheld)
 }
 
 // replayDead replays a dead letter. A missing letter was replayed by this job if its record says so.
-func (j *JobRunner) replayDead(ctx context.Context, t Target, a outbox.Action) error {
+func (j *Runner) replayDead(ctx context.Context, t Target, a outbox.Action) error {
 	_, err := j.operator.ReplayDead(ctx, t.Seq, a)
 	if !errors.Is(err, mesh.ErrNoDeadLetter) || t.Subscription == "" {
 		return err
@@ -136,9 +138,9 @@ func isRefusal(err error) bool {
 }
 
 // refuse notes a refusal beside those of the same reason.
-func (c *JobChunkDoc) refuse(t Target, err error) {
-	p, id := problem.ProblemOf(err), RefusedID(t)
-	r := refusal{Code: p.Code, Status: p.CurrentStatus, Detail: strings.ReplaceAll(p.Detail, id, "$id")}
+func (c *Chunk) refuse(t Target, err error) {
+	p, id := problem.Of(err), RefusedID(t)
+	r := refusalGroup{Code: p.Code, Status: p.CurrentStatus, Detail: strings.ReplaceAll(p.Detail, id, "$id")}
 	for i := range c.Refused {
 		if o := &c.Refused[i]; o.Code == r.Code && o.Status == r.Status && o.Detail == r.Detail {
 			o.IDs = append(o.IDs, id)
@@ -157,8 +159,8 @@ func RefusedID(t Target) string {
 	return t.ID
 }
 
-// Once is a list in which nothing stands twice, in its order.
-func Once[T comparable](list []T) []T {
+// Unique is a list in which nothing stands twice, in its order.
+func Unique[T comparable](list []T) []T {
 	seen := make(map[T]bool, len(list))
 	return slices.DeleteFunc(slices.Clone(list), func(v T) bool {
 		twice := seen[v]

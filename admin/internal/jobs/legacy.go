@@ -14,13 +14,13 @@ import (
 	"jetmesh/outbox"
 )
 
-// legacyRecheck is how long a server leaves a job alone that it has passed over.
-const legacyRecheck = 10 * time.Second
+// legacyRecheckInterval is how long a server leaves a job alone that it has passed over.
+const legacyRecheckInterval = 10 * time.Second
 
-// takesLegacy decides about a job of an earlier release, which does not name its outbox. The outbox that has its events takes it.
+// shouldClaimLegacy decides about a job of an earlier release, which does not name its outbox. The outbox that has its events takes it.
 // The others note under job.<id>.passed that they lack them. When all have done so the last one takes the job, and refuses its targets.
-func (j *JobRunner) takesLegacy(ctx context.Context, doc Job, own bucket.OutboxID) (bool, error) {
-	if own.Unadopted() || j.passedLately(doc.ID) {
+func (j *Runner) shouldClaimLegacy(ctx context.Context, doc Job, own bucket.OutboxID) (bool, error) {
+	if own.Unadopted() || j.declinedRecently(doc.ID) {
 		return false, nil
 	}
 	ids, err := j.nextEvents(ctx, doc)
@@ -34,7 +34,7 @@ func (j *JobRunner) takesLegacy(ctx context.Context, doc Job, own bucket.OutboxI
 	if slices.ContainsFunc(rows, func(r outbox.Selected) bool { return r.Seq > 0 }) {
 		return true, nil
 	}
-	passed, err := j.pass(ctx, doc.ID, own)
+	passed, err := j.decline(ctx, doc.ID, own)
 	if err != nil {
 		return false, err
 	}
@@ -45,27 +45,27 @@ func (j *JobRunner) takesLegacy(ctx context.Context, doc Job, own bucket.OutboxI
 	if slices.ContainsFunc(outboxes, func(o registry.OutcomeReader) bool { return !slices.Contains(passed, o.Source) }) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
-		j.passed[doc.ID] = time.Now()
+		j.declined[doc.ID] = time.Now()
 		return false, nil
 	}
 	return true, nil
 }
 
-func (j *JobRunner) passedLately(id string) bool {
+func (j *Runner) declinedRecently(id string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	maps.DeleteFunc(j.passed, func(_ string, at time.Time) bool { return time.Since(at) > legacyRecheck })
-	return !j.passed[id].IsZero()
+	maps.DeleteFunc(j.declined, func(_ string, at time.Time) bool { return time.Since(at) > legacyRecheckInterval })
+	return !j.declined[id].IsZero()
 }
 
 // nextEvents samples the events that a job has left: those of its next and its last chunk.
-func (j *JobRunner) nextEvents(ctx context.Context, doc Job) (ids []string, err error) {
-	for _, n := range Once([]int{doc.Next, doc.Chunks - 1}) {
+func (j *Runner) nextEvents(ctx context.Context, doc Job) (ids []string, err error) {
+	for _, n := range Unique([]int{doc.Next, doc.Chunks - 1}) {
 		if n < doc.Next || n >= doc.Chunks {
 			continue
 		}
-		var chunk JobChunkDoc
-		if _, _, err := j.Get(ctx, ChunkKey(JobKey(doc.ID), n), &chunk); err != nil {
+		var chunk Chunk
+		if _, _, err := j.Get(ctx, ChunkKey(Key(doc.ID), n), &chunk); err != nil {
 			return nil, err
 		}
 		for _, t := range chunk.Targets {
@@ -75,20 +75,20 @@ func (j *JobRunner) nextEvents(ctx context.Context, doc Job) (ids []string, err 
 	return ids, nil
 }
 
-// pass adds an outbox's ids to those that lack a job's events, and returns them all.
-func (j *JobRunner) pass(ctx context.Context, id string, own bucket.OutboxID) ([]string, error) {
-	key := JobKey(id) + ".passed"
+// decline adds an outbox's ids to those that lack a job's events, and returns them all.
+func (j *Runner) decline(ctx context.Context, id string, own bucket.OutboxID) ([]string, error) {
+	key := Key(id) + ".passed"
 	for range 20 {
 		var before []string
 		revision, _, err := j.Get(ctx, key, &before)
 		if err != nil {
 			return nil, err
 		}
-		passed := Once(slices.Concat(before, own.Marks()))
+		passed := Unique(slices.Concat(before, own.All()))
 		if len(passed) == len(before) {
 			return passed, nil
 		}
-		if _, err := j.Put(ctx, key, passed, revision, jobMost); !errors.Is(err, mesh.ErrConflict) {
+		if _, err := j.Put(ctx, key, passed, revision, unfinishedTTL); !errors.Is(err, mesh.ErrConflict) {
 			return passed, err
 		}
 	}

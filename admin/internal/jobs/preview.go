@@ -23,42 +23,42 @@ type Preview struct {
 
 const previewsKey = "previews" // the list of them
 
-const PreviewKept = 15 * time.Minute
+const PreviewTTL = 15 * time.Minute
 
-const previewsMost = 20 // are kept for each outbox; then the oldest one goes
+const maxPreviews = 20 // are kept for each outbox; then the oldest one goes
 
 func previewKey(id string) string { return "preview." + id }
 
-// KeepPreview stores a preview and its set, and drops the oldest of too many.
-func (j *JobRunner) KeepPreview(ctx context.Context, id string, p Preview, selected Selection) (total int, err error) {
-	var dropped []Queued
-	err = j.ChangeQueue(ctx, previewsKey, func(list []Queued) ([]Queued, error) {
+// StorePreview stores a preview and its set, and drops the oldest of too many.
+func (j *Runner) StorePreview(ctx context.Context, id string, p Preview, selected Selection) (total int, err error) {
+	var dropped []QueueEntry
+	err = j.ChangeQueue(ctx, previewsKey, func(list []QueueEntry) ([]QueueEntry, error) {
 		now := j.Bucket.Mesh.Now().UTC()
-		list = slices.DeleteFunc(slices.Clone(list), func(q Queued) bool { return now.Sub(q.At) > PreviewKept }) // the server has forgotten them
+		list = slices.DeleteFunc(slices.Clone(list), func(q QueueEntry) bool { return now.Sub(q.At) > PreviewTTL }) // the server has forgotten them
 		own := ofOutbox(list, p.Outbox)
-		dropped = own[:max(len(own)+1-previewsMost, 0)]
-		list = slices.DeleteFunc(list, func(q Queued) bool { return slices.Contains(dropped, q) })
-		return append(list, Queued{ID: id, At: now, Outbox: p.Outbox}), nil
+		dropped = own[:max(len(own)+1-maxPreviews, 0)]
+		list = slices.DeleteFunc(list, func(q QueueEntry) bool { return slices.Contains(dropped, q) })
+		return append(list, QueueEntry{ID: id, At: now, Outbox: p.Outbox}), nil
 	})
 	for _, q := range dropped {
 		var old Preview
 		if _, found, err := j.Get(ctx, previewKey(q.ID), &old); err == nil && found {
-			j.forget(ctx, previewKey(q.ID), old.Chunks)
+			j.deleteSet(ctx, previewKey(q.ID), old.Chunks)
 		}
 	}
 	if err != nil {
 		return 0, err
 	}
-	if total, p.Chunks, err = j.storeSet(ctx, previewKey(id), PreviewKept, selected); err != nil {
+	if total, p.Chunks, err = j.storeSet(ctx, previewKey(id), PreviewTTL, selected); err != nil {
 		return total, err
 	}
-	_, err = j.Put(ctx, previewKey(id), p, 0, PreviewKept)
+	_, err = j.Put(ctx, previewKey(id), p, 0, PreviewTTL)
 	return total, err
 }
 
-// Previewed yields the set of a preview that the same token was shown, for a job of the same kind and outbox. It gives doc the
+// PreviewTargets yields the set of a preview that the same token was shown, for a job of the same kind and outbox. It gives doc the
 // preview's selection.
-func (j *JobRunner) Previewed(ctx context.Context, id string, doc *Job, own bucket.OutboxID) (Selection, error) {
+func (j *Runner) PreviewTargets(ctx context.Context, id string, doc *Job, own bucket.OutboxID) (Selection, error) {
 	var p Preview
 	found := uuid.Validate(id) == nil
 	if found {
@@ -76,7 +76,7 @@ func (j *JobRunner) Previewed(ctx context.Context, id string, doc *Job, own buck
 	doc.Selection = p.Selection
 	return func(take func(Target) error) error {
 		for n := range p.Chunks {
-			var chunk JobChunkDoc
+			var chunk Chunk
 			switch _, found, err := j.Get(ctx, ChunkKey(previewKey(id), n), &chunk); {
 			case err != nil:
 				return err

@@ -12,8 +12,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// Queued is an entry in a list of jobs or previews.
-type Queued struct {
+// QueueEntry is an entry in a list of jobs or previews.
+type QueueEntry struct {
 	ID string    `json:"id"`
 	At time.Time `json:"at"`
 	// Outbox decides who claims a job. The job's document cannot: an older server that pauses the job drops the field there.
@@ -24,12 +24,12 @@ type Queued struct {
 }
 
 // ErrTooMany: so many jobs are not finished that no other is taken.
-var ErrTooMany = fmt.Errorf("admin: %d jobs are not finished: wait, or cancel some", jobsMost)
+var ErrTooMany = fmt.Errorf("admin: %d jobs are not finished: wait, or cancel some", maxUnfinished)
 
 // ChangeQueue applies change to a stored list of jobs or previews.
-func (j *JobRunner) ChangeQueue(ctx context.Context, key string, change func([]Queued) ([]Queued, error)) error {
+func (j *Runner) ChangeQueue(ctx context.Context, key string, change func([]QueueEntry) ([]QueueEntry, error)) error {
 	for range 20 {
-		var list []Queued
+		var list []QueueEntry
 		revision, _, err := j.Get(ctx, key, &list)
 		if err != nil {
 			return err
@@ -49,9 +49,9 @@ func (j *JobRunner) ChangeQueue(ctx context.Context, key string, change func([]Q
 }
 
 // Queue has the jobs that are not finished.
-func (j *JobRunner) Queue(ctx context.Context) (all []Queued, err error) {
+func (j *Runner) Queue(ctx context.Context) (all []QueueEntry, err error) {
 	for _, key := range upkeep.JobLists() {
-		var list []Queued
+		var list []QueueEntry
 		if _, _, err := j.Get(ctx, key, &list); err != nil {
 			return nil, err
 		}
@@ -63,9 +63,9 @@ func (j *JobRunner) Queue(ctx context.Context) (all []Queued, err error) {
 	return all, nil
 }
 
-func (j *JobRunner) enqueue(ctx context.Context, q Queued) error {
-	return j.ChangeQueue(ctx, upkeep.JobList, func(list []Queued) ([]Queued, error) {
-		if len(ofOutbox(list, q.Outbox)) >= jobsMost {
+func (j *Runner) enqueue(ctx context.Context, q QueueEntry) error {
+	return j.ChangeQueue(ctx, upkeep.JobList, func(list []QueueEntry) ([]QueueEntry, error) {
+		if len(ofOutbox(list, q.Outbox)) >= maxUnfinished {
 			return nil, ErrTooMany
 		}
 		if err := j.admitTenant(ctx, q, list); err != nil {
@@ -75,15 +75,15 @@ func (j *JobRunner) enqueue(ctx context.Context, q Queued) error {
 	})
 }
 
-// jobStoredWithin is longer than a request, which lists its job first and stores it afterwards.
-const jobStoredWithin = 30 * time.Second
+// storeTimeout is longer than a request, which lists its job first and stores it afterwards.
+const storeTimeout = 30 * time.Second
 
 // admitTenant refuses a tenant's second job. It runs within the compare-and-set of the list of jobs, so the limit holds across servers.
-func (j *JobRunner) admitTenant(ctx context.Context, q Queued, list []Queued) error {
+func (j *Runner) admitTenant(ctx context.Context, q QueueEntry, list []QueueEntry) error {
 	if q.Tenant == "" {
 		return nil
 	}
-	own, err := j.Own.Known(ctx)
+	own, err := j.Outbox.ReadOrLast(ctx)
 	if err != nil {
 		return err
 	}
@@ -94,25 +94,25 @@ func (j *JobRunner) admitTenant(ctx context.Context, q Queued, list []Queued) er
 		doc, _, err := j.Load(ctx, other.ID)
 		running := doc.Tenant == q.Tenant && !doc.Finished()
 		if errors.Is(err, problem.ErrNotFound) {
-			running = other.Tenant == q.Tenant && q.At.Sub(other.At) < jobStoredWithin
+			running = other.Tenant == q.Tenant && q.At.Sub(other.At) < storeTimeout
 		} else if err != nil {
 			return err
 		}
 		if running {
-			return problem.Problemf(429, problem.CodeTooMany, "an earlier replay is still running: wait until it has ended")
+			return problem.New(429, problem.CodeTooMany, "an earlier replay is still running: wait until it has ended")
 		}
 	}
 	return nil
 }
 
 // ofOutbox are the entries with an outbox's mark.
-func ofOutbox(list []Queued, mark string) []Queued {
-	return slices.DeleteFunc(slices.Clone(list), func(q Queued) bool { return q.Outbox != mark })
+func ofOutbox(list []QueueEntry, mark string) []QueueEntry {
+	return slices.DeleteFunc(slices.Clone(list), func(q QueueEntry) bool { return q.Outbox != mark })
 }
 
-func (j *JobRunner) dequeue(ctx context.Context, id string) (err error) {
-	without := func(list []Queued) ([]Queued, error) {
-		return slices.DeleteFunc(slices.Clone(list), func(q Queued) bool { return q.ID == id }), nil
+func (j *Runner) dequeue(ctx context.Context, id string) (err error) {
+	without := func(list []QueueEntry) ([]QueueEntry, error) {
+		return slices.DeleteFunc(slices.Clone(list), func(q QueueEntry) bool { return q.ID == id }), nil
 	}
 	for _, key := range upkeep.JobLists() {
 		err = errors.Join(err, j.ChangeQueue(ctx, key, without))

@@ -12,21 +12,21 @@ import (
 )
 
 // redeliver sends targets to their endpoint in their order. After a fault the rest is left for the next try.
-func (j *JobRunner) redeliver(ctx context.Context, doc Job, targets []Target, a outbox.Action) []error {
+func (j *Runner) redeliver(ctx context.Context, doc Job, targets []Target, a outbox.Action) []error {
 	errs := make([]error, len(targets))
 	for i, t := range targets {
 		if i > 0 && errs[i-1] != nil && !isRefusal(errs[i-1]) {
 			errs[i] = errs[i-1]
 			continue
 		}
-		errs[i] = j.unlessHopeless(ctx, doc, t, j.operator.Redeliver(ctx, t.Subscription, t.ID, a))
+		errs[i] = j.refuseIfPermanent(ctx, doc, t, j.operator.Redeliver(ctx, t.Subscription, t.ID, a))
 	}
 	return errs
 }
 
-// unlessHopeless turns a fault into a refusal where waiting would not help. Only an operator's job waits for room in a full queue, and only
+// refuseIfPermanent turns a fault into a refusal where waiting would not help. Only an operator's job waits for room in a full queue, and only
 // while the endpoint works.
-func (j *JobRunner) unlessHopeless(ctx context.Context, doc Job, t Target, err error) error {
+func (j *Runner) refuseIfPermanent(ctx context.Context, doc Job, t Target, err error) error {
 	if errors.Is(err, mesh.ErrNoSubscription) {
 		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint was removed"}
 	}

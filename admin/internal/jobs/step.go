@@ -6,20 +6,20 @@ import (
 	"jetmesh/admin/internal/problem"
 )
 
-// jobTries bounds the attempts at a step that fails for another reason than an outage. Then each target is tried alone, and refused
+// maxStepAttempts bounds the attempts at a step that fails for another reason than an outage. Then each target is tried alone, and refused
 // if it fails again.
-const jobTries = 5
+const maxStepAttempts = 5
 
 // step processes targets, and retries those whose result is unknown after an error. It returns the remaining targets if the job was
 // cancelled or paused.
-func (w *worker) step(ctx context.Context, todo []Target, ended *JobChunkDoc) (rest []Target, err error) {
+func (w *worker) step(ctx context.Context, todo []Target, ended *Chunk) (rest []Target, err error) {
 	tries, asked := 0, false
-	err = w.persist(ctx, "work on targets", func() error {
+	err = w.retryUntilDone(ctx, "work on targets", func() error {
 		if asked && (w.canceled() || w.paused()) {
 			rest = todo
 			return nil
 		}
-		doing, cancel := context.WithTimeout(context.WithoutCancel(ctx), jobStepTime)
+		doing, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
 		defer cancel()
 		w.mu.Lock()
 		doc := w.doc
@@ -34,26 +34,26 @@ func (w *worker) step(ctx context.Context, todo []Target, ended *JobChunkDoc) (r
 				case isRefusal(err):
 					ended.Done++
 					ended.refuse(targets[i], err)
-				case last && lasting(err):
+				case last && isPermanent(err):
 					w.log.Error().Err(err).Str("job", doc.ID).Str("target", RefusedID(targets[i])).Msg("job refused a target that keeps failing")
 					ended.Done++
-					ended.refuse(targets[i], problem.Problemf(500, problem.CodeInternal, "keeps failing; see the admin server's log"))
+					ended.refuse(targets[i], problem.New(500, problem.CodeInternal, "keeps failing; see the admin server's log"))
 				default:
 					left, fault = append(left, targets[i]), err
 				}
 			}
 		}
-		if tries < jobTries {
-			note(todo, w.do(doing, doc, todo), false)
+		if tries < maxStepAttempts {
+			note(todo, w.apply(doing, doc, todo), false)
 		} else {
 			for _, t := range todo {
-				note([]Target{t}, w.do(doing, doc, []Target{t}), true)
+				note([]Target{t}, w.apply(doing, doc, []Target{t}), true)
 			}
 		}
 		if len(left) < len(todo) {
-			w.noteFailing(false)
+			w.setFailing(false)
 		}
-		if todo = left; fault != nil && lasting(fault) {
+		if todo = left; fault != nil && isPermanent(fault) {
 			tries++
 		}
 		asked = true
@@ -62,9 +62,9 @@ func (w *worker) step(ctx context.Context, todo []Target, ended *JobChunkDoc) (r
 	return rest, err
 }
 
-// lasting reports whether err is permanent, unlike the errors of an unreachable or busy server.
-func lasting(err error) bool {
-	switch problem.ProblemOf(err).Code {
+// isPermanent reports whether err is permanent, unlike the errors of an unreachable or busy server.
+func isPermanent(err error) bool {
+	switch problem.Of(err).Code {
 	case problem.CodeUnavailable, problem.CodeTimeout, problem.CodeConflict:
 		return false
 	}

@@ -19,13 +19,13 @@ import (
 
 // Run works off jobs until ctx ends; then it finishes the step that it is at, and gives its jobs free. Faults of the servers
 // it waits out.
-func (j *JobRunner) Run(ctx context.Context) error {
+func (j *Runner) Run(ctx context.Context) error {
 	var workers sync.WaitGroup
 	defer workers.Wait()
-	tick := time.NewTicker(jobPoll)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		if err := j.Look(ctx, &workers); err != nil && ctx.Err() == nil {
+		if err := j.ClaimJobs(ctx, &workers); err != nil && ctx.Err() == nil {
 			j.log.Debug().Err(err).Msg("look for jobs")
 		}
 		select {
@@ -37,14 +37,14 @@ func (j *JobRunner) Run(ctx context.Context) error {
 	}
 }
 
-// Look claims the free jobs at the head of this outbox's queue.
-func (j *JobRunner) Look(ctx context.Context, workers *sync.WaitGroup) error {
+// ClaimJobs claims the free jobs at the head of this outbox's queue.
+func (j *Runner) ClaimJobs(ctx context.Context, workers *sync.WaitGroup) error {
 	list, err := j.Queue(ctx)
 	if err != nil {
 		return err
 	}
 	identify := sync.OnceValues(func() (bucket.OutboxID, error) {
-		own, err := j.Own.Read(ctx)
+		own, err := j.Outbox.Read(ctx)
 		if err != nil && ctx.Err() == nil {
 			j.log.Debug().Err(err).Msg("cannot tell which jobs belong to this outbox")
 		}
@@ -60,13 +60,13 @@ func (j *JobRunner) Look(ctx context.Context, workers *sync.WaitGroup) error {
 			return nil
 		}
 		foreign := q.Outbox != "" && !ours(q.Outbox)
-		if foreign && j.Bucket.Mesh.Now().Sub(q.At) < jobMost { // an older entry may be all that is left of an outbox that is gone
+		if foreign && j.Bucket.Mesh.Now().Sub(q.At) < unfinishedTTL { // an older entry may be all that is left of an outbox that is gone
 			continue
 		}
 		doc, revision, err := j.Load(ctx, q.ID)
 		switch {
 		case errors.Is(err, problem.ErrNotFound): // its set is being stored; or was not, to the end
-			if j.Bucket.Mesh.Now().Sub(q.At) > jobAbandoned {
+			if j.Bucket.Mesh.Now().Sub(q.At) > abandonedAfter {
 				if err := j.dequeue(ctx, q.ID); err != nil {
 					return err
 				}
@@ -82,7 +82,7 @@ func (j *JobRunner) Look(ctx context.Context, workers *sync.WaitGroup) error {
 		case foreign, doc.Paused && doc.Holder == "", q.legacy && doc.Outbox != "" && !ours(doc.Outbox):
 			continue
 		}
-		if !j.free(doc, revision) {
+		if !j.claimable(doc, revision) {
 			first++
 			continue
 		}
@@ -90,18 +90,18 @@ func (j *JobRunner) Look(ctx context.Context, workers *sync.WaitGroup) error {
 			own, err := identify()
 			takes := err == nil
 			if takes && q.legacy && doc.Outbox == "" {
-				if takes, err = j.takesLegacy(ctx, doc, own); err != nil {
+				if takes, err = j.shouldClaimLegacy(ctx, doc, own); err != nil {
 					j.log.Debug().Err(err).Str("job", doc.ID).Msg("cannot tell whether a job belongs to this outbox")
 				}
 			}
 			if !takes {
 				continue
 			}
-			doc.Outbox, doc.OutboxName = own.Mark(), j.Own.Name
+			doc.Outbox, doc.OutboxName = own.Current(), j.Outbox.Name
 		}
 		first++
 		doc.Holder, doc.UpdatedAt, doc.FailingSince = j.holder, j.Bucket.Mesh.Now().UTC(), time.Time{}
-		revision, err = j.Put(ctx, JobKey(doc.ID), doc, revision, jobMost)
+		revision, err = j.Put(ctx, Key(doc.ID), doc, revision, unfinishedTTL)
 		if errors.Is(err, mesh.ErrConflict) {
 			continue
 		}
@@ -109,31 +109,31 @@ func (j *JobRunner) Look(ctx context.Context, workers *sync.WaitGroup) error {
 			return err
 		}
 		j.mu.Lock()
-		j.busy[doc.ID] = true
+		j.running[doc.ID] = true
 		j.mu.Unlock()
 		workers.Go(func() {
-			(&worker{JobRunner: j, doc: doc, revision: revision}).run(ctx)
+			(&worker{Runner: j, doc: doc, revision: revision}).run(ctx)
 			j.mu.Lock()
-			delete(j.busy, doc.ID)
-			delete(j.seen, doc.ID)
+			delete(j.running, doc.ID)
+			delete(j.heartbeats, doc.ID)
 			j.mu.Unlock()
-			j.lookSoon()
+			j.wakeUp()
 		})
 	}
 	return nil
 }
 
-// free reports whether a job has no holder, or this process has seen no update from its holder for a lease. No clocks are compared.
-func (j *JobRunner) free(doc Job, revision uint64) bool {
+// claimable reports whether a job has no holder, or this process has seen no update from its holder for a lease. No clocks are compared.
+func (j *Runner) claimable(doc Job, revision uint64) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	switch s := j.seen[doc.ID]; {
-	case j.busy[doc.ID]:
+	switch s := j.heartbeats[doc.ID]; {
+	case j.running[doc.ID]:
 		return false
 	case doc.Holder == "":
 		return true
 	case s.revision != revision:
-		j.seen[doc.ID] = sign{revision, time.Now()}
+		j.heartbeats[doc.ID] = heartbeat{revision, time.Now()}
 		return false
 	default:
 		return time.Since(s.at) > j.Lease
@@ -142,8 +142,8 @@ func (j *JobRunner) free(doc Job, revision uint64) bool {
 
 // A worker works on one job.
 type worker struct {
-	*JobRunner
-	pace *rate.Limiter // nil: none
+	*Runner
+	limiter *rate.Limiter // nil: none
 
 	mu       sync.Mutex
 	doc      Job
@@ -159,12 +159,12 @@ func (w *worker) run(ctx context.Context) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	if n := w.doc.PerSecond; n > 0 {
-		w.pace = rate.NewLimiter(rate.Limit(n), max(n/4, 1))
+		w.limiter = rate.NewLimiter(rate.Limit(n), max(n/4, 1))
 	}
 	log := w.log.With().Str("job", w.doc.ID).Str("kind", w.doc.Kind).Logger()
 	log.Info().Int("total", w.doc.Total).Int("done", w.doc.Done).Msg("job at work")
 	var beating sync.WaitGroup
-	beating.Go(func() { w.beat(ctx, stop) })
+	beating.Go(func() { w.sendHeartbeats(ctx, stop) })
 	err := w.work(ctx)
 	stop(err)
 	beating.Wait()
@@ -173,7 +173,7 @@ func (w *worker) run(ctx context.Context) {
 		log.Info().Msg("job was taken over by another process")
 		return
 	case err != nil: // paused or shutting down: release the job, so that another process need not wait
-		free, cancel := context.WithTimeout(context.WithoutCancel(ctx), bucket.BucketTimeout)
+		free, cancel := context.WithTimeout(context.WithoutCancel(ctx), bucket.Timeout)
 		defer cancel()
 		if err := w.save(free, func(doc *Job) { doc.Holder = "" }); err != nil {
 			log.Debug().Err(err).Msg("cannot release a job")
@@ -189,8 +189,8 @@ func (w *worker) run(ctx context.Context) {
 	log.Info().Str("state", w.doc.State).Int("replayed", w.doc.Replayed).Int("refused", w.doc.Refused).Msg("job ended")
 }
 
-// beat gives signs of life.
-func (w *worker) beat(ctx context.Context, stop context.CancelCauseFunc) {
+// sendHeartbeats gives signs of life.
+func (w *worker) sendHeartbeats(ctx context.Context, stop context.CancelCauseFunc) {
 	for range retry.Every(ctx, w.Lease/4) {
 		if err := w.save(ctx, func(*Job) {}); errors.Is(err, errJobLost) {
 			stop(err)
@@ -206,11 +206,11 @@ func (w *worker) save(ctx context.Context, change func(*Job)) error {
 	change(&w.doc)
 	w.doc.UpdatedAt = w.Bucket.Mesh.Now().UTC()
 	for {
-		ttl := jobMost
+		ttl := unfinishedTTL
 		if w.doc.Finished() {
-			ttl = jobKept
+			ttl = finishedTTL
 		}
-		revision, err := w.Put(ctx, JobKey(w.doc.ID), w.doc, w.revision, ttl)
+		revision, err := w.Put(ctx, Key(w.doc.ID), w.doc, w.revision, ttl)
 		if err == nil {
 			w.revision = revision
 			return nil
@@ -247,11 +247,11 @@ func (w *worker) paused() bool {
 	return w.doc.Paused
 }
 
-// persist tries until it works, ctx ends, or the job is lost.
-func (w *worker) persist(ctx context.Context, what string, try func() error) error {
+// retryUntilDone tries until it works, ctx ends, or the job is lost.
+func (w *worker) retryUntilDone(ctx context.Context, what string, try func() error) error {
 	for b := retry.Start(100*time.Millisecond, 5*time.Second); ; b.Wait(ctx) {
 		err := try()
-		w.noteFailing(err != nil)
+		w.setFailing(err != nil)
 		if err == nil || errors.Is(err, errJobLost) {
 			return err
 		}
@@ -262,8 +262,8 @@ func (w *worker) persist(ctx context.Context, what string, try func() error) err
 	}
 }
 
-// noteFailing lets the next heartbeat tell doctor since when a step fails.
-func (w *worker) noteFailing(failing bool) {
+// setFailing lets the next heartbeat tell doctor since when a step fails.
+func (w *worker) setFailing(failing bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !failing {
@@ -282,7 +282,7 @@ func (w *worker) work(ctx context.Context) error {
 		if w.paused() {
 			return errJobPaused
 		}
-		chunk, err := w.chunk(ctx, w.doc.Next)
+		chunk, err := w.processChunk(ctx, w.doc.Next)
 		if err != nil {
 			return err
 		}
@@ -291,7 +291,7 @@ func (w *worker) work(ctx context.Context) error {
 			refused += len(r.IDs)
 		}
 		first := true
-		err = w.persist(ctx, "note progress", func() error {
+		err = w.retryUntilDone(ctx, "note progress", func() error {
 			return w.save(ctx, func(doc *Job) {
 				if !first {
 					return
@@ -299,7 +299,7 @@ func (w *worker) work(ctx context.Context) error {
 				first = false
 				doc.Next, doc.Partly = doc.Next+1, 0
 				doc.Done, doc.Refused, doc.Replayed = doc.Done+chunk.Done, doc.Refused+refused, doc.Replayed+chunk.Done-refused
-				if refused > 0 && doc.Refused-refused < JobRefusals {
+				if refused > 0 && doc.Refused-refused < MaxRefusals {
 					doc.RefusedIn = append(doc.RefusedIn, doc.Next-1)
 				}
 			})
@@ -308,7 +308,7 @@ func (w *worker) work(ctx context.Context) error {
 			return err
 		}
 	}
-	err := w.persist(ctx, "end", func() error {
+	err := w.retryUntilDone(ctx, "end", func() error {
 		return w.save(ctx, func(doc *Job) {
 			doc.State, doc.Holder = stateDone, w.holder
 			if doc.Canceled && doc.Done < doc.Total {
@@ -321,25 +321,25 @@ func (w *worker) work(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return w.persist(ctx, "leave the list", func() error { return w.dequeue(ctx, w.doc.ID) })
+	return w.retryUntilDone(ctx, "leave the list", func() error { return w.dequeue(ctx, w.doc.ID) })
 }
 
-// chunk processes a chunk, unless it is done already, and stores its result.
-func (w *worker) chunk(ctx context.Context, n int) (chunk JobChunkDoc, err error) {
-	key := ChunkKey(JobKey(w.doc.ID), n)
+// processChunk processes a chunk, unless it is done already, and stores its result.
+func (w *worker) processChunk(ctx context.Context, n int) (chunk Chunk, err error) {
+	key := ChunkKey(Key(w.doc.ID), n)
 	var revision uint64
 	read := func() (err error) {
-		chunk = JobChunkDoc{}
+		chunk = Chunk{}
 		revision, _, err = w.Get(ctx, key, &chunk)
 		return err
 	}
-	if err := w.persist(ctx, "read a chunk", read); err != nil || chunk.Ended {
+	if err := w.retryUntilDone(ctx, "read a chunk", read); err != nil || chunk.Ended {
 		return chunk, err
 	}
-	ended := JobChunkDoc{Ended: true, Done: chunk.Done, Refused: chunk.Refused}
-	step := JobChunk
-	if w.pace != nil {
-		step = min(step, w.pace.Burst())
+	ended := Chunk{Ended: true, Done: chunk.Done, Refused: chunk.Refused}
+	step := ChunkSize
+	if w.limiter != nil {
+		step = min(step, w.limiter.Burst())
 	}
 	todo := chunk.Targets
 	for len(todo) > 0 && !w.canceled() {
@@ -348,8 +348,8 @@ func (w *worker) chunk(ctx context.Context, n int) (chunk JobChunkDoc, err error
 			break
 		}
 		part := todo[:min(step, len(todo))]
-		if w.pace != nil {
-			w.Sleep(ctx, w.pace.ReserveN(time.Now(), len(part)).Delay())
+		if w.limiter != nil {
+			w.Sleep(ctx, w.limiter.ReserveN(time.Now(), len(part)).Delay())
 			if w.canceled() {
 				break
 			}
@@ -368,8 +368,8 @@ func (w *worker) chunk(ctx context.Context, n int) (chunk JobChunkDoc, err error
 		w.doc.Partly = ended.Done
 		w.mu.Unlock()
 	}
-	err = w.persist(ctx, "store the result of a chunk", func() error {
-		_, err := w.Put(ctx, key, ended, revision, jobMost)
+	err = w.retryUntilDone(ctx, "store the result of a chunk", func() error {
+		_, err := w.Put(ctx, key, ended, revision, unfinishedTTL)
 		if !errors.Is(err, mesh.ErrConflict) {
 			return err
 		}

@@ -12,13 +12,13 @@ import (
 )
 
 // ListAudit answers the operation.
-func (s *OpsHandlers) ListAudit(ctx context.Context, r handler.In[client.ListAuditParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListAudit(ctx context.Context, r handler.In[client.ListAuditParams, handler.None]) (handler.Out, error) {
 	limit := r.Params.Limit
 	if limit == 0 {
 		limit = 50
 	}
 	p := r.Params
-	items, next, err := s.Audit.List(ctx, audit.AuditQuery{Actor: p.Actor, Target: p.Target, Outcome: string(p.Outcome), From: p.From, To: p.To}, limit, p.Cursor)
+	items, next, err := s.Audit.List(ctx, audit.Filter{Actor: p.Actor, Target: p.Target, Outcome: string(p.Outcome), From: p.From, To: p.To}, limit, p.Cursor)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -30,10 +30,10 @@ func (s *OpsHandlers) ListAudit(ctx context.Context, r handler.In[client.ListAud
 }
 
 // nameTargets adds the names of webhook endpoints where an entry has none, and removes the names that the token may not view.
-func (s *OpsHandlers) nameTargets(ctx context.Context, entries []client.AuditEntry) {
+func (s *Handlers) nameTargets(ctx context.Context, entries []client.AuditEntry) {
 	endpoints := map[string]string{}
 	if s.Snapshots != nil {
-		for _, e := range s.Snapshots.Glance().Endpoints {
+		for _, e := range s.Snapshots.Peek().Endpoints {
 			endpoints[e.Id] = e.Name
 		}
 	}

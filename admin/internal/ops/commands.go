@@ -15,7 +15,7 @@ import (
 )
 
 // ListCommands answers the operation.
-func (s *OpsHandlers) ListCommands(_ context.Context, r handler.In[client.ListCommandsParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListCommands(_ context.Context, r handler.In[client.ListCommandsParams, handler.None]) (handler.Out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
 	page, next, fresh, err := s.CommandView.List(command.Filter{
 		Status: string(p.Status), Consumer: p.Consumer, Type: p.CommandType, AggregateType: p.AggregateType, AggregateID: p.AggregateId,
@@ -24,7 +24,7 @@ func (s *OpsHandlers) ListCommands(_ context.Context, r handler.In[client.ListCo
 	if err != nil {
 		return handler.Out{}, err
 	}
-	freshness, err := render.FreshnessOf(fresh, "commands")
+	freshness, err := render.Freshness(fresh, "commands")
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -36,9 +36,9 @@ func (s *OpsHandlers) ListCommands(_ context.Context, r handler.In[client.ListCo
 }
 
 // SummarizeCommands answers the operation.
-func (s *OpsHandlers) SummarizeCommands(_ context.Context, r handler.In[client.SummarizeCommandsParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) SummarizeCommands(_ context.Context, r handler.In[client.SummarizeCommandsParams, handler.None]) (handler.Out, error) {
 	groups, fresh := s.CommandView.Summarize(command.Filter{Consumer: r.Params.Consumer, Type: r.Params.CommandType, AggregateType: r.Params.AggregateType})
-	freshness, err := render.FreshnessOf(fresh, "commands")
+	freshness, err := render.Freshness(fresh, "commands")
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -62,9 +62,9 @@ func (s *OpsHandlers) SummarizeCommands(_ context.Context, r handler.In[client.S
 }
 
 // EnqueueCommand answers the operation.
-func (s *OpsHandlers) EnqueueCommand(ctx context.Context, r handler.In[client.EnqueueCommandParams, client.CommandNew]) (handler.Out, error) {
+func (s *Handlers) EnqueueCommand(ctx context.Context, r handler.In[client.EnqueueCommandParams, client.CommandNew]) (handler.Out, error) {
 	b := r.Body
-	payload, err := render.PayloadOf(b.Payload, b.PayloadBase64)
+	payload, err := render.DecodePayload(b.Payload, b.PayloadBase64)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -78,24 +78,24 @@ func (s *OpsHandlers) EnqueueCommand(ctx context.Context, r handler.In[client.En
 	}
 	body := client.CommandEnqueued{Record: commandDetailOf(&done.Command), Existing: done.Existed, Differs: done.Differs}
 	if done.Existed {
-		return handler.Out{ETag: etagOf(done.Revision), Body: body}, nil
+		return handler.Out{ETag: revisionETag(done.Revision), Body: body}, nil
 	}
-	return handler.Out{Status: 201, ETag: etagOf(done.Revision), Body: body}, nil
+	return handler.Out{Status: 201, ETag: revisionETag(done.Revision), Body: body}, nil
 }
 
-func etagOf(revision uint64) string { return handler.Etag(strconv.FormatUint(revision, 10)) }
+func revisionETag(revision uint64) string { return handler.ETag(strconv.FormatUint(revision, 10)) }
 
 // GetCommand answers the operation.
-func (s *OpsHandlers) GetCommand(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) GetCommand(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	cmd, revision, err := s.Commands.Get(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
 	}
-	return handler.Out{ETag: etagOf(revision), Body: commandDetailOf(&cmd)}, nil
+	return handler.Out{ETag: revisionETag(revision), Body: commandDetailOf(&cmd)}, nil
 }
 
 // DecideCommand decides something about a command that is still at the version that If-Match names.
-func (s *OpsHandlers) DecideCommand(ctx context.Context, id, ifMatch string, a command.Action,
+func (s *Handlers) DecideCommand(ctx context.Context, id, ifMatch string, a command.Action,
 	op func(context.Context, string, command.Action) (command.Command, uint64, error)) (detail client.CommandDetail, tag string, err error) {
 	a.By = access.ActorOf(ctx).Name
 	if ifMatch != "" {
@@ -115,11 +115,11 @@ func (s *OpsHandlers) DecideCommand(ctx context.Context, id, ifMatch string, a c
 	if err != nil {
 		return client.CommandDetail{}, "", err
 	}
-	return commandDetailOf(&cmd), etagOf(revision), nil
+	return commandDetailOf(&cmd), revisionETag(revision), nil
 }
 
 // RunCommand answers the operation.
-func (s *OpsHandlers) RunCommand(ctx context.Context, r handler.In[client.RunCommandParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) RunCommand(ctx context.Context, r handler.In[client.RunCommandParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Running)
 	if err != nil {
 		return handler.Out{}, err
@@ -128,7 +128,7 @@ func (s *OpsHandlers) RunCommand(ctx context.Context, r handler.In[client.RunCom
 }
 
 // SucceedCommand answers the operation.
-func (s *OpsHandlers) SucceedCommand(ctx context.Context, r handler.In[client.SucceedCommandParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) SucceedCommand(ctx context.Context, r handler.In[client.SucceedCommandParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Succeed)
 	if err != nil {
 		return handler.Out{}, err
@@ -137,7 +137,7 @@ func (s *OpsHandlers) SucceedCommand(ctx context.Context, r handler.In[client.Su
 }
 
 // FailCommand answers the operation.
-func (s *OpsHandlers) FailCommand(ctx context.Context, r handler.In[client.FailCommandParams, client.FailAction]) (handler.Out, error) {
+func (s *Handlers) FailCommand(ctx context.Context, r handler.In[client.FailCommandParams, client.FailAction]) (handler.Out, error) {
 	a := command.Action{Reason: r.Body.Reason, ErrorCode: r.Body.ErrorCode, ErrorMessage: r.Body.ErrorMessage}
 	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, a, s.Commands.Fail)
 	if err != nil {
@@ -147,7 +147,7 @@ func (s *OpsHandlers) FailCommand(ctx context.Context, r handler.In[client.FailC
 }
 
 // ReplayCommand answers the operation.
-func (s *OpsHandlers) ReplayCommand(ctx context.Context, r handler.In[client.ReplayCommandParams, client.ReplayAction]) (handler.Out, error) {
+func (s *Handlers) ReplayCommand(ctx context.Context, r handler.In[client.ReplayCommandParams, client.ReplayAction]) (handler.Out, error) {
 	a := command.Action{Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries}
 	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, a, s.Commands.Replay)
 	if err != nil {
@@ -157,7 +157,7 @@ func (s *OpsHandlers) ReplayCommand(ctx context.Context, r handler.In[client.Rep
 }
 
 // SkipCommand answers the operation.
-func (s *OpsHandlers) SkipCommand(ctx context.Context, r handler.In[client.SkipCommandParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) SkipCommand(ctx context.Context, r handler.In[client.SkipCommandParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Skip)
 	if err != nil {
 		return handler.Out{}, err
@@ -166,7 +166,7 @@ func (s *OpsHandlers) SkipCommand(ctx context.Context, r handler.In[client.SkipC
 }
 
 func commandOf(c *command.Command) client.Command {
-	message, _ := render.Apart(c.ErrorMessage) // the attempt has the stack
+	message, _ := render.SplitStack(c.ErrorMessage) // the attempt has the stack
 	return client.Command{
 		Id: c.ID, Consumer: c.Consumer, CommandType: c.Type, AggregateType: c.AggregateType, AggregateId: c.AggregateID, IdempotencyKey: c.IdempotencyKey,
 		TraceId: c.TraceID, Status: client.CommandStatus(c.Status), RetryCount: c.RetryCount, MaxRetries: c.MaxRetries, NextRetryAt: c.NextRetryAt, NotBefore: c.NotBefore,
@@ -176,7 +176,7 @@ func commandOf(c *command.Command) client.Command {
 }
 
 func commandDetailOf(c *command.Command) client.CommandDetail {
-	message, _ := render.Apart(c.ErrorMessage)
+	message, _ := render.SplitStack(c.ErrorMessage)
 	d := client.CommandDetail{
 		Id: c.ID, Consumer: c.Consumer, CommandType: c.Type, AggregateType: c.AggregateType, AggregateId: c.AggregateID, IdempotencyKey: c.IdempotencyKey,
 		TraceId: c.TraceID, Status: client.CommandStatus(c.Status), RetryCount: c.RetryCount, MaxRetries: c.MaxRetries, NextRetryAt: c.NextRetryAt, NotBefore: c.NotBefore,
@@ -184,7 +184,7 @@ func commandDetailOf(c *command.Command) client.CommandDetail {
 		SettledAt: c.SettledAt, ContentType: c.ContentType, Headers: c.Headers, Epoch: int(c.Epoch), LeaseUntil: c.LeaseUntil, DecidedBy: c.DecidedBy, Reason: c.Reason,
 		Trimmed: c.Digest != "",
 	}
-	d.Payload, d.PayloadBase64 = render.ShowPayload(c.Payload, c.ContentType)
-	d.Attempts = render.AttemptsOfMesh(c.Attempts)
+	d.Payload, d.PayloadBase64 = render.Payload(c.Payload, c.ContentType)
+	d.Attempts = render.Attempts(c.Attempts)
 	return d
 }

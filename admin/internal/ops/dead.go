@@ -16,9 +16,9 @@ import (
 )
 
 // ListDeadLetters answers the operation.
-func (s *OpsHandlers) ListDeadLetters(ctx context.Context, r handler.In[client.ListDeadLettersParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListDeadLetters(ctx context.Context, r handler.In[client.ListDeadLettersParams, handler.None]) (handler.Out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
-	by := view.ErrorFilter{Fingerprints: render.OrZero(p.Fingerprint), Variants: render.OrZero(p.Variant), Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}
+	by := view.ErrorFilter{Fingerprints: render.OrZero(p.Fingerprint), Variants: render.OrZero(p.Variant), Text: p.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch()}
 	page, next, err := s.Failures.DeadLetters(ctx, mesh.DeadFilter{Subscription: p.Subscription, Consumer: p.Consumer, Type: p.EventType}, by, limit, p.Cursor)
 	if err != nil {
 		return handler.Out{}, err
@@ -31,7 +31,7 @@ func (s *OpsHandlers) ListDeadLetters(ctx context.Context, r handler.In[client.L
 }
 
 // GetDeadLetter answers the operation.
-func (s *OpsHandlers) GetDeadLetter(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) GetDeadLetter(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err != nil {
 		return handler.Out{}, err
@@ -40,8 +40,8 @@ func (s *OpsHandlers) GetDeadLetter(ctx context.Context, r handler.In[handler.No
 }
 
 // ReplayDeadLetter answers the operation.
-func (s *OpsHandlers) ReplayDeadLetter(ctx context.Context, r handler.In[client.ReplayDeadLetterParams, client.ReplayAction]) (handler.Out, error) {
-	if err := s.decidesLetter(ctx, r.Seq); err != nil {
+func (s *Handlers) ReplayDeadLetter(ctx context.Context, r handler.In[client.ReplayDeadLetterParams, client.ReplayAction]) (handler.Out, error) {
+	if err := s.checkLetterPermission(ctx, r.Seq); err != nil {
 		return handler.Out{}, err
 	}
 	done, err := s.Operator.ReplayDead(ctx, uint64(r.Seq), outbox.Action{By: access.ActorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries})
@@ -51,23 +51,23 @@ func (s *OpsHandlers) ReplayDeadLetter(ctx context.Context, r handler.In[client.
 	return handler.Out{Body: client.Replayed{EventId: done.EventID, Subscription: done.Subscription, Generation: done.Generation}}, nil
 }
 
-// decidesLetter refuses a token that lacks a permission for the dead letter's event or command.
-func (s *OpsHandlers) decidesLetter(ctx context.Context, seq int64) error {
-	if access.Decides(ctx, command.BridgeConsumer) == nil {
+// checkLetterPermission refuses a token that lacks a permission for the dead letter's event or command.
+func (s *Handlers) checkLetterPermission(ctx context.Context, seq int64) error {
+	if access.CheckConsumer(ctx, command.BridgeConsumer) == nil {
 		return nil
 	}
 	d, err := s.Mesh.DeadLetter(ctx, uint64(seq))
 	if err != nil {
 		return err
 	}
-	return access.Decides(ctx, d.Consumer)
+	return access.CheckConsumer(ctx, d.Consumer)
 }
 
 // DiscardDeadLetter answers the operation.
-func (s *OpsHandlers) DiscardDeadLetter(ctx context.Context, r handler.In[client.DiscardDeadLetterParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) DiscardDeadLetter(ctx context.Context, r handler.In[client.DiscardDeadLetterParams, client.Action]) (handler.Out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err == nil {
-		err = access.Decides(ctx, d.Consumer)
+		err = access.CheckConsumer(ctx, d.Consumer)
 	}
 	if err != nil {
 		return handler.Out{}, err
@@ -79,12 +79,12 @@ func (s *OpsHandlers) DiscardDeadLetter(ctx context.Context, r handler.In[client
 }
 
 func deadLetterOf(d *mesh.DeadLetter) client.DeadLetter {
-	message, _ := render.Apart(d.ErrorMessage) // the attempt has the stack
+	message, _ := render.SplitStack(d.ErrorMessage) // the attempt has the stack
 	to := client.DeadLetter{
 		Seq: int64(d.Seq), EventId: d.ID, Subscription: d.Subscription, Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType,
 		AggregateId: d.AggregateID, IdempotencyKey: d.IdempotencyKey, TraceId: d.TraceID, ErrorCode: d.ErrorCode, ErrorMessage: message,
-		RetryCount: d.RetryCount, DiedAt: render.Utc(d.DiedAt), ContentType: d.ContentType, Headers: webhook.ShownHeaders(d.Headers), Attempts: render.AttemptsOfMesh(d.Attempts),
+		RetryCount: d.RetryCount, DiedAt: render.UTC(d.DiedAt), ContentType: d.ContentType, Headers: webhook.ShownHeaders(d.Headers), Attempts: render.Attempts(d.Attempts),
 	}
-	to.Payload, to.PayloadBase64 = render.ShowPayload(d.Payload, d.ContentType)
+	to.Payload, to.PayloadBase64 = render.Payload(d.Payload, d.ContentType)
 	return to
 }

@@ -19,13 +19,13 @@ import (
 )
 
 // ListEvents answers the operation.
-func (s *OpsHandlers) ListEvents(ctx context.Context, r handler.In[client.ListEventsParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListEvents(ctx context.Context, r handler.In[client.ListEventsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	page, err := s.Schema.Find(ctx, s.DB, outbox.Query{
 		Statuses: stringsOf(p.Status), Consumers: p.Consumer, Types: p.EventType, AggregateTypes: p.AggregateType, AggregateID: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey, TraceID: p.TraceId, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo,
 		ErrorCodes: p.ErrorCode, Fingerprints: p.Fingerprint, Exhausted: p.Exhausted, FailedFrom: p.FailedFrom, LatestFailed: p.Sort == "failed",
-		Variants: p.Variant, ErrorText: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch(),
+		Variants: p.Variant, ErrorText: p.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch(),
 	}, p.Limit, p.Cursor)
 	if err != nil {
 		return handler.Out{}, err
@@ -46,12 +46,12 @@ func stringsOf[S ~string](list []S) (texts []string) {
 }
 
 // EnqueueEvent answers the operation.
-func (s *OpsHandlers) EnqueueEvent(ctx context.Context, r handler.In[client.EnqueueEventParams, client.EventNew]) (handler.Out, error) {
+func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.EnqueueEventParams, client.EventNew]) (handler.Out, error) {
 	b := r.Body
-	if err := access.Decides(ctx, b.Consumer); err != nil {
+	if err := access.CheckConsumer(ctx, b.Consumer); err != nil {
 		return handler.Out{}, err
 	}
-	payload, err := render.PayloadOf(b.Payload, b.PayloadBase64)
+	payload, err := render.DecodePayload(b.Payload, b.PayloadBase64)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -76,36 +76,36 @@ func (s *OpsHandlers) EnqueueEvent(ctx context.Context, r handler.In[client.Enqu
 	body := client.EventEnqueued{Record: EventDetailOf(&written.Row), Existing: written.Existed, Differs: written.Differs}
 	body.Record.MaxRetries = s.Failures.Retries(b.Consumer, written.Row.MaxRetries)
 	if written.Existed && written.Row.Status == outbox.StatusScheduled {
-		return handler.Out{ETag: handler.Etag(outbox.Version(written.Row, nil)), Body: body}, nil
+		return handler.Out{ETag: handler.ETag(outbox.Version(written.Row, nil)), Body: body}, nil
 	}
 	if written.Existed {
 		// The event that exists, whole, with the version that a decision about it needs.
-		detail, tag, err := s.event(ctx, written.Row.ID)
+		detail, tag, err := s.eventDetail(ctx, written.Row.ID)
 		if err != nil {
 			return handler.Out{}, err
 		}
 		body.Record = detail
 		return handler.Out{ETag: tag, Body: body}, nil
 	}
-	return handler.Out{Status: 201, ETag: handler.Etag(outbox.Version(written.Row, nil)), Body: body}, nil
+	return handler.Out{Status: 201, ETag: handler.ETag(outbox.Version(written.Row, nil)), Body: body}, nil
 }
 
 // GetEvent answers the operation.
-func (s *OpsHandlers) GetEvent(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	detail, tag, err := s.event(ctx, r.Id)
+func (s *Handlers) GetEvent(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+	detail, tag, err := s.eventDetail(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	return handler.Out{ETag: tag, Body: detail}, nil
 }
 
-// event is all that is known of one event, and its ETag.
-func (s *OpsHandlers) event(ctx context.Context, id string) (client.EventDetail, string, error) {
+// eventDetail is all that is known of one event, and its ETag.
+func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDetail, string, error) {
 	optional, cancel := s.Snapshots.OptionalNATS(ctx, s.Mesh)
 	defer cancel()
 	var incomplete []string
 	row, attempts, rec, err := s.Operator.Get(optional, id)
-	if err != nil && problem.Away(err) != nil {
+	if err != nil && problem.Outage(err) != nil {
 		incomplete = append(incomplete, "the latest failure records")
 		row, attempts, err = s.Schema.Get(ctx, s.DB, id)
 	}
@@ -115,9 +115,9 @@ func (s *OpsHandlers) event(ctx context.Context, id string) (client.EventDetail,
 	d := EventDetailOf(&row)
 	d.MaxRetries = s.Failures.Retries(row.Consumer, row.MaxRetries)
 	d.Attempts = render.DeliveryLog(&row, attempts)
-	d.Records = s.records(id, rec)
+	d.Records = s.failureRecords(id, rec)
 	dead, err := s.Failures.DeadLettersOf(optional, id)
-	if err != nil && problem.Away(err) == nil {
+	if err != nil && problem.Outage(err) == nil {
 		return d, "", err
 	}
 	if d.Incomplete = incomplete; err != nil || incomplete != nil && s.Failures.Freshness().Stale {
@@ -129,32 +129,32 @@ func (s *OpsHandlers) event(ctx context.Context, id string) (client.EventDetail,
 	if incomplete != nil { // a version without the failure record would never match
 		return d, "", nil
 	}
-	return d, handler.Etag(outbox.Version(row, rec)), nil
+	return d, handler.ETag(outbox.Version(row, rec)), nil
 }
 
-// records are the failure records of an event: its owner's, read just now, and those of others as the view has them.
-func (s *OpsHandlers) records(id string, owner *mesh.Record) []client.FailureRecord {
+// failureRecords are the failure records of an event: its owner's, read just now, and those of others as the view has them.
+func (s *Handlers) failureRecords(id string, owner *mesh.Record) []client.FailureRecord {
 	known, _ := s.Failures.Of(id)
 	var list []client.FailureRecord
 	if owner != nil {
-		list = append(list, render.RecordOf(owner))
+		list = append(list, render.FailureRecord(owner))
 	}
 	for i := range known {
 		if owner == nil || known[i].Subscription != owner.Subscription {
-			list = append(list, render.RecordOf(&known[i]))
+			list = append(list, render.FailureRecord(&known[i]))
 		}
 	}
 	return list
 }
 
 // decideEvent does something about an event that is still at the version that If-Match names.
-func (s *OpsHandlers) decideEvent(ctx context.Context, id, ifMatch string, a outbox.Action,
+func (s *Handlers) decideEvent(ctx context.Context, id, ifMatch string, a outbox.Action,
 	op func(context.Context, string, outbox.Action) (outbox.Row, error)) (client.EventDetail, string, error) {
 	a.By = access.ActorOf(ctx).Name
-	if access.Decides(ctx, command.BridgeConsumer) != nil { // only then does the event's consumer matter
+	if access.CheckConsumer(ctx, command.BridgeConsumer) != nil { // only then does the event's consumer matter
 		row, _, err := s.Schema.Get(ctx, s.DB, id)
 		if err == nil {
-			err = access.Decides(ctx, row.Consumer)
+			err = access.CheckConsumer(ctx, row.Consumer)
 		}
 		if err != nil {
 			return client.EventDetail{}, "", err
@@ -166,11 +166,11 @@ func (s *OpsHandlers) decideEvent(ctx context.Context, id, ifMatch string, a out
 	if _, err := op(ctx, id, a); err != nil {
 		return client.EventDetail{}, "", err
 	}
-	return s.event(ctx, id)
+	return s.eventDetail(ctx, id)
 }
 
 // FailEvent answers the operation.
-func (s *OpsHandlers) FailEvent(ctx context.Context, r handler.In[client.FailEventParams, client.FailAction]) (handler.Out, error) {
+func (s *Handlers) FailEvent(ctx context.Context, r handler.In[client.FailEventParams, client.FailAction]) (handler.Out, error) {
 	a := outbox.Action{Reason: r.Body.Reason, ErrorCode: r.Body.ErrorCode, ErrorMessage: r.Body.ErrorMessage}
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, a, s.Operator.Fail)
 	if err != nil {
@@ -180,7 +180,7 @@ func (s *OpsHandlers) FailEvent(ctx context.Context, r handler.In[client.FailEve
 }
 
 // DispatchEvent answers the operation.
-func (s *OpsHandlers) DispatchEvent(ctx context.Context, r handler.In[client.DispatchEventParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) DispatchEvent(ctx context.Context, r handler.In[client.DispatchEventParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, outbox.Action{Reason: r.Body.Reason}, s.Operator.Dispatch)
 	if err != nil {
 		return handler.Out{}, err
@@ -189,7 +189,7 @@ func (s *OpsHandlers) DispatchEvent(ctx context.Context, r handler.In[client.Dis
 }
 
 // ReplayEvent answers the operation.
-func (s *OpsHandlers) ReplayEvent(ctx context.Context, r handler.In[client.ReplayEventParams, client.ReplayAction]) (handler.Out, error) {
+func (s *Handlers) ReplayEvent(ctx context.Context, r handler.In[client.ReplayEventParams, client.ReplayAction]) (handler.Out, error) {
 	a := outbox.Action{Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries}
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, a, s.Operator.Replay)
 	if err != nil {
@@ -199,7 +199,7 @@ func (s *OpsHandlers) ReplayEvent(ctx context.Context, r handler.In[client.Repla
 }
 
 // SkipEvent answers the operation.
-func (s *OpsHandlers) SkipEvent(ctx context.Context, r handler.In[client.SkipEventParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) SkipEvent(ctx context.Context, r handler.In[client.SkipEventParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, outbox.Action{Reason: r.Body.Reason}, s.Operator.Skip)
 	if err != nil {
 		return handler.Out{}, err
@@ -208,12 +208,12 @@ func (s *OpsHandlers) SkipEvent(ctx context.Context, r handler.In[client.SkipEve
 }
 
 func eventOf(r *outbox.Row) client.Event {
-	message, _ := render.Apart(r.ErrorMessage) // the attempt has the stack
+	message, _ := render.SplitStack(r.ErrorMessage) // the attempt has the stack
 	e := client.Event{
 		Id: r.ID, Consumer: r.Consumer, EventType: r.Type, AggregateType: r.AggregateType, AggregateId: r.AggregateID, IdempotencyKey: r.IdempotencyKey,
-		TraceId: r.TraceID, Status: eventStatusOf(r), RetryCount: r.RetryCount, MaxRetries: mesh.MaxRetries(r.MaxRetries), NextRetryAt: render.TimeOf(r.NextRetryAt),
-		ErrorCode: r.ErrorCode, ErrorMessage: message, LockedBy: r.LockedBy, LockedAt: render.TimeOf(r.LockedAt), CreatedAt: r.CreatedAt.UTC(), UpdatedAt: r.UpdatedAt.UTC(),
-		PublishedAt: render.TimeOf(r.PublishedAt), DuplicateOf: r.DuplicateOf, Unowned: r.Unowned, SettledAt: render.TimeOf(r.SettledAt), NotBefore: r.NotBefore.UTC(),
+		TraceId: r.TraceID, Status: eventStatusOf(r), RetryCount: r.RetryCount, MaxRetries: mesh.MaxRetries(r.MaxRetries), NextRetryAt: render.OptionalTime(r.NextRetryAt),
+		ErrorCode: r.ErrorCode, ErrorMessage: message, LockedBy: r.LockedBy, LockedAt: render.OptionalTime(r.LockedAt), CreatedAt: r.CreatedAt.UTC(), UpdatedAt: r.UpdatedAt.UTC(),
+		PublishedAt: render.OptionalTime(r.PublishedAt), DuplicateOf: r.DuplicateOf, Unowned: r.Unowned, SettledAt: render.OptionalTime(r.SettledAt), NotBefore: r.NotBefore.UTC(),
 		ReplacedBy: r.ReplacedBy(), Replaces: r.Replaces(),
 	}
 	if e.ReplacedBy != "" {
@@ -231,7 +231,7 @@ func EventDetailOf(r *outbox.Row) client.EventDetail {
 		PublishedAt: e.PublishedAt, DuplicateOf: e.DuplicateOf, Unowned: e.Unowned, SettledAt: e.SettledAt, NotBefore: e.NotBefore, ContentType: r.ContentType, Headers: webhook.ShownHeaders(r.Headers),
 		ReplacedBy: e.ReplacedBy, Replaces: e.Replaces,
 	}
-	d.Payload, d.PayloadBase64 = render.ShowPayload(r.Payload, r.ContentType)
+	d.Payload, d.PayloadBase64 = render.Payload(r.Payload, r.ContentType)
 	return d
 }
 

@@ -20,7 +20,7 @@ import (
 const statusHeld = "held"
 
 // SummarizeEvents answers the operation.
-func (s *OpsHandlers) SummarizeEvents(ctx context.Context, r handler.In[client.SummarizeEventsParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) SummarizeEvents(ctx context.Context, r handler.In[client.SummarizeEventsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	rows, err := s.Schema.FailureSummary(ctx, s.DB, outbox.GroupFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType})
 	if err != nil {
@@ -61,10 +61,10 @@ func (s *OpsHandlers) SummarizeEvents(ctx context.Context, r handler.In[client.S
 }
 
 // ListFailureGroups answers the operation.
-func (s *OpsHandlers) ListFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	rows, more, err := s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{
-		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch(),
+		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch(),
 	})
 	if err != nil {
 		return handler.Out{}, err
@@ -78,7 +78,7 @@ func (s *OpsHandlers) ListFailureGroups(ctx context.Context, r handler.In[client
 		answer.Groups[i] = GroupOfRows(&rows[i], own[0])
 	}
 	records, freshness := s.searchRecordGroups(mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType},
-		view.ErrorFilter{Text: p.ErrorText, Unsearched: access.Unsearched(ctx), Hidden: s.HiddenFromSearch()}, own)
+		view.ErrorFilter{Text: p.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch()}, own)
 	answer.Freshness = freshness
 	answer.Groups = append(answer.Groups, records...)
 	if p.EventType == "" && p.AggregateType == "" && p.ErrorText == "" { // held messages have neither types nor errors
@@ -92,7 +92,7 @@ func (s *OpsHandlers) ListFailureGroups(ctx context.Context, r handler.In[client
 		answer.Groups, answer.More = answer.Groups[:outbox.GroupsMost], true
 	}
 	for i := range answer.Groups {
-		access.ActorOf(ctx).ShowGroup(&answer.Groups[i])
+		access.ActorOf(ctx).RedactGroup(&answer.Groups[i])
 	}
 	return handler.Out{Body: answer}, nil
 }
@@ -101,25 +101,25 @@ func GroupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 	return withVariants(client.FailureGroup{
 		Fingerprint: g.Fingerprint, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
 		ErrorCode: g.ErrorCode, Error: g.Error, Total: g.Total, Retryable: g.Retryable, Exhausted: g.Exhausted, Postponed: g.Postponed,
-		FirstSeenAt: g.FirstSeenAt.UTC(), LastSeenAt: g.LastSeenAt.UTC(), NextRetryAt: render.TimeOf(g.NextRetryAt), SampleId: g.Sample, Source: source,
+		FirstSeenAt: g.FirstSeenAt.UTC(), LastSeenAt: g.LastSeenAt.UTC(), NextRetryAt: render.OptionalTime(g.NextRetryAt), SampleId: g.Sample, Source: source,
 	}, g.Variants(), g.VariantCount)
 }
 
 // RecordGroups groups the failures that have no row in this outbox. Before the records were read for the first time there are none,
 // and the answer is not complete.
-func (s *OpsHandlers) RecordGroups(f mesh.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
+func (s *Handlers) RecordGroups(f mesh.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
 	return s.searchRecordGroups(f, view.ErrorFilter{}, own)
 }
 
-func (s *OpsHandlers) searchRecordGroups(f mesh.RecordFilter, by view.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
+func (s *Handlers) searchRecordGroups(f mesh.RecordFilter, by view.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
 	found, fresh := s.Failures.SearchGroupsBeside(f, by, own)
-	freshness, err := render.FreshnessOf(fresh, "failure records")
+	freshness, err := render.Freshness(fresh, "failure records")
 	if err != nil {
 		freshness = client.Freshness{AsOf: s.Now().UTC()}
 	}
 	consoles := map[string]string{} // of other outboxes
 	if s.Snapshots != nil && len(found) > 0 {
-		for _, o := range s.Snapshots.Glance().Outboxes {
+		for _, o := range s.Snapshots.Peek().Outboxes {
 			if !slices.Contains(own, o.Source) {
 				consoles[o.Source] = o.ConsoleUrl
 			}
@@ -143,11 +143,11 @@ func (s *OpsHandlers) searchRecordGroups(f mesh.RecordFilter, by view.ErrorFilte
 }
 
 // heldGroups are the events that wait in the taps of disabled webhook endpoints. Those that had failed there before are in the records' groups.
-func (s *OpsHandlers) heldGroups(consumer string, records []client.FailureGroup) (groups []client.FailureGroup) {
+func (s *Handlers) heldGroups(consumer string, records []client.FailureGroup) (groups []client.FailureGroup) {
 	if s.Snapshots == nil {
 		return nil
 	}
-	seen := s.Snapshots.Glance()
+	seen := s.Snapshots.Peek()
 	taps := map[string]*mesh.Durable{}
 	for i := range seen.Subscriptions {
 		if d := seen.Subscriptions[i].Durable; d != nil && d.Kind == mesh.KindTap {
@@ -180,11 +180,11 @@ func (s *OpsHandlers) heldGroups(consumer string, records []client.FailureGroup)
 }
 
 // nameHandlers completes failure groups with the subscription that handles their events.
-func (s *OpsHandlers) nameHandlers(groups []client.FailureGroup) {
+func (s *Handlers) nameHandlers(groups []client.FailureGroup) {
 	if s.Snapshots == nil || len(groups) == 0 {
 		return
 	}
-	seen := s.Snapshots.Glance()
+	seen := s.Snapshots.Peek()
 	owners := seen.Owners()
 	for i := range groups {
 		if groups[i].Handler = groups[i].Subscription; groups[i].Handler == "" {
@@ -198,7 +198,7 @@ func withVariants(g client.FailureGroup, variants []view.FailureVariant, count i
 	g.VariantCount = count
 	var list []client.FailureVariant
 	for i, v := range variants {
-		message, _ := render.Apart(v.Error)
+		message, _ := render.SplitStack(v.Error)
 		to := client.FailureVariant{Key: v.Key, Total: v.Total, Retryable: v.Retryable, SampleId: v.Sample, SampleError: message}
 		if g.Status == mesh.RecordFailed {
 			to.Exhausted = v.Total - v.Retryable

@@ -10,7 +10,7 @@ import (
 )
 
 // GetMe answers the operation.
-func (s *OpsHandlers) GetMe(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) GetMe(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	who := access.ActorOf(ctx)
 	me := client.Me{Name: who.Name, Permissions: []string{"*"}, Mesh: s.Mesh.Names.Prefix(), Version: version.Read().Version, Environment: s.Console.Environment,
 		ConsoleUrl: s.Console.URL, HiddenFields: s.Console.HiddenFields, TraceUrl: s.Console.TraceURL, RunbookUrl: s.Console.RunbookURL}

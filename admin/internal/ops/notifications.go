@@ -15,7 +15,7 @@ import (
 )
 
 // ListNotificationRules answers the operation.
-func (s *OpsHandlers) ListNotificationRules(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListNotificationRules(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	rules, err := s.Notifier.Rules.List(ctx)
 	if err != nil {
 		return handler.Out{}, err
@@ -28,26 +28,26 @@ func (s *OpsHandlers) ListNotificationRules(ctx context.Context, _ handler.In[ha
 }
 
 // CreateNotificationRule answers the operation.
-func (s *OpsHandlers) CreateNotificationRule(ctx context.Context, r handler.In[client.CreateNotificationRuleParams, client.NotificationRuleInput]) (handler.Out, error) {
+func (s *Handlers) CreateNotificationRule(ctx context.Context, r handler.In[client.CreateNotificationRuleParams, client.NotificationRuleInput]) (handler.Out, error) {
 	made, err := s.Notifier.Rules.Create(ctx, ruleFrom(r.Body), access.ActorOf(ctx).Name)
 	if err != nil {
-		return handler.Out{}, renamed(err)
+		return handler.Out{}, withRuleFieldNames(err)
 	}
 	s.Backup.Save(ctx, backup.Rule, made.ID)
-	return handler.Out{Status: 201, ETag: etagOf(made.Revision), Body: s.checkedRule(ctx, &made)}, nil
+	return handler.Out{Status: 201, ETag: revisionETag(made.Revision), Body: s.ruleWithWarnings(ctx, &made)}, nil
 }
 
 // GetNotificationRule answers the operation.
-func (s *OpsHandlers) GetNotificationRule(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) GetNotificationRule(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	rule, err := s.Notifier.Rules.Get(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
 	}
-	return handler.Out{ETag: etagOf(rule.Revision), Body: ruleOf(&rule)}, nil
+	return handler.Out{ETag: revisionETag(rule.Revision), Body: ruleOf(&rule)}, nil
 }
 
-// ruleAt is the revision of a rule that is still at the version that If-Match names; 0 where none is named.
-func (s *OpsHandlers) ruleAt(ctx context.Context, id, ifMatch string) (uint64, error) {
+// matchRuleRevision is the revision of a rule that is still at the version that If-Match names; 0 where none is named.
+func (s *Handlers) matchRuleRevision(ctx context.Context, id, ifMatch string) (uint64, error) {
 	if ifMatch == "" {
 		return 0, nil
 	}
@@ -59,23 +59,23 @@ func (s *OpsHandlers) ruleAt(ctx context.Context, id, ifMatch string) (uint64, e
 }
 
 // UpdateNotificationRule answers the operation.
-func (s *OpsHandlers) UpdateNotificationRule(ctx context.Context, r handler.In[client.UpdateNotificationRuleParams, client.NotificationRuleInput]) (handler.Out, error) {
-	revision, err := s.ruleAt(ctx, r.Id, r.Params.IfMatch)
+func (s *Handlers) UpdateNotificationRule(ctx context.Context, r handler.In[client.UpdateNotificationRuleParams, client.NotificationRuleInput]) (handler.Out, error) {
+	revision, err := s.matchRuleRevision(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	rule := ruleFrom(r.Body)
 	rule.ID, rule.Revision = r.Id, revision
 	if rule, err = s.Notifier.Rules.Update(ctx, rule, access.ActorOf(ctx).Name); err != nil {
-		return handler.Out{}, renamed(err)
+		return handler.Out{}, withRuleFieldNames(err)
 	}
 	s.Backup.Save(ctx, backup.Rule, rule.ID)
-	return handler.Out{ETag: etagOf(rule.Revision), Body: s.checkedRule(ctx, &rule)}, nil
+	return handler.Out{ETag: revisionETag(rule.Revision), Body: s.ruleWithWarnings(ctx, &rule)}, nil
 }
 
 // DeleteNotificationRule answers the operation.
-func (s *OpsHandlers) DeleteNotificationRule(ctx context.Context, r handler.In[client.DeleteNotificationRuleParams, handler.None]) (handler.Out, error) {
-	revision, err := s.ruleAt(ctx, r.Id, r.Params.IfMatch)
+func (s *Handlers) DeleteNotificationRule(ctx context.Context, r handler.In[client.DeleteNotificationRuleParams, handler.None]) (handler.Out, error) {
+	revision, err := s.matchRuleRevision(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -88,7 +88,7 @@ func (s *OpsHandlers) DeleteNotificationRule(ctx context.Context, r handler.In[c
 }
 
 // TestNotificationRule answers the operation.
-func (s *OpsHandlers) TestNotificationRule(ctx context.Context, r handler.In[client.TestNotificationRuleParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) TestNotificationRule(ctx context.Context, r handler.In[client.TestNotificationRuleParams, client.Action]) (handler.Out, error) {
 	rule, err := s.Notifier.Rules.Get(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -111,9 +111,9 @@ func (s *OpsHandlers) TestNotificationRule(ctx context.Context, r handler.In[cli
 	return handler.Out{Body: answer}, nil
 }
 
-// renamed calls the one field as the API does.
-func renamed(err error) error {
-	p := problem.Invalid(err)
+// withRuleFieldNames calls the one field as the API does.
+func withRuleFieldNames(err error) error {
+	p := problem.InvalidFields(err)
 	if p == nil {
 		return err
 	}
@@ -133,8 +133,8 @@ func ruleFrom(b *client.NotificationRuleInput) notify.Rule {
 	return r
 }
 
-// checkedRule is the answer to a change: the rule with its warnings.
-func (s *OpsHandlers) checkedRule(ctx context.Context, r *notify.Rule) client.NotificationRule {
+// ruleWithWarnings is the answer to a change: the rule with its warnings.
+func (s *Handlers) ruleWithWarnings(ctx context.Context, r *notify.Rule) client.NotificationRule {
 	answer := ruleOf(r)
 	answer.Warnings = s.Notifier.Warnings(ctx, *r)
 	return answer

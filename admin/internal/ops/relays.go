@@ -8,7 +8,7 @@ import (
 )
 
 // ListRelays answers the operation.
-func (s *OpsHandlers) ListRelays(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListRelays(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	relay, err := s.Relay(ctx)
 	if err != nil {
 		return handler.Out{}, err

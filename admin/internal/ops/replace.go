@@ -14,15 +14,15 @@ import (
 	"jetmesh/saga/command"
 )
 
-const skipEvents = "outbox:event:skip"
+const skipEventsPermission = "outbox:event:skip"
 
 // ReplaceEvent answers the operation.
-func (s *OpsHandlers) ReplaceEvent(ctx context.Context, r handler.In[client.ReplaceEventParams, client.EventEdit]) (handler.Out, error) {
+func (s *Handlers) ReplaceEvent(ctx context.Context, r handler.In[client.ReplaceEventParams, client.EventEdit]) (handler.Out, error) {
 	actor, b := access.ActorOf(ctx), r.Body
-	if !actor.May(skipEvents) {
-		return handler.Out{}, access.Lacks(skipEvents)
+	if !actor.May(skipEventsPermission) {
+		return handler.Out{}, access.Denied(skipEventsPermission)
 	}
-	payload, err := render.PayloadOf(b.Payload, b.PayloadBase64)
+	payload, err := render.DecodePayload(b.Payload, b.PayloadBase64)
 	switch {
 	case err != nil:
 		return handler.Out{}, err
@@ -48,5 +48,5 @@ func (s *OpsHandlers) ReplaceEvent(ctx context.Context, r handler.In[client.Repl
 	}
 	detail := EventDetailOf(&row)
 	detail.MaxRetries = s.Failures.Retries(row.Consumer, row.MaxRetries)
-	return handler.Out{Status: 201, ETag: handler.Etag(outbox.Version(row, nil)), Body: detail}, nil
+	return handler.Out{Status: 201, ETag: handler.ETag(outbox.Version(row, nil)), Body: detail}, nil
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // ListSagas answers the operation.
-func (s *OpsHandlers) ListSagas(ctx context.Context, r handler.In[client.ListSagasParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListSagas(ctx context.Context, r handler.In[client.ListSagasParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	page, err := s.Sagas.List(ctx, saga.Filter{Outcome: string(p.Outcome), Name: p.Name, TraceID: p.TraceId, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo}, p.Limit, p.Cursor)
 	if err != nil {
@@ -25,16 +25,16 @@ func (s *OpsHandlers) ListSagas(ctx context.Context, r handler.In[client.ListSag
 }
 
 // GetSaga answers the operation.
-func (s *OpsHandlers) GetSaga(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) GetSaga(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	d, err := s.Sagas.Get(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
 	}
-	return handler.Out{ETag: handler.Etag(d.Version()), Body: sagaDetailOf(&d)}, nil
+	return handler.Out{ETag: handler.ETag(d.Version()), Body: sagaDetailOf(&d)}, nil
 }
 
 // sagaDecision builds an operator's decision, if the saga is still at the version in If-Match.
-func (s *OpsHandlers) sagaDecision(ctx context.Context, id, ifMatch, reason string) (saga.Decision, error) {
+func (s *Handlers) sagaDecision(ctx context.Context, id, ifMatch, reason string) (saga.Decision, error) {
 	d := saga.Decision{By: access.ActorOf(ctx).Name, Reason: reason}
 	if ifMatch == "" {
 		return d, nil
@@ -48,7 +48,7 @@ func (s *OpsHandlers) sagaDecision(ctx context.Context, id, ifMatch, reason stri
 }
 
 // ReplaySaga answers the operation.
-func (s *OpsHandlers) ReplaySaga(ctx context.Context, r handler.In[client.ReplaySagaParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) ReplaySaga(ctx context.Context, r handler.In[client.ReplaySagaParams, client.Action]) (handler.Out, error) {
 	decision, err := s.sagaDecision(ctx, r.Id, r.Params.IfMatch, r.Body.Reason)
 	if err != nil {
 		return handler.Out{}, err
@@ -57,11 +57,11 @@ func (s *OpsHandlers) ReplaySaga(ctx context.Context, r handler.In[client.Replay
 	if err != nil {
 		return handler.Out{}, err
 	}
-	return handler.Out{ETag: handler.Etag(d.Version()), Body: sagaDetailOf(&d)}, nil
+	return handler.Out{ETag: handler.ETag(d.Version()), Body: sagaDetailOf(&d)}, nil
 }
 
 // SkipSagaStep answers the operation.
-func (s *OpsHandlers) SkipSagaStep(ctx context.Context, r handler.In[client.SkipSagaStepParams, client.SagaSkipStep]) (handler.Out, error) {
+func (s *Handlers) SkipSagaStep(ctx context.Context, r handler.In[client.SkipSagaStepParams, client.SagaSkipStep]) (handler.Out, error) {
 	decision, err := s.sagaDecision(ctx, r.Id, r.Params.IfMatch, r.Body.Reason)
 	if err != nil {
 		return handler.Out{}, err
@@ -70,26 +70,26 @@ func (s *OpsHandlers) SkipSagaStep(ctx context.Context, r handler.In[client.Skip
 	if err != nil {
 		return handler.Out{}, err
 	}
-	return handler.Out{ETag: handler.Etag(d.Version()), Body: sagaDetailOf(&d)}, nil
+	return handler.Out{ETag: handler.ETag(d.Version()), Body: sagaDetailOf(&d)}, nil
 }
 
 func sagaOf(s *saga.Saga) client.Saga {
 	return client.Saga{
 		Id: s.ID, Name: s.Name, Outcome: client.SagaOutcome(s.Outcome), TraceId: s.TraceID, Cause: s.Cause, UndoError: s.UndoError, Attempts: s.Attempts, Owner: s.Owner, StepCount: s.Steps,
-		CreatedAt: render.Utc(s.CreatedAt), UpdatedAt: render.Utc(s.UpdatedAt), SettledAt: render.Utc(s.SettledAt), DueAt: render.Utc(s.DueAt),
+		CreatedAt: render.UTC(s.CreatedAt), UpdatedAt: render.UTC(s.UpdatedAt), SettledAt: render.UTC(s.SettledAt), DueAt: render.UTC(s.DueAt),
 	}
 }
 
 func sagaDetailOf(d *saga.Detail) client.SagaDetail {
 	to := client.SagaDetail{
 		Id: d.ID, Name: d.Name, Outcome: client.SagaOutcome(d.Outcome), TraceId: d.TraceID, Cause: d.Cause, UndoError: d.UndoError, Attempts: d.Attempts, Owner: d.Owner, StepCount: d.Saga.Steps,
-		CreatedAt: render.Utc(d.CreatedAt), UpdatedAt: render.Utc(d.UpdatedAt), SettledAt: render.Utc(d.SettledAt), DueAt: render.Utc(d.DueAt), Epoch: d.Epoch,
+		CreatedAt: render.UTC(d.CreatedAt), UpdatedAt: render.UTC(d.UpdatedAt), SettledAt: render.UTC(d.SettledAt), DueAt: render.UTC(d.DueAt), Epoch: d.Epoch,
 		Steps: make([]client.SagaStep, len(d.StepList)),
 	}
 	for i, s := range d.StepList {
 		to.Steps[i] = client.SagaStep{
 			Step: s.Seq, Code: s.Code, State: client.SagaStepState(s.State), Attempts: s.Attempts, Error: s.Error, Answered: s.Answered,
-			CreatedAt: render.Utc(s.CreatedAt), UpdatedAt: render.Utc(s.UpdatedAt),
+			CreatedAt: render.UTC(s.CreatedAt), UpdatedAt: render.UTC(s.UpdatedAt),
 		}
 	}
 	return to

@@ -9,7 +9,7 @@ import (
 	"jetmesh/outbox"
 )
 
-func (s *OpsHandlers) ListScheduledEvents(ctx context.Context, r handler.In[client.ListScheduledEventsParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListScheduledEvents(ctx context.Context, r handler.In[client.ListScheduledEventsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: p.Id, Consumer: p.Consumer, Type: p.EventType, AggregateID: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey}, p.Limit, p.Cursor)
@@ -20,7 +20,7 @@ func (s *OpsHandlers) ListScheduledEvents(ctx context.Context, r handler.In[clie
 	return handler.Out{Body: answer}, err
 }
 
-func (s *OpsHandlers) MoveScheduledEvent(ctx context.Context, r handler.In[client.MoveScheduledEventParams, client.MoveAction]) (handler.Out, error) {
+func (s *Handlers) MoveScheduledEvent(ctx context.Context, r handler.In[client.MoveScheduledEventParams, client.MoveAction]) (handler.Out, error) {
 	e, err := s.scheduledEvent(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -29,7 +29,7 @@ func (s *OpsHandlers) MoveScheduledEvent(ctx context.Context, r handler.In[clien
 	return handler.Out{Body: e}, s.Schema.Reschedule(ctx, s.DB, e.Id, e.NotBefore)
 }
 
-func (s *OpsHandlers) CancelScheduledEvent(ctx context.Context, r handler.In[client.CancelScheduledEventParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) CancelScheduledEvent(ctx context.Context, r handler.In[client.CancelScheduledEventParams, client.Action]) (handler.Out, error) {
 	e, err := s.scheduledEvent(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -39,7 +39,7 @@ func (s *OpsHandlers) CancelScheduledEvent(ctx context.Context, r handler.In[cli
 }
 
 // scheduledEvent reads an event that the token may decide about.
-func (s *OpsHandlers) scheduledEvent(ctx context.Context, id string) (client.Event, error) {
+func (s *Handlers) scheduledEvent(ctx context.Context, id string) (client.Event, error) {
 	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: id}, 1, "")
 	if err != nil {
 		return client.Event{}, err
@@ -47,7 +47,7 @@ func (s *OpsHandlers) scheduledEvent(ctx context.Context, id string) (client.Eve
 	if len(page.Items) == 0 || page.Items[0].ID != id {
 		return client.Event{}, outbox.ErrNotScheduled
 	}
-	return eventOf(&page.Items[0]), access.Decides(ctx, page.Items[0].Consumer)
+	return eventOf(&page.Items[0]), access.CheckConsumer(ctx, page.Items[0].Consumer)
 }
 
 // eventStatusOf shows a scheduled event as pending, since clients know a closed set of statuses. Its notBefore tells it apart.

@@ -14,7 +14,7 @@ import (
 )
 
 // addDetails adds what the list of subscriptions leaves out, and the counts.
-func (s *OpsHandlers) addDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, processes []roster.Process) (err error) {
+func (s *Handlers) addDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, processes []roster.Process) (err error) {
 	t := s.currentTally(ctx)
 	blocked := t.Blocked[sub.Name]
 	if state.Durable != nil && state.Durable.Ordered {
@@ -24,7 +24,7 @@ func (s *OpsHandlers) addDetails(ctx context.Context, sub *client.Subscription, 
 	}
 	t.Blocked = map[string][]mesh.BlockedKey{sub.Name: blocked}
 	sub.BlockedKeys, sub.BlockedAggregates = blockedKeys(blocked, maxBlockedInDetail), blockedAggregates(blocked)
-	sub.Counts = new(t.Of(sub.Name, sub.Lag, sub.AckPending))
+	sub.Counts = new(t.Counts(sub.Name, sub.Lag, sub.AckPending))
 	for _, p := range processes {
 		for _, h := range p.Hung {
 			if h.Subscription == sub.Name && s.Mesh.Now().Sub(p.SeenAt) <= roster.HungFor {
@@ -33,12 +33,12 @@ func (s *OpsHandlers) addDetails(ctx context.Context, sub *client.Subscription, 
 		}
 	}
 	if state.Kind == mesh.KindTap && state.Durable != nil {
-		sub.PassedOver, err = s.passedOver(ctx, state, processes)
+		sub.PassedOver, err = s.passedOverTypes(ctx, state, processes)
 	}
 	return err
 }
 
-func (s *OpsHandlers) passedOver(ctx context.Context, tap *mesh.SubscriptionState, processes []roster.Process) (list []client.PassedOverType, err error) {
+func (s *Handlers) passedOverTypes(ctx context.Context, tap *mesh.SubscriptionState, processes []roster.Process) (list []client.PassedOverType, err error) {
 	var types taptypes.Types
 	if _, _, err := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FloorsBucket()).Load(ctx, taptypes.Key(tap.Name), &types); err != nil {
 		return nil, err
@@ -77,10 +77,10 @@ func blockedAggregates(blocked []mesh.BlockedKey) (list []client.BlockedAggregat
 }
 
 // currentTally may wait for the lookout, see [lookout.now].
-func (s *OpsHandlers) currentTally(ctx context.Context) *snapshot.Tally {
-	var seen snapshot.Sight
+func (s *Handlers) currentTally(ctx context.Context) *snapshot.Tally {
+	var seen snapshot.Snapshot
 	if s.Snapshots != nil {
-		seen = s.Snapshots.Now(ctx)
+		seen = s.Snapshots.Latest(ctx)
 	}
 	return seen.Tally(s.Failures)
 }

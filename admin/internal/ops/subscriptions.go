@@ -17,7 +17,7 @@ import (
 )
 
 // ListSubscriptions answers the operation.
-func (s *OpsHandlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := s.Mesh.Subscriptions(ctx)
 	if err != nil {
 		return handler.Out{}, err
@@ -26,15 +26,15 @@ func (s *OpsHandlers) ListSubscriptions(ctx context.Context, _ handler.In[handle
 	if err != nil {
 		return handler.Out{}, err
 	}
-	parked, runs := s.Failures.Parked(), snapshot.Runners(processes)
+	parked, runs := s.Failures.Parked(), snapshot.ProcessesBySubscription(processes)
 	t := s.currentTally(ctx)
 	answer := client.SubscriptionList{Items: []client.Subscription{}}
 	for i := range list {
 		if list[i].Floor != nil && list[i].Floor.RenamedTo != "" {
 			continue // it goes by another name
 		}
-		sub := runBy(subscriptionOf(&list[i], parked), runs)
-		sub.Counts, sub.BlockedKeys = new(t.Of(sub.Name, sub.Lag, sub.AckPending)), blockedKeys(t.Blocked[sub.Name], maxBlockedInList)
+		sub := withProcesses(subscriptionOf(&list[i], parked), runs)
+		sub.Counts, sub.BlockedKeys = new(t.Counts(sub.Name, sub.Lag, sub.AckPending)), blockedKeys(t.Blocked[sub.Name], maxBlockedInList)
 		answer.Items = append(answer.Items, sub)
 	}
 	s.nameEndpoints(ctx, answer.Items)
@@ -42,7 +42,7 @@ func (s *OpsHandlers) ListSubscriptions(ctx context.Context, _ handler.In[handle
 }
 
 // GetSubscription answers the operation.
-func (s *OpsHandlers) GetSubscription(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	state, err := s.Mesh.Engine(sibling.Only).Registry.Destination(ctx, r.Name)
 	if err != nil {
 		return handler.Out{}, err
@@ -51,9 +51,9 @@ func (s *OpsHandlers) GetSubscription(ctx context.Context, r handler.In[handler.
 	if err != nil {
 		return handler.Out{}, err
 	}
-	sub := runBy(subscriptionOf(&state, s.Failures.Parked()), snapshot.Runners(processes))
+	sub := withProcesses(subscriptionOf(&state, s.Failures.Parked()), snapshot.ProcessesBySubscription(processes))
 	if state.Queue != nil {
-		sub.Lag = s.WaitingIn(ctx, r.Name)[r.Name]
+		sub.Lag = s.QueueBacklog(ctx, r.Name)[r.Name]
 	}
 	if err := s.addDetails(ctx, &sub, &state, processes); err != nil {
 		return handler.Out{}, err
@@ -64,12 +64,12 @@ func (s *OpsHandlers) GetSubscription(ctx context.Context, r handler.In[handler.
 }
 
 // nameEndpoints gives the taps of webhook endpoints the names that people gave those.
-func (s *OpsHandlers) nameEndpoints(ctx context.Context, subs []client.Subscription) {
+func (s *Handlers) nameEndpoints(ctx context.Context, subs []client.Subscription) {
 	if s.Snapshots == nil || !access.ActorOf(ctx).May(access.ViewEndpoints) {
 		return
 	}
 	names := map[string]string{}
-	for _, e := range s.Snapshots.Now(ctx).Endpoints {
+	for _, e := range s.Snapshots.Latest(ctx).Endpoints {
 		names[e.Subscription] = e.Name
 	}
 	for i := range subs {
@@ -78,7 +78,7 @@ func (s *OpsHandlers) nameEndpoints(ctx context.Context, subs []client.Subscript
 }
 
 // PauseSubscription answers the operation.
-func (s *OpsHandlers) PauseSubscription(ctx context.Context, r handler.In[client.PauseSubscriptionParams, client.PauseAction]) (handler.Out, error) {
+func (s *Handlers) PauseSubscription(ctx context.Context, r handler.In[client.PauseSubscriptionParams, client.PauseAction]) (handler.Out, error) {
 	state, err := s.Mesh.PauseSubscription(ctx, r.Name, r.Body.Until)
 	if err != nil {
 		return handler.Out{}, err
@@ -87,7 +87,7 @@ func (s *OpsHandlers) PauseSubscription(ctx context.Context, r handler.In[client
 }
 
 // ResumeSubscription answers the operation.
-func (s *OpsHandlers) ResumeSubscription(ctx context.Context, r handler.In[client.ResumeSubscriptionParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) ResumeSubscription(ctx context.Context, r handler.In[client.ResumeSubscriptionParams, client.Action]) (handler.Out, error) {
 	state, err := s.Mesh.ResumeSubscription(ctx, r.Name)
 	if err != nil {
 		return handler.Out{}, err
@@ -95,8 +95,8 @@ func (s *OpsHandlers) ResumeSubscription(ctx context.Context, r handler.In[clien
 	return handler.Out{Body: subscriptionOf(&state, s.Failures.Parked())}, nil
 }
 
-// runBy adds the details that a subscription's processes report.
-func runBy(to client.Subscription, runs map[string][]client.Subscription) client.Subscription {
+// withProcesses adds the details that a subscription's processes report.
+func withProcesses(to client.Subscription, runs map[string][]client.Subscription) client.Subscription {
 	for _, p := range runs[to.Name] {
 		to.Processes++
 		to.Title = cmp.Or(to.Title, p.Title)
@@ -123,7 +123,7 @@ func subscriptionOf(s *mesh.SubscriptionState, parked map[string]int) client.Sub
 	}
 	if d := s.Durable; d != nil {
 		to.Exists, to.Lag, to.AckPending, to.Floor = true, int(d.Pending), d.AckPending, int64(d.AckFloor)
-		to.Paused, to.PausedUntil = d.Paused, render.Utc(d.PausedUntil)
+		to.Paused, to.PausedUntil = d.Paused, render.UTC(d.PausedUntil)
 		to.Parked = min(parked[s.Name], d.AckPending)
 	}
 	return to

@@ -19,14 +19,14 @@ import (
 	"jetmesh/saga/command"
 )
 
-func (s *OverviewHandlers) relayCauses(o *client.Overview, seen *snapshot.Sight) {
+func (s *Handlers) relayCauses(o *client.Overview, seen *snapshot.Snapshot) {
 	o.Relay = seen.Relay
 	if r := seen.Relay; r.Pending > 0 && r.OldestUnpublishedSeconds > 30 && r.LeaseHolder == "" {
 		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No active relay: %s pending.", render.Count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
 			Since: seen.At.Add(-time.Duration(float64(r.OldestUnpublishedSeconds) * float64(time.Second))), Command: "relays"})
 	}
 	owners := seen.Owners()
-	for _, w := range seen.Waiting {
+	for _, w := range seen.WaitingConsumers {
 		o.Causes = append(o.Causes, client.Cause{Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("Consumer %s has no owner, or its owner is behind: %s pending.", w.Consumer, render.Count(int(w.Rows), "event")), Count: int(w.Rows),
 			Since: seen.At.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer})
 	}
@@ -34,9 +34,9 @@ func (s *OverviewHandlers) relayCauses(o *client.Overview, seen *snapshot.Sight)
 
 // eventCauses are overdue scheduled events, and the failure groups of events that fail now. Events that only wait for an endpoint
 // are reported once, under the endpoint.
-func (s *OverviewHandlers) eventCauses(o *client.Overview, seen *snapshot.Sight) {
+func (s *Handlers) eventCauses(o *client.Overview, seen *snapshot.Snapshot) {
 	o.Causes = append(o.Causes, overdueCauses(seen.Overdue)...)
-	groups, _ := (&ops.OpsHandlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.Own)
+	groups, _ := (&ops.Handlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.OwnSources)
 	away := map[string]bool{}
 	for i := range seen.Endpoints {
 		if e := &seen.Endpoints[i]; !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero() {
@@ -92,7 +92,7 @@ func overdueCauses(groups []overdue.Group) (causes []client.Cause) {
 	return causes
 }
 
-func (s *OverviewHandlers) commandCauses(o *client.Overview, _ *snapshot.Sight) {
+func (s *Handlers) commandCauses(o *client.Overview, _ *snapshot.Snapshot) {
 	for _, g := range s.CommandView.Exhausted() {
 		o.Causes = append(o.Causes, client.Cause{Kind: "commands", Code: client.CommandsExhausted, NeedsPerson: true, Count: g.Total, Exhausted: g.Total, Since: g.Since.UTC(), Consumer: g.Latest.Consumer, EventType: g.Latest.Type,
 			ErrorCode: g.Latest.ErrorCode, Error: g.Latest.ErrorMessage, SampleId: g.Latest.ID,
@@ -101,21 +101,21 @@ func (s *OverviewHandlers) commandCauses(o *client.Overview, _ *snapshot.Sight) 
 	}
 }
 
-func (s *OverviewHandlers) sagaCauses(o *client.Overview, seen *snapshot.Sight) {
-	if n := len(seen.Dead.Items); n > 0 {
+func (s *Handlers) sagaCauses(o *client.Overview, seen *snapshot.Snapshot) {
+	if n := len(seen.DeadSagas.Items); n > 0 {
 		more := ""
-		if seen.Dead.NextCursor != "" {
+		if seen.DeadSagas.NextCursor != "" {
 			more = "More than "
 		}
-		oldest := &seen.Dead.Items[n-1]
+		oldest := &seen.DeadSagas.Items[n-1]
 		o.Causes = append(o.Causes, client.Cause{Kind: "saga", Code: client.SagasDead, Text: more + render.Count(n, "saga") + " could not be undone.", NeedsPerson: true, Count: n, Exhausted: n, Since: oldest.UpdatedAt,
 			SagaId: oldest.ID, Error: cmp.Or(oldest.UndoError, oldest.Cause), Command: "sagas ls --outcome dead"})
 	}
 }
 
-func (s *OverviewHandlers) subscriptionCauses(o *client.Overview, seen *snapshot.Sight) {
+func (s *Handlers) subscriptionCauses(o *client.Overview, seen *snapshot.Snapshot) {
 	o.Causes = append(o.Causes, blockedCauses(seen)...)
-	runs := snapshot.Runners(seen.Processes)
+	runs := snapshot.ProcessesBySubscription(seen.Processes)
 	for i := range seen.Subscriptions {
 		sub := &seen.Subscriptions[i]
 		d := sub.Durable
@@ -138,7 +138,7 @@ func (s *OverviewHandlers) subscriptionCauses(o *client.Overview, seen *snapshot
 const aggregateBlocked = "aggregate_blocked"
 
 // blockedCauses names each subscription's oldest blocked aggregate. A failing endpoint is reported once, as an endpoint.
-func blockedCauses(seen *snapshot.Sight) (causes []client.Cause) {
+func blockedCauses(seen *snapshot.Snapshot) (causes []client.Cause) {
 	failing := map[string]bool{}
 	for i := range seen.Endpoints {
 		e := &seen.Endpoints[i]
@@ -157,13 +157,13 @@ func blockedCauses(seen *snapshot.Sight) (causes []client.Cause) {
 		}
 		causes = append(causes, client.Cause{
 			Kind: "subscription", Code: client.EventsWaiting, ErrorCode: aggregateBlocked, Text: fmt.Sprintf("%s blocked in %s.", subject, name),
-			Subscription: name, Count: t.Of(name, 0, backlogs[name].Unacked).Blocked, Since: first.Since.UTC(), SampleId: first.Head.EventID, Command: "subs show " + name,
+			Subscription: name, Count: t.Counts(name, 0, backlogs[name].Unacked).Blocked, Since: first.Since.UTC(), SampleId: first.Head.EventID, Command: "subs show " + name,
 		})
 	}
 	return causes
 }
 
-func (s *OverviewHandlers) webhookCauses(o *client.Overview, seen *snapshot.Sight) {
+func (s *Handlers) webhookCauses(o *client.Overview, seen *snapshot.Snapshot) {
 	for i := range seen.Endpoints {
 		e := &seen.Endpoints[i]
 		c := client.Cause{Kind: "webhook", EndpointId: e.Id, Subscription: e.Subscription, Command: "webhooks show " + e.Id}
@@ -186,7 +186,7 @@ func (s *OverviewHandlers) webhookCauses(o *client.Overview, seen *snapshot.Sigh
 }
 
 // addLateQueues names the late queues that no earlier cause explains, as a retrying event does.
-func addLateQueues(o *client.Overview, seen *snapshot.Sight) {
+func addLateQueues(o *client.Overview, seen *snapshot.Snapshot) {
 	explained := map[string]bool{}
 	for i := range o.Causes {
 		if c := &o.Causes[i]; c.Count > c.Exhausted {
@@ -195,7 +195,7 @@ func addLateQueues(o *client.Overview, seen *snapshot.Sight) {
 	}
 	for i := range seen.Endpoints {
 		e := &seen.Endpoints[i]
-		q, late := seen.Late.ByName[e.Subscription]
+		q, late := seen.LateQueues.ByName[e.Subscription]
 		if !late || !snapshot.MayBeLate(*e) || explained[e.Subscription] {
 			continue
 		}

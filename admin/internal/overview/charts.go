@@ -23,12 +23,12 @@ var chartRanges = map[string]struct{ length, step time.Duration }{
 	"1h": {time.Hour, time.Minute}, "24h": {24 * time.Hour, 10 * time.Minute}, "7d": {charts.Retention, time.Hour},
 }
 
-func (s *OverviewHandlers) chartStore() charts.Store {
+func (s *Handlers) chartStore() charts.Store {
 	return charts.Store{DB: readcommitted.DB{Pool: s.DB}, Schema: s.Schema}
 }
 
 // GetCharts answers the operation.
-func (s *OverviewHandlers) GetCharts(ctx context.Context, r handler.In[client.GetChartsParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) GetCharts(ctx context.Context, r handler.In[client.GetChartsParams, handler.None]) (handler.Out, error) {
 	span, now := chartRanges[cmp.Or(string(r.Params.Range), "1h")], s.Now().UTC()
 	from := now.Add(-span.length).Truncate(span.step).Add(span.step)
 	points, err := s.chartStore().Points(ctx, from, span.step)
@@ -62,22 +62,22 @@ func (s *OverviewHandlers) GetCharts(ctx context.Context, r handler.In[client.Ge
 
 // A chartRecorder stores what the lookout sees, and turns audit entries into marks.
 type chartRecorder struct {
-	s   *OverviewHandlers
+	s   *Handlers
 	log zerolog.Logger
 
-	sights    chan snapshot.Sight
+	snapshots chan snapshot.Snapshot
 	recorder  charts.Recorder
 	nextEntry uint64 // of the audit log
 }
 
-func newChartRecorder(s *OverviewHandlers, log zerolog.Logger) *chartRecorder {
-	return &chartRecorder{s: s, log: log, sights: make(chan snapshot.Sight, 1), recorder: charts.Recorder{Store: s.chartStore()}}
+func newChartRecorder(s *Handlers, log zerolog.Logger) *chartRecorder {
+	return &chartRecorder{s: s, log: log, snapshots: make(chan snapshot.Snapshot, 1), recorder: charts.Recorder{Store: s.chartStore()}}
 }
 
-// take never waits, so that recording cannot delay the overview.
-func (c *chartRecorder) take(_ context.Context, seen *snapshot.Sight) {
+// enqueue never waits, so that recording cannot delay the overview.
+func (c *chartRecorder) enqueue(_ context.Context, seen *snapshot.Snapshot) {
 	select {
-	case c.sights <- *seen:
+	case c.snapshots <- *seen:
 	default:
 	}
 }
@@ -88,8 +88,8 @@ func (c *chartRecorder) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case seen := <-c.sights:
-			if !seen.Current(snapshot.PostgresServer) {
+		case seen := <-c.snapshots:
+			if !seen.IsCurrent(snapshot.PostgresServer) {
 				continue
 			}
 			err := c.record(ctx, &seen)
@@ -101,10 +101,10 @@ func (c *chartRecorder) run(ctx context.Context) error {
 	}
 }
 
-func (c *chartRecorder) record(ctx context.Context, seen *snapshot.Sight) error {
-	ctx, cancel := context.WithTimeout(ctx, snapshot.LookRare)
+func (c *chartRecorder) record(ctx context.Context, seen *snapshot.Snapshot) error {
+	ctx, cancel := context.WithTimeout(ctx, snapshot.IdleInterval)
 	defer cancel()
-	if err := c.recorder.Record(ctx, seen.At, c.s.failing(seen)); err != nil || !seen.Current(snapshot.NATSServer) {
+	if err := c.recorder.Record(ctx, seen.At, c.s.failureCounts(seen)); err != nil || !seen.IsCurrent(snapshot.NATSServer) {
 		return err
 	}
 	marks, next, err := c.newMarks(ctx)
@@ -119,9 +119,9 @@ func (c *chartRecorder) record(ctx context.Context, seen *snapshot.Sight) error 
 	return nil
 }
 
-// failing counts the overview's failing events. It returns nil while the failures at taps, which only NATS holds, are unknown.
-func (s *OverviewHandlers) failing(seen *snapshot.Sight) *charts.Failures {
-	if _, away := seen.Away[snapshot.NATSServer]; away || s.Failures.Freshness().Stale {
+// failureCounts counts the overview's failing events. It returns nil while the failures at taps, which only NATS holds, are unknown.
+func (s *Handlers) failureCounts(seen *snapshot.Snapshot) *charts.Failures {
+	if _, away := seen.Unreachable[snapshot.NATSServer]; away || s.Failures.Freshness().Stale {
 		return nil
 	}
 	all := seen.Tally(s.Failures).Totals(seen).All
@@ -136,7 +136,7 @@ func (c *chartRecorder) newMarks(ctx context.Context) (marks []charts.Mark, next
 	}
 	state := stream.CachedInfo().State
 	next = state.LastSeq + 1
-	from := max(c.nextEntry, state.FirstSeq, next-min(next, audit.AuditMost), 1)
+	from := max(c.nextEntry, state.FirstSeq, next-min(next, audit.MaxBatch), 1)
 	if from >= next {
 		return nil, next, nil
 	}

@@ -10,12 +10,12 @@ import (
 	"jetmesh/internal/doctor"
 )
 
-// reportFresh is how long readers share a report.
-const reportFresh = 5 * time.Second
+// maxReportAge is how long readers share a report.
+const maxReportAge = 5 * time.Second
 
-// A checkup runs doctor's checks on request, one run at a time. Slow servers make a run outlast its request, so it has a goroutine of
+// A doctorRunner runs doctor's checks on request, one run at a time. Slow servers make a run outlast its request, so it has a goroutine of
 // its own.
-type checkup struct {
+type doctorRunner struct {
 	cfg  doctor.Config
 	wake chan struct{}
 
@@ -24,15 +24,15 @@ type checkup struct {
 	done   chan struct{} // closed when the present run ends; nil while none is requested
 }
 
-func newCheckup(s *handler.Deps) *checkup {
-	return &checkup{
+func newDoctorRunner(s *handler.Deps) *doctorRunner {
+	return &doctorRunner{
 		cfg:    doctor.Config{Pool: s.DB.Config(), Conn: s.Mesh.Conn(), Schema: s.Schema, Prefix: s.Mesh.Names.Prefix()},
 		wake:   make(chan struct{}, 1),
 		report: client.DoctorReport{Findings: []client.DoctorFinding{}},
 	}
 }
 
-func (c *checkup) run(ctx context.Context) error {
+func (c *doctorRunner) run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -57,9 +57,9 @@ func (c *checkup) run(ctx context.Context) error {
 }
 
 // latest returns a fresh report, or the previous one if ctx ends first.
-func (c *checkup) latest(ctx context.Context) client.DoctorReport {
+func (c *doctorRunner) latest(ctx context.Context) client.DoctorReport {
 	c.mu.Lock()
-	if c.done == nil && time.Since(c.report.AsOf) > reportFresh {
+	if c.done == nil && time.Since(c.report.AsOf) > maxReportAge {
 		c.done = make(chan struct{})
 		c.wake <- struct{}{}
 	}
@@ -79,8 +79,8 @@ func (c *checkup) latest(ctx context.Context) client.DoctorReport {
 }
 
 // GetDoctorReport answers the operation.
-func (s *OverviewHandlers) GetDoctorReport(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) GetDoctorReport(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	ctx, cancel := context.WithTimeout(ctx, handler.TimeLeft(ctx)/2)
 	defer cancel()
-	return handler.Out{Body: s.checkup.latest(ctx)}, nil
+	return handler.Out{Body: s.doctor.latest(ctx)}, nil
 }

@@ -9,24 +9,24 @@ import (
 	"jetmesh/admin/internal/snapshot"
 )
 
-// OverviewHandlers has the operations that sum up the mesh's health: the overview, rates, charts and the doctor's report.
-type OverviewHandlers struct {
+// Handlers has the operations that sum up the mesh's health: the overview, rates, charts and the doctor's report.
+type Handlers struct {
 	*handler.Deps
-	snapshots *snapshot.Lookout
+	snapshots *snapshot.Cache
 	rates     *rates
 	charts    *chartRecorder
-	checkup   *checkup
+	doctor    *doctorRunner
 }
 
-// NewOverview must be called before snapshots runs.
-func NewOverview(d *handler.Deps, snapshots *snapshot.Lookout, log zerolog.Logger) *OverviewHandlers {
-	s := &OverviewHandlers{Deps: d, snapshots: snapshots, rates: newRates(d, log), checkup: newCheckup(d)}
+// New must be called before snapshots runs.
+func New(d *handler.Deps, snapshots *snapshot.Cache, log zerolog.Logger) *Handlers {
+	s := &Handlers{Deps: d, snapshots: snapshots, rates: newRates(d, log), doctor: newDoctorRunner(d)}
 	s.charts = newChartRecorder(s, log)
-	snapshots.OnRefresh(s.rates.take, s.charts.take)
+	snapshots.OnRefresh(s.rates.record, s.charts.enqueue)
 	return s
 }
 
 // Loops returns the background work that the handlers depend on. Each function runs until its context ends.
-func (s *OverviewHandlers) Loops() []func(context.Context) error {
-	return []func(context.Context) error{s.rates.run, s.charts.run, s.checkup.run}
+func (s *Handlers) Loops() []func(context.Context) error {
+	return []func(context.Context) error{s.rates.run, s.charts.run, s.doctor.run}
 }

@@ -13,17 +13,17 @@ import (
 	"jetmesh/admin/internal/snapshot"
 )
 
-const mostCauses = 100
+const maxCauses = 100
 
 // GetOverview answers the operation. Each part requires the permission to view its records.
-func (s *OverviewHandlers) GetOverview(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
-	seen := s.snapshots.Now(ctx)
+func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+	seen := s.snapshots.Latest(ctx)
 	o := client.Overview{AsOf: seen.At, Outboxes: slices.Clone(seen.Outboxes), Causes: []client.Cause{}}
 	for i := range o.Outboxes {
 		o.Outboxes[i].Own = o.Outboxes[i].Source == seen.Relay.Source
 	}
 	for _, name := range []string{snapshot.PostgresServer, snapshot.NATSServer} {
-		since, away := seen.Away[name]
+		since, away := seen.Unreachable[name]
 		o.Servers = append(o.Servers, seen.ServerState(name))
 		if away {
 			o.Causes = append(o.Causes, client.Cause{Kind: "server", Code: client.ServerAway, Text: name + " is unreachable.", NeedsPerson: true, Since: since, Command: "doctor"})
@@ -31,7 +31,7 @@ func (s *OverviewHandlers) GetOverview(ctx context.Context, _ handler.In[handler
 	}
 	for _, part := range []struct {
 		permission string
-		add        func(*client.Overview, *snapshot.Sight)
+		add        func(*client.Overview, *snapshot.Snapshot)
 	}{
 		{"outbox:relay:view", s.relayCauses}, {"outbox:event:view", s.eventCauses}, {"outbox:compensation-command:view", s.commandCauses},
 		{"outbox:saga:view", s.sagaCauses}, {"outbox:subscription:view", s.subscriptionCauses}, {"outbox:webhook-endpoint:view", s.webhookCauses},
@@ -45,13 +45,13 @@ func (s *OverviewHandlers) GetOverview(ctx context.Context, _ handler.In[handler
 	if access.ActorOf(ctx).May(access.ViewEndpoints) {
 		nameEndpoints(o.Causes, seen.Endpoints)
 	}
-	o.State, o.Verdict = verdict(&o, len(seen.Away) > 0 || seen.At.IsZero())
-	noteSlow(&o)
+	o.State, o.Verdict = verdict(&o, len(seen.Unreachable) > 0 || seen.At.IsZero())
+	warnIfSlow(&o)
 	slices.SortStableFunc(o.Causes, func(a, b client.Cause) int {
 		return cmp.Or(rank(a)-rank(b), b.Count-a.Count, a.Since.Compare(b.Since), strings.Compare(a.Command, b.Command))
 	})
 	s.addTotals(ctx, &o, &seen)
-	o.Causes = o.Causes[:min(len(o.Causes), mostCauses)]
+	o.Causes = o.Causes[:min(len(o.Causes), maxCauses)]
 	if o.Outboxes == nil {
 		o.Outboxes = []client.Outbox{}
 	}
@@ -116,8 +116,8 @@ func verdict(o *client.Overview, away bool) (client.OverviewState, string) {
 	return "ok", "Everything works."
 }
 
-// noteSlow replaces a verdict that nothing needs an operator: old figures cannot show that.
-func noteSlow(o *client.Overview) {
+// warnIfSlow replaces a verdict that nothing needs an operator: old figures cannot show that.
+func warnIfSlow(o *client.Overview) {
 	for _, server := range o.Servers {
 		if server.Slow && (o.State == "ok" || o.State == "retrying") {
 			o.State, o.Verdict = "retrying", string(server.Name)+" is slow. Events may be delayed, and figures may be out of date."
@@ -126,7 +126,7 @@ func noteSlow(o *client.Overview) {
 }
 
 // addTotals completes an overview whose causes are not cut off yet.
-func (s *OverviewHandlers) addTotals(ctx context.Context, o *client.Overview, seen *snapshot.Sight) {
+func (s *Handlers) addTotals(ctx context.Context, o *client.Overview, seen *snapshot.Snapshot) {
 	t := seen.Tally(s.Failures)
 	if a := access.ActorOf(ctx); a.May("outbox:event:view") || a.May("outbox:subscription:view") {
 		o.Counts = new(t.Totals(seen))

@@ -23,23 +23,23 @@ import (
 )
 
 const (
-	rateKey    = "rate."    // and the minute since 1970, in the bucket mesh-admin
-	writtenKey = "written." // and the minute, a dot, and the outbox's id
-	rateTTL    = 6 * time.Hour
-	mostRates  = int(rateTTL / time.Minute)
+	rateKey        = "rate."    // and the minute since 1970, in the bucket mesh-admin
+	writtenKey     = "written." // and the minute, a dot, and the outbox's id
+	rateTTL        = 6 * time.Hour
+	maxRateMinutes = int(rateTTL / time.Minute)
 )
 
 // rates are the subscriptions' counts for each minute of the last hours. One admin server of a mesh writes each minute, all remember
 // them. Each outbox also stores the number of its last event.
 type rates struct {
-	s   *handler.Deps
-	log zerolog.Logger
+	deps *handler.Deps
+	log  zerolog.Logger
 
-	mu      sync.Mutex
-	minutes map[int64]minute
-	lastSeq map[int64]map[string]int64 // by minute and outbox
-	written int64                      // the latest that this server wrote, or found written
-	handled handledMeter
+	mu         sync.Mutex
+	minutes    map[int64]minute
+	lastSeq    map[int64]map[string]int64 // by minute and outbox
+	lastMinute int64                      // the latest that this server wrote, or found written
+	handled    handledMeter
 }
 
 // A minute holds counters as they stood at its end.
@@ -55,30 +55,30 @@ type minute struct {
 type counters [3]int64
 
 func newRates(d *handler.Deps, log zerolog.Logger) *rates {
-	return &rates{s: d, log: log, minutes: map[int64]minute{}, lastSeq: map[int64]map[string]int64{}}
+	return &rates{deps: d, log: log, minutes: map[int64]minute{}, lastSeq: map[int64]map[string]int64{}}
 }
 
-// take writes the minute that has ended, unless another server was faster.
-func (r *rates) take(ctx context.Context, seen *snapshot.Sight) {
+// record writes the minute that has ended, unless another server was faster.
+func (r *rates) record(ctx context.Context, seen *snapshot.Snapshot) {
 	at := seen.At.Unix() / 60
-	if at == r.written || !seen.Current(snapshot.PostgresServer, snapshot.NATSServer) {
+	if at == r.lastMinute || !seen.IsCurrent(snapshot.PostgresServer, snapshot.NATSServer) {
 		return
 	}
 	m := minute{Outbox: seen.Relay.Source, Subs: map[string]counters{}}
-	ctx, cancel := context.WithTimeout(ctx, snapshot.LookTime)
+	ctx, cancel := context.WithTimeout(ctx, snapshot.QueryTimeout)
 	defer cancel()
-	if err := (readcommitted.DB{Pool: r.s.DB}).QueryRow(ctx, r.s.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&m.Written); err != nil {
+	if err := (readcommitted.DB{Pool: r.deps.DB}).QueryRow(ctx, r.deps.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&m.Written); err != nil {
 		return // told by the next look
 	}
-	own, err := r.s.Outbox.Read(ctx)
+	own, err := r.deps.Outbox.Read(ctx)
 	if err != nil {
 		return
 	}
-	if _, err := r.s.Bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, own.Mark()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
+	if _, err := r.deps.Bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, own.Current()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
 		r.log.Debug().Err(err).Msg("a minute's last event was not stored; another server may have stored it")
 	}
-	m.Handled = r.handled.read(r.s.Mesh, r.s.Failures, at, seen.Subscriptions)
-	failing := r.s.Failures.Parked()
+	m.Handled = r.handled.read(r.deps.Mesh, r.deps.Failures, at, seen.Subscriptions)
+	failing := r.deps.Failures.Parked()
 	for i := range seen.Subscriptions {
 		if sub := &seen.Subscriptions[i]; sub.Durable != nil {
 			m.Subs[sub.Name] = counters{int64(sub.Durable.Answered), int64(failing[sub.Name]), int64(sub.Durable.Pending)}
@@ -86,12 +86,12 @@ func (r *rates) take(ctx context.Context, seen *snapshot.Sight) {
 	}
 	data, err := json.Marshal(m)
 	if err == nil {
-		_, err = r.s.Bucket.Put(ctx, rateKey+strconv.FormatInt(at, 10), data, 0, rateTTL)
+		_, err = r.deps.Bucket.Put(ctx, rateKey+strconv.FormatInt(at, 10), data, 0, rateTTL)
 	}
 	if err != nil {
 		r.log.Debug().Err(err).Msg("a minute's rates were not stored; another server may have stored them")
 	}
-	r.written = at
+	r.lastMinute = at
 }
 
 // run keeps the stored rates in memory until ctx ends.
@@ -99,8 +99,8 @@ func (r *rates) run(ctx context.Context) error {
 	follower := streamread.Follower{Failed: func(err error) { r.log.Debug().Err(err).Msg("follow the rates") }}
 	var following sync.WaitGroup
 	defer following.Wait()
-	following.Go(func() { r.s.Bucket.Follow(ctx, writtenKey+">", r.takeLastSeq, follower) })
-	r.s.Bucket.Follow(ctx, rateKey+"*", func(key string, data []byte) {
+	following.Go(func() { r.deps.Bucket.Follow(ctx, writtenKey+">", r.applyLastSeq, follower) })
+	r.deps.Bucket.Follow(ctx, rateKey+"*", func(key string, data []byte) {
 		at, err := strconv.ParseInt(strings.TrimPrefix(key, rateKey), 10, 64)
 		var m minute
 		if err != nil || data == nil || json.Unmarshal(data, &m) != nil {
@@ -109,12 +109,12 @@ func (r *rates) run(ctx context.Context) error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.minutes[at] = m
-		maps.DeleteFunc(r.minutes, func(old int64, _ minute) bool { return old <= at-int64(mostRates) })
+		maps.DeleteFunc(r.minutes, func(old int64, _ minute) bool { return old <= at-int64(maxRateMinutes) })
 	}, follower)
 	return nil
 }
 
-func (r *rates) takeLastSeq(key string, data []byte) {
+func (r *rates) applyLastSeq(key string, data []byte) {
 	text, outbox, _ := strings.Cut(strings.TrimPrefix(key, writtenKey), ".")
 	at, err := strconv.ParseInt(text, 10, 64)
 	var seq int64
@@ -125,7 +125,7 @@ func (r *rates) takeLastSeq(key string, data []byte) {
 	defer r.mu.Unlock()
 	if r.lastSeq[at] == nil {
 		r.lastSeq[at] = map[string]int64{}
-		maps.DeleteFunc(r.lastSeq, func(old int64, _ map[string]int64) bool { return old <= at-int64(mostRates) })
+		maps.DeleteFunc(r.lastSeq, func(old int64, _ map[string]int64) bool { return old <= at-int64(maxRateMinutes) })
 	}
 	r.lastSeq[at][outbox] = seq
 }
@@ -133,7 +133,7 @@ func (r *rates) takeLastSeq(key string, data []byte) {
 // writtenIn counts the events that an outbox wrote in a minute; 0 if that is not known.
 func (r *rates) writtenIn(at int64, own *bucket.OutboxID) int {
 	lastSeq := func(at int64) (int64, bool) {
-		for _, mark := range own.Marks() {
+		for _, mark := range own.All() {
 			if seq, known := r.lastSeq[at][mark]; known {
 				return seq, true
 			}
@@ -149,7 +149,7 @@ func (r *rates) writtenIn(at int64, own *bucket.OutboxID) int {
 }
 
 // ListRates answers the operation.
-func (s *OverviewHandlers) ListRates(ctx context.Context, r handler.In[client.ListRatesParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListRates(ctx context.Context, r handler.In[client.ListRatesParams, handler.None]) (handler.Out, error) {
 	s.rates.mu.Lock()
 	defer s.rates.mu.Unlock()
 	own := s.Outbox.Last.Load() // as of the last minute, so that the answer needs no database

@@ -15,7 +15,7 @@ import (
 )
 
 // newRateHandlers returns handlers that can record and list rates, and nothing else.
-func newRateHandlers(t *testing.T, env *meshtest.Env) *OverviewHandlers {
+func newRateHandlers(t *testing.T, env *meshtest.Env) *Handlers {
 	t.Helper()
 	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
 	if err != nil {
@@ -23,9 +23,9 @@ func newRateHandlers(t *testing.T, env *meshtest.Env) *OverviewHandlers {
 	}
 	d := &handler.Deps{
 		DB: env.Pool, Schema: outbox.DefaultSchema, Outbox: bucket.NewOwnOutbox(env.Pool, outbox.DefaultSchema),
-		Mesh: m, Failures: mesh.NewView(m), Bucket: bucket.NewBucket(m),
+		Mesh: m, Failures: mesh.NewView(m), Bucket: bucket.New(m),
 	}
-	return &OverviewHandlers{Deps: d, rates: newRates(d, env.Log)}
+	return &Handlers{Deps: d, rates: newRates(d, env.Log)}
 }
 
 func TestRatesAreDifferencesOfMinutes(t *testing.T) {
@@ -36,11 +36,11 @@ func TestRatesAreDifferencesOfMinutes(t *testing.T) {
 	env.Run("rates", r.run)
 	begin := time.Now().Add(-5 * time.Minute)
 	for i, answered := range []uint64{100, 160, 10} { // the durable was made again in the third one
-		seen := snapshot.Sight{At: begin.Add(time.Duration(i) * time.Minute)}
+		seen := snapshot.Snapshot{At: begin.Add(time.Duration(i) * time.Minute)}
 		seen.Subscriptions = []mesh.SubscriptionState{
 			{Name: "mail", Durable: &mesh.Durable{Subscription: "mail", Deliveries: answered, Pending: 3}}, {Name: "search", Durable: &mesh.Durable{Subscription: "search", Deliveries: uint64(i)}}, {Name: "removed"},
 		}
-		r.take(t.Context(), &seen)
+		r.record(t.Context(), &seen)
 		env.Write(meshtest.Event("mail"), meshtest.Event("mail"))
 	}
 	list := func(subscription string) []client.Rate {
@@ -68,7 +68,7 @@ func TestRatesCountTheEventsOfTheOwnOutbox(t *testing.T) {
 		s := newRateHandlers(t, env)
 		env.Run("rates", s.rates.run)
 		for i := range 2 {
-			s.rates.take(t.Context(), &snapshot.Sight{At: begin.Add(time.Duration(i) * time.Minute)})
+			s.rates.record(t.Context(), &snapshot.Snapshot{At: begin.Add(time.Duration(i) * time.Minute)})
 			for range n + 1 {
 				env.Write(meshtest.Event("mail"))
 			}

@@ -59,11 +59,11 @@ type Problem struct {
 func (p *Problem) Error() string { return p.Code + ": " + p.Detail }
 func (p *Problem) Unwrap() error { return p.Cause }
 
-func Problemf(status int, code, detail string) *Problem {
+func New(status int, code, detail string) *Problem {
 	return &Problem{Problem: client.Problem{Type: problemType, Title: http.StatusText(status), Status: status, Code: code, Detail: detail}}
 }
 
-func (p *Problem) Field(field, detail string) *Problem {
+func (p *Problem) WithField(field, detail string) *Problem {
 	p.Errors = append(p.Errors, struct {
 		Detail string `json:"detail"`
 		Field  string `json:"field"`
@@ -71,7 +71,7 @@ func (p *Problem) Field(field, detail string) *Problem {
 	return p
 }
 
-func (p *Problem) Header(name, value string) *Problem {
+func (p *Problem) WithHeader(name, value string) *Problem {
 	if p.Headers == nil {
 		p.Headers = map[string]string{}
 	}
@@ -79,55 +79,55 @@ func (p *Problem) Header(name, value string) *Problem {
 	return p
 }
 
-// ProblemOf is the only place that maps errors to responses. An unknown error becomes an internal error, without details for the
+// Of is the only place that maps errors to responses. An unknown error becomes an internal error, without details for the
 // caller.
-func ProblemOf(err error) *Problem {
+func Of(err error) *Problem {
 	if p := (*Problem)(nil); errors.As(err, &p) {
 		return p
 	}
 	if state := (*outbox.StateError)(nil); errors.As(err, &state) {
-		p := Problemf(409, CodeTransition, Plain(state))
+		p := New(409, CodeTransition, Message(state))
 		p.CurrentStatus = state.Status
 		return p
 	}
 	if state := (*command.StateError)(nil); errors.As(err, &state) {
-		p := Problemf(409, CodeTransition, Plain(state))
+		p := New(409, CodeTransition, Message(state))
 		p.CurrentStatus = state.Status
 		return p
 	}
 	if state := (*saga.StateError)(nil); errors.As(err, &state) {
-		p := Problemf(409, CodeTransition, Plain(state))
+		p := New(409, CodeTransition, Message(state))
 		p.CurrentStatus = state.Outcome
 		return p
 	}
 	switch {
 	case errors.Is(err, ErrPrecondition), errors.Is(err, saga.ErrStaleDecision):
-		return Problemf(412, CodePrecondition, Plain(err)+": read it again")
+		return New(412, CodePrecondition, Message(err)+": read it again")
 	case errors.Is(err, ErrCursor):
-		return Problemf(422, codeCursor, Plain(err)+": start again without it").Field("cursor", "was not returned by this list")
+		return New(422, codeCursor, Message(err)+": start again without it").WithField("cursor", "was not returned by this list")
 	case errors.Is(err, ErrNotFound), errors.Is(err, outbox.ErrNotFound), errors.Is(err, outbox.ErrNotScheduled), errors.Is(err, notify.ErrNotFound), errors.Is(err, endpoints.ErrNotFound), errors.Is(err, command.ErrNotFound), errors.Is(err, saga.ErrNotFound), errors.Is(err, mesh.ErrNoDeadLetter), errors.Is(err, mesh.ErrNoSubscription):
-		return Problemf(404, CodeNotFound, Plain(err))
+		return New(404, CodeNotFound, Message(err))
 	case errors.Is(err, mesh.ErrConflict), errors.Is(err, command.ErrConflict), errors.Is(err, mesh.ErrInUse), errors.As(err, new(*mesh.ChangeError)):
-		return Problemf(409, CodeConflict, Plain(err))
+		return New(409, CodeConflict, Message(err))
 	case errors.Is(err, command.ErrFull), errors.Is(err, hookqueue.ErrFull):
-		return Problemf(503, CodeUnavailable, Plain(err)).Header(fiber.HeaderRetryAfter, "60")
+		return New(503, CodeUnavailable, Message(err)).WithHeader(fiber.HeaderRetryAfter, "60")
 	}
-	if p := Invalid(err); p != nil {
+	if p := InvalidFields(err); p != nil {
 		return p
 	}
-	if p := Away(err); p != nil {
+	if p := Outage(err); p != nil {
 		return p
 	}
 	if f := (*fiber.Error)(nil); errors.As(err, &f) {
-		return ofFiber(f)
+		return fromFiber(f)
 	}
-	p := Problemf(500, CodeInternal, "internal error; search the server's log for this request id")
+	p := New(500, CodeInternal, "internal error; search the server's log for this request id")
 	p.Cause = err
 	return p
 }
 
-// Plain is an error's text without the package that it comes from.
-func Plain(err error) string {
+// Message is an error's text without the package that it comes from.
+func Message(err error) string {
 	text := err.Error()
 	for _, prefix := range []string{"admin: ", "outbox: ", "mesh: ", "command: ", "notify: ", "saga: ", "webhook: "} {
 		text = strings.TrimPrefix(text, prefix)
@@ -135,8 +135,8 @@ func Plain(err error) string {
 	return text
 }
 
-// Invalid is about fields that a package below has refused, which may be several.
-func Invalid(err error) *Problem {
+// InvalidFields is about fields that a package below has refused, which may be several.
+func InvalidFields(err error) *Problem {
 	var fields [][2]string
 	var visit func(error)
 	visit = func(err error) {
@@ -149,7 +149,7 @@ func Invalid(err error) *Problem {
 		if f := (*mesh.FieldError)(nil); errors.As(err, &f) {
 			fields = append(fields, [2]string{f.Field, f.Reason})
 		} else if k := (*mesh.KeyError)(nil); errors.As(err, &k) {
-			fields = append(fields, [2]string{"idempotencyKey", Plain(k)})
+			fields = append(fields, [2]string{"idempotencyKey", Message(k)})
 		}
 	}
 	visit(err)
@@ -160,17 +160,17 @@ func Invalid(err error) *Problem {
 	if len(fields) == 1 && fields[0][0] == "cursor" {
 		code = codeCursor
 	}
-	p := Problemf(422, code, fields[0][0]+" "+fields[0][1])
+	p := New(422, code, fields[0][0]+" "+fields[0][1])
 	for _, f := range fields {
-		p.Field(f[0], f[1])
+		p.WithField(f[0], f[1])
 	}
 	return p
 }
 
-// Away is about a server that does not answer, and says which.
-func Away(err error) *Problem {
+// Outage is about a server that does not answer, and says which.
+func Outage(err error) *Problem {
 	unavailable := func(who string) *Problem {
-		p := Problemf(503, CodeUnavailable, who+" does not answer: try again").Header(fiber.HeaderRetryAfter, "1")
+		p := New(503, CodeUnavailable, who+" does not answer: try again").WithHeader(fiber.HeaderRetryAfter, "1")
 		p.Cause = err
 		return p
 	}
@@ -181,9 +181,9 @@ func Away(err error) *Problem {
 	schema := (*outbox.SchemaError)(nil)
 	switch {
 	case errors.As(err, &schema):
-		return Problemf(503, CodeUnavailable, Plain(schema))
+		return New(503, CodeUnavailable, Message(schema))
 	case pgrights.Denied(err) != "":
-		p := Problemf(503, CodeUnavailable, pgrights.Denied(err))
+		p := New(503, CodeUnavailable, pgrights.Denied(err))
 		p.Cause = err
 		return p
 	case errors.As(err, &connect):
@@ -191,7 +191,7 @@ func Away(err error) *Problem {
 	case errors.As(err, &pg):
 		switch {
 		case pg.Code == "42P01": // undefined_table
-			return Problemf(503, CodeUnavailable, "the schema lacks migrations: run `jetmesh migrate up`")
+			return New(503, CodeUnavailable, "the schema lacks migrations: run `jetmesh migrate up`")
 		case pg.Code == "57014": // canceled, as by statement_timeout
 			return timedOut(err)
 		case strings.HasPrefix(pg.Code, "08"), strings.HasPrefix(pg.Code, "53"), strings.HasPrefix(pg.Code, "57"), pg.Code == "25006":
@@ -199,7 +199,7 @@ func Away(err error) *Problem {
 		}
 		return nil
 	case errors.As(err, &denied):
-		p := Problemf(503, CodeUnavailable, "NATS denies this server access to "+denied.Subject+": give it the permissions of the admin user in nats.conf")
+		p := New(503, CodeUnavailable, "NATS denies this server access to "+denied.Subject+": give it the permissions of the admin user in nats.conf")
 		p.Cause = err
 		return p
 	case errors.As(err, &api):
@@ -207,7 +207,7 @@ func Away(err error) *Problem {
 			return unavailable("NATS")
 		}
 		if api.ErrorCode == jetstream.JSErrCodeStreamNotFound {
-			p := Problemf(503, CodeUnavailable, "a stream of the mesh does not exist: run `jetmesh topology apply` as the admin user")
+			p := New(503, CodeUnavailable, "a stream of the mesh does not exist: run `jetmesh topology apply` as the admin user")
 			p.Cause = err
 			return p
 		}
@@ -217,7 +217,7 @@ func Away(err error) *Problem {
 		errors.Is(err, nats.ErrTimeout), errors.Is(err, nats.ErrNoServers), errors.Is(err, nats.ErrConnectionReconnecting):
 		return unavailable("NATS")
 	case errors.Is(err, ErrUnavailable):
-		p := Problemf(503, CodeUnavailable, Plain(err)).Header(fiber.HeaderRetryAfter, "1")
+		p := New(503, CodeUnavailable, Message(err)).WithHeader(fiber.HeaderRetryAfter, "1")
 		return p
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), pgconn.Timeout(err):
 		return timedOut(err)
@@ -232,35 +232,35 @@ func timedOut(err error) *Problem {
 	text := err.Error()
 	for _, of := range []struct{ part, server string }{{"mesh: ", "NATS"}, {"command: ", "NATS"}, {"nats: ", "NATS"}, {"admin: ", "NATS"}, {"notify: ", "NATS"}, {"webhook: ", "NATS"}, {"outbox: ", "Postgres"}, {"saga: ", "Postgres"}} {
 		if strings.Contains(text, of.part) {
-			p := Problemf(503, CodeUnavailable, of.server+" does not answer in time: try again").Header(fiber.HeaderRetryAfter, "1")
+			p := New(503, CodeUnavailable, of.server+" does not answer in time: try again").WithHeader(fiber.HeaderRetryAfter, "1")
 			p.Cause = err
 			return p
 		}
 	}
-	p := Problemf(503, CodeTimeout, "the request timed out: Postgres or NATS is slow or unreachable").Header(fiber.HeaderRetryAfter, "1")
+	p := New(503, CodeTimeout, "the request timed out: Postgres or NATS is slow or unreachable").WithHeader(fiber.HeaderRetryAfter, "1")
 	p.Cause = err
 	return p
 }
 
-// ofFiber converts the errors of the HTTP server and the generated code.
-func ofFiber(f *fiber.Error) *Problem {
+// fromFiber converts the errors of the HTTP server and the generated code.
+func fromFiber(f *fiber.Error) *Problem {
 	switch f.Code {
 	case 400, 422:
-		return Problemf(422, CodeInvalid, f.Message)
+		return New(422, CodeInvalid, f.Message)
 	case 404:
-		return Problemf(404, CodeNoPath, "there is no such path: GET /openapi.json lists them")
+		return New(404, CodeNoPath, "there is no such path: GET /openapi.json lists them")
 	case 405:
-		return Problemf(405, CodeMethod, "the path does not allow this method")
+		return New(405, CodeMethod, "the path does not allow this method")
 	case 408:
-		return Problemf(408, CodeTimeout, "the request took too long to arrive")
+		return New(408, CodeTimeout, "the request took too long to arrive")
 	case 413:
-		return Problemf(413, CodeTooLarge, "the body is too large")
+		return New(413, CodeTooLarge, "the body is too large")
 	case 415:
-		return Problemf(415, CodeMediaType, "the body must be application/json")
+		return New(415, CodeMediaType, "the body must be application/json")
 	case 431:
-		return Problemf(431, CodeTooLarge, "the headers are too large")
+		return New(431, CodeTooLarge, "the headers are too large")
 	}
-	p := Problemf(500, CodeInternal, "internal error; search the server's log for this request id")
+	p := New(500, CodeInternal, "internal error; search the server's log for this request id")
 	p.Cause = f
 	return p
 }

@@ -8,22 +8,22 @@ import (
 	"jetmesh/admin/internal/rawjson"
 )
 
-// Hide removes the values of the named fields, at any depth, from all payloads of a response.
-func Hide(v reflect.Value, fields []string) {
+// Payloads removes the values of the named fields, at any depth, from all payloads of a response.
+func Payloads(v reflect.Value, fields []string) {
 	switch {
 	case v.Type() == reflect.TypeFor[json.RawMessage]():
 		if v.CanSet() && v.Len() > 0 {
 			v.SetBytes(rawjson.Mask(v.Bytes(), fields))
 		}
 	case v.Kind() == reflect.Pointer && !v.IsNil():
-		Hide(v.Elem(), fields)
+		Payloads(v.Elem(), fields)
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
 		for i := range v.Len() {
-			Hide(v.Index(i), fields)
+			Payloads(v.Index(i), fields)
 		}
 	case v.Kind() == reflect.Struct && v.Type().PkgPath() != "time":
 		for i := range v.NumField() {
-			Hide(v.Field(i), fields)
+			Payloads(v.Field(i), fields)
 		}
 		if f := v.FieldByName("PayloadBase64"); f.CanSet() {
 			f.SetString(hideInBase64(f.String(), fields))

@@ -19,7 +19,7 @@ type TextHider struct{ name *regexp.Regexp }
 // Separator follows a field's name. It is valid in Postgres too. \* is what a failure group's pattern leaves of an escaped quote.
 const Separator = `((?:\\*["'` + "`" + `]|\\+[*]|\\+u002[27]|&quot;|&#3[49];|&#x2[27];|%2[27])(?: ?: ?)?| ?[:=>]|%3[ad])`
 
-func AnyName(fields []string) string {
+func NamePattern(fields []string) string {
 	names := make([]string, len(fields))
 	for i, f := range fields {
 		names[i] = regexp.QuoteMeta(strings.ToLower(f))
@@ -29,7 +29,7 @@ func AnyName(fields []string) string {
 
 func NewTextHider(fields []string) TextHider {
 	const before = `(?:^|[^\pL\pN_]|%[0-9a-f]{2}|\\u[0-9a-f]{4}|\\[nt])`
-	return TextHider{regexp.MustCompile(`(?i)` + before + AnyName(fields) + Separator)}
+	return TextHider{regexp.MustCompile(`(?i)` + before + NamePattern(fields) + Separator)}
 }
 
 func (h TextHider) text(text string) string {

@@ -21,8 +21,8 @@ func AttemptOutcome(code string) string {
 	return AttemptFailed
 }
 
-// Apart takes the stack out of the text of a panic.
-func Apart(text string) (message, stack string) {
+// SplitStack takes the stack out of the text of a panic.
+func SplitStack(text string) (message, stack string) {
 	message, stack, found := strings.Cut(text, "\ngoroutine ")
 	if !found || !strings.HasPrefix(text, "panic: ") {
 		return text, ""
@@ -30,8 +30,8 @@ func Apart(text string) (message, stack string) {
 	return message, "goroutine " + stack
 }
 
-func attemptOfRow(a outbox.Attempt) client.Attempt {
-	message, stack := Apart(a.ErrorMessage)
+func attemptFromRow(a outbox.Attempt) client.Attempt {
+	message, stack := SplitStack(a.ErrorMessage)
 	return client.Attempt{Generation: a.Generation, Attempt: a.Attempt, Instance: a.Instance, StartedAt: a.StartedAt.UTC(), DurationMs: Millis(a.Duration),
 		Outcome: AttemptOutcome(a.ErrorCode), ErrorCode: a.ErrorCode, ErrorMessage: message, Stack: stack}
 }
@@ -40,42 +40,42 @@ func attemptOfRow(a outbox.Attempt) client.Attempt {
 func DeliveryLog(r *outbox.Row, attempts []outbox.Attempt) []client.Attempt {
 	var log []client.Attempt
 	for _, a := range attempts {
-		log = append(log, attemptOfRow(a))
+		log = append(log, attemptFromRow(a))
 	}
-	last, ok := successOf(r)
+	last, ok := successfulAttempt(r)
 	if ok && !slices.ContainsFunc(attempts, func(a outbox.Attempt) bool { return a.Generation == last.Generation && a.Attempt == last.Attempt }) {
 		log = append(log, last)
 	}
 	return log
 }
 
-// successOf is the attempt that succeeded, which stands in the row.
-func successOf(r *outbox.Row) (client.Attempt, bool) {
+// successfulAttempt is the attempt that succeeded, which stands in the row.
+func successfulAttempt(r *outbox.Row) (client.Attempt, bool) {
 	if r.Status != outbox.StatusDispatched || r.StartedAt == nil || r.Attempt == 0 {
 		return client.Attempt{}, false
 	}
-	return client.Attempt{Generation: r.Generation, Attempt: r.Attempt, Instance: r.LockedBy, StartedAt: TimeOf(r.StartedAt), DurationMs: Millis(r.Duration), Outcome: AttemptSucceeded}, true
+	return client.Attempt{Generation: r.Generation, Attempt: r.Attempt, Instance: r.LockedBy, StartedAt: OptionalTime(r.StartedAt), DurationMs: Millis(r.Duration), Outcome: AttemptSucceeded}, true
 }
 
-func attemptOfMesh(a mesh.Attempt) client.Attempt {
-	message, stack := Apart(a.ErrorMessage)
-	return client.Attempt{Attempt: a.Number, Instance: a.Instance, StartedAt: Utc(a.StartedAt), DurationMs: Millis(a.Duration),
+func attemptFromRecord(a mesh.Attempt) client.Attempt {
+	message, stack := SplitStack(a.ErrorMessage)
+	return client.Attempt{Attempt: a.Number, Instance: a.Instance, StartedAt: UTC(a.StartedAt), DurationMs: Millis(a.Duration),
 		Outcome: AttemptOutcome(a.ErrorCode), ErrorCode: a.ErrorCode, ErrorMessage: message, Stack: stack}
 }
 
-func AttemptsOfMesh(list []mesh.Attempt) []client.Attempt {
+func Attempts(list []mesh.Attempt) []client.Attempt {
 	var to []client.Attempt
 	for _, a := range list {
-		to = append(to, attemptOfMesh(a))
+		to = append(to, attemptFromRecord(a))
 	}
 	return to
 }
 
-func RecordOf(r *mesh.Record) client.FailureRecord {
-	message, _ := Apart(r.ErrorMessage) // the attempt has the stack
+func FailureRecord(r *mesh.Record) client.FailureRecord {
+	message, _ := SplitStack(r.ErrorMessage) // the attempt has the stack
 	return client.FailureRecord{
 		Subscription: r.Subscription, Status: r.Status, Generation: r.Generation, RetryCount: r.RetryCount, MaxRetries: r.MaxRetries, Exhausted: r.Exhausted,
-		NextRetryAt: Utc(r.NextRetryAt), ErrorCode: r.ErrorCode, ErrorMessage: message, DecidedBy: r.DecidedBy, Reason: r.Reason, UpdatedAt: Utc(r.UpdatedAt),
-		Attempts: AttemptsOfMesh(r.Attempts),
+		NextRetryAt: UTC(r.NextRetryAt), ErrorCode: r.ErrorCode, ErrorMessage: message, DecidedBy: r.DecidedBy, Reason: r.Reason, UpdatedAt: UTC(r.UpdatedAt),
+		Attempts: Attempts(r.Attempts),
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// FreshnessOf reports how current a view is. It returns an error if the view was never loaded.
-func FreshnessOf(f mesh.Freshness, of string) (client.Freshness, error) {
+// Freshness reports how current a view is. It returns an error if the view was never loaded.
+func Freshness(f mesh.Freshness, of string) (client.Freshness, error) {
 	if f.AsOf.IsZero() {
 		return client.Freshness{}, fmt.Errorf("%w: the %s were not read from NATS yet", problem.ErrUnavailable, of)
 	}

@@ -10,8 +10,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// PayloadOf takes the one of the two ways in which a payload may be given.
-func PayloadOf(raw json.RawMessage, base64Text string) ([]byte, error) {
+// DecodePayload takes the one of the two ways in which a payload may be given.
+func DecodePayload(raw json.RawMessage, base64Text string) ([]byte, error) {
 	switch {
 	case len(raw) > 0 && base64Text != "":
 		return nil, &mesh.FieldError{Field: "payloadBase64", Reason: "must not be given together with payload"}
@@ -25,9 +25,9 @@ func PayloadOf(raw json.RawMessage, base64Text string) ([]byte, error) {
 	return payload, nil
 }
 
-// ShowPayload gives a payload in the one of the two ways that keeps it byte for byte. json.Valid allows any byte in a string, but a
+// Payload gives a payload in the one of the two ways that keeps it byte for byte. json.Valid allows any byte in a string, but a
 // response must be UTF-8.
-func ShowPayload(payload []byte, contentType string) (raw json.RawMessage, base64Text string) {
+func Payload(payload []byte, contentType string) (raw json.RawMessage, base64Text string) {
 	media, _, _ := mime.ParseMediaType(contentType)
 	switch {
 	case len(payload) == 0:

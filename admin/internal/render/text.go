@@ -15,7 +15,7 @@ func Count(n int, noun string) string {
 
 func OrZero[T any](p *T) T { return *cmp.Or(p, new(T)) }
 
-func Convert(from, to any) error {
+func ViaJSON(from, to any) error {
 	text, err := json.Marshal(from)
 	if err == nil {
 		err = json.Unmarshal(text, to)

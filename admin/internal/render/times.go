@@ -2,14 +2,14 @@ package render
 
 import "time"
 
-func TimeOf(t *time.Time) time.Time {
+func OptionalTime(t *time.Time) time.Time {
 	if t == nil {
 		return time.Time{}
 	}
 	return t.UTC()
 }
 
-func Utc(t time.Time) time.Time {
+func UTC(t time.Time) time.Time {
 	if t.IsZero() {
 		return t
 	}

@@ -22,9 +22,9 @@ import (
 	"jetmesh/saga"
 )
 
-// SagaDeaths reports dead sagas to the notifier. It reads them from the table, whichever process gave them up. The admin servers of
+// Watcher reports dead sagas to the notifier. It reads them from the table, whichever process gave them up. The admin servers of
 // an outbox share a checkpoint, and the dedupe key merges concurrent reports.
-type SagaDeaths struct {
+type Watcher struct {
 	sagas    saga.Operator
 	notifier *notify.Notifier
 	Bucket   bucket.Bucket
@@ -32,27 +32,27 @@ type SagaDeaths struct {
 	log      zerolog.Logger
 }
 
-func NewSagaDeaths(d *handler.Deps, log zerolog.Logger) *SagaDeaths {
-	return &SagaDeaths{d.Sagas, d.Notifier, bucket.NewBucket(d.Mesh), d.Outbox, log}
+func NewWatcher(d *handler.Deps, log zerolog.Logger) *Watcher {
+	return &Watcher{d.Sagas, d.Notifier, bucket.New(d.Mesh), d.Outbox, log}
 }
 
 const (
-	// DeathsKey, followed by an outbox's id, holds up to when its deaths were reported. The bare key is shared by all outboxes:
+	// CheckpointKey, followed by an outbox's id, holds up to when its deaths were reported. The bare key is shared by all outboxes:
 	// older servers use it, and an outbox without a key of its own begins there.
-	DeathsKey   = "saga-deaths"
-	deathsEvery = 5 * time.Second
-	// deathsOverlap is how long a transaction may take that gives a saga up. It is below every dedupe window.
-	deathsOverlap = 30 * time.Second
-	// deathsMostAge is the age of the oldest death still reported after a long time without an admin server.
-	deathsMostAge = 24 * time.Hour
-	deathsAtOnce  = 1000
+	CheckpointKey = "saga-deaths"
+	pollInterval  = 5 * time.Second
+	// overlap is how long a transaction may take that gives a saga up. It is below every dedupe window.
+	overlap = 30 * time.Second
+	// maxAge is the age of the oldest death still reported after a long time without an admin server.
+	maxAge   = 24 * time.Hour
+	pageSize = 1000
 )
 
 // Run looks until ctx ends.
-func (d *SagaDeaths) Run(ctx context.Context) error {
+func (d *Watcher) Run(ctx context.Context) error {
 	failing := false
-	for range retry.NowAndEvery(ctx, deathsEvery) {
-		switch err := d.Look(ctx); {
+	for range retry.NowAndEvery(ctx, pollInterval) {
+		switch err := d.Poll(ctx); {
 		case err != nil && ctx.Err() == nil && !failing:
 			failing = true
 			logging.Retry(d.log, err).Msg("cannot send notifications of dead sagas; retrying")
@@ -64,11 +64,11 @@ func (d *SagaDeaths) Run(ctx context.Context) error {
 	return nil
 }
 
-// Look reports the sagas that died since the checkpoint. Deaths before the very first look are not reported.
-func (d *SagaDeaths) Look(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*deathsEvery)
+// Poll reports the sagas that died since the checkpoint. Deaths before the very first look are not reported.
+func (d *Watcher) Poll(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*pollInterval)
 	defer cancel()
-	shared, sharedRevision, err := d.Load(ctx, DeathsKey)
+	shared, sharedRevision, err := d.Load(ctx, CheckpointKey)
 	if err != nil {
 		return err
 	}
@@ -83,12 +83,12 @@ func (d *SagaDeaths) Look(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	key := DeathsKey + "." + own.Mark()
+	key := CheckpointKey + "." + own.Current()
 	told, revision, err := d.Load(ctx, key)
 	// Without a checkpoint, go on from that of a former id, or from the one that older servers keep for this database.
-	for _, earlier := range append(own.Marks()[1:], fmt.Sprintf("%x", sha256.Sum256([]byte(home+" "+string(schema))))) {
+	for _, earlier := range append(own.All()[1:], fmt.Sprintf("%x", sha256.Sum256([]byte(home+" "+string(schema))))) {
 		if err == nil && told.IsZero() {
-			told, _, err = d.Load(ctx, DeathsKey+"."+earlier)
+			told, _, err = d.Load(ctx, CheckpointKey+"."+earlier)
 		}
 	}
 	if err != nil {
@@ -96,19 +96,19 @@ func (d *SagaDeaths) Look(ctx context.Context) error {
 	}
 	upTo := cmp.Or(shared, now)
 	if !told.IsZero() {
-		upTo, err = d.tell(ctx, told, now)
+		upTo, err = d.notifySince(ctx, told, now)
 	}
 	if upTo.After(told) || revision == 0 && !upTo.IsZero() {
 		err = errors.Join(err, d.Store(ctx, key, upTo, revision))
 	}
 	if upTo.After(shared) {
-		err = errors.Join(err, d.Store(ctx, DeathsKey, upTo, sharedRevision))
+		err = errors.Join(err, d.Store(ctx, CheckpointKey, upTo, sharedRevision))
 	}
 	return err
 }
 
 // Load returns the zero time if nothing is stored.
-func (d *SagaDeaths) Load(ctx context.Context, key string) (at time.Time, revision uint64, err error) {
+func (d *Watcher) Load(ctx context.Context, key string) (at time.Time, revision uint64, err error) {
 	data, revision, found, err := d.Bucket.Get(ctx, key)
 	if err != nil || !found {
 		return at, revision, err
@@ -119,19 +119,19 @@ func (d *SagaDeaths) Load(ctx context.Context, key string) (at time.Time, revisi
 	return at, revision, nil
 }
 
-// tell returns the new checkpoint. It lies past the last death, which would otherwise be reported again after its dedupe window.
-func (d *SagaDeaths) tell(ctx context.Context, told, now time.Time) (time.Time, error) {
-	from := told.Add(-deathsOverlap)
-	if oldest := now.Add(-deathsMostAge); from.Before(oldest) {
+// notifySince returns the new checkpoint. It lies past the last death, which would otherwise be reported again after its dedupe window.
+func (d *Watcher) notifySince(ctx context.Context, told, now time.Time) (time.Time, error) {
+	from := told.Add(-overlap)
+	if oldest := now.Add(-maxAge); from.Before(oldest) {
 		from = oldest
 	}
 	for found := false; ; {
-		dead, err := d.sagas.Died(ctx, from, deathsAtOnce)
+		dead, err := d.sagas.Died(ctx, from, pageSize)
 		if err != nil {
 			return told, err
 		}
 		for i := range dead {
-			if err := d.notifier.NotifyPrograms(ctx, deathOf(&dead[i])); err != nil {
+			if err := d.notifier.NotifyPrograms(ctx, notificationOf(&dead[i])); err != nil {
 				return told, err
 			}
 			if at := dead[i].SettledAt; at.After(told) {
@@ -139,7 +139,7 @@ func (d *SagaDeaths) tell(ctx context.Context, told, now time.Time) (time.Time, 
 			}
 		}
 		found = found || len(dead) > 0
-		if len(dead) < deathsAtOnce || !dead[len(dead)-1].SettledAt.After(from) {
+		if len(dead) < pageSize || !dead[len(dead)-1].SettledAt.After(from) {
 			if found && now.After(told) {
 				told = now
 			}
@@ -149,7 +149,7 @@ func (d *SagaDeaths) tell(ctx context.Context, told, now time.Time) (time.Time, 
 	}
 }
 
-func (d *SagaDeaths) Store(ctx context.Context, key string, at time.Time, revision uint64) error {
+func (d *Watcher) Store(ctx context.Context, key string, at time.Time, revision uint64) error {
 	data, err := json.Marshal(at.UTC())
 	if err != nil {
 		return fmt.Errorf("admin: encode the checkpoint of dead saga notifications: %w", err)
@@ -161,7 +161,7 @@ func (d *SagaDeaths) Store(ctx context.Context, key string, at time.Time, revisi
 }
 
 // A saga that was replayed and died again is reported again.
-func deathOf(s *saga.Saga) notify.Notification {
+func notificationOf(s *saga.Saga) notify.Notification {
 	return notify.Notification{
 		Source: notify.SourceSagaDead, Key: fmt.Sprintf("%s:%s:%s:%d", notify.SourceSagaDead, s.Name, s.ID, s.Epoch), At: s.SettledAt.UTC(),
 		BusinessID: s.ID, Type: s.Name, AggregateType: "saga", AggregateID: s.ID, Status: s.Outcome, RetryCount: s.Attempts, MaxRetries: saga.MaxPasses,

@@ -14,30 +14,30 @@ import (
 	"jetmesh/admin/internal/spec"
 )
 
-// act runs a mutating operation: once per Idempotency-Key, and only after an audit entry.
-func (x *exchange) act(ctx context.Context) error {
+// runAction runs a mutating operation: once per Idempotency-Key, and only after an audit entry.
+func (x *exchange) runAction(ctx context.Context) error {
 	var mark string
 	var revision uint64
-	if key := unquoted(x.c.Get(idempotency.HeaderIdempotency)); key != "" {
-		earlier, name, at, err := x.begin(ctx, key)
+	if key := unquoteKey(x.c.Get(idempotency.Header)); key != "" {
+		earlier, name, at, err := x.claimKey(ctx, key)
 		if err != nil {
-			p := problem.ProblemOf(err)
-			if x.note(ctx, audit.OutcomeRefused, p.Status, p.Code, "", "") != nil {
-				p.Header(headerAudit, "missing")
+			p := problem.Of(err)
+			if x.writeAudit(ctx, audit.OutcomeRefused, p.Status, p.Code, "", "") != nil {
+				p.WithHeader(headerAudit, "missing")
 			}
-			return x.answer(p)
+			return x.fail(p)
 		}
 		if earlier != nil {
-			return x.repeat(ctx, earlier)
+			return x.replayResponse(ctx, earlier)
 		}
 		mark, revision = name, at
 	}
-	if err := x.note(ctx, audit.OutcomeBegun, 0, "", "", ""); err != nil {
+	if err := x.writeAudit(ctx, audit.OutcomeBegun, 0, "", "", ""); err != nil {
 		x.s.metrics.auditFailures.Inc()
-		p := problem.Problemf(503, problem.CodeUnavailable, problem.Plain(audit.ErrAuditAway)).Header(headerAudit, "missing").Header(fiber.HeaderRetryAfter, "1")
+		p := problem.New(503, problem.CodeUnavailable, problem.Message(audit.ErrUnavailable)).WithHeader(headerAudit, "missing").WithHeader(fiber.HeaderRetryAfter, "1")
 		p.Cause = err
-		x.finish(ctx, mark, revision, p.Status, p.Code)
-		return x.answer(p)
+		x.storeResponse(ctx, mark, revision, p.Status, p.Code)
+		return x.fail(p)
 	}
 	status, code, target, event := 500, problem.CodeInternal, "", "" // unless it gets further
 	defer func() {
@@ -48,12 +48,12 @@ func (x *exchange) act(ctx context.Context) error {
 		case status >= 400:
 			outcome = audit.OutcomeRefused
 		}
-		if err := x.note(ctx, outcome, status, code, target, event); err != nil {
+		if err := x.writeAudit(ctx, outcome, status, code, target, event); err != nil {
 			x.s.metrics.auditFailures.Inc()
 			x.s.log.Error().Err(err).Str("request_id", x.requestID).Str("action", x.op.ID).Msg("the outcome of an action is missing in the audit log")
 			x.c.Set(headerAudit, "missing")
 		}
-		x.finish(ctx, mark, revision, status, code)
+		x.storeResponse(ctx, mark, revision, status, code)
 	}()
 	if err := x.perform(ctx); err != nil {
 		return err
@@ -62,18 +62,18 @@ func (x *exchange) act(ctx context.Context) error {
 	return nil
 }
 
-// begin is [repeats.begin] for this request.
-func (x *exchange) begin(ctx context.Context, key string) (earlier *idempotency.Answer, name string, revision uint64, err error) {
-	if onRows(x.op) {
-		if x.outbox, err = x.s.deps.Outbox.Known(ctx); err != nil {
+// claimKey is [repeats.begin] for this request.
+func (x *exchange) claimKey(ctx context.Context, key string) (earlier *idempotency.Response, name string, revision uint64, err error) {
+	if usesOutboxTables(x.op) {
+		if x.outbox, err = x.s.deps.Outbox.ReadOrLast(ctx); err != nil {
 			return nil, "", 0, err
 		}
 	}
-	return x.s.repeats.Begin(ctx, x.outbox, x.actor.TokenID, key, x.fingerprint())
+	return x.s.responses.Begin(ctx, x.outbox, x.actor.TokenID, key, x.fingerprint())
 }
 
-// onRows reports whether an operation acts on the tables of the server's outbox.
-func onRows(op *spec.Operation) bool {
+// usesOutboxTables reports whether an operation acts on the tables of the server's outbox.
+func usesOutboxTables(op *spec.Operation) bool {
 	resource, _, _ := strings.Cut(strings.TrimPrefix(op.Path, "/api/v1/admin/outbox/"), "/")
 	return resource == "events" || resource == "scheduled-events" || resource == "sagas" ||
 		op.ID == "redeliverToWebhookEndpoint" || op.ID == "replayToWebhookEndpoint"
@@ -103,23 +103,23 @@ func (x *exchange) outcome() (status int, code, target, event string) {
 	return status, said.Code, said.ID, said.EventID
 }
 
-// finish stores the response for repeats. If storing fails the response is still sent, and a repeat finds the action done.
-func (x *exchange) finish(ctx context.Context, mark string, revision uint64, status int, code string) {
+// storeResponse stores the response for repeats. If storing fails the response is still sent, and a repeat finds the action done.
+func (x *exchange) storeResponse(ctx context.Context, mark string, revision uint64, status int, code string) {
 	if mark == "" {
 		return
 	}
-	a := idempotency.Answer{Fingerprint: x.fingerprint(), Outbox: x.outbox.Mark(), Status: status, Body: x.c.Response().Body(), Headers: map[string]string{}}
+	a := idempotency.Response{Fingerprint: x.fingerprint(), Outbox: x.outbox.Current(), Status: status, Body: x.c.Response().Body(), Headers: map[string]string{}}
 	for _, name := range []string{fiber.HeaderContentType, fiber.HeaderETag, fiber.HeaderLocation} {
 		if value := x.c.GetRespHeader(name); value != "" {
 			a.Headers[name] = value
 		}
 	}
-	if err := x.s.repeats.End(ctx, mark, revision, a, code); err != nil {
+	if err := x.s.responses.End(ctx, mark, revision, a, code); err != nil {
 		x.s.log.Warn().Err(err).Str("request_id", x.requestID).Msg("cannot store the response for an Idempotency-Key")
 	}
 }
 
-func (x *exchange) repeat(ctx context.Context, a *idempotency.Answer) error {
+func (x *exchange) replayResponse(ctx context.Context, a *idempotency.Response) error {
 	for name, value := range a.Headers {
 		x.c.Set(name, value)
 	}
@@ -133,14 +133,14 @@ func (x *exchange) repeat(ctx context.Context, a *idempotency.Answer) error {
 		outcome = audit.OutcomeRefused
 	}
 	_, _, target, event := x.outcome()
-	if x.note(ctx, outcome, a.Status, "repeated", target, event) != nil {
+	if x.writeAudit(ctx, outcome, a.Status, "repeated", target, event) != nil {
 		x.c.Set(headerAudit, "missing")
 	}
 	return nil
 }
 
-// unquoted is an Idempotency-Key, which may come as a string of RFC 8941.
-func unquoted(key string) string {
+// unquoteKey is an Idempotency-Key, which may come as a string of RFC 8941.
+func unquoteKey(key string) string {
 	if len(key) > 1 && key[0] == '"' && key[len(key)-1] == '"' {
 		return key[1 : len(key)-1]
 	}

@@ -11,9 +11,9 @@ import (
 	"jetmesh/mesh"
 )
 
-// note writes an entry to the audit log. A preview changes nothing, so it gets none.
-func (x *exchange) note(ctx context.Context, outcome string, status int, code, target, event string) error {
-	e := x.entry(outcome, status, code)
+// writeAudit writes an entry to the audit log. A preview changes nothing, so it gets none.
+func (x *exchange) writeAudit(ctx context.Context, outcome string, status int, code, target, event string) error {
+	e := x.auditEntry(outcome, status, code)
 	if e.DryRun {
 		return nil
 	}
@@ -26,14 +26,14 @@ func (x *exchange) note(ctx context.Context, outcome string, status int, code, t
 	return x.s.deps.Audit.Write(ctx, e)
 }
 
-// entry builds the request's audit entry.
-func (x *exchange) entry(outcome string, status int, code string) client.AuditEntry {
+// auditEntry builds the request's audit entry.
+func (x *exchange) auditEntry(outcome string, status int, code string) client.AuditEntry {
 	e := client.AuditEntry{
 		At: time.Now().UTC(), Actor: x.actor.Name, TokenId: x.actor.TokenID, Remote: x.c.Context().RemoteIP().String(), Action: x.op.ID,
 		Permission: x.op.Permission, Outcome: client.AuditEntryOutcome(outcome), Status: status, Code: code, RequestId: x.requestID,
 		Outbox: x.s.deps.Outbox.Name,
 	}
-	for _, value := range x.values { // a path has one at most
+	for _, value := range x.pathValues { // a path has one at most
 		if text, err := url.PathUnescape(value); err == nil {
 			e.Target = text
 		}
@@ -45,7 +45,7 @@ func (x *exchange) entry(outcome string, status int, code string) client.AuditEn
 		Reason string `json:"reason"`
 		DryRun bool   `json:"dryRun"`
 	}
-	if x.known && (len(x.body) <= maxActionBody || len(x.op.Raw) > 0) && json.Unmarshal(x.body, &said) == nil {
+	if x.authenticated && (len(x.body) <= maxActionBody || len(x.op.RawFields) > 0) && json.Unmarshal(x.body, &said) == nil {
 		e.Reason, e.DryRun = said.Reason, said.DryRun && x.op.Body != nil && x.op.Body.Properties["dryRun"] != nil
 	}
 	return e

@@ -16,20 +16,20 @@ import (
 )
 
 // onlyKnownHosts checks the host name on routes that need no token.
-func (s *APIServer) onlyKnownHosts(c *fiber.Ctx) error {
+func (s *Server) onlyKnownHosts(c *fiber.Ctx) error {
 	// Load balancers may ask without one, and browsers never do.
 	if host := string(c.Context().Host()); host != "" && !s.hostAllowed(host) {
-		return s.writeProblem(c, secure(c), strangeHost())
+		return s.writeProblem(c, setCommonHeaders(c), unknownHost())
 	}
 	return c.Next()
 }
 
-func strangeHost() *problem.Problem {
-	return problem.Problemf(403, problem.CodeCrossSite, "this server does not accept that host name: add it to --admin-hosts")
+func unknownHost() *problem.Problem {
+	return problem.New(403, problem.CodeCrossSite, "this server does not accept that host name: add it to --admin-hosts")
 }
 
 // hostAllowed keeps pages off that reach this server by a name of their own. Addresses cannot be made to lead elsewhere.
-func (s *APIServer) hostAllowed(host string) bool {
+func (s *Server) hostAllowed(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
@@ -56,7 +56,7 @@ func sameSite(c *fiber.Ctx) bool {
 
 func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 	if x.s.Cfg.Anonymous {
-		x.actor, x.known = access.Caller{Name: "anonymous", Needs: x.op.Permission}, true
+		x.actor, x.authenticated = access.Actor{Name: "anonymous", Permission: x.op.Permission}, true
 		return nil
 	}
 	header := x.c.Get(fiber.HeaderAuthorization)
@@ -65,17 +65,17 @@ func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 		scheme, text = "Bearer", cookie
 	}
 	if text == "" || !strings.EqualFold(scheme, "Bearer") {
-		return problem.Problemf(401, problem.CodeNoToken, "a token is missing: Authorization: Bearer mesh_…, from `jetmesh token create`").
-			Header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh"`)
+		return problem.New(401, problem.CodeNoToken, "a token is missing: Authorization: Bearer mesh_…, from `jetmesh token create`").
+			WithHeader(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh"`)
 	}
 	token, err := x.s.deps.Tokens.Authenticate(ctx, strings.TrimSpace(text))
-	if errors.Is(err, access.ErrNoToken) {
-		return problem.Problemf(401, problem.CodeNoToken, problem.Plain(err)).Header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh", error="invalid_token"`)
+	if errors.Is(err, access.ErrInvalidToken) {
+		return problem.New(401, problem.CodeNoToken, problem.Message(err)).WithHeader(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh", error="invalid_token"`)
 	}
 	if err != nil {
-		return problem.ProblemOf(err)
+		return problem.Of(err)
 	}
-	x.actor, x.known = access.Caller{Name: token.Name, TokenID: token.ID, Token: token, Secret: strings.TrimSpace(text), Needs: x.op.Permission}, true
+	x.actor, x.authenticated = access.Actor{Name: token.Name, TokenID: token.ID, Token: token, Secret: strings.TrimSpace(text), Permission: x.op.Permission}, true
 	if user := x.c.Get(x.s.Cfg.ProxyUserHeader); x.s.Cfg.ProxyUserHeader != "" && user != "" && x.fromProxy() {
 		x.actor.Name = clip.Text(user, 128)
 	}
@@ -85,16 +85,16 @@ func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 	if token.May(x.op.Permission) {
 		return nil
 	}
-	if x.op.Own { // the token that started a job may control it
-		own, err := x.s.deps.Jobs.BegunBy(ctx, x.values["id"], token.ID)
+	if x.op.OpenToCreator { // the token that started a job may control it
+		own, err := x.s.deps.Jobs.StartedBy(ctx, x.pathValues["id"], token.ID)
 		if err != nil {
-			return problem.ProblemOf(err)
+			return problem.Of(err)
 		}
 		if own {
 			return nil
 		}
 	}
-	return access.Lacks(x.op.Permission)
+	return access.Denied(x.op.Permission)
 }
 
 // tenantOperations are all that a tenant's token may call, beside tenantJobOperations on jobs that it began. Each one that takes an
@@ -112,12 +112,12 @@ func (x *exchange) authorizeTenant(ctx context.Context) *problem.Problem {
 	allowed := slices.Contains(tenantOperations, x.op.ID)
 	if slices.Contains(tenantJobOperations, x.op.ID) {
 		var err error
-		if allowed, err = x.s.deps.Jobs.BegunBy(ctx, x.values["id"], x.actor.TokenID); err != nil {
-			return problem.ProblemOf(err)
+		if allowed, err = x.s.deps.Jobs.StartedBy(ctx, x.pathValues["id"], x.actor.TokenID); err != nil {
+			return problem.Of(err)
 		}
 	}
 	if !allowed {
-		return problem.Problemf(403, problem.CodeDenied, "the token is limited to the webhook endpoints of its tenant")
+		return problem.New(403, problem.CodeDenied, "the token is limited to the webhook endpoints of its tenant")
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func (x *exchange) reserve(ctx context.Context) *problem.Problem {
 	}
 	size := int64(min(len(x.body), bodyBudget))
 	if x.s.bodies.Acquire(ctx, size) != nil {
-		return problem.Problemf(429, problem.CodeTooMany, "too many large requests are in progress: wait, and try again").Header(fiber.HeaderRetryAfter, "1")
+		return problem.New(429, problem.CodeTooMany, "too many large requests are in progress: wait, and try again").WithHeader(fiber.HeaderRetryAfter, "1")
 	}
 	x.reserved = size
 	return nil

@@ -23,21 +23,21 @@ const (
 	conflictTimeout = 3 * time.Second
 )
 
-// harmless are the operations that leave their target as it is.
-var harmless = map[string]bool{"pingWebhookEndpoint": true, "redeliverToWebhookEndpoint": true, "replayToWebhookEndpoint": true, "testNotificationRule": true}
+// leavesTargetUnchanged are the operations that leave their target as it is.
+var leavesTargetUnchanged = map[string]bool{"pingWebhookEndpoint": true, "redeliverToWebhookEndpoint": true, "replayToWebhookEndpoint": true, "testNotificationRule": true}
 
 // explainConflict adds the last operator's action to the refusal of an action on a record that has changed.
 func (x *exchange) explainConflict(ctx context.Context, err error) error {
-	if err == nil || x.values["id"] == "" {
+	if err == nil || x.pathValues["id"] == "" {
 		return err
 	}
-	p := problem.ProblemOf(err)
+	p := problem.Of(err)
 	if p.Code != problem.CodePrecondition && p.Code != problem.CodeTransition {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, conflictTimeout)
 	defer cancel()
-	if e := x.lastAction(ctx, x.values["id"]); e != nil {
+	if e := x.lastAction(ctx, x.pathValues["id"]); e != nil {
 		p.LastAction = &client.AuditEntry{Seq: e.Seq, At: e.At, Actor: e.Actor, Action: e.Action, Target: e.Target, Outcome: e.Outcome, Reason: e.Reason}
 		p.Detail += fmt.Sprintf("; the last action on it was %s by %s at %s", e.Action, e.Actor, e.At.UTC().Format(time.RFC3339))
 		if e.Reason != "" {
@@ -60,7 +60,7 @@ func (x *exchange) lastAction(ctx context.Context, id string) *client.AuditEntry
 		if rec != nil {
 			job = rec.DecisionID
 		}
-		allowed = allowed || x.actor.Hidden(access.ViewEvents, row.Consumer) == ""
+		allowed = allowed || x.actor.MissingPermission(access.ViewEvents, row.Consumer) == ""
 	case "compensation-commands":
 		cmd, _, err := s.Commands.Get(ctx, id)
 		if err != nil {
@@ -71,8 +71,8 @@ func (x *exchange) lastAction(ctx context.Context, id string) *client.AuditEntry
 	if !allowed {
 		return nil
 	}
-	entries, _, err := s.Audit.About(ctx, s.Now().Add(-conflictWindow), func(e *client.AuditEntry) bool {
-		return e.Outcome == audit.OutcomeOK && e.Code == "" && !harmless[e.Action] && (e.Target == id || job != "" && e.Target == job && !strings.HasSuffix(e.Action, "Job"))
+	entries, _, err := s.Audit.Since(ctx, s.Now().Add(-conflictWindow), func(e *client.AuditEntry) bool {
+		return e.Outcome == audit.OutcomeOK && e.Code == "" && !leavesTargetUnchanged[e.Action] && (e.Target == id || job != "" && e.Target == job && !strings.HasSuffix(e.Action, "Job"))
 	})
 	if err != nil || len(entries) == 0 {
 		return nil

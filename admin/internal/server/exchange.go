@@ -27,34 +27,34 @@ const maxActionBody = 1 << 20
 
 // An exchange is one request on its way to its answer.
 type exchange struct {
-	s         *APIServer
-	c         *fiber.Ctx
-	op        *spec.Operation // nil if the request matches no API operation
-	values    map[string]string
-	requestID string
-	actor     access.Caller
-	known     bool // the caller is authenticated
-	body      []byte
-	reserved  int64           // bytes of the budget for large bodies
-	outbox    bucket.OutboxID // of an operation on rows that has an Idempotency-Key
+	s             *Server
+	c             *fiber.Ctx
+	op            *spec.Operation // nil if the request matches no API operation
+	pathValues    map[string]string
+	requestID     string
+	actor         access.Actor
+	authenticated bool // the caller is authenticated
+	body          []byte
+	reserved      int64           // bytes of the budget for large bodies
+	outbox        bucket.OutboxID // of an operation on rows that has an Idempotency-Key
 }
 
 // serve handles every request.
-func (s *APIServer) serve(c *fiber.Ctx) (err error) {
+func (s *Server) serve(c *fiber.Ctx) (err error) {
 	began := time.Now()
-	x := &exchange{s: s, c: c, requestID: secure(c)}
+	x := &exchange{s: s, c: c, requestID: setCommonHeaders(c)}
 	defer func() {
 		if v := recover(); v != nil {
 			s.log.Error().Str("request_id", x.requestID).Str("panic", fmt.Sprint(v)).Bytes("stack", debug.Stack()).Msg("an operation panicked")
-			err = x.answer(problem.Problemf(500, problem.CodeInternal, "internal error; search the server's log for this request id"))
+			err = x.fail(problem.New(500, problem.CodeInternal, "internal error; search the server's log for this request id"))
 		}
 		s.metrics.observe(x.op, c.Response().StatusCode(), time.Since(began))
 	}()
 	select {
-	case s.working <- struct{}{}:
-		defer func() { <-s.working }()
+	case s.inFlight <- struct{}{}:
+		defer func() { <-s.inFlight }()
 	default:
-		return x.answer(problem.Problemf(429, problem.CodeTooMany, fmt.Sprintf("%d requests are in progress: wait, and try again", cap(s.working))).Header(fiber.HeaderRetryAfter, "1"))
+		return x.fail(problem.New(429, problem.CodeTooMany, fmt.Sprintf("%d requests are in progress: wait, and try again", cap(s.inFlight))).WithHeader(fiber.HeaderRetryAfter, "1"))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.Cfg.RequestTimeout)
 	defer cancel()
@@ -71,7 +71,7 @@ func (x *exchange) run(ctx context.Context) error {
 		return x.c.Next()
 	}
 	var methods []string
-	if x.op, x.values, methods = x.s.Cfg.Spec.Match(method, path); x.op == nil {
+	if x.op, x.pathValues, methods = x.s.Cfg.Spec.Match(method, path); x.op == nil {
 		if path == "/openapi.json" {
 			methods = []string{fiber.MethodGet}
 		}
@@ -79,34 +79,34 @@ func (x *exchange) run(ctx context.Context) error {
 			methods = append(methods, fiber.MethodHead)
 		}
 		if len(methods) > 0 {
-			return x.answer(problem.Problemf(405, problem.CodeMethod, "the path allows "+strings.Join(methods, " and ")+" alone").Header(fiber.HeaderAllow, strings.Join(methods, ", ")))
+			return x.fail(problem.New(405, problem.CodeMethod, "the path allows "+strings.Join(methods, " and ")+" alone").WithHeader(fiber.HeaderAllow, strings.Join(methods, ", ")))
 		}
-		return x.answer(problem.Problemf(404, problem.CodeNoPath, "there is no such path: GET /openapi.json lists them"))
+		return x.fail(problem.New(404, problem.CodeNoPath, "there is no such path: GET /openapi.json lists them"))
 	}
 	x.body = bytes.TrimPrefix(x.c.Request().Body(), []byte(input.BOM)) // not Ctx.Body, which would decompress it
 	x.canonicalPath()
-	if p := x.refuse(ctx); p != nil {
+	if p := x.admit(ctx); p != nil {
 		if x.op.Method == fiber.MethodGet {
-			return x.answer(p)
+			return x.fail(p)
 		}
-		e := x.entry(audit.OutcomeRefused, p.Status, p.Code)
+		e := x.auditEntry(audit.OutcomeRefused, p.Status, p.Code)
 		note := x.s.deps.Audit.Write
-		if !x.known {
-			note = x.s.Refusals.Note
+		if !x.authenticated {
+			note = x.s.Refusals.Record
 		}
 		if err := note(ctx, e); err != nil {
-			p.Header(headerAudit, "missing")
+			p.WithHeader(headerAudit, "missing")
 		}
-		return x.answer(p)
+		return x.fail(p)
 	}
-	ctx = traced(access.WithActor(ctx, x.actor), x.c.Get("traceparent"), x.c.Get("tracestate"))
+	ctx = withTraceContext(access.WithActor(ctx, x.actor), x.c.Get("traceparent"), x.c.Get("tracestate"))
 	if x.op.Method == fiber.MethodGet {
 		return x.perform(ctx)
 	}
 	if audit.IsSession(x.op.ID) {
 		return x.session(ctx)
 	}
-	return x.act(ctx)
+	return x.runAction(ctx)
 }
 
 // canonicalPath rewrites the id in the path, so that authorization, the audit log and the operation see the same one.
@@ -114,40 +114,40 @@ func (x *exchange) canonicalPath() {
 	if x.op.ID == "trace" || strings.Contains(x.op.Path, "/webhook-event-types/") { // these take the user's text
 		return
 	}
-	if text, err := url.PathUnescape(x.values["id"]); err == nil && input.ID(text) != text {
-		x.values["id"] = input.ID(text)
+	if text, err := url.PathUnescape(x.pathValues["id"]); err == nil && input.ID(text) != text {
+		x.pathValues["id"] = input.ID(text)
 	}
 }
 
-// refuse returns the reason to refuse a request, or nil.
-func (x *exchange) refuse(ctx context.Context) *problem.Problem {
+// admit returns the reason to refuse a request, or nil.
+func (x *exchange) admit(ctx context.Context) *problem.Problem {
 	if !x.s.hostAllowed(string(x.c.Context().Host())) {
-		return strangeHost()
+		return unknownHost()
 	}
 	if x.op.Method != fiber.MethodGet && !sameSite(x.c) {
-		return problem.Problemf(403, problem.CodeCrossSite, "cross-site requests are not allowed")
+		return problem.New(403, problem.CodeCrossSite, "cross-site requests are not allowed")
 	}
 	if p := x.authenticate(ctx); p != nil {
 		return p
 	}
-	if len(x.body) > maxActionBody && len(x.op.Raw) == 0 {
-		return problem.Problemf(413, problem.CodeTooLarge, fmt.Sprintf("the body must have at most %d bytes", maxActionBody))
+	if len(x.body) > maxActionBody && len(x.op.RawFields) == 0 {
+		return problem.New(413, problem.CodeTooLarge, fmt.Sprintf("the body must have at most %d bytes", maxActionBody))
 	}
 	if p := x.reserve(ctx); p != nil {
 		return p
 	}
-	return x.op.Check(spec.Request{
-		Path: x.values, Query: string(x.c.Request().URI().QueryString()), Body: x.body,
+	return x.op.Validate(spec.Request{
+		Path: x.pathValues, Query: string(x.c.Request().URI().QueryString()), Body: x.body,
 		Headers: func(name string) (values []string) {
 			for _, v := range x.c.Request().Header.PeekAll(name) {
 				values = append(values, string(v))
 			}
-			if name == idempotency.HeaderIdempotency && len(values) == 1 {
-				values[0] = unquoted(values[0])
+			if name == idempotency.Header && len(values) == 1 {
+				values[0] = unquoteKey(values[0])
 			}
 			return values
 		},
-		Media: x.c.Get(fiber.HeaderContentType), Coding: x.c.Get(fiber.HeaderContentEncoding),
+		ContentType: x.c.Get(fiber.HeaderContentType), ContentEncoding: x.c.Get(fiber.HeaderContentEncoding),
 	})
 }
 
@@ -155,14 +155,14 @@ func (x *exchange) refuse(ctx context.Context) *problem.Problem {
 func (x *exchange) perform(ctx context.Context) error {
 	done, err := x.s.Operations[x.op.ID](ctx, x)
 	if err != nil {
-		return x.answer(problem.ProblemOf(err))
+		return x.fail(problem.Of(err))
 	}
-	done.Body = x.actor.Shown(done.Body)
+	done.Body = x.actor.Redact(done.Body)
 	return x.write(done)
 }
 
-// traced passes the request's trace on to the records that it creates. An invalid traceparent is ignored.
-func traced(ctx context.Context, parent, state string) context.Context {
+// withTraceContext passes the request's trace on to the records that it creates. An invalid traceparent is ignored.
+func withTraceContext(ctx context.Context, parent, state string) context.Context {
 	e := mesh.Event{TraceParent: parent, TraceState: state}
 	span, ok := e.SpanContext()
 	if !ok {
@@ -174,5 +174,5 @@ func traced(ctx context.Context, parent, state string) context.Context {
 
 // parameters returns the request's path, query and header parameters as one JSON object.
 func (x *exchange) parameters() ([]byte, error) {
-	return x.op.ParameterJSON(x.values, string(x.c.Request().URI().QueryString()), func(name string) string { return x.c.Get(name) })
+	return x.op.ParameterJSON(x.pathValues, string(x.c.Request().URI().QueryString()), func(name string) string { return x.c.Get(name) })
 }

@@ -6,17 +6,17 @@ import (
 	"jetmesh/saga/command"
 )
 
-// exhausted exports the number of commands that need an operator. It reads the in-memory view, so a scrape queries no server.
-type exhausted struct{ commands *command.View }
+// exhaustedCollector exports the number of commands that need an operator. It reads the in-memory view, so a scrape queries no server.
+type exhaustedCollector struct{ commands *command.View }
 
 var exhaustedCommands = prometheus.NewDesc("jetmesh_exhausted_commands",
 	"Exhausted compensation commands. An operator must replay, skip or mark them.", nil, nil)
 
 // Describe implements [prometheus.Collector].
-func (e exhausted) Describe(to chan<- *prometheus.Desc) { to <- exhaustedCommands }
+func (e exhaustedCollector) Describe(to chan<- *prometheus.Desc) { to <- exhaustedCommands }
 
 // Collect implements [prometheus.Collector]. A view that is stale tells nothing.
-func (e exhausted) Collect(to chan<- prometheus.Metric) {
+func (e exhaustedCollector) Collect(to chan<- prometheus.Metric) {
 	groups, fresh := e.commands.Summarize(command.Filter{Status: command.StatusFailed})
 	if fresh.Stale {
 		return

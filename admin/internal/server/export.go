@@ -34,7 +34,7 @@ const (
 )
 
 // exports returns the export operations. They share a bound on concurrency.
-func (h APIHandlers) exports() map[string]route {
+func (h Handlers) exports() map[string]route {
 	slots := make(chan struct{}, maxExports)
 	events := exportOf(slots, "events", exportPage, eventColumns, h.Ops.ListEvents)
 	withPayloads := exportOf(slots, "events", exportPageWithPayloads, append(eventColumns[:len(eventColumns):len(eventColumns)], payloadColumns...), h.listEventDetails)
@@ -57,7 +57,7 @@ type eventDetailPage struct {
 }
 
 // listEventDetails is ListEvents with payloads and headers.
-func (h APIHandlers) listEventDetails(ctx context.Context, r handler.In[client.ListEventsParams, handler.None]) (handler.Out, error) {
+func (h Handlers) listEventDetails(ctx context.Context, r handler.In[client.ListEventsParams, handler.None]) (handler.Out, error) {
 	listed, err := h.Ops.ListEvents(ctx, r)
 	if err != nil {
 		return handler.Out{}, err
@@ -74,21 +74,21 @@ func (h APIHandlers) listEventDetails(ctx context.Context, r handler.In[client.L
 		}
 		d := ops.EventDetailOf(&row)
 		d.MaxRetries = e.MaxRetries
-		access.ActorOf(ctx).ShowEvent(&d)
+		access.ActorOf(ctx).RedactEvent(&d)
 		details.Items = append(details.Items, d)
 	}
 	return handler.Out{Body: details}, nil
 }
 
 // listAllFailureGroups refuses a list that is cut, because a file cannot say so.
-func (h APIHandlers) listAllFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
+func (h Handlers) listAllFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
 	listed, err := h.Ops.ListFailureGroups(ctx, r)
 	if err != nil {
 		return handler.Out{}, err
 	}
-	list := access.ActorOf(ctx).Shown(listed.Body).(client.FailureGroupList)
+	list := access.ActorOf(ctx).Redact(listed.Body).(client.FailureGroupList)
 	if list.More {
-		return handler.Out{}, problem.Problemf(422, problem.CodeInvalid, fmt.Sprintf("there are more than %d groups: filter by consumer or eventType, or export the failed events", outbox.GroupsMost))
+		return handler.Out{}, problem.New(422, problem.CodeInvalid, fmt.Sprintf("there are more than %d groups: filter by consumer or eventType, or export the failed events", outbox.GroupsMost))
 	}
 	return handler.Out{Body: struct {
 		Items      []client.FailureGroup
@@ -106,7 +106,7 @@ func exportOf[P any](slots chan struct{}, name string, limit int, columns []stri
 		select {
 		case slots <- struct{}{}:
 		default:
-			return handler.Out{}, problem.Problemf(429, problem.CodeTooMany, fmt.Sprintf("%d exports are in progress: wait, and try again", maxExports)).Header(fiber.HeaderRetryAfter, "5")
+			return handler.Out{}, problem.New(429, problem.CodeTooMany, fmt.Sprintf("%d exports are in progress: wait, and try again", maxExports)).WithHeader(fiber.HeaderRetryAfter, "5")
 		}
 		e := &export{
 			s: x.s, actor: x.actor, requestID: x.requestID, conn: x.c.Context().Conn(), shutdown: x.c.Context().Done(), slots: slots,
@@ -130,15 +130,15 @@ func exportOf[P any](slots chan struct{}, name string, limit int, columns []stri
 }
 
 // withExports adds the exports to the other operations.
-func (h APIHandlers) withExports(operations map[string]route) map[string]route {
+func (h Handlers) withExports(operations map[string]route) map[string]route {
 	maps.Copy(operations, h.exports())
 	return operations
 }
 
 // An export is the body of a response. It outlives its exchange.
 type export struct {
-	s         *APIServer
-	actor     access.Caller
+	s         *Server
+	actor     access.Actor
 	requestID string
 	conn      net.Conn
 	shutdown  <-chan struct{}
@@ -197,10 +197,10 @@ func (e *export) readPage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	page := reflect.ValueOf(e.actor.Shown(listed.Body))
+	page := reflect.ValueOf(e.actor.Redact(listed.Body))
 	items := page.FieldByName("Items")
 	if fields := e.s.deps.Console.HiddenFields; len(fields) > 0 {
-		redact.Hide(items, fields)
+		redact.Payloads(items, fields)
 		e.s.hider.Response(items)
 	}
 	for i := range items.Len() {

@@ -47,7 +47,7 @@ func writeCSV(to *bytes.Buffer, columns []string, item reflect.Value) error {
 		if err != nil {
 			return err
 		}
-		cells[i] = inert(strings.ToValidUTF8(text, "\ufffd"))
+		cells[i] = escapeFormula(strings.ToValidUTF8(text, "\ufffd"))
 	}
 	return csv.NewWriter(to).WriteAll([][]string{cells})
 }
@@ -66,8 +66,8 @@ func cellOf(value reflect.Value) (string, error) {
 	return string(text), err
 }
 
-// inert keeps a spreadsheet from running a cell as a formula. Some skip leading white space first.
-func inert(cell string) string {
+// escapeFormula keeps a spreadsheet from running a cell as a formula. Some skip leading white space first.
+func escapeFormula(cell string) string {
 	if text := strings.TrimLeft(cell, " \t\r\n"); text != "" && strings.ContainsRune("=+-@", rune(text[0])) {
 		return "'" + cell
 	}

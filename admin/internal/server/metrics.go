@@ -15,12 +15,12 @@ type metrics struct {
 	requests      *prometheus.CounterVec
 	seconds       *prometheus.HistogramVec
 	auditFailures prometheus.Counter
-	more          []prometheus.Collector
+	others        []prometheus.Collector
 }
 
 func newMetrics(operations []*spec.Operation, more ...prometheus.Collector) *metrics {
 	m := &metrics{
-		more: more,
+		others: more,
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "jetmesh_admin_requests_total",
 			Help: "Requests to the admin API that were answered."}, []string{"operation", "status"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "jetmesh_admin_request_seconds",
@@ -29,7 +29,7 @@ func newMetrics(operations []*spec.Operation, more ...prometheus.Collector) *met
 			Help: "Entries that could not be written to the audit log."}),
 	}
 	for _, op := range operations { // there before the first request, as far as an operation's answers are known
-		for _, status := range slices.Concat(op.Succeeds, []string{"500", "503"}) {
+		for _, status := range slices.Concat(op.SuccessStatuses, []string{"500", "503"}) {
 			m.requests.WithLabelValues(op.ID, status)
 		}
 	}
@@ -37,7 +37,7 @@ func newMetrics(operations []*spec.Operation, more ...prometheus.Collector) *met
 }
 
 func (m *metrics) parts() []prometheus.Collector {
-	return append([]prometheus.Collector{m.requests, m.seconds, m.auditFailures}, m.more...)
+	return append([]prometheus.Collector{m.requests, m.seconds, m.auditFailures}, m.others...)
 }
 
 // Describe implements [prometheus.Collector].

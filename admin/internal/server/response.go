@@ -25,8 +25,8 @@ const headerAudit = "Jetmesh-Audit"
 
 const mediaTypeProblem = "application/problem+json"
 
-// secure sets the headers of every answer, and returns the request's id.
-func secure(c *fiber.Ctx) (requestID string) {
+// setCommonHeaders sets the headers of every answer, and returns the request's id.
+func setCommonHeaders(c *fiber.Ctx) (requestID string) {
 	requestID = uuid.NewString()
 	for name, value := range map[string]string{
 		headerRequestID: requestID, fiber.HeaderXContentTypeOptions: "nosniff", fiber.HeaderCacheControl: "no-store",
@@ -61,15 +61,15 @@ func (x *exchange) write(o handler.Out) error {
 	}
 	body := reflect.New(reflect.TypeOf(o.Body)) // of which fields can be changed
 	body.Elem().Set(reflect.ValueOf(o.Body))
-	redact.Hide(body, x.s.deps.Console.HiddenFields)
+	redact.Payloads(body, x.s.deps.Console.HiddenFields)
 	x.s.hider.Response(body)
 	return c.JSON(body.Interface())
 }
 
-// answer writes a problem.
-func (x *exchange) answer(p *problem.Problem) error { return x.s.writeProblem(x.c, x.requestID, p) }
+// fail writes a problem.
+func (x *exchange) fail(p *problem.Problem) error { return x.s.writeProblem(x.c, x.requestID, p) }
 
-func (s *APIServer) writeProblem(c *fiber.Ctx, requestID string, p *problem.Problem) error {
+func (s *Server) writeProblem(c *fiber.Ctx, requestID string, p *problem.Problem) error {
 	switch {
 	case p.Status == http.StatusInternalServerError:
 		s.log.Error().AnErr("error", p.Cause).Str("request_id", requestID).Str("method", c.Method()).Str("path", clip.Text(c.Path(), 300)).Msg("a request failed")
@@ -89,13 +89,13 @@ func (s *APIServer) writeProblem(c *fiber.Ctx, requestID string, p *problem.Prob
 	return c.Status(p.Status).Send(text)
 }
 
-// answerError answers requests that never reached serve: too large or too slow.
-func (s *APIServer) answerError(c *fiber.Ctx, err error) error {
+// handleError answers requests that never reached serve: too large or too slow.
+func (s *Server) handleError(c *fiber.Ctx, err error) error {
 	requestID := c.GetRespHeader(headerRequestID)
 	if requestID == "" {
-		requestID = secure(c)
+		requestID = setCommonHeaders(c)
 	}
-	return s.writeProblem(c, requestID, problem.ProblemOf(err))
+	return s.writeProblem(c, requestID, problem.Of(err))
 }
 
 // encodeResponse leaves payloads byte for byte. Other raw JSON, such as an event type's example, may need [validUTF8].

@@ -22,11 +22,11 @@ import (
 	"jetmesh/internal/engine/hookqueue"
 )
 
-// ServerConfig holds a server's settings, with defaults applied. Package admin documents the fields that its Config has too.
-type ServerConfig struct {
+// Config holds a server's settings, with defaults applied. Package admin documents the fields that its Config has too.
+type Config struct {
 	Spec     *spec.Spec
 	Deps     *handler.Deps
-	Handlers APIHandlers
+	Handlers Handlers
 
 	Hosts           []string
 	Anonymous       bool
@@ -40,37 +40,37 @@ type ServerConfig struct {
 	Logger      zerolog.Logger
 }
 
-// An APIServer serves the API and the console over HTTP.
-type APIServer struct {
-	Cfg        ServerConfig
+// An Server serves the API and the console over HTTP.
+type Server struct {
+	Cfg        Config
 	deps       *handler.Deps
 	log        zerolog.Logger
 	Operations map[string]route // by operation id
-	repeats    idempotency.Repeats
+	responses  idempotency.Store
 	metrics    *metrics
 	logins     *audit.Logins
 	Refusals   *audit.Refusals // of unauthenticated callers
 	hider      redact.TextHider
 
-	working chan struct{} // one slot per request in progress
-	maxBody int
-	bodies  *semaphore.Weighted // see bodyBudget
+	inFlight chan struct{} // one slot per request in progress
+	maxBody  int
+	bodies   *semaphore.Weighted // see bodyBudget
 }
 
-// NewServer returns an error if an operation in the spec has no handler.
-func NewServer(cfg ServerConfig) (*APIServer, error) {
+// New returns an error if an operation in the spec has no handler.
+func New(cfg Config) (*Server, error) {
 	d := cfg.Deps
-	s := &APIServer{
-		Cfg: cfg, deps: d, log: cfg.Logger, Operations: cfg.Handlers.operations(), repeats: idempotency.NewRepeats(d.Mesh),
+	s := &Server{
+		Cfg: cfg, deps: d, log: cfg.Logger, Operations: cfg.Handlers.operations(), responses: idempotency.NewStore(d.Mesh),
 		logins: audit.NewLogins(d.Audit, d.Backup, cfg.Logger), Refusals: audit.NewRefusals(d.Audit), hider: redact.NewTextHider(d.Console.HiddenFields),
-		working: make(chan struct{}, cfg.MaxInFlight), bodies: semaphore.NewWeighted(bodyBudget),
+		inFlight: make(chan struct{}, cfg.MaxInFlight), bodies: semaphore.NewWeighted(bodyBudget),
 	}
 	for _, op := range cfg.Spec.Operations {
 		if s.Operations[op.ID] == nil {
 			return nil, fmt.Errorf("admin: openapi.yaml: nothing does %s", op.ID)
 		}
 	}
-	s.metrics = newMetrics(cfg.Spec.Operations, d.Notifier.Collector(), exhausted{d.CommandView}, &hookqueue.Collector{Mesh: d.Mesh})
+	s.metrics = newMetrics(cfg.Spec.Operations, d.Notifier.Collector(), exhaustedCollector{d.CommandView}, &hookqueue.Collector{Mesh: d.Mesh})
 	maxPayload := cmp.Or(d.Mesh.Conn().MaxPayload(), 8<<20) // while NATS is unreachable, assume the largest recommended limit
 	// A body has room for a payload in base64, and 256 KiB for the other fields.
 	s.maxBody = max(maxActionBody, int(maxPayload)*4/3+256<<10)
@@ -78,16 +78,16 @@ func NewServer(cfg ServerConfig) (*APIServer, error) {
 }
 
 // Collector returns the metrics of the API, notifications, commands and webhook queues.
-func (s *APIServer) Collector() prometheus.Collector { return s.metrics }
+func (s *Server) Collector() prometheus.Collector { return s.metrics }
 
 // Loops returns the background work that the server depends on. Each function runs until its context ends.
-func (s *APIServer) Loops() []func(context.Context) error {
+func (s *Server) Loops() []func(context.Context) error {
 	return []func(context.Context) error{s.Refusals.Run, s.logins.Run}
 }
 
 // Serve answers on a listener until ctx ends, then lets requests in progress finish within their timeout. It closes the listener. It
 // returns an error when the API is anonymous and the address is not a loopback one.
-func (s *APIServer) Serve(ctx context.Context, l net.Listener) error {
+func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	if s.Cfg.Anonymous && !loopback(l.Addr()) {
 		l.Close()
 		return fmt.Errorf("admin: without tokens the server listens on a loopback address only, not on %s", l.Addr())
@@ -115,17 +115,17 @@ func loopback(addr net.Addr) bool {
 }
 
 // App is bounded in every way. Its server cuts off clients that are slow to send or to read.
-func (s *APIServer) App() *fiber.App {
+func (s *Server) App() *fiber.App {
 	app := fiber.New(fiber.Config{
 		Immutable: true, CaseSensitive: true, StrictRouting: true, DisableStartupMessage: true,
 		ReadTimeout: 15 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute,
 		BodyLimit: s.maxBody, ReadBufferSize: 16 << 10, Concurrency: s.Cfg.MaxConns,
-		ErrorHandler: s.answerError, JSONEncoder: encodeResponse,
+		ErrorHandler: s.handleError, JSONEncoder: encodeResponse,
 	})
 	app.Use([]string{"/metrics", "/livez", "/readyz", "/openapi.json"}, s.onlyKnownHosts)
 	s.Cfg.MountHealth(app)
 	console.Mount(app, func(c *fiber.Ctx) error {
-		secure(c)
+		setCommonHeaders(c)
 		return s.onlyKnownHosts(c)
 	})
 	app.Use(s.serve)

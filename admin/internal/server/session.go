@@ -16,7 +16,7 @@ import (
 const sessionCookie = "jetmesh_session"
 
 // createSession answers the operation.
-func (h APIHandlers) createSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (h Handlers) createSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	done, err := h.Ops.GetMe(ctx, r)
 	if who := access.ActorOf(ctx); err == nil && who.Token != nil {
 		done.Cookie = &fiber.Cookie{Name: sessionCookie, Value: who.Secret, Expires: who.Token.ExpiresAt}
@@ -25,7 +25,7 @@ func (h APIHandlers) createSession(ctx context.Context, r handler.In[handler.Non
 }
 
 // deleteSession answers the operation.
-func (h APIHandlers) deleteSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (h Handlers) deleteSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	done, err := h.Ops.GetMe(ctx, r)
 	done.Cookie = &fiber.Cookie{Name: sessionCookie, Expires: time.Unix(1, 0)}
 	return done, err
@@ -54,7 +54,7 @@ func (x *exchange) session(ctx context.Context) error {
 	if err := x.perform(ctx); err != nil {
 		return err
 	}
-	if state := x.s.logins.Record(ctx, x.entry(audit.OutcomeOK, x.c.Response().StatusCode(), "")); state != "" {
+	if state := x.s.logins.Record(ctx, x.auditEntry(audit.OutcomeOK, x.c.Response().StatusCode(), "")); state != "" {
 		x.c.Set(headerAudit, state)
 	}
 	return nil

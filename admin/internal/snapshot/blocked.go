@@ -3,7 +3,7 @@ package snapshot
 import "context"
 
 // readBlocked follows the reading of subscriptions and endpoints.
-func (l *Lookout) readBlocked(ctx context.Context, seen *Sight) error {
+func (l *Cache) readBlocked(ctx context.Context, seen *Snapshot) error {
 	ordered := map[string]bool{}
 	for i := range seen.Subscriptions {
 		if d := seen.Subscriptions[i].Durable; d != nil && d.Ordered {

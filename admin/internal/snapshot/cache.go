@@ -19,50 +19,50 @@ import (
 )
 
 const (
-	lookOften = 2 * time.Second  // while somebody reads the overview,
-	LookRare  = 20 * time.Second // and else
-	LookTime  = 3 * time.Second  // that a server has for each answer
-	askedFor  = 30 * time.Second // a recent reader is likely to return
+	activeInterval = 2 * time.Second  // while somebody reads the overview,
+	IdleInterval   = 20 * time.Second // and else
+	QueryTimeout   = 3 * time.Second  // that a server has for each answer
+	idleAfter      = 30 * time.Second // a recent reader is likely to return
 )
 
-// A Lookout caches the overview's data, so that the overview answers at once even if servers hang. More readers add no load.
-type Lookout struct {
+// A Cache caches the overview's data, so that the overview answers at once even if servers hang. More readers add no load.
+type Cache struct {
 	deps          *handler.Deps
 	listEndpoints func(context.Context) ([]client.WebhookEndpoint, error)
 	log           zerolog.Logger
-	note          []func(context.Context, *Sight) // called after each look
+	observers     []func(context.Context, *Snapshot) // called after each look
 
 	probes  map[string]*probe
 	probing sync.WaitGroup
 
-	mu    sync.Mutex
-	seen  Sight
-	asked time.Time
-	next  chan struct{} // closed after the next look
-	wake  chan struct{}
+	mu        sync.Mutex
+	latest    Snapshot
+	lastRead  time.Time
+	refreshed chan struct{} // closed after the next look
+	wake      chan struct{}
 }
 
-// A Sight is the servers' last reported state. The data of an unreachable server is kept.
-type Sight struct {
-	At   time.Time
-	Away map[string]time.Time // servers that did not answer, since when
-	slow map[string]time.Time // servers that answer too late, since when
-	asOf map[string]time.Time // when each server last answered all questions
+// A Snapshot is the servers' last reported state. The data of an unreachable server is kept.
+type Snapshot struct {
+	At          time.Time
+	Unreachable map[string]time.Time // servers that did not answer, since when
+	slow        map[string]time.Time // servers that answer too late, since when
+	asOf        map[string]time.Time // when each server last answered all questions
 
-	Relay    client.Relay
-	Own      []string                 // source ids of this outbox
-	Waiting  []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
-	Dead     saga.Page                // sagas
-	Failures []outbox.FailureGroup    // of this outbox
-	unlisted []outbox.FailureGroup    // sums of the groups that failures has no room for
-	Overdue  []overdue.Group          // scheduled events
+	Relay            client.Relay
+	OwnSources       []string                 // source ids of this outbox
+	WaitingConsumers []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
+	DeadSagas        saga.Page                // sagas
+	Failures         []outbox.FailureGroup    // of this outbox
+	unlistedFailures []outbox.FailureGroup    // sums of the groups that failures has no room for
+	Overdue          []overdue.Group          // scheduled events
 
 	Subscriptions []mesh.SubscriptionState
 	Processes     []roster.Process
 	Endpoints     []client.WebhookEndpoint
 	Outboxes      []client.Outbox
 	Blocked       map[string][]mesh.BlockedKey // by ordered subscription
-	Late          lateQueues
+	LateQueues    lateQueues
 }
 
 const (
@@ -70,28 +70,28 @@ const (
 	NATSServer     = "NATS"
 )
 
-// NewLookout returns an empty cache. It reads webhook endpoints with listEndpoints.
-func NewLookout(d *handler.Deps, listEndpoints func(context.Context) ([]client.WebhookEndpoint, error), log zerolog.Logger) *Lookout {
-	l := &Lookout{deps: d, listEndpoints: listEndpoints, log: log, next: make(chan struct{}), wake: make(chan struct{}, 1)}
+// NewCache returns an empty cache. It reads webhook endpoints with listEndpoints.
+func NewCache(d *handler.Deps, listEndpoints func(context.Context) ([]client.WebhookEndpoint, error), log zerolog.Logger) *Cache {
+	l := &Cache{deps: d, listEndpoints: listEndpoints, log: log, refreshed: make(chan struct{}), wake: make(chan struct{}, 1)}
 	l.probes = l.newProbes()
 	l.OnRefresh(l.Register)
 	return l
 }
 
 // OnRefresh adds functions that get each new snapshot before readers do. Call it before the cache runs.
-func (l *Lookout) OnRefresh(observers ...func(context.Context, *Sight)) {
-	l.note = append(l.note, observers...)
+func (l *Cache) OnRefresh(observers ...func(context.Context, *Snapshot)) {
+	l.observers = append(l.observers, observers...)
 }
 
 // Run looks until ctx ends.
-func (l *Lookout) Run(ctx context.Context) error {
+func (l *Cache) Run(ctx context.Context) error {
 	defer l.probing.Wait()
 	for {
-		l.look(ctx)
+		l.refresh(ctx)
 		l.mu.Lock()
-		pause := LookRare
-		if time.Since(l.asked) < askedFor {
-			pause = lookOften
+		pause := IdleInterval
+		if time.Since(l.lastRead) < idleAfter {
+			pause = activeInterval
 		}
 		l.mu.Unlock()
 		select {
@@ -103,12 +103,12 @@ func (l *Lookout) Run(ctx context.Context) error {
 	}
 }
 
-// Now returns the latest sight. The first caller after an idle period waits for a fresh one.
-func (l *Lookout) Now(ctx context.Context) Sight {
+// Latest returns the latest sight. The first caller after an idle period waits for a fresh one.
+func (l *Cache) Latest(ctx context.Context) Snapshot {
 	l.mu.Lock()
-	idle := time.Since(l.asked) > askedFor
-	l.asked = time.Now()
-	seen, next := l.seen, l.next
+	idle := time.Since(l.lastRead) > idleAfter
+	l.lastRead = time.Now()
+	seen, next := l.latest, l.refreshed
 	l.mu.Unlock()
 	if !idle && !seen.At.IsZero() {
 		return seen
@@ -123,32 +123,32 @@ func (l *Lookout) Now(ctx context.Context) Sight {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.seen
+	return l.latest
 }
 
-// Glance returns the latest sight without waiting, at most LookRare old while servers answer. A call soon after gets a newer one.
-func (l *Lookout) Glance() Sight {
+// Peek returns the latest sight without waiting, at most IdleInterval old while servers answer. A call soon after gets a newer one.
+func (l *Cache) Peek() Snapshot {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.seen.At) > lookOften {
+	if time.Since(l.latest.At) > activeInterval {
 		select {
 		case l.wake <- struct{}{}:
 		default:
 		}
 	}
-	return l.seen
+	return l.latest
 }
 
-func (l *Lookout) look(ctx context.Context) {
+func (l *Cache) refresh(ctx context.Context) {
 	l.mu.Lock()
-	seen := l.seen
+	seen := l.latest
 	l.mu.Unlock()
 	results := map[string]error{}
 	var both sync.WaitGroup
 	var mu sync.Mutex
-	for server, questions := range map[string][]question{PostgresServer: l.postgresQuestions(&seen), NATSServer: l.natsQuestions(&seen)} {
+	for server, questions := range map[string][]query{PostgresServer: l.postgresQueries(&seen), NATSServer: l.natsQueries(&seen)} {
 		both.Go(func() {
-			err := askEach(ctx, questions)
+			err := runQueries(ctx, questions)
 			if err != nil {
 				l.log.Debug().Err(err).Str("server", server).Msg("cannot read the state of the mesh")
 			}
@@ -161,24 +161,24 @@ func (l *Lookout) look(ctx context.Context) {
 	if ctx.Err() != nil {
 		return
 	}
-	l.judge(ctx, &seen, results)
-	for _, note := range l.note {
+	l.recordResults(ctx, &seen, results)
+	for _, note := range l.observers {
 		note(ctx, &seen)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.seen = seen
-	close(l.next)
-	l.next = make(chan struct{})
+	l.latest = seen
+	close(l.refreshed)
+	l.refreshed = make(chan struct{})
 }
 
-// A question fills in a part of a sight. Those to Postgres and those to NATS write different fields.
-type question func(context.Context) error
+// A query fills in a part of a sight. Those to Postgres and those to NATS write different fields.
+type query func(context.Context) error
 
-// askEach gives each question its own time: a slow server that answers them all is not away.
-func askEach(ctx context.Context, questions []question) error {
+// runQueries gives each question its own time: a slow server that answers them all is not away.
+func runQueries(ctx context.Context, questions []query) error {
 	for _, ask := range questions {
-		ctx, cancel := context.WithTimeout(ctx, LookTime)
+		ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 		err := ask(ctx)
 		cancel()
 		if err != nil {
@@ -188,51 +188,51 @@ func askEach(ctx context.Context, questions []question) error {
 	return nil
 }
 
-func (l *Lookout) postgresQuestions(seen *Sight) []question {
-	return []question{
+func (l *Cache) postgresQueries(seen *Snapshot) []query {
+	return []query{
 		func(ctx context.Context) error {
-			return keep(&seen.Relay)(l.deps.Relay(ctx))
+			return storeOnSuccess(&seen.Relay)(l.deps.Relay(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.Own)(l.deps.OwnSources(ctx))
+			return storeOnSuccess(&seen.OwnSources)(l.deps.OwnSources(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.Waiting)(l.deps.Schema.WaitingConsumers(ctx, l.deps.DB))
+			return storeOnSuccess(&seen.WaitingConsumers)(l.deps.Schema.WaitingConsumers(ctx, l.deps.DB))
 		},
 		func(ctx context.Context) error { return l.readFailures(ctx, seen) },
 		func(ctx context.Context) error {
-			return keep(&seen.Overdue)(l.overdueEvents(ctx))
+			return storeOnSuccess(&seen.Overdue)(l.overdueEvents(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.Dead)(l.deps.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))
+			return storeOnSuccess(&seen.DeadSagas)(l.deps.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))
 		},
 	}
 }
 
-func (l *Lookout) natsQuestions(seen *Sight) []question {
-	return []question{
+func (l *Cache) natsQueries(seen *Snapshot) []query {
+	return []query{
 		func(ctx context.Context) error {
 			if !l.deps.Mesh.Conn().IsConnected() {
 				return problem.ErrUnavailable
 			}
-			return keep(&seen.Subscriptions)(l.deps.Mesh.Subscriptions(ctx))
+			return storeOnSuccess(&seen.Subscriptions)(l.deps.Mesh.Subscriptions(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.Processes)(upkeep.Processes(ctx, l.deps.Mesh))
+			return storeOnSuccess(&seen.Processes)(upkeep.Processes(ctx, l.deps.Mesh))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.Endpoints)(l.listEndpoints(ctx))
+			return storeOnSuccess(&seen.Endpoints)(l.listEndpoints(ctx))
 		},
 		func(ctx context.Context) error {
-			return keep(&seen.Outboxes)(l.deps.Outboxes(ctx))
+			return storeOnSuccess(&seen.Outboxes)(l.deps.Outboxes(ctx))
 		},
 		func(ctx context.Context) error { return l.readBlocked(ctx, seen) },
 		func(ctx context.Context) error { l.readLateQueues(ctx, seen); return nil },
 	}
 }
 
-// Runners are the processes of each subscription.
-func Runners(processes []roster.Process) map[string][]client.Subscription {
+// ProcessesBySubscription are the processes of each subscription.
+func ProcessesBySubscription(processes []roster.Process) map[string][]client.Subscription {
 	by := map[string][]client.Subscription{}
 	for _, p := range processes {
 		for _, sub := range p.Subscriptions {

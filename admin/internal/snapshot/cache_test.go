@@ -13,14 +13,14 @@ import (
 
 func TestSlowServerIsNotTakenForOneThatIsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		takes := func(d time.Duration) []question {
-			return slices.Repeat([]question{func(ctx context.Context) error { return retry.Sleep(ctx, d) }}, 5)
+		takes := func(d time.Duration) []query {
+			return slices.Repeat([]query{func(ctx context.Context) error { return retry.Sleep(ctx, d) }}, 5)
 		}
-		if err := askEach(t.Context(), takes(LookTime/2)); err != nil {
+		if err := runQueries(t.Context(), takes(QueryTimeout/2)); err != nil {
 			t.Errorf("a slow server: %v", err)
 		}
 		began := time.Now()
-		if err := askEach(t.Context(), takes(time.Hour)); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != LookTime {
+		if err := runQueries(t.Context(), takes(time.Hour)); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != QueryTimeout {
 			t.Errorf("a server that hangs: %v after %s", err, time.Since(began))
 		}
 	})

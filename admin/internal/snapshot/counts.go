@@ -36,7 +36,7 @@ func (f failureCounts) plus(status string, total, retryable, postponed int) fail
 }
 
 // Tally counts the events in a snapshot and in the failure records.
-func (s *Sight) Tally(failures *mesh.View) *Tally {
+func (s *Snapshot) Tally(failures *mesh.View) *Tally {
 	t := &Tally{failures: map[string]failureCounts{}, ofType: map[typeKey]client.TypeFailures{}, Blocked: s.Blocked}
 	add := func(key typeKey, status string, total, retryable, postponed int) {
 		t.failures[key.subscription] = t.failures[key.subscription].plus(status, total, retryable, postponed)
@@ -46,12 +46,12 @@ func (s *Sight) Tally(failures *mesh.View) *Tally {
 			t.ofType[key] = sum
 		}
 	}
-	records, _ := failures.GroupsBeside(mesh.RecordFilter{}, s.Own)
+	records, _ := failures.GroupsBeside(mesh.RecordFilter{}, s.OwnSources)
 	for _, g := range records {
 		add(typeKey{g.Subscription, g.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, 0)
 	}
 	owners := s.Owners()
-	for _, groups := range [][]outbox.FailureGroup{s.Failures, s.unlisted} {
+	for _, groups := range [][]outbox.FailureGroup{s.Failures, s.unlistedFailures} {
 		for i := range groups {
 			g := &groups[i]
 			t.rows = t.rows.plus(g.Status, g.Total, g.Retryable, g.Postponed)
@@ -66,8 +66,8 @@ func (t *Tally) FailuresOfType(c *client.Cause) client.TypeFailures {
 	return t.ofType[typeKey{c.Subscription, c.Source, c.Consumer, c.EventType}]
 }
 
-// Of divides a subscription's messages among the states. undelivered includes everything in a webhook queue.
-func (t *Tally) Of(name string, undelivered, unacked int) client.Counts {
+// Counts divides a subscription's messages among the states. undelivered includes everything in a webhook queue.
+func (t *Tally) Counts(name string, undelivered, unacked int) client.Counts {
 	f := t.failures[name]
 	c := client.Counts{Retrying: f.retrying, Exhausted: f.exhausted, Skipped: f.skipped, BlockedAggregates: len(t.Blocked[name])}
 	running := max(unacked-f.unacked, 0)
@@ -89,7 +89,7 @@ type backlog struct {
 	listed               bool // by listSubscriptions
 }
 
-func (s *Sight) Backlogs() map[string]backlog {
+func (s *Snapshot) Backlogs() map[string]backlog {
 	all := map[string]backlog{}
 	for i := range s.Subscriptions {
 		b := backlog{listed: true}
@@ -108,7 +108,7 @@ func (s *Sight) Backlogs() map[string]backlog {
 	return all
 }
 
-func (t *Tally) Totals(seen *Sight) client.MeshCounts {
+func (t *Tally) Totals(seen *Snapshot) client.MeshCounts {
 	sums := client.MeshCounts{Outbox: client.Counts{Retrying: t.rows.retrying, Exhausted: t.rows.exhausted, Skipped: t.rows.skipped}}
 	backlogs := seen.Backlogs()
 	for name := range t.failures {
@@ -117,7 +117,7 @@ func (t *Tally) Totals(seen *Sight) client.MeshCounts {
 		}
 	}
 	for name, b := range backlogs {
-		c := t.Of(name, b.Undelivered, b.Unacked)
+		c := t.Counts(name, b.Undelivered, b.Unacked)
 		if addCounts(&sums.All, c); !b.listed && strings.HasPrefix(name, hookstream.QueuePrefix) {
 			addCounts(&sums.Queues, c)
 		}
@@ -137,7 +137,7 @@ func addCounts(sum *client.Counts, c client.Counts) {
 }
 
 // Owners maps each consumer to the subscription that owns it.
-func (s *Sight) Owners() map[string]string {
+func (s *Snapshot) Owners() map[string]string {
 	owners := map[string]string{}
 	for i := range s.Subscriptions {
 		if sub := &s.Subscriptions[i]; sub.Kind == mesh.KindOwner && sub.Durable != nil {
@@ -150,20 +150,20 @@ func (s *Sight) Owners() map[string]string {
 }
 
 // readFailures reads the failure groups of this outbox, and sums up the events of the groups that the list has no room for.
-func (l *Lookout) readFailures(ctx context.Context, seen *Sight) error {
+func (l *Cache) readFailures(ctx context.Context, seen *Snapshot) error {
 	groups, more, err := l.deps.Schema.FailureGroups(ctx, l.deps.DB, outbox.GroupFilter{})
 	var rest []outbox.FailureGroup
 	if err == nil && more {
 		rest, err = l.deps.Schema.FailureSummary(ctx, l.deps.DB, outbox.GroupFilter{})
 	}
 	if err == nil {
-		seen.Failures, seen.unlisted = groups, without(rest, groups)
+		seen.Failures, seen.unlistedFailures = groups, subtractGroups(rest, groups)
 	}
 	return err
 }
 
-// without subtracts groups from the summary that includes them.
-func without(summary, groups []outbox.FailureGroup) (rest []outbox.FailureGroup) {
+// subtractGroups subtracts groups from the summary that includes them.
+func subtractGroups(summary, groups []outbox.FailureGroup) (rest []outbox.FailureGroup) {
 	key := func(g *outbox.FailureGroup) [4]string {
 		return [4]string{g.Consumer, g.EventType, g.AggregateType, g.Status}
 	}

@@ -9,8 +9,8 @@ import (
 	"jetmesh/internal/engine/hookqueue"
 )
 
-// lateQueuesEvery spaces the looks at the queues' oldest events, each of which reads up to 200 payloads.
-const lateQueuesEvery = 15 * time.Second
+// lateQueuesInterval spaces the looks at the queues' oldest events, each of which reads up to 200 payloads.
+const lateQueuesInterval = 15 * time.Second
 
 // lateQueues are the webhook queues whose oldest event has waited for [hookqueue.Late].
 type lateQueues struct {
@@ -26,19 +26,19 @@ func MayBeLate(e client.WebhookEndpoint) bool {
 }
 
 // readLateQueues keeps its last answer after a fault: the queues' stream is optional, and does not show whether NATS is up.
-func (l *Lookout) readLateQueues(ctx context.Context, seen *Sight) {
+func (l *Cache) readLateQueues(ctx context.Context, seen *Snapshot) {
 	switch {
 	case !slices.ContainsFunc(seen.Endpoints, MayBeLate):
-		seen.Late.ByName = nil
-	case time.Since(seen.Late.readAt) >= lateQueuesEvery:
-		seen.Late.readAt = time.Now()
-		if err := keep(&seen.Late.ByName)(l.findLateQueues(ctx)); err != nil {
+		seen.LateQueues.ByName = nil
+	case time.Since(seen.LateQueues.readAt) >= lateQueuesInterval:
+		seen.LateQueues.readAt = time.Now()
+		if err := storeOnSuccess(&seen.LateQueues.ByName)(l.findLateQueues(ctx)); err != nil {
 			l.deps.Mesh.Logger().Debug().Err(err).Msg("cannot read the age of webhook queues")
 		}
 	}
 }
 
-func (l *Lookout) findLateQueues(ctx context.Context) (map[string]lateQueue, error) {
+func (l *Cache) findLateQueues(ctx context.Context) (map[string]lateQueue, error) {
 	store := hookqueue.Of(l.deps.Mesh)
 	backlogs, err := store.Backlogs(ctx)
 	backlogs = slices.DeleteFunc(backlogs, func(b hookqueue.Backlog) bool {

@@ -12,7 +12,7 @@ import (
 )
 
 // overdueEvents finds nothing for a database user who may not read the scheduled events: the rest of the overview does not need them.
-func (l *Lookout) overdueEvents(ctx context.Context) (groups []overdue.Group, err error) {
+func (l *Cache) overdueEvents(ctx context.Context) (groups []overdue.Group, err error) {
 	err = pgx.BeginTxFunc(ctx, l.deps.DB, readcommitted.ReadOnly, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `set local enable_seqscan = off; set local enable_bitmapscan = off; set local jit = off`); err != nil {
 			return err

@@ -21,16 +21,16 @@ const probeTimeout = 10 * time.Second
 
 // A probe tells a slow server from one that hangs. It asks one cheap question, and waits much longer than the lookout does.
 type probe struct {
-	ask             question
-	running, silent atomic.Bool
+	ping            query
+	running, failed atomic.Bool
 }
 
-func (l *Lookout) newProbes() map[string]*probe {
-	return map[string]*probe{PostgresServer: {ask: l.deps.DB.Ping}, NATSServer: {ask: l.pingJetStream}}
+func (l *Cache) newProbes() map[string]*probe {
+	return map[string]*probe{PostgresServer: {ping: l.deps.DB.Ping}, NATSServer: {ping: l.pingJetStream}}
 }
 
 // pingJetStream goes around the JetStream client, whose requests time out before probeTimeout.
-func (l *Lookout) pingJetStream(ctx context.Context) error {
+func (l *Cache) pingJetStream(ctx context.Context) error {
 	msg, err := l.deps.Mesh.Conn().RequestWithContext(ctx, jetstream.DefaultAPIPrefix+"INFO", nil)
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func (l *Lookout) pingJetStream(ctx context.Context) error {
 // slow reports whether a look that ended with err shows a slow server. After a timeout it starts the probe, for later looks.
 func (p *probe) slow(ctx context.Context, wg *sync.WaitGroup, err error) bool {
 	if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, nats.ErrTimeout) && !pgconn.Timeout(err) {
-		p.silent.Store(err != nil)
+		p.failed.Store(err != nil)
 		return false
 	}
 	if p.running.CompareAndSwap(false, true) {
@@ -53,39 +53,39 @@ func (p *probe) slow(ctx context.Context, wg *sync.WaitGroup, err error) bool {
 			defer p.running.Store(false)
 			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 			defer cancel()
-			p.silent.Store(p.ask(ctx) != nil)
+			p.failed.Store(p.ping(ctx) != nil)
 		})
 	}
-	return !p.silent.Load()
+	return !p.failed.Load()
 }
 
-// judge notes in a sight how each server's questions ended.
-func (l *Lookout) judge(ctx context.Context, seen *Sight, results map[string]error) {
+// recordResults notes in a sight how each server's questions ended.
+func (l *Cache) recordResults(ctx context.Context, seen *Snapshot, results map[string]error) {
 	before := *seen
 	seen.At = time.Now().UTC()
-	seen.Away, seen.slow, seen.asOf = map[string]time.Time{}, map[string]time.Time{}, map[string]time.Time{}
+	seen.Unreachable, seen.slow, seen.asOf = map[string]time.Time{}, map[string]time.Time{}, map[string]time.Time{}
 	for server, err := range results {
-		since := cmp.Or(before.Away[server], before.slow[server], seen.At)
+		since := cmp.Or(before.Unreachable[server], before.slow[server], seen.At)
 		seen.asOf[server] = before.asOf[server]
 		switch {
 		case l.probes[server].slow(ctx, &l.probing, err):
 			seen.slow[server] = since
 		case err != nil:
-			seen.Away[server] = since
+			seen.Unreachable[server] = since
 		default:
 			seen.asOf[server] = seen.At
 		}
 	}
 }
 
-func (s *Sight) ServerState(name string) client.ServerState {
-	since, away := s.Away[name]
+func (s *Snapshot) ServerState(name string) client.ServerState {
+	since, away := s.Unreachable[name]
 	slowSince, slow := s.slow[name]
 	return client.ServerState{Name: client.ServerStateName(name), Answers: !away && !s.At.IsZero(), Slow: slow, Since: cmp.Or(since, slowSince), AsOf: s.asOf[name]}
 }
 
-// keep returns a function that stores a question's result unless it failed, so that the last known data stays.
-func keep[T any](to *T) func(T, error) error {
+// storeOnSuccess returns a function that stores a question's result unless it failed, so that the last known data stays.
+func storeOnSuccess[T any](to *T) func(T, error) error {
 	return func(value T, err error) error {
 		if err == nil {
 			*to = value

@@ -10,21 +10,21 @@ import (
 )
 
 const (
-	outboxEvery = time.Minute
-	outboxTTL   = 10 * time.Minute
+	registerInterval = time.Minute
+	registrationTTL  = 10 * time.Minute
 )
 
 // Register tells the admin servers of other databases, about once a minute, which outbox this one reads and where its console is.
-func (l *Lookout) Register(ctx context.Context, seen *Sight) {
-	if seen.Relay.Source == "" || !seen.Current(PostgresServer, NATSServer) {
+func (l *Cache) Register(ctx context.Context, seen *Snapshot) {
+	if seen.Relay.Source == "" || !seen.IsCurrent(PostgresServer, NATSServer) {
 		return
 	}
 	for _, o := range seen.Outboxes {
-		if o.Source == seen.Relay.Source && o.ConsoleUrl == l.deps.Console.URL && time.Since(o.SeenAt) < outboxEvery {
+		if o.Source == seen.Relay.Source && o.ConsoleUrl == l.deps.Console.URL && time.Since(o.SeenAt) < registerInterval {
 			return
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, LookTime)
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
 	// A copy has no id of its own yet: it would announce its original's, or one that its first relay replaces.
 	if id, err := l.deps.Outbox.Read(ctx); err != nil || id.Source != seen.Relay.Source {
@@ -36,7 +36,7 @@ func (l *Lookout) Register(ctx context.Context, seen *Sight) {
 		key := handler.OutboxKey + own.Source
 		var revision uint64
 		if _, revision, _, err = l.deps.Bucket.Get(ctx, key); err == nil {
-			_, err = l.deps.Bucket.Put(ctx, key, data, revision, outboxTTL) // of two servers at once one will do
+			_, err = l.deps.Bucket.Put(ctx, key, data, revision, registrationTTL) // of two servers at once one will do
 		}
 	}
 	if err != nil {

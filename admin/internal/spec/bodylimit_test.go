@@ -75,7 +75,7 @@ func TestRefusingALargeBodyTakesLittleMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	spec, err := LoadSpec(document)
+	spec, err := Load(document)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,14 +85,14 @@ func TestRefusingALargeBodyTakesLittleMemory(t *testing.T) {
 		if op.Body == nil {
 			continue
 		}
-		for _, place := range places(op.Body, op.Raw) {
+		for _, place := range places(op.Body, op.RawFields) {
 			if tried[place] {
 				continue
 			}
 			tried[place] = true
 			for name, value := range values {
-				r := Request{Body: fmt.Appendf(nil, place, value), Media: render.MediaTypeJSON}
-				used := allocatedBy(func() { op.checkBody(new(complaints), r) })
+				r := Request{Body: fmt.Appendf(nil, place, value), ContentType: render.MediaTypeJSON}
+				used := allocatedBy(func() { op.checkBody(new(fieldErrors), r) })
 				worst = max(worst, used)
 				if used > maxAllocated {
 					t.Fatalf("%s, %s in %s: %d bytes allocated for a body of %d", op.ID, name, place, used, len(r.Body))

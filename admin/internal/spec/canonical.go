@@ -18,8 +18,8 @@ import (
 // uuidFields are the parameters and fields that hold UUIDs of ours. Aggregate ids, trace ids and keys are the user's text.
 var uuidFields = []string{"id", "ids", "eventId", "endpointId"}
 
-// lostPlus matches a time whose + has become a space, as in a query that is not encoded.
-var lostPlus = regexp.MustCompile(`:\d\d(\.\d+)? \d\d`)
+// unescapedPlus matches a time whose + has become a space, as in a query that is not encoded.
+var unescapedPlus = regexp.MustCompile(`:\d\d(\.\d+)? \d\d`)
 
 // checkTime validates the format date-time.
 func checkTime(value any) error {
@@ -28,7 +28,7 @@ func checkTime(value any) error {
 		return nil
 	}
 	switch at, err := input.Time(text); {
-	case err != nil && lostPlus.MatchString(text):
+	case err != nil && unescapedPlus.MatchString(text):
 		return errors.New("has a space in place of its offset's sign: in a query, write + as %2B")
 	case err == nil && at.Year() < 1:
 		return errors.New("must be a time like 2026-01-31T08:00:00Z")

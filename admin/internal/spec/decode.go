@@ -15,8 +15,8 @@ import (
 // whole. Raw fields, of the object itself, are only known to be JSON. It reports false after adding errors to c.
 //
 // A decoded value takes many times the memory of its text, and a validation error a hundred times. So the decoder follows the
-// schema: it stops at a list that is too long and after maxComplaints errors, and skips values that have no place in the schema.
-func decodeStrictly(c *complaints, body []byte, schema *jsonschema.Schema, raw []string) (any, bool) {
+// schema: it stops at a list that is too long and after maxFieldErrors errors, and skips values that have no place in the schema.
+func decodeStrictly(c *fieldErrors, body []byte, schema *jsonschema.Schema, raw []string) (any, bool) {
 	d := &strictDecoder{body: body, raw: raw}
 	if wrong := input.CheckJSON(body); wrong != nil {
 		c.add("body", "is not JSON: %v", wrong)
@@ -24,16 +24,16 @@ func decodeStrictly(c *complaints, body []byte, schema *jsonschema.Schema, raw [
 	}
 	value, ok := d.value(nil, schema)
 	if !ok {
-		c.merge(&d.wrong)
+		c.merge(&d.errs)
 	}
 	return value, ok
 }
 
 // A strictDecoder walks JSON that is known to be valid. Unlike a [json.Decoder] it skips a value without copying it.
 type strictDecoder struct {
-	body  []byte // not read yet
-	raw   []string
-	wrong complaints // found so far; reported only if decoding stops early
+	body []byte // not read yet
+	raw  []string
+	errs fieldErrors // found so far; reported only if decoding stops early
 }
 
 // maxDepth bounds a body's nesting, except in raw fields.
@@ -45,8 +45,8 @@ func (d *strictDecoder) stop(path []string, format string, args ...any) (any, bo
 	if len(path) > 0 {
 		name = strings.Join(path, ".")
 	}
-	d.wrong = complaints{}
-	d.wrong.add(name, format, args...)
+	d.errs = fieldErrors{}
+	d.errs.add(name, format, args...)
 	return nil, false
 }
 
@@ -145,8 +145,8 @@ func (d *strictDecoder) object(path []string, schema *jsonschema.Schema) (any, b
 			object[key], ok = d.value(at, field)
 		case schema.AdditionalProperties == false:
 			d.skip()
-			d.wrong.addUnknown(strings.Join(at, "."))
-			object[key], ok = true, !d.wrong.full()
+			d.errs.addUnknown(strings.Join(at, "."))
+			object[key], ok = true, !d.errs.full()
 		default:
 			values, _ := schema.AdditionalProperties.(*jsonschema.Schema)
 			object[key], ok = d.element(at, values)
@@ -160,12 +160,12 @@ func (d *strictDecoder) object(path []string, schema *jsonschema.Schema) (any, b
 
 // element decodes a value of a list or a map, and counts its errors.
 func (d *strictDecoder) element(path []string, schema *jsonschema.Schema) (any, bool) {
-	known := len(d.wrong.fields)
+	known := len(d.errs.fields)
 	v, ok := d.value(path, schema)
-	if ok && schema != nil && len(d.wrong.fields) == known {
-		d.wrong.validate(schema, v, strings.Join(path, "."))
+	if ok && schema != nil && len(d.errs.fields) == known {
+		d.errs.validate(schema, v, strings.Join(path, "."))
 	}
-	return v, ok && !d.wrong.full()
+	return v, ok && !d.errs.full()
 }
 
 // peek moves to the next value or closing bracket, and returns its first byte.

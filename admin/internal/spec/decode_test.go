@@ -14,7 +14,7 @@ func FuzzDecodeAgreesWithTheStandardLibrary(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		var c complaints
+		var c fieldErrors
 		got, ok := decodeStrictly(&c, body, nil, nil)
 		if ok != (len(c.fields) == 0) {
 			t.Fatalf("%q: %v with %v", body, ok, c.fields)

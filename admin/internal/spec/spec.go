@@ -25,20 +25,20 @@ type Operation struct {
 	ID, Method, Path string
 	segments         []string // of the path; {…} matches any one
 	Permission       string
-	Own              bool     // it takes no permission about a job that the token began
-	Succeeds         []string // statuses of its good answers
+	OpenToCreator    bool     // it takes no permission about a job that the token began
+	SuccessStatuses  []string // statuses of its good answers
 	parameters       []parameter
 	Body             *jsonschema.Schema // nil: it takes none
 	bodyRequired     bool
-	Raw              []string // fields of the body that are any JSON and kept as they are
+	RawFields        []string // fields of the body that are any JSON and kept as they are
 }
 
 type parameter struct {
-	name, in string // path, query or header
-	required bool
-	list     bool   // it may be repeated
-	kind     string // of its value, or of each: string, integer or boolean
-	schema   *jsonschema.Schema
+	name, in   string // path, query or header
+	required   bool
+	repeatable bool   // it may be repeated
+	kind       string // of its value, or of each: string, integer or boolean
+	schema     *jsonschema.Schema
 }
 
 // The parts of the document that are read.
@@ -70,7 +70,7 @@ const AnyToken = "any"
 
 const specURL = "mem:///openapi.json"
 
-func LoadSpec(document []byte) (*Spec, error) {
+func Load(document []byte) (*Spec, error) {
 	var tree any
 	if err := yaml.Unmarshal(document, &tree); err != nil {
 		return nil, fmt.Errorf("admin: read openapi.yaml: %w", err)
@@ -94,13 +94,13 @@ func LoadSpec(document []byte) (*Spec, error) {
 	s := &Spec{JSON: text}
 	for path, methods := range doc.Paths {
 		for method, o := range methods {
-			op := &Operation{ID: o.OperationID, Method: strings.ToUpper(method), Path: path, segments: strings.Split(path, "/"), Permission: o.Permission, Own: o.Own}
+			op := &Operation{ID: o.OperationID, Method: strings.ToUpper(method), Path: path, segments: strings.Split(path, "/"), Permission: o.Permission, OpenToCreator: o.Own}
 			if op.ID == "" || op.Permission == "" {
 				return nil, fmt.Errorf("admin: openapi.yaml: %s %s lacks operationId or x-permission", method, path)
 			}
 			for status := range o.Responses {
 				if strings.HasPrefix(status, "2") {
-					op.Succeeds = append(op.Succeeds, status)
+					op.SuccessStatuses = append(op.SuccessStatuses, status)
 				}
 			}
 			for _, ref := range o.Parameters {
@@ -118,7 +118,7 @@ func LoadSpec(document []byte) (*Spec, error) {
 				op.bodyRequired = o.RequestBody.Required
 				for name, field := range op.Body.Properties {
 					if field.Types == nil && field.Ref == nil {
-						op.Raw = append(op.Raw, name)
+						op.RawFields = append(op.RawFields, name)
 					}
 				}
 			}
@@ -160,7 +160,7 @@ func readParameter(compiler *jsonschema.Compiler, root any, ref string) (p param
 		return p, fmt.Errorf("admin: openapi.yaml: parameter %s: %w", name, err)
 	}
 	value := p.schema
-	if p.list = typeOf(value) == "array"; p.list {
+	if p.repeatable = typeOf(value) == "array"; p.repeatable {
 		value = value.Items2020
 	}
 	p.kind = typeOf(value)

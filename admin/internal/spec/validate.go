@@ -21,62 +21,62 @@ import (
 	"jetmesh/internal/input"
 )
 
-// complaints collects a request's validation errors.
-type complaints struct {
-	fields  [][2]string // field and reason
-	unknown bool        // all of them are fields that there are not
+// fieldErrors collects a request's validation errors.
+type fieldErrors struct {
+	fields      [][2]string // field and reason
+	onlyUnknown bool        // all of them are fields that there are not
 }
 
-func (c *complaints) add(field, format string, args ...any) {
-	c.fields, c.unknown = append(c.fields, [2]string{field, fmt.Sprintf(format, args...)}), false
+func (c *fieldErrors) add(field, format string, args ...any) {
+	c.fields, c.onlyUnknown = append(c.fields, [2]string{field, fmt.Sprintf(format, args...)}), false
 }
 
-func (c *complaints) addUnknown(field string) {
-	c.unknown = len(c.fields) == 0 || c.unknown
+func (c *fieldErrors) addUnknown(field string) {
+	c.onlyUnknown = len(c.fields) == 0 || c.onlyUnknown
 	c.fields = append(c.fields, [2]string{field, "is unknown"})
 }
 
-func (c *complaints) merge(more *complaints) {
-	c.unknown = more.unknown && (len(c.fields) == 0 || c.unknown)
+func (c *fieldErrors) merge(more *fieldErrors) {
+	c.onlyUnknown = more.onlyUnknown && (len(c.fields) == 0 || c.onlyUnknown)
 	c.fields = append(c.fields, more.fields...)
 }
 
-// maxComplaints bounds an answer, and the work for it.
-const maxComplaints = 50
+// maxFieldErrors bounds an answer, and the work for it.
+const maxFieldErrors = 50
 
-func (c *complaints) full() bool { return len(c.fields) >= maxComplaints }
+func (c *fieldErrors) full() bool { return len(c.fields) >= maxFieldErrors }
 
-func (c *complaints) problem() *problem.Problem {
+func (c *fieldErrors) problem() *problem.Problem {
 	if len(c.fields) == 0 {
 		return nil
 	}
 	code := problem.CodeInvalid
-	if c.unknown {
+	if c.onlyUnknown {
 		code = problem.CodeUnknownField
 	}
-	p := problem.Problemf(422, code, clip.Text(c.fields[0][0], 200)+" "+c.fields[0][1])
-	for _, f := range c.fields[:min(len(c.fields), maxComplaints)] {
-		p.Field(clip.Text(f[0], 200), f[1])
+	p := problem.New(422, code, clip.Text(c.fields[0][0], 200)+" "+c.fields[0][1])
+	for _, f := range c.fields[:min(len(c.fields), maxFieldErrors)] {
+		p.WithField(clip.Text(f[0], 200), f[1])
 	}
 	return p
 }
 
 // A Request holds the parts of an HTTP request that are validated.
 type Request struct {
-	Path    map[string]string // still percent-encoded
-	Query   string
-	Headers func(name string) []string
-	Body    []byte
-	Media   string // Content-Type
-	Coding  string // Content-Encoding
+	Path            map[string]string // still percent-encoded
+	Query           string
+	Headers         func(name string) []string
+	Body            []byte
+	ContentType     string // Content-Type
+	ContentEncoding string // Content-Encoding
 }
 
-// Check validates a request against the spec. The generated code decodes a valid request to the same values.
-func (o *Operation) Check(r Request) *problem.Problem {
-	var c complaints
+// Validate validates a request against the spec. The generated code decodes a valid request to the same values.
+func (o *Operation) Validate(r Request) *problem.Problem {
+	var c fieldErrors
 	query, err := url.ParseQuery(r.Query)
 	if err != nil {
-		return problem.Problemf(422, problem.CodeInvalid, "the query cannot be read: percent-encode its values").Field("query", "cannot be read")
+		return problem.New(422, problem.CodeInvalid, "the query cannot be read: percent-encode its values").WithField("query", "cannot be read")
 	}
 	for name := range query {
 		if !slices.ContainsFunc(o.parameters, func(p parameter) bool { return p.in == "query" && p.name == name }) {
@@ -111,14 +111,14 @@ func (o *Operation) Check(r Request) *problem.Problem {
 	return c.problem()
 }
 
-func (p parameter) check(c *complaints, values []string) {
+func (p parameter) check(c *fieldErrors, values []string) {
 	switch {
 	case len(values) == 0 && p.required:
 		c.add(p.name, "is missing")
 		return
 	case len(values) == 0:
 		return
-	case len(values) > 1 && !p.list:
+	case len(values) > 1 && !p.repeatable:
 		c.add(p.name, "is given %d times", len(values))
 		return
 	case p.schema.MaxItems != nil && len(values) > *p.schema.MaxItems:
@@ -137,7 +137,7 @@ func (p parameter) check(c *complaints, values []string) {
 			return
 		}
 	}
-	if p.list {
+	if p.repeatable {
 		c.validate(p.schema, list, p.name)
 	} else {
 		c.validate(p.schema, list[0], p.name)
@@ -159,35 +159,35 @@ func (p parameter) value(text string) (value any, wrong string) {
 	return text, ""
 }
 
-func (o *Operation) checkBody(c *complaints, r Request) *problem.Problem {
+func (o *Operation) checkBody(c *fieldErrors, r Request) *problem.Problem {
 	switch {
 	case o.Body == nil && len(r.Body) > 0:
-		return problem.Problemf(422, problem.CodeInvalid, "this operation takes no body").Field("body", "must be empty")
+		return problem.New(422, problem.CodeInvalid, "this operation takes no body").WithField("body", "must be empty")
 	case o.Body == nil:
 		return nil
 	case len(r.Body) == 0 && o.bodyRequired:
-		return problem.Problemf(422, problem.CodeInvalid, "the body is missing: it must be a JSON object").Field("body", "is missing")
+		return problem.New(422, problem.CodeInvalid, "the body is missing: it must be a JSON object").WithField("body", "is missing")
 	case len(r.Body) == 0:
 		return nil
 	}
-	media, params, err := mime.ParseMediaType(r.Media)
+	media, params, err := mime.ParseMediaType(r.ContentType)
 	if err != nil || media != render.MediaTypeJSON || len(params) > 1 || len(params) == 1 && !strings.EqualFold(params["charset"], "utf-8") {
-		return problem.Problemf(415, problem.CodeMediaType, "the body must be application/json")
+		return problem.New(415, problem.CodeMediaType, "the body must be application/json")
 	}
-	if r.Coding != "" && !strings.EqualFold(r.Coding, "identity") {
-		return problem.Problemf(415, problem.CodeMediaType, "the body must not be compressed")
+	if r.ContentEncoding != "" && !strings.EqualFold(r.ContentEncoding, "identity") {
+		return problem.New(415, problem.CodeMediaType, "the body must not be compressed")
 	}
 	if !utf8.Valid(r.Body) {
-		return problem.Problemf(422, problem.CodeInvalid, "the body is not valid UTF-8: "+input.CheckJSON(r.Body).Error()).Field("body", "is not valid UTF-8")
+		return problem.New(422, problem.CodeInvalid, "the body is not valid UTF-8: "+input.CheckJSON(r.Body).Error()).WithField("body", "is not valid UTF-8")
 	}
-	if value, ok := decodeStrictly(c, r.Body, o.Body, o.Raw); ok {
+	if value, ok := decodeStrictly(c, r.Body, o.Body, o.RawFields); ok {
 		c.validate(o.Body, value, "")
 	}
 	return nil
 }
 
 // validate compares a value with its schema; at names the value, "" if it is the body.
-func (c *complaints) validate(schema *jsonschema.Schema, value any, at string) {
+func (c *fieldErrors) validate(schema *jsonschema.Schema, value any, at string) {
 	wrong := (*jsonschema.ValidationError)(nil)
 	if err := schema.Validate(value); !errors.As(err, &wrong) {
 		return
@@ -197,7 +197,7 @@ func (c *complaints) validate(schema *jsonschema.Schema, value any, at string) {
 
 var english = message.NewPrinter(language.English)
 
-func (c *complaints) explain(e *jsonschema.ValidationError, at string) {
+func (c *fieldErrors) explain(e *jsonschema.ValidationError, at string) {
 	field := func(more ...string) string {
 		parts := append(slices.Clone(e.InstanceLocation), more...)
 		if at != "" {
@@ -254,7 +254,7 @@ func (o *Operation) ParameterJSON(path map[string]string, rawQuery string, heade
 			text = header(p.name)
 		}
 		switch {
-		case p.list && len(query[p.name]) > 0:
+		case p.repeatable && len(query[p.name]) > 0:
 			given[p.name] = query[p.name] // of strings
 		case text != "":
 			given[p.name], _ = p.value(text) // which was checked

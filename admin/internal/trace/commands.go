@@ -22,15 +22,15 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 	}
 	found := map[string]command.Command{}
 	for _, f := range []command.Filter{{AggregateID: t.id}, {TraceID: t.id}, {IdempotencyKey: t.id}} {
-		page, next, fresh, err := t.s.CommandView.List(f, traceCommands, "")
+		page, next, fresh, err := t.s.CommandView.List(f, maxCommands, "")
 		if err != nil {
 			return 0, err
 		}
 		if fresh.Stale {
-			t.lack("the latest commands")
+			t.markIncomplete("the latest commands")
 		}
 		if next != "" {
-			t.lack(fmt.Sprintf("commands beyond the latest %d", traceCommands))
+			t.markIncomplete(fmt.Sprintf("commands beyond the latest %d", maxCommands))
 		}
 		for _, c := range page {
 			found[c.ID] = c
@@ -41,21 +41,21 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 		case err == nil:
 			found[c.ID] = c
 		case !errors.Is(err, command.ErrNotFound):
-			if fatal := t.lacks(err, "the commands"); fatal != nil {
+			if fatal := t.ignoreOutage(err, "the commands"); fatal != nil {
 				return 0, fatal
 			}
 		}
 	}
-	list, err := t.whole(ctx, found)
+	list, err := t.withAttempts(ctx, found)
 	if err != nil {
 		return 0, err
 	}
 	for _, c := range list {
-		t.found(c.ID, "command", c.DecisionID, c.RetryCount > 0)
-		var items []tracedItem
+		t.addSubject(c.ID, "command", c.DecisionID, c.RetryCount > 0)
+		var items []orderedItem
 		add := func(step, attempt int, at time.Time, it traceItem) {
 			it.At, it.CommandId = at.UTC(), c.ID
-			items = append(items, tracedItem{traceItem: it, place: [3]int{0, step, attempt}})
+			items = append(items, orderedItem{traceItem: it, position: [3]int{0, step, attempt}})
 		}
 		details := map[string]any{"consumer": c.Consumer, "commandType": c.Type, "status": c.Status, "retryCount": c.RetryCount, "traceId": c.TraceID}
 		if c.DecidedBy != "" || c.Reason != "" {
@@ -69,7 +69,7 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 		for _, a := range c.Attempts {
 			add(stepAttempt, a.Number, a.StartedAt, traceItem{Kind: "command-attempt", Status: render.AttemptOutcome(a.ErrorCode),
 				Details: map[string]any{"instance": a.Instance, "durationMs": render.Millis(a.Duration)},
-				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, render.AttemptOutcome(a.ErrorCode), because(a.ErrorCode, a.ErrorMessage))})
+				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, render.AttemptOutcome(a.ErrorCode), errorSuffix(a.ErrorCode, a.ErrorMessage))})
 		}
 		if !c.SettledAt.IsZero() {
 			add(stepSettled, 0, c.SettledAt, traceItem{Kind: "settled", Status: c.Status, Summary: c.Status})
@@ -79,11 +79,11 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 	return len(list), nil
 }
 
-// whole reads the commands that were found with their attempts, which lists leave out.
-func (t *tracer) whole(ctx context.Context, found map[string]command.Command) ([]command.Command, error) {
+// withAttempts reads the commands that were found with their attempts, which lists leave out.
+func (t *tracer) withAttempts(ctx context.Context, found map[string]command.Command) ([]command.Command, error) {
 	list := slices.Collect(maps.Values(found))
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(traceAtOnce)
+	g.SetLimit(maxConcurrency)
 	for i := range list {
 		g.Go(func() error {
 			c, _, err := t.s.Commands.Get(ctx, list[i].ID)
@@ -96,5 +96,5 @@ func (t *tracer) whole(ctx context.Context, found map[string]command.Command) ([
 			return err
 		})
 	}
-	return list, t.lacks(g.Wait(), "attempts of commands")
+	return list, t.ignoreOutage(g.Wait(), "attempts of commands")
 }

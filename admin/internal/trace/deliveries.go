@@ -17,20 +17,20 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// traceLogs bounds the endpoints, and the rules, whose logs one trace reads.
-const traceLogs = 200
+// maxLogs bounds the endpoints, and the rules, whose logs one trace reads.
+const maxLogs = 200
 
 var batchID = regexp.MustCompile(`^` + webhook.BatchIDPrefix + `[0-9a-f]{32}$`)
 
-// batched finds the events of the webhook batch that has the traced id.
-func (t *tracer) batched(ctx context.Context) (ids []string, err error) {
+// eventsOfBatch finds the events of the webhook batch that has the traced id.
+func (t *tracer) eventsOfBatch(ctx context.Context) (ids []string, err error) {
 	if !batchID.MatchString(t.id) || !t.may(ctx, access.ViewEndpoints, "webhook deliveries") {
 		return nil, nil
 	}
 	for _, failures := range []bool{false, true} { // the log of failures reaches further back
-		found, next, err := endpoints.Attempts{Mesh: t.s.Mesh}.Search(ctx, endpoints.Query{EventID: t.id, Failed: failures}, traceEvents, 0)
+		found, next, err := endpoints.Attempts{Mesh: t.s.Mesh}.Search(ctx, endpoints.Query{EventID: t.id, Failed: failures}, maxEvents, 0)
 		if err != nil {
-			return nil, t.lacks(err, "webhook deliveries")
+			return nil, t.ignoreOutage(err, "webhook deliveries")
 		}
 		for i := range found {
 			ids = append(ids, found[i].EventIDs()...)
@@ -39,7 +39,7 @@ func (t *tracer) batched(ctx context.Context) (ids []string, err error) {
 			return slices.Compact(slices.Sorted(slices.Values(ids))), nil
 		}
 		if next > 0 {
-			t.lack("older webhook deliveries (`jetmesh webhooks deliveries ID --event` searches all of one endpoint)")
+			t.markIncomplete("older webhook deliveries (`jetmesh webhooks deliveries ID --event` searches all of one endpoint)")
 		}
 	}
 	return nil, nil
@@ -51,17 +51,17 @@ func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 		return nil
 	}
 	all, err := t.s.Endpoints.Current(ctx)
-	if fatal := t.lacks(err, "webhook endpoints"); fatal != nil || err != nil {
+	if fatal := t.ignoreOutage(err, "webhook endpoints"); fatal != nil || err != nil {
 		return fatal
 	}
 	list := slices.DeleteFunc(all, func(e *endpoints.Endpoint) bool {
 		return !slices.ContainsFunc(rows, func(r outbox.Row) bool {
-			return slices.Contains(e.Consumers, r.Consumer) && (len(all) <= traceLogs || e.Wants(&r.Event))
+			return slices.Contains(e.Consumers, r.Consumer) && (len(all) <= maxLogs || e.Wants(&r.Event))
 		})
 	})
-	if len(list) > traceLogs {
-		t.lack(fmt.Sprintf("webhook deliveries to all but the latest %d endpoints", traceLogs))
-		list = list[len(list)-traceLogs:]
+	if len(list) > maxLogs {
+		t.markIncomplete(fmt.Sprintf("webhook deliveries to all but the latest %d endpoints", maxLogs))
+		list = list[len(list)-maxLogs:]
 	}
 	ids := map[string]bool{}
 	for i := range rows {
@@ -71,7 +71,7 @@ func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 		e := list[i]
 		return t.attempts(ctx, e.ID, ids, func(a *endpoints.Attempt, it *traceItem) {
 			it.Kind, it.Subscription = client.TraceItemsKindWebhookDelivery, endpoints.SubscriptionOf(e.ID)
-			it.Summary = fmt.Sprintf("attempt %d at webhook endpoint %s %s%s", a.Number, e.Name, it.Status, because(a.ErrorCode, a.Error))
+			it.Summary = fmt.Sprintf("attempt %d at webhook endpoint %s %s%s", a.Number, e.Name, it.Status, errorSuffix(a.ErrorCode, a.Error))
 			it.Details = map[string]any{"endpointId": e.ID, "attempt": a.Number, "status": a.Status, "durationMs": render.Millis(a.Duration)}
 			if batch := a.BatchID(); batch != "" {
 				it.Summary, it.Details["batchId"] = "in "+batch+": "+it.Summary, batch
@@ -81,7 +81,7 @@ func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 			}
 		})
 	})
-	return t.lacks(err, "webhook deliveries")
+	return t.ignoreOutage(err, "webhook deliveries")
 }
 
 // notifications adds the notifications about failures of the records found.
@@ -90,44 +90,44 @@ func (t *tracer) notifications(ctx context.Context) error {
 		return nil
 	}
 	rules, err := t.s.Notifier.Rules.List(ctx)
-	if fatal := t.lacks(err, "notification rules"); fatal != nil || err != nil {
+	if fatal := t.ignoreOutage(err, "notification rules"); fatal != nil || err != nil {
 		return fatal
 	}
-	if len(rules) > traceLogs {
-		t.lack(fmt.Sprintf("notifications by all but the latest %d rules", traceLogs))
-		rules = rules[len(rules)-traceLogs:]
+	if len(rules) > maxLogs {
+		t.markIncomplete(fmt.Sprintf("notifications by all but the latest %d rules", maxLogs))
+		rules = rules[len(rules)-maxLogs:]
 	}
 	err = inParallel(len(rules), func(i int) error {
 		rule := &rules[i]
 		return t.attempts(ctx, notify.LogOf(rule.ID), t.failed, func(a *endpoints.Attempt, it *traceItem) {
 			it.Kind = client.TraceItemsKindNotification
-			it.Summary = fmt.Sprintf("notification by rule %s to %s %s%s", rule.Name, a.Answer, it.Status, because(a.ErrorCode, a.Error))
+			it.Summary = fmt.Sprintf("notification by rule %s to %s %s%s", rule.Name, a.Answer, it.Status, errorSuffix(a.ErrorCode, a.Error))
 			it.Details = map[string]any{"ruleId": rule.ID, "receiver": a.Answer, "source": a.EventType, "attempts": a.Number}
 		})
 	})
-	return t.lacks(err, "notifications")
+	return t.ignoreOutage(err, "notifications")
 }
 
 // attempts adds one log's entries for the ids.
 func (t *tracer) attempts(ctx context.Context, log string, ids map[string]bool, tell func(*endpoints.Attempt, *traceItem)) error {
-	var items []tracedItem
+	var items []orderedItem
 	err := endpoints.Attempts{Mesh: t.s.Mesh}.Of(ctx, log, ids, func(a endpoints.Attempt) {
-		it := t.about(a.EventID)
+		it := t.itemFor(a.EventID)
 		it.At, it.Status = a.StartedAt.UTC(), render.AttemptFailed
 		if a.Succeeded {
 			it.Status = render.AttemptSucceeded
 		}
 		tell(&a, &it)
-		items = append(items, tracedItem{traceItem: it, chain: log, place: [3]int{len(items)}})
+		items = append(items, orderedItem{traceItem: it, chain: log, position: [3]int{len(items)}})
 	})
 	t.add(items)
 	return err
 }
 
-// inParallel calls fn for 0 to n-1, at most traceAtOnce at a time, and returns the first error.
+// inParallel calls fn for 0 to n-1, at most maxConcurrency at a time, and returns the first error.
 func inParallel(n int, fn func(i int) error) error {
 	var g errgroup.Group
-	g.SetLimit(traceAtOnce)
+	g.SetLimit(maxConcurrency)
 	for i := range n {
 		g.Go(func() error { return fn(i) })
 	}

@@ -23,16 +23,16 @@ import (
 func (t *tracer) rows(ctx context.Context) (rows []outbox.Row, err error) {
 	filters := []outbox.Filter{{AggregateID: t.id}, {TraceID: t.id}, {IdempotencyKey: t.id}}
 	for _, f := range filters {
-		page, err := t.s.Schema.List(ctx, t.s.DB, f, traceEvents, "")
+		page, err := t.s.Schema.List(ctx, t.s.DB, f, maxEvents, "")
 		if err != nil {
 			return nil, err
 		}
 		rows = append(rows, page.Items...)
 		if page.NextCursor != "" {
-			t.lack(fmt.Sprintf("events beyond the latest %d", traceEvents))
+			t.markIncomplete(fmt.Sprintf("events beyond the latest %d", maxEvents))
 		}
 	}
-	ids, err := t.batched(t.nats)
+	ids, err := t.eventsOfBatch(t.natsCtx)
 	if err != nil {
 		return nil, err
 	}
@@ -52,16 +52,16 @@ func (t *tracer) rows(ctx context.Context) (rows []outbox.Row, err error) {
 	if !access.ActorOf(ctx).May(access.ViewCommands) { // on their way; that commands are missing is said elsewhere
 		rows = slices.DeleteFunc(rows, func(r outbox.Row) bool { return r.Consumer == command.BridgeConsumer })
 	}
-	return rows[:min(len(rows), traceEvents)], nil
+	return rows[:min(len(rows), maxEvents)], nil
 }
 
 // events adds each event's history.
 func (t *tracer) events(ctx context.Context, rows []outbox.Row) error {
 	if _, fresh := t.s.Failures.Of(""); len(rows) > 0 && fresh.Stale {
-		t.lack("the latest failure records and dead letters")
+		t.markIncomplete("the latest failure records and dead letters")
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(traceAtOnce)
+	g.SetLimit(maxConcurrency)
 	for i := range rows {
 		g.Go(func() error { return t.event(ctx, &rows[i]) })
 	}
@@ -69,11 +69,11 @@ func (t *tracer) events(ctx context.Context, rows []outbox.Row) error {
 }
 
 func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
-	var items []tracedItem
+	var items []orderedItem
 	defer func() { t.add(items) }()
 	add := func(chain string, place [3]int, at time.Time, it traceItem) {
 		it.At, it.EventId = at.UTC(), r.ID
-		items = append(items, tracedItem{traceItem: it, chain: chain, place: place})
+		items = append(items, orderedItem{traceItem: it, chain: chain, position: place})
 	}
 	details := map[string]any{"consumer": r.Consumer, "eventType": r.Type, "aggregateType": r.AggregateType, "aggregateId": r.AggregateID, "traceId": r.TraceID, "status": r.Status}
 	if r.IdempotencyKey != "" {
@@ -91,13 +91,13 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	if errors.Is(err, outbox.ErrNotFound) {
 		return nil // purged meanwhile
 	}
-	if fatal := t.lacks(err, "the delivery log"); fatal != nil {
+	if fatal := t.ignoreOutage(err, "the delivery log"); fatal != nil {
 		return fatal
 	}
 	for _, a := range render.DeliveryLog(r, attempts) {
 		add("", [3]int{a.Generation, stepAttempt, a.Attempt}, a.StartedAt, traceItem{Kind: "attempt", Status: a.Outcome,
 			Details: map[string]any{"generation": a.Generation, "attempt": a.Attempt, "instance": a.Instance, "durationMs": a.DurationMs},
-			Summary: fmt.Sprintf("attempt %d%s %s%s", a.Attempt, inGeneration(a.Generation), a.Outcome, because(a.ErrorCode, a.ErrorMessage))})
+			Summary: fmt.Sprintf("attempt %d%s %s%s", a.Attempt, inGeneration(a.Generation), a.Outcome, errorSuffix(a.ErrorCode, a.ErrorMessage))})
 	}
 	if r.SettledAt != nil && (r.Status == outbox.StatusDispatched || r.Status == outbox.StatusSkipped) {
 		it := traceItem{Kind: "settled", Status: r.Status, Summary: stateOfStatus(r.Status, false)}
@@ -106,15 +106,15 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		}
 		add("", [3]int{r.Generation, stepSettled}, *r.SettledAt, it)
 	}
-	t.found(r.ID, "event", "", r.RetryCount > 0)
+	t.addSubject(r.ID, "event", "", r.RetryCount > 0)
 	records, _ := t.s.Failures.Of(r.ID)
 	for i := range records {
 		rec := &records[i]
-		t.found(r.ID, "event", rec.DecisionID, rec.RetryCount > 0)
+		t.addSubject(r.ID, "event", rec.DecisionID, rec.RetryCount > 0)
 		chain := t.chain(rec.Subscription)
 		it := traceItem{Kind: "record", Subscription: rec.Subscription, Status: rec.Status,
 			Details: map[string]any{"generation": rec.Generation, "retryCount": rec.RetryCount, "exhausted": rec.Exhausted},
-			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), inGeneration(rec.Generation), render.Count(rec.RetryCount, "failed attempt"), because(rec.ErrorCode, rec.ErrorMessage))}
+			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), inGeneration(rec.Generation), render.Count(rec.RetryCount, "failed attempt"), errorSuffix(rec.ErrorCode, rec.ErrorMessage))}
 		if rec.Status == mesh.RecordFailed && !rec.NextRetryAt.IsZero() {
 			if it.Details["nextRetryAt"] = rec.NextRetryAt.UTC(); chain == "" {
 				delete(details, "nextRetryAt") // the row repeats its owner's record
@@ -132,27 +132,27 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		}
 		for _, a := range rec.Attempts {
 			add(chain, [3]int{0, stepAttempt, a.Number}, a.StartedAt, traceItem{Kind: "attempt", Subscription: rec.Subscription, Status: render.AttemptOutcome(a.ErrorCode),
-				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, render.AttemptOutcome(a.ErrorCode), because(a.ErrorCode, a.ErrorMessage))})
+				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, render.AttemptOutcome(a.ErrorCode), errorSuffix(a.ErrorCode, a.ErrorMessage))})
 		}
 	}
-	dead, err := t.s.Failures.DeadLettersOf(t.nats, r.ID)
+	dead, err := t.s.Failures.DeadLettersOf(t.natsCtx, r.ID)
 	for _, d := range dead {
 		add(t.chain(d.Subscription), [3]int{d.Generation, stepDead}, d.DiedAt, traceItem{Kind: "dead-letter", Subscription: d.Subscription, Status: outbox.StatusFailed,
 			Details: map[string]any{"seq": d.Seq, "generation": d.Generation, "retryCount": d.RetryCount},
-			Summary: fmt.Sprintf("stored as dead letter %d%s", d.Seq, because(d.ErrorCode, d.ErrorMessage))})
+			Summary: fmt.Sprintf("stored as dead letter %d%s", d.Seq, errorSuffix(d.ErrorCode, d.ErrorMessage))})
 	}
-	if fatal := t.lacks(err, "dead letters"); fatal != nil {
+	if fatal := t.ignoreOutage(err, "dead letters"); fatal != nil {
 		return fatal
 	}
 	if r.StreamSeq <= 0 {
 		return nil
 	}
-	msg, generation, err := t.message(t.nats, r)
+	msg, generation, err := t.message(t.natsCtx, r)
 	if msg != nil {
 		add("", [3]int{generation, stepPublished}, msg.Time, traceItem{Kind: "message", Details: map[string]any{"seq": msg.Sequence, "subject": msg.Subject, "generation": generation},
 			Summary: fmt.Sprintf("stored as message %d on %s", msg.Sequence, msg.Subject)})
 	}
-	return t.lacks(err, "the events stream")
+	return t.ignoreOutage(err, "the events stream")
 }
 
 // chain returns the chain of a subscription's items: the row's chain, unless the subscription is a tap.
@@ -183,12 +183,12 @@ func (t *tracer) message(ctx context.Context, r *outbox.Row) (*jetstream.RawStre
 	return nil, 0, nil // another event's: the stream was made anew
 }
 
-func because(code, message string) string {
+func errorSuffix(code, message string) string {
 	switch {
 	case code == "": // of a success there may be a note
-		return reason(message)
+		return reasonSuffix(message)
 	case message == "":
 		return ": " + code
 	}
-	return ": " + code + reason(message)
+	return ": " + code + reasonSuffix(message)
 }

@@ -15,34 +15,34 @@ import (
 
 // sagas adds the sagas that have the id, trace id or request id, and returns how many there are.
 func (t *tracer) sagas(ctx context.Context) (int, error) {
-	page, err := t.s.Sagas.List(ctx, saga.Filter{TraceID: t.id}, traceSagas, "")
+	page, err := t.s.Sagas.List(ctx, saga.Filter{TraceID: t.id}, maxSagas, "")
 	if err != nil {
-		return 0, t.lacks(err, "the sagas")
+		return 0, t.ignoreOutage(err, "the sagas")
 	}
 	if len(page.Items) == 0 {
-		if page, err = t.s.Sagas.List(ctx, saga.Filter{RequestID: t.id}, traceSagas, ""); err != nil {
-			return 0, t.lacks(err, "the sagas")
+		if page, err = t.s.Sagas.List(ctx, saga.Filter{RequestID: t.id}, maxSagas, ""); err != nil {
+			return 0, t.ignoreOutage(err, "the sagas")
 		}
 	}
 	if page.NextCursor != "" {
-		t.lack(fmt.Sprintf("sagas beyond the latest %d", traceSagas))
+		t.markIncomplete(fmt.Sprintf("sagas beyond the latest %d", maxSagas))
 	}
 	ids := []string{}
-	if id, err := uuid.Parse(t.id); err == nil && id.String() == t.id && !t.told[t.id] {
+	if id, err := uuid.Parse(t.id); err == nil && id.String() == t.id && !t.addedSagas[t.id] {
 		ids = append(ids, t.id)
 	}
 	for _, s := range page.Items {
-		if s.ID != t.id && !t.told[s.ID] {
+		if s.ID != t.id && !t.addedSagas[s.ID] {
 			ids = append(ids, s.ID)
 		}
 	}
-	found := len(t.told)
+	found := len(t.addedSagas)
 	for _, id := range ids {
 		d, err := t.s.Sagas.Get(ctx, id)
 		switch {
 		case errors.Is(err, saga.ErrNotFound):
 		case err != nil:
-			if fatal := t.lacks(err, "saga steps"); fatal != nil {
+			if fatal := t.ignoreOutage(err, "saga steps"); fatal != nil {
 				return found, fatal
 			}
 		default:
@@ -53,21 +53,21 @@ func (t *tracer) sagas(ctx context.Context) (int, error) {
 	return found, nil
 }
 
-// tracesOfEvents are looked up for the sagas that wrote events.
-const tracesOfEvents = 20
+// maxSagaLookups are looked up for the sagas that wrote events.
+const maxSagaLookups = 20
 
-// wrote adds the sagas that wrote events: they have committed in the very transaction, whose time both keep.
-func (t *tracer) wrote(ctx context.Context, rows []outbox.Row) error {
+// addWriterSagas adds the sagas that wrote events: they have committed in the very transaction, whose time both keep.
+func (t *tracer) addWriterSagas(ctx context.Context, rows []outbox.Row) error {
 	traces := map[string][]*outbox.Row{}
 	for i := range rows {
-		if r := &rows[i]; len(traces) < tracesOfEvents || traces[r.TraceID] != nil {
+		if r := &rows[i]; len(traces) < maxSagaLookups || traces[r.TraceID] != nil {
 			traces[r.TraceID] = append(traces[r.TraceID], r)
 		}
 	}
 	for id, events := range traces {
-		page, err := t.s.Sagas.List(ctx, saga.Filter{TraceID: id, Outcome: saga.OutcomeCommitted}, traceSagas, "")
+		page, err := t.s.Sagas.List(ctx, saga.Filter{TraceID: id, Outcome: saga.OutcomeCommitted}, maxSagas, "")
 		if err != nil {
-			return t.lacks(err, "the sagas that wrote events")
+			return t.ignoreOutage(err, "the sagas that wrote events")
 		}
 		for _, s := range page.Items {
 			wrote := false
@@ -80,7 +80,7 @@ func (t *tracer) wrote(ctx context.Context, rows []outbox.Row) error {
 				continue
 			}
 			d, err := t.s.Sagas.Get(ctx, s.ID)
-			if fatal := t.lacks(err, "saga steps"); fatal != nil {
+			if fatal := t.ignoreOutage(err, "saga steps"); fatal != nil {
 				return fatal
 			}
 			if err == nil {
@@ -93,12 +93,12 @@ func (t *tracer) wrote(ctx context.Context, rows []outbox.Row) error {
 
 // saga adds a saga's steps by when they began, and how it ended behind them.
 func (t *tracer) saga(d *saga.Detail) {
-	t.found(d.ID, "saga", "", d.Outcome == saga.OutcomeDead)
-	t.told[d.ID] = true
-	var items []tracedItem
+	t.addSubject(d.ID, "saga", "", d.Outcome == saga.OutcomeDead)
+	t.addedSagas[d.ID] = true
+	var items []orderedItem
 	add := func(step, seq int, it traceItem) {
 		it.SagaId = d.ID
-		items = append(items, tracedItem{traceItem: it, place: [3]int{0, step, seq}})
+		items = append(items, orderedItem{traceItem: it, position: [3]int{0, step, seq}})
 	}
 	add(stepWritten, 0, traceItem{At: d.CreatedAt.UTC(), Kind: "saga", Status: saga.OutcomeRunning, Summary: "saga " + d.Name + " began",
 		Details: map[string]any{"name": d.Name, "outcome": d.Outcome, "traceId": d.TraceID, "attempts": d.Attempts}})
@@ -108,17 +108,17 @@ func (t *tracer) saga(d *saga.Detail) {
 		if s.State != saga.StepPending {
 			add(stepSettled, -s.Seq, traceItem{At: s.UpdatedAt.UTC(), Kind: "saga-step", Status: s.State,
 				Details: map[string]any{"step": s.Seq, "code": s.Code, "attempts": s.Attempts, "answered": s.Answered},
-				Summary: text + ": " + s.State + reason(s.Error)})
+				Summary: text + ": " + s.State + reasonSuffix(s.Error)})
 		}
 	}
 	if !d.SettledAt.IsZero() {
-		add(stepSettled, 1, traceItem{At: d.SettledAt.UTC(), Kind: "settled", Status: d.Outcome, Summary: d.Outcome + reason(d.Cause)})
+		add(stepSettled, 1, traceItem{At: d.SettledAt.UTC(), Kind: "settled", Status: d.Outcome, Summary: d.Outcome + reasonSuffix(d.Cause)})
 	}
 	t.add(items)
 }
 
-// reason is the first line of a text.
-func reason(text string) string {
+// reasonSuffix is the first line of a text.
+func reasonSuffix(text string) string {
 	if text == "" {
 		return ""
 	}

@@ -22,16 +22,16 @@ func (t *tracer) scheduled(ctx context.Context) (n int, err error) {
 		filters = append(filters, outbox.ScheduledFilter{ID: t.id})
 	}
 	for _, f := range filters {
-		page, err := t.s.Schema.ListScheduled(ctx, t.s.DB, f, traceEvents, "")
+		page, err := t.s.Schema.ListScheduled(ctx, t.s.DB, f, maxEvents, "")
 		if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "42501" { // insufficient_privilege
 			t.withheld = append(t.withheld, "scheduled events: the database user may not read them")
 			return n, nil
 		}
 		if err != nil {
-			return n, t.lacks(err, "scheduled events")
+			return n, t.ignoreOutage(err, "scheduled events")
 		}
 		if page.NextCursor != "" {
-			t.lack(fmt.Sprintf("scheduled events beyond the earliest %d", traceEvents))
+			t.markIncomplete(fmt.Sprintf("scheduled events beyond the earliest %d", maxEvents))
 		}
 		for i := range page.Items {
 			if r := &page.Items[i]; t.subjects[r.ID] == "" && (r.Consumer != command.BridgeConsumer || access.ActorOf(ctx).May(access.ViewCommands)) {
@@ -52,8 +52,8 @@ func (t *tracer) addScheduled(r *outbox.Row) {
 	if r.IdempotencyKey != "" {
 		details["idempotencyKey"] = r.IdempotencyKey
 	}
-	t.found(r.ID, "event", "", false)
-	t.add([]tracedItem{{traceItem: traceItem{
+	t.addSubject(r.ID, "event", "", false)
+	t.add([]orderedItem{{traceItem: traceItem{
 		At: r.CreatedAt.UTC(), Kind: "event", EventId: r.ID, Status: outbox.StatusScheduled, Details: details,
 		Summary: fmt.Sprintf("scheduled for %s: %s of %s %s to %s", due, r.Type, r.AggregateType, r.AggregateID, r.Consumer),
 	}}})

@@ -47,19 +47,19 @@ func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
 		}
 	}
 	taps, err := t.stalledTaps(ctx, rows)
-	if fatal := t.lacks(err, "webhook endpoints"); fatal != nil {
+	if fatal := t.ignoreOutage(err, "webhook endpoints"); fatal != nil {
 		return fatal
 	}
 	for _, tap := range taps {
 		holds, err := t.backlogOf(ctx, &tap)
 		if err != nil { // doctor reports a missing stream
-			t.lack("webhook queues")
+			t.markIncomplete("webhook queues")
 			break
 		}
 		for i := range rows {
 			if r := &rows[i]; r.PublishedAt != nil && tap.wants(r) && holds(r) && !answered[[2]string{r.ID, tap.subscription}] {
 				worst[r.ID] = cmp.Or(worst[r.ID], "pending")
-				t.add([]tracedItem{{traceItem: traceItem{
+				t.add([]orderedItem{{traceItem: traceItem{
 					At: r.PublishedAt.UTC(), Kind: "record", EventId: r.ID, Subscription: tap.subscription, Status: outbox.StatusPending,
 					Summary: fmt.Sprintf("pending at %s, which %s", tap.name, tap.reason),
 					Details: map[string]any{"waitsFor": tap.name, "why": tap.reason, "endpointId": tap.endpointID},
@@ -125,8 +125,8 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 	if t.s.Snapshots == nil || len(rows) == 0 {
 		return nil, nil
 	}
-	seen := t.s.Snapshots.Glance()
-	runs, durables := snapshot.Runners(seen.Processes), map[string]*mesh.Durable{}
+	seen := t.s.Snapshots.Peek()
+	runs, durables := snapshot.ProcessesBySubscription(seen.Processes), map[string]*mesh.Durable{}
 	for i := range seen.Subscriptions {
 		d := seen.Subscriptions[i].Durable
 		if d == nil || d.Kind != mesh.KindTap {
@@ -164,7 +164,7 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 		wants := func(r *outbox.Row) bool {
 			return slices.Contains(e.Consumers, r.Consumer) && e.Wants(&r.Event) && r.PublishedAt != nil && !r.PublishedAt.Before(e.CreatedAt)
 		}
-		if reasons[e.ID] == "" || e.Owner || len(taps) >= traceLogs || !slices.ContainsFunc(rows, func(r outbox.Row) bool { return wants(&r) }) {
+		if reasons[e.ID] == "" || e.Owner || len(taps) >= maxLogs || !slices.ContainsFunc(rows, func(r outbox.Row) bool { return wants(&r) }) {
 			continue
 		}
 		tap := stalledTap{subscription: endpoints.SubscriptionOf(e.ID), name: "webhook endpoint " + e.Name, reason: reasons[e.ID], wants: wants, endpointID: e.ID}

@@ -21,37 +21,37 @@ import (
 
 // Limits of one trace. A trace that exceeds them is marked incomplete.
 const (
-	traceEvents   = 200   // events, the latest
-	traceCommands = 200   // commands, the latest
-	traceSagas    = 50    // sagas, the latest
-	traceItems    = 5_000 // items
-	traceAtOnce   = 16    // events that are asked for at once
+	maxEvents      = 200   // events, the latest
+	maxCommands    = 200   // commands, the latest
+	maxSagas       = 50    // sagas, the latest
+	maxItems       = 5_000 // items
+	maxConcurrency = 16    // events that are asked for at once
 )
 
-// TraceHandlers has the trace operation.
-type TraceHandlers struct {
+// Handlers has the trace operation.
+type Handlers struct {
 	*handler.Deps
-	Snapshots *snapshot.Lookout // nil when the operation is called without HTTP
+	Snapshots *snapshot.Cache // nil when the operation is called without HTTP
 }
 
 // A tracer collects the history of one id.
 type tracer struct {
-	s  *TraceHandlers
+	s  *Handlers
 	id string
-	// nats ends before the request does, so that a slow NATS leaves time for Postgres.
-	nats context.Context
+	// natsCtx ends before the request does, so that a slow NATS leaves time for Postgres.
+	natsCtx context.Context
 
 	mu         sync.Mutex
-	items      []tracedItem
+	items      []orderedItem
 	incomplete []string
 	withheld   []string // from this token
 
-	subjects map[string]string // kind of each record found, by id: event, command or saga
-	jobs     map[string]bool   // that decided about any of it
-	failed   map[string]bool   // ids of records that ever failed
-	writers  map[string]string // sagas by the event that they wrote
-	told     map[string]bool   // sagas that are in the trace
-	since    time.Time         // when the oldest of it began
+	subjects   map[string]string // kind of each record found, by id: event, command or saga
+	jobs       map[string]bool   // that decided about any of it
+	failed     map[string]bool   // ids of records that ever failed
+	writers    map[string]string // sagas by the event that they wrote
+	addedSagas map[string]bool   // sagas that are in the trace
+	since      time.Time         // when the oldest of it began
 }
 
 type traceItem = struct {
@@ -66,12 +66,12 @@ type traceItem = struct {
 	Summary      string                 `json:"summary"`
 }
 
-// A tracedItem is ordered causally: it comes after the item of its event that caused it, even if their clocks disagree.
-type tracedItem struct {
+// A orderedItem is ordered causally: it comes after the item of its event that caused it, even if their clocks disagree.
+type orderedItem struct {
 	traceItem
-	after time.Time
-	chain string // the item's subscription; "" for the owner and the outbox
-	place [3]int // generation, step and attempt
+	sortTime time.Time
+	chain    string // the item's subscription; "" for the owner and the outbox
+	position [3]int // generation, step and attempt
 }
 
 // The steps of an event in one generation.
@@ -85,18 +85,18 @@ const (
 )
 
 // Trace answers the operation. It names unavailable sources, and returns the rest.
-func (s *TraceHandlers) Trace(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	t := &tracer{s: s, id: r.Id, subjects: map[string]string{}, jobs: map[string]bool{}, failed: map[string]bool{}, writers: map[string]string{}, told: map[string]bool{}}
+func (s *Handlers) Trace(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+	t := &tracer{s: s, id: r.Id, subjects: map[string]string{}, jobs: map[string]bool{}, failed: map[string]bool{}, writers: map[string]string{}, addedSagas: map[string]bool{}}
 	var cancel context.CancelFunc
-	t.nats, cancel = s.Snapshots.OptionalNATS(ctx, s.Mesh)
+	t.natsCtx, cancel = s.Snapshots.OptionalNATS(ctx, s.Mesh)
 	defer cancel()
 	rows, err := t.rows(ctx)
-	if fatal := t.lacks(err, "the outbox"); fatal != nil {
+	if fatal := t.ignoreOutage(err, "the outbox"); fatal != nil {
 		return handler.Out{}, fatal
 	}
 	maySagas := t.may(ctx, access.ViewSagas, "sagas")
 	if maySagas {
-		if err := t.wrote(ctx, rows); err != nil {
+		if err := t.addWriterSagas(ctx, rows); err != nil {
 			return handler.Out{}, err
 		}
 	}
@@ -109,7 +109,7 @@ func (s *TraceHandlers) Trace(ctx context.Context, r handler.In[handler.None, ha
 	}
 	commands, sagas := 0, 0
 	if t.may(ctx, access.ViewCommands, "commands") {
-		if commands, err = t.commands(t.nats); err != nil {
+		if commands, err = t.commands(t.natsCtx); err != nil {
 			return handler.Out{}, err
 		}
 	}
@@ -127,13 +127,13 @@ func (s *TraceHandlers) Trace(ctx context.Context, r handler.In[handler.None, ha
 		}
 		return handler.Out{}, fmt.Errorf("%w: no event, command or saga has the id, key, aggregate id or trace id %.300q", problem.ErrNotFound, r.Id)
 	}
-	if err := t.around(t.nats, rows); err != nil {
+	if err := t.addRelated(t.natsCtx, rows); err != nil {
 		return handler.Out{}, err
 	}
-	slices.SortStableFunc(t.items, func(a, b tracedItem) int { return a.after.Compare(b.after) })
-	if len(t.items) > traceItems {
-		t.items = t.items[:traceItems]
-		t.lack(fmt.Sprintf("all but the first %d items", traceItems))
+	slices.SortStableFunc(t.items, func(a, b orderedItem) int { return a.sortTime.Compare(b.sortTime) })
+	if len(t.items) > maxItems {
+		t.items = t.items[:maxItems]
+		t.markIncomplete(fmt.Sprintf("all but the first %d items", maxItems))
 	}
 	t.incomplete = append(t.incomplete, t.withheld...)
 	slices.Sort(t.incomplete)
@@ -144,8 +144,8 @@ func (s *TraceHandlers) Trace(ctx context.Context, r handler.In[handler.None, ha
 	return handler.Out{Body: answer}, nil
 }
 
-// around adds items related to the records found, beyond their own history.
-func (t *tracer) around(ctx context.Context, rows []outbox.Row) error {
+// addRelated adds items related to the records found, beyond their own history.
+func (t *tracer) addRelated(ctx context.Context, rows []outbox.Row) error {
 	t.since = t.items[0].At
 	for i := range t.items {
 		if at := t.items[i].At; at.Before(t.since) {
@@ -181,15 +181,15 @@ func (t *tracer) may(ctx context.Context, permission, part string) bool {
 }
 
 // add takes the items of one event or command over.
-func (t *tracer) add(items []tracedItem) {
-	slices.SortStableFunc(items, func(a, b tracedItem) int {
-		return cmp.Or(cmp.Compare(a.chain, b.chain), slices.Compare(a.place[:], b.place[:]))
+func (t *tracer) add(items []orderedItem) {
+	slices.SortStableFunc(items, func(a, b orderedItem) int {
+		return cmp.Or(cmp.Compare(a.chain, b.chain), slices.Compare(a.position[:], b.position[:]))
 	})
 	for i := range items {
 		it := &items[i]
-		it.after = it.At
-		if i > 0 && items[i-1].chain == it.chain && items[i-1].after.After(it.after) {
-			it.after = items[i-1].after
+		it.sortTime = it.At
+		if i > 0 && items[i-1].chain == it.chain && items[i-1].sortTime.After(it.sortTime) {
+			it.sortTime = items[i-1].sortTime
 		}
 	}
 	t.mu.Lock()
@@ -197,23 +197,23 @@ func (t *tracer) add(items []tracedItem) {
 	t.items = append(t.items, items...)
 }
 
-func (t *tracer) lack(what string) {
+func (t *tracer) markIncomplete(what string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.incomplete = append(t.incomplete, what)
 }
 
-// lacks notes a part as missing if its server is unreachable. It returns other errors.
-func (t *tracer) lacks(err error, what string) error {
-	if err != nil && problem.Away(err) != nil {
-		t.lack(what)
+// ignoreOutage notes a part as missing if its server is unreachable. It returns other errors.
+func (t *tracer) ignoreOutage(err error, what string) error {
+	if err != nil && problem.Outage(err) != nil {
+		t.markIncomplete(what)
 		return nil
 	}
 	return err
 }
 
 // TraceAnyForm looks for the text as it is first, since an aggregate id or a key may be a UUID in upper case.
-func (s *TraceHandlers) TraceAnyForm(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) TraceAnyForm(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	answer, err := s.Trace(ctx, r)
 	if id := input.ID(r.Id); id != r.Id && errors.Is(err, problem.ErrNotFound) {
 		r.Id = id

@@ -16,20 +16,20 @@ import (
 // A catalog.Type has the JSON form of the API's WebhookEventType. It is answered inside a map, out of reach of [hide]: a schema is no payload.
 
 // ListWebhookEventTypes answers the operation.
-func (s *WebhookHandlers) ListWebhookEventTypes(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListWebhookEventTypes(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := catalog.New(s.Mesh).List(ctx)
 	return handler.Out{Body: map[string]any{"items": append([]catalog.Type{}, list...)}}, err
 }
 
-// oneTypeAtATime bounds memory: a schema's validation collects every error, which may take a thousand times the size of the type.
-var oneTypeAtATime = semaphore.NewWeighted(1)
+// validationSlot bounds memory: a schema's validation collects every error, which may take a thousand times the size of the type.
+var validationSlot = semaphore.NewWeighted(1)
 
 // PutWebhookEventType answers the operation.
-func (s *WebhookHandlers) PutWebhookEventType(ctx context.Context, r handler.In[handler.None, catalog.Type]) (handler.Out, error) {
-	if err := oneTypeAtATime.Acquire(ctx, 1); err != nil {
+func (s *Handlers) PutWebhookEventType(ctx context.Context, r handler.In[handler.None, catalog.Type]) (handler.Out, error) {
+	if err := validationSlot.Acquire(ctx, 1); err != nil {
 		return handler.Out{}, err
 	}
-	defer oneTypeAtATime.Release(1)
+	defer validationSlot.Release(1)
 	r.Body.Name = r.Id
 	if err := catalog.New(s.Mesh).Put(ctx, *r.Body); err != nil {
 		return handler.Out{}, err
@@ -38,10 +38,10 @@ func (s *WebhookHandlers) PutWebhookEventType(ctx context.Context, r handler.In[
 }
 
 // DeleteWebhookEventType answers the operation.
-func (s *WebhookHandlers) DeleteWebhookEventType(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) DeleteWebhookEventType(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	t, err := catalog.New(s.Mesh).Remove(ctx, r.Id)
 	if errors.Is(err, catalog.ErrNotFound) {
-		err = problem.Problemf(404, problem.CodeNotFound, problem.Plain(err))
+		err = problem.New(404, problem.CodeNotFound, problem.Message(err))
 	}
 	if err != nil {
 		return handler.Out{}, err
@@ -51,12 +51,12 @@ func (s *WebhookHandlers) DeleteWebhookEventType(ctx context.Context, r handler.
 
 func eventTypeOf(t catalog.Type) (handler.Out, error) {
 	var fields map[string]json.RawMessage // numbers keep their digits
-	err := render.Convert(t, &fields)
+	err := render.ViaJSON(t, &fields)
 	return handler.Out{Body: fields}, err
 }
 
 // GetWebhookAsyncAPI answers the operation.
-func (s *WebhookHandlers) GetWebhookAsyncAPI(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) GetWebhookAsyncAPI(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := catalog.New(s.Mesh).List(ctx)
 	return handler.Out{Body: catalog.AsyncAPI(list)}, err
 }

@@ -42,9 +42,9 @@ func endpointFrom(b *client.WebhookEndpointInput, old endpoints.Endpoint) endpoi
 	return e
 }
 
-// endpointFields calls fields as the API does.
-func endpointFields(err error) error {
-	p := problem.Invalid(err)
+// withEndpointFieldNames calls fields as the API does.
+func withEndpointFieldNames(err error) error {
+	p := problem.InvalidFields(err)
 	if p == nil {
 		return err
 	}
@@ -60,8 +60,8 @@ func endpointFields(err error) error {
 
 // shownEndpoint is one of either kind.
 func shownEndpoint(id string, e *endpoints.Endpoint, st *webhook.State) client.WebhookEndpoint {
-	if subscription, key, configured := stateOf(id); configured {
-		return configuredOf(subscription, key, st)
+	if subscription, key, configured := parseConfiguredID(id); configured {
+		return configuredEndpointOf(subscription, key, st)
 	}
 	return endpointOf(e, st)
 }
@@ -97,7 +97,7 @@ func endpointOf(made *endpoints.Endpoint, st *webhook.State) client.WebhookEndpo
 	return withState(to, st)
 }
 
-func configuredOf(subscription, key string, st *webhook.State) client.WebhookEndpoint {
+func configuredEndpointOf(subscription, key string, st *webhook.State) client.WebhookEndpoint {
 	id := subscription + "." + key
 	return withState(client.WebhookEndpoint{
 		Id: id, Name: id, Configured: true, Subscription: subscription, Consumers: []string{}, EventTypes: []string{}, SigningEnabled: true,

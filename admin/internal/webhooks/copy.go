@@ -16,17 +16,17 @@ import (
 )
 
 // GetWebhookEndpointOrCopy is GetWebhookEndpoint, with the copy in Postgres as a fallback while NATS is disconnected.
-func (s *WebhookHandlers) GetWebhookEndpointOrCopy(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) GetWebhookEndpointOrCopy(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	return orCopy(s, s.GetWebhookEndpoint, s.getCopiedEndpoint)(ctx, r)
 }
 
 // ListWebhookEndpointsOrCopy is ListWebhookEndpoints, with the copy in Postgres as a fallback while NATS is disconnected.
-func (s *WebhookHandlers) ListWebhookEndpointsOrCopy(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListWebhookEndpointsOrCopy(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
 	return orCopy(s, s.ListWebhookEndpoints, s.listCopiedEndpoints)(ctx, r)
 }
 
 // orCopy answers a read from the copy in Postgres while NATS is disconnected. If the copy cannot answer, the error is that of NATS.
-func orCopy[P any](s *WebhookHandlers, read, readCopy func(context.Context, handler.In[P, handler.None]) (handler.Out, error)) func(context.Context, handler.In[P, handler.None]) (handler.Out, error) {
+func orCopy[P any](s *Handlers, read, readCopy func(context.Context, handler.In[P, handler.None]) (handler.Out, error)) func(context.Context, handler.In[P, handler.None]) (handler.Out, error) {
 	return func(ctx context.Context, r handler.In[P, handler.None]) (handler.Out, error) {
 		if s.Mesh.Conn().IsConnected() {
 			return read(ctx, r)
@@ -39,7 +39,7 @@ func orCopy[P any](s *WebhookHandlers, read, readCopy func(context.Context, hand
 }
 
 // copiedEndpoints reads the endpoints that the caller may see, the oldest first.
-func (s *WebhookHandlers) copiedEndpoints(ctx context.Context) ([]client.WebhookEndpoint, error) {
+func (s *Handlers) copiedEndpoints(ctx context.Context) ([]client.WebhookEndpoint, error) {
 	documents, err := s.Backup.Documents(ctx, backup.Endpoint)
 	if err != nil {
 		return nil, err
@@ -60,8 +60,8 @@ func (s *WebhookHandlers) copiedEndpoints(ctx context.Context) ([]client.Webhook
 				return nil, err
 			}
 		}
-		if access.TenantOf(ctx).Sees(&e) {
-			st = access.TenantOf(ctx).State(st)
+		if access.TenantOf(ctx).CanSee(&e) {
+			st = access.TenantOf(ctx).RedactState(st)
 			shown := endpointOf(&e, &st)
 			shown.FromCopy = true
 			list = append(list, shown)
@@ -76,7 +76,7 @@ func (s *WebhookHandlers) copiedEndpoints(ctx context.Context) ([]client.Webhook
 var errNoCopy = errors.New("admin: the copy has no such endpoint")
 
 // listCopiedEndpoints fails for an empty list, which could not say that it is a copy.
-func (s *WebhookHandlers) listCopiedEndpoints(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) listCopiedEndpoints(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
 	list, err := s.copiedEndpoints(ctx)
 	list = slices.DeleteFunc(list, func(e client.WebhookEndpoint) bool { return r.Params.Tenant != "" && e.Tenant != r.Params.Tenant })
 	if len(list) == 0 {
@@ -85,7 +85,7 @@ func (s *WebhookHandlers) listCopiedEndpoints(ctx context.Context, r handler.In[
 	return handler.Out{Body: client.WebhookEndpointList{Items: list}}, nil
 }
 
-func (s *WebhookHandlers) getCopiedEndpoint(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) getCopiedEndpoint(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := s.copiedEndpoints(ctx)
 	i := slices.IndexFunc(list, func(e client.WebhookEndpoint) bool { return e.Id == r.Id })
 	if i < 0 {

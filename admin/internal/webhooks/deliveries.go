@@ -13,20 +13,20 @@ import (
 )
 
 // ListWebhookDeliveries answers the operation.
-func (s *WebhookHandlers) ListWebhookDeliveries(ctx context.Context, r handler.In[client.ListWebhookDeliveriesParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListWebhookDeliveries(ctx context.Context, r handler.In[client.ListWebhookDeliveriesParams, handler.None]) (handler.Out, error) {
 	p := client.SearchWebhookDeliveriesParams{EndpointId: r.Id, Limit: r.Params.Limit, Cursor: r.Params.Cursor}
 	return s.SearchWebhookDeliveries(ctx, handler.In[client.SearchWebhookDeliveriesParams, handler.None]{Params: p})
 }
 
 // SearchWebhookDeliveries answers the operation.
-func (s *WebhookHandlers) SearchWebhookDeliveries(ctx context.Context, r handler.In[client.SearchWebhookDeliveriesParams, handler.None]) (_ handler.Out, err error) {
+func (s *Handlers) SearchWebhookDeliveries(ctx context.Context, r handler.In[client.SearchWebhookDeliveriesParams, handler.None]) (_ handler.Out, err error) {
 	p := &r.Params
 	q := endpoints.Query{
 		Endpoint: p.EndpointId, Succeeded: p.Outcome == "succeeded", Failed: p.Outcome == "failed", Status: p.Status, EventID: p.EventId, Type: p.EventType,
 		From: p.From, To: p.To,
 	}
 	if q.Endpoint != "" {
-		_, _, err = s.madeAt(ctx, q.Endpoint, "")
+		_, _, err = s.matchCreatedEndpoint(ctx, q.Endpoint, "")
 	} else {
 		q.Among, err = s.visibleIDs(ctx)
 	}
@@ -51,7 +51,7 @@ func (s *WebhookHandlers) SearchWebhookDeliveries(ctx context.Context, r handler
 }
 
 // visibleIDs also keeps out the entries of notification rules, which share the log.
-func (s *WebhookHandlers) visibleIDs(ctx context.Context) (func(string) bool, error) {
+func (s *Handlers) visibleIDs(ctx context.Context) (func(string) bool, error) {
 	list, err := s.visibleEndpoints(ctx)
 	ids := make(map[string]bool, len(list))
 	for _, e := range list {
@@ -61,8 +61,8 @@ func (s *WebhookHandlers) visibleIDs(ctx context.Context) (func(string) bool, er
 }
 
 // GetWebhookStats answers the operation.
-func (s *WebhookHandlers) GetWebhookStats(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	if _, _, err := s.madeAt(ctx, r.Id, ""); err != nil {
+func (s *Handlers) GetWebhookStats(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+	if _, _, err := s.matchCreatedEndpoint(ctx, r.Id, ""); err != nil {
 		return handler.Out{}, err
 	}
 	st, err := endpoints.Attempts{Mesh: s.Mesh}.Stats(ctx, r.Id)

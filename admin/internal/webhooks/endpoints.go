@@ -22,23 +22,23 @@ import (
 // An endpoint that operators made is known by its id, and one of the settings of a process by <subscription>.<key>: of that no more is known
 // here than its state.
 
-// stateOf is where [webhook.States] know an endpoint of the settings.
-func stateOf(id string) (subscription, key string, ok bool) {
+// parseConfiguredID is where [webhook.States] know an endpoint of the settings.
+func parseConfiguredID(id string) (subscription, key string, ok bool) {
 	subscription, key, ok = strings.Cut(id, ".")
 	_, made := endpoints.IDOf(subscription)
 	return subscription, key, ok && !made && subscription != "" && !strings.ContainsAny(id, "*> ") && !strings.Contains(id, "..") && !strings.HasSuffix(id, ".")
 }
 
 // endpoint reads one of either kind, and returns its version.
-func (s *WebhookHandlers) endpoint(ctx context.Context, id string) (e endpoints.Endpoint, st webhook.State, version string, err error) {
-	subscription, key, configured := stateOf(id)
+func (s *Handlers) endpoint(ctx context.Context, id string) (e endpoints.Endpoint, st webhook.State, version string, err error) {
+	subscription, key, configured := parseConfiguredID(id)
 	if !configured {
 		if e, err = s.Endpoints.Get(ctx, id); err != nil {
 			return e, st, "", err
 		}
 		subscription, key = endpoints.SubscriptionOf(id), endpoints.StateKey
 	}
-	if !access.TenantOf(ctx).Sees(&e) {
+	if !access.TenantOf(ctx).CanSee(&e) {
 		return endpoints.Endpoint{}, st, "", fmt.Errorf("%w: %.80s", endpoints.ErrNotFound, id)
 	}
 	if st, err = s.EndpointStates.Get(ctx, subscription, key); err != nil {
@@ -47,7 +47,7 @@ func (s *WebhookHandlers) endpoint(ctx context.Context, id string) (e endpoints.
 	if configured && st == (webhook.State{}) {
 		return e, st, "", fmt.Errorf("%w: %.80q; an endpoint from a process's settings appears only after it was disabled or has failed", endpoints.ErrNotFound, id)
 	}
-	return e, access.TenantOf(ctx).State(st), versionOf(&e, &st), nil
+	return e, access.TenantOf(ctx).RedactState(st), versionOf(&e, &st), nil
 }
 
 func versionOf(e *endpoints.Endpoint, st *webhook.State) string {
@@ -58,8 +58,8 @@ func versionOf(e *endpoints.Endpoint, st *webhook.State) string {
 	return version
 }
 
-// endpointAt is an endpoint that is still at the version that If-Match names, if it names one.
-func (s *WebhookHandlers) endpointAt(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
+// matchEndpoint is an endpoint that is still at the version that If-Match names, if it names one.
+func (s *Handlers) matchEndpoint(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
 	e, st, version, err := s.endpoint(ctx, id)
 	if err == nil {
 		err = handler.CheckMatch(ifMatch, version)
@@ -67,16 +67,16 @@ func (s *WebhookHandlers) endpointAt(ctx context.Context, id, ifMatch string) (e
 	return e, st, err
 }
 
-// madeAt is endpointAt for endpoints that an operator created.
-func (s *WebhookHandlers) madeAt(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
-	if _, _, configured := stateOf(id); configured {
+// matchCreatedEndpoint is matchEndpoint for endpoints that an operator created.
+func (s *Handlers) matchCreatedEndpoint(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
+	if _, _, configured := parseConfiguredID(id); configured {
 		return endpoints.Endpoint{}, webhook.State{}, fmt.Errorf("%w: %.80q; this endpoint can only be changed in its process's settings", endpoints.ErrNotFound, id)
 	}
-	return s.endpointAt(ctx, id, ifMatch)
+	return s.matchEndpoint(ctx, id, ifMatch)
 }
 
 // ListWebhookEndpoints answers the operation.
-func (s *WebhookHandlers) ListWebhookEndpoints(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListWebhookEndpoints(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
 	list, err := s.visibleEndpoints(ctx)
 	if err != nil {
 		return handler.Out{}, err
@@ -89,14 +89,14 @@ func (s *WebhookHandlers) ListWebhookEndpoints(ctx context.Context, r handler.In
 	var configured []client.WebhookEndpoint
 	for _, k := range known {
 		if id, made := endpoints.IDOf(k.Subscription); made {
-			states[id] = access.TenantOf(ctx).State(k.State)
+			states[id] = access.TenantOf(ctx).RedactState(k.State)
 		} else if access.TenantOf(ctx) == nil && r.Params.Tenant == "" {
-			configured = append(configured, configuredOf(k.Subscription, k.Endpoint, &k.State))
+			configured = append(configured, configuredEndpointOf(k.Subscription, k.Endpoint, &k.State))
 		}
 	}
 	var waiting map[string]int
 	if slices.ContainsFunc(list, (*endpoints.Endpoint).Queued) {
-		waiting = s.WaitingIn(ctx, "*")
+		waiting = s.QueueBacklog(ctx, "*")
 	}
 	list = slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return r.Params.Tenant != "" && e.Tenant != r.Params.Tenant })
 	items := make([]client.WebhookEndpoint, len(list), len(list)+len(configured))
@@ -109,44 +109,44 @@ func (s *WebhookHandlers) ListWebhookEndpoints(ctx context.Context, r handler.In
 }
 
 // CreateWebhookEndpoint answers the operation.
-func (s *WebhookHandlers) CreateWebhookEndpoint(ctx context.Context, r handler.In[client.CreateWebhookEndpointParams, client.WebhookEndpointInput]) (handler.Out, error) {
+func (s *Handlers) CreateWebhookEndpoint(ctx context.Context, r handler.In[client.CreateWebhookEndpointParams, client.WebhookEndpointInput]) (handler.Out, error) {
 	e := endpointFrom(r.Body, endpoints.Endpoint{})
-	if err := access.Sends(ctx, e.Consumers); err != nil {
+	if err := access.CheckEndpointConsumers(ctx, e.Consumers); err != nil {
 		return handler.Out{}, err
 	}
 	if err := s.admitEndpoint(ctx, &e, new(endpoints.Endpoint)); err != nil {
-		return handler.Out{}, endpointFields(err)
+		return handler.Out{}, withEndpointFieldNames(err)
 	}
-	e, err := s.Endpoints.CreateIf(ctx, e, access.ActorOf(ctx).Name, access.TenantOf(ctx).HasRoom)
+	e, err := s.Endpoints.CreateIf(ctx, e, access.ActorOf(ctx).Name, access.TenantOf(ctx).CheckEndpointLimit)
 	if err != nil {
-		return handler.Out{}, endpointFields(err)
+		return handler.Out{}, withEndpointFieldNames(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
 	if err := s.Endpoints.Place(ctx, &e); err != nil {
 		s.Mesh.Logger().Debug().Err(err).Str("endpoint", e.ID).Msg("cannot create the tap of a webhook endpoint; retrying later")
 	}
 	var st webhook.State
-	return handler.Out{Status: 201, ETag: handler.Etag(versionOf(&e, &st)), Body: savedEndpoint(&e, new(endpoints.Endpoint), &st)}, nil
+	return handler.Out{Status: 201, ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, new(endpoints.Endpoint), &st)}, nil
 }
 
 // GetWebhookEndpoint answers the operation.
-func (s *WebhookHandlers) GetWebhookEndpoint(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+func (s *Handlers) GetWebhookEndpoint(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	e, st, version, err := s.endpoint(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	shown := shownEndpoint(r.Id, &e, &st)
 	if shown.Queued {
-		shown.Waiting = s.WaitingIn(ctx, shown.Subscription)[shown.Subscription]
+		shown.Waiting = s.QueueBacklog(ctx, shown.Subscription)[shown.Subscription]
 	}
-	return handler.Out{ETag: handler.Etag(version), Body: shown}, nil
+	return handler.Out{ETag: handler.ETag(version), Body: shown}, nil
 }
 
 // UpdateWebhookEndpoint answers the operation.
-func (s *WebhookHandlers) UpdateWebhookEndpoint(ctx context.Context, r handler.In[client.UpdateWebhookEndpointParams, client.WebhookEndpointInput]) (handler.Out, error) {
-	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
+func (s *Handlers) UpdateWebhookEndpoint(ctx context.Context, r handler.In[client.UpdateWebhookEndpointParams, client.WebhookEndpointInput]) (handler.Out, error) {
+	old, st, err := s.matchCreatedEndpoint(ctx, r.Id, r.Params.IfMatch)
 	if err == nil {
-		err = access.Sends(ctx, old.Consumers)
+		err = access.CheckEndpointConsumers(ctx, old.Consumers)
 	}
 	if err != nil {
 		return handler.Out{}, err
@@ -157,18 +157,18 @@ func (s *WebhookHandlers) UpdateWebhookEndpoint(ctx context.Context, r handler.I
 		e.Consumers = old.Consumers
 	}
 	if err := s.admitEndpoint(ctx, &e, &old); err != nil {
-		return handler.Out{}, endpointFields(err)
+		return handler.Out{}, withEndpointFieldNames(err)
 	}
 	if e, err = s.Endpoints.Update(ctx, e, access.ActorOf(ctx).Name); err != nil {
-		return handler.Out{}, endpointFields(err)
+		return handler.Out{}, withEndpointFieldNames(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
-	return handler.Out{ETag: handler.Etag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, droppedByPut(r.Body, &old)...)}, nil
+	return handler.Out{ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, droppedByPut(r.Body, &old)...)}, nil
 }
 
 // DeleteWebhookEndpoint answers the operation. Its tap goes when no process runs it any more, see [EndpointTaps].
-func (s *WebhookHandlers) DeleteWebhookEndpoint(ctx context.Context, r handler.In[client.DeleteWebhookEndpointParams, handler.None]) (handler.Out, error) {
-	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
+func (s *Handlers) DeleteWebhookEndpoint(ctx context.Context, r handler.In[client.DeleteWebhookEndpointParams, handler.None]) (handler.Out, error) {
+	old, st, err := s.matchCreatedEndpoint(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -180,26 +180,26 @@ func (s *WebhookHandlers) DeleteWebhookEndpoint(ctx context.Context, r handler.I
 }
 
 // EnableWebhookEndpoint answers the operation.
-func (s *WebhookHandlers) EnableWebhookEndpoint(ctx context.Context, r handler.In[client.EnableWebhookEndpointParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) EnableWebhookEndpoint(ctx context.Context, r handler.In[client.EnableWebhookEndpointParams, client.Action]) (handler.Out, error) {
 	if e, _, _, err := s.endpoint(ctx, r.Id); err == nil && strings.HasSuffix(e.Settings.URL, endpoints.Hidden) { // it was restored without secrets
-		return handler.Out{}, endpointFields(&mesh.FieldError{Field: "url", Reason: "is masked: set the full URL, headers and a secret first"})
+		return handler.Out{}, withEndpointFieldNames(&mesh.FieldError{Field: "url", Reason: "is masked: set the full URL, headers and a secret first"})
 	}
 	shown, tag, err := s.switchEndpoint(ctx, r.Id, r.Params.IfMatch, r.Body, false)
 	return handler.Out{ETag: tag, Body: shown}, err
 }
 
 // DisableWebhookEndpoint answers the operation.
-func (s *WebhookHandlers) DisableWebhookEndpoint(ctx context.Context, r handler.In[client.DisableWebhookEndpointParams, client.Action]) (handler.Out, error) {
+func (s *Handlers) DisableWebhookEndpoint(ctx context.Context, r handler.In[client.DisableWebhookEndpointParams, client.Action]) (handler.Out, error) {
 	shown, tag, err := s.switchEndpoint(ctx, r.Id, r.Params.IfMatch, r.Body, true)
 	return handler.Out{ETag: tag, Body: shown}, err
 }
 
-func (s *WebhookHandlers) switchEndpoint(ctx context.Context, id, ifMatch string, body *client.Action, disable bool) (client.WebhookEndpoint, string, error) {
-	e, _, err := s.endpointAt(ctx, id, ifMatch)
+func (s *Handlers) switchEndpoint(ctx context.Context, id, ifMatch string, body *client.Action, disable bool) (client.WebhookEndpoint, string, error) {
+	e, _, err := s.matchEndpoint(ctx, id, ifMatch)
 	if err != nil {
 		return client.WebhookEndpoint{}, "", err
 	}
-	subscription, key, configured := stateOf(id)
+	subscription, key, configured := parseConfiguredID(id)
 	if !configured {
 		subscription, key = endpoints.SubscriptionOf(id), endpoints.StateKey
 	}
@@ -211,7 +211,7 @@ func (s *WebhookHandlers) switchEndpoint(ctx context.Context, id, ifMatch string
 	switch by := access.ActorOf(ctx).Name; {
 	case access.TenantOf(ctx) != nil:
 		if st, err = s.EndpointStates.SetAsTenant(ctx, subscription, key, disable, by, reason); err == nil && st.Disabled != disable {
-			err = problem.Problemf(403, problem.CodeDenied, "an operator has disabled the endpoint: ask an operator to enable it")
+			err = problem.New(403, problem.CodeDenied, "an operator has disabled the endpoint: ask an operator to enable it")
 		}
 	case disable:
 		st, err = s.EndpointStates.Disable(ctx, subscription, key, by, reason)
@@ -219,15 +219,15 @@ func (s *WebhookHandlers) switchEndpoint(ctx context.Context, id, ifMatch string
 		st, err = s.EndpointStates.Enable(ctx, subscription, key, by, reason)
 	}
 	s.Backup.Save(ctx, backup.State, subscription+"."+key)
-	st = access.TenantOf(ctx).State(st)
-	return shownEndpoint(id, &e, &st), handler.Etag(versionOf(&e, &st)), err
+	st = access.TenantOf(ctx).RedactState(st)
+	return shownEndpoint(id, &e, &st), handler.ETag(versionOf(&e, &st)), err
 }
 
 const defaultOverlap = 24 * time.Hour
 
 // RotateWebhookSecret answers the operation.
-func (s *WebhookHandlers) RotateWebhookSecret(ctx context.Context, r handler.In[client.RotateWebhookSecretParams, client.WebhookRotation]) (handler.Out, error) {
-	old, st, err := s.madeAt(ctx, r.Id, r.Params.IfMatch)
+func (s *Handlers) RotateWebhookSecret(ctx context.Context, r handler.In[client.RotateWebhookSecretParams, client.WebhookRotation]) (handler.Out, error) {
+	old, st, err := s.matchCreatedEndpoint(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -235,30 +235,30 @@ func (s *WebhookHandlers) RotateWebhookSecret(ctx context.Context, r handler.In[
 	if !r.Body.ExpireNow {
 		overlap = cmp.Or(overlap, defaultOverlap)
 	} else if overlap != 0 {
-		return handler.Out{}, endpointFields(&mesh.FieldError{Field: "overlapSeconds", Reason: "cannot be given with expireNow: leave out one of the two"})
+		return handler.Out{}, withEndpointFieldNames(&mesh.FieldError{Field: "overlapSeconds", Reason: "cannot be given with expireNow: leave out one of the two"})
 	}
 	e, err := s.Endpoints.Rotate(ctx, r.Id, r.Body.Secret, overlap, old.Revision, access.ActorOf(ctx).Name)
 	if err != nil {
-		return handler.Out{}, endpointFields(err)
+		return handler.Out{}, withEndpointFieldNames(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
-	return handler.Out{ETag: handler.Etag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st)}, nil
+	return handler.Out{ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st)}, nil
 }
 
-// pingTime is below a request's.
-const pingTime = 5 * time.Second
+// pingTimeout is below a request's.
+const pingTimeout = 5 * time.Second
 
 // PingWebhookEndpoint answers the operation.
-func (s *WebhookHandlers) PingWebhookEndpoint(ctx context.Context, r handler.In[client.PingWebhookEndpointParams, client.Action]) (handler.Out, error) {
-	e, _, err := s.madeAt(ctx, r.Id, "")
+func (s *Handlers) PingWebhookEndpoint(ctx context.Context, r handler.In[client.PingWebhookEndpointParams, client.Action]) (handler.Out, error) {
+	e, _, err := s.matchCreatedEndpoint(ctx, r.Id, "")
 	if err != nil {
 		return handler.Out{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, pingTime)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	a, err := endpoints.Ping(ctx, s.Mesh, e, s.WebhookClient())
 	if err != nil {
-		return handler.Out{}, endpointFields(err)
+		return handler.Out{}, withEndpointFieldNames(err)
 	}
 	return handler.Out{Body: webhookAttemptOf(&a)}, nil
 }

@@ -9,16 +9,16 @@ import (
 	"jetmesh/admin/internal/snapshot"
 )
 
-// WebhookHandlers has a method for each operation on webhook endpoints, their deliveries and their event types.
-type WebhookHandlers struct {
+// Handlers has a method for each operation on webhook endpoints, their deliveries and their event types.
+type Handlers struct {
 	*handler.Deps
-	Snapshots *snapshot.Lookout // nil when an operation is called without HTTP
+	Snapshots *snapshot.Cache // nil when an operation is called without HTTP
 }
 
-func (s *WebhookHandlers) jobs() *bulk.BulkHandlers { return &bulk.BulkHandlers{Deps: s.Deps} }
+func (s *Handlers) jobs() *bulk.Handlers { return &bulk.Handlers{Deps: s.Deps} }
 
 // All returns every endpoint that the caller may see.
-func (s *WebhookHandlers) All(ctx context.Context) ([]client.WebhookEndpoint, error) {
+func (s *Handlers) All(ctx context.Context) ([]client.WebhookEndpoint, error) {
 	list, err := s.ListWebhookEndpoints(ctx, handler.In[client.ListWebhookEndpointsParams, handler.None]{})
 	if err != nil {
 		return nil, err

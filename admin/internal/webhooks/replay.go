@@ -20,16 +20,16 @@ import (
 
 // replayTarget reads an endpoint that events can be sent to again. At an owner that would change the events' status, which takes
 // the permissions for events.
-func (s *WebhookHandlers) replayTarget(ctx context.Context, id string) (endpoints.Endpoint, error) {
-	e, _, err := s.madeAt(ctx, id, "")
+func (s *Handlers) replayTarget(ctx context.Context, id string) (endpoints.Endpoint, error) {
+	e, _, err := s.matchCreatedEndpoint(ctx, id, "")
 	if err == nil && e.Owner {
-		err = problem.Problemf(409, problem.CodeTransition, "the endpoint owns its consumer: use `jetmesh events replay --consumer "+e.Consumers[0]+"`")
+		err = problem.New(409, problem.CodeTransition, "the endpoint owns its consumer: use `jetmesh events replay --consumer "+e.Consumers[0]+"`")
 	}
 	return e, err
 }
 
 // RedeliverToWebhookEndpoint answers the operation. The event's dead letters there go with it.
-func (s *WebhookHandlers) RedeliverToWebhookEndpoint(ctx context.Context, r handler.In[client.RedeliverToWebhookEndpointParams, client.WebhookRedelivery]) (handler.Out, error) {
+func (s *Handlers) RedeliverToWebhookEndpoint(ctx context.Context, r handler.In[client.RedeliverToWebhookEndpointParams, client.WebhookRedelivery]) (handler.Out, error) {
 	e, err := s.replayTarget(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
@@ -63,10 +63,10 @@ func (s *WebhookHandlers) RedeliverToWebhookEndpoint(ctx context.Context, r hand
 }
 
 // ReplayToWebhookEndpoint answers the operation.
-func (s *WebhookHandlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[handler.None, client.WebhookReplay]) (handler.Out, error) {
+func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[handler.None, client.WebhookReplay]) (handler.Out, error) {
 	e, err := s.replayTarget(ctx, r.Id)
 	if err == nil {
-		err = access.Sends(ctx, e.Consumers)
+		err = access.CheckEndpointConsumers(ctx, e.Consumers)
 	}
 	if err != nil {
 		return handler.Out{}, err
@@ -101,23 +101,23 @@ func (s *WebhookHandlers) ReplayToWebhookEndpoint(ctx context.Context, r handler
 		doc.Tenant = t.Name
 		return s.replayForTenant(ctx, doc, b.DryRun, selected)
 	}
-	return s.jobs().Bulk(ctx, doc, bulk.Asked{DryRun: b.DryRun, Preview: b.Preview}, selected)
+	return s.jobs().Start(ctx, doc, bulk.Options{DryRun: b.DryRun, Preview: b.Preview}, selected)
 }
 
 // replayForTenant keeps a customer from holding up operators' jobs: it has one small job at a time, at full speed, and no stored preview.
-func (s *WebhookHandlers) replayForTenant(ctx context.Context, doc jobs.Job, dryRun bool, selected jobs.Selection) (handler.Out, error) {
+func (s *Handlers) replayForTenant(ctx context.Context, doc jobs.Job, dryRun bool, selected jobs.Selection) (handler.Out, error) {
 	if doc.PerSecond > 0 {
 		return handler.Out{}, &mesh.FieldError{Field: "perSecond", Reason: "can be set by an operator only: set the endpoint's ratePerSecond"}
 	}
 	var targets []jobs.Target
 	err := selected(func(t jobs.Target) error {
-		if targets = append(targets, t); len(targets) > access.TenantReplay {
-			return &mesh.FieldError{Field: "from", Reason: fmt.Sprintf("and to span more than %d events: choose a shorter time", access.TenantReplay)}
+		if targets = append(targets, t); len(targets) > access.MaxTenantReplay {
+			return &mesh.FieldError{Field: "from", Reason: fmt.Sprintf("and to span more than %d events: choose a shorter time", access.MaxTenantReplay)}
 		}
 		return nil
 	})
 	if n := len(targets); err != nil || dryRun {
 		return handler.Out{Body: client.BatchPreview{Total: n, Count: n, Examined: n, Refused: []client.Refusal{}}}, err
 	}
-	return s.jobs().Bulk(ctx, doc, bulk.Asked{}, jobs.FixedSelection(targets))
+	return s.jobs().Start(ctx, doc, bulk.Options{}, jobs.FixedSelection(targets))
 }

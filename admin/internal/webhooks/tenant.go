@@ -12,13 +12,13 @@ import (
 )
 
 // admitEndpoint checks that the caller may set e. old is the zero endpoint for a new one.
-func (s *WebhookHandlers) admitEndpoint(ctx context.Context, e, old *endpoints.Endpoint) error {
+func (s *Handlers) admitEndpoint(ctx context.Context, e, old *endpoints.Endpoint) error {
 	if e.Owner && slices.Contains(e.Consumers, command.BridgeConsumer) {
 		return &mesh.FieldError{Field: "owner", Reason: "is jetmesh's own consumer for commands: name one of yours"}
 	}
 	t := access.TenantOf(ctx)
 	if t != nil {
-		if err := t.Limit(e, old); err != nil {
+		if err := t.Restrict(e, old); err != nil {
 			return err
 		}
 	}
@@ -26,22 +26,22 @@ func (s *WebhookHandlers) admitEndpoint(ctx context.Context, e, old *endpoints.E
 }
 
 // visibleEndpoints returns the endpoints that the caller may see, the oldest first. They must not be modified.
-func (s *WebhookHandlers) visibleEndpoints(ctx context.Context) ([]*endpoints.Endpoint, error) {
+func (s *Handlers) visibleEndpoints(ctx context.Context) ([]*endpoints.Endpoint, error) {
 	list, err := s.Endpoints.Current(ctx)
 	t := access.TenantOf(ctx)
-	return slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return !t.Sees(e) }), err
+	return slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return !t.CanSee(e) }), err
 }
 
 // countEndpoints does nothing for the lookout, which lists endpoints without an actor.
-func (s *WebhookHandlers) countEndpoints(ctx context.Context, list []client.WebhookEndpoint) {
+func (s *Handlers) countEndpoints(ctx context.Context, list []client.WebhookEndpoint) {
 	if s.Snapshots == nil || len(list) == 0 || access.ActorOf(ctx).Name == "" {
 		return
 	}
-	seen := s.Snapshots.Glance()
+	seen := s.Snapshots.Peek()
 	seen.Endpoints = list
 	t, backlogs := seen.Tally(s.Failures), seen.Backlogs()
 	for i := range list {
 		b := backlogs[list[i].Subscription]
-		list[i].Counts = new(t.Of(list[i].Subscription, b.Undelivered, b.Unacked))
+		list[i].Counts = new(t.Counts(list[i].Subscription, b.Undelivered, b.Unacked))
 	}
 }
