@@ -42,7 +42,8 @@ type Admin struct {
 	started sync.Once
 }
 
-// New makes an Admin. It starts nothing, and closes neither pool nor connection.
+// New creates an Admin. It starts no goroutines. The caller remains responsible for closing the pool and the
+// connection.
 func New(cfg Config) (*Admin, error) {
 	proxies, errs := cfg.prepare()
 	apiSpec, err := spec.Load(openapiYAML)
@@ -77,7 +78,7 @@ func New(cfg Config) (*Admin, error) {
 	a.loops = append(a.loops, a.deps.Jobs.TrackFailures(a.deps.Failures, a.deps.CommandView))
 	if cfg.Gatherer == nil {
 		registry := prometheus.NewRegistry()
-		registry.MustRegister(a.Collector(), mesh.CollectorOf(func() []*mesh.Mesh { return nil })) // the program's version
+		registry.MustRegister(a.Collector(), mesh.CollectorOf(func() []*mesh.Mesh { return nil })) // exports the program's version
 		health.Gatherer = registry
 	}
 	return a, nil
@@ -111,7 +112,7 @@ func (a *Admin) currentDeps() *handler.Deps {
 // start picks up the fields of Service that the program has changed since New.
 func (a *Admin) start() { a.started.Do(func() { *a.deps = *a.currentDeps() }) }
 
-// Collector has the metrics of the API and of notifications.
+// Collector returns the metrics of the API and of notifications.
 func (a *Admin) Collector() prometheus.Collector { return a.server.Collector() }
 
 // notReady lists the parts of the API that are not ready yet.
@@ -128,8 +129,8 @@ func (a *Admin) notReady() (missing []string) {
 	return missing
 }
 
-// Run watches tokens and failure records, and runs jobs, notifications and the backup, until ctx ends. It waits out outages of
-// Postgres and NATS.
+// Run watches tokens and failure records, and runs jobs, notifications and the backup, until ctx ends. It keeps running
+// through outages of Postgres and NATS.
 func (a *Admin) Run(ctx context.Context) error {
 	a.start()
 	s, taps := a.Service, hooktaps.NewReconciler(a.deps, a.log)

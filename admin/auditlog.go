@@ -23,10 +23,10 @@ type AuditFilter struct {
 	From, To               time.Time // From is inclusive, To is exclusive
 }
 
-// List reads a page of entries, newest first, with the cursor of the next one. limit is 1 to 200. A page may hold less than
-// limit, even nothing, while there is a next cursor.
+// List returns a page of entries, newest first, and the cursor of the next page. limit is 1 to 200. A page can be short
+// or even empty although there is a next cursor.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (a *Audit) List(ctx context.Context, f AuditFilter, limit int, cursor string) (page []api.AuditEntry, next string, err error) {
 	found, next, err := a.log.List(ctx, audit.Filter(f), limit, cursor)
 	if err == nil && found != nil {

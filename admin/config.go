@@ -20,27 +20,29 @@ import (
 	"jetmesh/webhook"
 )
 
-// Config of an [Admin]. Zero values mean the documented defaults.
+// Config holds the settings of an [Admin]. Zero values mean the documented defaults.
 type Config struct {
 	DB     *pgxpool.Pool
 	Schema outbox.Schema // default "mesh"
-	Mesh   *mesh.Mesh    // on a connection of the admin role
+	Mesh   *mesh.Mesh    // connected as the NATS user admin
 
-	// Hosts are the names under which the API may be asked, beside localhost and addresses: a web page must not reach it by a
-	// name of its own that leads here.
+	// Hosts lists the host names that the API accepts, besides localhost and IP addresses. Other names are refused,
+	// which protects against DNS rebinding.
 	Hosts []string
-	// Anonymous lets everybody do everything. [Admin.Serve] refuses it on any but a loopback address.
+	// Anonymous turns authentication off, so every caller may do everything. [Admin.Serve] allows it only on a loopback
+	// address.
 	Anonymous bool
 
-	RequestTimeout time.Duration // of a request's work; default 10s, at most 25s
+	RequestTimeout time.Duration // time allowed for handling a request; default 10s, at most 25s
 	MaxInFlight    int           // concurrent requests; default 64. Further requests get 429
-	MaxConns       int           // connections at once; default 256
+	MaxConns       int           // concurrent connections; default 256
 
-	Notify   notify.Config        // settings of notifications; New sets their servers, views and Logger
+	Notify   notify.Config        // notification settings; New fills in the servers, views and Logger
 	Webhooks webhook.ClientConfig // limits the addresses that a webhook ping may reach
 
-	// ConsoleURL is where people reach this server, such as https://mesh.example.com: notifications lead there, and consoles of other
-	// databases. TraceURL and RunbookURL are patterns of addresses that a console links to: {traceId}; {consumer} and {eventType}.
+	// ConsoleURL is this server's public address, such as https://mesh.example.com. Notifications and the consoles of
+	// other databases link to it. TraceURL and RunbookURL are URL templates for the console's links. TraceURL may
+	// contain {traceId}; RunbookURL may contain {consumer} and {eventType}.
 	ConsoleURL, TraceURL, RunbookURL string
 	// Environment names this installation in the console's header, such as "production". At most 32 characters.
 	Environment string
@@ -51,15 +53,15 @@ type Config struct {
 	ProxyUserHeader string
 	TrustedProxies  []string // networks such as 10.0.0.0/8
 
-	// CommandRetention is how long a compensation command is remembered that an operator has marked as succeeded, or skipped; default 30 days. Give
-	// executors the same.
+	// CommandRetention is how long a compensation command is kept after an operator has skipped it or marked it as
+	// succeeded; default 30 days. Use the same value for executors.
 	CommandRetention time.Duration
 
-	// BackupKey encrypts the secrets of rules and webhook endpoints in their copy in Postgres: 32 random bytes in base64. Default: none,
-	// and secrets are not copied.
+	// BackupKey encrypts the secrets of rules and webhook endpoints in their Postgres copy: 32 random bytes in base64.
+	// Without a key, secrets are not copied.
 	BackupKey string
 
-	Gatherer prometheus.Gatherer // of GET /metrics; default: the metrics of this API and the program's version
+	Gatherer prometheus.Gatherer // source of GET /metrics; default: this API's metrics and the program's version
 	Logger   zerolog.Logger
 }
 

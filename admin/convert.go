@@ -12,7 +12,8 @@ import (
 	"jetmesh/admin/internal/webhooks"
 )
 
-// callDeprecated asks an operation in the types of package api. Its answer has one of some forms: the first one, or the second if something was created or accepted.
+// callDeprecated calls a handler with a request of package api, and converts the result. forms are the possible
+// response types: the first for status 200, the second, if any, for 201 and 202.
 func callDeprecated[P, B, Answer any](ctx context.Context, request any, do func(context.Context, handler.In[P, B]) (handler.Out, error), forms ...Answer) (answer Answer, err error) {
 	r := handler.In[P, B]{Body: new(B)}
 	if err := render.ViaJSON(request, &r); err != nil {

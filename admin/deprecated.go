@@ -12,121 +12,121 @@ import (
 
 var _ api.StrictServerInterface = (*Service)(nil)
 
-// CancelJob does the same as the operation.
+// CancelJob calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) CancelJob(ctx context.Context, r api.CancelJobRequestObject) (api.CancelJobResponseObject, error) {
 	return callDeprecated(ctx, r, s.bulk().CancelJob, api.CancelJobResponseObject(api.CancelJob200JSONResponse{}))
 }
 
-// DiscardDeadLetter does the same as the operation.
+// DiscardDeadLetter calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) DiscardDeadLetter(ctx context.Context, r api.DiscardDeadLetterRequestObject) (api.DiscardDeadLetterResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().DiscardDeadLetter, api.DiscardDeadLetterResponseObject(api.DiscardDeadLetter200JSONResponse{}))
 }
 
-// DispatchEvent does the same as the operation.
+// DispatchEvent calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) DispatchEvent(ctx context.Context, r api.DispatchEventRequestObject) (api.DispatchEventResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().DispatchEvent, api.DispatchEventResponseObject(api.DispatchEvent200JSONResponse{}))
 }
 
-// EnqueueCommand does the same as the operation.
+// EnqueueCommand calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) EnqueueCommand(ctx context.Context, r api.EnqueueCommandRequestObject) (api.EnqueueCommandResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().EnqueueCommand, api.EnqueueCommandResponseObject(api.EnqueueCommand200JSONResponse{}), api.EnqueueCommandResponseObject(api.EnqueueCommand201JSONResponse{}))
 }
 
-// EnqueueEvent does the same as the operation.
+// EnqueueEvent calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) EnqueueEvent(ctx context.Context, r api.EnqueueEventRequestObject) (api.EnqueueEventResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().EnqueueEvent, api.EnqueueEventResponseObject(api.EnqueueEvent200JSONResponse{}), api.EnqueueEventResponseObject(api.EnqueueEvent201JSONResponse{}))
 }
 
-// FailCommand does the same as the operation.
+// FailCommand calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) FailCommand(ctx context.Context, r api.FailCommandRequestObject) (api.FailCommandResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().FailCommand, api.FailCommandResponseObject(api.FailCommand200JSONResponse{}))
 }
 
-// FailEvent does the same as the operation.
+// FailEvent calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) FailEvent(ctx context.Context, r api.FailEventRequestObject) (api.FailEventResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().FailEvent, api.FailEventResponseObject(api.FailEvent200JSONResponse{}))
 }
 
-// GetCommand does the same as the operation.
+// GetCommand calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) GetCommand(ctx context.Context, r api.GetCommandRequestObject) (api.GetCommandResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().GetCommand, api.GetCommandResponseObject(api.GetCommand200JSONResponse{}))
 }
 
-// GetDeadLetter does the same as the operation.
+// GetDeadLetter calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) GetDeadLetter(ctx context.Context, r api.GetDeadLetterRequestObject) (api.GetDeadLetterResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().GetDeadLetter, api.GetDeadLetterResponseObject(api.GetDeadLetter200JSONResponse{}))
 }
 
-// GetEvent does the same as the operation.
+// GetEvent calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) GetEvent(ctx context.Context, r api.GetEventRequestObject) (api.GetEventResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().GetEvent, api.GetEventResponseObject(api.GetEvent200JSONResponse{}))
 }
 
-// GetJob does the same as the operation.
+// GetJob calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) GetJob(ctx context.Context, r api.GetJobRequestObject) (api.GetJobResponseObject, error) {
 	return callDeprecated(ctx, r, s.bulk().GetJob, api.GetJobResponseObject(api.GetJob200JSONResponse{}))
 }
 
-// GetSaga does the same as the operation.
+// GetSaga calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) GetSaga(ctx context.Context, r api.GetSagaRequestObject) (api.GetSagaResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().GetSaga, api.GetSagaResponseObject(api.GetSaga200JSONResponse{}))
 }
 
-// GetSubscription does the same as the operation.
+// GetSubscription calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) GetSubscription(ctx context.Context, r api.GetSubscriptionRequestObject) (api.GetSubscriptionResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().GetSubscription, api.GetSubscriptionResponseObject(api.GetSubscription200JSONResponse{}))
 }
 
-// ListAudit does the same as the operation.
+// ListAudit calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ListAudit(ctx context.Context, r api.ListAuditRequestObject) (api.ListAuditResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().ListAudit, api.ListAuditResponseObject(api.ListAudit200JSONResponse{}))
 }
 
-// ListCommands does the same as the operation.
+// ListCommands calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ListCommands(ctx context.Context, r api.ListCommandsRequestObject) (api.ListCommandsResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().ListCommands, api.ListCommandsResponseObject(api.ListCommands200JSONResponse{}))
 }
 
-// ListDeadLetters does the same as the operation.
+// ListDeadLetters calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ListDeadLetters(ctx context.Context, r api.ListDeadLettersRequestObject) (api.ListDeadLettersResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().ListDeadLetters, api.ListDeadLettersResponseObject(api.ListDeadLetters200JSONResponse{}))
 }
 
-// ListEvents does the same as the operation.
+// ListEvents calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ListEvents(ctx context.Context, r api.ListEventsRequestObject) (api.ListEventsResponseObject, error) {
 	p := r.Params
 	list := handler.In[client.ListEventsParams, handler.None]{Params: client.ListEventsParams{
@@ -146,149 +146,149 @@ func (s *Service) ListEvents(ctx context.Context, r api.ListEventsRequestObject)
 	return callDeprecated(ctx, list, s.ops().ListEvents, api.ListEventsResponseObject(api.ListEvents200JSONResponse{}))
 }
 
-// ListJobs does the same as the operation.
+// ListJobs calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ListJobs(ctx context.Context, r api.ListJobsRequestObject) (api.ListJobsResponseObject, error) {
 	return callDeprecated(ctx, r, s.bulk().ListJobs, api.ListJobsResponseObject(api.ListJobs200JSONResponse{}))
 }
 
-// ListRelays does the same as the operation.
+// ListRelays calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ListRelays(ctx context.Context, r api.ListRelaysRequestObject) (api.ListRelaysResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().ListRelays, api.ListRelaysResponseObject(api.ListRelays200JSONResponse{}))
 }
 
-// ListSagas does the same as the operation.
+// ListSagas calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ListSagas(ctx context.Context, r api.ListSagasRequestObject) (api.ListSagasResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().ListSagas, api.ListSagasResponseObject(api.ListSagas200JSONResponse{}))
 }
 
-// ListSubscriptions does the same as the operation.
+// ListSubscriptions calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ListSubscriptions(ctx context.Context, r api.ListSubscriptionsRequestObject) (api.ListSubscriptionsResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().ListSubscriptions, api.ListSubscriptionsResponseObject(api.ListSubscriptions200JSONResponse{}))
 }
 
-// PauseSubscription does the same as the operation.
+// PauseSubscription calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) PauseSubscription(ctx context.Context, r api.PauseSubscriptionRequestObject) (api.PauseSubscriptionResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().PauseSubscription, api.PauseSubscriptionResponseObject(api.PauseSubscription200JSONResponse{}))
 }
 
-// ReplayCommand does the same as the operation.
+// ReplayCommand calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ReplayCommand(ctx context.Context, r api.ReplayCommandRequestObject) (api.ReplayCommandResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().ReplayCommand, api.ReplayCommandResponseObject(api.ReplayCommand200JSONResponse{}))
 }
 
-// ReplayCommands does the same as the operation.
+// ReplayCommands calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ReplayCommands(ctx context.Context, r api.ReplayCommandsRequestObject) (api.ReplayCommandsResponseObject, error) {
 	return callDeprecated(ctx, r, s.bulk().ReplayCommands, api.ReplayCommandsResponseObject(api.ReplayCommands200JSONResponse{}), api.ReplayCommandsResponseObject(api.ReplayCommands202JSONResponse{}))
 }
 
-// ReplayDeadLetter does the same as the operation.
+// ReplayDeadLetter calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ReplayDeadLetter(ctx context.Context, r api.ReplayDeadLetterRequestObject) (api.ReplayDeadLetterResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().ReplayDeadLetter, api.ReplayDeadLetterResponseObject(api.ReplayDeadLetter200JSONResponse{}))
 }
 
-// ReplayDeadLetters does the same as the operation.
+// ReplayDeadLetters calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ReplayDeadLetters(ctx context.Context, r api.ReplayDeadLettersRequestObject) (api.ReplayDeadLettersResponseObject, error) {
 	return callDeprecated(ctx, r, s.bulk().ReplayDeadLetters, api.ReplayDeadLettersResponseObject(api.ReplayDeadLetters200JSONResponse{}), api.ReplayDeadLettersResponseObject(api.ReplayDeadLetters202JSONResponse{}))
 }
 
-// ReplayEvent does the same as the operation.
+// ReplayEvent calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ReplayEvent(ctx context.Context, r api.ReplayEventRequestObject) (api.ReplayEventResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().ReplayEvent, api.ReplayEventResponseObject(api.ReplayEvent200JSONResponse{}))
 }
 
-// ReplayEvents does the same as the operation.
+// ReplayEvents calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ReplayEvents(ctx context.Context, r api.ReplayEventsRequestObject) (api.ReplayEventsResponseObject, error) {
 	return callDeprecated(ctx, r, s.bulk().ReplayEvents, api.ReplayEventsResponseObject(api.ReplayEvents200JSONResponse{}), api.ReplayEventsResponseObject(api.ReplayEvents202JSONResponse{}))
 }
 
-// ReplaySaga does the same as the operation.
+// ReplaySaga calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ReplaySaga(ctx context.Context, r api.ReplaySagaRequestObject) (api.ReplaySagaResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().ReplaySaga, api.ReplaySagaResponseObject(api.ReplaySaga200JSONResponse{}))
 }
 
-// ResumeSubscription does the same as the operation.
+// ResumeSubscription calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ResumeSubscription(ctx context.Context, r api.ResumeSubscriptionRequestObject) (api.ResumeSubscriptionResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().ResumeSubscription, api.ResumeSubscriptionResponseObject(api.ResumeSubscription200JSONResponse{}))
 }
 
-// RunCommand does the same as the operation.
+// RunCommand calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) RunCommand(ctx context.Context, r api.RunCommandRequestObject) (api.RunCommandResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().RunCommand, api.RunCommandResponseObject(api.RunCommand200JSONResponse{}))
 }
 
-// SkipCommand does the same as the operation.
+// SkipCommand calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) SkipCommand(ctx context.Context, r api.SkipCommandRequestObject) (api.SkipCommandResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().SkipCommand, api.SkipCommandResponseObject(api.SkipCommand200JSONResponse{}))
 }
 
-// SkipEvent does the same as the operation.
+// SkipEvent calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) SkipEvent(ctx context.Context, r api.SkipEventRequestObject) (api.SkipEventResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().SkipEvent, api.SkipEventResponseObject(api.SkipEvent200JSONResponse{}))
 }
 
-// SkipSagaStep does the same as the operation.
+// SkipSagaStep calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) SkipSagaStep(ctx context.Context, r api.SkipSagaStepRequestObject) (api.SkipSagaStepResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().SkipSagaStep, api.SkipSagaStepResponseObject(api.SkipSagaStep200JSONResponse{}))
 }
 
-// SucceedCommand does the same as the operation.
+// SucceedCommand calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) SucceedCommand(ctx context.Context, r api.SucceedCommandRequestObject) (api.SucceedCommandResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().SucceedCommand, api.SucceedCommandResponseObject(api.SucceedCommand200JSONResponse{}))
 }
 
-// SummarizeCommands does the same as the operation.
+// SummarizeCommands calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) SummarizeCommands(ctx context.Context, r api.SummarizeCommandsRequestObject) (api.SummarizeCommandsResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().SummarizeCommands, api.SummarizeCommandsResponseObject(api.SummarizeCommands200JSONResponse{}))
 }
 
-// SummarizeEvents does the same as the operation.
+// SummarizeEvents calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) SummarizeEvents(ctx context.Context, r api.SummarizeEventsRequestObject) (api.SummarizeEventsResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().SummarizeEvents, api.SummarizeEventsResponseObject(api.SummarizeEvents200JSONResponse{}))
 }
 
-// Trace does the same as the operation.
+// Trace calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) Trace(ctx context.Context, r api.TraceRequestObject) (api.TraceResponseObject, error) {
 	return callDeprecated(ctx, r, s.trace().Trace, api.TraceResponseObject(api.Trace200JSONResponse{}))
 }

@@ -6,123 +6,123 @@ import (
 	"jetmesh/admin/api"
 )
 
-// These are the operations on webhook endpoints and notification rules; see deprecated.go.
+// This file continues deprecated.go with the operations on webhook endpoints and notification rules.
 
-// CreateNotificationRule does the same as the operation.
+// CreateNotificationRule calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) CreateNotificationRule(ctx context.Context, r api.CreateNotificationRuleRequestObject) (api.CreateNotificationRuleResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().CreateNotificationRule, api.CreateNotificationRuleResponseObject(api.CreateNotificationRule201JSONResponse{}))
 }
 
-// CreateWebhookEndpoint does the same as the operation.
+// CreateWebhookEndpoint calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) CreateWebhookEndpoint(ctx context.Context, r api.CreateWebhookEndpointRequestObject) (api.CreateWebhookEndpointResponseObject, error) {
 	return callDeprecated(ctx, r, s.webhooks().CreateWebhookEndpoint, api.CreateWebhookEndpointResponseObject(api.CreateWebhookEndpoint201JSONResponse{}))
 }
 
-// DeleteNotificationRule does the same as the operation.
+// DeleteNotificationRule calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) DeleteNotificationRule(ctx context.Context, r api.DeleteNotificationRuleRequestObject) (api.DeleteNotificationRuleResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().DeleteNotificationRule, api.DeleteNotificationRuleResponseObject(api.DeleteNotificationRule200JSONResponse{}))
 }
 
-// DeleteWebhookEndpoint does the same as the operation.
+// DeleteWebhookEndpoint calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) DeleteWebhookEndpoint(ctx context.Context, r api.DeleteWebhookEndpointRequestObject) (api.DeleteWebhookEndpointResponseObject, error) {
 	return callDeprecated(ctx, r, s.webhooks().DeleteWebhookEndpoint, api.DeleteWebhookEndpointResponseObject(api.DeleteWebhookEndpoint200JSONResponse{}))
 }
 
-// DisableWebhookEndpoint does the same as the operation.
+// DisableWebhookEndpoint calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) DisableWebhookEndpoint(ctx context.Context, r api.DisableWebhookEndpointRequestObject) (api.DisableWebhookEndpointResponseObject, error) {
 	return callDeprecated(ctx, r, s.webhooks().DisableWebhookEndpoint, api.DisableWebhookEndpointResponseObject(api.DisableWebhookEndpoint200JSONResponse{}))
 }
 
-// EnableWebhookEndpoint does the same as the operation.
+// EnableWebhookEndpoint calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) EnableWebhookEndpoint(ctx context.Context, r api.EnableWebhookEndpointRequestObject) (api.EnableWebhookEndpointResponseObject, error) {
 	return callDeprecated(ctx, r, s.webhooks().EnableWebhookEndpoint, api.EnableWebhookEndpointResponseObject(api.EnableWebhookEndpoint200JSONResponse{}))
 }
 
-// GetNotificationRule does the same as the operation.
+// GetNotificationRule calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) GetNotificationRule(ctx context.Context, r api.GetNotificationRuleRequestObject) (api.GetNotificationRuleResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().GetNotificationRule, api.GetNotificationRuleResponseObject(api.GetNotificationRule200JSONResponse{}))
 }
 
-// GetWebhookEndpoint does the same as the operation.
+// GetWebhookEndpoint calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) GetWebhookEndpoint(ctx context.Context, r api.GetWebhookEndpointRequestObject) (api.GetWebhookEndpointResponseObject, error) {
 	return callDeprecated(ctx, r, s.webhooks().GetWebhookEndpoint, api.GetWebhookEndpointResponseObject(api.GetWebhookEndpoint200JSONResponse{}))
 }
 
-// ListNotificationRules does the same as the operation.
+// ListNotificationRules calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ListNotificationRules(ctx context.Context, r api.ListNotificationRulesRequestObject) (api.ListNotificationRulesResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().ListNotificationRules, api.ListNotificationRulesResponseObject(api.ListNotificationRules200JSONResponse{}))
 }
 
-// ListWebhookDeliveries does the same as the operation.
+// ListWebhookDeliveries calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ListWebhookDeliveries(ctx context.Context, r api.ListWebhookDeliveriesRequestObject) (api.ListWebhookDeliveriesResponseObject, error) {
 	return callDeprecated(ctx, r, s.webhooks().ListWebhookDeliveries, api.ListWebhookDeliveriesResponseObject(api.ListWebhookDeliveries200JSONResponse{}))
 }
 
-// ListWebhookEndpoints does the same as the operation.
+// ListWebhookEndpoints calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) ListWebhookEndpoints(ctx context.Context, r api.ListWebhookEndpointsRequestObject) (api.ListWebhookEndpointsResponseObject, error) {
 	return callDeprecated(ctx, r, s.webhooks().ListWebhookEndpoints, api.ListWebhookEndpointsResponseObject(api.ListWebhookEndpoints200JSONResponse{}))
 }
 
-// PingWebhookEndpoint does the same as the operation.
+// PingWebhookEndpoint calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) PingWebhookEndpoint(ctx context.Context, r api.PingWebhookEndpointRequestObject) (api.PingWebhookEndpointResponseObject, error) {
 	return callDeprecated(ctx, r, s.webhooks().PingWebhookEndpoint, api.PingWebhookEndpointResponseObject(api.PingWebhookEndpoint200JSONResponse{}))
 }
 
-// RedeliverToWebhookEndpoint does the same as the operation.
+// RedeliverToWebhookEndpoint calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) RedeliverToWebhookEndpoint(ctx context.Context, r api.RedeliverToWebhookEndpointRequestObject) (api.RedeliverToWebhookEndpointResponseObject, error) {
 	return callDeprecated(ctx, r, s.webhooks().RedeliverToWebhookEndpoint, api.RedeliverToWebhookEndpointResponseObject(api.RedeliverToWebhookEndpoint200JSONResponse{}))
 }
 
-// RotateWebhookSecret does the same as the operation.
+// RotateWebhookSecret calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) RotateWebhookSecret(ctx context.Context, r api.RotateWebhookSecretRequestObject) (api.RotateWebhookSecretResponseObject, error) {
 	return callDeprecated(ctx, r, s.webhooks().RotateWebhookSecret, api.RotateWebhookSecretResponseObject(api.RotateWebhookSecret200JSONResponse{}))
 }
 
-// TestNotificationRule does the same as the operation.
+// TestNotificationRule calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) TestNotificationRule(ctx context.Context, r api.TestNotificationRuleRequestObject) (api.TestNotificationRuleResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().TestNotificationRule, api.TestNotificationRuleResponseObject(api.TestNotificationRule200JSONResponse{}))
 }
 
-// UpdateNotificationRule does the same as the operation.
+// UpdateNotificationRule calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) UpdateNotificationRule(ctx context.Context, r api.UpdateNotificationRuleRequestObject) (api.UpdateNotificationRuleResponseObject, error) {
 	return callDeprecated(ctx, r, s.ops().UpdateNotificationRule, api.UpdateNotificationRuleResponseObject(api.UpdateNotificationRule200JSONResponse{}))
 }
 
-// UpdateWebhookEndpoint does the same as the operation.
+// UpdateWebhookEndpoint calls the API operation of the same name, without HTTP.
 //
-// Deprecated: ask the API with package client.
+// Deprecated: call the API with package client.
 func (s *Service) UpdateWebhookEndpoint(ctx context.Context, r api.UpdateWebhookEndpointRequestObject) (api.UpdateWebhookEndpointResponseObject, error) {
 	return callDeprecated(ctx, r, s.webhooks().UpdateWebhookEndpoint, api.UpdateWebhookEndpointResponseObject(api.UpdateWebhookEndpoint200JSONResponse{}))
 }

@@ -31,17 +31,17 @@ type Health struct {
 	Conn     func() *nats.Conn // returns nil while there is no connection; leave nil if NATS is not needed
 	Mesh     func() *mesh.Mesh // returns the mesh whose streams must exist, or nil; leave nil to skip that check
 	Gatherer prometheus.Gatherer
-	More     func() []string // further reasons why the process is not ready; may be nil
+	More     func() []string // returns further reasons why the process is not ready; may be nil
 	Logger   zerolog.Logger
-	Roles    []string // of "relay", "saga" and "admin": whose grants the user of DB must have
+	Roles    []string // roles whose grants the database user must have: "relay", "saga" or "admin"
 
 	mu          sync.Mutex
 	checkedAt   time.Time
-	reasons     []string  // why the process is not ready, as found then
-	streamsOKAt time.Time // for streams, and found all usable
+	reasons     []string  // why the process was not ready at checkedAt
+	streamsOKAt time.Time // when all streams were last found usable
 }
 
-// Mount adds the three paths. The last line of /readyz tells the program's version.
+// Mount adds the three routes. The last line of /readyz is the program's version.
 func (h *Health) Mount(router fiber.Router) {
 	router.Get("/metrics", adaptor.HTTPHandler(promhttp.HandlerFor(h.Gatherer, promhttp.HandlerOpts{
 		ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: 4,
@@ -65,7 +65,7 @@ func (h *Health) notReady() []string {
 	}
 	h.reasons = nil
 	if h.Conn == nil {
-		// It works with Postgres alone.
+		// This process needs only Postgres.
 	} else if nc := h.Conn(); nc == nil || !nc.IsConnected() {
 		h.reasons = append(h.reasons, "NATS is not connected")
 	} else if err := h.checkStreams(); err != nil {
@@ -83,14 +83,15 @@ func (h *Health) notReady() []string {
 	return h.reasons
 }
 
-// streamCheckInterval is the time between looks at streams that were all there: each look is a request for every stream.
+// streamCheckInterval is how long a successful check of the streams is trusted. Each check sends a request for every
+// stream.
 const streamCheckInterval = 5 * time.Second
 
-// electionGrace is how long after the last good look an unavailable JetStream is taken for an election: streamCheckInterval, and the 10 s
-// that an election may take.
+// electionGrace is how long after the last successful check an unavailable JetStream is assumed to be electing a
+// leader. An election can take 10 s.
 const electionGrace = streamCheckInterval + 10*time.Second
 
-// checkStreams names the streams that are missing, why JetStream is unavailable, or a right that the user lacks.
+// checkStreams returns an error if streams are missing, JetStream is unavailable, or the NATS user lacks a permission.
 func (h *Health) checkStreams() error {
 	if h.Mesh == nil || time.Since(h.streamsOKAt) < streamCheckInterval {
 		return nil
@@ -103,7 +104,7 @@ func (h *Health) checkStreams() error {
 	defer cancel()
 	err := m.Engine(sibling.Only).Topology.CheckStreams(ctx)
 	if missing := (*mesh.TopologyError)(nil); errors.As(err, &missing) {
-		h.streamsOKAt = time.Time{} // no grace follows
+		h.streamsOKAt = time.Time{} // missing streams get no electionGrace
 		return fmt.Errorf("%w; if NATS has lost its store, `jetmesh topology restore` then restores tokens, rules and webhook endpoints", err)
 	}
 	if err != nil && time.Since(h.streamsOKAt) < electionGrace {
@@ -120,7 +121,8 @@ func (h *Health) checkStreams() error {
 	return nil
 }
 
-// checkSchema hides the details of connection errors, because probes are unauthenticated.
+// checkSchema checks the connection, migrations and grants. It hides the details of connection errors, because probes
+// are unauthenticated.
 func (h *Health) checkSchema(ctx context.Context) error {
 	away := func(err error) error { return errors.New(cmp.Or(pgrights.Denied(err), "the database does not answer")) }
 	conn, err := h.DB.Acquire(ctx)
@@ -134,7 +136,7 @@ func (h *Health) checkSchema(ctx context.Context) error {
 		err = conn.QueryRow(ctx, `select current_setting('transaction_read_only')::bool`).Scan(&readOnly)
 	}
 	if readOnly {
-		h.DB.Reset() // these sessions stay read-only when the database is writable again
+		h.DB.Reset() // open sessions would stay read-only after the database becomes writable
 		return errors.New("the database is read-only: it is a standby, or default_transaction_read_only is on")
 	}
 	var lacking string

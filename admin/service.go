@@ -32,12 +32,12 @@ type Service struct {
 	Notifier    *notify.Notifier
 	Audit       *Audit
 	Tokens      *Tokens
-	Backup      *backup.Backup // of tokens, rules and webhook endpoints; may be nil
+	Backup      *backup.Backup // copies tokens, rules and webhook endpoints to Postgres; may be nil
 	Now         func() time.Time
 
 	Endpoints      endpoints.Registry
 	EndpointStates webhook.States
-	WebhookClient  webhook.ClientConfig // for tests of endpoints
+	WebhookClient  webhook.ClientConfig // limits the addresses that endpoints may have and that pings may reach
 }
 
 func newService(cfg Config, notifier *notify.Notifier, copies *backup.Backup) *Service {

@@ -4,12 +4,12 @@ import "context"
 
 // An Actor is the caller of an operation: a token, or an anonymous user in dev.
 type Actor struct {
-	Name    string // of the token, or as a trusted proxy says; "anonymous" in dev
+	Name    string // the token's name, or the user that a trusted proxy names; "anonymous" in dev
 	TokenID string // "" in dev
 
-	Token      *Token // nil: may do everything
-	Secret     string // the token's text
-	Permission string // the permission that the operation takes
+	Token      *Token // nil if the actor may do everything
+	Secret     string // the token's full text, as the caller sent it
+	Permission string // the permission that the current operation requires
 }
 
 func (a Actor) May(permission string) bool { return a.Token == nil || a.Token.May(permission) }

@@ -2,18 +2,18 @@ package access
 
 import "golang.org/x/time/rate"
 
-// A failedLoginLimit bounds the lookups of unknown tokens, at once and per second. Each lookup waits for NATS, and would
-// take the place of a request whose token is known.
+// A failedLoginLimit limits the concurrency and the rate of lookups of unknown tokens. Each lookup waits for NATS, and
+// occupies a request slot that a caller with a valid token could use.
 type failedLoginLimit struct {
 	limiter *rate.Limiter
-	slots   chan struct{} // holds one for each
+	slots   chan struct{} // one element for each lookup in progress
 }
 
 func newFailedLoginLimit(perSecond rate.Limit, burst, atOnce int) failedLoginLimit {
 	return failedLoginLimit{rate.NewLimiter(perSecond, burst), make(chan struct{}, max(atOnce, 1))}
 }
 
-// enter reports whether another one may be let in; then leave must be called.
+// enter reports whether a lookup may start. If so, the caller must call leave when the lookup ends.
 func (l failedLoginLimit) enter() (leave func(), ok bool) {
 	select {
 	case l.slots <- struct{}{}:

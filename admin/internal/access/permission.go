@@ -13,8 +13,8 @@ import (
 	"jetmesh/saga/command"
 )
 
-// A compensation command that was written in a transaction is an event of [command.BridgeConsumer] on its way. An action on that
-// event also affects the command, and needs the permission for both.
+// A compensation command that is written in a transaction travels as an event of [command.BridgeConsumer]. An action on
+// that event also affects the command, so it needs the permissions for both events and commands.
 
 const (
 	ViewEvents      = "outbox:event:view"
@@ -26,13 +26,14 @@ const (
 	ViewAudit       = "outbox:audit:view"
 )
 
-// Denied is the problem for a missing permission.
+// Denied returns the 403 problem for a missing permission.
 func Denied(permission string) *problem.Problem {
 	return problem.New(403, problem.CodeDenied, "the token lacks the permission "+permission).
 		WithHeader(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh", error="insufficient_scope", scope="`+permission+`"`)
 }
 
-// MissingForConsumer returns a function that names the permission the token lacks for a consumer's events, or "".
+// MissingForConsumer returns a function that names the permission that the caller lacks to apply the current operation
+// to a consumer's events. The function returns "" if none is missing.
 func MissingForConsumer(ctx context.Context) func(consumer string) (lacking string) {
 	actor := ActorOf(ctx)
 	verb := actor.Permission[strings.LastIndex(actor.Permission, ":")+1:]
@@ -49,7 +50,7 @@ func MissingForConsumer(ctx context.Context) func(consumer string) (lacking stri
 	}
 }
 
-// CheckConsumer refuses an operation about an event of a consumer to a token that lacks a permission for it.
+// CheckConsumer returns an error if the caller may not apply the current operation to a consumer's events.
 func CheckConsumer(ctx context.Context, consumer string) error {
 	if needs := MissingForConsumer(ctx)(consumer); needs != "" {
 		return Denied(needs)
@@ -57,7 +58,8 @@ func CheckConsumer(ctx context.Context, consumer string) error {
 	return nil
 }
 
-// CheckEndpointConsumers refuses endpoints that would send commands to a caller that may not view them.
+// CheckEndpointConsumers returns an error if an endpoint with these consumers would receive commands, and the caller
+// may not view commands.
 func CheckEndpointConsumers(ctx context.Context, consumers []string) error {
 	if slices.Contains(consumers, command.BridgeConsumer) && !ActorOf(ctx).May(ViewCommands) {
 		return Denied(ViewCommands)
@@ -65,7 +67,8 @@ func CheckEndpointConsumers(ctx context.Context, consumers []string) error {
 	return nil
 }
 
-// MissingPermission is the permission without which the actor sees no more than the state of a record; "" if it sees all.
+// MissingPermission returns the permission that the actor lacks to view a record's content, or "" if none is missing.
+// view is the view permission for the record's kind.
 func (a Actor) MissingPermission(view, consumer string) string {
 	switch {
 	case !a.May(view):
@@ -76,14 +79,15 @@ func (a Actor) MissingPermission(view, consumer string) string {
 	return ""
 }
 
-// Redact strips the fields that the token may not view, since an action responds with its record.
+// Redact removes from a response the fields that the actor may not view. An action responds with its record, but the
+// permission to act does not include the permission to view.
 func (a Actor) Redact(body any) any {
 	switch b := body.(type) {
 	case client.EventDetail:
 		a.RedactEvent(&b)
 		return b
 	case client.EventEnqueued:
-		if b.Existing { // else it is the token's own
+		if b.Existing { // a new record holds only data that the caller has just sent
 			a.RedactEvent(&b.Record)
 		}
 		return b
@@ -141,7 +145,7 @@ func (a Actor) redactDeadLetter(d *client.DeadLetter) {
 	}
 }
 
-// RedactGroup removes the real errors that the token may not read.
+// RedactGroup removes a failure group's sample errors if the actor may not view its events.
 func (a Actor) RedactGroup(g *client.FailureGroup) {
 	if a.MissingPermission(ViewEvents, g.Consumer) == "" {
 		return
@@ -153,7 +157,8 @@ func (a Actor) RedactGroup(g *client.FailureGroup) {
 	}
 }
 
-// UnsearchableConsumer is the consumer whose errors the token may not read, or "". A search would reveal them by its hits.
+// UnsearchableConsumer returns the consumer whose error texts the caller may not read, or "". Searches skip that
+// consumer, because their results would reveal the texts.
 func UnsearchableConsumer(ctx context.Context) string {
 	if ActorOf(ctx).May(ViewCommands) {
 		return ""
@@ -161,7 +166,7 @@ func UnsearchableConsumer(ctx context.Context) string {
 	return command.BridgeConsumer
 }
 
-// CheckSearch refuses a bulk action's search to a token that may act on records, but not view them.
+// CheckSearch returns an error if a bulk action filters by error text, and the caller lacks the permission view.
 func CheckSearch(ctx context.Context, text, view string) error {
 	if text != "" && !ActorOf(ctx).May(view) {
 		return Denied(view)
@@ -169,7 +174,7 @@ func CheckSearch(ctx context.Context, text, view string) error {
 	return nil
 }
 
-// redactEndpoint hides from a tenant who else changed an endpoint: it may have been an operator.
+// redactEndpoint hides UpdatedBy from a tenant unless it is the tenant's own name, because it could name an operator.
 func (a Actor) redactEndpoint(e *client.WebhookEndpoint) {
 	if a.Token != nil && a.Token.Tenant != nil && e.UpdatedBy != a.Name {
 		e.UpdatedBy = ""

@@ -13,16 +13,16 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// A Tenant limits a token to one customer's webhook endpoints and their deliveries. Such a token has no permissions, so an admin server of the
-// first release refuses it everything.
+// A Tenant limits a token to one customer's webhook endpoints and their deliveries. A tenant's token has no
+// permissions, so an admin server of the first release refuses all its requests.
 type Tenant struct {
 	Name      string   `json:"name"`      // see [endpoints.Endpoint].Tenant
-	Consumers []string `json:"consumers"` // whose events its endpoints may get; default webhook
+	Consumers []string `json:"consumers"` // consumers whose events the tenant's endpoints may receive; default "webhook"
 }
 
 var consumerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
-// CreateForTenant is create for a customer.
+// CreateForTenant is like [Tokens.Create], but limits the token to a tenant's webhook endpoints.
 func (t *Tokens) CreateForTenant(ctx context.Context, name string, tenant Tenant, lifetime time.Duration) (Token, string, error) {
 	if err := endpoints.CheckTenant(tenant.Name); err != nil {
 		return Token{}, "", err
@@ -38,7 +38,7 @@ func (t *Tokens) CreateForTenant(ctx context.Context, name string, tenant Tenant
 	return t.Create(ctx, Token{Name: name, Permissions: []string{}, Tenant: &tenant}, lifetime)
 }
 
-// TenantOf is nil for an operator.
+// TenantOf returns the caller's tenant, or nil if the caller is an operator.
 func TenantOf(ctx context.Context) *Tenant {
 	if token := ActorOf(ctx).Token; token != nil {
 		return token.Tenant
@@ -46,17 +46,17 @@ func TenantOf(ctx context.Context) *Tenant {
 	return nil
 }
 
-// CanSee reports whether an endpoint is the tenant's. A nil tenant sees all.
+// CanSee reports whether an endpoint belongs to the tenant. A nil tenant is an operator, and sees all endpoints.
 func (t *Tenant) CanSee(e *endpoints.Endpoint) bool {
 	return t == nil || e.Tenant == t.Name && !slices.ContainsFunc(e.Consumers, func(c string) bool { return !slices.Contains(t.Consumers, c) })
 }
 
-// Limits per tenant on shared resources.
+// These limits keep one tenant from using up shared resources.
 const (
 	maxTenantEndpoints   = 20
 	maxTenantConcurrency = 16
 	maxTenantTimeout     = 30 * time.Second
-	MaxTenantReplay      = 5000 // events of one job
+	MaxTenantReplay      = 5000 // events in one replay job
 )
 
 func (t *Tenant) Restrict(e, old *endpoints.Endpoint) error {
@@ -86,7 +86,8 @@ func (t *Tenant) Restrict(e, old *endpoints.Endpoint) error {
 	return nil
 }
 
-// CheckEndpointLimit refuses a new endpoint to a tenant that has reached its limit. A nil tenant has none.
+// CheckEndpointLimit returns an error if the tenant already has maxTenantEndpoints endpoints. A nil tenant has no
+// limit.
 func (t *Tenant) CheckEndpointLimit(existing []*endpoints.Endpoint) error {
 	own := 0
 	for _, e := range existing {
@@ -100,7 +101,7 @@ func (t *Tenant) CheckEndpointLimit(existing []*endpoints.Endpoint) error {
 	return nil
 }
 
-// RedactState is an endpoint's state as the tenant may see it: without an operator's name and reason.
+// RedactState hides from a tenant the name and reason of an operator who changed an endpoint's state.
 func (t *Tenant) RedactState(st webhook.State) webhook.State {
 	if t != nil && !st.ByTenant && st.ChangedBy != "" && st.ChangedBy != webhook.ChangedBySelf {
 		st.ChangedBy, st.Reason = "operator", ""

@@ -27,16 +27,17 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Token grants access to the API. Only the SHA-256 of its secret is stored, which is safe because the secret has 130 random bits.
+// A Token is the stored form of an API token. Only the SHA-256 of its secret is stored, which is safe because the
+// secret has 130 random bits. Package admin has a public copy of this type.
 type Token struct {
 	ID          string    `json:"id"`
 	Name        string    `json:"name"`
-	Permissions []string  `json:"permissions"` // as in openapi.yaml; "*" is all
+	Permissions []string  `json:"permissions"` // as in openapi.yaml; "*" grants all
 	CreatedAt   time.Time `json:"createdAt"`
-	ExpiresAt   time.Time `json:"expiresAt,omitzero"` // zero: never
+	ExpiresAt   time.Time `json:"expiresAt,omitzero"` // zero if the token never expires
 	RevokedAt   time.Time `json:"revokedAt,omitzero"`
-	LastUsedAt  time.Time `json:"lastUsedAt,omitzero"` // to the minute; zero: never
-	Tenant      *Tenant   `json:"tenant,omitempty"`    // nil: it is an operator's
+	LastUsedAt  time.Time `json:"lastUsedAt,omitzero"` // accurate to a minute; zero if the token was never used
+	Tenant      *Tenant   `json:"tenant,omitempty"`    // nil for an operator's token
 	SecretHash  string    `json:"secretHash,omitempty"`
 }
 
@@ -45,13 +46,14 @@ func (t *Token) May(permission string) bool {
 	return permission == spec.AnyToken || slices.Contains(t.Permissions, permission) || slices.Contains(t.Permissions, "*")
 }
 
-// Valid reports whether the token is good at a time.
+// Valid reports whether the token is neither revoked nor expired at now.
 func (t *Token) Valid(now time.Time) bool {
 	return t.RevokedAt.IsZero() && (t.ExpiresAt.IsZero() || now.Before(t.ExpiresAt))
 }
 
-// Tokens stores the API's tokens in the bucket mesh-admin. [Tokens.Run] caches them and watches for changes. While NATS is
-// unreachable, a token is valid if the cache or the copy in Postgres has it, and neither says that it is revoked. Methods are safe for concurrent use.
+// Tokens stores the API's tokens in the bucket mesh-admin. [Tokens.Run] caches them and watches for changes. While NATS
+// is unreachable, a token is valid if the cache or the copy in Postgres has it, and neither says that it is revoked.
+// Methods are safe for concurrent use.
 type Tokens struct {
 	backup func() *backup.Backup // returns nil if tokens are not copied to Postgres
 	bucket bucket.Bucket
@@ -61,13 +63,13 @@ type Tokens struct {
 	mu      sync.Mutex
 	known   map[string]*Token
 	loaded  bool
-	lastUse map[string]time.Time // last uses that were noted, by id
+	lastUse map[string]time.Time // when a use of each token was last recorded, by id
 	uses    chan tokenUse
 
-	watchedAt time.Time            // when known was last confirmed
-	copies    map[string]tokenCopy // read from Postgres
+	watchedAt time.Time            // when the watch last confirmed that known is up to date
+	copies    map[string]tokenCopy // tokens read from the backup in Postgres, by id
 
-	lookups failedLoginLimit // of ids that are not known
+	lookups failedLoginLimit // limits lookups of ids that are not cached
 }
 
 type tokenUse struct {
@@ -75,7 +77,8 @@ type tokenUse struct {
 	at time.Time
 }
 
-// NewTokens creates the store. Without Run it knows only the tokens that it looks up.
+// NewTokens creates the store. Without Run it knows only the tokens that it looks up. copies is called on each use of
+// the backup.
 func NewTokens(m *mesh.Mesh, log zerolog.Logger, copies func() *backup.Backup) *Tokens {
 	return &Tokens{backup: copies, bucket: bucket.New(m), log: log, Now: time.Now, known: map[string]*Token{}, copies: map[string]tokenCopy{}, lastUse: map[string]time.Time{}, uses: make(chan tokenUse, 64), lookups: newFailedLoginLimit(20, 50, 4)}
 }
@@ -152,8 +155,9 @@ func (t *Tokens) List(ctx context.Context) ([]Token, error) {
 	return list, nil
 }
 
-// Revoke invalidates a token permanently. The token stays in the list. Its backup is revoked first, so that a restore cannot revive
-// it. An unreachable backup does not prevent the revocation. While NATS is unreachable, revoking the backup suffices.
+// Revoke invalidates a token permanently. The token stays in the list. Its backup is revoked first, so that a restore
+// cannot revive it. An unreachable backup does not prevent the revocation. While NATS is unreachable, revoking the
+// backup is enough.
 func (t *Tokens) Revoke(ctx context.Context, id string) (Token, error) {
 	if !tokenIDPattern.MatchString(id) {
 		return Token{}, &mesh.FieldError{Field: "id", Reason: "must be 10 letters and digits, as `jetmesh token ls` shows: not the token itself"}
@@ -198,12 +202,12 @@ func applyToken(into map[string]*Token, key string, data []byte) {
 	into[id] = token
 }
 
-// Run keeps the tokens in memory and notes their uses until ctx ends. Faults of NATS it waits out.
+// Run caches the tokens and records when each is used, until ctx ends. It keeps running through NATS outages.
 func (t *Tokens) Run(ctx context.Context) error {
 	var noting sync.WaitGroup
 	noting.Go(func() { t.storeUses(ctx) })
 	defer noting.Wait()
-	var reading map[string]*Token // until it holds them all
+	var reading map[string]*Token // collects a full reload, and then replaces t.known
 	t.bucket.Follow(ctx, tokenKey+"*", func(key string, data []byte) {
 		if reading != nil {
 			applyToken(reading, key, data)
@@ -243,12 +247,13 @@ func (t *Tokens) Knows(id string) bool {
 	return t.known[id] != nil
 }
 
-// dummyToken stands in for an unknown id, so that the comparison takes the same time.
+// dummyToken replaces the token of an unknown id, so that the comparison of secrets takes the same time.
 var dummyToken = &Token{SecretHash: hashSecret("")}
 
 var ErrInvalidToken = errors.New("admin: the token is unknown, expired or revoked")
 
-// Authenticate finds the token of a text. The error is ErrInvalidToken whatever is wrong with the text.
+// Authenticate returns the token that a bearer text stands for. A malformed, unknown, expired or revoked token always
+// gives ErrInvalidToken.
 func (t *Tokens) Authenticate(ctx context.Context, text string) (*Token, error) {
 	parts := tokenPattern.FindStringSubmatch(text)
 	if parts == nil {
@@ -280,7 +285,8 @@ func (t *Tokens) Revoked(id string) bool {
 	return token != nil && !token.RevokedAt.IsZero() || t.copies[id].revoked()
 }
 
-// find looks in memory, then in the bucket: the token may have been created a moment ago. Without NATS it asks Postgres.
+// find looks a token up in the cache, and then in the bucket, because it may have just been created. If NATS fails,
+// find reads the copy in Postgres. It returns nil for an unknown token.
 func (t *Tokens) find(ctx context.Context, id string) (*Token, error) {
 	loaded := t.Ready()
 	token := t.cached(ctx, id)
@@ -319,7 +325,8 @@ func (t *Tokens) find(ctx context.Context, id string) (*Token, error) {
 	return token, nil
 }
 
-// queueUse notes that a token was used, at most once a minute; when NATS is slow, not at all.
+// queueUse queues the time of a token's use for storing, at most once a minute. It drops the use if the queue is full
+// because NATS is slow.
 func (t *Tokens) queueUse(id string) {
 	now := t.Now()
 	t.mu.Lock()
@@ -341,7 +348,7 @@ func (t *Tokens) storeUses(ctx context.Context) {
 			return
 		case u := <-t.uses:
 			ctx, cancel := context.WithTimeout(ctx, bucket.Timeout)
-			// The later of two processes' notes stays: it need not be exact.
+			// If two processes write, the later write wins. The time need not be exact.
 			_, err := t.bucket.Mesh.JetStream().Publish(ctx, t.bucket.Subject(usedKey+u.id), []byte(u.at.UTC().Format(time.RFC3339)), jetstream.WithRetryAttempts(0))
 			cancel()
 			if err != nil {

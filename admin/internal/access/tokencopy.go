@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	watchCheckInterval = 2 * time.Second // between checks that the watch has missed nothing
-	maxCacheAge        = 5 * time.Second // without such a check the cache may lack a revocation
-	maxCopyAge         = time.Second     // between reads of a token's copy during an outage
+	watchCheckInterval = 2 * time.Second // how often the watch checks that it has missed no change
+	maxCacheAge        = 5 * time.Second // if the last check is older, the cache may lack a revocation
+	maxCopyAge         = time.Second     // during an outage, a token's Postgres copy is read again after this time
 )
 
-// A tokenCopy is a token as the copy in Postgres had it.
+// A tokenCopy is the result of reading a token from the backup in Postgres.
 type tokenCopy struct {
 	token  *Token
 	readAt time.Time
@@ -25,8 +25,8 @@ type tokenCopy struct {
 
 func (c tokenCopy) revoked() bool { return c.token != nil && !c.token.RevokedAt.IsZero() }
 
-// cached returns a token that this server has seen, or nil. It asks Postgres even while the watch is current: a revocation that was
-// made without NATS reaches it only with the backup's next comparison.
+// cached returns a token that this server has seen, or nil. It reads the Postgres copy even while the watch is up to
+// date, because a revocation made during a NATS outage reaches NATS only with the backup's next comparison.
 func (t *Tokens) cached(ctx context.Context, id string) *Token {
 	t.mu.Lock()
 	token, copied, current := t.known[id], t.copies[id], time.Since(t.watchedAt) < maxCacheAge
@@ -49,7 +49,7 @@ func (t *Tokens) cached(ctx context.Context, id string) *Token {
 	return token
 }
 
-// readCopy reads a token from Postgres. If that fails, the previous result stands.
+// readCopy reads a token from Postgres. If that fails, it returns the previous result.
 func (t *Tokens) readCopy(ctx context.Context, id string) tokenCopy {
 	data, err := t.backup().Document(ctx, backup.Token, id)
 	if err != nil {
@@ -73,7 +73,8 @@ func (t *Tokens) readCopy(ctx context.Context, id string) tokenCopy {
 	return copied
 }
 
-// revokeCopy revokes a token in Postgres alone, after NATS failed with natsErr. Admin servers carry the revocation over to NATS.
+// revokeCopy revokes a token only in Postgres, after NATS failed with natsErr. Admin servers later copy the revocation
+// to NATS.
 func (t *Tokens) revokeCopy(ctx context.Context, id string, natsErr error) (Token, error) {
 	if errors.As(natsErr, new(*mesh.PermissionError)) {
 		return Token{}, natsErr

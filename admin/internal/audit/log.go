@@ -22,30 +22,31 @@ import (
 	"jetmesh/mesh"
 )
 
-// Log is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A second entry
-// records the outcome. Entries hold no payload and no secret. Methods are safe for concurrent use.
+// Log is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A
+// second entry records the outcome. Entries hold no payload and no secret. Methods are safe for concurrent use.
 type Log struct {
 	m   *mesh.Mesh
 	Now func() time.Time
 }
 
-// NewLog makes the log on a mesh.
+// NewLog returns the audit log of a mesh.
 func NewLog(m *mesh.Mesh) *Log { return &Log{m: m, Now: time.Now} }
 
 const (
 	OutcomeOK      = "ok"
 	OutcomeRefused = "refused"
 	OutcomeFailed  = "failed"
-	OutcomeBegun   = "begun" // never shown as such
+	OutcomeBegun   = "begun" // marks an action's first entry; lists never show this value
 
-	// unfinishedAfter is when an action of which only the beginning is known counts as one whose process ended in it.
+	// unfinishedAfter is how long an action may lack its outcome entry. After that, its process is assumed to have
+	// died, and the action is listed as failed.
 	unfinishedAfter = time.Minute
 	codeUnfinished  = "unfinished"
 
 	writeTimeout = 2 * time.Second
 )
 
-// subjectToken stands for a name in a subject.
+// subjectToken turns an actor's name into a valid token of a NATS subject.
 func subjectToken(name string) string {
 	if name == "" {
 		return "nobody"
@@ -62,7 +63,7 @@ func (a *Log) publish(ctx context.Context, e client.AuditEntry, opts ...jetstrea
 	if err != nil {
 		return fmt.Errorf("admin: encode audit entry: %w", err)
 	}
-	// An entry is written also for a request whose time is over.
+	// The entry is written even if the request has timed out.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout)
 	defer cancel()
 	msg := &nats.Msg{Subject: a.m.Names.AuditSubject(subjectToken(e.Actor), string(e.Outcome)), Data: data}
@@ -72,22 +73,22 @@ func (a *Log) publish(ctx context.Context, e client.AuditEntry, opts ...jetstrea
 	return nil
 }
 
-// An Filter selects entries; fields that are set must all match.
+// A Filter selects entries. An entry must match every field that is set.
 type Filter struct {
 	Actor, Target, Outcome string
-	From, To               time.Time // inclusive, exclusive
+	From, To               time.Time // From is inclusive, To is exclusive
 }
 
 const (
-	firstBatch       = 256    // entries read at once, at first,
-	MaxBatch         = 16_384 // and at last
-	MaxScan          = 50_000 // sequences looked at for one page: then it is short, and goes on with its cursor
-	outcomeLookahead = 512    // entries above a page in which the end of an action is looked for
+	firstBatch       = 256    // entries in a scan's first read; each further read is four times as large
+	MaxBatch         = 16_384 // entries in one read, at most
+	MaxScan          = 50_000 // entries scanned for one page; at this limit the page ends early, with a cursor
+	outcomeLookahead = 512    // newer entries that are searched for the outcomes of a page's actions
 	readTimeout      = 5 * time.Second
 )
 
-// List reads a page of entries, newest first. limit is 1 to 200. A page may hold less than limit, even nothing, while there
-// is a next cursor: it looked at many entries that do not match.
+// List returns a page of entries, newest first. limit is 1 to 200. If MaxScan entries hold too few matches, the page is
+// short or empty although there is a next cursor.
 func (a *Log) List(ctx context.Context, f Filter, limit int, cursor string) (page []client.AuditEntry, next string, err error) {
 	s, err := a.m.JetStream().Stream(ctx, a.m.Names.AuditStream())
 	if err != nil {
@@ -104,7 +105,7 @@ func (a *Log) List(ctx context.Context, f Filter, limit int, cursor string) (pag
 	if state.FirstSeq, before, err = a.periodRange(ctx, f, state, before); err != nil {
 		return nil, "", err
 	}
-	ended := map[string]bool{} // request ids of actions whose end was seen
+	ended := map[string]bool{} // request ids of the actions whose outcome entry was seen
 	if before <= state.LastSeq {
 		if err := a.Read(ctx, before, min(before+outcomeLookahead, state.LastSeq+1), func(e client.AuditEntry) {
 			ended[e.RequestId] = ended[e.RequestId] || e.Outcome != OutcomeBegun
@@ -137,16 +138,16 @@ func (a *Log) List(ctx context.Context, f Filter, limit int, cursor string) (pag
 	return page, next, nil
 }
 
-// Since reads the entries since a moment that match, the newest first, with the time at which their actions began. It looks at the latest
-// MaxScan entries, and reports whether that was all.
+// Since returns the matching entries since a time, newest first. Each entry's At is the time when its action began.
+// Since scans at most MaxScan entries; whole reports whether they covered the period.
 func (a *Log) Since(ctx context.Context, since time.Time, matches func(*client.AuditEntry) bool) (list []client.AuditEntry, whole bool, err error) {
 	s, err := a.m.JetStream().Stream(ctx, a.m.Names.AuditStream())
 	if err != nil {
 		return nil, false, fmt.Errorf("admin: open the audit log: %w", err)
 	}
 	state := s.CachedInfo().State
-	ended, places := map[string]bool{}, map[string]int{} // by request id
-	since = since.Add(-unfinishedAfter)                  // clocks differ
+	ended, places := map[string]bool{}, map[string]int{} // both are keyed by request id
+	since = since.Add(-unfinishedAfter)                  // allows for clock skew between servers
 	before, scanned := state.LastSeq+1, uint64(0)
 	for window := uint64(firstBatch); before > state.FirstSeq && scanned < MaxScan; window = min(4*window, MaxBatch) {
 		from := max(state.FirstSeq, before-min(window, before))
@@ -172,10 +173,11 @@ func (a *Log) Since(ctx context.Context, since time.Time, matches func(*client.A
 	return list, before <= state.FirstSeq, nil
 }
 
-// listed picks the entry that a list shows for an action: its outcome, or its start if it never ended.
+// listed picks the entry that a list shows for an action: its outcome, or its start if it never ended. It reports false
+// for the action's other entries.
 func (a *Log) listed(e client.AuditEntry, ended map[string]bool) (client.AuditEntry, bool) {
 	if e.Outcome != OutcomeBegun {
-		repeated := ended[e.RequestId] && IsSession(e.Action) // NATS stored it, but its answer was lost
+		repeated := ended[e.RequestId] && IsSession(e.Action) // a retry after a lost ack stored the entry twice
 		ended[e.RequestId] = true
 		return e, !repeated
 	}
@@ -191,7 +193,7 @@ func (f Filter) matches(e client.AuditEntry) bool {
 		!e.At.Before(f.From) && (f.To.IsZero() || e.At.Before(f.To))
 }
 
-// Read calls fn with the entries from one sequence up to another, in order.
+// Read calls fn, in order, for each entry whose sequence is at least from and less than before.
 func (a *Log) Read(ctx context.Context, from, before uint64, fn func(client.AuditEntry)) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -216,7 +218,8 @@ type pageCursor struct {
 }
 
 func (f Filter) hash() []byte {
-	// The times are left out: "the last hour" moves between two pages, and a cursor is a valid place in any period.
+	// The hash leaves out From and To: a period such as "the last hour" moves between two pages, and a cursor is valid
+	// in any period.
 	sum := sha256.Sum256([]byte(strings.Join([]string{f.Actor, f.Target, f.Outcome}, "\x00")))
 	return sum[:8]
 }

@@ -16,16 +16,18 @@ import (
 
 const (
 	loginFlushInterval = 2 * time.Second
-	loginPollInterval  = 30 * time.Second // between looks for entries that another server left in Postgres
+	loginPollInterval  = 30 * time.Second // how often Postgres is checked for entries that another server left there
 	maxMemoryLogins    = 1000
 )
 
-// IsSession reports whether an operation only sets or removes the cookie. It changes nothing else, so it works without the audit log.
+// IsSession reports whether an operation is a login or logout. These only set or remove a cookie, so they are allowed
+// while the audit log is unavailable.
 func IsSession(operation string) bool {
 	return operation == "createSession" || operation == "deleteSession"
 }
 
-// Logins writes the audit entries of sessions. An entry that NATS does not take waits in Postgres, or else in memory.
+// Logins writes the audit entries of logins and logouts. If NATS fails, an entry is buffered in Postgres, or in memory
+// if Postgres fails too.
 type Logins struct {
 	audit  *Log
 	backup *backup.Backup
@@ -33,14 +35,15 @@ type Logins struct {
 
 	mu       sync.Mutex
 	inMemory []client.AuditEntry
-	nextPoll time.Time // into Postgres
+	nextPoll time.Time // when to check Postgres for buffered entries
 }
 
 func NewLogins(audit *Log, copies *backup.Backup, log zerolog.Logger) *Logins {
 	return &Logins{audit: audit, backup: copies, log: log}
 }
 
-// Record returns the value of the header Jetmesh-Audit, "" if the entry is stored.
+// Record writes or buffers an entry. It returns the value for the Jetmesh-Audit header: "" if the entry is in the log,
+// "deferred" if it is buffered, and "missing" if it is lost.
 func (l *Logins) Record(ctx context.Context, e client.AuditEntry) string {
 	err := l.write(ctx, e)
 	if err == nil {
@@ -66,7 +69,8 @@ func (l *Logins) Record(ctx context.Context, e client.AuditEntry) string {
 	return "deferred"
 }
 
-// write sets a message id, because a slow NATS may store an entry whose request timed out.
+// write publishes an entry with a message id for deduplication, because a slow NATS may store an entry whose request
+// timed out.
 func (l *Logins) write(ctx context.Context, e client.AuditEntry) error {
 	if !l.audit.m.Conn().IsConnected() {
 		return ErrUnavailable
@@ -74,7 +78,7 @@ func (l *Logins) write(ctx context.Context, e client.AuditEntry) error {
 	return l.audit.publish(ctx, e, jetstream.WithMsgID(e.RequestId))
 }
 
-// Run moves waiting entries to the audit log until ctx ends.
+// Run moves buffered entries to the audit log until ctx ends.
 func (l *Logins) Run(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, loginFlushInterval) {
 		if !l.audit.m.Conn().IsConnected() {
@@ -89,7 +93,7 @@ func (l *Logins) Run(ctx context.Context) error {
 
 func (l *Logins) flush(ctx context.Context) error {
 	l.mu.Lock()
-	waiting := l.inMemory // others only append
+	waiting := l.inMemory // safe to read without the lock, because other goroutines only append
 	l.mu.Unlock()
 	for _, e := range waiting {
 		if err := l.write(ctx, e); err != nil {
@@ -111,7 +115,7 @@ func (l *Logins) flush(ctx context.Context) error {
 	return l.backup.ReleaseAudit(ctx, func(data []byte) error {
 		var e client.AuditEntry
 		if json.Unmarshal(data, &e) != nil {
-			return nil // it must not block the others
+			return nil // drop a corrupt entry, so that it does not block the others
 		}
 		err := l.write(ctx, e)
 		if err != nil {

@@ -11,13 +11,14 @@ import (
 	"jetmesh/mesh"
 )
 
-// An entry's time differs from the time at which the stream stored it: clocks differ, and logins during an outage are stored after it.
+// These bound how far the stream's timestamp of an entry can be from the entry's own time. Clocks differ, and logins
+// during an outage are stored after it.
 const (
 	maxStoredEarly = time.Hour
 	maxStoredLate  = 24 * time.Hour
 )
 
-// periodRange returns the sequences, from first up to before, that may hold entries of the filter's period.
+// periodRange returns the range of sequences [first, before) that can hold entries of the filter's period.
 func (a *Log) periodRange(ctx context.Context, f Filter, state jetstream.StreamState, end uint64) (first, before uint64, err error) {
 	if !f.To.IsZero() && !f.From.Before(f.To) {
 		return 0, 0, &mesh.FieldError{Field: "from", Reason: "must be earlier than to"}
@@ -27,7 +28,7 @@ func (a *Log) periodRange(ctx context.Context, f Filter, state jetstream.StreamS
 		if _, before, err = a.bisect(ctx, at, first, before); err != nil {
 			return 0, 0, err
 		}
-		before = min(before+firstBatch, end) // the logins of an outage are stored right after it
+		before = min(before+firstBatch, end) // logins buffered during an outage are stored right after it
 	}
 	if at := f.From.Add(-maxStoredEarly); at.After(state.FirstTime) {
 		first, _, err = a.bisect(ctx, at, first, before)
@@ -35,7 +36,7 @@ func (a *Log) periodRange(ctx context.Context, f Filter, state jetstream.StreamS
 	return first, before, err
 }
 
-// bisect narrows a range of sequences to a small one around the first entry that was stored at or after a time.
+// bisect narrows a range of sequences to at most firstBatch, around the first entry that was stored at or after a time.
 func (a *Log) bisect(ctx context.Context, at time.Time, low, high uint64) (uint64, uint64, error) {
 	entries := streamread.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*"), HeadersOnly: true}
 	for low+firstBatch < high {

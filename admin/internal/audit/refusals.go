@@ -10,15 +10,15 @@ import (
 	"jetmesh/admin/client"
 )
 
-// Refusals keeps unauthenticated callers from filling the audit log. It logs the first refusal of an address at once, and the number
-// of those that follow in one entry a minute. When many addresses go on for long there is one entry a minute for all: a year of that
-// takes half of the log.
+// Refusals keeps unauthenticated callers from filling the audit log. It logs an address's first refusal at once, and
+// counts later ones in one entry a minute. Under a sustained flood from many addresses, it writes one entry a minute in
+// total, which fills half of the log in a year.
 type Refusals struct {
 	audit   *Log
-	limiter *rate.Limiter // of entries
+	limiter *rate.Limiter // limits the entries written for all addresses together
 
 	mu        sync.Mutex
-	byAddress map[string]*unknownCaller // by address; "" collects the overflow
+	byAddress map[string]*unknownCaller // the key "" collects the addresses beyond maxAddresses
 }
 
 type unknownCaller struct {
@@ -28,15 +28,15 @@ type unknownCaller struct {
 
 const (
 	refusalInterval = time.Minute
-	refusalBurst    = 100  // entries that may come at once
-	maxAddresses    = 1000 // addresses that are known
+	refusalBurst    = 100  // entries that may be written at once before the rate limit applies
+	maxAddresses    = 1000 // addresses that are counted separately
 )
 
 func NewRefusals(audit *Log) *Refusals {
 	return &Refusals{audit: audit, limiter: rate.NewLimiter(rate.Every(refusalInterval), refusalBurst), byAddress: map[string]*unknownCaller{}}
 }
 
-// Record counts a refusal, and writes the entry if it is the first of its address.
+// Record counts a refusal. If it is the first from its address, Record also writes the entry.
 func (r *Refusals) Record(ctx context.Context, e client.AuditEntry) error {
 	r.mu.Lock()
 	of := r.byAddress[e.Remote]
@@ -76,7 +76,7 @@ func (r *Refusals) flush(ctx context.Context, of *unknownCaller) error {
 	return err
 }
 
-// Run tells every minute until ctx ends, and then once more.
+// Run calls Summarize every minute, and once more when ctx ends.
 func (r *Refusals) Run(ctx context.Context) error {
 	tick := time.NewTicker(refusalInterval)
 	defer tick.Stop()
@@ -91,7 +91,7 @@ func (r *Refusals) Run(ctx context.Context) error {
 	}
 }
 
-// Summarize logs the addresses with new refusals, in any order, and forgets the others.
+// Summarize writes an entry for each address with new refusals, in any order, and forgets idle addresses.
 func (r *Refusals) Summarize(ctx context.Context) {
 	var waiting []*unknownCaller
 	r.mu.Lock()
@@ -109,7 +109,7 @@ func (r *Refusals) Summarize(ctx context.Context) {
 			return
 		}
 		if err := r.flush(ctx, of); err != nil {
-			return // logged in a minute instead
+			return // the next call tries again
 		}
 	}
 }

@@ -12,15 +12,16 @@ import (
 	"jetmesh/internal/clip"
 )
 
-// A namedRecord has the fields by which people know a record of any kind.
+// A namedRecord has the fields that can identify a record of any kind to a person.
 type namedRecord struct {
 	Name, EventType, CommandType, AggregateType, AggregateID string
-	Kind, Selection                                          string // of a job
+	Kind, Selection                                          string // set for a job
 	Total                                                    *int
 	Record, Endpoint                                         json.RawMessage
 }
 
-// TargetName describes the record in an action's response. It is stored with the entry, which outlives the record.
+// TargetName returns a readable name for the record in an action's response. The name is stored in the audit entry,
+// which outlives the record.
 func TargetName(response []byte) string {
 	var r namedRecord
 	if json.Unmarshal(response, &r) != nil {
@@ -50,7 +51,8 @@ func TargetName(response []byte) string {
 var bulkActions = []string{"replayEvents", "skipEvents", "failEvents", "dispatchEvents", "replayCommands", "skipCommands", "failCommands", "succeedCommands",
 	"replayDeadLetters", "discardDeadLetters", "replayToWebhookEndpoint"}
 
-// wasPreview recognizes a preview that an earlier release recorded as an action: a job is answered with 202.
+// wasPreview recognizes a preview that an earlier release logged as an action. A preview has status 200, and a started
+// job has 202.
 func wasPreview(e *client.AuditEntry) bool {
 	return e.Status == http.StatusOK && slices.Contains(bulkActions, e.Action)
 }

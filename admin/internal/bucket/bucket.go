@@ -22,7 +22,7 @@ func New(m *mesh.Mesh) Bucket {
 	return Bucket{mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}}
 }
 
-// Remove deletes a key whose revision is still the given one, else [mesh.ErrConflict].
+// Remove deletes a key. It returns [mesh.ErrConflict] if the key is no longer at the given revision.
 func (b Bucket) Remove(ctx context.Context, key string, revision uint64) error {
 	_, err := b.Put(ctx, key, nil, revision, 0)
 	return err
@@ -41,7 +41,7 @@ func (b Bucket) Follow(ctx context.Context, pattern string, set func(key string,
 	streamread.Source{JS: b.Mesh.JetStream(), Stream: b.Stream(), Subject: b.Subject(pattern)}.Follow(ctx, f)
 }
 
-// KeyKind returns a key's kind, for messages. The rest of the key could identify a caller or a request.
+// KeyKind returns a key's first segment, for error messages. The rest of the key could identify a caller or a request.
 func KeyKind(key string) string {
 	kind, _, _ := strings.Cut(key, ".")
 	return kind

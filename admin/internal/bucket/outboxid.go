@@ -13,35 +13,39 @@ import (
 	"jetmesh/outbox"
 )
 
-// An OutboxID marks the documents in the bucket mesh-admin that mean one outbox. The admin servers of all databases share that bucket.
+// An OutboxID holds the ids under which an outbox is known. Documents in the bucket mesh-admin are marked with one of
+// them, because the admin servers of all databases share that bucket.
 type OutboxID struct {
 	outbox.Sources
-	// location is a digest of server, database and schema. It stands in for the source id of a copy, which is still the original's.
+	// location is a digest of the server, database and schema. It identifies an outbox that has no source id of its
+	// own, such as a copied database.
 	location string
 }
 
-// Current is the id for new documents.
+// Current returns the id that new documents are marked with.
 func (o OutboxID) Current() string {
 	return cmp.Or(o.Source, o.location)
 }
 
-// All are all ids that mean this outbox, the present one first. An adoption adds the original's.
+// All returns every id of this outbox, the current one first. After an adoption, the list includes the original's ids.
 func (o OutboxID) All() []string {
 	all := slices.Concat([]string{o.Source}, o.Former, []string{o.location})
 	return slices.DeleteFunc(all, func(id string) bool { return id == "" })
 }
 
-// Accepts reports whether a document is for this outbox. A document without a mark is for any.
+// Accepts reports whether a document with this mark belongs to the outbox. An unmarked document belongs to every
+// outbox.
 func (o OutboxID) Accepts(mark string) bool { return mark == "" || slices.Contains(o.All(), mark) }
 
-// Unadopted reports whether the database is a copy that was neither adopted nor detached. Its rows are the original's.
+// Unadopted reports whether the database is a copy that was neither adopted nor detached. Its rows still belong to the
+// original.
 func (o OutboxID) Unadopted() bool { return o.Source == "" && len(o.Original) > 0 }
 
 // An OwnOutbox is the outbox that an admin server reads.
 type OwnOutbox struct {
 	db     *pgxpool.Pool
 	schema outbox.Schema
-	Name   string // for people
+	Name   string // "database.schema", for display
 	Last   atomic.Pointer[OutboxID]
 }
 
@@ -49,7 +53,8 @@ func NewOwnOutbox(db *pgxpool.Pool, schema outbox.Schema) *OwnOutbox {
 	return &OwnOutbox{db: db, schema: schema, Name: db.Config().ConnConfig.Database + "." + string(schema)}
 }
 
-// Read asks Postgres each time, because a relay's first start and an adoption change the ids.
+// Read returns the outbox's ids. It queries Postgres each time, because a relay's first start and an adoption change
+// them.
 func (o *OwnOutbox) Read(ctx context.Context) (id OutboxID, err error) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
@@ -65,7 +70,8 @@ func (o *OwnOutbox) Read(ctx context.Context) (id OutboxID, err error) {
 	return id, nil
 }
 
-// ReadOrLast is read for requests that can be answered while Postgres is down: it falls back on the last result.
+// ReadOrLast is like Read, but returns the last result if Postgres fails. It is for requests that must work during a
+// Postgres outage.
 func (o *OwnOutbox) ReadOrLast(ctx context.Context) (OutboxID, error) {
 	id, err := o.Read(ctx)
 	if last := o.Last.Load(); err != nil && last != nil {

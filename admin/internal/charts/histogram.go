@@ -5,10 +5,12 @@ import (
 	"time"
 )
 
-// perDoubling buckets keep a percentile within 9 % of the true one. The table's rows depend on it.
+// perDoubling is the number of buckets for each doubling of latency. Four keep a percentile within 9 % of its true
+// value. Changing it invalidates the stored histograms.
 const perDoubling = 4
 
-// A Histogram counts events by their latency. Element i ends at 2^(i/perDoubling) ms. Histograms can be added; percentiles cannot.
+// A Histogram counts events by their latency. Bucket i ends at 2^(i/perDoubling) ms. It is stored instead of
+// percentiles, because histograms can be added up.
 type Histogram []int64
 
 func (h *Histogram) add(latency time.Duration, n int64) {
@@ -29,7 +31,7 @@ func (h *Histogram) merge(other Histogram) {
 	}
 }
 
-// Count is the number of events.
+// Count returns the number of events.
 func (h Histogram) Count() (total int64) {
 	for _, n := range h {
 		total += n
@@ -37,7 +39,8 @@ func (h Histogram) Count() (total int64) {
 	return total
 }
 
-// Percentile returns the latency that a share of the events, from 0 to 1, did not exceed. It is 0 without events.
+// Percentile returns the latency that a share of the events, from 0 to 1, did not exceed. It returns 0 if there are no
+// events.
 func (h Histogram) Percentile(share float64) time.Duration {
 	left := share * float64(h.Count())
 	for bucket, n := range h {

@@ -12,19 +12,20 @@ import (
 )
 
 const (
-	maxNew      = 200  // events that one sample picks
+	maxNew      = 200  // new events that one sample picks
 	maxFollowed = 2000 // unsettled events that are read again in each sample
 )
 
-// A cohort is a random sample of the outbox's unsettled events. No index covers settled_at, so the events that were handled lately
-// cannot be queried. Following a sample until it settles also counts the slow events, which matter most.
+// A cohort is a random sample of the outbox's unsettled events. No index covers settled_at, so recently handled events
+// cannot be queried. Following each sampled event until it settles also counts the slow events, which matter most.
 type cohort struct {
 	started bool
 	lastSeq int64
-	weights map[int64]int64 // by seq: how many events each one stands for
+	weights map[int64]int64 // how many events each sampled event represents, by seq
 }
 
-// sample picks among the events written since the last call, and returns the latencies of the followed events that were handled.
+// sample adds some of the events written since the last call to the cohort. It returns the latencies of the cohort's
+// events that have been handled, and removes them.
 func (c *cohort) sample(ctx context.Context, s Store) (handled Histogram, err error) {
 	var last int64
 	if err := s.DB.QueryRow(ctx, s.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&last); err != nil {
@@ -66,7 +67,8 @@ func (c *cohort) sample(ctx context.Context, s Store) (handled Histogram, err er
 	return handled, nil
 }
 
-// pick adds events up to last. It picks at random, because a fixed stride could always hit the same event of a transaction.
+// pick samples the events up to seq last. It picks at random, because a fixed stride could always hit the same event of
+// a transaction.
 func (c *cohort) pick(last int64) {
 	stride := (last-c.lastSeq)/maxNew + 1
 	for from := c.lastSeq + 1; from <= last; from += stride {
@@ -74,7 +76,7 @@ func (c *cohort) pick(last int64) {
 		c.weights[from+rand.Int64N(size)] = size
 	}
 	c.lastSeq = last
-	// Survivors take over the weight of those that are dropped.
+	// Thin out a cohort that is too large. The remaining events take over the weight of the dropped ones.
 	for floor := int64(2); len(c.weights) > maxFollowed; floor *= 2 {
 		for seq, weight := range c.weights {
 			if rand.Int64N(floor) < weight {

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// A Recorder samples for one admin server. It is not safe for concurrent use.
+// A Recorder takes and stores one admin server's samples. It is not safe for concurrent use.
 type Recorder struct {
 	Store Store
 
 	cohort  cohort
-	current Point // this server's figures for the present minute
+	current Point // this server's figures for the current minute
 	saved   bool
 }
 

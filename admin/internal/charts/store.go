@@ -11,7 +11,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// Retention bounds the tables: 10,080 rows of figures.
+// Retention is how long the figures are kept. At one row a minute, that is 10,080 rows.
 const Retention = 7 * 24 * time.Hour
 
 // Failures counts the failing events at one time.
@@ -20,7 +20,7 @@ type Failures struct{ Retrying, Exhausted int }
 // A Point holds the figures of the period that starts at At.
 type Point struct {
 	At       time.Time
-	Failures *Failures // the peaks; nil: unknown
+	Failures *Failures // the period's highest counts; nil if unknown
 	Latency  Histogram
 }
 
@@ -35,20 +35,21 @@ func (p *Point) merge(other Point) (changed bool) {
 	return changed || len(other.Latency) > 0
 }
 
-// A Mark is an operator's action.
+// A Mark is an operator's action, shown on a chart's time axis.
 type Mark struct {
 	At           time.Time
 	Kind         string // replay, pause or resume
 	Subscription string // "" for a replay
 }
 
-// A Store is the tables chart_minute and chart_mark. Methods are safe for concurrent use.
+// A Store reads and writes the tables chart_minute and chart_mark. Methods are safe for concurrent use.
 type Store struct {
 	DB     readcommitted.DB
 	Schema outbox.Schema
 }
 
-// save merges a minute's figures with those of other servers. All sample the same events, so the larger histogram wins.
+// save merges a minute's figures with those of other servers. All servers sample the same events, so the larger
+// histogram is kept instead of the sum.
 func (s Store) save(ctx context.Context, p Point) error {
 	var retrying, exhausted *int
 	if f := p.Failures; f != nil {
@@ -76,7 +77,7 @@ func (s Store) purge(ctx context.Context, now time.Time) error {
 	return nil
 }
 
-// Points returns a point for each step since from that has samples, the oldest first.
+// Points returns one point for each step that has samples, starting at from, oldest first.
 func (s Store) Points(ctx context.Context, from time.Time, step time.Duration) (points []Point, err error) {
 	rows, err := s.DB.Query(ctx, s.Schema.SQL(`select minute, retrying, exhausted, latency from {{schema}}.chart_minute where minute >= $1 order by minute`), from)
 	if err != nil {
@@ -122,7 +123,7 @@ func (s Store) AddMarks(ctx context.Context, marks []Mark) error {
 	return nil
 }
 
-// maxMarks is more than a chart can show.
+// maxMarks limits the marks that Marks returns. A chart has no room for more.
 const maxMarks = 200
 
 // Marks returns the latest marks since from, one for each step, kind and subscription, the oldest first.

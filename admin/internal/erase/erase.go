@@ -23,37 +23,34 @@ import (
 	"jetmesh/saga/command"
 )
 
-// An Request forgets a person: it removes the payloads, headers and error texts of one aggregate from an outbox and its mesh. Ids,
-// keys, types, times, statuses and error codes stay.
+// A Request holds the settings of an erasure. It has the same fields as admin.Eraser, which documents them.
 type Request struct {
-	DB     *pgxpool.Pool // as the schema's owner
-	Mesh   *mesh.Mesh    // as the NATS user admin
-	Schema outbox.Schema // default "mesh"
+	DB     *pgxpool.Pool
+	Mesh   *mesh.Mesh
+	Schema outbox.Schema
 
-	By, Reason string // for the audit log
-	// SkipUnfinished gives up the events and commands that are not handled yet. Without it they cause [ErrUnfinished].
+	By, Reason     string
 	SkipUnfinished bool
-	DryRun         bool // only count
+	DryRun         bool
 }
 
-// ErrUnfinished refuses an erasure that would take events or commands from their handlers. Nothing was changed.
+// ErrUnfinished means that an erasure was refused because handlers still need some of the aggregate's events or
+// commands. Nothing was changed.
 var ErrUnfinished = errors.New("admin: the aggregate has events or commands that are not handled yet")
 
-// An eraseReport reports what [Eraser.Erase] found.
+// An eraseReport has the same fields as admin.Erasure, which documents them.
 type eraseReport struct {
-	Places []placeReport
-	// Unfinished are the ids of events and commands that are scheduled, under way or failed, also at taps and webhook endpoints.
-	Unfinished []string
-	// OtherOutboxes are the source ids of outboxes that also have events of the aggregate in NATS. Each needs its own erasure.
+	Places        []placeReport
+	Unfinished    []string
 	OtherOutboxes []string
-	NotReached    []string // for a person to see to
+	NotReached    []string
 }
 
-// An placeReport is a table, stream or bucket, and how many of its entries had content to erase.
+// A placeReport counts the entries of a table, stream or bucket that had content to erase.
 type placeReport struct {
 	Name  string
 	Count int
-	Error string // the place was not erased completely
+	Error string // set if the place was not erased completely
 }
 
 var neverReached = []string{
@@ -65,22 +62,23 @@ var neverReached = []string{
 	"the webhook log of events whose rows were purged; it expires within 30 days",
 }
 
-// erasure is one erasure. It first finds everything, so that it can refuse before it changes anything.
+// An erasure holds the state of one call to Erase.
 type erasure struct {
 	Request
 	aggregateType, aggregateID string
 
 	outbox   bucket.OutboxID
 	durables []mesh.Durable
-	// Sets. ids are those of the aggregate's events and commands; recipients are the subscriptions of their consumers.
+	// These are sets. ids has the aggregate's events and commands. recipients describes the subscriptions and executors
+	// that may have kept their data.
 	ids, unfinished, otherOutboxes, recipients map[string]bool
 }
 
-// A finder returns one step for each entry of a place that has content.
+// A finder searches one place, and returns a step for each entry that has content. Calling a step erases the entry.
 type finder func(context.Context) (steps []func() error, err error)
 
-// Erase erases an aggregate. It reads every stream once. After an error the report says which places are incomplete, and Erase
-// may be repeated. A handler that runs meanwhile can store a new error text, which a repetition removes.
+// Erase erases an aggregate. It reads every stream once. After an error, the report says which places are incomplete,
+// and it is safe to call Erase again.
 func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (report eraseReport, err error) {
 	e.Schema = cmp.Or(e.Schema, outbox.DefaultSchema)
 	if e.DB == nil || e.Mesh == nil {
@@ -99,7 +97,7 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	if x.durables, err = e.Mesh.Durables(ctx); err != nil {
 		return report, err
 	}
-	// Sources come before their copies.
+	// In these lists, each place comes before the places that hold copies of its data.
 	n := e.Mesh.Names
 	var steps [][]func() error
 	type place struct {
@@ -135,7 +133,8 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 		return eraseReport{}, fmt.Errorf("admin: nothing was erased: %w", err)
 	}
 	entry.Outcome = audit.OutcomeOK
-	// Places that are searched by id are erased first. Once a scheduled event or a message is deleted, a second run no longer knows its id.
+	// Places that are searched by id are erased first. Once a scheduled event or a message is deleted, a second run
+	// could no longer find its id.
 	if err = erasePlaces(report.Places, steps, len(byAggregate)); err == nil {
 		err = x.eraseDerived(ctx)
 	}
@@ -145,7 +144,8 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	return report, cmp.Or(err, log.Write(ctx, entry))
 }
 
-// erasePlaces stops at the first error: a message whose row is not settled would be published again.
+// erasePlaces runs the steps of all places, starting at firstPlace. It stops at the first error, because the relay
+// would republish a deleted message whose row is not settled.
 func erasePlaces(places []placeReport, steps [][]func() error, firstPlace int) (err error) {
 	for n := range places {
 		i := (firstPlace + n) % len(places)
@@ -161,7 +161,8 @@ func erasePlaces(places []placeReport, steps [][]func() error, firstPlace int) (
 	return err
 }
 
-// eraseDerived follows the other places. Until these were erased, notifiers and ANALYZE could still copy from them.
+// eraseDerived erases pending notifications and table statistics. It runs last, because until then notifiers and
+// ANALYZE can still copy data from the other places.
 func (x *erasure) eraseDerived(ctx context.Context) error {
 	steps, err := x.pendingNotifications(ctx)
 	for _, step := range steps {
@@ -177,7 +178,7 @@ func (x *erasure) eraseDerived(ctx context.Context) error {
 
 func (x *erasure) db() readcommitted.DB { return readcommitted.DB{Pool: x.DB} }
 
-// addEvent notes an event of the aggregate.
+// addEvent records an event or command of the aggregate, and the subscriptions that receive it.
 func (x *erasure) addEvent(id, consumer string, unfinished bool) {
 	if x.ids[id] = true; unfinished {
 		x.unfinished[id] = true
@@ -195,11 +196,13 @@ func (x *erasure) scheduled(ctx context.Context) ([]func() error, error) {
 
 const ofAggregate = ` where aggregate_type = $1 and aggregate_id = $2`
 
-// rowsToErase has the newest first: in an ordered subscription, skipping an event releases the events behind it.
+// rowsToErase lists the newest row first, because in an ordered subscription, skipping an event releases the later
+// ones.
 const rowsToErase = `status not in ('dispatched', 'skipped'), content_type <> '` + mesh.ErasedContentType + `' or coalesce(error_message, '') <> ''
 	or exists (select from {{schema}}.outbox_attempt a where a.event_id = id and a.error_message <> '') from {{schema}}.outbox` + ofAggregate + ` order by seq desc`
 
-// eraseRow also ends the row's command, which the relay would otherwise bring back after a loss of JetStream's store.
+// eraseRow also marks the row's command as ended. Otherwise the relay would recreate the command after a loss of
+// JetStream's store.
 const eraseRow = `
 with attempts as (update {{schema}}.outbox_attempt set error_message = '' where event_id = $1)
 update {{schema}}.outbox set payload = '', headers = '{}', content_type = '` + mesh.ErasedContentType + `', error_message = null,
@@ -214,7 +217,7 @@ func (x *erasure) rows(ctx context.Context) ([]func() error, error) {
 		if unfinished {
 			_, err = outbox.Operator{DB: x.DB, Mesh: x.Mesh, Schema: x.Schema}.Skip(ctx, id, outbox.Action{By: x.By})
 		}
-		if err != nil && !errors.As(err, new(*outbox.StateError)) { // a StateError: settled meanwhile
+		if err != nil && !errors.As(err, new(*outbox.StateError)) { // a StateError means that the event has settled since the search
 			return err
 		}
 		tag, err := x.db().Exec(ctx, x.Schema.SQL(eraseRow), id)
@@ -225,11 +228,12 @@ func (x *erasure) rows(ctx context.Context) ([]func() error, error) {
 	})
 }
 
-// unownedRows reads the column through to_jsonb, because a schema that is not migrated yet lacks it.
+// unownedRows reads the column unowned through to_jsonb, because a schema that is not migrated yet lacks it.
 const unownedRows = `select id::text from {{schema}}.outbox o` + ofAggregate + ` and consumer = any($3) and status = 'dispatched'
 	and to_jsonb(o) @> '{"unowned": true}'`
 
-// findHandovers notes the events that only taps have received, and that wait for an owner that exists now. Erased, they would never reach it.
+// findHandovers marks as unfinished the events that only taps have received and whose consumer now has an owner. If
+// they were erased, the owner would never get them.
 func (x *erasure) findHandovers(ctx context.Context) error {
 	var owned []string
 	for _, d := range x.durables {
@@ -257,7 +261,8 @@ func (x *erasure) findHandovers(ctx context.Context) error {
 	return nil
 }
 
-// findRows finds rows. query begins with two columns: whether a row is unfinished, and whether it has content.
+// findRows returns a step for each row of query that is unfinished or has content. query continues a select list with
+// these two booleans.
 func (x *erasure) findRows(ctx context.Context, query string, erase func(id string, unfinished bool) error) (steps []func() error, err error) {
 	rows, err := x.db().Query(ctx, x.Schema.SQL(`select id::text, consumer, `+query), x.aggregateType, x.aggregateID)
 	if err != nil {

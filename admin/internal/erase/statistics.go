@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// sampledTables are those whose statistics may hold samples of content. The migration no_samples turns these off, except for columns
-// that a user's view or index depends on.
+// sampledTables selects the tables whose statistics may hold samples of erased content. The migration no_samples turns
+// such statistics off, except for columns that a user's view or index depends on.
 const sampledTables = `
 select c.oid::regclass::text from pg_class c
 where c.oid in ('{{schema}}.outbox'::regclass, '{{schema}}.outbox_attempt'::regclass, '{{schema}}.scheduled'::regclass)

@@ -20,7 +20,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-// scan reads a stream and collects the steps that match returns; nil: the message stays.
+// scan calls match for each message of a stream, and collects the steps. match returns nil to keep a message.
 func (x *erasure) scan(ctx context.Context, source streamread.Source, match func(jetstream.Stream, *streamread.Message) func() error) (steps []func() error, err error) {
 	source.JS = x.Mesh.JetStream()
 	if source.Opened, err = x.Mesh.Open(ctx, source.Stream); err != nil {
@@ -44,8 +44,8 @@ func (x *erasure) ifStreamExists(stream string, find func(string) finder) finder
 	}
 }
 
-// belongsToAggregate reports whether an event is of the aggregate and of this outbox. Another outbox may mean another thing by the same name,
-// and would publish a deleted message again.
+// belongsToAggregate reports whether an event belongs to the aggregate and to this outbox. Another outbox may use the
+// same name for a different aggregate, and would republish a deleted message.
 func (x *erasure) belongsToAggregate(id, source, aggregateType, aggregateID string) bool {
 	if aggregateType != x.aggregateType || aggregateID != x.aggregateID {
 		return false
@@ -57,7 +57,8 @@ func (x *erasure) belongsToAggregate(id, source, aggregateType, aggregateID stri
 	return false
 }
 
-// deleteStep overwrites a message on the server's disk. A message that is already gone counts as deleted.
+// deleteStep returns a step that overwrites a message on the server's disk. A message that is already gone counts as
+// deleted.
 func deleteStep(ctx context.Context, s jetstream.Stream, seq uint64) func() error {
 	return func() error {
 		err := s.SecureDeleteMsg(ctx, seq)
@@ -70,7 +71,7 @@ func deleteStep(ctx context.Context, s jetstream.Stream, seq uint64) func() erro
 	}
 }
 
-// messages finds events in a stream.
+// messages finds the aggregate's events in a stream.
 func (x *erasure) messages(stream string) finder {
 	return func(ctx context.Context) ([]func() error, error) {
 		return x.scan(ctx, streamread.Source{Stream: stream, Subject: ">", HeadersOnly: true}, func(s jetstream.Stream, msg *streamread.Message) func() error {
@@ -78,7 +79,7 @@ func (x *erasure) messages(stream string) finder {
 			if !x.belongsToAggregate(e.ID, e.Source, e.AggregateType, e.AggregateID) {
 				return nil
 			}
-			awaited := func(d mesh.Durable) bool { // no row tells of a tap's message, or of a refill
+			awaited := func(d mesh.Durable) bool { // no row shows whether a tap's message or a refill is still pending
 				rowless := d.Kind == mesh.KindTap || msg.Subject == x.Mesh.Names.ReplaySubject(d.Subscription, e.Consumer, e.Type)
 				return rowless && d.Lag() > 0 && d.AckFloor < msg.Seq && slices.Contains(d.Consumers, e.Consumer)
 			}
@@ -94,7 +95,7 @@ func (x *erasure) containsID(data []byte) bool {
 	return slices.ContainsFunc(anyUUID.FindAll(data, -1), func(id []byte) bool { return x.ids[string(id)] })
 }
 
-// logEntries finds the entries of a log that name one of the events or commands.
+// logEntries finds the entries of a log stream that contain the id of one of the aggregate's events or commands.
 func (x *erasure) logEntries(stream string) finder {
 	return func(ctx context.Context) ([]func() error, error) {
 		return x.scan(ctx, streamread.Source{Stream: stream, Subject: ">"}, func(s jetstream.Stream, msg *streamread.Message) func() error {
@@ -110,7 +111,8 @@ func (x *erasure) covers(n *notify.Notification) bool {
 	return x.ids[n.BusinessID] || x.belongsToAggregate(n.BusinessID, n.OutboxID, n.AggregateType, n.AggregateID)
 }
 
-// sentNotifications finds those that were sent to a subject. They may outlive the rows that they are about.
+// sentNotifications finds the aggregate's notifications in the notifications stream. They may outlive the rows that
+// they refer to.
 func (x *erasure) sentNotifications(ctx context.Context) ([]func() error, error) {
 	return x.scan(ctx, streamread.Source{Stream: x.Mesh.Names.NotificationsStream(), Subject: ">"}, func(s jetstream.Stream, msg *streamread.Message) func() error {
 		var n notify.Notification
@@ -121,7 +123,7 @@ func (x *erasure) sentNotifications(ctx context.Context) ([]func() error, error)
 	})
 }
 
-// pendingNotifications finds error texts in what notifiers have yet to send.
+// pendingNotifications finds error texts in the notifications and alerts that have not been sent yet.
 func (x *erasure) pendingNotifications(ctx context.Context) (steps []func() error, err error) {
 	e := notify.Erasure{Mesh: x.Mesh, AggregateType: x.aggregateType, AggregateID: x.aggregateID, Sources: x.outbox.All(), Covers: x.covers}
 	keys, err := e.Find(ctx, sibling.Only)
@@ -167,7 +169,8 @@ func eraseTexts(r *mesh.Record) (had bool) {
 	return had
 }
 
-// eraseRecord also skips the event at a tap, which has no row to skip it by.
+// eraseRecord removes the error texts from a failure record. If the record is still open, it also skips the event,
+// because a tap has no row that could be skipped.
 func (x *erasure) eraseRecord(ctx context.Context, subscription, id string) error {
 	for range 10 {
 		r, revision, err := x.Mesh.Record(ctx, subscription, id)
@@ -175,7 +178,7 @@ func (x *erasure) eraseRecord(ctx context.Context, subscription, id string) erro
 			return err
 		}
 		if eraseTexts(r); r.Closed() {
-			data, _ := json.Marshal(r) // it was decoded just now
+			data, _ := json.Marshal(r) // cannot fail: r was just decoded from JSON
 			_, err = mesh.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.FailuresBucket()}.Put(ctx, subscription+"."+id, data, revision, 0)
 		} else {
 			r.Generation++
@@ -189,7 +192,8 @@ func (x *erasure) eraseRecord(ctx context.Context, subscription, id string) erro
 	return mesh.ErrConflict
 }
 
-// responseHasAggregate reports whether an answer is a record of the aggregate. The record may be gone, as a cancelled scheduled event is.
+// responseHasAggregate reports whether a stored response contains a record of the aggregate. It matches by aggregate,
+// because the record may be gone, as a cancelled scheduled event is.
 func (x *erasure) responseHasAggregate(a *idempotency.Response) bool {
 	type record struct{ AggregateType, AggregateID string }
 	var body struct {
@@ -200,7 +204,8 @@ func (x *erasure) responseHasAggregate(a *idempotency.Response) bool {
 	return x.outbox.Accepts(a.Outbox) && json.Unmarshal(a.Body, &body) == nil && (body.record == wanted || body.Record == wanted)
 }
 
-// storedResponses finds the answers that are kept for repeated requests. Their keys stay, so a repetition still does nothing twice.
+// storedResponses finds the responses that are stored for Idempotency-Keys. Only their bodies are erased, so a repeated
+// request still does not run twice.
 func (x *erasure) storedResponses(ctx context.Context) ([]func() error, error) {
 	b := mesh.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.AdminBucket()}
 	return x.scan(ctx, streamread.Source{Stream: b.Stream(), Subject: b.Subject("idem.*")}, func(_ jetstream.Stream, msg *streamread.Message) func() error {

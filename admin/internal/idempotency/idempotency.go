@@ -12,13 +12,14 @@ import (
 	"jetmesh/mesh"
 )
 
-// Store returns the stored response to a request with the same token, Idempotency-Key and content as an earlier one. Responses are
-// kept for a day in the bucket mesh-admin, for all admin processes. If a process dies during an action, its mark blocks repeats for
-// a minute. A later repeat runs the action again, guarded by the record's state: a finished action is refused, or finds the existing
-// record.
+// A Store keeps the response to each request, by token and Idempotency-Key. Responses stay for a day in the bucket
+// mesh-admin, where all admin processes find them. A request claims its key before its action starts. If the process
+// dies, the claim blocks repeats for a minute. A later repeat runs the action again, guarded by the record's state: a
+// finished action is refused, or finds the existing record.
 //
-// An operation on rows means another thing at each outbox, so each outbox has its own answer. The first outbox that sees an
-// Idempotency-Key takes the plain name, where older servers look too. Other outboxes add their id to the name.
+// An operation on rows has a different effect at each outbox, so each outbox stores its own response. The first outbox
+// that sees an Idempotency-Key uses the plain bucket key, which older servers read too. Other outboxes add their id to
+// the key.
 type Store struct{ bucket bucket.Bucket }
 
 func NewStore(m *mesh.Mesh) Store { return Store{bucket.New(m)} }
@@ -30,12 +31,12 @@ const (
 	maxResponseBytes = 512 << 10
 )
 
-// An Response is the stored response to a request.
+// A Response is the stored response to a request. Until Done is set, it is the request's claim on its key.
 type Response struct {
 	Fingerprint string            `json:"fingerprint"`
-	Outbox      string            `json:"outbox,omitempty"` // see OutboxID; "": the operation is on the mesh, or an older server answered
+	Outbox      string            `json:"outbox,omitempty"` // see bucket.OutboxID; "" if the operation uses no rows, or an older server responded
 	Done        bool              `json:"done"`
-	TooLarge    bool              `json:"tooLarge,omitempty"` // the body is not kept
+	TooLarge    bool              `json:"tooLarge,omitempty"` // the body was too large to store, or was erased
 	Status      int               `json:"status,omitempty"`
 	Headers     map[string]string `json:"headers,omitempty"`
 	Body        []byte            `json:"body,omitempty"`
@@ -43,11 +44,11 @@ type Response struct {
 
 var errOtherOutbox = errors.New("admin: the answer belongs to another outbox")
 
-// Begin marks a key as in use. It returns the answer of an earlier request, or the revision of the mark. own is the zero value for
-// an operation on the mesh.
+// Begin claims a key. It returns the response to an earlier request, or else the bucket key and revision of the new
+// claim. own is the zero value if the operation uses no rows.
 func (r Store) Begin(ctx context.Context, own bucket.OutboxID, tokenID, key, fingerprint string) (earlier *Response, name string, revision uint64, err error) {
 	nameAt := func(outbox string) string { return "idem." + bucket.Digest(tokenID, key, outbox) }
-	for _, outbox := range own.All() { // first, because the answer under the plain name may have expired
+	for _, outbox := range own.All() { // check these first, because the response under the plain key may have expired
 		_, _, found, err := r.bucket.Get(ctx, nameAt(outbox))
 		if err != nil {
 			return nil, "", 0, err
@@ -101,8 +102,8 @@ func (r Store) beginAt(ctx context.Context, name string, own bucket.OutboxID, fi
 	return nil, "", 0, problem.New(409, problem.CodeKeyInUse, "several requests with this Idempotency-Key came at once: repeat it").WithHeader("Retry-After", "1")
 }
 
-// End stores the answer under a mark. When nothing was done and may be done a moment later, it removes the mark, so that a
-// repeat tries again.
+// End replaces a claim with the response. After a temporary failure it removes the claim instead, so that a repeat runs
+// the action again.
 func (r Store) End(ctx context.Context, name string, revision uint64, a Response, code string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), bucket.Timeout)
 	defer cancel()

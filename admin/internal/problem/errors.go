@@ -2,7 +2,7 @@ package problem
 
 import "errors"
 
-// Errors of operations beside those of packages outbox, saga and mesh. Of maps them to responses.
+// Handlers return these errors, besides those of packages outbox, saga and mesh. [Of] maps them to responses.
 var (
 	ErrNotFound     = errors.New("admin: there is no such record")                  // 404 not_found
 	ErrPrecondition = errors.New("admin: the record has changed since it was read") // 412 precondition_failed

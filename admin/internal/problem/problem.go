@@ -24,7 +24,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// Codes of problems. Clients depend on them.
+// These are the values of a problem's code. Clients depend on them.
 const (
 	CodeInvalid      = "invalid_request"
 	CodeUnknownField = "unknown_field"
@@ -49,11 +49,11 @@ const (
 	problemType      = "about:blank"
 )
 
-// A Problem is an answer that is an error, RFC 9457.
+// A Problem is an error response in the format of RFC 9457.
 type Problem struct {
 	client.Problem
 	Headers map[string]string
-	Cause   error // for the log
+	Cause   error // logged, but never sent to the caller
 }
 
 func (p *Problem) Error() string { return p.Code + ": " + p.Detail }
@@ -126,7 +126,7 @@ func Of(err error) *Problem {
 	return p
 }
 
-// Message is an error's text without the package that it comes from.
+// Message returns an error's text without its package prefix.
 func Message(err error) string {
 	text := err.Error()
 	for _, prefix := range []string{"admin: ", "outbox: ", "mesh: ", "command: ", "notify: ", "saga: ", "webhook: "} {
@@ -135,7 +135,7 @@ func Message(err error) string {
 	return text
 }
 
-// InvalidFields is about fields that a package below has refused, which may be several.
+// InvalidFields returns a 422 problem that lists every field error in err, or nil if there is none.
 func InvalidFields(err error) *Problem {
 	var fields [][2]string
 	var visit func(error)
@@ -167,7 +167,8 @@ func InvalidFields(err error) *Problem {
 	return p
 }
 
-// Outage is about a server that does not answer, and says which.
+// Outage returns a 503 problem if err means that Postgres or NATS is unavailable or not set up. Otherwise it returns
+// nil.
 func Outage(err error) *Problem {
 	unavailable := func(who string) *Problem {
 		p := New(503, CodeUnavailable, who+" does not answer: try again").WithHeader(fiber.HeaderRetryAfter, "1")
@@ -222,12 +223,12 @@ func Outage(err error) *Problem {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), pgconn.Timeout(err):
 		return timedOut(err)
 	case errors.As(err, &op), pgconn.SafeToRetry(err), errors.Is(err, pgx.ErrTxClosed), strings.Contains(err.Error(), "conn closed"), strings.Contains(err.Error(), "unexpected EOF"):
-		return unavailable("Postgres") // whose driver passes them on as they are; the client of NATS has its own
+		return unavailable("Postgres") // pgx returns raw network errors, while the NATS client has its own
 	}
 	return nil
 }
 
-// timedOut names the server that was waited for, where the error tells.
+// timedOut returns the problem for a timeout. It names the slow server if the error's package prefix reveals it.
 func timedOut(err error) *Problem {
 	text := err.Error()
 	for _, of := range []struct{ part, server string }{{"mesh: ", "NATS"}, {"command: ", "NATS"}, {"nats: ", "NATS"}, {"admin: ", "NATS"}, {"notify: ", "NATS"}, {"webhook: ", "NATS"}, {"outbox: ", "Postgres"}, {"saga: ", "Postgres"}} {
@@ -242,7 +243,7 @@ func timedOut(err error) *Problem {
 	return p
 }
 
-// fromFiber converts the errors of the HTTP server and the generated code.
+// fromFiber converts an error of the HTTP server.
 func fromFiber(f *fiber.Error) *Problem {
 	switch f.Code {
 	case 400, 422:

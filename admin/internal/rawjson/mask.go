@@ -38,8 +38,8 @@ func (n *node) masked(fields []string) []byte {
 	return n.with(edits)
 }
 
-// Unmask puts the original's values back where an edited payload still has masks. It refuses a mask whose value is not certain:
-// one that was moved or renamed, or one in an array that changed in length or in more than one item.
+// Unmask restores the original's values where an edited payload still has masks. It returns an error if a mask cannot
+// be matched with certainty: the field was moved or renamed, or its array changed in length or in more than one item.
 func Unmask(edited, original []byte, fields []string) ([]byte, error) {
 	root := parse(edited)
 	u := unmasker{fields: fields, masked: !bytes.Equal(Mask(original, fields), original)}
@@ -61,7 +61,7 @@ type unmasker struct {
 	edits  []edit
 }
 
-// visit looks for masks in a value. before is the same value in the original, or nil.
+// visit restores the masks in n. before is the corresponding value in the original, or nil.
 func (u *unmasker) visit(n, before *node, path []string) error {
 	if !n.hasMask {
 		return nil
@@ -88,7 +88,7 @@ func (u *unmasker) visit(n, before *node, path []string) error {
 			if err := u.visit(child, was, at); err != nil {
 				return err
 			}
-		case !n.hides(child, u.fields) && (!u.masked || was != nil && was.kind == 0 && was.hasMask): // an ordinary "…"
+		case !n.hides(child, u.fields) && (!u.masked || was != nil && was.kind == 0 && was.hasMask): // a "…" that is the user's text, not a mask
 		case was == nil || !n.hides(child, u.fields):
 			return fmt.Errorf("has a hidden value at %.200s that cannot be matched to the original: enter the value, or remove the field", strings.Join(at, "."))
 		default:
@@ -114,23 +114,23 @@ func (u *unmasker) aligned(n, before *node) bool {
 
 func compact(text []byte) []byte {
 	var b bytes.Buffer
-	_ = json.Compact(&b, text) // the text was parsed before
+	_ = json.Compact(&b, text) // cannot fail: the text was parsed before
 	return b.Bytes()
 }
 
-// A node is a JSON value and its place in a payload.
+// A node is a JSON value and its position in a payload.
 type node struct {
 	payload    []byte
 	start, end int
 	kind       json.Delim // '{' or '['; 0 for other values
-	key        string     // in its parent, if that is an object
-	hasMask    bool       // it is a mask, or contains one
+	key        string     // the value's field name, if its parent is an object
+	hasMask    bool       // the value is a mask, or contains one
 	children   []*node
 }
 
 // parse returns nil for invalid JSON. The root includes the surrounding white space.
 func parse(payload []byte) *node {
-	if !json.Valid(payload) { // which also bounds the depth
+	if !json.Valid(payload) { // json.Valid also limits the nesting depth
 		return nil
 	}
 	decoder := json.NewDecoder(bytes.NewReader(payload))
@@ -166,7 +166,8 @@ func (n *node) hides(child *node, fields []string) bool {
 	return n.kind == '{' && slices.ContainsFunc(fields, func(f string) bool { return strings.EqualFold(f, child.key) })
 }
 
-// counterpart finds the field of n that corresponds to field i of an edited object. A repeated key must be repeated equally often.
+// counterpart returns the field of n that corresponds to field i of an edited object. It returns nil unless the key
+// occurs equally often in both.
 func (n *node) counterpart(edited *node, i int) *node {
 	named := func(object *node) []*node {
 		return slices.DeleteFunc(slices.Clone(object.children), func(c *node) bool { return c.key != edited.children[i].key })
@@ -184,7 +185,7 @@ type edit struct {
 	text []byte
 }
 
-// with returns the node's text after edits, which are in the order of the text.
+// with returns the node's text with the edits applied. The edits must be sorted by position.
 func (n *node) with(edits []edit) []byte {
 	text, at := make([]byte, 0, n.end-n.start), n.start
 	for _, e := range edits {

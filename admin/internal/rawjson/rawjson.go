@@ -1,4 +1,3 @@
-// Package rawjson writes JSON that leaves payloads byte for byte.
 package rawjson
 
 import (
@@ -11,13 +10,13 @@ import (
 
 var rawType = reflect.TypeFor[json.RawMessage]()
 
-// Marshal is that of encoding/json, which takes out the white space of payloads and escapes letters in them: a
-// [json.RawMessage] in v, or in a struct in it, is left as it is.
+// Marshal is like [json.Marshal], but copies each [json.RawMessage] in v, or in a nested struct, byte for byte.
+// json.Marshal would remove a payload's white space and escape some of its characters.
 func Marshal(v any) ([]byte, error) {
 	raws := map[string]json.RawMessage{}
 	if of := reflect.Indirect(reflect.ValueOf(v)); of.Kind() == reflect.Struct {
 		p := reflect.New(of.Type())
-		p.Elem().Set(of) // v keeps its payloads
+		p.Elem().Set(of) // work on a copy, so that v keeps its payloads
 		takeRaw(p.Elem(), raws)
 		v = p.Interface()
 	}
@@ -31,7 +30,7 @@ func Marshal(v any) ([]byte, error) {
 	return text, nil
 }
 
-// takeRaw puts a mark in the place of each payload.
+// takeRaw replaces each payload in v with a random placeholder, and stores the payload in raws under that placeholder.
 func takeRaw(v reflect.Value, raws map[string]json.RawMessage) {
 	for i := range v.NumField() {
 		f := v.Field(i)

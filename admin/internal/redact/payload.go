@@ -8,7 +8,7 @@ import (
 	"jetmesh/admin/internal/rawjson"
 )
 
-// Payloads removes the values of the named fields, at any depth, from all payloads of a response.
+// Payloads masks the values of the named fields, at any depth, in all payloads of a response.
 func Payloads(v reflect.Value, fields []string) {
 	switch {
 	case v.Type() == reflect.TypeFor[json.RawMessage]():
@@ -31,7 +31,8 @@ func Payloads(v reflect.Value, fields []string) {
 	}
 }
 
-// hideInBase64 covers JSON that is not UTF-8, or that has another content type.
+// hideInBase64 masks a payload that is JSON but is shown in base64, because it is not UTF-8 or has another content
+// type.
 func hideInBase64(text string, fields []string) string {
 	payload, err := base64.StdEncoding.DecodeString(text)
 	if err != nil || !json.Valid(payload) {

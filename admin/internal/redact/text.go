@@ -9,14 +9,17 @@ import (
 
 const hiddenValue = "…"
 
-// quotingField matches the fields of responses that may quote a payload: a receiver's answer, a handler's error, and texts made of them.
+// quotingField matches the names of response fields that may quote a payload: a receiver's response, a handler's error,
+// and texts built from them.
 var quotingField = regexp.MustCompile(`(Answer|Cause|EnabledReason|Error|Location|Message|Sample|Summary|Text)$`)
 
-// A TextHider hides the values of hidden fields in free text. Such text is often truncated, escaped twice or no JSON at all, so it
-// looks for a field's name in quotes or before a separator. If no plain JSON value follows, it drops the rest of the text.
+// A TextHider masks the values of hidden fields in free text. Such text is often truncated, escaped twice or not JSON
+// at all, so the hider looks for a field's name in quotes or before a separator. If no plain JSON value follows, it
+// drops the rest of the text.
 type TextHider struct{ name *regexp.Regexp }
 
-// Separator follows a field's name. It is valid in Postgres too. \* is what a failure group's pattern leaves of an escaped quote.
+// Separator is a regular expression for the characters between a field's name and its value. It is also valid in
+// Postgres. It matches \* because a failure group's pattern turns an escaped quote into that.
 const Separator = `((?:\\*["'` + "`" + `]|\\+[*]|\\+u002[27]|&quot;|&#3[49];|&#x2[27];|%2[27])(?: ?: ?)?| ?[:=>]|%3[ad])`
 
 func NamePattern(fields []string) string {
@@ -52,7 +55,7 @@ func (h TextHider) text(text string) string {
 	}
 }
 
-// Response applies text to the quoting fields of a response, at any depth.
+// Response masks hidden values in every field of a response that matches quotingField, at any depth.
 func (h TextHider) Response(v reflect.Value) {
 	switch {
 	case v.Kind() == reflect.Pointer && !v.IsNil():

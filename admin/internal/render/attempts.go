@@ -21,7 +21,7 @@ func AttemptOutcome(code string) string {
 	return AttemptFailed
 }
 
-// SplitStack takes the stack out of the text of a panic.
+// SplitStack splits a panic's text into its message and its stack trace. Other texts are returned unchanged.
 func SplitStack(text string) (message, stack string) {
 	message, stack, found := strings.Cut(text, "\ngoroutine ")
 	if !found || !strings.HasPrefix(text, "panic: ") {
@@ -36,7 +36,8 @@ func attemptFromRow(a outbox.Attempt) client.Attempt {
 		Outcome: AttemptOutcome(a.ErrorCode), ErrorCode: a.ErrorCode, ErrorMessage: message, Stack: stack}
 }
 
-// DeliveryLog returns the logged attempts and the successful one, which is logged only if its handler left a note.
+// DeliveryLog returns an event's attempts. It adds the successful attempt from the row, because that attempt is logged
+// only if its handler left a note.
 func DeliveryLog(r *outbox.Row, attempts []outbox.Attempt) []client.Attempt {
 	var log []client.Attempt
 	for _, a := range attempts {
@@ -49,7 +50,7 @@ func DeliveryLog(r *outbox.Row, attempts []outbox.Attempt) []client.Attempt {
 	return log
 }
 
-// successfulAttempt is the attempt that succeeded, which stands in the row.
+// successfulAttempt builds the successful attempt from the row's columns. It reports false if there is none.
 func successfulAttempt(r *outbox.Row) (client.Attempt, bool) {
 	if r.Status != outbox.StatusDispatched || r.StartedAt == nil || r.Attempt == 0 {
 		return client.Attempt{}, false
@@ -72,7 +73,7 @@ func Attempts(list []mesh.Attempt) []client.Attempt {
 }
 
 func FailureRecord(r *mesh.Record) client.FailureRecord {
-	message, _ := SplitStack(r.ErrorMessage) // the attempt has the stack
+	message, _ := SplitStack(r.ErrorMessage) // the stack is shown with the attempt
 	return client.FailureRecord{
 		Subscription: r.Subscription, Status: r.Status, Generation: r.Generation, RetryCount: r.RetryCount, MaxRetries: r.MaxRetries, Exhausted: r.Exhausted,
 		NextRetryAt: UTC(r.NextRetryAt), ErrorCode: r.ErrorCode, ErrorMessage: message, DecidedBy: r.DecidedBy, Reason: r.Reason, UpdatedAt: UTC(r.UpdatedAt),

@@ -10,7 +10,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// DecodePayload takes the one of the two ways in which a payload may be given.
+// DecodePayload returns a request's payload, which is given either as raw JSON or in base64.
 func DecodePayload(raw json.RawMessage, base64Text string) ([]byte, error) {
 	switch {
 	case len(raw) > 0 && base64Text != "":
@@ -25,8 +25,8 @@ func DecodePayload(raw json.RawMessage, base64Text string) ([]byte, error) {
 	return payload, nil
 }
 
-// Payload gives a payload in the one of the two ways that keeps it byte for byte. json.Valid allows any byte in a string, but a
-// response must be UTF-8.
+// Payload returns a payload as raw JSON if that keeps every byte, and otherwise in base64. json.Valid allows any byte
+// in a string, but a response must be UTF-8.
 func Payload(payload []byte, contentType string) (raw json.RawMessage, base64Text string) {
 	media, _, _ := mime.ParseMediaType(contentType)
 	switch {

@@ -11,11 +11,13 @@ import (
 	"jetmesh/internal/input"
 )
 
-// decodeStrictly reads one JSON object and nothing after it, in which no key stands twice, no text holds NUL, and numbers are
-// whole. Raw fields, of the object itself, are only known to be JSON. It reports false after adding errors to c.
+// decodeStrictly decodes one JSON value. It rejects trailing data, duplicate keys, NUL in strings, and numbers that are
+// not integers. The top-level fields named in raw are only checked to be JSON. It reports false after adding errors to
+// c.
 //
-// A decoded value takes many times the memory of its text, and a validation error a hundred times. So the decoder follows the
-// schema: it stops at a list that is too long and after maxFieldErrors errors, and skips values that have no place in the schema.
+// A decoded value takes many times the memory of its text, and a validation error a hundred times. So the decoder
+// follows the schema: it stops at a list that is too long and after maxFieldErrors errors, and skips values that the
+// schema does not allow.
 func decodeStrictly(c *fieldErrors, body []byte, schema *jsonschema.Schema, raw []string) (any, bool) {
 	d := &strictDecoder{body: body, raw: raw}
 	if wrong := input.CheckJSON(body); wrong != nil {
@@ -31,9 +33,9 @@ func decodeStrictly(c *fieldErrors, body []byte, schema *jsonschema.Schema, raw 
 
 // A strictDecoder walks JSON that is known to be valid. Unlike a [json.Decoder] it skips a value without copying it.
 type strictDecoder struct {
-	body []byte // not read yet
+	body []byte // the input that is not read yet
 	raw  []string
-	errs fieldErrors // found so far; reported only if decoding stops early
+	errs fieldErrors // errors found so far; reported only if decoding stops early
 }
 
 // maxDepth bounds a body's nesting, except in raw fields.
@@ -50,7 +52,7 @@ func (d *strictDecoder) stop(path []string, format string, args ...any) (any, bo
 	return nil, false
 }
 
-// value decodes the next value. A nil schema allows any.
+// value decodes the next value. A nil schema allows any value.
 func (d *strictDecoder) value(path []string, schema *jsonschema.Schema) (any, bool) {
 	if len(path) > maxDepth {
 		return d.stop(nil, "is nested too deeply")
@@ -69,7 +71,7 @@ func (d *strictDecoder) value(path []string, schema *jsonschema.Schema) (any, bo
 		return d.stop(nil, "is nested too deeply")
 	}
 	switch text[0] {
-	case '[': // an empty one validates as the whole would
+	case '[': // the schema allows no array here, so an empty array gives the same error
 		return []any{}, true
 	case '{':
 		return map[string]any{}, true
@@ -158,7 +160,7 @@ func (d *strictDecoder) object(path []string, schema *jsonschema.Schema) (any, b
 	return object, true
 }
 
-// element decodes a value of a list or a map, and counts its errors.
+// element decodes and validates one value of a list or a map. It reports false once there are too many errors.
 func (d *strictDecoder) element(path []string, schema *jsonschema.Schema) (any, bool) {
 	known := len(d.errs.fields)
 	v, ok := d.value(path, schema)
@@ -176,7 +178,7 @@ func (d *strictDecoder) peek() byte {
 	return d.body[0]
 }
 
-// more reports whether a list or an object goes on, and otherwise moves past its end.
+// more reports whether a list or an object has another value. If not, it moves past the closing bracket.
 func (d *strictDecoder) more() bool {
 	if next := d.peek(); next != ']' && next != '}' {
 		return true
@@ -185,7 +187,7 @@ func (d *strictDecoder) more() bool {
 	return false
 }
 
-// count is the number of values, keys included, in the list or object that comes next.
+// count returns the number of values, including keys, in the next list or object.
 func (d *strictDecoder) count() (n int) {
 	for ahead := (strictDecoder{body: d.body[1:]}); ahead.more(); ahead.skip() {
 		n++
@@ -224,6 +226,6 @@ scan:
 }
 
 func unquote(text []byte) (s string) {
-	_ = json.Unmarshal(text, &s) // it is a valid string
+	_ = json.Unmarshal(text, &s) // cannot fail: the body is valid JSON
 	return s
 }

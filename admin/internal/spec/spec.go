@@ -16,32 +16,32 @@ import (
 
 // A Spec is the parsed openapi.yaml: each operation's permission and request schemas.
 type Spec struct {
-	JSON       []byte // as /openapi.json answers it
+	JSON       []byte // the document as GET /openapi.json serves it
 	Operations []*Operation
 }
 
-// An Operation is a method of a path.
+// An Operation is one HTTP method on one path.
 type Operation struct {
 	ID, Method, Path string
-	segments         []string // of the path; {…} matches any one
+	segments         []string // Path split at "/"; a {parameter} matches any segment
 	Permission       string
-	OpenToCreator    bool     // it takes no permission about a job that the token began
-	SuccessStatuses  []string // statuses of its good answers
+	OpenToCreator    bool     // the token that started a job needs no permission for this operation on it
+	SuccessStatuses  []string // the operation's 2xx statuses
 	parameters       []parameter
-	Body             *jsonschema.Schema // nil: it takes none
+	Body             *jsonschema.Schema // nil if the operation takes no body
 	bodyRequired     bool
-	RawFields        []string // fields of the body that are any JSON and kept as they are
+	RawFields        []string // body fields that hold arbitrary JSON, which is kept unchanged
 }
 
 type parameter struct {
-	name, in   string // path, query or header
+	name, in   string // in is "path", "query" or "header"
 	required   bool
-	repeatable bool   // it may be repeated
-	kind       string // of its value, or of each: string, integer or boolean
+	repeatable bool   // the parameter may be given several times
+	kind       string // type of each value: "string", "integer" or "boolean"
 	schema     *jsonschema.Schema
 }
 
-// The parts of the document that are read.
+// These types decode the parts of openapi.yaml that the server needs.
 type (
 	openapiDoc struct {
 		Paths map[string]map[string]openapiOperation `json:"paths"`
@@ -65,7 +65,7 @@ type (
 	}
 )
 
-// AnyToken is the permission of operations that every token may do.
+// AnyToken is the permission of operations that every token may call.
 const AnyToken = "any"
 
 const specURL = "mem:///openapi.json"
@@ -135,10 +135,10 @@ func Load(document []byte) (*Spec, error) {
 	return s, nil
 }
 
-// newCompiler loads nothing from elsewhere, and checks formats.
+// newCompiler returns a schema compiler that validates formats and loads no external schemas.
 func newCompiler() *jsonschema.Compiler {
 	c := jsonschema.NewCompiler()
-	c.UseLoader(jsonschema.SchemeURLLoader{}) // of no scheme
+	c.UseLoader(jsonschema.SchemeURLLoader{}) // an empty loader, so remote $refs fail
 	c.DefaultDraft(jsonschema.Draft2020)
 	c.AssertFormat()
 	c.RegisterFormat(&jsonschema.Format{Name: "date-time", Validate: checkTime})
@@ -167,7 +167,7 @@ func readParameter(compiler *jsonschema.Compiler, root any, ref string) (p param
 	return p, nil
 }
 
-// typeOf is the one type that a parameter's schema allows.
+// typeOf returns the type of a parameter's schema, "string" by default.
 func typeOf(schema *jsonschema.Schema) string {
 	for schema.Ref != nil {
 		schema = schema.Ref
@@ -178,10 +178,11 @@ func typeOf(schema *jsonschema.Schema) string {
 	return schema.Types.ToStrings()[0]
 }
 
-// Match finds the operation of a request, and else the methods that the path knows: none if there is no such path.
+// Match returns a request's operation and path parameters. If no operation matches, it returns the methods that the
+// path allows, or none if the path is unknown.
 func (s *Spec) Match(method, path string) (op *Operation, values map[string]string, methods []string) {
 	segments := strings.Split(path, "/")
-	var at string // the first path that matches: an operation of a later one is another path's
+	var at string // the first path that matches; operations of other matching paths are ignored
 	for _, o := range s.Operations {
 		found, ok := o.match(segments)
 		if !ok || at != "" && o.Path != at {

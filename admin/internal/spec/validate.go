@@ -23,8 +23,8 @@ import (
 
 // fieldErrors collects a request's validation errors.
 type fieldErrors struct {
-	fields      [][2]string // field and reason
-	onlyUnknown bool        // all of them are fields that there are not
+	fields      [][2]string // pairs of field name and reason
+	onlyUnknown bool        // every error is an unknown field
 }
 
 func (c *fieldErrors) add(field, format string, args ...any) {
@@ -41,7 +41,7 @@ func (c *fieldErrors) merge(more *fieldErrors) {
 	c.fields = append(c.fields, more.fields...)
 }
 
-// maxFieldErrors bounds an answer, and the work for it.
+// maxFieldErrors limits the size of an error response, and the work of building it.
 const maxFieldErrors = 50
 
 func (c *fieldErrors) full() bool { return len(c.fields) >= maxFieldErrors }
@@ -67,11 +67,11 @@ type Request struct {
 	Query           string
 	Headers         func(name string) []string
 	Body            []byte
-	ContentType     string // Content-Type
-	ContentEncoding string // Content-Encoding
+	ContentType     string
+	ContentEncoding string
 }
 
-// Validate validates a request against the spec. The generated code decodes a valid request to the same values.
+// Validate checks a request against the operation's parameters and body schema. It returns nil if the request is valid.
 func (o *Operation) Validate(r Request) *problem.Problem {
 	var c fieldErrors
 	query, err := url.ParseQuery(r.Query)
@@ -186,7 +186,8 @@ func (o *Operation) checkBody(c *fieldErrors, r Request) *problem.Problem {
 	return nil
 }
 
-// validate compares a value with its schema; at names the value, "" if it is the body.
+// validate checks a value against its schema, and collects the errors. at is the value's field name, or "" for the
+// body.
 func (c *fieldErrors) validate(schema *jsonschema.Schema, value any, at string) {
 	wrong := (*jsonschema.ValidationError)(nil)
 	if err := schema.Validate(value); !errors.As(err, &wrong) {
@@ -255,9 +256,9 @@ func (o *Operation) ParameterJSON(path map[string]string, rawQuery string, heade
 		}
 		switch {
 		case p.repeatable && len(query[p.name]) > 0:
-			given[p.name] = query[p.name] // of strings
+			given[p.name] = query[p.name] // repeatable parameters are lists of strings
 		case text != "":
-			given[p.name], _ = p.value(text) // which was checked
+			given[p.name], _ = p.value(text) // Validate has checked the text
 		}
 	}
 	return json.Marshal(given)
