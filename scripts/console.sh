@@ -1,7 +1,7 @@
 #!/bin/sh
-# Builds the console's bundle, which is committed, so that building jetmesh needs no Node. With -check it
-# fails when the committed one is another, and looks at types and style. With -packages it only installs
-# what both need, and the tests.
+# Builds the console's bundle, which is committed so that building jetmesh needs no Node. An import cycle is an error.
+# With -check, it checks types and style, and fails if the committed bundle is out of date.
+# With -packages, it only installs the npm packages, which the tests need too.
 set -eu
 cd "$(dirname "$0")/../admin/console"
 
@@ -31,12 +31,14 @@ if [ "${1:-}" = -check ] && [ -e "$checked" ]; then
 	exit 0
 fi
 
-new=$(mktemp -d)
-trap 'rm -rf "$new"' EXIT
+tmp=$(mktemp -d)
+trap 'rm -rf "$tmp"' EXIT
+new=$tmp/dist
 npx openapi-typescript ../openapi.yaml --default-non-nullable=false -o src/api/schema.d.ts >/dev/null 2>&1
 here=$PWD
 go -C ../../tools tool esbuild "$here/src/main.tsx" --bundle --minify --format=esm --target=es2023,chrome123,firefox121,safari17.5 \
-	--jsx=automatic --jsx-import-source=preact --outfile="$new/console.js" --log-level=warning
+	--jsx=automatic --jsx-import-source=preact --outfile="$new/console.js" --metafile="$tmp/meta.json" --log-level=warning
+node cycles.js "$tmp/meta.json"
 if [ "${1:-}" != -check ]; then
 	cp "$new"/* dist
 	exit 0

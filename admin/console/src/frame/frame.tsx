@@ -3,48 +3,22 @@ import { useState } from 'preact/hooks';
 
 import { Followeds } from '../actions/jobs';
 import { useKeys } from '../keys';
-import { copy } from '../parts/copy';
-import { fixedTime } from '../parts/filters';
-import { Icon, type IconName, Sign } from '../parts/icon';
+import { Icon, Sign } from '../parts/icon';
 import { Bar } from '../parts/states';
 import { go, link, place } from '../router';
 import { logOut, me } from '../session';
 import { changeTheme } from '../theme';
-import { now, span, zone } from '../time';
+import { now, span } from '../time';
 import { number } from '../words';
 import { allowed } from './allowed';
 import { Dialogs, show } from './dialog';
 import { Keys } from './keys';
 import { OutageBars, ServerStatus } from './outage';
+import { pages } from './pages';
 import { Palette } from './palette';
+import { share } from './share';
 import { type Cause, isSilent, overview, trouble, useOverview } from './status';
 import { Toasts } from './toast';
-
-export interface PageLink {
-  path: string;
-  word: string;
-  icon: IconName;
-  /** g, then this. */
-  key: string;
-  /** The causes that are counted beside its name. */
-  kinds: readonly Cause['kind'][];
-  /** On a phone it stands behind More. */
-  more?: boolean;
-}
-
-export const pages: readonly PageLink[] = [
-  { path: '', word: 'Overview', icon: 'overview', key: 'o', kinds: [] },
-  { path: 'failures', word: 'Failures', icon: 'failures', key: 'f', kinds: ['events'] },
-  { path: 'events', word: 'Events', icon: 'events', key: 'e', kinds: [] },
-  { path: 'scheduled', word: 'Scheduled', icon: 'clock', key: 'l', kinds: [], more: true },
-  { path: 'subscriptions', word: 'Subscriptions', icon: 'subs', key: 's', kinds: ['subscription'] },
-  { path: 'commands', word: 'Commands', icon: 'commands', key: 'c', kinds: ['commands'], more: true },
-  { path: 'sagas', word: 'Sagas', icon: 'sagas', key: 'a', kinds: ['saga'], more: true },
-  { path: 'webhooks', word: 'Webhooks', icon: 'webhooks', key: 'w', kinds: ['webhook'], more: true },
-  { path: 'jobs', word: 'Jobs and audit', icon: 'jobs', key: 'j', kinds: [], more: true },
-  { path: 'notifications', word: 'Notifications', icon: 'bell', key: 'n', kinds: [], more: true },
-  { path: 'doctor', word: 'Doctor', icon: 'doctor', key: 'd', kinds: [], more: true },
-];
 
 /** Pages that belong to another one in the navigation. */
 const within: Record<string, string> = { audit: 'jobs', 'dead-letters': 'failures' };
@@ -98,14 +72,6 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
       <Toasts />
     </>
   );
-}
-
-/** Copies this address with the zone of its times, and with times in place of "last hour". */
-export function share(): void {
-  const url = new URL(location.href);
-  for (const [name, value] of [...url.searchParams]) if (/(From|To)$/.test(name)) url.searchParams.set(name, fixedTime(value));
-  if (zone.value === 'local') url.searchParams.set('tz', 'local');
-  void copy(url.href, 'the link to this view');
 }
 
 function Count({ kinds }: { kinds: readonly Cause['kind'][] }): JSX.Element | null {

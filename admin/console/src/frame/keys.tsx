@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { keysAreOn, turnKeys } from '../keys';
 import { allowed } from './allowed';
 import { close, Dialog } from './dialog';
-import { pages } from './frame';
+import { pages } from './pages';
 
 const others: readonly [string, string][] = [
   ['Search', '/'], ['Next row', 'j'], ['Previous row', 'k'], ['Open row', '↵'], ['Select', 'x'], ['Select range', 'X'], ['Replay', 'r'], ['Skip', 's'],

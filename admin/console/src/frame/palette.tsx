@@ -12,7 +12,8 @@ import { changeTheme } from '../theme';
 import { changeZone } from '../time';
 import { allowed } from './allowed';
 import { close, Modal } from './dialog';
-import { pages, share } from './frame';
+import { pages } from './pages';
+import { share } from './share';
 import { overview } from './status';
 
 interface Hit {
