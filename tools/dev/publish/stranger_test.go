@@ -33,6 +33,8 @@ type stranger struct {
 	t   *testing.T
 	dir string // empty at first
 	env []string
+
+	flags string // GOFLAGS under which this checkout's packages are in the build cache
 }
 
 // TestStrangerFollowsTheReadme publishes this checkout to a repository, then installs, imports and runs it from there.
@@ -93,13 +95,14 @@ func TestStrangerFollowsTheReadme(t *testing.T) {
 	}
 	for _, block := range shellBlocks(string(here)) {
 		if strings.HasPrefix(block, "go run ./examples/hello") {
-			s.dir = root
+			s.dir, s.env = root, append(s.env, "GOFLAGS="+s.flags)
 			if got := s.sh(block); !strings.HasSuffix(got, "hello, world\n") {
 				t.Errorf("in the checkout the first program prints %s", got)
 			}
 		}
 		if strings.Contains(block, "/path/to/jetmesh") {
-			s.dir = t.TempDir()
+			// As a dependency, the checkout is compiled again. That is faster without inlining and debug information.
+			s.dir, s.env = t.TempDir(), append(s.env, "GOFLAGS="+s.flags+" '-gcflags="+version.Module+"/...=-l -dwarf=false'")
 			write(t, s.dir, map[string]string{"main.go": string(local)})
 			if got := s.sh(strings.ReplaceAll(block, "/path/to/jetmesh", root)); !strings.HasSuffix(got, "hello, world\n") {
 				t.Errorf("with the checkout the first program prints %s", got)
@@ -143,10 +146,11 @@ func newStranger(t *testing.T, repository string) *stranger {
 		t.Fatal(err)
 	}
 	bin := filepath.Join(home, "bin")
-	// Without debug information and inlining, programs are built faster. The Go command remembers which files a version of a module has
-	// (goindex), but here the version stays while its files change.
+	s.flags = strings.TrimSpace(flags + " -modcacherw -ldflags=-w")
+	// go tool ignores -trimpath and -gcflags. The other commands do without them too, so that the release is compiled only once.
+	// The go command caches the file list of each module version (goindex), but here the version stays while its files change.
 	s.env = append(s.env, "GIT_CONFIG_GLOBAL="+filepath.Join(home, "gitconfig"), "GOPRIVATE="+strangerModule, "GOWORK=off", "GODEBUG=goindex=0",
-		"GOFLAGS="+strings.TrimSpace(flags+" -modcacherw -ldflags=-w '-gcflags="+strangerModule+"/...=-l -dwarf=false'"), "GOBIN="+bin, "PATH="+bin+string(os.PathListSeparator)+os.Getenv("PATH"))
+		"GOFLAGS="+s.flags+" -trimpath=false", "GOBIN="+bin, "PATH="+bin+string(os.PathListSeparator)+os.Getenv("PATH"))
 	s.borrowModuleCache()
 	return s
 }
