@@ -1,7 +1,7 @@
-// Package console is the web console of the admin API.
+// Package console serves the web console of the admin API.
 //
-// It is written in TypeScript, in src; make console builds dist, which the program embeds. A page calls only the server that served
-// it.
+// The TypeScript source is in src. `make console` builds the bundle in dist, which this package embeds. The console
+// sends requests only to the server that served it. Its browser tests are in tools/dev/consoletest.
 package console
 
 import (
@@ -20,14 +20,15 @@ import (
 //go:embed dist
 var dist embed.FS
 
-// policy lets a page run its own script and style alone.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+// contentSecurityPolicy allows only the console's own script, styles and server.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// pages are the first segments of their addresses, which the script tells apart. Notifications lead to /outbox.
+// pages lists the first path segment of each page. The script does the routing. Notifications link to /outbox.
 var pages = []string{"failures", "events", "scheduled", "dead-letters", "commands", "sagas", "subscriptions", "webhooks", "jobs", "audit", "notifications", "doctor", "find", "outbox"}
 
-// page loads the script from the console's root, wherever a proxy serves it.
-const page = `<!doctype html>
+// pageHTML is the HTML of every page. Its asset URLs are relative, so that a proxy can serve the console under any
+// prefix.
+const pageHTML = `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1, viewport-fit=cover">
@@ -38,38 +39,38 @@ const page = `<!doctype html>
 <noscript>The console needs JavaScript. The same can be done with the command jetmesh.</noscript>
 `
 
-// Mount serves the console. Each answer passes before at first, which may refuse it.
+// Mount adds the console's routes to app. The handler before runs first on each request, and may reject it.
 func Mount(app *fiber.App, before fiber.Handler) {
 	show := func(c *fiber.Ctx) error {
-		c.Set(fiber.HeaderContentSecurityPolicy, policy)
+		c.Set(fiber.HeaderContentSecurityPolicy, contentSecurityPolicy)
 		c.Set(fiber.HeaderContentType, fiber.MIMETextHTMLCharsetUTF8)
 		root := strings.Repeat("../", strings.Count(strings.Trim(c.Path(), "/"), "/"))
-		return c.SendString(fmt.Sprintf(page, root))
+		return c.SendString(fmt.Sprintf(pageHTML, root))
 	}
 	app.Get("/", before, show)
 	for _, name := range pages {
 		app.Get("/"+name, before, show)
 		app.Get("/"+name+"/:id", before, show)
 	}
-	app.Get("/docs/*", before, manual)
-	app.Get("/console.js", before, file(script, "text/javascript; charset=utf-8"))
-	app.Get("/console.css", before, file(style, "text/css; charset=utf-8"))
+	app.Get("/docs/*", before, serveManual)
+	app.Get("/console.js", before, serveAsset(script, "text/javascript; charset=utf-8"))
+	app.Get("/console.css", before, serveAsset(style, "text/css; charset=utf-8"))
 }
 
-// An asset is a file of dist, also compressed.
+// An asset is a file of the bundle, with its gzipped form and its ETag.
 type asset struct {
-	data, packed []byte
-	tag          string
+	data, gzipped []byte
+	etag          string
 }
 
 func load(name string) asset {
 	data, err := dist.ReadFile("dist/" + name)
 	if err != nil {
-		panic(err) // it was embedded
+		panic(err) // unreachable: the file is embedded
 	}
 	var packed bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&packed, gzip.BestCompression)
-	_, _ = w.Write(data) // a buffer takes all
+	_, _ = w.Write(data) // writes to a bytes.Buffer cannot fail
 	_ = w.Close()
 	sum := sha256.Sum256(data)
 	return asset{data, packed.Bytes(), `"` + hex.EncodeToString(sum[:8]) + `"`}
@@ -80,21 +81,21 @@ var (
 	style  = sync.OnceValue(func() asset { return load("console.css") })
 )
 
-// file is asked for again with each page, and sent only when it has changed.
-func file(get func() asset, media string) fiber.Handler {
+// serveAsset returns a handler for an asset. Browsers revalidate it on each page load, and get 304 if it is unchanged.
+func serveAsset(get func() asset, media string) fiber.Handler {
 	return func(c *fiber.Ctx) error {
 		a := get()
 		c.Set(fiber.HeaderContentType, media)
 		c.Set(fiber.HeaderCacheControl, "no-cache")
 		c.Set(fiber.HeaderVary, fiber.HeaderAcceptEncoding)
-		c.Set(fiber.HeaderETag, a.tag)
-		if c.Get(fiber.HeaderIfNoneMatch) == a.tag {
+		c.Set(fiber.HeaderETag, a.etag)
+		if c.Get(fiber.HeaderIfNoneMatch) == a.etag {
 			return c.SendStatus(fiber.StatusNotModified)
 		}
 		if c.AcceptsEncodings("gzip") == "" {
 			return c.Send(a.data)
 		}
 		c.Set(fiber.HeaderContentEncoding, "gzip")
-		return c.Send(a.packed)
+		return c.Send(a.gzipped)
 	}
 }

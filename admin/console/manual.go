@@ -35,9 +35,9 @@ const manualPage = `<!doctype html>
 // sourceLink matches links to files of the repository, which the server does not have.
 var sourceLink = regexp.MustCompile(`(?s)<a href="\.\./([^"]*)">(.*?)</a>`)
 
-// manual serves the pages under the paths that they have in the repository, so that the
-// links of alerts and of jetmesh doctor work in both places.
-func manual(c *fiber.Ctx) error {
+// serveManual serves the documentation under the same paths as in the repository, so that links from alerts and from
+// jetmesh doctor work in both places.
+func serveManual(c *fiber.Ctx) error {
 	name := c.Params("*")
 	if name == "manual.css" {
 		return c.Type("css", "utf-8").Send(manualStyle)

@@ -12,12 +12,12 @@ import (
 	"strings"
 )
 
-// name is that of an artifact without its extension: jetmesh_v0.2.0_linux_amd64.
+// name returns an artifact's file name without its extension, such as jetmesh_v0.2.0_linux_amd64.
 func (r *release) name(p platform) string {
 	return strings.Join([]string{"jetmesh", r.version, p.system, p.arch}, "_")
 }
 
-// create writes an artifact. A half-written one does not get its name.
+// create writes an artifact to a temporary file, and renames the file once it is complete.
 func (r *release) create(name string, write func(io.Writer) error) error {
 	f, err := os.CreateTemp(r.out, name+".*.tmp")
 	if err != nil {
@@ -38,7 +38,7 @@ func (r *release) create(name string, write func(io.Writer) error) error {
 	return os.Rename(f.Name(), filepath.Join(r.out, name))
 }
 
-// contents are the files of a platform's archive: the source tree of the release, with the binary where make build puts it.
+// contents returns the files of a platform's archive: the source tree, plus the binary at bin/jetmesh.
 func (r *release) contents(p platform) (tree, error) {
 	t := maps.Clone(r.common)
 	return t, t.addFile("bin/jetmesh", r.binaries[p])
@@ -62,7 +62,7 @@ func (r *release) writeArchive(p platform) error {
 	})
 }
 
-// writeSums lists the artifacts of this run, as sha256sum -c reads it.
+// writeSums writes SHA256SUMS for this run's artifacts, in the format of sha256sum -c.
 func (r *release) writeSums() error {
 	var sums strings.Builder
 	for _, name := range slices.Sorted(slices.Values(r.created)) {

@@ -21,12 +21,12 @@ type release struct {
 	work     string
 	binaries map[platform]string
 	created  []string // names of the artifacts
-	common   tree     // what the archives of all platforms hold: source, completions, man pages, licences
+	common   tree     // files in every platform's archive: source, completions, man pages, licences
 }
 
 func (r *release) wants(kind string) bool { return slices.Contains(r.only, kind) }
 
-// build makes the binaries, and what one of them tells about all: completions, man pages and licences.
+// build compiles the binaries, and collects the files that all platforms share.
 func (r *release) build(ctx context.Context) (err error) {
 	r.binaries = map[platform]string{}
 	host := platform{runtime.GOOS, runtime.GOARCH}
@@ -41,7 +41,7 @@ func (r *release) build(ctx context.Context) (err error) {
 	if r.common, err = r.files(ctx); err != nil {
 		return err
 	}
-	if err := r.describe(ctx, r.binaries[host]); err != nil {
+	if err := r.addCompletionsAndManPages(ctx, r.binaries[host]); err != nil {
 		return err
 	}
 	return r.addLicences(ctx)
@@ -50,7 +50,7 @@ func (r *release) build(ctx context.Context) (err error) {
 func (r *release) compile(ctx context.Context, p platform) (string, error) {
 	binary := filepath.Join(r.work, p.system+"_"+p.arch, "jetmesh")
 	env := []string{"GOOS=" + p.system, "GOARCH=" + p.arch, "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off"}
-	// Without the symbol table (-s) the vulnerability check could not tell which functions are in the binary.
+	// Keep the symbol table (no -s): govulncheck needs it to see which functions are in the binary.
 	if _, err := output(ctx, r.dir, env, "go", "build", "-trimpath", "-buildvcs=true", "-ldflags=-w -buildid=", "-o", binary, "./cmd/jetmesh"); err != nil {
 		return "", err
 	}
@@ -64,8 +64,8 @@ func (r *release) compile(ctx context.Context, p platform) (string, error) {
 	return binary, nil
 }
 
-// describe adds completions and man pages.
-func (r *release) describe(ctx context.Context, binary string) error {
+// addCompletionsAndManPages runs the binary to generate shell completions and man pages.
+func (r *release) addCompletionsAndManPages(ctx context.Context, binary string) error {
 	for shell, name := range map[string]string{"bash": "jetmesh.bash", "zsh": "_jetmesh", "fish": "jetmesh.fish"} {
 		script, err := output(ctx, r.work, nil, binary, "completion", shell)
 		if err != nil {

@@ -20,11 +20,11 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// nobody is a number: Kubernetes cannot tell that a name is not root.
+// nobody is the image's user. It is numeric, because Kubernetes cannot verify that a user name is not root.
 const nobody = "65534:65534"
 
-// writeImage writes an image of one platform, as docker save does: an OCI layout, with the manifest.json that older
-// versions of docker load read.
+// writeImage writes one platform's image in the format of docker save: an OCI layout, plus the manifest.json that older
+// versions of docker load need.
 func (r *release) writeImage(p platform) error {
 	base, err := baseLayer()
 	if err != nil {
@@ -111,7 +111,7 @@ func (r *release) saveImage(img v1.Image, name string) error {
 	return r.create(name, func(w io.Writer) error { return contents.writeTar(w, r.time) })
 }
 
-// baseLayer is what a static binary expects of a system: certificates, time zones, and a name for its user.
+// baseLayer returns the system files that a static binary needs: CA certificates, time zones, and user names.
 func baseLayer() (tree, error) {
 	t := tree{
 		"etc/passwd": file{data: []byte("root:x:0:0:root:/:/sbin/nologin\nnobody:x:65534:65534:nobody:/:/sbin/nologin\n")},
@@ -120,7 +120,7 @@ func baseLayer() (tree, error) {
 	var roots bytes.Buffer
 	for root := range bundle.Roots() {
 		if root.Constraint != nil {
-			continue // trusted only for some certificates, which a plain file cannot say
+			continue // a PEM bundle cannot express this root's trust constraint
 		}
 		if err := pem.Encode(&roots, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}); err != nil {
 			return nil, err

@@ -1,7 +1,7 @@
-// Command release builds what a release of jetmesh consists of, from one commit:
+// Command release builds the artifacts of a jetmesh release from one commit:
 //
 //   - an archive for each platform: binary, completions, man pages, licences and the module's source
-//   - a deb and an rpm for Linux, by deploy/nfpm.yaml
+//   - a deb and an rpm for Linux, from deploy/nfpm.yaml
 //   - an OCI image for Linux
 //   - a bill of materials (CycloneDX) and SHA256SUMS
 //

@@ -17,7 +17,7 @@ import (
 	"github.com/CycloneDX/cyclonedx-go"
 )
 
-// modulesOf are the modules that a binary was built of, by their path.
+// modulesOf returns the version of each module in a binary, by module path.
 func modulesOf(binary string) (map[string]string, error) {
 	info, err := buildinfo.ReadFile(binary)
 	if err != nil {
@@ -35,7 +35,7 @@ func modulesOf(binary string) (map[string]string, error) {
 
 var licence = regexp.MustCompile(`(?i)^((un)?licen[cs]e|copying|notice|patents)`)
 
-// addLicences adds the licences of everything in the binaries, the standard library's among them.
+// addLicences adds the licences of all modules in the binaries, and of the standard library.
 func (r *release) addLicences(ctx context.Context) error {
 	goroot, err := output(ctx, r.dir, nil, "go", "env", "GOROOT")
 	if err != nil {
@@ -80,7 +80,7 @@ func (r *release) addLicences(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// writeSBOM lists what a binary was built of.
+// writeSBOM writes a CycloneDX bill of materials for a platform's binary.
 func (r *release) writeSBOM(p platform) error {
 	info, err := buildinfo.ReadFile(r.binaries[p])
 	if err != nil {
@@ -113,8 +113,8 @@ func (r *release) writeSBOM(p platform) error {
 	})
 }
 
-// checkVulnerabilities asks govulncheck about each binary, with the database of the module golang.org/x/vulndb: a
-// newer version of that module knows newer vulnerabilities.
+// checkVulnerabilities runs govulncheck on each binary. The database comes from the module golang.org/x/vulndb, so
+// update that module to learn of newer vulnerabilities.
 func (r *release) checkVulnerabilities(ctx context.Context) error {
 	tools := filepath.Join(r.repo, "tools")
 	reports, err := output(ctx, tools, nil, "go", "list", "-m", "-f", "{{.Dir}}", "golang.org/x/vulndb")

@@ -10,7 +10,7 @@ import (
 	_ "github.com/goreleaser/nfpm/v2/rpm"
 )
 
-// writePackage follows deploy/nfpm.yaml, whose sources are files of the platform's archive.
+// writePackage builds a deb or an rpm from deploy/nfpm.yaml. The source paths there refer to the platform's archive.
 func (r *release) writePackage(p platform, format string) error {
 	contents, err := r.contents(p)
 	if err != nil {

@@ -13,12 +13,12 @@ import (
 	"time"
 )
 
-// source is the release's commit, in a clone of its own whose only tag is the version: from that the go command
-// takes the version which it writes into the binary.
+// source is a temporary clone at the release's commit. Its only tag is the release's version, which the go command
+// stamps into the binary.
 type source struct {
 	dir    string
 	commit string
-	time   time.Time // of the commit; every file in the artifacts has it
+	time   time.Time // commit time; the modification time of every file in the artifacts
 }
 
 func checkOut(ctx context.Context, o options, dir string) (source, error) {
@@ -59,7 +59,7 @@ func checkOut(ctx context.Context, o options, dir string) (source, error) {
 	return s, nil
 }
 
-// commitChanges makes a commit of the work tree that no branch knows, by an index of its own.
+// commitChanges commits the work tree without changing any branch. It uses a separate index file.
 func commitChanges(ctx context.Context, repo, index string) (string, error) {
 	when, err := output(ctx, repo, nil, "git", "show", "-s", "--format=%cI", "HEAD")
 	if err != nil {
@@ -77,7 +77,7 @@ func commitChanges(ctx context.Context, repo, index string) (string, error) {
 	return output(ctx, repo, env, "git", "commit-tree", "-p", "HEAD", "-m", "snapshot", tree)
 }
 
-// files are those of the commit.
+// files returns the files of the release's commit.
 func (s source) files(ctx context.Context) (tree, error) {
 	names, err := output(ctx, s.dir, nil, "git", "ls-files", "-z")
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// tree is what an archive or a layer holds, by slash-separated path.
+// tree holds the files of an archive or an image layer, by slash-separated path.
 type tree map[string]file
 
 type file struct {
@@ -30,7 +30,7 @@ func (t tree) addFile(name, from string) error {
 	return err
 }
 
-// addFolder adds the files below a folder of the file system.
+// addFolder adds all files below the folder from, under the path name.
 func (t tree) addFolder(name, from string) error {
 	return filepath.WalkDir(from, func(p string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -44,7 +44,7 @@ func (t tree) addFolder(name, from string) error {
 	})
 }
 
-// folders are the parents of all files.
+// folders returns all parent folders of the tree's files, sorted.
 func (t tree) folders() []string {
 	all := map[string]bool{}
 	for name := range t {
@@ -55,7 +55,7 @@ func (t tree) folders() []string {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// writeTar writes folders, then files, each sorted, owned by root and of one time: the same tree gives the same bytes.
+// writeTar writes a reproducible tar archive: entries are sorted, owned by root, and have the same modification time.
 func (t tree) writeTar(w io.Writer, modified time.Time) error {
 	out := tar.NewWriter(w)
 	for _, dir := range t.folders() {
@@ -79,7 +79,7 @@ func (t tree) writeTar(w io.Writer, modified time.Time) error {
 	return out.Close()
 }
 
-// writeTo puts the files into a folder of the file system.
+// writeTo writes the tree's files below dir.
 func (t tree) writeTo(dir string) error {
 	for name, f := range t {
 		mode := fs.FileMode(0o644)

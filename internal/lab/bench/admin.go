@@ -11,7 +11,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// Admin is what RunAdmin measured, and under which conditions. Scripts read the JSON keys.
+// Admin holds the results and conditions of RunAdmin. Scripts read the JSON keys.
 type Admin struct {
 	Start          float64 `json:"start_s" about:"from the start of the admin API's process until GET /readyz says so"`
 	List           float64 `json:"list_p99_ms" about:"99th percentile of a page of events, under the filter that takes longest"`
@@ -42,23 +42,26 @@ type Admin struct {
 	Round []AdminRound   `json:"each_round"`
 }
 
-// AdminRequest is one kind of request.
+// AdminRequest holds the latencies of one kind of request.
 type AdminRequest struct {
 	Request string  `json:"request"`
 	P50     float64 `json:"p50_ms"`
 	P99     float64 `json:"p99_ms"`
 }
 
-// AdminRound is one round. Rounds are kept because a median hides bimodal results.
+// AdminRound holds the rates of one round. Each round is reported, because a median hides bimodal results.
 type AdminRound struct {
 	Round   int     `json:"round"`
 	Without float64 `json:"end_to_end_per_s"`
 	With    float64 `json:"end_to_end_admin_per_s"`
 }
 
-// RunAdmin measures the admin API, as a process of its own, with Stored events of which Failures are failed, and Commands. It sends
-// Requests of each kind, has the failed events replayed in two batches, and measures in Rounds what the process costs a mesh that
-// works off Events. All of these must be at least 1, Stored at least twice Failures, and Failures at least 4.
+// RunAdmin measures an admin API that runs in a child process. It stores cfg.Stored events, of which cfg.Failures have
+// failed, and cfg.Commands failed commands. It then sends cfg.Requests requests of each kind and replays the failed
+// events in two batches. Finally it measures, cfg.Rounds times, how much an idle admin API slows a backlog of
+// cfg.Events events.
+//
+// All of these settings must be at least 1. Failures must be at least 4, and Stored at least twice Failures.
 func RunAdmin(ctx context.Context, cfg Config) (Admin, error) {
 	b := newBench(cfg)
 	r := Admin{Events: cfg.Stored, Failures: cfg.Failures, Commands: cfg.Commands, Requests: cfg.Requests, Backlog: cfg.Events, Rounds: cfg.Rounds,
@@ -89,13 +92,13 @@ func RunAdmin(ctx context.Context, cfg Config) (Admin, error) {
 	if err := b.measure(ctx, steps...); err != nil {
 		return Admin{}, err
 	}
-	r.compare()
-	r.RSS, r.Conditions = round(b.peaks["admin admin"], 1), b.result.Conditions
+	r.summarize()
+	r.RSS, r.Conditions = round(b.peakRSS["admin admin"], 1), b.result.Conditions
 	return r, nil
 }
 
-// compare fills in the medians of the rounds and what the admin API costs.
-func (r *Admin) compare() {
+// summarize computes the medians over the rounds, and the throughput lost to the admin API.
+func (r *Admin) summarize() {
 	var without, with, cost []float64
 	for i, one := range r.Round {
 		without, with, cost = append(without, one.Without), append(with, one.With), append(cost, 100*(1-one.With/one.Without))
@@ -118,20 +121,20 @@ func (b *bench) admin(ctx context.Context, p *phase, r *Admin) error {
 		return err
 	}
 	r.Start = round(time.Since(began).Seconds(), 2)
-	b.say("start_s %.2f", r.Start)
-	if err := b.requests(ctx, api, r); err != nil {
+	b.logf("start_s %.2f", r.Start)
+	if err := b.measureRequests(ctx, api, r); err != nil {
 		return err
 	}
-	return b.replays(ctx, p, api, r)
+	return b.measureReplays(ctx, p, api, r)
 }
 
-// replays replays half of the failed events with relay and handlers stopped, and half with them running.
-func (b *bench) replays(ctx context.Context, p *phase, api *adminClient, r *Admin) error {
+// measureReplays replays half of the failed events with relay and handlers stopped, and half with them running.
+func (b *bench) measureReplays(ctx context.Context, p *phase, api *adminClient, r *Admin) error {
 	var err error
 	if r.Replay, err = b.replayBatch(ctx, api, failedTypes[0]); err != nil {
 		return err
 	}
-	b.say("replay_per_s %.0f", r.Replay)
+	b.logf("replay_per_s %.0f", r.Replay)
 	var handled atomic.Int64
 	if err := p.startHandlers(ctx, func(context.Context, mesh.Delivery[[]byte]) error { handled.Add(1); return nil }); err != nil {
 		return err
@@ -139,22 +142,22 @@ func (b *bench) replays(ctx context.Context, p *phase, api *adminClient, r *Admi
 	if err := p.startRelay(ctx); err != nil {
 		return err
 	}
-	if err := b.awaitFailed(ctx, failedTypes[1]); err != nil {
+	if err := b.awaitReplayed(ctx, failedTypes[1]); err != nil {
 		return err
 	}
 	before, began := handled.Load(), time.Now()
 	if r.ReplayWorking, err = b.replayBatch(ctx, api, failedTypes[1]); err != nil {
 		return err
 	}
-	if err := b.awaitFailed(ctx, ""); err != nil {
+	if err := b.awaitReplayed(ctx, ""); err != nil {
 		return err
 	}
 	r.Handled = round(perSecond(int(handled.Load()-before), time.Since(began)), 0)
-	b.say("replay_working_per_s %.0f, replay_handled_per_s %.0f", r.ReplayWorking, r.Handled)
-	return p.stopRelay() // of a stream full of acked messages nothing is left to be done
+	b.logf("replay_working_per_s %.0f, replay_handled_per_s %.0f", r.ReplayWorking, r.Handled)
+	return p.stopRelay() // the measurement is over, so the relay need not clean up the acked messages
 }
 
-// replayBatch replays the failed events of one type, and returns how many of them a second.
+// replayBatch replays the failed events of one type, and returns the events replayed per second.
 func (b *bench) replayBatch(ctx context.Context, api *adminClient, eventType string) (rate float64, err error) {
 	began := time.Now()
 	var job struct {
@@ -182,10 +185,10 @@ func (b *bench) replayBatch(ctx context.Context, api *adminClient, eventType str
 	return round(perSecond(job.Replayed, time.Since(began)), 0), err
 }
 
-// awaitFailed waits until every failed event but those of one type is dispatched.
-func (b *bench) awaitFailed(ctx context.Context, but string) error {
+// awaitReplayed waits until every failed event is dispatched, except the events of the given type.
+func (b *bench) awaitReplayed(ctx context.Context, exceptType string) error {
 	return await(ctx, "replayed events to be dispatched", 50*time.Millisecond, func() (n int, err error) {
-		err = b.pool.QueryRow(ctx, `select count(*) from `+b.table("outbox")+` where tracked_status is not null and event_type <> $1`, but).Scan(&n)
+		err = b.pool.QueryRow(ctx, `select count(*) from `+b.table("outbox")+` where tracked_status is not null and event_type <> $1`, exceptType).Scan(&n)
 		if err != nil {
 			return 0, fmt.Errorf("count rows: %w", err)
 		}

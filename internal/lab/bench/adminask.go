@@ -18,7 +18,7 @@ import (
 	"jetmesh/internal/obs/measure"
 )
 
-// An adminClient asks an admin API.
+// An adminClient sends requests to the admin API.
 type adminClient struct {
 	url, token string
 	http       *http.Client
@@ -26,7 +26,7 @@ type adminClient struct {
 
 var adminAddress = regexp.MustCompile(`admin API at (http://\S+)`)
 
-// startAdmin starts `jetmesh serve` as the admin API alone. It returns when that says that it is ready.
+// startAdmin starts `jetmesh serve` with only the admin role, and waits until /readyz returns 200.
 func (p *phase) startAdmin(ctx context.Context) (*adminClient, error) {
 	_, token, err := admin.NewTokens(p.mesh, p.Logger).Create(ctx, "bench", []string{"*"}, 0)
 	if err != nil {
@@ -63,7 +63,7 @@ func (a *adminClient) get(ctx context.Context, url string) (*http.Response, erro
 	return a.http.Do(req)
 }
 
-// call asks an operation of the API and decodes its answer.
+// call sends a request to the admin API, and decodes the JSON response into answer unless answer is nil.
 func (a *adminClient) call(ctx context.Context, method, path string, body, answer any) error {
 	var sent io.Reader
 	if body != nil {
@@ -99,15 +99,15 @@ func (a *adminClient) call(ctx context.Context, method, path string, body, answe
 	return json.Unmarshal(text, answer)
 }
 
-// A request is a kind of request and the figure it feeds. A figure is the maximum over its kinds.
-type request struct {
+// A requestKind is one kind of request to time. Several kinds can share a figure, which gets their highest p99.
+type requestKind struct {
 	name   string
 	path   func(i int) string
 	figure *float64
 }
 
-// requests measures each kind of request, one request at a time.
-func (b *bench) requests(ctx context.Context, api *adminClient, r *Admin) error {
+// measureRequests times each kind of request, one request at a time.
+func (b *bench) measureRequests(ctx context.Context, api *adminClient, r *Admin) error {
 	kinds, err := b.requestKinds(ctx, api, r)
 	if err != nil {
 		return err
@@ -128,12 +128,12 @@ func (b *bench) requests(ctx context.Context, api *adminClient, r *Admin) error 
 		p50, p99 := round(measure.Milliseconds(percentile(took, 50)), 3), round(measure.Milliseconds(percentile(took, 99)), 3)
 		*kind.figure = max(*kind.figure, p99)
 		r.Each = append(r.Each, AdminRequest{kind.name, p50, p99})
-		b.say("%s: p50 %.2f ms, p99 %.2f ms", kind.name, p50, p99)
+		b.logf("%s: p50 %.2f ms, p99 %.2f ms", kind.name, p50, p99)
 	}
 	return nil
 }
 
-func (b *bench) requestKinds(ctx context.Context, api *adminClient, r *Admin) ([]request, error) {
+func (b *bench) requestKinds(ctx context.Context, api *adminClient, r *Admin) ([]requestKind, error) {
 	failed, err := b.failedEvents(ctx)
 	if err != nil {
 		return nil, err
@@ -155,10 +155,10 @@ func (b *bench) requestKinds(ctx context.Context, api *adminClient, r *Admin) ([
 	}
 	now := time.Now()
 	at := func(back time.Duration) string { return now.Add(-back).UTC().Format(time.RFC3339Nano) }
-	span := time.Duration(b.Stored) * 10 * time.Millisecond // over which the rows were created
-	var kinds []request
+	span := time.Duration(b.Stored) * 10 * time.Millisecond // the rows' creation times cover this span
+	var kinds []requestKind
 	list := func(name string, query func() url.Values) {
-		kinds = append(kinds, request{"events " + name, func(int) string { return "/events?" + query().Encode() }, &r.List})
+		kinds = append(kinds, requestKind{"events " + name, func(int) string { return "/events?" + query().Encode() }, &r.List})
 	}
 	fixed := func(pairs ...string) func() url.Values {
 		v := url.Values{}
@@ -187,14 +187,14 @@ func (b *bench) requestKinds(ctx context.Context, api *adminClient, r *Admin) ([
 	list("aggregateId", func() url.Values { return fixed("aggregateId", any().AggregateID)() })
 	list("traceId", func() url.Values { return fixed("traceId", any().TraceID)() })
 	list("idempotencyKey", func() url.Values { return fixed("idempotencyKey", any().IdempotencyKey)() })
-	search := func(name, path string) { // beside the figures: a search reads every failure
-		kinds = append(kinds, request{"search " + name, func(int) string { return path }, new(float64)})
+	search := func(name, path string) { // a search reads every failure, so it counts toward no figure
+		kinds = append(kinds, requestKind{"search " + name, func(int) string { return path }, new(float64)})
 	}
 	search("events, no match", "/events?errorText=no+such+error")
 	search("events, no match, latest failures", "/events?errorText=no+such+error&sort=failed")
 	search("failure groups, all match", "/failure-groups?errorText=LEDGER")
 	commands := func(name string, query func() url.Values) {
-		kinds = append(kinds, request{"commands " + name, func(int) string { return "/compensation-commands?" + query().Encode() }, &r.CommandList})
+		kinds = append(kinds, requestKind{"commands " + name, func(int) string { return "/compensation-commands?" + query().Encode() }, &r.CommandList})
 	}
 	anyCommand := func() int { return random.IntN(b.Commands) }
 	commands("all", fixed())
@@ -205,16 +205,16 @@ func (b *bench) requestKinds(ctx context.Context, api *adminClient, r *Admin) ([
 	commands("traceId", func() url.Values { return fixed("traceId", fmt.Sprintf("%032x", anyCommand()/3+1))() })
 	commands("idempotencyKey", func() url.Values { return fixed("idempotencyKey", commandKey(anyCommand()))() })
 	trace := func(name string, id func() string) {
-		kinds = append(kinds, request{"trace " + name, func(int) string { return "/trace/" + url.PathEscape(id()) }, &r.Trace})
+		kinds = append(kinds, requestKind{"trace " + name, func(int) string { return "/trace/" + url.PathEscape(id()) }, &r.Trace})
 	}
 	trace("of event", func() string { return any().ID })
 	trace("of key", func() string { return any().IdempotencyKey })
 	trace("of aggregate", func() string { return any().AggregateID })
 	trace("of trace id", func() string { return any().TraceID })
 	return append(kinds,
-		request{"event", func(int) string { return "/events/" + any().ID }, &r.Detail},
-		request{"failure summary", func(int) string { return "/events/failure-summary" }, &r.Summary},
-		request{"failure groups", func(int) string { return "/failure-groups" }, &r.Groups},
-		request{"command", func(int) string { return "/compensation-commands/" + commandID(anyCommand()) }, &r.CommandDetail},
-		request{"command failure summary", func(int) string { return "/compensation-commands/failure-summary" }, &r.CommandSummary}), nil
+		requestKind{"event", func(int) string { return "/events/" + any().ID }, &r.Detail},
+		requestKind{"failure summary", func(int) string { return "/events/failure-summary" }, &r.Summary},
+		requestKind{"failure groups", func(int) string { return "/failure-groups" }, &r.Groups},
+		requestKind{"command", func(int) string { return "/compensation-commands/" + commandID(anyCommand()) }, &r.CommandDetail},
+		requestKind{"command failure summary", func(int) string { return "/compensation-commands/failure-summary" }, &r.CommandSummary}), nil
 }

@@ -14,25 +14,25 @@ import (
 	"jetmesh/saga/command"
 )
 
-// failedTypes are those of the failed events, half of each.
+// failedTypes are the event types of the failed events. Half of the events have each type.
 var failedTypes = [2]string{"order.failed", "order.lost"}
 
 const (
-	storeStep = 50_000 // rows of a transaction
-	storeMost = 1000   // messages under way
-	failedBy  = 10     // attempts that a failed event or command has had
+	rowsPerInsert      = 50_000 // rows inserted per transaction
+	maxUnackedStores   = 1000   // messages published before waiting for their acks
+	failedAttemptCount = 10     // attempts recorded for each failed event or command
 )
 
-// fillStored stores the data of a long-running mesh: settled events, failed ones spread among them with their log, records and dead
-// letters, and failed commands.
+// fillStored stores the data of a long-running mesh: settled events, failed events spread among them, and failed
+// commands. Each failed event has a delivery log, a failure record and a dead letter.
 func (b *bench) fillStored(ctx context.Context) error {
 	every := b.Stored / b.Failures
-	for from := 0; from < b.Stored; from += storeStep {
-		to := min(from+storeStep, b.Stored)
-		if _, err := b.pool.Exec(ctx, b.schemaSQL(fillRows), from, to-1, every, b.Failures, failedTypes[:], b.payload, consumer, failedBy, b.Stored); err != nil {
+	for from := 0; from < b.Stored; from += rowsPerInsert {
+		to := min(from+rowsPerInsert, b.Stored)
+		if _, err := b.pool.Exec(ctx, b.schemaSQL(fillRows), from, to-1, every, b.Failures, failedTypes[:], b.payload, consumer, failedAttemptCount, b.Stored); err != nil {
 			return fmt.Errorf("fill the outbox: %w", err)
 		}
-		b.say("%d events of %d are stored", to, b.Stored)
+		b.logf("%d events of %d are stored", to, b.Stored)
 	}
 	for _, sql := range []string{fillFailures, fillAttempts, fillMeta, `vacuum (analyze) {{schema}}.failure`} {
 		if _, err := b.pool.Exec(ctx, b.schemaSQL(sql)); err != nil {
@@ -55,11 +55,12 @@ func (b *bench) fillStored(ctx context.Context) error {
 	if err := b.store(ctx, b.Commands, b.failedCommand); err != nil {
 		return err
 	}
-	b.say("%d failures and %d commands are stored", b.Failures, b.Commands)
-	return b.settleDisk(ctx)
+	b.logf("%d failures and %d commands are stored", b.Failures, b.Commands)
+	return b.vacuumAndCheckpoint(ctx)
 }
 
-// Failed are the first rows of each so many. Their consumer is the one with a durable.
+// fillRows inserts rows $1 to $2. Every $3-th row is failed, up to $4 rows. Only the failed rows use the consumer that
+// has a durable.
 const fillRows = `
 insert into {{schema}}.outbox (id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, trace_id,
 	status, tracked_status, attempt, retry_count, error_code, error_message, locked_by, locked_at, started_at, duration_ms,
@@ -71,7 +72,7 @@ select md5('bench event ' || n)::uuid, case when failed then $7 else $7 || '-' |
 	case when failed then 'error' end, case when failed then 'order ' || n || ': the ledger is down' end, 'bench', at, at, 1.5, at, at, at, case when not failed then at end
 from (select n, n % $3 = 0 and n / $3 < $4 as failed, now() - ($9::int - n) * interval '10 ms' as at from generate_series($1::int, $2::int) n) x`
 
-// The schema notes a failure when a row is updated.
+// fillFailures updates the failed rows, because the schema records a failure only on an update.
 const fillFailures = `update {{schema}}.outbox set attempt = attempt + 1 where tracked_status = 'failed'`
 
 const fillAttempts = `
@@ -80,7 +81,7 @@ select id, 0, attempt, 'bench', started_at, 1.5, error_code, error_message from 
 
 const fillMeta = `update {{schema}}.meta set relay_low = (select max(seq) + 1 from {{schema}}.outbox)`
 
-// A failedEvent is one that the outbox was filled with.
+// A failedEvent is a failed row that fillStored inserted.
 type failedEvent struct {
 	mesh.Event
 	At time.Time
@@ -103,16 +104,16 @@ func (b *bench) failedEvents(ctx context.Context) ([]failedEvent, error) {
 	return list, nil
 }
 
-// attempts are those that a failure's record keeps.
-func attempts(at time.Time) []mesh.Attempt {
-	return []mesh.Attempt{{Number: failedBy, Instance: "bench", StartedAt: at, Duration: 1500 * time.Microsecond, ErrorCode: mesh.CodeError, ErrorMessage: "the ledger is down"}}
+// failedAttempts returns the attempt history for a failure record or a failed command.
+func failedAttempts(at time.Time) []mesh.Attempt {
+	return []mesh.Attempt{{Number: failedAttemptCount, Instance: "bench", StartedAt: at, Duration: 1500 * time.Microsecond, ErrorCode: mesh.CodeError, ErrorMessage: "the ledger is down"}}
 }
 
 func (b *bench) failureRecord(e *failedEvent) (*nats.Msg, error) {
 	data, err := json.Marshal(mesh.Record{
 		EventID: e.ID, Subscription: consumer, Source: e.Source, Consumer: e.Consumer, EventType: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID,
-		IdempotencyKey: e.IdempotencyKey, TraceID: e.TraceID, Status: mesh.RecordFailed, RetryCount: failedBy, MaxRetries: failedBy, Exhausted: true,
-		ErrorCode: mesh.CodeError, ErrorMessage: "the ledger is down", Attempts: attempts(e.At), CreatedAt: e.At, UpdatedAt: e.At,
+		IdempotencyKey: e.IdempotencyKey, TraceID: e.TraceID, Status: mesh.RecordFailed, RetryCount: failedAttemptCount, MaxRetries: failedAttemptCount, Exhausted: true,
+		ErrorCode: mesh.CodeError, ErrorMessage: "the ledger is down", Attempts: failedAttempts(e.At), CreatedAt: e.At, UpdatedAt: e.At,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("encode a failure record: %w", err)
@@ -123,7 +124,7 @@ func (b *bench) failureRecord(e *failedEvent) (*nats.Msg, error) {
 func (b *bench) deadLetter(e *failedEvent) *nats.Msg {
 	msg := e.Message(b.mesh.Names.DeadSubject(consumer, e.Consumer, e.Type), e.ID+"#"+consumer+"#0")
 	for name, value := range map[string]string{"mesh-subscription": consumer, "mesh-error-code": mesh.CodeError, "mesh-error-message": "the%20ledger%20is%20down",
-		"mesh-died-at": e.At.UTC().Format(time.RFC3339Nano), "mesh-retry-count": fmt.Sprint(failedBy)} {
+		"mesh-died-at": e.At.UTC().Format(time.RFC3339Nano), "mesh-retry-count": fmt.Sprint(failedAttemptCount)} {
 		msg.Header[name] = []string{value}
 	}
 	return msg
@@ -135,9 +136,9 @@ func (b *bench) failedCommand(i int) (*nats.Msg, error) {
 	id := command.CommandID(key)
 	data, err := json.Marshal(command.Command{
 		ID: id, Consumer: "bench-commands", Type: fmt.Sprintf("order.refund-%d", i%20), AggregateType: "order", AggregateID: fmt.Sprintf("ORDER-%d", i/3),
-		IdempotencyKey: key, Payload: b.payload, ContentType: mesh.DefaultContentType, TraceID: fmt.Sprintf("%032x", i/3+1), MaxRetries: failedBy,
-		Status: command.StatusFailed, RetryCount: failedBy, Exhausted: true, ErrorCode: mesh.CodeError, ErrorMessage: "the ledger is down",
-		Attempts: attempts(at), CreatedAt: at, UpdatedAt: at,
+		IdempotencyKey: key, Payload: b.payload, ContentType: mesh.DefaultContentType, TraceID: fmt.Sprintf("%032x", i/3+1), MaxRetries: failedAttemptCount,
+		Status: command.StatusFailed, RetryCount: failedAttemptCount, Exhausted: true, ErrorCode: mesh.CodeError, ErrorMessage: "the ledger is down",
+		Attempts: failedAttempts(at), CreatedAt: at, UpdatedAt: at,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("encode a command: %w", err)
@@ -149,11 +150,11 @@ func commandKey(i int) string { return fmt.Sprintf("%s:order:refund:%d", consume
 
 func commandID(i int) string { return command.CommandID(commandKey(i)) }
 
-// store publishes n messages, some at once.
+// store publishes n messages in groups, and waits for each group's acks.
 func (b *bench) store(ctx context.Context, n int, message func(i int) (*nats.Msg, error)) error {
-	for from := 0; from < n; from += storeMost {
+	for from := 0; from < n; from += maxUnackedStores {
 		var acks []jetstream.PubAckFuture
-		for i := from; i < min(from+storeMost, n); i++ {
+		for i := from; i < min(from+maxUnackedStores, n); i++ {
 			msg, err := message(i)
 			if err != nil {
 				return err

@@ -17,7 +17,7 @@ type Aging struct {
 	Costs []Cost  `json:"cpu,omitempty"`
 }
 
-// Aged is what RunAged measured, and under which conditions. Scripts read the JSON keys.
+// Aged holds the results and conditions of RunAged. Scripts read the JSON keys.
 type Aged struct {
 	Aging
 	MaxRSS  float64 `json:"max_rss_mb" about:"MiB, largest resident size of the relay of the used outbox"`
@@ -28,7 +28,8 @@ type Aged struct {
 	Conditions
 }
 
-// RunAged measures whether Stored settled rows and Waiting unsettled ones slow a backlog down. It needs Events and Rounds.
+// RunAged measures whether old rows slow a backlog down: cfg.Stored settled rows and cfg.Waiting unsettled rows. It
+// needs Events and Rounds.
 func RunAged(ctx context.Context, cfg Config) (Aged, error) {
 	b := newBench(cfg)
 	r := Aged{Settled: cfg.Stored, Waiting: cfg.Waiting, Events: cfg.Events, Rounds: cfg.Rounds}
@@ -36,27 +37,27 @@ func RunAged(ctx context.Context, cfg Config) (Aged, error) {
 		if err := b.fillOld(ctx); err != nil {
 			return fmt.Errorf("fill the outbox: %w", err)
 		}
-		r.Aged, err = b.backlogs(ctx, p)
+		r.Aged, err = b.measureBacklogs(ctx, p)
 		return err
 	}
 	if err := b.measure(ctx, step{"aged", aged}, b.freshStep(&r.Aging)); err != nil {
 		return Aged{}, err
 	}
-	r.MaxRSS, r.Conditions = round(b.peaks["aged"], 1), b.result.Conditions
+	r.MaxRSS, r.Conditions = round(b.peakRSS["aged"], 1), b.result.Conditions
 	return r, nil
 }
 
-// freshStep completes the comparison.
+// freshStep returns the step that measures backlogs in a new outbox and computes the ratio in a.
 func (b *bench) freshStep(a *Aging) step {
 	return step{"fresh", func(ctx context.Context, p *phase) (err error) {
-		a.Fresh, err = b.backlogs(ctx, p)
+		a.Fresh, err = b.measureBacklogs(ctx, p)
 		a.Ratio, a.Costs = round(a.Aged/a.Fresh, 3), b.result.Costs
 		return err
 	}}
 }
 
-// backlogs returns the median end-to-end rate of Rounds backlogs, in an outbox whose rows are all settled or tracked.
-func (b *bench) backlogs(ctx context.Context, p *phase) (float64, error) {
+// measureBacklogs returns the median end-to-end rate of Rounds backlogs. Existing rows must be settled or tracked.
+func (b *bench) measureBacklogs(ctx context.Context, p *phase) (float64, error) {
 	const passOldRows = `update {{schema}}.meta set relay_low = (select coalesce(max(seq), 0) + 1 from {{schema}}.outbox) returning relay_low`
 	var rates []float64
 	for range b.Rounds {
@@ -74,7 +75,7 @@ func (b *bench) backlogs(ctx context.Context, p *phase) (float64, error) {
 	return round(median(rates), 0), nil
 }
 
-// oldRows writes rows $1 to $2; those above $3 wait. Ids ascend and lie in the past, as UUIDv7s do.
+// oldRows inserts rows $1 to $2. Rows above $3 stay pending. Like old UUIDv7s, the ids ascend and sort before new ids.
 const oldRows = `
 insert into {{schema}}.outbox (id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, trace_id,
 	status, tracked_status, settled_at)
@@ -83,7 +84,7 @@ select lpad(to_hex(n), 32, '0')::uuid, case when waits then 'absent-' || n % $5 
 	case when waits then 'pending' else 'dispatched' end, case when waits then 'pending' end, case when not waits then now() end
 from (select n, n > $3 as waits from generate_series($1::int, $2::int) n) x`
 
-// absentConsumers share the rows that wait.
+// absentConsumers is the number of consumers, all without a subscription, that the pending rows belong to.
 const absentConsumers = 20
 
 // fillOld stores the settled and the waiting rows. To take minutes instead of an hour, it packs rows with empty payloads and
@@ -107,19 +108,19 @@ func (b *bench) fillOld(ctx context.Context) error {
 			return err
 		}
 	}
-	b.say("storing %d settled and %d waiting rows", b.Stored, b.Waiting)
+	b.logf("storing %d settled and %d waiting rows", b.Stored, b.Waiting)
 	group, filling := errgroup.WithContext(ctx)
 	group.SetLimit(fillConnections)
-	for from, all := 0, b.Stored+b.Waiting; from < all && filling.Err() == nil; from += storeStep {
+	for from, all := 0, b.Stored+b.Waiting; from < all && filling.Err() == nil; from += rowsPerInsert {
 		group.Go(func() error {
-			_, err := b.pool.Exec(filling, b.schemaSQL(oldRows), from+1, min(from+storeStep, all), b.Stored, consumer, absentConsumers)
+			_, err := b.pool.Exec(filling, b.schemaSQL(oldRows), from+1, min(from+rowsPerInsert, all), b.Stored, consumer, absentConsumers)
 			return err
 		})
 	}
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	b.say("building the indexes")
+	b.logf("building the indexes")
 	for _, s := range shortcuts {
 		if _, err := b.pool.Exec(ctx, s.Undo); err != nil {
 			return err

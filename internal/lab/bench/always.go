@@ -2,9 +2,9 @@ package bench
 
 import "context"
 
-const rawSingleMost = 20_000 // messages, each of which waits for the disk
+const maxRawSingles = 20_000 // fewer than other raw phases, because each message waits for the disk
 
-// Always is what RunAlways measured, and under which conditions. Scripts read the JSON keys.
+// Always holds the results and conditions of RunAlways. Scripts read the JSON keys.
 type Always struct {
 	Ratio     float64 `json:"always_ratio" about:"relay_per_s over raw_batch_per_s"`
 	RawBatch  float64 `json:"raw_batch_per_s" about:"messages published and acked in atomic batches, by a plain publisher"`
@@ -25,7 +25,7 @@ type Always struct {
 func RunAlways(ctx context.Context, cfg Config) (Always, error) {
 	b := newBench(cfg)
 	b.syncAlways = true
-	r := Always{Events: cfg.Events, Batch: rawBatch, AtOnce: rawBatchesAtOnce}
+	r := Always{Events: cfg.Events, Batch: rawBatchSize, AtOnce: maxBatchesInFlight}
 	raw := func(ctx context.Context, p *phase) error { return b.rawAlways(ctx, p, &r) }
 	bare := func(ctx context.Context, p *phase) error {
 		if err := b.allowBatches(ctx); err != nil {
@@ -39,44 +39,44 @@ func RunAlways(ctx context.Context, cfg Config) (Always, error) {
 	r.Ratio, r.BareRatio, r.OfBare = round(b.result.Relay/r.RawBatch, 3), round(r.BareRelay/r.RawBatch, 3), round(b.result.Relay/r.BareRelay, 3)
 	r.RawBatch, r.RawSingle, r.Relay = round(r.RawBatch, 0), round(r.RawSingle, 0), round(b.result.Relay, 0)
 	r.BareRelay = round(r.BareRelay, 0)
-	r.MaxRSS, r.Conditions = round(b.peaks["relay"], 1), b.result.Conditions
+	r.MaxRSS, r.Conditions = round(b.peakRSS["relay"], 1), b.result.Conditions
 	return r, nil
 }
 
-// rawAlways measures what JetStream itself does, in rounds on fresh streams.
+// rawAlways measures plain JetStream publishing, batched and single, on new streams in each round.
 func (b *bench) rawAlways(ctx context.Context, p *phase, r *Always) error {
-	ways := []struct {
+	variants := []struct {
 		run    func(context.Context, int) (float64, error)
 		n      int
 		rates  []float64
 		median *float64
 		name   string
 	}{
-		{run: b.rawBatches, n: min(b.Events, rawMost), median: &r.RawBatch, name: "raw_batch_per_s"},
-		{run: b.rawPublish, n: min(b.Events, rawSingleMost), median: &r.RawSingle, name: "raw_publish_per_s"},
+		{run: b.rawBatches, n: min(b.Events, maxRawMessages), median: &r.RawBatch, name: "raw_batch_per_s"},
+		{run: b.rawPublish, n: min(b.Events, maxRawSingles), median: &r.RawSingle, name: "raw_publish_per_s"},
 	}
 	for range rawRounds {
-		for i := range ways {
+		for i := range variants {
 			if err := b.resetStreams(ctx); err != nil {
 				return err
 			}
 			if err := b.allowBatches(ctx); err != nil {
 				return err
 			}
-			// As for the relay, a durable of the handlers exists when messages come.
+			// Create the handlers' durable first, as in the relay's phase.
 			if err := p.makeDurable(ctx); err != nil {
 				return err
 			}
-			rate, err := ways[i].run(ctx, ways[i].n)
+			rate, err := variants[i].run(ctx, variants[i].n)
 			if err != nil {
 				return err
 			}
-			ways[i].rates = append(ways[i].rates, rate)
+			variants[i].rates = append(variants[i].rates, rate)
 		}
 	}
-	for _, way := range ways {
-		*way.median = median(way.rates)
-		b.say("%s %.0f, the median of %.0f", way.name, *way.median, way.rates)
+	for _, variant := range variants {
+		*variant.median = median(variant.rates)
+		b.logf("%s %.0f, the median of %.0f", variant.name, *variant.median, variant.rates)
 	}
 	return nil
 }

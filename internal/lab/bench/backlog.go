@@ -12,17 +12,18 @@ import (
 	"jetmesh/outbox"
 )
 
-// relay measures a backlog on its way into the stream.
+// relay measures how fast the relay publishes a backlog.
 func (b *bench) relay(ctx context.Context, p *phase) (err error) {
 	b.result.Relay, err = b.publishBacklog(ctx, p, b.Events, p.startRelay)
 	if err != nil {
 		return err
 	}
-	b.say("relay_per_s %.0f", b.result.Relay)
+	b.logf("relay_per_s %.0f", b.result.Relay)
 	return nil
 }
 
-// publishBacklog has a relay publish a backlog of n events while nobody handles it. The rate is the stream's.
+// publishBacklog has a relay publish a backlog of n events while no handler runs. The rate comes from the stream's
+// timestamps.
 func (b *bench) publishBacklog(ctx context.Context, p *phase, n int, startRelay func(context.Context) error) (rate float64, err error) {
 	if err := p.makeDurable(ctx); err != nil {
 		return 0, err
@@ -50,11 +51,11 @@ func (b *bench) publishBacklog(ctx context.Context, p *phase, n int, startRelay 
 	if err := b.awaitRows(ctx, outbox.StatusDispatching); err != nil {
 		return 0, err
 	}
-	// Between the first and the last of N messages lie N-1 of them.
+	// The timestamps of n messages span n-1 intervals.
 	return perSecond(n-1, state.LastTime.Sub(state.FirstTime)), b.checkHeaders(ctx)
 }
 
-// endToEnd measures a backlog on its way through the handlers and back into its rows.
+// endToEnd measures how fast a backlog is published, handled and settled.
 func (b *bench) endToEnd(ctx context.Context, p *phase) error {
 	var handled atomic.Int64
 	err := p.startHandlers(ctx, func(context.Context, mesh.Delivery[[]byte]) error {
@@ -68,11 +69,12 @@ func (b *bench) endToEnd(ctx context.Context, p *phase) error {
 	return err
 }
 
-// settleBacklog has a relay and the handlers, which stand already, take a backlog from its rows and back.
+// settleBacklog writes a backlog, starts a relay, and returns the events settled per second. The handlers must already
+// be running.
 //
-// Rows are not looked at while they are counted: a handler's message is acked when its
-// outcome is stored, and the outcome leaves its stream when the row's settlement is
-// committed. So it is over when the durable owes nothing and the outcomes stream is empty.
+// It does not query the rows during the measurement. A message is acked after its outcome is stored, and an outcome
+// leaves its stream after its row is settled. So the backlog is settled once the durable has no pending or unacked
+// messages and the outcomes stream is empty.
 func (b *bench) settleBacklog(ctx context.Context, p *phase, handled *atomic.Int64, startRelay func(context.Context) error) (rate float64, err error) {
 	if err := b.fill(ctx, p.name, b.Events); err != nil {
 		return 0, err
@@ -110,21 +112,21 @@ func (b *bench) settleBacklog(ctx context.Context, p *phase, handled *atomic.Int
 		return 0, fmt.Errorf("read the backlog's first event: %w", err)
 	}
 	state := events.CachedInfo().State
-	after := func(t time.Time) time.Duration { return t.Sub(first.Time).Round(time.Millisecond) } // the server's clock is this machine's
+	after := func(t time.Time) time.Duration { return t.Sub(first.Time).Round(time.Millisecond) } // the server runs on this machine, so the clocks agree
 	rate = perSecond(b.Events, allSettled.Sub(first.Time))
-	b.say("%s_per_s %.0f: all published after %s, handled after %s, acked after %s, settled after %s",
+	b.logf("%s_per_s %.0f: all published after %s, handled after %s, acked after %s, settled after %s",
 		p.name, rate, after(state.LastTime), after(allHandled), after(allAcked), after(allSettled))
 	if stored := state.LastSeq - before; stored != uint64(b.Events) {
 		return 0, fmt.Errorf("the events stream got %d messages, not %d", stored, b.Events)
 	}
-	left, err := b.countOthers(ctx, outbox.StatusDispatched)
+	left, err := b.countRowsNotIn(ctx, outbox.StatusDispatched)
 	if err == nil && left > 0 {
 		err = fmt.Errorf("all outcomes are applied, but %d rows are not %s", left, outbox.StatusDispatched)
 	}
 	return rate, err
 }
 
-// awaitAcks waits until the handlers' durable owes nothing: each outcome is stored.
+// awaitAcks waits until the handlers' durable has no pending or unacked messages, which means all outcomes are stored.
 func (b *bench) awaitAcks(ctx context.Context) error {
 	return await(ctx, "messages to be acked", 10*time.Millisecond, func() (int, error) {
 		info, err := b.ownerInfo(ctx, consumer)
@@ -135,7 +137,7 @@ func (b *bench) awaitAcks(ctx context.Context) error {
 	})
 }
 
-// awaitOutcomes waits until the outcomes stream is empty: each row is settled.
+// awaitOutcomes waits until the outcomes stream is empty, which means the relay has applied all outcomes.
 func (b *bench) awaitOutcomes(ctx context.Context) error {
 	return await(ctx, "outcomes to be applied", 10*time.Millisecond, func() (int, error) {
 		s, err := b.js.Stream(ctx, b.mesh.Names.OutcomesStream())
@@ -146,8 +148,8 @@ func (b *bench) awaitOutcomes(ctx context.Context) error {
 	})
 }
 
-// countOthers counts the backlog's rows of any other status.
-func (b *bench) countOthers(ctx context.Context, status string) (n int, err error) {
+// countRowsNotIn counts the backlog's rows whose status differs from status.
+func (b *bench) countRowsNotIn(ctx context.Context, status string) (n int, err error) {
 	if err := b.pool.QueryRow(ctx, `select count(*) from `+b.table("outbox")+` where status <> $1 and seq >= $2`, status, b.firstRow).Scan(&n); err != nil {
 		return 0, fmt.Errorf("count rows: %w", err)
 	}
@@ -155,19 +157,19 @@ func (b *bench) countOthers(ctx context.Context, status string) (n int, err erro
 }
 
 func (b *bench) awaitRows(ctx context.Context, status string) error {
-	return await(ctx, "rows to be "+status, 100*time.Millisecond, func() (int, error) { return b.countOthers(ctx, status) })
+	return await(ctx, "rows to be "+status, 100*time.Millisecond, func() (int, error) { return b.countRowsNotIn(ctx, status) })
 }
 
-// stallAfter ends a wait in which nothing moves any more.
-const stallAfter = time.Minute
+// stallTimeout is how long a wait may go without progress before it fails.
+const stallTimeout = time.Minute
 
-// await looks, with pauses, until nothing is left.
-func await(ctx context.Context, what string, pause time.Duration, look func() (left int, err error)) error {
+// await calls remaining at each interval until it returns 0. It fails if the count stays the same for stallTimeout.
+func await(ctx context.Context, what string, interval time.Duration, remaining func() (left int, err error)) error {
 	last, moved := -1, time.Now()
-	tick := time.NewTicker(pause)
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
-		left, err := look()
+		left, err := remaining()
 		switch {
 		case err != nil:
 			return err
@@ -175,8 +177,8 @@ func await(ctx context.Context, what string, pause time.Duration, look func() (l
 			return nil
 		case left != last:
 			last, moved = left, time.Now()
-		case time.Since(moved) > stallAfter:
-			return fmt.Errorf("waited %s in vain for %s: %d left", stallAfter, what, left)
+		case time.Since(moved) > stallTimeout:
+			return fmt.Errorf("waited %s in vain for %s: %d left", stallTimeout, what, left)
 		}
 		select {
 		case <-ctx.Done():

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 )
 
-// Bare is what RunBare measured, and under which conditions. Scripts read the JSON keys.
+// Bare holds the results and conditions of RunBare. Scripts read the JSON keys.
 type Bare struct {
 	BareEndToEndRatio float64 `json:"bare_end_to_end_ratio" about:"bare_end_to_end_per_s over raw_publish_per_s"`
 	BareRelayRatio    float64 `json:"bare_relay_ratio" about:"bare_relay_per_s over raw_publish_per_s"`
@@ -40,16 +40,16 @@ func RunBare(ctx context.Context, cfg Config) (Bare, error) {
 	}, nil
 }
 
-// bareRelay has a bare loop publish a backlog that nobody handles.
-func (b *bench) bareRelay(ctx context.Context, p *phase, way string, rate *float64) (err error) {
-	*rate, err = b.publishBacklog(ctx, p, b.Events, func(ctx context.Context) error { return p.startBareRelay(ctx, way) })
+// bareRelay measures how fast a [BareRelay] publishes a backlog while no handler runs.
+func (b *bench) bareRelay(ctx context.Context, p *phase, mode string, rate *float64) (err error) {
+	*rate, err = b.publishBacklog(ctx, p, b.Events, func(ctx context.Context) error { return p.startBareRelay(ctx, mode) })
 	if err == nil {
-		b.say("%s_per_s %.0f", p.name, *rate)
+		b.logf("%s_per_s %.0f", p.name, *rate)
 	}
 	return err
 }
 
-// bareEndToEnd has bare loops take a backlog from its rows and back.
+// bareEndToEnd measures how fast a [BareRelay] and bareHandlers publish, handle and settle a backlog.
 func (b *bench) bareEndToEnd(ctx context.Context, p *phase) (err error) {
 	var handled atomic.Int64
 	if err := p.startBareHandlers(ctx, &handled, nil); err != nil {
@@ -59,19 +59,19 @@ func (b *bench) bareEndToEnd(ctx context.Context, p *phase) (err error) {
 	return err
 }
 
-// bareLatency has bare loops take single events from a commit to a handler.
+// bareLatency measures the time from commit to handler with a [BareRelay] and bareHandlers.
 func (b *bench) bareLatency(ctx context.Context, p *phase) (err error) {
-	w := newStopwatch(b.scheduled())
+	w := newStopwatch(b.scheduledEvents())
 	if err := p.startBareHandlers(ctx, new(atomic.Int64), w.enter); err != nil {
 		return fmt.Errorf("start bare handlers: %w", err)
 	}
-	if err := p.relayFirst(ctx, w, func(ctx context.Context) error { return p.startBareRelay(ctx, bareListens) }); err != nil {
+	if err := p.startAndProbeRelay(ctx, w, func(ctx context.Context) error { return p.startBareRelay(ctx, bareListens) }); err != nil {
 		return err
 	}
 	b.result.BareLatencyP50, b.result.BareLatencyP99, err = p.timeSchedule(ctx, w)
 	return err
 }
 
-func (p *phase) startBareRelay(ctx context.Context, way string) error {
-	return p.startRelayProcess(ctx, bareReady, "bare-relay", "--way", way)
+func (p *phase) startBareRelay(ctx context.Context, mode string) error {
+	return p.startRelayProcess(ctx, bareReady, "bare-relay", "--way", mode)
 }

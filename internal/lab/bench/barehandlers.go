@@ -17,25 +17,25 @@ import (
 )
 
 const (
-	bareOutcomes     = 500 // ids in a message
-	bareOutcomesWait = 20 * time.Millisecond
+	bareOutcomeBatch  = 500 // event ids per outcome message
+	bareFlushInterval = 20 * time.Millisecond
 )
 
-// bareHandlers are one loop over the messages of the durable that the mesh's handlers would have: each is acked at once and
-// its id remembered, and ids travel back by the hundreds. Of a message whose handling fails or is cut off nothing would be known.
+// bareHandlers is a minimal consumer of the handlers' durable, as a baseline for the mesh. It acks each message at once
+// and publishes the event ids in batches, as outcomes. It records no failures and survives no crash.
 type bareHandlers struct {
 	js      jetstream.JetStream
 	names   mesh.Names
 	fail    context.CancelCauseFunc
 	handled *atomic.Int64
-	enter   func(aggregateID string) error // may be nil
+	enter   func(aggregateID string) error // called for each event; may be nil
 
 	mu     sync.Mutex
-	source string // of the events: there is one
+	source string // the events' source id; a run has only one
 	ids    []string
 }
 
-// startBareHandlers handles messages by a bare loop, until the phase ends.
+// startBareHandlers runs bareHandlers until the phase ends.
 func (p *phase) startBareHandlers(ctx context.Context, handled *atomic.Int64, enter func(aggregateID string) error) error {
 	if err := p.makeDurable(ctx); err != nil {
 		return err
@@ -47,7 +47,7 @@ func (p *phase) startBareHandlers(ctx context.Context, handled *atomic.Int64, en
 	h := &bareHandlers{names: p.mesh.Names, fail: p.fail, handled: handled, enter: enter}
 	p.stops = append(p.stops, func() error { nc.Close(); return nil })
 	h.js, err = jetstream.New(nc,
-		// Handled is what the outcomes stream has: the message was acked long before.
+		// An event counts as handled when its outcome is stored, not at its earlier ack.
 		jetstream.WithPublishAsyncAckHandler(func(_ jetstream.JetStream, msg *nats.Msg, _ *jetstream.PubAck) {
 			h.handled.Add(int64(bytes.Count(msg.Data, []byte("\n")) + 1))
 		}),
@@ -66,7 +66,7 @@ func (p *phase) startBareHandlers(ctx context.Context, handled *atomic.Int64, en
 		return fmt.Errorf("consume: %w", err)
 	}
 	ended := make(chan struct{})
-	p.watch.Go(func() { h.flushLate(ended) })
+	p.watch.Go(func() { h.flushPeriodically(ended) })
 	p.stops = append(p.stops, func() error {
 		cc.Stop()
 		<-cc.Closed()
@@ -89,7 +89,7 @@ func (h *bareHandlers) handle(msg jetstream.Msg) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.source = source
-	if h.ids = append(h.ids, id); len(h.ids) == bareOutcomes {
+	if h.ids = append(h.ids, id); len(h.ids) == bareOutcomeBatch {
 		h.flushLocked()
 	}
 }
@@ -111,9 +111,9 @@ func (h *bareHandlers) flushLocked() {
 	h.ids = h.ids[:0]
 }
 
-// flushLate stores outcomes that do not become a full message within a while.
-func (h *bareHandlers) flushLate(ended <-chan struct{}) {
-	tick := time.NewTicker(bareOutcomesWait)
+// flushPeriodically publishes incomplete batches of outcomes until ended is closed.
+func (h *bareHandlers) flushPeriodically(ended <-chan struct{}) {
+	tick := time.NewTicker(bareFlushInterval)
 	defer tick.Stop()
 	for {
 		select {

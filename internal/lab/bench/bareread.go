@@ -10,7 +10,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// readAll publishes everything that is there.
+// readAll publishes all rows that the outbox has, then returns.
 func (r *BareRelay) readAll(ctx context.Context, publish publishRows) error {
 	for last := int64(0); ; {
 		seqs, messages, err := r.read(ctx, last)
@@ -24,7 +24,7 @@ func (r *BareRelay) readAll(ctx context.Context, publish publishRows) error {
 	}
 }
 
-// listen has writers notify the reading connection, whose statement is planned once, as the relay's is.
+// listen makes writers notify the reading connection. Like the relay, it forces a generic plan for the read.
 func (r *BareRelay) listen(ctx context.Context) error {
 	_, err := r.reader.Exec(ctx, `set plan_cache_mode = force_generic_plan; set enable_seqscan = off; set enable_bitmapscan = off; set jit = off;
 		listen `+pgx.Identifier{string(r.schema) + "_outbox"}.Sanitize()+`; update `+r.table("meta")+` set relay_asleep = true`)
@@ -34,10 +34,10 @@ func (r *BareRelay) listen(ctx context.Context) error {
 	return nil
 }
 
-// readNotified reads after each notification. Commits may overtake each other, but none may roll back.
+// readNotified reads new rows after each notification. It allows for commits out of seq order, but not for rollbacks.
 func (r *BareRelay) readNotified(ctx context.Context, publish publishRows) error {
-	var complete int64        // all rows up to here are published
-	ahead := map[int64]bool{} // published rows after it
+	var complete int64        // all rows up to this seq are published
+	ahead := map[int64]bool{} // published rows above complete
 	for {
 		if _, err := r.reader.WaitForNotification(ctx); err != nil {
 			return fmt.Errorf("wait for a notification: %w", err)
@@ -66,7 +66,7 @@ const bareRows = `select seq, id::text, consumer, event_type, aggregate_type, ag
 
 // read returns the messages of the rows after last. The next read reuses both slices.
 func (r *BareRelay) read(ctx context.Context, last int64) ([]int64, []*nats.Msg, error) {
-	rows, err := r.reader.Query(ctx, r.query, last, bareRead)
+	rows, err := r.reader.Query(ctx, r.query, last, bareReadSize)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read rows: %w", err)
 	}

@@ -18,58 +18,58 @@ import (
 
 // Modes of a bare relay: how it updates a published row.
 const (
-	bareMarks   = "marks"   // it is marked by its ack
-	bareBatches = "batches" // the same, published in atomic batches
-	bareSettles = "settles" // it is settled by what the handlers say, and not marked: one update per event
-	bareListens = "listens" // the same for rows that are written later, which notify it
+	bareMarks   = "marks"   // mark the row as dispatching when JetStream acks its message
+	bareBatches = "batches" // like bareMarks, but publish in atomic batches
+	bareSettles = "settles" // skip the mark and settle the row from its outcome: one update per event
+	bareListens = "listens" // like bareSettles, but wait for notifications of new rows
 
-	bareReady = "jetmesh bare-relay: ready"
-	bareRead  = 1000 // rows at once, and messages of an atomic batch
-	bareReads = 1024 // that may wait for their update
+	bareReady      = "jetmesh bare-relay: ready"
+	bareReadSize   = 1000 // rows per read, and messages per atomic batch
+	maxQueuedReads = 1024 // batches that may wait for their update
 )
 
-// A BareRelay is the loop that a relay is at heart, in a process of its own: it reads rows by their number, publishes them and
-// updates them. It has no lease, finds no row that commits late, repeats nothing and gives up at the first error; so it shows
-// what the mesh's guarantees cost.
+// A BareRelay is a minimal relay that runs in a child process: it reads rows in seq order, publishes them and updates
+// them. It has no lease, misses rows that commit late, never retries and stops at the first error. Comparing it with
+// the real relay shows what the mesh's guarantees cost.
 type BareRelay struct {
 	DatabaseURL, NATSURL string
-	Output               io.Writer // gets a line when the relay is ready
+	Output               io.Writer // receives a line when the relay is ready
 
-	way    string
+	mode   string
 	schema outbox.Schema
 	names  mesh.Names
 	nc     *nats.Conn
-	source string // of the outbox
+	source string // the outbox's source id
 	reader *pgx.Conn
 	writer *pgx.Conn
-	acked  chan []published
+	acked  chan []publishedRow
 
-	query    string // of the reads
-	seqs     [bareRead]int64
-	messages [bareRead]*nats.Msg
+	query    string // SQL that reads the next rows
+	seqs     [bareReadSize]int64
+	messages [bareReadSize]*nats.Msg
 }
 
-// published is a row in the stream.
-type published struct {
+// A publishedRow links a row to its message in the stream.
+type publishedRow struct {
 	seq       int64
 	streamSeq uint64
 }
 
-// Flags are those of the command that runs it.
+// Flags returns the flags of `jetmesh bare-relay`, and the value of its --cpu-profile flag.
 func (r *BareRelay) Flags() (flags *flag.FlagSet, profile *string) {
 	flags = flag.NewFlagSet("bare-relay", flag.ContinueOnError)
-	flags.SetOutput(io.Discard) // the error tells
-	flags.StringVar(&r.way, "way", "", "marks, batches, settles or listens")
+	flags.SetOutput(io.Discard) // Parse returns the error
+	flags.StringVar(&r.mode, "way", "", "marks, batches, settles or listens")
 	flags.Func("schema", "of the outbox", func(s string) error { r.schema = outbox.Schema(s); return nil })
 	flags.Func("prefix", "of the mesh", func(s string) (err error) { r.names, err = mesh.NewNames(s); return err })
 	return flags, flags.String("cpu-profile", "", "file to write a profile to")
 }
 
-// Run publishes the rows that are there, and updates them until ctx ends.
+// Run publishes and updates the outbox's rows until ctx ends.
 func (r *BareRelay) Run(ctx context.Context) error {
 	err := r.run(ctx)
 	if ctx.Err() != nil {
-		return nil // as it should
+		return nil // a normal shutdown
 	}
 	return fmt.Errorf("bare relay: %w", err)
 }
@@ -110,7 +110,7 @@ func (r *BareRelay) run(ctx context.Context) (err error) {
 	}
 	work.Go(func() error { return update(ctx) })
 	read := r.readAll
-	if r.way == bareListens {
+	if r.mode == bareListens {
 		if err := r.listen(ctx); err != nil {
 			return err
 		}
@@ -121,35 +121,36 @@ func (r *BareRelay) run(ctx context.Context) (err error) {
 	return work.Wait()
 }
 
-// prepare returns the two loops beside the reading.
+// prepare returns the update loop and the publish function for the relay's mode.
 func (r *BareRelay) prepare(ctx context.Context, fail func(error)) (update func(context.Context) error, publish publishRows, err error) {
-	r.acked, r.query = make(chan []published, bareReads), r.schema.SQL(bareRows)
+	r.acked, r.query = make(chan []publishedRow, maxQueuedReads), r.schema.SQL(bareRows)
 	update = r.markAll
 	if r.settles() {
 		update = r.settleAll
 	}
-	switch r.way {
+	switch r.mode {
 	case bareMarks, bareSettles, bareListens:
-		publish, err = r.singly(fail)
+		publish, err = r.singlePublisher(fail)
 	case bareBatches:
-		publish, err = r.inBatches(fail)
+		publish, err = r.batchPublisher(fail)
 	default:
-		err = fmt.Errorf("there is no way %q", r.way)
+		err = fmt.Errorf("there is no way %q", r.mode)
 	}
 	return update, publish, err
 }
 
-func (r *BareRelay) settles() bool { return r.way == bareSettles || r.way == bareListens }
+func (r *BareRelay) settles() bool { return r.mode == bareSettles || r.mode == bareListens }
 
 type publishRows func(ctx context.Context, seqs []int64, messages []*nats.Msg) error
 
-// singly publishes message after message. Their acks come in their order, as a server with one stream's leader sends them.
-func (r *BareRelay) singly(fail func(error)) (publishRows, error) {
+// singlePublisher returns a function that publishes each message asynchronously. It requires acks in publish order,
+// which a single stream leader provides.
+func (r *BareRelay) singlePublisher(fail func(error)) (publishRows, error) {
 	room := make(chan struct{}, maxInFlight)
-	sent := make(chan []published, bareReads)
-	var open []published
+	sent := make(chan []publishedRow, maxQueuedReads)
+	var open []publishedRow
 	acks := 0
-	last := uint64(0) // message that was acked
+	last := uint64(0) // stream sequence of the latest ack
 	js, err := jetstream.New(r.nc, jetstream.WithPublishAsyncMaxPending(maxInFlight+1),
 		jetstream.WithPublishAsyncAckHandler(func(_ jetstream.JetStream, _ *nats.Msg, ack *jetstream.PubAck) {
 			<-room
@@ -191,10 +192,10 @@ func (r *BareRelay) singly(fail func(error)) (publishRows, error) {
 	}, nil
 }
 
-// inBatches publishes each read as an atomic batch. Their acks come in their order.
-func (r *BareRelay) inBatches(fail func(error)) (publishRows, error) {
+// batchPublisher returns a function that publishes its rows as one atomic batch. It requires acks in publish order.
+func (r *BareRelay) batchPublisher(fail func(error)) (publishRows, error) {
 	inbox := r.nc.NewInbox()
-	sent := make(chan []published, rawBatchesAtOnce)
+	sent := make(chan []publishedRow, maxBatchesInFlight)
 	_, err := r.nc.Subscribe(inbox+".*", func(msg *nats.Msg) {
 		last, err := batchAck(msg)
 		if err != nil {
@@ -214,7 +215,7 @@ func (r *BareRelay) inBatches(fail func(error)) (publishRows, error) {
 		markBatch(messages)
 		messages[len(messages)-1].Reply = fmt.Sprintf("%s.%d", inbox, len(messages))
 		select {
-		case sent <- rowsOf(seqs): // as many as may be on their way
+		case sent <- rowsOf(seqs): // blocks while too many batches are in flight
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -227,8 +228,8 @@ func (r *BareRelay) inBatches(fail func(error)) (publishRows, error) {
 	}, nil
 }
 
-func rowsOf(seqs []int64) []published {
-	rows := make([]published, len(seqs))
+func rowsOf(seqs []int64) []publishedRow {
+	rows := make([]publishedRow, len(seqs))
 	for i, seq := range seqs {
 		rows[i].seq = seq
 	}

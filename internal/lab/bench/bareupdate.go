@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// markAll marks rows as they were read, a thousand at a time, and does not wait for the disk.
+// markAll marks acked rows as dispatching, one update per read batch, with asynchronous commits.
 func (r *BareRelay) markAll(ctx context.Context) error {
 	if _, err := r.writer.Exec(ctx, "set synchronous_commit = off"); err != nil {
 		return fmt.Errorf("mark rows: %w", err)
@@ -17,7 +17,7 @@ func (r *BareRelay) markAll(ctx context.Context) error {
 	update := `update ` + r.table("outbox") + ` o set status = 'dispatching', stream_seq = u.stream_seq, published_at = now(), updated_at = now()
 		from unnest($1::bigint[], $2::bigint[]) as u (seq, stream_seq) where o.seq = u.seq and o.status = 'pending'`
 	for {
-		var rows []published
+		var rows []publishedRow
 		select {
 		case rows = <-r.acked:
 		case <-ctx.Done():
@@ -33,10 +33,9 @@ func (r *BareRelay) markAll(ctx context.Context) error {
 	}
 }
 
-// settleAll settles the rows that the handlers name, by one update for all messages that are there, and acks these
-// afterwards.
+// settleAll consumes outcome messages, settles the rows of several messages in one update, and then acks the messages.
 func (r *BareRelay) settleAll(ctx context.Context) error {
-	const atOnce = 8 // messages
+	const atOnce = 8 // outcome messages per update
 	js, err := jetstream.New(r.nc)
 	if err != nil {
 		return fmt.Errorf("open JetStream: %w", err)

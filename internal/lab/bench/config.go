@@ -9,57 +9,58 @@ import (
 	"jetmesh/outbox"
 )
 
-// Config of a run. Required are Executable, NATSConf, Schema, Prefix, Payload, Progress, and what the run's own
-// function names.
+// Config configures a benchmark. Every benchmark needs Executable, NATSConf, Schema, Prefix, Payload and Progress. Each
+// Run function lists the other fields that it needs.
 type Config struct {
-	Executable    string        // jetmesh itself: it runs again as the NATS server and as the relay
+	Executable    string        // path of jetmesh, which is started as the NATS server and as the relay
 	NATSConf      []byte        // configuration of the NATS server
-	DatabaseURL   string        // server in which a database for the run is made; default: a private one
-	Schema        outbox.Schema // of the outbox
-	Prefix        string        // of the mesh
-	Events        int           // in each throughput phase
-	Payload       int           // bytes, at least 2
-	Rate          int           // events per second, where they are written by a schedule
-	Duration      time.Duration // of a schedule, after its warm-up; of each way in a round of writers or sagas
-	Interval      time.Duration // the part of a schedule that gets figures of its own
-	Silence       time.Duration // after the latency phase, before one more event; default: none is written
-	Connections   int           // that writers use; sagas at once; requests at once to a receiver of webhooks
-	Rounds        int           // of writers; of sagas; of webhooks; of an end-to-end run without and with an admin API
+	DatabaseURL   string        // server on which the run creates its database; default: a private server
+	Schema        outbox.Schema // Postgres schema of the outbox
+	Prefix        string        // prefix of the mesh's streams and subjects
+	Events        int           // events in each throughput phase
+	Payload       int           // payload size in bytes, at least 2
+	Rate          int           // events per second in phases with a fixed rate
+	Duration      time.Duration // length of a fixed-rate phase without warm-up, or of each variant in a round
+	Interval      time.Duration // length of each separately reported part of RunSteady
+	Silence       time.Duration // idle time after the latency phase, before one more event; 0 skips that event
+	Connections   int           // concurrent writers, sagas or webhook requests
+	Rounds        int           // how often a comparison is repeated
 	Stored        int           // events in the outbox before the measurement
-	Failures      int           // of them failed
-	Commands      int           // beside them, failed
-	Requests      int           // to an admin API, of each kind
-	Subscriptions int           // of a large mesh,
-	Ordered       int           // of these
-	Processes     int           // that run them,
-	Databases     int           // with an outbox each
+	Failures      int           // how many of the Stored events have failed
+	Commands      int           // failed compensation commands stored before the measurement
+	Requests      int           // admin API requests of each kind
+	Subscriptions int           // subscriptions in RunSize
+	Ordered       int           // how many of the Subscriptions are ordered
+	Processes     int           // simulated processes that run the Subscriptions
+	Databases     int           // databases in RunSize, each with an outbox and a relay
 	Waiting       int           // rows whose consumers have no subscription
-	Phases        []string      // of Run; default DefaultPhases
-	Concurrency   int           // of the handlers; default DefaultConcurrency
-	SharedBuffers int           // MiB, of the private Postgres; default: Postgres's own
-	RoundTrip     time.Duration // added between both servers and the writers, relays and handlers; default: no proxy
-	Profiles      string        // folder for profiles of the processor's time; default: none are written
-	Progress      io.Writer     // a line for what happens and for each figure
+	Phases        []string      // phases that Run measures; default DefaultPhases
+	Concurrency   int           // handlers that run at once; default DefaultConcurrency
+	SharedBuffers int           // shared_buffers of the private Postgres in MiB; default: Postgres's own
+	RoundTrip     time.Duration // latency added between the servers and their clients; default: none
+	Profiles      string        // folder for CPU profiles; default: no profiles
+	Progress      io.Writer     // receives a line for each step and each result
 	Logger        zerolog.Logger
 }
 
 const (
 	consumer = "bench"
 
-	// gcPercent is what docs/speed.md advises for processes with a small heap: of this one, with its raw loops and handlers.
+	// gcPercent is the GOGC of this process, which runs the raw loops and handlers. docs/speed.md advises this value
+	// for processes with a small heap.
 	gcPercent = 400
 
-	// DefaultConcurrency is how many handlers run at once, and how many messages are fetched
-	// ahead: handlers that do nothing end at once, so it is the prefetch that counts.
+	// DefaultConcurrency is how many handlers run at once, and how many messages are prefetched. The handlers return
+	// immediately, so only the prefetch affects the results.
 	DefaultConcurrency = 512
 
 	insertConnections = 16
 	fillConnections   = 2
-	insertMost        = 20_000 // transactions; more would only take longer
+	maxInserts        = 20_000 // more transactions would only take longer
 	rawRounds         = 3
-	rawMost           = 200_000 // messages, which are made in memory
+	maxRawMessages    = 200_000 // limited because all messages are built in memory first
 
-	// What a relay has in flight by default.
+	// These limits match the relay's defaults.
 	maxInFlight   = 4096
 	bytesInFlight = 64 << 20
 )

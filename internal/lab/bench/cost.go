@@ -9,7 +9,7 @@ import (
 // Cost is the CPU time of one event in each process, in microseconds. It varies less than a rate on a shared machine.
 type Cost struct {
 	Phase    string  `json:"phase"`
-	Postgres float64 `json:"postgres_cpu_us"` // 0 with a given server
+	Postgres float64 `json:"postgres_cpu_us"` // 0 unless the run started Postgres itself
 	NATS     float64 `json:"nats_cpu_us"`
 	Relay    float64 `json:"relay_cpu_us"`
 	Handlers float64 `json:"handlers_cpu_us"` // this process, which also runs the delaying proxies
@@ -20,7 +20,7 @@ type Cost struct {
 // Only Linux reports these times; elsewhere it records nothing.
 func (p *phase) startMetered(ctx context.Context, startRelay func(context.Context) error) (record func(events int), err error) {
 	before, errBefore := p.cpuTimes()
-	ownBefore := ownProcessorTime() // between the scans of /proc, which take time themselves
+	ownBefore := ownProcessorTime() // read after the scan of /proc, which uses CPU time itself
 	if err := startRelay(ctx); err != nil {
 		return nil, err
 	}
@@ -29,7 +29,7 @@ func (p *phase) startMetered(ctx context.Context, startRelay func(context.Contex
 		after, errAfter := p.cpuTimes()
 		relay, errRelay := processorTime(p.relayProcess.cmd.Process.Pid)
 		if err := cmp.Or(errBefore, errAfter, errRelay); err != nil {
-			p.say("no CPU times: %v", err)
+			p.logf("no CPU times: %v", err)
 			return
 		}
 		each := func(d time.Duration) float64 { return round(float64(d.Microseconds())/float64(events), 1) }

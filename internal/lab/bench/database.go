@@ -18,7 +18,7 @@ import (
 	"jetmesh/internal/devserver/postgres"
 )
 
-// Durability are the settings without which a commit does not wait for the disk.
+// Durability holds the Postgres settings that make a commit wait for the disk.
 type Durability struct {
 	Fsync             string `json:"fsync" about:"Postgres setting"`
 	SynchronousCommit string `json:"synchronous_commit" about:"Postgres setting"`
@@ -38,7 +38,7 @@ func (b *bench) startPostgres(ctx context.Context, dir string) error {
 	server, whose := b.DatabaseURL, "the given server"
 	if server == "" {
 		settings := map[string]string{}
-		if b.Databases > 0 { // each with a relay's pool and a connection of the run
+		if b.Databases > 0 { // each database needs a relay's pool and one more connection
 			settings["max_connections"] = strconv.Itoa(100 + 6*b.Databases)
 		}
 		if b.SharedBuffers > 0 {
@@ -77,13 +77,13 @@ func (b *bench) startPostgres(ctx context.Context, dir string) error {
 	if err := b.pool.QueryRow(ctx, settings).Scan(&found.PostgresVersion, &found.SharedBuffers, &d.Fsync, &d.SynchronousCommit, &d.FullPageWrites); err != nil {
 		return fmt.Errorf("read Postgres's settings: %w", err)
 	}
-	found.PostgresVersion, _, _ = strings.Cut(found.PostgresVersion, " ") // the rest names the package
-	b.say("Postgres %s, %s: fsync %s, synchronous_commit %s, full_page_writes %s",
+	found.PostgresVersion, _, _ = strings.Cut(found.PostgresVersion, " ") // drop the distribution's suffix
+	b.logf("Postgres %s, %s: fsync %s, synchronous_commit %s, full_page_writes %s",
 		found.PostgresVersion, whose, d.Fsync, d.SynchronousCommit, d.FullPageWrites)
 	return d.check()
 }
 
-// openPool opens a pool that is closed with the run.
+// openPool opens a pool that is closed when the run ends.
 func (b *bench) openPool(ctx context.Context, url string) (*pgxpool.Pool, error) {
 	cfg, err := pgxpool.ParseConfig(url)
 	if err != nil {
@@ -94,17 +94,17 @@ func (b *bench) openPool(ctx context.Context, url string) (*pgxpool.Pool, error)
 	if err != nil {
 		return nil, fmt.Errorf("connect to Postgres: %w", err)
 	}
-	b.atEnd(pool.Close)
+	b.closeAtEnd(pool.Close)
 	return pool, nil
 }
 
 // errUnreadableURL hides the parser's error: it may hold a password.
 var errUnreadableURL = errors.New("the database URL cannot be parsed")
 
-// withDatabase is a URL, or a list of keywords, for another database of the same server.
+// withDatabase changes the database in a Postgres URL or keyword/value string.
 func withDatabase(server, name string) (string, error) {
 	if !strings.HasPrefix(server, "postgres://") && !strings.HasPrefix(server, "postgresql://") {
-		return server + " dbname=" + name, nil // the last one counts
+		return server + " dbname=" + name, nil // the last dbname wins
 	}
 	u, err := url.Parse(server)
 	if err != nil {
@@ -118,7 +118,8 @@ func withDatabase(server, name string) (string, error) {
 	return u.String(), nil
 }
 
-// execute runs a statement on its own connection, and waits for it once it is sent: a cancelled statement has an unknown outcome.
+// execute runs a statement on a new connection. Once connected, it ignores cancellation, because the outcome of a
+// cancelled statement is unknown.
 func execute(ctx context.Context, server, statement string) error {
 	conn, err := pgx.Connect(ctx, server)
 	if parse := (*pgconn.ParseConfigError)(nil); errors.As(err, &parse) {
@@ -136,7 +137,7 @@ func execute(ctx context.Context, server, statement string) error {
 	return nil
 }
 
-// resetOutbox makes the schema anew.
+// resetOutbox drops and recreates the outbox's schema.
 func (b *bench) resetOutbox(ctx context.Context) error {
 	conn, err := b.pool.Acquire(ctx)
 	if err != nil {
@@ -150,8 +151,8 @@ func (b *bench) resetOutbox(ctx context.Context) error {
 	return b.Schema.Migrate(ctx, conn.Conn())
 }
 
-// settleDisk leaves Postgres no work of the past to do while something is measured.
-func (b *bench) settleDisk(ctx context.Context) error {
+// vacuumAndCheckpoint does Postgres's pending background work now, so that it does not disturb the next measurement.
+func (b *bench) vacuumAndCheckpoint(ctx context.Context) error {
 	command := "vacuum (analyze) "
 	if b.noVacuum {
 		command = "analyze "
@@ -161,7 +162,7 @@ func (b *bench) settleDisk(ctx context.Context) error {
 	}
 	_, err := b.pool.Exec(ctx, "checkpoint")
 	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "42501" { // insufficient_privilege
-		b.say("no checkpoint: the database's user may not take one")
+		b.logf("no checkpoint: the database's user may not take one")
 		return nil
 	}
 	if err != nil {
@@ -170,12 +171,12 @@ func (b *bench) settleDisk(ctx context.Context) error {
 	return nil
 }
 
-// table is a table of the outbox, for SQL.
+// table returns the quoted, schema-qualified name of an outbox table.
 func (b *bench) table(name string) string { return pgx.Identifier{string(b.Schema), name}.Sanitize() }
 
 func (b *bench) quotedSchema() string { return pgx.Identifier{string(b.Schema)}.Sanitize() }
 
-// schemaSQL writes the schema's name into a statement.
+// schemaSQL replaces {{schema}} in a statement with the quoted schema name.
 func (b *bench) schemaSQL(statement string) string {
 	return strings.ReplaceAll(statement, "{{schema}}", b.quotedSchema())
 }

@@ -27,12 +27,12 @@ func (b *bench) connectService(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.atEnd(toPostgres.Close)
+	b.closeAtEnd(toPostgres.Close)
 	toNATS, natsURL, err := delay.NATS(b.nats.URL(), b.RoundTrip)
 	if err != nil {
 		return err
 	}
-	b.atEnd(toNATS.Close)
+	b.closeAtEnd(toNATS.Close)
 	pool, err := b.openPool(ctx, databaseURL)
 	if err != nil {
 		return err
@@ -48,10 +48,10 @@ func (b *bench) connectService(ctx context.Context) error {
 		pings[i] = measure.Milliseconds(time.Since(began))
 	}
 	b.result.RoundTrip = round(median(pings), 2)
-	b.say("both servers are %s away: a ping takes %.2f ms", b.RoundTrip, b.result.RoundTrip)
+	b.logf("both servers are %s away: a ping takes %.2f ms", b.RoundTrip, b.result.RoundTrip)
 	return nil
 }
 
-func (b *bench) atEnd(fn func()) {
+func (b *bench) closeAtEnd(fn func()) {
 	b.closers = append(b.closers, func() error { fn(); return nil })
 }

@@ -2,9 +2,9 @@
 // a child process over TCP loopback, the relay as `jetmesh serve` in a process of its own,
 // and handlers in this process through mesh.Mesh.
 //
-// What the clock of each figure covers, for N events:
+// What each figure measures, for N events:
 //
-//	raw_publish_per_s  N messages that were built before, with the headers of an event and
+//	raw_publish_per_s  N messages built in advance, with the headers of an event and
 //	                   its message id: from the first asynchronous publish to the last ack.
 //	                   As many in flight as a relay has. Median of three rounds, which alternate
 //	                   with the compared phases; N is at most 200,000 here.
@@ -15,7 +15,7 @@
 //	relay_per_s        a committed backlog of N rows, whose consumer has a durable and no
 //	                   handler: from the moment the server stores the first message to the
 //	                   moment it stores the last, by the server's clock. The acks are
-//	                   confirmed afterwards: the relay marks each row it got one for.
+//	                   confirmed afterwards: the relay marks each acked row.
 //	end_to_end_per_s   the same with handlers that do nothing: from the first message
 //	                   stored to the commit that settles the last row.
 //	latency_*_ms       events at a steady rate: from the return of the commit to the entry
@@ -29,7 +29,7 @@
 //	                   Median of 15 pairs of turns. No relay runs.
 //	once_per_s         a backlog of at most 20,000 events, with default settings: from the
 //	ordered_per_s      first handler to the last, or for Duration if that is shorter.
-//	start_s            from connecting to NATS until 20 new subscriptions all ask for messages.
+//	start_s            from connecting to NATS until 20 new subscriptions all pull messages.
 //	takeover*_s        from the signal to a relay that has just drained N events until a
 //	                   standby has brought a new event to its handler. The standby has just
 //	                   asked for the lease, so it waits a whole interval for its next try.

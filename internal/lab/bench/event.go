@@ -7,8 +7,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// event is the i-th event of a phase, as a service would write it: with an idempotency key,
-// which costs a header and an entry in a unique index.
+// event returns the i-th event of a phase. Like a service's events, it has an idempotency key, which costs a header and
+// an entry in a unique index.
 func (b *bench) event(phase string, i int) mesh.Event {
 	return mesh.Event{
 		Consumer: consumer, Type: "order.created", AggregateType: "order", AggregateID: fmt.Sprintf("ORDER-%d", i),
@@ -17,8 +17,8 @@ func (b *bench) event(phase string, i int) mesh.Event {
 	}
 }
 
-// payload is a JSON document of the given size, at least 2 bytes, that does not compress
-// well: Postgres compresses what is larger than 2 kB.
+// payload returns a JSON string of size bytes, at least 2. Its letters are random, because Postgres compresses values
+// larger than 2 kB.
 func payload(size int) []byte {
 	const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 	random := rand.New(rand.NewPCG(1, 2))

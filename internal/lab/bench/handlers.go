@@ -10,8 +10,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// startHandlers runs fn for every event, until the phase ends. It returns when the durable
-// exists and waits for messages.
+// startHandlers runs fn for every event until the phase ends. It returns once the subscription is pulling messages.
 func (p *phase) startHandlers(ctx context.Context, fn mesh.Handler) error {
 	stop, err := p.runHandlers(ctx, fn)
 	if err == nil {
@@ -20,7 +19,7 @@ func (p *phase) startHandlers(ctx context.Context, fn mesh.Handler) error {
 	return err
 }
 
-// makeDurable leaves the handlers' durable behind, without handlers.
+// makeDurable creates the handlers' durable, by starting a subscription and stopping it again.
 func (p *phase) makeDurable(ctx context.Context) error {
 	stop, err := p.runHandlers(ctx, func(context.Context, mesh.Delivery[[]byte]) error {
 		return errors.New("there is no event yet")
@@ -39,7 +38,7 @@ func (p *phase) runHandlers(ctx context.Context, fn mesh.Handler) (stop func() e
 	})
 }
 
-// runSubscription runs the events' owner on a separate mesh.
+// runSubscription runs the subscription that owns the benchmark's events, in a separate Mesh.
 func (p *phase) runSubscription(ctx context.Context, subscribe func(*mesh.Mesh) mesh.Subscription) (stop func() error, err error) {
 	if stop, err = p.runMesh(ctx, func(m *mesh.Mesh) { m.Handle(subscribe(m)) }); err != nil {
 		return nil, err
@@ -80,7 +79,7 @@ func (p *phase) runMesh(ctx context.Context, register func(*mesh.Mesh)) (stop fu
 	}), nil
 }
 
-// awaitPull waits until a subscription asks for messages.
+// awaitPull waits until the subscription's durable has a waiting pull request.
 func (b *bench) awaitPull(ctx context.Context, name string) error {
 	return await(ctx, "the handlers to begin", 5*time.Millisecond, func() (int, error) {
 		info, err := b.ownerInfo(ctx, name)

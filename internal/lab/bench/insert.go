@@ -12,7 +12,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// insert measures transactions of one event each.
+// insert measures the rate of transactions that write one event each.
 func (b *bench) insert(ctx context.Context, _ *phase) (err error) {
 	if err := b.warmPool(ctx); err != nil {
 		return err
@@ -23,17 +23,17 @@ func (b *bench) insert(ctx context.Context, _ *phase) (err error) {
 	if _, err := commit("warm", insertConnections); err != nil { // prepares the statement
 		return err
 	}
-	if err := b.settleDisk(ctx); err != nil {
+	if err := b.vacuumAndCheckpoint(ctx); err != nil {
 		return err
 	}
-	if b.result.Insert, err = commit("insert", min(b.Events, insertMost)); err != nil {
+	if b.result.Insert, err = commit("insert", min(b.Events, maxInserts)); err != nil {
 		return err
 	}
-	b.say("insert_per_s %.0f", b.result.Insert)
+	b.logf("insert_per_s %.0f", b.result.Insert)
 	return nil
 }
 
-// warmPool opens the service's connections before a clock starts.
+// warmPool opens the pool's connections, so that measurements do not include connecting.
 func (b *bench) warmPool(ctx context.Context) error {
 	for range insertConnections {
 		conn, err := b.service.pool.Acquire(ctx)
@@ -79,13 +79,13 @@ func (b *bench) write(ctx context.Context, db beginner, e mesh.Event) error {
 
 // fill commits a backlog of n events.
 func (b *bench) fill(ctx context.Context, phase string, n int) error {
-	first := int(b.firstRow) // keeps the keys of several backlogs apart
+	first := int(b.firstRow) // keeps idempotency keys unique across backlogs
 	return b.fillWith(ctx, n, func(i int) mesh.Event { return b.event(phase, first+i) })
 }
 
 func (b *bench) fillWith(ctx context.Context, n int, event func(i int) mesh.Event) error {
-	const most, mostBytes = 500, 8 << 20
-	batch := max(1, min(most, mostBytes/b.Payload))
+	const maxEvents, maxBytes = 500, 8 << 20
+	batch := max(1, min(maxEvents, maxBytes/b.Payload))
 	group, filling := errgroup.WithContext(ctx)
 	group.SetLimit(fillConnections)
 	for from := 0; from < n && filling.Err() == nil; from += batch {
@@ -103,6 +103,6 @@ func (b *bench) fillWith(ctx context.Context, n int, event func(i int) mesh.Even
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	b.say("a backlog of %d events is committed", n)
-	return b.settleDisk(ctx)
+	b.logf("a backlog of %d events is committed", n)
+	return b.vacuumAndCheckpoint(ctx)
 }

@@ -15,10 +15,10 @@ import (
 	"jetmesh/mesh"
 )
 
-// warmUp is the time at the beginning of the latency phase that does not count.
+// warmUp is the time at the start of the latency phase that is left out of the results.
 const warmUp = time.Second
 
-// stopwatch notes when events were committed and when their handlers were entered.
+// stopwatch records when each event was committed and when its handler started.
 type stopwatch struct {
 	base               time.Time
 	committed, entered []atomic.Int64 // nanoseconds since base; 0: not yet
@@ -38,7 +38,7 @@ func (w *stopwatch) handle(_ context.Context, d mesh.Delivery[[]byte]) error {
 	return nil
 }
 
-// enter notes that a handler began. Of an event that is delivered twice, the first time counts.
+// enter records that an event's handler started. It ignores redeliveries.
 func (w *stopwatch) enter(aggregateID string) error {
 	now := time.Since(w.base)
 	_, number, _ := strings.Cut(aggregateID, "-")
@@ -52,82 +52,85 @@ func (w *stopwatch) enter(aggregateID string) error {
 	return nil
 }
 
-func (w *stopwatch) left() (int, error) { return int(w.missing.Load()), nil }
+func (w *stopwatch) unhandled() (int, error) { return int(w.missing.Load()), nil }
 
-// of is the latency of an event that was handled: 0 if its handler was faster than the answer to the commit.
-func (w *stopwatch) of(i int) time.Duration {
+// latency returns the time from commit to handler for event i, or 0 if the handler started before the commit returned.
+func (w *stopwatch) latency(i int) time.Duration {
 	return time.Duration(max(0, w.entered[i].Load()-w.committed[i].Load()))
 }
 
-// latencies are those of the events from one to before another, in order of size.
+// latencies returns the sorted latencies of the events in [from, to).
 func (w *stopwatch) latencies(from, to int) []time.Duration {
 	all := make([]time.Duration, 0, to-from)
 	for i := from; i < to; i++ {
-		all = append(all, w.of(i))
+		all = append(all, w.latency(i))
 	}
 	slices.Sort(all)
 	return all
 }
 
-// awaitHandled waits for one event.
+// awaitHandled waits until the handler of event i has started.
 func (w *stopwatch) awaitHandled(ctx context.Context, i int) error {
 	return await(ctx, fmt.Sprintf("event %d to be handled", i), time.Millisecond, func() (int, error) {
 		return int(1 - min(1, w.entered[i].Load())), nil
 	})
 }
 
-// latency measures single events on their way from a commit to a handler. Their schedule does
-// not wait for slow ones.
+// latency measures the time from commit to handler. Events are written at a fixed rate, even if earlier events are
+// slow.
 func (b *bench) latency(ctx context.Context, p *phase) (err error) {
 	silent := 0
 	if b.Silence > 0 {
 		silent = 1
 	}
-	w := newStopwatch(b.scheduled() + silent)
+	w := newStopwatch(b.scheduledEvents() + silent)
 	if err := p.startTimed(ctx, w); err != nil {
 		return err
 	}
 	if b.result.LatencyP50, b.result.LatencyP99, err = p.timeSchedule(ctx, w); err != nil || silent == 0 {
 		return err
 	}
-	return b.breakSilence(ctx, w, b.scheduled())
+	return b.measureAfterSilence(ctx, w, b.scheduledEvents())
 }
 
-// warm is the number of events that do not count. Event 0 shows that the relay works; only then does the schedule begin.
-func (b *bench) warm() int { return 1 + int(warmUp.Seconds()*float64(b.Rate)) }
+// warmUpEvents returns how many events are left out of the results. They include event 0, which checks that the relay
+// is running before the schedule begins.
+func (b *bench) warmUpEvents() int { return 1 + int(warmUp.Seconds()*float64(b.Rate)) }
 
-func (b *bench) scheduled() int { return b.warm() + max(1, int(b.Duration.Seconds()*float64(b.Rate))) }
+func (b *bench) scheduledEvents() int {
+	return b.warmUpEvents() + max(1, int(b.Duration.Seconds()*float64(b.Rate)))
+}
 
 // timeSchedule writes the scheduled events, and returns their latencies in milliseconds.
 func (p *phase) timeSchedule(ctx context.Context, w *stopwatch) (p50, p99 float64, err error) {
-	n := p.scheduled()
+	n := p.scheduledEvents()
 	if err := p.writeOnSchedule(ctx, w, n); err != nil {
 		return 0, 0, err
 	}
 	err = await(ctx, "events to be handled", 10*time.Millisecond, func() (int, error) {
-		left, err := w.left()
+		left, err := w.unhandled()
 		return left - (len(w.entered) - n), err
 	})
 	if err != nil {
 		return 0, 0, err
 	}
-	all := w.latencies(p.warm(), n)
+	all := w.latencies(p.warmUpEvents(), n)
 	p50, p99 = measure.Milliseconds(percentile(all, 50)), measure.Milliseconds(percentile(all, 99))
-	p.say("%[1]s_p50_ms %.3[2]f, %[1]s_p99_ms %.3[3]f, largest %.3f, of %d events", p.name, p50, p99, measure.Milliseconds(all[len(all)-1]), len(all))
+	p.logf("%[1]s_p50_ms %.3[2]f, %[1]s_p99_ms %.3[3]f, largest %.3f, of %d events", p.name, p50, p99, measure.Milliseconds(all[len(all)-1]), len(all))
 	return p50, p99, nil
 }
 
-// startTimed starts handlers that note when they are entered, and a relay, and sees event 0 through.
+// startTimed starts a relay and handlers that report to w, and waits until event 0 is handled.
 func (p *phase) startTimed(ctx context.Context, w *stopwatch) error {
 	if err := p.startHandlers(ctx, w.handle); err != nil {
 		return err
 	}
-	return p.relayFirst(ctx, w, p.startRelay)
+	return p.startAndProbeRelay(ctx, w, p.startRelay)
 }
 
-// relayFirst starts a relay, and sees event 0 through.
-func (p *phase) relayFirst(ctx context.Context, w *stopwatch, startRelay func(context.Context) error) error {
-	if err := p.settleDisk(ctx); err != nil {
+// startAndProbeRelay starts a relay, writes event 0, and waits until it is handled.
+func (p *phase) startAndProbeRelay(ctx context.Context, w *stopwatch, startRelay func(context.Context) error) error {
+	if err := p.vacuumAndCheckpoint(ctx); err != nil {
 		return err
 	}
 	if err := startRelay(ctx); err != nil {
@@ -139,7 +142,7 @@ func (p *phase) relayFirst(ctx context.Context, w *stopwatch, startRelay func(co
 	return w.awaitHandled(ctx, 0)
 }
 
-// writeOnSchedule writes the events after the first at the rate, or reports that it could not.
+// writeOnSchedule writes events 1 to n-1 at Rate. It fails if it reaches less than 90 % of that rate.
 func (b *bench) writeOnSchedule(ctx context.Context, w *stopwatch, n int) error {
 	due := make(chan int, n)
 	errs := make([]error, insertConnections)

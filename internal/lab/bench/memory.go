@@ -2,7 +2,7 @@ package bench
 
 import "context"
 
-// Memory is what RunMemory measured, and under which conditions. Scripts read the JSON keys.
+// Memory holds the results and conditions of RunMemory. Scripts read the JSON keys.
 type Memory struct {
 	Ratio     float64 `json:"rss_ratio" about:"large_rss_mb over small_rss_mb"`
 	SmallRSS  float64 `json:"small_rss_mb" about:"MiB, largest resident size of a relay that publishes the small backlog"`
@@ -14,8 +14,8 @@ type Memory struct {
 	Conditions
 }
 
-// RunMemory measures whether a relay's memory grows with its backlog: a backlog of Events rows against a tenth of them. It needs
-// Events, at least 10. No handlers run.
+// RunMemory measures whether a relay's memory grows with its backlog. It compares a backlog of cfg.Events rows, at
+// least 10, with a backlog a tenth of that size. No handlers run.
 func RunMemory(ctx context.Context, cfg Config) (Memory, error) {
 	const small, large = "small_backlog", "large_backlog"
 	b := newBench(cfg)
@@ -29,8 +29,8 @@ func RunMemory(ctx context.Context, cfg Config) (Memory, error) {
 	if err := b.measure(ctx, backlog(small, r.Small, &r.SmallRate), backlog(large, r.Large, &r.LargeRate)); err != nil {
 		return Memory{}, err
 	}
-	r.Ratio = round(b.peaks[large]/b.peaks[small], 3)
-	r.SmallRSS, r.LargeRSS = round(b.peaks[small], 1), round(b.peaks[large], 1)
+	r.Ratio = round(b.peakRSS[large]/b.peakRSS[small], 3)
+	r.SmallRSS, r.LargeRSS = round(b.peakRSS[small], 1), round(b.peakRSS[large], 1)
 	r.SmallRate, r.LargeRate = round(r.SmallRate, 0), round(r.LargeRate, 0)
 	r.Conditions = b.result.Conditions
 	return r, nil

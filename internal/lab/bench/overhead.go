@@ -10,8 +10,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// writeOverhead compares transactions that insert a business row and an event: by Write, and by a plain insert into the same table.
-// They take many short turns, because the disk's speed drifts.
+// writeOverhead compares outbox.Write with a plain insert into the outbox table, in transactions that also insert a
+// business row. The two variants alternate in short turns, because the disk's speed drifts.
 func (b *bench) writeOverhead(ctx context.Context, _ *phase) error {
 	const rounds = 15
 	if _, err := b.pool.Exec(ctx, b.schemaSQL(`create table {{schema}}.orders (id bigint generated always as identity primary key, name text not null)`)); err != nil {
@@ -57,13 +57,13 @@ func (b *bench) writeOverhead(ctx context.Context, _ *phase) error {
 				return err
 			}
 		}
-		if round > 0 { // the first prepares the statements
+		if round > 0 { // round 0 only prepares the statements
 			plains, writes = append(plains, rates[plain]), append(writes, rates[write])
 			overheads = append(overheads, rates[plain]/rates[write])
 		}
 	}
 	r := &b.result
 	r.PlainInsert, r.Write, r.WriteCost = round(median(plains), 0), round(median(writes), 0), round(median(overheads), 3)
-	b.say("write_per_s %.0f, plain_insert_per_s %.0f", r.Write, r.PlainInsert)
+	b.logf("write_per_s %.0f, plain_insert_per_s %.0f", r.Write, r.PlainInsert)
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 
 // phase runs one phase on fresh streams and an empty outbox.
 func (b *bench) phase(ctx context.Context, name string, run func(context.Context, *phase) error) error {
-	b.say("phase %s", name)
+	b.logf("phase %s", name)
 	if err := b.reset(ctx); err != nil {
 		return err
 	}
@@ -24,7 +24,7 @@ func (b *bench) phase(ctx context.Context, name string, run func(context.Context
 		select {
 		case <-ctx.Done():
 		case <-b.nats.Done():
-			if !b.restarts.Load() {
+			if !b.natsRestarting.Load() {
 				fail(errors.New("the NATS server ended"))
 			}
 		case <-b.postgresDone:
@@ -41,7 +41,7 @@ func (b *bench) phase(ctx context.Context, name string, run func(context.Context
 	return errors.Join(err, p.end())
 }
 
-// reset makes the outbox and the streams anew.
+// reset recreates the outbox and the streams.
 func (b *bench) reset(ctx context.Context) error {
 	if err := b.resetOutbox(ctx); err != nil {
 		return err
@@ -53,16 +53,16 @@ func (b *bench) reset(ctx context.Context) error {
 	return nil
 }
 
-// A phase starts processes and handlers that end with it.
+// A phase is one measurement. It owns the processes and handlers that it starts, and stops them when it ends.
 type phase struct {
 	*bench
 	name  string
-	fail  context.CancelCauseFunc // ends the phase when one of them breaks
+	fail  context.CancelCauseFunc // aborts the phase when a process or handler fails
 	watch sync.WaitGroup
 	stops []func() error
 
-	relayProcess            *process     // the latest
-	stopRelay, stopHandlers func() error // end the latest before the phase does
+	relayProcess            *process     // the relay that was started last
+	stopRelay, stopHandlers func() error // stop the latest relay or handlers before the phase ends
 }
 
 func (p *phase) end() error {
@@ -75,7 +75,7 @@ func (p *phase) end() error {
 	return errors.Join(errs...)
 }
 
-// profile writes a profile of this process, which runs the handlers, until stop is called.
+// profile writes a CPU profile of this process, which runs the handlers, until stop is called.
 func (p *phase) profile() (stop func() error, err error) {
 	if p.Profiles == "" {
 		return func() error { return nil }, nil
@@ -98,10 +98,10 @@ func (p *phase) profile() (stop func() error, err error) {
 
 // startRelay starts `jetmesh serve`.
 func (p *phase) startRelay(ctx context.Context) error {
-	return p.startRelayProcess(ctx, "jetmesh serve: ready", "serve", "--log-level", "info", "--max-lag", "10000000") // nobody takes its backlog
+	return p.startRelayProcess(ctx, "jetmesh serve: ready", "serve", "--log-level", "info", "--max-lag", "10000000") // a high limit, because some phases have no handlers
 }
 
-// startRelayProcess starts a command of this program that relays.
+// startRelayProcess starts a jetmesh command as the phase's relay.
 func (p *phase) startRelayProcess(ctx context.Context, ready string, args ...string) error {
 	r, stop, err := p.startServing(ctx, "relay", ready, args...)
 	if err == nil {
@@ -110,42 +110,42 @@ func (p *phase) startRelayProcess(ctx context.Context, ready string, args ...str
 	return err
 }
 
-// startServing starts a command of this program that works until the phase ends, or until it is stopped, and notes its
-// largest resident size: a relay's under the phase's name, of others with their own behind it.
-func (p *phase) startServing(ctx context.Context, who, ready string, args ...string) (r *process, stop func() error, err error) {
+// startServing runs a jetmesh command until stop is called or the phase ends. It records the process's peak RSS in
+// p.peakRSS: a relay's under the phase's name, any other under "<phase> <role>".
+func (p *phase) startServing(ctx context.Context, role, ready string, args ...string) (r *process, stop func() error, err error) {
 	args = append(args, "--schema", string(p.Schema), "--prefix", p.Prefix)
 	if p.Profiles != "" {
-		args = append(args, "--cpu-profile", filepath.Join(p.Profiles, who+"-"+p.name+".pprof"))
+		args = append(args, "--cpu-profile", filepath.Join(p.Profiles, role+"-"+p.name+".pprof"))
 	}
 	r, err = startProcess(ctx, p.Executable, args,
 		[]string{"JETMESH_DATABASE_URL=" + p.service.databaseURL, "JETMESH_NATS_URL=" + p.service.natsURL}, ready)
 	if err != nil {
-		return nil, nil, fmt.Errorf("start the %s: %w", who, err)
+		return nil, nil, fmt.Errorf("start the %s: %w", role, err)
 	}
 	var wanted atomic.Bool
 	p.watch.Go(func() {
 		<-r.done
 		if !wanted.Load() && !r.killed.Load() {
-			p.fail(fmt.Errorf("the %s ended: %w", who, r.failure()))
+			p.fail(fmt.Errorf("the %s ended: %w", role, r.failure()))
 		}
 	})
 	stop = sync.OnceValue(func() error {
 		wanted.Store(true)
 		for _, line := range r.output.warnings() {
-			p.say("the %s: %s", who, line)
+			p.logf("the %s: %s", role, line)
 		}
 		if err := r.stop(); err != nil {
-			return fmt.Errorf("stop the %s: %w", who, err)
+			return fmt.Errorf("stop the %s: %w", role, err)
 		}
-		peak := r.peak.Load()
+		peak := r.peakRSS.Load()
 		if peak == 0 {
-			return fmt.Errorf("this system does not tell the %s's resident size", who)
+			return fmt.Errorf("this system does not tell the %s's resident size", role)
 		}
 		name := p.name
-		if who != "relay" {
-			name += " " + who
+		if role != "relay" {
+			name += " " + role
 		}
-		p.peaks[name] = max(p.peaks[name], float64(peak)/(1<<20))
+		p.peakRSS[name] = max(p.peakRSS[name], float64(peak)/(1<<20))
 		return nil
 	})
 	p.stops = append(p.stops, stop)

@@ -16,19 +16,19 @@ import (
 	"jetmesh/internal/devserver/child"
 )
 
-// process is a child process. On Linux it is told to end when this process dies.
+// process is a child process. On Linux it gets SIGTERM when this process dies.
 type process struct {
-	cmd    *exec.Cmd
-	done   chan struct{} // closed when it has ended
-	err    error         // how; valid after done
-	peak   atomic.Int64  // largest resident size so far, in bytes
-	killed atomic.Bool   // on purpose
-	output output
+	cmd     *exec.Cmd
+	done    chan struct{} // closed when the process has exited
+	err     error         // result of Wait; valid after done is closed
+	peakRSS atomic.Int64  // highest RSS so far, in bytes
+	killed  atomic.Bool   // kill was called, so the exit is expected
+	output  output
 }
 
 const (
-	stopWithin  = 30 * time.Second
-	samplePause = 50 * time.Millisecond
+	stopTimeout    = 30 * time.Second
+	sampleInterval = 50 * time.Millisecond
 )
 
 // startProcess starts exe with env added to this process's environment and waits until a
@@ -52,7 +52,7 @@ func startProcess(ctx context.Context, exe string, args, env []string, ready str
 	}
 }
 
-// wait notes how the process ended, and its size until then.
+// wait samples the process's RSS until it exits, then records the exit error and closes done.
 func (p *process) wait() {
 	var sampling sync.WaitGroup
 	ended := make(chan struct{})
@@ -60,43 +60,41 @@ func (p *process) wait() {
 	p.err = p.cmd.Wait()
 	close(ended)
 	sampling.Wait()
-	p.notePeak(endedPeak(p.cmd.ProcessState))
+	p.recordPeakRSS(exitedPeakRSS(p.cmd.ProcessState))
 	close(p.done)
 }
 
-// sample notes the resident size until the process has ended: afterwards, Linux no longer
-// tells it.
+// sample records the peak RSS periodically, because Linux does not report it after the process has exited.
 func (p *process) sample(ended <-chan struct{}) {
-	tick := time.NewTicker(samplePause)
+	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ended:
 			return
 		case <-tick.C:
-			p.notePeak(livePeak(p.cmd.Process.Pid))
+			p.recordPeakRSS(runningPeakRSS(p.cmd.Process.Pid))
 		}
 	}
 }
 
-func (p *process) notePeak(bytes int64) {
-	for old := p.peak.Load(); bytes > old && !p.peak.CompareAndSwap(old, bytes); old = p.peak.Load() {
+func (p *process) recordPeakRSS(bytes int64) {
+	for old := p.peakRSS.Load(); bytes > old && !p.peakRSS.CompareAndSwap(old, bytes); old = p.peakRSS.Load() {
 	}
 }
 
-// stop interrupts the process and waits until it is gone. The error says that it failed, or
-// had to be killed.
+// stop sends SIGTERM and waits for the process to exit. It returns an error if the process failed or had to be killed.
 func (p *process) stop() error {
-	p.notePeak(livePeak(p.cmd.Process.Pid))
+	p.recordPeakRSS(runningPeakRSS(p.cmd.Process.Pid))
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		_ = p.cmd.Process.Kill() // no such signal on this system
+		_ = p.cmd.Process.Kill() // this system has no SIGTERM
 	}
 	select {
 	case <-p.done:
-	case <-time.After(stopWithin):
-		_ = p.cmd.Process.Kill() // fails only if it has ended
+	case <-time.After(stopTimeout):
+		_ = p.cmd.Process.Kill() // fails only if the process has already exited
 		<-p.done
-		return fmt.Errorf("killed, because it did not end within %s", stopWithin)
+		return fmt.Errorf("killed, because it did not end within %s", stopTimeout)
 	}
 	if p.err != nil && !p.killed.Load() {
 		return p.failure()
@@ -104,11 +102,11 @@ func (p *process) stop() error {
 	return nil
 }
 
-// kill ends the process as a crash would.
+// kill sends SIGKILL, to simulate a crash.
 func (p *process) kill() {
-	p.notePeak(livePeak(p.cmd.Process.Pid))
+	p.recordPeakRSS(runningPeakRSS(p.cmd.Process.Pid))
 	p.killed.Store(true)
-	_ = p.cmd.Process.Kill() // fails only if it has ended
+	_ = p.cmd.Process.Kill() // fails only if the process has already exited
 }
 
 // failure reports the process's exit and last output.
@@ -120,37 +118,36 @@ func (p *process) failure() error {
 	return fmt.Errorf("%s: %s", how, p.output.tail())
 }
 
-// output waits for the word ready and keeps the end of what a process says.
+// output keeps the last 4 kB that a process wrote, and watches for its ready message.
 type output struct {
 	ready   string
-	isReady chan struct{} // closed when it was said
+	isReady chan struct{} // closed when the ready message appears
 
-	mu   sync.Mutex
-	said bool
-	end  []byte
+	mu       sync.Mutex
+	sawReady bool
+	recent   []byte
 }
 
 func (o *output) Write(b []byte) (int, error) {
-	const most = 4096
+	const maxBytes = 4096
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.end = append(o.end, b...)
-	if !o.said && strings.Contains(string(o.end), o.ready) {
-		o.said = true
+	o.recent = append(o.recent, b...)
+	if !o.sawReady && strings.Contains(string(o.recent), o.ready) {
+		o.sawReady = true
 		close(o.isReady)
 	}
-	o.end = o.end[max(0, len(o.end)-most):]
+	o.recent = o.recent[max(0, len(o.recent)-maxBytes):]
 	return len(b), nil
 }
 
 func (o *output) tail() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return strings.TrimSpace(string(o.end))
+	return strings.TrimSpace(string(o.recent))
 }
 
-// warnings are the last lines among it that a relay logged above the level of information: a
-// figure that was taken meanwhile is worth a second look.
+// warnings returns the last three warnings or errors in the output. They may explain an unusual result.
 func (o *output) warnings() []string {
 	var found []string
 	for line := range strings.Lines(o.tail()) {
@@ -159,6 +156,6 @@ func (o *output) warnings() []string {
 			found = append(found, strings.TrimSpace(line))
 		}
 	}
-	const most = 3
-	return found[max(0, len(found)-most):]
+	const maxLines = 3
+	return found[max(0, len(found)-maxLines):]
 }

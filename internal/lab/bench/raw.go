@@ -14,11 +14,11 @@ import (
 	"jetmesh/mesh"
 )
 
-// raw measures what JetStream itself does for one client. The results are the medians of the rounds so far: they stand before and
-// after the phases that are compared with them, since a machine that others share is not as fast in one minute as in the next.
+// raw measures plain JetStream throughput with one client, and stores the medians of all rounds so far. The rounds run
+// before and after the phases that they are compared with, because a shared machine's speed varies.
 func (b *bench) raw(ctx context.Context, p *phase) error {
-	n := min(b.Events, rawMost)
-	// As for the relay, a durable of the handlers exists when messages come.
+	n := min(b.Events, maxRawMessages)
+	// Create the handlers' durable first, as in the relay's phase.
 	if err := p.makeDurable(ctx); err != nil {
 		return err
 	}
@@ -30,13 +30,13 @@ func (b *bench) raw(ctx context.Context, p *phase) error {
 	if err != nil {
 		return err
 	}
-	b.published, b.consumed = append(b.published, published), append(b.consumed, consumed)
-	b.result.RawPublish, b.result.RawConsume = median(b.published), median(b.consumed)
-	b.say("raw_publish_per_s %.0f, raw_consume_per_s %.0f", published, consumed)
+	b.rawPublishRates, b.rawConsumeRates = append(b.rawPublishRates, published), append(b.rawConsumeRates, consumed)
+	b.result.RawPublish, b.result.RawConsume = median(b.rawPublishRates), median(b.rawConsumeRates)
+	b.logf("raw_publish_per_s %.0f, raw_consume_per_s %.0f", published, consumed)
 	return nil
 }
 
-// rawMessage is an event as the relay would publish it.
+// rawMessage returns the message that the relay would publish for e.
 func (b *bench) rawMessage(e mesh.Event) (*nats.Msg, error) {
 	if err := b.complete(&e); err != nil {
 		return nil, err
@@ -44,20 +44,20 @@ func (b *bench) rawMessage(e mesh.Event) (*nats.Msg, error) {
 	return e.Message(b.mesh.Names.EventSubject(e.Consumer, e.Type), e.MsgID()), nil
 }
 
-// complete gives an event what its row in the outbox would.
+// complete fills in the fields that an event normally gets from its outbox row.
 func (b *bench) complete(e *mesh.Event) error {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return fmt.Errorf("make an event id: %w", err)
 	}
 	e.ID, e.Source = id.String(), b.source
-	e.Sequence = 100_000                           // as long as a usual one
-	e.Time = time.Now().Truncate(time.Microsecond) // as Postgres keeps it
+	e.Sequence = 100_000                           // a typical number of digits
+	e.Time = time.Now().Truncate(time.Microsecond) // Postgres stores microseconds
 	e.Trace(context.Background())
 	return nil
 }
 
-// checkStored makes sure that the events stream holds n messages, each once.
+// checkStored verifies that the events stream holds exactly n messages.
 func (b *bench) checkStored(ctx context.Context, n int) error {
 	events, err := b.events(ctx)
 	if err != nil {
@@ -69,7 +69,7 @@ func (b *bench) checkStored(ctx context.Context, n int) error {
 	return nil
 }
 
-// checkHeaders makes sure that the raw loop publishes the headers that the relay does.
+// checkHeaders verifies that the raw loop and the relay publish the same header names.
 func (b *bench) checkHeaders(ctx context.Context) error {
 	events, err := b.events(ctx)
 	if err != nil {

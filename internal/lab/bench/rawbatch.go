@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	rawBatch          = 1000 // messages, the most that a server takes by default
-	rawBatchesAtOnce  = 4    // about as many messages as a relay has in flight
-	headerBatchID     = "Nats-Batch-Id"
-	headerBatchSeq    = "Nats-Batch-Sequence"
-	headerBatchCommit = "Nats-Batch-Commit"
+	rawBatchSize       = 1000 // the largest batch that a server accepts by default
+	maxBatchesInFlight = 4    // about as many messages as a relay has in flight
+	headerBatchID      = "Nats-Batch-Id"
+	headerBatchSeq     = "Nats-Batch-Sequence"
+	headerBatchCommit  = "Nats-Batch-Commit"
 )
 
-// allowBatches lets the events stream take atomic batches; all else about it stays.
+// allowBatches enables atomic batches on the events stream, and keeps its other settings.
 func (b *bench) allowBatches(ctx context.Context) error {
 	events, err := b.events(ctx)
 	if err != nil {
@@ -40,12 +40,12 @@ func (b *bench) allowBatches(ctx context.Context) error {
 	return nil
 }
 
-// rawBatches publishes n messages in atomic batches, each of which the server acks as one, and is over with the last ack.
+// rawBatches publishes n messages in atomic batches, and returns the rate up to the last ack. Each batch has one ack.
 func (b *bench) rawBatches(ctx context.Context, n int) (float64, error) {
 	inbox := b.nc.NewInbox()
 	var batches [][]*nats.Msg
-	for from := 0; from < n; from += rawBatch {
-		batch, err := b.makeBatch(from, min(rawBatch, n-from))
+	for from := 0; from < n; from += rawBatchSize {
+		batch, err := b.makeBatch(from, min(rawBatchSize, n-from))
 		if err != nil {
 			return 0, err
 		}
@@ -55,7 +55,7 @@ func (b *bench) rawBatches(ctx context.Context, n int) (float64, error) {
 
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	room := make(chan struct{}, rawBatchesAtOnce)
+	room := make(chan struct{}, maxBatchesInFlight)
 	done := make(chan error, 1)
 	var left atomic.Int64
 	left.Store(int64(len(batches)))
@@ -109,7 +109,7 @@ func (b *bench) rawBatches(ctx context.Context, n int) (float64, error) {
 	return perSecond(n, took), b.checkStored(ctx, n)
 }
 
-// makeBatch makes n messages from the given one on.
+// makeBatch builds an atomic batch of n events, numbered from `from`.
 func (b *bench) makeBatch(from, n int) ([]*nats.Msg, error) {
 	batch := make([]*nats.Msg, n)
 	for i := range batch {
@@ -122,7 +122,7 @@ func (b *bench) makeBatch(from, n int) ([]*nats.Msg, error) {
 	return batch, nil
 }
 
-// markBatch makes an atomic batch of messages, which the last one commits.
+// markBatch adds the headers of an atomic batch. The last message commits the batch.
 func markBatch(batch []*nats.Msg) {
 	id := []string{uuid.NewString()}
 	for i, msg := range batch {
@@ -131,8 +131,8 @@ func markBatch(batch []*nats.Msg) {
 	batch[len(batch)-1].Header[headerBatchCommit] = []string{"1"}
 }
 
-// batchAck makes sure that a whole batch was stored, and returns the stream's number of its last message; its size is the last token of
-// the ack's subject.
+// batchAck verifies that a whole batch was stored, and returns the stream sequence of its last message. The last token
+// of the ack's subject is the expected batch size.
 func batchAck(msg *nats.Msg) (last uint64, err error) {
 	var ack struct {
 		Error *jetstream.APIError `json:"error"`

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// rawConsume consumes and acks the n messages that are there.
+// rawConsume consumes and acks the stream's n messages with a plain consumer, and returns the rate.
 func (b *bench) rawConsume(ctx context.Context, n int) (float64, error) {
 	owner, err := b.ownerInfo(ctx, consumer)
 	if err != nil {
@@ -41,15 +41,15 @@ func (b *bench) rawConsume(ctx context.Context, n int) (float64, error) {
 	if err := awaitDone(ctx, done, &left); err != nil {
 		return 0, fmt.Errorf("consume: %w", err)
 	}
-	if err := b.nc.FlushTimeout(stallAfter); err != nil { // the acks too have reached the server
+	if err := b.nc.FlushTimeout(stallTimeout); err != nil { // include the time until the server has the acks
 		return 0, fmt.Errorf("consume: %w", err)
 	}
 	return perSecond(n, time.Since(began)), nil
 }
 
-// awaitDone waits for done while left changes now and then.
+// awaitDone waits for done. It fails if left does not change for stallTimeout.
 func awaitDone(ctx context.Context, done <-chan error, left *atomic.Int64) error {
-	stalled := time.NewTicker(stallAfter)
+	stalled := time.NewTicker(stallTimeout)
 	defer stalled.Stop()
 	for last := int64(-1); ; {
 		select {
@@ -60,7 +60,7 @@ func awaitDone(ctx context.Context, done <-chan error, left *atomic.Int64) error
 		case <-stalled.C:
 			now := left.Load()
 			if now == last {
-				return fmt.Errorf("nothing came within %s, %d messages are left", stallAfter, now)
+				return fmt.Errorf("nothing came within %s, %d messages are left", stallTimeout, now)
 			}
 			last = now
 		}

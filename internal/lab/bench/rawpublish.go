@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// rawPublish publishes n messages, and is over with the last ack.
+// rawPublish publishes n messages asynchronously, and returns the rate up to the last ack.
 func (b *bench) rawPublish(ctx context.Context, n int) (float64, error) {
 	messages := make([]*nats.Msg, n)
 	for i := range messages {
@@ -22,7 +22,7 @@ func (b *bench) rawPublish(ctx context.Context, n int) (float64, error) {
 	return b.publishAll(ctx, messages)
 }
 
-// publishAll fills a stream that is empty.
+// publishAll publishes the messages to the events stream, which must be empty, and returns the rate.
 func (b *bench) publishAll(ctx context.Context, messages []*nats.Msg) (float64, error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -35,7 +35,7 @@ func (b *bench) publishAll(ctx context.Context, messages []*nats.Msg) (float64, 
 		return 0, fmt.Errorf("open JetStream: %w", err)
 	}
 	defer js.CleanupPublisher()
-	stalled := time.NewTicker(stallAfter)
+	stalled := time.NewTicker(stallTimeout)
 	defer stalled.Stop()
 	taken, before := 0, -1
 	take := func() error {
@@ -54,7 +54,7 @@ func (b *bench) publishAll(ctx context.Context, messages []*nats.Msg) (float64, 
 				return context.Cause(ctx)
 			case <-stalled.C:
 				if taken == before {
-					return fmt.Errorf("publish: no ack within %s", stallAfter)
+					return fmt.Errorf("publish: no ack within %s", stallTimeout)
 				}
 				before = taken
 			}
@@ -70,7 +70,7 @@ func (b *bench) publishAll(ctx context.Context, messages []*nats.Msg) (float64, 
 			return 0, fmt.Errorf("publish: %w", err)
 		}
 	}
-	for range window { // full of what no ack will free: every message was acked
+	for range window { // all slots of the window are free only after the last ack
 		if err := take(); err != nil {
 			return 0, err
 		}

@@ -15,7 +15,7 @@ import (
 	"jetmesh/webhook"
 )
 
-// A receiver takes webhooks on this machine, and answers at once, unless those to one path are to hang.
+// A receiver is a local HTTP server for webhooks. It responds at once, except that a turn can make tenthPath hang.
 type receiver struct {
 	url    string
 	server http.Server
@@ -26,19 +26,19 @@ type receiver struct {
 
 // receiverTurn holds the requests of one measurement.
 type receiverTurn struct {
-	hangs bool // requests to tenthPath get no answer until it is over
+	hangs bool // requests to tenthPath get no response until the turn is over
 	over  chan struct{}
 
-	count       atomic.Int64 // of the other requests
-	first, last atomic.Int64 // when the first and the latest of them came, in nanoseconds since the receiver began
+	count       atomic.Int64 // requests to all paths except tenthPath
+	first, last atomic.Int64 // arrival of the first and the latest counted request, in ns since receiver.began
 
 	mu      sync.Mutex
-	headers []string // of the first one
-	err     error    // of its signature
+	headers []string // header names of the first request
+	err     error    // result of verifying the first request's signature
 }
 
 const (
-	tenthPath     = "/tenth" // requests to it are not counted
+	tenthPath     = "/tenth" // requests to this path are not counted
 	webhookSecret = "a secret of 32 bytes for the bench"
 )
 
@@ -63,7 +63,7 @@ func (r *receiver) stop() error {
 	return err
 }
 
-// begin ends the previous turn, and answers its hanging requests.
+// begin starts a new turn, and releases the hanging requests of the previous turn.
 func (r *receiver) begin(hangs bool) *receiverTurn {
 	t := &receiverTurn{hangs: hangs, over: make(chan struct{})}
 	if before := r.turn.Swap(t); before != nil {
@@ -101,7 +101,7 @@ func (t *receiverTurn) check(req *http.Request) {
 	t.headers, t.err = slices.Sorted(maps.Keys(req.Header)), err
 }
 
-// rate is that of the requests which were counted.
+// rate returns the counted requests per second.
 func (t *receiverTurn) rate() (float64, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

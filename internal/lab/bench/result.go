@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// Result is what Run measured, and under which conditions. Scripts read the JSON keys. The figures of a phase that did not run
-// are 0 or absent.
+// Result holds the results and conditions of Run. The fields of a phase that did not run are 0 or absent. Scripts read
+// the JSON keys.
 type Result struct {
 	RawPublish     float64 `json:"raw_publish_per_s" about:"messages published and acked, by a plain asynchronous publisher"`
 	RawConsume     float64 `json:"raw_consume_per_s" about:"messages consumed and acked, by a plain consumer"`
@@ -66,7 +66,7 @@ type Conditions struct {
 	RoundTrip        float64 `json:"round_trip_ms,omitempty" about:"measured through the delaying proxy"`
 }
 
-// finish computes the ratios and cuts digits that mean nothing.
+// finish computes the ratios and rounds the results.
 func (r *Result) finish() {
 	r.RelayRatio = round(r.Relay/r.RawPublish, 3)
 	r.EndToEndRatio = round(r.EndToEnd/r.RawPublish, 3)
@@ -80,14 +80,14 @@ func (r *Result) finish() {
 	r.MaxRSS = round(r.MaxRSS, 1)
 }
 
-// WriteJSON writes a result as one object.
+// WriteJSON writes a result as one JSON object.
 func WriteJSON(w io.Writer, result any) error {
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")
 	return enc.Encode(result)
 }
 
-// WriteTable writes a result for people: its fields, then its lists.
+// WriteTable writes a result as text: a line for each field, then a table for each slice.
 func WriteTable(w io.Writer, result any) error {
 	out := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	v := reflect.ValueOf(result)
@@ -99,7 +99,7 @@ func WriteTable(w io.Writer, result any) error {
 		case f.Type.Kind() == reflect.Slice:
 			lists = append(lists, field)
 		default:
-			fmt.Fprintf(out, "%s\t%s\t%s\n", name, text(field), f.Tag.Get("about"))
+			fmt.Fprintf(out, "%s\t%s\t%s\n", name, formatValue(field), f.Tag.Get("about"))
 		}
 	}
 	if err := out.Flush(); err != nil {
@@ -124,24 +124,24 @@ func writeList(w io.Writer, list reflect.Value) error {
 	fmt.Fprintln(out)
 	for i := range list.Len() {
 		for _, f := range fields {
-			fmt.Fprintf(out, "%s\t", text(list.Index(i).FieldByIndex(f.Index)))
+			fmt.Fprintf(out, "%s\t", formatValue(list.Index(i).FieldByIndex(f.Index)))
 		}
 		fmt.Fprintln(out)
 	}
 	return out.Flush()
 }
 
-func text(v reflect.Value) string {
+func formatValue(v reflect.Value) string {
 	if v.Kind() == reflect.Float64 {
 		return strconv.FormatFloat(v.Float(), 'f', -1, 64)
 	}
 	return fmt.Sprint(v.Interface())
 }
 
-// round cuts digits; a ratio over nothing is 0.
+// round rounds v to the given decimal places. It returns 0 for NaN and infinity.
 func round(v float64, digits int) float64 {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
-		return 0 // which JSON can hold
+		return 0 // JSON cannot represent these values
 	}
 	scale := math.Pow10(digits)
 	return math.Round(v*scale) / scale
@@ -154,7 +154,7 @@ func median(values []float64) float64 {
 	return sorted[len(sorted)/2]
 }
 
-// percentile is the smallest sample that at least p percent of all do not exceed.
+// percentile returns the p-th percentile of sorted samples, by the nearest-rank method.
 func percentile(sorted []time.Duration, p int) time.Duration {
 	return sorted[max((len(sorted)*p+99)/100, 1)-1]
 }

@@ -23,47 +23,47 @@ import (
 	"jetmesh/mesh"
 )
 
-// bench is a run and the servers it runs on.
+// bench holds the state of one benchmark run and its servers.
 type bench struct {
 	Config
-	pool         *pgxpool.Pool
-	databaseURL  string          // of the run's database: a secret
-	postgresDone <-chan struct{} // of the private server; else nil
-	postgresPid  int             // of it; else 0
-	databaseName string          // of the run's database
-	service      service
-	nats         *natsd.Child
-	nc           *nats.Conn // for the raw loops, and for looking on
-	js           jetstream.JetStream
-	mesh         *mesh.Mesh // runs nothing
-	source       string     // of the raw loops' events
-	payload      []byte
-	firstRow     int64       // seq at which the present backlog begins
-	noVacuum     bool        // leave the outbox to autovacuum
-	syncAlways   bool        // NATS flushes before it acks
-	monitor      int         // NATS monitoring port; 0 turns it off
-	restarts     atomic.Bool // NATS may end, and begin again
-	published    []float64   // rates of the raw loops, one per round
-	consumed     []float64
-	result       Result
-	peaks        map[string]float64 // by phase: largest resident size of its relay, in MiB
+	pool            *pgxpool.Pool
+	databaseURL     string          // URL of the run's database; may contain a password
+	postgresDone    <-chan struct{} // closed when the private Postgres exits; nil for an external server
+	postgresPid     int             // pid of the private Postgres; 0 for an external server
+	databaseName    string
+	service         service
+	nats            *natsd.Child
+	nc              *nats.Conn // used by the raw loops and to watch progress
+	js              jetstream.JetStream
+	mesh            *mesh.Mesh // used for names and topology; runs no handlers
+	source          string     // source id of the raw loops' events
+	payload         []byte
+	firstRow        int64       // seq of the current backlog's first row
+	noVacuum        bool        // leave the outbox to autovacuum
+	syncAlways      bool        // NATS flushes before it acks
+	monitorPort     int         // NATS monitoring port; 0 turns it off
+	natsRestarting  atomic.Bool // NATS is being restarted on purpose, so its exit is not a failure
+	rawPublishRates []float64   // rates of the raw loops, one per round
+	rawConsumeRates []float64
+	result          Result
+	peakRSS         map[string]float64 // peak RSS in MiB, by phase; see startServing
 
 	closers []func() error
 }
 
-// A step is a phase to be run.
+// A step names a phase and the function that runs it.
 type step struct {
 	name string
 	run  func(context.Context, *phase) error
 }
 
-// Phases are the phases that Run knows, and DefaultPhases those that it runs unless others are chosen.
+// Phases lists all phases that Run supports. DefaultPhases lists the phases that run if Config.Phases is empty.
 var (
 	DefaultPhases = []string{"insert", "raw", "relay", "end_to_end", "latency"}
 	Phases        = slices.Concat(DefaultPhases, []string{"bare_relay", "bare_end_to_end", "bare_latency", "write", "once", "ordered", "start", "takeover", "takeover_kill"})
 )
 
-// chosenSteps puts the chosen phases in an order in which compared ones are neighbours.
+// chosenSteps returns the selected phases, ordered so that phases that are compared run next to each other.
 func (b *bench) chosenSteps() []step {
 	chosen := b.Phases
 	if len(chosen) == 0 {
@@ -80,15 +80,15 @@ func (b *bench) chosenSteps() []step {
 	}, func(s step) bool { return !slices.Contains(chosen, s.name) })
 }
 
-// Run measures throughput, latency and memory, one phase after the other; it needs Events, Rate and Duration. Servers,
-// processes and folders that it starts are gone when it returns, also when ctx ends early.
+// Run measures throughput, latency and memory, one phase after the other. It needs Events, Rate and Duration. It stops
+// its servers and removes its folders before it returns, even if ctx ends early.
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	b := newBench(cfg)
 	err := b.measure(ctx, b.chosenSteps()...)
 	if err != nil {
 		return Result{}, err
 	}
-	for name, peak := range b.peaks {
+	for name, peak := range b.peakRSS {
 		if !strings.HasPrefix(name, "bare_") {
 			b.result.MaxRSS = max(b.result.MaxRSS, peak)
 		}
@@ -99,10 +99,10 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 
 func newBench(cfg Config) *bench {
 	cfg.Concurrency = cmp.Or(cfg.Concurrency, DefaultConcurrency)
-	return &bench{Config: cfg, source: uuid.NewString(), payload: payload(cfg.Payload), peaks: map[string]float64{}}
+	return &bench{Config: cfg, source: uuid.NewString(), payload: payload(cfg.Payload), peakRSS: map[string]float64{}}
 }
 
-// measure starts the servers, takes the steps, and ends everything that was started.
+// measure starts the servers, runs the steps, and stops everything again.
 func (b *bench) measure(ctx context.Context, steps ...step) error {
 	defer debug.SetGCPercent(debug.SetGCPercent(gcPercent))
 	err := b.start(ctx)
@@ -142,6 +142,6 @@ func (b *bench) start(ctx context.Context) error {
 	return b.connectService(ctx)
 }
 
-func (b *bench) say(format string, args ...any) {
+func (b *bench) logf(format string, args ...any) {
 	fmt.Fprintf(b.Progress, "jetmesh bench: "+format+"\n", args...)
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Saga is what RunSaga measured, and under which conditions. Scripts read the JSON keys.
+// Saga holds the results and conditions of RunSaga. Scripts read the JSON keys.
 type Saga struct {
 	DurableRatio  float64 `json:"durable_ratio" about:"durable_per_s over bare_commits_per_s, the median over the rounds"`
 	MemoryRatio   float64 `json:"memory_ratio" about:"memory_per_s over bare_business_per_s, the median over the rounds"`
@@ -29,7 +29,7 @@ type Saga struct {
 	Each []SagaRound `json:"each"`
 }
 
-// SagaRound is one round. Rounds are kept because a median hides bimodal results.
+// SagaRound holds the rates of one round. Each round is reported, because a median hides bimodal results.
 type SagaRound struct {
 	Round    int     `json:"round"`
 	Durable  float64 `json:"durable_per_s"`
@@ -38,19 +38,20 @@ type SagaRound struct {
 	Business float64 `json:"bare_business_per_s"`
 }
 
-// RunSaga measures what a saga costs beside the commits that it cannot do without. It needs Connections, Rounds and Duration.
+// RunSaga compares sagas with the commits that they cannot avoid. It needs Connections, Rounds and Duration.
 //
-// A log costs a saga of n actions n commits of one round trip each, and one more round trip in the business transaction. None can go:
+// For a saga of n actions, the log adds n commits of one round trip each, and one round trip to the business
+// transaction. None of these can be saved:
 //
-//   - What is not durable before its call is forgotten by a process that dies in it, and the effect stays for good. It is a commit for
-//     each call, since the answer to one may decide whether there is another.
-//   - The decision is a statement of the business transaction. In a commit of its own, before or after, a crash between the two would
-//     leave a saga that is decided one way and saved the other. It shares a round trip with BEGIN, but not with Save:
-//     a saga that was taken over must not come to Save.
-//   - How a call ended costs nothing: it travels with what is written next.
+//   - Each call must be logged before it is made. Otherwise a crash during the call leaves an effect that nobody
+//     compensates. The calls cannot share a commit, because one call's result may decide whether there is another.
+//   - The decision must be part of the business transaction. With separate commits, a crash between them would leave
+//     the decision and the saved data in conflict. The decision shares a round trip with BEGIN, but not with Save,
+//     because a saga that another process took over must not reach Save.
+//   - A call's result is free: it is sent with the next write.
 //
-// Without a log a saga takes one round trip less than the bare business transaction, because BEGIN travels with Save.
-// The bare loop of the same commits inserts one row where the log writes, and looks at nothing. No relay runs.
+// Without a log, a saga takes one round trip less than the bare business transaction, because BEGIN is sent with Save.
+// The bare loop inserts one row for each write of the log, and checks nothing. No relay runs.
 func RunSaga(ctx context.Context, cfg Config) (Saga, error) {
 	b := newBench(cfg)
 	r := Saga{Rounds: cfg.Rounds, Seconds: cfg.Duration.Seconds(), Connections: cfg.Connections, Each: make([]SagaRound, cfg.Rounds)}
@@ -65,30 +66,30 @@ func RunSaga(ctx context.Context, cfg Config) (Saga, error) {
 		return Saga{}, err
 	}
 	r.Conditions = b.result.Conditions
-	r.compare()
+	r.summarize()
 	return r, nil
 }
 
 // sagaTurn is how long each variant runs in turn. Short turns spread other load evenly over the variants.
 const sagaTurn = 250 * time.Millisecond
 
-// sagaRound measures the ways by turns, each for Duration; the first turn of each prepares its statements, and does not count.
+// sagaRound runs the variants in turns, each for Duration in total. The first turn only prepares statements.
 func (b *bench) sagaRound(ctx context.Context, r *SagaRound) error {
-	ways, err := b.sagaWays(ctx, b.service.pool)
+	variants, err := b.sagaVariants(ctx, b.service.pool)
 	if err != nil {
 		return err
 	}
-	if err := b.settleDisk(ctx); err != nil {
+	if err := b.vacuumAndCheckpoint(ctx); err != nil {
 		return err
 	}
-	begun, counted, took := make([]int, len(ways)), make([]int, len(ways)), make([]time.Duration, len(ways))
+	begun, counted, took := make([]int, len(variants)), make([]int, len(variants)), make([]time.Duration, len(variants))
 	for turn := range 1 + int(b.Duration/sagaTurn) {
-		for i := range ways {
+		for i := range variants {
 			if turn%2 == 1 {
-				i = len(ways) - 1 - i
+				i = len(variants) - 1 - i
 			}
 			began := time.Now()
-			n, err := flatOut(sagaTurn, b.Connections, func(n int) error { return ways[i].do(ctx, begun[i]+n) })
+			n, err := runFor(sagaTurn, b.Connections, func(n int) error { return variants[i].do(ctx, begun[i]+n) })
 			if err != nil {
 				return err
 			}
@@ -99,22 +100,23 @@ func (b *bench) sagaRound(ctx context.Context, r *SagaRound) error {
 		}
 	}
 	rates := map[string]*float64{"durable": &r.Durable, "commits": &r.Commits, "memory": &r.Memory, "business": &r.Business}
-	for i, way := range ways {
-		*rates[way.name] = perSecond(counted[i], took[i])
-		b.say("%s: %.0f per second", way.name, *rates[way.name])
+	for i, variant := range variants {
+		*rates[variant.name] = perSecond(counted[i], took[i])
+		b.logf("%s: %.0f per second", variant.name, *rates[variant.name])
 	}
 	return nil
 }
 
-// flatOut has each worker do one thing after the other for so long, the n-th of all, and returns how many were done.
-func flatOut(last time.Duration, workers int, do func(n int) error) (int, error) {
+// runFor calls do from several workers for the given duration, and returns the number of calls. Each call gets a unique
+// n.
+func runFor(duration time.Duration, workers int, do func(n int) error) (int, error) {
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	errs := make([]error, workers)
 	began := time.Now()
 	for i := range workers {
 		wg.Go(func() {
-			for errs[i] == nil && time.Since(began) < last {
+			for errs[i] == nil && time.Since(began) < duration {
 				errs[i] = do(int(next.Add(1) - 1))
 			}
 		})
@@ -123,8 +125,8 @@ func flatOut(last time.Duration, workers int, do func(n int) error) (int, error)
 	return int(next.Load()), errors.Join(errs...)
 }
 
-// compare fills in the medians over the rounds.
-func (r *Saga) compare() {
+// summarize computes the medians over the rounds.
+func (r *Saga) summarize() {
 	var durable, commits, memory, business, durableRatio, memoryRatio []float64
 	for i, one := range r.Each {
 		durable, commits = append(durable, one.Durable), append(commits, one.Commits)

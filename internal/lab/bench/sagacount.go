@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// countedSagas is how many of each way are counted, one after the other.
+// countedSagas is how many sagas of each variant run, one at a time, to count round trips and commits.
 const countedSagas = 20
 
 // countSagas counts round trips and commits of a saga.
@@ -21,32 +21,33 @@ func (b *bench) countSagas(ctx context.Context, r *Saga) error {
 		return fmt.Errorf("connect to Postgres: %w", err)
 	}
 	defer pool.Close()
-	ways, err := b.sagaWays(ctx, pool)
+	variants, err := b.sagaVariants(ctx, pool)
 	if err != nil {
 		return err
 	}
 	found := map[string][2]*float64{"durable": {&r.DurableTrips, &r.DurableWrites}, "memory": {&r.MemoryTrips, &r.MemoryWrites},
 		"commits": {new(float64), new(float64)}, "business": {&r.BusinessTrips, new(float64)}}
-	for _, way := range ways {
-		if err := way.do(ctx, -1); err != nil { // prepares the statements
+	for _, variant := range variants {
+		if err := variant.do(ctx, -1); err != nil { // prepares the statements
 			return err
 		}
 		*trips = tripCounter{}
 		for n := range countedSagas {
-			if err := way.do(ctx, n); err != nil {
+			if err := variant.do(ctx, n); err != nil {
 				return err
 			}
 		}
-		*found[way.name][0], *found[way.name][1] = round(float64(trips.all)/countedSagas, 1), round(float64(trips.commits)/countedSagas, 1)
-		b.say("%s: %d round trips and %d commits in %d", way.name, trips.all, trips.commits, countedSagas)
+		*found[variant.name][0], *found[variant.name][1] = round(float64(trips.all)/countedSagas, 1), round(float64(trips.commits)/countedSagas, 1)
+		b.logf("%s: %d round trips and %d commits in %d", variant.name, trips.all, trips.commits, countedSagas)
 	}
 	return nil
 }
 
-// tripCounter counts what one connection sends and waits for: a statement that is prepared already is one round trip.
+// tripCounter is a pgx tracer that counts one connection's round trips and commits. It assumes prepared statements,
+// which take one round trip each.
 type tripCounter struct {
 	all, commits int
-	changes      bool // the batch under way has changed something
+	changes      bool // the current batch has modified rows
 }
 
 func (c *tripCounter) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
@@ -54,14 +55,14 @@ func (c *tripCounter) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.Tr
 	return ctx
 }
 
-// TraceQueryEnd takes what ends outside of a transaction, and is more than a select, for a commit.
+// TraceQueryEnd counts a commit if a statement other than a select leaves the connection outside a transaction.
 func (c *tripCounter) TraceQueryEnd(_ context.Context, conn *pgx.Conn, data pgx.TraceQueryEndData) {
 	if conn.PgConn().TxStatus() == 'I' && !data.CommandTag.Select() {
 		c.commits++
 	}
 }
 
-// TraceBatchStart counts a batch, whose statements are sent at once.
+// TraceBatchStart counts a batch as one round trip.
 func (c *tripCounter) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBatchStartData) context.Context {
 	c.all++
 	c.changes = false

@@ -11,19 +11,19 @@ import (
 	"jetmesh/saga"
 )
 
-// sagaWay commits the n-th order in one of the ways that are compared.
-type sagaWay struct {
+// A sagaVariant is one of the compared ways to commit an order. Its function commits order number n.
+type sagaVariant struct {
 	name string
 	do   func(ctx context.Context, n int) error
 }
 
-// sagaOrder needs two things of others.
+// sagaOrder is the benchmark's aggregate. Its saga reserves stock and charges a card.
 type sagaOrder struct {
 	saga.AggregateRoot
 	id string
 }
 
-// Requirements of a size that requests have, and an answer.
+// The saga's two requests and its one result, in realistic sizes.
 type (
 	reserve struct{ Item, Note string }
 	charge  struct {
@@ -33,8 +33,8 @@ type (
 	receipt struct{ Number string }
 )
 
-// sagaWays makes the tables that the ways need, where they are missing.
-func (b *bench) sagaWays(ctx context.Context, pool *pgxpool.Pool) ([]sagaWay, error) {
+// sagaVariants returns the variants to compare, and creates their tables if needed.
+func (b *bench) sagaVariants(ctx context.Context, pool *pgxpool.Pool) ([]sagaVariant, error) {
 	if _, err := pool.Exec(ctx, b.schemaSQL(`
 		create table if not exists {{schema}}.bench_order (id text primary key, answers text not null);
 		create table if not exists {{schema}}.bench_call (id text, seq int, request json not null, primary key (id, seq))`)); err != nil {
@@ -44,10 +44,10 @@ func (b *bench) sagaWays(ctx context.Context, pool *pgxpool.Pool) ([]sagaWay, er
 		_, err := tx.Exec(ctx, b.schemaSQL(`insert into {{schema}}.bench_order (id, answers) values ($1, '')`), id)
 		return err
 	}
-	execute := func(way string, durable bool) (sagaWay, error) {
-		// No saga fails here, so no relay runs, and the warning about that is left out.
+	execute := func(way string, durable bool) (sagaVariant, error) {
+		// No saga fails here, so no relay runs. The log level hides the warning about the missing relay.
 		x, err := saga.New(saga.Config{Pool: pool, Schema: b.Schema, Registry: idleActions(), Durable: durable, Logger: b.Logger.Level(zerolog.ErrorLevel)})
-		return sagaWay{way, func(ctx context.Context, n int) error {
+		return sagaVariant{way, func(ctx context.Context, n int) error {
 			return saga.Execute(ctx, x, saga.Work[*sagaOrder]{
 				Aggregate: &sagaOrder{id: fmt.Sprintf("%s-%d", way, n)},
 				Logic: func(_ context.Context, o *sagaOrder) error {
@@ -85,13 +85,13 @@ func (b *bench) sagaWays(ctx context.Context, pool *pgxpool.Pool) ([]sagaWay, er
 		}
 		return business(ctx, "commits", n)
 	}
-	return []sagaWay{
+	return []sagaVariant{
 		durable, {"commits", commits}, memory,
 		{"business", func(ctx context.Context, n int) error { return business(ctx, "business", n) }},
 	}, nil
 }
 
-// idleActions do nothing.
+// idleActions returns a registry whose actions do nothing.
 func idleActions() *saga.Registry {
 	reg := new(saga.Registry)
 	saga.MustRegister(reg, saga.Action[*sagaOrder, reserve, struct{}]{

@@ -13,61 +13,61 @@ import (
 	"jetmesh/mesh"
 )
 
-// transactionsPerSecond is about how many a schedule makes at most. Above it several events share one, since what is
-// measured is the mesh, not how often this disk can be synced.
+// transactionsPerSecond limits a schedule's commit rate. At higher event rates, events share transactions, so that the
+// benchmark measures the mesh and not the disk's sync rate.
 const transactionsPerSecond = 200
 
-// A schedule says when each transaction is due, whatever became of those before. It begins with a warm-up, and the rest
-// is divided into parts.
+// A schedule says when each transaction is due, regardless of how long earlier transactions take. It has a warm-up,
+// followed by parts of equal length.
 type schedule struct {
-	rate  int // events per second
-	batch int // events of a transaction
-	warm  time.Duration
-	part  time.Duration
-	parts int
+	rate   int // events per second
+	batch  int // events per transaction
+	warmUp time.Duration
+	part   time.Duration
+	parts  int
 }
 
 func newSchedule(rate int, warm, part time.Duration, parts int) schedule {
 	batch := (rate + transactionsPerSecond - 1) / transactionsPerSecond
-	return schedule{rate: rate, batch: batch, warm: warm, part: part, parts: parts}
+	return schedule{rate: rate, batch: batch, warmUp: warm, part: part, parts: parts}
 }
 
-// allAtOnce is a schedule of at least n events that are due as soon as it begins, within a moment.
+// allAtOnce returns a schedule of at least n events that are all due almost immediately.
 func allAtOnce(n int) schedule {
 	return schedule{rate: int(time.Second), batch: 30, part: time.Duration(n), parts: 1}
 }
 
-// due is the time of a transaction, counted from the schedule's begin.
+// due returns when transaction i is due, relative to the start of the schedule.
 func (s schedule) due(i int) time.Duration {
 	return time.Duration(i) * time.Duration(s.batch) * time.Second / time.Duration(s.rate)
 }
 
-// from is the first transaction that is due at a time or later.
-func (s schedule) from(at time.Duration) int {
+// firstDueAt returns the first transaction that is due at or after the given time.
+func (s schedule) firstDueAt(at time.Duration) int {
 	per := time.Duration(s.batch) * time.Second
 	return int((at*time.Duration(s.rate) + per - 1) / per)
 }
 
-// start is when a part begins; that of the part after the last is the schedule's end.
-func (s schedule) start(part int) time.Duration { return s.warm + time.Duration(part)*s.part }
+// start returns when a part begins. start(s.parts) is the end of the schedule.
+func (s schedule) start(part int) time.Duration { return s.warmUp + time.Duration(part)*s.part }
 
-// events are the numbers of a part's events: from one to before another. Number 0 is not of the schedule.
+// events returns the event numbers [from, to) of a part. Event 0 is a probe and belongs to no part.
 func (s schedule) events(part int) (from, to int) {
-	return 1 + s.batch*s.from(s.start(part)), 1 + s.batch*s.from(s.start(part+1))
+	return 1 + s.batch*s.firstDueAt(s.start(part)), 1 + s.batch*s.firstDueAt(s.start(part+1))
 }
 
-// total is the number of events, that of number 0 included.
-func (s schedule) total() int { return 1 + s.batch*s.from(s.start(s.parts)) }
+// total returns the number of events, including event 0.
+func (s schedule) total() int { return 1 + s.batch*s.firstDueAt(s.start(s.parts)) }
 
-// writeScheduled writes all events. A transaction that is due begins at once, unless all connections are busy:
-// late is the longest that one was behind, and no later one waits for that.
+// writeScheduled starts each transaction when it is due, or as soon as a connection is free. A late transaction does
+// not shift the schedule. It returns the longest delay.
 func (b *bench) writeScheduled(ctx context.Context, w *stopwatch, s schedule, began time.Time) (late time.Duration, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var next, latest atomic.Int64
 	errs := make([]error, insertConnections)
 	var wg sync.WaitGroup
-	end := s.from(s.start(s.parts))
+	end := s.firstDueAt(s.start(s.parts))
 	for worker := range errs {
 		wg.Go(func() {
 			for i := int(next.Add(1) - 1); i < end; i = int(next.Add(1) - 1) {

@@ -18,12 +18,12 @@ func TestScheduleDividesTime(t *testing.T) {
 		}
 		for i := range 4 {
 			at := s.start(i)
-			first := s.from(at)
+			first := s.firstDueAt(at)
 			if s.due(first) < at || first > 0 && s.due(first-1) >= at {
 				t.Errorf("rate %d: part %d begins at %s with a transaction due at %s", c.rate, i, at, s.due(first))
 			}
 		}
-		if from, _ := s.events(1); from != 1+s.batch*s.from(1500*time.Millisecond) {
+		if from, _ := s.events(1); from != 1+s.batch*s.firstDueAt(1500*time.Millisecond) {
 			t.Errorf("rate %d: part 1 begins with event %d", c.rate, from)
 		}
 		if _, to := s.events(2); to != s.total() {

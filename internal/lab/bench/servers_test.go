@@ -45,7 +45,7 @@ func TestWritersReadWhatIsForcedAndTheRelayIsBelievedAfterwards(t *testing.T) {
 	w := writers{bench: onPostgres(t)}
 	said := func(asleep bool) { w.mustExec(t, `update mesh.meta set relay_asleep = $1`, asleep) }
 	said(true)
-	if err := w.forceable(t.Context()); err != nil {
+	if err := w.installWakeUpTrigger(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	check := func(after string, want bool) {
@@ -78,7 +78,7 @@ func TestWritersReadWhatIsForcedAndTheRelayIsBelievedAfterwards(t *testing.T) {
 func TestRowsAreCountedInThePartInWhichTheyChanged(t *testing.T) {
 	t.Parallel()
 	b := onPostgres(t)
-	s := schedule{rate: 5, batch: 1, warm: time.Second, part: time.Second, parts: 2}
+	s := schedule{rate: 5, batch: 1, warmUp: time.Second, part: time.Second, parts: 2}
 	w := newStopwatch(s.total())
 	if err := b.writeTogether(t.Context(), w, 0, s.total()); err != nil {
 		t.Fatal(err)
@@ -127,7 +127,7 @@ func TestScheduleWritesEveryEventOnce(t *testing.T) {
 func TestStorageIsThatOfTheOutbox(t *testing.T) {
 	t.Parallel()
 	b := onPostgres(t)
-	log, err := b.logPosition(t.Context())
+	log, err := b.walPosition(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func TestStorageIsThatOfTheOutbox(t *testing.T) {
 	if s.Updates != 2 || s.HOTShare <= 0 || s.HOTShare > 0.5 || s.TableBytes < 100 || s.IndexBytes < 100 || s.IndexBloat < 1 {
 		t.Errorf("%+v", s)
 	}
-	if logged, err := b.logSince(t.Context(), log); err != nil || logged < n*100 {
+	if logged, err := b.walBytesSince(t.Context(), log); err != nil || logged < n*100 {
 		t.Errorf("%.0f bytes of log, %v", logged, err)
 	}
 }
@@ -196,7 +196,7 @@ func TestRawBatchesAreStoredWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 	// One batch: after its refusal no message is left that the stream could take once it allows batches.
-	if rate, err := b.rawBatches(t.Context(), rawBatch); err == nil {
+	if rate, err := b.rawBatches(t.Context(), rawBatchSize); err == nil {
 		t.Errorf("a stream that takes no batches took %.0f per second", rate)
 	}
 	if err := b.checkStored(t.Context(), 0); err != nil {

@@ -9,9 +9,8 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// breakSilence measures one event that is written when nothing has happened for a while: the relay sleeps, and the
-// commit wakes it.
-func (b *bench) breakSilence(ctx context.Context, w *stopwatch, i int) error {
+// measureAfterSilence measures the latency of one event after an idle period, when the commit must wake the relay.
+func (b *bench) measureAfterSilence(ctx context.Context, w *stopwatch, i int) error {
 	if err := retry.Sleep(ctx, b.Silence); err != nil {
 		return err
 	}
@@ -24,12 +23,12 @@ func (b *bench) breakSilence(ctx context.Context, w *stopwatch, i int) error {
 	if err := w.awaitHandled(ctx, i); err != nil {
 		return err
 	}
-	b.result.Silence = measure.Milliseconds(w.of(i))
-	b.say("silence_ms %.3f, after %s", b.result.Silence, b.Silence)
+	b.result.Silence = measure.Milliseconds(w.latency(i))
+	b.logf("silence_ms %.3f, after %s", b.result.Silence, b.Silence)
 	return nil
 }
 
-// awaitAsleep waits until writers are asked to wake the relay.
+// awaitAsleep waits until the relay has set relay_asleep, which makes writers notify it.
 func (b *bench) awaitAsleep(ctx context.Context) error {
 	return await(ctx, "the relay to sleep", 20*time.Millisecond, func() (left int, err error) {
 		err = b.pool.QueryRow(ctx, `select 1 - relay_asleep::int from `+b.table("meta")).Scan(&left)

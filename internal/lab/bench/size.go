@@ -15,7 +15,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// Size is what RunSize measured, and under which conditions. Scripts read the JSON keys.
+// Size holds the results and conditions of RunSize. Scripts read the JSON keys.
 type Size struct {
 	Start         float64 `json:"start_s" about:"from the start of all processes until an event of each subscription is settled"`
 	Restart       float64 `json:"restart_s" about:"from the return of a NATS server that was stopped until one more event of each is settled"`
@@ -34,17 +34,17 @@ type Size struct {
 	Conditions
 }
 
-// sizeHosts are the system's processes that those of the subscriptions share.
+// sizeHosts is the number of OS processes that the simulated handler processes share.
 const sizeHosts = 2
 
-// RunSize measures how long many Subscriptions in Processes, with Databases, take to begin and to go on after a restart of NATS, and what
-// they cost while there is no event, for Duration.
+// RunSize measures a large mesh of cfg.Subscriptions, cfg.Processes and cfg.Databases. It reports the time to start,
+// the resource use while idle for cfg.Duration, and the time to recover from a NATS restart.
 func RunSize(ctx context.Context, cfg Config) (Size, error) {
 	if _, err := processorTime(1); err != nil {
 		return Size{}, fmt.Errorf("bench: %w", err)
 	}
 	b := newBench(cfg)
-	b.monitor = freeport.Take()
+	b.monitorPort = freeport.Take()
 	r := Size{Subscriptions: cfg.Subscriptions, Ordered: cfg.Ordered, Processes: cfg.Processes, Databases: cfg.Databases, Seconds: cfg.Duration.Seconds()}
 	if err := b.measure(ctx, step{"size", func(ctx context.Context, p *phase) error { return p.measureSize(ctx, &r) }}); err != nil {
 		return Size{}, err
@@ -78,7 +78,7 @@ func (p *phase) measureSize(ctx context.Context, r *Size) error {
 		return err
 	}
 	r.Start = round(time.Since(began).Seconds(), 2)
-	p.say("start_s %.2f", r.Start)
+	p.logf("start_s %.2f", r.Start)
 
 	look := func() (s sizeSample, err error) {
 		s.at = time.Now()
@@ -95,18 +95,18 @@ func (p *phase) measureSize(ctx context.Context, r *Size) error {
 		if p.postgresPid != 0 {
 			s.postgres, errs[2] = processorTime(p.postgresPid)
 		}
-		s.traffic, errs[3] = natsTraffic(ctx, p.monitor)
+		s.traffic, errs[3] = natsTraffic(ctx, p.monitorPort)
 		return s, errors.Join(errs[:]...)
 	}
 	used, err := look()
 	if err != nil {
 		return err
 	}
-	p.say("CPU time of the start: %s", used.since(sizeSample{}))
-	if err := retry.Sleep(ctx, p.Duration/2); err != nil { // what the start left to do
+	p.logf("CPU time of the start: %s", used.since(sizeSample{}))
+	if err := retry.Sleep(ctx, p.Duration/2); err != nil { // let the work caused by the start finish
 		return err
 	}
-	p.say("idling for %s", p.Duration)
+	p.logf("idling for %s", p.Duration)
 	from, err := look()
 	if err != nil {
 		return err
@@ -118,16 +118,16 @@ func (p *phase) measureSize(ctx context.Context, r *Size) error {
 	if err != nil {
 		return err
 	}
-	r.compare(from, to)
-	r.NATSRSS = round(float64(livePeak(p.nats.Pid()))/(1<<20), 1)
-	p.say("nats_cpu_percent %g, nats_sent_kb_per_s %g, process_cpu_percent %g", r.NATSCPU, r.NATSSent, r.ProcessCPU)
+	r.summarize(from, to)
+	r.NATSRSS = round(float64(runningPeakRSS(p.nats.Pid()))/(1<<20), 1)
+	p.logf("nats_cpu_percent %g, nats_sent_kb_per_s %g, process_cpu_percent %g", r.NATSCPU, r.NATSSent, r.ProcessCPU)
 
-	p.restarts.Store(true)
+	p.natsRestarting.Store(true)
 	began = time.Now()
 	if err := p.nats.Restart(ctx); err != nil {
 		return err
 	}
-	p.say("NATS was away for %s", time.Since(began).Round(time.Millisecond))
+	p.logf("NATS was away for %s", time.Since(began).Round(time.Millisecond))
 	if used, err = look(); err != nil {
 		return err
 	}
@@ -139,25 +139,25 @@ func (p *phase) measureSize(ctx context.Context, r *Size) error {
 		return err
 	}
 	r.Restart = round(time.Since(began).Seconds(), 2)
-	p.say("restart_s %.2f", r.Restart)
+	p.logf("restart_s %.2f", r.Restart)
 	back, err := look()
 	if err != nil {
 		return err
 	}
-	p.say("CPU time of the recovery: %s", back.since(used))
+	p.logf("CPU time of the recovery: %s", back.since(used))
 	return nil
 }
 
-// startHost starts a process of the system for a [SizeHost].
-func (p *phase) startHost(ctx context.Context, who string, args ...string) (*process, error) {
-	host, _, err := p.startServing(ctx, who, sizeReady, append([]string{"size-host"}, args...)...)
+// startHost starts a child process that runs a [SizeHost].
+func (p *phase) startHost(ctx context.Context, role string, args ...string) (*process, error) {
+	host, _, err := p.startServing(ctx, role, sizeReady, append([]string{"size-host"}, args...)...)
 	return host, err
 }
 
-// A sizeSample is the resource usage up to a moment.
+// A sizeSample holds the cumulative resource use at one moment.
 type sizeSample struct {
 	at                                time.Time
-	processes, relays, nats, postgres time.Duration // of the processor
+	processes, relays, nats, postgres time.Duration // CPU time
 	traffic                           traffic
 }
 
@@ -165,7 +165,7 @@ func (s sizeSample) since(before sizeSample) string {
 	return fmt.Sprintf("NATS %s, processes %s, relays %s, Postgres %s", s.nats-before.nats, s.processes-before.processes, s.relays-before.relays, s.postgres-before.postgres)
 }
 
-func (r *Size) compare(from, to sizeSample) {
+func (r *Size) summarize(from, to sizeSample) {
 	took := to.at.Sub(from.at)
 	percent := func(busy time.Duration, of int) float64 {
 		return round(100*busy.Seconds()/took.Seconds()/float64(of), 3)
@@ -194,7 +194,7 @@ func (p *phase) makeOutboxes(ctx context.Context) (*sizeOutboxes, error) {
 		if err := execute(ctx, p.databaseURL, "create database "+name); err != nil {
 			return nil, err
 		}
-		if p.DatabaseURL != "" { // a private server goes as a whole
+		if p.DatabaseURL != "" { // a private server is removed with all its databases
 			p.stops = append(p.stops, func() error {
 				return execute(context.WithoutCancel(ctx), p.databaseURL, "drop database "+name+" with (force)")
 			})
@@ -213,7 +213,7 @@ func (p *phase) makeOutboxes(ctx context.Context) (*sizeOutboxes, error) {
 		}
 		o.all = append(o.all, sizeOutbox{name, conn})
 	}
-	p.say("%d databases are made", len(o.all))
+	p.logf("%d databases are made", len(o.all))
 	return o, nil
 }
 
@@ -225,7 +225,7 @@ func (o *sizeOutboxes) names() []string {
 	return names
 }
 
-// write commits an event of each subscription, each in one of the outboxes.
+// write commits one event for each subscription, spread over the outboxes.
 func (o *sizeOutboxes) write(ctx context.Context, phase string) error {
 	for i, one := range o.all {
 		var events []mesh.Event
@@ -245,7 +245,7 @@ func (o *sizeOutboxes) write(ctx context.Context, phase string) error {
 	return nil
 }
 
-// awaitSettled waits until all rows are.
+// awaitSettled waits until all rows in all outboxes are settled.
 func (o *sizeOutboxes) awaitSettled(ctx context.Context) error {
 	open := slices.Clone(o.all)
 	return await(ctx, "events to be settled", 100*time.Millisecond, func() (left int, err error) {

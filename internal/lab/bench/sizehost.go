@@ -21,23 +21,24 @@ import (
 
 const sizeReady = "jetmesh size-host: ready"
 
-// A SizeHost is a process of the system in which many meshes run, or many relays, each on connections of its own as if it were alone.
+// A SizeHost runs many meshes or many relays in one OS process. Each has its own connections, to simulate a separate
+// process.
 type SizeHost struct {
 	DatabaseURL, NATSURL string
-	Output               io.Writer // gets a line when all have started
+	Output               io.Writer // receives a line when the host is ready
 	Logger               zerolog.Logger
 
 	schema, prefix           string
-	processes, subscriptions int // of the whole mesh
-	ordered                  int // subscriptions, the first ones
-	host, hosts              int // this one runs every hosts-th process
+	processes, subscriptions int // totals over all hosts
+	ordered                  int // the first this many subscriptions are ordered
+	host, hosts              int // this host runs the processes whose index modulo hosts equals host
 	databases                string
 }
 
-// Flags are those of the command that runs it.
+// Flags returns the flags of `jetmesh size-host`, and the value of its --cpu-profile flag.
 func (h *SizeHost) Flags() (flags *flag.FlagSet, profile *string) {
 	flags = flag.NewFlagSet("size-host", flag.ContinueOnError)
-	flags.SetOutput(io.Discard) // the error tells
+	flags.SetOutput(io.Discard) // Parse returns the error
 	flags.StringVar(&h.schema, "schema", "", "of the outboxes")
 	flags.StringVar(&h.prefix, "prefix", "", "of the mesh")
 	flags.IntVar(&h.processes, "processes", 0, "")
@@ -49,7 +50,7 @@ func (h *SizeHost) Flags() (flags *flag.FlagSet, profile *string) {
 	return flags, flags.String("cpu-profile", "", "file to write a profile to")
 }
 
-// Run runs all until ctx ends, or one fails.
+// Run runs the host's meshes and relays until ctx ends or one of them fails.
 func (h *SizeHost) Run(ctx context.Context) error {
 	defer debug.SetGCPercent(debug.SetGCPercent(gcPercent))
 	all, ctx := errgroup.WithContext(ctx)
@@ -79,7 +80,7 @@ func (h *SizeHost) connected(ctx context.Context, role mesh.Role, run func(*mesh
 	})
 }
 
-// sizeConsumer is the consumer of a subscription.
+// sizeConsumer returns the consumer name of subscription i.
 func sizeConsumer(i int) string { return fmt.Sprintf("%s-%d", consumer, i) }
 
 func (h *SizeHost) handle(ctx context.Context, m *mesh.Mesh, process int) error {
@@ -108,7 +109,7 @@ func (h *SizeHost) relay(ctx context.Context, m *mesh.Mesh, database string) err
 	return relay.Run(ctx)
 }
 
-// traffic is what a NATS server has sent and received since it began.
+// traffic holds a NATS server's counters since its start: bytes sent and messages received.
 type traffic struct {
 	Sent     int64 `json:"out_bytes"`
 	Received int64 `json:"in_msgs"`

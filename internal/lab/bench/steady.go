@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	steadyWarmUp = 5 * time.Second // at most; a part, if that is shorter
+	steadyWarmUp = 5 * time.Second // shortened to Interval if that is less
 
-	// steadyMost bounds the events whose times are kept in memory, 16 bytes each.
-	steadyMost = 20_000_000
+	// maxSteadyEvents limits a run, because each event's timestamps take 16 bytes of memory.
+	maxSteadyEvents = 20_000_000
 )
 
-// Steady is what RunSteady measured, and under which conditions. Scripts read the JSON keys.
+// Steady holds the results and conditions of RunSteady. Scripts read the JSON keys.
 type Steady struct {
 	Decay        float64 `json:"decay" about:"last_per_s over first_per_s"`
 	P99Ratio     float64 `json:"p99_ratio" about:"last_p99_ms over first_p99_ms"`
@@ -47,20 +47,20 @@ type Steady struct {
 	Parts []SteadyPart `json:"parts"`
 }
 
-// SteadyPart is a part of the time, by default a minute.
+// SteadyPart holds the results of one Interval, by default a minute.
 type SteadyPart struct {
 	Part       int     `json:"part"`
 	Settled    float64 `json:"settled_per_s"`
 	P50        float64 `json:"p50_ms"`
 	P99        float64 `json:"p99_ms"`
-	Backlog    int     `json:"backlog"`               // rows not settled at its end
-	TableBytes float64 `json:"table_bytes_per_event"` // growth in it, over the events written in it
+	Backlog    int     `json:"backlog"`               // unsettled rows at the end of the part
+	TableBytes float64 `json:"table_bytes_per_event"` // growth of the table, divided by the events written in this part
 	IndexBytes float64 `json:"index_bytes_per_event"`
 }
 
-// RunSteady measures whether a mesh at work stays as fast as it began. It needs Duration and Interval, of which the first holds
-// the second at least twice, and a Rate; or Events, and takes half of the rate at which so many are written and settled.
-// With Rounds it then compares backlogs of Events in the used outbox and in a new one.
+// RunSteady measures whether a mesh slows down under constant load. It needs Interval, a Duration of at least twice
+// that, and either Rate or Events. Without Rate, it first measures the full-load rate with Events events, and then runs
+// at half of it. With Rounds, it finally compares backlogs of Events events in the used outbox and in a new outbox.
 func RunSteady(ctx context.Context, cfg Config) (Steady, error) {
 	b := newBench(cfg)
 	var r Steady
@@ -74,12 +74,12 @@ func RunSteady(ctx context.Context, cfg Config) (Steady, error) {
 	if err := b.measure(ctx, steps...); err != nil {
 		return Steady{}, err
 	}
-	r.FullLoad, r.MaxRSS, r.Conditions = round(r.FullLoad, 0), round(b.peaks["steady"], 1), b.result.Conditions
+	r.FullLoad, r.MaxRSS, r.Conditions = round(r.FullLoad, 0), round(b.peakRSS["steady"], 1), b.result.Conditions
 	r.Concurrency, r.Connections = b.Concurrency, insertConnections
 	return r, nil
 }
 
-// fullLoad is the rate at which events are written, published, handled and settled when nothing waits but for the others.
+// fullLoad measures the highest rate at which events can be written, published, handled and settled at the same time.
 func (b *bench) fullLoad(ctx context.Context, p *phase, rate *float64) error {
 	s := allAtOnce(b.Events)
 	w := newStopwatch(s.total())
@@ -90,11 +90,11 @@ func (b *bench) fullLoad(ctx context.Context, p *phase, rate *float64) error {
 	if _, err := b.writeScheduled(ctx, w, s, began); err != nil {
 		return err
 	}
-	if err := b.awaitSettled(ctx, w.left); err != nil {
+	if err := b.awaitSettled(ctx, w.unhandled); err != nil {
 		return err
 	}
 	*rate = float64(s.total()-1) / time.Since(began).Seconds()
-	b.say("full_load_per_s %.0f", *rate)
+	b.logf("full_load_per_s %.0f", *rate)
 	return nil
 }
 
@@ -104,16 +104,16 @@ func (b *bench) steady(ctx context.Context, p *phase, r *Steady) error {
 		rate = max(1, int(r.FullLoad/2))
 	}
 	s := newSchedule(rate, min(steadyWarmUp, b.Interval), b.Interval, int(b.Duration/b.Interval))
-	if s.total() > steadyMost {
-		return fmt.Errorf("%d events per second for %s are more than %d: choose a lower rate or a shorter time", rate, b.Duration, steadyMost)
+	if s.total() > maxSteadyEvents {
+		return fmt.Errorf("%d events per second for %s are more than %d: choose a lower rate or a shorter time", rate, b.Duration, maxSteadyEvents)
 	}
-	b.say("%d events per second, %d in a transaction, for %s", rate, s.batch, s.start(s.parts))
+	b.logf("%d events per second, %d in a transaction, for %s", rate, s.batch, s.start(s.parts))
 	r.Rate, r.Events, r.Batch, r.Seconds, r.PartSeconds = rate, s.total()-1, s.batch, (time.Duration(s.parts) * s.part).Seconds(), s.part.Seconds()
 	w := newStopwatch(s.total())
 	if err := p.startTimed(ctx, w); err != nil {
 		return err
 	}
-	log, err := b.logPosition(ctx)
+	log, err := b.walPosition(ctx)
 	if err != nil {
 		return err
 	}
@@ -125,21 +125,21 @@ func (b *bench) steady(ctx context.Context, p *phase, r *Steady) error {
 	if err != nil {
 		return err
 	}
-	if err := b.awaitSettled(ctx, w.left); err != nil {
+	if err := b.awaitSettled(ctx, w.unhandled); err != nil {
 		return err
 	}
-	if r.WALBytes, err = b.logSince(ctx, log); err != nil {
+	if r.WALBytes, err = b.walBytesSince(ctx, log); err != nil {
 		return err
 	}
 	r.WALBytes = round(r.WALBytes/float64(r.Events), 0)
 	r.Late = round(measure.Milliseconds(late), 1)
 	if late > time.Second {
-		b.say("this machine does not keep the schedule: a transaction was %s late, so latencies are those of a full load", late.Round(time.Millisecond))
+		b.logf("this machine does not keep the schedule: a transaction was %s late, so latencies are those of a full load", late.Round(time.Millisecond))
 	}
 	if r.Parts, err = b.parts(ctx, w, s, beganThere, sizes); err != nil {
 		return err
 	}
-	r.compare()
+	r.summarize()
 	if err := errors.Join(p.stopRelay(), p.stopHandlers()); err != nil {
 		return err
 	}
@@ -148,15 +148,15 @@ func (b *bench) steady(ctx context.Context, p *phase, r *Steady) error {
 	}
 	if b.Rounds > 0 {
 		b.noVacuum = true // a vacuum would remove the wear that is measured
-		if r.Aged, err = b.backlogs(ctx, p); err != nil {
+		if r.Aged, err = b.measureBacklogs(ctx, p); err != nil {
 			return err
 		}
 	}
 	return b.indexBloat(ctx, &r.Storage)
 }
 
-// runSchedule writes all events and looks, whenever a part begins or the last one ends, at how large the outbox is.
-func (b *bench) runSchedule(ctx context.Context, w *stopwatch, s schedule, began time.Time) (sizes []size, late time.Duration, err error) {
+// runSchedule writes all events, and samples the outbox's size at the start and end of each part.
+func (b *bench) runSchedule(ctx context.Context, w *stopwatch, s schedule, began time.Time) (sizes []outboxSize, late time.Duration, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	written := make(chan struct{})
@@ -176,8 +176,8 @@ func (b *bench) runSchedule(ctx context.Context, w *stopwatch, s schedule, began
 				return err
 			}
 			sizes = append(sizes, now)
-			left, _ := w.left()
-			b.say("part %d of %d: %d events handled so far", part, s.parts, len(w.committed)-left)
+			left, _ := w.unhandled()
+			b.logf("part %d of %d: %d events handled so far", part, s.parts, len(w.committed)-left)
 		}
 		return nil
 	}()
@@ -202,9 +202,9 @@ func (b *bench) awaitSettled(ctx context.Context, unhandled func() (int, error))
 	return b.awaitOutcomes(ctx)
 }
 
-// parts puts together what each part was like. Settling and backlog are read from the rows, all at once when it is over: while events
-// flow, counting would disturb them, since no index knows a row's status.
-func (b *bench) parts(ctx context.Context, w *stopwatch, s schedule, began time.Time, sizes []size) ([]SteadyPart, error) {
+// parts computes the results of each part. It reads throughput and backlog from the rows' timestamps after the run. No
+// index covers the status, so counting during the run would disturb it.
+func (b *bench) parts(ctx context.Context, w *stopwatch, s schedule, began time.Time, sizes []outboxSize) ([]SteadyPart, error) {
 	written, settled, err := b.countByPart(ctx, s, began)
 	if err != nil {
 		return nil, err
@@ -215,20 +215,20 @@ func (b *bench) parts(ctx context.Context, w *stopwatch, s schedule, began time.
 		from, to := s.events(part)
 		latencies := w.latencies(from, to)
 		backlog += written[part+1] - settled[part+1]
-		grown := func(of func(size) int64) float64 {
+		grown := func(of func(outboxSize) int64) float64 {
 			return round(float64(of(sizes[part+1])-of(sizes[part]))/float64(written[part+1]), 0)
 		}
 		all = append(all, SteadyPart{
 			Part: part + 1, Settled: round(perSecond(settled[part+1], s.part), 1), Backlog: backlog,
 			P50: round(measure.Milliseconds(percentile(latencies, 50)), 3), P99: round(measure.Milliseconds(percentile(latencies, 99)), 3),
-			TableBytes: grown(func(s size) int64 { return s.table }), IndexBytes: grown(func(s size) int64 { return s.indexes }),
+			TableBytes: grown(func(s outboxSize) int64 { return s.table }), IndexBytes: grown(func(s outboxSize) int64 { return s.indexes }),
 		})
 	}
 	return all, nil
 }
 
-// compare fills in the first part, the last, and what became of the one in the other.
-func (r *Steady) compare() {
+// summarize copies the results of the first and the last part, and computes their ratios.
+func (r *Steady) summarize() {
 	first, last := r.Parts[0], r.Parts[len(r.Parts)-1]
 	r.FirstPerS, r.FirstP50, r.FirstP99, r.FirstBacklog = first.Settled, first.P50, first.P99, first.Backlog
 	r.LastPerS, r.LastP50, r.LastP99, r.LastBacklog = last.Settled, last.P50, last.P99, last.Backlog

@@ -8,7 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Storage is what events cost on Postgres's disk. Rows are kept after they are settled, so the outbox grows with each event.
+// Storage holds the disk space that events take in Postgres. Settled rows are kept, so the outbox grows with each
+// event.
 type Storage struct {
 	WALBytes    float64 `json:"wal_bytes_per_event" about:"of Postgres's log, images of pages included"`
 	HOTShare    float64 `json:"hot_share" about:"of the outbox's updates, those that touched no index"`
@@ -20,13 +21,13 @@ type Storage struct {
 	IndexBloat  float64 `json:"index_bloat" about:"size of its indexes over that of the same made anew"`
 }
 
-// size is that of the outbox, in bytes.
-type size struct{ table, indexes int64 }
+// outboxSize holds the sizes of the outbox table and its indexes, in bytes.
+type outboxSize struct{ table, indexes int64 }
 
-func (b *bench) size(ctx context.Context) (s size, err error) {
+func (b *bench) size(ctx context.Context) (s outboxSize, err error) {
 	err = b.pool.QueryRow(ctx, `select pg_table_size(t), pg_indexes_size(t) from (select $1::text::regclass as t) o`, b.table("outbox")).Scan(&s.table, &s.indexes)
 	if err != nil {
-		return size{}, fmt.Errorf("read the outbox's size: %w", err)
+		return outboxSize{}, fmt.Errorf("read the outbox's size: %w", err)
 	}
 	return s, nil
 }
@@ -41,7 +42,7 @@ func (b *bench) storage(ctx context.Context, events int, s *Storage) error {
 		return err
 	}
 	s.TableBytes, s.IndexBytes = round(float64(before.table)/float64(events), 0), round(float64(before.indexes)/float64(events), 0)
-	b.say("per event %.0f bytes of the table, %.0f of indexes, %.0f of the log", s.TableBytes, s.IndexBytes, s.WALBytes)
+	b.logf("per event %.0f bytes of the table, %.0f of indexes, %.0f of the log", s.TableBytes, s.IndexBytes, s.WALBytes)
 	return nil
 }
 
@@ -59,8 +60,8 @@ func (b *bench) indexBloat(ctx context.Context, s *Storage) error {
 	return err
 }
 
-// statistics reads Postgres's own. An idle session reports to them with a delay of some seconds, one that ends at once. It
-// waits until they show what is known: each row was inserted, and updated at least once.
+// statistics reads pg_stat_user_tables, waiting until it shows an insert and an update for each event. It closes the
+// pools' connections first, because an idle session takes seconds to report its statistics.
 func (b *bench) statistics(ctx context.Context, events int, s *Storage) error {
 	b.pool.Reset()
 	b.service.pool.Reset()
@@ -76,23 +77,23 @@ func (b *bench) statistics(ctx context.Context, events int, s *Storage) error {
 	})
 }
 
-// logPosition is the present end of Postgres's log.
-func (b *bench) logPosition(ctx context.Context) (lsn string, err error) {
+// walPosition returns the current WAL write position.
+func (b *bench) walPosition(ctx context.Context) (lsn string, err error) {
 	if err := b.pool.QueryRow(ctx, `select pg_current_wal_lsn()::text`).Scan(&lsn); err != nil {
 		return "", fmt.Errorf("read the log's position: %w", err)
 	}
 	return lsn, nil
 }
 
-// logSince is how many bytes were logged since then.
-func (b *bench) logSince(ctx context.Context, lsn string) (bytes float64, err error) {
+// walBytesSince returns how many bytes of WAL were written after lsn.
+func (b *bench) walBytesSince(ctx context.Context, lsn string) (bytes float64, err error) {
 	if err := b.pool.QueryRow(ctx, `select (pg_current_wal_lsn() - $1::text::pg_lsn)::float8`, lsn).Scan(&bytes); err != nil {
 		return 0, fmt.Errorf("read the log's position: %w", err)
 	}
 	return bytes, nil
 }
 
-// now is one moment by this process's clock and by the database's.
+// now returns the current time by this process's clock and by the database's clock.
 func (b *bench) now(ctx context.Context) (here, there time.Time, err error) {
 	if err := b.pool.QueryRow(ctx, `select clock_timestamp()`).Scan(&there); err != nil {
 		return here, there, fmt.Errorf("read the database's clock: %w", err)
@@ -100,13 +101,13 @@ func (b *bench) now(ctx context.Context) (here, there time.Time, err error) {
 	return time.Now(), there, nil
 }
 
-// countByPart counts the rows that were written, and those that were settled, in each part of a schedule: by the
-// database's clock, in one pass. Place 0 holds what lies before the first part.
+// countByPart counts the rows written and the rows settled in each part of a schedule, by the database's clock. Index 0
+// holds the counts from before the first part.
 func (b *bench) countByPart(ctx context.Context, s schedule, began time.Time) (written, settled []int, err error) {
 	rows, err := b.pool.Query(ctx, `
 		select greatest(0, 1 + floor(extract(epoch from e.at - $1) / $2::float8))::int as part, sum(e.written)::int, sum(e.settled)::int
 		from `+b.table("outbox")+` o, lateral (values (o.created_at, 1, 0), (o.settled_at, 0, 1)) as e (at, written, settled)
-		where e.at is not null group by part`, began.Add(s.warm), s.part.Seconds())
+		where e.at is not null group by part`, began.Add(s.warmUp), s.part.Seconds())
 	if err != nil {
 		return nil, nil, fmt.Errorf("count rows: %w", err)
 	}

@@ -17,16 +17,16 @@ import (
 	"jetmesh/mesh"
 )
 
-// startNATS starts the server as a child process on a store of its own, and connects.
+// startNATS starts a NATS server as a child process with an empty store, and connects to it.
 func (b *bench) startNATS(ctx context.Context, dir string) error {
-	names, err := mesh.NewNames("") // of nats.conf
+	names, err := mesh.NewNames("") // nats.conf uses the default prefix
 	if err != nil {
 		return err
 	}
 	// Drop the users: no role has the permissions that the raw loops need.
 	text := natsd.Define(b.NATSConf, natsroles.NewPasswords(names))
-	if b.monitor != 0 {
-		text = fmt.Appendf(text, "\nhttp: \"127.0.0.1:%d\"\n", b.monitor)
+	if b.monitorPort != 0 {
+		text = fmt.Appendf(text, "\nhttp: \"127.0.0.1:%d\"\n", b.monitorPort)
 	}
 	conf := filepath.Join(dir, "nats.conf")
 	if err := os.WriteFile(conf, text, 0o600); err != nil {
@@ -56,12 +56,12 @@ func (b *bench) startNATS(ctx context.Context, dir string) error {
 	if b.syncAlways {
 		b.result.NATSSyncInterval = "always"
 	}
-	b.say("NATS %s, a process of its own: sync_interval %s", b.result.NATSVersion, b.result.NATSSyncInterval)
+	b.logf("NATS %s, a process of its own: sync_interval %s", b.result.NATSVersion, b.result.NATSSyncInterval)
 	return nil
 }
 
-// syncInterval is how often a server with this configuration flushes what it has acked to
-// disk. A running server does not tell; one that is made and not started fills in its defaults.
+// syncInterval returns how often a server with this configuration flushes to disk. A running server does not report
+// that, so it creates a server without starting it, which fills in the defaults.
 func syncInterval(conf []byte) (string, error) {
 	opts := &server.Options{}
 	if err := opts.ProcessConfigString(string(conf)); err != nil {
@@ -79,7 +79,7 @@ func syncInterval(conf []byte) (string, error) {
 	return opts.SyncInterval.String(), nil
 }
 
-// resetStreams makes the mesh's streams anew, and with them the durables.
+// resetStreams deletes all streams with their durables, and recreates the mesh's streams.
 func (b *bench) resetStreams(ctx context.Context) error {
 	names := b.js.StreamNames(ctx)
 	for name := range names.Name() {
@@ -101,7 +101,7 @@ func (b *bench) resetStreams(ctx context.Context) error {
 	return nil
 }
 
-// events looks the events stream up, with its present state.
+// events returns the events stream with fresh cached info.
 func (b *bench) events(ctx context.Context) (jetstream.Stream, error) {
 	s, err := b.js.Stream(ctx, b.mesh.Names.EventsStream())
 	if err != nil {
@@ -110,7 +110,7 @@ func (b *bench) events(ctx context.Context) (jetstream.Stream, error) {
 	return s, nil
 }
 
-// ownerInfo is the state of a subscription's durable; nil while it does not exist.
+// ownerInfo returns the state of a subscription's durable, or nil if the durable does not exist yet.
 func (b *bench) ownerInfo(ctx context.Context, name string) (*jetstream.ConsumerInfo, error) {
 	c, err := b.js.Consumer(ctx, b.mesh.Names.EventsStream(), b.mesh.Names.OwnerDurable(name))
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	slowBacklog = 20_000 // events, at most, for Once and for an ordered aggregate
-	startedSubs = 20
+	maxSlowBacklog       = 20_000 // events in the slower phases, once and ordered
+	startupSubscriptions = 20
 )
 
-// once measures empty handlers that note each event in the inbox.
+// once measures empty Once handlers, which record each event in the inbox.
 func (b *bench) once(ctx context.Context, p *phase) (err error) {
 	if err := b.warmPool(ctx); err != nil {
 		return err
@@ -49,7 +49,7 @@ func (p *phase) handleBacklog(ctx context.Context, sub mesh.Subscription, t *tal
 		return 0, err
 	}
 	p.stops = append(p.stops, stop)
-	n := min(p.Events, slowBacklog)
+	n := min(p.Events, maxSlowBacklog)
 	if err := p.fillWith(ctx, n, event); err != nil {
 		return 0, err
 	}
@@ -65,7 +65,7 @@ func (p *phase) handleBacklog(ctx context.Context, sub mesh.Subscription, t *tal
 		return max(0, n-handled), nil
 	})
 	if err == nil {
-		p.say("%s_per_s %.0f", p.name, rate)
+		p.logf("%s_per_s %.0f", p.name, rate)
 	}
 	return rate, err
 }
@@ -97,7 +97,7 @@ func (t *tally) read() (calls int, firstToLast time.Duration) {
 func (b *bench) startSubscriptions(ctx context.Context, p *phase) error {
 	began := time.Now()
 	stop, err := p.runMesh(ctx, func(m *mesh.Mesh) {
-		for i := range startedSubs {
+		for i := range startupSubscriptions {
 			m.Handle(mesh.OnRaw(fmt.Sprintf("%s-%d", consumer, i), mesh.AnyType, new(tally).handle))
 		}
 	})
@@ -105,12 +105,12 @@ func (b *bench) startSubscriptions(ctx context.Context, p *phase) error {
 		return err
 	}
 	p.stops = append(p.stops, stop)
-	for i := range startedSubs {
+	for i := range startupSubscriptions {
 		if err := b.awaitPull(ctx, fmt.Sprintf("%s-%d", consumer, i)); err != nil {
 			return err
 		}
 	}
 	b.result.Start = round(time.Since(began).Seconds(), 3)
-	b.say("start_s %.3f", b.result.Start)
+	b.logf("start_s %.3f", b.result.Start)
 	return nil
 }

@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// livePeak is known only when the process has ended.
-func livePeak(int) int64 { return 0 }
+// runningPeakRSS returns 0: these systems report the peak only after the process has exited.
+func runningPeakRSS(int) int64 { return 0 }
 
-// endedPeak is the largest resident size that a process had, in bytes.
-func endedPeak(state *os.ProcessState) int64 {
+// exitedPeakRSS returns the peak RSS of a process that has exited, in bytes.
+func exitedPeakRSS(state *os.ProcessState) int64 {
 	usage, ok := state.SysUsage().(*syscall.Rusage)
 	if !ok {
 		return 0

@@ -11,9 +11,8 @@ import (
 	"time"
 )
 
-// livePeak is the largest resident size that a running process has had, in bytes; 0 when it
-// has ended.
-func livePeak(pid int) int64 {
+// runningPeakRSS returns the peak RSS of a running process in bytes, or 0 if it has exited.
+func runningPeakRSS(pid int) int64 {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0
@@ -27,13 +26,12 @@ func livePeak(pid int) int64 {
 	return 0
 }
 
-// endedPeak is unknown: what getrusage reports begins with the size of the process that
-// forked.
-func endedPeak(*os.ProcessState) int64 { return 0 }
+// exitedPeakRSS returns 0, because on Linux getrusage includes the RSS that the child inherited at the fork.
+func exitedPeakRSS(*os.ProcessState) int64 { return 0 }
 
 // processorTime returns the CPU time of a running process and its children.
 func processorTime(pid int) (time.Duration, error) {
-	const tick = time.Second / 100 // of /proc, on every machine that Go knows
+	const tick = time.Second / 100 // the unit of times in /proc, on every architecture that Go supports
 	stats, err := filepath.Glob("/proc/[0-9]*/stat")
 	if err != nil {
 		return 0, err
@@ -42,9 +40,9 @@ func processorTime(pid int) (time.Duration, error) {
 	for _, name := range stats {
 		text, err := os.ReadFile(name)
 		if err != nil {
-			continue // it has ended
+			continue // the process has exited
 		}
-		_, rest, _ := strings.Cut(string(text), ") ") // behind the name, which may hold anything
+		_, rest, _ := strings.Cut(string(text), ") ") // skip the command name, which may contain spaces
 		fields := strings.Fields(rest)
 		own := filepath.Base(filepath.Dir(name)) == strconv.Itoa(pid)
 		if len(fields) < 15 || !own && fields[1] != strconv.Itoa(pid) {
@@ -52,7 +50,7 @@ func processorTime(pid int) (time.Duration, error) {
 		}
 		used := fields[11:13]
 		if own {
-			used, found = fields[11:15], true // and that of children that have ended
+			used, found = fields[11:15], true // include children that have exited
 		}
 		for _, field := range used {
 			n, _ := strconv.Atoi(field)
@@ -68,6 +66,6 @@ func processorTime(pid int) (time.Duration, error) {
 // ownProcessorTime returns the CPU time of this process without its children.
 func ownProcessorTime() time.Duration {
 	var usage syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails only for wrong arguments
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails only for invalid arguments
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

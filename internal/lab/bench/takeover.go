@@ -20,8 +20,8 @@ func (b *bench) takeoverAfterKill(ctx context.Context, p *phase) (err error) {
 	return err
 }
 
-// takeover returns the seconds from the signal to the active relay until a standby has brought a new event to its handler.
-// The active relay has just drained a backlog, and some consumers have no subscription: both are work for its successor.
+// takeover stops the active relay, and returns the seconds until a standby has delivered a new event. To give the
+// standby realistic work, the active relay has just drained a backlog, and some consumers have no subscription.
 func (p *phase) takeover(ctx context.Context, beforeStop func(active *process)) (float64, error) {
 	next := p.event("next", 0)
 	var handled, nextHandled atomic.Int64
@@ -50,7 +50,7 @@ func (p *phase) takeover(ctx context.Context, beforeStop func(active *process)) 
 	if err := p.startRelay(ctx); err != nil {
 		return 0, err
 	}
-	// A relay says that it is ready before it asks for the lease.
+	// A relay prints its ready line before it tries to take the lease.
 	err = await(ctx, "the second relay to stand by", 5*time.Millisecond, func() (int, error) {
 		if strings.Contains(p.relayProcess.output.tail(), "waiting to take over") {
 			return 0, nil
@@ -73,6 +73,6 @@ func (p *phase) takeover(ctx context.Context, beforeStop func(active *process)) 
 		return 0, err
 	}
 	took := round(time.Since(began).Seconds(), 3)
-	p.say("%s_s %.3f", p.name, took)
+	p.logf("%s_s %.3f", p.name, took)
 	return took, nil
 }

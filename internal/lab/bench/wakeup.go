@@ -9,8 +9,9 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// forceWakeUp puts a trigger between what the relay says of its sleep and what writers read. The trigger keeps what was said;
-// null stands for that. It sees what others have committed: by then it holds the lock of the one row.
+// forceWakeUp installs a trigger that overrides meta.relay_asleep, the flag that makes writers notify. The trigger
+// saves the relay's own value in bench_wake_up, and setting the flag to null reapplies the saved value. The trigger
+// sees the latest committed values, because it runs while the meta row is locked.
 const forceWakeUp = `
 create table {{schema}}.bench_wake_up (forced text not null, asleep boolean not null);
 insert into {{schema}}.bench_wake_up select 'mesh', relay_asleep from {{schema}}.meta;
@@ -24,8 +25,8 @@ begin
 end $$;
 create trigger bench_wake_up before update of relay_asleep on {{schema}}.meta for each row execute function {{schema}}.bench_wake_up();`
 
-// forceable prepares a fresh outbox for force.
-func (w *writers) forceable(ctx context.Context) error {
+// installWakeUpTrigger prepares a new outbox for force.
+func (w *writers) installWakeUpTrigger(ctx context.Context) error {
 	if _, err := w.pool.Exec(ctx, strings.ReplaceAll(forceWakeUp, "{{schema}}", w.quotedSchema())); err != nil {
 		return fmt.Errorf("prepare the outbox: %w", err)
 	}
@@ -37,15 +38,16 @@ func (w *writers) force(ctx context.Context, wake wakeUp) error {
 	if _, err := w.pool.Exec(ctx, `update `+w.table("bench_wake_up")+` set forced = $1`, string(wake)); err != nil {
 		return fmt.Errorf("force the wake-up: %w", err)
 	}
-	// Alone, so that it waits for the relay's statement with no lock that this one needs.
+	// Use a separate transaction: waiting for the relay's update while holding the lock above would deadlock.
 	if _, err := w.pool.Exec(ctx, `update `+w.table("meta")+` set relay_asleep = null`); err != nil {
 		return fmt.Errorf("force the wake-up: %w", err)
 	}
 	return nil
 }
 
-// look looks at the flag that writers read now and then, until stop is called; in every way, so that they differ in nothing else.
-func (w *writers) look(ctx context.Context, wake wakeUp) (stop func() error) {
+// sampleFlag reads relay_asleep periodically until stop is called. It counts the samples only for wakeMesh, but runs
+// for all variants so that they have the same load.
+func (w *writers) sampleFlag(ctx context.Context, wake wakeUp) (stop func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() {
@@ -59,9 +61,9 @@ func (w *writers) look(ctx context.Context, wake wakeUp) (stop func() error) {
 				break
 			}
 			if wake == wakeMesh {
-				w.looks++
+				w.samples++
 				if asleep {
-					w.raised++
+					w.asleepSamples++
 				}
 			}
 		}

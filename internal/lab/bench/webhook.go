@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Webhook is what RunWebhook measured, and under which conditions. Scripts read the JSON keys.
+// Webhook holds the results and conditions of RunWebhook. Scripts read the JSON keys.
 type Webhook struct {
 	Ratio       float64 `json:"webhook_ratio" about:"webhook_per_s over bare_client_per_s, the median over the rounds"`
 	Kept        float64 `json:"kept_percent" about:"others_per_s of nine_per_s, the median over the rounds: what nine endpoints keep when a tenth hangs"`
@@ -21,7 +21,7 @@ type Webhook struct {
 	Each []WebhookRound `json:"each"`
 }
 
-// WebhookRound is one round. Rounds are kept because a median hides bimodal results.
+// WebhookRound holds the rates of one round. Each round is reported, because a median hides bimodal results.
 type WebhookRound struct {
 	Round     int     `json:"round"`
 	Delivered float64 `json:"webhook_per_s"`
@@ -30,10 +30,11 @@ type WebhookRound struct {
 	Others    float64 `json:"others_per_s"`
 }
 
-// RunWebhook measures deliveries by HTTP to a receiver in this process. It needs Events, Connections and Rounds.
+// RunWebhook measures webhook deliveries to a receiver in this process. It needs Events, Connections and Rounds.
 //
-// The mesh takes its events from a backlog in the stream, and does all that it does elsewhere: it judges addresses, keeps the answer,
-// publishes each outcome and acks. No relay runs. The bare loop has its events in memory, and does no more than sign, send and read the answer.
+// The mesh reads a backlog from the stream and does its full work: it checks addresses, keeps the response, publishes
+// each outcome and acks. No relay runs. The bare loop has its events in memory, and only signs, sends and reads the
+// response.
 func RunWebhook(ctx context.Context, cfg Config) (Webhook, error) {
 	b := newBench(cfg)
 	r := Webhook{Rounds: cfg.Rounds, Events: cfg.Events, Connections: cfg.Connections, Each: make([]WebhookRound, cfg.Rounds)}
@@ -48,41 +49,41 @@ func RunWebhook(ctx context.Context, cfg Config) (Webhook, error) {
 		return Webhook{}, err
 	}
 	r.Conditions = b.result.Conditions
-	r.compare()
+	r.summarize()
 	return r, nil
 }
 
-// webhookRound measures each way once, every other time in the opposite order.
+// webhookRound measures each variant once. Every second round reverses the order.
 func (p *phase) webhookRound(ctx context.Context, r *WebhookRound) error {
 	to, err := startReceiver()
 	if err != nil {
 		return err
 	}
 	p.stops = append(p.stops, to.stop)
-	w := webhooks{phase: p, to: to}
-	ways := []struct {
+	w := webhookVariants{phase: p, receiver: to}
+	variants := []struct {
 		name string
 		rate *float64
 		run  func(context.Context) (*receiverTurn, error)
-	}{{"bare client", &r.Bare, w.bare}, {"webhooks", &r.Delivered, w.one}, {"nine", &r.Nine, w.nine}, {"nine while one hangs", &r.Others, w.others}}
+	}{{"bare client", &r.Bare, w.bareClient}, {"webhooks", &r.Delivered, w.oneEndpoint}, {"nine", &r.Nine, w.tenEndpoints}, {"nine while one hangs", &r.Others, w.tenWithOneHanging}}
 	if r.Round%2 == 0 {
-		slices.Reverse(ways)
+		slices.Reverse(variants)
 	}
-	for _, way := range ways {
-		turn, err := way.run(ctx)
+	for _, variant := range variants {
+		turn, err := variant.run(ctx)
 		if err != nil {
 			return err
 		}
-		if *way.rate, err = turn.rate(); err != nil {
+		if *variant.rate, err = turn.rate(); err != nil {
 			return err
 		}
-		p.say("%s: %.0f per second, %d requests", way.name, *way.rate, turn.count.Load())
+		p.logf("%s: %.0f per second, %d requests", variant.name, *variant.rate, turn.count.Load())
 	}
 	return nil
 }
 
-// compare fills in the medians over the rounds.
-func (r *Webhook) compare() {
+// summarize computes the medians over the rounds.
+func (r *Webhook) summarize() {
 	var delivered, bare, nine, others, ratios, kept []float64
 	for i, one := range r.Each {
 		delivered, bare, nine, others = append(delivered, one.Delivered), append(bare, one.Bare), append(nine, one.Nine), append(others, one.Others)

@@ -22,15 +22,15 @@ import (
 	"jetmesh/webhook"
 )
 
-// webhooks are the ways in which events are delivered to a receiver.
-type webhooks struct {
+// webhookVariants has a method for each compared way to deliver webhooks.
+type webhookVariants struct {
 	*phase
-	to      *receiver
-	headers []string // of the way before: all send the same
+	receiver *receiver
+	headers  []string // header names that the previous variant sent; all variants must match
 }
 
-// bare sends as many requests as there are events, and stops at the first that fails.
-func (w *webhooks) bare(ctx context.Context) (*receiverTurn, error) {
+// bareClient sends one request per event with a plain HTTP client. Each worker stops at its first error.
+func (w *webhookVariants) bareClient(ctx context.Context) (*receiverTurn, error) {
 	events := make([]mesh.Event, w.Events)
 	for i := range events {
 		events[i] = w.event("webhook", i)
@@ -42,7 +42,7 @@ func (w *webhooks) bare(ctx context.Context) (*receiverTurn, error) {
 	defer transport.CloseIdleConnections()
 	client := &http.Client{Transport: transport, Timeout: time.Minute}
 	runtime.GC()
-	turn := w.to.begin(false)
+	turn := w.receiver.begin(false)
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	errs := make([]error, w.Connections)
@@ -53,7 +53,7 @@ func (w *webhooks) bare(ctx context.Context) (*receiverTurn, error) {
 				if i >= len(events) {
 					return
 				}
-				errs[worker] = sendBare(ctx, client, w.to.url+"/", &events[i])
+				errs[worker] = sendBare(ctx, client, w.receiver.url+"/", &events[i])
 			}
 		})
 	}
@@ -61,7 +61,7 @@ func (w *webhooks) bare(ctx context.Context) (*receiverTurn, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("send by the bare client: %w", err)
 	}
-	return turn, w.checkAlike(turn)
+	return turn, w.checkSameHeaders(turn)
 }
 
 func sendBare(ctx context.Context, client *http.Client, url string, e *mesh.Event) error {
@@ -94,48 +94,50 @@ func sendBare(ctx context.Context, client *http.Client, url string, e *mesh.Even
 	return err
 }
 
-// one has the mesh deliver to one endpoint.
-func (w *webhooks) one(ctx context.Context) (*receiverTurn, error) {
+// oneEndpoint has the mesh deliver all events to one endpoint.
+func (w *webhookVariants) oneEndpoint(ctx context.Context) (*receiverTurn, error) {
 	e := w.endpoint("/")
 	e.Concurrency = w.Connections
 	return w.deliver(ctx, webhook.Config{Endpoint: e}, 0)
 }
 
-// nine has it deliver to ten endpoints, of which nine are counted.
-func (w *webhooks) nine(ctx context.Context) (*receiverTurn, error) {
-	return w.deliver(ctx, w.toTen(), 0)
+// tenEndpoints has the mesh deliver to ten endpoints. The receiver counts the requests to nine of them.
+func (w *webhookVariants) tenEndpoints(ctx context.Context) (*receiverTurn, error) {
+	return w.deliver(ctx, w.tenEndpointConfig(), 0)
 }
 
-// others is the same while the tenth never answers. Its requests, and those that wait for their turn, are not waited for.
-func (w *webhooks) others(ctx context.Context) (*receiverTurn, error) {
-	return w.deliver(ctx, w.toTen(), 2*tenConcurrency)
+// tenWithOneHanging is like tenEndpoints, but the tenth endpoint never responds. It does not wait for that endpoint's
+// running or queued requests.
+func (w *webhookVariants) tenWithOneHanging(ctx context.Context) (*receiverTurn, error) {
+	return w.deliver(ctx, w.tenEndpointConfig(), 2*endpointConcurrency)
 }
 
-func (w *webhooks) toTen() webhook.Config {
+func (w *webhookVariants) tenEndpointConfig() webhook.Config {
 	cfg := webhook.Config{Endpoint: w.endpoint("/"), Endpoints: map[string]webhook.Endpoint{}}
-	cfg.Endpoint.Concurrency = tenConcurrency
-	for i := range tenth {
+	cfg.Endpoint.Concurrency = endpointConcurrency
+	for i := range tenthIndex {
 		cfg.Endpoints[typeOf(i)] = w.endpoint("/" + strconv.Itoa(i))
 	}
-	cfg.Endpoints[typeOf(tenth)] = w.endpoint(tenthPath)
+	cfg.Endpoints[typeOf(tenthIndex)] = w.endpoint(tenthPath)
 	return cfg
 }
 
 const (
-	tenConcurrency = 16 // requests to each of ten endpoints at once
-	tenth          = 9  // from 0
+	endpointConcurrency = 16 // concurrent requests to each of the ten endpoints
+	tenthIndex          = 9  // index of the tenth endpoint
 )
 
 func typeOf(i int) string { return "order.type" + strconv.Itoa(i%10) }
 
-func (w *webhooks) endpoint(path string) webhook.Endpoint {
+func (w *webhookVariants) endpoint(path string) webhook.Endpoint {
 	return webhook.Endpoint{
-		URL: w.to.url + path, Secrets: []webhook.Secret{{Value: webhookSecret}}, AllowedHosts: []string{"127.0.0.1"}, RequestTimeout: time.Minute,
+		URL: w.receiver.url + path, Secrets: []webhook.Secret{{Value: webhookSecret}}, AllowedHosts: []string{"127.0.0.1"}, RequestTimeout: time.Minute,
 	}
 }
 
-// deliver has the mesh work off a backlog, but for events that are stuck in an endpoint that hangs.
-func (w *webhooks) deliver(ctx context.Context, cfg webhook.Config, stuck int) (*receiverTurn, error) {
+// deliver has the mesh deliver a backlog, and waits until at most stuck messages are left. If stuck is positive, the
+// tenth endpoint hangs.
+func (w *webhookVariants) deliver(ctx context.Context, cfg webhook.Config, stuck int) (*receiverTurn, error) {
 	if err := w.resetStreams(ctx); err != nil {
 		return nil, err
 	}
@@ -155,7 +157,7 @@ func (w *webhooks) deliver(ctx context.Context, cfg webhook.Config, stuck int) (
 		return nil, err
 	}
 	runtime.GC()
-	turn := w.to.begin(stuck > 0)
+	turn := w.receiver.begin(stuck > 0)
 	stop, err := w.runSubscription(ctx, func(m *mesh.Mesh) mesh.Subscription {
 		cfg.Consumer, cfg.Mesh, cfg.Logger = consumer, m, w.Logger
 		return webhook.Subscription(cfg)
@@ -170,15 +172,15 @@ func (w *webhooks) deliver(ctx context.Context, cfg webhook.Config, stuck int) (
 		}
 		return max(info.NumAckPending+int(info.NumPending)-stuck, 0), nil
 	})
-	w.to.begin(false) // releases hanging requests
+	w.receiver.begin(false) // releases hanging requests
 	if err := errors.Join(err, stop()); err != nil {
 		return nil, err
 	}
-	return turn, w.checkAlike(turn)
+	return turn, w.checkSameHeaders(turn)
 }
 
-// checkAlike makes sure that all ways send the same headers.
-func (w *webhooks) checkAlike(turn *receiverTurn) error {
+// checkSameHeaders verifies that all variants send the same header names.
+func (w *webhookVariants) checkSameHeaders(turn *receiverTurn) error {
 	turn.mu.Lock()
 	defer turn.mu.Unlock()
 	if w.headers != nil && !slices.Equal(w.headers, turn.headers) {

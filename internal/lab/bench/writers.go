@@ -14,7 +14,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// Writers is what RunWriters measured, and under which conditions. Scripts read the JSON keys.
+// Writers holds the results and conditions of RunWriters. Scripts read the JSON keys.
 type Writers struct {
 	Loss        float64 `json:"loss_percent" about:"of never_per_s, when writers wake the relay as they do: the median over the rounds"`
 	LossSpread  float64 `json:"loss_spread_percent" about:"half of the rounds lie within about so much of loss_percent"`
@@ -32,7 +32,7 @@ type Writers struct {
 	Each []WritersRound `json:"each"`
 }
 
-// WritersRound is one round. Rounds are kept because a median hides bimodal results.
+// WritersRound holds the rates of one round. Each round is reported, because a median hides bimodal results.
 type WritersRound struct {
 	Round  int     `json:"round"`
 	Alone  float64 `json:"alone_per_s"`
@@ -41,12 +41,13 @@ type WritersRound struct {
 	Always float64 `json:"always_per_s"`
 }
 
-// RunWriters measures what writers lose to the mesh's wake-up. It needs Connections, Rounds and Duration.
+// RunWriters measures how much throughput writers lose by notifying the relay. It needs Connections, Rounds and
+// Duration.
 //
-// A relay runs, with a durable and no handlers, whether writers notify or not: without one nobody would say that it sleeps, and its
-// own work would be taken for the wake-up's. Only what writers read differs, the flag by which a sleeping relay asks to
-// be woken: as the relay sets it, always false, or always true. What the relay itself believes stays its own, so its
-// work is the same in all three. Each begins with a relay that sleeps and no backlog, and with a warm-up that does not count.
+// Three variants differ only in the relay_asleep flag that writers read: as the relay sets it, always false, or always
+// true. A relay runs in all three, with a durable and no handlers, and does the same work. Otherwise the relay's own
+// load would count as the cost of notifying. Each variant starts with a sleeping relay, no backlog and an uncounted
+// warm-up.
 func RunWriters(ctx context.Context, cfg Config) (Writers, error) {
 	b := newBench(cfg)
 	w := writers{bench: b, rates: map[wakeUp][]float64{}}
@@ -61,7 +62,7 @@ func RunWriters(ctx context.Context, cfg Config) (Writers, error) {
 	losses := w.losses(wakeNever, wakeMesh)
 	r.Loss, r.LossSpread = round(median(losses), 2), round(spread(losses), 2)
 	r.AlwaysLoss, r.RelayLoss = round(median(w.losses(wakeNever, wakeAlways)), 2), round(median(w.losses(noRelay, wakeNever)), 2)
-	r.Asleep = round(100*float64(w.raised)/float64(w.looks), 1)
+	r.Asleep = round(100*float64(w.asleepSamples)/float64(w.samples), 1)
 	r.Never, r.Mesh = round(median(w.rates[wakeNever]), 0), round(median(w.rates[wakeMesh]), 0)
 	r.Always, r.Alone = round(median(w.rates[wakeAlways]), 0), round(median(w.rates[noRelay]), 0)
 	for i := range cfg.Rounds {
@@ -71,11 +72,11 @@ func RunWriters(ctx context.Context, cfg Config) (Writers, error) {
 	return r, nil
 }
 
-// A wakeUp is when writers notify.
+// A wakeUp says when writers notify the relay.
 type wakeUp string
 
 const (
-	noRelay    wakeUp = "alone" // nor is there anybody to be woken
+	noRelay    wakeUp = "alone" // no relay runs, so writers never notify
 	wakeNever  wakeUp = "never"
 	wakeMesh   wakeUp = "mesh"
 	wakeAlways wakeUp = "always"
@@ -83,12 +84,13 @@ const (
 
 type writers struct {
 	*bench
-	rates map[wakeUp][]float64 // by round
+	rates map[wakeUp][]float64 // commits per second in each round
 
-	looks, raised int // at the flag that writers read, while they notify as they do
+	samples, asleepSamples int // reads of relay_asleep during wakeMesh, and how many found it true
 }
 
-// losses compares two variants in each round, in percent. It does not compare averages, because the machine's speed drifts.
+// losses returns the throughput lost against a baseline in each round, in percent. It compares within rounds, because
+// the machine's speed drifts.
 func (w *writers) losses(against, of wakeUp) []float64 {
 	var all []float64
 	for i, rate := range w.rates[of] {
@@ -97,13 +99,13 @@ func (w *writers) losses(against, of wakeUp) []float64 {
 	return all
 }
 
-// spread is half the distance between the quartiles.
+// spread returns half of the interquartile range.
 func spread(values []float64) float64 {
 	sorted := slices.Sorted(slices.Values(values))
 	return (sorted[len(sorted)*3/4] - sorted[len(sorted)/4]) / 2
 }
 
-// round measures each way once, every other time in the opposite order.
+// round measures each variant once. Every second round reverses the order of the variants with a relay.
 func (w *writers) round(ctx context.Context, p *phase, number int) error {
 	conns := make([]*pgxpool.Conn, w.Connections)
 	for i := range conns {
@@ -119,20 +121,20 @@ func (w *writers) round(ctx context.Context, p *phase, number int) error {
 	}
 	written := len(conns)
 	measure := func(wake wakeUp) error {
-		if err := w.settleDisk(ctx); err != nil {
+		if err := w.vacuumAndCheckpoint(ctx); err != nil {
 			return err
 		}
-		stopLooking := w.look(ctx, wake)
+		stopLooking := w.sampleFlag(ctx, wake)
 		n, rate, err := w.commitAll(ctx, conns, fmt.Sprintf("%s-%d", wake, number))
 		if err := errors.Join(err, stopLooking()); err != nil {
 			return err
 		}
 		written += n
 		w.rates[wake] = append(w.rates[wake], rate)
-		w.say("%s: %.0f commits per second", wake, rate)
+		w.logf("%s: %.0f commits per second", wake, rate)
 		return nil
 	}
-	if err := w.forceable(ctx); err != nil {
+	if err := w.installWakeUpTrigger(ctx); err != nil {
 		return err
 	}
 	if err := measure(noRelay); err != nil {
@@ -149,7 +151,7 @@ func (w *writers) round(ctx context.Context, p *phase, number int) error {
 		slices.Reverse(order)
 	}
 	for _, wake := range order {
-		if err := w.awaitRest(ctx, written); err != nil {
+		if err := w.awaitIdleRelay(ctx, written); err != nil {
 			return err
 		}
 		if err := w.force(ctx, wake); err != nil {
@@ -165,11 +167,11 @@ func (w *writers) round(ctx context.Context, p *phase, number int) error {
 	return nil
 }
 
-// writersWarmUp is the time at the beginning of a round that does not count: a relay that nobody wakes finds the first
-// event by its poll, within a second, and only then takes its share of the machine.
+// writersWarmUp is the uncounted time at the start of each variant. A relay that gets no notification takes up to a
+// second to find the first event by polling, and only then competes for the CPU.
 const writersWarmUp = 1500 * time.Millisecond
 
-// commitAll commits one event after the other on each connection, for as long as a round lasts.
+// commitAll commits single events on all connections, for the warm-up plus Duration.
 func (w *writers) commitAll(ctx context.Context, conns []*pgxpool.Conn, key string) (n int, rate float64, err error) {
 	var next, counted atomic.Int64
 	var over atomic.Bool
@@ -180,7 +182,7 @@ func (w *writers) commitAll(ctx context.Context, conns []*pgxpool.Conn, key stri
 		wg.Go(func() {
 			for now := time.Duration(0); now < writersWarmUp+w.Duration && !over.Load(); {
 				if errs[i] = w.write(ctx, conn, w.event(key, int(next.Add(1)-1))); errs[i] != nil {
-					over.Store(true) // the others need not go on
+					over.Store(true) // stop the other writers
 				}
 				if now = time.Since(began); now > writersWarmUp {
 					counted.Add(1)
@@ -193,8 +195,8 @@ func (w *writers) commitAll(ctx context.Context, conns []*pgxpool.Conn, key stri
 	return int(next.Load()), perSecond(int(counted.Load()), took), errors.Join(errs...)
 }
 
-// awaitRest waits until the relay has published and marked everything, and sleeps.
-func (w *writers) awaitRest(ctx context.Context, written int) error {
+// awaitIdleRelay waits until the relay has published and marked all rows, and is asleep.
+func (w *writers) awaitIdleRelay(ctx context.Context, written int) error {
 	err := await(ctx, "events to be published", 20*time.Millisecond, func() (int, error) {
 		events, err := w.events(ctx)
 		if err != nil {

@@ -14,10 +14,10 @@ import (
 	"time"
 )
 
-// A direction of a connection holds at most chunks reads of chunkSize bytes. Beyond that the sender waits.
+// Each direction of a connection buffers up to maxChunks reads of chunkSize bytes. After that, the sender blocks.
 const (
 	chunkSize = 64 << 10
-	chunks    = 4096
+	maxChunks = 4096
 )
 
 // A Proxy listens on loopback and forwards each connection to one server.
@@ -26,10 +26,11 @@ type Proxy struct {
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
 
-	out, back atomic.Int64 // delays, as time.Duration
+	out, back atomic.Int64 // delays to and from the server, as time.Duration
 }
 
-// Start starts a proxy that adds at least roundTrip to each exchange with a server. Network and address are those of [net.Dial].
+// Start starts a proxy that adds at least roundTrip to each exchange with a server. The network and address are as for
+// [net.Dial].
 func Start(network, address string, roundTrip time.Duration) (*Proxy, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -79,7 +80,7 @@ func (p *Proxy) Close() {
 // join forwards in both directions. When a side closes, the other gets its remaining bytes and is closed too.
 func (p *Proxy) join(ctx context.Context, client, server net.Conn) {
 	defer context.AfterFunc(ctx, func() { client.Close(); server.Close() })()
-	requests, replies := make(chan chunk, chunks), make(chan chunk, chunks)
+	requests, replies := make(chan chunk, maxChunks), make(chan chunk, maxChunks)
 	var wg sync.WaitGroup
 	wg.Go(func() { receive(client, requests, &p.out) })
 	wg.Go(func() { deliver(ctx, server, requests) })
@@ -110,7 +111,7 @@ func receive(from net.Conn, queue chan<- chunk, delay *atomic.Int64) {
 // deliver writes all chunks that are due with one system call.
 func deliver(ctx context.Context, to net.Conn, queue <-chan chunk) {
 	defer to.Close()
-	const mostAtOnce = 64
+	const maxChunksPerWrite = 64
 	var due net.Buffers
 	flush := func() {
 		_, _ = due.WriteTo(to) // the opposite direction notices a broken connection and ends both
@@ -125,7 +126,7 @@ func deliver(ctx context.Context, to net.Conn, queue <-chan chunk) {
 				continue // drain the queue, so that receive can end
 			}
 		}
-		if due = append(due, c.data); len(queue) == 0 || len(due) == mostAtOnce {
+		if due = append(due, c.data); len(queue) == 0 || len(due) == maxChunksPerWrite {
 			flush()
 		}
 	}

@@ -13,7 +13,8 @@ import (
 // errURL hides the parser's error, which may hold a password.
 var errURL = errors.New("start a delaying proxy: the server's URL cannot be parsed")
 
-// NATS starts a proxy before the server of a URL with a port, and returns the URL that leads through it.
+// NATS starts a proxy in front of a NATS server, and returns the URL to connect through it. The server's URL must have
+// a port.
 func NATS(server string, roundTrip time.Duration) (*Proxy, string, error) {
 	u, err := url.Parse(server)
 	if err != nil {
@@ -27,7 +28,8 @@ func NATS(server string, roundTrip time.Duration) (*Proxy, string, error) {
 	return p, u.String(), nil
 }
 
-// Postgres starts a proxy before the first server of a URL or keyword list, and returns the connection string that leads through it.
+// Postgres starts a proxy in front of the first host in a connection string, and returns the string to connect through
+// it.
 func Postgres(server string, roundTrip time.Duration) (*Proxy, string, error) {
 	cfg, err := pgconn.ParseConfig(server)
 	if err != nil {
@@ -41,7 +43,7 @@ func Postgres(server string, roundTrip time.Duration) (*Proxy, string, error) {
 	u, err := url.Parse(server)
 	if err != nil || !strings.HasPrefix(u.Scheme, "postgres") {
 		host, port, _ := net.SplitHostPort(p.Addr())
-		return p, server + " host=" + host + " port=" + port, nil // the last value counts
+		return p, server + " host=" + host + " port=" + port, nil // the last value of a keyword wins
 	}
 	query := u.Query()
 	query.Del("host")

@@ -13,7 +13,7 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// ballast is a consumer without subscriptions or events.
+// ballast is the consumer name of the filler messages that make the stream full. It has no subscription.
 const ballast = "drill-ballast"
 
 // keepFull fills the events stream, and fills it again when the relay makes room by trimming.
@@ -31,7 +31,7 @@ func (s *servers) keepFull(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// fill publishes ballast until the events stream refuses a message of the size of a small event.
+// fill publishes ever smaller ballast messages, until the events stream has no room even for a small event.
 func (s *servers) fill(ctx context.Context) error {
 	subject := s.mesh.Names.EventSubject(ballast, "drill.ballast")
 	for size := 512 << 10; size > 64; {
@@ -52,11 +52,11 @@ func streamFull(err error) bool {
 	return errors.As(err, &api) && api.ErrorCode == 10077 // maximum bytes exceeded
 }
 
-// unfill removes the ballast, waiting for a server that is away.
-func (s *servers) unfill(ctx context.Context) error {
+// removeBallast purges the ballast, and retries while NATS is unavailable.
+func (s *servers) removeBallast(ctx context.Context) error {
 	for {
 		err := s.purgeBallast(ctx)
-		if errors.Is(err, jetstream.ErrStreamNotFound) { // it was lost, and the ballast with it
+		if errors.Is(err, jetstream.ErrStreamNotFound) { // a wipe removed the stream with the ballast
 			return nil
 		}
 		if err == nil || ctx.Err() != nil {

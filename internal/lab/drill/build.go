@@ -16,8 +16,8 @@ import (
 	"jetmesh/internal/obs/version"
 )
 
-// clockVariable names the file that holds, in its first eight bytes, the seconds by which a process's
-// wall clock is off.
+// clockVariable is the environment variable with the path of a process's clock file. The file's first eight bytes hold
+// the offset of the process's wall clock, in seconds.
 const clockVariable = "JETMESH_DRILL_CLOCK"
 
 // clockSource is added to package time. Writing to the mapped file steps the clock of a running process.
@@ -55,14 +55,14 @@ func drillStepped(sec int64) int64 {
 }
 `
 
-// The monotonic reading stays as it is, and so do timers: only what the wall clock says is stepped.
+// The patch to time.Now shifts only the wall clock. The monotonic reading and timers are unaffected.
 const (
 	nowBefore = "func Now() Time {\n\tsec, nsec, mono := runtimeNow()\n"
 	nowAfter  = nowBefore + "\tsec = drillStepped(sec)\n"
 )
 
-// buildPrograms builds the product's binary and the worker, and returns their paths. With a clock that can be stepped the first
-// time takes minutes: the go command has to build the standard library anew.
+// buildPrograms builds jetmesh and the worker, and returns their paths. If clock is set, it patches package time so
+// that the wall clock can be stepped. The first such build takes minutes, because it recompiles the standard library.
 func buildPrograms(ctx context.Context, dir string, clock bool) (jetmesh, worker string, err error) {
 	module, err := goCommand(ctx, "", "list", "-m", "-f", "{{.Dir}}", version.Module)
 	if err != nil {
@@ -90,7 +90,7 @@ func buildPrograms(ctx context.Context, dir string, clock bool) (jetmesh, worker
 	return bin + "jetmesh", bin + "worker", nil
 }
 
-// writeOverlay changes time.Now in a copy.
+// writeOverlay writes a patched copy of package time, and returns the file to pass to go build -overlay.
 func writeOverlay(root, dir string) (path string, err error) {
 	folder := filepath.Join(root, "src", "time")
 	source, err := os.ReadFile(filepath.Join(folder, "time.go"))

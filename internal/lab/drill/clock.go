@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// stepClock sets how far a process's wall clock is off, in whole seconds. The process sees it at once:
-// it has the file mapped.
+// stepClock sets the offset of a process's wall clock, in whole seconds. It takes effect at once, because the process
+// has the file memory-mapped.
 func stepClock(path string, by time.Duration) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {

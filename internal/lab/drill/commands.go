@@ -4,10 +4,11 @@ package drill
 
 import "jetmesh/internal/lab/drill/workload"
 
-// commands judges compensation commands. One may be executed again, as after the loss of its store, so repeats are no fault.
-func (o *oracle) commands() {
+// checkCommands checks the compensation commands. Repeated executions are allowed, for example after NATS loses its
+// store.
+func (o *oracle) checkCommands() {
 	if len(o.e.Commands) == 0 {
-		o.wrong("command", "", "none was committed")
+		o.addFinding("command", "", "none was committed")
 	}
 	committed, executed := map[string]bool{}, map[string]bool{}
 	for _, c := range o.e.Commands {
@@ -15,15 +16,15 @@ func (o *oracle) commands() {
 	}
 	phantoms := map[string]bool{}
 	for _, entry := range o.e.Journal {
-		switch there := committed[entry.EventID]; entry.Word {
+		switch there := committed[entry.EventID]; entry.Kind {
 		case workload.Enqueued:
 			if !there {
-				o.wrong("command", entry.EventID, "was committed by %s and is not there", entry.Process)
+				o.addFinding("command", entry.EventID, "was committed by %s and is not there", entry.Process)
 			}
 		case workload.Executing:
 			if !there && !phantoms[entry.EventID] {
 				phantoms[entry.EventID] = true
-				o.wrong("command", entry.EventID, "was executed by %s and never committed", entry.Process)
+				o.addFinding("command", entry.EventID, "was executed by %s and never committed", entry.Process)
 			}
 		case workload.Executed:
 			executed[entry.EventID] = true
@@ -32,9 +33,9 @@ func (o *oracle) commands() {
 	for _, c := range o.e.Commands {
 		switch {
 		case !executed[c.ID]:
-			o.wrong("command", c.ID, "was never executed with success (its row: %+v)", c)
+			o.addFinding("command", c.ID, "was never executed with success (its row: %+v)", c)
 		case c.Status != "" && !(c.Status == "dispatched" && c.Ended):
-			o.wrong("command", c.ID, "was executed, and its outbox does not know (its row: %+v)", c)
+			o.addFinding("command", c.ID, "was executed, and its outbox does not know (its row: %+v)", c)
 		}
 	}
 }

@@ -1,39 +1,41 @@
-// Package drill breaks a whole mesh on purpose and then counts.
+// Package drill injects faults into a whole mesh, and then checks that every guarantee held.
 //
-// Writers, relays and handlers run as processes of their own, each behind proxies of its own, beside a Postgres and
-// one NATS server, or a cluster of three, that are processes too. A plan, which follows from a seed, a duration and
-// the number of NATS servers alone, says which fault strikes whom and when. Then the faults stop, everything settles, and an oracle
-// compares what the business committed with what was handled and with what the outbox says. The oracle
-// uses none of the product: it reads the business's own tables, the journals that workers appended to, and
-// the rows of the outbox by plain SQL.
+// Writers, relays and handlers run as separate processes, each behind its own proxies. Postgres and one or three NATS
+// servers run as processes too. A plan says which fault hits which target, and when. It depends only on a seed, a
+// duration and the number of NATS servers. After the last fault, the drill waits for all events to settle. An oracle
+// then compares the committed events with the handled events and with the outbox. The oracle uses no product code: it
+// reads the business tables, the workers' journals and the outbox rows directly.
 //
-// Two databases write to the same consumers, each with its own relays and admin server. Some events are scheduled, and some of those
-// cancelled. One subscription has a Limit. One consumer has only a tap until halfway through. The events of another fail until a bulk job
-// replays them, and each admin server is given such jobs throughout. Subscriptions are paused now and then.
+// # Workload
 //
-// Two processes send webhooks from queues, to ordered and unordered endpoints. The receiver keeps its own ledger. After a wipe the drill
-// creates the endpoints again and replays the missed events, as an operator would.
+// Two databases write to the same consumers, each with its own relays and admin server. Some events are scheduled, and
+// some of these are cancelled. One subscription has a Limit. One consumer has only a tap until halfway through. Another
+// consumer's events fail until a bulk job replays them, and each admin server runs such jobs throughout. Subscriptions
+// are paused now and then.
 //
-// When the faults have stopped, doctor must name all work that makes no progress for a minute. So that this check has something to
-// find, the drill causes some stalls itself: see stalls.go.
+// Two processes send webhooks from queues to ordered and unordered endpoints, and the receiver records them. After a
+// wipe, the drill recreates the endpoints and replays the missed events, as an operator would.
 //
-// Some transactions also enqueue a compensation command. The relays' processes turn it into a document in NATS, and those of the handlers
-// execute it. Each must be executed with success, although its documents are wiped with everything else. It may be executed again, as
-// docs/guarantees.md says; such runs are counted, and not judged.
+// Some transactions also enqueue a compensation command. A relay stores it in NATS, and a handler process executes it.
+// Each command must succeed, even if a wipe removes it from NATS. As docs/guarantees.md says, a command may run more
+// than once, so repeats are counted but allowed.
 //
-// Beside them lives the reference application, package jetmesh/examples/platform/demo, on a database with relays of its own: its customers are one process,
-// its handlers two. In the end its books must balance.
+// The reference application, jetmesh/examples/platform/demo, runs alongside with its own database and relays. One
+// process acts as its customers and two run its handlers. At the end, its books must balance.
 //
-// The first outbox is truncated, and its numbers begin anew, when everything in it is settled, and every command has ended: writers wait for that at a lock. The
-// oracle keeps what it wants to know of the rows. Some events that are written afterwards have keys of before.
+// # Faults
 //
-// In a failover of Postgres a standby takes over that has all events, since writers wait for that as well, and not all that became of them.
+// [Kind] lists the faults. Some need more explanation:
 //
-// Both servers run with other settings for a while, such as a read-only database or max_request_batch: see settings.go.
+//   - Truncate blocks the writers, waits until all events and commands have ended, empties the first outbox and
+//     restarts its sequence. The oracle keeps a copy of the rows. Some later events reuse earlier idempotency keys.
+//   - Failover blocks the writers too, so the promoted standby has all events but lacks some of their outcomes.
+//   - Settings runs a server with unusual settings, such as a read-only database or max_request_batch. See settings.go.
+//   - In a cluster, only one server has a fault at a time, and the next fault waits until it has caught up. While a
+//     server that lost its store catches up, the product's listings must stay complete.
+//   - Clock steps one process's wall clock, through a patched standard library. The monotonic clock is unaffected, as
+//     when an operator or NTP sets a machine's clock.
 //
-// Of a cluster one server at a time is broken, and the next one only when it has caught up. While a server that lost its store
-// does so, lists that the product reads from the cluster must stay complete.
-//
-// Processes run on a standard library whose wall clock can be stepped from outside, one process at a
-// time; the monotonic clock goes on as it does when an operator, or NTP, sets a machine's clock.
+// After the faults, doctor must report all work that makes no progress for a minute. The drill causes some stalls
+// itself, so that this check has something to find. See stalls.go.
 package drill

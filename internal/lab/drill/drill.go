@@ -21,32 +21,32 @@ import (
 	"jetmesh/internal/testkit/natscluster"
 )
 
-// Config of a drill. The zero value means the documented defaults.
+// Config configures a drill. Zero values select the documented defaults.
 type Config struct {
 	Seed     uint64
-	Duration time.Duration // of the faults; default 2 min. Settling comes on top
+	Duration time.Duration // how long faults are injected, not counting the time to settle; default 2 min
 	Cluster  int           // NATS servers, 1 or 3; default 1
-	Kinds    []Kind        // of faults; default all
+	Kinds    []Kind        // kinds of faults to inject; default all
 	Ignore   []string      // rules of the oracle whose findings do not count; default none
 	Rate     float64       // events a second, all writers together; default 80
 	Stalls   bool          // cause stalls at the end, which doctor must name; takes over a minute
-	Keep     bool          // keep the folder also when everything is clean
-	Verbose  bool          // say each fault as it begins
-	Progress io.Writer     // where to say how it goes; default nowhere
+	Keep     bool          // keep the drill's folder even if there are no findings
+	Verbose  bool          // print each fault as it begins
+	Progress io.Writer     // receives progress lines; default io.Discard
 }
 
 const (
-	claimTimeout     = 30 * time.Second // of the relays; short, so that lost events are redelivered during the drill
-	progressEvery    = 10 * time.Second
-	settlePatience   = 3 * time.Minute  // without any row that settles
-	truncatePatience = 2 * time.Minute  // the same, while writers wait
-	settleAtMost     = 15 * time.Minute // in all
-	beginWithin      = 2 * time.Minute
-	beginWhenEvents  = 20 // are dispatched
-	customersShare   = 20 // of the events a second are customers' actions on the platform, which write some more
+	claimTimeout        = 30 * time.Second // the relays' setting; short, so that lost events are redelivered during the drill
+	progressInterval    = 10 * time.Second
+	settleIdleTimeout   = 3 * time.Minute  // longest wait for the next event to settle
+	truncateIdleTimeout = 2 * time.Minute  // the same before a truncate, while writers are blocked
+	settleTimeout       = 15 * time.Minute // longest total wait for events to settle
+	startTimeout        = 2 * time.Minute
+	minStartEvents      = 20 // settled events needed before the faults begin
+	customerRateDivisor = 20 // the platform's customers act at Config.Rate divided by this
 )
 
-// A drill is one run.
+// A drill holds the state of one run.
 type drill struct {
 	cfg            Config
 	dir            string
@@ -54,36 +54,36 @@ type drill struct {
 	links          map[string][]*link // by "<process>/<server>"
 	processes      map[string]*process
 	begun          time.Time
-	jetmesh        string            // the product's binary
+	jetmesh        string            // path of the jetmesh binary
 	adminAddresses map[string]string // by process
 
 	receiver receiver
 
-	ownerStarted atomic.Bool // that of workload.Late
+	ownerStarted atomic.Bool // the owner of workload.Late has been started
 
 	truncated atomic.Int64 // how often the outbox was emptied
-	unsettled bool         // events did not settle before another time
+	unsettled bool         // a truncate gave up waiting for events to settle
 
 	mu               sync.Mutex
 	wipes, failovers []span
 	hookOutages      []span    // from a wipe until the webhooks were restored
-	wrong            []Finding // what went wrong while it ran
-	hits             map[Kind]int
-	struck           []struckFault
+	runFindings      []Finding // problems seen during the run, as opposed to the oracle's findings
+	faultCounts      map[Kind]int
+	injected         []injectedFault
 	pauses           []pause
 	jobs             JobCounts
 }
 
-// A span of the machine's wall clock, which is Postgres's too.
+// A span is an interval on the machine's wall clock, which Postgres uses too.
 type span struct{ from, to time.Time }
 
-// A period of the machine's monotonic clock, by which the journals go.
+// A period is an interval on the machine's monotonic clock, which the journals use.
 type period struct{ from, to time.Duration }
 
 func (p period) overlaps(q period) bool { return p.from <= q.to && q.from <= p.to }
 
-// A struckFault is a fault as it happened: it may have waited for others.
-type struckFault struct {
+// An injectedFault is a fault with its actual period. A fault can end later than planned if it waits for another fault.
+type injectedFault struct {
 	Fault
 	period
 }
@@ -103,11 +103,11 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	// Postgres's user passes through.
+	// Postgres may run as another user, who must be able to traverse the folder.
 	if err := os.Chmod(dir, 0o711); err != nil {
 		return Report{}, err
 	}
-	d := &drill{cfg: cfg, dir: dir, links: map[string][]*link{}, processes: map[string]*process{}, hits: map[Kind]int{}, adminAddresses: map[string]string{}}
+	d := &drill{cfg: cfg, dir: dir, links: map[string][]*link{}, processes: map[string]*process{}, faultCounts: map[Kind]int{}, adminAddresses: map[string]string{}}
 	d.receiver.ledger = map[Webhook]Receipt{}
 	report, err := d.run(ctx)
 	wanted := cfg.Keep || (err != nil || !report.Clean()) && ctx.Err() == nil
@@ -122,7 +122,7 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 
 func (d *drill) run(ctx context.Context) (Report, error) {
 	report := Report{Seed: d.cfg.Seed}
-	d.say("building")
+	d.logf("building")
 	jetmesh, worker, err := buildPrograms(ctx, d.dir, len(d.cfg.Kinds) == 0 || slices.Contains(d.cfg.Kinds, Clock))
 	if err != nil {
 		return report, err
@@ -149,11 +149,11 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 		return report, err
 	}
 	d.begun = time.Now()
-	stopSaying := d.sayProgress(ctx)
+	stopSaying := d.logProgress(ctx)
 	stopJobs := d.runJobs(ctx)
-	err = d.strikeAll(ctx, Plan(d.cfg.Seed, d.cfg.Duration, d.cfg.Cluster, d.cfg.Kinds...))
+	err = d.injectAll(ctx, Plan(d.cfg.Seed, d.cfg.Duration, d.cfg.Cluster, d.cfg.Kinds...))
 	if err == nil {
-		d.end(slices.Concat(writers, customers))
+		d.terminate(slices.Concat(writers, customers))
 		report.Stalls, err = d.watchStalls(ctx, d.settle)
 	}
 	stopJobs()
@@ -164,13 +164,13 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	if err != nil {
 		return report, err
 	}
-	d.end(slices.Concat(handlers, relays, admins, senders, platforms))
+	d.terminate(slices.Concat(handlers, relays, admins, senders, platforms))
 	stopWebhooks()
 	evidence, err := d.collect(ctx)
 	if err != nil {
 		return report, err
 	}
-	report.Faults = d.hits
+	report.Faults = d.faultCounts
 	report.Events = len(evidence.Orders)
 	report.Repeats = evidence.repeats(workload.Succeeded)
 	report.Commands = len(evidence.Commands)
@@ -181,11 +181,11 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 		return slices.Contains(d.cfg.Ignore, f.Rule)
 	})
 	for name, p := range d.processes {
-		for _, e := range p.unasked() {
-			report.Exits = append(report.Exits, fmt.Sprintf("%s at %s: %s: %s", name, e.at.Sub(d.begun).Round(time.Millisecond), e.how, e.lastLine()))
+		for _, e := range p.unexpectedExits() {
+			report.Exits = append(report.Exits, fmt.Sprintf("%s at %s: %s: %s", name, e.at.Sub(d.begun).Round(time.Millisecond), e.status, e.lastLine()))
 		}
 	}
-	report.details(evidence)
+	report.addDetails(evidence)
 	return report, nil
 }
 
@@ -196,15 +196,15 @@ func (d *drill) ownerFile() string { return filepath.Join(d.dir, "late-owner") }
 
 // startLateOwner tells the handlers to start the owner of the consumer that has had only a tap.
 func (d *drill) startLateOwner() {
-	d.say("the owner of %s starts", workload.Late)
+	d.logf("the owner of %s starts", workload.Late)
 	d.ownerStarted.Store(true)
 	if err := os.WriteFile(d.ownerFile(), nil, 0o600); err != nil {
-		d.note(Finding{Rule: "fault", Text: err.Error()})
+		d.addFinding(Finding{Rule: "fault", Text: err.Error()})
 	}
 }
 
-// strikeAll holds the plan and returns when the last fault has ended.
-func (d *drill) strikeAll(ctx context.Context, plan []Fault) error {
+// injectAll injects each fault at its planned time, and returns when the last fault has ended.
+func (d *drill) injectAll(ctx context.Context, plan []Fault) error {
 	var all sync.WaitGroup
 	defer all.Wait()
 	all.Go(func() {
@@ -217,42 +217,42 @@ func (d *drill) strikeAll(ctx context.Context, plan []Fault) error {
 			return ctx.Err()
 		}
 		if d.cfg.Verbose {
-			d.say("%s", f)
+			d.logf("%s", f)
 		}
 		d.mu.Lock()
-		d.hits[f.Kind]++
+		d.faultCounts[f.Kind]++
 		d.mu.Unlock()
 		all.Go(func() {
 			from := workload.Monotonic()
-			if err := d.strike(ctx, f); err != nil && ctx.Err() == nil {
-				d.note(Finding{Rule: "fault", Text: fmt.Sprintf("%s: %v", f, err)})
+			if err := d.inject(ctx, f); err != nil && ctx.Err() == nil {
+				d.addFinding(Finding{Rule: "fault", Text: fmt.Sprintf("%s: %v", f, err)})
 			}
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			d.struck = append(d.struck, struckFault{f, period{from, workload.Monotonic()}})
+			d.injected = append(d.injected, injectedFault{f, period{from, workload.Monotonic()}})
 		})
 	}
 	retry.Sleep(ctx, time.Until(d.begun.Add(d.cfg.Duration)))
 	return ctx.Err()
 }
 
-// end ends processes in good order.
-func (d *drill) end(names []string) {
+// terminate sends SIGTERM to the named processes and waits for them to exit.
+func (d *drill) terminate(names []string) {
 	var all sync.WaitGroup
 	for _, name := range names {
 		all.Go(func() {
-			if err := d.processes[name].end(syscall.SIGTERM); err != nil {
-				d.note(Finding{Rule: "shutdown", Text: err.Error()})
+			if err := d.processes[name].stop(syscall.SIGTERM); err != nil {
+				d.addFinding(Finding{Rule: "shutdown", Text: err.Error()})
 			}
 		})
 	}
 	all.Wait()
 }
 
-// close leaves no process and no proxy behind.
+// close kills all processes and stops all proxies.
 func (d *drill) close() {
 	for _, p := range d.processes {
-		_ = p.end(syscall.SIGKILL)
+		_ = p.stop(syscall.SIGKILL)
 	}
 	for _, links := range d.links {
 		for _, l := range links {
@@ -261,28 +261,28 @@ func (d *drill) close() {
 	}
 }
 
-func (d *drill) wiped(from, to time.Time) {
+func (d *drill) recordWipe(from, to time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.wipes = append(d.wipes, span{from, to})
 }
 
-func (d *drill) note(f Finding) {
+func (d *drill) addFinding(f Finding) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.wrong = append(d.wrong, f)
+	d.runFindings = append(d.runFindings, f)
 }
 
-// findings are what the drill itself saw: faults that failed, processes that crashed by themselves.
+// findings returns the problems seen during the run, such as faults that failed and processes that panicked.
 func (d *drill) findings() []Finding {
 	for name, p := range d.processes {
-		for _, e := range p.unasked() {
+		for _, e := range p.unexpectedExits() {
 			if e.panic {
-				d.note(Finding{Rule: "crash", Text: fmt.Sprintf("%s: %s: %s", name, e.how, e.last)})
+				d.addFinding(Finding{Rule: "crash", Text: fmt.Sprintf("%s: %s: %s", name, e.status, e.logTail)})
 			}
 		}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.wrong
+	return d.runFindings
 }

@@ -21,13 +21,13 @@ import (
 
 // failOver promotes a lagging standby. Writers pause meanwhile, so the standby lacks only outcomes, not events.
 func (d *drill) failOver(ctx context.Context, f Fault) (err error) {
-	// The platform's customers know no lock.
+	// The platform does not take the writers' lock, so stop its processes instead.
 	away := slices.Concat(customers, platforms)
 	for _, name := range away {
 		p := d.processes[name]
 		p.faults.Lock()
 		defer p.faults.Unlock()
-		if err := p.end(syscall.SIGTERM); err != nil {
+		if err := p.stop(syscall.SIGTERM); err != nil {
 			return err
 		}
 	}
@@ -37,7 +37,7 @@ func (d *drill) failOver(ctx context.Context, f Fault) (err error) {
 		}
 	}()
 	pg := d.servers.postgres
-	// The standby is to know events of which nothing has become yet.
+	// Freeze the handlers, so that the standby gets events that are still unhandled.
 	standing := true
 	for _, name := range handlers {
 		p := d.processes[name]
@@ -81,7 +81,7 @@ func (d *drill) failOver(ctx context.Context, f Fault) (err error) {
 	if err := pg.Kill(); err != nil {
 		return err
 	}
-	// Under the address of the one before, as behind a name that is moved.
+	// Restart the promoted data at the old address, as if a DNS name had been switched.
 	if err := errors.Join(standby.Promote(context.WithoutCancel(ctx)), standby.Stop()); err != nil {
 		return err
 	}
@@ -96,20 +96,21 @@ func (d *drill) failOver(ctx context.Context, f Fault) (err error) {
 	return nil
 }
 
-// lockWriters keeps all writers waiting until unlock is called, which may happen more than once.
+// lockWriters blocks all writers until unlock is called. It is safe to call unlock more than once.
 func (d *drill) lockWriters(ctx context.Context) (unlock func(), err error) {
 	var conns []*pgx.Conn
 	unlock = func() {
 		for _, conn := range conns {
-			_ = conn.Close(context.WithoutCancel(ctx)) // the lock ends with the session, however that ends
+			_ = conn.Close(context.WithoutCancel(ctx)) // the lock ends with the session, even if Close fails
 		}
 	}
-	for _, database := range judgedDBs {
+	for _, database := range checkedDBs {
 		conn, err := pgx.Connect(ctx, d.servers.conductorURL(database))
 		if err == nil {
 			conns = append(conns, conn)
 		}
-		// Not by waiting in line: writers would wait behind, for as long as one of them holds a transaction.
+		// Poll for the lock. A queued request would block all writers for as long as one writer holds a transaction
+		// open.
 		for locked := false; err == nil && !locked; retry.Sleep(ctx, 20*time.Millisecond) {
 			err = conn.QueryRow(ctx, `select pg_try_advisory_lock($1)`, workload.WritersLock).Scan(&locked)
 		}

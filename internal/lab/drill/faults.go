@@ -13,43 +13,43 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// strike is one fault, from its beginning to its end. An error says that something did not do what it
-// must, or that the drill itself failed; where a fault is not possible at the moment, such as ballast for a
-// server that has no streams, that is no error.
-func (d *drill) strike(ctx context.Context, f Fault) error {
+// inject runs one fault from start to end. It returns an error if a process or server misbehaved, or if the drill
+// itself failed. A fault that is impossible at the moment, such as filling a stream that does not exist, is not an
+// error.
+func (d *drill) inject(ctx context.Context, f Fault) error {
 	process, server, isLink := strings.Cut(f.Target, "/")
 	switch {
 	case f.Kind == Pause:
 		return d.pause(ctx, f)
 	case isLink:
-		return d.strikeLinks(ctx, d.links[process+"/"+server], f)
-	case slot(f.Target) == natsServer:
+		return d.injectNetworkFault(ctx, d.links[process+"/"+server], f)
+	case faultDomain(f.Target) == natsServer:
 		d.servers.natsFaults.Lock()
 		defer d.servers.natsFaults.Unlock()
-		return d.strikeNATS(ctx, f)
+		return d.injectNATSFault(ctx, f)
 	case f.Target == postgresServer:
 		d.servers.postgresFaults.Lock()
 		defer d.servers.postgresFaults.Unlock()
-		return d.strikePostgres(ctx, f)
+		return d.injectPostgresFault(ctx, f)
 	}
 	p := d.processes[f.Target]
-	if f.Kind == Hold { // beside whatever else happens to it
+	if f.Kind == Hold { // may overlap with other faults of the process
 		end := "commit"
 		if f.Hard {
 			end = "rollback"
 		}
-		_ = p.tell(fmt.Sprintf("%s %s", f.For, end)) // an exiting process may miss it
+		_ = p.sendLine(fmt.Sprintf("%s %s", f.For, end)) // an exiting process may miss it
 		return nil
 	}
 	p.faults.Lock()
 	defer p.faults.Unlock()
 	switch f.Kind {
 	case Kill:
-		err := p.end(syscall.SIGKILL)
+		err := p.stop(syscall.SIGKILL)
 		retry.Sleep(ctx, f.For)
 		return errors.Join(err, p.start())
 	case Restart:
-		return errors.Join(p.end(syscall.SIGTERM), p.start())
+		return errors.Join(p.stop(syscall.SIGTERM), p.start())
 	case Stop:
 		p.signal(syscall.SIGSTOP)
 		retry.Sleep(ctx, f.For)
@@ -63,8 +63,8 @@ func (d *drill) strike(ctx context.Context, f Fault) error {
 	return fmt.Errorf("drill: no fault %s for %s", f.Kind, f.Target)
 }
 
-// strikeLinks is a fault of all ways from a process to a server, or to those of a cluster.
-func (d *drill) strikeLinks(ctx context.Context, links []*link, f Fault) error {
+// injectNetworkFault applies a fault to all of a process's links to Postgres, or to all its links to NATS.
+func (d *drill) injectNetworkFault(ctx context.Context, links []*link, f Fault) error {
 	var err error
 	for _, l := range links {
 		l.faults.Lock()
@@ -80,25 +80,25 @@ func (d *drill) strikeLinks(ctx context.Context, links []*link, f Fault) error {
 	}
 	retry.Sleep(ctx, f.For)
 	for _, l := range links {
-		err = errors.Join(err, l.mend())
+		err = errors.Join(err, l.restore())
 	}
 	return err
 }
 
-func (d *drill) strikeNATS(ctx context.Context, f Fault) error {
+func (d *drill) injectNATSFault(ctx context.Context, f Fault) error {
 	s := d.servers
 	node := s.node(f.Target)
 	switch f.Kind {
 	case Kill:
 		node.Kill()
 		retry.Sleep(ctx, f.For)
-		return errors.Join(node.Restart(context.WithoutCancel(ctx)), s.awaitCurrent(ctx))
+		return errors.Join(node.Restart(context.WithoutCancel(ctx)), s.awaitCaughtUp(ctx))
 	case Restart:
-		return errors.Join(node.Restart(context.WithoutCancel(ctx)), s.awaitCurrent(ctx))
+		return errors.Join(node.Restart(context.WithoutCancel(ctx)), s.awaitCaughtUp(ctx))
 	case Stop:
 		err := node.Pause()
 		retry.Sleep(ctx, f.For)
-		return errors.Join(err, node.Resume(), s.awaitCurrent(ctx))
+		return errors.Join(err, node.Resume(), s.awaitCaughtUp(ctx))
 	case Settings:
 		return s.withNATSSettings(ctx, node, f.Settings, func() { retry.Sleep(ctx, f.For) })
 	case Replace:
@@ -106,18 +106,18 @@ func (d *drill) strikeNATS(ctx context.Context, f Fault) error {
 	case Wipe:
 		from := time.Now()
 		err := s.wipe(context.WithoutCancel(ctx), f)
-		d.wiped(from, time.Now())
+		d.recordWipe(from, time.Now())
 		return err
 	case Full:
 		if err := s.keepFull(ctx, f.For); err != nil {
-			d.say("ballast: %v", err)
+			d.logf("ballast: %v", err)
 		}
-		return s.unfill(ctx)
+		return s.removeBallast(ctx)
 	}
 	return fmt.Errorf("drill: no fault %s for NATS", f.Kind)
 }
 
-func (d *drill) strikePostgres(ctx context.Context, f Fault) error {
+func (d *drill) injectPostgresFault(ctx context.Context, f Fault) error {
 	pg := d.servers.postgres
 	switch f.Kind {
 	case Kill:

@@ -12,14 +12,14 @@ import (
 )
 
 func TestOracleFindsHandlersThatBeginInAPause(t *testing.T) {
-	fault := func(kind Kind, target string, from, to time.Duration) []struckFault {
-		return []struckFault{{Fault{Kind: kind, Target: target}, period{from * time.Second, to * time.Second}}}
+	fault := func(kind Kind, target string, from, to time.Duration) []injectedFault {
+		return []injectedFault{{Fault{Kind: kind, Target: target}, period{from * time.Second, to * time.Second}}}
 	}
 	for _, test := range []struct {
 		name     string
 		consumer string
 		second   time.Duration // of the handler's start; the pause lasts from 100 to 110
-		faults   []struckFault
+		faults   []injectedFault
 		wrong    bool
 	}{
 		{"in the first two seconds", workload.Plain, 101, nil, false},
@@ -35,11 +35,11 @@ func TestOracleFindsHandlersThatBeginInAPause(t *testing.T) {
 	} {
 		o := newOracle(Evidence{
 			Orders:  []Order{{EventID: "e", Consumer: test.consumer}},
-			Journal: []workload.Entry{{At: test.second * time.Second, Word: workload.Begin, EventID: "e", Process: "handler-1"}},
+			Journal: []workload.Entry{{At: test.second * time.Second, Kind: workload.Begin, EventID: "e", Process: "handler-1"}},
 			Pauses:  []pause{{workload.Plain, period{100 * time.Second, 110 * time.Second}}},
 			Faults:  test.faults,
 		})
-		if o.pauses(); len(o.findings) > 0 != test.wrong {
+		if o.checkPauses(); len(o.findings) > 0 != test.wrong {
 			t.Errorf("%s: found %v", test.name, o.findings)
 		}
 	}
@@ -49,22 +49,22 @@ func TestOracleFindsMoreHandlersThanTheLimit(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		last   period // the run of one more handler; the others run from 1.0 s to 1.5 s
-		faults []struckFault
+		faults []injectedFault
 		wrong  bool
 	}{
 		{"at once", period{1200 * time.Millisecond, 1300 * time.Millisecond}, nil, true},
 		{"in a slot that was freed", period{1500 * time.Millisecond, 1600 * time.Millisecond}, nil, false},
 		{"frozen", period{0, time.Minute}, nil, false},
-		{"after a wipe", period{1200 * time.Millisecond, 1300 * time.Millisecond}, []struckFault{{Fault{Kind: Wipe}, period{0, 1}}}, false},
+		{"after a wipe", period{1200 * time.Millisecond, 1300 * time.Millisecond}, []injectedFault{{Fault{Kind: Wipe}, period{0, 1}}}, false},
 	} {
 		e := Evidence{Faults: test.faults}
 		for i, run := range append(slices.Repeat([]period{{time.Second, 1500 * time.Millisecond}}, workload.MaxRunning), test.last) {
 			id := string(rune('a' + i))
 			e.Orders = append(e.Orders, Order{EventID: id, Consumer: workload.Limited})
-			e.Journal = append(e.Journal, workload.Entry{At: run.from, Word: workload.Begin, EventID: id}, workload.Entry{At: run.to, Word: workload.Succeeded, EventID: id})
+			e.Journal = append(e.Journal, workload.Entry{At: run.from, Kind: workload.Begin, EventID: id}, workload.Entry{At: run.to, Kind: workload.Succeeded, EventID: id})
 		}
 		o := newOracle(e)
-		if peak := o.limit(); len(o.findings) > 0 != test.wrong || peak > workload.MaxRunning != test.wrong {
+		if peak := o.checkLimit(); len(o.findings) > 0 != test.wrong || peak > workload.MaxRunning != test.wrong {
 			t.Errorf("%s: at most %d at once, found %v", test.name, peak, o.findings)
 		}
 	}

@@ -17,26 +17,27 @@ import (
 )
 
 const (
-	jobEvery    = 2 * time.Second
-	jobPatience = time.Minute
+	jobInterval = 2 * time.Second
+	jobTimeout  = time.Minute
 )
 
-// JobCounts are those of the bulk jobs whose end the drill saw.
+// JobCounts counts the bulk jobs that the drill saw finish, and the events that they replayed.
 type JobCounts struct{ Finished, Replayed int }
 
-// runJobs has each admin server replay its outbox's failed events of workload.Replayed, again and again until stop is called.
+// runJobs has each admin server repeatedly replay the failed events of workload.Replayed, until stop is called.
 func (d *drill) runJobs(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var all sync.WaitGroup
 	for _, name := range admins {
 		all.Go(func() {
-			// Faults fail requests, and a wipe loses tokens and jobs. The next job takes the events that are left.
-			for ; ctx.Err() == nil; retry.Sleep(ctx, jobEvery) {
+			// Ignore errors: faults fail requests, and a wipe loses tokens and jobs. The next job replays the remaining
+			// events.
+			for ; ctx.Err() == nil; retry.Sleep(ctx, jobInterval) {
 				c, err := d.login(ctx, name)
 				if err != nil {
 					continue
 				}
-				for ; err == nil; retry.Sleep(ctx, jobEvery) {
+				for ; err == nil; retry.Sleep(ctx, jobInterval) {
 					err = d.runJob(ctx, c, name)
 				}
 				c.Close()
@@ -46,7 +47,7 @@ func (d *drill) runJobs(ctx context.Context) (stop func()) {
 	return func() { cancel(); all.Wait() }
 }
 
-// login makes a client of an admin server, with a new token.
+// login creates a token, and returns a client for the named admin server.
 func (d *drill) login(ctx context.Context, process string) (*client.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -57,9 +58,9 @@ func (d *drill) login(ctx context.Context, process string) (*client.Client, erro
 	return client.New(client.Config{URL: "http://" + d.adminAddresses[process], Token: token, Timeout: 10 * time.Second})
 }
 
-// runJob starts one job and judges its result.
+// runJob runs one replay job and checks its result.
 func (d *drill) runJob(ctx context.Context, c *client.Client, process string) error {
-	ctx, cancel := context.WithTimeout(ctx, jobPatience)
+	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	truncated := d.truncated.Load()
 	job, err := c.ReplayEvents(ctx, client.EventReplayBatch{Filter: &client.EventFilter{Consumer: client.Values{workload.Replayed}}, Reason: "drill"})
@@ -69,15 +70,15 @@ func (d *drill) runJob(ctx context.Context, c *client.Client, process string) er
 	if err != nil {
 		return err
 	}
-	// An earlier job may have been first with an event. But only a truncate makes the event unknown.
+	// A job may refuse an event that an earlier job replayed, but only a truncate explains not_found.
 	for _, r := range job.Refused {
 		if r.Code == "not_found" && d.truncated.Load() == truncated {
-			d.note(Finding{Rule: "job", EventID: r.Id, Text: fmt.Sprintf("was not found by job %s of %s, which had selected it", job.Id, process)})
+			d.addFinding(Finding{Rule: "job", EventID: r.Id, Text: fmt.Sprintf("was not found by job %s of %s, which had selected it", job.Id, process)})
 			break
 		}
 	}
 	if job.Replayed+job.RefusedCount != job.Total {
-		d.note(Finding{Rule: "job", Text: fmt.Sprintf("job %s of %s is %s, with %d replayed and %d refused of %d",
+		d.addFinding(Finding{Rule: "job", Text: fmt.Sprintf("job %s of %s is %s, with %d replayed and %d refused of %d",
 			job.Id, process, job.State, job.Replayed, job.RefusedCount, job.Total)})
 	}
 	d.mu.Lock()
@@ -87,22 +88,22 @@ func (d *drill) runJob(ctx context.Context, c *client.Client, process string) er
 	return nil
 }
 
-// checkJobs waits for all jobs to end, also those that the drill has lost sight of.
+// checkJobs waits for all jobs to end, including jobs that runJob stopped waiting for.
 func (d *drill) checkJobs(ctx context.Context) error {
 	for _, name := range admins {
-		err := d.unfinishedJob(ctx, name)
-		for began := time.Now(); err != nil && ctx.Err() == nil && time.Since(began) < jobPatience; err = d.unfinishedJob(ctx, name) {
+		err := d.checkJobsFinished(ctx, name)
+		for began := time.Now(); err != nil && ctx.Err() == nil && time.Since(began) < jobTimeout; err = d.checkJobsFinished(ctx, name) {
 			retry.Sleep(ctx, time.Second)
 		}
 		if err != nil {
-			d.note(Finding{Rule: "job", Text: fmt.Sprintf("%s: %v", name, err)})
+			d.addFinding(Finding{Rule: "job", Text: fmt.Sprintf("%s: %v", name, err)})
 		}
 	}
 	return ctx.Err()
 }
 
-// unfinishedJob returns nil if an admin server lists only jobs that have ended.
-func (d *drill) unfinishedJob(ctx context.Context, process string) error {
+// checkJobsFinished returns an error if the admin server lists a job that has not ended.
+func (d *drill) checkJobsFinished(ctx context.Context, process string) error {
 	c, err := d.login(ctx, process)
 	if err != nil {
 		return err

@@ -10,12 +10,13 @@ import (
 	"jetmesh/internal/lab/drill/workload"
 )
 
-// longestRun exceeds the work of any event. A longer run was frozen, and may have lost its slot.
-const longestRun = 2 * time.Second
+// maxRunTime is longer than any handler's planned work. A longer run was frozen, and may have lost its concurrency
+// slot.
+const maxRunTime = 2 * time.Second
 
-// limit finds moments at which more handlers ran than the Limit allows, and returns the highest number. It leaves out runs that
-// were killed or frozen, and those around a wipe, after which the count begins anew.
-func (o *oracle) limit() (peak int) {
+// checkLimit reports each moment at which more handlers ran than the Limit allows, and returns the peak concurrency. It
+// ignores runs that were killed or frozen, and runs near a wipe, which resets the limiter's count.
+func (o *oracle) checkLimit() (peak int) {
 	type run struct{ process, eventID string }
 	type step struct {
 		at      time.Duration
@@ -28,16 +29,16 @@ func (o *oracle) limit() (peak int) {
 		if o.orders[entry.EventID].Consumer != workload.Limited {
 			continue
 		}
-		switch r := (run{entry.Process, entry.EventID}); entry.Word {
+		switch r := (run{entry.Process, entry.EventID}); entry.Kind {
 		case workload.Begin:
 			began[r] = entry.At
 		case workload.Succeeded, workload.Failed, workload.CutOff:
 			from, running := began[r]
 			delete(began, r)
-			wiped := func(f struckFault) bool {
-				return f.Kind == Wipe && f.overlaps(period{from - 2*recoversWithin, entry.At})
+			wiped := func(f injectedFault) bool {
+				return f.Kind == Wipe && f.overlaps(period{from - 2*recoveryTime, entry.At})
 			}
-			if running && entry.At-from < longestRun && !slices.ContainsFunc(o.e.Faults, wiped) {
+			if running && entry.At-from < maxRunTime && !slices.ContainsFunc(o.e.Faults, wiped) {
 				steps = append(steps, step{from, 1, entry.EventID}, step{entry.At, -1, entry.EventID})
 			}
 		}
@@ -48,7 +49,7 @@ func (o *oracle) limit() (peak int) {
 		running += s.by
 		peak = max(peak, running)
 		if s.by > 0 && running > workload.MaxRunning {
-			o.wrong("limit", s.eventID, "began as one of %d handlers at once, under a limit of %d", running, workload.MaxRunning)
+			o.addFinding("limit", s.eventID, "began as one of %d handlers at once, under a limit of %d", running, workload.MaxRunning)
 		}
 	}
 	return peak

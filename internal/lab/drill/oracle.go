@@ -11,10 +11,10 @@ import (
 	"jetmesh/internal/lab/drill/workload"
 )
 
-// A Finding is something that is wrong.
+// A Finding is a violation of one rule.
 type Finding struct {
 	Rule    string
-	EventID string // where it is about one
+	EventID string // empty if the finding is not about one event
 	Text    string
 }
 
@@ -25,95 +25,92 @@ func (f Finding) String() string {
 	return fmt.Sprintf("%s: event %s %s", f.Rule, f.EventID, f.Text)
 }
 
-// Judge holds the evidence against what was promised:
+// Judge checks the evidence against these rules, and returns the violations:
 //
-//	kept       what a writer was told is committed is there; what it rolled back is not; of a commit
-//	           without an answer either is right. The outbox has a row for an event if, and only if,
-//	           the business has one: they were written in one transaction.
-//	key        an event whose key was free again, since a truncate had removed the row of before, is handled like any other, and
-//	           not taken for a duplicate. Only a Once handler, whose inbox knows the action, has no second effect.
-//	handled    every committed event that can succeed was handled with success at least once, and every
-//	           event that cannot was tried as often as its row says, and never with success.
-//	phantom    nothing was handled that was not committed.
-//	once       an event of a Once handler that can succeed has exactly one effect; one that cannot has none,
-//	           although each of its attempts wrote one before it failed.
-//	order      of an ordered aggregate no event's handler began before the event ahead had been handled
-//	           with success.
-//	status     every row is terminal, in the status of the event's fate, with no further attempt planned.
-//	count      retryCount is the number of failures that the event's fate holds, and so is the number of
-//	           failed attempts in the delivery log. Killed, paused and cut off runs count nothing; a run
-//	           that two processes made of one attempt counts once.
-//	command    every compensation command whose transaction committed was executed with success at least once, and its outbox was told
-//	           of the end. None was executed that was not committed.
-//	schedule   no scheduled event entered the outbox before its time, and no cancelled event entered it at all.
-//	pause      no handler began in a pause, see [oracle.pauses].
-//	limit      no more handlers ran at once than the Limit allows, see [oracle.limit].
-//	webhook    every endpoint accepted each of its events, and an ordered one in their order, see [oracle.webhooks].
+//	kept       An event with a confirmed commit exists, and a rolled-back event does not. After an unconfirmed
+//	           commit, either is correct. The outbox has a row for an event if and only if the business has a row.
+//	key        An event that reuses the key of a truncated row is handled, not skipped as a duplicate. Only a Once
+//	           handler has no second effect, because its inbox still has the key.
+//	handled    Every committed event that can succeed was handled successfully at least once. Every other event was
+//	           tried as often as its row says, and never succeeded.
+//	phantom    No uncommitted event was handled.
+//	once       A Once handler's event has exactly one effect if it can succeed. Otherwise it has none, although each
+//	           attempt wrote an effect before it failed.
+//	order      Within an ordered aggregate, no handler began before the previous event was handled successfully.
+//	status     Every row has the final status of the event's fate, and no further attempt is planned.
+//	count      retryCount and the failed attempts in the delivery log both equal the failures of the event's fate.
+//	           Killed, paused and cancelled runs do not count. An attempt that two processes ran counts once.
+//	command    Every committed compensation command succeeded at least once, and its outbox knows that it ended.
+//	           No uncommitted command was executed.
+//	schedule   No scheduled event entered the outbox early, and no cancelled event entered it at all.
+//	pause      No handler began during a pause. See [oracle.checkPauses].
+//	limit      No more handlers ran at once than the Limit allows. See [oracle.checkLimit].
+//	webhook    Every endpoint accepted all its events, in order if it is ordered. See [oracle.checkWebhooks].
 //
-// Events that wait for a replay or a late owner are judged like all others: they must have been handled in the end.
+// Events that wait for a replay or a late owner follow the same rules: they must be handled in the end.
 //
-// Beside it stand what the drill itself saw: a fault that could not be ended (fault), a process that panicked (crash) or did not
-// end in time (shutdown), lists that lacked entries while a replica caught up (list), a bulk job that missed its events or did not
-// end (job), and stalled work that doctor did not name (stall).
+// The drill adds its own findings: a fault that could not be ended (fault), a process that panicked (crash) or did not
+// exit in time (shutdown), a listing that lacked entries while a replica caught up (list), a bulk job that missed its
+// events or did not end (job), and stalled work that doctor did not report (stall).
 //
-// Three things loosen the rule count, and nothing else:
+// The count rule has exactly three exceptions:
 //
-//   - A Once handler's transaction fails with its database, and that is a failed attempt too. Its count is at
-//     least the fate's, at most maxRetries, and the log may hold more: of two runs of one attempt, one of which
-//     failed, the success is what counts.
-//   - The stream store was wiped while the event was under way. An attempt whose outcome had not reached
-//     the row by then is made again under its old number, so the count is what it would have been, but the log may miss
-//     attempts, and a Once handler that had succeeded need not fail again: its count may be lower. If a webhook router is back before the
-//     owner, the event is handed over and tried again from the start: what had failed counts twice.
-//   - Postgres lost what became of the event. It is tried again from the start, and what failed then counts twice.
+//   - A database failure also fails a Once handler's attempt. The count is then between the fate's count and
+//     maxRetries. The delivery log may hold more, because an attempt that ran twice counts as successful if either run
+//     succeeded.
+//   - The stream store was wiped while the event was in flight. An attempt whose outcome had not reached the row is
+//     repeated under its old number. So the count is unchanged, but the delivery log may miss attempts. A Once handler
+//     that had succeeded need not fail again, so its count may be lower. If a webhook router returns before the owner,
+//     the event is handed over and retried from the start, so earlier failures count twice.
+//   - A failover lost the event's outcomes. The event is retried from the start, so earlier failures count twice.
 func Judge(e Evidence) []Finding {
 	o := newOracle(e)
-	o.kept()
-	o.phantoms()
+	o.checkKept()
+	o.checkPhantoms()
 	for _, order := range e.Orders {
 		row, ok := o.rows[order.EventID]
 		if !ok {
-			continue // kept has said so
+			continue // checkKept has reported the missing row
 		}
 		if order.Due != nil {
 			if row.CreatedAt.Before(*order.Due) {
-				o.wrong("schedule", row.EventID, "entered the outbox %s before its time", order.Due.Sub(row.CreatedAt))
+				o.addFinding("schedule", row.EventID, "entered the outbox %s before its time", order.Due.Sub(row.CreatedAt))
 			}
-			row.CreatedAt = *order.Due // a failover may have taken back an earlier row
+			row.CreatedAt = *order.Due // a failover may have discarded an earlier row for this event
 		}
-		if o.taken(order, row) {
-			o.wrong("key", order.EventID, "was skipped as a duplicate of event %s, whose row a truncate had removed before it was written", row.DuplicateOf)
+		if o.skippedForTruncatedRow(order, row) {
+			o.addFinding("key", order.EventID, "was skipped as a duplicate of event %s, whose row a truncate had removed before it was written", row.DuplicateOf)
 			continue
 		}
-		if o.noted(order) {
-			o.repeated(row)
+		if o.alreadyInInbox(order) {
+			o.checkInboxDuplicate(row)
 			continue
 		}
-		o.status(row)
-		if !within(o.e.Failovers, row) && row.Consumer != workload.Replayed {
-			o.count(row)
+		o.checkStatus(row)
+		if !inFlightDuring(o.e.Failovers, row) && row.Consumer != workload.Replayed {
+			o.checkCount(row)
 		}
-		o.handled(row)
+		o.checkHandled(row)
 		if row.Consumer == workload.Once {
-			o.once(row)
+			o.checkOnce(row)
 		}
 	}
-	o.order()
-	o.commands()
-	o.pauses()
-	o.limit()
-	o.webhooks()
+	o.checkOrder()
+	o.checkCommands()
+	o.checkPauses()
+	o.checkLimit()
+	o.checkWebhooks()
 	return o.findings
 }
 
-// runs are the handlers' journal entries for one event.
-type runs struct {
+// handlerRuns summarizes the handlers' journal entries for one event.
+type handlerRuns struct {
 	begun     int
 	succeeded int
 	success   map[int]bool  // by attempt
 	failed    map[int]bool  // by attempt
 	first     time.Duration // when the first run began
-	done      time.Duration // when the first success was about to be returned
+	done      time.Duration // when the first successful run ended
 }
 
 type oracle struct {
@@ -121,12 +118,12 @@ type oracle struct {
 	orders   map[string]Order
 	byKey    map[string][]Order
 	rows     map[string]Row
-	runs     map[string]*runs
+	runs     map[string]*handlerRuns
 	findings []Finding
 }
 
 func newOracle(e Evidence) *oracle {
-	o := &oracle{e: e, orders: map[string]Order{}, byKey: map[string][]Order{}, rows: map[string]Row{}, runs: map[string]*runs{}}
+	o := &oracle{e: e, orders: map[string]Order{}, byKey: map[string][]Order{}, rows: map[string]Row{}, runs: map[string]*handlerRuns{}}
 	for _, order := range e.Orders {
 		o.orders[order.EventID] = order
 		o.byKey[order.Key] = append(o.byKey[order.Key], order)
@@ -135,21 +132,21 @@ func newOracle(e Evidence) *oracle {
 		o.rows[row.EventID] = row
 	}
 	for _, entry := range e.Journal {
-		switch entry.Word {
+		switch entry.Kind {
 		case workload.Begin, workload.Succeeded, workload.Failed, workload.CutOff, workload.Tapped:
-			o.run(entry)
+			o.addRunEntry(entry)
 		}
 	}
 	return o
 }
 
-func (o *oracle) run(entry workload.Entry) {
+func (o *oracle) addRunEntry(entry workload.Entry) {
 	r := o.runs[entry.EventID]
 	if r == nil {
-		r = &runs{success: map[int]bool{}, failed: map[int]bool{}}
+		r = &handlerRuns{success: map[int]bool{}, failed: map[int]bool{}}
 		o.runs[entry.EventID] = r
 	}
-	switch entry.Word {
+	switch entry.Kind {
 	case workload.Begin:
 		if r.begun == 0 || entry.At < r.first {
 			r.first = entry.At
@@ -166,98 +163,99 @@ func (o *oracle) run(entry workload.Entry) {
 	}
 }
 
-func (o *oracle) wrong(rule, eventID, format string, args ...any) {
+func (o *oracle) addFinding(rule, eventID, format string, args ...any) {
 	o.findings = append(o.findings, Finding{rule, eventID, fmt.Sprintf(format, args...)})
 }
 
-func (o *oracle) kept() {
+func (o *oracle) checkKept() {
 	cancelled := map[string]bool{}
 	for _, id := range o.e.Cancelled {
 		cancelled[id] = true
 		if _, there := o.rows[id]; there {
-			o.wrong("schedule", id, "was cancelled and is in the outbox")
+			o.addFinding("schedule", id, "was cancelled and is in the outbox")
 		}
 	}
 	for _, entry := range o.e.Journal {
 		_, there := o.orders[entry.EventID]
 		switch {
-		case entry.Word == workload.Committed && !there && !cancelled[entry.EventID]:
-			o.wrong("kept", entry.EventID, "was committed by %s and is not there", entry.Process)
-		case entry.Word == workload.RolledBack && there:
-			o.wrong("kept", entry.EventID, "was rolled back by %s and is there", entry.Process)
+		case entry.Kind == workload.Committed && !there && !cancelled[entry.EventID]:
+			o.addFinding("kept", entry.EventID, "was committed by %s and is not there", entry.Process)
+		case entry.Kind == workload.RolledBack && there:
+			o.addFinding("kept", entry.EventID, "was rolled back by %s and is there", entry.Process)
 		}
 	}
 	for _, order := range o.e.Orders {
 		if _, there := o.rows[order.EventID]; !there {
-			o.wrong("kept", order.EventID, "of the business is not in the outbox")
+			o.addFinding("kept", order.EventID, "of the business is not in the outbox")
 		}
 	}
 	for _, row := range o.e.Rows {
 		if _, there := o.orders[row.EventID]; !there && !cancelled[row.EventID] {
-			o.wrong("kept", row.EventID, "of the outbox is not in the business's table")
+			o.addFinding("kept", row.EventID, "of the outbox is not in the business's table")
 		}
 	}
 }
 
-func (o *oracle) phantoms() {
+func (o *oracle) checkPhantoms() {
 	for id := range o.runs {
 		if _, committed := o.orders[id]; !committed {
-			o.wrong("phantom", id, "was handled and never committed")
+			o.addFinding("phantom", id, "was handled and never committed")
 		}
 	}
 	for id := range o.e.Effects {
 		if _, committed := o.orders[id]; !committed {
-			o.wrong("phantom", id, "had an effect and was never committed")
+			o.addFinding("phantom", id, "had an effect and was never committed")
 		}
 	}
 }
 
-// taken reports whether an event was taken for a duplicate of one that a truncate had removed.
-func (o *oracle) taken(order Order, row Row) bool {
+// skippedForTruncatedRow reports whether an event was skipped as the duplicate of a row that a truncate had removed.
+func (o *oracle) skippedForTruncatedRow(order Order, row Row) bool {
 	return row.Status == "skipped" && slices.ContainsFunc(o.byKey[order.Key], func(before Order) bool {
 		return before.Round < order.Round && before.EventID == row.DuplicateOf
 	})
 }
 
-// noted reports whether a Once handler had done the event's action before a truncate: its inbox knows.
-func (o *oracle) noted(order Order) bool {
+// alreadyInInbox reports whether a Once handler had handled the event's key before a truncate.
+func (o *oracle) alreadyInInbox(order Order) bool {
 	return order.Consumer == workload.Once && slices.ContainsFunc(o.byKey[order.Key], func(before Order) bool {
 		return before.Round < order.Round && o.e.Effects[before.EventID] > 0
 	})
 }
 
-// repeated looks at an event that succeeds without its handler. Only its database can fail it.
-func (o *oracle) repeated(row Row) {
+// checkInboxDuplicate checks an event whose key is in the inbox. Its handler must not run, so only a database error can
+// fail it.
+func (o *oracle) checkInboxDuplicate(row Row) {
 	exhausted := row.Status == "failed" && workload.FateOf(row.Consumer, row.EventID).Never
 	if row.Status != "dispatched" && !exhausted || row.Planned {
-		o.wrong("status", row.EventID, "is %s, not dispatched%s, and its action was done before", row.Status, o.written(row))
+		o.addFinding("status", row.EventID, "is %s, not dispatched%s, and its action was done before", row.Status, o.describePosition(row))
 	}
 	if n := o.e.Effects[row.EventID]; n > 0 {
-		o.wrong("once", row.EventID, "had %d effects, and its action had one before a truncate", n)
+		o.addFinding("once", row.EventID, "had %d effects, and its action had one before a truncate", n)
 	}
 }
 
-// written says where a row stands, if the outbox was truncated before.
-func (o *oracle) written(row Row) string {
+// describePosition returns the row's seq and truncate round for a finding's text, or "" before the first truncate.
+func (o *oracle) describePosition(row Row) string {
 	if round := o.orders[row.EventID].Round; round > 0 {
 		return fmt.Sprintf(" (number %d after truncate %d)", row.Seq, round)
 	}
 	return ""
 }
 
-func (o *oracle) status(row Row) {
+func (o *oracle) checkStatus(row Row) {
 	fate := workload.FateOf(row.Consumer, row.EventID)
 	switch {
-	case row.Status != fate.Final():
-		o.wrong("status", row.EventID, "is %s, not %s%s", row.Status, fate.Final(), o.written(row))
+	case row.Status != fate.FinalStatus():
+		o.addFinding("status", row.EventID, "is %s, not %s%s", row.Status, fate.FinalStatus(), o.describePosition(row))
 	case row.Planned:
-		o.wrong("status", row.EventID, "is %s, and another attempt is planned", row.Status)
+		o.addFinding("status", row.EventID, "is %s, and another attempt is planned", row.Status)
 	case row.Status == "failed" && row.ErrorCode == "":
-		o.wrong("status", row.EventID, "is failed without an error code")
+		o.addFinding("status", row.EventID, "is failed without an error code")
 	}
 }
 
-func (o *oracle) count(row Row) {
+func (o *oracle) checkCount(row Row) {
 	fate := workload.FateOf(row.Consumer, row.EventID)
 	once, wiped := row.Consumer == workload.Once, o.wiped(row)
 	least, most := fate.RetryCount(), fate.RetryCount()
@@ -267,59 +265,59 @@ func (o *oracle) count(row Row) {
 	if wiped && o.e.Webhooks != nil && slices.ContainsFunc(endpoints, func(e endpoint) bool { return e.consumer == row.Consumer }) {
 		most *= 2
 	}
-	if once && wiped && fate.Final() == "dispatched" {
+	if once && wiped && fate.FinalStatus() == "dispatched" {
 		least = 0
 	}
 	if row.RetryCount < least || row.RetryCount > most {
-		o.wrong("count", row.EventID, "has retryCount %d, not %d", row.RetryCount, fate.RetryCount())
+		o.addFinding("count", row.EventID, "has retryCount %d, not %d", row.RetryCount, fate.RetryCount())
 	}
 	if row.Attempts < row.RetryCount && !wiped || row.Attempts > row.RetryCount && !once {
-		o.wrong("count", row.EventID, "has retryCount %d and %d failed attempts in the delivery log", row.RetryCount, row.Attempts)
+		o.addFinding("count", row.EventID, "has retryCount %d and %d failed attempts in the delivery log", row.RetryCount, row.Attempts)
 	}
 }
 
-func (o *oracle) handled(row Row) {
+func (o *oracle) checkHandled(row Row) {
 	fate := workload.FateOf(row.Consumer, row.EventID)
 	r := o.runs[row.EventID]
 	if r == nil {
-		r = &runs{}
+		r = &handlerRuns{}
 	}
 	switch {
-	case fate.Final() == "dispatched" && r.succeeded == 0:
-		o.wrong("handled", row.EventID, "was never handled with success (the row is %s)", row.Status)
-	case fate.Final() != "dispatched" && r.succeeded > 0:
-		o.wrong("handled", row.EventID, "cannot succeed and did")
+	case fate.FinalStatus() == "dispatched" && r.succeeded == 0:
+		o.addFinding("handled", row.EventID, "was never handled with success (the row is %s)", row.Status)
+	case fate.FinalStatus() != "dispatched" && r.succeeded > 0:
+		o.addFinding("handled", row.EventID, "cannot succeed and did")
 	}
-	if row.Consumer == workload.Once || row.Consumer == workload.Replayed || within(o.e.Failovers, row) {
-		return // attempts of Once may fail before they come to a run of the handler, and a replay numbers them anew
+	if row.Consumer == workload.Once || row.Consumer == workload.Replayed || inFlightDuring(o.e.Failovers, row) {
+		return // Once attempts can fail before the handler runs, and a replay or failover restarts the numbering
 	}
 	for attempt := 1; attempt <= fate.RetryCount(); attempt++ {
 		if !r.failed[attempt] {
-			o.wrong("handled", row.EventID, "has retryCount %d, and attempt %d never failed", row.RetryCount, attempt)
+			o.addFinding("handled", row.EventID, "has retryCount %d, and attempt %d never failed", row.RetryCount, attempt)
 		}
 	}
 	for attempt := range r.success {
 		if attempt != fate.RetryCount()+1 {
-			o.wrong("handled", row.EventID, "succeeded in attempt %d, not %d", attempt, fate.RetryCount()+1)
+			o.addFinding("handled", row.EventID, "succeeded in attempt %d, not %d", attempt, fate.RetryCount()+1)
 		}
 	}
 }
 
-func (o *oracle) once(row Row) {
+func (o *oracle) checkOnce(row Row) {
 	want := 1
-	if workload.FateOf(row.Consumer, row.EventID).Final() != "dispatched" {
+	if workload.FateOf(row.Consumer, row.EventID).FinalStatus() != "dispatched" {
 		want = 0
 	}
 	if got := o.e.Effects[row.EventID]; got != want {
-		o.wrong("once", row.EventID, "had %d effects, not %d", got, want)
+		o.addFinding("once", row.EventID, "had %d effects, not %d", got, want)
 	}
 }
 
-// order looks at each event of an ordered aggregate and the one ahead of it.
-func (o *oracle) order() {
+// checkOrder compares each event of an ordered aggregate with its predecessor.
+func (o *oracle) checkOrder() {
 	byAggregate := map[string][]Order{}
 	for _, order := range o.e.Orders {
-		if workload.IsOrdered(order.Consumer) && !o.taken(order, o.rows[order.EventID]) {
+		if workload.IsOrdered(order.Consumer) && !o.skippedForTruncatedRow(order, o.rows[order.EventID]) {
 			byAggregate[order.Aggregate] = append(byAggregate[order.Aggregate], order)
 		}
 	}
@@ -329,7 +327,7 @@ func (o *oracle) order() {
 			ahead, behind := o.runs[orders[i].EventID], o.runs[order.EventID]
 			wrong := func(how string) {
 				row, before := o.rows[order.EventID], o.rows[orders[i].EventID]
-				o.wrong("order", order.EventID, "(number %d of %s, row %d, message %d) began %s %s ahead of it (number %d, row %d, message %d) was handled",
+				o.addFinding("order", order.EventID, "(number %d of %s, row %d, message %d) began %s %s ahead of it (number %d, row %d, message %d) was handled",
 					order.N, aggregate, row.Seq, row.StreamSeq, how, before.EventID, orders[i].N, before.Seq, before.StreamSeq)
 			}
 			switch {
@@ -343,19 +341,19 @@ func (o *oracle) order() {
 	}
 }
 
-// wiped reports whether the stream store was wiped while the event was under way.
-func (o *oracle) wiped(row Row) bool { return within(o.e.Wipes, row) }
+// wiped reports whether the stream store was wiped while the event was in flight.
+func (o *oracle) wiped(row Row) bool { return inFlightDuring(o.e.Wipes, row) }
 
-// within reports whether the event was under way in one of the spans.
-func within(spans []span, row Row) bool {
+// inFlightDuring reports whether the time from the row's creation to its last update overlaps one of the spans.
+func inFlightDuring(spans []span, row Row) bool {
 	return slices.ContainsFunc(spans, func(s span) bool { return !row.CreatedAt.After(s.to) && !row.UpdatedAt.Before(s.from) })
 }
 
-// repeats counts the successful runs, by their word, that were not the first of their event or command.
-func (e Evidence) repeats(word string) (n int) {
+// repeats counts the journal entries of one kind that are not the first for their event or command.
+func (e Evidence) repeats(kind string) (n int) {
 	seen := map[string]bool{}
 	for _, entry := range e.Journal {
-		if entry.Word == word {
+		if entry.Kind == kind {
 			if seen[entry.EventID] {
 				n++
 			}

@@ -36,7 +36,7 @@ func newStory(t *testing.T) *story {
 		n              int64
 		is             func(workload.Fate) bool
 	}{
-		{fine, workload.Plain, 1, func(f workload.Fate) bool { return f.Failures == 0 && f.Final() == "dispatched" }},
+		{fine, workload.Plain, 1, func(f workload.Fate) bool { return f.Failures == 0 && f.FinalStatus() == "dispatched" }},
 		{fails, workload.Plain, 1, func(f workload.Fate) bool { return f.Failures == 3 && !f.Panics }},
 		{panics, workload.Plain, 1, func(f workload.Fate) bool { return f.Failures > 0 && f.Panics }},
 		{permanent, workload.Plain, 1, func(f workload.Fate) bool { return f.Permanent }},
@@ -58,14 +58,14 @@ func newStory(t *testing.T) *story {
 		}
 		s.Orders = append(s.Orders, Order{EventID: id, Key: event.name, Consumer: event.consumer, Aggregate: aggregate, N: event.n})
 		row := Row{
-			EventID: id, Consumer: event.consumer, Seq: int64(len(s.Rows)), Status: fate.Final(),
+			EventID: id, Consumer: event.consumer, Seq: int64(len(s.Rows)), Status: fate.FinalStatus(),
 			RetryCount: fate.RetryCount(), Attempts: fate.RetryCount(), CreatedAt: epoch, UpdatedAt: epoch.Add(10 * time.Second),
 		}
 		if row.Status == "failed" {
 			row.ErrorCode = "handler_error"
 		}
 		s.Rows = append(s.Rows, row)
-		s.note(event.name, workload.About, 0)
+		s.note(event.name, workload.Ending, 0)
 		s.note(event.name, workload.Committed, 0)
 		for attempt := 1; attempt <= fate.RetryCount(); attempt++ {
 			s.note(event.name, workload.Begin, attempt)
@@ -80,7 +80,7 @@ func newStory(t *testing.T) *story {
 		}
 	}
 	s.fated["rolled back"] = uuid.NewString()
-	s.note("rolled back", workload.About, 0)
+	s.note("rolled back", workload.Ending, 0)
 	s.note("rolled back", workload.RolledBack, 0)
 	// A run that was killed, a run that was cut off, and a success that a second process had too.
 	s.note(fine, workload.Begin, 1)
@@ -105,7 +105,7 @@ func newStory(t *testing.T) *story {
 
 func (s *story) note(name, word string, attempt int) {
 	at := time.Duration(len(s.Journal)) * time.Millisecond
-	s.Journal = append(s.Journal, workload.Entry{At: at, Word: word, EventID: s.fated[name], Attempt: attempt, Process: "test"})
+	s.Journal = append(s.Journal, workload.Entry{At: at, Kind: word, EventID: s.fated[name], Attempt: attempt, Process: "test"})
 }
 
 func (s *story) row(name string) *Row {
@@ -115,7 +115,7 @@ func (s *story) row(name string) *Row {
 // forget takes entries out of the journal.
 func (s *story) forget(name string, words ...string) {
 	s.Journal = slices.DeleteFunc(s.Journal, func(e workload.Entry) bool {
-		return e.EventID == s.fated[name] && slices.Contains(words, e.Word)
+		return e.EventID == s.fated[name] && slices.Contains(words, e.Kind)
 	})
 }
 
@@ -171,7 +171,7 @@ func TestOracleFindsWhatIsWrong(t *testing.T) {
 		{"an effect of a failure", func(s *story) { s.Effects[s.fated[onceNever]] = 1 }, "once once never"},
 		{"overtaken", func(s *story) {
 			for i, e := range s.Journal {
-				if e.EventID == s.fated[second] && e.Word == workload.Begin {
+				if e.EventID == s.fated[second] && e.Kind == workload.Begin {
 					s.Journal[i].At = s.Journal[i-4].At // when the first one's last attempt began
 				}
 			}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	pauseTakesEffect = 2 * time.Second
-	recoversWithin   = 5 * time.Second // a process has reconnected this long after a fault
+	maxPauseDelay = 2 * time.Second
+	recoveryTime  = 5 * time.Second // time that a process needs to reconnect after a fault
 )
 
 // A pause lasts from when it was confirmed to when the resume was requested.
@@ -24,7 +24,7 @@ type pause struct {
 	period
 }
 
-// pause pauses a subscription, and resumes it. While NATS is away there may be no pause.
+// pause pauses a subscription for f.For, then resumes it. If NATS is unavailable, the pause may not happen.
 func (d *drill) pause(ctx context.Context, f Fault) error {
 	m := d.servers.mesh
 	request, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -38,7 +38,7 @@ func (d *drill) pause(ctx context.Context, f Fault) error {
 		d.pauses = append(d.pauses, pause{f.Target, period{from, workload.Monotonic()}})
 		d.mu.Unlock()
 	}
-	ctx, cancel = context.WithTimeout(ctx, currentWithin)
+	ctx, cancel = context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	for ; ctx.Err() == nil; retry.Sleep(ctx, 250*time.Millisecond) {
 		request, cancel := context.WithTimeout(ctx, 30*time.Second)
@@ -47,35 +47,35 @@ func (d *drill) pause(ctx context.Context, f Fault) error {
 			return nil
 		}
 		if d.cfg.Verbose {
-			d.say("resume %s: %v", f.Target, err)
+			d.logf("resume %s: %v", f.Target, err)
 		}
 	}
 	return fmt.Errorf("drill: resume %s: %w", f.Target, err)
 }
 
-// pauses finds handlers that began more than two seconds into a pause. A process is excused if a fault may have kept the news from it,
-// or have delayed a handler that it had started in time.
-func (o *oracle) pauses() {
+// checkPauses reports handlers that began more than two seconds into a pause. It excuses a process if a fault may have
+// delayed the pause's notification, or a handler that was started in time.
+func (o *oracle) checkPauses() {
 	for _, entry := range o.e.Journal {
-		if entry.Word != workload.Begin {
+		if entry.Kind != workload.Begin {
 			continue
 		}
 		for _, p := range o.e.Pauses {
-			if entry.At <= p.from+pauseTakesEffect || entry.At >= p.to || o.orders[entry.EventID].Consumer != p.subscription {
+			if entry.At <= p.from+maxPauseDelay || entry.At >= p.to || o.orders[entry.EventID].Consumer != p.subscription {
 				continue
 			}
-			excuses := func(f struckFault) bool {
-				return f.overlaps(period{p.from - recoversWithin, entry.At}) && delays(f.Fault, entry.Process, p.subscription)
+			excuses := func(f injectedFault) bool {
+				return f.overlaps(period{p.from - recoveryTime, entry.At}) && canDelay(f.Fault, entry.Process, p.subscription)
 			}
 			if !slices.ContainsFunc(o.e.Faults, excuses) {
-				o.wrong("pause", entry.EventID, "began in %s, %s into a pause of %s", entry.Process, entry.At-p.from, p.subscription)
+				o.addFinding("pause", entry.EventID, "began in %s, %s into a pause of %s", entry.Process, entry.At-p.from, p.subscription)
 			}
 		}
 	}
 }
 
-// delays reports whether a fault can hold up a process's work for a subscription.
-func delays(f Fault, process, subscription string) bool {
+// canDelay reports whether a fault can hold up a process's work for a subscription.
+func canDelay(f Fault, process, subscription string) bool {
 	target, server, _ := strings.Cut(f.Target, "/")
 	switch {
 	case f.Kind == Failover: // freezes all handlers
@@ -85,5 +85,5 @@ func delays(f Fault, process, subscription string) bool {
 	case target == process:
 		return server == natsServer || f.Kind == Stop
 	}
-	return slot(target) == natsServer && f.Kind != Full
+	return faultDomain(target) == natsServer && f.Kind != Full
 }

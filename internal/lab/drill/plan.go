@@ -12,43 +12,44 @@ import (
 	"jetmesh/internal/lab/drill/workload"
 )
 
-// A Kind of fault.
+// Kind is a type of fault.
 type Kind string
 
 const (
-	Kill    Kind = "kill"    // SIGKILL; the process starts again after For
-	Stop    Kind = "stop"    // SIGSTOP for For, then SIGCONT
-	Restart Kind = "restart" // SIGTERM; the process starts again when it has ended
-	Cut     Kind = "cut"     // connections end and new ones are refused for For
-	Hang    Kind = "hang"    // traffic is dropped for For, then the connections close
-	Slow    Kind = "slow"    // traffic is delayed by Size, with jitter, for For
-	Full    Kind = "full"    // ballast fills the events stream to the brim for For
-	Wipe    Kind = "wipe"    // NATS ends, its store is removed, it starts again after For
-	Hold    Kind = "hold"    // a transaction that wrote events stays open for For
-	Clock   Kind = "clock"   // the wall clock is off by Size for For
+	Kill    Kind = "kill"    // SIGKILL, then a restart after Fault.For
+	Stop    Kind = "stop"    // SIGSTOP, then SIGCONT after Fault.For
+	Restart Kind = "restart" // SIGTERM, then a restart as soon as the process has exited
+	Cut     Kind = "cut"     // connections are closed, and refused until the fault ends
+	Hang    Kind = "hang"    // traffic is dropped until the fault ends, then the connections close
+	Slow    Kind = "slow"    // traffic is delayed by Fault.Size, with jitter
+	Full    Kind = "full"    // ballast keeps the events stream full
+	Wipe    Kind = "wipe"    // NATS stops, loses its store, and restarts after Fault.For
+	Hold    Kind = "hold"    // a transaction that wrote events stays open
+	Clock   Kind = "clock"   // a process's wall clock is off by Fault.Size
 
-	// Truncate empties the outbox once everything is settled, and its numbers begin anew. Writers go on for at least For.
+	// Truncate empties the outbox once all events are settled, and restarts its sequence. Writers then continue for at
+	// least Fault.For before the next fault of Postgres.
 	Truncate Kind = "truncate"
-	// Failover kills Postgres. A standby takes its place that lacks what handlers did in For.
+	// Failover kills Postgres, and promotes a standby that lacks the handlers' work of the last Fault.For.
 	Failover Kind = "failover"
-	// Replace ends one server of a cluster and removes its store. It comes back empty after For, and catches up.
+	// Replace stops one server of a cluster and removes its store. After Fault.For, the server restarts and catches up.
 	Replace Kind = "replace"
-	// Settings runs Postgres or a NATS server with other settings for For.
+	// Settings runs Postgres or a NATS server with the settings in Fault.Settings.
 	Settings Kind = "settings"
-	// Pause pauses a subscription for For.
+	// Pause pauses a subscription.
 	Pause Kind = "pause"
 )
 
-// A Fault of a plan.
+// A Fault is one entry of a plan.
 type Fault struct {
-	At       time.Duration // since the plan began
-	Kind     Kind
-	Target   string        // a process, "<process>/nats" or "<process>/postgres" for its connections, "nats", "nats-1", "postgres", a subscription
-	For      time.Duration // how long it lasts
-	Size     time.Duration // of a clock's step, of a delay
-	Hard     bool          // a wiped or replaced server is killed first; a held transaction rolls back; a truncate meets relays that are killed, and down for For
-	Past     bool          // after a truncate the numbers pass at once those of before, as by a large import that rolls back
-	Settings string        // that the server runs with
+	At         time.Duration // since the plan began
+	Kind       Kind
+	Target     string        // a process, "<process>/nats" or "<process>/postgres" for its connections, "nats", "nats-1", "postgres", a subscription
+	For        time.Duration // how long it lasts
+	Size       time.Duration // clock offset for Clock, delay for Slow
+	Hard       bool          // Wipe, Replace: SIGKILL the server. Hold: roll back. Truncate: kill the relays
+	AdvanceSeq bool          // Truncate: then advance the sequence past its old value, like a rolled-back import
+	Settings   string        // server settings for a Settings fault
 }
 
 func (f Fault) String() string {
@@ -69,20 +70,20 @@ func (f Fault) String() string {
 	if f.Settings != "" {
 		s += ": " + f.Settings
 	}
-	if f.Past {
+	if f.AdvanceSeq {
 		s += ", numbers pass the old ones"
 	}
 	return s
 }
 
-// deck holds the kinds in the proportion in which they are drawn: about one whole deck every two minutes.
+// deck lists each kind as often as it is drawn, relative to the others. A plan uses about one deck in two minutes.
 var deck = []Kind{
 	Kill, Kill, Kill, Kill, Kill, Stop, Stop, Stop, Stop, Restart, Restart, Restart, Cut, Cut, Cut,
 	Hang, Hang, Slow, Slow, Hold, Hold, Hold, Clock, Clock, Clock, Full, Truncate, Truncate, Failover, Wipe,
 	Settings, Settings, Settings, Settings, Pause, Pause, Pause, Pause,
 }
 
-// deckOf is the deck for a number of NATS servers. A cluster loses one store at a time.
+// deckOf returns the deck for a number of NATS servers. A cluster gets Replace in place of Wipe.
 func deckOf(cluster int) []Kind {
 	if cluster == 1 {
 		return slices.Clone(deck)
@@ -90,7 +91,7 @@ func deckOf(cluster int) []Kind {
 	return append(slices.DeleteFunc(slices.Clone(deck), func(k Kind) bool { return k == Wipe }), Replace, Replace, Replace)
 }
 
-// Kinds are all kinds of faults for a number of NATS servers.
+// Kinds returns all kinds of faults that apply to the given number of NATS servers.
 func Kinds(cluster int) []Kind { return slices.Compact(deckOf(cluster)) }
 
 // The processes of the drill.
@@ -122,7 +123,7 @@ const (
 	postgresServer = "postgres"
 )
 
-// natsServers are the names of a number of them.
+// natsServers returns the server names for a cluster of the given size.
 func natsServers(cluster int) []string {
 	if cluster == 1 {
 		return []string{natsServer}
@@ -134,8 +135,9 @@ func natsServers(cluster int) []string {
 	return names
 }
 
-// slot names the unit that has one fault at a time: a target, or all servers of a cluster, which stands still without two of them.
-func slot(target string) string {
+// faultDomain returns the unit that may have only one fault at a time. All NATS servers share one, because a cluster
+// that loses two servers has no quorum.
+func faultDomain(target string) string {
 	if strings.HasPrefix(target, natsServer) {
 		return natsServer
 	}
@@ -175,14 +177,14 @@ func (k Kind) targets(cluster int) []string {
 	}
 }
 
-// Plan is the list of faults for a seed and a number of NATS servers, in the order of their times, the last of which ends at the
-// duration. Plans of one seed begin alike whatever their duration. kinds are those to draw from; without
-// them, all.
+// Plan returns the faults for a seed and a number of NATS servers, sorted by start time. No fault is planned to last
+// beyond duration. Plans with the same seed start with the same faults, whatever their duration. If kinds is empty,
+// Plan draws from all kinds.
 func Plan(seed uint64, duration time.Duration, cluster int, kinds ...Kind) []Fault {
 	r := rand.New(rand.NewPCG(seed, 0x64_72_69_6c_6c))
 	var plan []Fault
-	busy := map[string]time.Duration{} // until when a slot has its fault
-	changes := map[string]uint64{}     // of settings, by server
+	busy := map[string]time.Duration{} // when each fault domain is free again
+	changes := map[string]uint64{}     // number of Settings faults so far, by server
 	at := 2 * time.Second
 	for {
 		cards := deckOf(cluster)
@@ -193,7 +195,7 @@ func Plan(seed uint64, duration time.Duration, cluster int, kinds ...Kind) []Fau
 		for _, kind := range cards {
 			f := draw(r, kind)
 			f.At = at
-			targets := slices.DeleteFunc(slices.Clone(kind.targets(cluster)), func(t string) bool { return busy[slot(t)] > at })
+			targets := slices.DeleteFunc(slices.Clone(kind.targets(cluster)), func(t string) bool { return busy[faultDomain(t)] > at })
 			pick := r.Uint64()
 			at += time.Duration(1800+r.IntN(4000)) * time.Millisecond
 			if f.At > duration-time.Second {
@@ -203,23 +205,23 @@ func Plan(seed uint64, duration time.Duration, cluster int, kinds ...Kind) []Fau
 				continue
 			}
 			f.Target = targets[pick%uint64(len(targets))]
-			if server := slot(f.Target); kind == Settings { // in turn, so that a short drill sees them all
+			if server := faultDomain(f.Target); kind == Settings { // rotate, so that a short drill uses all settings
 				list := changedSettings[server]
 				f.Settings = list[(seed+changes[server])%uint64(len(list))]
 				changes[server]++
 			}
-			busy[slot(f.Target)] = f.At + f.For + time.Second
+			busy[faultDomain(f.Target)] = f.At + f.For + time.Second
 			f.For = min(f.For, duration-f.At)
 			plan = append(plan, f)
 		}
 	}
 }
 
-// draw is a fault of a kind, without time and target.
+// draw returns a random fault of the given kind. The caller sets At and Target.
 func draw(r *rand.Rand, kind Kind) Fault {
 	f := Fault{Kind: kind, Hard: r.IntN(2) == 0}
-	// Mostly short; at times beyond the relay's lease and the handlers' AckWait, seldom beyond the
-	// window in which the stream knows a message again.
+	// Most faults are short. Some outlast the relay's lease and the handlers' AckWait, and a few outlast the stream's
+	// duplicate window.
 	length := func(short, middle, long time.Duration) time.Duration {
 		most, least := short, short/20
 		switch n := r.IntN(10); {
@@ -233,7 +235,7 @@ func draw(r *rand.Rand, kind Kind) Fault {
 	switch kind {
 	case Truncate:
 		f.For = length(time.Second, 4*time.Second, 10*time.Second)
-		f.Past = r.IntN(2) == 0
+		f.AdvanceSeq = r.IntN(2) == 0
 	case Kill, Wipe, Replace, Failover:
 		f.For = length(time.Second, 4*time.Second, 10*time.Second)
 	case Stop:
@@ -263,7 +265,7 @@ func draw(r *rand.Rand, kind Kind) Fault {
 	return f
 }
 
-// ParseKinds reads a list such as "kill,wipe" of faults for a number of NATS servers.
+// ParseKinds parses a list such as "kill,wipe". Each kind must apply to the given number of NATS servers.
 func ParseKinds(list string, cluster int) ([]Kind, error) {
 	var kinds []Kind
 	for name := range strings.SplitSeq(list, ",") {

@@ -13,14 +13,14 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// checkBooks waits until nothing is under way on the platform, and notes where its books do not balance.
+// checkBooks waits until the platform's events and sagas have settled, and adds a finding for each error in its books.
 func (d *drill) checkBooks(ctx context.Context) error {
 	db, err := pgxpool.New(ctx, d.servers.postgres.URL(platformDB))
 	if err != nil {
 		return err
 	}
 	defer db.Close()
-	for least, since := 0, time.Now(); ; retry.Sleep(ctx, 250*time.Millisecond) {
+	for fewest, since := 0, time.Now(); ; retry.Sleep(ctx, 250*time.Millisecond) {
 		var sagas int
 		err := db.QueryRow(ctx, `select count(*) from mesh.saga where outcome in ('running', 'aborting')`).Scan(&sagas)
 		if err != nil {
@@ -35,21 +35,21 @@ func (d *drill) checkBooks(ctx context.Context) error {
 			events += l.Written
 			waiting += int(l.Waiting)
 		}
-		if waiting < least || least == 0 {
-			least, since = waiting, time.Now()
+		if waiting < fewest || fewest == 0 {
+			fewest, since = waiting, time.Now()
 		}
-		if waiting > 0 && time.Since(since) < settlePatience {
+		if waiting > 0 && time.Since(since) < settleIdleTimeout {
 			continue
 		}
-		d.say("the platform's books hold %d events", events)
+		d.logf("the platform's books hold %d events", events)
 		if waiting > 0 {
-			d.note(Finding{Rule: "books", Text: fmt.Sprintf("%d events and sagas of the platform do not settle", waiting)})
+			d.addFinding(Finding{Rule: "books", Text: fmt.Sprintf("%d events and sagas of the platform do not settle", waiting)})
 		}
 		if events == 0 {
-			d.note(Finding{Rule: "books", Text: "nothing happened on the platform"})
+			d.addFinding(Finding{Rule: "books", Text: "nothing happened on the platform"})
 		}
 		for _, fault := range books.Faults {
-			d.note(Finding{Rule: "books", Text: fault})
+			d.addFinding(Finding{Rule: "books", Text: fault})
 		}
 		return nil
 	}

@@ -18,42 +18,42 @@ import (
 )
 
 const (
-	startAgainAfter = time.Second      // a process that ended by itself, as its supervisor would
-	terminateWithin = 45 * time.Second // longer than any drain
+	restartDelay     = time.Second      // wait before restarting a process that exited by itself
+	terminateTimeout = 45 * time.Second // longer than any drain
 )
 
-// A process of the drill is started again whenever it ends by itself.
+// A process is a supervised child process: it is restarted whenever it exits unexpectedly.
 type process struct {
 	name, exe string
 	args, env []string
 	logPath   string
 
-	faults  sync.Mutex // one fault at a time
-	mu      sync.Mutex
-	current *life // nil while it is down
-	up      bool  // it is meant to run
-	exits   []exit
+	faults      sync.Mutex // one fault at a time
+	mu          sync.Mutex
+	current     *instance // nil while the process is down
+	keepRunning bool      // restart the process if it exits
+	exits       []exit
 }
 
-// A life is one process of the operating system.
-type life struct {
-	cmd   *exec.Cmd
-	input io.WriteCloser
-	asked bool          // the drill ended the process on purpose
-	done  chan struct{} // closed when it has ended
+// An instance is one OS process, from its start to its exit.
+type instance struct {
+	cmd           *exec.Cmd
+	input         io.WriteCloser
+	stopRequested bool          // the drill stopped the process on purpose
+	done          chan struct{} // closed when the process has exited
 }
 
 // An exit is an unexpected end of a process.
 type exit struct {
-	at    time.Time
-	how   string
-	panic bool
-	last  string // its last output
+	at      time.Time
+	status  string
+	panic   bool
+	logTail string // the end of the process's log
 }
 
-// lastLine is why it ended, if it could tell.
+// lastLine returns the last line of the process's log, which usually says why it exited.
 func (e exit) lastLine() string {
-	said := strings.TrimSpace(e.last)
+	said := strings.TrimSpace(e.logTail)
 	return said[strings.LastIndexByte(said, '\n')+1:]
 }
 
@@ -61,25 +61,25 @@ func newProcess(dir, name, exe string, args, env []string) *process {
 	return &process{name: name, exe: exe, args: args, env: env, logPath: filepath.Join(dir, name+".log")}
 }
 
-// start lets it run from now on.
+// start starts the process if it is down, and keeps it running.
 func (p *process) start() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.up = true
+	p.keepRunning = true
 	if p.current != nil {
 		return nil
 	}
 	return p.spawn()
 }
 
-// spawn is start for a caller that holds mu.
+// spawn starts a new instance. The caller holds p.mu.
 func (p *process) spawn() error {
 	log, err := os.OpenFile(p.logPath, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	l := &life{cmd: exec.Command(p.exe, p.args...), done: make(chan struct{})}
+	l := &instance{cmd: exec.Command(p.exe, p.args...), done: make(chan struct{})}
 	l.cmd.Env = append(os.Environ(), p.env...)
 	l.cmd.Stdout, l.cmd.Stderr = log, log
 	l.cmd.SysProcAttr = child.Attributes(syscall.SIGKILL)
@@ -97,54 +97,54 @@ func (p *process) spawn() error {
 	return nil
 }
 
-func (p *process) ended(l *life) {
+func (p *process) ended(l *instance) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.current == l {
 		p.current = nil
 	}
 	close(l.done)
-	if l.asked {
+	if l.stopRequested {
 		return
 	}
 	last := tail(p.logPath)
 	p.exits = append(p.exits, exit{
-		at: time.Now(), how: l.cmd.ProcessState.String(), last: last,
+		at: time.Now(), status: l.cmd.ProcessState.String(), logTail: last,
 		panic: l.cmd.ProcessState.ExitCode() == 2 && bytes.Contains([]byte(last), []byte("goroutine ")),
 	})
-	time.AfterFunc(startAgainAfter, func() {
+	time.AfterFunc(restartDelay, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.up && p.current == nil {
-			_ = p.spawn() // or the oracle finds what it did not do
+		if p.keepRunning && p.current == nil {
+			_ = p.spawn() // if this fails, the oracle reports the missing work
 		}
 	})
 }
 
-// end takes it down by a signal and waits until it is gone. The error says that it had to be killed.
-func (p *process) end(signal syscall.Signal) error {
+// stop sends the signal and waits for the process to exit. It returns an error if the process had to be killed.
+func (p *process) stop(signal syscall.Signal) error {
 	p.mu.Lock()
-	p.up = false
+	p.keepRunning = false
 	l := p.current
 	if l != nil {
-		l.asked = true
+		l.stopRequested = true
 	}
 	p.mu.Unlock()
 	if l == nil {
 		return nil
 	}
-	_ = l.cmd.Process.Signal(signal) // fails only if it has ended
+	_ = l.cmd.Process.Signal(signal) // fails only if the process has already exited
 	select {
 	case <-l.done:
 		return nil
-	case <-time.After(terminateWithin):
+	case <-time.After(terminateTimeout):
 	}
 	_ = l.cmd.Process.Kill()
 	<-l.done
-	return fmt.Errorf("drill: %s did not end within %s of signal %v and was killed", p.name, terminateWithin, signal)
+	return fmt.Errorf("drill: %s did not end within %s of signal %v and was killed", p.name, terminateTimeout, signal)
 }
 
-// signal reaches the process if it runs.
+// signal sends a signal to the process, if it is running.
 func (p *process) signal(signal syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -153,8 +153,8 @@ func (p *process) signal(signal syscall.Signal) {
 	}
 }
 
-// tell writes a line to its input, if it runs.
-func (p *process) tell(line string) error {
+// sendLine writes a line to the process's stdin, if it is running.
+func (p *process) sendLine(line string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.current == nil {
@@ -164,23 +164,23 @@ func (p *process) tell(line string) error {
 	return err
 }
 
-// unasked returns the unexpected exits.
-func (p *process) unasked() []exit {
+// unexpectedExits returns the exits that the drill did not cause.
+func (p *process) unexpectedExits() []exit {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.exits
 }
 
-// tail is the end of a file.
+// tail returns the last 4 kB of a file.
 func tail(path string) string {
 	f, err := os.Open(path)
 	if err != nil {
 		return err.Error()
 	}
 	defer f.Close()
-	const most = 4096
-	if info, err := f.Stat(); err == nil && info.Size() > most {
-		_, _ = f.Seek(-most, io.SeekEnd)
+	const maxBytes = 4096
+	if info, err := f.Stat(); err == nil && info.Size() > maxBytes {
+		_, _ = f.Seek(-maxBytes, io.SeekEnd)
 	}
 	text, _ := io.ReadAll(f)
 	return string(text)

@@ -17,7 +17,7 @@ func shell(t *testing.T, then string) (p *process, begun func() int) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "begun")
 	p = newProcess(dir, "test", "/bin/sh", []string{"-c", "echo begun >> " + file + "; " + then}, nil)
-	t.Cleanup(func() { _ = p.end(syscall.SIGKILL) })
+	t.Cleanup(func() { _ = p.stop(syscall.SIGKILL) })
 	return p, func() int {
 		text, _ := os.ReadFile(file)
 		return strings.Count(string(text), "begun")
@@ -40,11 +40,11 @@ func TestProcessThatEndsByItselfIsStartedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, "the process", func() bool { return begun() == 1 })
-	if err := p.tell("go"); err != nil {
+	if err := p.sendLine("go"); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "the process to be back", func() bool { return begun() == 2 })
-	if exits := p.unasked(); len(exits) != 1 || !exits[0].panic || !strings.Contains(exits[0].last, "boom") {
+	if exits := p.unexpectedExits(); len(exits) != 1 || !exits[0].panic || !strings.Contains(exits[0].logTail, "boom") {
 		t.Errorf("exits %+v, want one, by a panic", exits)
 	}
 }
@@ -60,14 +60,14 @@ func TestProcessThatWasKilledStaysDownUntilItIsStarted(t *testing.T) {
 					t.Fatal(err)
 				}
 				await(t, "the process", func() bool { return begun() == n })
-				if err := p.end(signal); err != nil {
+				if err := p.stop(signal); err != nil {
 					t.Fatal(err)
 				}
-				if err := p.tell("anybody"); err != nil || p.current != nil {
+				if err := p.sendLine("anybody"); err != nil || p.current != nil {
 					t.Errorf("it still runs (%v)", err)
 				}
 			}
-			if exits := p.unasked(); len(exits) != 0 {
+			if exits := p.unexpectedExits(); len(exits) != 0 {
 				t.Errorf("exits %+v that were asked for", exits)
 			}
 		})

@@ -21,15 +21,15 @@ import (
 
 // A link is the proxy between one process and one server.
 type link struct {
-	faults sync.Mutex // one at a time
+	faults sync.Mutex // one fault at a time
 	proxy  *toxiproxy.Proxy
 }
 
-// newLink listens on a port of its own, which stays the same.
+// newLink starts a proxy on a free port. The proxy keeps that port across faults.
 func newLink(name, upstream string) (*link, error) {
 	server := toxiproxy.NewServer(toxiproxy.NewMetricsContainer(nil), zerolog.Nop())
 	var err error
-	for range 5 { // another program may take the port between our look and the proxy's
+	for range 5 { // another program may take the free port before the proxy listens on it
 		l := &link{proxy: toxiproxy.NewProxy(server, name, net.JoinHostPort("127.0.0.1", strconv.Itoa(freeport.Take())), upstream)}
 		if err = l.proxy.Start(); err == nil {
 			return l, nil
@@ -40,22 +40,22 @@ func newLink(name, upstream string) (*link, error) {
 
 func (l *link) address() string { return l.proxy.Listen }
 
-// cut ends the connections and refuses new ones until mend.
+// cut closes the connections, and refuses new connections until restore is called.
 func (l *link) cut() { l.proxy.Stop() }
 
-// hang drops traffic until mend.
+// hang drops traffic until restore is called.
 func (l *link) hang() error {
-	return l.toxic(`{"type": "timeout", "stream": "%s", "attributes": {"timeout": 0}}`)
+	return l.addToxic(`{"type": "timeout", "stream": "%s", "attributes": {"timeout": 0}}`)
 }
 
-// slow delays traffic until mend.
+// slow delays traffic until restore is called.
 func (l *link) slow(by time.Duration) error {
 	ms := by.Milliseconds()
-	return l.toxic(`{"type": "latency", "stream": "%s", "attributes": {` + fmt.Sprintf(`"latency": %d, "jitter": %d}}`, ms/2, ms/4))
+	return l.addToxic(`{"type": "latency", "stream": "%s", "attributes": {` + fmt.Sprintf(`"latency": %d, "jitter": %d}}`, ms/2, ms/4))
 }
 
-// toxic adds one in both directions.
-func (l *link) toxic(form string) error {
+// addToxic adds a Toxiproxy toxic in both directions. The %s in form is replaced with the direction.
+func (l *link) addToxic(form string) error {
 	for _, direction := range []string{"upstream", "downstream"} {
 		if _, err := l.proxy.Toxics.AddToxicJson(strings.NewReader(fmt.Sprintf(form, direction))); err != nil {
 			return fmt.Errorf("drill: proxy %s: %w", l.proxy.Name, err)
@@ -64,9 +64,8 @@ func (l *link) toxic(form string) error {
 	return nil
 }
 
-// mend lets everything through again. A toxic that cannot be removed while data is stuck in it
-// goes with its connections.
-func (l *link) mend() error {
+// restore ends the link's fault. If stuck data blocks the removal of a toxic, it closes the connections.
+func (l *link) restore() error {
 	removed := make(chan struct{})
 	go func() {
 		defer close(removed)

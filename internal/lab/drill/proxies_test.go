@@ -64,7 +64,7 @@ func TestLinkBreaksAndMends(t *testing.T) {
 	}
 	mend := func() {
 		t.Helper()
-		if err := l.mend(); err != nil {
+		if err := l.restore(); err != nil {
 			t.Fatal(err)
 		}
 		if l.address() != address {

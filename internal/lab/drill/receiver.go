@@ -28,14 +28,15 @@ var endpoints = []endpoint{
 // A Webhook is one event at one endpoint.
 type Webhook struct{ Endpoint, EventID string }
 
-// A Receipt is what the receiver has noted about a webhook. Its times are of the conductor's clock, which no fault steps.
+// A Receipt records the requests for one webhook. Its times come from the drill's own clock, which faults never change.
 type Receipt struct {
 	Arrived   time.Time // the first request
-	Accepted  time.Time // the first answer 200; zero if there was none
+	Accepted  time.Time // the first 200 response; zero if there was none
 	Successes int
 }
 
-// A receiver plays the partners. It keeps its own ledger, and refuses the first request for one webhook in fifty.
+// A receiver is the HTTP server behind all endpoints. It records every webhook, and fails the first request for one
+// webhook in fifty.
 type receiver struct {
 	mu     sync.Mutex
 	ledger map[Webhook]Receipt
@@ -59,8 +60,8 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r.ledger[hook] = receipt
 }
 
-// lacks reports whether an endpoint has yet to accept an event.
-func (r *receiver) lacks(consumer, eventID string) bool {
+// isMissing reports whether any endpoint of the consumer has not yet accepted the event.
+func (r *receiver) isMissing(consumer, eventID string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range endpoints {

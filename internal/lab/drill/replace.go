@@ -18,20 +18,20 @@ import (
 )
 
 const (
-	listed     = 2000    // documents, for lists to be complete or not
-	listedSize = 1 << 10 // of each, so that a replica needs a moment to catch up with them
-	listedKeys = "drill.*"
+	listedDocuments = 2000    // documents that every listing must return
+	listedSize      = 1 << 10 // bytes per document, so that a replica takes a moment to catch up
+	listedKeys      = "drill.*"
 )
 
 func (s *servers) documents() mesh.Documents {
 	return mesh.Documents{Mesh: s.mesh, Bucket: s.mesh.Names.AdminBucket()}
 }
 
-// fillList stores documents that nobody changes.
-func (s *servers) fillList(ctx context.Context) error {
+// storeListedDocuments stores the fixed set of documents that listings are checked against.
+func (s *servers) storeListedDocuments(ctx context.Context) error {
 	var all errgroup.Group
 	all.SetLimit(64)
-	for i := range listed {
+	for i := range listedDocuments {
 		all.Go(func() error {
 			_, err := s.documents().Put(ctx, strings.Replace(listedKeys, "*", fmt.Sprint(i), 1), make([]byte, listedSize), 0, 0)
 			return err
@@ -40,14 +40,14 @@ func (s *servers) fillList(ctx context.Context) error {
 	return all.Wait()
 }
 
-// A list is something that the product lists for operators and for itself.
-type list struct {
+// A listing is one of the product's list operations. Its read function returns the set of entries.
+type listing struct {
 	name string
 	read func(context.Context) (map[string]bool, error)
 }
 
-func (s *servers) lists() []list {
-	return []list{
+func (s *servers) listings() []listing {
+	return []listing{
 		{"documents of a bucket", func(ctx context.Context) (map[string]bool, error) {
 			found := map[string]bool{}
 			err := s.documents().All(ctx, listedKeys, func(key string, _ []byte, _ uint64) { found[key] = true })
@@ -57,7 +57,7 @@ func (s *servers) lists() []list {
 			found := map[string]bool{}
 			list, err := s.mesh.Subscriptions(ctx)
 			for _, sub := range list {
-				if sub.Floor != nil { // by its checkpoint
+				if sub.Floor != nil { // the subscription's checkpoint was listed too
 					found[sub.Name] = true
 				}
 			}
@@ -66,8 +66,8 @@ func (s *servers) lists() []list {
 	}
 }
 
-// complete reads a list from a cluster that is current.
-func (l list) complete(ctx context.Context) (entries map[string]bool, err error) {
+// baseline reads the entries while the cluster is healthy. It retries until the result is not empty.
+func (l listing) baseline(ctx context.Context) (entries map[string]bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for {
@@ -82,36 +82,36 @@ func (l list) complete(ctx context.Context) (entries map[string]bool, err error)
 	}
 }
 
-// replace loses the store of one server of a cluster. Until it has caught up, whatever was listed before must be listed. A failed
-// listing does not count as incomplete.
+// replace wipes the store of one server in a cluster. While that server catches up, every successful listing must still
+// return all earlier entries. A listing that fails is allowed.
 func (d *drill) replace(ctx context.Context, node *natscluster.Node, f Fault) error {
 	s := d.servers
 	before := map[string]map[string]bool{}
-	for _, l := range s.lists() {
+	for _, l := range s.listings() {
 		var err error
-		if before[l.name], err = l.complete(ctx); err != nil {
+		if before[l.name], err = l.baseline(ctx); err != nil {
 			return err
 		}
 	}
-	if err := lose(ctx, node, f); err != nil {
+	if err := restartEmpty(ctx, node, f); err != nil {
 		return err
 	}
 	reading, stop := context.WithCancel(ctx)
 	var all errgroup.Group
-	for _, l := range s.lists() {
+	for _, l := range s.listings() {
 		all.Go(func() error {
-			d.compare(reading, l, before[l.name], node.Name)
+			d.checkListing(reading, l, before[l.name], node.Name)
 			return nil
 		})
 	}
-	err := s.awaitCurrent(ctx)
+	err := s.awaitCaughtUp(ctx)
 	stop()
 	_ = all.Wait()
 	return err
 }
 
-// compare reads a list again and again until ctx ends.
-func (d *drill) compare(ctx context.Context, l list, before map[string]bool, node string) {
+// checkListing reads a listing repeatedly until ctx ends, and adds a finding if earlier entries were ever missing.
+func (d *drill) checkListing(ctx context.Context, l listing, before map[string]bool, node string) {
 	lists, short, worst, without := 0, 0, len(before), ""
 	for ; ctx.Err() == nil; retry.Sleep(ctx, 10*time.Millisecond) {
 		read, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -134,9 +134,9 @@ func (d *drill) compare(ctx context.Context, l list, before map[string]bool, nod
 			worst, without = there, slices.Min(missing)
 		}
 	}
-	d.say("%d lists of %s while %s caught up, %d of them incomplete", lists, l.name, node, short)
+	d.logf("%d lists of %s while %s caught up, %d of them incomplete", lists, l.name, node, short)
 	if short > 0 {
-		d.note(Finding{Rule: "list", Text: fmt.Sprintf("%d of %d lists of %s were incomplete while %s caught up with the cluster: the worst had %d of %d entries, and not %s",
+		d.addFinding(Finding{Rule: "list", Text: fmt.Sprintf("%d of %d lists of %s were incomplete while %s caught up with the cluster: the worst had %d of %d entries, and not %s",
 			short, lists, l.name, node, worst, len(before), without)})
 	}
 }

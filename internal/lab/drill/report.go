@@ -17,34 +17,34 @@ import (
 // A Report is the result of a drill.
 type Report struct {
 	Seed     uint64
-	Events   int // committed
-	Repeats  int // successful runs of a handler that were not the first of their event
-	Commands int // committed
-	// CommandRepeats are successful executions that were not the first of their command.
+	Events   int // committed events
+	Repeats  int // successful handler runs beyond the first for each event
+	Commands int // committed compensation commands
+	// CommandRepeats counts successful executions beyond the first for each command.
 	CommandRepeats int
 	Features       FeatureCounts
 	Jobs           JobCounts
 	Webhooks       WebhookCounts
 	Stalls         []string // work that made no progress for a minute, with the check of doctor that named it
 	Faults         map[Kind]int
-	Exits          []string  // processes that ended by themselves, and were started again
-	Findings       []Finding // what is wrong
+	Exits          []string  // processes that exited unexpectedly and were restarted
+	Findings       []Finding // violations of the rules
 	Details        []string  // history of the first events with findings
 	Dir            string    // logs, journals and databases, if they were kept
 }
 
-// FeatureCounts say how much work the features had, so that a clean result can be weighed.
+// FeatureCounts shows how much each feature was exercised, so that a reader can tell what a clean result proves.
 type FeatureCounts struct {
-	Scheduled, Cancelled int // events
+	Scheduled, Cancelled int // scheduled events that were kept, and that were cancelled
 	Limited, PeakRunning int // events of the subscription with a Limit, and the most handlers that ran at once
 	TappedFirst          int // events that the tap saw before their owner's first handler began
-	Pauses               int // that took effect
+	Pauses               int // pauses that NATS confirmed
 }
 
 func (r *Report) countFeatures(e Evidence) {
 	o := newOracle(e)
-	r.Features = FeatureCounts{Cancelled: len(e.Cancelled), PeakRunning: o.limit(), Pauses: len(e.Pauses)}
-	r.Webhooks = o.webhooks()
+	r.Features = FeatureCounts{Cancelled: len(e.Cancelled), PeakRunning: o.checkLimit(), Pauses: len(e.Pauses)}
+	r.Webhooks = o.checkWebhooks()
 	ownerBegan := time.Duration(math.MaxInt64)
 	for _, order := range e.Orders {
 		if order.Due != nil {
@@ -59,19 +59,19 @@ func (r *Report) countFeatures(e Evidence) {
 	}
 	tapped := map[string]bool{}
 	for _, entry := range e.Journal {
-		if entry.Word == workload.Tapped && entry.At < ownerBegan {
+		if entry.Kind == workload.Tapped && entry.At < ownerBegan {
 			tapped[entry.EventID] = true
 		}
 	}
 	r.Features.TappedFirst = len(tapped)
 }
 
-const mostShown = 40
+const maxFindingsShown = 40
 
-// Clean reports whether everything is as it was promised.
+// Clean reports whether the drill has no findings.
 func (r Report) Clean() bool { return len(r.Findings) == 0 }
 
-// Write writes it for a person. The last line says how it ended.
+// Write writes the report as text. The last line is the verdict.
 func (r Report) Write(w io.Writer) {
 	fmt.Fprintf(w, "soak: seed %d\n", r.Seed)
 	faults := 0
@@ -98,7 +98,7 @@ func (r Report) Write(w io.Writer) {
 	byRule := map[string]int{}
 	for i, f := range r.Findings {
 		byRule[f.Rule]++
-		if i < mostShown {
+		if i < maxFindingsShown {
 			fmt.Fprintf(w, "soak: WRONG: %s\n", f)
 		}
 	}
@@ -119,15 +119,15 @@ func (r Report) Write(w io.Writer) {
 	fmt.Fprintf(w, "soak: %d events, %d faults, %d things wrong: %s\n", r.Events, faults, len(r.Findings), strings.Join(rules, ", "))
 }
 
-// details collects the history of the first events with findings.
-func (r *Report) details(e Evidence) {
-	const most = 10
+// addDetails collects the history of the first events with findings.
+func (r *Report) addDetails(e Evidence) {
+	const maxEvents = 10
 	seen := map[string]bool{}
 	for _, f := range r.Findings {
-		if f.Rule == "order" && len(seen) > most/2 {
-			continue // leave room for others: there are many of these at once, and their text says it
+		if f.Rule == "order" && len(seen) > maxEvents/2 {
+			continue // order findings come in bulk and explain themselves, so leave room for other rules
 		}
-		if f.EventID == "" || seen[f.EventID] || len(seen) == most {
+		if f.EventID == "" || seen[f.EventID] || len(seen) == maxEvents {
 			continue
 		}
 		seen[f.EventID] = true
@@ -142,7 +142,7 @@ func (r *Report) details(e Evidence) {
 		}
 		for _, entry := range e.Journal {
 			if entry.EventID == f.EventID {
-				r.Details = append(r.Details, fmt.Sprintf("  %s %s, attempt %d, by %s", entry.At, entry.Word, entry.Attempt, entry.Process))
+				r.Details = append(r.Details, fmt.Sprintf("  %s %s, attempt %d, by %s", entry.At, entry.Kind, entry.Attempt, entry.Process))
 			}
 		}
 	}

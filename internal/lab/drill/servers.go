@@ -28,7 +28,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// topology is small enough to be filled, and forgets message ids soon, so that faults outlast that.
+// topology has streams small enough to fill, and a duplicate window short enough for faults to outlast it.
 var topology = mesh.Topology{MaxBytes: 192 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 128 << 20, DedupeWindow: 20 * time.Second}
 
 var postgresSettings = map[string]string{"max_connections": "200"}
@@ -38,11 +38,11 @@ type servers struct {
 	natsFaults, postgresFaults sync.Mutex // one fault at a time
 
 	nodes      []*natscluster.Node
-	cluster    *natscluster.Cluster // of the nodes; nil where there is one
-	natsConfig string               // the file that all nodes read
+	cluster    *natscluster.Cluster // nil if there is only one node
+	natsConfig string               // path of the configuration file that all nodes read
 	topology   mesh.Topology
 	postgres   *postgres.Server
-	pools      map[string]*pgxpool.Pool // of the judged databases
+	pools      map[string]*pgxpool.Pool // one for each of checkedDBs
 	nc         *nats.Conn
 	mesh       *mesh.Mesh
 }
@@ -80,7 +80,7 @@ func startServers(ctx context.Context, dir string, cluster int) (s *servers, err
 	if err = s.mesh.ApplyTopology(ctx, s.topology); err != nil || s.cluster == nil {
 		return s, err
 	}
-	return s, s.fillList(ctx)
+	return s, s.storeListedDocuments(ctx)
 }
 
 func (s *servers) startNATS(ctx context.Context, dir string) (err error) {
@@ -89,7 +89,7 @@ func (s *servers) startNATS(ctx context.Context, dir string) (err error) {
 			return err
 		}
 		s.nodes = s.cluster.All
-		return s.awaitCurrent(ctx)
+		return s.awaitCaughtUp(ctx)
 	}
 	if err := os.WriteFile(s.natsConfig, []byte("jetstream {}\n"), 0o600); err != nil {
 		return err
@@ -102,20 +102,20 @@ func (s *servers) startNATS(ctx context.Context, dir string) (err error) {
 	return err
 }
 
-// node is a fault's NATS server.
+// node returns the NATS server that a fault targets.
 func (s *servers) node(target string) *natscluster.Node {
 	for _, node := range s.nodes {
 		if node.Name == target {
 			return node
 		}
 	}
-	return nil // the fault is one of the whole cluster
+	return nil // the fault targets the whole cluster
 }
 
-const currentWithin = 3 * time.Minute
+const catchUpTimeout = 3 * time.Minute
 
-// awaitCurrent waits until every server of a cluster has caught up: without two of three the mesh may stand still.
-func (s *servers) awaitCurrent(ctx context.Context) error {
+// awaitCaughtUp waits until every server of the cluster has caught up. An earlier second fault could cost the quorum.
+func (s *servers) awaitCaughtUp(ctx context.Context) error {
 	if s.cluster == nil {
 		return nil
 	}
@@ -126,8 +126,8 @@ func (s *servers) awaitCurrent(ctx context.Context) error {
 		switch {
 		case behind == "" || ctx.Err() != nil:
 			return ctx.Err()
-		case time.Since(began) > currentWithin:
-			return fmt.Errorf("drill: the cluster is not current again within %s: %s", currentWithin, behind)
+		case time.Since(began) > catchUpTimeout:
+			return fmt.Errorf("drill: the cluster is not current again within %s: %s", catchUpTimeout, behind)
 		}
 	}
 }
@@ -139,13 +139,13 @@ const (
 	platformDB = "platform"
 )
 
-// judgedDBs are the databases whose events the oracle judges.
-var judgedDBs = []string{eventsDB, secondDB}
+// checkedDBs are the databases whose events the oracle checks.
+var checkedDBs = []string{eventsDB, secondDB}
 
-// prepare makes the databases, with the tables of their outboxes and their business.
+// prepare creates the databases with their outbox and business tables.
 func (s *servers) prepare(ctx context.Context) error {
-	for _, name := range judgedDBs {
-		pool, err := s.migrated(ctx, name)
+	for _, name := range checkedDBs {
+		pool, err := s.createDatabase(ctx, name)
 		if err != nil {
 			return err
 		}
@@ -154,7 +154,7 @@ func (s *servers) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	platform, err := s.migrated(ctx, platformDB)
+	platform, err := s.createDatabase(ctx, platformDB)
 	if err != nil {
 		return err
 	}
@@ -162,8 +162,9 @@ func (s *servers) prepare(ctx context.Context) error {
 	return demo.Prepare(ctx, platform)
 }
 
-// migrated opens a new database that has an outbox. eventsDB exists from the start.
-func (s *servers) migrated(ctx context.Context, name string) (*pgxpool.Pool, error) {
+// createDatabase creates a database with an outbox, and returns a pool for it. It only migrates eventsDB, which exists
+// from the start.
+func (s *servers) createDatabase(ctx context.Context, name string) (*pgxpool.Pool, error) {
 	if name != eventsDB {
 		if _, err := s.pools[eventsDB].Exec(ctx, `create database `+name); err != nil {
 			return nil, err
@@ -190,7 +191,7 @@ func (s *servers) natsURL() string {
 	return strings.Join(urls, ",")
 }
 
-// urls are where a server is found, or each one of a cluster.
+// urls returns the URL of Postgres, or the URLs of all NATS servers.
 func (s *servers) urls(server string) (urls []*url.URL, err error) {
 	at := []string{s.postgres.URL(eventsDB)}
 	if server == natsServer {
@@ -206,8 +207,8 @@ func (s *servers) urls(server string) (urls []*url.URL, err error) {
 	return urls, nil
 }
 
-// lose ends a NATS server, which comes back after a while and has lost all that it had stored.
-func lose(ctx context.Context, node *natscluster.Node, f Fault) error {
+// restartEmpty stops a NATS server, removes its store, and restarts it after f.For.
+func restartEmpty(ctx context.Context, node *natscluster.Node, f Fault) error {
 	if f.Hard {
 		node.Kill()
 	} else if err := node.Stop(); err != nil {
@@ -220,15 +221,15 @@ func lose(ctx context.Context, node *natscluster.Node, f Fault) error {
 	return node.Restart(context.WithoutCancel(ctx))
 }
 
-// wipe loses all that NATS has stored.
+// wipe restarts the single NATS server with an empty store.
 func (s *servers) wipe(ctx context.Context, f Fault) error {
-	if err := lose(ctx, s.node(f.Target), f); err != nil {
+	if err := restartEmpty(ctx, s.node(f.Target), f); err != nil {
 		return err
 	}
 	if f.Hard {
-		return nil // the next relay that starts makes the streams
+		return nil // leave it to a relay to recreate the streams
 	}
-	// An operator does. A relay that was faster has made them by its own defaults.
+	// Recreate the streams as an operator would. A faster relay may already have created them with its own defaults.
 	apply, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for !s.nc.IsConnected() {
@@ -241,9 +242,9 @@ func (s *servers) wipe(ctx context.Context, f Fault) error {
 	return nil
 }
 
-// outcomes counts the batches of outcomes on their way to the outbox: a late one may still be missing in the
-// delivery log of an event that has settled.
-func (s *servers) outcomes(ctx context.Context) (int, error) {
+// pendingOutcomes counts the outcome batches that no relay has applied yet. Even a settled event may still lack an
+// attempt in its delivery log until then.
+func (s *servers) pendingOutcomes(ctx context.Context) (int, error) {
 	stream, err := s.mesh.JetStream().Stream(ctx, s.mesh.Names.OutcomesStream())
 	if err != nil {
 		return 0, err

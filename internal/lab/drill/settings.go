@@ -15,7 +15,7 @@ import (
 	"jetmesh/internal/testkit/natscluster"
 )
 
-// changedSettings are what the servers' operators may set, by server. A fault applies one entry.
+// changedSettings lists unusual but valid settings for each server. A Settings fault applies one entry.
 var changedSettings = map[string][]string{
 	postgresServer: {
 		"default_transaction_isolation = serializable",
@@ -24,16 +24,17 @@ var changedSettings = map[string][]string{
 		"idle_session_timeout = '2s'",
 		"statement_timeout = '500ms'; lock_timeout = '50ms'",
 	},
-	natsServer: { // within the block jetstream
+	natsServer: { // inserted into the jetstream block
 		"limits { max_request_batch: 8 }",
 		"limits { max_ack_pending: 1000 }",
 		"sync_interval: always",
 	},
 }
 
-const conductor = "drill-conductor" // its application_name
+const conductor = "drill-conductor" // application_name of the drill's own sessions
 
-// conductorURL overrides the changed settings, so that the drill's own sessions can always count, and undo them.
+// conductorURL returns the URL for the drill's own sessions. It overrides changedSettings, so that the drill can always
+// query the database and undo a change.
 func (s *servers) conductorURL(database string) string {
 	own := url.Values{
 		"application_name": {conductor}, "default_transaction_isolation": {"read committed"}, "default_transaction_read_only": {"off"},
@@ -46,11 +47,12 @@ func (s *servers) conductorURL(database string) string {
 	return base + separator + strings.ReplaceAll(own.Encode(), "+", "%20")
 }
 
-// withPostgresSettings changes the defaults of all databases, and ends all sessions so that they apply. Afterwards it ends none:
-// the mesh must leave a read-only session by itself.
+// withPostgresSettings changes the defaults of all databases and ends all sessions, so that the change applies. It
+// resets the defaults after during returns, but ends no session then: the mesh must leave a read-only session by
+// itself.
 func (s *servers) withPostgresSettings(ctx context.Context, settings string, during func()) error {
 	run := func(sql string) error {
-		conn, err := pgx.Connect(ctx, s.databaseURL()) // those of the pool may have ended with an earlier fault
+		conn, err := pgx.Connect(ctx, s.databaseURL()) // an earlier fault may have broken the pool's connections
 		if err != nil {
 			return err
 		}
@@ -70,7 +72,7 @@ func (s *servers) withPostgresSettings(ctx context.Context, settings string, dur
 	return errors.Join(err, alter("reset all"))
 }
 
-// withNATSSettings restarts a server with another configuration, and then with its own.
+// withNATSSettings restarts a server with changed settings, calls during, and restarts it with its original settings.
 func (s *servers) withNATSSettings(ctx context.Context, node *natscluster.Node, settings string, during func()) error {
 	own, err := os.ReadFile(s.natsConfig)
 	if err != nil {
@@ -81,6 +83,7 @@ func (s *servers) withNATSSettings(ctx context.Context, node *natscluster.Node, 
 	}
 	err = restart(strings.Replace(string(own), "jetstream {", "jetstream {\n"+settings+"\n", 1))
 	during()
-	// Not earlier: a member of a cluster does not load durables that exceed its limits, so it is not current under them.
-	return errors.Join(err, restart(string(own)), s.awaitCurrent(ctx))
+	// Wait only after restoring: a cluster member does not load durables that exceed its limits, so it cannot catch up
+	// under the changed settings.
+	return errors.Join(err, restart(string(own)), s.awaitCaughtUp(ctx))
 }

@@ -10,9 +10,9 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// openWork selects the events that still have to go on. $1 says that the late owner has started.
+// openWork selects the events that are not finished. $1 says whether the late owner has started.
 //
-// A command is open until the outbox knows that it has ended: a truncate before that would lose it with the next wipe.
+// A command is open until the outbox knows that it has ended. If a truncate came earlier, the next wipe would lose it.
 const openWork = `(
 	select consumer, updated_at as since from mesh.outbox
 	where status in ('pending', 'dispatching')
@@ -23,12 +23,12 @@ const openWork = `(
 	select consumer, not_before from mesh.scheduled
 ) work`
 
-// count tells how many events are settled, those that a truncate removed among them, and how many are not.
+// count returns the numbers of settled and unsettled events. Settled events include the truncated rows.
 func (d *drill) count(ctx context.Context) (settled, open int, err error) {
 	const judged = ` where consumer not like '` + workload.StallPrefix + `%')`
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	counts, err := all[struct{ Written, Open int }](ctx, d, `select
+	counts, err := queryAll[struct{ Written, Open int }](ctx, d, `select
 		(select count(*) from drill_removed) + (select count(*) from mesh.outbox`+judged+` + (select count(*) from mesh.scheduled`+judged+`,
 		(select count(*) from `+openWork+judged, d.ownerStarted.Load())
 	for _, c := range counts {
@@ -37,27 +37,27 @@ func (d *drill) count(ctx context.Context) (settled, open int, err error) {
 	return settled, open, err
 }
 
-// settle waits for everything to settle. If it does not, the oracle says which.
+// settle waits for all events to settle. Events that remain are not an error here: the oracle reports them.
 func (d *drill) settle(ctx context.Context) error {
-	patience := settlePatience
-	if d.unsettled { // a truncate has waited for them already
-		patience = progressEvery
+	idleTimeout := settleIdleTimeout
+	if d.unsettled { // a truncate has already waited for these events
+		idleTimeout = progressInterval
 	}
-	left, err := d.awaitSettled(ctx, patience)
+	left, err := d.awaitSettled(ctx, idleTimeout)
 	if left > 0 {
-		d.say("%d events do not settle", left)
+		d.logf("%d events do not settle", left)
 	}
 	return err
 }
 
-// awaitSettled waits until every row is terminal, every outcome has reached its outbox and every webhook its receiver, for as long as
-// it goes on, and returns how many are left.
-func (d *drill) awaitSettled(ctx context.Context, patience time.Duration) (left int, err error) {
-	least, since, begun := 0, time.Now(), time.Now()
+// awaitSettled waits until every row is terminal, every outcome is applied and every webhook is delivered. It gives up
+// after idleTimeout without progress, and returns how many items are left.
+func (d *drill) awaitSettled(ctx context.Context, idleTimeout time.Duration) (left int, err error) {
+	fewest, since, begun := 0, time.Now(), time.Now()
 	for first := true; ; first = false {
 		_, open, err := d.count(ctx)
 		if err == nil && open == 0 {
-			open, err = d.servers.outcomes(ctx)
+			open, err = d.servers.pendingOutcomes(ctx)
 		}
 		if err == nil && open == 0 {
 			var missing []time.Time
@@ -70,11 +70,11 @@ func (d *drill) awaitSettled(ctx context.Context, patience time.Duration) (left 
 		case err != nil:
 		case open == 0:
 			return 0, nil
-		case first || open < least:
-			least, since = open, time.Now()
+		case first || open < fewest:
+			fewest, since = open, time.Now()
 		}
-		if time.Since(since) > patience || time.Since(begun) > settleAtMost {
-			return max(least, 1), nil // one, where the servers did not tell
+		if time.Since(since) > idleTimeout || time.Since(begun) > settleTimeout {
+			return max(fewest, 1), nil // at least 1, even if every query failed
 		}
 		retry.Sleep(ctx, 250*time.Millisecond)
 	}

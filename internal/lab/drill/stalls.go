@@ -37,14 +37,14 @@ type queueState struct {
 	Changed int64 // microseconds since the epoch
 }
 
-// A stallWatch follows all queues after the faults have stopped.
+// A stallWatch detects queues that make no progress after the faults have stopped.
 type stallWatch struct {
 	states   map[queue]queueState
 	since    map[queue]time.Time
 	examined map[queue]bool
 }
 
-// update takes the queues' states, and returns those that are stalled and have not been returned before.
+// update records the queues' states, and returns the newly stalled queues. It returns each queue only once.
 func (w *stallWatch) update(states map[queue]queueState, now time.Time) (stalled []queue) {
 	for q, state := range states {
 		if before, known := w.states[q]; !known || before != state {
@@ -63,8 +63,8 @@ func newStallWatch() *stallWatch {
 	return &stallWatch{since: map[queue]time.Time{}, examined: map[queue]bool{}}
 }
 
-// watchStalls asks doctor about each queue that stalls while settle runs, and about the stalls that it causes itself. It returns a line
-// for each stall that doctor named; the others are findings.
+// watchStalls runs settle, and runs doctor for each queue that stalls meanwhile, including the stalls that the drill
+// causes. It returns a line for each stall that doctor reported, and adds a finding for each stall that it missed.
 func (d *drill) watchStalls(ctx context.Context, settle func(context.Context) error) (named []string, err error) {
 	expected := map[queue]bool{}
 	if d.cfg.Stalls {
@@ -91,21 +91,21 @@ func (d *drill) watchStalls(ctx context.Context, settle func(context.Context) er
 			if checks := checksNaming(report, q.Consumer); len(checks) > 0 {
 				named = append(named, fmt.Sprintf("%s; named by %s", stall, strings.Join(checks, ", ")))
 			} else if err != nil {
-				d.note(Finding{Rule: "stall", Text: fmt.Sprintf("%s, and doctor failed: %v", stall, err)})
+				d.addFinding(Finding{Rule: "stall", Text: fmt.Sprintf("%s, and doctor failed: %v", stall, err)})
 			} else {
-				d.note(Finding{Rule: "stall", Text: stall + ", and doctor does not name it"})
+				d.addFinding(Finding{Rule: "stall", Text: stall + ", and doctor does not name it"})
 			}
 		}
 	}
 	for q := range expected {
-		d.note(Finding{Rule: "fault", Text: q.Consumer + " was to stall, and did not"})
+		d.addFinding(Finding{Rule: "fault", Text: q.Consumer + " was to stall, and did not"})
 	}
 	slices.Sort(named)
 	return named, <-settled
 }
 
 func (d *drill) queues(ctx context.Context) (map[queue]queueState, error) {
-	rows, err := all[struct {
+	rows, err := queryAll[struct {
 		Database, Consumer string
 		Open               int
 		Changed            int64
@@ -129,12 +129,12 @@ func checksNaming(report doctor.Report, consumer string) []string {
 	return slices.Sorted(maps.Keys(checks))
 }
 
-// runDoctor runs the command as an operator would.
+// runDoctor runs `jetmesh doctor` and parses its report.
 func (d *drill) runDoctor(ctx context.Context, database string) (report doctor.Report, err error) {
 	cmd := exec.CommandContext(ctx, d.jetmesh, "doctor", "-o", "json")
 	cmd.Env = append(os.Environ(), "JETMESH_DATABASE_URL="+d.servers.postgres.URL(database), "JETMESH_NATS_URL="+d.servers.natsURL())
 	out, err := cmd.Output()
-	if len(out) == 0 { // else the exit code only says that it has found an error
+	if len(out) == 0 { // with output, a non-zero exit code only means that doctor found a problem
 		return report, err
 	}
 
@@ -149,7 +149,7 @@ func (d *drill) causeStalls(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
-		// The last fault may have been a wipe, or the loss of a leader.
+		// Retry, because NATS may still be recovering from a wipe or electing a leader.
 		_, err := d.servers.mesh.PauseSubscription(ctx, workload.StallPaused, time.Now().Add(time.Hour))
 		if err == nil {
 			break
@@ -168,7 +168,7 @@ func (d *drill) causeStalls(ctx context.Context) error {
 		scheduled, event(workload.StallAbsent, takenKey), event(workload.StallHung, ""), event(workload.StallPaused, ""),
 		event(workload.StallSlot, ""), event(workload.StallSlot, ""),
 	}
-	conn, err := pgx.Connect(ctx, d.servers.databaseURL()) // those of the pool may have ended with the last fault
+	conn, err := pgx.Connect(ctx, d.servers.databaseURL()) // the last fault may have broken the pool's connections
 	if err != nil {
 		return err
 	}

@@ -73,14 +73,14 @@ func (d *drill) startWorkers(worker string) error {
 	var errs []error
 	for _, name := range writers {
 		rate := fmt.Sprint(d.cfg.Rate / float64(len(writers)))
-		late := fmt.Sprint("-late=", databaseOf(name) == secondDB) // a truncate would take the events that the owner is yet to get
+		late := fmt.Sprint("-late=", databaseOf(name) == secondDB) // only in the database that is never truncated, or the owner would miss events
 		errs = append(errs, d.start(name, worker, "-role", "writer", "-name", name, "-journal", d.journal(name), "-rate", rate, late))
 	}
 	for _, name := range platforms {
 		errs = append(errs, d.start(name, worker, "-role", "platform", "-name", name, "-journal", d.journal(name)))
 	}
 	for _, name := range customers {
-		errs = append(errs, d.start(name, worker, "-role", "customers", "-name", name, "-journal", d.journal(name), "-rate", fmt.Sprint(d.cfg.Rate/customersShare)))
+		errs = append(errs, d.start(name, worker, "-role", "customers", "-name", name, "-journal", d.journal(name), "-rate", fmt.Sprint(d.cfg.Rate/customerRateDivisor)))
 	}
 	return errors.Join(errs...)
 }

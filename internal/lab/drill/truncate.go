@@ -14,11 +14,11 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// truncate empties the outbox of eventsDB while writers wait, and once everything that they committed is settled: no event is lost by
-// intent. What the oracle wants to know of the rows is kept.
+// truncate blocks the writers, waits until all events are settled, and empties the outbox of eventsDB. So the truncate
+// itself loses no event. The rows are copied to drill_removed for the oracle.
 func (d *drill) truncate(ctx context.Context, f Fault) error {
 	if d.unsettled {
-		return nil // said already
+		return nil // an earlier truncate has reported the unsettled events
 	}
 	if f.Hard {
 		for _, name := range relays {
@@ -31,25 +31,25 @@ func (d *drill) truncate(ctx context.Context, f Fault) error {
 		return err
 	}
 	defer unlock()
-	left, err := d.awaitSettled(ctx, truncatePatience)
+	left, err := d.awaitSettled(ctx, truncateIdleTimeout)
 	if err != nil {
 		return err
 	}
 	if left > 0 {
 		d.unsettled = true
-		return fmt.Errorf("%d events are not settled, and none was within %s although nothing is written: the outbox is not truncated any more", left, truncatePatience)
+		return fmt.Errorf("%d events are not settled, and none was within %s although nothing is written: the outbox is not truncated any more", left, truncateIdleTimeout)
 	}
 	conn, err := pgx.Connect(ctx, d.servers.databaseURL())
 	if err != nil {
 		return err
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
-	last, err := d.empty(ctx, conn, f.Hard)
+	last, err := d.truncateOutbox(ctx, conn, f.Hard)
 	if f.Hard {
 		defer func() {
 			for _, name := range relays {
 				if err := d.processes[name].start(); err != nil {
-					d.note(Finding{Rule: "fault", Text: err.Error()})
+					d.addFinding(Finding{Rule: "fault", Text: err.Error()})
 				}
 			}
 		}()
@@ -58,8 +58,8 @@ func (d *drill) truncate(ctx context.Context, f Fault) error {
 		return err
 	}
 	unlock()
-	if f.Past {
-		if err := pass(ctx, conn, last); err != nil {
+	if f.AdvanceSeq {
+		if err := advanceSequence(ctx, conn, last); err != nil {
 			return err
 		}
 	}
@@ -67,8 +67,8 @@ func (d *drill) truncate(ctx context.Context, f Fault) error {
 	return nil
 }
 
-// empty returns the last number that was given out before.
-func (d *drill) empty(ctx context.Context, conn *pgx.Conn, killRelays bool) (last int64, err error) {
+// truncateOutbox truncates the outbox and restarts its sequence. It returns the sequence's previous value.
+func (d *drill) truncateOutbox(ctx context.Context, conn *pgx.Conn, killRelays bool) (last int64, err error) {
 	round := d.truncated.Add(1)
 	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		if err := tx.QueryRow(ctx, `select last_value from mesh.outbox_seq_seq`).Scan(&last); err != nil {
@@ -81,7 +81,7 @@ func (d *drill) empty(ctx context.Context, conn *pgx.Conn, killRelays bool) (las
 			alter table drill_order alter round set default %d`, selectRows, round))
 		if killRelays {
 			for _, name := range relays {
-				err = errors.Join(err, d.processes[name].end(syscall.SIGKILL))
+				err = errors.Join(err, d.processes[name].stop(syscall.SIGKILL))
 			}
 		}
 		return err
@@ -89,11 +89,11 @@ func (d *drill) empty(ctx context.Context, conn *pgx.Conn, killRelays bool) (las
 	return last, err
 }
 
-// pass draws numbers until they are past last, once some events have lower ones.
-func pass(ctx context.Context, conn *pgx.Conn, last int64) error {
+// advanceSequence waits until some new events have low seqs, then advances the outbox's sequence past last.
+func advanceSequence(ctx context.Context, conn *pgx.Conn, last int64) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // the writers may be down
 	defer cancel()
-	for written := int64(0); written < beginWhenEvents && ctx.Err() == nil; retry.Sleep(ctx, 20*time.Millisecond) {
+	for written := int64(0); written < minStartEvents && ctx.Err() == nil; retry.Sleep(ctx, 20*time.Millisecond) {
 		if err := conn.QueryRow(ctx, `select count(*) from mesh.outbox`).Scan(&written); err != nil {
 			return err
 		}

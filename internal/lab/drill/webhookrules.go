@@ -10,17 +10,17 @@ import (
 // maxWebhookDelay is several times the longest fault, and half of a handler's default timeout.
 const maxWebhookDelay = 5 * time.Minute
 
-// WebhookCounts describe the receiver's ledger.
+// WebhookCounts summarizes the webhooks that the receiver saw.
 type WebhookCounts struct {
 	Accepted, Repeats int
-	InOrder           int           // webhooks that were checked against the one ahead of them
+	InOrder           int           // webhooks whose order was checked against their predecessor
 	LongestDelay      time.Duration // from an event's row to the receiver's acceptance
 }
 
-// webhooks holds the receiver's ledger against what the business committed: each endpoint accepted every event of its consumer, within
-// minutes, and got nothing else. An ordered endpoint got no event before it had accepted the one ahead, unless that one had to be
-// replayed after a wipe.
-func (o *oracle) webhooks() (n WebhookCounts) {
+// checkWebhooks compares the received webhooks with the committed events. Each endpoint must accept every event of its
+// consumer within maxWebhookDelay, and get no other event. An ordered endpoint must not get an event before it has
+// accepted the previous event, unless that event had to be replayed after a wipe.
+func (o *oracle) checkWebhooks() (n WebhookCounts) {
 	if o.e.Webhooks == nil {
 		return n
 	}
@@ -33,29 +33,29 @@ func (o *oracle) webhooks() (n WebhookCounts) {
 			}
 			receipt := o.e.Webhooks[Webhook{e.name, order.EventID}]
 			if receipt.Successes == 0 {
-				o.wrong("webhook", order.EventID, "was never accepted by endpoint %s", e.name)
+				o.addFinding("webhook", order.EventID, "was never accepted by endpoint %s", e.name)
 				continue
 			}
 			delay := receipt.Accepted.Sub(row.CreatedAt)
 			n.Accepted, n.Repeats, n.LongestDelay = n.Accepted+1, n.Repeats+receipt.Successes-1, max(n.LongestDelay, delay)
 			if delay > maxWebhookDelay {
-				o.wrong("webhook", order.EventID, "took %s to endpoint %s", delay.Round(time.Second), e.name)
+				o.addFinding("webhook", order.EventID, "took %s to endpoint %s", delay.Round(time.Second), e.name)
 			}
 			ahead, follows := previous[order.Aggregate]
 			previous[order.Aggregate] = order
 			accepted := o.e.Webhooks[Webhook{e.name, ahead.EventID}].Accepted
-			if !e.ordered || !follows || within(o.e.HookOutages, Row{CreatedAt: o.rows[ahead.EventID].CreatedAt, UpdatedAt: accepted}) {
+			if !e.ordered || !follows || inFlightDuring(o.e.HookOutages, Row{CreatedAt: o.rows[ahead.EventID].CreatedAt, UpdatedAt: accepted}) {
 				continue
 			}
 			if n.InOrder++; receipt.Arrived.Before(accepted) {
-				o.wrong("webhook-order", order.EventID, "(number %d of %s) reached endpoint %s %s before that accepted event %s ahead of it",
+				o.addFinding("webhook-order", order.EventID, "(number %d of %s) reached endpoint %s %s before that accepted event %s ahead of it",
 					order.N, order.Aggregate, e.name, accepted.Sub(receipt.Arrived), ahead.EventID)
 			}
 		}
 	}
 	for hook := range o.e.Webhooks {
 		if !slices.ContainsFunc(endpoints, func(e endpoint) bool { return e.name == hook.Endpoint && e.consumer == o.orders[hook.EventID].Consumer }) {
-			o.wrong("phantom", hook.EventID, "reached endpoint %s, and was never committed for its consumer", hook.Endpoint)
+			o.addFinding("phantom", hook.EventID, "reached endpoint %s, and was never committed for its consumer", hook.Endpoint)
 		}
 	}
 	return n

@@ -37,7 +37,7 @@ func TestOracleJudgesTheReceiversLedger(t *testing.T) {
 		}
 		c.change(&e)
 		o := newOracle(e)
-		o.webhooks()
+		o.checkWebhooks()
 		var got []string
 		for _, f := range o.findings {
 			got = append(got, f.Rule)

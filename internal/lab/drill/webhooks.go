@@ -31,7 +31,7 @@ func (d *drill) startWebhooks(ctx context.Context) (stop func(), err error) {
 		if _, err = d.createEndpoints(ctx, server.URL); err == nil {
 			break
 		}
-		if ctx.Err() != nil || time.Since(began) > beginWithin {
+		if ctx.Err() != nil || time.Since(began) > startTimeout {
 			server.Close()
 			return nil, fmt.Errorf("drill: create the webhook endpoints: %w", err)
 		}
@@ -45,7 +45,7 @@ func (d *drill) startWebhooks(ctx context.Context) (stop func(), err error) {
 				continue
 			}
 			if err := d.restoreWebhooks(ctx, server.URL); err != nil {
-				d.say("restore webhooks: %v", err)
+				d.logf("restore webhooks: %v", err)
 				continue
 			}
 			d.mu.Lock()
@@ -64,9 +64,9 @@ func (d *drill) wipesToRestore() []span {
 	return slices.Clone(d.wipes[len(d.hookOutages):])
 }
 
-// createEndpoints turns queues on, creates the endpoints that are missing, and returns the ids of all.
+// createEndpoints enables webhook queues, creates any missing endpoints, and returns the ids of all endpoints.
 func (d *drill) createEndpoints(ctx context.Context, receiverURL string) (ids []string, err error) {
-	// Only with an ordered owner is the order of the stream that of the commits.
+	// The stream is in commit order only once the consumer has an ordered owner.
 	if _, found, err := d.servers.mesh.Durable(ctx, d.servers.mesh.Names.OwnerDurable(workload.Ordered)); !found {
 		return nil, cmp.Or(err, fmt.Errorf("%s has no owner yet", workload.Ordered))
 	}
@@ -100,7 +100,8 @@ func (d *drill) createEndpoints(ctx context.Context, receiverURL string) (ids []
 	return ids, nil
 }
 
-// restoreWebhooks is an operator's work after a lost store: the endpoints again, and from each outbox the events that they may have missed.
+// restoreWebhooks does an operator's work after a wipe: it recreates the endpoints, and replays the events that they
+// may have missed from each outbox.
 func (d *drill) restoreWebhooks(ctx context.Context, receiverURL string) error {
 	ids, err := d.createEndpoints(ctx, receiverURL)
 	if err != nil {
@@ -141,12 +142,12 @@ func (d *drill) replayWebhooks(ctx context.Context, process string, ids []string
 
 // missingWebhooks returns the creation times of the events that an endpoint has yet to accept.
 func (d *drill) missingWebhooks(ctx context.Context) (created []time.Time, err error) {
-	rows, err := all[struct {
+	rows, err := queryAll[struct {
 		EventID, Consumer string
 		CreatedAt         time.Time
 	}](ctx, d, `select id::text, consumer, created_at from mesh.outbox where status <> 'skipped'`)
 	for _, row := range rows {
-		if d.receiver.lacks(row.Consumer, row.EventID) {
+		if d.receiver.isMissing(row.Consumer, row.EventID) {
 			created = append(created, row.CreatedAt)
 		}
 	}

@@ -1,10 +1,11 @@
 //go:build unix
 
-// Command sagagate removes one element of the saga protocol at a time, and has the tests of package saga find it out.
+// Command sagagate is a mutation test for package saga. It removes one element of the saga protocol at a time, and
+// checks that a test fails.
 //
-// It changes no file: the compiler is given a changed copy (go test -overlay). Each mutant names the test that must notice it, and
-// only that test runs against it. The gate exits with 1 if one of these tests fails with nothing removed, or if a mutant survives or
-// no longer applies.
+// It changes no source file, because it compiles with go test -overlay. Each mutant names the test that must catch it,
+// and only that test runs. The exit code is 1 if such a test fails on the unchanged code, or if a mutant survives or no
+// longer applies.
 package main
 
 import (
@@ -45,15 +46,15 @@ func gate(ctx context.Context, only string, each time.Duration) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := os.Chmod(dir, 0o711); err != nil { // for the user of Postgres
+	if err := os.Chmod(dir, 0o711); err != nil { // Postgres may run as another user
 		return err
 	}
 	chosen := slices.DeleteFunc(slices.Clone(mutants), func(m mutant) bool { return !pattern.MatchString(m.element) })
 	if len(chosen) == 0 {
 		return fmt.Errorf("-run %q matches no mutant", only)
 	}
-	t := tests{dir, map[string]time.Duration{}}
-	if err := t.baseline(ctx, chosen, each); err != nil { // such tests would catch anything
+	t := testBinary{dir, map[string]time.Duration{}}
+	if err := t.baseline(ctx, chosen, each); err != nil { // a test that always fails would seem to catch every mutant
 		return fmt.Errorf("with nothing removed: %w", err)
 	}
 	bad := 0
@@ -77,15 +78,15 @@ func gate(ctx context.Context, only string, each time.Duration) error {
 // A mutant is the package without one element of the protocol.
 type mutant struct {
 	element string
-	test    string // that must notice it
+	test    string // the test that must fail
 	edits   []edit
 }
 
-// An edit replaces a text that stands in the file once.
+// An edit replaces old with new. The old text must occur exactly once in the file.
 type edit struct{ file, old, new string }
 
-// try runs the tests against the mutant.
-func (m mutant) try(ctx context.Context, t tests) (verdict string, caught bool) {
+// try builds the mutant and runs its test.
+func (m mutant) try(ctx context.Context, t testBinary) (verdict string, caught bool) {
 	overlay, err := m.overlay(t.dir)
 	if err != nil {
 		return "DOES NOT APPLY: " + err.Error(), false
@@ -100,10 +101,10 @@ func (m mutant) try(ctx context.Context, t tests) (verdict string, caught bool) 
 	case bytes.Contains(out, []byte("panic: test timed out")):
 		return "caught: its test hangs", true
 	}
-	if failed.Match(out) {
+	if failLine.Match(out) {
 		return "caught" + invariants(out), true
 	}
-	return "caught, but by no test: " + last(out), false
+	return "caught, but by no test: " + lastLine(out), false
 }
 
 // invariants lists the broken invariants named in the output.
@@ -120,12 +121,12 @@ func invariants(out []byte) string {
 	return " (" + strings.Join(found, ", ") + ")"
 }
 
-func last(out []byte) string {
+func lastLine(out []byte) string {
 	lines := bytes.Split(bytes.TrimSpace(out), []byte("\n"))
 	return string(lines[len(lines)-1])
 }
 
-// overlay writes the changed files, and the list that the compiler is given.
+// overlay writes the mutated files, and returns the file to pass to go test -overlay.
 func (m mutant) overlay(dir string) (string, error) {
 	changed := map[string]string{}
 	for _, e := range m.edits {

@@ -1,4 +1,4 @@
-// Command pictures takes the pictures of the console that the manual shows: of a running demo, in chromium.
+// Command pictures starts `jetmesh dev --demo` and takes the manual's screenshots of the console in Chromium.
 package main
 
 import (
@@ -59,7 +59,7 @@ func take(jetmesh, folder string) error {
 	}
 	defer func() {
 		stop()
-		_ = demo.Wait() // it was interrupted
+		_ = demo.Wait() // the demo exits because of the interrupt
 	}()
 	console := ""
 	lines := bufio.NewScanner(said)
@@ -69,13 +69,13 @@ func take(jetmesh, folder string) error {
 		}
 	}
 	go func() {
-		for lines.Scan() { // or the demo would wait for a reader
+		for lines.Scan() { // drain the output, so that the demo does not block
 		}
 	}()
 	if console == "" {
 		return fmt.Errorf("%s dev --demo named no console", jetmesh)
 	}
-	event, err := exhausted(ctx, console)
+	event, err := awaitExhaustedEvent(ctx, console)
 	if err != nil {
 		return err
 	}
@@ -103,8 +103,9 @@ func take(jetmesh, folder string) error {
 	return nil
 }
 
-// exhausted waits for what the pictures are to show: trouble, and the rates of some minutes. It returns an event that was given up.
-func exhausted(ctx context.Context, console string) (id string, err error) {
+// awaitExhaustedEvent waits until the demo has failures and a few minutes of rates to show. It returns the id of an
+// exhausted event.
+func awaitExhaustedEvent(ctx context.Context, console string) (id string, err error) {
 	for {
 		var events struct{ Items []struct{ ID string } }
 		var rates struct{ Items []struct{} }
@@ -142,7 +143,7 @@ func (p picture) take(tab context.Context, console string) ([]byte, error) {
 		options = append(options, chromedp.EmulateMobile)
 	}
 	err := chromedp.Do(tab, chromedp.EmulateViewport(p.width, p.height, options...), chromedp.Navigate(console+p.path), chromedp.WaitVisible(chromedp.CSS("h1")),
-		chromedp.WaitNotPresent(chromedp.CSS("[aria-busy]")), chromedp.Sleep(3*time.Second)) // charts are drawn when their numbers have come
+		chromedp.WaitNotPresent(chromedp.CSS("[aria-busy]")), chromedp.Sleep(3*time.Second)) // give the charts time to load their data
 	if err != nil {
 		return nil, err
 	}

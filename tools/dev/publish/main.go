@@ -18,7 +18,7 @@ import (
 	"syscall"
 )
 
-// quickChecks need no server, and no program but Go and git.
+// quickChecks are the commands that a release must pass by default. They need only Go and git, and no server.
 var quickChecks = []string{
 	"go build ./...",
 	"go build -C tools/dev ./...",
@@ -48,7 +48,7 @@ func main() {
 	fmt.Printf("published %s@%s to %s\n", r.module, r.version, r.to)
 }
 
-// command runs a program in a folder, and returns what it printed to stdout. Its error tells the rest.
+// command runs a program in dir and returns its stdout. If the program fails, the error includes its stderr.
 func command(ctx context.Context, dir string, args ...string) (string, error) {
 	var errs strings.Builder
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
@@ -60,8 +60,8 @@ func command(ctx context.Context, dir string, args ...string) (string, error) {
 	return strings.TrimRight(string(out), "\r\n"), nil
 }
 
-// show runs a command line, and shows what it prints while it works.
-func show(ctx context.Context, dir, line string, to io.Writer) error {
+// runAndShow runs a command line in dir, and streams its output to the writer.
+func runAndShow(ctx context.Context, dir, line string, to io.Writer) error {
 	fmt.Fprintln(to, "+", line)
 	args := strings.Fields(line)
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// The part of README.md between these lines is about a checkout; a release has start.md there.
+// The text between these markers in README.md describes a checkout. A release replaces it with start.md.
 const startBegins, startEnds = "<!-- start -->\n", "<!-- /start -->\n"
 
 //go:embed start.md

@@ -18,7 +18,7 @@ type release struct {
 	module, version, to string
 
 	checks      []string // command lines that must succeed in the renamed tree
-	uncommitted bool     // publish the files as they are: for tests
+	uncommitted bool     // allow uncommitted changes; for tests
 	log         io.Writer
 }
 
@@ -35,7 +35,7 @@ func (r release) publish(ctx context.Context, dir string) error {
 		return err
 	}
 	defer os.RemoveAll(work)
-	if err := os.Chmod(work, 0o711); err != nil { // the whole test suite runs Postgres as another user
+	if err := os.Chmod(work, 0o711); err != nil { // with -full, the tests may run Postgres as another user
 		return err
 	}
 	target, err := r.open(ctx, source, filepath.Join(work, "jetmesh"))
@@ -49,7 +49,7 @@ func (r release) publish(ctx context.Context, dir string) error {
 		return err
 	}
 	for _, line := range r.checks {
-		if err := show(ctx, target.work, line, r.log); err != nil {
+		if err := runAndShow(ctx, target.work, line, r.log); err != nil {
 			return fmt.Errorf("%w; nothing was published", err)
 		}
 	}
@@ -69,7 +69,7 @@ func (r release) validate() error {
 	case semver.Canonical(r.version) != r.version || module.IsPseudoVersion(r.version):
 		errs = append(errs, fmt.Errorf("-version: %q must look like v0.2.0 or v0.2.0-rc.1", r.version))
 	case len(errs) == 0:
-		if err := module.Check(r.module, r.version); err != nil { // from v2 on the path ends in the major version
+		if err := module.Check(r.module, r.version); err != nil { // from v2 on, the module path must end in the major version
 			errs = append(errs, fmt.Errorf("-version: %w", err))
 		}
 	}
@@ -79,18 +79,18 @@ func (r release) validate() error {
 	return errors.Join(errs...)
 }
 
-// A target is the repository that is published to. Until it is pushed to, only its clone changes.
+// A target is the repository that receives the release. Until push, only its temporary clone changes.
 type target struct {
 	to     string
-	folder bool // to is a folder with files, or will be
+	folder bool // the target is, or will be, a local work tree
 	isNew  bool
 	work   string
 }
 
-// open clones the target, or begins one.
+// open clones the target into work, or initializes a repository there if the target is new.
 func (r release) open(ctx context.Context, source *source, work string) (*target, error) {
 	t := &target{to: r.to, work: work}
-	if err := t.look(); err != nil {
+	if err := t.classify(); err != nil {
 		return nil, err
 	}
 	var err error
@@ -117,8 +117,8 @@ func (r release) open(ctx context.Context, source *source, work string) (*target
 	return t, err
 }
 
-// look tells folders from remotes. A bare repository in a folder is a remote.
-func (t *target) look() error {
+// classify determines whether the target is a local work tree or a remote. A local bare repository counts as a remote.
+func (t *target) classify() error {
 	if strings.Contains(t.to, "://") {
 		return nil
 	}
@@ -160,7 +160,7 @@ func (t *target) commit(ctx context.Context, version, message string) error {
 	return nil
 }
 
-// push gives the target the commit and its tag, or neither.
+// push sends the release's commit and its tag to the target: either both or neither.
 func (t *target) push(ctx context.Context, version string) error {
 	branch, err := command(ctx, t.work, "git", "symbolic-ref", "--short", "HEAD")
 	if err != nil {

@@ -17,10 +17,10 @@ import (
 	"golang.org/x/mod/module"
 )
 
-// A renaming gives a module another path: in go.mod files, in imports, and wherever a text names one of its packages.
+// A renaming changes a module's path in go.mod files, in imports, and in any text that names one of its packages.
 type renaming struct {
-	old, new string
-	named    *regexp.Regexp // the old path and a folder of the module, as against other uses of a short name
+	old, new    string
+	packagePath *regexp.Regexp // matches the old path only before one of the module's top-level folders
 }
 
 func newRenaming(old, new string, files []string) renaming {
@@ -32,11 +32,11 @@ func newRenaming(old, new string, files []string) renaming {
 			folders = append(folders, regexp.QuoteMeta(folder))
 		}
 	}
-	// What goes before must end a word, and be no path or host: not /var/lib/jetmesh/admin.
+	// The old path must not be the end of a longer word, path or host, as in /var/lib/jetmesh/admin.
 	return renaming{old, new, regexp.MustCompile(`(^|[^\w./:@~$}-])` + regexp.QuoteMeta(old) + `(/(?:` + strings.Join(folders, "|") + `))\b`)}
 }
 
-// path is the new one of the module, or of a package or nested module in it; others stay.
+// path returns the new path of the module, or of a package or nested module in it. Other paths are unchanged.
 func (r renaming) path(p string) string {
 	if rest, ok := strings.CutPrefix(p, r.old); ok && (rest == "" || rest[0] == '/') {
 		return r.new + rest
@@ -57,17 +57,18 @@ func (r renaming) file(name string, text []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
-	renamed := r.named.ReplaceAll(text, []byte("${1}"+strings.ReplaceAll(r.new, "$", "$$")+"${2}"))
+	renamed := r.packagePath.ReplaceAll(text, []byte("${1}"+strings.ReplaceAll(r.new, "$", "$$")+"${2}"))
 	if path.Ext(name) != ".go" {
 		return renamed, nil
 	}
-	if renamed, err = format.Source(renamed); err != nil { // imports are sorted by their paths
+	if renamed, err = format.Source(renamed); err != nil { // re-sort the renamed imports
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return renamed, nil
 }
 
-// imports renames the module's own package, whose path is a common word elsewhere.
+// imports renames imports of the module's root package. Its path alone is a common word, so packagePath does not match
+// it.
 func (r renaming) imports(name string, text []byte) ([]byte, error) {
 	set := token.NewFileSet()
 	file, err := parser.ParseFile(set, name, text, parser.ImportsOnly)

@@ -16,9 +16,9 @@ import (
 type source struct {
 	root     string
 	module   string
-	commit   string            // ends in "+dirty" if files differ from it
-	files    []string          // with slashes
-	identity map[string]string // git's settings for the committer; unset ones are absent
+	commit   string            // ends in "+dirty" if there are uncommitted changes
+	files    []string          // slash-separated paths, relative to root
+	identity map[string]string // git's user.name and user.email, if set
 }
 
 func openSource(ctx context.Context, dir string, uncommitted bool) (*source, error) {
@@ -60,12 +60,13 @@ func openSource(ctx context.Context, dir string, uncommitted bool) (*source, err
 	return s, nil
 }
 
-// publishedFile tells a published program its commit, see package version.
+// publishedFile is the file in which a release records its source commit. See package version.
 const publishedFile = "internal/obs/version/published.go"
 
 var publishedFrom = regexp.MustCompile(`publishedFrom = ".*"`)
 
-// copyTo replaces all files of a clone by those of the source, as module and version need them.
+// copyTo replaces the files of the clone in dir with the source's files, rewritten for the given module path and
+// version.
 func (s *source) copyTo(dir, module, version string) error {
 	old, err := os.ReadDir(dir)
 	if err != nil {

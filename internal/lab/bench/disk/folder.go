@@ -1,4 +1,4 @@
-// Package disk finds a place for the servers that figures are taken on.
+// Package disk creates the data folder for benchmark servers on a real disk.
 package disk
 
 import (
@@ -7,9 +7,8 @@ import (
 	"os"
 )
 
-// MakeFolder makes the folder for the servers, on a disk: what is synced to a file system
-// in memory is not on disk. The server of Postgres may run as another user, who passes
-// through. The caller removes it.
+// MakeFolder creates a temporary folder that is not on an in-memory file system, where fsync would cost nothing. Other
+// users may traverse it, because Postgres may run as another user. The caller removes it.
 func MakeFolder() (string, error) {
 	base := os.TempDir()
 	if inMemory(base) {

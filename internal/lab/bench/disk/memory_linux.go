@@ -2,7 +2,7 @@ package disk
 
 import "syscall"
 
-// inMemory reports that a folder's file system has no disk.
+// inMemory reports whether dir is on tmpfs or ramfs.
 func inMemory(dir string) bool {
 	const tmpfs, ramfs = 0x01021994, 0x858458f6
 	var stat syscall.Statfs_t

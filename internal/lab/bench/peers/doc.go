@@ -1,11 +1,11 @@
 // Command peers measures jetmesh and its alternatives in one run: Watermill's SQL outbox with its forwarder, River, and a
-// LISTEN/NOTIFY loop. It is a module of its own, so that jetmesh's knows nothing of these libraries.
+// LISTEN/NOTIFY loop. It is a separate module, so that jetmesh does not depend on these libraries.
 //
 //	make peers
 //	go run . -runs 5 -o json    # in this folder: each run, for scripts
 //
 // Each run has a Postgres whose commits are on disk and a NATS server in this process, with file storage, reached over TCP
-// loopback. What the clock of each figure covers, for N events of 300 bytes:
+// loopback. What each figure measures, for N events of 300 bytes:
 //
 //	raw publish, per second   from the first asynchronous publish to the last ack; no Postgres.
 //	raw consume, per second   those messages: from the start of consuming to the last ack that is sent.

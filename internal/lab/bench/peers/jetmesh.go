@@ -45,7 +45,7 @@ func (r *run) jetmesh(ctx context.Context, all *result) error {
 	}
 	sub := mesh.OnRaw("peers", "event", p.handle)
 	sub.Concurrency = 512
-	if err := p.handlers.Place(ctx, sub); err != nil { // Watermill's durable exists beforehand too
+	if err := p.handlers.Place(ctx, sub); err != nil { // create the durable in advance, as for Watermill
 		return err
 	}
 	p.handlers.Handle(sub)

@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// listenPeer is a hand-written queue. As Postgres's manual advises, the data is in a table, the notification only wakes
-// the reader, and the reader listens before its first look at the table.
+// listenPeer is a plain queue table with LISTEN/NOTIFY. As the Postgres manual advises, the notification only wakes the
+// reader, and the reader listens before it first reads the table.
 type listenPeer struct{ server *pgx.ConnConfig }
 
 func (r *run) listen(ctx context.Context, all *result) (err error) {
@@ -46,11 +46,11 @@ func (p listenPeer) run(ctx context.Context, w *stopwatch) error {
 
 // take handles the oldest rows, then commits their deletion.
 func take(ctx context.Context, conn *pgx.Conn, w *stopwatch) (more bool, err error) {
-	const most = 1000
+	const maxRows = 1000
 	const claim = `delete from queue where number = any(array(select number from queue order by number limit $1 for update skip locked))
 		returning number, payload`
 	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, claim, most)
+		rows, err := tx.Query(ctx, claim, maxRows)
 		if err != nil {
 			return err
 		}
@@ -60,7 +60,7 @@ func take(ctx context.Context, conn *pgx.Conn, w *stopwatch) (more bool, err err
 			w.arrive(number)
 			return nil
 		})
-		more = tag.RowsAffected() == most
+		more = tag.RowsAffected() == maxRows
 		return err
 	})
 	return more, err

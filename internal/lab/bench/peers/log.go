@@ -7,15 +7,15 @@ import (
 	"os"
 )
 
-// errorLog writes the errors that a library does not return.
+// errorLog returns a logger for the errors that a library logs instead of returning.
 func errorLog(ctx context.Context) *slog.Logger {
-	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: until{ctx}}))
+	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: errorsUntilDone{ctx}}))
 }
 
-// until lets errors through until ctx ends: after that they say that something was cut off.
-type until struct{ ctx context.Context }
+// errorsUntilDone is a log level that passes errors until ctx ends. Later errors only report the shutdown.
+type errorsUntilDone struct{ ctx context.Context }
 
-func (u until) Level() slog.Level {
+func (u errorsUntilDone) Level() slog.Level {
 	if u.ctx.Err() != nil {
 		return math.MaxInt
 	}

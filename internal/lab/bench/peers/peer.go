@@ -12,28 +12,30 @@ import (
 	"jetmesh/internal/obs/measure"
 )
 
-const batch = 500 // events of a transaction, in a backlog
+const batch = 500 // events per transaction when writing a backlog
 
-// single is the number of events that are written one by one: a second of warm-up, and five that count.
-func (r *run) single() int { return 6 * r.rate }
+// latencyEvents returns how many events the latency measurement writes: one second of warm-up and five measured
+// seconds.
+func (r *run) latencyEvents() int { return 6 * r.rate }
 
-// A peer carries events from a transaction to a consumer.
+// A peer is a library under test, which delivers events from a transaction to a consumer.
 type peer interface {
-	// write adds events, those numbered from one to before another, to a transaction.
+	// write adds the events numbered [from, to) to a transaction.
 	write(ctx context.Context, tx pgx.Tx, from, to int) error
-	// run passes on what is committed, and tells the stopwatch of each event that arrives, until ctx ends.
+	// run delivers committed events until ctx ends, and reports each arrival to w.
 	run(ctx context.Context, w *stopwatch) error
 }
 
-// measure takes a peer's figures: those of a backlog, then those of single events. The tables are not analyzed in between: once the
-// backlog is gone, its statistics mislead Postgres, and River's median latency was more than twice as high.
+// measure measures a peer's throughput on a backlog, then its latency on single events. It does not analyze the tables
+// in between: the backlog's statistics mislead Postgres once the backlog is gone, which more than doubled River's
+// median latency.
 func (r *run) measure(ctx context.Context, p peer) (figures, error) {
 	for from := 0; from < r.events; from += batch {
 		if err := r.commit(ctx, p, from, min(from+batch, r.events)); err != nil {
 			return figures{}, err
 		}
 	}
-	w := newStopwatch(r.events + r.single())
+	w := newStopwatch(r.events + r.latencyEvents())
 	group, ctx := errgroup.WithContext(ctx)
 	running, stop := context.WithCancel(ctx)
 	group.Go(func() error {
@@ -51,7 +53,7 @@ func (r *run) measure(ctx context.Context, p peer) (figures, error) {
 		if err := r.writeOnSchedule(ctx, p, w); err != nil {
 			return err
 		}
-		return w.await(ctx, r.events+r.single())
+		return w.await(ctx, r.events+r.latencyEvents())
 	})
 	if err := group.Wait(); err != nil {
 		return figures{}, err
@@ -64,19 +66,19 @@ func (r *run) measure(ctx context.Context, p peer) (figures, error) {
 	}, nil
 }
 
-// writeOnSchedule commits the events after the backlog, each when it is due, or reports that it could not. They are written one
-// after the other: commits that notify, as River's do, wait for each other.
+// writeOnSchedule commits the latency events at r.rate, and fails if it reaches less than 90 % of that rate. It uses
+// one writer, because Postgres serializes commits that notify, as River's do.
 func (r *run) writeOnSchedule(ctx context.Context, p peer, w *stopwatch) error {
 	began := time.Now()
-	for i := range r.single() {
+	for i := range r.latencyEvents() {
 		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(r.rate))))
 		number := r.events + i
 		if err := r.commit(ctx, p, number, number+1); err != nil {
 			return err
 		}
-		w.setOut[number] = time.Since(w.started)
+		w.committed[number] = time.Since(w.started)
 	}
-	if reached := perSecond(r.single(), time.Since(began)); reached < 0.9*float64(r.rate) {
+	if reached := perSecond(r.latencyEvents(), time.Since(began)); reached < 0.9*float64(r.rate) {
 		return fmt.Errorf("this machine commits %.0f events per second, not %d, so latencies would be those of a queue: let nothing else run on it, or lower -rate", reached, r.rate)
 	}
 	return nil

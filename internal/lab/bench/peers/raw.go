@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// raw measures what JetStream does for one client.
+// raw measures plain JetStream throughput with one client.
 func (r *run) raw(ctx context.Context, all *result) error {
 	stream, err := r.js.CreateStream(ctx, jetstream.StreamConfig{Name: "raw", Subjects: []string{"raw"}})
 	if err != nil {
@@ -33,10 +33,10 @@ func (r *run) raw(ctx context.Context, all *result) error {
 }
 
 func (r *run) rawPublish(ctx context.Context) (float64, error) {
-	const inFlight, ackWithin = 4096, time.Minute
+	const inFlight, ackTimeout = 4096, time.Minute
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	js, err := jetstream.New(r.js.Conn(), jetstream.WithPublishAsyncMaxPending(inFlight), jetstream.WithPublishAsyncTimeout(ackWithin),
+	js, err := jetstream.New(r.js.Conn(), jetstream.WithPublishAsyncMaxPending(inFlight), jetstream.WithPublishAsyncTimeout(ackTimeout),
 		jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, _ *nats.Msg, err error) { fail(err) }))
 	if err != nil {
 		return 0, err
@@ -45,7 +45,7 @@ func (r *run) rawPublish(ctx context.Context) (float64, error) {
 	began := time.Now()
 	for i := range r.events {
 		msg := &nats.Msg{Subject: "raw", Header: nats.Header{jetstream.MsgIDHeader: {strconv.Itoa(i)}}, Data: payload}
-		if _, err := js.PublishMsgAsync(msg, jetstream.WithStallWait(ackWithin)); err != nil {
+		if _, err := js.PublishMsgAsync(msg, jetstream.WithStallWait(ackTimeout)); err != nil {
 			return 0, err
 		}
 	}
@@ -83,5 +83,5 @@ func (r *run) rawConsume(ctx context.Context, stream jetstream.Stream) (float64,
 	return perSecond(r.events, w.last(r.events)), nil
 }
 
-// durable is the consumer of the raw loop and of what Watermill publishes.
+// durable configures the JetStream consumer of the raw and the Watermill measurements.
 var durable = jetstream.ConsumerConfig{Durable: "peers", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 10_000}

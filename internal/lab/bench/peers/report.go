@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// figures of a loop. Scripts read the JSON keys.
+// figures holds the results of one peer or raw loop. Scripts read the JSON keys.
 type figures struct {
-	PerSecond float64 `json:"per_s"`            // events of a backlog
-	Ratio     float64 `json:"ratio"`            // of that to the raw publish
-	P50       float64 `json:"p50_ms,omitempty"` // latency, where it is measured
+	PerSecond float64 `json:"per_s"`            // throughput on a backlog
+	Ratio     float64 `json:"ratio"`            // PerSecond divided by the raw publish rate
+	P50       float64 `json:"p50_ms,omitempty"` // latency; not measured for the raw loops
 	P99       float64 `json:"p99_ms,omitempty"`
 }
 
-// result is what one run measured.
+// result holds the figures of one run.
 type result struct {
 	RawPublish figures `json:"raw_publish"`
 	RawConsume figures `json:"raw_consume"`
@@ -28,7 +28,7 @@ type result struct {
 	Listen     figures `json:"listen_notify"`
 }
 
-// finish computes the ratios and cuts digits that mean nothing.
+// finish computes the ratios and rounds the results.
 func (r *result) finish() {
 	raw := r.RawPublish.PerSecond
 	for _, f := range []*figures{&r.RawPublish, &r.RawConsume, &r.Watermill, &r.River, &r.Jetmesh, &r.Listen} {
@@ -43,7 +43,7 @@ func writeJSON(results []result) error {
 	return enc.Encode(results)
 }
 
-// writeTable writes the median of each figure, with the least and the most.
+// writeTable writes the median, minimum and maximum of each figure.
 func writeTable(results []result) error {
 	out := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(out, "\tevents/s\tof raw publish\tp50 ms\tp99 ms")
@@ -83,7 +83,7 @@ func round(v float64, digits int) float64 {
 
 func perSecond(n int, took time.Duration) float64 { return float64(n) / took.Seconds() }
 
-// percentile is the smallest sample that at least p percent of all do not exceed.
+// percentile returns the p-th percentile of sorted samples, by the nearest-rank method.
 func percentile(sorted []time.Duration, p int) time.Duration {
 	return sorted[max((len(sorted)*p+99)/100, 1)-1]
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/riverqueue/river/rivermigrate"
 )
 
-// job is an event as River keeps it.
+// job is an event as a River job.
 type job struct {
 	Number  int             `json:"number"`
 	Payload json.RawMessage `json:"payload"`
@@ -20,7 +20,7 @@ type job struct {
 
 func (job) Kind() string { return "event" }
 
-// riverPeer is River's queue of jobs. It is also their worker.
+// riverPeer measures River. It is also the worker for its jobs.
 type riverPeer struct {
 	river.WorkerDefaults[job]
 	client *river.Client[pgx.Tx]
@@ -50,7 +50,7 @@ func (r *run) river(ctx context.Context, all *result) error {
 }
 
 func (p *riverPeer) write(ctx context.Context, tx pgx.Tx, from, to int) error {
-	if to == from+1 { // as a program would, that has one
+	if to == from+1 { // a real program would insert a single job this way
 		_, err := p.client.InsertTx(ctx, tx, job{Number: from, Payload: payload}, nil)
 		return err
 	}
@@ -62,7 +62,7 @@ func (p *riverPeer) write(ctx context.Context, tx pgx.Tx, from, to int) error {
 	return err
 }
 
-// Work does nothing but note the time.
+// Work only records the job's arrival.
 func (p *riverPeer) Work(_ context.Context, j *river.Job[job]) error {
 	p.watch.arrive(j.Args.Number)
 	return nil
@@ -70,7 +70,7 @@ func (p *riverPeer) Work(_ context.Context, j *river.Job[job]) error {
 
 func (p *riverPeer) run(ctx context.Context, w *stopwatch) error {
 	p.watch = w
-	if err := p.client.Start(context.WithoutCancel(ctx)); err != nil { // Stop ends it, and lets it settle what is done
+	if err := p.client.Start(context.WithoutCancel(ctx)); err != nil { // Stop ends the client gracefully, so that it records finished jobs
 		return fmt.Errorf("start: %w", err)
 	}
 	<-ctx.Done()

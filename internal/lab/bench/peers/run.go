@@ -21,16 +21,16 @@ import (
 // payload is a JSON document of 300 bytes.
 var payload = []byte(`"` + strings.Repeat("a", 298) + `"`)
 
-// run is what all loops of one run share.
+// run holds the settings and servers that all measurements of one run share.
 type run struct {
-	events int // of a backlog
+	events int // events in a backlog
 	rate   int // events per second, while latency is measured
 	pool   *pgxpool.Pool
-	nats   string // URL
+	nats   string // URL of the NATS server
 	js     jetstream.JetStream
 }
 
-// measureOnce takes all figures once. The servers it starts are gone when it returns, also when ctx ends early.
+// measureOnce runs every measurement once. It stops its servers before it returns, even if ctx ends early.
 func measureOnce(ctx context.Context, events, rate int) (_ result, err error) {
 	dir, err := disk.MakeFolder()
 	if err != nil {
@@ -51,7 +51,7 @@ func measureOnce(ctx context.Context, events, rate int) (_ result, err error) {
 	}
 	defer func() {
 		err = errors.Join(err, database.Stop())
-		pool.Close() // last: it waits for connections that are in use, and those are cut off now
+		pool.Close() // after Stop, because Close waits for connections that are in use
 	}()
 
 	broker, err := natsd.Start(natsd.Config{StoreDir: filepath.Join(dir, "nats"), Port: -1})
@@ -68,22 +68,22 @@ func measureOnce(ctx context.Context, events, rate int) (_ result, err error) {
 	if err != nil {
 		return result{}, fmt.Errorf("open JetStream: %w", err)
 	}
-	return (&run{events: events, rate: rate, pool: pool, nats: broker.URL(), js: js}).loops(ctx)
+	return (&run{events: events, rate: rate, pool: pool, nats: broker.URL(), js: js}).measureAll(ctx)
 }
 
-// loops takes the figures of one loop after the other.
-func (r *run) loops(ctx context.Context) (result, error) {
+// measureAll measures the raw loops and each peer, one after the other.
+func (r *run) measureAll(ctx context.Context) (result, error) {
 	var all result
 	for _, loop := range []struct {
 		name string
 		run  func(context.Context, *result) error
 	}{{"raw JetStream", r.raw}, {"jetmesh", r.jetmesh}, {"Watermill", r.watermill}, {"River", r.river}, {"LISTEN/NOTIFY", r.listen}} {
-		for _, statement := range []string{"vacuum (analyze)", "checkpoint"} { // no peer pays for the one before
+		for _, statement := range []string{"vacuum (analyze)", "checkpoint"} { // so that a peer does not pay for the previous peer's writes
 			if _, err := r.pool.Exec(ctx, statement); err != nil {
 				return result{}, fmt.Errorf("%s: %w", statement, err)
 			}
 		}
-		if err := r.within(ctx, func(ctx context.Context) error { return loop.run(ctx, &all) }); err != nil {
+		if err := r.withTimeout(ctx, func(ctx context.Context) error { return loop.run(ctx, &all) }); err != nil {
 			return result{}, fmt.Errorf("%s: %w", loop.name, err)
 		}
 	}
@@ -91,8 +91,8 @@ func (r *run) loops(ctx context.Context) (result, error) {
 	return all, nil
 }
 
-// within ends a loop that stalls. It allows for many times what the slowest takes on a machine of two cores.
-func (r *run) within(ctx context.Context, loop func(context.Context) error) error {
+// withTimeout aborts a measurement that stalls. The limit is many times what the slowest peer takes on two cores.
+func (r *run) withTimeout(ctx context.Context, loop func(context.Context) error) error {
 	limit := 2*time.Minute + time.Duration(r.events)*2*time.Millisecond
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not done within %s", limit))
 	defer cancel()

@@ -19,7 +19,7 @@ import (
 const (
 	outboxTopic = "outbox"
 	subject     = "watermill"
-	numberKey   = "number" // in the metadata, and so in the headers
+	numberKey   = "number" // metadata key of the event's number; becomes a NATS header
 )
 
 // watermillPeer is Watermill's SQL outbox, with its forwarder to JetStream.
@@ -49,7 +49,7 @@ func (r *run) watermill(ctx context.Context, all *result) error {
 	return err
 }
 
-// subscriber reads the outbox.
+// subscriber returns a Watermill subscriber that reads the outbox table.
 func (p *watermillPeer) subscriber(ctx context.Context) (*wsql.Subscriber, error) {
 	s, err := wsql.NewSubscriber(wsql.BeginnerFromPgx(p.servers.pool), wsql.SubscriberConfig{
 		ConsumerGroup: "peers", PollInterval: 10 * time.Millisecond,
@@ -75,7 +75,7 @@ func (p *watermillPeer) write(_ context.Context, tx pgx.Tx, from, to int) error 
 	return forwarder.NewPublisher(table, forwarder.PublisherConfig{ForwarderTopic: outboxTopic}).Publish(subject, messages...)
 }
 
-// run forwards, and consumes with a plain client: Watermill's own subscriber does more.
+// run starts the forwarder, and consumes with a plain NATS client, which does less work than Watermill's subscriber.
 func (p *watermillPeer) run(ctx context.Context, w *stopwatch) error {
 	consuming, fail := context.WithCancelCause(ctx)
 	defer fail(nil)

@@ -11,7 +11,8 @@ import (
 	"jetmesh/saga/command"
 )
 
-// executor executes the drill's commands. A killed process's claims expire while the drill waits.
+// executor returns the executor of the drill's commands. Its timeouts are short, so that a killed process's claims
+// expire during the drill.
 func (h *handler) executor(m *mesh.Mesh) *command.Executor {
 	x := command.NewExecutor(m, command.ExecutorConfig{
 		ClaimTimeout: 5 * time.Second, AckWait: 5 * time.Second, SweepInterval: time.Second, DrainTimeout: 10 * time.Second,
@@ -21,18 +22,18 @@ func (h *handler) executor(m *mesh.Mesh) *command.Executor {
 	return x
 }
 
-// execute is a handler of commands whose effect is its line in the journal.
+// execute handles a command. Its only effect is the journal entries.
 func (h *handler) execute(ctx context.Context, d command.Delivery[[]byte]) error {
-	h.journal.Note(workload.Executing, d.ID, d.Attempt)
+	h.journal.Append(workload.Executing, d.ID, d.Attempt)
 	fate := workload.FateOf(workload.Commands, d.ID)
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-time.After(fate.Work):
 	}
-	err := fate.Of(d.Attempt)
+	err := fate.Result(d.Attempt)
 	if err == nil {
-		h.journal.Note(workload.Executed, d.ID, d.Attempt)
+		h.journal.Append(workload.Executed, d.ID, d.Attempt)
 	}
 	return err
 }

@@ -73,14 +73,14 @@ func withShortWaits(subs ...mesh.Subscription) []mesh.Subscription {
 	return subs
 }
 
-// handle is a handler whose effect is its line in the journal.
+// handle handles an event. Its only effect is the journal entries.
 func (h *handler) handle(ctx context.Context, d mesh.Delivery[[]byte]) error {
-	return h.noted(ctx, d, func(fate workload.Fate) error { return fate.Of(d.Attempt) })
+	return h.runWithJournal(ctx, d, func(fate workload.Fate) error { return fate.Result(d.Attempt) })
 }
 
 // handleReplayed fails an event until it is replayed.
 func (h *handler) handleReplayed(ctx context.Context, d mesh.Delivery[[]byte]) error {
-	return h.noted(ctx, d, func(workload.Fate) error {
+	return h.runWithJournal(ctx, d, func(workload.Fate) error {
 		if d.Generation == 0 {
 			return mesh.Permanent(errors.New("the drill's event needs a replay"))
 		}
@@ -88,35 +88,35 @@ func (h *handler) handleReplayed(ctx context.Context, d mesh.Delivery[[]byte]) e
 	})
 }
 
-// handleOnce is a handler whose effect is a row. A failed attempt must leave no row.
+// handleOnce handles an event by inserting a row in tx. A failed attempt must leave no row.
 func (h *handler) handleOnce(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
-	return h.noted(ctx, d, func(fate workload.Fate) error {
+	return h.runWithJournal(ctx, d, func(fate workload.Fate) error {
 		if _, err := tx.Exec(ctx, workload.InsertEffect, d.ID, d.Attempt, h.name); err != nil {
 			return err
 		}
-		return fate.Of(d.Attempt)
+		return fate.Result(d.Attempt)
 	})
 }
 
-// noted runs do between two entries of the journal.
-func (h *handler) noted(ctx context.Context, d mesh.Delivery[[]byte], do func(workload.Fate) error) (err error) {
-	h.journal.Note(workload.Begin, d.ID, d.Attempt)
+// runWithJournal calls do, and writes a journal entry before and after the call.
+func (h *handler) runWithJournal(ctx context.Context, d mesh.Delivery[[]byte], do func(workload.Fate) error) (err error) {
+	h.journal.Append(workload.Begin, d.ID, d.Attempt)
 	fate := workload.FateOf(d.Consumer, d.ID)
 	select {
 	case <-ctx.Done():
-		h.journal.Note(workload.CutOff, d.ID, d.Attempt)
+		h.journal.Append(workload.CutOff, d.ID, d.Attempt)
 		return ctx.Err()
 	case <-time.After(fate.Work):
 	}
 	defer func() {
 		switch p := recover(); {
 		case p != nil:
-			h.journal.Note(workload.Failed, d.ID, d.Attempt)
+			h.journal.Append(workload.Failed, d.ID, d.Attempt)
 			panic(p)
 		case err != nil:
-			h.journal.Note(workload.Failed, d.ID, d.Attempt)
+			h.journal.Append(workload.Failed, d.ID, d.Attempt)
 		default:
-			h.journal.Note(workload.Succeeded, d.ID, d.Attempt)
+			h.journal.Append(workload.Succeeded, d.ID, d.Attempt)
 		}
 	}()
 	return do(fate)

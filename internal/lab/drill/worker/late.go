@@ -17,12 +17,12 @@ import (
 // tap listens to the consumer whose owner starts late.
 func (h *handler) tap() mesh.Subscription {
 	return mesh.Tap("drill-tap", mesh.OnRaw(workload.Late, workload.EventType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
-		h.journal.Note(workload.Tapped, d.ID, d.Attempt)
+		h.journal.Append(workload.Tapped, d.ID, d.Attempt)
 		return nil
 	}))
 }
 
-// runLateOwner runs the owner of the tapped consumer, from when the conductor has created ownerFile.
+// runLateOwner waits until the drill creates ownerFile, then runs the owner of the tapped consumer.
 func (h *handler) runLateOwner(ctx context.Context, nc *nats.Conn) error {
 	for _, err := os.Stat(h.ownerFile); err != nil; _, err = os.Stat(h.ownerFile) {
 		if retry.Sleep(ctx, 200*time.Millisecond); ctx.Err() != nil {

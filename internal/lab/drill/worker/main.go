@@ -1,10 +1,9 @@
 //go:build unix
 
-// Command worker is one process of the drill's business: a writer of events, a handler of them, or a part of the reference
-// application. The
-// drill's conductor starts it, kills it, and reads what it noted.
+// Command worker is one process of the drill's workload: a writer, a handler, or a part of the reference application.
+// The drill starts it, injects faults into it, and reads its journal.
 //
-// It reaches Postgres and NATS at JETMESH_DATABASE_URL and JETMESH_NATS_URL, and ends at SIGTERM.
+// It connects to JETMESH_DATABASE_URL and JETMESH_NATS_URL, and exits on SIGTERM.
 package main
 
 import (

@@ -8,7 +8,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// once is the subscription whose effects happen exactly once.
+// once returns the subscription whose effects happen exactly once.
 func (h *handler) once() mesh.Subscription {
 	return outbox.OnceRaw(h.pool, workload.Once, workload.EventType, h.handleOnce)
 }

@@ -7,7 +7,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// ordered is a subscription that keeps the order of each aggregate.
+// ordered returns a subscription that keeps the order of each aggregate.
 func (h *handler) ordered(consumer string) mesh.Subscription {
 	s := mesh.OnRaw(consumer, workload.EventType, h.handle)
 	s.Ordered = true

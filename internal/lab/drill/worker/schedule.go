@@ -14,9 +14,10 @@ import (
 	"jetmesh/outbox"
 )
 
-// scheduledActions are the events of a new aggregate that are all due at one time, so their order is that of writing.
+// scheduledActions returns four events of a new aggregate. They are due at the same time, so they must arrive in write
+// order.
 func scheduledActions() []action {
-	key, delay := newKey(), rand.N(4*time.Second)+time.Millisecond
+	key, delay := newAggregate(), rand.N(4*time.Second)+time.Millisecond
 	actions := make([]action, 4)
 	for i := range actions {
 		actions[i] = key.next()
@@ -25,17 +26,18 @@ func scheduledActions() []action {
 	return actions
 }
 
-// due is the time of a scheduled action, and null for any other. It goes by the database's clock, since the writer's may be stepped.
+// due returns the due time of a scheduled action, or null for any other action. It uses the database's clock, because a
+// fault may have shifted the writer's clock.
 func (a action) due(ctx context.Context, tx pgx.Tx) (due pgtype.Timestamptz, err error) {
 	if a.delay == 0 {
 		return due, nil
 	}
-	var micros int64 // a number reads the same under any datestyle
+	var micros int64 // unlike a timestamp, a number does not depend on DateStyle
 	err = tx.QueryRow(ctx, `select (extract(epoch from now()) * 1e6)::bigint`).Scan(&micros)
 	return pgtype.Timestamptz{Time: time.UnixMicro(micros + a.delay.Microseconds()), Valid: true}, err
 }
 
-// cancel tries to cancel a scheduled event. The business's row tells the oracle whether it did.
+// cancel tries to cancel a scheduled event. The oracle learns the result from drill_order.cancelled.
 func (w *writer) cancel(ctx context.Context, key string) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()

@@ -11,7 +11,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// stalledSubscriptions get events only at the drill's end, and never finish them.
+// stalledSubscriptions returns subscriptions whose handlers hang. They get events only at the end of the drill.
 func stalledSubscriptions() []mesh.Subscription {
 	hang := func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		<-d.Stopping()

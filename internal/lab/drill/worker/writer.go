@@ -23,22 +23,22 @@ import (
 	"jetmesh/saga/command"
 )
 
-// lanes are the transactions that a writer has in hand at once, beside those that it was told to hold.
+// lanes is the number of concurrent transactions of a writer, not counting the transactions of Hold faults.
 const lanes = 4
 
 type writer struct {
 	name    string
 	pool    *pgxpool.Pool
 	journal *workload.Journal
-	late    bool // it also writes for workload.Late
+	late    bool // also write events for workload.Late
 	holds   sync.WaitGroup
 }
 
-// run writes until ctx ends. Lines of orders name transactions to hold open: "<duration> commit" or
-// "<duration> rollback".
-func (w *writer) run(ctx context.Context, rate float64, orders io.Reader) error {
-	go func() { // ends with the process, or its input
-		for lines := bufio.NewScanner(orders); lines.Scan(); {
+// run writes events until ctx ends. Each input line, "<duration> commit" or "<duration> rollback", starts a transaction
+// that stays open that long.
+func (w *writer) run(ctx context.Context, rate float64, input io.Reader) error {
+	go func() { // ends at the end of the input, or with the process
+		for lines := bufio.NewScanner(input); lines.Scan(); {
 			var text, end string
 			if _, err := fmt.Sscan(lines.Text(), &text, &end); err != nil {
 				continue
@@ -57,11 +57,11 @@ func (w *writer) run(ctx context.Context, rate float64, orders io.Reader) error 
 	return nil
 }
 
-// lane commits one transaction after another, each of one to three events and some extras. Now and then it does an action again,
-// whose key the outbox knows, unless it was truncated since.
+// lane runs one transaction after another, each with one to three events and some extras. Sometimes it repeats an
+// earlier action. The outbox deduplicates that action by its key, unless it was truncated in between.
 func (w *writer) lane(ctx context.Context, rate float64) {
-	key, late := newKey(), keyOf(workload.Late)
-	var singles []action // each the only one of its aggregate
+	key, late := newAggregate(), newAggregateFor(workload.Late)
+	var singles []action // actions that are alone in their aggregate, and so can be repeated
 	for ctx.Err() == nil {
 		events := 1 + rand.IntN(3)
 		begun := time.Now()
@@ -72,22 +72,22 @@ func (w *writer) lane(ctx context.Context, rate float64) {
 		cancel := ""
 		switch pick := rand.IntN(20); {
 		case pick == 0:
-			actions = []action{newKey().next()}
+			actions = []action{newAggregate().next()}
 			singles = append(singles, actions[0])
 		case pick == 1 && len(singles) > 0:
 			actions = []action{singles[rand.IntN(len(singles))]}
 		case pick == 2:
 			actions = scheduledActions()
-			cancel = actions[rand.IntN(len(actions))].idempotency
+			cancel = actions[rand.IntN(len(actions))].idempotencyKey
 		}
 		actions = append(actions, w.extras(late)...)
 		switch end := rand.IntN(100); {
 		case end < 10:
 			w.transact(ctx, actions, 0, false)
 		case !w.transact(ctx, actions, 0, true):
-			// The outcome is unknown: these actions may still commit after the next ones. So the writer changes the keys, and repeats the same
-			// business actions.
-			key, late = newKey(), keyOf(workload.Late)
+			// The outcome is unknown, and these actions may still commit after later actions. So the writer continues
+			// with new aggregates, and retries the same actions.
+			key, late = newAggregate(), newAggregateFor(workload.Late)
 			for try := 0; try < 20 && ctx.Err() == nil && !w.transact(ctx, actions, 0, true); try++ {
 				retry.Sleep(ctx, 200*time.Millisecond)
 			}
@@ -95,20 +95,20 @@ func (w *writer) lane(ctx context.Context, rate float64) {
 			w.cancel(ctx, cancel)
 		}
 		if key.n > 50 {
-			key = newKey()
+			key = newAggregate()
 		}
 		if late.n > 50 {
-			late = keyOf(workload.Late)
+			late = newAggregateFor(workload.Late)
 		}
 		retry.Sleep(ctx, time.Duration(float64(events)/rate*float64(time.Second))-time.Since(begun))
 	}
 }
 
-// extras are the actions that a transaction does beside its main ones.
-func (w *writer) extras(late *key) (actions []action) {
+// extras returns random actions for the other consumers, to add to a transaction.
+func (w *writer) extras(late *aggregateCounter) (actions []action) {
 	for consumer, oneIn := range map[string]int{workload.Commands: 5, workload.Limited: 6, workload.Replayed: 12} {
 		if rand.IntN(oneIn) == 0 {
-			actions = append(actions, keyOf(consumer).next())
+			actions = append(actions, newAggregateFor(consumer).next())
 		}
 	}
 	if w.late && rand.IntN(2) == 0 {
@@ -117,47 +117,50 @@ func (w *writer) extras(late *key) (actions []action) {
 	return actions
 }
 
-// hold keeps a transaction open for a while. It outlives ctx as far as it must to end as it was told.
+// hold keeps a transaction open for d. If ctx ends first, the transaction still commits or rolls back as requested.
 func (w *writer) hold(ctx context.Context, d time.Duration, commit bool) {
-	key := newKey()
-	w.transact(ctx, []action{key.next(), key.next(), keyOf(workload.Commands).next()}, d, commit)
+	key := newAggregate()
+	w.transact(ctx, []action{key.next(), key.next(), newAggregateFor(workload.Commands).next()}, d, commit)
 }
 
-// A key is a thing that the events of a lane happen to, for a while.
-type key struct {
+// An aggregateCounter numbers the actions of one aggregate.
+type aggregateCounter struct {
 	aggregate, consumer string
 	n                   int
 }
 
-func newKey() *key {
-	return keyOf([]string{workload.Plain, workload.Once, workload.Ordered}[rand.IntN(3)])
+func newAggregate() *aggregateCounter {
+	return newAggregateFor([]string{workload.Plain, workload.Once, workload.Ordered}[rand.IntN(3)])
 }
 
-func keyOf(consumer string) *key { return &key{aggregate: uuid.NewString(), consumer: consumer} }
+func newAggregateFor(consumer string) *aggregateCounter {
+	return &aggregateCounter{aggregate: uuid.NewString(), consumer: consumer}
+}
 
 // An action is the business action behind one event or compensation command.
 type action struct {
-	key
-	idempotency string
-	delay       time.Duration // of a scheduled event, from the start of its transaction
+	aggregateCounter
+	idempotencyKey string
+	delay          time.Duration // delay of a scheduled event, from the start of its transaction
 }
 
-func (k *key) next() action {
+func (k *aggregateCounter) next() action {
 	k.n++
-	return action{key: *k, idempotency: fmt.Sprintf("drill:%s:%d", k.aggregate, k.n)}
+	return action{aggregateCounter: *k, idempotencyKey: fmt.Sprintf("drill:%s:%d", k.aggregate, k.n)}
 }
 
 var errRollBack = errors.New("this transaction rolls back")
 
-// transact does the actions in one transaction, which it keeps open for a while, and reports false if the outcome is unknown.
+// transact runs the actions in one transaction, which it keeps open for hold. It returns false if the transaction
+// failed or its outcome is unknown.
 func (w *writer) transact(ctx context.Context, actions []action, hold time.Duration, commit bool) (known bool) {
 	// A started transaction finishes, unless the server stays unreachable.
 	work, cancel := context.WithTimeout(context.WithoutCancel(ctx), hold+20*time.Second)
 	defer cancel()
 	var ids, commands []string
-	note := func(word string) {
+	note := func(kind string) {
 		for _, id := range ids {
-			w.journal.Note(word, id, 0)
+			w.journal.Append(kind, id, 0)
 		}
 	}
 	asked := false
@@ -185,7 +188,7 @@ func (w *writer) transact(ctx context.Context, actions []action, hold time.Durat
 		if hold > 0 {
 			retry.Sleep(ctx, hold)
 		}
-		note(workload.About)
+		note(workload.Ending)
 		if !commit {
 			return errRollBack
 		}
@@ -196,7 +199,7 @@ func (w *writer) transact(ctx context.Context, actions []action, hold time.Durat
 	case err == nil:
 		note(workload.Committed)
 		for _, id := range commands {
-			w.journal.Note(workload.Enqueued, id, 0)
+			w.journal.Append(workload.Enqueued, id, 0)
 		}
 	case !asked:
 		note(workload.RolledBack)
@@ -206,8 +209,8 @@ func (w *writer) transact(ctx context.Context, actions []action, hold time.Durat
 	return err == nil || errors.Is(err, errRollBack)
 }
 
-// write adds one event and its order. An action that was done before, in a transaction whose commit was
-// not confirmed, writes nothing and has no id.
+// write adds one event and its drill_order row. If the action was committed before, it writes nothing and returns an
+// empty id.
 func (w *writer) write(ctx context.Context, tx pgx.Tx, a action) (id string, err error) {
 	id = uuid.Must(uuid.NewV7()).String()
 	due, err := a.due(ctx, tx)
@@ -216,7 +219,7 @@ func (w *writer) write(ctx context.Context, tx pgx.Tx, a action) (id string, err
 	}
 	written, err := outbox.Write(ctx, tx, mesh.Event{
 		ID: id, Consumer: a.consumer, Type: workload.EventType,
-		AggregateType: "drill-order", AggregateID: a.aggregate, IdempotencyKey: a.idempotency,
+		AggregateType: "drill-order", AggregateID: a.aggregate, IdempotencyKey: a.idempotencyKey,
 		MaxRetries: workload.FateOf(a.consumer, id).MaxRetries(),
 		Payload:    fmt.Appendf(nil, `{"n":%d}`, a.n),
 		NotBefore:  due.Time,
@@ -224,7 +227,7 @@ func (w *writer) write(ctx context.Context, tx pgx.Tx, a action) (id string, err
 	if err != nil || written.Existed {
 		return "", err
 	}
-	_, err = tx.Exec(ctx, workload.InsertOrder, id, a.idempotency, a.consumer, a.aggregate, a.n, w.name, due)
+	_, err = tx.Exec(ctx, workload.InsertOrder, id, a.idempotencyKey, a.consumer, a.aggregate, a.n, w.name, due)
 	return id, err
 }
 
@@ -232,7 +235,7 @@ func (w *writer) write(ctx context.Context, tx pgx.Tx, a action) (id string, err
 func (w *writer) enqueue(ctx context.Context, tx pgx.Tx, a action) (id string, err error) {
 	e, err := command.EnqueueTx(ctx, tx, command.Command{
 		Consumer: a.consumer, Type: workload.CommandType, AggregateType: "drill-order", AggregateID: a.aggregate,
-		IdempotencyKey: a.idempotency, MaxRetries: workload.MaxRetries, Payload: []byte("{}"),
+		IdempotencyKey: a.idempotencyKey, MaxRetries: workload.MaxRetries, Payload: []byte("{}"),
 	})
 	if err != nil {
 		return "", err

@@ -1,6 +1,6 @@
-// Package workload holds the definitions that the drill's workers and conductor share: the tables, the fate of each event, and the
-// journals.
+// Package workload holds the definitions that the drill and its workers share: the tables, the planned outcome of each
+// event, and the journals.
 //
-// It imports nothing of the product but event types, so that a worker stays quick to build and the oracle stays independent of the
+// It uses only the product's event types, so that a worker builds quickly and the oracle stays independent of the
 // product.
 package workload

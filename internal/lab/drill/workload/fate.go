@@ -9,11 +9,11 @@ import (
 	"jetmesh/mesh"
 )
 
-// The consumers of the drill's events. Each has a subscription of its name.
+// The consumers of the drill's events. Each has a subscription with the same name.
 const (
-	Plain   = "drill-plain"   // handlers whose effect is their line in the journal
-	Once    = "drill-once"    // handlers whose effect is a row, in outbox.Once's transaction
-	Ordered = "drill-ordered" // handlers of a subscription that keeps the order of aggregates
+	Plain   = "drill-plain"   // its handler only writes to the journal
+	Once    = "drill-once"    // its handler inserts a row in the transaction of outbox.Once
+	Ordered = "drill-ordered" // its subscription keeps the order of each aggregate
 
 	Limited  = "drill-limited"  // its subscription has a Limit
 	Replayed = "drill-replayed" // its events fail until a bulk job replays them
@@ -36,32 +36,32 @@ const (
 	StallKey    = StallPrefix + "key"    // another consumer's event has taken the key of a scheduled event
 )
 
-// Compensation commands of the drill have a consumer and a type of their own.
+// The consumer and the type of the drill's compensation commands.
 const (
 	Commands    = "drill-commands"
 	CommandType = "drill.order.undo"
 )
 
-// EventType of all the drill's events.
+// EventType is the type of all the drill's events.
 const EventType = "drill.order.changed"
 
 // A Fate is the handlers' planned behaviour for an event or command, derived from its id alone.
 type Fate struct {
 	Failures  int           // attempts that fail before one succeeds
-	Panics    bool          // they panic instead of returning an error
-	Permanent bool          // the first attempt fails for ever
-	Never     bool          // no attempt succeeds, and ExhaustedAfter of them are made
+	Panics    bool          // the failing attempts panic instead of returning an error
+	Permanent bool          // the first attempt returns a permanent error
+	Never     bool          // all ExhaustedAfter attempts fail
 	Work      time.Duration // duration of an attempt
 }
 
 // ExhaustedAfter is the MaxRetries of events that never succeed.
 const ExhaustedAfter = 3
 
-// MaxRetries of the drill's subscriptions and commands: nothing that can succeed comes near it.
+// MaxRetries is the retry limit of the drill's subscriptions and commands. Events that can succeed stay far below it.
 const MaxRetries = 100
 
-// FateOf is the fate of an event. Those of ordered consumers always succeed in the end, since what
-// comes after them waits. So do commands, since a truncate waits for them.
+// FateOf returns the fate of an event. Ordered events always succeed eventually, because later events wait for them. So
+// do commands, because a truncate waits for them.
 func FateOf(consumer, eventID string) Fate {
 	h := fnv.New64a()
 	h.Write([]byte(eventID))
@@ -82,24 +82,24 @@ func FateOf(consumer, eventID string) Fate {
 	}
 	switch {
 	case consumer == Replayed:
-		return Fate{Work: f.Work} // once it is replayed
+		return Fate{Work: f.Work} // the event's fate after its replay
 	case consumer == Limited:
 		f.Work += 80 * time.Millisecond // so that runs overlap
-	case (IsOrdered(consumer) || consumer == Commands) && f.Final() != "dispatched":
+	case (IsOrdered(consumer) || consumer == Commands) && f.FinalStatus() != "dispatched":
 		return Fate{Failures: 1}
 	}
 	return f
 }
 
-// Final is the status in which the event's row ends.
-func (f Fate) Final() string {
+// FinalStatus returns the status in which the event's row must end.
+func (f Fate) FinalStatus() string {
 	if f.Permanent || f.Never {
 		return "failed"
 	}
 	return "dispatched"
 }
 
-// RetryCount is the count with which the event's row ends, where nothing was forgotten.
+// RetryCount returns the row's final retry count, if no fault loses an attempt.
 func (f Fate) RetryCount() int {
 	switch {
 	case f.Permanent:
@@ -110,7 +110,7 @@ func (f Fate) RetryCount() int {
 	return f.Failures
 }
 
-// MaxRetries binds the event: 0 is the subscription's.
+// MaxRetries returns the event's own retry limit. 0 selects the subscription's limit.
 func (f Fate) MaxRetries() int {
 	if f.Never {
 		return ExhaustedAfter
@@ -118,8 +118,9 @@ func (f Fate) MaxRetries() int {
 	return 0
 }
 
-// Of returns the result of an attempt, the first being 1: nil, or the error to return. It panics where that is the event's fate.
-func (f Fate) Of(attempt int) error {
+// Result returns the error for an attempt, or nil if the attempt succeeds. Attempts start at 1. It panics if f.Panics
+// is set and the attempt fails.
+func (f Fate) Result(attempt int) error {
 	switch {
 	case f.Permanent:
 		return mesh.Permanent(errors.New("the drill's event fails for ever"))

@@ -20,8 +20,8 @@ func TestFateLeadsToItsEnd(t *testing.T) {
 				t.Fatal("the fate of an event changes")
 			}
 			status, failures := live(fate)
-			if status != fate.Final() || failures != fate.RetryCount() {
-				t.Fatalf("%+v ends as %s after %d failures, foretold are %s and %d", fate, status, failures, fate.Final(), fate.RetryCount())
+			if status != fate.FinalStatus() || failures != fate.RetryCount() {
+				t.Fatalf("%+v ends as %s after %d failures, foretold are %s and %d", fate, status, failures, fate.FinalStatus(), fate.RetryCount())
 			}
 			if (consumer == Ordered || consumer == Commands) && status != "dispatched" {
 				t.Fatalf("%+v of %s blocks what waits for it", fate, consumer)
@@ -60,5 +60,5 @@ func attemptOf(fate Fate, attempt int) (err error) {
 			err = errors.New("panic")
 		}
 	}()
-	return fate.Of(attempt)
+	return fate.Result(attempt)
 }

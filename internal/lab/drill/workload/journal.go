@@ -15,20 +15,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Journal entries for an event. Writers log before and after a commit, handlers before and after a run.
+// The kinds of journal entries for an event. Writers log before and after a commit, handlers before and after a run.
 const (
-	About      = "about"      // the transaction that wrote it is about to commit, or to roll back
-	Committed  = "committed"  // its commit was confirmed
-	RolledBack = "rolledback" // its rollback was asked for, and no commit ever was
-	Unknown    = "unknown"    // its commit was asked for, and no answer came
+	Ending     = "about"      // the event's transaction is about to commit or roll back
+	Committed  = "committed"  // the commit was confirmed
+	RolledBack = "rolledback" // the transaction ended without an attempt to commit
+	Unknown    = "unknown"    // the commit was sent, but not confirmed
 	Begin      = "begin"      // a handler begins
 	Succeeded  = "succeeded"  // a handler is about to return nil
 	Failed     = "failed"     // a handler is about to return an error, or to panic
 	CutOff     = "cutoff"     // a handler is about to return because its context ended
-	Tapped     = "tapped"     // the tap has seen it
+	Tapped     = "tapped"     // the tap received the event
 )
 
-// Journal entries for a command. A command that is enqueued again after an unknown commit keeps its id.
+// The kinds of journal entries for a command. A command that is enqueued again after an unconfirmed commit keeps its
+// id.
 const (
 	Enqueued  = "enqueued"  // the commit of its transaction was confirmed
 	Executing = "executing" // a handler begins
@@ -38,21 +39,21 @@ const (
 // An Entry is one line of a journal.
 type Entry struct {
 	At      time.Duration // on the machine's monotonic clock, which is the same in all processes
-	Word    string
+	Kind    string
 	EventID string
-	Attempt int    // of the handler
-	Process string // who wrote it; not in the line
+	Attempt int    // the handler's attempt number; 0 in a writer's entries
+	Process string // the journal's process; set by ReadJournal
 }
 
-// A Journal is a file that a process appends to: each entry with one write, so that a process that is
-// killed loses none it has written. (A machine that crashes is not part of the drill: nothing is synced.)
+// A Journal is a process's append-only log file. Each entry takes one write, so killing the process loses no entry. The
+// file is not synced, because the drill does not simulate machine crashes.
 type Journal struct {
 	mu   sync.Mutex
 	file *os.File
 	buf  []byte
 }
 
-// OpenJournal opens a file for more entries.
+// OpenJournal opens or creates a journal for appending.
 func OpenJournal(path string) (*Journal, error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
@@ -61,20 +62,19 @@ func OpenJournal(path string) (*Journal, error) {
 	return &Journal{file: f}, nil
 }
 
-// Note appends an entry. A journal that cannot be written makes the drill worthless, so that ends the
-// process.
-func (j *Journal) Note(word, eventID string, attempt int) {
+// Append writes an entry. If the write fails, it exits the process, because an incomplete journal invalidates the
+// drill.
+func (j *Journal) Append(kind, eventID string, attempt int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.buf = fmt.Appendf(j.buf[:0], "%d %s %s %d\n", Monotonic(), word, eventID, attempt)
+	j.buf = fmt.Appendf(j.buf[:0], "%d %s %s %d\n", Monotonic(), kind, eventID, attempt)
 	if _, err := j.file.Write(j.buf); err != nil {
 		fmt.Fprintln(os.Stderr, "drill worker: journal:", err)
 		os.Exit(3)
 	}
 }
 
-// ReadJournal calls fn with each entry. An unfinished last line is left out: its process was killed
-// before it had said it.
+// ReadJournal calls fn for each entry. It ignores an incomplete last line, which a killed process can leave.
 func ReadJournal(r io.Reader, process string, fn func(Entry)) error {
 	lines := bufio.NewReader(r)
 	for n := 1; ; n++ {
@@ -94,15 +94,15 @@ func ReadJournal(r io.Reader, process string, fn func(Entry)) error {
 		if errAt != nil || errAttempt != nil {
 			return fmt.Errorf("journal of %s, line %d: %q", process, n, line)
 		}
-		fn(Entry{At: time.Duration(at), Word: fields[1], EventID: fields[2], Attempt: attempt, Process: process})
+		fn(Entry{At: time.Duration(at), Kind: fields[1], EventID: fields[2], Attempt: attempt, Process: process})
 	}
 }
 
-// Monotonic reads the machine's monotonic clock, which no step of the wall clock touches.
+// Monotonic reads the machine's monotonic clock, which changes to the wall clock do not affect.
 func Monotonic() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts); err != nil {
-		panic(err) // every system that has processes to kill has it
+		panic(err) // every Unix system has this clock
 	}
 	return time.Duration(ts.Nano())
 }

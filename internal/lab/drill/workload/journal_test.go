@@ -19,7 +19,7 @@ func TestJournalKeepsWhatItsProcessSaid(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		j.Note(word, "e-1", 2)
+		j.Append(word, "e-1", 2)
 	}
 	after := Monotonic()
 	text, err := os.ReadFile(path)
@@ -41,7 +41,7 @@ func TestJournalKeepsWhatItsProcessSaid(t *testing.T) {
 		for i := range got {
 			got[i].At = 0
 		}
-		want := []Entry{{Word: Begin, EventID: "e-1", Attempt: 2, Process: "p"}, {Word: Succeeded, EventID: "e-1", Attempt: 2, Process: "p"}}
+		want := []Entry{{Kind: Begin, EventID: "e-1", Attempt: 2, Process: "p"}, {Kind: Succeeded, EventID: "e-1", Attempt: 2, Process: "p"}}
 		if !slices.Equal(got, want) {
 			t.Errorf("%s: read %+v, want %+v", name, got, want)
 		}

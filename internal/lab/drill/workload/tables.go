@@ -1,13 +1,15 @@
 package workload
 
-// Schema makes the business's tables. drill_order has a row for every event, written in the event's
-// own transaction: it is there if, and only if, the event was committed. drill_effect has a row for every
-// effect of a Once handler, written in the handler's transaction, and no constraint, so that an effect
-// that happens twice can be seen.
+// Schema creates the business's tables.
+//
+// drill_order has a row for every event, written in the event's transaction, so the row exists if and only if the event
+// was committed. An event's key is unique between two truncates of the outbox; each truncate raises the default of
+// round.
+//
+// drill_effect has a row for every effect of a Once handler, written in the handler's transaction. It has no unique
+// constraint, so that a duplicate effect is visible.
 //
 // drill_command has a row for every compensation command, written in the transaction that enqueued it.
-//
-// A key of an event is written once between two truncates of the outbox; each changes the default of round.
 const Schema = `
 create table drill_order (
 	event_id  uuid primary key,
@@ -38,13 +40,13 @@ const WritersLock = 7_261_946
 const InsertOrder = `
 insert into drill_order (event_id, key, consumer, aggregate, n, writer, due) values ($1, $2, $3, $4, $5, $6, $7)`
 
-// CancelOrder is the business's part of a transaction that cancels a scheduled event. It leaves an event that has been due: that
-// may have been handled before a failover put it back into the schedule.
+// CancelOrder is the business's part of a transaction that cancels a scheduled event. It skips an event that is already
+// due, which may have been handled before a failover put it back into the schedule.
 const CancelOrder = `
 update drill_order set cancelled = true where key = $1 and due > clock_timestamp() + interval '1 second'`
 
-// InsertCommand is the business's part of a transaction that enqueues a command. The row is there already if the command was enqueued
-// before a truncate, and nobody knew of the commit.
+// InsertCommand is the business's part of a transaction that enqueues a command. The row already exists if the writer
+// retries after an unconfirmed commit and a truncate.
 const InsertCommand = `
 insert into drill_command (command_id, writer) values ($1, $2) on conflict do nothing`
 
