@@ -22,7 +22,7 @@ func TestComposeFileIsLoaded(t *testing.T) {
 	}
 	serve := project.Services["jetmesh"]
 	if url := serve.Environment["JETMESH_NATS_URL"]; serve.Image != "jetmesh:v0.2.0" || url == nil || *url != "nats://relay:p1@nats:4222" {
-		t.Errorf("%s, %v", serve.Image, serve.Environment)
+		t.Errorf("got image %s and environment %v; want jetmesh:v0.2.0 and the NATS URL nats://relay:p1@nats:4222", serve.Image, serve.Environment)
 	}
 	if options, err = load(passwords); err != nil {
 		t.Fatal(err)

@@ -43,7 +43,7 @@ func TestUncommittedChangesAreRefusedOrIncluded(t *testing.T) {
 		}
 		files, err := s.files(t.Context())
 		if err != nil || len(files) != 2 || string(files["new"].data) != "new" {
-			t.Errorf("%v, %v", files, err)
+			t.Errorf("got files %v, error %v; want two files, including the uncommitted one", files, err)
 		}
 		commits = append(commits, s.commit)
 	}

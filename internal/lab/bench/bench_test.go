@@ -43,7 +43,7 @@ func TestRatiosAreOverRawPublish(t *testing.T) {
 	r := Result{RawPublish: 1000, Relay: 750.4, EndToEnd: 333.3}
 	r.finish()
 	if r.RelayRatio != 0.75 || r.EndToEndRatio != 0.333 || r.Relay != 750 {
-		t.Errorf("%+v", r)
+		t.Errorf("got relay ratio %v, end-to-end ratio %v, relay rate %v; want 0.75, 0.333, 750", r.RelayRatio, r.EndToEndRatio, r.Relay)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestTableShowsListsAfterFigures(t *testing.T) {
 	}
 	want := [][]string{{"part", "settled_per_s", "p50_ms", "p99_ms", "backlog"}, {"1", "12.5", "0", "0", "0"}, {"2", "0", "0", "0", "7"}}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%q", got)
+		t.Errorf("got table %q, want %q", got, want)
 	}
 }
 

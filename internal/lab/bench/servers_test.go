@@ -142,7 +142,7 @@ func TestStorageIsThatOfTheOutbox(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.Updates != 2 || s.HOTShare <= 0 || s.HOTShare > 0.5 || s.TableBytes < 100 || s.IndexBytes < 100 || s.IndexBloat < 1 {
-		t.Errorf("%+v", s)
+		t.Errorf("got %+v; want 2 updates, a HOT share in (0, 0.5], table and index bytes >= 100, and bloat >= 1", s)
 	}
 	if logged, err := b.walBytesSince(t.Context(), log); err != nil || logged < n*100 {
 		t.Errorf("%.0f bytes of log, %v", logged, err)
@@ -170,7 +170,7 @@ func TestOldRowsLeaveTheOutboxItsIndexesAndOptions(t *testing.T) {
 		t.Errorf("before: %s\nafter: %s", before, after)
 	}
 	if got := ask(`select count(settled_at) || ' settled, ' || count(tracked_status) || ' waiting' from mesh.outbox`); got != "30 settled, 7 waiting" {
-		t.Error(got)
+		t.Errorf("got %s, want 30 settled, 7 waiting", got)
 	}
 }
 

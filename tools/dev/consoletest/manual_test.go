@@ -26,7 +26,7 @@ func TestConsoleServesTheRunbookThatItLinksTo(t *testing.T) {
 		defer res.Body.Close()
 		body, err := io.ReadAll(res.Body)
 		if got := res.Header.Get("Content-Type"); err != nil || res.StatusCode != status || !strings.HasPrefix(got, media) {
-			t.Errorf("%s: %d, %s, %v", path, res.StatusCode, got, err)
+			t.Errorf("%s: got status %d, type %s, error %v; want %d, %s", path, res.StatusCode, got, err, status, media)
 		}
 		return string(body)
 	}
