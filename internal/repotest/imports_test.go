@@ -1,7 +1,9 @@
 package repotest
 
 import (
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -9,73 +11,104 @@ import (
 	"jetmesh/internal/obs/version"
 )
 
-// allowed lists, for each package of the product, the packages of this module it may import. The
-// order is the architecture: imports point downwards only.
-var allowed = map[string][]string{
-	"mesh":    {"internal/jsonx/jsonfields", "internal/jsonx/jsonscan", "internal/jsx/natsrights", "internal/obs/errorgroup", "internal/obs/version", "internal/jsx/streamread"},
-	"outbox":  {"mesh", "internal/obs/errorgroup", "internal/pg/pgrights", "internal/obs/version", "internal/pg/lazytx", "internal/jsx/streamread", "internal/pg/readcommitted", "internal/engine/hookqueue", "internal/engine/upkeep"},
-	"saga":    {"mesh", "outbox", "internal/pg/lazytx", "internal/jsx/streamread", "internal/pg/readcommitted"},
-	"webhook": {"mesh", "outbox", "internal/jsx/streamread", "internal/engine/hookqueue"},
-	"admin":   {"docs", "mesh", "outbox", "saga", "webhook", "internal/pg/pgrights", "internal/pg/readcommitted", "internal/obs/version", "internal/jsx/streamread", "internal/consoleurl", "internal/doctor", "internal/engine/overdue", "internal/engine/hookqueue", "internal/engine/upkeep"},
+// libraries are the folders that services import.
+var libraries = []string{"mesh", "outbox", "saga", "webhook", "admin"}
+
+// userKits are for users' tests. Only tests and other kits may import them.
+var userKits = []string{"outbox/outboxtest", "saga/sagatest"}
+
+// banned lists imports that the order of packages would allow. Both sides are folders with everything below them.
+var banned = []struct{ from, imports []string }{
+	{[]string{"mesh", "internal/engine", "internal/jsx"}, []string{"github.com/jackc", "internal/pg", "github.com/gofiber", "github.com/nats-io/nats-server"}},
+	{[]string{"outbox"}, []string{"github.com/gofiber", "github.com/nats-io/nats-server"}},
+	{[]string{"webhook"}, []string{"saga"}},
+	{[]string{"cmd"}, []string{"internal/testkit"}},
+	{[]string{"examples"}, []string{"internal", "cmd"}},
 }
 
-// shared lists packages that every package of the product may import.
-var shared = []string{"internal/engine/expiry", "internal/jsx/hookstream", "internal/input", "internal/jsx/kv", "internal/obs/logging", "internal/jsx/natsconn", "internal/retry", "internal/jsx/roster", "internal/engine/sibling", "internal/obs/spans", "internal/engine/taptypes"}
+// maxFiles bounds the files of a package, without its tests. A package that outgrows it has more than one job.
+const maxFiles = 50
 
-// foreign lists modules that a package must not know.
-var foreign = map[string][]string{
-	"mesh":   {"github.com/jackc/", "github.com/gofiber/", "github.com/nats-io/nats-server/"},
-	"outbox": {"github.com/gofiber/", "github.com/nats-io/nats-server/"},
-}
-
-// testKits are for users' tests. They may import anything in internal, and with it the NATS server; only tests may import them.
-var testKits = []string{"outbox/outboxtest", "saga/sagatest"}
-
-func TestImportsPointDownwardsOnly(t *testing.T) {
+// importsByPackage lists the module's packages with their imports. Paths within the module are relative to its root.
+func importsByPackage(t *testing.T) map[string][]string {
+	t.Helper()
 	out, err := exec.Command("go", "list", "-f", `{{.ImportPath}}{{range .Imports}} {{.}}{{end}}`, version.Module+"/...").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	seen := 0
+	imports := map[string][]string{}
 	for line := range strings.Lines(string(out)) {
-		fields := strings.Fields(line)
-		pkg, imports := strings.TrimPrefix(fields[0], version.Module+"/"), fields[1:]
-		top, _, _ := strings.Cut(pkg, "/")
-		below, product := allowed[top]
-		below = slices.Concat(below, shared)
-		if product {
-			seen++
-		}
-		for _, imported := range imports {
-			own, isOwn := strings.CutPrefix(imported, version.Module+"/")
-			ownTop, _, _ := strings.Cut(own, "/")
-			switch {
-			case slices.Contains(testKits, pkg) && isOwn && ownTop == "internal":
-			case slices.Contains(testKits, own) && !slices.Contains(testKits, pkg):
-				t.Errorf("%s imports %s, which is for tests", pkg, own)
-			case product && isOwn && ownTop != top && !slices.Contains(below, ownTop) && !slices.Contains(below, own):
-				t.Errorf("%s imports %s", pkg, own)
-			case top == "examples" && isOwn && ownTop == "internal":
-				t.Errorf("%s imports %s: examples use public packages only", pkg, own)
-			case isOwn && ownTop == "cmd" && top != "cmd":
-				t.Errorf("%s imports %s", pkg, own)
+		paths := strings.Fields(line)
+		for i, path := range paths {
+			if paths[i] = strings.TrimPrefix(path, version.Module+"/"); path == version.Module {
+				paths[i] = "."
 			}
-			for _, prefix := range foreign[top] {
-				if strings.HasPrefix(imported, prefix) {
-					t.Errorf("%s imports %s", pkg, imported)
+		}
+		imports[paths[0]] = paths[1:]
+	}
+	return imports
+}
+
+// within reports whether a path is one of the folders or lies below one.
+func within(path string, folders ...string) bool {
+	return slices.ContainsFunc(folders, func(folder string) bool { return strings.HasPrefix(path+"/", folder+"/") })
+}
+
+func TestImportsPointOneWay(t *testing.T) {
+	imports := importsByPackage(t)
+	for _, pkg := range packages {
+		if _, exists := imports[pkg]; !exists {
+			t.Errorf("%s has a row in packages, but does not exist", pkg)
+		}
+	}
+	for pkg, paths := range imports {
+		row := slices.Index(packages, pkg)
+		if row < 0 && !within(pkg, "examples") {
+			t.Errorf("%s has no row in packages", pkg)
+		}
+		for _, path := range paths {
+			if row >= 0 && slices.Index(packages, path) > row {
+				t.Errorf("%s imports %s, which is below it in packages", pkg, path)
+			}
+			if slices.Contains(userKits, path) && !slices.Contains(userKits, pkg) {
+				t.Errorf("%s imports %s, which is for tests", pkg, path)
+			}
+			if within(path, "examples") && !within(pkg, "examples", "cmd", "internal/lab") {
+				t.Errorf("%s imports the example %s", pkg, path)
+			}
+			for _, rule := range banned {
+				if within(pkg, rule.from...) && within(path, rule.imports...) {
+					t.Errorf("%s imports %s; nothing in %v may import %v", pkg, path, rule.from, rule.imports)
 				}
 			}
 		}
 	}
-	if seen < 2 {
-		t.Fatalf("only %d packages of the product were found", seen)
+}
+
+func TestEachPackageIsDescribedAndSmall(t *testing.T) {
+	page := string(readFile(t, "../../docs/architecture.md"))
+	for _, pkg := range packages {
+		if link := "](../" + pkg + ")"; !strings.Contains(page, link) {
+			t.Errorf("docs/architecture.md has no line for %s: want a link that ends in %s", pkg, link)
+		}
+		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") })
+		if len(files) > maxFiles {
+			t.Errorf("%s has %d files, want at most %d", pkg, len(files), maxFiles)
+		}
+		if _, err := os.Stat(filepath.Join("../..", pkg, "doc.go")); err != nil && len(files) > 0 {
+			t.Errorf("%s has no doc.go", pkg)
+		}
 	}
 }
 
 // Only the command exports spans. A service brings the SDK and the exporter that it wants.
 func TestLibrariesLinkNoExporter(t *testing.T) {
 	args := []string{"list", "-deps"}
-	for name := range allowed {
+	for _, name := range libraries {
 		args = append(args, version.Module+"/"+name+"/...")
 	}
 	out, err := exec.Command("go", args...).Output()

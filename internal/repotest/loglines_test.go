@@ -15,7 +15,10 @@ import (
 func TestPageNamesEveryWarning(t *testing.T) {
 	page := manual(t)
 	found := 0
-	for _, dir := range []string{"mesh", "outbox", "saga", "saga/command", "webhook", "webhook/endpoints", "admin", "admin/backup", "admin/notify", "cmd/jetmesh", "internal/obs/logging", "internal/jsx/natsconn", "internal/engine/hookqueue"} {
+	for _, dir := range packages {
+		if within(dir, "internal/lab", "internal/testkit", "internal/devserver") {
+			continue
+		}
 		files, err := filepath.Glob("../../" + dir + "/*.go")
 		if err != nil {
 			t.Fatal(err)
