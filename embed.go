@@ -1,4 +1,3 @@
-// Package jetmesh holds what the binary carries with it.
 package jetmesh
 
 import _ "embed"

@@ -1,4 +1,3 @@
-// Package docs holds the manual, so that the console can show the one that matches its release.
 package docs
 
 import "embed"

@@ -1,0 +1,2 @@
+// Package jetmesh holds the files that the binary embeds.
+package jetmesh
