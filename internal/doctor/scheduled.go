@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/overdue"
+	"jetmesh/internal/doctor/overdue"
 )
 
 var overdueAdvice = map[string]string{

@@ -56,7 +56,7 @@ var packages = []string{
 	"outbox/internal/store",
 	"outbox/internal/relay",
 	"outbox",
-	"internal/engine/overdue",
+	"internal/doctor/overdue",
 
 	// Sagas and webhooks
 	"saga",

@@ -13,7 +13,7 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/clip"
-	"jetmesh/internal/engine/overdue"
+	"jetmesh/internal/doctor/overdue"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"

@@ -10,7 +10,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/engine/overdue"
+	"jetmesh/internal/doctor/overdue"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
