@@ -60,17 +60,20 @@ func logged(n ast.Node) (message string, warns bool) {
 	if !ok || !isText || end.Sel.Name != "Msg" {
 		return "", false
 	}
+	debug := false
 	ast.Inspect(end.X, func(n ast.Node) bool {
 		if id, ok := n.(*ast.Ident); ok {
 			switch id.Name {
 			case "Warn", "Error", "WarnLevel", "ErrorLevel", "logFault", "Retry":
 				warns = true
+			case "DebugLevel":
+				debug = true
 			}
 		}
 		return true
 	})
 	message, err := strconv.Unquote(text.Value)
-	return message, warns && err == nil
+	return message, warns && !debug && err == nil
 }
 
 // manual is the text of all pages in docs.
