@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -114,7 +115,7 @@ type runningPlan struct {
 // are created, changed, enabled, disabled or removed while it runs. It keeps running through NATS outages, and returns
 // [nats.ErrConnectionClosed] if the connection is closed permanently.
 func (r *Runner) Run(ctx context.Context) error {
-	ctx, stop := r.m.Engine(sibling.Only).Bus.UntilClosed(ctx)
+	ctx, stop := natsconn.UntilClosed(ctx, r.m.Conn())
 	defer stop()
 	changed := make(chan struct{}, 1)
 	notify := func() {

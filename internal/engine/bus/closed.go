@@ -5,30 +5,14 @@ import (
 	"fmt"
 
 	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // UntilClosed is a context that ends with ctx, or when the connection is closed permanently. The
 // function must be called; it returns when nothing runs any more.
 func (b *Bus) UntilClosed(ctx context.Context) (context.Context, func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	closed := b.Conn.StatusChanged(nats.CLOSED)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		defer cancel()
-		if b.Conn.IsClosed() {
-			return
-		}
-		select {
-		case <-closed:
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, func() {
-		cancel()
-		<-done
-		b.Conn.RemoveStatusListener(closed)
-	}
+	return natsconn.UntilClosed(ctx, b.Conn)
 }
 
 // ClosedError is the result of an operation that ran until ctx ended or the connection was closed.

@@ -20,7 +20,7 @@ func (v *View) Blocked(ctx context.Context, ordered map[string]bool) (map[string
 	}
 	heads := map[string]ledger.BlockedHeads{}
 	v.mu.Lock()
-	for _, r := range v.records {
+	for _, r := range v.mirror.Data().records {
 		if ordered[r.Subscription] && ledger.Blocks(&r.Record) {
 			if heads[r.Subscription] == nil {
 				heads[r.Subscription] = ledger.BlockedHeads{}

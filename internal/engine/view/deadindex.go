@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/internal/jsx/mirror"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/meshtype"
 )
@@ -16,7 +17,7 @@ import (
 func (v *View) followDead(ctx context.Context) {
 	letters := streamread.Source{JS: v.bus.JS, Stream: v.bus.Names.DeadStream(), Subject: v.bus.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
 	letters.Follow(ctx, streamread.Follower{
-		Every:  viewFresh,
+		Every:  mirror.MaxAge,
 		Failed: func(err error) { bus.LogRare(v.bus.Log, err).Msg("index of dead letters is stale, trying again") },
 		Begin: func() { // another stream has other numbers
 			v.mu.Lock()
@@ -66,6 +67,6 @@ func (v *View) forgetDead(eventID string, seq uint64) {
 func (v *View) Settled(d *meshtype.DeadLetter) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	r, ok := v.records[d.Subscription+"."+d.ID]
+	r, ok := v.mirror.Data().records[d.Subscription+"."+d.ID]
 	return ok && r.Closed() && r.Generation >= d.Generation
 }

@@ -43,7 +43,7 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	tells := map[origin]bool{}
-	for from := range v.origins {
+	for from := range v.mirror.Data().origins {
 		if tap := v.isTapLocked(from.subscription); tap && !f.OwnersOnly || !tap && !slices.Contains(own, from.source) {
 			tells[from] = true
 		}
@@ -55,7 +55,7 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 	var list []*FailureGroup
 	variants := map[*FailureGroup]variantTally{}
 	causes, matches := map[string]cause{}, by.matcher()
-	for _, r := range v.records {
+	for _, r := range v.mirror.Data().records {
 		if r.Status != meshtype.RecordFailed && r.Status != meshtype.RecordSkipped || !tells[origin{r.Subscription, r.Source}] || !recordMatches(f, &r.Record) {
 			continue
 		}
@@ -106,7 +106,7 @@ func (v *View) Fingerprint(d *meshtype.DeadLetter) string {
 
 // failureOf returns a dead letter's record, or a stand-in made from the letter.
 func (v *View) failureOf(d *meshtype.DeadLetter) *viewed {
-	r := v.records[d.Subscription+"."+d.ID]
+	r := v.mirror.Data().records[d.Subscription+"."+d.ID]
 	if r != nil && (r.Status == meshtype.RecordFailed || r.Status == meshtype.RecordSkipped) {
 		r.group(map[string]cause{})
 		return r

@@ -11,7 +11,7 @@ func (v *View) Replays() (map[string]*meshtype.Replays, meshtype.Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	jobs := map[string]*meshtype.Replays{}
-	for key, r := range v.records {
+	for key, r := range v.mirror.Data().records {
 		if r.DecisionID == "" {
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/mirror"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/event"
 )
@@ -13,7 +14,7 @@ import (
 // followRetries keeps the retry limits of all subscriptions up to date until ctx ends.
 func (v *View) followRetries(ctx context.Context) {
 	v.registry.Checkpoints.Source(kv.RetriesKey("*")).Follow(ctx, streamread.Follower{
-		Every: viewFresh,
+		Every: mirror.MaxAge,
 		Failed: func(err error) {
 			bus.LogRare(v.bus.Log, err).Msg("cannot watch the subscriptions' retry limits, retrying")
 		},

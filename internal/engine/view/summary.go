@@ -11,7 +11,7 @@ import (
 func (v *View) Summarize(f meshtype.RecordFilter) ([]meshtype.Summary, meshtype.Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	tally := &v.tally
+	tally := &v.mirror.Data().tally
 	if filtersByRecord(f) {
 		tally = &Tally{}
 		for c := range v.counted(func(r *meshtype.Record) bool { return recordMatches(f, r) }) {
@@ -34,7 +34,7 @@ func filtersByRecord(f meshtype.RecordFilter) bool {
 // counted are the records that match; nil: all.
 func (v *View) counted(matches func(*meshtype.Record) bool) iter.Seq[Counted] {
 	return func(yield func(Counted) bool) {
-		for _, r := range v.records {
+		for _, r := range v.mirror.Data().records {
 			if (matches == nil || matches(&r.Record)) && !yield(r.counted()) {
 				return
 			}

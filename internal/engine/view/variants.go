@@ -82,8 +82,8 @@ func (v *View) candidates(by ErrorFilter) (seqs []uint64, indexed uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	matches, causes := by.matcher(), map[string]cause{}
-	matched := make(map[string]bool, len(v.records)) // by event id; absent without a record
-	for _, r := range v.records {
+	matched := make(map[string]bool, len(v.mirror.Data().records)) // by event id; absent without a record
+	for _, r := range v.mirror.Data().records {
 		if r.Status == meshtype.RecordFailed || r.Status == meshtype.RecordSkipped {
 			r.group(causes)
 			matched[r.EventID] = matched[r.EventID] || matches(r)

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
@@ -18,6 +17,7 @@ import (
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/mirror"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/meshtype"
 )
@@ -34,12 +34,10 @@ type View struct {
 	registry *registry.Registry
 	letters  *deadletter.Store
 
-	mu    sync.Mutex
-	*seen                     // what is shown
-	next  *seen               // what is being read, to be shown once it is whole; nil: nothing
-	asOf  time.Time           // when the view last agreed with the bucket
-	taps  map[string]bool     // the subscriptions that are taps
-	dead  map[string][]uint64 // sequences of dead letters by event id, the oldest first
+	mu     sync.Mutex
+	mirror *mirror.Mirror[seen]
+	taps   map[string]bool     // the subscriptions that are taps
+	dead   map[string][]uint64 // sequences of dead letters by event id, the oldest first
 
 	owners  map[string]string // subscriptions by the consumers that they own
 	retries map[string]int    // by kv.RetriesKey
@@ -73,15 +71,16 @@ func newSeen() *seen {
 
 // New makes a view; it is empty and stale until [View.Run] has read the bucket.
 func New(b *bus.Bus, l *ledger.Ledger, reg *registry.Registry, letters *deadletter.Store) *View {
-	return &View{
+	v := &View{
 		bus: b, ledger: l, registry: reg, letters: letters,
-		seen: newSeen(), dead: map[string][]uint64{}, retries: map[string]int{}, failures: map[string]failureCount{},
+		dead: map[string][]uint64{}, retries: map[string]int{}, failures: map[string]failureCount{},
 	}
+	v.mirror = mirror.New(mirror.Config[seen]{Lock: &v.mu, New: newSeen, Count: (*seen).count})
+	return v
 }
 
-// viewFresh is how long a view may go without a sign of life from the server and still count as
-// fresh.
-const viewFresh = 5 * time.Second
+// count returns the number of messages that the bucket should hold.
+func (s *seen) count() int { return len(s.records) + len(s.others) }
 
 // Run keeps the view up to date until ctx ends. It waits out faults, while the view says that it is stale.
 // It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
@@ -100,13 +99,9 @@ func (v *View) follow(ctx context.Context) {
 	failed := func(err error) {
 		bus.LogFault(v.bus.Log, err).Msg("view of failure records is stale, trying again")
 	}
-	v.ledger.Source(">").Follow(ctx, streamread.Follower{
-		Every: viewFresh / 5, Failed: failed, Take: v.take,
-		Begin: func() {
-			v.mu.Lock()
-			defer v.mu.Unlock()
-			v.next = newSeen()
-		},
+	// Run reports a closed connection.
+	_ = v.mirror.Follow(ctx, v.ledger.Source(">"), streamread.Follower{
+		Failed: failed, Take: v.take,
 		Current: func(at streamread.Moment) {
 			taps, owners, err := v.readTaps(ctx)
 			if err != nil {
@@ -117,15 +112,8 @@ func (v *View) follow(ctx context.Context) {
 			}
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			if v.next != nil {
-				v.seen, v.next = v.next, nil
-			}
-			v.asOf, v.taps, v.owners = at.At, taps, owners
-		},
-		Held: func() int {
-			v.mu.Lock()
-			defer v.mu.Unlock()
-			return len(v.records) + len(v.others)
+			v.mirror.Synced(at)
+			v.taps, v.owners = taps, owners
 		},
 	})
 }
@@ -133,8 +121,8 @@ func (v *View) follow(ctx context.Context) {
 func (v *View) take(msg *streamread.Message) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	old, rec := cmp.Or(v.next, v.seen).take(msg)
-	if v.next == nil {
+	old, rec := v.mirror.Target().take(msg)
+	if !v.mirror.Loading() {
 		v.countFailure(old, rec)
 	}
 	if rec != nil && v.OnFailedAgain != nil && failedSinceDecision(&rec.Record) {
@@ -213,7 +201,7 @@ func (s *seen) countAgain(r *meshtype.Record, n int) {
 func (v *View) FailedAgain(job string) int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.again[job]
+	return v.mirror.Data().again[job]
 }
 
 // Of returns an event's failure record at each subscription that has one, by name.
@@ -221,8 +209,8 @@ func (v *View) Of(eventID string) ([]meshtype.Record, meshtype.Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var list []meshtype.Record
-	for name := range v.names {
-		if r, ok := v.records[name+"."+eventID]; ok {
+	for name := range v.mirror.Data().names {
+		if r, ok := v.mirror.Data().records[name+"."+eventID]; ok {
 			list = append(list, r.Record)
 		}
 	}
@@ -236,7 +224,7 @@ func (v *View) Parked() map[string]int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	parked := map[string]int{}
-	for _, r := range v.records {
+	for _, r := range v.mirror.Data().records {
 		if r.Status == meshtype.RecordFailed && r.NextRetryAt.After(now) {
 			parked[r.Subscription]++
 		}
@@ -245,7 +233,7 @@ func (v *View) Parked() map[string]int {
 }
 
 func (v *View) freshness() meshtype.Freshness {
-	return meshtype.Freshness{AsOf: v.asOf, Stale: time.Since(v.asOf) > viewFresh}
+	return meshtype.Freshness{AsOf: v.mirror.AsOf().At, Stale: v.mirror.Stale()}
 }
 
 func recordMatches(f meshtype.RecordFilter, r *meshtype.Record) bool {
@@ -274,7 +262,7 @@ func (v *View) List(f meshtype.RecordFilter, limit int, cursor string) (page []m
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var found []*viewed
-	for _, r := range v.records {
+	for _, r := range v.mirror.Data().records {
 		if r.revision < below && recordMatches(f, &r.Record) && !(f.OwnersOnly && v.isTapLocked(r.Subscription)) {
 			found = append(found, r)
 		}
@@ -314,7 +302,7 @@ func (v *View) Subscriptions() []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var names []string
-	for from := range v.origins {
+	for from := range v.mirror.Data().origins {
 		names = append(names, from.subscription)
 	}
 	slices.Sort(names)
@@ -326,10 +314,7 @@ func (v *View) Subscriptions() []string {
 func (v *View) Forget(subscription string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for _, s := range []*seen{v.seen, v.next} {
-		if s == nil {
-			continue
-		}
+	for _, s := range []*seen{v.mirror.Data(), v.mirror.Target()} {
 		for key := range s.records {
 			if strings.HasPrefix(key, subscription+".") {
 				s.drop(key)

@@ -15,7 +15,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -126,7 +126,7 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpo
 
 // ServeAPI serves the admin API until ctx ends, the NATS connection closes permanently, or the API fails.
 func ServeAPI(ctx context.Context, m *mesh.Mesh, a *admin.Admin, l net.Listener) error {
-	ctx, stop := m.Engine(sibling.Only).Bus.UntilClosed(ctx)
+	ctx, stop := natsconn.UntilClosed(ctx, m.Conn())
 	defer stop()
 	ctx, end := context.WithCancel(ctx)
 	defer end()
