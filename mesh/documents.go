@@ -19,10 +19,10 @@ type Documents struct {
 }
 
 // Stream is the bucket's.
-func (b Documents) Stream() string { return "KV_" + b.Bucket }
+func (b Documents) Stream() string { return kv.Stream(b.Bucket) }
 
 // Subject is that of a key, or of a pattern of keys.
-func (b Documents) Subject(key string) string { return "$KV." + b.Bucket + "." + key }
+func (b Documents) Subject(key string) string { return kv.Subject(b.Bucket, key) }
 
 // Get returns the document under a key; found is false if the key is missing or deleted.
 func (b Documents) Get(ctx context.Context, key string) (data []byte, revision uint64, found bool, err error) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
@@ -90,8 +91,8 @@ func (b *Backup) Run(ctx context.Context) error {
 	var following sync.WaitGroup
 	defer following.Wait()
 	for _, k := range kinds {
-		documents := k.documents(b.cfg.Mesh)
-		source := streamread.Source{JS: b.cfg.Mesh.JetStream(), Stream: documents.Stream(), Subject: documents.Subject(k.prefix + ">"), HeadersOnly: true}
+		source := kv.Open(b.cfg.Mesh.JetStream(), k.bucket(b.cfg.Mesh.Names)).Source(k.prefix + ">")
+		source.HeadersOnly = true
 		following.Go(func() {
 			source.Follow(ctx, streamread.Follower{Begin: notify, Take: func(*streamread.Message) { notify() }})
 		})

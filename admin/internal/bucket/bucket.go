@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
@@ -30,15 +31,16 @@ func (b Bucket) Remove(ctx context.Context, key string, revision uint64) error {
 
 // Follow watches the keys that match a pattern until ctx ends. set gets each key and its value, or nil for a deleted key.
 func (b Bucket) Follow(ctx context.Context, pattern string, set func(key string, data []byte), f streamread.Follower) {
+	bucket := kv.Open(b.Mesh.JetStream(), b.Bucket)
 	f.Take = func(msg *streamread.Message) {
-		key := strings.TrimPrefix(msg.Subject, b.Subject(""))
+		key := bucket.Key(msg.Subject)
 		if msg.Deleted() {
 			set(key, nil)
 		} else {
 			set(key, msg.Data)
 		}
 	}
-	streamread.Source{JS: b.Mesh.JetStream(), Stream: b.Stream(), Subject: b.Subject(pattern)}.Follow(ctx, f)
+	bucket.Source(pattern).Follow(ctx, f)
 }
 
 // KeyKind returns a key's first segment, for error messages. The rest of the key could identify a caller or a request.

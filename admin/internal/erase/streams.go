@@ -15,6 +15,7 @@ import (
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -134,7 +135,7 @@ func (x *erasure) pendingNotifications(ctx context.Context) (steps []func() erro
 }
 
 func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
-	return x.scan(ctx, streamread.Source{Stream: "KV_" + x.Mesh.Names.CommandsBucket(), Subject: ">"}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
+	return x.scan(ctx, streamread.Source{Stream: kv.Stream(x.Mesh.Names.CommandsBucket()), Subject: ">"}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
 		var c command.Command
 		if json.Unmarshal(msg.Data, &c) != nil || !x.belongsToAggregate(c.ID, "", c.AggregateType, c.AggregateID) {
 			return nil
@@ -149,7 +150,7 @@ func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
 }
 
 func (x *erasure) records(ctx context.Context) ([]func() error, error) {
-	return x.scan(ctx, streamread.Source{Stream: "KV_" + x.Mesh.Names.FailuresBucket(), Subject: ">"}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
+	return x.scan(ctx, streamread.Source{Stream: kv.Stream(x.Mesh.Names.FailuresBucket()), Subject: ">"}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
 		var r mesh.Record
 		if json.Unmarshal(msg.Data, &r) != nil || !x.belongsToAggregate(r.EventID, r.Source, r.AggregateType, r.AggregateID) {
 			return nil

@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
@@ -88,7 +89,7 @@ func (t *Reconciler) createQueue(ctx context.Context, e *endpoints.Endpoint) err
 
 func (t *Reconciler) addRestoreGaps(ctx context.Context, e *endpoints.Endpoint, since time.Time) error {
 	m := t.deps.Mesh
-	bucket, err := m.Open(ctx, "KV_"+m.Names.WebhooksBucket())
+	bucket, err := m.Open(ctx, kv.Stream(m.Names.WebhooksBucket()))
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -34,7 +35,7 @@ type closedRecord struct {
 // recordRetention returns how long to keep the records of settled events: the configured retention, or less while the
 // failure bucket is nearly full.
 func (p *purger) recordRetention(ctx context.Context) (time.Duration, error) {
-	stream, err := p.m.JetStream().Stream(ctx, "KV_"+p.m.Names.FailuresBucket())
+	stream, err := p.m.JetStream().Stream(ctx, kv.Stream(p.m.Names.FailuresBucket()))
 	if err != nil {
 		return 0, fmt.Errorf("read the size of the failure bucket: %w", err)
 	}

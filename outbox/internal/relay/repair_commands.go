@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
@@ -106,7 +107,7 @@ func (k *commandsKeeper) check(ctx context.Context) error {
 		}
 		k.known = &b
 	}
-	stream, err := k.m.JetStream().Stream(ctx, "KV_"+k.m.Names.CommandsBucket())
+	stream, err := k.m.JetStream().Stream(ctx, kv.Stream(k.m.Names.CommandsBucket()))
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return nil // the bucket has not been created yet
 	}
