@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/obs/measure"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -147,7 +148,7 @@ func (s Schema) applyRecords(ctx context.Context, db readcommitted.DB, lock stri
 			codes[i], messages[i] = &r.ErrorCode, new(store.CleanText(r.ErrorMessage))
 		}
 		if !r.NextRetryAt.IsZero() {
-			retryIn[i] = new(store.Milliseconds(r.NextRetryAt.Sub(r.UpdatedAt))) // send a duration, because the record's times come from another clock
+			retryIn[i] = new(measure.Milliseconds(r.NextRetryAt.Sub(r.UpdatedAt))) // send a duration, because the record's times come from another clock
 		}
 	}
 	batch := readcommitted.NewBatch()

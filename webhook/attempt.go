@@ -20,6 +20,7 @@ import (
 	"time"
 	"unicode"
 
+	"jetmesh/internal/clip"
 	"jetmesh/mesh"
 )
 
@@ -297,11 +298,7 @@ func (d *delivery) redact(body []byte) string {
 		}
 		return r
 	}, strings.ToValidUTF8(text, "\ufffd"))
-	text = strings.Join(strings.Fields(text), " ")
-	if len(text) > maxResponseKept {
-		text = strings.ToValidUTF8(text[:maxResponseKept], "") + "…"
-	}
-	return text
+	return clip.Raw(strings.Join(strings.Fields(text), " "), maxResponseKept)
 }
 
 // secretStrings returns the parts of a request that must not be logged, in every encoding in which a receiver may echo

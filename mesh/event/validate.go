@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/clip"
 	"jetmesh/internal/engine/bounds"
 )
 
@@ -172,10 +173,7 @@ func checkHeaders(headers map[string]string) error {
 	var errs []error
 	seen := make(map[string]bool, len(headers))
 	for key, value := range headers {
-		field := "headers." + key
-		if len(key) > 60 {
-			field = "headers." + strings.ToValidUTF8(key[:60], "") + "…"
-		}
+		field := "headers." + clip.Raw(key, 60)
 		lower := strings.ToLower(key)
 		switch {
 		case !validHeaderKey(key):

@@ -97,7 +97,7 @@ func (s *consumerRunner) run(ctx, handling context.Context) {
 			continue
 		}
 		s.durable = nil
-		logFault(s.log, err).Msg("cannot pull command hints, retrying")
+		bus.LogFault(s.log, err).Msg("cannot pull command hints, retrying")
 		retry.Sleep(ctx, time.Second)
 	}
 }
@@ -179,7 +179,7 @@ func (s *consumerRunner) handleHint(handling context.Context, msg jetstream.Msg)
 		s.logAckError(msg.Ack())
 	case err != nil:
 		if handling.Err() == nil {
-			logFault(s.log, err).Str("command_id", id).Msg("a command cannot be claimed, trying again later")
+			bus.LogFault(s.log, err).Str("command_id", id).Msg("a command cannot be claimed, trying again later")
 		}
 		s.logAckError(msg.NakWithDelay(2 * time.Second))
 	case revision == 0:
@@ -243,7 +243,7 @@ func (s *consumerRunner) storeClaim(ctx context.Context, next Command, revision 
 		if err == nil || errors.Is(err, ErrConflict) || !bus.Unreachable(err) || ctx.Err() != nil || now(s.executor.m).After(until) {
 			return stored, err
 		}
-		logFault(s.log, err).Str("command_id", next.ID).Msg("NATS did not confirm the claim on a command, retrying")
+		bus.LogFault(s.log, err).Str("command_id", next.ID).Msg("NATS did not confirm the claim on a command, retrying")
 	}
 }
 

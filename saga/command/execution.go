@@ -13,6 +13,7 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/internal/retry"
@@ -146,7 +147,7 @@ func (e *execution) extend(ctx context.Context) {
 			e.fence()
 		}
 	default:
-		logFault(e.log, err).Msg("the lease of a command cannot be extended, trying again")
+		bus.LogFault(e.log, err).Msg("the lease of a command cannot be extended, trying again")
 	}
 }
 
@@ -211,7 +212,7 @@ func (e *execution) settle(handling context.Context, meters *typeMeters, f *invo
 			return
 		}
 		if b.Pause >= time.Second {
-			logFault(e.log, err).Msg("cannot store the command's result, retrying")
+			bus.LogFault(e.log, err).Msg("cannot store the command's result, retrying")
 		}
 		if b.Wait(handling); handling.Err() == nil {
 			e.runner.logAckError(e.msg.InProgress())

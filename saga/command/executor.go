@@ -188,7 +188,7 @@ func (x *Executor) start(ctx context.Context, by map[string]*consumerRunner) err
 			return err
 		}
 		if b.Pause >= time.Second {
-			logFault(x.log, err).Msg("the executor of commands cannot start yet, trying again")
+			bus.LogFault(x.log, err).Msg("the executor of commands cannot start yet, trying again")
 		}
 	}
 	return nil
@@ -204,7 +204,7 @@ func (x *Executor) logDenied() func(*mesh.PermissionError) bool {
 		}
 		const every = int64(10 * time.Second)
 		if at, before := time.Now().UnixNano(), last.Load(); at-before > every && last.CompareAndSwap(before, at) {
-			logFault(x.log, e).Msg("the NATS user may not ack command hints")
+			bus.LogFault(x.log, e).Msg("the NATS user may not ack command hints")
 		}
 		return true
 	}

@@ -168,7 +168,7 @@ func (t *reporter) run(ctx context.Context) {
 					break
 				}
 				if b.Pause > time.Second {
-					logFault(t.log, err).Msg("cannot report finished commands to their outboxes, retrying")
+					bus.LogFault(t.log, err).Msg("cannot report finished commands to their outboxes, retrying")
 				}
 			}
 			retry.Sleep(ctx, reportPause)

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/mirror"
 	"jetmesh/internal/jsx/natsconn"
@@ -96,13 +97,13 @@ func (w *sweep) run(ctx context.Context) {
 				defer w.mu.Unlock()
 				w.synced = true
 			},
-			Failed: func(err error) { logFault(w.log, err).Msg("cannot watch commands, retrying") },
+			Failed: func(err error) { bus.LogFault(w.log, err).Msg("cannot watch commands, retrying") },
 		})
 	})
 	defer watching.Wait()
 	for range retry.Every(ctx, w.interval) {
 		if err := w.publishHints(ctx); err != nil && ctx.Err() == nil {
-			logFault(w.log, err).Msg("cannot publish hints for waiting commands")
+			bus.LogFault(w.log, err).Msg("cannot publish hints for waiting commands")
 		}
 	}
 }
@@ -206,15 +207,6 @@ func (w *sweep) idle(ctx context.Context, consumer string) (bool, error) {
 		return false, fmt.Errorf("command: look up the executors of %s: %w", consumer, err)
 	}
 	return c.CachedInfo().NumPending == 0, nil
-}
-
-// logFault starts a log entry for an error that will be retried. The level is error if an operator must fix the cause,
-// and warning otherwise.
-func logFault(log zerolog.Logger, err error) *zerolog.Event {
-	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
-		return log.Error().Err(err).Str("subject", denied.Subject)
-	}
-	return logging.Retry(log, err)
 }
 
 // closedError returns the result of Run: an error if the connection was closed permanently, and nil otherwise.

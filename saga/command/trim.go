@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
@@ -45,7 +46,7 @@ const (
 func (t *trimmer) run(ctx context.Context) {
 	for range retry.Every(ctx, t.sweep.interval) {
 		if err := t.trim(ctx); err != nil && ctx.Err() == nil {
-			logFault(t.sweep.log, err).Msg("cannot trim succeeded commands, retrying")
+			bus.LogFault(t.sweep.log, err).Msg("cannot trim succeeded commands, retrying")
 		}
 	}
 }

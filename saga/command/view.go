@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/view"
 	"jetmesh/internal/jsx/mirror"
 	"jetmesh/internal/jsx/streamread"
@@ -81,7 +82,7 @@ func NewView(m *mesh.Mesh, log zerolog.Logger) *View {
 func (v *View) Run(ctx context.Context) error {
 	err := v.mirror.Follow(ctx, v.store.source(), streamread.Follower{
 		Take: v.apply, Current: v.markSynced,
-		Failed: func(err error) { logFault(v.log, err).Msg("view of commands is stale, trying again") },
+		Failed: func(err error) { bus.LogFault(v.log, err).Msg("view of commands is stale, trying again") },
 	})
 	if err != nil {
 		return fmt.Errorf("command: %w", err)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"jetmesh/internal/clip"
 )
 
 // BadConsumer returns why s cannot name a consumer, or "". The reason continues a sentence that begins with the field.
@@ -75,8 +77,5 @@ func HasControl(s string) bool {
 
 // Clip cuts a text to a length in bytes and makes it valid UTF-8, as JSON and Postgres want it.
 func Clip(s string, limit int) string {
-	if len(s) <= limit {
-		return strings.ToValidUTF8(s, "\ufffd")
-	}
-	return strings.ToValidUTF8(s[:limit], "") + "…"
+	return strings.ToValidUTF8(clip.Raw(s, limit), "\ufffd")
 }

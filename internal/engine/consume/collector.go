@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/obs/measure"
 	"jetmesh/internal/obs/version"
 	"jetmesh/mesh/meshtype"
 )
@@ -111,11 +112,11 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		gauge(runningDesc, float64(running), r.sub.Name)
 		gauge(slotsDesc, float64(r.sub.Concurrency), r.sub.Name)
 		if r.order != nil {
-			gauge(activeDesc, oneIf(active), r.sub.Name)
+			gauge(activeDesc, measure.OneIf(active), r.sub.Name)
 		}
 	}
 	s, dead := c.look(pool, runners)
-	gauge(upDesc, oneIf(s.err == nil))
+	gauge(upDesc, measure.OneIf(s.err == nil))
 	if s.err != nil {
 		return
 	}
@@ -145,13 +146,6 @@ func (r *runner) atWork() (running int, active bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.busy + r.abandoned, r.order != nil && r.order.term != nil && r.order.term.Err() == nil
-}
-
-func oneIf(b bool) float64 {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 // look asks the server, unless it was asked a moment ago.

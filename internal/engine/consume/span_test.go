@@ -20,7 +20,7 @@ func idleDelivery() *delivery {
 	}
 }
 
-func measure(ctx context.Context, d *delivery) {
+func measureSpans(ctx context.Context, d *delivery) {
 	d.r.meters.delivery(1)
 	d.startSpan(ctx)
 	d.ran()
@@ -33,7 +33,7 @@ func TestMeasuringWithoutTracingAllocatesNothing(t *testing.T) {
 		t.Fatal("the global provider, which nobody has set, is taken for one")
 	}
 	ctx, d := t.Context(), idleDelivery()
-	if n := testing.AllocsPerRun(1000, func() { measure(ctx, d) }); n != 0 {
+	if n := testing.AllocsPerRun(1000, func() { measureSpans(ctx, d) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
@@ -42,6 +42,6 @@ func BenchmarkMeasuringWithoutTracing(b *testing.B) {
 	ctx, d := b.Context(), idleDelivery()
 	b.ReportAllocs()
 	for b.Loop() {
-		measure(ctx, d)
+		measureSpans(ctx, d)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/obs/measure"
 )
 
 // meters are the counters that only Prometheus sees; [Stats] has the others.
@@ -74,7 +75,7 @@ func (r *Relay) meters() (list []meter) {
 	desc := r.NewDesc
 
 	gauge(desc("jetmesh_outbox_lease_held", "1 if this relay is active, 0 if it is a standby or cannot run."), func() float64 {
-		return oneIf(st.active.Load())
+		return measure.OneIf(st.active.Load())
 	})
 	gauge(desc("jetmesh_outbox_lease_epoch", "Epoch of this relay's current or last lease; 0 if it never held the lease."), func() float64 {
 		return float64(st.epoch.Load())
@@ -99,11 +100,4 @@ func (r *Relay) meters() (list []meter) {
 	count(desc("jetmesh_outbox_stranded_total", "Events stranded by a reset of the outbox's sequence, which the relay found and publishes."), &st.stranded)
 	count(desc("jetmesh_outbox_purged_rows_total", "Rows deleted past their retention."), &st.purged)
 	return list
-}
-
-func oneIf(b bool) float64 {
-	if b {
-		return 1
-	}
-	return 0
 }

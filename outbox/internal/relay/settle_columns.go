@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/obs/measure"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -75,7 +76,7 @@ func (c *settleColumns) set(at int, o *wire.Outcome, instance string) {
 		code, message := store.CleanText(o.Code), store.CleanText(o.Message)
 		c.codes[at], c.messages[at] = &code, &message
 		if !o.Exhausted {
-			ms := store.Milliseconds(o.RetryIn)
+			ms := measure.Milliseconds(o.RetryIn)
 			c.retryIn[at] = &ms
 		}
 	}
@@ -85,7 +86,7 @@ func (c *settleColumns) set(at int, o *wire.Outcome, instance string) {
 		known = len(c.instances)
 		c.instances = append(c.instances, instance)
 	}
-	c.instance[at], c.started[at], c.durations[at] = known+1, o.StartedAt, store.Milliseconds(o.Duration)
+	c.instance[at], c.started[at], c.durations[at] = known+1, o.StartedAt, measure.Milliseconds(o.Duration)
 	c.streamSeqs[at], c.published[at], c.postponed[at] = int64(o.StreamSeq), o.PublishedAt, o.Postponed
 }
 
@@ -162,7 +163,7 @@ func (c *attemptColumns) add(o *wire.Outcome, instance string) {
 	c.ids = append(c.ids, o.EventID)
 	c.generations, c.attempts = append(c.generations, o.Generation), append(c.attempts, o.Attempt)
 	c.instances = append(c.instances, instance)
-	c.started, c.durations = append(c.started, o.StartedAt), append(c.durations, store.Milliseconds(o.Duration))
+	c.started, c.durations = append(c.started, o.StartedAt), append(c.durations, measure.Milliseconds(o.Duration))
 	c.codes, c.messages = append(c.codes, store.CleanText(o.Code)), append(c.messages, store.CleanText(o.Message))
 }
 

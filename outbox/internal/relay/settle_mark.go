@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/obs/measure"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -37,7 +38,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 		generations, done, ids := make([]int, len(chunk)), make([]bool, len(chunk)), make([]string, len(chunk))
 		now := time.Now()
 		for i, row := range chunk {
-			seqs[i], streamSeqs[i], ages[i] = row.seq, int64(row.streamSeq), float64(now.Sub(row.publishedAt))/float64(time.Millisecond)
+			seqs[i], streamSeqs[i], ages[i] = row.seq, int64(row.streamSeq), measure.Milliseconds(now.Sub(row.publishedAt))
 			generations[i], done[i], ids[i] = row.generation, row.unowned != "", row.id
 		}
 		s.highestMarked.Store(max(s.highestMarked.Load(), slices.Max(seqs)))

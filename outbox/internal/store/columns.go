@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-	"time"
 
 	"jetmesh/mesh"
 )
@@ -88,5 +87,3 @@ func SetHeaders(e *mesh.Event, column []byte) error {
 func CleanText(s string) string {
 	return strings.ToValidUTF8(strings.ReplaceAll(s, "\x00", "\uFFFD"), "\uFFFD")
 }
-
-func Milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

@@ -2,10 +2,11 @@ package settings
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"jetmesh/internal/clip"
 )
 
 // usageError marks a mistake in the command line or a setting, as opposed to a failure at run time.
@@ -57,10 +58,4 @@ func (e *rewordedError) Error() string { return e.text }
 func (e *rewordedError) Unwrap() error { return e.err }
 
 // Shorten cuts a user's input to 60 bytes, for quoting in an error.
-func Shorten(text string) string {
-	const maxBytes = 60
-	if len(text) > maxBytes {
-		return strings.ToValidUTF8(text[:maxBytes], "") + "…"
-	}
-	return text
-}
+func Shorten(text string) string { return clip.Raw(text, 60) }
