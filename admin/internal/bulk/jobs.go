@@ -20,7 +20,7 @@ import (
 // A Batch is the body of a bulk request. openapi.yaml lists the fields of each operation.
 type Batch[Filter any] struct {
 	Ids                             []string
-	Seqs                            []int64 // in place of ids, of dead letters
+	Seqs                            []int64 // selects dead letters, which have sequence numbers instead of ids
 	Filter                          *Filter
 	Preview                         string
 	DryRun, ResetRetries            bool
@@ -34,44 +34,52 @@ type (
 	letterBatch  = handler.In[handler.None, Batch[client.DeadLetterFilter]]
 )
 
-// The operations about many.
-
+// ReplayEvents previews or starts a job that replays events.
 func (s *Handlers) ReplayEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.ReplayEvents, r.Body)
 }
 
+// SkipEvents previews or starts a job that skips events.
 func (s *Handlers) SkipEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.SkipEvents, r.Body)
 }
 
+// DispatchEvents previews or starts a job that marks events as handled.
 func (s *Handlers) DispatchEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.DispatchEvents, r.Body)
 }
 
+// FailEvents previews or starts a job that marks events as failed.
 func (s *Handlers) FailEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
 	return s.bulkEvents(ctx, client.FailEvents, r.Body)
 }
 
+// ReplayCommands previews or starts a job that replays commands.
 func (s *Handlers) ReplayCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.ReplayCommands, r.Body)
 }
 
+// SkipCommands previews or starts a job that skips commands.
 func (s *Handlers) SkipCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.SkipCommands, r.Body)
 }
 
+// SucceedCommands previews or starts a job that marks commands as succeeded.
 func (s *Handlers) SucceedCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.SucceedCommands, r.Body)
 }
 
+// FailCommands previews or starts a job that marks commands as failed.
 func (s *Handlers) FailCommands(ctx context.Context, r CommandBatch) (handler.Out, error) {
 	return s.bulkCommands(ctx, client.FailCommands, r.Body)
 }
 
+// ReplayDeadLetters previews or starts a job that replays dead letters.
 func (s *Handlers) ReplayDeadLetters(ctx context.Context, r letterBatch) (handler.Out, error) {
 	return s.bulkDead(ctx, client.ReplayDeadLetters, r.Body)
 }
 
+// DiscardDeadLetters previews or starts a job that deletes dead letters.
 func (s *Handlers) DiscardDeadLetters(ctx context.Context, r letterBatch) (handler.Out, error) {
 	return s.bulkDead(ctx, client.DiscardDeadLetters, r.Body)
 }
@@ -92,7 +100,8 @@ func (s *Handlers) bulkDead(ctx context.Context, kind client.JobKind, b *Batch[c
 	})
 }
 
-// handleBatch answers with a preview or a job. list is the field that names targets one by one.
+// handleBatch responds to a bulk request with a preview or a new job. list is the name of the body field that lists
+// targets: "ids" or "seqs".
 func handleBatch[F any](ctx context.Context, s *Handlers, kind client.JobKind, list string, b *Batch[F], selectTargets func() (jobs.Selection, error)) (handler.Out, error) {
 	if err := checkOneSelector(list, len(b.Ids)+len(b.Seqs), b.Filter != nil, b.Preview); err != nil {
 		return handler.Out{}, err
@@ -112,13 +121,13 @@ func handleBatch[F any](ctx context.Context, s *Handlers, kind client.JobKind, l
 func (s *Handlers) JobOf(doc jobs.Job) client.Job {
 	state := doc.State
 	switch {
-	case doc.Canceled: // it ends in a moment
+	case doc.Canceled: // the worker stops after its current step
 		state = jobs.StateCanceled
 	case doc.Paused && !doc.Finished():
 		state = jobs.StatePaused
 	}
 	again := 0
-	if doc.IsReplay() { // others run nothing
+	if doc.IsReplay() { // only replayed targets can fail again
 		again = s.Failures.FailedAgain(doc.ID)
 	}
 	return client.Job{
@@ -129,7 +138,7 @@ func (s *Handlers) JobOf(doc jobs.Job) client.Job {
 	}
 }
 
-// ListJobs answers the operation.
+// ListJobs returns a page of jobs, newest first.
 func (s *Handlers) ListJobs(ctx context.Context, r handler.In[client.ListJobsParams, handler.None]) (handler.Out, error) {
 	docs, err := s.Jobs.List(ctx)
 	if err != nil {
@@ -158,10 +167,10 @@ func (s *Handlers) ListJobs(ctx context.Context, r handler.In[client.ListJobsPar
 	return handler.Out{Body: client.JobPage{Items: s.jobsOf(ctx, page), NextCursor: next}}, nil
 }
 
-// sortKey grows with the job's place from the end of the list.
+// sortKey orders jobs by creation time and id. It is also the content of a page's cursor.
 func sortKey(doc jobs.Job) string { return doc.CreatedAt.Format("20060102150405.000000000") + doc.ID }
 
-// GetJob answers the operation.
+// GetJob returns a job with its progress and its refused targets.
 func (s *Handlers) GetJob(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	doc, revision, err := s.Jobs.Load(ctx, r.Id)
 	if err != nil {
@@ -178,17 +187,17 @@ func (s *Handlers) GetJob(ctx context.Context, r handler.In[handler.None, handle
 	return handler.Out{ETag: handler.ETag(strconv.FormatUint(revision, 10)), Body: body}, nil
 }
 
-// CancelJob answers the operation.
+// CancelJob ends a job after its current step.
 func (s *Handlers) CancelJob(ctx context.Context, r handler.In[client.CancelJobParams, client.Action]) (handler.Out, error) {
 	return s.changeJob(ctx, r.Id, s.Jobs.Cancel)
 }
 
-// PauseJob answers the operation.
+// PauseJob pauses a job after its current step.
 func (s *Handlers) PauseJob(ctx context.Context, r handler.In[client.PauseJobParams, client.Action]) (handler.Out, error) {
 	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (jobs.Job, error) { return s.Jobs.Pause(ctx, id, true) })
 }
 
-// ResumeJob answers the operation.
+// ResumeJob continues a paused job.
 func (s *Handlers) ResumeJob(ctx context.Context, r handler.In[client.ResumeJobParams, client.Action]) (handler.Out, error) {
 	return s.changeJob(ctx, r.Id, func(ctx context.Context, id string) (jobs.Job, error) { return s.Jobs.Pause(ctx, id, false) })
 }
@@ -206,13 +215,14 @@ func (s *Handlers) changeJob(ctx context.Context, id string, change func(context
 	return handler.Out{Body: s.jobsOf(ctx, []jobs.Job{doc})[0]}, nil
 }
 
-// Options holds a bulk request's selection fields other than its list and filter.
+// Options holds a bulk request's fields dryRun and preview.
 type Options struct {
 	DryRun  bool
 	Preview string
 }
 
-// checkOneSelector refuses a request that names its targets in no way, or in several.
+// checkOneSelector returns an error unless a request selects its targets in exactly one way: by list, filter or
+// preview.
 func checkOneSelector(list string, given int, filter bool, preview string) error {
 	ways := 0
 	for _, way := range []bool{given > 0, filter, preview != ""} {
@@ -226,7 +236,8 @@ func checkOneSelector(list string, given int, filter bool, preview string) error
 	return nil
 }
 
-// Start answers a bulk request: with a preview, or 202 with the job and where it is. Where it names a preview, selected is not needed.
+// Start returns a preview for a dry run. Otherwise it creates the job, and returns it with status 202 and its location.
+// selected is ignored if the request names a preview.
 func (s *Handlers) Start(ctx context.Context, doc jobs.Job, ask Options, selected jobs.Selection) (handler.Out, error) {
 	doc.By, doc.TokenID = access.ActorOf(ctx).Name, access.ActorOf(ctx).TokenID
 	var own bucket.OutboxID

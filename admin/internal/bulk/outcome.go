@@ -19,7 +19,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-// replayStates reads each view at most once for a request.
+// replayStates reads the outcomes of replays from the event and command views, at most once per request.
 type replayStates struct {
 	events, commands func() (map[string]*mesh.Replays, mesh.Freshness)
 }
@@ -41,7 +41,7 @@ func (s *Handlers) outcomeOf(ctx context.Context, doc jobs.Job, states replaySta
 	now := cmp.Or(jobs[doc.ID], &mesh.Replays{})
 	pending = now.Pending
 	if viewedAt := s.Mesh.Now().Add(-time.Since(fresh.AsOf)); !doc.Finished() || viewedAt.Before(doc.FinishedAt) {
-		pending += max(doc.Replayed-now.Seen, 0) // the view may lack their records
+		pending += max(doc.Replayed-now.Seen, 0) // the view may not have the records of the latest replays yet
 	}
 	return s.Jobs.FailedAgain(ctx, doc, now.Failed), pending
 }
@@ -56,7 +56,7 @@ func (s *Handlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job {
 			list[i].FailedAgain = commandsFailing()[docs[i].ID]
 		}
 		list[i].FailedAgainTotal, list[i].Pending = len(failed), pending
-		if !docs[i].Finished() { // its stored progress lags behind the outcomes
+		if !docs[i].Finished() { // a running job's stored progress lags behind the outcomes
 			list[i].Done = min(max(list[i].Done, len(failed)+pending+docs[i].Refused), docs[i].Total)
 		}
 		return nil
@@ -64,7 +64,7 @@ func (s *Handlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job {
 	return list
 }
 
-// ListFailedAgain answers the operation.
+// ListFailedAgain returns a page of the events or commands that failed after a job replayed them.
 func (s *Handlers) ListFailedAgain(ctx context.Context, r handler.In[client.ListFailedAgainParams, handler.None]) (handler.Out, error) {
 	doc, _, err := s.Jobs.Load(ctx, r.Id)
 	if err != nil {
@@ -87,7 +87,8 @@ func (s *Handlers) ListFailedAgain(ctx context.Context, r handler.In[client.List
 	return handler.Out{Body: page}, err
 }
 
-// failedAgainItem adds a target's present state, if that is still kept and the token may view it.
+// failedAgainItem describes a target that failed again. It includes the target's current state if that is still stored
+// and the caller may view it.
 func (s *Handlers) failedAgainItem(ctx context.Context, key string) (client.FailedAgain, error) {
 	actor := access.ActorOf(ctx)
 	subscription, id, isEvent := strings.Cut(key, ".")

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	maxExamined    = 10_000 // targets are looked at one by one; of the others nothing is said
+	maxExamined    = 10_000 // targets that a preview checks for refusals; the rest are only counted
 	examineBatch   = 1000
-	ExamineTimeout = 4 * time.Second // at most
-	examineMargin  = 3 * time.Second // of the request's time, for a step that has begun
+	ExamineTimeout = 4 * time.Second // time that a preview spends on these checks
+	examineMargin  = 3 * time.Second // no batch starts this close to the request's deadline
 )
 
 // preview counts a job's targets, and reports which would be refused now.
@@ -63,11 +63,11 @@ func (s *Handlers) preview(ctx context.Context, doc jobs.Job, selected jobs.Sele
 	return p, nil
 }
 
-// refusals says which targets would be refused now, and why.
+// refusals returns, for each target, the error with which a job of the given kind would refuse it now, or nil.
 func (s *Handlers) refusals(ctx context.Context, of string, targets []jobs.Target) ([]error, error) {
 	errs := make([]error, len(targets))
 	switch kind := jobs.Kinds[client.JobKind(of)]; {
-	case of == string(client.ReplayWebhooks): // takes an event in any state
+	case of == string(client.ReplayWebhooks): // a webhook replay accepts events in any state
 	case kind.Event != "":
 		list := make([]outbox.Target, len(targets))
 		for i, t := range targets {

@@ -19,7 +19,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-// selectEvents yields the events that a request for an operation means.
+// selectEvents selects the targets of a bulk operation on events, by ids or by filter.
 func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (jobs.Selection, error) {
 	may := access.MissingForConsumer(ctx)
 	of := func(c outbox.Selected) jobs.Target {
@@ -51,7 +51,7 @@ func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f 
 	}, nil
 }
 
-// compareSeq orders ascending. 0 means unknown and comes last.
+// compareSeq sorts sequence numbers in ascending order. 0 means unknown and comes last.
 func compareSeq(a, b int64) int {
 	switch {
 	case a == b:
@@ -62,7 +62,7 @@ func compareSeq(a, b int64) int {
 	return 1
 }
 
-// selectDead yields the dead letters that a request means.
+// selectDead selects the targets of a bulk operation on dead letters, by sequence numbers or by filter.
 func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (jobs.Selection, error) {
 	may := access.MissingForConsumer(ctx)
 	of := func(d *mesh.DeadLetter) jobs.Target {
@@ -98,7 +98,7 @@ func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f 
 	return jobs.FixedSelection(targets), err
 }
 
-// selectCommands yields the commands that a request for an operation means.
+// selectCommands selects the targets of a bulk operation on commands, by ids or by filter.
 func (s *Handlers) selectCommands(ctx context.Context, op string, ids []string, f *client.CommandFilter) (jobs.Selection, error) {
 	if f == nil {
 		ids = jobs.Unique(ids)
@@ -130,7 +130,7 @@ func (s *Handlers) selectCommands(ctx context.Context, op string, ids []string, 
 	}
 	list, fresh := s.CommandView.Choose(filter, func(c *command.Command) bool { return command.Allows(op, c.Status) })
 	if fresh.Stale {
-		return nil, problem.ErrUnavailable // or it would be a set of some time ago
+		return nil, problem.ErrUnavailable // a stale view would select outdated targets
 	}
 	return func(take func(jobs.Target) error) error {
 		for _, c := range list {
@@ -142,7 +142,7 @@ func (s *Handlers) selectCommands(ctx context.Context, op string, ids []string, 
 	}, nil
 }
 
-// filterWords names the fields of bulk filters, in the order in which they are told.
+// filterWords pairs each field of a bulk filter with its label, in the order in which describeFilter lists them.
 var filterWords = [][2]string{
 	{"eventType", "type"}, {"commandType", "type"}, {"consumer", "consumer"}, {"subscription", "subscription"}, {"variant", "variant"},
 	{"errorText", "error contains"}, {"errorCode", "error code"}, {"status", "status"}, {"aggregateType", "aggregate type"}, {"aggregateId", "aggregate"},
@@ -150,7 +150,7 @@ var filterWords = [][2]string{
 	{"fingerprint", "group"},
 }
 
-// describeFilter is a bulk filter in words: "type payout.send, variant 503, exhausted".
+// describeFilter describes a bulk filter in words, such as "type payout.send, variant 503, exhausted".
 func describeFilter(filter any) string {
 	var fields map[string]any
 	if data, err := json.Marshal(filter); err != nil || json.Unmarshal(data, &fields) != nil {

@@ -7,11 +7,11 @@ import (
 	"jetmesh/admin/internal/problem"
 )
 
-// ETag is the ETag of a record at a version, which holds letters, digits and . - _ only.
+// ETag returns the ETag for a record's version. A version may contain only letters, digits, ".", "-" and "_".
 func ETag(version string) string { return `"` + version + `"` }
 
-// CheckMatch refuses an action on a record that is not at the version its If-Match names any more. An If-Match that is
-// empty or * matches every version; a list matches if one of its tags does.
+// CheckMatch returns [problem.ErrPrecondition] if an If-Match header does not match a record's version. An empty header
+// or * matches every version. A list matches if one of its tags does.
 func CheckMatch(ifMatch, version string) error {
 	if ifMatch == "" {
 		return nil

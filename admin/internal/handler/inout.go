@@ -7,18 +7,18 @@ import (
 	"github.com/gofiber/fiber/v2"
 )
 
-// In is an operation's input, already authorised and validated.
+// In is a handler's input, already authorized and validated.
 type In[Params, Body any] struct {
-	Id     string // Id, Seq and Name stand in the path
+	Id     string // Id, Seq and Name are path parameters
 	Seq    int64
 	Name   string
-	Params Params // the query and the headers
+	Params Params // query parameters and headers
 	Body   *Body  // never nil
 }
 
 type None struct{}
 
-// Out is an operation's answer.
+// Out is a handler's response.
 type Out struct {
 	Status         int // default 200
 	ETag, Location string
@@ -26,7 +26,8 @@ type Out struct {
 	Body           any
 }
 
-// TimeLeft is the time until a request's deadline. An operation that is called without HTTP may have none.
+// TimeLeft returns the time until a request's deadline. It returns a minute if there is none, as in a call without
+// HTTP.
 func TimeLeft(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		return time.Until(deadline)

@@ -7,7 +7,7 @@ import (
 	"jetmesh/admin/client"
 )
 
-const OutboxKey = "outbox." // and the outbox's id, in the bucket mesh-admin
+const OutboxKey = "outbox." // followed by an outbox's id, this is the key of its registration in the bucket
 
 // Outboxes lists the outboxes that have an admin server.
 func (s *Deps) Outboxes(ctx context.Context) ([]client.Outbox, error) {

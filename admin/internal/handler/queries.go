@@ -9,7 +9,7 @@ import (
 	"jetmesh/internal/engine/hookqueue"
 )
 
-// OwnSources are the source ids of the own outbox, the present one first.
+// OwnSources returns the source ids of this server's outbox, the current one first.
 func (s *Deps) OwnSources(ctx context.Context) ([]string, error) {
 	state, err := s.Schema.State(ctx, s.DB)
 	if err != nil {
@@ -19,7 +19,9 @@ func (s *Deps) OwnSources(ctx context.Context) ([]string, error) {
 	return append([]string{state.Source}, sources.Former...), err
 }
 
-// QueueBacklog counts the events in and beyond one queue, or all for "*". Endpoints can be seen and mended without it; doctor reports a missing stream.
+// QueueBacklog counts the events that wait for one webhook queue, or for each queue if the name is "*". The counts
+// include events that overflowed the queue. Errors are only logged, so that operators can still view and repair
+// endpoints; doctor reports a missing stream.
 func (s *Deps) QueueBacklog(ctx context.Context, queue string) map[string]int {
 	waiting, err := hookqueue.Of(s.Mesh).Waiting(ctx, queue)
 	if err != nil {
@@ -28,7 +30,8 @@ func (s *Deps) QueueBacklog(ctx context.Context, queue string) map[string]int {
 	return waiting
 }
 
-// HiddenFromSearch ends a search of errors at the first hidden value, since hits would reveal it letter by letter.
+// HiddenFromSearch returns a pattern for the start of a hidden value in an error text, or nil if no fields are hidden.
+// A search ignores the text from there on, because its results would reveal the value letter by letter.
 func (s *Deps) HiddenFromSearch() *regexp.Regexp {
 	if len(s.Console.HiddenFields) == 0 {
 		return nil

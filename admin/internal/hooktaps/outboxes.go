@@ -12,14 +12,14 @@ import (
 	"jetmesh/mesh"
 )
 
-// A gap of a tap does not say whose events were lost, and the first refill closes it. So the admin server that finds a gap first hands
-// it to the other outboxes, under refill.<outbox>.<digest> in the bucket mesh-admin.
+// A tap's gap does not say which outbox's events were lost, and the first refill closes it. So the admin server that
+// finds a gap first shares it with the other outboxes, under refill.<outbox>.<digest> in the bucket mesh-admin.
 const (
 	SharedGapKey = "refill."
 	sharedGapTTL = 7 * 24 * time.Hour
 )
 
-// A sharedGap is the document under SharedGapKey.
+// A sharedGap is a gap that one outbox has stored for another, under SharedGapKey.
 type sharedGap struct {
 	Subscription string        `json:"subscription"`
 	Gap          hookqueue.Gap `json:"gap"`
@@ -27,7 +27,7 @@ type sharedGap struct {
 
 var errUnadopted = errors.New("admin: the database is a copy that was not adopted, and may lack events of its original")
 
-// servedOutboxes are the source ids of the outboxes that have an admin server, this one first.
+// servedOutboxes returns the source ids of the outboxes that have an admin server, this one first.
 func (t *Reconciler) servedOutboxes(ctx context.Context) ([]string, error) {
 	own, err := t.refillableSources(ctx)
 	if err != nil {
@@ -43,7 +43,7 @@ func (t *Reconciler) servedOutboxes(ctx context.Context) ([]string, error) {
 	return sources, err
 }
 
-// refillableSources are the ids whose gaps this server may close.
+// refillableSources returns the source ids whose gaps this server may close. It fails for an unadopted copy.
 func (t *Reconciler) refillableSources(ctx context.Context) ([]string, error) {
 	id, err := t.deps.Outbox.Read(ctx)
 	if err != nil {
@@ -64,7 +64,7 @@ func (t *Reconciler) addQueueGap(ctx context.Context, queue string, gap hookqueu
 	return err
 }
 
-// shareGap leaves a tap's gap for the other outboxes.
+// shareGap stores a tap's gap for each of the other outboxes to refill.
 func (t *Reconciler) shareGap(ctx context.Context, tap string, gap hookqueue.Gap) error {
 	sources, err := t.servedOutboxes(ctx)
 	if err != nil {
@@ -76,7 +76,7 @@ func (t *Reconciler) shareGap(ctx context.Context, tap string, gap hookqueue.Gap
 			return err
 		}
 		_, err = t.deps.Bucket.Put(ctx, SharedGapKey+gap.Source+"."+bucket.Digest(string(data)), data, 0, sharedGapTTL)
-		if err != nil && !errors.Is(err, mesh.ErrConflict) { // handed on before
+		if err != nil && !errors.Is(err, mesh.ErrConflict) { // a conflict means that the gap was already shared
 			return err
 		}
 	}
@@ -105,7 +105,7 @@ func (t *Reconciler) refillSharedGaps(ctx context.Context, hasQueue func(string)
 			continue
 		}
 		var failed error
-		if hasQueue(h.Subscription) { // the endpoint has moved meanwhile
+		if hasQueue(h.Subscription) { // the endpoint has moved from its tap to a queue
 			failed = hookqueue.Of(t.deps.Mesh).AddGap(ctx, h.Subscription, h.Gap)
 		} else {
 			failed = t.refillTap(ctx, h.Subscription, h.Gap)

@@ -15,13 +15,13 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// An eventSelection chooses among the events of a consumer.
+// An eventSelection filters a consumer's events by headers and type.
 type eventSelection struct {
-	Headers map[string]string // that an event must have, with these values
+	Headers map[string]string // an event must have all these headers, with these values
 	Type    func(string) bool // reports whether an event type is wanted
 }
 
-// A row that is still pending may have been published: the relay notes that later.
+// periodRows includes pending rows, because the relay marks a row as published only after it has published it.
 const periodRows = `
 select id::text, seq, event_type from {{schema}}.outbox
 where consumer = $1 and seq > $2 and created_at < $4
@@ -37,13 +37,14 @@ type periodRow struct {
 	Type string
 }
 
-// EachWritten calls fn with the id of every selected event of a consumer that was written from one time up to, and without, another; the
-// oldest first. Events that an operator kept from being published are left out.
+// EachWritten calls fn, oldest first, with the id of each selected event of a consumer that was written in [from, to).
+// It leaves out events that an operator kept from being published.
 func EachWritten(ctx context.Context, o outbox.Operator, consumer string, from, to time.Time, s eventSelection, fn func(id string) error) error {
 	return eachRowInPeriod(ctx, o, hookqueue.Gap{Consumer: consumer, Since: from, Until: to}, false, s, func(r periodRow) error { return fn(r.ID) })
 }
 
-// eachRowInPeriod goes through the rows that were written in a period, or else that may have been published in it.
+// eachRowInPeriod calls fn for each selected row that was written in a period. If published is set, it selects the rows
+// that may have been published in the period instead.
 func eachRowInPeriod(ctx context.Context, o outbox.Operator, p hookqueue.Gap, published bool, s eventSelection, fn func(periodRow) error) error {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
 	if err := o.Schema.Check(); err != nil {
@@ -76,14 +77,14 @@ func eachRowInPeriod(ctx context.Context, o outbox.Operator, p hookqueue.Gap, pu
 	}
 }
 
-// gapSkew is how far the clocks of Postgres and NATS may be apart. Events that are this close to a gap may be sent twice.
+// gapSkew is the assumed clock skew between Postgres and NATS. Events this close to a gap may be sent twice.
 const gapSkew = 2 * time.Second
 
 var errQueueLimit = errors.New("the queue has no more room")
 
-// refillQueue stores up to most selected events of a gap in their queue, and notes how far it got. It does nothing before the gap's time has
-// passed. The gap must be of this outbox.
-func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookqueue.Gap, s eventSelection, most int) (done outbox.Refilled, err error) {
+// refillQueue adds up to limit selected events of a gap to their queue, and records its progress. It does nothing until
+// the gap's period has ended. The gap must belong to this outbox.
+func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookqueue.Gap, s eventSelection, limit int) (done outbox.Refilled, err error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
 	wide := gap
 	wide.Since, wide.Until = gap.Since.Add(-gapSkew), gap.Until.Add(gapSkew)
@@ -91,7 +92,7 @@ func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookq
 		return done, nil
 	}
 	err = eachRowInPeriod(ctx, o, wide, true, s, func(r periodRow) error {
-		if done.Published >= most {
+		if done.Published >= limit {
 			return errQueueLimit
 		}
 		row, _, err := o.Schema.Get(ctx, o.DB, r.ID)
@@ -102,7 +103,8 @@ func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookq
 			return err
 		default:
 			row.Source = gap.Source
-			// A server may remember the id of a message that it refused, and take the next try for a duplicate.
+			// NATS may remember the id of a message that it refused, and drop the retry as a duplicate. So the id
+			// changes with each refusal.
 			if err := hookqueue.Of(o.Mesh).Enqueue(ctx, queue, row.Event, fmt.Sprintf("#gap%d", gap.Refusals)); err != nil {
 				return err
 			}

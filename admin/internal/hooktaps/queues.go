@@ -15,7 +15,8 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// movable returns whether an endpoint's tap may become a queue now: some process delivers queues, and nobody has paused the tap.
+// movable returns a function that reports whether an endpoint's tap may become a queue now. That requires a running
+// process that delivers queues, and a tap that is not paused.
 func (t *Reconciler) movable(ctx context.Context, list []*endpoints.Endpoint) (func(*mesh.SubscriptionState) bool, error) {
 	never := func(*mesh.SubscriptionState) bool { return false }
 	if !slices.ContainsFunc(list, func(e *endpoints.Endpoint) bool { return !e.Queued() && !e.Owner }) {
@@ -32,7 +33,7 @@ func (t *Reconciler) movable(ctx context.Context, list []*endpoints.Endpoint) (f
 	return func(tap *mesh.SubscriptionState) bool { return tap.Kind == mesh.KindTap && !tap.Durable.Paused }, nil
 }
 
-// finishMove takes the next step from an endpoint's tap to its queue. The queue inherits the tap's gaps.
+// finishMove performs the next step of an endpoint's move from its tap to its queue. The queue inherits the tap's gaps.
 func (t *Reconciler) finishMove(ctx context.Context, e *endpoints.Endpoint, tap *mesh.SubscriptionState) error {
 	if tap == nil || tap.Name == "" {
 		return nil
@@ -72,8 +73,8 @@ func (t *Reconciler) InheritGap(ctx context.Context, e *endpoints.Endpoint, gap 
 	return nil
 }
 
-// createQueue makes an endpoint's missing queue. An endpoint that is older than the stream of events was restored after a lost store. The
-// router has passed it over until then, so that time becomes a gap.
+// createQueue creates an endpoint's missing queue. An endpoint that is older than the events stream was restored after
+// JetStream lost its store. The router skipped it until the restore, so that period becomes a gap.
 func (t *Reconciler) createQueue(ctx context.Context, e *endpoints.Endpoint) error {
 	events, err := t.deps.Mesh.Events(ctx)
 	if err != nil {
@@ -108,7 +109,7 @@ func (t *Reconciler) addRestoreGaps(ctx context.Context, e *endpoints.Endpoint, 
 
 const refillInterval = 3 * time.Second
 
-// RefillQueues brings the events of this outbox that found their queue full, until ctx ends.
+// RefillQueues runs until ctx ends. It enqueues this outbox's events that were left out because their queue was full.
 func (t *Reconciler) RefillQueues(ctx context.Context) error {
 	for tick := time.Tick(refillInterval); ; {
 		select {
@@ -117,12 +118,12 @@ func (t *Reconciler) RefillQueues(ctx context.Context) error {
 		case <-tick:
 		}
 		if err := t.refillGaps(ctx); err != nil && ctx.Err() == nil {
-			t.log.Debug().Err(err).Msg("refill the queues of webhook endpoints") // doctor shows the gaps that stay
+			t.log.Debug().Err(err).Msg("refill the queues of webhook endpoints") // doctor reports gaps that persist
 		}
 	}
 }
 
-// refillGaps works on the oldest gap of each queue that is at least half empty.
+// refillGaps refills this outbox's oldest gap in each queue that is at least half empty.
 func (t *Reconciler) refillGaps(ctx context.Context) error {
 	m := t.deps.Mesh
 	all, err := hookqueue.Of(m).Gaps(ctx)
@@ -133,7 +134,7 @@ func (t *Reconciler) refillGaps(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := m.Events(ctx); err != nil { // sets the clock
+	if _, err := m.Events(ctx); err != nil { // also syncs m.Now with the NATS server's clock
 		return err
 	}
 	depths, err := hookqueue.Of(m).Depths(ctx, "*")

@@ -16,8 +16,9 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// Reconciler maintains the taps of webhook endpoints that operators created. It refills from the outbox the events that were
-// trimmed while an endpoint was disabled, unreachable or never served. It also deletes the taps of removed endpoints.
+// A Reconciler maintains the taps of webhook endpoints that operators created. It refills from the outbox the events
+// that were trimmed while an endpoint was disabled, unreachable or never served. It also deletes the taps of removed
+// endpoints.
 type Reconciler struct {
 	deps *handler.Deps
 	log  zerolog.Logger
@@ -28,10 +29,10 @@ func NewReconciler(d *handler.Deps, log zerolog.Logger) *Reconciler { return &Re
 // reconcileInterval bounds how long an enabled endpoint waits for a refill.
 const reconcileInterval = 15 * time.Second
 
-// ClockSkew is how far the clocks of Postgres and NATS may be apart. Events that are that close to a gap are sent again.
+// ClockSkew is the assumed clock skew between Postgres and NATS. Events this close to a gap are sent again.
 const ClockSkew = 2 * time.Second
 
-// Run looks until ctx ends.
+// Run calls Reconcile every reconcileInterval until ctx ends.
 func (t *Reconciler) Run(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, reconcileInterval) {
 		if err := t.Reconcile(ctx); err != nil && ctx.Err() == nil {
@@ -68,7 +69,7 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 			taps[st.Subscription] = new(mesh.SubscriptionState)
 		}
 	}
-	for _, name := range slices.AppendSeq(t.deps.Failures.Subscriptions(), maps.Keys(queues)) { // a request may have failed after its endpoint was removed
+	for _, name := range slices.AppendSeq(t.deps.Failures.Subscriptions(), maps.Keys(queues)) { // a delivery may have left a failure record after its endpoint was removed
 		if taps[name] == nil {
 			taps[name] = new(mesh.SubscriptionState)
 		}
@@ -122,10 +123,11 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// remove deletes a tap with its failures and the log of its requests. It is refused while a process runs the tap; then the next look does it.
+// remove deletes a tap with its failure records and its delivery log. It fails while a process still runs the tap, and
+// the next Reconcile tries again.
 func (t *Reconciler) remove(ctx context.Context, tap string, queued bool) error {
 	id, _ := endpoints.IDOf(tap)
-	if _, err := t.deps.Endpoints.Get(ctx, id); !errors.Is(err, endpoints.ErrNotFound) { // a list may lack one; its place would be lost
+	if _, err := t.deps.Endpoints.Get(ctx, id); !errors.Is(err, endpoints.ErrNotFound) { // confirm the removal: the list may be stale, and the tap's position cannot be restored
 		return err
 	}
 	if queued {

@@ -10,7 +10,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// A StateError refuses to cancel or pause a job that has ended.
+// A StateError means that a job cannot be cancelled, paused or resumed because it has ended.
 type StateError struct{ op, id, State string }
 
 func (e *StateError) Error() string {
@@ -20,7 +20,7 @@ func (e *StateError) Error() string {
 // Cancel ends a job after its current step.
 func (j *Runner) Cancel(ctx context.Context, id string) (Job, error) {
 	doc, err := j.change(ctx, "cancel", id, func(doc *Job) bool {
-		// If the holder has died, the job's outbox may have no other server that would end the job.
+		// If the job has no live holder, end it here: its outbox may have no other server that would do so.
 		now := j.Bucket.Mesh.Now().UTC()
 		held := doc.Holder != "" && now.Sub(doc.UpdatedAt) < upkeep.JobStalledAfter
 		if doc.Canceled && held {
@@ -55,7 +55,7 @@ func (j *Runner) Pause(ctx context.Context, id string, paused bool) (Job, error)
 	return doc, err
 }
 
-// StartedBy reports whether a token began a job.
+// StartedBy reports whether a token started a job.
 func (j *Runner) StartedBy(ctx context.Context, id, tokenID string) (bool, error) {
 	doc, _, err := j.Load(ctx, id)
 	if errors.Is(err, problem.ErrNotFound) {

@@ -9,46 +9,46 @@ import (
 	"jetmesh/internal/engine/upkeep"
 )
 
-// A Job is the document under job.<id>.
+// A Job holds a bulk action's settings and progress. It is stored under job.<id>.
 type Job struct {
 	ID           string    `json:"id"`
 	Kind         string    `json:"kind"`
 	State        string    `json:"state"`
-	Outbox       string    `json:"outbox,omitempty"` // see OutboxID; "": the job needs no database, or is of an earlier release
+	Outbox       string    `json:"outbox,omitempty"` // see bucket.OutboxID; "" if the job needs no database or is from an earlier release
 	OutboxName   string    `json:"outboxName,omitempty"`
 	By           string    `json:"by,omitempty"`
-	TokenID      string    `json:"tokenId,omitempty"` // that asked for it: the job ends when it is revoked
-	Tenant       string    `json:"tenant,omitempty"`  // of that token
+	TokenID      string    `json:"tokenId,omitempty"` // the token that started the job; revoking it cancels the job
+	Tenant       string    `json:"tenant,omitempty"`  // that token's tenant
 	Reason       string    `json:"reason,omitempty"`
-	Selection    string    `json:"selection,omitempty"` // its filter in words
+	Selection    string    `json:"selection,omitempty"` // the job's filter, described in words
 	ResetRetries bool      `json:"resetRetries,omitempty"`
 	ErrorCode    string    `json:"errorCode,omitempty"` // for targets that the job marks failed
 	ErrorMessage string    `json:"errorMessage,omitempty"`
 	PerSecond    int       `json:"perSecond,omitempty"`
-	Ready        bool      `json:"ready,omitempty"` // its set is complete
+	Ready        bool      `json:"ready,omitempty"` // all targets are stored
 	Canceled     bool      `json:"cancelled,omitempty"`
 	Paused       bool      `json:"paused,omitempty"`
-	CanPause     bool      `json:"canPause,omitempty"` // jobs of the first release cannot
+	CanPause     bool      `json:"canPause,omitempty"` // false for jobs of the first release
 	Total        int       `json:"total"`
 	Chunks       int       `json:"chunks"`
-	Next         int       `json:"next"` // chunk
-	Done         int       `json:"done"` // in the chunks before
+	Next         int       `json:"next"` // index of the next chunk to process
+	Done         int       `json:"done"` // targets done in the chunks before Next
 	Replayed     int       `json:"replayed"`
 	Refused      int       `json:"refused"`
-	RefusedIn    []int     `json:"refusedIn,omitempty"` // chunks, as many as an answer needs
+	RefusedIn    []int     `json:"refusedIn,omitempty"` // indexes of the chunks that hold the first MaxRefusals refusals
 	Partly       int       `json:"partly,omitempty"`    // targets done in the current chunk
 	Holder       string    `json:"holder,omitempty"`
 	CreatedAt    time.Time `json:"createdAt"`
 	UpdatedAt    time.Time `json:"updatedAt"`
 	FinishedAt   time.Time `json:"finishedAt,omitzero"`
-	FailingSince time.Time `json:"failingSince,omitzero"` // of the step that its holder retries
+	FailingSince time.Time `json:"failingSince,omitzero"` // since when the current step has been failing
 }
 
 func (j *Job) Finished() bool { return !j.FinishedAt.IsZero() }
 
 func (j *Job) IsReplay() bool { return strings.HasPrefix(j.Kind, "replay-") }
 
-// Result says what a finished job has achieved. Its state only says that it ran to its end.
+// Result says whether a finished job's targets succeeded or were refused. State only says that the job ran to its end.
 func (j *Job) Result() client.JobResult {
 	switch {
 	case !j.Finished():
@@ -63,25 +63,25 @@ func (j *Job) Result() client.JobResult {
 	return client.JobResultPartial
 }
 
-// A Chunk is the document under job.<id>.chunk.<n>.
+// A Chunk holds up to ChunkSize targets, and later their results. It is stored under job.<id>.chunk.<n>.
 type Chunk struct {
 	Targets []Target       `json:"targets,omitempty"`
 	Ended   bool           `json:"ended,omitempty"`
-	Done    int            `json:"done,omitempty"` // fewer than there were, in a job that was cancelled; before its end, those that are no targets any more
+	Done    int            `json:"done,omitempty"` // targets that were processed and removed from Targets; a cancelled job may not reach all
 	Refused []refusalGroup `json:"refused,omitempty"`
 }
 
-// A Target is an event, a dead letter or a command of a job, as it stood when it was chosen.
+// A Target is an event, dead letter or command that a job acts on, with its state at the time of selection.
 type Target struct {
 	ID           string `json:"id"`
 	Generation   int    `json:"g,omitempty"`
 	Status       string `json:"st,omitempty"`
 	Seq          uint64 `json:"seq,omitempty"`
 	Subscription string `json:"sub,omitempty"`
-	Withheld     string `json:"no,omitempty"` // the permission that the job's token lacks for it
+	Withheld     string `json:"no,omitempty"` // the permission that the job's token lacks for this target
 }
 
-// A refusalGroup is a reason and the targets refused for it. In the detail, $id stands for a target's id.
+// A refusalGroup lists the targets that were refused for the same reason. In Detail, $id stands for a target's id.
 type refusalGroup struct {
 	Code   string   `json:"code"`
 	Status string   `json:"status,omitempty"`
@@ -93,10 +93,10 @@ func Key(id string) string { return upkeep.JobKey(id) }
 
 func ChunkKey(under string, n int) string { return fmt.Sprintf("%s.chunk.%d", under, n) }
 
-// A Selection yields targets, the oldest first and each once.
+// A Selection calls take once for each target, oldest first.
 type Selection = func(take func(Target) error) error
 
-// FixedSelection is a selection that was made already.
+// FixedSelection returns a Selection that yields the given targets.
 func FixedSelection(targets []Target) Selection {
 	return func(take func(Target) error) error {
 		for _, t := range targets {

@@ -15,21 +15,22 @@ import (
 	"jetmesh/saga/command"
 )
 
-// FailedAgain keeps, for each replay job, which of its targets have failed since. A failure record forgets that with the next
-// decision, so every admin server appends what its views show to job.<id>.again.<n>. The list only grows, and expires after its job.
+// A failureTracker records, for each replay job, which of its targets have failed again. A failure record loses that
+// fact at the next operator action, so every admin server appends the failures in its views to job.<id>.again.<n>. The
+// list only grows, and expires after its job.
 type failureTracker struct {
 	jobs *Runner
 
 	mu       sync.Mutex
-	unstored map[string]map[string]bool // not yet stored, by job
-	lists    map[string]*failureList    // copies of the stored lists that were used lately
+	unstored map[string]map[string]bool // keys of failed targets that are not stored yet, by job id
+	lists    map[string]*failureList    // cached copies of recently used lists, by job id
 }
 
 type failureList struct {
-	usedAt time.Time // guarded by FailedAgain.mu
+	usedAt time.Time // guarded by failureTracker.mu
 
 	mu   sync.Mutex
-	keys []string // see mesh.Replays
+	keys []string // identify the failed targets, in the form of mesh.Replays
 	has  map[string]bool
 }
 
@@ -61,7 +62,7 @@ func (f *failureTracker) add(job string, keys ...string) {
 	}
 }
 
-// run stores what was noted, until ctx ends.
+// run stores new failures every pollInterval until ctx ends.
 func (f *failureTracker) run(ctx context.Context) error {
 	for range retry.Every(ctx, pollInterval) {
 		f.mu.Lock()
@@ -95,8 +96,8 @@ func (f *failureTracker) flush(ctx context.Context, id string) error {
 	return err
 }
 
-// FailedAgain returns the targets that have failed since a job replayed them. current are those that a view shows now.
-// The caller must not change the list.
+// FailedAgain returns the targets that have failed since a job replayed them. current lists the failures that a view
+// shows now. The caller must not change the result.
 func (j *Runner) FailedAgain(ctx context.Context, doc Job, current []string) []string {
 	failed, err := j.failures.merge(ctx, doc, current)
 	if err != nil {
@@ -112,8 +113,8 @@ func (j *Runner) TrackFailures(records *mesh.View, commands *command.View) func(
 	return j.failures.run
 }
 
-// merge adds current and the noted keys to a job's list, and returns the whole list, which the caller must not change. After an error
-// it also has the keys that are not stored yet.
+// merge adds current and the unstored keys to a job's list, and returns the whole list, which the caller must not
+// change. After an error, the result also includes the keys that could not be stored.
 func (f *failureTracker) merge(ctx context.Context, doc Job, current []string) ([]string, error) {
 	f.mu.Lock()
 	list := f.lists[doc.ID]
@@ -141,7 +142,7 @@ func (f *failureTracker) merge(ctx context.Context, doc Job, current []string) (
 	return list.keys, nil
 }
 
-// store reads what other servers have appended, and appends the news that are still missing.
+// store reads the keys that other servers have appended, and then appends the new keys that are still missing.
 func (f *failureTracker) store(ctx context.Context, doc Job, list *failureList, news []string) error {
 	ttl := unfinishedTTL + finishedTTL
 	if doc.Finished() {

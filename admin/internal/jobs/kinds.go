@@ -38,16 +38,17 @@ var Kinds = map[client.JobKind]targetOperation{
 	client.DiscardDeadLetters: {Letter: OpDiscard},
 }
 
-// NeedsOutbox reports whether a kind of job reads or changes rows. The other kinds work in NATS alone, so any server may run them.
+// NeedsOutbox reports whether a kind of job reads or changes rows. The other kinds use only NATS, so any server may run
+// them.
 func NeedsOutbox(kind string) bool {
 	k := Kinds[client.JobKind(kind)]
 	return k.Command == "" && k.Letter != OpDiscard
 }
 
-// maxConcurrency bounds the requests to NATS of one job or list that are under way.
+// maxConcurrency limits the concurrent NATS requests of one job or list.
 const maxConcurrency = 16
 
-// InParallel calls fn for each place of a list, some at once.
+// InParallel calls fn for 0 to n-1, at most maxConcurrency at a time, and returns the first error.
 func InParallel(n int, fn func(i int) error) error {
 	var doing errgroup.Group
 	doing.SetLimit(maxConcurrency)
@@ -57,7 +58,8 @@ func InParallel(n int, fn func(i int) error) error {
 	return doing.Wait()
 }
 
-// apply processes targets and returns an error, or nil, for each. A target that this job already processed is no error.
+// apply performs the job's operation on targets, and returns one error or nil for each. A target that this job has
+// already processed counts as a success.
 func (j *Runner) apply(ctx context.Context, doc Job, targets []Target) []error {
 	errs := make([]error, len(targets))
 	var places []int // indexes of the targets that the token may act on
@@ -90,7 +92,7 @@ func (j *Runner) apply(ctx context.Context, doc Job, targets []Target) []error {
 			errs[places[i]] = err
 		}
 	default:
-		_ = InParallel(len(places), func(i int) error { // the errors stand in errs
+		_ = InParallel(len(places), func(i int) error { // errors are collected in errs
 			t := targets[places[i]]
 			if kind.Letter == OpDiscard {
 				errs[places[i]] = j.Bucket.Mesh.DiscardDeadLetter(ctx, t.Seq)
@@ -107,7 +109,7 @@ func (t Target) OutboxTarget() outbox.Target {
 	return outbox.Target{ID: t.ID, Generation: t.Generation}
 }
 
-// PermissionError refuses a target that the job's token may not act on.
+// PermissionError returns an error if the job's token may not act on the target.
 func (t Target) PermissionError() error {
 	if t.Withheld == "" {
 		return nil
@@ -115,7 +117,8 @@ func (t Target) PermissionError() error {
 	return access.Denied(t.Withheld)
 }
 
-// replayDead replays a dead letter. A missing letter was replayed by this job if its record says so.
+// replayDead replays a dead letter. A missing letter counts as a success if its failure record shows that this job
+// replayed it.
 func (j *Runner) replayDead(ctx context.Context, t Target, a outbox.Action) error {
 	_, err := j.operator.ReplayDead(ctx, t.Seq, a)
 	if !errors.Is(err, mesh.ErrNoDeadLetter) || t.Subscription == "" {
@@ -131,13 +134,13 @@ func (j *Runner) replayDead(ctx context.Context, t Target, a outbox.Action) erro
 	return err
 }
 
-// isRefusal reports whether an error is final for its target.
+// isRefusal reports whether an error rejects the target itself, so that a retry would not help.
 func isRefusal(err error) bool {
 	denied := (*problem.Problem)(nil)
 	return outbox.Refused(err) || command.Refused(err) || errors.Is(err, mesh.ErrNoDeadLetter) || errors.As(err, &denied) && denied.Status == 403
 }
 
-// refuse notes a refusal beside those of the same reason.
+// refuse records a refused target, grouped with the others that were refused for the same reason.
 func (c *Chunk) refuse(t Target, err error) {
 	p, id := problem.Of(err), RefusedID(t)
 	r := refusalGroup{Code: p.Code, Status: p.CurrentStatus, Detail: strings.ReplaceAll(p.Detail, id, "$id")}
@@ -151,7 +154,7 @@ func (c *Chunk) refuse(t Target, err error) {
 	c.Refused = append(c.Refused, r)
 }
 
-// RefusedID is a target's id as the caller gave it.
+// RefusedID returns a target's id as the caller gave it: the sequence number for a dead letter.
 func RefusedID(t Target) string {
 	if t.Seq > 0 {
 		return strconv.FormatUint(t.Seq, 10)
@@ -159,7 +162,7 @@ func RefusedID(t Target) string {
 	return t.ID
 }
 
-// Unique is a list in which nothing stands twice, in its order.
+// Unique returns a copy of list without duplicates, in the original order.
 func Unique[T comparable](list []T) []T {
 	seen := make(map[T]bool, len(list))
 	return slices.DeleteFunc(slices.Clone(list), func(v T) bool {

@@ -14,11 +14,12 @@ import (
 	"jetmesh/outbox"
 )
 
-// legacyRecheckInterval is how long a server leaves a job alone that it has passed over.
+// legacyRecheckInterval is how long a server waits before it reconsiders a job that it has declined.
 const legacyRecheckInterval = 10 * time.Second
 
-// shouldClaimLegacy decides about a job of an earlier release, which does not name its outbox. The outbox that has its events takes it.
-// The others note under job.<id>.passed that they lack them. When all have done so the last one takes the job, and refuses its targets.
+// shouldClaimLegacy reports whether this outbox should run a job of an earlier release, which does not name its outbox.
+// The outbox that has the job's events runs it. The others record under job.<id>.passed that they lack the events. If
+// all outboxes do so, the last one runs the job and refuses its targets.
 func (j *Runner) shouldClaimLegacy(ctx context.Context, doc Job, own bucket.OutboxID) (bool, error) {
 	if own.Unadopted() || j.declinedRecently(doc.ID) {
 		return false, nil
@@ -58,7 +59,7 @@ func (j *Runner) declinedRecently(id string) bool {
 	return !j.declined[id].IsZero()
 }
 
-// nextEvents samples the events that a job has left: those of its next and its last chunk.
+// nextEvents returns a sample of a job's remaining events: the ids in its next and last chunks.
 func (j *Runner) nextEvents(ctx context.Context, doc Job) (ids []string, err error) {
 	for _, n := range Unique([]int{doc.Next, doc.Chunks - 1}) {
 		if n < doc.Next || n >= doc.Chunks {
@@ -75,7 +76,7 @@ func (j *Runner) nextEvents(ctx context.Context, doc Job) (ids []string, err err
 	return ids, nil
 }
 
-// decline adds an outbox's ids to those that lack a job's events, and returns them all.
+// decline records that this outbox lacks a job's events. It returns the ids of all outboxes that have declined the job.
 func (j *Runner) decline(ctx context.Context, id string, own bucket.OutboxID) ([]string, error) {
 	key := Key(id) + ".passed"
 	for range 20 {

@@ -16,25 +16,25 @@ import (
 type Preview struct {
 	Kind      string `json:"kind"`
 	TokenID   string `json:"tokenId,omitempty"`
-	Outbox    string `json:"outbox,omitempty"` // see OutboxID
+	Outbox    string `json:"outbox,omitempty"` // see bucket.OutboxID
 	Selection string `json:"selection,omitempty"`
 	Chunks    int    `json:"chunks"`
 }
 
-const previewsKey = "previews" // the list of them
+const previewsKey = "previews" // key of the list of stored previews
 
 const PreviewTTL = 15 * time.Minute
 
-const maxPreviews = 20 // are kept for each outbox; then the oldest one goes
+const maxPreviews = 20 // per outbox; a new preview replaces the oldest
 
 func previewKey(id string) string { return "preview." + id }
 
-// StorePreview stores a preview and its set, and drops the oldest of too many.
+// StorePreview stores a preview and its targets. It deletes the outbox's oldest previews beyond maxPreviews.
 func (j *Runner) StorePreview(ctx context.Context, id string, p Preview, selected Selection) (total int, err error) {
 	var dropped []QueueEntry
 	err = j.ChangeQueue(ctx, previewsKey, func(list []QueueEntry) ([]QueueEntry, error) {
 		now := j.Bucket.Mesh.Now().UTC()
-		list = slices.DeleteFunc(slices.Clone(list), func(q QueueEntry) bool { return now.Sub(q.At) > PreviewTTL }) // the server has forgotten them
+		list = slices.DeleteFunc(slices.Clone(list), func(q QueueEntry) bool { return now.Sub(q.At) > PreviewTTL }) // these previews have expired in the bucket
 		own := ofOutbox(list, p.Outbox)
 		dropped = own[:max(len(own)+1-maxPreviews, 0)]
 		list = slices.DeleteFunc(list, func(q QueueEntry) bool { return slices.Contains(dropped, q) })
@@ -56,8 +56,8 @@ func (j *Runner) StorePreview(ctx context.Context, id string, p Preview, selecte
 	return total, err
 }
 
-// PreviewTargets yields the set of a preview that the same token was shown, for a job of the same kind and outbox. It gives doc the
-// preview's selection.
+// PreviewTargets returns a preview's targets, and copies its Selection to doc. The preview must have the same token,
+// kind and outbox as the job.
 func (j *Runner) PreviewTargets(ctx context.Context, id string, doc *Job, own bucket.OutboxID) (Selection, error) {
 	var p Preview
 	found := uuid.Validate(id) == nil

@@ -12,18 +12,19 @@ import (
 	"jetmesh/mesh"
 )
 
-// QueueEntry is an entry in a list of jobs or previews.
+// A QueueEntry is an entry in a list of jobs or previews.
 type QueueEntry struct {
 	ID string    `json:"id"`
 	At time.Time `json:"at"`
-	// Outbox decides who claims a job. The job's document cannot: an older server that pauses the job drops the field there.
+	// Outbox decides which servers may claim the job. The same field in the job's document is unreliable, because an
+	// older server drops it when it pauses the job.
 	Outbox string `json:"outbox,omitempty"`
-	Tenant string `json:"tenant,omitempty"` // see [Jobs.admitTenant]
+	Tenant string `json:"tenant,omitempty"` // see [Runner.admitTenant]
 
-	legacy bool // in the list of an earlier release
+	legacy bool // the entry is from the list of an earlier release
 }
 
-// ErrTooMany: so many jobs are not finished that no other is taken.
+// ErrTooMany means that an outbox already has maxUnfinished unfinished jobs.
 var ErrTooMany = fmt.Errorf("admin: %d jobs are not finished: wait, or cancel some", maxUnfinished)
 
 // ChangeQueue applies change to a stored list of jobs or previews.
@@ -48,7 +49,7 @@ func (j *Runner) ChangeQueue(ctx context.Context, key string, change func([]Queu
 	return fmt.Errorf("admin: write %s: %w", key, mesh.ErrConflict)
 }
 
-// Queue has the jobs that are not finished.
+// Queue returns the entries of all unfinished jobs.
 func (j *Runner) Queue(ctx context.Context) (all []QueueEntry, err error) {
 	for _, key := range upkeep.JobLists() {
 		var list []QueueEntry
@@ -75,10 +76,12 @@ func (j *Runner) enqueue(ctx context.Context, q QueueEntry) error {
 	})
 }
 
-// storeTimeout is longer than a request, which lists its job first and stores it afterwards.
+// storeTimeout is how long a job may be in the queue before its document is stored. It exceeds the timeout of the
+// request that does both.
 const storeTimeout = 30 * time.Second
 
-// admitTenant refuses a tenant's second job. It runs within the compare-and-set of the list of jobs, so the limit holds across servers.
+// admitTenant returns an error if the tenant already has an unfinished job. It runs within the queue's compare-and-set,
+// so the limit holds across servers.
 func (j *Runner) admitTenant(ctx context.Context, q QueueEntry, list []QueueEntry) error {
 	if q.Tenant == "" {
 		return nil
@@ -105,7 +108,7 @@ func (j *Runner) admitTenant(ctx context.Context, q QueueEntry, list []QueueEntr
 	return nil
 }
 
-// ofOutbox are the entries with an outbox's mark.
+// ofOutbox returns the entries that are marked with an outbox's id.
 func ofOutbox(list []QueueEntry, mark string) []QueueEntry {
 	return slices.DeleteFunc(slices.Clone(list), func(q QueueEntry) bool { return q.Outbox != mark })
 }

@@ -11,7 +11,8 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// redeliver sends targets to their endpoint in their order. After a fault the rest is left for the next try.
+// redeliver sends targets to their webhook endpoint in order. After a temporary error, it leaves the remaining targets
+// for the next attempt.
 func (j *Runner) redeliver(ctx context.Context, doc Job, targets []Target, a outbox.Action) []error {
 	errs := make([]error, len(targets))
 	for i, t := range targets {
@@ -24,8 +25,8 @@ func (j *Runner) redeliver(ctx context.Context, doc Job, targets []Target, a out
 	return errs
 }
 
-// refuseIfPermanent turns a fault into a refusal where waiting would not help. Only an operator's job waits for room in a full queue, and only
-// while the endpoint works.
+// refuseIfPermanent turns an error into a refusal if retrying would not help. Only an operator's job waits for room in
+// a full queue, and only while the endpoint is enabled and not failing.
 func (j *Runner) refuseIfPermanent(ctx context.Context, doc Job, t Target, err error) error {
 	if errors.Is(err, mesh.ErrNoSubscription) {
 		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint was removed"}

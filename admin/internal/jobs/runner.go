@@ -23,14 +23,14 @@ import (
 	"jetmesh/saga/command"
 )
 
-// Runner runs bulk actions. A job's set is stored, in chunks, when the job is created; [Jobs.Run] processes it. A job belongs
-// to the outbox of the process that created it, unless its kind needs no database. Any number of processes may run the jobs of an
-// outbox: one process holds each job, and another takes over when its lease expires. Targets that a killed process had finished are
-// not processed again.
+// A Runner runs bulk actions. A job's targets are stored in chunks when the job is created, and [Runner.Run] processes
+// them. A job belongs to the outbox of the process that created it, unless its kind needs no database. Any number of
+// processes may run an outbox's jobs: one process holds each job, and another takes over when its lease expires.
+// Targets that a killed process had finished are not processed again.
 //
 // In the bucket mesh-admin, outbox-jobs lists the unfinished jobs in order, job.<id> holds a job and its progress, and
-// job.<id>.chunk.<n> holds targets and later their results. Earlier releases run any job of their lists against their own database:
-// those lists are processed too, but never added to.
+// job.<id>.chunk.<n> holds targets and later their results. Earlier releases run every job in their own lists against
+// their own database. So a Runner processes those lists too, but never adds to them.
 type Runner struct {
 	Bucket   bucket.Bucket
 	Outbox   *bucket.OwnOutbox
@@ -39,34 +39,34 @@ type Runner struct {
 	commands command.Commands
 	tokens   *access.Tokens
 	failures *failureTracker
-	holder   string        // this process
-	Lease    time.Duration // without a sign of life of its holder; then a job is taken over
+	holder   string        // identifies this process in Job.Holder
+	Lease    time.Duration // a job is taken over after this time without a heartbeat
 	wake     chan struct{}
-	Sleep    func(context.Context, time.Duration) // for the pace of jobs
+	Sleep    func(context.Context, time.Duration) // waits between the steps of a rate-limited job; tests replace it
 
 	mu         sync.Mutex
-	heartbeats map[string]heartbeat // the signs of life of others' jobs
+	heartbeats map[string]heartbeat // latest heartbeats of the jobs that other processes hold, by job id
 	running    map[string]bool      // jobs running in this process
-	declined   map[string]time.Time // jobs of earlier releases whose events this outbox lacks
+	declined   map[string]time.Time // when this outbox declined each job of an earlier release
 }
 
-// A heartbeat is a revision of a job and when it was first seen, by this process's clock.
+// A heartbeat is a revision of a job, with the time when this process first saw that revision.
 type heartbeat struct {
 	revision uint64
 	at       time.Time
 }
 
 const (
-	maxUnfinished    = 100       // unfinished jobs of an outbox
-	maxTargets       = 1_000_000 // events of one job
-	ChunkSize        = 1000      // events of one message; each is some 60 bytes
-	MaxRefusals      = 1000      // that an answer names
+	maxUnfinished    = 100       // unfinished jobs per outbox
+	maxTargets       = 1_000_000 // targets per job
+	ChunkSize        = 1000      // targets per stored message; each takes about 60 bytes
+	MaxRefusals      = 1000      // refused targets that a response lists
 	finishedTTL      = 7 * 24 * time.Hour
 	unfinishedTTL    = 30 * 24 * time.Hour // an unfinished job expires after this
-	maxDuration      = 20 * 24 * time.Hour // that a pace may make of a job
-	abandonedAfter   = 10 * time.Minute    // then a job whose set was never complete is dropped
+	maxDuration      = 20 * 24 * time.Hour // a rate limit may not make a job last longer than this
+	abandonedAfter   = 10 * time.Minute    // a queued job whose document is still missing after this time is dropped
 	pollInterval     = time.Second
-	stepTimeout      = time.Minute // for one step of replays, also when the process ends
+	stepTimeout      = time.Minute // time allowed for one step, even during shutdown
 	chunkConcurrency = 16
 	stateRunning     = "running"
 	stateDone        = "succeeded"
@@ -85,7 +85,7 @@ func NewRunner(m *mesh.Mesh, operator outbox.Operator, commands command.Commands
 	}
 }
 
-// Create stores a job and its set, which selected yields.
+// Create stores a job and the targets that selected yields, and queues the job.
 func (j *Runner) Create(ctx context.Context, doc Job, selected Selection) (Job, error) {
 	now := j.Bucket.Mesh.Now().UTC()
 	doc.ID, doc.State, doc.CreatedAt, doc.UpdatedAt, doc.CanPause = uuid.NewString(), stateRunning, now, now, true
@@ -94,7 +94,7 @@ func (j *Runner) Create(ctx context.Context, doc Job, selected Selection) (Job, 
 	}
 	ok := false
 	defer func() {
-		if !ok { // best effort: otherwise it is dropped when its time is over
+		if !ok { // best effort: ClaimJobs and the TTLs remove any leftovers
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*bucket.Timeout)
 			defer cancel()
 			_ = j.dequeue(ctx, doc.ID)
@@ -155,7 +155,7 @@ func (j *Runner) storeSet(ctx context.Context, under string, ttl time.Duration, 
 	return total, chunks, err
 }
 
-// deleteSet removes a document and the chunks of its set, which may be many megabytes.
+// deleteSet deletes a job or a preview with its chunks, which may take many megabytes.
 func (j *Runner) deleteSet(ctx context.Context, under string, chunks int) {
 	remove := func(key string) error {
 		_, revision, found, err := j.Bucket.Get(ctx, key)
@@ -193,7 +193,7 @@ func (j *Runner) Get(ctx context.Context, key string, value any) (revision uint6
 	return revision, found, err
 }
 
-// Load reads a job, or ErrNotFound.
+// Load reads a job. It returns [problem.ErrNotFound] if there is none.
 func (j *Runner) Load(ctx context.Context, id string) (doc Job, revision uint64, err error) {
 	if uuid.Validate(id) != nil {
 		return doc, 0, problem.ErrNotFound
@@ -223,7 +223,7 @@ func (j *Runner) List(ctx context.Context) ([]Job, error) {
 	return docs, err
 }
 
-// Refusals are the first ones of a job.
+// Refusals returns a job's first refused targets, at most MaxRefusals.
 func (j *Runner) Refusals(ctx context.Context, doc Job) (list []refusedTarget, err error) {
 	for _, n := range doc.RefusedIn {
 		var chunk Chunk

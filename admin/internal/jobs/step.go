@@ -6,12 +6,12 @@ import (
 	"jetmesh/admin/internal/problem"
 )
 
-// maxStepAttempts bounds the attempts at a step that fails for another reason than an outage. Then each target is tried alone, and refused
-// if it fails again.
+// maxStepAttempts limits the attempts at a step that fails for a reason other than an outage. After that, each target
+// is tried alone, and refused if it fails again.
 const maxStepAttempts = 5
 
-// step processes targets, and retries those whose result is unknown after an error. It returns the remaining targets if the job was
-// cancelled or paused.
+// step processes a batch of targets, and retries the ones that hit an error other than a refusal. It returns the
+// remaining targets if the job was cancelled or paused.
 func (w *worker) step(ctx context.Context, todo []Target, ended *Chunk) (rest []Target, err error) {
 	tries, asked := 0, false
 	err = w.retryUntilDone(ctx, "work on targets", func() error {
@@ -62,7 +62,7 @@ func (w *worker) step(ctx context.Context, todo []Target, ended *Chunk) (rest []
 	return rest, err
 }
 
-// isPermanent reports whether err is permanent, unlike the errors of an unreachable or busy server.
+// isPermanent reports whether err has a cause other than an outage, a timeout or a write conflict.
 func isPermanent(err error) bool {
 	switch problem.Of(err).Code {
 	case problem.CodeUnavailable, problem.CodeTimeout, problem.CodeConflict:

@@ -17,8 +17,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// Run works off jobs until ctx ends; then it finishes the step that it is at, and gives its jobs free. Faults of the servers
-// it waits out.
+// Run processes jobs until ctx ends. It then finishes the current step and releases its jobs. It keeps running through
+// outages of Postgres and NATS.
 func (j *Runner) Run(ctx context.Context) error {
 	var workers sync.WaitGroup
 	defer workers.Wait()
@@ -37,7 +37,7 @@ func (j *Runner) Run(ctx context.Context) error {
 	}
 }
 
-// ClaimJobs claims the free jobs at the head of this outbox's queue.
+// ClaimJobs claims the available jobs at the head of this outbox's queue, and starts a worker for each.
 func (j *Runner) ClaimJobs(ctx context.Context, workers *sync.WaitGroup) error {
 	list, err := j.Queue(ctx)
 	if err != nil {
@@ -60,12 +60,12 @@ func (j *Runner) ClaimJobs(ctx context.Context, workers *sync.WaitGroup) error {
 			return nil
 		}
 		foreign := q.Outbox != "" && !ours(q.Outbox)
-		if foreign && j.Bucket.Mesh.Now().Sub(q.At) < unfinishedTTL { // an older entry may be all that is left of an outbox that is gone
+		if foreign && j.Bucket.Mesh.Now().Sub(q.At) < unfinishedTTL { // an expired entry is cleaned up here, because its outbox may no longer exist
 			continue
 		}
 		doc, revision, err := j.Load(ctx, q.ID)
 		switch {
-		case errors.Is(err, problem.ErrNotFound): // its set is being stored; or was not, to the end
+		case errors.Is(err, problem.ErrNotFound): // the targets are still being stored, or storing them failed
 			if j.Bucket.Mesh.Now().Sub(q.At) > abandonedAfter {
 				if err := j.dequeue(ctx, q.ID); err != nil {
 					return err
@@ -123,7 +123,8 @@ func (j *Runner) ClaimJobs(ctx context.Context, workers *sync.WaitGroup) error {
 	return nil
 }
 
-// claimable reports whether a job has no holder, or this process has seen no update from its holder for a lease. No clocks are compared.
+// claimable reports whether a job has no holder, or this process has seen no heartbeat from its holder for a whole
+// lease. It uses only the local clock, so clock skew does not matter.
 func (j *Runner) claimable(doc Job, revision uint64) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -140,10 +141,10 @@ func (j *Runner) claimable(doc Job, revision uint64) bool {
 	}
 }
 
-// A worker works on one job.
+// A worker processes one job.
 type worker struct {
 	*Runner
-	limiter *rate.Limiter // nil: none
+	limiter *rate.Limiter // nil if the job has no rate limit
 
 	mu       sync.Mutex
 	doc      Job
@@ -151,7 +152,7 @@ type worker struct {
 }
 
 var (
-	errJobLost   = errors.New("admin: the job was taken over") // another process works on it now
+	errJobLost   = errors.New("admin: the job was taken over") // another process holds the job now
 	errJobPaused = errors.New("admin: the job is paused")
 )
 
@@ -189,7 +190,7 @@ func (w *worker) run(ctx context.Context) {
 	log.Info().Str("state", w.doc.State).Int("replayed", w.doc.Replayed).Int("refused", w.doc.Refused).Msg("job ended")
 }
 
-// sendHeartbeats gives signs of life.
+// sendHeartbeats saves the job four times per lease. It calls stop if another process has taken the job over.
 func (w *worker) sendHeartbeats(ctx context.Context, stop context.CancelCauseFunc) {
 	for range retry.Every(ctx, w.Lease/4) {
 		if err := w.save(ctx, func(*Job) {}); errors.Is(err, errJobLost) {
@@ -199,7 +200,8 @@ func (w *worker) sendHeartbeats(ctx context.Context, stop context.CancelCauseFun
 	}
 }
 
-// save applies change to the job and stores it. Other processes may only have requested a cancel or a pause meanwhile.
+// save applies change to the job and stores it. It merges a concurrent cancel or pause, and returns errJobLost if the
+// holder has changed.
 func (w *worker) save(ctx context.Context, change func(*Job)) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -235,7 +237,7 @@ func (w *worker) canceled() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.doc.Canceled && w.tokens.Revoked(w.doc.TokenID) {
-		w.doc.Canceled = true // stored with the next sign of life
+		w.doc.Canceled = true // stored with the next heartbeat
 		w.log.Warn().Str("job", w.doc.ID).Str("by", w.doc.By).Str("token", w.doc.TokenID).Msg("job cancelled: the token that started it was revoked")
 	}
 	return w.doc.Canceled
@@ -247,7 +249,7 @@ func (w *worker) paused() bool {
 	return w.doc.Paused
 }
 
-// retryUntilDone tries until it works, ctx ends, or the job is lost.
+// retryUntilDone retries with backoff until try succeeds, ctx ends, or the job is taken over.
 func (w *worker) retryUntilDone(ctx context.Context, what string, try func() error) error {
 	for b := retry.Start(100*time.Millisecond, 5*time.Second); ; b.Wait(ctx) {
 		err := try()
@@ -262,7 +264,7 @@ func (w *worker) retryUntilDone(ctx context.Context, what string, try func() err
 	}
 }
 
-// setFailing lets the next heartbeat tell doctor since when a step fails.
+// setFailing records since when the current step has been failing. The next heartbeat stores the time for doctor.
 func (w *worker) setFailing(failing bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -273,7 +275,7 @@ func (w *worker) setFailing(failing bool) {
 	}
 }
 
-// work does chunk after chunk. It returns nil when the job has ended.
+// work processes the job's chunks in order. It returns nil when the job has ended.
 func (w *worker) work(ctx context.Context) error {
 	for w.doc.Next < w.doc.Chunks && !w.canceled() {
 		if ctx.Err() != nil {
@@ -376,7 +378,7 @@ func (w *worker) processChunk(ctx context.Context, n int) (chunk Chunk, err erro
 		if err := read(); err != nil {
 			return err
 		}
-		if chunk.Ended { // by this process, which heard no answer; or by another one, which has the job now
+		if chunk.Ended { // this process stored the result but lost the ack, or the job's new holder stored it
 			ended = chunk
 			return nil
 		}

@@ -11,7 +11,7 @@ import (
 	"jetmesh/admin/internal/handler"
 )
 
-// ListAudit answers the operation.
+// ListAudit returns a page of audit entries, newest first.
 func (s *Handlers) ListAudit(ctx context.Context, r handler.In[client.ListAuditParams, handler.None]) (handler.Out, error) {
 	limit := r.Params.Limit
 	if limit == 0 {
@@ -29,7 +29,8 @@ func (s *Handlers) ListAudit(ctx context.Context, r handler.In[client.ListAuditP
 	return handler.Out{Body: client.AuditPage{Items: items, NextCursor: next}}, nil
 }
 
-// nameTargets adds the names of webhook endpoints where an entry has none, and removes the names that the token may not view.
+// nameTargets sets the current name in entries about webhook endpoints, and clears the names of targets that the caller
+// may not view.
 func (s *Handlers) nameTargets(ctx context.Context, entries []client.AuditEntry) {
 	endpoints := map[string]string{}
 	if s.Snapshots != nil {

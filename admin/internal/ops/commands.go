@@ -14,7 +14,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-// ListCommands answers the operation.
+// ListCommands returns a page of compensation commands, newest first, without payloads.
 func (s *Handlers) ListCommands(_ context.Context, r handler.In[client.ListCommandsParams, handler.None]) (handler.Out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
 	page, next, fresh, err := s.CommandView.List(command.Filter{
@@ -35,7 +35,7 @@ func (s *Handlers) ListCommands(_ context.Context, r handler.In[client.ListComma
 	return handler.Out{Body: answer}, nil
 }
 
-// SummarizeCommands answers the operation.
+// SummarizeCommands counts failed and skipped commands by consumer, type and status.
 func (s *Handlers) SummarizeCommands(_ context.Context, r handler.In[client.SummarizeCommandsParams, handler.None]) (handler.Out, error) {
 	groups, fresh := s.CommandView.Summarize(command.Filter{Consumer: r.Params.Consumer, Type: r.Params.CommandType, AggregateType: r.Params.AggregateType})
 	freshness, err := render.Freshness(fresh, "commands")
@@ -61,7 +61,7 @@ func (s *Handlers) SummarizeCommands(_ context.Context, r handler.In[client.Summ
 	return handler.Out{Body: answer}, nil
 }
 
-// EnqueueCommand answers the operation.
+// EnqueueCommand stores a compensation command. If its idempotency key is taken, it returns the existing command.
 func (s *Handlers) EnqueueCommand(ctx context.Context, r handler.In[client.EnqueueCommandParams, client.CommandNew]) (handler.Out, error) {
 	b := r.Body
 	payload, err := render.DecodePayload(b.Payload, b.PayloadBase64)
@@ -85,7 +85,7 @@ func (s *Handlers) EnqueueCommand(ctx context.Context, r handler.In[client.Enque
 
 func revisionETag(revision uint64) string { return handler.ETag(strconv.FormatUint(revision, 10)) }
 
-// GetCommand answers the operation.
+// GetCommand returns one command with its payload and attempts.
 func (s *Handlers) GetCommand(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	cmd, revision, err := s.Commands.Get(ctx, r.Id)
 	if err != nil {
@@ -94,7 +94,8 @@ func (s *Handlers) GetCommand(ctx context.Context, r handler.In[handler.None, ha
 	return handler.Out{ETag: revisionETag(revision), Body: commandDetailOf(&cmd)}, nil
 }
 
-// DecideCommand decides something about a command that is still at the version that If-Match names.
+// DecideCommand applies op (replay, skip…) to a command if its ETag matches If-Match. It returns the command and its
+// new ETag.
 func (s *Handlers) DecideCommand(ctx context.Context, id, ifMatch string, a command.Action,
 	op func(context.Context, string, command.Action) (command.Command, uint64, error)) (detail client.CommandDetail, tag string, err error) {
 	a.By = access.ActorOf(ctx).Name
@@ -110,7 +111,7 @@ func (s *Handlers) DecideCommand(ctx context.Context, id, ifMatch string, a comm
 	}
 	cmd, revision, err := op(ctx, id, a)
 	if ifMatch != "" && errors.Is(err, command.ErrConflict) {
-		err = cmp.Or(handler.CheckMatch(ifMatch, strconv.FormatUint(revision, 10)), err) // it was not done, whatever matches now
+		err = cmp.Or(handler.CheckMatch(ifMatch, strconv.FormatUint(revision, 10)), err) // the action failed, so return an error even if If-Match matches now
 	}
 	if err != nil {
 		return client.CommandDetail{}, "", err
@@ -118,7 +119,7 @@ func (s *Handlers) DecideCommand(ctx context.Context, id, ifMatch string, a comm
 	return commandDetailOf(&cmd), revisionETag(revision), nil
 }
 
-// RunCommand answers the operation.
+// RunCommand marks a command as running, because an operator is carrying it out by hand.
 func (s *Handlers) RunCommand(ctx context.Context, r handler.In[client.RunCommandParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Running)
 	if err != nil {
@@ -127,7 +128,7 @@ func (s *Handlers) RunCommand(ctx context.Context, r handler.In[client.RunComman
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// SucceedCommand answers the operation.
+// SucceedCommand marks a command as succeeded.
 func (s *Handlers) SucceedCommand(ctx context.Context, r handler.In[client.SucceedCommandParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Succeed)
 	if err != nil {
@@ -136,7 +137,7 @@ func (s *Handlers) SucceedCommand(ctx context.Context, r handler.In[client.Succe
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// FailCommand answers the operation.
+// FailCommand marks a command as failed, as if its handler had failed.
 func (s *Handlers) FailCommand(ctx context.Context, r handler.In[client.FailCommandParams, client.FailAction]) (handler.Out, error) {
 	a := command.Action{Reason: r.Body.Reason, ErrorCode: r.Body.ErrorCode, ErrorMessage: r.Body.ErrorMessage}
 	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, a, s.Commands.Fail)
@@ -146,7 +147,7 @@ func (s *Handlers) FailCommand(ctx context.Context, r handler.In[client.FailComm
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// ReplayCommand answers the operation.
+// ReplayCommand makes a failed or skipped command pending again.
 func (s *Handlers) ReplayCommand(ctx context.Context, r handler.In[client.ReplayCommandParams, client.ReplayAction]) (handler.Out, error) {
 	a := command.Action{Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries}
 	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, a, s.Commands.Replay)
@@ -156,7 +157,7 @@ func (s *Handlers) ReplayCommand(ctx context.Context, r handler.In[client.Replay
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// SkipCommand answers the operation.
+// SkipCommand marks a command as skipped.
 func (s *Handlers) SkipCommand(ctx context.Context, r handler.In[client.SkipCommandParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.DecideCommand(ctx, r.Id, r.Params.IfMatch, command.Action{Reason: r.Body.Reason}, s.Commands.Skip)
 	if err != nil {
@@ -166,7 +167,7 @@ func (s *Handlers) SkipCommand(ctx context.Context, r handler.In[client.SkipComm
 }
 
 func commandOf(c *command.Command) client.Command {
-	message, _ := render.SplitStack(c.ErrorMessage) // the attempt has the stack
+	message, _ := render.SplitStack(c.ErrorMessage) // the stack is shown with the attempt
 	return client.Command{
 		Id: c.ID, Consumer: c.Consumer, CommandType: c.Type, AggregateType: c.AggregateType, AggregateId: c.AggregateID, IdempotencyKey: c.IdempotencyKey,
 		TraceId: c.TraceID, Status: client.CommandStatus(c.Status), RetryCount: c.RetryCount, MaxRetries: c.MaxRetries, NextRetryAt: c.NextRetryAt, NotBefore: c.NotBefore,

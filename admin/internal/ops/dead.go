@@ -15,7 +15,7 @@ import (
 	"jetmesh/webhook"
 )
 
-// ListDeadLetters answers the operation.
+// ListDeadLetters returns a page of dead letters, newest first.
 func (s *Handlers) ListDeadLetters(ctx context.Context, r handler.In[client.ListDeadLettersParams, handler.None]) (handler.Out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
 	by := view.ErrorFilter{Fingerprints: render.OrZero(p.Fingerprint), Variants: render.OrZero(p.Variant), Text: p.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch()}
@@ -30,7 +30,7 @@ func (s *Handlers) ListDeadLetters(ctx context.Context, r handler.In[client.List
 	return handler.Out{Body: answer}, nil
 }
 
-// GetDeadLetter answers the operation.
+// GetDeadLetter returns one dead letter with its payload.
 func (s *Handlers) GetDeadLetter(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err != nil {
@@ -39,7 +39,7 @@ func (s *Handlers) GetDeadLetter(ctx context.Context, r handler.In[handler.None,
 	return handler.Out{Body: deadLetterOf(&d)}, nil
 }
 
-// ReplayDeadLetter answers the operation.
+// ReplayDeadLetter delivers a dead letter's event again to the subscription that gave up on it.
 func (s *Handlers) ReplayDeadLetter(ctx context.Context, r handler.In[client.ReplayDeadLetterParams, client.ReplayAction]) (handler.Out, error) {
 	if err := s.checkLetterPermission(ctx, r.Seq); err != nil {
 		return handler.Out{}, err
@@ -51,7 +51,7 @@ func (s *Handlers) ReplayDeadLetter(ctx context.Context, r handler.In[client.Rep
 	return handler.Out{Body: client.Replayed{EventId: done.EventID, Subscription: done.Subscription, Generation: done.Generation}}, nil
 }
 
-// checkLetterPermission refuses a token that lacks a permission for the dead letter's event or command.
+// checkLetterPermission returns an error if the dead letter carries a command, and the caller may not act on commands.
 func (s *Handlers) checkLetterPermission(ctx context.Context, seq int64) error {
 	if access.CheckConsumer(ctx, command.BridgeConsumer) == nil {
 		return nil
@@ -63,7 +63,7 @@ func (s *Handlers) checkLetterPermission(ctx context.Context, seq int64) error {
 	return access.CheckConsumer(ctx, d.Consumer)
 }
 
-// DiscardDeadLetter answers the operation.
+// DiscardDeadLetter deletes a dead letter. The event's row and failure record stay.
 func (s *Handlers) DiscardDeadLetter(ctx context.Context, r handler.In[client.DiscardDeadLetterParams, client.Action]) (handler.Out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err == nil {
@@ -79,7 +79,7 @@ func (s *Handlers) DiscardDeadLetter(ctx context.Context, r handler.In[client.Di
 }
 
 func deadLetterOf(d *mesh.DeadLetter) client.DeadLetter {
-	message, _ := render.SplitStack(d.ErrorMessage) // the attempt has the stack
+	message, _ := render.SplitStack(d.ErrorMessage) // the stack is shown with the attempt
 	to := client.DeadLetter{
 		Seq: int64(d.Seq), EventId: d.ID, Subscription: d.Subscription, Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType,
 		AggregateId: d.AggregateID, IdempotencyKey: d.IdempotencyKey, TraceId: d.TraceID, ErrorCode: d.ErrorCode, ErrorMessage: message,

@@ -18,7 +18,7 @@ import (
 	"jetmesh/webhook"
 )
 
-// ListEvents answers the operation.
+// ListEvents returns a page of events, newest first, without payloads.
 func (s *Handlers) ListEvents(ctx context.Context, r handler.In[client.ListEventsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	page, err := s.Schema.Find(ctx, s.DB, outbox.Query{
@@ -45,7 +45,7 @@ func stringsOf[S ~string](list []S) (texts []string) {
 	return texts
 }
 
-// EnqueueEvent answers the operation.
+// EnqueueEvent writes an event to the outbox. If its idempotency key is taken, it returns the existing event.
 func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.EnqueueEventParams, client.EventNew]) (handler.Out, error) {
 	b := r.Body
 	if err := access.CheckConsumer(ctx, b.Consumer); err != nil {
@@ -66,7 +66,7 @@ func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.Enqueue
 		}
 		written, err = s.Schema.Write(ctx, tx, e)
 		if taken := (*outbox.TakenError)(nil); errors.As(err, &taken) {
-			return nil // the answer says so: it differs
+			return nil // the response reports this in its field differs
 		}
 		return err
 	})
@@ -79,7 +79,7 @@ func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.Enqueue
 		return handler.Out{ETag: handler.ETag(outbox.Version(written.Row, nil)), Body: body}, nil
 	}
 	if written.Existed {
-		// The event that exists, whole, with the version that a decision about it needs.
+		// Return the existing event in full, with the ETag that an action on it needs.
 		detail, tag, err := s.eventDetail(ctx, written.Row.ID)
 		if err != nil {
 			return handler.Out{}, err
@@ -90,7 +90,7 @@ func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.Enqueue
 	return handler.Out{Status: 201, ETag: handler.ETag(outbox.Version(written.Row, nil)), Body: body}, nil
 }
 
-// GetEvent answers the operation.
+// GetEvent returns one event with its payload, attempts and failure records.
 func (s *Handlers) GetEvent(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	detail, tag, err := s.eventDetail(ctx, r.Id)
 	if err != nil {
@@ -99,7 +99,8 @@ func (s *Handlers) GetEvent(ctx context.Context, r handler.In[handler.None, hand
 	return handler.Out{ETag: tag, Body: detail}, nil
 }
 
-// eventDetail is all that is known of one event, and its ETag.
+// eventDetail returns an event with its attempts, failure records and dead letters, and its ETag. During a NATS outage
+// it returns the data from Postgres, marked as incomplete.
 func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDetail, string, error) {
 	optional, cancel := s.Snapshots.OptionalNATS(ctx, s.Mesh)
 	defer cancel()
@@ -126,13 +127,14 @@ func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDeta
 	for _, l := range dead {
 		d.DeadLetters = append(d.DeadLetters, int64(l.Seq))
 	}
-	if incomplete != nil { // a version without the failure record would never match
+	if incomplete != nil { // no ETag: one built without the failure record would never match
 		return d, "", nil
 	}
 	return d, handler.ETag(outbox.Version(row, rec)), nil
 }
 
-// failureRecords are the failure records of an event: its owner's, read just now, and those of others as the view has them.
+// failureRecords returns an event's failure records: the owner's, which the caller has just read, and the other
+// subscriptions' from the view.
 func (s *Handlers) failureRecords(id string, owner *mesh.Record) []client.FailureRecord {
 	known, _ := s.Failures.Of(id)
 	var list []client.FailureRecord
@@ -147,11 +149,12 @@ func (s *Handlers) failureRecords(id string, owner *mesh.Record) []client.Failur
 	return list
 }
 
-// decideEvent does something about an event that is still at the version that If-Match names.
+// decideEvent applies op (replay, skip…) to an event if its ETag matches If-Match. It returns the event and its new
+// ETag.
 func (s *Handlers) decideEvent(ctx context.Context, id, ifMatch string, a outbox.Action,
 	op func(context.Context, string, outbox.Action) (outbox.Row, error)) (client.EventDetail, string, error) {
 	a.By = access.ActorOf(ctx).Name
-	if access.CheckConsumer(ctx, command.BridgeConsumer) != nil { // only then does the event's consumer matter
+	if access.CheckConsumer(ctx, command.BridgeConsumer) != nil { // the caller may not act on commands, so check that this event is not one
 		row, _, err := s.Schema.Get(ctx, s.DB, id)
 		if err == nil {
 			err = access.CheckConsumer(ctx, row.Consumer)
@@ -169,7 +172,7 @@ func (s *Handlers) decideEvent(ctx context.Context, id, ifMatch string, a outbox
 	return s.eventDetail(ctx, id)
 }
 
-// FailEvent answers the operation.
+// FailEvent marks an event as failed, as if its handler had failed.
 func (s *Handlers) FailEvent(ctx context.Context, r handler.In[client.FailEventParams, client.FailAction]) (handler.Out, error) {
 	a := outbox.Action{Reason: r.Body.Reason, ErrorCode: r.Body.ErrorCode, ErrorMessage: r.Body.ErrorMessage}
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, a, s.Operator.Fail)
@@ -179,7 +182,7 @@ func (s *Handlers) FailEvent(ctx context.Context, r handler.In[client.FailEventP
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// DispatchEvent answers the operation.
+// DispatchEvent marks an event as handled.
 func (s *Handlers) DispatchEvent(ctx context.Context, r handler.In[client.DispatchEventParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, outbox.Action{Reason: r.Body.Reason}, s.Operator.Dispatch)
 	if err != nil {
@@ -188,7 +191,7 @@ func (s *Handlers) DispatchEvent(ctx context.Context, r handler.In[client.Dispat
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// ReplayEvent answers the operation.
+// ReplayEvent delivers a failed or skipped event again.
 func (s *Handlers) ReplayEvent(ctx context.Context, r handler.In[client.ReplayEventParams, client.ReplayAction]) (handler.Out, error) {
 	a := outbox.Action{Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries}
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, a, s.Operator.Replay)
@@ -198,7 +201,7 @@ func (s *Handlers) ReplayEvent(ctx context.Context, r handler.In[client.ReplayEv
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-// SkipEvent answers the operation.
+// SkipEvent marks an event as skipped.
 func (s *Handlers) SkipEvent(ctx context.Context, r handler.In[client.SkipEventParams, client.Action]) (handler.Out, error) {
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, outbox.Action{Reason: r.Body.Reason}, s.Operator.Skip)
 	if err != nil {
@@ -208,7 +211,7 @@ func (s *Handlers) SkipEvent(ctx context.Context, r handler.In[client.SkipEventP
 }
 
 func eventOf(r *outbox.Row) client.Event {
-	message, _ := render.SplitStack(r.ErrorMessage) // the attempt has the stack
+	message, _ := render.SplitStack(r.ErrorMessage) // the stack is shown with the attempt
 	e := client.Event{
 		Id: r.ID, Consumer: r.Consumer, EventType: r.Type, AggregateType: r.AggregateType, AggregateId: r.AggregateID, IdempotencyKey: r.IdempotencyKey,
 		TraceId: r.TraceID, Status: eventStatusOf(r), RetryCount: r.RetryCount, MaxRetries: mesh.MaxRetries(r.MaxRetries), NextRetryAt: render.OptionalTime(r.NextRetryAt),
@@ -217,7 +220,7 @@ func eventOf(r *outbox.Row) client.Event {
 		ReplacedBy: r.ReplacedBy(), Replaces: r.Replaces(),
 	}
 	if e.ReplacedBy != "" {
-		e.DuplicateOf = "" // one column holds both
+		e.DuplicateOf = "" // one column stores both ReplacedBy and DuplicateOf
 	}
 	return e
 }

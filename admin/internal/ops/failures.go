@@ -16,10 +16,10 @@ import (
 	"jetmesh/webhook"
 )
 
-// statusHeld is that of events which wait for a disabled webhook endpoint.
+// statusHeld is the status of events that wait for a disabled webhook endpoint.
 const statusHeld = "held"
 
-// SummarizeEvents answers the operation.
+// SummarizeEvents counts failed and skipped events by consumer, type and status.
 func (s *Handlers) SummarizeEvents(ctx context.Context, r handler.In[client.SummarizeEventsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	rows, err := s.Schema.FailureSummary(ctx, s.DB, outbox.GroupFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType})
@@ -60,7 +60,7 @@ func (s *Handlers) SummarizeEvents(ctx context.Context, r handler.In[client.Summ
 	return handler.Out{Body: answer}, nil
 }
 
-// ListFailureGroups answers the operation.
+// ListFailureGroups groups failed and skipped events by their error. Groups with the most exhausted events come first.
 func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	rows, more, err := s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{
@@ -105,8 +105,8 @@ func GroupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 	}, g.Variants(), g.VariantCount)
 }
 
-// RecordGroups groups the failures that have no row in this outbox. Before the records were read for the first time there are none,
-// and the answer is not complete.
+// RecordGroups groups the failures that have no row in this outbox. Until the failure records have been loaded, it
+// returns no groups and an incomplete Freshness.
 func (s *Handlers) RecordGroups(f mesh.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
 	return s.searchRecordGroups(f, view.ErrorFilter{}, own)
 }
@@ -117,7 +117,7 @@ func (s *Handlers) searchRecordGroups(f mesh.RecordFilter, by view.ErrorFilter, 
 	if err != nil {
 		freshness = client.Freshness{AsOf: s.Now().UTC()}
 	}
-	consoles := map[string]string{} // of other outboxes
+	consoles := map[string]string{} // console URLs of the other outboxes, by source id
 	if s.Snapshots != nil && len(found) > 0 {
 		for _, o := range s.Snapshots.Peek().Outboxes {
 			if !slices.Contains(own, o.Source) {
@@ -142,7 +142,8 @@ func (s *Handlers) searchRecordGroups(f mesh.RecordFilter, by view.ErrorFilter, 
 	return groups, freshness
 }
 
-// heldGroups are the events that wait in the taps of disabled webhook endpoints. Those that had failed there before are in the records' groups.
+// heldGroups returns a group for each disabled webhook endpoint that has events waiting. It leaves out events that had
+// already failed there, because records counts them.
 func (s *Handlers) heldGroups(consumer string, records []client.FailureGroup) (groups []client.FailureGroup) {
 	if s.Snapshots == nil {
 		return nil
@@ -179,7 +180,7 @@ func (s *Handlers) heldGroups(consumer string, records []client.FailureGroup) (g
 	return groups
 }
 
-// nameHandlers completes failure groups with the subscription that handles their events.
+// nameHandlers sets each group's Handler to the subscription that handles its events.
 func (s *Handlers) nameHandlers(groups []client.FailureGroup) {
 	if s.Snapshots == nil || len(groups) == 0 {
 		return
@@ -193,7 +194,7 @@ func (s *Handlers) nameHandlers(groups []client.FailureGroup) {
 	}
 }
 
-// withVariants completes a group with its most frequent variants.
+// withVariants adds a group's most frequent error variants to it.
 func withVariants(g client.FailureGroup, variants []view.FailureVariant, count int) client.FailureGroup {
 	g.VariantCount = count
 	var list []client.FailureVariant

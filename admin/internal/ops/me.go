@@ -9,7 +9,7 @@ import (
 	"jetmesh/internal/obs/version"
 )
 
-// GetMe answers the operation.
+// GetMe returns the caller's name and permissions, and the settings that the console needs.
 func (s *Handlers) GetMe(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	who := access.ActorOf(ctx)
 	me := client.Me{Name: who.Name, Permissions: []string{"*"}, Mesh: s.Mesh.Names.Prefix(), Version: version.Read().Version, Environment: s.Console.Environment,

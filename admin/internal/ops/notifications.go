@@ -14,7 +14,7 @@ import (
 	"jetmesh/internal/clip"
 )
 
-// ListNotificationRules answers the operation.
+// ListNotificationRules returns all notification rules, oldest first.
 func (s *Handlers) ListNotificationRules(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	rules, err := s.Notifier.Rules.List(ctx)
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *Handlers) ListNotificationRules(ctx context.Context, _ handler.In[handl
 	return handler.Out{Body: answer}, nil
 }
 
-// CreateNotificationRule answers the operation.
+// CreateNotificationRule stores a new rule, and copies it to the backup.
 func (s *Handlers) CreateNotificationRule(ctx context.Context, r handler.In[client.CreateNotificationRuleParams, client.NotificationRuleInput]) (handler.Out, error) {
 	made, err := s.Notifier.Rules.Create(ctx, ruleFrom(r.Body), access.ActorOf(ctx).Name)
 	if err != nil {
@@ -37,7 +37,7 @@ func (s *Handlers) CreateNotificationRule(ctx context.Context, r handler.In[clie
 	return handler.Out{Status: 201, ETag: revisionETag(made.Revision), Body: s.ruleWithWarnings(ctx, &made)}, nil
 }
 
-// GetNotificationRule answers the operation.
+// GetNotificationRule returns one rule, with its secrets masked.
 func (s *Handlers) GetNotificationRule(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	rule, err := s.Notifier.Rules.Get(ctx, r.Id)
 	if err != nil {
@@ -46,7 +46,8 @@ func (s *Handlers) GetNotificationRule(ctx context.Context, r handler.In[handler
 	return handler.Out{ETag: revisionETag(rule.Revision), Body: ruleOf(&rule)}, nil
 }
 
-// matchRuleRevision is the revision of a rule that is still at the version that If-Match names; 0 where none is named.
+// matchRuleRevision checks If-Match against a rule, and returns the rule's revision. It returns 0 if there is no
+// If-Match.
 func (s *Handlers) matchRuleRevision(ctx context.Context, id, ifMatch string) (uint64, error) {
 	if ifMatch == "" {
 		return 0, nil
@@ -58,7 +59,7 @@ func (s *Handlers) matchRuleRevision(ctx context.Context, id, ifMatch string) (u
 	return rule.Revision, handler.CheckMatch(ifMatch, strconv.FormatUint(rule.Revision, 10))
 }
 
-// UpdateNotificationRule answers the operation.
+// UpdateNotificationRule replaces a rule if its ETag matches If-Match.
 func (s *Handlers) UpdateNotificationRule(ctx context.Context, r handler.In[client.UpdateNotificationRuleParams, client.NotificationRuleInput]) (handler.Out, error) {
 	revision, err := s.matchRuleRevision(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
@@ -73,7 +74,7 @@ func (s *Handlers) UpdateNotificationRule(ctx context.Context, r handler.In[clie
 	return handler.Out{ETag: revisionETag(rule.Revision), Body: s.ruleWithWarnings(ctx, &rule)}, nil
 }
 
-// DeleteNotificationRule answers the operation.
+// DeleteNotificationRule deletes a rule if its ETag matches If-Match.
 func (s *Handlers) DeleteNotificationRule(ctx context.Context, r handler.In[client.DeleteNotificationRuleParams, handler.None]) (handler.Out, error) {
 	revision, err := s.matchRuleRevision(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
@@ -87,7 +88,7 @@ func (s *Handlers) DeleteNotificationRule(ctx context.Context, r handler.In[clie
 	return handler.Out{Body: ruleOf(&rule)}, nil
 }
 
-// TestNotificationRule answers the operation.
+// TestNotificationRule sends a test notification to each of a rule's receivers, even if the rule is disabled.
 func (s *Handlers) TestNotificationRule(ctx context.Context, r handler.In[client.TestNotificationRuleParams, client.Action]) (handler.Out, error) {
 	rule, err := s.Notifier.Rules.Get(ctx, r.Id)
 	if err != nil {
@@ -111,7 +112,7 @@ func (s *Handlers) TestNotificationRule(ctx context.Context, r handler.In[client
 	return handler.Out{Body: answer}, nil
 }
 
-// withRuleFieldNames calls the one field as the API does.
+// withRuleFieldNames translates the field names in a validation error to the API's names.
 func withRuleFieldNames(err error) error {
 	p := problem.InvalidFields(err)
 	if p == nil {
@@ -133,7 +134,7 @@ func ruleFrom(b *client.NotificationRuleInput) notify.Rule {
 	return r
 }
 
-// ruleWithWarnings is the answer to a change: the rule with its warnings.
+// ruleWithWarnings builds the response to a created or updated rule.
 func (s *Handlers) ruleWithWarnings(ctx context.Context, r *notify.Rule) client.NotificationRule {
 	answer := ruleOf(r)
 	answer.Warnings = s.Notifier.Warnings(ctx, *r)

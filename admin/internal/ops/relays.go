@@ -7,7 +7,7 @@ import (
 	"jetmesh/admin/internal/handler"
 )
 
-// ListRelays answers the operation.
+// ListRelays returns the outbox's relay with its lease and backlog.
 func (s *Handlers) ListRelays(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	relay, err := s.Relay(ctx)
 	if err != nil {

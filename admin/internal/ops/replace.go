@@ -16,7 +16,7 @@ import (
 
 const skipEventsPermission = "outbox:event:skip"
 
-// ReplaceEvent answers the operation.
+// ReplaceEvent skips a failed or skipped event, and writes a copy with an edited payload.
 func (s *Handlers) ReplaceEvent(ctx context.Context, r handler.In[client.ReplaceEventParams, client.EventEdit]) (handler.Out, error) {
 	actor, b := access.ActorOf(ctx), r.Body
 	if !actor.May(skipEventsPermission) {

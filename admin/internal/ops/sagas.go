@@ -10,7 +10,7 @@ import (
 	"jetmesh/saga"
 )
 
-// ListSagas answers the operation.
+// ListSagas returns a page of sagas, newest first.
 func (s *Handlers) ListSagas(ctx context.Context, r handler.In[client.ListSagasParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	page, err := s.Sagas.List(ctx, saga.Filter{Outcome: string(p.Outcome), Name: p.Name, TraceID: p.TraceId, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo}, p.Limit, p.Cursor)
@@ -24,7 +24,7 @@ func (s *Handlers) ListSagas(ctx context.Context, r handler.In[client.ListSagasP
 	return handler.Out{Body: answer}, nil
 }
 
-// GetSaga answers the operation.
+// GetSaga returns one saga with its steps.
 func (s *Handlers) GetSaga(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	d, err := s.Sagas.Get(ctx, r.Id)
 	if err != nil {
@@ -47,7 +47,7 @@ func (s *Handlers) sagaDecision(ctx context.Context, id, ifMatch, reason string)
 	return d, handler.CheckMatch(ifMatch, d.Version)
 }
 
-// ReplaySaga answers the operation.
+// ReplaySaga restarts the compensation of a dead saga, or runs a waiting saga's next pass now.
 func (s *Handlers) ReplaySaga(ctx context.Context, r handler.In[client.ReplaySagaParams, client.Action]) (handler.Out, error) {
 	decision, err := s.sagaDecision(ctx, r.Id, r.Params.IfMatch, r.Body.Reason)
 	if err != nil {
@@ -60,7 +60,7 @@ func (s *Handlers) ReplaySaga(ctx context.Context, r handler.In[client.ReplaySag
 	return handler.Out{ETag: handler.ETag(d.Version()), Body: sagaDetailOf(&d)}, nil
 }
 
-// SkipSagaStep answers the operation.
+// SkipSagaStep marks a saga's step as needing no compensation.
 func (s *Handlers) SkipSagaStep(ctx context.Context, r handler.In[client.SkipSagaStepParams, client.SagaSkipStep]) (handler.Out, error) {
 	decision, err := s.sagaDecision(ctx, r.Id, r.Params.IfMatch, r.Body.Reason)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"jetmesh/outbox"
 )
 
+// ListScheduledEvents returns a page of scheduled events, earliest first.
 func (s *Handlers) ListScheduledEvents(ctx context.Context, r handler.In[client.ListScheduledEventsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: p.Id, Consumer: p.Consumer, Type: p.EventType, AggregateID: p.AggregateId,
@@ -20,6 +21,7 @@ func (s *Handlers) ListScheduledEvents(ctx context.Context, r handler.In[client.
 	return handler.Out{Body: answer}, err
 }
 
+// MoveScheduledEvent changes the time of a scheduled event.
 func (s *Handlers) MoveScheduledEvent(ctx context.Context, r handler.In[client.MoveScheduledEventParams, client.MoveAction]) (handler.Out, error) {
 	e, err := s.scheduledEvent(ctx, r.Id)
 	if err != nil {
@@ -29,6 +31,7 @@ func (s *Handlers) MoveScheduledEvent(ctx context.Context, r handler.In[client.M
 	return handler.Out{Body: e}, s.Schema.Reschedule(ctx, s.DB, e.Id, e.NotBefore)
 }
 
+// CancelScheduledEvent deletes a scheduled event.
 func (s *Handlers) CancelScheduledEvent(ctx context.Context, r handler.In[client.CancelScheduledEventParams, client.Action]) (handler.Out, error) {
 	e, err := s.scheduledEvent(ctx, r.Id)
 	if err != nil {
@@ -38,7 +41,7 @@ func (s *Handlers) CancelScheduledEvent(ctx context.Context, r handler.In[client
 	return handler.Out{Body: e}, s.Schema.Cancel(ctx, s.DB, e.Id)
 }
 
-// scheduledEvent reads an event that the token may decide about.
+// scheduledEvent reads a scheduled event, and checks that the caller may act on it.
 func (s *Handlers) scheduledEvent(ctx context.Context, id string) (client.Event, error) {
 	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: id}, 1, "")
 	if err != nil {
@@ -50,7 +53,8 @@ func (s *Handlers) scheduledEvent(ctx context.Context, id string) (client.Event,
 	return eventOf(&page.Items[0]), access.CheckConsumer(ctx, page.Items[0].Consumer)
 }
 
-// eventStatusOf shows a scheduled event as pending, since clients know a closed set of statuses. Its notBefore tells it apart.
+// eventStatusOf reports a scheduled event as pending, because released clients accept only the known statuses. They can
+// recognize it by notBefore.
 func eventStatusOf(r *outbox.Row) client.EventStatus {
 	if r.Status == outbox.StatusScheduled {
 		return outbox.StatusPending

@@ -13,7 +13,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// addDetails adds what the list of subscriptions leaves out, and the counts.
+// addDetails adds a subscription's counts, blocked aggregates, hung handlers and passed-over event types.
 func (s *Handlers) addDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, processes []roster.Process) (err error) {
 	t := s.currentTally(ctx)
 	blocked := t.Blocked[sub.Name]
@@ -52,10 +52,10 @@ func (s *Handlers) passedOverTypes(ctx context.Context, tap *mesh.SubscriptionSt
 	slices.SortFunc(list, func(a, b client.PassedOverType) int {
 		return cmp.Or(cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.EventType, b.EventType))
 	})
-	return slices.Compact(list), nil // a type has a span for each outbox
+	return slices.Compact(list), nil // a type occurs once for each outbox
 }
 
-// How many blocked aggregates a subscription names.
+// These limit the blocked aggregates that a response lists for one subscription.
 const (
 	maxBlockedInList   = 100
 	maxBlockedInDetail = 1000
@@ -76,7 +76,7 @@ func blockedAggregates(blocked []mesh.BlockedKey) (list []client.BlockedAggregat
 	return list
 }
 
-// currentTally may wait for the lookout, see [lookout.now].
+// currentTally counts the events in the latest snapshot. It may wait for a refresh; see [snapshot.Cache.Latest].
 func (s *Handlers) currentTally(ctx context.Context) *snapshot.Tally {
 	var seen snapshot.Snapshot
 	if s.Snapshots != nil {

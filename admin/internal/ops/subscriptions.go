@@ -16,7 +16,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// ListSubscriptions answers the operation.
+// ListSubscriptions returns all subscriptions with their counts.
 func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := s.Mesh.Subscriptions(ctx)
 	if err != nil {
@@ -31,7 +31,7 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 	answer := client.SubscriptionList{Items: []client.Subscription{}}
 	for i := range list {
 		if list[i].Floor != nil && list[i].Floor.RenamedTo != "" {
-			continue // it goes by another name
+			continue // it is listed under its new name
 		}
 		sub := withProcesses(subscriptionOf(&list[i], parked), runs)
 		sub.Counts, sub.BlockedKeys = new(t.Counts(sub.Name, sub.Lag, sub.AckPending)), blockedKeys(t.Blocked[sub.Name], maxBlockedInList)
@@ -41,7 +41,7 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 	return handler.Out{Body: answer}, nil
 }
 
-// GetSubscription answers the operation.
+// GetSubscription returns one subscription with its blocked aggregates and hung handlers.
 func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	state, err := s.Mesh.Engine(sibling.Only).Registry.Destination(ctx, r.Name)
 	if err != nil {
@@ -63,7 +63,7 @@ func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.Non
 	return handler.Out{Body: all[0]}, nil
 }
 
-// nameEndpoints gives the taps of webhook endpoints the names that people gave those.
+// nameEndpoints uses each webhook endpoint's name as the title of its subscription.
 func (s *Handlers) nameEndpoints(ctx context.Context, subs []client.Subscription) {
 	if s.Snapshots == nil || !access.ActorOf(ctx).May(access.ViewEndpoints) {
 		return
@@ -77,7 +77,7 @@ func (s *Handlers) nameEndpoints(ctx context.Context, subs []client.Subscription
 	}
 }
 
-// PauseSubscription answers the operation.
+// PauseSubscription stops a subscription's deliveries, in all processes, until a given time.
 func (s *Handlers) PauseSubscription(ctx context.Context, r handler.In[client.PauseSubscriptionParams, client.PauseAction]) (handler.Out, error) {
 	state, err := s.Mesh.PauseSubscription(ctx, r.Name, r.Body.Until)
 	if err != nil {
@@ -86,7 +86,7 @@ func (s *Handlers) PauseSubscription(ctx context.Context, r handler.In[client.Pa
 	return handler.Out{Body: subscriptionOf(&state, s.Failures.Parked())}, nil
 }
 
-// ResumeSubscription answers the operation.
+// ResumeSubscription ends a subscription's pause.
 func (s *Handlers) ResumeSubscription(ctx context.Context, r handler.In[client.ResumeSubscriptionParams, client.Action]) (handler.Out, error) {
 	state, err := s.Mesh.ResumeSubscription(ctx, r.Name)
 	if err != nil {

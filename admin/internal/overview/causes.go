@@ -32,8 +32,8 @@ func (s *Handlers) relayCauses(o *client.Overview, seen *snapshot.Snapshot) {
 	}
 }
 
-// eventCauses are overdue scheduled events, and the failure groups of events that fail now. Events that only wait for an endpoint
-// are reported once, under the endpoint.
+// eventCauses adds overdue scheduled events and the groups of failed events. Events that are only waiting for a webhook
+// endpoint are left to webhookCauses.
 func (s *Handlers) eventCauses(o *client.Overview, seen *snapshot.Snapshot) {
 	o.Causes = append(o.Causes, overdueCauses(seen.Overdue)...)
 	groups, _ := (&ops.Handlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.OwnSources)
@@ -54,7 +54,7 @@ func (s *Handlers) eventCauses(o *client.Overview, seen *snapshot.Snapshot) {
 	owners := seen.Owners()
 	for i := range groups {
 		g := &groups[i]
-		if g.Consumer == command.BridgeConsumer { // its errors need another permission than events'
+		if g.Consumer == command.BridgeConsumer { // viewing a command's errors requires the permission for commands
 			g.SampleError = ""
 		}
 		c := client.Cause{Kind: "events", Code: client.EventsFailing, NeedsPerson: g.Exhausted > 0, Count: g.Total, Exhausted: g.Exhausted, Since: g.FirstSeenAt, Consumer: g.Consumer, EventType: g.EventType,
@@ -62,7 +62,7 @@ func (s *Handlers) eventCauses(o *client.Overview, seen *snapshot.Snapshot) {
 		switch {
 		case g.Subscription == "":
 			c.Subscription, c.Command = owners[g.Consumer], "events ls --status failed --group "+g.Fingerprint
-		case g.Exhausted > 0: // the list of events has none of another outbox, and of a tap it says that they are dispatched
+		case g.Exhausted > 0: // "events ls" omits other outboxes' events, and shows a tap's failures as dispatched
 			c.Command = "dead ls --subscription " + g.Subscription + " --consumer " + g.Consumer + " --type " + g.EventType
 		default:
 			c.Command = "trace " + g.SampleId
@@ -82,7 +82,8 @@ func (s *Handlers) eventCauses(o *client.Overview, seen *snapshot.Snapshot) {
 	}
 }
 
-// overdueCauses have the code of waiting events, since clients know a closed set of codes. Their errorCode tells them apart.
+// overdueCauses returns a cause for each group of overdue scheduled events. It reuses the code of waiting events,
+// because released clients accept only the known codes. errorCode tells the two apart.
 func overdueCauses(groups []overdue.Group) (causes []client.Cause) {
 	for _, g := range groups {
 		causes = append(causes, client.Cause{Kind: "events", Code: client.EventsWaiting, NeedsPerson: true, Count: g.Count, Since: g.Due.UTC(),
@@ -127,17 +128,19 @@ func (s *Handlers) subscriptionCauses(o *client.Overview, seen *snapshot.Snapsho
 		case d.Paused:
 			o.Subscriptions.Paused++
 			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionPaused, Text: fmt.Sprintf("%s is paused until %s.", sub.Name, d.PausedUntil.UTC().Format(time.RFC3339)), Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
-		case d.Pending > 0 && len(runs[sub.Name]) == 0 && d.Waiting == 0 && !strings.HasPrefix(sub.Name, "hook_"): // an endpoint that is disabled says so itself
+		case d.Pending > 0 && len(runs[sub.Name]) == 0 && d.Waiting == 0 && !strings.HasPrefix(sub.Name, "hook_"): // webhookCauses reports disabled endpoints
 			o.Subscriptions.Unattended++
 			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionUnattended, Text: fmt.Sprintf("No process is running %s: %s pending.", sub.Name, render.Count(int(d.Pending), "event")), NeedsPerson: true, Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
 		}
 	}
 }
 
-// aggregateBlocked is the errorCode that marks a cause as blocked aggregates, since clients know a closed set of codes.
+// aggregateBlocked is the errorCode of a cause about blocked aggregates. It is not a new code, because released clients
+// accept only the known codes.
 const aggregateBlocked = "aggregate_blocked"
 
-// blockedCauses names each subscription's oldest blocked aggregate. A failing endpoint is reported once, as an endpoint.
+// blockedCauses returns a cause for each subscription with blocked aggregates, naming the oldest. It skips failing
+// endpoints, which webhookCauses reports.
 func blockedCauses(seen *snapshot.Snapshot) (causes []client.Cause) {
 	failing := map[string]bool{}
 	for i := range seen.Endpoints {
@@ -185,7 +188,8 @@ func (s *Handlers) webhookCauses(o *client.Overview, seen *snapshot.Snapshot) {
 	addLateQueues(o, seen)
 }
 
-// addLateQueues names the late queues that no earlier cause explains, as a retrying event does.
+// addLateQueues adds a cause for each late webhook queue, unless an earlier cause such as a retrying event explains the
+// delay.
 func addLateQueues(o *client.Overview, seen *snapshot.Snapshot) {
 	explained := map[string]bool{}
 	for i := range o.Causes {

@@ -27,7 +27,7 @@ func (s *Handlers) chartStore() charts.Store {
 	return charts.Store{DB: readcommitted.DB{Pool: s.DB}, Schema: s.Schema}
 }
 
-// GetCharts answers the operation.
+// GetCharts returns failures and latency over an hour, a day or a week, with marks for replays and pauses.
 func (s *Handlers) GetCharts(ctx context.Context, r handler.In[client.GetChartsParams, handler.None]) (handler.Out, error) {
 	span, now := chartRanges[cmp.Or(string(r.Params.Range), "1h")], s.Now().UTC()
 	from := now.Add(-span.length).Truncate(span.step).Add(span.step)
@@ -60,21 +60,22 @@ func (s *Handlers) GetCharts(ctx context.Context, r handler.In[client.GetChartsP
 	return handler.Out{Body: answer}, nil
 }
 
-// A chartRecorder stores what the lookout sees, and turns audit entries into marks.
+// A chartRecorder stores the figures of each snapshot for the charts, and turns audit entries into marks.
 type chartRecorder struct {
 	s   *Handlers
 	log zerolog.Logger
 
 	snapshots chan snapshot.Snapshot
 	recorder  charts.Recorder
-	nextEntry uint64 // of the audit log
+	nextEntry uint64 // sequence of the next audit entry to read
 }
 
 func newChartRecorder(s *Handlers, log zerolog.Logger) *chartRecorder {
 	return &chartRecorder{s: s, log: log, snapshots: make(chan snapshot.Snapshot, 1), recorder: charts.Recorder{Store: s.chartStore()}}
 }
 
-// enqueue never waits, so that recording cannot delay the overview.
+// enqueue hands a snapshot to the recorder, or drops it if the recorder is busy, so that recording cannot delay the
+// overview.
 func (c *chartRecorder) enqueue(_ context.Context, seen *snapshot.Snapshot) {
 	select {
 	case c.snapshots <- *seen:
@@ -128,7 +129,8 @@ func (s *Handlers) failureCounts(seen *snapshot.Snapshot) *charts.Failures {
 	return &charts.Failures{Retrying: all.Retrying, Exhausted: all.Exhausted}
 }
 
-// newMarks reads the audit log, which also has the actions of other servers and of older versions.
+// newMarks returns the marks for new audit entries. It reads the audit log, because that also has the actions of other
+// servers and older versions.
 func (c *chartRecorder) newMarks(ctx context.Context) (marks []charts.Mark, next uint64, err error) {
 	stream, err := c.s.Mesh.JetStream().Stream(ctx, c.s.Mesh.Names.AuditStream())
 	if err != nil {

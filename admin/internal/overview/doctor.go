@@ -10,18 +10,18 @@ import (
 	"jetmesh/internal/doctor"
 )
 
-// maxReportAge is how long readers share a report.
+// maxReportAge is how long a report is reused for further requests.
 const maxReportAge = 5 * time.Second
 
-// A doctorRunner runs doctor's checks on request, one run at a time. Slow servers make a run outlast its request, so it has a goroutine of
-// its own.
+// A doctorRunner runs doctor's checks on request, one run at a time. It has its own goroutine, because with slow
+// servers a run can outlast its request.
 type doctorRunner struct {
 	cfg  doctor.Config
 	wake chan struct{}
 
 	mu     sync.Mutex
 	report client.DoctorReport
-	done   chan struct{} // closed when the present run ends; nil while none is requested
+	done   chan struct{} // closed when the current run ends; nil if no run is requested
 }
 
 func newDoctorRunner(s *handler.Deps) *doctorRunner {
@@ -78,7 +78,8 @@ func (c *doctorRunner) latest(ctx context.Context) client.DoctorReport {
 	return report
 }
 
-// GetDoctorReport answers the operation.
+// GetDoctorReport runs doctor's checks. If they take more than half of the request's time, it returns the previous
+// report.
 func (s *Handlers) GetDoctorReport(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	ctx, cancel := context.WithTimeout(ctx, handler.TimeLeft(ctx)/2)
 	defer cancel()

@@ -6,20 +6,22 @@ import (
 	"jetmesh/mesh"
 )
 
-// A handledMeter turns the durables' counters into events handled per minute. A durable's ack floor cannot tell that: it stands still
-// behind one event that is being retried. Only the lookout's goroutine uses the meter.
+// A handledMeter turns the durables' counters into events handled per minute. A durable's ack floor cannot be used for
+// that, because one retrying event holds it back. Only the snapshot cache's goroutine uses the meter.
 type handledMeter struct {
 	minute int64
 	peaks  map[string]handledPeak // by subscription
 }
 
-// A handledPeak is a counter's highest value, so that a dip and its recovery count as nothing.
+// A handledPeak is a counter's highest value so far. Counting from the peak avoids counting events twice when the
+// counter dips and recovers.
 type handledPeak struct {
-	created time.Time // of the durable
+	created time.Time // when the durable was created
 	value   int64
 }
 
-// read returns what each subscription has handled since the previous minute, or nil if that minute was not read.
+// read returns how many events each subscription has handled since the previous minute, or nil if that minute was not
+// read.
 func (h *handledMeter) read(m *mesh.Mesh, failures *mesh.View, minute int64, subscriptions []mesh.SubscriptionState) map[string]int64 {
 	var durables []*mesh.Durable
 	for i := range subscriptions {

@@ -18,7 +18,7 @@ type Handlers struct {
 	doctor    *doctorRunner
 }
 
-// New must be called before snapshots runs.
+// New creates the handlers, and subscribes them to new snapshots. Call it before the cache runs.
 func New(d *handler.Deps, snapshots *snapshot.Cache, log zerolog.Logger) *Handlers {
 	s := &Handlers{Deps: d, snapshots: snapshots, rates: newRates(d, log), doctor: newDoctorRunner(d)}
 	s.charts = newChartRecorder(s, log)

@@ -15,7 +15,8 @@ import (
 
 const maxCauses = 100
 
-// GetOverview answers the operation. Each part requires the permission to view its records.
+// GetOverview returns the mesh's health and the causes of its problems. Each part requires the permission to view its
+// records.
 func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	seen := s.snapshots.Latest(ctx)
 	o := client.Overview{AsOf: seen.At, Outboxes: slices.Clone(seen.Outboxes), Causes: []client.Cause{}}
@@ -58,7 +59,8 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 	return handler.Out{Body: o}, nil
 }
 
-// nameEndpoints replaces an endpoint's subscription by its name in texts. Commands keep the id, which is unique and safe in a shell.
+// nameEndpoints replaces an endpoint's subscription name with the endpoint's name in each cause's text. Suggested
+// commands keep the id, which is unique and safe in a shell.
 func nameEndpoints(causes []client.Cause, endpoints []client.WebhookEndpoint) {
 	names := map[string]string{}
 	for i := range endpoints {
@@ -116,7 +118,8 @@ func verdict(o *client.Overview, away bool) (client.OverviewState, string) {
 	return "ok", "Everything works."
 }
 
-// warnIfSlow replaces a verdict that nothing needs an operator: old figures cannot show that.
+// warnIfSlow replaces a reassuring verdict with a warning if a server is slow, because the figures may then be out of
+// date.
 func warnIfSlow(o *client.Overview) {
 	for _, server := range o.Servers {
 		if server.Slow && (o.State == "ok" || o.State == "retrying") {
@@ -125,7 +128,8 @@ func warnIfSlow(o *client.Overview) {
 	}
 }
 
-// addTotals completes an overview whose causes are not cut off yet.
+// addTotals adds the event counts and the totals for each kind of cause. Call it before the causes are cut to
+// maxCauses.
 func (s *Handlers) addTotals(ctx context.Context, o *client.Overview, seen *snapshot.Snapshot) {
 	t := seen.Tally(s.Failures)
 	if a := access.ActorOf(ctx); a.May("outbox:event:view") || a.May("outbox:subscription:view") {

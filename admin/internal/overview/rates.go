@@ -23,42 +23,44 @@ import (
 )
 
 const (
-	rateKey        = "rate."    // and the minute since 1970, in the bucket mesh-admin
-	writtenKey     = "written." // and the minute, a dot, and the outbox's id
+	rateKey        = "rate."    // key prefix in the bucket; the minute since 1970 follows
+	writtenKey     = "written." // key prefix in the bucket; <minute>.<outbox id> follows
 	rateTTL        = 6 * time.Hour
 	maxRateMinutes = int(rateTTL / time.Minute)
 )
 
-// rates are the subscriptions' counts for each minute of the last hours. One admin server of a mesh writes each minute, all remember
-// them. Each outbox also stores the number of its last event.
+// rates holds the subscriptions' counts for each minute of the last six hours. The first admin server to reach a minute
+// stores it, and all servers cache it. Each outbox also stores the seq of its last event.
 type rates struct {
 	deps *handler.Deps
 	log  zerolog.Logger
 
 	mu         sync.Mutex
 	minutes    map[int64]minute
-	lastSeq    map[int64]map[string]int64 // by minute and outbox
-	lastMinute int64                      // the latest that this server wrote, or found written
+	lastSeq    map[int64]map[string]int64 // seq of the last event, by minute and outbox id
+	lastMinute int64                      // the last minute that this server stored or found stored
 	handled    handledMeter
 }
 
-// A minute holds counters as they stood at its end.
+// A minute holds the counters' values at the end of one minute.
 type minute struct {
-	Outbox  string              `json:"outbox"`  // whose events Written counts
-	Written int64               `json:"written"` // the number of the last event
+	Outbox  string              `json:"outbox"`  // source id of the outbox that Written refers to
+	Written int64               `json:"written"` // seq of that outbox's last event
 	Subs    map[string]counters `json:"subs"`
-	// Handled counts the events of this minute. It is nil from a server that has just started, or is of an older release.
+	// Handled counts each subscription's events in this minute. It is nil if the server had just started or is of an
+	// older release.
 	Handled map[string]int64 `json:"handled"`
 }
 
-// counters of a subscription: messages answered since its durable was made, events that have failed, messages that wait.
+// counters holds a subscription's messages acked since its durable was created, its failed events, and its pending
+// messages.
 type counters [3]int64
 
 func newRates(d *handler.Deps, log zerolog.Logger) *rates {
 	return &rates{deps: d, log: log, minutes: map[int64]minute{}, lastSeq: map[int64]map[string]int64{}}
 }
 
-// record writes the minute that has ended, unless another server was faster.
+// record stores the minute that has just ended, unless another server has already done so.
 func (r *rates) record(ctx context.Context, seen *snapshot.Snapshot) {
 	at := seen.At.Unix() / 60
 	if at == r.lastMinute || !seen.IsCurrent(snapshot.PostgresServer, snapshot.NATSServer) {
@@ -68,7 +70,7 @@ func (r *rates) record(ctx context.Context, seen *snapshot.Snapshot) {
 	ctx, cancel := context.WithTimeout(ctx, snapshot.QueryTimeout)
 	defer cancel()
 	if err := (readcommitted.DB{Pool: r.deps.DB}).QueryRow(ctx, r.deps.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&m.Written); err != nil {
-		return // told by the next look
+		return // the next snapshot reports the outage
 	}
 	own, err := r.deps.Outbox.Read(ctx)
 	if err != nil {
@@ -94,7 +96,7 @@ func (r *rates) record(ctx context.Context, seen *snapshot.Snapshot) {
 	r.lastMinute = at
 }
 
-// run keeps the stored rates in memory until ctx ends.
+// run caches the stored rates until ctx ends.
 func (r *rates) run(ctx context.Context) error {
 	follower := streamread.Follower{Failed: func(err error) { r.log.Debug().Err(err).Msg("follow the rates") }}
 	var following sync.WaitGroup
@@ -130,7 +132,7 @@ func (r *rates) applyLastSeq(key string, data []byte) {
 	r.lastSeq[at][outbox] = seq
 }
 
-// writtenIn counts the events that an outbox wrote in a minute; 0 if that is not known.
+// writtenIn returns how many events an outbox wrote in a minute, or 0 if that is unknown.
 func (r *rates) writtenIn(at int64, own *bucket.OutboxID) int {
 	lastSeq := func(at int64) (int64, bool) {
 		for _, mark := range own.All() {
@@ -138,7 +140,7 @@ func (r *rates) writtenIn(at int64, own *bucket.OutboxID) int {
 				return seq, true
 			}
 		}
-		return r.minutes[at].Written, own.Owns(r.minutes[at].Outbox) // of an older server
+		return r.minutes[at].Written, own.Owns(r.minutes[at].Outbox) // older servers store only this field
 	}
 	from, knownFrom := lastSeq(at - 1)
 	to, knownTo := lastSeq(at)
@@ -148,11 +150,11 @@ func (r *rates) writtenIn(at int64, own *bucket.OutboxID) int {
 	return int(max(to-from, 0))
 }
 
-// ListRates answers the operation.
+// ListRates returns the counts of written, handled, failing and pending events for each minute, oldest first.
 func (s *Handlers) ListRates(ctx context.Context, r handler.In[client.ListRatesParams, handler.None]) (handler.Out, error) {
 	s.rates.mu.Lock()
 	defer s.rates.mu.Unlock()
-	own := s.Outbox.Last.Load() // as of the last minute, so that the answer needs no database
+	own := s.Outbox.Last.Load() // use the cached ids, so that the response needs no database
 	list := client.RateList{Items: []client.Rate{}}
 	first := time.Now().Unix()/60 - int64(cmp.Or(r.Params.Minutes, 60))
 	for _, at := range slices.Sorted(maps.Keys(s.rates.minutes)) {
@@ -173,7 +175,7 @@ func (s *Handlers) ListRates(ctx context.Context, r handler.In[client.ListRatesP
 			rate.Lag += int(c[2])
 			if now.Handled != nil {
 				rate.Handled += int(now.Handled[name])
-			} else if old, known := before.Subs[name]; known { // a durable that was made again counts anew
+			} else if old, known := before.Subs[name]; known { // a recreated durable restarts its counter, so the difference can be negative
 				rate.Handled += int(max(c[0]-old[0], 0))
 			}
 		}

@@ -22,8 +22,8 @@ import (
 	"jetmesh/saga"
 )
 
-// Watcher reports dead sagas to the notifier. It reads them from the table, whichever process gave them up. The admin servers of
-// an outbox share a checkpoint, and the dedupe key merges concurrent reports.
+// A Watcher reports dead sagas to the notifier. It polls the table, so it sees the sagas of every process. The admin
+// servers of an outbox share a checkpoint, and the dedupe key merges concurrent reports.
 type Watcher struct {
 	sagas    saga.Operator
 	notifier *notify.Notifier
@@ -37,18 +37,20 @@ func NewWatcher(d *handler.Deps, log zerolog.Logger) *Watcher {
 }
 
 const (
-	// CheckpointKey, followed by an outbox's id, holds up to when its deaths were reported. The bare key is shared by all outboxes:
-	// older servers use it, and an outbox without a key of its own begins there.
+	// CheckpointKey, followed by an outbox's id, stores the time up to which that outbox's dead sagas were reported.
+	// The key without an id is shared by all outboxes: older servers use it, and an outbox without a checkpoint starts
+	// from it.
 	CheckpointKey = "saga-deaths"
 	pollInterval  = 5 * time.Second
-	// overlap is how long a transaction may take that gives a saga up. It is below every dedupe window.
+	// overlap is how far each poll reaches back before the checkpoint, to catch transactions that commit late. It is
+	// shorter than every dedupe window.
 	overlap = 30 * time.Second
-	// maxAge is the age of the oldest death still reported after a long time without an admin server.
+	// maxAge limits how old a reported death can be, after a long time without an admin server.
 	maxAge   = 24 * time.Hour
 	pageSize = 1000
 )
 
-// Run looks until ctx ends.
+// Run polls every pollInterval until ctx ends.
 func (d *Watcher) Run(ctx context.Context) error {
 	failing := false
 	for range retry.NowAndEvery(ctx, pollInterval) {
@@ -64,7 +66,7 @@ func (d *Watcher) Run(ctx context.Context) error {
 	return nil
 }
 
-// Poll reports the sagas that died since the checkpoint. Deaths before the very first look are not reported.
+// Poll reports the sagas that died since the checkpoint. Deaths before the very first poll are not reported.
 func (d *Watcher) Poll(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*pollInterval)
 	defer cancel()
@@ -72,7 +74,7 @@ func (d *Watcher) Poll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var now time.Time // by the clock that deaths are noted by
+	var now time.Time // by Postgres's clock, which also timestamps the deaths
 	var home string
 	schema := cmp.Or(d.sagas.Schema, outbox.DefaultSchema)
 	query := schema.SQL(`select now(), {{schema}}.home()`)
@@ -85,7 +87,8 @@ func (d *Watcher) Poll(ctx context.Context) error {
 	}
 	key := CheckpointKey + "." + own.Current()
 	told, revision, err := d.Load(ctx, key)
-	// Without a checkpoint, go on from that of a former id, or from the one that older servers keep for this database.
+	// Without a checkpoint, continue from the checkpoint of a former id, or from the one that older servers keep for
+	// this database.
 	for _, earlier := range append(own.All()[1:], fmt.Sprintf("%x", sha256.Sum256([]byte(home+" "+string(schema))))) {
 		if err == nil && told.IsZero() {
 			told, _, err = d.Load(ctx, CheckpointKey+"."+earlier)
@@ -107,7 +110,7 @@ func (d *Watcher) Poll(ctx context.Context) error {
 	return err
 }
 
-// Load returns the zero time if nothing is stored.
+// Load reads a checkpoint. It returns the zero time if none is stored.
 func (d *Watcher) Load(ctx context.Context, key string) (at time.Time, revision uint64, err error) {
 	data, revision, found, err := d.Bucket.Get(ctx, key)
 	if err != nil || !found {
@@ -119,7 +122,8 @@ func (d *Watcher) Load(ctx context.Context, key string) (at time.Time, revision 
 	return at, revision, nil
 }
 
-// notifySince returns the new checkpoint. It lies past the last death, which would otherwise be reported again after its dedupe window.
+// notifySince reports the deaths since a checkpoint, and returns the new checkpoint. That lies after the last death,
+// which would otherwise be reported again once its dedupe window ends.
 func (d *Watcher) notifySince(ctx context.Context, told, now time.Time) (time.Time, error) {
 	from := told.Add(-overlap)
 	if oldest := now.Add(-maxAge); from.Before(oldest) {
@@ -155,12 +159,13 @@ func (d *Watcher) Store(ctx context.Context, key string, at time.Time, revision 
 		return fmt.Errorf("admin: encode the checkpoint of dead saga notifications: %w", err)
 	}
 	if _, err = d.Bucket.Put(ctx, key, data, revision, 0); errors.Is(err, mesh.ErrConflict) {
-		return nil // another server was as far
+		return nil // another server has advanced the checkpoint
 	}
 	return err
 }
 
-// A saga that was replayed and died again is reported again.
+// notificationOf puts the saga's epoch in the dedupe key, so that a saga that dies again after a replay is reported
+// again.
 func notificationOf(s *saga.Saga) notify.Notification {
 	return notify.Notification{
 		Source: notify.SourceSagaDead, Key: fmt.Sprintf("%s:%s:%s:%d", notify.SourceSagaDead, s.Name, s.ID, s.Epoch), At: s.SettledAt.UTC(),

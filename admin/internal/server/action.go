@@ -39,7 +39,7 @@ func (x *exchange) runAction(ctx context.Context) error {
 		x.storeResponse(ctx, mark, revision, p.Status, p.Code)
 		return x.fail(p)
 	}
-	status, code, target, event := 500, problem.CodeInternal, "", "" // unless it gets further
+	status, code, target, event := 500, problem.CodeInternal, "", "" // logged if the handler panics or the response cannot be written
 	defer func() {
 		outcome := audit.OutcomeOK
 		switch {
@@ -62,7 +62,7 @@ func (x *exchange) runAction(ctx context.Context) error {
 	return nil
 }
 
-// claimKey is [repeats.begin] for this request.
+// claimKey claims the request's Idempotency-Key; see [idempotency.Store.Begin].
 func (x *exchange) claimKey(ctx context.Context, key string) (earlier *idempotency.Response, name string, revision uint64, err error) {
 	if usesOutboxTables(x.op) {
 		if x.outbox, err = x.s.deps.Outbox.ReadOrLast(ctx); err != nil {
@@ -103,7 +103,8 @@ func (x *exchange) outcome() (status int, code, target, event string) {
 	return status, said.Code, said.ID, said.EventID
 }
 
-// storeResponse stores the response for repeats. If storing fails the response is still sent, and a repeat finds the action done.
+// storeResponse stores the response under the request's Idempotency-Key. If that fails, the response is still sent, and
+// a repeat finds the action already done.
 func (x *exchange) storeResponse(ctx context.Context, mark string, revision uint64, status int, code string) {
 	if mark == "" {
 		return
@@ -139,7 +140,7 @@ func (x *exchange) replayResponse(ctx context.Context, a *idempotency.Response) 
 	return nil
 }
 
-// unquoteKey is an Idempotency-Key, which may come as a string of RFC 8941.
+// unquoteKey removes the quotes from an Idempotency-Key that was sent as an RFC 8941 string.
 func unquoteKey(key string) string {
 	if len(key) > 1 && key[0] == '"' && key[len(key)-1] == '"' {
 		return key[1 : len(key)-1]

@@ -11,7 +11,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// writeAudit writes an entry to the audit log. A preview changes nothing, so it gets none.
+// writeAudit writes an entry to the audit log. It skips previews, which change nothing.
 func (x *exchange) writeAudit(ctx context.Context, outcome string, status int, code, target, event string) error {
 	e := x.auditEntry(outcome, status, code)
 	if e.DryRun {
@@ -33,7 +33,7 @@ func (x *exchange) auditEntry(outcome string, status int, code string) client.Au
 		Permission: x.op.Permission, Outcome: client.AuditEntryOutcome(outcome), Status: status, Code: code, RequestId: x.requestID,
 		Outbox: x.s.deps.Outbox.Name,
 	}
-	for _, value := range x.pathValues { // a path has one at most
+	for _, value := range x.pathValues { // a path has at most one parameter
 		if text, err := url.PathUnescape(value); err == nil {
 			e.Target = text
 		}

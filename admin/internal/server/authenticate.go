@@ -17,7 +17,7 @@ import (
 
 // onlyKnownHosts checks the host name on routes that need no token.
 func (s *Server) onlyKnownHosts(c *fiber.Ctx) error {
-	// Load balancers may ask without one, and browsers never do.
+	// Load balancers may send no Host header. Browsers always send one.
 	if host := string(c.Context().Host()); host != "" && !s.hostAllowed(host) {
 		return s.writeProblem(c, setCommonHeaders(c), unknownHost())
 	}
@@ -28,7 +28,8 @@ func unknownHost() *problem.Problem {
 	return problem.New(403, problem.CodeCrossSite, "this server does not accept that host name: add it to --admin-hosts")
 }
 
-// hostAllowed keeps pages off that reach this server by a name of their own. Addresses cannot be made to lead elsewhere.
+// hostAllowed protects against DNS rebinding, in which a web page reaches this server under the page's own host name.
+// IP addresses are always allowed, because they cannot be rebound.
 func (s *Server) hostAllowed(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -37,7 +38,8 @@ func (s *Server) hostAllowed(host string) bool {
 	return host == "localhost" || net.ParseIP(host) != nil || slices.ContainsFunc(s.Cfg.Hosts, func(h string) bool { return strings.EqualFold(h, host) })
 }
 
-// sameSite is the rule of net/http's CrossOriginProtection: browsers say where a request comes from, and programs say nothing.
+// sameSite applies the rule of net/http's CrossOriginProtection. Browsers send Sec-Fetch-Site or Origin. A request with
+// neither comes from a program, and is allowed.
 func sameSite(c *fiber.Ctx) bool {
 	switch c.Get("Sec-Fetch-Site") {
 	case "same-origin", "none":
@@ -97,8 +99,8 @@ func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 	return access.Denied(x.op.Permission)
 }
 
-// tenantOperations are all that a tenant's token may call, beside tenantJobOperations on jobs that it began. Each one that takes an
-// endpoint's id finds it by [service.endpoint], which hides those of others.
+// A tenant's token may call only tenantOperations, and tenantJobOperations on jobs that it started. The handlers in
+// package webhooks hide other tenants' endpoints.
 var (
 	tenantOperations = []string{
 		"getMe", "listWebhookEndpoints", "createWebhookEndpoint", "getWebhookEndpoint", "updateWebhookEndpoint", "deleteWebhookEndpoint",

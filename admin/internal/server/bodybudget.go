@@ -8,14 +8,14 @@ import (
 	"jetmesh/admin/internal/problem"
 )
 
-// Decoding and storing a body copies it several times, so large bodies share a budget. Small ones, such as an operator's
-// actions, never wait for it.
+// Decoding and storing a body copies it several times, so large bodies share a memory budget of bodyBudget bytes. Small
+// bodies, such as those of an operator's actions, never wait for it.
 const (
 	bodyBudget = 8 << 20
 	smallBody  = 16 << 10
 )
 
-// reserve waits until the budget has room for the request's body. [exchange.release] gives the room back.
+// reserve waits until the budget has room for the request's body. [exchange.release] frees that room.
 func (x *exchange) reserve(ctx context.Context) *problem.Problem {
 	if len(x.body) <= smallBody {
 		return nil

@@ -17,16 +17,16 @@ import (
 )
 
 const (
-	// conflictWindow is how far back the cause of a conflict is looked for.
+	// conflictWindow is how far back the audit log is searched for the cause of a conflict.
 	conflictWindow = 24 * time.Hour
-	// conflictTimeout bounds that search: the refusal matters more than its explanation.
+	// conflictTimeout limits that search, because the refusal matters more than its explanation.
 	conflictTimeout = 3 * time.Second
 )
 
-// leavesTargetUnchanged are the operations that leave their target as it is.
+// leavesTargetUnchanged lists the actions that cannot have caused a conflict.
 var leavesTargetUnchanged = map[string]bool{"pingWebhookEndpoint": true, "redeliverToWebhookEndpoint": true, "replayToWebhookEndpoint": true, "testNotificationRule": true}
 
-// explainConflict adds the last operator's action to the refusal of an action on a record that has changed.
+// explainConflict adds the latest operator action to the error for a record that has changed (409 or 412).
 func (x *exchange) explainConflict(ctx context.Context, err error) error {
 	if err == nil || x.pathValues["id"] == "" {
 		return err
@@ -47,8 +47,8 @@ func (x *exchange) explainConflict(ctx context.Context, err error) error {
 	return p
 }
 
-// lastAction finds the latest action on a record, or the start of the job that changed it. Events and commands show who decided
-// about them to whoever may view them; for other records that takes the permission for the audit log.
+// lastAction finds the latest action on a record, or the start of the job that changed it. For events and commands, the
+// permission to view the record is enough. For other records, the caller needs the permission to view the audit log.
 func (x *exchange) lastAction(ctx context.Context, id string) *client.AuditEntry {
 	s, allowed, job := x.s.deps, x.actor.May(access.ViewAudit), ""
 	switch resource, _, _ := strings.Cut(strings.TrimPrefix(x.op.Path, "/api/v1/admin/outbox/"), "/"); resource {
@@ -80,7 +80,7 @@ func (x *exchange) lastAction(ctx context.Context, id string) *client.AuditEntry
 	return &entries[0]
 }
 
-// sameGeneration reports whether no operator has decided about an event since an ETag was read. See [outbox.Version].
+// sameGeneration reports whether no operator has acted on an event since its ETag was read. See [outbox.Version].
 func sameGeneration(ifMatch string, row outbox.Row) bool {
 	return strings.HasPrefix(ifMatch, `"`+strconv.Itoa(row.Generation)+".")
 }

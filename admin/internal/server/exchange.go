@@ -22,10 +22,10 @@ import (
 	"jetmesh/mesh"
 )
 
-// maxActionBody is the largest body of operations that take no payload.
+// maxActionBody is the body size limit, in bytes, of operations that take no payload.
 const maxActionBody = 1 << 20
 
-// An exchange is one request on its way to its answer.
+// An exchange holds the state of one request while it is handled.
 type exchange struct {
 	s             *Server
 	c             *fiber.Ctx
@@ -33,13 +33,14 @@ type exchange struct {
 	pathValues    map[string]string
 	requestID     string
 	actor         access.Actor
-	authenticated bool // the caller is authenticated
+	authenticated bool
 	body          []byte
-	reserved      int64           // bytes of the budget for large bodies
-	outbox        bucket.OutboxID // of an operation on rows that has an Idempotency-Key
+	reserved      int64           // bytes that this request holds of bodyBudget
+	outbox        bucket.OutboxID // set if the operation uses the outbox's tables and has an Idempotency-Key
 }
 
-// serve handles every request.
+// serve handles every API request. It applies the concurrency limit and the timeout, recovers panics, and records
+// metrics.
 func (s *Server) serve(c *fiber.Ctx) (err error) {
 	began := time.Now()
 	x := &exchange{s: s, c: c, requestID: setCommonHeaders(c)}
@@ -64,7 +65,7 @@ func (s *Server) serve(c *fiber.Ctx) (err error) {
 
 func (x *exchange) run(ctx context.Context) error {
 	method, path := x.c.Method(), x.c.Path()
-	if method == fiber.MethodHead { // the server leaves the body out
+	if method == fiber.MethodHead { // the HTTP server omits the body
 		method = fiber.MethodGet
 	}
 	if path == "/openapi.json" && method == fiber.MethodGet {
@@ -109,9 +110,10 @@ func (x *exchange) run(ctx context.Context) error {
 	return x.runAction(ctx)
 }
 
-// canonicalPath rewrites the id in the path, so that authorization, the audit log and the operation see the same one.
+// canonicalPath normalizes the id in the path, so that authorization, the audit log and the handler all see the same
+// id.
 func (x *exchange) canonicalPath() {
-	if x.op.ID == "trace" || strings.Contains(x.op.Path, "/webhook-event-types/") { // these take the user's text
+	if x.op.ID == "trace" || strings.Contains(x.op.Path, "/webhook-event-types/") { // these ids are the user's text, not UUIDs
 		return
 	}
 	if text, err := url.PathUnescape(x.pathValues["id"]); err == nil && input.ID(text) != text {
@@ -119,7 +121,7 @@ func (x *exchange) canonicalPath() {
 	}
 }
 
-// admit returns the reason to refuse a request, or nil.
+// admit checks the request's host, origin, token, size and schemas. It returns nil if the request may proceed.
 func (x *exchange) admit(ctx context.Context) *problem.Problem {
 	if !x.s.hostAllowed(string(x.c.Context().Host())) {
 		return unknownHost()
@@ -151,7 +153,7 @@ func (x *exchange) admit(ctx context.Context) *problem.Problem {
 	})
 }
 
-// perform does the operation and answers.
+// perform calls the operation's handler and writes the response.
 func (x *exchange) perform(ctx context.Context) error {
 	done, err := x.s.Operations[x.op.ID](ctx, x)
 	if err != nil {

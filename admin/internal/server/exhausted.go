@@ -15,7 +15,7 @@ var exhaustedCommands = prometheus.NewDesc("jetmesh_exhausted_commands",
 // Describe implements [prometheus.Collector].
 func (e exhaustedCollector) Describe(to chan<- *prometheus.Desc) { to <- exhaustedCommands }
 
-// Collect implements [prometheus.Collector]. A view that is stale tells nothing.
+// Collect implements [prometheus.Collector]. It omits the metric while the view is stale.
 func (e exhaustedCollector) Collect(to chan<- prometheus.Metric) {
 	groups, fresh := e.commands.Summarize(command.Filter{Status: command.StatusFailed})
 	if fresh.Stale {

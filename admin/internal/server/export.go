@@ -23,17 +23,18 @@ import (
 	"jetmesh/outbox"
 )
 
-// An export streams all pages of a list. It holds one page at a time, and reads the next when the caller has taken the last.
+// An export streams all pages of a list. It holds one page at a time, and reads the next page after the client has
+// received the previous one.
 
 const (
 	maxExports = 4
 	// Pages with payloads are smaller, since each may be as large as NATS allows.
 	exportPage, exportPageWithPayloads = 200, 10
-	// exportWriteTimeout is the time a caller gets to take one page.
+	// exportWriteTimeout is the time that a client has to receive one page.
 	exportWriteTimeout = 30 * time.Second
 )
 
-// exports returns the export operations. They share a bound on concurrency.
+// exports returns the routes of the export operations. At most maxExports of them run at once.
 func (h Handlers) exports() map[string]route {
 	slots := make(chan struct{}, maxExports)
 	events := exportOf(slots, "events", exportPage, eventColumns, h.Ops.ListEvents)
@@ -66,7 +67,7 @@ func (h Handlers) listEventDetails(ctx context.Context, r handler.In[client.List
 	details := eventDetailPage{NextCursor: page.NextCursor}
 	for _, e := range page.Items {
 		row, _, err := h.Ops.Schema.Get(ctx, h.Ops.DB, e.Id)
-		if errors.Is(err, outbox.ErrNotFound) { // purged meanwhile
+		if errors.Is(err, outbox.ErrNotFound) { // purged since the page was read
 			continue
 		}
 		if err != nil {
@@ -80,7 +81,7 @@ func (h Handlers) listEventDetails(ctx context.Context, r handler.In[client.List
 	return handler.Out{Body: details}, nil
 }
 
-// listAllFailureGroups refuses a list that is cut, because a file cannot say so.
+// listAllFailureGroups returns an error if the list is truncated, because an exported file could not show that.
 func (h Handlers) listAllFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
 	listed, err := h.Ops.ListFailureGroups(ctx, r)
 	if err != nil {
@@ -96,7 +97,8 @@ func (h Handlers) listAllFailureGroups(ctx context.Context, r handler.In[client.
 	}{Items: list.Groups}}, nil
 }
 
-// exportOf makes the export of a list operation whose answer has Items and NextCursor. The export takes the list's filters.
+// exportOf builds the export route for a list handler whose response has Items and NextCursor. The export accepts the
+// list's filters.
 func exportOf[P any](slots chan struct{}, name string, limit int, columns []string, list func(context.Context, handler.In[P, handler.None]) (handler.Out, error)) route {
 	return func(ctx context.Context, x *exchange) (handler.Out, error) {
 		filters, err := x.parameters()
@@ -121,7 +123,7 @@ func exportOf[P any](slots chan struct{}, name string, limit int, columns []stri
 			},
 		}
 		e.format.begin(&e.buffer, columns)
-		if err := e.readPage(ctx); err != nil { // before the status is sent, so that a bad filter gets a problem
+		if err := e.readPage(ctx); err != nil { // read before the status is sent, so that a bad filter gets an error response
 			e.Close()
 			return handler.Out{}, err
 		}
@@ -135,7 +137,7 @@ func (h Handlers) withExports(operations map[string]route) map[string]route {
 	return operations
 }
 
-// An export is the body of a response. It outlives its exchange.
+// An export is a streamed response body. It outlives its exchange.
 type export struct {
 	s         *Server
 	actor     access.Actor
@@ -159,7 +161,8 @@ func (e *export) send(c *fiber.Ctx) error {
 	return nil
 }
 
-// Read fails if a later page cannot be read. The server then drops the connection, so the caller sees that the file is incomplete.
+// Read returns an error if a later page cannot be read. The server then drops the connection, so the client sees that
+// the file is incomplete.
 func (e *export) Read(p []byte) (int, error) {
 	for e.buffer.Len() == 0 {
 		if e.cursor == "" {
@@ -181,7 +184,7 @@ func (e *export) advance() error {
 	}
 	ctx, cancel := context.WithTimeout(access.WithActor(context.Background(), e.actor), e.s.Cfg.RequestTimeout)
 	defer cancel()
-	if e.actor.Token != nil { // a revocation ends the export
+	if e.actor.Token != nil { // check the token for each page, so that revoking it ends the export
 		if _, err := e.s.deps.Tokens.Authenticate(ctx, e.actor.Secret); err != nil {
 			return err
 		}

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// The columns of CSV exports, named as in JSON. Scripts may count them: add new ones at the end.
+// These are the columns of CSV exports, named as in JSON. Scripts may rely on their positions, so add new columns at
+// the end.
 var (
 	eventColumns = []string{"id", "status", "consumer", "eventType", "aggregateType", "aggregateId", "idempotencyKey", "traceId", "retryCount", "maxRetries",
 		"nextRetryAt", "errorCode", "errorMessage", "createdAt", "updatedAt", "publishedAt", "settledAt", "replacedBy", "replaces"}
@@ -66,7 +67,8 @@ func cellOf(value reflect.Value) (string, error) {
 	return string(text), err
 }
 
-// escapeFormula keeps a spreadsheet from running a cell as a formula. Some skip leading white space first.
+// escapeFormula keeps a spreadsheet from running a cell as a formula. Some spreadsheets ignore leading white space, so
+// it does too.
 func escapeFormula(cell string) string {
 	if text := strings.TrimLeft(cell, " \t\r\n"); text != "" && strings.ContainsRune("=+-@", rune(text[0])) {
 		return "'" + cell
@@ -74,7 +76,8 @@ func escapeFormula(cell string) string {
 	return cell
 }
 
-// writeLine writes an item as one line of JSON. That removes a payload's white space, so such a payload comes in base64 too.
+// writeLine writes an item as one line of JSON. That removes a payload's white space, so an affected payload is also
+// included in base64.
 func writeLine(to *bytes.Buffer, _ []string, item reflect.Value) error {
 	if field := item.FieldByName("Payload"); field.IsValid() && field.Len() > 0 {
 		var compact bytes.Buffer

@@ -10,7 +10,7 @@ import (
 	"jetmesh/admin/internal/spec"
 )
 
-// metrics of the API. Their names are stable.
+// metrics collects the API's Prometheus metrics. Dashboards and alerts depend on their names.
 type metrics struct {
 	requests      *prometheus.CounterVec
 	seconds       *prometheus.HistogramVec
@@ -28,7 +28,7 @@ func newMetrics(operations []*spec.Operation, more ...prometheus.Collector) *met
 		auditFailures: prometheus.NewCounter(prometheus.CounterOpts{Name: "jetmesh_admin_audit_failures_total",
 			Help: "Entries that could not be written to the audit log."}),
 	}
-	for _, op := range operations { // there before the first request, as far as an operation's answers are known
+	for _, op := range operations { // create the expected series at 0, so that they exist before the first request
 		for _, status := range slices.Concat(op.SuccessStatuses, []string{"500", "503"}) {
 			m.requests.WithLabelValues(op.ID, status)
 		}

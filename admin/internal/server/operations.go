@@ -14,7 +14,7 @@ import (
 	"jetmesh/admin/internal/webhooks"
 )
 
-// Handlers are the handlers of all operations, by their group.
+// Handlers holds the handlers of all operations, by package.
 type Handlers struct {
 	Ops      *ops.Handlers
 	Bulk     *bulk.Handlers
@@ -23,10 +23,10 @@ type Handlers struct {
 	Overview *overview.Handlers
 }
 
-// A route does an operation.
+// A route decodes a validated request and calls its operation's handler.
 type route func(ctx context.Context, x *exchange) (handler.Out, error)
 
-// routeTo makes a route of a method.
+// routeTo returns the route for a handler.
 func routeTo[P, B any](do func(context.Context, handler.In[P, B]) (handler.Out, error)) route {
 	return func(ctx context.Context, x *exchange) (handler.Out, error) {
 		r := handler.In[P, B]{Body: new(B)}
@@ -49,7 +49,7 @@ func routeTo[P, B any](do func(context.Context, handler.In[P, B]) (handler.Out, 
 	}
 }
 
-// operations are the methods of openapi.yaml's operations, by their id.
+// operations maps each operationId in openapi.yaml to its route.
 func (h Handlers) operations() map[string]route {
 	return h.withExports(map[string]route{
 		"cancelJob":                  routeTo(h.Bulk.CancelJob),

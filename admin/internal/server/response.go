@@ -25,7 +25,7 @@ const headerAudit = "Jetmesh-Audit"
 
 const mediaTypeProblem = "application/problem+json"
 
-// setCommonHeaders sets the headers of every answer, and returns the request's id.
+// setCommonHeaders sets the security headers and a new request id, and returns the id.
 func setCommonHeaders(c *fiber.Ctx) (requestID string) {
 	requestID = uuid.NewString()
 	for name, value := range map[string]string{
@@ -38,7 +38,7 @@ func setCommonHeaders(c *fiber.Ctx) (requestID string) {
 	return requestID
 }
 
-// write sends the answer.
+// write sends a handler's response, with hidden fields masked.
 func (x *exchange) write(o handler.Out) error {
 	c := x.c
 	if e, ok := o.Body.(*export); ok {
@@ -59,14 +59,14 @@ func (x *exchange) write(o handler.Out) error {
 	if len(x.s.deps.Console.HiddenFields) == 0 {
 		return c.JSON(o.Body)
 	}
-	body := reflect.New(reflect.TypeOf(o.Body)) // of which fields can be changed
+	body := reflect.New(reflect.TypeOf(o.Body)) // an addressable copy, so that its fields can be changed
 	body.Elem().Set(reflect.ValueOf(o.Body))
 	redact.Payloads(body, x.s.deps.Console.HiddenFields)
 	x.s.hider.Response(body)
 	return c.JSON(body.Interface())
 }
 
-// fail writes a problem.
+// fail sends an error response.
 func (x *exchange) fail(p *problem.Problem) error { return x.s.writeProblem(x.c, x.requestID, p) }
 
 func (s *Server) writeProblem(c *fiber.Ctx, requestID string, p *problem.Problem) error {
@@ -89,7 +89,7 @@ func (s *Server) writeProblem(c *fiber.Ctx, requestID string, p *problem.Problem
 	return c.Status(p.Status).Send(text)
 }
 
-// handleError answers requests that never reached serve: too large or too slow.
+// handleError responds to requests that never reached serve, because they were too large or too slow.
 func (s *Server) handleError(c *fiber.Ctx, err error) error {
 	requestID := c.GetRespHeader(headerRequestID)
 	if requestID == "" {
@@ -98,7 +98,8 @@ func (s *Server) handleError(c *fiber.Ctx, err error) error {
 	return s.writeProblem(c, requestID, problem.Of(err))
 }
 
-// encodeResponse leaves payloads byte for byte. Other raw JSON, such as an event type's example, may need [validUTF8].
+// encodeResponse encodes a response as JSON, and keeps payloads byte for byte. Other raw JSON, such as an event type's
+// example, may be invalid UTF-8, which it repairs.
 func encodeResponse(v any) ([]byte, error) {
 	body, err := rawjson.Marshal(v)
 	return validUTF8(body), err

@@ -40,7 +40,7 @@ type Config struct {
 	Logger      zerolog.Logger
 }
 
-// An Server serves the API and the console over HTTP.
+// A Server serves the API and the console over HTTP.
 type Server struct {
 	Cfg        Config
 	deps       *handler.Deps
@@ -49,7 +49,7 @@ type Server struct {
 	responses  idempotency.Store
 	metrics    *metrics
 	logins     *audit.Logins
-	Refusals   *audit.Refusals // of unauthenticated callers
+	Refusals   *audit.Refusals // logs the refused requests of unauthenticated callers
 	hider      redact.TextHider
 
 	inFlight chan struct{} // one slot per request in progress
@@ -57,7 +57,7 @@ type Server struct {
 	bodies   *semaphore.Weighted // see bodyBudget
 }
 
-// New returns an error if an operation in the spec has no handler.
+// New creates a Server. It returns an error if an operation in the spec has no handler.
 func New(cfg Config) (*Server, error) {
 	d := cfg.Deps
 	s := &Server{
@@ -85,8 +85,9 @@ func (s *Server) Loops() []func(context.Context) error {
 	return []func(context.Context) error{s.Refusals.Run, s.logins.Run}
 }
 
-// Serve answers on a listener until ctx ends, then lets requests in progress finish within their timeout. It closes the listener. It
-// returns an error when the API is anonymous and the address is not a loopback one.
+// Serve handles requests on a listener until ctx ends, and then lets the requests in progress finish within their
+// timeout. It closes the listener. It returns an error if the API is anonymous and the address is not a loopback
+// address.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	if s.Cfg.Anonymous && !loopback(l.Addr()) {
 		l.Close()
@@ -101,7 +102,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	case <-ctx.Done():
 	}
 	err := app.ShutdownWithTimeout(s.Cfg.RequestTimeout + 5*time.Second)
-	l.Close() // also if it had not begun yet
+	l.Close() // stops app.Listener even if it started after the shutdown
 	<-ended
 	if err != nil {
 		return fmt.Errorf("admin: stop answering: %w", err)
@@ -114,7 +115,8 @@ func loopback(addr net.Addr) bool {
 	return ok && tcp.IP.IsLoopback()
 }
 
-// App is bounded in every way. Its server cuts off clients that are slow to send or to read.
+// App builds the Fiber app with all routes. It limits connections, headers and bodies, and disconnects clients that are
+// slow to send or to read.
 func (s *Server) App() *fiber.App {
 	app := fiber.New(fiber.Config{
 		Immutable: true, CaseSensitive: true, StrictRouting: true, DisableStartupMessage: true,

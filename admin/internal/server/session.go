@@ -12,10 +12,10 @@ import (
 	"jetmesh/admin/internal/handler"
 )
 
-// sessionCookie holds the token of a browser's user, where scripts cannot read it.
+// sessionCookie is the HttpOnly cookie that holds a console user's token.
 const sessionCookie = "jetmesh_session"
 
-// createSession answers the operation.
+// createSession logs a browser in: it stores the request's token in a cookie that expires with the token.
 func (h Handlers) createSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	done, err := h.Ops.GetMe(ctx, r)
 	if who := access.ActorOf(ctx); err == nil && who.Token != nil {
@@ -24,21 +24,21 @@ func (h Handlers) createSession(ctx context.Context, r handler.In[handler.None, 
 	return done, err
 }
 
-// deleteSession answers the operation.
+// deleteSession logs a browser out: it removes the cookie.
 func (h Handlers) deleteSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	done, err := h.Ops.GetMe(ctx, r)
 	done.Cookie = &fiber.Cookie{Name: sessionCookie, Expires: time.Unix(1, 0)}
 	return done, err
 }
 
-// setCookie keeps a cookie from scripts, from other sites, and from connections without TLS if this one has it.
+// setCookie sets an HttpOnly, SameSite=Strict cookie. The cookie is also Secure if the client uses HTTPS.
 func (x *exchange) setCookie(c *fiber.Cookie) {
 	c.Path, c.HTTPOnly, c.SameSite = "/", true, fiber.CookieSameSiteStrictMode
 	c.Secure = x.c.Protocol() == "https" || x.fromProxy() && x.c.Get(fiber.HeaderXForwardedProto) == "https" || strings.HasPrefix(x.s.deps.Console.URL, "https:")
 	x.c.Cookie(c)
 }
 
-// fromProxy reports whether a trusted proxy sends the request.
+// fromProxy reports whether the request comes from a trusted proxy.
 func (x *exchange) fromProxy() bool {
 	remote := x.c.Context().RemoteIP()
 	for _, network := range x.s.Cfg.TrustedProxies {
@@ -49,7 +49,7 @@ func (x *exchange) fromProxy() bool {
 	return false
 }
 
-// session logs in or out.
+// session performs a login or logout, and then records it in the audit log.
 func (x *exchange) session(ctx context.Context) error {
 	if err := x.perform(ctx); err != nil {
 		return err

@@ -2,7 +2,8 @@ package snapshot
 
 import "context"
 
-// readBlocked follows the reading of subscriptions and endpoints.
+// readBlocked reads the blocked aggregates of ordered subscriptions. It must run after the subscriptions and endpoints
+// were read.
 func (l *Cache) readBlocked(ctx context.Context, seen *Snapshot) error {
 	ordered := map[string]bool{}
 	for i := range seen.Subscriptions {

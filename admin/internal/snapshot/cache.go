@@ -19,18 +19,19 @@ import (
 )
 
 const (
-	activeInterval = 2 * time.Second  // while somebody reads the overview,
-	IdleInterval   = 20 * time.Second // and else
-	QueryTimeout   = 3 * time.Second  // that a server has for each answer
-	idleAfter      = 30 * time.Second // a recent reader is likely to return
+	activeInterval = 2 * time.Second  // time between refreshes while the cache has readers
+	IdleInterval   = 20 * time.Second // time between refreshes while the cache is idle
+	QueryTimeout   = 3 * time.Second  // time that a server has for each query
+	idleAfter      = 30 * time.Second // the cache is idle after this time without a call to Latest
 )
 
-// A Cache caches the overview's data, so that the overview answers at once even if servers hang. More readers add no load.
+// A Cache refreshes a Snapshot in the background, so that readers get it at once even if servers hang. More readers add
+// no load.
 type Cache struct {
 	deps          *handler.Deps
 	listEndpoints func(context.Context) ([]client.WebhookEndpoint, error)
 	log           zerolog.Logger
-	observers     []func(context.Context, *Snapshot) // called after each look
+	observers     []func(context.Context, *Snapshot) // called after each refresh
 
 	probes  map[string]*probe
 	probing sync.WaitGroup
@@ -38,30 +39,30 @@ type Cache struct {
 	mu        sync.Mutex
 	latest    Snapshot
 	lastRead  time.Time
-	refreshed chan struct{} // closed after the next look
+	refreshed chan struct{} // closed after the next refresh
 	wake      chan struct{}
 }
 
-// A Snapshot is the servers' last reported state. The data of an unreachable server is kept.
+// A Snapshot is the last known state of Postgres and NATS. If a server is unreachable, its earlier data stays.
 type Snapshot struct {
 	At          time.Time
-	Unreachable map[string]time.Time // servers that did not answer, since when
-	slow        map[string]time.Time // servers that answer too late, since when
-	asOf        map[string]time.Time // when each server last answered all questions
+	Unreachable map[string]time.Time // since when each unreachable server has been failing
+	slow        map[string]time.Time // since when each slow server has been timing out
+	asOf        map[string]time.Time // when each server last answered all queries
 
 	Relay            client.Relay
 	OwnSources       []string                 // source ids of this outbox
 	WaitingConsumers []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
-	DeadSagas        saga.Page                // sagas
-	Failures         []outbox.FailureGroup    // of this outbox
-	unlistedFailures []outbox.FailureGroup    // sums of the groups that failures has no room for
-	Overdue          []overdue.Group          // scheduled events
+	DeadSagas        saga.Page
+	Failures         []outbox.FailureGroup // failure groups of this outbox
+	unlistedFailures []outbox.FailureGroup // sums of the groups that do not fit in Failures
+	Overdue          []overdue.Group       // scheduled events that are past their time
 
 	Subscriptions []mesh.SubscriptionState
 	Processes     []roster.Process
 	Endpoints     []client.WebhookEndpoint
 	Outboxes      []client.Outbox
-	Blocked       map[string][]mesh.BlockedKey // by ordered subscription
+	Blocked       map[string][]mesh.BlockedKey // blocked aggregates, by ordered subscription
 	LateQueues    lateQueues
 }
 
@@ -83,7 +84,7 @@ func (l *Cache) OnRefresh(observers ...func(context.Context, *Snapshot)) {
 	l.observers = append(l.observers, observers...)
 }
 
-// Run looks until ctx ends.
+// Run refreshes the snapshot until ctx ends.
 func (l *Cache) Run(ctx context.Context) error {
 	defer l.probing.Wait()
 	for {
@@ -103,7 +104,7 @@ func (l *Cache) Run(ctx context.Context) error {
 	}
 }
 
-// Latest returns the latest sight. The first caller after an idle period waits for a fresh one.
+// Latest returns the latest snapshot. The first caller after an idle period waits for a refresh.
 func (l *Cache) Latest(ctx context.Context) Snapshot {
 	l.mu.Lock()
 	idle := time.Since(l.lastRead) > idleAfter
@@ -126,7 +127,8 @@ func (l *Cache) Latest(ctx context.Context) Snapshot {
 	return l.latest
 }
 
-// Peek returns the latest sight without waiting, at most IdleInterval old while servers answer. A call soon after gets a newer one.
+// Peek returns the latest snapshot without waiting. While the servers respond, it is at most IdleInterval old. Peek
+// triggers a refresh if the snapshot is older than activeInterval.
 func (l *Cache) Peek() Snapshot {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -172,10 +174,12 @@ func (l *Cache) refresh(ctx context.Context) {
 	l.refreshed = make(chan struct{})
 }
 
-// A query fills in a part of a sight. Those to Postgres and those to NATS write different fields.
+// A query fills in one part of a snapshot. The queries to Postgres and to NATS run concurrently, and write different
+// fields.
 type query func(context.Context) error
 
-// runQueries gives each question its own time: a slow server that answers them all is not away.
+// runQueries runs queries in order until one fails. Each has its own timeout, so that a slow server that answers them
+// all does not count as unreachable.
 func runQueries(ctx context.Context, questions []query) error {
 	for _, ask := range questions {
 		ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
@@ -231,7 +235,7 @@ func (l *Cache) natsQueries(seen *Snapshot) []query {
 	}
 }
 
-// ProcessesBySubscription are the processes of each subscription.
+// ProcessesBySubscription returns, by subscription name, one entry for each process that runs the subscription.
 func ProcessesBySubscription(processes []roster.Process) map[string][]client.Subscription {
 	by := map[string][]client.Subscription{}
 	for _, p := range processes {

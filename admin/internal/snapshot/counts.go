@@ -10,18 +10,19 @@ import (
 	"jetmesh/outbox"
 )
 
-// A Tally is the one source of the event counts in the overview, subscriptions and endpoints. Failures of this outbox's events at
-// their owners come from its rows, all others from the failure records, as in the failure groups.
+// A Tally is the single source of the event counts in the overview, subscriptions and endpoints. As in the failure
+// groups, an owner's failures of this outbox's events are counted from the rows, and all other failures from the
+// failure records.
 type Tally struct {
 	failures map[string]failureCounts // by subscription; "" for consumers without an owner
-	rows     failureCounts            // of this outbox
+	rows     failureCounts            // totals of this outbox's rows
 	ofType   map[typeKey]client.TypeFailures
 	Blocked  map[string][]mesh.BlockedKey
 }
 
 type failureCounts struct {
 	retrying, exhausted, skipped int
-	unacked                      int // of retrying: their messages still count in the subscription's lag
+	unacked                      int // the retrying events whose messages still count in the subscription's lag
 }
 
 type typeKey struct{ subscription, source, consumer, eventType string }
@@ -66,7 +67,7 @@ func (t *Tally) FailuresOfType(c *client.Cause) client.TypeFailures {
 	return t.ofType[typeKey{c.Subscription, c.Source, c.Consumer, c.EventType}]
 }
 
-// Counts divides a subscription's messages among the states. undelivered includes everything in a webhook queue.
+// Counts splits a subscription's messages by state. For a webhook queue, undelivered is the number of all its messages.
 func (t *Tally) Counts(name string, undelivered, unacked int) client.Counts {
 	f := t.failures[name]
 	c := client.Counts{Retrying: f.retrying, Exhausted: f.exhausted, Skipped: f.skipped, BlockedAggregates: len(t.Blocked[name])}
@@ -76,17 +77,17 @@ func (t *Tally) Counts(name string, undelivered, unacked int) client.Counts {
 	}
 	c.Blocked = min(c.Blocked, running)
 	c.InFlight = running - c.Blocked
-	if c.Pending = undelivered; strings.HasPrefix(name, hookstream.QueuePrefix) { // a queue keeps its retrying events among the others
+	if c.Pending = undelivered; strings.HasPrefix(name, hookstream.QueuePrefix) { // a queue's messages include its retrying events
 		c.Pending = max(undelivered-max(f.unacked-unacked, 0), 0)
 	}
 	c.Waiting = c.Pending + c.InFlight + c.Blocked
 	return c
 }
 
-// backlog is the messages that a subscription or webhook queue has not settled.
+// A backlog counts the messages that a subscription or webhook queue has not settled.
 type backlog struct {
 	Undelivered, Unacked int
-	listed               bool // by listSubscriptions
+	listed               bool // the subscription appears in the list of subscriptions
 }
 
 func (s *Snapshot) Backlogs() map[string]backlog {
@@ -149,7 +150,7 @@ func (s *Snapshot) Owners() map[string]string {
 	return owners
 }
 
-// readFailures reads the failure groups of this outbox, and sums up the events of the groups that the list has no room for.
+// readFailures reads this outbox's failure groups. If the list is truncated, it also sums up the remaining groups.
 func (l *Cache) readFailures(ctx context.Context, seen *Snapshot) error {
 	groups, more, err := l.deps.Schema.FailureGroups(ctx, l.deps.DB, outbox.GroupFilter{})
 	var rest []outbox.FailureGroup

@@ -9,7 +9,8 @@ import (
 	"jetmesh/internal/engine/hookqueue"
 )
 
-// lateQueuesInterval spaces the looks at the queues' oldest events, each of which reads up to 200 payloads.
+// lateQueuesInterval is the minimum time between checks of the queues' oldest events. Each check reads up to 200
+// payloads.
 const lateQueuesInterval = 15 * time.Second
 
 // lateQueues are the webhook queues whose oldest event has waited for [hookqueue.Late].
@@ -20,12 +21,13 @@ type lateQueues struct {
 
 type lateQueue struct{ Since, PausedUntil time.Time }
 
-// MayBeLate reports whether events wait for an endpoint whose state does not explain it.
+// MayBeLate reports whether an endpoint has waiting events although it is not disabled, failing or paused.
 func MayBeLate(e client.WebhookEndpoint) bool {
 	return e.Waiting > 0 && e.Enabled && e.FailingSince.IsZero() && e.PausedUntil.IsZero()
 }
 
-// readLateQueues keeps its last answer after a fault: the queues' stream is optional, and does not show whether NATS is up.
+// readLateQueues updates the late queues. After an error it only keeps the previous result, because the queues' stream
+// is optional and its errors do not mean that NATS is down.
 func (l *Cache) readLateQueues(ctx context.Context, seen *Snapshot) {
 	switch {
 	case !slices.ContainsFunc(seen.Endpoints, MayBeLate):

@@ -8,10 +8,10 @@ import (
 	"jetmesh/mesh"
 )
 
-// slowNATSTimeout bounds the optional parts of a response while NATS is known to be slow.
+// slowNATSTimeout limits the wait for the optional parts of a response while NATS is known to be slow.
 const slowNATSTimeout = time.Second
 
-// IsCurrent reports whether the servers answered all questions of the latest look.
+// IsCurrent reports whether the given servers answered all queries of this snapshot's refresh.
 func (s *Snapshot) IsCurrent(servers ...string) bool {
 	for _, server := range servers {
 		if !s.Unreachable[server].IsZero() || !s.slow[server].IsZero() {
@@ -21,7 +21,8 @@ func (s *Snapshot) IsCurrent(servers ...string) bool {
 	return true
 }
 
-// OptionalNATS bounds the NATS requests of an operation that can answer from Postgres alone, and leaves time for Postgres.
+// OptionalNATS returns a context for the NATS requests of an operation that can also respond from Postgres alone. The
+// context ends early enough to leave time for Postgres. The cache may be nil.
 func (l *Cache) OptionalNATS(ctx context.Context, m *mesh.Mesh) (context.Context, context.CancelFunc) {
 	wait := handler.TimeLeft(ctx) * 2 / 3
 	switch {
@@ -33,7 +34,7 @@ func (l *Cache) OptionalNATS(ctx context.Context, m *mesh.Mesh) (context.Context
 	return context.WithTimeout(ctx, wait)
 }
 
-// answered reports whether a server answered the latest look.
+// answered reports whether a server answered all queries of the latest refresh.
 func (l *Cache) answered(server string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 	"jetmesh/internal/pg/readcommitted"
 )
 
-// overdueEvents finds nothing for a database user who may not read the scheduled events: the rest of the overview does not need them.
+// overdueEvents finds scheduled events that are past their time. If the database user may not read them, it returns
+// none instead of an error, because the rest of the snapshot does not need them.
 func (l *Cache) overdueEvents(ctx context.Context) (groups []overdue.Group, err error) {
 	err = pgx.BeginTxFunc(ctx, l.deps.DB, readcommitted.ReadOnly, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `set local enable_seqscan = off; set local enable_bitmapscan = off; set local jit = off`); err != nil {

@@ -16,10 +16,11 @@ import (
 	"jetmesh/admin/client"
 )
 
-// probeTimeout is how long a server must answer nothing to count as down, not slow.
+// probeTimeout is how long a server must stay silent to count as down rather than slow.
 const probeTimeout = 10 * time.Second
 
-// A probe tells a slow server from one that hangs. It asks one cheap question, and waits much longer than the lookout does.
+// A probe distinguishes a slow server from one that hangs. It sends one cheap ping, and waits much longer than
+// QueryTimeout.
 type probe struct {
 	ping            query
 	running, failed atomic.Bool
@@ -29,7 +30,7 @@ func (l *Cache) newProbes() map[string]*probe {
 	return map[string]*probe{PostgresServer: {ping: l.deps.DB.Ping}, NATSServer: {ping: l.pingJetStream}}
 }
 
-// pingJetStream goes around the JetStream client, whose requests time out before probeTimeout.
+// pingJetStream sends a raw request, because the JetStream client's requests time out before probeTimeout.
 func (l *Cache) pingJetStream(ctx context.Context) error {
 	msg, err := l.deps.Mesh.Conn().RequestWithContext(ctx, jetstream.DefaultAPIPrefix+"INFO", nil)
 	if err != nil {
@@ -42,7 +43,8 @@ func (l *Cache) pingJetStream(ctx context.Context) error {
 	return answer.Error
 }
 
-// slow reports whether a look that ended with err shows a slow server. After a timeout it starts the probe, for later looks.
+// slow reports whether a refresh that ended with err means that the server is slow rather than down. After a timeout it
+// starts a ping, whose result later refreshes use.
 func (p *probe) slow(ctx context.Context, wg *sync.WaitGroup, err error) bool {
 	if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, nats.ErrTimeout) && !pgconn.Timeout(err) {
 		p.failed.Store(err != nil)
@@ -59,7 +61,7 @@ func (p *probe) slow(ctx context.Context, wg *sync.WaitGroup, err error) bool {
 	return !p.failed.Load()
 }
 
-// recordResults notes in a sight how each server's questions ended.
+// recordResults marks each server in a snapshot as current, slow or unreachable.
 func (l *Cache) recordResults(ctx context.Context, seen *Snapshot, results map[string]error) {
 	before := *seen
 	seen.At = time.Now().UTC()
@@ -84,7 +86,8 @@ func (s *Snapshot) ServerState(name string) client.ServerState {
 	return client.ServerState{Name: client.ServerStateName(name), Answers: !away && !s.At.IsZero(), Slow: slow, Since: cmp.Or(since, slowSince), AsOf: s.asOf[name]}
 }
 
-// storeOnSuccess returns a function that stores a question's result unless it failed, so that the last known data stays.
+// storeOnSuccess returns a function that stores a query's result unless the query failed, so that the last known data
+// stays.
 func storeOnSuccess[T any](to *T) func(T, error) error {
 	return func(value T, err error) error {
 		if err == nil {

@@ -14,7 +14,8 @@ const (
 	registrationTTL  = 10 * time.Minute
 )
 
-// Register tells the admin servers of other databases, about once a minute, which outbox this one reads and where its console is.
+// Register stores this outbox's id and console URL in the bucket about once a minute, for the admin servers of other
+// databases.
 func (l *Cache) Register(ctx context.Context, seen *Snapshot) {
 	if seen.Relay.Source == "" || !seen.IsCurrent(PostgresServer, NATSServer) {
 		return
@@ -26,7 +27,8 @@ func (l *Cache) Register(ctx context.Context, seen *Snapshot) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	// A copy has no id of its own yet: it would announce its original's, or one that its first relay replaces.
+	// An unadopted copy has no id of its own yet. It must not register its original's id, or an id that its first relay
+	// replaces.
 	if id, err := l.deps.Outbox.Read(ctx); err != nil || id.Source != seen.Relay.Source {
 		return
 	}
@@ -36,7 +38,7 @@ func (l *Cache) Register(ctx context.Context, seen *Snapshot) {
 		key := handler.OutboxKey + own.Source
 		var revision uint64
 		if _, revision, _, err = l.deps.Bucket.Get(ctx, key); err == nil {
-			_, err = l.deps.Bucket.Put(ctx, key, data, revision, registrationTTL) // of two servers at once one will do
+			_, err = l.deps.Bucket.Put(ctx, key, data, revision, registrationTTL) // if two servers write at once, either write is enough
 		}
 	}
 	if err != nil {

@@ -40,7 +40,8 @@ func (t *tracer) actions(ctx context.Context) error {
 	return nil
 }
 
-// addSubject notes a record of the trace for further lookups. decision identifies the last job that changed it.
+// addSubject adds a record to the set that later lookups search for. decision is the id of the last job that changed
+// the record.
 func (t *tracer) addSubject(id, kind, decision string, failed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -53,7 +54,7 @@ func (t *tracer) addSubject(id, kind, decision string, failed bool) {
 	}
 }
 
-// itemFor is an item about something that was found.
+// itemFor returns an item with the event, command or saga id set, according to the kind of the record.
 func (t *tracer) itemFor(id string) (it traceItem) {
 	switch t.subjects[id] {
 	case "event":

@@ -15,7 +15,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-// commands adds the compensation commands that have the id, and returns how many there are.
+// commands adds the compensation commands that match the traced id, and returns their number.
 func (t *tracer) commands(ctx context.Context) (int, error) {
 	if t.s.CommandView == nil {
 		return 0, nil
@@ -79,7 +79,7 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 	return len(list), nil
 }
 
-// withAttempts reads the commands that were found with their attempts, which lists leave out.
+// withAttempts reads each command in full, because lists leave out the attempts.
 func (t *tracer) withAttempts(ctx context.Context, found map[string]command.Command) ([]command.Command, error) {
 	list := slices.Collect(maps.Values(found))
 	g, ctx := errgroup.WithContext(ctx)
@@ -91,7 +91,7 @@ func (t *tracer) withAttempts(ctx context.Context, found map[string]command.Comm
 				list[i] = c
 			}
 			if errors.Is(err, command.ErrNotFound) {
-				return nil // it was forgotten meanwhile
+				return nil // the command has expired since it was listed
 			}
 			return err
 		})

@@ -17,17 +17,17 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// maxLogs bounds the endpoints, and the rules, whose logs one trace reads.
+// maxLogs limits the number of endpoints, and of rules, whose logs one trace reads.
 const maxLogs = 200
 
 var batchID = regexp.MustCompile(`^` + webhook.BatchIDPrefix + `[0-9a-f]{32}$`)
 
-// eventsOfBatch finds the events of the webhook batch that has the traced id.
+// eventsOfBatch returns the event ids of a webhook batch, if the traced id is a batch id.
 func (t *tracer) eventsOfBatch(ctx context.Context) (ids []string, err error) {
 	if !batchID.MatchString(t.id) || !t.may(ctx, access.ViewEndpoints, "webhook deliveries") {
 		return nil, nil
 	}
-	for _, failures := range []bool{false, true} { // the log of failures reaches further back
+	for _, failures := range []bool{false, true} { // try the failure log too, which keeps older entries
 		found, next, err := endpoints.Attempts{Mesh: t.s.Mesh}.Search(ctx, endpoints.Query{EventID: t.id, Failed: failures}, maxEvents, 0)
 		if err != nil {
 			return nil, t.ignoreOutage(err, "webhook deliveries")
@@ -45,7 +45,7 @@ func (t *tracer) eventsOfBatch(ctx context.Context) (ids []string, err error) {
 	return nil, nil
 }
 
-// deliveries adds the latest requests to webhook endpoints with the events that were found.
+// deliveries adds the latest webhook requests that carried the traced events.
 func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 	if len(rows) == 0 {
 		return nil
@@ -108,7 +108,7 @@ func (t *tracer) notifications(ctx context.Context) error {
 	return t.ignoreOutage(err, "notifications")
 }
 
-// attempts adds one log's entries for the ids.
+// attempts adds an item for each entry about one of the ids in an endpoint's or a rule's log.
 func (t *tracer) attempts(ctx context.Context, log string, ids map[string]bool, tell func(*endpoints.Attempt, *traceItem)) error {
 	var items []orderedItem
 	err := endpoints.Attempts{Mesh: t.s.Mesh}.Of(ctx, log, ids, func(a endpoints.Attempt) {

@@ -19,7 +19,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-// rows finds events by any of their ids.
+// rows finds the events whose id, aggregate id, trace id, idempotency key or webhook batch matches the traced id.
 func (t *tracer) rows(ctx context.Context) (rows []outbox.Row, err error) {
 	filters := []outbox.Filter{{AggregateID: t.id}, {TraceID: t.id}, {IdempotencyKey: t.id}}
 	for _, f := range filters {
@@ -49,7 +49,7 @@ func (t *tracer) rows(ctx context.Context) (rows []outbox.Row, err error) {
 	}
 	slices.SortFunc(rows, func(a, b outbox.Row) int { return cmp.Compare(b.Seq, a.Seq) })
 	rows = slices.CompactFunc(rows, func(a, b outbox.Row) bool { return a.Seq == b.Seq })
-	if !access.ActorOf(ctx).May(access.ViewCommands) { // on their way; that commands are missing is said elsewhere
+	if !access.ActorOf(ctx).May(access.ViewCommands) { // drop events that carry commands; Trace reports that commands are withheld
 		rows = slices.DeleteFunc(rows, func(r outbox.Row) bool { return r.Consumer == command.BridgeConsumer })
 	}
 	return rows[:min(len(rows), maxEvents)], nil
@@ -89,7 +89,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	}
 	_, attempts, err := t.s.Schema.Get(ctx, t.s.DB, r.ID)
 	if errors.Is(err, outbox.ErrNotFound) {
-		return nil // purged meanwhile
+		return nil // purged since the search
 	}
 	if fatal := t.ignoreOutage(err, "the delivery log"); fatal != nil {
 		return fatal
@@ -117,7 +117,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), inGeneration(rec.Generation), render.Count(rec.RetryCount, "failed attempt"), errorSuffix(rec.ErrorCode, rec.ErrorMessage))}
 		if rec.Status == mesh.RecordFailed && !rec.NextRetryAt.IsZero() {
 			if it.Details["nextRetryAt"] = rec.NextRetryAt.UTC(); chain == "" {
-				delete(details, "nextRetryAt") // the row repeats its owner's record
+				delete(details, "nextRetryAt") // the owner's record already shows this time
 			}
 		}
 		if rec.DecidedBy != "" || rec.Reason != "" {
@@ -128,7 +128,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		}
 		add(chain, [3]int{rec.Generation, stepRecord}, rec.UpdatedAt, it)
 		if chain == "" {
-			continue // the owner's attempts stand in the delivery log
+			continue // the owner's attempts were added from the delivery log
 		}
 		for _, a := range rec.Attempts {
 			add(chain, [3]int{0, stepAttempt, a.Number}, a.StartedAt, traceItem{Kind: "attempt", Subscription: rec.Subscription, Status: render.AttemptOutcome(a.ErrorCode),
@@ -155,7 +155,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	return t.ignoreOutage(err, "the events stream")
 }
 
-// chain returns the chain of a subscription's items: the row's chain, unless the subscription is a tap.
+// chain returns the orderedItem.chain for a subscription: its name for a tap, and "" for an owner.
 func (t *tracer) chain(subscription string) string {
 	if t.s.Failures.IsTap(subscription) {
 		return subscription
@@ -163,7 +163,7 @@ func (t *tracer) chain(subscription string) string {
 	return ""
 }
 
-// message reads the message of an event, nil if the stream does not have it any more.
+// message reads an event's message from the stream. It returns nil if the stream no longer has it.
 func (t *tracer) message(ctx context.Context, r *outbox.Row) (*jetstream.RawStreamMsg, int, error) {
 	m := t.s.Mesh
 	stream, err := m.JetStream().Stream(ctx, m.Names.EventsStream())
@@ -172,7 +172,7 @@ func (t *tracer) message(ctx context.Context, r *outbox.Row) (*jetstream.RawStre
 	}
 	msg, err := stream.GetMsg(ctx, uint64(r.StreamSeq))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return nil, 0, nil // trimmed behind its owner
+		return nil, 0, nil // trimmed after its owner acked it
 	}
 	if err != nil {
 		return nil, 0, fmt.Errorf("mesh: read message %d: %w", r.StreamSeq, err)
@@ -180,12 +180,12 @@ func (t *tracer) message(ctx context.Context, r *outbox.Row) (*jetstream.RawStre
 	if e, err := mesh.ParseMessage(msg.Header, msg.Data); err == nil && e.ID == r.ID {
 		return msg, e.Generation, nil
 	}
-	return nil, 0, nil // another event's: the stream was made anew
+	return nil, 0, nil // the stream was recreated, and another event has this sequence
 }
 
 func errorSuffix(code, message string) string {
 	switch {
-	case code == "": // of a success there may be a note
+	case code == "": // a successful attempt may have a note
 		return reasonSuffix(message)
 	case message == "":
 		return ": " + code

@@ -13,7 +13,7 @@ import (
 	"jetmesh/saga"
 )
 
-// sagas adds the sagas that have the id, trace id or request id, and returns how many there are.
+// sagas adds the sagas whose id, trace id or request id matches the traced id, and returns their number.
 func (t *tracer) sagas(ctx context.Context) (int, error) {
 	page, err := t.s.Sagas.List(ctx, saga.Filter{TraceID: t.id}, maxSagas, "")
 	if err != nil {
@@ -53,10 +53,11 @@ func (t *tracer) sagas(ctx context.Context) (int, error) {
 	return found, nil
 }
 
-// maxSagaLookups are looked up for the sagas that wrote events.
+// maxSagaLookups limits the trace ids for which addWriterSagas looks up sagas.
 const maxSagaLookups = 20
 
-// addWriterSagas adds the sagas that wrote events: they have committed in the very transaction, whose time both keep.
+// addWriterSagas adds the sagas that wrote the events. A saga commits in the same transaction as its events, so its
+// SettledAt equals their CreatedAt.
 func (t *tracer) addWriterSagas(ctx context.Context, rows []outbox.Row) error {
 	traces := map[string][]*outbox.Row{}
 	for i := range rows {
@@ -91,7 +92,7 @@ func (t *tracer) addWriterSagas(ctx context.Context, rows []outbox.Row) error {
 	return nil
 }
 
-// saga adds a saga's steps by when they began, and how it ended behind them.
+// saga adds a saga's start, its steps in the order in which they began, and then its outcome.
 func (t *tracer) saga(d *saga.Detail) {
 	t.addSubject(d.ID, "saga", "", d.Outcome == saga.OutcomeDead)
 	t.addedSagas[d.ID] = true
@@ -117,7 +118,7 @@ func (t *tracer) saga(d *saga.Detail) {
 	t.add(items)
 }
 
-// reasonSuffix is the first line of a text.
+// reasonSuffix returns ": " and the first line of text, or "" if text is empty.
 func reasonSuffix(text string) string {
 	if text == "" {
 		return ""

@@ -14,8 +14,8 @@ import (
 	"jetmesh/saga/command"
 )
 
-// scheduled adds the events that wait for their time, and returns how many there are. It follows the events of the outbox, so an
-// event that moves there meanwhile is listed once at most.
+// scheduled adds the matching scheduled events, and returns their number. Call it after the outbox's events were added,
+// so that an event that moves to the outbox in between is listed at most once.
 func (t *tracer) scheduled(ctx context.Context) (n int, err error) {
 	filters := []outbox.ScheduledFilter{{AggregateID: t.id}, {IdempotencyKey: t.id}, {TraceID: t.id}}
 	if id, err := uuid.Parse(t.id); err == nil && id.String() == t.id {

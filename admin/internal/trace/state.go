@@ -20,17 +20,18 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// A stalledTap takes no events now, so an event that its owner has handled may still wait there.
+// A stalledTap is a tap or webhook queue that is not taking events now. An event that its owner has handled may still
+// be waiting there.
 type stalledTap struct {
 	subscription, name string
-	reason             string // completes "which ..."
+	reason             string // a phrase such as "is paused"
 	wants              func(*outbox.Row) bool
 	endpointID         string
 	durable            *mesh.Durable // nil for a queue
 }
 
-// states adds an item for each tap that an event still waits for, and gives each event its worst state at any subscription. It follows
-// the items of records and webhook deliveries.
+// states adds an item for each stalled tap at which an event is still waiting, and sets each event's state to its worst
+// state at any subscription. Call it after the failure records and webhook deliveries were added.
 func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
 	answered, worst := map[[2]string]bool{}, map[string]string{}
 	for i := range t.items {
@@ -96,7 +97,7 @@ func stateOfEvent(r *outbox.Row, atTaps string) string {
 	return cmp.Or(atTaps, r.Status)
 }
 
-// stateOfStatus is the word for the status of a row or a failure record.
+// stateOfStatus returns the word that a trace shows for the status of a row or a failure record.
 func stateOfStatus(status string, exhausted bool) string {
 	switch {
 	case status == mesh.RecordFailed && exhausted:
@@ -120,7 +121,8 @@ func inGeneration(n int) string {
 	return fmt.Sprintf(" in generation %d", n)
 }
 
-// stalledTaps lists the disabled, paused and failing endpoints and the paused and unattended taps that take any of the rows.
+// stalledTaps lists the disabled, paused or failing endpoints that receive any of the rows, and the taps that are
+// paused or have no running process.
 func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []stalledTap, err error) {
 	if t.s.Snapshots == nil || len(rows) == 0 {
 		return nil, nil
@@ -178,14 +180,15 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 	return taps, err
 }
 
-// routingSlack allows for the time from an event's publication to its copy in a queue, and for the two clocks.
+// routingSlack allows for the delay between an event's publication and its copy in a queue, and for clock skew.
 const routingSlack = time.Minute
 
-// backlogOf returns whether an event lies within a tap's backlog. Within it, the event may have been answered already.
+// backlogOf returns a function that reports whether an event lies within a tap's backlog. Such an event may still have
+// been acked already.
 func (t *tracer) backlogOf(ctx context.Context, tap *stalledTap) (func(*outbox.Row) bool, error) {
 	if d := tap.durable; d != nil {
 		last := d.Delivered
-		if tap.endpointID != "" { // its deliveries are logged, and it returns what it has fetched
+		if tap.endpointID != "" { // an endpoint naks messages that it has fetched, so use the ack floor; its log shows the deliveries
 			last = d.AckFloor
 		}
 		return func(r *outbox.Row) bool { return uint64(r.StreamSeq) > last }, nil

@@ -19,13 +19,14 @@ import (
 	"jetmesh/outbox"
 )
 
-// Limits of one trace. A trace that exceeds them is marked incomplete.
+// These limit the size of one trace. It keeps the latest events, commands and sagas and the earliest items, and is
+// marked incomplete if it exceeds a limit.
 const (
-	maxEvents      = 200   // events, the latest
-	maxCommands    = 200   // commands, the latest
-	maxSagas       = 50    // sagas, the latest
-	maxItems       = 5_000 // items
-	maxConcurrency = 16    // events that are asked for at once
+	maxEvents      = 200
+	maxCommands    = 200
+	maxSagas       = 50
+	maxItems       = 5_000
+	maxConcurrency = 16 // lookups that one trace runs at once
 )
 
 // Handlers has the trace operation.
@@ -44,14 +45,14 @@ type tracer struct {
 	mu         sync.Mutex
 	items      []orderedItem
 	incomplete []string
-	withheld   []string // from this token
+	withheld   []string // parts that the caller may not view
 
 	subjects   map[string]string // kind of each record found, by id: event, command or saga
-	jobs       map[string]bool   // that decided about any of it
+	jobs       map[string]bool   // ids of the jobs that changed any of the records
 	failed     map[string]bool   // ids of records that ever failed
-	writers    map[string]string // sagas by the event that they wrote
-	addedSagas map[string]bool   // sagas that are in the trace
-	since      time.Time         // when the oldest of it began
+	writers    map[string]string // id of the saga that wrote each event, by event id
+	addedSagas map[string]bool   // ids of the sagas that are already in the trace
+	since      time.Time         // time of the oldest item
 }
 
 type traceItem = struct {
@@ -66,7 +67,8 @@ type traceItem = struct {
 	Summary      string                 `json:"summary"`
 }
 
-// A orderedItem is ordered causally: it comes after the item of its event that caused it, even if their clocks disagree.
+// An orderedItem is an item with its causal position. It sorts after the item that caused it, even if their clocks
+// disagree.
 type orderedItem struct {
 	traceItem
 	sortTime time.Time
@@ -74,7 +76,7 @@ type orderedItem struct {
 	position [3]int // generation, step and attempt
 }
 
-// The steps of an event in one generation.
+// These are the steps of an event within one generation, in order.
 const (
 	stepWritten = iota
 	stepPublished
@@ -84,7 +86,7 @@ const (
 	stepSettled
 )
 
-// Trace answers the operation. It names unavailable sources, and returns the rest.
+// Trace returns the timeline of one id. It lists the sources that were unavailable, and returns the rest.
 func (s *Handlers) Trace(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	t := &tracer{s: s, id: r.Id, subjects: map[string]string{}, jobs: map[string]bool{}, failed: map[string]bool{}, writers: map[string]string{}, addedSagas: map[string]bool{}}
 	var cancel context.CancelFunc
@@ -171,7 +173,7 @@ func (t *tracer) addRelated(ctx context.Context, rows []outbox.Row) error {
 	return nil
 }
 
-// may reports whether the token may see a part, which is named as missing if not.
+// may reports whether the caller has a permission. If not, it lists part as withheld.
 func (t *tracer) may(ctx context.Context, permission, part string) bool {
 	ok := access.ActorOf(ctx).May(permission)
 	if !ok {
@@ -180,7 +182,7 @@ func (t *tracer) may(ctx context.Context, permission, part string) bool {
 	return ok
 }
 
-// add takes the items of one event or command over.
+// add appends the items of one record. It sets their sort times so that each chain stays in causal order.
 func (t *tracer) add(items []orderedItem) {
 	slices.SortStableFunc(items, func(a, b orderedItem) int {
 		return cmp.Or(cmp.Compare(a.chain, b.chain), slices.Compare(a.position[:], b.position[:]))
@@ -203,7 +205,7 @@ func (t *tracer) markIncomplete(what string) {
 	t.incomplete = append(t.incomplete, what)
 }
 
-// ignoreOutage notes a part as missing if its server is unreachable. It returns other errors.
+// ignoreOutage marks a part of the trace as incomplete, and returns nil, if err is an outage. It returns other errors.
 func (t *tracer) ignoreOutage(err error, what string) error {
 	if err != nil && problem.Outage(err) != nil {
 		t.markIncomplete(what)
@@ -212,7 +214,8 @@ func (t *tracer) ignoreOutage(err error, what string) error {
 	return err
 }
 
-// TraceAnyForm looks for the text as it is first, since an aggregate id or a key may be a UUID in upper case.
+// TraceAnyForm is Trace, with a second try for the canonical form of a UUID. It tries the text as given first, because
+// an aggregate id or a key may be a UUID in upper case.
 func (s *Handlers) TraceAnyForm(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	answer, err := s.Trace(ctx, r)
 	if id := input.ID(r.Id); id != r.Id && errors.Is(err, problem.ErrNotFound) {

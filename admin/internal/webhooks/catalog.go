@@ -13,18 +13,20 @@ import (
 	"jetmesh/webhook/catalog"
 )
 
-// A catalog.Type has the JSON form of the API's WebhookEventType. It is answered inside a map, out of reach of [hide]: a schema is no payload.
+// A catalog.Type has the JSON form of the API's WebhookEventType. Handlers return it inside a map, where package redact
+// does not mask it, because a schema is not a payload.
 
-// ListWebhookEventTypes answers the operation.
+// ListWebhookEventTypes returns the catalog of event types.
 func (s *Handlers) ListWebhookEventTypes(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := catalog.New(s.Mesh).List(ctx)
 	return handler.Out{Body: map[string]any{"items": append([]catalog.Type{}, list...)}}, err
 }
 
-// validationSlot bounds memory: a schema's validation collects every error, which may take a thousand times the size of the type.
+// validationSlot allows one validation at a time, to limit memory. A schema's validation collects every error, which
+// can take a thousand times the size of the event type.
 var validationSlot = semaphore.NewWeighted(1)
 
-// PutWebhookEventType answers the operation.
+// PutWebhookEventType adds an event type to the catalog, or replaces it.
 func (s *Handlers) PutWebhookEventType(ctx context.Context, r handler.In[handler.None, catalog.Type]) (handler.Out, error) {
 	if err := validationSlot.Acquire(ctx, 1); err != nil {
 		return handler.Out{}, err
@@ -37,7 +39,7 @@ func (s *Handlers) PutWebhookEventType(ctx context.Context, r handler.In[handler
 	return eventTypeOf(*r.Body)
 }
 
-// DeleteWebhookEventType answers the operation.
+// DeleteWebhookEventType removes an event type from the catalog. Its events are still sent.
 func (s *Handlers) DeleteWebhookEventType(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	t, err := catalog.New(s.Mesh).Remove(ctx, r.Id)
 	if errors.Is(err, catalog.ErrNotFound) {
@@ -50,12 +52,12 @@ func (s *Handlers) DeleteWebhookEventType(ctx context.Context, r handler.In[hand
 }
 
 func eventTypeOf(t catalog.Type) (handler.Out, error) {
-	var fields map[string]json.RawMessage // numbers keep their digits
+	var fields map[string]json.RawMessage // raw values keep large numbers exact
 	err := render.ViaJSON(t, &fields)
 	return handler.Out{Body: fields}, err
 }
 
-// GetWebhookAsyncAPI answers the operation.
+// GetWebhookAsyncAPI returns the catalog as an AsyncAPI document.
 func (s *Handlers) GetWebhookAsyncAPI(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	list, err := catalog.New(s.Mesh).List(ctx)
 	return handler.Out{Body: catalog.AsyncAPI(list)}, err

@@ -11,7 +11,8 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// endpointFrom takes from old the settings that a client of the first release cannot send back.
+// endpointFrom converts a request's body to an endpoint. Settings that clients of the first release do not know keep
+// their values from old if the body omits them.
 func endpointFrom(b *client.WebhookEndpointInput, old endpoints.Endpoint) endpoints.Endpoint {
 	e := endpoints.Endpoint{
 		Name: b.Name, Consumers: b.Consumers, Types: b.EventTypes, MaxRetries: b.MaxRetries, Tenant: b.Tenant, Ordered: b.Ordered,
@@ -42,7 +43,7 @@ func endpointFrom(b *client.WebhookEndpointInput, old endpoints.Endpoint) endpoi
 	return e
 }
 
-// withEndpointFieldNames calls fields as the API does.
+// withEndpointFieldNames translates the field names in a validation error to the API's names.
 func withEndpointFieldNames(err error) error {
 	p := problem.InvalidFields(err)
 	if p == nil {
@@ -58,7 +59,7 @@ func withEndpointFieldNames(err error) error {
 	return p
 }
 
-// shownEndpoint is one of either kind.
+// shownEndpoint converts a created or a configured endpoint for a response.
 func shownEndpoint(id string, e *endpoints.Endpoint, st *webhook.State) client.WebhookEndpoint {
 	if subscription, key, configured := parseConfiguredID(id); configured {
 		return configuredEndpointOf(subscription, key, st)

@@ -25,7 +25,8 @@ func (s *Handlers) ListWebhookEndpointsOrCopy(ctx context.Context, r handler.In[
 	return orCopy(s, s.ListWebhookEndpoints, s.listCopiedEndpoints)(ctx, r)
 }
 
-// orCopy answers a read from the copy in Postgres while NATS is disconnected. If the copy cannot answer, the error is that of NATS.
+// orCopy returns a handler that reads from the copy in Postgres while NATS is disconnected. If the copy fails too, the
+// handler returns the error from NATS.
 func orCopy[P any](s *Handlers, read, readCopy func(context.Context, handler.In[P, handler.None]) (handler.Out, error)) func(context.Context, handler.In[P, handler.None]) (handler.Out, error) {
 	return func(ctx context.Context, r handler.In[P, handler.None]) (handler.Out, error) {
 		if s.Mesh.Conn().IsConnected() {
@@ -38,7 +39,7 @@ func orCopy[P any](s *Handlers, read, readCopy func(context.Context, handler.In[
 	}
 }
 
-// copiedEndpoints reads the endpoints that the caller may see, the oldest first.
+// copiedEndpoints reads, from the copy in Postgres, the endpoints that the caller may see, oldest first.
 func (s *Handlers) copiedEndpoints(ctx context.Context) ([]client.WebhookEndpoint, error) {
 	documents, err := s.Backup.Documents(ctx, backup.Endpoint)
 	if err != nil {
@@ -75,7 +76,8 @@ func (s *Handlers) copiedEndpoints(ctx context.Context) ([]client.WebhookEndpoin
 
 var errNoCopy = errors.New("admin: the copy has no such endpoint")
 
-// listCopiedEndpoints fails for an empty list, which could not say that it is a copy.
+// listCopiedEndpoints returns an error instead of an empty list, because only a list's items can say that they come
+// from the copy.
 func (s *Handlers) listCopiedEndpoints(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
 	list, err := s.copiedEndpoints(ctx)
 	list = slices.DeleteFunc(list, func(e client.WebhookEndpoint) bool { return r.Params.Tenant != "" && e.Tenant != r.Params.Tenant })

@@ -12,13 +12,13 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// ListWebhookDeliveries answers the operation.
+// ListWebhookDeliveries returns a page of one endpoint's requests, newest first.
 func (s *Handlers) ListWebhookDeliveries(ctx context.Context, r handler.In[client.ListWebhookDeliveriesParams, handler.None]) (handler.Out, error) {
 	p := client.SearchWebhookDeliveriesParams{EndpointId: r.Id, Limit: r.Params.Limit, Cursor: r.Params.Cursor}
 	return s.SearchWebhookDeliveries(ctx, handler.In[client.SearchWebhookDeliveriesParams, handler.None]{Params: p})
 }
 
-// SearchWebhookDeliveries answers the operation.
+// SearchWebhookDeliveries searches the requests to all endpoints that the caller may see, newest first.
 func (s *Handlers) SearchWebhookDeliveries(ctx context.Context, r handler.In[client.SearchWebhookDeliveriesParams, handler.None]) (_ handler.Out, err error) {
 	p := &r.Params
 	q := endpoints.Query{
@@ -50,7 +50,8 @@ func (s *Handlers) SearchWebhookDeliveries(ctx context.Context, r handler.In[cli
 	return handler.Out{Body: answer}, err
 }
 
-// visibleIDs also keeps out the entries of notification rules, which share the log.
+// visibleIDs returns a filter for the ids of the endpoints that the caller may see. It also excludes notification
+// rules, which share the log.
 func (s *Handlers) visibleIDs(ctx context.Context) (func(string) bool, error) {
 	list, err := s.visibleEndpoints(ctx)
 	ids := make(map[string]bool, len(list))
@@ -60,7 +61,7 @@ func (s *Handlers) visibleIDs(ctx context.Context) (func(string) bool, error) {
 	return func(id string) bool { return ids[id] }, err
 }
 
-// GetWebhookStats answers the operation.
+// GetWebhookStats returns the success rate and latency of an endpoint's latest requests.
 func (s *Handlers) GetWebhookStats(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	if _, _, err := s.matchCreatedEndpoint(ctx, r.Id, ""); err != nil {
 		return handler.Out{}, err

@@ -19,17 +19,20 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// An endpoint that operators made is known by its id, and one of the settings of a process by <subscription>.<key>: of that no more is known
-// here than its state.
+// There are two kinds of endpoint. A created endpoint was added through the API, and has an id. A configured endpoint
+// is defined in a process's settings, and is addressed as <subscription>.<key>. The admin server knows only a
+// configured endpoint's state.
 
-// parseConfiguredID is where [webhook.States] know an endpoint of the settings.
+// parseConfiguredID splits a configured endpoint's id into its keys in [webhook.States]. It reports false for any other
+// id.
 func parseConfiguredID(id string) (subscription, key string, ok bool) {
 	subscription, key, ok = strings.Cut(id, ".")
 	_, made := endpoints.IDOf(subscription)
 	return subscription, key, ok && !made && subscription != "" && !strings.ContainsAny(id, "*> ") && !strings.Contains(id, "..") && !strings.HasSuffix(id, ".")
 }
 
-// endpoint reads one of either kind, and returns its version.
+// endpoint reads a created or a configured endpoint, with its state and version. It reports another tenant's endpoint
+// as not found.
 func (s *Handlers) endpoint(ctx context.Context, id string) (e endpoints.Endpoint, st webhook.State, version string, err error) {
 	subscription, key, configured := parseConfiguredID(id)
 	if !configured {
@@ -58,7 +61,7 @@ func versionOf(e *endpoints.Endpoint, st *webhook.State) string {
 	return version
 }
 
-// matchEndpoint is an endpoint that is still at the version that If-Match names, if it names one.
+// matchEndpoint reads an endpoint, and checks If-Match against its version.
 func (s *Handlers) matchEndpoint(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
 	e, st, version, err := s.endpoint(ctx, id)
 	if err == nil {
@@ -67,7 +70,7 @@ func (s *Handlers) matchEndpoint(ctx context.Context, id, ifMatch string) (endpo
 	return e, st, err
 }
 
-// matchCreatedEndpoint is matchEndpoint for endpoints that an operator created.
+// matchCreatedEndpoint is like matchEndpoint, but refuses configured endpoints.
 func (s *Handlers) matchCreatedEndpoint(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
 	if _, _, configured := parseConfiguredID(id); configured {
 		return endpoints.Endpoint{}, webhook.State{}, fmt.Errorf("%w: %.80q; this endpoint can only be changed in its process's settings", endpoints.ErrNotFound, id)
@@ -75,7 +78,8 @@ func (s *Handlers) matchCreatedEndpoint(ctx context.Context, id, ifMatch string)
 	return s.matchEndpoint(ctx, id, ifMatch)
 }
 
-// ListWebhookEndpoints answers the operation.
+// ListWebhookEndpoints returns the created endpoints that the caller may see, oldest first. For an operator, it adds
+// the configured endpoints that have a stored state.
 func (s *Handlers) ListWebhookEndpoints(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
 	list, err := s.visibleEndpoints(ctx)
 	if err != nil {
@@ -108,7 +112,7 @@ func (s *Handlers) ListWebhookEndpoints(ctx context.Context, r handler.In[client
 	return handler.Out{Body: client.WebhookEndpointList{Items: append(items, configured...)}}, nil
 }
 
-// CreateWebhookEndpoint answers the operation.
+// CreateWebhookEndpoint stores a new endpoint, which receives the events that are published from now on.
 func (s *Handlers) CreateWebhookEndpoint(ctx context.Context, r handler.In[client.CreateWebhookEndpointParams, client.WebhookEndpointInput]) (handler.Out, error) {
 	e := endpointFrom(r.Body, endpoints.Endpoint{})
 	if err := access.CheckEndpointConsumers(ctx, e.Consumers); err != nil {
@@ -129,7 +133,7 @@ func (s *Handlers) CreateWebhookEndpoint(ctx context.Context, r handler.In[clien
 	return handler.Out{Status: 201, ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, new(endpoints.Endpoint), &st)}, nil
 }
 
-// GetWebhookEndpoint answers the operation.
+// GetWebhookEndpoint returns one created or configured endpoint.
 func (s *Handlers) GetWebhookEndpoint(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	e, st, version, err := s.endpoint(ctx, r.Id)
 	if err != nil {
@@ -142,7 +146,7 @@ func (s *Handlers) GetWebhookEndpoint(ctx context.Context, r handler.In[handler.
 	return handler.Out{ETag: handler.ETag(version), Body: shown}, nil
 }
 
-// UpdateWebhookEndpoint answers the operation.
+// UpdateWebhookEndpoint replaces an endpoint's settings. Masked values and an omitted secret stay unchanged.
 func (s *Handlers) UpdateWebhookEndpoint(ctx context.Context, r handler.In[client.UpdateWebhookEndpointParams, client.WebhookEndpointInput]) (handler.Out, error) {
 	old, st, err := s.matchCreatedEndpoint(ctx, r.Id, r.Params.IfMatch)
 	if err == nil {
@@ -166,7 +170,7 @@ func (s *Handlers) UpdateWebhookEndpoint(ctx context.Context, r handler.In[clien
 	return handler.Out{ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, droppedByPut(r.Body, &old)...)}, nil
 }
 
-// DeleteWebhookEndpoint answers the operation. Its tap goes when no process runs it any more, see [EndpointTaps].
+// DeleteWebhookEndpoint deletes an endpoint. Package hooktaps deletes its tap once no process runs it.
 func (s *Handlers) DeleteWebhookEndpoint(ctx context.Context, r handler.In[client.DeleteWebhookEndpointParams, handler.None]) (handler.Out, error) {
 	old, st, err := s.matchCreatedEndpoint(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
@@ -179,16 +183,16 @@ func (s *Handlers) DeleteWebhookEndpoint(ctx context.Context, r handler.In[clien
 	return handler.Out{Body: endpointOf(&old, &st)}, nil
 }
 
-// EnableWebhookEndpoint answers the operation.
+// EnableWebhookEndpoint resumes deliveries to an endpoint, starting with the events that have waited.
 func (s *Handlers) EnableWebhookEndpoint(ctx context.Context, r handler.In[client.EnableWebhookEndpointParams, client.Action]) (handler.Out, error) {
-	if e, _, _, err := s.endpoint(ctx, r.Id); err == nil && strings.HasSuffix(e.Settings.URL, endpoints.Hidden) { // it was restored without secrets
+	if e, _, _, err := s.endpoint(ctx, r.Id); err == nil && strings.HasSuffix(e.Settings.URL, endpoints.Hidden) { // the endpoint was restored from a backup without secrets
 		return handler.Out{}, withEndpointFieldNames(&mesh.FieldError{Field: "url", Reason: "is masked: set the full URL, headers and a secret first"})
 	}
 	shown, tag, err := s.switchEndpoint(ctx, r.Id, r.Params.IfMatch, r.Body, false)
 	return handler.Out{ETag: tag, Body: shown}, err
 }
 
-// DisableWebhookEndpoint answers the operation.
+// DisableWebhookEndpoint holds an endpoint's events back until it is enabled.
 func (s *Handlers) DisableWebhookEndpoint(ctx context.Context, r handler.In[client.DisableWebhookEndpointParams, client.Action]) (handler.Out, error) {
 	shown, tag, err := s.switchEndpoint(ctx, r.Id, r.Params.IfMatch, r.Body, true)
 	return handler.Out{ETag: tag, Body: shown}, err
@@ -225,7 +229,7 @@ func (s *Handlers) switchEndpoint(ctx context.Context, id, ifMatch string, body 
 
 const defaultOverlap = 24 * time.Hour
 
-// RotateWebhookSecret answers the operation.
+// RotateWebhookSecret gives an endpoint a new secret. During the overlap, requests are also signed with the old one.
 func (s *Handlers) RotateWebhookSecret(ctx context.Context, r handler.In[client.RotateWebhookSecretParams, client.WebhookRotation]) (handler.Out, error) {
 	old, st, err := s.matchCreatedEndpoint(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {
@@ -245,10 +249,10 @@ func (s *Handlers) RotateWebhookSecret(ctx context.Context, r handler.In[client.
 	return handler.Out{ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st)}, nil
 }
 
-// pingTimeout is below a request's.
+// pingTimeout is shorter than the default request timeout, so that a ping that times out still gets its result.
 const pingTimeout = 5 * time.Second
 
-// PingWebhookEndpoint answers the operation.
+// PingWebhookEndpoint sends an event of type webhook.ping to an endpoint, even if it is disabled.
 func (s *Handlers) PingWebhookEndpoint(ctx context.Context, r handler.In[client.PingWebhookEndpointParams, client.Action]) (handler.Out, error) {
 	e, _, err := s.matchCreatedEndpoint(ctx, r.Id, "")
 	if err != nil {

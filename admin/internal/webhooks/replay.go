@@ -18,8 +18,8 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// replayTarget reads an endpoint that events can be sent to again. At an owner that would change the events' status, which takes
-// the permissions for events.
+// replayTarget reads an endpoint that events can be resent to. It refuses an endpoint that owns its consumer: a replay
+// there would change the events' status, which requires the permissions for events.
 func (s *Handlers) replayTarget(ctx context.Context, id string) (endpoints.Endpoint, error) {
 	e, _, err := s.matchCreatedEndpoint(ctx, id, "")
 	if err == nil && e.Owner {
@@ -28,7 +28,8 @@ func (s *Handlers) replayTarget(ctx context.Context, id string) (endpoints.Endpo
 	return e, err
 }
 
-// RedeliverToWebhookEndpoint answers the operation. The event's dead letters there go with it.
+// RedeliverToWebhookEndpoint sends one event to an endpoint again, and discards the event's dead letters at that
+// endpoint.
 func (s *Handlers) RedeliverToWebhookEndpoint(ctx context.Context, r handler.In[client.RedeliverToWebhookEndpointParams, client.WebhookRedelivery]) (handler.Out, error) {
 	e, err := s.replayTarget(ctx, r.Id)
 	if err != nil {
@@ -36,7 +37,7 @@ func (s *Handlers) RedeliverToWebhookEndpoint(ctx context.Context, r handler.In[
 	}
 	if e.Tenant != "" {
 		row, _, err := s.Schema.Get(ctx, s.DB, r.Body.EventId)
-		if errors.Is(err, outbox.ErrNotFound) || err == nil && !e.Wants(&row.Event) { // one answer for both: it may be another tenant's
+		if errors.Is(err, outbox.ErrNotFound) || err == nil && !e.Wants(&row.Event) { // the same error for both, because the event may be another tenant's
 			err = fmt.Errorf("%w: event %s for this endpoint", problem.ErrNotFound, r.Body.EventId)
 		}
 		if err != nil {
@@ -62,7 +63,8 @@ func (s *Handlers) RedeliverToWebhookEndpoint(ctx context.Context, r handler.In[
 	return handler.Out{Body: client.WebhookRedelivered{Id: r.Id, EventId: r.Body.EventId}}, nil
 }
 
-// ReplayToWebhookEndpoint answers the operation.
+// ReplayToWebhookEndpoint previews or starts a job that resends a period's events, or only its dead letters, to an
+// endpoint.
 func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[handler.None, client.WebhookReplay]) (handler.Out, error) {
 	e, err := s.replayTarget(ctx, r.Id)
 	if err == nil {
@@ -104,7 +106,8 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 	return s.jobs().Start(ctx, doc, bulk.Options{DryRun: b.DryRun, Preview: b.Preview}, selected)
 }
 
-// replayForTenant keeps a customer from holding up operators' jobs: it has one small job at a time, at full speed, and no stored preview.
+// replayForTenant starts a tenant's replay. So that tenants cannot hold up operators' jobs, each gets one small job at
+// a time, with no rate limit and no stored preview.
 func (s *Handlers) replayForTenant(ctx context.Context, doc jobs.Job, dryRun bool, selected jobs.Selection) (handler.Out, error) {
 	if doc.PerSecond > 0 {
 		return handler.Out{}, &mesh.FieldError{Field: "perSecond", Reason: "can be set by an operator only: set the endpoint's ratePerSecond"}

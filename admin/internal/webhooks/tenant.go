@@ -11,7 +11,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// admitEndpoint checks that the caller may set e. old is the zero endpoint for a new one.
+// admitEndpoint checks that the caller may save e. old is the zero Endpoint if e is new.
 func (s *Handlers) admitEndpoint(ctx context.Context, e, old *endpoints.Endpoint) error {
 	if e.Owner && slices.Contains(e.Consumers, command.BridgeConsumer) {
 		return &mesh.FieldError{Field: "owner", Reason: "is jetmesh's own consumer for commands: name one of yours"}
@@ -32,7 +32,8 @@ func (s *Handlers) visibleEndpoints(ctx context.Context) ([]*endpoints.Endpoint,
 	return slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return !t.CanSee(e) }), err
 }
 
-// countEndpoints does nothing for the lookout, which lists endpoints without an actor.
+// countEndpoints sets each endpoint's Counts. It does nothing when the snapshot cache calls it, which lists endpoints
+// without an actor.
 func (s *Handlers) countEndpoints(ctx context.Context, list []client.WebhookEndpoint) {
 	if s.Snapshots == nil || len(list) == 0 || access.ActorOf(ctx).Name == "" {
 		return

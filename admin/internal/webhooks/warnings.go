@@ -10,15 +10,15 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// savedEndpoint is the answer to a change: the endpoint with its warnings.
+// savedEndpoint builds the response to a created or changed endpoint, with its warnings.
 func savedEndpoint(e, before *endpoints.Endpoint, st *webhook.State, warnings ...string) client.WebhookEndpoint {
 	answer := endpointOf(e, st)
 	answer.Warnings = append(warnings, e.Warnings(before)...)
 	return answer
 }
 
-// droppedByPut warns of the settings that a PUT has reset because its body left them out. The command line, which always sends every
-// setting, recognises these warnings by their first word.
+// droppedByPut returns warnings about the settings that a PUT has reset because its body left them out. The command
+// line, which always sends every setting, recognizes these warnings by their first word.
 func droppedByPut(b *client.WebhookEndpointInput, before *endpoints.Endpoint) (warnings []string) {
 	old := &before.Settings
 	if b.EventTypes == nil && len(before.Types) > 0 {
