@@ -12,10 +12,12 @@ type Actor struct {
 	Permission string // the permission that the current operation requires
 }
 
+// May reports whether the actor has a permission.
 func (a Actor) May(permission string) bool { return a.Token == nil || a.Token.May(permission) }
 
 type actorKey struct{}
 
+// WithActor returns a context that carries the caller of an operation.
 func WithActor(ctx context.Context, a Actor) context.Context {
 	return context.WithValue(ctx, actorKey{}, a)
 }

@@ -127,6 +127,7 @@ func (a Actor) Redact(body any) any {
 	return body
 }
 
+// RedactEvent removes an event's payload, headers and errors if the actor may not view them.
 func (a Actor) RedactEvent(d *client.EventDetail) {
 	if d.Withheld = a.MissingPermission(ViewEvents, d.Consumer); d.Withheld != "" {
 		d.Payload, d.PayloadBase64, d.Headers, d.Attempts, d.Records, d.ErrorMessage = nil, "", nil, nil, nil, ""

@@ -59,6 +59,8 @@ const (
 	MaxTenantReplay      = 5000 // events in one replay job
 )
 
+// Restrict fills in the tenant's defaults for an endpoint, and returns an error if the endpoint has a setting that only
+// an operator may choose. old is the endpoint before the change.
 func (t *Tenant) Restrict(e, old *endpoints.Endpoint) error {
 	wrong := func(field, format string, args ...any) error {
 		return &mesh.FieldError{Field: field, Reason: fmt.Sprintf(format, args...)}

@@ -250,6 +250,7 @@ func (t *Tokens) Knows(id string) bool {
 // dummyToken replaces the token of an unknown id, so that the comparison of secrets takes the same time.
 var dummyToken = &Token{SecretHash: hashSecret("")}
 
+// ErrInvalidToken does not say which check failed, because the caller is not authenticated.
 var ErrInvalidToken = errors.New("admin: the token is unknown, expired or revoked")
 
 // Authenticate returns the token that a bearer text stands for. A malformed, unknown, expired or revoked token always

@@ -55,6 +55,7 @@ func subjectToken(name string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
+// Write appends an entry to the log, and waits for the ack.
 func (a *Log) Write(ctx context.Context, e client.AuditEntry) error { return a.publish(ctx, e) }
 
 func (a *Log) publish(ctx context.Context, e client.AuditEntry, opts ...jetstream.PublishOpt) error {
@@ -244,4 +245,5 @@ func (f Filter) parseCursor(text string) (uint64, error) {
 	return c.Before, nil
 }
 
+// ErrUnavailable means that an action was refused because its audit entry could not be stored.
 var ErrUnavailable = errors.New("admin: the audit log cannot be written, so the action is refused: NATS is unreachable or slow, or the stream is missing")

@@ -38,6 +38,7 @@ type Logins struct {
 	nextPoll time.Time // when to check Postgres for buffered entries
 }
 
+// NewLogins returns a Logins that buffers entries in copies.
 func NewLogins(audit *Log, copies *backup.Backup, log zerolog.Logger) *Logins {
 	return &Logins{audit: audit, backup: copies, log: log}
 }

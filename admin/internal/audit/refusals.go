@@ -32,6 +32,7 @@ const (
 	maxAddresses    = 1000 // addresses that are counted separately
 )
 
+// NewRefusals returns a Refusals that writes to audit.
 func NewRefusals(audit *Log) *Refusals {
 	return &Refusals{audit: audit, limiter: rate.NewLimiter(rate.Every(refusalInterval), refusalBurst), byAddress: map[string]*unknownCaller{}}
 }
@@ -39,30 +40,30 @@ func NewRefusals(audit *Log) *Refusals {
 // Record counts a refusal. If it is the first from its address, Record also writes the entry.
 func (r *Refusals) Record(ctx context.Context, e client.AuditEntry) error {
 	r.mu.Lock()
-	of := r.byAddress[e.Remote]
-	if of == nil && len(r.byAddress) >= maxAddresses {
+	caller := r.byAddress[e.Remote]
+	if caller == nil && len(r.byAddress) >= maxAddresses {
 		e.Remote = ""
-		of = r.byAddress[e.Remote]
+		caller = r.byAddress[e.Remote]
 	}
-	first := of == nil
+	first := caller == nil
 	if first {
-		of = new(unknownCaller)
-		r.byAddress[e.Remote] = of
+		caller = new(unknownCaller)
+		r.byAddress[e.Remote] = caller
 	}
-	of.latest = e
-	of.unlogged++
+	caller.latest = e
+	caller.unlogged++
 	r.mu.Unlock()
 	if !first || !r.limiter.Allow() {
 		return nil
 	}
-	return r.flush(ctx, of)
+	return r.flush(ctx, caller)
 }
 
 // flush writes an entry for an address's refusals that are not logged yet.
-func (r *Refusals) flush(ctx context.Context, of *unknownCaller) error {
+func (r *Refusals) flush(ctx context.Context, caller *unknownCaller) error {
 	r.mu.Lock()
-	e, n := of.latest, of.unlogged
-	of.unlogged = 0
+	e, n := caller.latest, caller.unlogged
+	caller.unlogged = 0
 	r.mu.Unlock()
 	if n > 1 {
 		e.Count = n
@@ -70,7 +71,7 @@ func (r *Refusals) flush(ctx context.Context, of *unknownCaller) error {
 	err := r.audit.Write(ctx, e)
 	if err != nil {
 		r.mu.Lock()
-		of.unlogged += n
+		caller.unlogged += n
 		r.mu.Unlock()
 	}
 	return err
@@ -95,20 +96,20 @@ func (r *Refusals) Run(ctx context.Context) error {
 func (r *Refusals) Summarize(ctx context.Context) {
 	var waiting []*unknownCaller
 	r.mu.Lock()
-	for remote, of := range r.byAddress {
+	for remote, caller := range r.byAddress {
 		switch {
-		case of.unlogged > 0:
-			waiting = append(waiting, of)
-		case r.audit.Now().Sub(of.latest.At) > refusalInterval:
+		case caller.unlogged > 0:
+			waiting = append(waiting, caller)
+		case r.audit.Now().Sub(caller.latest.At) > refusalInterval:
 			delete(r.byAddress, remote)
 		}
 	}
 	r.mu.Unlock()
-	for _, of := range waiting {
+	for _, caller := range waiting {
 		if !r.limiter.Allow() {
 			return
 		}
-		if err := r.flush(ctx, of); err != nil {
+		if err := r.flush(ctx, caller); err != nil {
 			return // the next call tries again
 		}
 	}

@@ -19,6 +19,7 @@ const Timeout = 3 * time.Second
 // Bucket is the KV bucket mesh-admin.
 type Bucket struct{ mesh.Documents }
 
+// New returns the admin bucket of a mesh.
 func New(m *mesh.Mesh) Bucket {
 	return Bucket{mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}}
 }
@@ -49,6 +50,7 @@ func KeyKind(key string) string {
 	return kind
 }
 
+// Digest returns a 128-bit hash of parts, in hex. It is part of stored keys, so it must not change.
 func Digest(parts ...string) string {
 	h := sha256.New()
 	for _, p := range parts {

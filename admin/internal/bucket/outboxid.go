@@ -49,6 +49,7 @@ type OwnOutbox struct {
 	Last   atomic.Pointer[OutboxID]
 }
 
+// NewOwnOutbox returns the outbox in a schema. It does not query Postgres.
 func NewOwnOutbox(db *pgxpool.Pool, schema outbox.Schema) *OwnOutbox {
 	return &OwnOutbox{db: db, schema: schema, Name: db.Config().ConnConfig.Database + "." + string(schema)}
 }

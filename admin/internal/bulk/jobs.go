@@ -118,6 +118,7 @@ func handleBatch[F any](ctx context.Context, s *Handlers, kind client.JobKind, l
 	return s.Start(ctx, doc, Options{DryRun: b.DryRun, Preview: b.Preview}, targets)
 }
 
+// JobOf converts a job for a response, without the outcomes of its replays.
 func (s *Handlers) JobOf(doc jobs.Job) client.Job {
 	state := doc.State
 	switch {
@@ -238,7 +239,7 @@ func checkOneSelector(list string, given int, filter bool, preview string) error
 
 // Start returns a preview for a dry run. Otherwise it creates the job, and returns it with status 202 and its location.
 // selected is ignored if the request names a preview.
-func (s *Handlers) Start(ctx context.Context, doc jobs.Job, ask Options, selected jobs.Selection) (handler.Out, error) {
+func (s *Handlers) Start(ctx context.Context, doc jobs.Job, opts Options, selected jobs.Selection) (handler.Out, error) {
 	doc.By, doc.TokenID = access.ActorOf(ctx).Name, access.ActorOf(ctx).TokenID
 	var own bucket.OutboxID
 	if jobs.NeedsOutbox(doc.Kind) {
@@ -248,13 +249,13 @@ func (s *Handlers) Start(ctx context.Context, doc jobs.Job, ask Options, selecte
 		}
 		doc.Outbox, doc.OutboxName = own.Current(), s.Outbox.Name
 	}
-	if ask.Preview != "" {
+	if opts.Preview != "" {
 		var err error
-		if selected, err = s.Jobs.PreviewTargets(ctx, ask.Preview, &doc, own); err != nil {
+		if selected, err = s.Jobs.PreviewTargets(ctx, opts.Preview, &doc, own); err != nil {
 			return handler.Out{}, err
 		}
 	}
-	if ask.DryRun {
+	if opts.DryRun {
 		p, err := s.preview(ctx, doc, selected)
 		return handler.Out{Body: p}, err
 	}

@@ -64,10 +64,10 @@ func (s *Handlers) preview(ctx context.Context, doc jobs.Job, selected jobs.Sele
 }
 
 // refusals returns, for each target, the error with which a job of the given kind would refuse it now, or nil.
-func (s *Handlers) refusals(ctx context.Context, of string, targets []jobs.Target) ([]error, error) {
+func (s *Handlers) refusals(ctx context.Context, jobKind string, targets []jobs.Target) ([]error, error) {
 	errs := make([]error, len(targets))
-	switch kind := jobs.Kinds[client.JobKind(of)]; {
-	case of == string(client.ReplayWebhooks): // a webhook replay accepts events in any state
+	switch kind := jobs.Kinds[client.JobKind(jobKind)]; {
+	case jobKind == string(client.ReplayWebhooks): // a webhook replay accepts events in any state
 	case kind.Event != "":
 		list := make([]outbox.Target, len(targets))
 		for i, t := range targets {

@@ -22,7 +22,7 @@ import (
 // selectEvents selects the targets of a bulk operation on events, by ids or by filter.
 func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (jobs.Selection, error) {
 	may := access.MissingForConsumer(ctx)
-	of := func(c outbox.Selected) jobs.Target {
+	targetOf := func(c outbox.Selected) jobs.Target {
 		return jobs.Target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer)}
 	}
 	if f == nil {
@@ -33,7 +33,7 @@ func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f 
 		slices.SortStableFunc(list, func(a, b outbox.Selected) int { return compareSeq(a.Seq, b.Seq) })
 		targets := make([]jobs.Target, len(list))
 		for i, c := range list {
-			targets[i] = of(c)
+			targets[i] = targetOf(c)
 		}
 		return jobs.FixedSelection(targets), nil
 	}
@@ -47,7 +47,7 @@ func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f 
 		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch(),
 	}
 	return func(take func(jobs.Target) error) error {
-		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error { return take(of(c)) })
+		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error { return take(targetOf(c)) })
 	}, nil
 }
 
@@ -65,7 +65,7 @@ func compareSeq(a, b int64) int {
 // selectDead selects the targets of a bulk operation on dead letters, by sequence numbers or by filter.
 func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (jobs.Selection, error) {
 	may := access.MissingForConsumer(ctx)
-	of := func(d *mesh.DeadLetter) jobs.Target {
+	targetOf := func(d *mesh.DeadLetter) jobs.Target {
 		return jobs.Target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
 	}
 	if f != nil {
@@ -79,7 +79,7 @@ func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f 
 				if !s.Failures.Matches(&d, by) || replay && s.Failures.Settled(&d) {
 					return nil
 				}
-				return take(of(&d))
+				return take(targetOf(&d))
 			})
 		}, nil
 	}
@@ -92,7 +92,7 @@ func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f 
 			targets[i] = jobs.Target{Seq: uint64(seqs[i])}
 			return nil
 		}
-		targets[i] = of(&letter)
+		targets[i] = targetOf(&letter)
 		return err
 	})
 	return jobs.FixedSelection(targets), err

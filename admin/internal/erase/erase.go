@@ -38,8 +38,8 @@ type Request struct {
 // commands. Nothing was changed.
 var ErrUnfinished = errors.New("admin: the aggregate has events or commands that are not handled yet")
 
-// An eraseReport has the same fields as admin.Erasure, which documents them.
-type eraseReport struct {
+// A Report has the same fields as admin.Erasure, which documents them.
+type Report struct {
 	Places        []placeReport
 	Unfinished    []string
 	OtherOutboxes []string
@@ -79,7 +79,7 @@ type finder func(context.Context) (steps []func() error, err error)
 
 // Erase erases an aggregate. It reads every stream once. After an error, the report says which places are incomplete,
 // and it is safe to call Erase again.
-func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (report eraseReport, err error) {
+func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (report Report, err error) {
 	e.Schema = cmp.Or(e.Schema, outbox.DefaultSchema)
 	if e.DB == nil || e.Mesh == nil {
 		return report, errors.New("admin: an Eraser needs DB and Mesh")
@@ -115,7 +115,7 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	for _, place := range slices.Concat(byAggregate, byID) {
 		found, err := place.find(ctx)
 		if err != nil {
-			return eraseReport{}, fmt.Errorf("admin: search %s: %w", place.name, err)
+			return Report{}, fmt.Errorf("admin: search %s: %w", place.name, err)
 		}
 		steps, report.Places = append(steps, found), append(report.Places, placeReport{Name: place.name, Count: len(found)})
 	}
@@ -130,7 +130,7 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	log, entry := audit.NewLog(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
 		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: audit.OutcomeBegun, Outbox: own.Name}
 	if err := log.Write(ctx, entry); err != nil {
-		return eraseReport{}, fmt.Errorf("admin: nothing was erased: %w", err)
+		return Report{}, fmt.Errorf("admin: nothing was erased: %w", err)
 	}
 	entry.Outcome = audit.OutcomeOK
 	// Places that are searched by id are erased first. Once a scheduled event or a message is deleted, a second run

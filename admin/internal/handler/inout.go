@@ -16,6 +16,7 @@ type In[Params, Body any] struct {
 	Body   *Body  // never nil
 }
 
+// None is the Params or Body of an operation that has none.
 type None struct{}
 
 // Out is a handler's response.

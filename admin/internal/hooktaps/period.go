@@ -123,6 +123,7 @@ func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookq
 	return done, errors.Join(err, hookqueue.Of(o.Mesh).AdvanceGap(ctx, queue, gap, done.Published+done.Missing, whole))
 }
 
+// SelectionOf selects the events that an endpoint wants.
 func SelectionOf(e *endpoints.Endpoint) eventSelection {
 	return eventSelection{Headers: e.Headers(), Type: e.WantsType}
 }

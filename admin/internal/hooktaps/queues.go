@@ -55,6 +55,7 @@ func (t *Reconciler) finishMove(ctx context.Context, e *endpoints.Endpoint, tap 
 	return nil
 }
 
+// InheritGap moves a gap from an endpoint's tap to its queue.
 func (t *Reconciler) InheritGap(ctx context.Context, e *endpoints.Endpoint, gap mesh.Gap) error {
 	name := endpoints.SubscriptionOf(e.ID)
 	for _, consumer := range gap.Open {

@@ -24,6 +24,7 @@ type Reconciler struct {
 	log  zerolog.Logger
 }
 
+// NewReconciler returns a Reconciler. Run both [Reconciler.Run] and [Reconciler.RefillQueues].
 func NewReconciler(d *handler.Deps, log zerolog.Logger) *Reconciler { return &Reconciler{d, log} }
 
 // reconcileInterval bounds how long an enabled endpoint waits for a refill.
@@ -42,6 +43,7 @@ func (t *Reconciler) Run(ctx context.Context) error {
 	return nil
 }
 
+// Reconcile compares the taps and queues with the endpoints once, and takes the next step for each that differs.
 func (t *Reconciler) Reconcile(ctx context.Context) error {
 	subs, err := t.deps.Mesh.Subscriptions(ctx)
 	if err != nil {
@@ -147,6 +149,7 @@ func (t *Reconciler) remove(ctx context.Context, tap string, queued bool) error 
 	return t.deps.EndpointStates.Forget(ctx, tap, endpoints.StateKey)
 }
 
+// Refill republishes this outbox's events in a tap's open gaps, and shares the gaps with the other outboxes.
 func (t *Reconciler) Refill(ctx context.Context, s *mesh.SubscriptionState) error {
 	if s.Durable == nil || s.Floor == nil {
 		return nil

@@ -22,6 +22,7 @@ import (
 // the key.
 type Store struct{ bucket bucket.Bucket }
 
+// NewStore returns the store in a mesh's admin bucket.
 func NewStore(m *mesh.Mesh) Store { return Store{bucket.New(m)} }
 
 const (
@@ -65,13 +66,13 @@ func (r Store) Begin(ctx context.Context, own bucket.OutboxID, tokenID, key, fin
 }
 
 func (r Store) beginAt(ctx context.Context, name string, own bucket.OutboxID, fingerprint string) (earlier *Response, _ string, revision uint64, err error) {
-	mark, err := json.Marshal(Response{Fingerprint: fingerprint, Outbox: own.Current()})
+	claim, err := json.Marshal(Response{Fingerprint: fingerprint, Outbox: own.Current()})
 	if err != nil {
 		return nil, "", 0, fmt.Errorf("admin: encode an answer: %w", err)
 	}
 	expect := uint64(0)
 	for range 3 {
-		revision, err = r.bucket.Put(ctx, name, mark, expect, claimTTL)
+		revision, err = r.bucket.Put(ctx, name, claim, expect, claimTTL)
 		if !errors.Is(err, mesh.ErrConflict) {
 			return nil, name, revision, err
 		}
@@ -122,4 +123,5 @@ func (r Store) End(ctx context.Context, name string, revision uint64, a Response
 	return err
 }
 
+// Header is the request header that carries the key.
 const Header = "Idempotency-Key"

@@ -44,8 +44,10 @@ type Job struct {
 	FailingSince time.Time `json:"failingSince,omitzero"` // since when the current step has been failing
 }
 
+// Finished reports whether the job has ended, by running to its end or by being cancelled.
 func (j *Job) Finished() bool { return !j.FinishedAt.IsZero() }
 
+// IsReplay reports whether the job delivers its targets again.
 func (j *Job) IsReplay() bool { return strings.HasPrefix(j.Kind, "replay-") }
 
 // Result says whether a finished job's targets succeeded or were refused. State only says that the job ran to its end.
@@ -89,9 +91,11 @@ type refusalGroup struct {
 	IDs    []string `json:"ids"`
 }
 
+// Key returns the bucket key of a job.
 func Key(id string) string { return upkeep.JobKey(id) }
 
-func ChunkKey(under string, n int) string { return fmt.Sprintf("%s.chunk.%d", under, n) }
+// ChunkKey returns the bucket key of chunk n of a job or preview with the key parent.
+func ChunkKey(parent string, n int) string { return fmt.Sprintf("%s.chunk.%d", parent, n) }
 
 // A Selection calls take once for each target, oldest first.
 type Selection = func(take func(Target) error) error

@@ -128,22 +128,22 @@ func (f *failureTracker) merge(ctx context.Context, doc Job, current []string) (
 	list.mu.Lock()
 	defer list.mu.Unlock()
 	f.mu.Lock()
-	news := slices.AppendSeq(slices.Clone(current), maps.Keys(f.unstored[doc.ID]))
+	added := slices.AppendSeq(slices.Clone(current), maps.Keys(f.unstored[doc.ID]))
 	delete(f.unstored, doc.ID)
 	f.mu.Unlock()
 
 	stored := func(key string) bool { return list.has[key] }
-	news = Unique(slices.DeleteFunc(news, stored))
-	if err := f.store(ctx, doc, list, news); err != nil {
-		news = slices.DeleteFunc(news, stored)
-		f.add(doc.ID, news...)
-		return slices.Concat(list.keys, news), err
+	added = Unique(slices.DeleteFunc(added, stored))
+	if err := f.store(ctx, doc, list, added); err != nil {
+		added = slices.DeleteFunc(added, stored)
+		f.add(doc.ID, added...)
+		return slices.Concat(list.keys, added), err
 	}
 	return list.keys, nil
 }
 
 // store reads the keys that other servers have appended, and then appends the new keys that are still missing.
-func (f *failureTracker) store(ctx context.Context, doc Job, list *failureList, news []string) error {
+func (f *failureTracker) store(ctx context.Context, doc Job, list *failureList, added []string) error {
 	ttl := unfinishedTTL + finishedTTL
 	if doc.Finished() {
 		ttl = max(doc.FinishedAt.Add(finishedTTL).Sub(f.jobs.Bucket.Mesh.Now()), 0).Truncate(time.Second) + time.Hour
@@ -161,7 +161,7 @@ func (f *failureTracker) store(ctx context.Context, doc Job, list *failureList, 
 		if len(part) >= failuresPerPart {
 			continue
 		}
-		before, rest := len(part), news
+		before, rest := len(part), added
 		for ; len(rest) > 0 && len(part) < failuresPerPart; rest = rest[1:] {
 			if !list.has[rest[0]] {
 				part = append(part, rest[0])
@@ -172,7 +172,7 @@ func (f *failureTracker) store(ctx context.Context, doc Job, list *failureList, 
 		}
 		switch _, err := f.jobs.Put(ctx, key, part, revision, ttl); {
 		case err == nil:
-			news = rest
+			added = rest
 		case !errors.Is(err, mesh.ErrConflict):
 			return err
 		}

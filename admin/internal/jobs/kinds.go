@@ -25,6 +25,7 @@ const (
 	OpDiscard = "discard"
 )
 
+// Kinds maps each kind of job to its operation. Replays to a webhook endpoint are handled separately.
 var Kinds = map[client.JobKind]targetOperation{
 	client.ReplayEvents:       {Event: outbox.OpReplay},
 	client.SkipEvents:         {Event: outbox.OpSkip},
@@ -50,22 +51,22 @@ const maxConcurrency = 16
 
 // InParallel calls fn for 0 to n-1, at most maxConcurrency at a time, and returns the first error.
 func InParallel(n int, fn func(i int) error) error {
-	var doing errgroup.Group
-	doing.SetLimit(maxConcurrency)
+	var g errgroup.Group
+	g.SetLimit(maxConcurrency)
 	for i := range n {
-		doing.Go(func() error { return fn(i) })
+		g.Go(func() error { return fn(i) })
 	}
-	return doing.Wait()
+	return g.Wait()
 }
 
 // apply performs the job's operation on targets, and returns one error or nil for each. A target that this job has
 // already processed counts as a success.
 func (j *Runner) apply(ctx context.Context, doc Job, targets []Target) []error {
 	errs := make([]error, len(targets))
-	var places []int // indexes of the targets that the token may act on
+	var allowed []int // indexes of the targets that the token may act on
 	for i, t := range targets {
 		if errs[i] = t.PermissionError(); errs[i] == nil {
-			places = append(places, i)
+			allowed = append(allowed, i)
 		}
 	}
 	kind := Kinds[client.JobKind(doc.Kind)]
@@ -74,30 +75,30 @@ func (j *Runner) apply(ctx context.Context, doc Job, targets []Target) []error {
 	case doc.Kind == string(client.ReplayWebhooks):
 		return j.redeliver(ctx, doc, targets, a)
 	case kind.Event != "":
-		list := make([]outbox.Target, len(places))
-		for i, at := range places {
+		list := make([]outbox.Target, len(allowed))
+		for i, at := range allowed {
 			list[i] = targets[at].OutboxTarget()
 		}
 		for i, r := range j.operator.DecideMany(ctx, kind.Event, list, a) {
-			errs[places[i]] = r.Err
+			errs[allowed[i]] = r.Err
 		}
 	case kind.Command != "":
-		list := make([]command.Target, len(places))
-		for i, at := range places {
+		list := make([]command.Target, len(allowed))
+		for i, at := range allowed {
 			list[i] = command.Target{ID: targets[at].ID, Status: targets[at].Status}
 		}
 		for i, err := range j.commands.DecideMany(ctx, kind.Command, list, command.Action{
 			By: doc.By, Reason: doc.Reason, ID: doc.ID, ResetRetries: doc.ResetRetries, ErrorCode: doc.ErrorCode, ErrorMessage: doc.ErrorMessage,
 		}) {
-			errs[places[i]] = err
+			errs[allowed[i]] = err
 		}
 	default:
-		_ = InParallel(len(places), func(i int) error { // errors are collected in errs
-			t := targets[places[i]]
+		_ = InParallel(len(allowed), func(i int) error { // errors are collected in errs
+			t := targets[allowed[i]]
 			if kind.Letter == OpDiscard {
-				errs[places[i]] = j.Bucket.Mesh.DiscardDeadLetter(ctx, t.Seq)
+				errs[allowed[i]] = j.Bucket.Mesh.DiscardDeadLetter(ctx, t.Seq)
 			} else {
-				errs[places[i]] = j.refuseIfPermanent(ctx, doc, t, j.replayDead(ctx, t, a))
+				errs[allowed[i]] = j.refuseIfPermanent(ctx, doc, t, j.replayDead(ctx, t, a))
 			}
 			return nil
 		})
@@ -105,6 +106,7 @@ func (j *Runner) apply(ctx context.Context, doc Job, targets []Target) []error {
 	return errs
 }
 
+// OutboxTarget converts the target for package outbox.
 func (t Target) OutboxTarget() outbox.Target {
 	return outbox.Target{ID: t.ID, Generation: t.Generation}
 }

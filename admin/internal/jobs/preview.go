@@ -21,11 +21,11 @@ type Preview struct {
 	Chunks    int    `json:"chunks"`
 }
 
-const previewsKey = "previews" // key of the list of stored previews
-
-const PreviewTTL = 15 * time.Minute
-
-const maxPreviews = 20 // per outbox; a new preview replaces the oldest
+const (
+	PreviewTTL  = 15 * time.Minute // how long a job can be started from a preview
+	previewsKey = "previews"       // key of the list of stored previews
+	maxPreviews = 20               // per outbox; a new preview replaces the oldest
+)
 
 func previewKey(id string) string { return "preview." + id }
 

@@ -74,6 +74,7 @@ const (
 	StatePaused      = "paused"
 )
 
+// NewRunner returns a Runner. Call [Runner.TrackFailures] before reading the outcomes of replays.
 func NewRunner(m *mesh.Mesh, operator outbox.Operator, commands command.Commands, tokens *access.Tokens, log zerolog.Logger) *Runner {
 	return &Runner{
 		Bucket: bucket.New(m), log: log, operator: operator, commands: commands, tokens: tokens, holder: uuid.NewString(), Lease: 10 * time.Second,
@@ -125,7 +126,7 @@ func (j *Runner) wakeUp() {
 }
 
 // storeSet stores the targets that selected yields, in chunks under a key.
-func (j *Runner) storeSet(ctx context.Context, under string, ttl time.Duration, selected Selection) (total, chunks int, err error) {
+func (j *Runner) storeSet(ctx context.Context, parent string, ttl time.Duration, selected Selection) (total, chunks int, err error) {
 	writing, writeCtx := errgroup.WithContext(ctx)
 	writing.SetLimit(chunkConcurrency)
 	var chunk []Target
@@ -133,7 +134,7 @@ func (j *Runner) storeSet(ctx context.Context, under string, ttl time.Duration, 
 		n, targets := chunks, chunk
 		chunks, chunk = chunks+1, nil
 		writing.Go(func() error {
-			_, err := j.Put(writeCtx, ChunkKey(under, n), Chunk{Targets: targets}, 0, ttl)
+			_, err := j.Put(writeCtx, ChunkKey(parent, n), Chunk{Targets: targets}, 0, ttl)
 			return err
 		})
 	}
@@ -156,7 +157,7 @@ func (j *Runner) storeSet(ctx context.Context, under string, ttl time.Duration, 
 }
 
 // deleteSet deletes a job or a preview with its chunks, which may take many megabytes.
-func (j *Runner) deleteSet(ctx context.Context, under string, chunks int) {
+func (j *Runner) deleteSet(ctx context.Context, parent string, chunks int) {
 	remove := func(key string) error {
 		_, revision, found, err := j.Bucket.Get(ctx, key)
 		if err == nil && found {
@@ -164,17 +165,18 @@ func (j *Runner) deleteSet(ctx context.Context, under string, chunks int) {
 		}
 		return err
 	}
-	err := remove(under)
+	err := remove(parent)
 	var removing errgroup.Group
 	removing.SetLimit(chunkConcurrency)
 	for n := range chunks {
-		removing.Go(func() error { return remove(ChunkKey(under, n)) })
+		removing.Go(func() error { return remove(ChunkKey(parent, n)) })
 	}
 	if err := errors.Join(err, removing.Wait()); err != nil {
-		j.log.Debug().Err(err).Str("key", under).Msg("cannot delete an unused set of job targets")
+		j.log.Debug().Err(err).Str("key", parent).Msg("cannot delete an unused set of job targets")
 	}
 }
 
+// Put stores value as JSON if the key is still at revision, and returns the new revision.
 func (j *Runner) Put(ctx context.Context, key string, value any, revision uint64, ttl time.Duration) (uint64, error) {
 	data, err := json.Marshal(value)
 	if err != nil {
@@ -183,6 +185,7 @@ func (j *Runner) Put(ctx context.Context, key string, value any, revision uint64
 	return j.Bucket.Put(ctx, key, data, revision, ttl)
 }
 
+// Get decodes the JSON under a key into value.
 func (j *Runner) Get(ctx context.Context, key string, value any) (revision uint64, found bool, err error) {
 	data, revision, found, err := j.Bucket.Get(ctx, key)
 	if err == nil && found {

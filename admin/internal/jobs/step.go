@@ -13,13 +13,13 @@ const maxStepAttempts = 5
 // step processes a batch of targets, and retries the ones that hit an error other than a refusal. It returns the
 // remaining targets if the job was cancelled or paused.
 func (w *worker) step(ctx context.Context, todo []Target, ended *Chunk) (rest []Target, err error) {
-	tries, asked := 0, false
+	tries, attempted := 0, false
 	err = w.retryUntilDone(ctx, "work on targets", func() error {
-		if asked && (w.canceled() || w.paused()) {
+		if attempted && (w.canceled() || w.paused()) {
 			rest = todo
 			return nil
 		}
-		doing, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
+		stepCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
 		defer cancel()
 		w.mu.Lock()
 		doc := w.doc
@@ -44,10 +44,10 @@ func (w *worker) step(ctx context.Context, todo []Target, ended *Chunk) (rest []
 			}
 		}
 		if tries < maxStepAttempts {
-			note(todo, w.apply(doing, doc, todo), false)
+			note(todo, w.apply(stepCtx, doc, todo), false)
 		} else {
 			for _, t := range todo {
-				note([]Target{t}, w.apply(doing, doc, []Target{t}), true)
+				note([]Target{t}, w.apply(stepCtx, doc, []Target{t}), true)
 			}
 		}
 		if len(left) < len(todo) {
@@ -56,7 +56,7 @@ func (w *worker) step(ctx context.Context, todo []Target, ended *Chunk) (rest []
 		if todo = left; fault != nil && isPermanent(fault) {
 			tries++
 		}
-		asked = true
+		attempted = true
 		return fault
 	})
 	return rest, err

@@ -225,6 +225,7 @@ func eventOf(r *outbox.Row) client.Event {
 	return e
 }
 
+// EventDetailOf converts a row for a response, with its payload and headers.
 func EventDetailOf(r *outbox.Row) client.EventDetail {
 	e := eventOf(r)
 	d := client.EventDetail{

@@ -97,6 +97,7 @@ func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.Li
 	return handler.Out{Body: answer}, nil
 }
 
+// GroupOfRows converts a group of failed rows for a response. source is the id of their outbox.
 func GroupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 	return withVariants(client.FailureGroup{
 		Fingerprint: g.Fingerprint, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
@@ -148,19 +149,19 @@ func (s *Handlers) heldGroups(consumer string, records []client.FailureGroup) (g
 	if s.Snapshots == nil {
 		return nil
 	}
-	seen := s.Snapshots.Peek()
+	snap := s.Snapshots.Peek()
 	taps := map[string]*mesh.Durable{}
-	for i := range seen.Subscriptions {
-		if d := seen.Subscriptions[i].Durable; d != nil && d.Kind == mesh.KindTap {
-			taps[seen.Subscriptions[i].Name] = d
+	for i := range snap.Subscriptions {
+		if d := snap.Subscriptions[i].Durable; d != nil && d.Kind == mesh.KindTap {
+			taps[snap.Subscriptions[i].Name] = d
 		}
 	}
 	retried := map[string]int{}
 	for i := range records {
 		retried[records[i].Subscription] += records[i].Retryable
 	}
-	for i := range seen.Endpoints {
-		e := &seen.Endpoints[i]
+	for i := range snap.Endpoints {
+		e := &snap.Endpoints[i]
 		if e.Enabled || consumer != "" && !slices.Contains(e.Consumers, consumer) {
 			continue
 		}
@@ -174,7 +175,7 @@ func (s *Handlers) heldGroups(consumer string, records []client.FailureGroup) (g
 		groups = append(groups, client.FailureGroup{
 			Subscription: e.Subscription, Consumer: strings.Join(e.Consumers, ","), Status: statusHeld, ErrorCode: webhook.CodeDisabled,
 			Error: "endpoint " + e.Name + " is disabled: " + cmp.Or(e.EnabledReason, "no reason was given"),
-			Total: held, Retryable: held, Postponed: held, FirstSeenAt: e.EnabledChangedAt.UTC(), LastSeenAt: seen.At,
+			Total: held, Retryable: held, Postponed: held, FirstSeenAt: e.EnabledChangedAt.UTC(), LastSeenAt: snap.At,
 		})
 	}
 	return groups
@@ -185,8 +186,8 @@ func (s *Handlers) nameHandlers(groups []client.FailureGroup) {
 	if s.Snapshots == nil || len(groups) == 0 {
 		return
 	}
-	seen := s.Snapshots.Peek()
-	owners := seen.Owners()
+	snap := s.Snapshots.Peek()
+	owners := snap.Owners()
 	for i := range groups {
 		if groups[i].Handler = groups[i].Subscription; groups[i].Handler == "" {
 			groups[i].Handler = owners[groups[i].Consumer]

@@ -11,11 +11,11 @@ import (
 
 // GetMe returns the caller's name and permissions, and the settings that the console needs.
 func (s *Handlers) GetMe(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
-	who := access.ActorOf(ctx)
-	me := client.Me{Name: who.Name, Permissions: []string{"*"}, Mesh: s.Mesh.Names.Prefix(), Version: version.Read().Version, Environment: s.Console.Environment,
+	actor := access.ActorOf(ctx)
+	me := client.Me{Name: actor.Name, Permissions: []string{"*"}, Mesh: s.Mesh.Names.Prefix(), Version: version.Read().Version, Environment: s.Console.Environment,
 		ConsoleUrl: s.Console.URL, HiddenFields: s.Console.HiddenFields, TraceUrl: s.Console.TraceURL, RunbookUrl: s.Console.RunbookURL}
-	if who.Token != nil {
-		me.Permissions, me.ExpiresAt = who.Token.Permissions, who.Token.ExpiresAt
+	if actor.Token != nil {
+		me.Permissions, me.ExpiresAt = actor.Token.Permissions, actor.Token.ExpiresAt
 	}
 	if t := access.TenantOf(ctx); t != nil {
 		me = client.Me{Name: me.Name, Permissions: me.Permissions, ExpiresAt: me.ExpiresAt, Tenant: t.Name}

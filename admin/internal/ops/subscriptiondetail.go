@@ -78,9 +78,9 @@ func blockedAggregates(blocked []mesh.BlockedKey) (list []client.BlockedAggregat
 
 // currentTally counts the events in the latest snapshot. It may wait for a refresh; see [snapshot.Cache.Latest].
 func (s *Handlers) currentTally(ctx context.Context) *snapshot.Tally {
-	var seen snapshot.Snapshot
+	var snap snapshot.Snapshot
 	if s.Snapshots != nil {
-		seen = s.Snapshots.Latest(ctx)
+		snap = s.Snapshots.Latest(ctx)
 	}
-	return seen.Tally(s.Failures)
+	return snap.Tally(s.Failures)
 }

@@ -19,39 +19,39 @@ import (
 	"jetmesh/saga/command"
 )
 
-func (s *Handlers) relayCauses(o *client.Overview, seen *snapshot.Snapshot) {
-	o.Relay = seen.Relay
-	if r := seen.Relay; r.Pending > 0 && r.OldestUnpublishedSeconds > 30 && r.LeaseHolder == "" {
+func (s *Handlers) relayCauses(o *client.Overview, snap *snapshot.Snapshot) {
+	o.Relay = snap.Relay
+	if r := snap.Relay; r.Pending > 0 && r.OldestUnpublishedSeconds > 30 && r.LeaseHolder == "" {
 		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No active relay: %s pending.", render.Count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
-			Since: seen.At.Add(-time.Duration(float64(r.OldestUnpublishedSeconds) * float64(time.Second))), Command: "relays"})
+			Since: snap.At.Add(-time.Duration(float64(r.OldestUnpublishedSeconds) * float64(time.Second))), Command: "relays"})
 	}
-	owners := seen.Owners()
-	for _, w := range seen.WaitingConsumers {
+	owners := snap.Owners()
+	for _, w := range snap.WaitingConsumers {
 		o.Causes = append(o.Causes, client.Cause{Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("Consumer %s has no owner, or its owner is behind: %s pending.", w.Consumer, render.Count(int(w.Rows), "event")), Count: int(w.Rows),
-			Since: seen.At.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer})
+			Since: snap.At.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer})
 	}
 }
 
 // eventCauses adds overdue scheduled events and the groups of failed events. Events that are only waiting for a webhook
 // endpoint are left to webhookCauses.
-func (s *Handlers) eventCauses(o *client.Overview, seen *snapshot.Snapshot) {
-	o.Causes = append(o.Causes, overdueCauses(seen.Overdue)...)
-	groups, _ := (&ops.Handlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.OwnSources)
+func (s *Handlers) eventCauses(o *client.Overview, snap *snapshot.Snapshot) {
+	o.Causes = append(o.Causes, overdueCauses(snap.Overdue)...)
+	groups, _ := (&ops.Handlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, snap.OwnSources)
 	away := map[string]bool{}
-	for i := range seen.Endpoints {
-		if e := &seen.Endpoints[i]; !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero() {
+	for i := range snap.Endpoints {
+		if e := &snap.Endpoints[i]; !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero() {
 			away[e.Subscription] = true
 		}
 	}
 	groups = slices.DeleteFunc(groups, func(g client.FailureGroup) bool {
 		return g.Exhausted == 0 && away[g.Subscription]
 	})
-	for i := range seen.Failures {
-		if seen.Failures[i].Status == outbox.StatusFailed {
-			groups = append(groups, ops.GroupOfRows(&seen.Failures[i], seen.Relay.Source))
+	for i := range snap.Failures {
+		if snap.Failures[i].Status == outbox.StatusFailed {
+			groups = append(groups, ops.GroupOfRows(&snap.Failures[i], snap.Relay.Source))
 		}
 	}
-	owners := seen.Owners()
+	owners := snap.Owners()
 	for i := range groups {
 		g := &groups[i]
 		if g.Consumer == command.BridgeConsumer { // viewing a command's errors requires the permission for commands
@@ -102,23 +102,23 @@ func (s *Handlers) commandCauses(o *client.Overview, _ *snapshot.Snapshot) {
 	}
 }
 
-func (s *Handlers) sagaCauses(o *client.Overview, seen *snapshot.Snapshot) {
-	if n := len(seen.DeadSagas.Items); n > 0 {
+func (s *Handlers) sagaCauses(o *client.Overview, snap *snapshot.Snapshot) {
+	if n := len(snap.DeadSagas.Items); n > 0 {
 		more := ""
-		if seen.DeadSagas.NextCursor != "" {
+		if snap.DeadSagas.NextCursor != "" {
 			more = "More than "
 		}
-		oldest := &seen.DeadSagas.Items[n-1]
+		oldest := &snap.DeadSagas.Items[n-1]
 		o.Causes = append(o.Causes, client.Cause{Kind: "saga", Code: client.SagasDead, Text: more + render.Count(n, "saga") + " could not be undone.", NeedsPerson: true, Count: n, Exhausted: n, Since: oldest.UpdatedAt,
 			SagaId: oldest.ID, Error: cmp.Or(oldest.UndoError, oldest.Cause), Command: "sagas ls --outcome dead"})
 	}
 }
 
-func (s *Handlers) subscriptionCauses(o *client.Overview, seen *snapshot.Snapshot) {
-	o.Causes = append(o.Causes, blockedCauses(seen)...)
-	runs := snapshot.ProcessesBySubscription(seen.Processes)
-	for i := range seen.Subscriptions {
-		sub := &seen.Subscriptions[i]
+func (s *Handlers) subscriptionCauses(o *client.Overview, snap *snapshot.Snapshot) {
+	o.Causes = append(o.Causes, blockedCauses(snap)...)
+	runs := snapshot.ProcessesBySubscription(snap.Processes)
+	for i := range snap.Subscriptions {
+		sub := &snap.Subscriptions[i]
 		d := sub.Durable
 		if d == nil {
 			continue
@@ -141,18 +141,18 @@ const aggregateBlocked = "aggregate_blocked"
 
 // blockedCauses returns a cause for each subscription with blocked aggregates, naming the oldest. It skips failing
 // endpoints, which webhookCauses reports.
-func blockedCauses(seen *snapshot.Snapshot) (causes []client.Cause) {
+func blockedCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
 	failing := map[string]bool{}
-	for i := range seen.Endpoints {
-		e := &seen.Endpoints[i]
+	for i := range snap.Endpoints {
+		e := &snap.Endpoints[i]
 		failing[e.Subscription] = !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero()
 	}
-	t, backlogs := snapshot.Tally{Blocked: seen.Blocked}, seen.Backlogs()
-	for _, name := range slices.Sorted(maps.Keys(seen.Blocked)) {
+	t, backlogs := snapshot.Tally{Blocked: snap.Blocked}, snap.Backlogs()
+	for _, name := range slices.Sorted(maps.Keys(snap.Blocked)) {
 		if failing[name] {
 			continue
 		}
-		keys := seen.Blocked[name]
+		keys := snap.Blocked[name]
 		first := &keys[0]
 		subject := fmt.Sprintf("%s/%s is", first.AggregateType, first.AggregateID)
 		if len(keys) > 1 {
@@ -166,9 +166,9 @@ func blockedCauses(seen *snapshot.Snapshot) (causes []client.Cause) {
 	return causes
 }
 
-func (s *Handlers) webhookCauses(o *client.Overview, seen *snapshot.Snapshot) {
-	for i := range seen.Endpoints {
-		e := &seen.Endpoints[i]
+func (s *Handlers) webhookCauses(o *client.Overview, snap *snapshot.Snapshot) {
+	for i := range snap.Endpoints {
+		e := &snap.Endpoints[i]
 		c := client.Cause{Kind: "webhook", EndpointId: e.Id, Subscription: e.Subscription, Command: "webhooks show " + e.Id}
 		switch {
 		case !e.Enabled:
@@ -185,21 +185,21 @@ func (s *Handlers) webhookCauses(o *client.Overview, seen *snapshot.Snapshot) {
 		}
 		o.Causes = append(o.Causes, c)
 	}
-	addLateQueues(o, seen)
+	addLateQueues(o, snap)
 }
 
 // addLateQueues adds a cause for each late webhook queue, unless an earlier cause such as a retrying event explains the
 // delay.
-func addLateQueues(o *client.Overview, seen *snapshot.Snapshot) {
+func addLateQueues(o *client.Overview, snap *snapshot.Snapshot) {
 	explained := map[string]bool{}
 	for i := range o.Causes {
 		if c := &o.Causes[i]; c.Count > c.Exhausted {
 			explained[c.Subscription] = true
 		}
 	}
-	for i := range seen.Endpoints {
-		e := &seen.Endpoints[i]
-		q, late := seen.LateQueues.ByName[e.Subscription]
+	for i := range snap.Endpoints {
+		e := &snap.Endpoints[i]
+		q, late := snap.LateQueues.ByName[e.Subscription]
 		if !late || !snapshot.MayBeLate(*e) || explained[e.Subscription] {
 			continue
 		}
@@ -207,7 +207,7 @@ func addLateQueues(o *client.Overview, seen *snapshot.Snapshot) {
 			Kind: "webhook", Code: client.EndpointFailing, ErrorCode: "queue_late", EndpointId: e.Id, Subscription: e.Subscription, Count: e.Waiting, Since: q.Since.UTC(),
 			Text: fmt.Sprintf("Endpoint %s is behind: %s pending.", e.Name, render.Count(e.Waiting, "event")), NeedsPerson: true, Command: "doctor",
 		}
-		if q.PausedUntil.After(seen.At) {
+		if q.PausedUntil.After(snap.At) {
 			c.Text = fmt.Sprintf("Endpoint %s is paused until %s.", e.Name, q.PausedUntil.UTC().Format(time.RFC3339))
 			c.NeedsPerson, c.Command = false, "webhooks show "+e.Id
 		}

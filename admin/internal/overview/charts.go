@@ -76,9 +76,9 @@ func newChartRecorder(s *Handlers, log zerolog.Logger) *chartRecorder {
 
 // enqueue hands a snapshot to the recorder, or drops it if the recorder is busy, so that recording cannot delay the
 // overview.
-func (c *chartRecorder) enqueue(_ context.Context, seen *snapshot.Snapshot) {
+func (c *chartRecorder) enqueue(_ context.Context, snap *snapshot.Snapshot) {
 	select {
-	case c.snapshots <- *seen:
+	case c.snapshots <- *snap:
 	default:
 	}
 }
@@ -89,11 +89,11 @@ func (c *chartRecorder) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case seen := <-c.snapshots:
-			if !seen.IsCurrent(snapshot.PostgresServer) {
+		case snap := <-c.snapshots:
+			if !snap.IsCurrent(snapshot.PostgresServer) {
 				continue
 			}
-			err := c.record(ctx, &seen)
+			err := c.record(ctx, &snap)
 			if err != nil && !failing && ctx.Err() == nil {
 				logging.Retry(c.log, err).Msg("cannot record the console's charts; retrying")
 			}
@@ -102,10 +102,10 @@ func (c *chartRecorder) run(ctx context.Context) error {
 	}
 }
 
-func (c *chartRecorder) record(ctx context.Context, seen *snapshot.Snapshot) error {
+func (c *chartRecorder) record(ctx context.Context, snap *snapshot.Snapshot) error {
 	ctx, cancel := context.WithTimeout(ctx, snapshot.IdleInterval)
 	defer cancel()
-	if err := c.recorder.Record(ctx, seen.At, c.s.failureCounts(seen)); err != nil || !seen.IsCurrent(snapshot.NATSServer) {
+	if err := c.recorder.Record(ctx, snap.At, c.s.failureCounts(snap)); err != nil || !snap.IsCurrent(snapshot.NATSServer) {
 		return err
 	}
 	marks, next, err := c.newMarks(ctx)
@@ -121,11 +121,11 @@ func (c *chartRecorder) record(ctx context.Context, seen *snapshot.Snapshot) err
 }
 
 // failureCounts counts the overview's failing events. It returns nil while the failures at taps, which only NATS holds, are unknown.
-func (s *Handlers) failureCounts(seen *snapshot.Snapshot) *charts.Failures {
-	if _, away := seen.Unreachable[snapshot.NATSServer]; away || s.Failures.Freshness().Stale {
+func (s *Handlers) failureCounts(snap *snapshot.Snapshot) *charts.Failures {
+	if _, away := snap.Unreachable[snapshot.NATSServer]; away || s.Failures.Freshness().Stale {
 		return nil
 	}
-	all := seen.Tally(s.Failures).Totals(seen).All
+	all := snap.Tally(s.Failures).Totals(snap).All
 	return &charts.Failures{Retrying: all.Retrying, Exhausted: all.Exhausted}
 }
 

@@ -18,14 +18,14 @@ const maxCauses = 100
 // GetOverview returns the mesh's health and the causes of its problems. Each part requires the permission to view its
 // records.
 func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
-	seen := s.snapshots.Latest(ctx)
-	o := client.Overview{AsOf: seen.At, Outboxes: slices.Clone(seen.Outboxes), Causes: []client.Cause{}}
+	snap := s.snapshots.Latest(ctx)
+	o := client.Overview{AsOf: snap.At, Outboxes: slices.Clone(snap.Outboxes), Causes: []client.Cause{}}
 	for i := range o.Outboxes {
-		o.Outboxes[i].Own = o.Outboxes[i].Source == seen.Relay.Source
+		o.Outboxes[i].Own = o.Outboxes[i].Source == snap.Relay.Source
 	}
 	for _, name := range []string{snapshot.PostgresServer, snapshot.NATSServer} {
-		since, away := seen.Unreachable[name]
-		o.Servers = append(o.Servers, seen.ServerState(name))
+		since, away := snap.Unreachable[name]
+		o.Servers = append(o.Servers, snap.ServerState(name))
 		if away {
 			o.Causes = append(o.Causes, client.Cause{Kind: "server", Code: client.ServerAway, Text: name + " is unreachable.", NeedsPerson: true, Since: since, Command: "doctor"})
 		}
@@ -38,20 +38,20 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 		{"outbox:saga:view", s.sagaCauses}, {"outbox:subscription:view", s.subscriptionCauses}, {"outbox:webhook-endpoint:view", s.webhookCauses},
 	} {
 		if access.ActorOf(ctx).May(part.permission) {
-			part.add(&o, &seen)
+			part.add(&o, &snap)
 		} else {
 			o.Withheld = append(o.Withheld, part.permission)
 		}
 	}
 	if access.ActorOf(ctx).May(access.ViewEndpoints) {
-		nameEndpoints(o.Causes, seen.Endpoints)
+		nameEndpoints(o.Causes, snap.Endpoints)
 	}
-	o.State, o.Verdict = verdict(&o, len(seen.Unreachable) > 0 || seen.At.IsZero())
+	o.State, o.Verdict = verdict(&o, len(snap.Unreachable) > 0 || snap.At.IsZero())
 	warnIfSlow(&o)
 	slices.SortStableFunc(o.Causes, func(a, b client.Cause) int {
 		return cmp.Or(rank(a)-rank(b), b.Count-a.Count, a.Since.Compare(b.Since), strings.Compare(a.Command, b.Command))
 	})
-	s.addTotals(ctx, &o, &seen)
+	s.addTotals(ctx, &o, &snap)
 	o.Causes = o.Causes[:min(len(o.Causes), maxCauses)]
 	if o.Outboxes == nil {
 		o.Outboxes = []client.Outbox{}
@@ -130,10 +130,10 @@ func warnIfSlow(o *client.Overview) {
 
 // addTotals adds the event counts and the totals for each kind of cause. Call it before the causes are cut to
 // maxCauses.
-func (s *Handlers) addTotals(ctx context.Context, o *client.Overview, seen *snapshot.Snapshot) {
-	t := seen.Tally(s.Failures)
+func (s *Handlers) addTotals(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot) {
+	t := snap.Tally(s.Failures)
 	if a := access.ActorOf(ctx); a.May("outbox:event:view") || a.May("outbox:subscription:view") {
-		o.Counts = new(t.Totals(seen))
+		o.Counts = new(t.Totals(snap))
 	}
 	places := map[client.CauseKind]int{}
 	for i := range o.Causes {

@@ -61,12 +61,12 @@ func newRates(d *handler.Deps, log zerolog.Logger) *rates {
 }
 
 // record stores the minute that has just ended, unless another server has already done so.
-func (r *rates) record(ctx context.Context, seen *snapshot.Snapshot) {
-	at := seen.At.Unix() / 60
-	if at == r.lastMinute || !seen.IsCurrent(snapshot.PostgresServer, snapshot.NATSServer) {
+func (r *rates) record(ctx context.Context, snap *snapshot.Snapshot) {
+	at := snap.At.Unix() / 60
+	if at == r.lastMinute || !snap.IsCurrent(snapshot.PostgresServer, snapshot.NATSServer) {
 		return
 	}
-	m := minute{Outbox: seen.Relay.Source, Subs: map[string]counters{}}
+	m := minute{Outbox: snap.Relay.Source, Subs: map[string]counters{}}
 	ctx, cancel := context.WithTimeout(ctx, snapshot.QueryTimeout)
 	defer cancel()
 	if err := (readcommitted.DB{Pool: r.deps.DB}).QueryRow(ctx, r.deps.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&m.Written); err != nil {
@@ -79,10 +79,10 @@ func (r *rates) record(ctx context.Context, seen *snapshot.Snapshot) {
 	if _, err := r.deps.Bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, own.Current()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
 		r.log.Debug().Err(err).Msg("a minute's last event was not stored; another server may have stored it")
 	}
-	m.Handled = r.handled.read(r.deps.Mesh, r.deps.Failures, at, seen.Subscriptions)
+	m.Handled = r.handled.read(r.deps.Mesh, r.deps.Failures, at, snap.Subscriptions)
 	failing := r.deps.Failures.Parked()
-	for i := range seen.Subscriptions {
-		if sub := &seen.Subscriptions[i]; sub.Durable != nil {
+	for i := range snap.Subscriptions {
+		if sub := &snap.Subscriptions[i]; sub.Durable != nil {
 			m.Subs[sub.Name] = counters{int64(sub.Durable.Answered), int64(failing[sub.Name]), int64(sub.Durable.Pending)}
 		}
 	}

@@ -59,10 +59,12 @@ type Problem struct {
 func (p *Problem) Error() string { return p.Code + ": " + p.Detail }
 func (p *Problem) Unwrap() error { return p.Cause }
 
+// New returns a problem with an HTTP status, a code, and a detail for people to read.
 func New(status int, code, detail string) *Problem {
 	return &Problem{Problem: client.Problem{Type: problemType, Title: http.StatusText(status), Status: status, Code: code, Detail: detail}}
 }
 
+// WithField adds an error about one field of the request, and returns p.
 func (p *Problem) WithField(field, detail string) *Problem {
 	p.Errors = append(p.Errors, struct {
 		Detail string `json:"detail"`
@@ -71,6 +73,7 @@ func (p *Problem) WithField(field, detail string) *Problem {
 	return p
 }
 
+// WithHeader adds a response header, and returns p.
 func (p *Problem) WithHeader(name, value string) *Problem {
 	if p.Headers == nil {
 		p.Headers = map[string]string{}

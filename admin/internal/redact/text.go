@@ -22,6 +22,7 @@ type TextHider struct{ name *regexp.Regexp }
 // Postgres. It matches \* because a failure group's pattern turns an escaped quote into that.
 const Separator = `((?:\\*["'` + "`" + `]|\\+[*]|\\+u002[27]|&quot;|&#3[49];|&#x2[27];|%2[27])(?: ?: ?)?| ?[:=>]|%3[ad])`
 
+// NamePattern returns a regular expression that matches any of the field names in lower case.
 func NamePattern(fields []string) string {
 	names := make([]string, len(fields))
 	for i, f := range fields {
@@ -30,6 +31,7 @@ func NamePattern(fields []string) string {
 	return `(?:` + strings.Join(names, "|") + `)`
 }
 
+// NewTextHider returns a hider for the named fields. It ignores their case.
 func NewTextHider(fields []string) TextHider {
 	const before = `(?:^|[^\pL\pN_]|%[0-9a-f]{2}|\\u[0-9a-f]{4}|\\[nt])`
 	return TextHider{regexp.MustCompile(`(?i)` + before + NamePattern(fields) + Separator)}

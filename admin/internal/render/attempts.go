@@ -14,6 +14,7 @@ const (
 	AttemptFailed    = "failed"
 )
 
+// AttemptOutcome returns AttemptSucceeded for an empty error code, and otherwise AttemptFailed.
 func AttemptOutcome(code string) string {
 	if code == "" {
 		return AttemptSucceeded
@@ -64,6 +65,7 @@ func attemptFromRecord(a mesh.Attempt) client.Attempt {
 		Outcome: AttemptOutcome(a.ErrorCode), ErrorCode: a.ErrorCode, ErrorMessage: message, Stack: stack}
 }
 
+// Attempts converts the attempts of a failure record, dead letter or command.
 func Attempts(list []mesh.Attempt) []client.Attempt {
 	var to []client.Attempt
 	for _, a := range list {
@@ -72,6 +74,7 @@ func Attempts(list []mesh.Attempt) []client.Attempt {
 	return to
 }
 
+// FailureRecord converts a failure record with its attempts.
 func FailureRecord(r *mesh.Record) client.FailureRecord {
 	message, _ := SplitStack(r.ErrorMessage) // the stack is shown with the attempt
 	return client.FailureRecord{

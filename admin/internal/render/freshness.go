@@ -9,9 +9,9 @@ import (
 )
 
 // Freshness reports how current a view is. It returns an error if the view was never loaded.
-func Freshness(f mesh.Freshness, of string) (client.Freshness, error) {
+func Freshness(f mesh.Freshness, viewName string) (client.Freshness, error) {
 	if f.AsOf.IsZero() {
-		return client.Freshness{}, fmt.Errorf("%w: the %s were not read from NATS yet", problem.ErrUnavailable, of)
+		return client.Freshness{}, fmt.Errorf("%w: the %s were not read from NATS yet", problem.ErrUnavailable, viewName)
 	}
 	return client.Freshness{AsOf: f.AsOf.UTC(), Complete: !f.Stale}, nil
 }

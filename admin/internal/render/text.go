@@ -6,6 +6,7 @@ import (
 	"fmt"
 )
 
+// Count returns a number with its noun, such as "1 event" or "2 events".
 func Count(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
@@ -13,8 +14,10 @@ func Count(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
+// OrZero returns *p, or the zero value if p is nil.
 func OrZero[T any](p *T) T { return *cmp.Or(p, new(T)) }
 
+// ViaJSON converts between two types that have the same JSON form. to must be a pointer.
 func ViaJSON(from, to any) error {
 	text, err := json.Marshal(from)
 	if err == nil {
@@ -26,4 +29,5 @@ func ViaJSON(from, to any) error {
 	return nil
 }
 
+// MediaTypeJSON is the content type of requests and responses.
 const MediaTypeJSON = "application/json"

@@ -32,6 +32,7 @@ type Watcher struct {
 	log      zerolog.Logger
 }
 
+// NewWatcher returns a Watcher for this server's outbox.
 func NewWatcher(d *handler.Deps, log zerolog.Logger) *Watcher {
 	return &Watcher{d.Sagas, d.Notifier, bucket.New(d.Mesh), d.Outbox, log}
 }
@@ -86,22 +87,22 @@ func (d *Watcher) Poll(ctx context.Context) error {
 		return err
 	}
 	key := CheckpointKey + "." + own.Current()
-	told, revision, err := d.Load(ctx, key)
+	checkpoint, revision, err := d.Load(ctx, key)
 	// Without a checkpoint, continue from the checkpoint of a former id, or from the one that older servers keep for
 	// this database.
 	for _, earlier := range append(own.All()[1:], fmt.Sprintf("%x", sha256.Sum256([]byte(home+" "+string(schema))))) {
-		if err == nil && told.IsZero() {
-			told, _, err = d.Load(ctx, CheckpointKey+"."+earlier)
+		if err == nil && checkpoint.IsZero() {
+			checkpoint, _, err = d.Load(ctx, CheckpointKey+"."+earlier)
 		}
 	}
 	if err != nil {
 		return err
 	}
 	upTo := cmp.Or(shared, now)
-	if !told.IsZero() {
-		upTo, err = d.notifySince(ctx, told, now)
+	if !checkpoint.IsZero() {
+		upTo, err = d.notifySince(ctx, checkpoint, now)
 	}
-	if upTo.After(told) || revision == 0 && !upTo.IsZero() {
+	if upTo.After(checkpoint) || revision == 0 && !upTo.IsZero() {
 		err = errors.Join(err, d.Store(ctx, key, upTo, revision))
 	}
 	if upTo.After(shared) {
@@ -124,35 +125,36 @@ func (d *Watcher) Load(ctx context.Context, key string) (at time.Time, revision 
 
 // notifySince reports the deaths since a checkpoint, and returns the new checkpoint. That lies after the last death,
 // which would otherwise be reported again once its dedupe window ends.
-func (d *Watcher) notifySince(ctx context.Context, told, now time.Time) (time.Time, error) {
-	from := told.Add(-overlap)
+func (d *Watcher) notifySince(ctx context.Context, checkpoint, now time.Time) (time.Time, error) {
+	from := checkpoint.Add(-overlap)
 	if oldest := now.Add(-maxAge); from.Before(oldest) {
 		from = oldest
 	}
 	for found := false; ; {
 		dead, err := d.sagas.Died(ctx, from, pageSize)
 		if err != nil {
-			return told, err
+			return checkpoint, err
 		}
 		for i := range dead {
 			if err := d.notifier.NotifyPrograms(ctx, notificationOf(&dead[i])); err != nil {
-				return told, err
+				return checkpoint, err
 			}
-			if at := dead[i].SettledAt; at.After(told) {
-				told = at
+			if at := dead[i].SettledAt; at.After(checkpoint) {
+				checkpoint = at
 			}
 		}
 		found = found || len(dead) > 0
 		if len(dead) < pageSize || !dead[len(dead)-1].SettledAt.After(from) {
-			if found && now.After(told) {
-				told = now
+			if found && now.After(checkpoint) {
+				checkpoint = now
 			}
-			return told, nil
+			return checkpoint, nil
 		}
 		from = dead[len(dead)-1].SettledAt
 	}
 }
 
+// Store writes a checkpoint, unless another server has changed it since revision.
 func (d *Watcher) Store(ctx context.Context, key string, at time.Time, revision uint64) error {
 	data, err := json.Marshal(at.UTC())
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 
 // runAction runs a mutating operation: once per Idempotency-Key, and only after an audit entry.
 func (x *exchange) runAction(ctx context.Context) error {
-	var mark string
+	var claim string
 	var revision uint64
 	if key := unquoteKey(x.c.Get(idempotency.Header)); key != "" {
 		earlier, name, at, err := x.claimKey(ctx, key)
@@ -30,13 +30,13 @@ func (x *exchange) runAction(ctx context.Context) error {
 		if earlier != nil {
 			return x.replayResponse(ctx, earlier)
 		}
-		mark, revision = name, at
+		claim, revision = name, at
 	}
 	if err := x.writeAudit(ctx, audit.OutcomeBegun, 0, "", "", ""); err != nil {
 		x.s.metrics.auditFailures.Inc()
 		p := problem.New(503, problem.CodeUnavailable, problem.Message(audit.ErrUnavailable)).WithHeader(headerAudit, "missing").WithHeader(fiber.HeaderRetryAfter, "1")
 		p.Cause = err
-		x.storeResponse(ctx, mark, revision, p.Status, p.Code)
+		x.storeResponse(ctx, claim, revision, p.Status, p.Code)
 		return x.fail(p)
 	}
 	status, code, target, event := 500, problem.CodeInternal, "", "" // logged if the handler panics or the response cannot be written
@@ -53,7 +53,7 @@ func (x *exchange) runAction(ctx context.Context) error {
 			x.s.log.Error().Err(err).Str("request_id", x.requestID).Str("action", x.op.ID).Msg("the outcome of an action is missing in the audit log")
 			x.c.Set(headerAudit, "missing")
 		}
-		x.storeResponse(ctx, mark, revision, status, code)
+		x.storeResponse(ctx, claim, revision, status, code)
 	}()
 	if err := x.perform(ctx); err != nil {
 		return err
@@ -86,7 +86,7 @@ func (x *exchange) fingerprint() string {
 // outcome extracts the audit entry's fields from the response.
 func (x *exchange) outcome() (status int, code, target, event string) {
 	status = x.c.Response().StatusCode()
-	var said struct {
+	var fields struct {
 		ID      string `json:"id"`
 		Code    string `json:"code"`
 		EventID string `json:"eventId"`
@@ -94,19 +94,19 @@ func (x *exchange) outcome() (status int, code, target, event string) {
 			ID string `json:"id"`
 		} `json:"record"`
 	}
-	if json.Unmarshal(x.c.Response().Body(), &said) != nil {
+	if json.Unmarshal(x.c.Response().Body(), &fields) != nil {
 		return status, "", "", ""
 	}
-	if said.ID == "" {
-		said.ID = said.Record.ID
+	if fields.ID == "" {
+		fields.ID = fields.Record.ID
 	}
-	return status, said.Code, said.ID, said.EventID
+	return status, fields.Code, fields.ID, fields.EventID
 }
 
 // storeResponse stores the response under the request's Idempotency-Key. If that fails, the response is still sent, and
 // a repeat finds the action already done.
-func (x *exchange) storeResponse(ctx context.Context, mark string, revision uint64, status int, code string) {
-	if mark == "" {
+func (x *exchange) storeResponse(ctx context.Context, claim string, revision uint64, status int, code string) {
+	if claim == "" {
 		return
 	}
 	a := idempotency.Response{Fingerprint: x.fingerprint(), Outbox: x.outbox.Current(), Status: status, Body: x.c.Response().Body(), Headers: map[string]string{}}
@@ -115,7 +115,7 @@ func (x *exchange) storeResponse(ctx context.Context, mark string, revision uint
 			a.Headers[name] = value
 		}
 	}
-	if err := x.s.responses.End(ctx, mark, revision, a, code); err != nil {
+	if err := x.s.responses.End(ctx, claim, revision, a, code); err != nil {
 		x.s.log.Warn().Err(err).Str("request_id", x.requestID).Msg("cannot store the response for an Idempotency-Key")
 	}
 }

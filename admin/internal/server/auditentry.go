@@ -41,12 +41,12 @@ func (x *exchange) auditEntry(outcome string, status int, code string) client.Au
 	if span, ok := (&mesh.Event{TraceParent: x.c.Get("traceparent")}).SpanContext(); ok {
 		e.TraceId = span.TraceID().String()
 	}
-	var said struct {
+	var fields struct {
 		Reason string `json:"reason"`
 		DryRun bool   `json:"dryRun"`
 	}
-	if x.authenticated && (len(x.body) <= maxActionBody || len(x.op.RawFields) > 0) && json.Unmarshal(x.body, &said) == nil {
-		e.Reason, e.DryRun = said.Reason, said.DryRun && x.op.Body != nil && x.op.Body.Properties["dryRun"] != nil
+	if x.authenticated && (len(x.body) <= maxActionBody || len(x.op.RawFields) > 0) && json.Unmarshal(x.body, &fields) == nil {
+		e.Reason, e.DryRun = fields.Reason, fields.DryRun && x.op.Body != nil && x.op.Body.Properties["dryRun"] != nil
 	}
 	return e
 }

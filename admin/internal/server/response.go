@@ -17,13 +17,12 @@ import (
 	"jetmesh/internal/clip"
 )
 
-const headerRequestID = "X-Request-Id"
-
-const headerReplayed = "Idempotency-Replayed"
-
-const headerAudit = "Jetmesh-Audit"
-
-const mediaTypeProblem = "application/problem+json"
+const (
+	headerRequestID  = "X-Request-Id"
+	headerReplayed   = "Idempotency-Replayed"
+	headerAudit      = "Jetmesh-Audit"
+	mediaTypeProblem = "application/problem+json"
+)
 
 // setCommonHeaders sets the security headers and a new request id, and returns the id.
 func setCommonHeaders(c *fiber.Ctx) (requestID string) {

@@ -18,8 +18,8 @@ const sessionCookie = "jetmesh_session"
 // createSession logs a browser in: it stores the request's token in a cookie that expires with the token.
 func (h Handlers) createSession(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	done, err := h.Ops.GetMe(ctx, r)
-	if who := access.ActorOf(ctx); err == nil && who.Token != nil {
-		done.Cookie = &fiber.Cookie{Name: sessionCookie, Value: who.Secret, Expires: who.Token.ExpiresAt}
+	if actor := access.ActorOf(ctx); err == nil && actor.Token != nil {
+		done.Cookie = &fiber.Cookie{Name: sessionCookie, Value: actor.Secret, Expires: actor.Token.ExpiresAt}
 	}
 	return done, err
 }

@@ -73,105 +73,105 @@ const (
 
 // NewCache returns an empty cache. It reads webhook endpoints with listEndpoints.
 func NewCache(d *handler.Deps, listEndpoints func(context.Context) ([]client.WebhookEndpoint, error), log zerolog.Logger) *Cache {
-	l := &Cache{deps: d, listEndpoints: listEndpoints, log: log, refreshed: make(chan struct{}), wake: make(chan struct{}, 1)}
-	l.probes = l.newProbes()
-	l.OnRefresh(l.Register)
-	return l
+	c := &Cache{deps: d, listEndpoints: listEndpoints, log: log, refreshed: make(chan struct{}), wake: make(chan struct{}, 1)}
+	c.probes = c.newProbes()
+	c.OnRefresh(c.Register)
+	return c
 }
 
 // OnRefresh adds functions that get each new snapshot before readers do. Call it before the cache runs.
-func (l *Cache) OnRefresh(observers ...func(context.Context, *Snapshot)) {
-	l.observers = append(l.observers, observers...)
+func (c *Cache) OnRefresh(observers ...func(context.Context, *Snapshot)) {
+	c.observers = append(c.observers, observers...)
 }
 
 // Run refreshes the snapshot until ctx ends.
-func (l *Cache) Run(ctx context.Context) error {
-	defer l.probing.Wait()
+func (c *Cache) Run(ctx context.Context) error {
+	defer c.probing.Wait()
 	for {
-		l.refresh(ctx)
-		l.mu.Lock()
+		c.refresh(ctx)
+		c.mu.Lock()
 		pause := IdleInterval
-		if time.Since(l.lastRead) < idleAfter {
+		if time.Since(c.lastRead) < idleAfter {
 			pause = activeInterval
 		}
-		l.mu.Unlock()
+		c.mu.Unlock()
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-l.wake:
+		case <-c.wake:
 		case <-time.After(pause):
 		}
 	}
 }
 
 // Latest returns the latest snapshot. The first caller after an idle period waits for a refresh.
-func (l *Cache) Latest(ctx context.Context) Snapshot {
-	l.mu.Lock()
-	idle := time.Since(l.lastRead) > idleAfter
-	l.lastRead = time.Now()
-	seen, next := l.latest, l.refreshed
-	l.mu.Unlock()
-	if !idle && !seen.At.IsZero() {
-		return seen
+func (c *Cache) Latest(ctx context.Context) Snapshot {
+	c.mu.Lock()
+	idle := time.Since(c.lastRead) > idleAfter
+	c.lastRead = time.Now()
+	snap, next := c.latest, c.refreshed
+	c.mu.Unlock()
+	if !idle && !snap.At.IsZero() {
+		return snap
 	}
 	select {
-	case l.wake <- struct{}{}:
+	case c.wake <- struct{}{}:
 	default:
 	}
 	select {
 	case <-ctx.Done():
 	case <-next:
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.latest
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.latest
 }
 
 // Peek returns the latest snapshot without waiting. While the servers respond, it is at most IdleInterval old. Peek
 // triggers a refresh if the snapshot is older than activeInterval.
-func (l *Cache) Peek() Snapshot {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if time.Since(l.latest.At) > activeInterval {
+func (c *Cache) Peek() Snapshot {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.latest.At) > activeInterval {
 		select {
-		case l.wake <- struct{}{}:
+		case c.wake <- struct{}{}:
 		default:
 		}
 	}
-	return l.latest
+	return c.latest
 }
 
-func (l *Cache) refresh(ctx context.Context) {
-	l.mu.Lock()
-	seen := l.latest
-	l.mu.Unlock()
+func (c *Cache) refresh(ctx context.Context) {
+	c.mu.Lock()
+	snap := c.latest
+	c.mu.Unlock()
 	results := map[string]error{}
-	var both sync.WaitGroup
+	var wg sync.WaitGroup
 	var mu sync.Mutex
-	for server, questions := range map[string][]query{PostgresServer: l.postgresQueries(&seen), NATSServer: l.natsQueries(&seen)} {
-		both.Go(func() {
-			err := runQueries(ctx, questions)
+	for server, queries := range map[string][]query{PostgresServer: c.postgresQueries(&snap), NATSServer: c.natsQueries(&snap)} {
+		wg.Go(func() {
+			err := runQueries(ctx, queries)
 			if err != nil {
-				l.log.Debug().Err(err).Str("server", server).Msg("cannot read the state of the mesh")
+				c.log.Debug().Err(err).Str("server", server).Msg("cannot read the state of the mesh")
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			results[server] = err
 		})
 	}
-	both.Wait()
+	wg.Wait()
 	if ctx.Err() != nil {
 		return
 	}
-	l.recordResults(ctx, &seen, results)
-	for _, note := range l.observers {
-		note(ctx, &seen)
+	c.recordResults(ctx, &snap, results)
+	for _, note := range c.observers {
+		note(ctx, &snap)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.latest = seen
-	close(l.refreshed)
-	l.refreshed = make(chan struct{})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.latest = snap
+	close(c.refreshed)
+	c.refreshed = make(chan struct{})
 }
 
 // A query fills in one part of a snapshot. The queries to Postgres and to NATS run concurrently, and write different
@@ -180,10 +180,10 @@ type query func(context.Context) error
 
 // runQueries runs queries in order until one fails. Each has its own timeout, so that a slow server that answers them
 // all does not count as unreachable.
-func runQueries(ctx context.Context, questions []query) error {
-	for _, ask := range questions {
+func runQueries(ctx context.Context, queries []query) error {
+	for _, run := range queries {
 		ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
-		err := ask(ctx)
+		err := run(ctx)
 		cancel()
 		if err != nil {
 			return err
@@ -192,46 +192,46 @@ func runQueries(ctx context.Context, questions []query) error {
 	return nil
 }
 
-func (l *Cache) postgresQueries(seen *Snapshot) []query {
+func (c *Cache) postgresQueries(snap *Snapshot) []query {
 	return []query{
 		func(ctx context.Context) error {
-			return storeOnSuccess(&seen.Relay)(l.deps.Relay(ctx))
+			return storeOnSuccess(&snap.Relay)(c.deps.Relay(ctx))
 		},
 		func(ctx context.Context) error {
-			return storeOnSuccess(&seen.OwnSources)(l.deps.OwnSources(ctx))
+			return storeOnSuccess(&snap.OwnSources)(c.deps.OwnSources(ctx))
 		},
 		func(ctx context.Context) error {
-			return storeOnSuccess(&seen.WaitingConsumers)(l.deps.Schema.WaitingConsumers(ctx, l.deps.DB))
+			return storeOnSuccess(&snap.WaitingConsumers)(c.deps.Schema.WaitingConsumers(ctx, c.deps.DB))
 		},
-		func(ctx context.Context) error { return l.readFailures(ctx, seen) },
+		func(ctx context.Context) error { return c.readFailures(ctx, snap) },
 		func(ctx context.Context) error {
-			return storeOnSuccess(&seen.Overdue)(l.overdueEvents(ctx))
+			return storeOnSuccess(&snap.Overdue)(c.overdueEvents(ctx))
 		},
 		func(ctx context.Context) error {
-			return storeOnSuccess(&seen.DeadSagas)(l.deps.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))
+			return storeOnSuccess(&snap.DeadSagas)(c.deps.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))
 		},
 	}
 }
 
-func (l *Cache) natsQueries(seen *Snapshot) []query {
+func (c *Cache) natsQueries(snap *Snapshot) []query {
 	return []query{
 		func(ctx context.Context) error {
-			if !l.deps.Mesh.Conn().IsConnected() {
+			if !c.deps.Mesh.Conn().IsConnected() {
 				return problem.ErrUnavailable
 			}
-			return storeOnSuccess(&seen.Subscriptions)(l.deps.Mesh.Subscriptions(ctx))
+			return storeOnSuccess(&snap.Subscriptions)(c.deps.Mesh.Subscriptions(ctx))
 		},
 		func(ctx context.Context) error {
-			return storeOnSuccess(&seen.Processes)(upkeep.Processes(ctx, l.deps.Mesh))
+			return storeOnSuccess(&snap.Processes)(upkeep.Processes(ctx, c.deps.Mesh))
 		},
 		func(ctx context.Context) error {
-			return storeOnSuccess(&seen.Endpoints)(l.listEndpoints(ctx))
+			return storeOnSuccess(&snap.Endpoints)(c.listEndpoints(ctx))
 		},
 		func(ctx context.Context) error {
-			return storeOnSuccess(&seen.Outboxes)(l.deps.Outboxes(ctx))
+			return storeOnSuccess(&snap.Outboxes)(c.deps.Outboxes(ctx))
 		},
-		func(ctx context.Context) error { return l.readBlocked(ctx, seen) },
-		func(ctx context.Context) error { l.readLateQueues(ctx, seen); return nil },
+		func(ctx context.Context) error { return c.readBlocked(ctx, snap) },
+		func(ctx context.Context) error { c.readLateQueues(ctx, snap); return nil },
 	}
 }
 

@@ -90,6 +90,7 @@ type backlog struct {
 	listed               bool // the subscription appears in the list of subscriptions
 }
 
+// Backlogs returns the backlog of each subscription and webhook queue, by name.
 func (s *Snapshot) Backlogs() map[string]backlog {
 	all := map[string]backlog{}
 	for i := range s.Subscriptions {
@@ -109,9 +110,10 @@ func (s *Snapshot) Backlogs() map[string]backlog {
 	return all
 }
 
-func (t *Tally) Totals(seen *Snapshot) client.MeshCounts {
+// Totals sums up the counts for the whole mesh, for this outbox, and for the webhook queues.
+func (t *Tally) Totals(snap *Snapshot) client.MeshCounts {
 	sums := client.MeshCounts{Outbox: client.Counts{Retrying: t.rows.retrying, Exhausted: t.rows.exhausted, Skipped: t.rows.skipped}}
-	backlogs := seen.Backlogs()
+	backlogs := snap.Backlogs()
 	for name := range t.failures {
 		if _, known := backlogs[name]; !known {
 			backlogs[name] = backlog{}
@@ -151,14 +153,14 @@ func (s *Snapshot) Owners() map[string]string {
 }
 
 // readFailures reads this outbox's failure groups. If the list is truncated, it also sums up the remaining groups.
-func (l *Cache) readFailures(ctx context.Context, seen *Snapshot) error {
-	groups, more, err := l.deps.Schema.FailureGroups(ctx, l.deps.DB, outbox.GroupFilter{})
+func (c *Cache) readFailures(ctx context.Context, snap *Snapshot) error {
+	groups, more, err := c.deps.Schema.FailureGroups(ctx, c.deps.DB, outbox.GroupFilter{})
 	var rest []outbox.FailureGroup
 	if err == nil && more {
-		rest, err = l.deps.Schema.FailureSummary(ctx, l.deps.DB, outbox.GroupFilter{})
+		rest, err = c.deps.Schema.FailureSummary(ctx, c.deps.DB, outbox.GroupFilter{})
 	}
 	if err == nil {
-		seen.Failures, seen.unlistedFailures = groups, subtractGroups(rest, groups)
+		snap.Failures, snap.unlistedFailures = groups, subtractGroups(rest, groups)
 	}
 	return err
 }

@@ -28,23 +28,23 @@ func MayBeLate(e client.WebhookEndpoint) bool {
 
 // readLateQueues updates the late queues. After an error it only keeps the previous result, because the queues' stream
 // is optional and its errors do not mean that NATS is down.
-func (l *Cache) readLateQueues(ctx context.Context, seen *Snapshot) {
+func (c *Cache) readLateQueues(ctx context.Context, snap *Snapshot) {
 	switch {
-	case !slices.ContainsFunc(seen.Endpoints, MayBeLate):
-		seen.LateQueues.ByName = nil
-	case time.Since(seen.LateQueues.readAt) >= lateQueuesInterval:
-		seen.LateQueues.readAt = time.Now()
-		if err := storeOnSuccess(&seen.LateQueues.ByName)(l.findLateQueues(ctx)); err != nil {
-			l.deps.Mesh.Logger().Debug().Err(err).Msg("cannot read the age of webhook queues")
+	case !slices.ContainsFunc(snap.Endpoints, MayBeLate):
+		snap.LateQueues.ByName = nil
+	case time.Since(snap.LateQueues.readAt) >= lateQueuesInterval:
+		snap.LateQueues.readAt = time.Now()
+		if err := storeOnSuccess(&snap.LateQueues.ByName)(c.findLateQueues(ctx)); err != nil {
+			c.deps.Mesh.Logger().Debug().Err(err).Msg("cannot read the age of webhook queues")
 		}
 	}
 }
 
-func (l *Cache) findLateQueues(ctx context.Context) (map[string]lateQueue, error) {
-	store := hookqueue.Of(l.deps.Mesh)
+func (c *Cache) findLateQueues(ctx context.Context) (map[string]lateQueue, error) {
+	store := hookqueue.Of(c.deps.Mesh)
 	backlogs, err := store.Backlogs(ctx)
 	backlogs = slices.DeleteFunc(backlogs, func(b hookqueue.Backlog) bool {
-		return b.Oldest.IsZero() || l.deps.Mesh.Now().Sub(b.Oldest) < hookqueue.Late
+		return b.Oldest.IsZero() || c.deps.Mesh.Now().Sub(b.Oldest) < hookqueue.Late
 	})
 	if err != nil || len(backlogs) == 0 {
 		return nil, err

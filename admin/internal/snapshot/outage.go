@@ -23,20 +23,20 @@ func (s *Snapshot) IsCurrent(servers ...string) bool {
 
 // OptionalNATS returns a context for the NATS requests of an operation that can also respond from Postgres alone. The
 // context ends early enough to leave time for Postgres. The cache may be nil.
-func (l *Cache) OptionalNATS(ctx context.Context, m *mesh.Mesh) (context.Context, context.CancelFunc) {
+func (c *Cache) OptionalNATS(ctx context.Context, m *mesh.Mesh) (context.Context, context.CancelFunc) {
 	wait := handler.TimeLeft(ctx) * 2 / 3
 	switch {
 	case !m.Conn().IsConnected():
 		wait = 0
-	case l != nil && !l.answered(NATSServer):
+	case c != nil && !c.answered(NATSServer):
 		wait = min(wait, slowNATSTimeout)
 	}
 	return context.WithTimeout(ctx, wait)
 }
 
 // answered reports whether a server answered all queries of the latest refresh.
-func (l *Cache) answered(server string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.latest.IsCurrent(server)
+func (c *Cache) answered(server string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.latest.IsCurrent(server)
 }

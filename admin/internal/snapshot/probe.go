@@ -26,13 +26,13 @@ type probe struct {
 	running, failed atomic.Bool
 }
 
-func (l *Cache) newProbes() map[string]*probe {
-	return map[string]*probe{PostgresServer: {ping: l.deps.DB.Ping}, NATSServer: {ping: l.pingJetStream}}
+func (c *Cache) newProbes() map[string]*probe {
+	return map[string]*probe{PostgresServer: {ping: c.deps.DB.Ping}, NATSServer: {ping: c.pingJetStream}}
 }
 
 // pingJetStream sends a raw request, because the JetStream client's requests time out before probeTimeout.
-func (l *Cache) pingJetStream(ctx context.Context) error {
-	msg, err := l.deps.Mesh.Conn().RequestWithContext(ctx, jetstream.DefaultAPIPrefix+"INFO", nil)
+func (c *Cache) pingJetStream(ctx context.Context) error {
+	msg, err := c.deps.Mesh.Conn().RequestWithContext(ctx, jetstream.DefaultAPIPrefix+"INFO", nil)
 	if err != nil {
 		return err
 	}
@@ -62,24 +62,25 @@ func (p *probe) slow(ctx context.Context, wg *sync.WaitGroup, err error) bool {
 }
 
 // recordResults marks each server in a snapshot as current, slow or unreachable.
-func (l *Cache) recordResults(ctx context.Context, seen *Snapshot, results map[string]error) {
-	before := *seen
-	seen.At = time.Now().UTC()
-	seen.Unreachable, seen.slow, seen.asOf = map[string]time.Time{}, map[string]time.Time{}, map[string]time.Time{}
+func (c *Cache) recordResults(ctx context.Context, snap *Snapshot, results map[string]error) {
+	before := *snap
+	snap.At = time.Now().UTC()
+	snap.Unreachable, snap.slow, snap.asOf = map[string]time.Time{}, map[string]time.Time{}, map[string]time.Time{}
 	for server, err := range results {
-		since := cmp.Or(before.Unreachable[server], before.slow[server], seen.At)
-		seen.asOf[server] = before.asOf[server]
+		since := cmp.Or(before.Unreachable[server], before.slow[server], snap.At)
+		snap.asOf[server] = before.asOf[server]
 		switch {
-		case l.probes[server].slow(ctx, &l.probing, err):
-			seen.slow[server] = since
+		case c.probes[server].slow(ctx, &c.probing, err):
+			snap.slow[server] = since
 		case err != nil:
-			seen.Unreachable[server] = since
+			snap.Unreachable[server] = since
 		default:
-			seen.asOf[server] = seen.At
+			snap.asOf[server] = snap.At
 		}
 	}
 }
 
+// ServerState reports whether a server was reachable and fast in this snapshot.
 func (s *Snapshot) ServerState(name string) client.ServerState {
 	since, away := s.Unreachable[name]
 	slowSince, slow := s.slow[name]

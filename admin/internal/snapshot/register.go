@@ -16,12 +16,12 @@ const (
 
 // Register stores this outbox's id and console URL in the bucket about once a minute, for the admin servers of other
 // databases.
-func (l *Cache) Register(ctx context.Context, seen *Snapshot) {
-	if seen.Relay.Source == "" || !seen.IsCurrent(PostgresServer, NATSServer) {
+func (c *Cache) Register(ctx context.Context, snap *Snapshot) {
+	if snap.Relay.Source == "" || !snap.IsCurrent(PostgresServer, NATSServer) {
 		return
 	}
-	for _, o := range seen.Outboxes {
-		if o.Source == seen.Relay.Source && o.ConsoleUrl == l.deps.Console.URL && time.Since(o.SeenAt) < registerInterval {
+	for _, o := range snap.Outboxes {
+		if o.Source == snap.Relay.Source && o.ConsoleUrl == c.deps.Console.URL && time.Since(o.SeenAt) < registerInterval {
 			return
 		}
 	}
@@ -29,19 +29,19 @@ func (l *Cache) Register(ctx context.Context, seen *Snapshot) {
 	defer cancel()
 	// An unadopted copy has no id of its own yet. It must not register its original's id, or an id that its first relay
 	// replaces.
-	if id, err := l.deps.Outbox.Read(ctx); err != nil || id.Source != seen.Relay.Source {
+	if id, err := c.deps.Outbox.Read(ctx); err != nil || id.Source != snap.Relay.Source {
 		return
 	}
-	own := client.Outbox{Source: seen.Relay.Source, ConsoleUrl: l.deps.Console.URL, SeenAt: time.Now().UTC(), Name: l.deps.Outbox.Name}
+	own := client.Outbox{Source: snap.Relay.Source, ConsoleUrl: c.deps.Console.URL, SeenAt: time.Now().UTC(), Name: c.deps.Outbox.Name}
 	data, err := json.Marshal(own)
 	if err == nil {
 		key := handler.OutboxKey + own.Source
 		var revision uint64
-		if _, revision, _, err = l.deps.Bucket.Get(ctx, key); err == nil {
-			_, err = l.deps.Bucket.Put(ctx, key, data, revision, registrationTTL) // if two servers write at once, either write is enough
+		if _, revision, _, err = c.deps.Bucket.Get(ctx, key); err == nil {
+			_, err = c.deps.Bucket.Put(ctx, key, data, revision, registrationTTL) // if two servers write at once, either write is enough
 		}
 	}
 	if err != nil {
-		l.log.Debug().Err(err).Msg("cannot announce this outbox to other consoles")
+		c.log.Debug().Err(err).Msg("cannot announce this outbox to other consoles")
 	}
 }

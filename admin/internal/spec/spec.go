@@ -70,6 +70,7 @@ const AnyToken = "any"
 
 const specURL = "mem:///openapi.json"
 
+// Load parses the text of openapi.yaml, and compiles its schemas.
 func Load(document []byte) (*Spec, error) {
 	var tree any
 	if err := yaml.Unmarshal(document, &tree); err != nil {

@@ -109,7 +109,7 @@ func (t *tracer) notifications(ctx context.Context) error {
 }
 
 // attempts adds an item for each entry about one of the ids in an endpoint's or a rule's log.
-func (t *tracer) attempts(ctx context.Context, log string, ids map[string]bool, tell func(*endpoints.Attempt, *traceItem)) error {
+func (t *tracer) attempts(ctx context.Context, log string, ids map[string]bool, describe func(*endpoints.Attempt, *traceItem)) error {
 	var items []orderedItem
 	err := endpoints.Attempts{Mesh: t.s.Mesh}.Of(ctx, log, ids, func(a endpoints.Attempt) {
 		it := t.itemFor(a.EventID)
@@ -117,7 +117,7 @@ func (t *tracer) attempts(ctx context.Context, log string, ids map[string]bool, 
 		if a.Succeeded {
 			it.Status = render.AttemptSucceeded
 		}
-		tell(&a, &it)
+		describe(&a, &it)
 		items = append(items, orderedItem{traceItem: it, chain: log, position: [3]int{len(items)}})
 	})
 	t.add(items)

@@ -127,10 +127,10 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 	if t.s.Snapshots == nil || len(rows) == 0 {
 		return nil, nil
 	}
-	seen := t.s.Snapshots.Peek()
-	runs, durables := snapshot.ProcessesBySubscription(seen.Processes), map[string]*mesh.Durable{}
-	for i := range seen.Subscriptions {
-		d := seen.Subscriptions[i].Durable
+	snap := t.s.Snapshots.Peek()
+	runs, durables := snapshot.ProcessesBySubscription(snap.Processes), map[string]*mesh.Durable{}
+	for i := range snap.Subscriptions {
+		d := snap.Subscriptions[i].Durable
 		if d == nil || d.Kind != mesh.KindTap {
 			continue
 		}
@@ -148,8 +148,8 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 		}
 	}
 	reasons := map[string]string{}
-	for i := range seen.Endpoints {
-		switch e := &seen.Endpoints[i]; {
+	for i := range snap.Endpoints {
+		switch e := &snap.Endpoints[i]; {
 		case !e.Enabled:
 			reasons[e.Id] = "is disabled"
 		case !e.PausedUntil.IsZero(), durables[e.Subscription] != nil && durables[e.Subscription].Paused:

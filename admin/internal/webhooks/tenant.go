@@ -38,9 +38,9 @@ func (s *Handlers) countEndpoints(ctx context.Context, list []client.WebhookEndp
 	if s.Snapshots == nil || len(list) == 0 || access.ActorOf(ctx).Name == "" {
 		return
 	}
-	seen := s.Snapshots.Peek()
-	seen.Endpoints = list
-	t, backlogs := seen.Tally(s.Failures), seen.Backlogs()
+	snap := s.Snapshots.Peek()
+	snap.Endpoints = list
+	t, backlogs := snap.Tally(s.Failures), snap.Backlogs()
 	for i := range list {
 		b := backlogs[list[i].Subscription]
 		list[i].Counts = new(t.Counts(list[i].Subscription, b.Undelivered, b.Unacked))
