@@ -29,7 +29,7 @@ func (s *server) enqueue(key string) (path, etag string) {
 	r := s.ask("POST", base+"/compensation-commands", fmt.Sprintf(`{"consumer":"mall","commandType":"refund","aggregateType":"order","aggregateId":"1","idempotencyKey":%q,"payload":{"secret":"s3cr3t"}}`, key))
 	var made struct{ Record struct{ ID string } }
 	if r.status != 201 || json.Unmarshal(r.body, &made) != nil {
-		s.t.Fatal(r)
+		s.t.Fatalf("got %v; want status 201, a JSON body", r)
 	}
 	return base + "/compensation-commands/" + made.Record.ID, r.header.Get("ETag")
 }
@@ -38,7 +38,7 @@ func (s *server) audit(query string) (page client.AuditPage) {
 	s.t.Helper()
 	r := s.ask("GET", base+"/audit"+query, "")
 	if err := json.Unmarshal(r.body, &page); err != nil || r.status != 200 {
-		s.t.Fatal(r, err)
+		s.t.Fatalf("got %v, %v; want status 200", r, err)
 	}
 	return page
 }
@@ -53,25 +53,25 @@ func TestRepeatedRequestGetsTheFirstAnswer(t *testing.T) {
 	key := "Idempotency-Key: skip-1"
 	first := one.ask("POST", path+"/skip", `{"reason":"x"}`, key)
 	if first.status != 200 || first.header.Get("Idempotency-Replayed") != "" {
-		t.Fatal(first)
+		t.Fatalf("got %v; want status 200, header Idempotency-Replayed \"\"", first)
 	}
 	for _, s := range []*server{one, two} {
 		r := s.ask("POST", path+"/skip", `{"reason":"x"}`, key)
 		if r.status != 200 || string(r.body) != string(first.body) || r.header.Get("Idempotency-Replayed") != "true" || r.header.Get("ETag") != first.header.Get("ETag") {
-			t.Errorf("again: %s %v", r, r.header)
+			t.Errorf("again: got %s %v; want the first response again, with its ETag and Idempotency-Replayed: true", r, r.header)
 		}
 		if r := s.ask("POST", path+"/skip", `{"reason":"y"}`, key); !r.is(422, "idempotency_key_reused") {
-			t.Errorf("another body: %s", r)
+			t.Errorf("another body: got %s; want 422 idempotency_key_reused", r)
 		}
 		if r := s.ask("POST", path+"/replay", `{"reason":"x"}`, key); !r.is(422, "idempotency_key_reused") {
-			t.Errorf("another path: %s", r)
+			t.Errorf("another path: got %s; want 422 idempotency_key_reused", r)
 		}
 	}
 	// To another token it is another key: the action is refused by the command's state, and so it stays.
 	other := "Authorization: Bearer " + one.newToken("other", "*")
 	for _, replayed := range []string{"", "true"} {
 		if r := one.ask("POST", path+"/skip", `{"reason":"x"}`, key, other); !r.is(409, "illegal_transition") || r.header.Get("Idempotency-Replayed") != replayed {
-			t.Errorf("another token: %s %v", r, r.header)
+			t.Errorf("another token: got %s %v; want 409 illegal_transition, header Idempotency-Replayed %v", r, r.header, replayed)
 		}
 	}
 	// While a request is at work, a second one is told so.
@@ -79,7 +79,7 @@ func TestRepeatedRequestGetsTheFirstAnswer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := two.ask("POST", path+"/replay", `{}`, "Idempotency-Key: busy"); !r.is(409, "idempotency_key_in_use") {
-		t.Errorf("in flight: %s", r)
+		t.Errorf("in flight: got %s; want 409 idempotency_key_in_use", r)
 	}
 }
 
@@ -90,19 +90,19 @@ func TestActionOnAnotherVersionIsRefused(t *testing.T) {
 	s := serve(t, meshtest.New(t))
 	path, etag := s.enqueue("k")
 	if r := s.ask("GET", path, ""); r.header.Get("ETag") != etag || etag == "" {
-		t.Errorf("%q, and then %q", etag, r.header.Get("ETag"))
+		t.Errorf("%q, and then %q; want the same non-empty ETag twice", etag, r.header.Get("ETag"))
 	}
 	if r := s.ask("POST", path+"/fail", `{"errorCode":"manual","errorMessage":"no"}`, `If-Match: "1", `+etag); r.status != 200 || r.header.Get("ETag") == etag {
-		t.Fatal(r)
+		t.Fatalf("got %v; want status 200 and a new ETag", r)
 	}
 	if r := s.ask("POST", path+"/skip", ``, "If-Match: "+etag); !r.is(412, "precondition_failed") {
-		t.Error(r)
+		t.Errorf("got %v; want 412 precondition_failed", r)
 	}
 	if r := s.ask("POST", path+"/skip", ``, "If-Match: *"); r.status != 200 {
-		t.Error(r)
+		t.Errorf("got %v; want status 200", r)
 	}
 	if r := s.ask("POST", path+"/succeed", ``); !r.is(409, "illegal_transition") || r.problem.CurrentStatus != "skipped" {
-		t.Error(r)
+		t.Errorf("got %v; want 409 illegal_transition, CurrentStatus \"skipped\"", r)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestOneOfManyActionsWins(t *testing.T) {
 	}
 	wg.Wait()
 	if done["200"] != 1 || done["409illegal_transitionskipped"] != 29 {
-		t.Errorf("%v", done)
+		t.Errorf("got %v; want one 200 and 29 times 409 illegal_transition", done)
 	}
 }
 
@@ -149,10 +149,10 @@ func TestAuditLogTellsWhoDidWhat(t *testing.T) {
 	for _, e := range s.audit("").Items {
 		got = append(got, strings.TrimRight(fmt.Sprint(e.Actor, " ", e.Action, " ", e.Outcome, " ", e.Status, " ", e.Code, " ", strings.ReplaceAll(e.Target, id, "ID"), " ", e.Reason), " "))
 		if e.At.IsZero() || e.RequestId == "" || e.Remote != "127.0.0.1" || e.Permission == "" {
-			t.Errorf("%+v", e)
+			t.Errorf("got %+v; want At, RequestId and Permission set, and Remote 127.0.0.1", e)
 		}
 		if (e.Reason != "") != (e.TraceId == "0af7651916cd43dd8448eb211c80319c") {
-			t.Errorf("its trace is missing: %+v", e)
+			t.Errorf("its trace is missing: got %+v; want the request's trace id only in the entry that has a reason", e)
 		}
 	}
 	want := []string{
@@ -184,12 +184,12 @@ func TestAuditLogTellsWhoDidWhat(t *testing.T) {
 			break
 		}
 		if r := s.ask("GET", base+"/audit?actor=root&cursor="+page.NextCursor, ""); !r.is(422, "invalid_cursor") {
-			t.Errorf("with another filter: %s", r)
+			t.Errorf("with another filter: got %s; want 422 invalid_cursor", r)
 		}
 		cursor = "&cursor=" + page.NextCursor
 	}
 	if len(paged) != len(want) {
-		t.Errorf("pages hold %v", paged)
+		t.Errorf("pages hold %v; want %d entries", paged, len(want))
 	}
 	stream, err := s.admin.Service.Mesh.JetStream().Stream(t.Context(), "MESH_AUDIT")
 	if err != nil {
@@ -202,7 +202,7 @@ func TestAuditLogTellsWhoDidWhat(t *testing.T) {
 		}
 		for _, secret := range []string{strings.Split(s.token, "_")[2], strings.Split(viewer, "_")[2], "s3cr3t"} {
 			if strings.Contains(string(msg.Data), secret) {
-				t.Errorf("an entry holds %s: %s", secret, msg.Data)
+				t.Errorf("an entry holds %s: got %s; want no secrets in the audit log", secret, msg.Data)
 			}
 		}
 	}
@@ -229,7 +229,7 @@ func TestActionThatNeverEndedIsShown(t *testing.T) {
 	for _, query := range []string{"", "?outcome=failed", "?actor=root&target=e1"} {
 		items := s.audit(query).Items
 		if len(items) != 1 || items[0].Outcome != "failed" || items[0].Code != "unfinished" || items[0].Target != "e1" {
-			t.Errorf("%s: %+v", query, items)
+			t.Errorf("%s: got %+v; want one failed entry for e1 with code unfinished", query, items)
 		}
 	}
 }
@@ -245,20 +245,20 @@ func TestNoActionWithoutAudit(t *testing.T) {
 	}
 	for range 2 { // the key is free again
 		if r := s.ask("POST", path+"/skip", ``, "Idempotency-Key: k"); !r.is(503, "unavailable") || !strings.Contains(r.problem.Detail, "audit log") || r.header.Get("Jetmesh-Audit") != "missing" {
-			t.Error(r)
+			t.Errorf("got %v; want 503 unavailable, Detail with \"audit log\", header Jetmesh-Audit \"missing\"", r)
 		}
 	}
 	if r := s.raw("POST", path+"/skip", ``, nil); !r.is(401, "unauthenticated") || r.header.Get("Jetmesh-Audit") != "missing" {
 		t.Errorf("a refusal does not say that its entry is missing: %s", r)
 	}
 	if r := s.ask("GET", path, ""); !strings.Contains(string(r.body), `"status":"pending"`) {
-		t.Error(r)
+		t.Errorf("got %v; want a body with \"status\":\"pending\"", r)
 	}
 	if err := s.admin.Service.Mesh.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Fatal(err)
 	}
 	if r := s.ask("POST", path+"/skip", ``, "Idempotency-Key: k"); r.status != 200 {
-		t.Error(r)
+		t.Errorf("got %v; want status 200", r)
 	}
 }
 
@@ -274,17 +274,17 @@ func TestRevokedAndExpiredTokensAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.awaitToken(token.ID); works(text) != 200 {
-		t.Fatal(token)
+		t.Fatalf("got %+v; want the new token to be accepted", token)
 	}
 	parts := strings.Split(text, "_")
 	for _, wrong := range []string{"", "mesh", parts[0] + "_" + parts[1], "mesh_zzzzzzzzzz_" + parts[2], parts[0] + "_" + parts[1] + "_" + strings.Repeat("A", 26), text + "_", strings.ToLower(text)} {
 		if status := works(wrong); status != 401 {
-			t.Errorf("%q: status %d", wrong, status)
+			t.Errorf("%q: status %d; want status 401", wrong, status)
 		}
 	}
 	list, err := tokens.List(t.Context())
 	if err != nil || len(list) != 2 || list[0].SecretHash != "" || list[1].SecretHash != "" {
-		t.Errorf("%+v, %v", list, err)
+		t.Errorf("got %+v, %v; want two tokens without SecretHash", list, err)
 	}
 	meshtest.Await(t, "its use to be noted", func() bool {
 		list, err := tokens.List(t.Context())
@@ -295,7 +295,7 @@ func TestRevokedAndExpiredTokensAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.awaitToken(other.ID); works(kept) != 200 {
-		t.Fatal(other)
+		t.Fatalf("got %+v; want the new token to be accepted", other)
 	}
 	if _, err := tokens.Revoke(t.Context(), other.ID); err != nil {
 		t.Fatal(err)
@@ -303,12 +303,12 @@ func TestRevokedAndExpiredTokensAreRefused(t *testing.T) {
 	meshtest.Await(t, "the revoked token to be refused", func() bool { return works(kept) == 401 })
 	for range 10 {
 		if status := works(kept); status != 401 {
-			t.Errorf("status %d of a revoked token", status)
+			t.Errorf("status %d of a revoked token; want status 401", status)
 		}
 	}
 	tokens.At(func() time.Time { return time.Now().Add(2 * time.Hour) })
 	if status := works(text); status != 401 {
-		t.Errorf("an expired token: status %d", status)
+		t.Errorf("an expired token: status %d; want status 401", status)
 	}
 	for _, bad := range []struct {
 		name        string
@@ -316,11 +316,11 @@ func TestRevokedAndExpiredTokensAreRefused(t *testing.T) {
 		lifetime    time.Duration
 	}{{"", []string{"*"}, 0}, {"a\nb", []string{"*"}, 0}, {"a", nil, 0}, {"a", []string{"outbox:event:*"}, 0}, {"a", []string{"*"}, -1}} {
 		if _, _, err := tokens.Create(t.Context(), bad.name, bad.permissions, bad.lifetime); err == nil {
-			t.Errorf("%+v is accepted", bad)
+			t.Errorf("%+v is accepted; want an error", bad)
 		}
 	}
 	if _, err := tokens.Revoke(t.Context(), text); err == nil || strings.Contains(err.Error(), parts[2]) {
-		t.Errorf("revoked by its text: %v", err)
+		t.Errorf("revoked by its text: got %v; want an error that does not contain the secret", err)
 	}
 }
 
@@ -337,28 +337,28 @@ func TestServersAwayAreNamedAndComeBack(t *testing.T) {
 	s := serve(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
 	path, _ := s.enqueue("k")
 	if r := s.ask("GET", path, ""); r.status != 200 {
-		t.Fatal(r)
+		t.Fatalf("got %v; want status 200", r)
 	}
 	event := s.env.Write(meshtest.Event("orders"))[0].Row.ID
 	child.Kill()
 	meshtest.Await(t, "NATS to be away", func() bool { return !nc.IsConnected() })
 	// A trace tells what the other server knows, and what could not be asked.
 	if r := s.ask("GET", base+"/trace/"+event, ""); r.status != 200 || !strings.Contains(string(r.body), "written: ") || !strings.Contains(string(r.body), `"incomplete":["`) {
-		t.Error(r)
+		t.Errorf("got %v; want status 200, a body with \"written: \", a body with \"incomplete\":[\"", r)
 	}
 	for _, r := range []reply{s.ask("GET", path, ""), s.ask("GET", base+"/audit", ""), s.ask("POST", path+"/skip", "{}"), s.ask("POST", path+"/skip", "{}", "Idempotency-Key: k")} {
 		if !r.is(503, "unavailable") || !strings.Contains(r.problem.Detail, "NATS") {
-			t.Error(r)
+			t.Errorf("got %v; want 503 unavailable, Detail with \"NATS\"", r)
 		}
 	}
 	if r := s.raw("GET", path, "", []string{"Authorization: Bearer mesh_abcdefghij_ABCDEFGHIJKLMNOPQRSTUVWXYZ"}); !r.is(401, "unauthenticated") {
-		t.Errorf("an unknown token: %s", r)
+		t.Errorf("an unknown token: got %s; want 401 unauthenticated", r)
 	}
 	if r := s.raw("GET", "/metrics", "", nil); !strings.Contains(string(r.body), "\njetmesh_build_info{") {
 		t.Errorf("the metrics lack the version: %s", r)
 	}
 	if r := s.raw("GET", "/livez", "", nil); r.status != 200 {
-		t.Error(r)
+		t.Errorf("got %v; want status 200", r)
 	}
 	meshtest.Await(t, "it to be not ready", func() bool {
 		r := s.raw("GET", "/readyz", "", nil)
@@ -411,7 +411,7 @@ func TestPostgresAwayIsNamedAndComesBack(t *testing.T) {
 		pool.Reset()
 		for _, path := range []string{"/events", "/events?status=failed", "/events/" + id, "/relays"} {
 			if r := s.ask("GET", base+path, ""); r.status != 503 || fault == away && !strings.Contains(r.problem.Detail, "Postgres") {
-				t.Errorf("%s in fault %d: %s", path, fault, r)
+				t.Errorf("%s in fault %d: got %s; want status 503, naming Postgres if it is down", path, fault, r)
 			}
 		}
 		meshtest.Await(t, "what needs no Postgres", func() bool { return s.ask("GET", command, "").status == 200 })

@@ -22,7 +22,7 @@ func as[T any](s *server, token, method, path, body string, status int) (v T) {
 	s.t.Helper()
 	r := s.ask(method, base+path, body, "Authorization: Bearer "+token)
 	if r.status != status {
-		s.t.Fatalf("%s %s: %s", method, path, r)
+		s.t.Fatalf("%s %s: got %s; want status %v", method, path, r, status)
 	}
 	if err := json.Unmarshal(r.body, &v); err != nil {
 		s.t.Fatal(err)
@@ -79,7 +79,7 @@ func TestJobTakesThePreviewedSet(t *testing.T) {
 	chosen := failEvents(4)
 	p = as[client.BatchPreview](s, token, "POST", "/events/skip-batch", `{"dryRun":true,"filter":{"consumer":"orders"}}`, 200)
 	if p.Count != 4 || p.Total != 4 || p.Preview == "" || p.PreviewEndsAt.IsZero() {
-		t.Fatalf("preview %+v", p)
+		t.Fatalf("got preview %+v; want Count 4, Total 4, and Preview and PreviewEndsAt set", p)
 	}
 	later := failEvents(2)
 	byPreview := fmt.Sprintf(`{"preview":%q,"reason":"not needed"}`, p.Preview)
@@ -89,15 +89,15 @@ func TestJobTakesThePreviewedSet(t *testing.T) {
 		"an unknown one":    s.ask("POST", base+"/events/skip-batch", `{"preview":"x"}`),
 	} {
 		if r.status != 422 || !r.names("preview") {
-			t.Errorf("%s: %s", what, r)
+			t.Errorf("%s: got %s; want status 422, an error for the field preview", what, r)
 		}
 	}
 	if r := s.ask("POST", base+"/events/skip-batch", `{"preview":"x","ids":["y"]}`); r.status != 422 || !r.names("ids") {
-		t.Errorf("a preview and ids: %s", r)
+		t.Errorf("a preview and ids: got %s; want status 422, an error for the field ids", r)
 	}
 	job := as[client.Job](s, token, "POST", "/events/skip-batch", byPreview, 202)
 	if got := s.awaitJob(token, job.Id, ended); got.Total != 4 || got.Replayed != 4 || got.Kind != client.SkipEvents || got.Reason != "not needed" {
-		t.Errorf("job %+v", got)
+		t.Errorf("got job %+v; want Total 4, Replayed 4, Kind %v, Reason \"not needed\"", got, client.SkipEvents)
 	}
 	for id, want := range map[string]string{chosen[0]: outbox.StatusSkipped, chosen[3]: outbox.StatusSkipped, later[0]: outbox.StatusFailed, later[1]: outbox.StatusFailed} {
 		if row, _ := env.Row(id); row.Status != want {
@@ -105,7 +105,7 @@ func TestJobTakesThePreviewedSet(t *testing.T) {
 		}
 	}
 	if r := s.ask("GET", base+"/jobs/"+job.Id, "", "Authorization: Bearer "+other); !r.is(403, "permission_denied") {
-		t.Errorf("another's job: %s", r)
+		t.Errorf("another's job: got %s; want 403 permission_denied", r)
 	}
 
 	slow := as[client.Job](s, token, "POST", "/events/dispatch-batch", `{}`, 403)
@@ -113,10 +113,10 @@ func TestJobTakesThePreviewedSet(t *testing.T) {
 	release := s.admin.Service.Jobs.HoldPaced() // or it ends within a second, perhaps before the pause
 	slow = as[client.Job](s, token, "POST", "/events/skip-batch", `{"filter":{"consumer":"orders"},"perSecond":1}`, 202)
 	if j := as[client.Job](s, token, "POST", "/jobs/"+slow.Id+"/pause", `{}`, 200); j.State != client.JobStatePaused {
-		t.Errorf("job %+v", j)
+		t.Errorf("got job %+v; want State %v", j, client.JobStatePaused)
 	}
 	if j := as[client.Job](s, token, "POST", "/jobs/"+slow.Id+"/resume", `{}`, 200); j.State != client.JobStateRunning {
-		t.Errorf("job %+v", j)
+		t.Errorf("got job %+v; want State %v", j, client.JobStateRunning)
 	}
 	release()
 	s.awaitJob(token, slow.Id, ended)
@@ -141,10 +141,10 @@ func TestJobSaysHowManyFailedAgain(t *testing.T) {
 	env.AwaitCount(outbox.StatusFailed, 5) // the job counts records; dead letters follow them, and rows come last
 	discarded := as[client.Job](s, s.token, "POST", "/dead-letters/discard-batch", `{"filter":{"subscription":"orders"}}`, 202)
 	if j := s.awaitJob(s.token, discarded.Id, ended); j.Replayed < 5 || j.RefusedCount != 0 {
-		t.Errorf("job %+v", j)
+		t.Errorf("got job %+v; want at least 5 replayed and none refused", j)
 	}
 	if page := as[client.DeadLetterPage](s, s.token, "GET", "/dead-letters", "", 200); len(page.Items) != 0 {
-		t.Errorf("%d dead letters are left", len(page.Items))
+		t.Errorf("%d dead letters are left; want 0 Items", len(page.Items))
 	}
 
 	as[client.EventDetail](s, s.token, "POST", "/events/"+ids[0]+"/skip", `{}`, 200)
@@ -153,7 +153,7 @@ func TestJobSaysHowManyFailedAgain(t *testing.T) {
 	// Marked failed in bulk, they have not failed again.
 	marked := as[client.Job](s, s.token, "POST", "/events/fail-batch", `{"filter":{"consumer":"orders"},"errorCode":"manual"}`, 202)
 	if j := s.awaitJob(s.token, marked.Id, ended); j.Replayed != 4 || j.FailedAgain != 0 {
-		t.Errorf("job %+v", j)
+		t.Errorf("got job %+v; want Replayed 4, FailedAgain 0", j)
 	}
 }
 
@@ -178,7 +178,7 @@ func TestCursorOfAnotherFilterIsRefused(t *testing.T) {
 			return cursor != ""
 		})
 		if r := s.ask("GET", base+path+"?limit=1&cursor="+cursor, ""); r.status != 200 {
-			t.Errorf("%s with its own cursor: %s", path, r)
+			t.Errorf("%s with its own cursor: got %s; want status 200", path, r)
 		}
 		if filter == "" {
 			path, filter = "/audit", "limit=1" // another list
@@ -200,23 +200,23 @@ func TestRequestsAreTakenAsClientsSendThem(t *testing.T) {
 	event := s.ask("POST", base+"/events", `{"consumer":"nobody","eventType":"a.b","aggregateType":"x","aggregateId":"1","payload":{}}`, parent, `Idempotency-Key: "k-1"`)
 	made := decode[client.EventEnqueued](t, event.body)
 	if row, _ := env.Row(made.Record.Id); event.status != 201 || made.Record.TraceId != id || !strings.Contains(row.TraceParent, id) {
-		t.Errorf("%s, trace parent %q", event, row.TraceParent)
+		t.Errorf("%s, trace parent %q; want status 201, and trace id %s in the record and the trace parent", event, row.TraceParent, id)
 	}
 	if r := s.ask("POST", base+"/events", `{"consumer":"nobody","eventType":"a.b","aggregateType":"x","aggregateId":"1","payload":{}}`, parent, `Idempotency-Key: k-1`); r.header.Get("Idempotency-Replayed") != "true" {
 		t.Errorf("the same key without quotes: %s", r)
 	}
 	command := s.ask("POST", base+"/compensation-commands", `{"consumer":"mall","commandType":"refund","aggregateType":"x","aggregateId":"1","payload":{}}`, future)
 	if got := decode[client.CommandEnqueued](t, command.body); got.Record.TraceId != id {
-		t.Error(command)
+		t.Errorf("got %v; want Record.TraceId %v", command, id)
 	}
 	auth := []string{"Authorization: Bearer " + s.token}
 	for _, path := range []string{base + "/events", base + "/events/" + made.Record.Id, "/openapi.json"} {
 		if r := s.raw("HEAD", path, "", auth); r.status != 200 || len(r.body) != 0 || r.header.Get("Content-Type") != "application/json" {
-			t.Errorf("HEAD %s: %s %v", path, r, r.header)
+			t.Errorf("HEAD %s: got %s %v; want status 200, 0 body, header Content-Type \"application/json\"", path, r, r.header)
 		}
 	}
 	if r := s.raw("HEAD", base+"/events", "", nil); r.status != 401 {
-		t.Errorf("HEAD without a token: %s", r)
+		t.Errorf("HEAD without a token: got %s; want status 401", r)
 	}
 	for body, field := range map[string]string{
 		`{"consumer":"a","eventType":"a.b","aggregateType":"x","aggregateId":"1"}`: "payload",
@@ -225,7 +225,7 @@ func TestRequestsAreTakenAsClientsSendThem(t *testing.T) {
 	} {
 		r := s.ask("POST", base+"/events", body)
 		if r.status != 422 || !r.names(field) || !strings.Contains(r.problem.Detail, "is missing") {
-			t.Errorf("%s: %s", body, r)
+			t.Errorf("%s: got %s; want status 422, an error for the field %s, Detail with \"is missing\"", body, r, field)
 		}
 	}
 }
@@ -248,12 +248,12 @@ func TestEventIsShownAsItsSubscriptionHasIt(t *testing.T) {
 	})
 	d := as[client.EventDetail](s, s.token, "GET", "/events/"+id, "", 200)
 	if d.MaxRetries != 300 || len(d.Attempts) != 1 || d.Attempts[0].ErrorMessage != "panic: no such order" || !strings.HasPrefix(d.Attempts[0].Stack, "goroutine ") {
-		t.Errorf("event %+v", d)
+		t.Errorf("got event %+v; want MaxRetries 300 and one attempt with the panic's message and stack apart", d)
 	}
 	stop() // the retry after an operator's word may come at once, and count too
 	// An operator's word counts as one failure of 300.
 	failed := as[client.EventDetail](s, s.token, "POST", "/events/"+id+"/fail", `{}`, 200)
 	if !slices.ContainsFunc(failed.Records, func(r client.FailureRecord) bool { return r.MaxRetries == 300 && !r.Exhausted && r.RetryCount == 2 }) {
-		t.Errorf("records %+v", failed.Records)
+		t.Errorf("got records %+v; want one with MaxRetries 300 and RetryCount 2 that is not exhausted", failed.Records)
 	}
 }

@@ -30,7 +30,7 @@ func TestRequestsTakeTimesAndIDsAsPeoplePasteThem(t *testing.T) {
 	id, upper := made.Record.ID, strings.ToUpper(made.Record.ID)
 	var stored []byte
 	if err := s.env.Pool.QueryRow(t.Context(), `select payload from mesh.outbox where id = $1`, id).Scan(&stored); err != nil || string(stored) != payload {
-		t.Errorf("stored payload: %s, %v", stored, err)
+		t.Errorf("stored payload: got %s, %v; want %s", stored, err, payload)
 	}
 
 	expect(200, id, "GET", "/events/"+upper, "")

@@ -20,7 +20,7 @@ import (
 func answer[T any](t *testing.T, r reply) (value T) {
 	t.Helper()
 	if r.status != 200 || json.Unmarshal(r.body, &value) != nil {
-		t.Fatalf("%s", r)
+		t.Fatalf("got %s; want status 200, a JSON body", r)
 	}
 	return value
 }
@@ -35,7 +35,7 @@ func TestBrowserHasASession(t *testing.T) {
 	in := s.raw("POST", base+"/session", "", []string{"Authorization: Bearer " + viewer})
 	me := answer[client.Me](t, in)
 	if me.Name != "ann" || len(me.Permissions) != 1 || me.Mesh != "mesh" || me.ConsoleUrl != "https://mesh.example.com" || me.HiddenFields[0] != "card" || me.TraceUrl == "" || me.Version == "" {
-		t.Errorf("me is %+v", me)
+		t.Errorf("me is %+v; want Name \"ann\", 1 Permissions, Mesh \"mesh\", ConsoleUrl \"https://mesh.example.com\", HiddenFields[0] \"card\", non-empty TraceUrl, non-empty Version", me)
 	}
 	cookie := in.header.Get("Set-Cookie")
 	for _, attribute := range []string{"HttpOnly", "secure", "SameSite=Strict", "path=/"} {
@@ -53,11 +53,11 @@ func TestBrowserHasASession(t *testing.T) {
 		{"GET", "/me", "Sec-Fetch-Site: cross-site", 401}, {"POST", "/session", "Sec-Fetch-Site: same-site", 403},
 	} {
 		if r := s.raw(test.method, base+test.path, "", []string{"Cookie: " + cookie, test.more}); r.status != test.status {
-			t.Errorf("%s %s %s: %s", test.method, test.path, test.more, r)
+			t.Errorf("%s %s %s: got %s; want status %v", test.method, test.path, test.more, r, test.status)
 		}
 	}
 	if out := s.raw("DELETE", base+"/session", "", []string{"Cookie: " + cookie}); out.status != 200 || !strings.Contains(out.header.Get("Set-Cookie"), "jetmesh_session=;") {
-		t.Errorf("%s: %s", out, out.header.Get("Set-Cookie"))
+		t.Errorf("%s: got %s; want status 200 and an emptied session cookie", out, out.header.Get("Set-Cookie"))
 	}
 	tokens, err := s.admin.Service.Tokens.List(t.Context())
 	if err != nil {
@@ -79,7 +79,7 @@ func TestTrustedProxyNamesTheUser(t *testing.T) {
 	for network, actor := range map[string]string{"127.0.0.0/8": "ann", "10.0.0.0/8": "root"} {
 		s := serve(t, env, func(c *admin.Config) { c.ProxyUserHeader, c.TrustedProxies = "X-Forwarded-User", []string{network} })
 		if r := s.ask("POST", base+"/session", "", "X-Forwarded-User: ann"); r.status != 200 {
-			t.Fatal(r)
+			t.Fatalf("got %v; want status 200", r)
 		}
 		if log := answer[client.AuditPage](t, s.ask("GET", base+"/audit?limit=1", "")); len(log.Items) != 1 || log.Items[0].Actor != actor {
 			t.Errorf("with %s trusted the log has %+v, want %s", network, log.Items, actor)
@@ -122,7 +122,7 @@ func TestOverview(t *testing.T) {
 		return o
 	}
 	if o := answered(); o.State != "ok" || o.Verdict != "Everything works." || len(o.Causes) != 0 || len(o.Servers) != 2 {
-		t.Errorf("of an empty mesh: %+v", o)
+		t.Errorf("of an empty mesh: got %+v; want State \"ok\", Verdict \"Everything works.\", 0 Causes, 2 Servers", o)
 	}
 
 	env.Relay(outbox.RelayConfig{})
@@ -142,7 +142,7 @@ func TestOverview(t *testing.T) {
 		return sub.Processes > 0
 	})
 	if sub.Processes != 1 || sub.EventTypes[0] != mesh.AnyType || len(sub.Versions) != 1 {
-		t.Errorf("the subscription is %+v", sub)
+		t.Errorf("the subscription is %+v; want Processes 1, EventTypes[0] %v, 1 Versions", sub, mesh.AnyType)
 	}
 	viewer := s.newToken("viewer", "outbox:saga:view")
 	if o := answered("Authorization: Bearer " + viewer); len(o.Causes) != 0 || len(o.Withheld) != 5 {
@@ -165,15 +165,15 @@ func TestPages(t *testing.T) {
 		r := s.raw("GET", path, "", nil)
 		policy := r.header.Get("Content-Security-Policy")
 		if r.status != 200 || !strings.HasPrefix(r.header.Get("Content-Type"), "text/html") || !strings.Contains(string(r.body), `src="`+script+`"`) {
-			t.Errorf("%s: %s", path, r)
+			t.Errorf("%s: got %s; want status 200 and an HTML page that loads %s", path, r, script)
 		}
 		if !strings.HasPrefix(policy, "default-src 'none'; script-src 'self'; style-src 'self';") {
-			t.Errorf("%s: its policy is %s", path, policy)
+			t.Errorf("%s: its policy is %s; want default-src 'none' with scripts and styles from 'self'", path, policy)
 		}
 	}
 	r := s.raw("GET", "/console.js", "", nil)
 	if again := s.raw("GET", "/console.js", "", []string{"If-None-Match: " + r.header.Get("ETag")}); r.status != 200 || again.status != 304 || len(again.body) > 0 {
-		t.Errorf("%d, then %s", r.status, again)
+		t.Errorf("%d, then %s; want 200, then 304 without a body", r.status, again)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestCausesAreFailureGroups(t *testing.T) {
 		return len(groups) == 3 && groups["no stock"].Total == 2 && groups["no credit"].ConsoleUrl == "https://bank.example.com"
 	})
 	if own, its := groups["no stock"], groups["no credit"]; own.Source == "" || own.ConsoleUrl != "" || its.Source == own.Source || its.Source == "" || its.Subscription != "loans" {
-		t.Errorf("groups %+v", groups)
+		t.Errorf("got groups %+v; want a local group without ConsoleUrl, and a group of loans from another source", groups)
 	}
 	meshtest.Await(t, "the same causes", func() bool {
 		found := 0
@@ -224,7 +224,7 @@ func TestCausesAreFailureGroups(t *testing.T) {
 			found++
 			if c.Count != g.Total || c.Exhausted != g.Exhausted || c.NeedsPerson != (g.Exhausted > 0) || c.Fingerprint != g.Fingerprint || c.ErrorCode != g.ErrorCode || !c.Since.Equal(g.FirstSeenAt) ||
 				c.Source != g.Source || c.ConsoleUrl != g.ConsoleUrl || c.Subscription != g.Consumer || c.SampleId != g.SampleId {
-				t.Errorf("cause %+v\nof group %+v", c, g)
+				t.Errorf("got cause %+v\nof group %+v; want the same counts, ids, times and source in both", c, g)
 			}
 		}
 		return found == 3+1

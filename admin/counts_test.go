@@ -37,6 +37,6 @@ func TestCountsIncludeGroupsBeyondTheLists(t *testing.T) {
 		t.Errorf("%d causes, of the type %+v, of the outbox %+v", len(o.Causes), sum, o.Counts.Outbox)
 	}
 	if sub := as[client.Subscription](s, s.token, "GET", "/subscriptions/mail", "", 200); sub.Counts.Exhausted != n {
-		t.Errorf("the subscription counts %+v", sub.Counts)
+		t.Errorf("the subscription counts %+v; want Counts.Exhausted %v", sub.Counts, n)
 	}
 }

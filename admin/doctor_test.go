@@ -31,7 +31,7 @@ func TestDoctorHidesTheNATSToken(t *testing.T) {
 	})
 	for _, f := range report.Findings {
 		if strings.Contains(fmt.Sprint(f), "s3cr3t") {
-			t.Errorf("the token is in %+v", f)
+			t.Errorf("the token is in %+v; want the token to be hidden", f)
 		}
 	}
 }

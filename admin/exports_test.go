@@ -23,7 +23,7 @@ func rowsOf(t *testing.T, r reply) (rows []map[string]string) {
 	t.Helper()
 	lines, err := csv.NewReader(bytes.NewReader(r.body)).ReadAll()
 	if r.status != 200 || err != nil {
-		t.Fatalf("%s: %v", r, err)
+		t.Fatalf("%s: got %v; want status 200", r, err)
 	}
 	for _, line := range lines[1:] {
 		row := map[string]string{}
@@ -54,16 +54,16 @@ func TestExports(t *testing.T) {
 	ids := map[string]bool{}
 	for _, row := range rows {
 		if ids[row["id"]] = true; !slices.Contains(formulas, row["aggregateId"][1:]) || row["aggregateId"][0] != '\'' || row["retryCount"] != "0" || row["settledAt"] != "" {
-			t.Fatalf("%q", row)
+			t.Fatalf("got %q; want an aggregateId escaped with ', retryCount 0 and no settledAt", row)
 		}
 	}
 	if len(rows) != 450 || len(ids) != 450 {
-		t.Errorf("%d rows of %d events", len(rows), len(ids))
+		t.Errorf("%d rows of %d events; want 450 of each", len(rows), len(ids))
 	}
 
 	const shown = "{\"id\":1541815603606036481,\n\"amount\":10.50,\"card\":\"…\"}"
 	if rows := rowsOf(t, get("/events/export?format=csv&payloads=true&aggregateId=-1", s.token)); len(rows) != 90 || rows[89]["payload"] != shown {
-		t.Errorf("%d rows: %q", len(rows), rows[0])
+		t.Errorf("%d rows: got %q; want 90 rows with the payload %q", len(rows), rows[0], shown)
 	}
 	lines := bytes.Split(bytes.TrimSpace(get("/events/export?format=jsonl&payloads=true&aggregateId=-1", s.token).body), []byte("\n"))
 	var line struct {
@@ -73,29 +73,29 @@ func TestExports(t *testing.T) {
 	}
 	if err := json.Unmarshal(lines[0], &line); err != nil || len(lines) != 90 || line.AggregateID != "-1" ||
 		string(line.Payload) != strings.ReplaceAll(shown, "\n", "") || string(line.PayloadBase64) != shown {
-		t.Errorf("%d lines: %s: %v", len(lines), lines[0], err)
+		t.Errorf("%d lines: %s: got %v; want 90 lines for aggregate -1, with the masked payload as JSON and in base64", len(lines), lines[0], err)
 	}
 	viewer := s.newToken("viewer", "outbox:event:view")
 	if rows := rowsOf(t, get("/events/export?format=csv&payloads=true&consumer="+command.BridgeConsumer, viewer)); len(rows) != 1 || rows[0]["payload"] != "" || rows[0]["withheld"] == "" {
-		t.Errorf("a command without the permission: %q", rows)
+		t.Errorf("a command without the permission: got %q; want one row with the payload withheld", rows)
 	}
 
 	s.ask("POST", base+"/events/"+id+"/fail", `{"reason":"=cmd()","errorMessage":"@evil"}`)
 	if rows := rowsOf(t, get("/failure-groups/export?format=csv&errorText=evil", viewer)); len(rows) != 1 || rows[0]["total"] != "1" || rows[0]["sampleError"] != "'@evil" {
-		t.Errorf("groups: %q", rows)
+		t.Errorf("groups: got %q; want one group with total 1 and sampleError '@evil", rows)
 	}
 	if rows := rowsOf(t, get("/audit/export?format=csv&from=2001-01-01T00:00:00Z", s.token)); len(rows) != 1 || rows[0]["reason"] != "'=cmd()" {
-		t.Errorf("audit: %q", rows)
+		t.Errorf("audit: got %q; want one entry with the reason '=cmd()", rows)
 	}
 	if rows := rowsOf(t, get("/audit/export?format=csv&to=2001-01-01T00:00:00Z", s.token)); len(rows) != 0 {
-		t.Errorf("audit before 2001: %q", rows)
+		t.Errorf("audit before 2001: got %q; want no rows", rows)
 	}
 	for range 5 { // more than may run at once: refused and empty ones free their place too
 		if r := get("/events/export?format=csv&createdFrom=2020-01-02T00:00:00Z&createdTo=2020-01-01T00:00:00Z", s.token); !r.names("createdFrom") {
-			t.Fatal(r)
+			t.Fatalf("got %v; want an error for the field createdFrom", r)
 		}
 		if r := s.raw("HEAD", base+"/dead-letters/export?format=jsonl", "", []string{"Authorization: Bearer " + s.token}); r.status != 200 {
-			t.Fatal(r)
+			t.Fatalf("got %v; want status 200", r)
 		}
 	}
 }

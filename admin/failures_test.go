@@ -22,10 +22,10 @@ func TestFailureGroupsCountRowsRecordsAndWhatIsHeld(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	made := s.ask("POST", base+"/webhook-endpoints", `{"name":"acme","url":"https://hooks.example.com/in","secret":"`+hookSecret+`","consumers":["orders"]}`)
 	if made.status != 201 {
-		t.Fatal(made)
+		t.Fatalf("got %v; want status 201", made)
 	}
 	if r := s.ask("POST", base+"/webhook-endpoints/"+decode[client.WebhookEndpoint](t, made.body).Id+"/disable", `{"reason":"they asked for it"}`); r.status != 200 {
-		t.Fatal(r)
+		t.Fatalf("got %v; want status 200", r)
 	}
 	down := func(d mesh.Delivery[[]byte]) error {
 		return fmt.Errorf("order %s: no route to 10.0.0.%d", d.AggregateID, len(d.AggregateID))
@@ -47,7 +47,7 @@ func TestFailureGroupsCountRowsRecordsAndWhatIsHeld(t *testing.T) {
 	meshtest.Await(t, "all failures", func() bool {
 		r := s.ask("GET", base+"/failure-groups", "")
 		if r.status != 200 {
-			t.Fatal(r)
+			t.Fatalf("got %v; want status 200", r)
 		}
 		list, seen = decode[client.FailureGroupList](t, r.body), map[string]client.FailureGroup{}
 		total := 0
@@ -59,11 +59,11 @@ func TestFailureGroupsCountRowsRecordsAndWhatIsHeld(t *testing.T) {
 	})
 	owner, postponed, tap := seen[" order.made failed"], seen[" order.later failed"], seen["audit order.made failed"]
 	if len(list.Groups) != 5 || owner.Exhausted != 6 || tap.Exhausted != 6 || tap.Fingerprint != owner.Fingerprint || postponed.Postponed != 6 || postponed.Retryable != 6 || postponed.NextRetryAt.IsZero() {
-		t.Errorf("groups %+v", list.Groups)
+		t.Errorf("got groups %+v; want 5 groups, with 6 exhausted at the owner and at the tap, and 6 postponed", list.Groups)
 	}
 	for _, g := range list.Groups {
 		if g.Status == "held" && (g.Total != 12 || g.ErrorCode != "webhook_disabled" || g.Consumer != "orders") || g.Status == "failed" && g.Error != "order *: no route to *" {
-			t.Errorf("group %+v", g)
+			t.Errorf("got group %+v; want 12 held events of orders with webhook_disabled, or a failed group with the error's pattern", g)
 		}
 	}
 
@@ -99,7 +99,7 @@ func TestFailureGroupsCountRowsRecordsAndWhatIsHeld(t *testing.T) {
 		t.Errorf("a parameter that takes one value is given two: %s", r)
 	}
 	if _, _, err := (outbox.DefaultSchema).FailureGroups(t.Context(), env.Pool, outbox.GroupFilter{Consumer: "\x00"}); !errors.As(err, new(*mesh.FieldError)) {
-		t.Errorf("NUL in a consumer's name: %v", err)
+		t.Errorf("NUL in a consumer's name: got %v; want a FieldError", err)
 	}
 }
 
@@ -133,7 +133,7 @@ func TestFailuresUnderAFormerIDCountOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if list := groups(); len(list) != 1 || list[0].Total != 1 || list[0].Subscription != "" {
-		t.Errorf("%+v", list)
+		t.Errorf("got %+v; want one group of one event, without a subscription", list)
 	}
 }
 
@@ -160,7 +160,7 @@ func TestBatchesTakeAFailureGroup(t *testing.T) {
 	}
 	bad, down := groups["no such order"], groups["the ledger is down"]
 	if bad.Total != 3 || down.Total != 6 {
-		t.Fatalf("groups %+v", groups)
+		t.Fatalf("got groups %+v; want Total 3, Total 6", groups)
 	}
 	for filter, want := range map[string]int{
 		`{"fingerprint":"` + bad.Fingerprint + `"}`:                                                            3,
@@ -197,7 +197,7 @@ func TestBatchesTakeAFailureGroup(t *testing.T) {
 	for i, path := range []string{"/events/skip-batch", "/events/replay-batch"} {
 		job := as[client.Job](s, s.token, "POST", path, group, 202)
 		if j := s.awaitJob(s.token, job.Id, ended); j.Total != 3 || j.Replayed != 3 {
-			t.Errorf("%s: %+v", path, j)
+			t.Errorf("%s: got %+v; want Total 3, Replayed 3", path, j)
 		}
 		if i == 0 {
 			env.AwaitCount(outbox.StatusSkipped, 3)
@@ -207,7 +207,7 @@ func TestBatchesTakeAFailureGroup(t *testing.T) {
 	env.AwaitCount(outbox.StatusFailed, 9)
 	job := as[client.Job](s, s.token, "POST", "/events/dispatch-batch", `{"filter":{"exhausted":false}}`, 202)
 	if j := s.awaitJob(s.token, job.Id, ended); j.Replayed != 6 {
-		t.Errorf("%+v", j)
+		t.Errorf("got %+v; want Replayed 6", j)
 	}
 	env.AwaitCount(outbox.StatusFailed, 3)
 }

@@ -30,7 +30,7 @@ func TestExportsAndSearchesHideFieldsInErrors(t *testing.T) {
 		finds := func(text string) bool {
 			r := s.ask("GET", base+list+"?errorText="+url.QueryEscape(text), "")
 			if r.status != 200 {
-				t.Fatal(r)
+				t.Fatalf("got %v; want status 200", r)
 			}
 			return strings.Contains(string(r.body), "rejected")
 		}
@@ -41,14 +41,14 @@ func TestExportsAndSearchesHideFieldsInErrors(t *testing.T) {
 		for _, path := range []string{list, list + "/export?format=csv", list + "/export?format=jsonl"} {
 			r := s.raw("GET", base+path, "", []string{"Authorization: Bearer " + s.token})
 			if !strings.Contains(string(r.body), "rejected") || strings.Contains(string(r.body), "topsecret") {
-				t.Errorf("%s: %s", path, r.body)
+				t.Errorf("%s: got %s; want a body with \"rejected\", a body without \"topsecret\"", path, r.body)
 			}
 		}
 	}
 	for _, action := range []string{"/events/skip-batch", "/dead-letters/discard-batch"} {
 		for text, want := range map[string]string{"rejected": `"total":1`, "topsec": `"total":0`} {
 			if r := s.ask("POST", base+action, `{"dryRun":true,"filter":{"errorText":"`+text+`"}}`); !strings.Contains(string(r.body), want) {
-				t.Errorf("%s of %s: %s", action, text, r)
+				t.Errorf("%s of %s: got %s; want a body with %s", action, text, r, want)
 			}
 		}
 	}
@@ -71,6 +71,6 @@ func TestTenantDoesNotSeeAnOperatorsNameOrReasonWithoutNATS(t *testing.T) {
 		return strings.Contains(string(r.body), "fromCopy")
 	})
 	if text := string(r.body); strings.Contains(text, "alice") || strings.Contains(text, "fraud") {
-		t.Errorf("the tenant reads %s", text)
+		t.Errorf("the tenant reads %s; want neither the operator's name nor the reason", text)
 	}
 }

@@ -45,7 +45,7 @@ func TestFailedAgainOutlivesLaterDecisions(t *testing.T) {
 
 	later := serve(t, env)
 	if j := as[client.Job](later, later.token, "GET", "/jobs/"+job.Id, "", 200); j.FailedAgainTotal != n || j.Selection != "variant 503" {
-		t.Errorf("job %+v", j)
+		t.Errorf("got job %+v; want FailedAgainTotal %v, Selection \"variant 503\"", j, n)
 	}
 	listed := map[string]bool{}
 	for query := ""; ; {
@@ -58,7 +58,7 @@ func TestFailedAgainOutlivesLaterDecisions(t *testing.T) {
 		}
 	}
 	if len(listed) != n {
-		t.Errorf("%d events are listed", len(listed))
+		t.Errorf("%d events are listed; want %d", len(listed), n)
 	}
 	blind := as[client.FailedAgainPage](later, later.newToken("jobs", "outbox:job:view"), "GET", "/jobs/"+job.Id+"/failed-again", "", 200)
 	if item := blind.Items[0]; item.Type != "" || item.ErrorMessage != "" {
@@ -94,7 +94,7 @@ func TestErrorsAreSearchedOnlyByTokensThatMayReadThem(t *testing.T) {
 	}
 	for _, filter := range []string{`"errorText":""`, `"variant":""`, `"variant":[]`, `"variant":"5xx"`} {
 		if r := s.ask("POST", base+"/events/skip-batch", `{"filter":{"consumer":"orders",`+filter+`}}`); r.status != 422 {
-			t.Errorf("%s: %s", filter, r)
+			t.Errorf("%s: got %s; want status 422", filter, r)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func TestAuditLogIsFilteredByTimeAndNamesTargets(t *testing.T) {
 		}
 	}
 	if r := s.ask("GET", base+"/audit?from="+at(time.Second)+"&to="+at(0), ""); !r.names("from") {
-		t.Errorf("an empty period: %s", r)
+		t.Errorf("an empty period: got %s; want an error for the field from", r)
 	}
 
 	e := env.Write(meshtest.Event("orders"))[0].Row
@@ -168,7 +168,7 @@ func TestCommandsThatFailedAgainStayListed(t *testing.T) {
 	later := serve(t, env)
 	items := as[client.FailedAgainPage](later, later.token, "GET", "/jobs/"+job.Id+"/failed-again", "", 200).Items
 	if len(items) != 1 || items[0].CommandId != ids["bad"] || items[0].Status != command.StatusSkipped {
-		t.Errorf("failed again: %+v", items)
+		t.Errorf("failed again: got %+v; want only the skipped command %s", items, ids["bad"])
 	}
 }
 
@@ -180,6 +180,6 @@ func TestTraceFindsScheduledEventsByAnyTraceID(t *testing.T) {
 	e.TraceID, e.NotBefore = "checkout-17", time.Now().Add(time.Hour)
 	id := env.Write(e)[0].Row.ID
 	if items := as[client.Trace](s, s.token, "GET", "/trace/checkout-17", "", 200).Items; len(items) != 1 || items[0].EventId != id {
-		t.Errorf("trace %+v", items)
+		t.Errorf("got trace %+v; want one item, for event %s", items, id)
 	}
 }

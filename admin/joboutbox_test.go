@@ -90,14 +90,14 @@ func TestJobRunsOnlyAtItsOutbox(t *testing.T) {
 	for _, key := range []string{"jobs", "batches"} {
 		var list []jobs.QueueEntry
 		if _, _, err := shop.Jobs.Get(t.Context(), key, &list); err != nil || len(list) > 0 {
-			t.Errorf("released servers find %+v under %s, %v", list, key, err)
+			t.Errorf("released servers find %+v under %s, %v; want an empty list", list, key, err)
 		}
 	}
 	billing.work()
 	billing.expect(waiting[0], "")
 	billing.expect(behind, client.JobResultRefused)
 	if j := billing.job(behind); j.State != client.JobStateSucceeded || j.Outbox == billing.job(waiting[0]).Outbox {
-		t.Errorf("job %+v", j)
+		t.Errorf("got job %+v; want a succeeded job of the other outbox", j)
 	}
 	shop.relayed("orders") // gives the outbox its source id
 	shop.work()
@@ -170,17 +170,17 @@ func TestJobWithoutAnAdminServerIsFoundAndCanBeCancelled(t *testing.T) {
 		return list
 	}
 	if list := stalled(); len(list) > 0 {
-		t.Errorf("a new job is stalled: %+v", list)
+		t.Errorf("a new job is stalled: got %+v; want no stalled jobs", list)
 	}
 	doc, revision, err := gone.Jobs.Load(ctx, id)
 	if doc.Holder, doc.UpdatedAt = "killed", doc.UpdatedAt.Add(-time.Hour); err == nil {
 		_, err = gone.Jobs.Put(ctx, jobs.Key(id), doc, revision, 0)
 	}
 	if list := stalled(); err != nil || len(list) != 1 || list[0].ID != id || list[0].OutboxName != doc.OutboxName || list[0].Held {
-		t.Errorf("stalled are %+v, %v", list, err)
+		t.Errorf("stalled are %+v, %v; want only job %s, with its outbox's name and not held", list, err, id)
 	}
 	if doc, err := other.Jobs.Cancel(ctx, id); err != nil || !doc.Finished() || len(stalled()) > 0 {
-		t.Errorf("cancelled: %+v, %v", doc, err)
+		t.Errorf("cancelled: got %+v, %v; want a finished job and no stalled jobs", doc, err)
 	}
 }
 
@@ -197,9 +197,9 @@ func TestCancelledJobOfADeadServerIsFoundAndEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	if list, err := upkeep.StalledJobs(ctx, gone.Deps.Mesh, 30*time.Second); err != nil || len(list) != 1 {
-		t.Errorf("stalled are %+v, %v", list, err)
+		t.Errorf("stalled are %+v, %v; want one job", list, err)
 	}
 	if doc, err := gone.Jobs.Cancel(ctx, id); err != nil || !doc.Finished() {
-		t.Errorf("cancelled as doctor advises: %+v, %v", doc, err)
+		t.Errorf("cancelled as doctor advises: got %+v, %v; want a finished job", doc, err)
 	}
 }

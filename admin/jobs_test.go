@@ -172,7 +172,7 @@ func TestJobOfAKilledProcessGoesOn(t *testing.T) {
 	chosen := failed(t, env, "orders", n)
 	job := replayEvents(t, s, api.EventReplayBatch{Filter: &api.EventFilter{Consumer: "orders"}, PerSecond: 800, Reason: "it is back"})
 	if job.Total != n || job.Replayed != 0 || job.State != api.JobStateRunning {
-		t.Fatalf("job %+v", job)
+		t.Fatalf("got job %+v; want Total %v, Replayed 0, State %v", job, n, api.JobStateRunning)
 	}
 	late := failed(t, env, "orders", 20)
 
@@ -194,7 +194,7 @@ func TestJobOfAKilledProcessGoesOn(t *testing.T) {
 	env.Run("jobs", s.Jobs.Run)
 	env.Run("other jobs", other.Jobs.Run)
 	if got := awaitJob(t, other, job.Id); got.State != api.JobStateSucceeded || got.Done != n || got.Replayed != n || got.RefusedCount != 0 || got.Reason != "it is back" {
-		t.Errorf("job %+v", got)
+		t.Errorf("got job %+v; want State %v, Done %v, Replayed %v, RefusedCount 0, Reason \"it is back\"", got, api.JobStateSucceeded, n, n)
 	}
 	env.AwaitCount(outbox.StatusDispatched, n)
 	for _, id := range chosen {
@@ -232,14 +232,14 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p := r.(api.ReplayEvents200JSONResponse); p.Count != 5 || len(p.Refused) != 3 || p.Refused[0].Id != done || p.Refused[0].Status != outbox.StatusDispatched {
-		t.Errorf("dry run %+v", p)
+		t.Errorf("got dry run %+v; want Count 5, 3 Refused, Refused[0].Id %v, Refused[0].Status %v", p, done, outbox.StatusDispatched)
 	}
 	if n := env.Count(outbox.StatusFailed); n != 5 {
 		t.Errorf("%d failed after the dry run", n)
 	}
 	r, err = s.ReplayEvents(t.Context(), api.ReplayEventsRequestObject{Body: &api.EventReplayBatch{DryRun: true, Filter: &api.EventFilter{Status: "failed"}}})
 	if p := r.(api.ReplayEvents200JSONResponse); err != nil || p.Count != 5 || len(p.Refused) != 0 {
-		t.Errorf("dry run %+v, %v", p, err)
+		t.Errorf("got dry run %+v, %v; want Count 5, 0 Refused", p, err)
 	}
 	batch.DryRun = false
 	job := replayEvents(t, s, batch)
@@ -249,13 +249,13 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 	env.Run("jobs", s.Jobs.Run)
 	got := awaitJob(t, s, job.Id)
 	if got.State != api.JobStateSucceeded || got.Total != 8 || got.Done != 8 || got.Replayed != 4 || got.RefusedCount != 4 || len(got.Refused) != 4 {
-		t.Fatalf("job %+v", got)
+		t.Fatalf("got job %+v; want State %v, Total 8, Done 8, Replayed 4, RefusedCount 4, 4 Refused", got, api.JobStateSucceeded)
 	}
 	why := map[string]string{}
 	for _, f := range got.Refused {
 		why[f.Id] = f.Code + " " + f.Status
 		if f.Detail == "" || strings.Contains(f.Detail, "$id") {
-			t.Errorf("refusal %+v", f)
+			t.Errorf("got refusal %+v; want non-empty Detail, Detail without \"$id\"", f)
 		}
 	}
 	for id, want := range map[string]string{done: "illegal_transition dispatched", skipped: "illegal_transition skipped", unknown: "not_found ", "no-id": "invalid_request "} {
@@ -268,7 +268,7 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 	// A filter finds the skipped one; a list of jobs shows both, the latest first.
 	second := awaitJob(t, s, replayEvents(t, s, api.EventReplayBatch{Filter: &api.EventFilter{Status: "skipped"}}).Id)
 	if second.Total != 1 || second.Replayed != 1 {
-		t.Errorf("job %+v", second)
+		t.Errorf("got job %+v; want Total 1, Replayed 1", second)
 	}
 	page := func(cursor string) api.JobPage {
 		r, err := s.ListJobs(t.Context(), api.ListJobsRequestObject{Params: api.ListJobsParams{Limit: 1, Cursor: cursor}})
@@ -280,10 +280,10 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 	first := page("")
 	rest := page(first.NextCursor)
 	if len(first.Items) != 1 || first.Items[0].Id != second.Id || len(rest.Items) != 1 || rest.Items[0].Id != job.Id || rest.NextCursor != "" {
-		t.Errorf("jobs %+v, %+v", first, rest)
+		t.Errorf("got jobs %+v, %+v; want 1 Items, Items[0].Id %v, 1 Items, Items[0].Id %v, NextCursor \"\"", first, rest, second.Id, job.Id)
 	}
 	if _, err := s.ReplayEvents(t.Context(), api.ReplayEventsRequestObject{Body: &api.EventReplayBatch{}}); problem.Of(err).Status != 422 {
-		t.Errorf("neither ids nor a filter: %v", err)
+		t.Errorf("neither ids nor a filter: got %v; want status 422", err)
 	}
 }
 
@@ -317,7 +317,7 @@ func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 	}
 	all := api.EventReplayBatch{Filter: &api.EventFilter{Consumer: "orders"}, PerSecond: 1}
 	if j, err := cancel(replayEvents(t, s, all).Id); err != nil || j.State != api.JobStateCancelled || j.FinishedAt.IsZero() || j.Done != 0 {
-		t.Errorf("a job that waits: %+v, %v", j, err)
+		t.Errorf("a job that waits: got %+v, %v; want a finished, cancelled job with Done 0", j, err)
 	}
 	// The job does not sleep: it is asked until when it would.
 	began := time.Now()
@@ -335,25 +335,25 @@ func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 	job := replayEvents(t, s, all)
 	<-halted
 	if j, err := cancel(job.Id); err != nil || j.State != api.JobStateCancelled {
-		t.Errorf("%+v, %v", j, err)
+		t.Errorf("got %+v, %v; want State %v", j, err, api.JobStateCancelled)
 	}
 	awaitHeartbeat(t, s.Jobs.runner, job.Id)
 	close(halt)
 	got := awaitJob(t, s, job.Id)
 	if got.State != api.JobStateCancelled || got.Done != 39 || got.Replayed != got.Done {
-		t.Errorf("job %+v", got)
+		t.Errorf("got job %+v; want State %v, Done 39, Replayed %v", got, api.JobStateCancelled, got.Done)
 	}
 	if rest := env.Count(outbox.StatusFailed); rest != 60-got.Done {
-		t.Errorf("%d are left, %d were done", rest, got.Done)
+		t.Errorf("%d are left, %d were done; want 60 in all", rest, got.Done)
 	}
 	if d := time.Duration(longest.Load()); d < 38*time.Second {
 		t.Errorf("39 events at 1 per second had waited for %s", d)
 	}
 	if _, err := cancel(job.Id); problem.Of(err).Status != 409 || problem.Of(err).CurrentStatus != "cancelled" {
-		t.Errorf("cancelled twice: %v", err)
+		t.Errorf("cancelled twice: got %v; want status 409 with the current status cancelled", err)
 	}
 	if _, err := cancel(uuid.NewString()); problem.Of(err).Status != 404 {
-		t.Errorf("an unknown job: %v", err)
+		t.Errorf("an unknown job: got %v; want status 404", err)
 	}
 }
 
@@ -380,7 +380,7 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 	begun := replayEvents(t, s, api.EventReplayBatch{Ids: asked, PerSecond: 1})
 	<-halted
 	if doc, err := s.Jobs.runner.Pause(t.Context(), begun.Id, true); err != nil || s.bulk().JobOf(doc).State != jobs.StatePaused {
-		t.Errorf("%+v, %v", doc, err)
+		t.Errorf("got %+v, %v; want a paused job", doc, err)
 	}
 	awaitHeartbeat(t, s.Jobs.runner, begun.Id)
 	close(halt)
@@ -391,7 +391,7 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 	stop()
 	var chunk jobs.Chunk
 	if _, _, err := s.Jobs.runner.Get(t.Context(), jobs.ChunkKey(jobs.Key(begun.Id), 0), &chunk); err != nil || chunk.Done < 9 || chunk.Done > 10 || chunk.Done+len(chunk.Targets) != 30 {
-		t.Fatalf("%d are done and %d left, %v", chunk.Done, len(chunk.Targets), err)
+		t.Fatalf("%d are done and %d left, %v; want 9 or 10 done, and 30 in all", chunk.Done, len(chunk.Targets), err)
 	}
 	for i, left := range chunk.Targets {
 		if left.ID != chosen[chunk.Done+i] {
@@ -405,7 +405,7 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := awaitJob(t, other, begun.Id); got.Total != 30 || got.Done != 30 || got.Replayed != 30 || got.RefusedCount != 0 {
-		t.Errorf("job %+v", got)
+		t.Errorf("got job %+v; want Total 30, Done 30, Replayed 30, RefusedCount 0", got)
 	}
 	if _, err := s.Jobs.runner.Pause(t.Context(), begun.Id, true); err == nil {
 		t.Error("a job that has ended was paused")
@@ -431,11 +431,11 @@ func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 		}
 	}
 	if _, err := s.Jobs.runner.Pause(t.Context(), id, true); err == nil || problem.Of(err).Status != 409 {
-		t.Errorf("it is paused: %v", err)
+		t.Errorf("it is paused: got %v; want status 409", err)
 	}
 	env.Run("jobs", s.Jobs.Run)
 	if got := awaitJob(t, s, id); got.Replayed != 2 || got.State != api.JobStateSucceeded {
-		t.Errorf("job %+v", got)
+		t.Errorf("got job %+v; want Replayed 2, State %v", got, api.JobStateSucceeded)
 	}
 	meshtest.Await(t, "the ended job to leave the list", func() bool {
 		var list []jobs.QueueEntry
@@ -446,7 +446,7 @@ func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 	replayEvents(t, s, api.EventReplayBatch{Ids: ids})
 	var list []jobs.QueueEntry
 	if _, _, err := s.Jobs.runner.Get(t.Context(), "jobs", &list); err != nil || len(list) > 0 {
-		t.Errorf("%+v, %v", list, err)
+		t.Errorf("got %+v, %v; want an empty list of legacy jobs", list, err)
 	}
 }
 
@@ -470,11 +470,11 @@ func TestDeadLettersAndCommandsAreReplayedInBatches(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := awaitJob(t, s, r.(api.ReplayDeadLetters202JSONResponse).Id); got.Total != 30 || got.Replayed != 30 || got.RefusedCount != 0 {
-		t.Errorf("job %+v", got)
+		t.Errorf("got job %+v; want Total 30, Replayed 30, RefusedCount 0", got)
 	}
 	env.AwaitCount(outbox.StatusDispatched, 30)
 	if left, _, err := s.Mesh.DeadLetters(t.Context(), mesh.DeadFilter{}, 200, ""); err != nil || len(left) != 0 {
-		t.Errorf("%d dead letters are left, %v", len(left), err)
+		t.Errorf("%d dead letters are left, %v; want none", len(left), err)
 	}
 
 	stop()
@@ -499,13 +499,13 @@ func TestDeadLettersAndCommandsAreReplayedInBatches(t *testing.T) {
 	env.Run("jobs", s.Jobs.Run)
 	got := awaitJob(t, s, rc.(api.ReplayCommands202JSONResponse).Id)
 	if got.Replayed != 4 || got.RefusedCount != 2 {
-		t.Errorf("job %+v", got)
+		t.Errorf("got job %+v; want Replayed 4, RefusedCount 2", got)
 	}
 	// The same once more changes nothing: a job knows what it has done.
 	before, _, _ := s.Commands.Get(t.Context(), ids[0])
 	errs := s.Commands.ReplayMany(t.Context(), []command.Target{{ID: ids[0], Status: command.StatusFailed}}, command.Action{ID: got.Id})
 	if after, _, _ := s.Commands.Get(t.Context(), ids[0]); errs[0] != nil || before.Status != command.StatusPending || after.Epoch != before.Epoch {
-		t.Errorf("command %+v, then %+v, %v", before, after, errs)
+		t.Errorf("got command %+v, then %+v, %v; want a pending command whose epoch does not change, and no error", before, after, errs)
 	}
 }
 
@@ -526,7 +526,7 @@ func TestJobRefusesATargetThatFailsForGood(t *testing.T) {
 	env.Run("jobs", s.Jobs.Run)
 	got := awaitJob(t, s, job.Id)
 	if got.State != api.JobStateSucceeded || got.Replayed != 2 || got.RefusedCount != 1 || got.Refused[0].Id != ids[1] || got.Refused[0].Code != problem.CodeInternal {
-		t.Errorf("job %+v", got)
+		t.Errorf("got job %+v; want State %v, Replayed 2, RefusedCount 1, Refused[0].Id %v, Refused[0].Code %v", got, api.JobStateSucceeded, ids[1], problem.CodeInternal)
 	}
 }
 
@@ -548,10 +548,10 @@ func TestSetOfAJobThatIsNotMadeIsForgotten(t *testing.T) {
 	}
 	left := 0
 	if err := s.Jobs.runner.Bucket.All(t.Context(), "job.>", func(string, []byte, uint64) { left++ }); err != nil || left > 0 {
-		t.Errorf("%d entries are left, %v", left, err)
+		t.Errorf("%d entries are left, %v; want none", left, err)
 	}
 	if jobs, err := s.Jobs.runner.List(t.Context()); err != nil || len(jobs) > 0 {
-		t.Errorf("%+v, %v", jobs, err)
+		t.Errorf("got %+v, %v; want no jobs", jobs, err)
 	}
 }
 
@@ -574,7 +574,7 @@ func TestRefusalOfTheMomentIsNotKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		if earlier, _, _, err := r.Begin(t.Context(), bucket.OutboxID{}, "token", key, "print"); err != nil || (earlier != nil) != c.kept {
-			t.Errorf("%d %s: %+v, %v", c.status, c.code, earlier, err)
+			t.Errorf("%d %s: got %+v, %v; want a stored response: %v", c.status, c.code, earlier, err, c.kept)
 		}
 	}
 }
@@ -593,7 +593,7 @@ func TestDecisionThatLostIsRefusedWhateverItMatches(t *testing.T) {
 	}
 	for ifMatch, want := range map[string]int{"*": 409, "": 409, handler.ETag(fmt.Sprint(e.Revision)): 409} {
 		if _, _, err := s.ops().DecideCommand(t.Context(), e.Command.ID, ifMatch, command.Action{}, lost); err == nil || problem.Of(err).Status != want {
-			t.Errorf("If-Match %q: %v", ifMatch, err)
+			t.Errorf("If-Match %q: got %v; want status %d", ifMatch, err, want)
 		}
 	}
 }
@@ -615,7 +615,7 @@ func TestSetOfAJobIsFixedWhenItIsAskedFor(t *testing.T) {
 	env.AwaitStatus(chosen[0], outbox.StatusDispatched)
 	env.Run("jobs", s.Jobs.Run)
 	if got := awaitJob(t, s, job.Id); got.Total != 5 || got.Done != 5 || got.Replayed != 4 || got.RefusedCount != 1 || got.Refused[0].Id != chosen[0] {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v; want Total 5, Done 5, Replayed 4, RefusedCount 1, Refused[0].Id %v", got, chosen[0])
 	}
 	env.AwaitCount(outbox.StatusDispatched, 5)
 	for _, id := range later {

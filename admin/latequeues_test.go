@@ -34,6 +34,6 @@ func TestOverviewNamesALateWebhookQueue(t *testing.T) {
 		return late.EndpointId == e.Id
 	})
 	if o.State != "attention" || late.Count != 3 || !late.Since.Equal(since) || !strings.Contains(late.Text, "acme is behind") {
-		t.Errorf("state %s, cause %+v", o.State, late)
+		t.Errorf("state %s, cause %+v; want state attention, and 3 events since %s with the text \"acme is behind\"", o.State, late, since)
 	}
 }

@@ -35,7 +35,7 @@ func TestStrangersLeaveRoomForOthers(t *testing.T) {
 			for ctx.Err() == nil {
 				r := s.raw("POST", base+"/events/x/skip", "", []string{"Authorization: Bearer mesh_abcdefghij_ABCDEFGHIJKLMNOPQRSTUVWXYZ"})
 				if r.status != 401 && r.status != 429 {
-					t.Errorf("a stranger is answered %s", r)
+					t.Errorf("a stranger is answered %s; want 401 or 429", r)
 				}
 			}
 		})

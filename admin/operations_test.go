@@ -58,7 +58,7 @@ func (d *desk) ask(method, path, body string, headers ...string) (status int, ta
 func decode[T any](t *testing.T, data []byte) (v T) {
 	t.Helper()
 	if err := json.Unmarshal(data, &v); err != nil {
-		t.Fatalf("%s: %v", data, err)
+		t.Fatalf("%s: got %v; want valid JSON for a %T", data, err, v)
 	}
 	return v
 }
@@ -67,7 +67,7 @@ func (d *desk) event(id string) (client.EventDetail, string) {
 	d.t.Helper()
 	status, tag, body := d.ask("GET", base+"/events/"+id, "")
 	if status != 200 {
-		d.t.Fatalf("event: %d %s", status, body)
+		d.t.Fatalf("event: got %d %s; want status 200", status, body)
 	}
 	return decode[client.EventDetail](d.t, body), tag
 }
@@ -144,7 +144,7 @@ func TestActionsFollowTheStateTable(t *testing.T) {
 		"skipped": func() string {
 			id := env.Write(about("nobody", "O-1"))[0].Row.ID
 			if status, _, body := d.ask("POST", base+"/events/"+id+"/skip", `{"reason":"not needed"}`); status != 200 {
-				t.Fatalf("skip: %d %s", status, body)
+				t.Fatalf("skip: got %d %s; want status 200", status, body)
 			}
 			return id
 		},
@@ -158,23 +158,23 @@ func TestActionsFollowTheStateTable(t *testing.T) {
 			status, tag, body := d.ask("POST", base+"/events/"+id+"/"+action, `{"reason":"by the table"}`)
 			if strings.Contains(from, state) {
 				if status != 200 || tag == "" {
-					t.Errorf("%s of a %s event: %d %s", action, state, status, body)
+					t.Errorf("%s of a %s event: got %d %s; want status 200 and an ETag", action, state, status, body)
 				}
 				row, _ := env.Row(id)
 				if want := map[string]string{"skip": "skipped", "dispatch": "dispatched"}[action]; want != "" && row.Status != want {
-					t.Errorf("%s of a %s event made it %s", action, state, row.Status)
+					t.Errorf("%s of a %s event made it %s; want %s", action, state, row.Status, want)
 				}
 				if row.RetryCount != 1 && (action == "fail" && state != "failed" || action != "fail" && state == "failed" && action != "replay") {
-					t.Errorf("%s of a %s event: retryCount %d", action, state, row.RetryCount)
+					t.Errorf("%s of a %s event: retryCount %d; want 1", action, state, row.RetryCount)
 				}
 				continue
 			}
 			p := decode[client.Problem](t, body)
 			if status != 409 || p.Code != "illegal_transition" || p.CurrentStatus != state {
-				t.Errorf("%s of a %s event: %d %s", action, state, status, body)
+				t.Errorf("%s of a %s event: got %d %s; want status 409, Code \"illegal_transition\", CurrentStatus %v", action, state, status, body, state)
 			}
 			if row, _ := env.Row(id); row.Status != state {
-				t.Errorf("a refused %s made a %s event %s", action, state, row.Status)
+				t.Errorf("a refused %s made a %s event %s; want Status %v", action, state, row.Status, state)
 			}
 		}
 	}
@@ -211,7 +211,7 @@ func hundred(d *desk, path string) (won, refused int) {
 			json.Unmarshal(body, &p)
 			results <- fmt.Sprintf("%d %s", status, p.Code)
 			if status == 409 && p.CurrentStatus == "" {
-				d.t.Errorf("a refusal without the state: %s", body)
+				d.t.Errorf("a refusal without the state: got %s; want currentStatus to be set", body)
 			}
 		}()
 	}
@@ -222,7 +222,7 @@ func hundred(d *desk, path string) (won, refused int) {
 		case "409 illegal_transition":
 			refused++
 		default:
-			d.t.Errorf("answer %s", r)
+			d.t.Errorf("got answer %s; want a success or a 409", r)
 		}
 	}
 	return won, refused
@@ -271,14 +271,14 @@ func TestDecisionAgainstAFinishingHandlerHasOneWinner(t *testing.T) {
 			}
 		case 409:
 			if p := decode[client.Problem](t, body); p.CurrentStatus != outbox.StatusDispatched {
-				t.Errorf("%s lost: %s", action, body)
+				t.Errorf("%s lost: got %s; want CurrentStatus %v", action, body, outbox.StatusDispatched)
 			}
 			env.AwaitStatus(id, outbox.StatusDispatched)
 			if rec, _, err := m.Record(t.Context(), "orders", id); err != nil || rec != nil && rec.Status != mesh.RecordDispatched {
 				t.Errorf("%s lost, and the record is %+v, %v", action, rec, err)
 			}
 		default:
-			t.Errorf("%s: %d %s", action, status, body)
+			t.Errorf("%s: got %d %s; want 200 or 409", action, status, body)
 		}
 	}
 }
@@ -306,7 +306,7 @@ func TestIfMatchRefusesWhatHasChanged(t *testing.T) {
 		t.Errorf("skip at an old version: %d %s", status, body)
 	}
 	if row, _ := env.Row(id); row.Status != outbox.StatusFailed {
-		t.Errorf("it is %s", row.Status)
+		t.Errorf("it is %s; want Status %v", row.Status, outbox.StatusFailed)
 	}
 }
 
@@ -327,7 +327,7 @@ func TestTraceTellsAWholeLifeInOrder(t *testing.T) {
 	})
 	w.mended.Store(true)
 	if status, _, body := d.ask("POST", base+"/events/"+id+"/replay", `{"reason":"it is back"}`); status != 200 {
-		t.Fatalf("replay: %d %s", status, body)
+		t.Fatalf("replay: got %d %s; want status 200", status, body)
 	}
 	env.AwaitStatus(id, outbox.StatusDispatched)
 	for _, key := range []string{id, "shop:order:create:7", "trace-of-7", "down"} {
@@ -357,7 +357,7 @@ func TestTraceTellsAWholeLifeInOrder(t *testing.T) {
 	}
 	status, _, body := d.ask("GET", base+"/trace/unknown", "")
 	if p := decode[client.Problem](t, body); status != 404 || p.Code != "not_found" {
-		t.Errorf("an unknown id: %d %s", status, body)
+		t.Errorf("an unknown id: got %d %s; want status 404, Code \"not_found\"", status, body)
 	}
 }
 
@@ -382,7 +382,7 @@ func TestDeadLetterIsReplayedOnceToItsSubscription(t *testing.T) {
 	letters := func() map[string]int64 {
 		status, _, body := d.ask("GET", base+"/dead-letters", "")
 		if status != 200 {
-			t.Fatalf("list: %d %s", status, body)
+			t.Fatalf("list: got %d %s; want status 200", status, body)
 		}
 		found := map[string]int64{}
 		for _, l := range decode[client.DeadLetterPage](t, body).Items {
@@ -409,13 +409,13 @@ func TestDeadLetterIsReplayedOnceToItsSubscription(t *testing.T) {
 					won.Add(1)
 				case 404, 409:
 				default:
-					t.Errorf("replay: %d %s", status, body)
+					t.Errorf("replay: got %d %s; want one success, and a refusal for the other requests", status, body)
 				}
 			})
 		}
 		wg.Wait()
 		if won.Load() != 1 {
-			t.Errorf("%s: %d replays won", subscription, won.Load())
+			t.Errorf("%s: got %d replays won; want 1", subscription, won.Load())
 		}
 		if status, _, _ := d.ask("GET", path, ""); status != 404 {
 			t.Errorf("%s: the dead letter is still there: %d", subscription, status)
@@ -427,7 +427,7 @@ func TestDeadLetterIsReplayedOnceToItsSubscription(t *testing.T) {
 		return len(detail.Records) == 1 && detail.Records[0].Status == mesh.RecordDispatched
 	})
 	if owner.count(owned) != 2 || tap.count(tapped) != 2 || owner.count(tapped) != 1 {
-		t.Errorf("runs: owner %d and %d, tap %d", owner.count(owned), owner.count(tapped), tap.count(tapped))
+		t.Errorf("runs: owner %d and %d, tap %d; want 2, 1 and 2", owner.count(owned), owner.count(tapped), tap.count(tapped))
 	}
 }
 
@@ -439,26 +439,26 @@ func TestEnqueueKeepsBytesAndKnowsWhatExists(t *testing.T) {
 	status, tag, body := d.ask("POST", base+"/events", `{"consumer":"nobody","eventType":"a.b","aggregateType":"x","aggregateId":"1","idempotencyKey":"k:1","maxRetries":0,"headers":{"x-shop":"7"},"payload":`+raw+`}`)
 	made := decode[client.EventEnqueued](t, body)
 	if status != 201 || tag == "" || made.Existing || made.Record.Status != "pending" || made.Record.Headers["x-shop"] != "7" {
-		t.Fatalf("enqueue: %d %s", status, body)
+		t.Fatalf("enqueue: got %d %s; want status 201, an ETag, and a new pending event with its header", status, body)
 	}
 	if row, _ := env.Row(made.Record.Id); string(row.Payload) != raw || row.MaxRetries != mesh.NoRetries {
-		t.Errorf("row %+v", row)
+		t.Errorf("got row %+v; want Payload %v, MaxRetries %v", row, raw, mesh.NoRetries)
 	}
 	if status, _, body := d.ask("GET", base+"/events/"+made.Record.Id, ""); status != 200 || !strings.Contains(string(body), raw) {
-		t.Errorf("detail: %d %s", status, body)
+		t.Errorf("detail: got %d %s; want status 200 and the payload %s", status, body, raw)
 	}
 	status, tag, body = d.ask("POST", base+"/events", `{"consumer":"nobody","eventType":"a.b","aggregateType":"x","aggregateId":"1","idempotencyKey":"k:1","payload":{}}`)
 	if again := decode[client.EventEnqueued](t, body); status != 200 || !again.Existing || !again.Differs || again.Record.Id != made.Record.Id || tag == "" {
-		t.Errorf("enqueue again: %d %s", status, body)
+		t.Errorf("enqueue again: got %d %s; want status 200, an ETag, and the first event with existing and differs set", status, body)
 	}
 	bytes := []byte{0, 1, 0xff, '"'}
 	status, _, body = d.ask("POST", base+"/events", `{"consumer":"nobody","eventType":"a.b","aggregateType":"x","aggregateId":"1","contentType":"application/octet-stream","payloadBase64":"`+base64.StdEncoding.EncodeToString(bytes)+`"}`)
 	binary := decode[client.EventEnqueued](t, body)
 	if status != 201 || binary.Record.PayloadBase64 != base64.StdEncoding.EncodeToString(bytes) {
-		t.Fatalf("binary: %d %s", status, body)
+		t.Fatalf("binary: got %d %s; want status 201 and the same bytes in payloadBase64", status, body)
 	}
 	if row, _ := env.Row(binary.Record.Id); string(row.Payload) != string(bytes) {
-		t.Errorf("payload %x", row.Payload)
+		t.Errorf("got payload %x; want %x", row.Payload, bytes)
 	}
 }
 
@@ -482,7 +482,7 @@ func TestSummaryCountsWhatFailedAtOwnersOrWasSkipped(t *testing.T) {
 	})
 	id := env.Write(about("nobody", "O-1"))[0].Row.ID
 	if status, _, body := d.ask("POST", base+"/events/"+id+"/skip", `{}`); status != 200 {
-		t.Fatalf("skip: %d %s", status, body)
+		t.Fatalf("skip: got %d %s; want status 200", status, body)
 	}
 	meshtest.Await(t, "the summary", func() bool {
 		status, _, body := d.ask("GET", base+"/events/failure-summary", "")
@@ -522,7 +522,7 @@ func TestSubscriptionsShowWhatWaitsAndArePaused(t *testing.T) {
 	until := time.Now().Add(time.Hour).UTC().Truncate(time.Second)
 	status, _, body := d.ask("POST", path+"/pause", fmt.Sprintf(`{"until":%q}`, until.Format(time.RFC3339)))
 	if s := decode[client.Subscription](t, body); status != 200 || !s.Paused || !s.PausedUntil.Equal(until) {
-		t.Errorf("pause: %d %s", status, body)
+		t.Errorf("pause: got %d %s; want status 200, paused until %s", status, body, until)
 	}
 	env.Write(about("orders", "O-2"))
 	meshtest.Await(t, "an event that is held", func() bool {
@@ -532,7 +532,7 @@ func TestSubscriptionsShowWhatWaitsAndArePaused(t *testing.T) {
 	})
 	status, _, body = d.ask("POST", path+"/resume", `{}`)
 	if s := decode[client.Subscription](t, body); status != 200 || s.Paused {
-		t.Errorf("resume: %d %s", status, body)
+		t.Errorf("resume: got %d %s; want status 200, Paused false", status, body)
 	}
 	meshtest.Await(t, "both to have been delivered", func() bool {
 		_, _, body := d.ask("GET", path, "")
@@ -541,6 +541,6 @@ func TestSubscriptionsShowWhatWaitsAndArePaused(t *testing.T) {
 	})
 	status, _, body = d.ask("GET", base+"/relays", "")
 	if list := decode[client.RelayList](t, body).Items; status != 200 || len(list) != 1 || list[0].LeaseHolder == "" || list[0].Source == "" {
-		t.Errorf("relays: %d %s", status, body)
+		t.Errorf("relays: got %d %s; want status 200 and one relay with a lease holder and a source", status, body)
 	}
 }

@@ -91,20 +91,20 @@ func TestLoginsWhileNATSIsDown(t *testing.T) {
 	s = s.restarted()
 	for name, token := range map[string]string{"revoked": leaked, "wrong secret": ann[:len(ann)-26] + strings.Repeat("A", 26)} {
 		if r := s.logIn(token); r.status != 401 {
-			t.Errorf("%s: %s", name, r)
+			t.Errorf("%s: got %s; want status 401", name, r)
 		}
 	}
 	meshtest.Await(t, "a token that only Postgres has to log in", func() bool { return s.logIn(ann).status == 200 })
 	if d := answer[client.EventDetail](t, s.ask("GET", event, "")); d.Consumer != "orders" || len(d.Incomplete) == 0 {
-		t.Errorf("the event is %+v", d)
+		t.Errorf("the event is %+v; want an event of orders, marked incomplete", d)
 	}
 	for _, path := range []string{"/events", "/events/failure-summary", "/failure-groups", "/scheduled-events", "/sagas", "/relays", "/overview", "/charts", "/doctor", "/webhook-endpoints"} {
 		if r := s.ask("GET", base+path, ""); r.status != 200 {
-			t.Errorf("%s: %s", path, r)
+			t.Errorf("%s: got %s; want status 200", path, r)
 		}
 	}
 	if e := answer[client.WebhookEndpoint](t, s.ask("GET", base+"/webhook-endpoints/"+endpoint.Id, "")); e.Name != "acme" || e.Enabled || !e.FromCopy {
-		t.Errorf("the endpoint is %+v", e)
+		t.Errorf("the endpoint is %+v; want Name \"acme\", Enabled false, FromCopy true", e)
 	}
 	if r := s.ask("POST", event+"/skip", "{}"); !r.is(503, "unavailable") || env.Count(outbox.StatusSkipped) != 0 {
 		t.Errorf("a change without the audit log: %s", r)
@@ -121,11 +121,11 @@ func TestLoginsWhileNATSIsDown(t *testing.T) {
 			continue
 		}
 		if actors = append(actors, e.Actor); !e.Late || e.At.After(back) {
-			t.Errorf("the audit log has %+v", e)
+			t.Errorf("the audit log has %+v; want a late entry from before NATS came back", e)
 		}
 	}
 	if !slices.Equal(actors, []string{"ann", "uncopied"}) {
-		t.Errorf("logged in: %q", actors)
+		t.Errorf("logged in: got %q; want ann and uncopied", actors)
 	}
 	meshtest.Await(t, "the revocation to reach NATS", func() bool {
 		tokens, _ := s.admin.Service.Tokens.List(t.Context())
@@ -160,20 +160,20 @@ func TestReadsWhileNATSHangs(t *testing.T) {
 
 	await("NATS to be slow", func(nats client.ServerState) bool { return nats.Slow })
 	if nats := o.Servers[1]; !nats.Answers || o.State == "away" || nats.AsOf.IsZero() || !nats.AsOf.Before(o.AsOf) || o.Subscriptions.Total != 1 {
-		t.Errorf("the overview is %+v", o)
+		t.Errorf("the overview is %+v; want NATS reachable with older data, a state other than away, and one subscription", o)
 	}
 	if r := s.logIn(s.token); r.status != 200 {
-		t.Error(r)
+		t.Errorf("got %v; want status 200", r)
 	}
 	event := s.ask("GET", base+"/events/"+id, "")
 	if d := answer[client.EventDetail](t, event); len(d.Attempts) != 1 || len(d.Incomplete) == 0 {
-		t.Errorf("the event is %+v", d)
+		t.Errorf("the event is %+v; want one attempt, marked incomplete", d)
 	}
 	if tag := event.header.Get("ETag"); tag != "" {
 		t.Errorf("got the ETag %s without the failure record, want none", tag)
 	}
 	if trace := answer[client.Trace](t, s.ask("GET", base+"/trace/"+id, "")); len(trace.Incomplete) == 0 || slices.Contains(trace.Incomplete, "sagas") {
-		t.Errorf("the trace lacks %q", trace.Incomplete)
+		t.Errorf("the trace lacks %q; want some missing parts, but not the sagas", trace.Incomplete)
 	}
 	await("NATS to be down", func(nats client.ServerState) bool { return !nats.Answers && !nats.Slow })
 
@@ -183,7 +183,7 @@ func TestReadsWhileNATSHangs(t *testing.T) {
 	await("NATS to be back", func(nats client.ServerState) bool { return nats.Answers && !nats.Slow })
 	meshtest.Await(t, "the held entry to be moved", func() bool { return s.sql(`select from mesh.admin_backup where bucket = 'MESH_AUDIT'`) == 0 })
 	if entries := s.audit("?outcome=ok").Items; len(entries) != 1 {
-		t.Errorf("one login left %+v", entries)
+		t.Errorf("one login left %+v; want one entry", entries)
 	}
 }
 
@@ -193,13 +193,13 @@ func TestLateLoginHidesNoActionFromATrace(t *testing.T) {
 	s := serve(t, meshtest.New(t))
 	id := s.env.Write(meshtest.Event("orders"))[0].Row.ID
 	if r := s.ask("POST", base+"/events/"+id+"/skip", "{}"); r.status != 200 {
-		t.Fatal(r)
+		t.Fatalf("got %v; want status 200", r)
 	}
 	late := client.AuditEntry{At: time.Now().Add(-time.Hour), Actor: "ann", Action: "createSession", Outcome: "ok", Late: true}
 	if err := s.admin.Service.Audit.WriteAudit(t.Context(), late); err != nil {
 		t.Fatal(err)
 	}
 	if r := s.ask("GET", base+"/trace/"+id, ""); !strings.Contains(string(r.body), "skipEvent") {
-		t.Error(r)
+		t.Errorf("got %v; want a body with \"skipEvent\"", r)
 	}
 }

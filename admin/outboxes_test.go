@@ -28,7 +28,7 @@ func TestIdempotencyKeyCountsForEachOutbox(t *testing.T) {
 		for _, s := range []*server{one, other} {
 			r := s.ask("POST", base+"/events", event, "Idempotency-Key: deploy-7")
 			if r.status != 201 || r.header.Get("Idempotency-Replayed") != replayed || s.env.Count("pending") != 1 {
-				t.Fatalf("%s, replayed %q, %d rows", r, r.header.Get("Idempotency-Replayed"), s.env.Count("pending"))
+				t.Fatalf("%s, replayed %q, %d rows; want status 201, replayed %q, 1 row", r, r.header.Get("Idempotency-Replayed"), s.env.Count("pending"), replayed)
 			}
 		}
 	}
@@ -51,7 +51,7 @@ func TestPreviewBelongsToItsOutbox(t *testing.T) {
 	one.env.Write(meshtest.Event("mail"))
 	var p client.BatchPreview
 	if err := json.Unmarshal(one.ask("POST", path, dryRun).body, &p); err != nil || p.Total != 1 {
-		t.Fatalf("%+v, %v", p, err)
+		t.Fatalf("got %+v, %v; want Total 1", p, err)
 	}
 	start := fmt.Sprintf(`{"preview":%q}`, p.Preview)
 	if r := other.ask("POST", path, start); r.status != 422 || !r.names("preview") {

@@ -32,7 +32,7 @@ func TestOverviewNamesADueEventWhoseKeyIsTaken(t *testing.T) {
 	var c client.Cause
 	meshtest.Await(t, "the cause", func() bool { c = named(); return c.NeedsPerson })
 	if c.ErrorCode != "scheduled_key_taken" || c.Count != 1 || !c.Since.Equal(due.NotBefore) || !strings.Contains(c.Text, holder+" (order.created for billing)") {
-		t.Errorf("the cause is %+v", c)
+		t.Errorf("the cause is %+v; want scheduled_key_taken for one event since %s, naming %s", c, due.NotBefore, holder)
 	}
 	if err := outbox.Cancel(t.Context(), env.Pool, id); err != nil {
 		t.Fatal(err)

@@ -64,6 +64,6 @@ func TestExampleThatIsNotUTF8LeavesResponsesValid(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := s.ask("GET", base+"/webhook-event-types", ""); !utf8.Valid(r.body) || !strings.Contains(string(r.body), "Ren\ufffd") {
-		t.Errorf("%q", r)
+		t.Errorf("got %q; want valid UTF-8 with a replacement character", r)
 	}
 }

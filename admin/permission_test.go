@@ -47,7 +47,7 @@ func TestPermissionsForEventsReachNoCommands(t *testing.T) {
 	denied := func(method, path, body, needs string) {
 		t.Helper()
 		if r := s.ask(method, base+path, body, auth); !r.is(403, "permission_denied") || !strings.Contains(r.problem.Detail, needs) {
-			t.Errorf("%s %s: %s", method, path, r)
+			t.Errorf("%s %s: got %s; want 403 permission_denied, naming %s", method, path, r, needs)
 		}
 	}
 	const commands = "outbox:compensation-command:"
@@ -57,10 +57,10 @@ func TestPermissionsForEventsReachNoCommands(t *testing.T) {
 	}
 	denied("POST", "/webhook-endpoints", `{"name":"mine","url":"https://example.com/in","secret":"0123456789","consumers":["jetmesh-commands"]}`, commands+"view")
 	if d := as[client.EventDetail](s, events, "GET", "/events/"+ids[0], "", 200); len(d.Payload) > 0 || d.Withheld != commands+"view" {
-		t.Errorf("event %+v", d)
+		t.Errorf("got event %+v; want the payload withheld for lack of the permission to view commands", d)
 	}
 	if r := s.ask("GET", base+"/trace/"+ids[0], "", auth); !r.is(404, "not_found") || !strings.Contains(r.problem.Detail, commands+"view") {
-		t.Errorf("trace %s", r)
+		t.Errorf("got trace %s; want 404 not_found, naming the permission to view commands", r)
 	}
 	var letter int64
 	meshtest.Await(t, "its dead letter", func() bool {
@@ -72,7 +72,7 @@ func TestPermissionsForEventsReachNoCommands(t *testing.T) {
 		return true
 	})
 	if r := s.ask("GET", fmt.Sprint(base, "/dead-letters/", letter), "", auth); r.status != 200 || strings.Contains(string(r.body), "payload") {
-		t.Errorf("dead letter %s", r)
+		t.Errorf("got dead letter %s; want status 200, a body without \"payload\"", r)
 	}
 	denied("POST", fmt.Sprint("/dead-letters/", letter, "/replay"), `{}`, commands+"replay")
 	denied("POST", fmt.Sprint("/dead-letters/", letter, "/discard"), `{}`, commands+"skip")
@@ -80,11 +80,11 @@ func TestPermissionsForEventsReachNoCommands(t *testing.T) {
 	// In bulk each is refused, and so it is said before.
 	p := as[client.BatchPreview](s, events, "POST", "/events/replay-batch", `{"dryRun":true,"filter":{"status":"failed"}}`, 200)
 	if p.Count != 0 || p.RefusedCount != 2 || p.Refused[0].Code != "permission_denied" {
-		t.Errorf("preview %+v", p)
+		t.Errorf("got preview %+v; want Count 0, RefusedCount 2, Refused[0].Code \"permission_denied\"", p)
 	}
 	job := as[client.Job](s, events, "POST", "/events/replay-batch", `{"filter":{"status":"failed"}}`, 202)
 	if j := s.awaitJob(events, job.Id, ended); j.Replayed != 0 || j.RefusedCount != 2 || j.Refused[0].Code != "permission_denied" {
-		t.Errorf("job %+v", j)
+		t.Errorf("got job %+v; want Replayed 0, RefusedCount 2, Refused[0].Code \"permission_denied\"", j)
 	}
 	both := s.newToken("both", "outbox:event:replay", commands+"replay")
 	as[client.EventDetail](s, both, "POST", "/events/"+ids[0]+"/replay", `{}`, 200)
@@ -106,10 +106,10 @@ func TestActionsShowNothingToThoseWhoMayNotView(t *testing.T) {
 		made := as[enqueued](s, s.token, "POST", of.path, body("s3cr3t"), 201)
 		r := s.ask("POST", base+of.path, body("guess"), "Authorization: Bearer "+writer)
 		if got := decode[enqueued](t, r.body); r.status != 200 || strings.Contains(string(r.body), "s3cr3t") || got.Record.Withheld != of.view || got.Record.ID != made.Record.ID {
-			t.Errorf("known by its key: %s", r)
+			t.Errorf("known by its key: got %s; want status 200, a body without \"s3cr3t\", Record.Withheld %v, Record.ID %v", r, of.view, made.Record.ID)
 		}
 		if r := s.ask("POST", base+of.path+"/"+made.Record.ID+"/skip", `{}`, "Authorization: Bearer "+writer); r.status != 200 || strings.Contains(string(r.body), "s3cr3t") {
-			t.Errorf("skipped: %s", r)
+			t.Errorf("skipped: got %s; want status 200, a body without \"s3cr3t\"", r)
 		}
 	}
 }

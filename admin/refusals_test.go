@@ -18,7 +18,7 @@ func TestRefusalsOfStrangersAreCounted(t *testing.T) {
 		var got []int
 		for _, e := range s.audit("").Items {
 			if e.Remote != "127.0.0.1" || e.Actor != "" || e.Action != "skipEvent" || e.Code != "unauthenticated" {
-				t.Errorf("%+v", e)
+				t.Errorf("got %+v; want Remote \"127.0.0.1\", Actor \"\", Action \"skipEvent\", Code \"unauthenticated\"", e)
 			}
 			got = append(got, e.Count)
 		}
@@ -28,7 +28,7 @@ func TestRefusalsOfStrangersAreCounted(t *testing.T) {
 	}
 	for range 100 {
 		if r := s.raw("POST", base+"/events/x/skip", "", nil); !r.is(401, "unauthenticated") {
-			t.Fatal(r)
+			t.Fatalf("got %v; want 401 unauthenticated", r)
 		}
 	}
 	refused(0)
@@ -45,11 +45,11 @@ func TestRefusalsOfManyAddressesAreBounded(t *testing.T) {
 	for i := range many {
 		e := client.AuditEntry{At: time.Now(), Remote: fmt.Sprintf("2001:db8::%x", i), Action: "skipEvent", Outcome: "refused", Status: 401}
 		if known, err := s.admin.NoteRefusal(t.Context(), e); err != nil || known > 1001 {
-			t.Fatalf("%d addresses, %v", known, err)
+			t.Fatalf("%d addresses, %v; want at most 1001", known, err)
 		}
 	}
 	s.admin.SummarizeRefusals(t.Context())
 	if items := s.audit("?limit=200").Items; len(items) < 100 || len(items) > 102 { // a minute may have passed
-		t.Errorf("%d entries", len(items))
+		t.Errorf("%d entries; want 100 to 102", len(items))
 	}
 }

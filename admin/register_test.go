@@ -34,6 +34,6 @@ func TestOutboxIsListedOnceWhenAdminStartsFirst(t *testing.T) {
 		return o.Relay.LeaseHolder != "" && slices.ContainsFunc(listed, func(o client.Outbox) bool { return o.Own })
 	})
 	if len(listed) != 1 {
-		t.Errorf("listed outboxes: %+v", listed)
+		t.Errorf("listed outboxes: got %+v; want one", listed)
 	}
 }

@@ -36,22 +36,22 @@ func TestReplaceEventAndTheConflictsItCauses(t *testing.T) {
 	}
 	for body, field := range map[string]string{`{"payload":1}`: "reason", `{"reason":"r"}`: "payload", `{"reason":"r","payload":{"x":{"card":"…"}}}`: "payload"} {
 		if r := s.ask("POST", path+"/replace", body); r.status != 422 || !r.names(field) {
-			t.Errorf("%s: %s", body, r)
+			t.Errorf("%s: got %s; want status 422, an error for the field %s", body, r, field)
 		}
 	}
 	r := s.ask("POST", path+"/replace", edit, seen, "Traceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01")
 	replacement := decode[client.EventDetail](t, r.body)
 	if r.status != 201 || replacement.Replaces != id || replacement.TraceId != "trace-1" || strings.Contains(string(r.body), "41111111") {
-		t.Fatal(r)
+		t.Fatalf("got %v; want status 201, Replaces %v, TraceId \"trace-1\", a body without \"41111111\"", r, id)
 	}
 	if row, _, err := outbox.Get(t.Context(), env.Pool, replacement.Id); err != nil || string(row.Payload) != `{"amount":20.50, "card":4111111111111111111}` {
-		t.Errorf("stored %s: %v", row.Payload, err)
+		t.Errorf("stored %s: got %v; want Payload {\"amount\":20.50, \"card\":4111111111111111111}", row.Payload, err)
 	}
 	if d := answer[client.EventDetail](t, s.ask("GET", path, "")); d.Status != "skipped" || d.ReplacedBy != replacement.Id || d.DuplicateOf != "" {
-		t.Errorf("the original is %+v", d)
+		t.Errorf("the original is %+v; want Status \"skipped\", ReplacedBy %v, DuplicateOf \"\"", d, replacement.Id)
 	}
 	if r := s.ask("GET", base+"/trace/trace-1", ""); r.status != 200 || strings.Contains(string(r.body), "41111111") {
-		t.Errorf("the search: %s", r)
+		t.Errorf("the search: got %s; want status 200, a body without \"41111111\"", r)
 	}
 
 	viewer := as("outbox:event:replay", "outbox:event:view")
@@ -68,6 +68,6 @@ func TestReplaceEventAndTheConflictsItCauses(t *testing.T) {
 	s.ask("POST", base+"/events/skip-batch", `{"ids":["`+other+`"],"reason":"in bulk"}`)
 	env.AwaitStatus(other, "skipped")
 	if r := s.ask("POST", base+"/events/"+other+"/skip", ""); r.problem.LastAction == nil || r.problem.LastAction.Reason != "in bulk" {
-		t.Errorf("after a job: %s", r)
+		t.Errorf("after a job: got %s; want a lastAction with the reason \"in bulk\"", r)
 	}
 }

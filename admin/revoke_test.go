@@ -52,12 +52,12 @@ func TestRevokedTokenCancelsItsJobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := awaitJob(t, s, job); got.State != api.JobStateCancelled || got.Done != 4 || got.Replayed != 4 {
-		t.Errorf("in its midst: %+v", got)
+		t.Errorf("in its midst: got %+v; want State %v, Done 4, Replayed 4", got, api.JobStateCancelled)
 	}
 	if got := awaitJob(t, s, ask(revoked, ids[4:10], 0)); got.State != api.JobStateCancelled || got.Done != 0 {
-		t.Errorf("before it began: %+v", got)
+		t.Errorf("before it began: got %+v; want State %v, Done 0", got, api.JobStateCancelled)
 	}
 	if got := awaitJob(t, s, ask(access.Actor{Name: "other", TokenID: "abcdefghij"}, ids[4:], 0)); got.State != api.JobStateSucceeded || got.Replayed != 16 {
-		t.Errorf("of another token: %+v", got)
+		t.Errorf("of another token: got %+v; want State %v, Replayed 16", got, api.JobStateSucceeded)
 	}
 }

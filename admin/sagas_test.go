@@ -34,15 +34,15 @@ func TestSagas(t *testing.T) {
 
 	viewer := "Authorization: Bearer " + s.newToken("viewer", "outbox:saga:view")
 	if r := s.ask("POST", path+"/replay", "", viewer); !r.is(403, "permission_denied") {
-		t.Errorf("without the permission: %s", r)
+		t.Errorf("without the permission: got %s; want 403 permission_denied", r)
 	}
 	if stats := shop.Pass(t.Context()); stats.Dead != 2 {
-		t.Fatalf("%+v", stats)
+		t.Fatalf("got %+v; want Dead 2", stats)
 	}
 	for query, want := range map[string]int{"": 2, "?outcome=dead": 2, "?outcome=committed": 0, "?name=refund": 1, "?traceId=" + trace: 1, "?createdTo=2001-01-01T00:00:00Z": 0} {
 		var page client.SagaPage
 		if r := s.ask("GET", sagas+query, "", viewer); r.status != 200 || json.Unmarshal(r.body, &page) != nil || len(page.Items) != want {
-			t.Errorf("%q: %s", query, r)
+			t.Errorf("%q: got %s; want status 200 and %d sagas", query, r, want)
 		}
 	}
 	meshtest.Await(t, "the overview to tell of them", func() bool {
@@ -51,7 +51,7 @@ func TestSagas(t *testing.T) {
 	})
 	for query, field := range map[string]string{"?outcome=lost": "outcome", "?limit=201": "limit", "?cursor=x": "cursor", "?status=dead": "status"} {
 		if r := s.ask("GET", sagas+query, "", viewer); r.status != 422 || !r.names(field) {
-			t.Errorf("%q: %s", query, r)
+			t.Errorf("%q: got %s; want status 422, an error for the field %s", query, r, field)
 		}
 	}
 	var first, second client.SagaPage
@@ -59,25 +59,25 @@ func TestSagas(t *testing.T) {
 	_ = json.Unmarshal(r.body, &first)
 	r = s.ask("GET", sagas+"?limit=1&cursor="+first.NextCursor, "", viewer)
 	if _ = json.Unmarshal(r.body, &second); len(first.Items) != 1 || len(second.Items) != 1 || first.Items[0].Id != other || second.Items[0].Id != id || second.NextCursor != "" {
-		t.Errorf("pages %+v, %+v", first, second)
+		t.Errorf("got pages %+v, %+v; want 1 Items, 1 Items, Items[0].Id %v, Items[0].Id %v, NextCursor \"\"", first, second, other, id)
 	}
 
 	got := s.ask("GET", path, "", viewer)
 	var d client.SagaDetail
 	if err := json.Unmarshal(got.body, &d); err != nil || d.Outcome != "dead" || d.Attempts != saga.MaxPasses || d.StepCount != 2 || len(d.Steps) != 2 || d.TraceId != trace || d.Cause == "" {
-		t.Fatalf("%s (%v)", got, err)
+		t.Fatalf("got %s (%v); want Outcome \"dead\", Attempts %v, StepCount 2, 2 Steps, TraceId %v, non-empty Cause", got, err, saga.MaxPasses, trace)
 	}
 	for i, want := range []struct {
 		code     string
 		answered bool
 	}{{"reserve-stock", true}, {"charge-card", false}} {
 		if step := d.Steps[i]; step.Step != i+1 || step.Code != want.code || step.State != "DEAD" || step.Answered != want.answered || step.Attempts < saga.MaxPasses || !strings.Contains(step.Error, "closed") {
-			t.Errorf("%+v", step)
+			t.Errorf("got %+v; want step %d, %s, to be DEAD after all passes, with its error and Answered %v", step, i+1, want.code, want.answered)
 		}
 	}
 	var told client.Trace
 	if r := s.ask("GET", base+"/trace/"+trace, ""); r.status != 200 || json.Unmarshal(r.body, &told) != nil {
-		t.Fatalf("%s", r)
+		t.Fatalf("got %s; want status 200, a JSON body", r)
 	}
 	var kinds []string
 	for _, it := range told.Items {
@@ -86,7 +86,7 @@ func TestSagas(t *testing.T) {
 		}
 	}
 	if want := "saga running|saga-step PENDING|saga-step PENDING|saga-step DEAD|saga-step DEAD|settled dead"; strings.Join(kinds, "|") != want {
-		t.Errorf("traced %v", kinds)
+		t.Errorf("traced %v; want %s", kinds, want)
 	}
 	// The event that tells of the death belongs to the saga, and to its trace.
 	if !strings.Contains(string(s.ask("GET", base+"/trace/"+id, "").body), "mesh.saga.dead") {
@@ -97,16 +97,16 @@ func TestSagas(t *testing.T) {
 	replayed := s.ask("POST", path+"/replay", `{"reason":"mended"}`, match, "Idempotency-Key: once")
 	again := s.ask("POST", path+"/replay", `{"reason":"mended"}`, match, "Idempotency-Key: once")
 	if err := json.Unmarshal(replayed.body, &d); err != nil || replayed.status != 200 || d.Outcome != "aborting" || d.Attempts != 0 || string(again.body) != string(replayed.body) {
-		t.Errorf("%s, again %s", replayed, again)
+		t.Errorf("%s, again %s; want status 200 twice with the same body, outcome aborting and 0 attempts", replayed, again)
 	}
 	for _, r := range []reply{s.ask("POST", path+"/replay", "", match), s.ask("POST", path+"/skip-step", `{"step":2}`, match)} {
 		if !r.is(412, "precondition_failed") {
-			t.Errorf("at an old version: %s", r)
+			t.Errorf("at an old version: got %s; want 412 precondition_failed", r)
 		}
 	}
 	shop.Mend()
 	if stats := shop.Pass(t.Context()); stats.Compensated != 1 {
-		t.Errorf("%+v", stats)
+		t.Errorf("got %+v; want Compensated 1", stats)
 	}
 	for _, r := range []reply{s.ask("POST", path+"/replay", ""), s.ask("POST", path+"/skip-step", `{"step":1}`)} {
 		if !r.is(409, "illegal_transition") || r.problem.CurrentStatus != "compensated" {
@@ -117,21 +117,21 @@ func TestSagas(t *testing.T) {
 	path = sagas + "/" + other
 	for body, field := range map[string]string{`{}`: "step", `{"step":0}`: "step", `{"step":"1"}`: "step", `{"step":1,"why":"x"}`: "why"} {
 		if r := s.ask("POST", path+"/skip-step", body); r.status != 422 || !r.names(field) {
-			t.Errorf("%s: %s", body, r)
+			t.Errorf("%s: got %s; want status 422, an error for the field %s", body, r, field)
 		}
 	}
 	if r := s.ask("POST", path+"/skip-step", `{"step":3}`); !r.is(404, "not_found") {
-		t.Errorf("no such step: %s", r)
+		t.Errorf("no such step: got %s; want 404 not_found", r)
 	}
 	for step, outcome := range []string{"dead", "compensated"} {
 		r := s.ask("POST", path+"/skip-step", `{"step":`+string(rune('1'+step))+`,"reason":"refunded by hand"}`)
 		if err := json.Unmarshal(r.body, &d); err != nil || r.status != 200 || string(d.Outcome) != outcome || d.Steps[step].State != "SKIPPED" || !strings.Contains(d.Steps[step].Error, "skipped by root: refunded by hand") {
-			t.Errorf("step %d: %s", step+1, r)
+			t.Errorf("step %d: got %s; want status 200, Outcome %v, Steps[step].State \"SKIPPED\", Steps[step].Error with \"skipped by root: refunded by hand\"", step+1, r, outcome)
 		}
 	}
 	for _, r := range []reply{s.ask("GET", sagas+"/x", ""), s.ask("POST", sagas+"/01a2300f-05a4-751e-8595-b00ae657b56f/replay", "")} {
 		if !r.is(404, "not_found") {
-			t.Errorf("no such saga: %s", r)
+			t.Errorf("no such saga: got %s; want 404 not_found", r)
 		}
 	}
 	seen := map[string]bool{}
@@ -160,7 +160,7 @@ func TestDeathOfASagaIsToldAndMended(t *testing.T) {
 		return nil
 	}))
 	if r := s.ask("POST", base+"/notification-rules", `{"name":"sagas","enabled":true,"source":"saga.dead","receivers":[{"kind":"subject"}]}`); r.status != 201 {
-		t.Fatal(r)
+		t.Fatalf("got %v; want status 201", r)
 	}
 	notifications := make(chan *nats.Msg, 100)
 	sub, err := env.NC.ChanSubscribe(m.Names.NotificationSubject("saga.dead"), notifications)
@@ -195,12 +195,12 @@ func TestDeathOfASagaIsToldAndMended(t *testing.T) {
 		for range deaths {
 			n := struct{ Source, BusinessID, Type, ErrorCode, TraceID string }{}
 			if err := json.Unmarshal(receive(t, "notification", notifications).Data, &n); err != nil || n.Source != "saga.dead" || n.Type != "place-order" || n.ErrorCode != "saga_dead" || n.TraceID == "" {
-				t.Errorf("%+v, %v", n, err)
+				t.Errorf("got %+v, %v; want Source \"saga.dead\", Type \"place-order\", ErrorCode \"saga_dead\", non-empty TraceID", n, err)
 			}
 			told[n.BusinessID]++
 			d := receive(t, "event", events)
 			if d.Name != "place-order" || d.Attempts != saga.MaxPasses || d.Cause == "" || len(d.Steps) != 2 || !strings.Contains(d.Steps[0].Error, "closed") {
-				t.Errorf("%+v", d)
+				t.Errorf("got %+v; want Name \"place-order\", Attempts %v, non-empty Cause, 2 Steps, Steps[0].Error with \"closed\"", d, saga.MaxPasses)
 			}
 			handled[d.ID]++
 		}
@@ -216,14 +216,14 @@ func TestDeathOfASagaIsToldAndMended(t *testing.T) {
 	state := func() (d client.SagaDetail) {
 		t.Helper()
 		if r := s.ask("GET", base+"/sagas/"+id, ""); r.status != 200 || json.Unmarshal(r.body, &d) != nil {
-			t.Fatal(r)
+			t.Fatalf("got %v; want status 200, a JSON body", r)
 		}
 		return d
 	}
 	replay := func() {
 		t.Helper()
 		if r := s.ask("POST", base+"/sagas/"+id+"/replay", ""); r.status != 200 {
-			t.Fatal(r)
+			t.Fatalf("got %v; want status 200", r)
 		}
 		shop.Pass(t.Context())
 	}
@@ -236,13 +236,13 @@ func TestDeathOfASagaIsToldAndMended(t *testing.T) {
 	// Past the last death, so that none is told of again when its dedupe window ends.
 	died := state()
 	if died.Outcome != "dead" || died.Steps[0].State != "DEAD" {
-		t.Errorf("%+v", died)
+		t.Errorf("got %+v; want Outcome \"dead\", Steps[0].State \"DEAD\"", died)
 	}
 	meshtest.Await(t, "the servers to be past the last death", func() bool { return toldUpTo().After(died.SettledAt) })
 	shop.Mend()
 	replay()
 	if d := state(); d.Outcome != "compensated" {
-		t.Errorf("mended and replayed: %+v", d)
+		t.Errorf("mended and replayed: got %+v; want Outcome \"compensated\"", d)
 	}
 	if len(notifications) > 0 || len(events) > 0 {
 		t.Errorf("%d notifications and %d events too many", len(notifications), len(events))

@@ -29,7 +29,7 @@ func TestServerAndSpecAgree(t *testing.T) {
 		}
 		// What lacks something required is answered 422 by its own operation.
 		if r := s.ask(op.method, op.example(), body); r.status == 405 || r.problem.Code == "no_such_path" || r.status == 500 {
-			t.Errorf("%s %s: %s", op.method, op.path, r)
+			t.Errorf("%s %s: got %s; want the operation to be routed and not to fail with 500", op.method, op.path, r)
 		}
 		for _, method := range []string{"PUT", "DELETE", "PATCH", "OPTIONS", "HEAD"} {
 			if slices.ContainsFunc(s.spec.operations, func(o specOperation) bool { return o.method == method && o.path == op.path }) {
@@ -40,7 +40,7 @@ func TestServerAndSpecAgree(t *testing.T) {
 				want = 401 // it is a GET
 			}
 			if r := s.raw(method, op.example(), "", nil); r.status != want {
-				t.Errorf("%s %s: %s", method, op.path, r)
+				t.Errorf("%s %s: got %s; want status %v", method, op.path, r, want)
 			}
 		}
 	}
@@ -61,7 +61,7 @@ func TestServerAndSpecAgree(t *testing.T) {
 	}
 	for _, path := range []string{"/api", "/api/v1/admin/outbox", base + "/events/", base + "/Events", base + "/events/x/y", "//" + strings.TrimPrefix(base, "/") + "/events", base + "/events/../events"} {
 		if r := s.ask("GET", path, ""); !r.is(404, "no_such_path") {
-			t.Errorf("GET %s: %s", path, r)
+			t.Errorf("GET %s: got %s; want 404 no_such_path", path, r)
 		}
 	}
 	if r := s.ask("GET", base+"/events/replay-batch", ""); !r.is(405, "method_not_allowed") || r.header.Get("Allow") != "POST" {
@@ -81,22 +81,22 @@ func TestEachOperationAsksForItsPermission(t *testing.T) {
 		tokens[p] = s.newToken(p, p)
 	}
 	if len(tokens) < 15 {
-		t.Errorf("there are only %d permissions", len(tokens))
+		t.Errorf("there are only %d permissions; want at least 15", len(tokens))
 	}
 	for _, op := range s.spec.operations {
 		// A request that is refused after the token was looked at, and does nothing.
 		body, path := "", op.example()+"?nonsense=1"
 		if r := s.raw(op.method, path, body, nil); !r.is(401, "unauthenticated") && !r.is(429, "too_many_requests") || r.status == 401 && r.header.Get("WWW-Authenticate") == "" {
-			t.Errorf("%s %s without a token: %s", op.method, op.path, r)
+			t.Errorf("%s %s without a token: got %s; want 401 with WWW-Authenticate, or 429", op.method, op.path, r)
 		}
 		for p, token := range tokens {
 			r := s.ask(op.method, path, body, "Authorization: Bearer "+token)
 			may := p == op.permission || op.permission == "any"
 			switch {
 			case may && !r.is(422, "unknown_field") && !r.is(422, "invalid_request"):
-				t.Errorf("%s %s with %s: %s", op.method, op.path, p, r)
+				t.Errorf("%s %s with %s: got %s; want 422, because the permission is enough", op.method, op.path, p, r)
 			case !may && (!r.is(403, "permission_denied") || !strings.Contains(r.problem.Detail, op.permission)):
-				t.Errorf("%s %s with %s: %s", op.method, op.path, p, r)
+				t.Errorf("%s %s with %s: got %s; want 403 permission_denied, naming %s", op.method, op.path, p, r, op.permission)
 			}
 		}
 	}
@@ -201,18 +201,18 @@ func TestBadInputIsRefusedByName(t *testing.T) {
 		}
 		name := fmt.Sprintf("%s %s %.120s %.60q", test.method, test.path, test.body, test.headers)
 		if !r.is(test.status, test.code) {
-			t.Errorf("%s: %s", name, r)
+			t.Errorf("%s: got %s; want %d %s", name, r, test.status, test.code)
 		}
 		if test.field != "" && !r.names(test.field) {
 			t.Errorf("%s: it does not name %s: %s", name, test.field, r)
 		}
 		for _, h := range []string{"X-Content-Type-Options: nosniff", "Cache-Control: no-store", "X-Frame-Options: DENY", "Referrer-Policy: no-referrer"} {
 			if name, value, _ := strings.Cut(h, ": "); r.header.Get(name) != value {
-				t.Errorf("%s: header %s is %q", test.path, name, r.header.Get(name))
+				t.Errorf("%s: header %s is %q; want %q", test.path, name, r.header.Get(name), value)
 			}
 		}
 		if !strings.Contains(r.header.Get("Content-Security-Policy"), "frame-ancestors 'none'") {
-			t.Errorf("%s: the policy is %q", test.path, r.header.Get("Content-Security-Policy"))
+			t.Errorf("%s: the policy is %q; want frame-ancestors 'none'", test.path, r.header.Get("Content-Security-Policy"))
 		}
 	}
 }
@@ -234,7 +234,7 @@ func TestHugeBodyIsRefusedByItsLength(t *testing.T) {
 	defer answer.Body.Close()
 	body, err := io.ReadAll(answer.Body)
 	if err != nil || answer.StatusCode != 413 || !strings.Contains(string(body), `"code":"body_too_large"`) || answer.Header.Get("Content-Type") != "application/problem+json" {
-		t.Errorf("%d %s, %v", answer.StatusCode, body, err)
+		t.Errorf("got %d %s, %v; want a 413 problem with the code body_too_large", answer.StatusCode, body, err)
 	}
 }
 
@@ -250,7 +250,7 @@ func TestProbesNeedNoHost(t *testing.T) {
 	fmt.Fprint(conn, "GET /livez HTTP/1.0\r\n\r\n")
 	text, err := io.ReadAll(conn)
 	if err != nil || !strings.Contains(string(text), " 200 ") || !strings.HasSuffix(string(text), "alive\n") {
-		t.Errorf("%q, %v", text, err)
+		t.Errorf("got %q, %v; want status 200 and \"alive\"", text, err)
 	}
 }
 
@@ -265,14 +265,14 @@ func TestSlowClientIsCutOff(t *testing.T) {
 	defer conn.Close()
 	fmt.Fprintf(conn, "POST %s/events HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\n{", base)
 	if r := s.ask("GET", base+"/compensation-commands", ""); r.status != 200 {
-		t.Errorf("meanwhile: %s", r)
+		t.Errorf("meanwhile: got %s; want status 200", r)
 	}
 	if err := conn.SetReadDeadline(time.Now().Add(2 * time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	text, err := io.ReadAll(bufio.NewReader(conn))
 	if err != nil || strings.Contains(string(text), " 200 ") {
-		t.Errorf("it was answered %q, %v", text, err)
+		t.Errorf("it was answered %q, %v; want the connection to be closed without a 200", text, err)
 	}
 }
 
@@ -282,18 +282,18 @@ func TestPayloadIsKeptByteForByte(t *testing.T) {
 	payload := `{ "b" : 1.50e+2,  "a":"<é&\u00e9\u2028>", "a":[ ] , "n": 123456789012345678901234567890 }`
 	r := s.ask("POST", base+"/compensation-commands", `{"consumer":"mall","commandType":"refund","aggregateType":"o","aggregateId":"1","payload":`+payload+`}`)
 	if r.status != 201 || !strings.Contains(string(r.body), `"payload":`+payload) {
-		t.Fatal(r)
+		t.Fatalf("got %v; want status 201 and the payload %s", r, payload)
 	}
 	var made struct{ Record struct{ ID string } }
 	if err := json.Unmarshal(r.body, &made); err != nil {
 		t.Fatal(err)
 	}
 	if r := s.ask("GET", base+"/compensation-commands/"+made.Record.ID, ""); !strings.Contains(string(r.body), `"payload":`+payload) {
-		t.Error(r)
+		t.Errorf("got %v; want the payload %s", r, payload)
 	}
 	cmd, _, err := s.admin.Service.Commands.Get(t.Context(), made.Record.ID)
 	if err != nil || string(cmd.Payload) != payload {
-		t.Errorf("stored is %s, %v", cmd.Payload, err)
+		t.Errorf("stored is %s, %v; want Payload %v", cmd.Payload, err, payload)
 	}
 }
 
@@ -301,13 +301,13 @@ func TestAnonymousAnswersOnLoopbackOnly(t *testing.T) {
 	t.Parallel()
 	s := serve(t, meshtest.New(t), func(c *admin.Config) { c.Anonymous = true })
 	if r := s.raw("GET", base+"/audit", "", nil); r.status != 200 {
-		t.Errorf("on loopback: %s", r)
+		t.Errorf("on loopback: got %s; want status 200", r)
 	}
 	l, err := net.Listen("tcp", "0.0.0.0:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := s.admin.Serve(t.Context(), l); err == nil || !strings.Contains(err.Error(), "loopback") {
-		t.Errorf("on all addresses: %v", err)
+		t.Errorf("on all addresses: got %v; want an error about loopback", err)
 	}
 }

@@ -55,7 +55,7 @@ func TestLimitsHoldForConcurrentRequestsToTwoServers(t *testing.T) {
 	s, token := servers[0], tenantToken(t, servers...)
 
 	if got := postAtOnce(servers, 40, token, "/webhook-endpoints", publicEndpoint); got[201] != 20 || got[422] != 20 {
-		t.Errorf("40 endpoints at once: %v", got)
+		t.Errorf("40 endpoints at once: got %v; want 20 times 201 and 20 times 422", got)
 	}
 	own := as[client.WebhookEndpointList](s, token, "GET", "/webhook-endpoints", "", 200).Items
 	as[client.WebhookEndpoint](s, token, "DELETE", "/webhook-endpoints/"+own[0].Id, "", 200)
@@ -68,7 +68,7 @@ func TestLimitsHoldForConcurrentRequestsToTwoServers(t *testing.T) {
 		as[client.NotificationRule](s, s.token, "POST", "/notification-rules", rule, 201)
 	}
 	if got := postAtOnce(servers, 20, s.token, "/notification-rules", rule); got[201] != 5 || got[422] != 15 {
-		t.Errorf("20 rules beside 95: %v", got)
+		t.Errorf("20 rules beside 95: got %v; want 5 times 201 and 15 times 422", got)
 	}
 }
 
@@ -78,12 +78,12 @@ func TestTenantDoesNotSeeAnOperatorsNameOrReason(t *testing.T) {
 	token, operator := tenantToken(t, s), s.newToken("alice", "*")
 	path := "/webhook-endpoints/" + as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints", publicEndpoint, 201).Id
 	if e := as[client.WebhookEndpoint](s, token, "POST", path+"/disable", `{"reason":"moving"}`, 200); e.EnabledReason != "moving" || e.EnabledChangedBy != "acme" || e.UpdatedBy != "acme" {
-		t.Errorf("the tenant's own change: %+v", e)
+		t.Errorf("the tenant's own change: got %+v; want EnabledReason \"moving\", EnabledChangedBy \"acme\", UpdatedBy \"acme\"", e)
 	}
 	as[client.WebhookEndpoint](s, operator, "PUT", path, publicEndpoint, 200)
 	as[client.WebhookEndpoint](s, operator, "POST", path+"/disable", `{"reason":"suspected fraud"}`, 200)
 	if e := as[client.WebhookEndpoint](s, s.token, "GET", path, "", 200); e.EnabledReason != "suspected fraud" || e.EnabledChangedBy != "alice" || e.UpdatedBy != "alice" {
-		t.Errorf("an operator sees %+v", e)
+		t.Errorf("an operator sees %+v; want EnabledReason \"suspected fraud\", EnabledChangedBy \"alice\", UpdatedBy \"alice\"", e)
 	}
 	for _, r := range [][3]string{
 		{"GET", path}, {"GET", "/webhook-endpoints"}, {"POST", path + "/disable"}, {"PUT", path, publicEndpoint},
@@ -91,7 +91,7 @@ func TestTenantDoesNotSeeAnOperatorsNameOrReason(t *testing.T) {
 	} {
 		got := s.ask(r[0], base+r[1], r[2], "Authorization: Bearer "+token)
 		if text := string(got.body); strings.Contains(text, "alice") || strings.Contains(text, "fraud") || !strings.Contains(text, `"enabledChangedBy":"operator"`) {
-			t.Errorf("%s %s: %s", r[0], r[1], got)
+			t.Errorf("%s %s: got %s; want \"operator\" instead of the operator's name and reason", r[0], r[1], got)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func TestEchoedPayloadKeepsHiddenFieldsHidden(t *testing.T) {
 			return r.status != 200 || strings.Contains(string(r.body), "rejected")
 		})
 		if r.status != 200 || strings.Contains(string(r.body), "topsecret") {
-			t.Errorf("%s: %s", path, r)
+			t.Errorf("%s: got %s; want status 200, a body without \"topsecret\"", path, r)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func TestTenantRunsOneReplayAtATime(t *testing.T) {
 	path := "/webhook-endpoints/" + as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints", publicEndpoint, 201).Id + "/replay"
 	for range 5 {
 		if got := postAtOnce(servers, 12, token, path, `{"from":"2020-01-01T00:00:00Z"}`); got[202] != 1 || got[429] != 11 {
-			t.Fatalf("12 replays at once: %v", got)
+			t.Fatalf("12 replays at once: got %v; want one 202 and 11 times 429", got)
 		}
 		running := as[client.JobPage](s, s.token, "GET", "/jobs", "", 200).Items[0]
 		as[client.Job](s, token, "POST", "/jobs/"+running.Id+"/cancel", "", 200)

@@ -32,7 +32,7 @@ func TestDeletedTokenStaysInvalidWhileNATSIsDown(t *testing.T) {
 	copied := func() bool { return s.sql(`select from mesh.admin_backup where key = $1`, "token."+id) == 1 }
 	meshtest.Await(t, "the token's copy", copied)
 	if r := s.logIn(gone); r.status != 200 {
-		t.Fatal(r)
+		t.Fatalf("got %v; want status 200", r)
 	}
 	m := s.admin.Service.Mesh
 	bucket, err := m.JetStream().KeyValue(t.Context(), m.Names.AdminBucket())
@@ -59,6 +59,6 @@ func TestLoginStoredTwiceIsListedOnce(t *testing.T) {
 		}
 	}
 	if entries := s.audit("").Items; len(entries) != 1 {
-		t.Errorf("one login left %+v", entries)
+		t.Errorf("one login left %+v; want one entry", entries)
 	}
 }

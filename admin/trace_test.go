@@ -17,7 +17,7 @@ func TestTraceShowsWhatTheTokenMaySee(t *testing.T) {
 	for _, aggregate := range []string{"shared", "other"} {
 		body := `{"consumer":"mall","commandType":"refund","aggregateType":"order","aggregateId":"` + aggregate + `","payload":1}`
 		if r := s.ask("POST", base+"/compensation-commands", body); r.status != 201 {
-			t.Fatal(r)
+			t.Fatalf("got %v; want status 201", r)
 		}
 	}
 	meshtest.Await(t, "all of it to be told", func() bool {
@@ -27,9 +27,9 @@ func TestTraceShowsWhatTheTokenMaySee(t *testing.T) {
 	viewer := "Authorization: Bearer " + s.newToken("viewer", "outbox:event:view")
 	if r := s.ask("GET", base+"/trace/shared", "", viewer); r.status != 200 || strings.Contains(string(r.body), "refund") ||
 		!strings.Contains(string(r.body), "the token lacks the permission outbox:compensation-command:view") || !strings.Contains(string(r.body), "outbox:saga:view") {
-		t.Errorf("with a token for events: %s", r)
+		t.Errorf("with a token for events: got %s; want status 200, a body without \"refund\", a body with \"the token lacks the permission outbox:compensation-command:view\", a body with \"outbox:saga:view\"", r)
 	}
 	if r := s.ask("GET", base+"/trace/other", "", viewer); !r.is(404, "not_found") {
-		t.Errorf("of a command alone: %s", r)
+		t.Errorf("of a command alone: got %s; want 404 not_found", r)
 	}
 }

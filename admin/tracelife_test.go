@@ -46,11 +46,11 @@ func writeBySaga(t *testing.T, env *meshtest.Env, e mesh.Event) (event, by strin
 	}
 	page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{AggregateID: e.AggregateID}, 1, "")
 	if err != nil || len(page.Items) != 1 {
-		t.Fatalf("%+v, %v", page, err)
+		t.Fatalf("got %+v, %v; want 1 Items", page, err)
 	}
 	sagas, err := saga.Operator{DB: env.Pool}.List(t.Context(), saga.Filter{Name: "place-order"}, 1, "")
 	if err != nil || len(sagas.Items) != 1 {
-		t.Fatalf("%+v, %v", sagas, err)
+		t.Fatalf("got %+v, %v; want 1 Items", sagas, err)
 	}
 	return page.Items[0].ID, sagas.Items[0].ID
 }
@@ -122,10 +122,10 @@ func TestTraceTellsWhoHadToDoWithAnEvent(t *testing.T) {
 	viewer := "Authorization: Bearer " + s.newToken("viewer", "outbox:event:view")
 	r := s.ask("GET", base+"/trace/"+id, "", viewer)
 	if trace := decode[client.Trace](t, r.body); r.status != 200 || len(trace.Incomplete) != 5 || strings.Contains(string(r.body), "place-order") || strings.Contains(string(r.body), "partner") {
-		t.Errorf("with a token for events: %s", r)
+		t.Errorf("with a token for events: got %s; want status 200, 5 Incomplete, a body without \"place-order\", a body without \"partner\"", r)
 	}
 	if r := s.ask("GET", base+"/trace/"+by, "", viewer); !r.is(404, "not_found") || !strings.Contains(r.problem.Detail, "outbox:saga:view") {
-		t.Errorf("a saga alone: %s", r)
+		t.Errorf("a saga alone: got %s; want 404 not_found, Detail with \"outbox:saga:view\"", r)
 	}
 }
 
@@ -160,6 +160,6 @@ func TestOperatorsMarkNotifiesNobody(t *testing.T) {
 		told = append(told, string(msg.Data))
 	}
 	if len(told) != 1 {
-		t.Errorf("%d notifications: %s", len(told), told)
+		t.Errorf("%d notifications: got %s; want 1", len(told), told)
 	}
 }

@@ -92,17 +92,17 @@ func TestWebhookEndpoints(t *testing.T) {
 		strings.Replace(body, `"name":"acme"`, `"name":"acme","surprise":1`, 1):            "surprise",
 	} {
 		if r := ask("POST", hooks, bad); r.status != 422 || !r.names(field) {
-			t.Errorf("%s: %s", field, r)
+			t.Errorf("%s: got %s; want status 422, an error for the field %s", field, r, field)
 		}
 	}
 	viewer := "Authorization: Bearer " + s.newToken("viewer", "outbox:webhook-endpoint:view")
 	if r := ask("POST", hooks, body, viewer); !r.is(403, "permission_denied") {
-		t.Errorf("without the permission: %s", r)
+		t.Errorf("without the permission: got %s; want 403 permission_denied", r)
 	}
 	made, again := ask("POST", hooks, body, "Idempotency-Key: hook-1"), ask("POST", hooks, body, "Idempotency-Key: hook-1")
 	e := decode[client.WebhookEndpoint](t, made.body)
 	if made.status != 201 || string(again.body) != string(made.body) || !e.Enabled || e.Configured || e.UpdatedBy != "root" || e.Url != c.URL+"/…" || len(e.Secrets) != 1 {
-		t.Fatalf("%s, again %s", made, again)
+		t.Fatalf("%s, again %s; want 201 twice with the same body: an enabled endpoint by root with a masked URL and one secret", made, again)
 	}
 	path := hooks + "/" + e.Id
 
@@ -116,15 +116,15 @@ func TestWebhookEndpoints(t *testing.T) {
 	}
 	meshtest.Await(t, "the customer to have the event", func() bool { return delivered(1) })
 	if r := ask("POST", path+"/redeliver", `{"eventId":"`+id+`","reason":"they lost it"}`); r.status != 200 {
-		t.Errorf("redeliver: %s", r)
+		t.Errorf("redeliver: got %s; want status 200", r)
 	}
 	meshtest.Await(t, "the customer to have it again", func() bool { return delivered(2) })
 	if r := ask("POST", path+"/redeliver", `{"eventId":"0198f0a0-0000-7000-8000-000000000000"}`); !r.is(404, "not_found") {
-		t.Errorf("redeliver of nothing: %s", r)
+		t.Errorf("redeliver of nothing: got %s; want 404 not_found", r)
 	}
 	ping := decode[client.WebhookAttempt](t, ask("POST", path+"/ping", "").body)
 	if !ping.Succeeded || ping.Status != 200 || ping.EventType != "webhook.ping" || ping.Answer != "thanks for [secret]" || c.count(ping.EventId) != 1 {
-		t.Errorf("ping: %+v", ping)
+		t.Errorf("ping: got %+v; want one successful webhook.ping with status 200 and the secret masked in the answer", ping)
 	}
 	meshtest.Await(t, "all three to be listed", func() bool {
 		first := decode[client.WebhookAttemptPage](t, ask("GET", path+"/deliveries?limit=2", "", viewer).body)
@@ -135,7 +135,7 @@ func TestWebhookEndpoints(t *testing.T) {
 		return len(rest.Items) == 1 && rest.NextCursor == "" && rest.Items[0].EventId == id && first.Items[0].EventId == ping.EventId
 	})
 	if r := ask("GET", path+"/deliveries?cursor=x", ""); !r.is(422, "invalid_cursor") {
-		t.Errorf("a wrong cursor: %s", r)
+		t.Errorf("a wrong cursor: got %s; want 422 invalid_cursor", r)
 	}
 
 	// Changed at the version that was seen.
@@ -143,25 +143,25 @@ func TestWebhookEndpoints(t *testing.T) {
 	match := "If-Match: " + got.header.Get("ETag")
 	shown := `{"name":"acme gmbh","url":"` + e.Url + `","eventTypes":["order.*"],"headers":{"X-Key":"…"}}`
 	if r := ask("PUT", path, shown, match); r.status != 200 || !strings.Contains(string(r.body), "acme gmbh") {
-		t.Errorf("changed: %s", r)
+		t.Errorf("changed: got %s; want status 200, a body with \"acme gmbh\"", r)
 	}
 	for _, r := range []reply{ask("PUT", path, shown, match), ask("DELETE", path, "", match), ask("POST", path+"/disable", "", match), ask("POST", path+"/rotate", `{"secret":"another s3cr3t"}`, match)} {
 		if !r.is(412, "precondition_failed") {
-			t.Errorf("at an old version: %s", r)
+			t.Errorf("at an old version: got %s; want 412 precondition_failed", r)
 		}
 	}
 	stored, err := s.admin.Service.Endpoints.Get(t.Context(), e.Id)
 	if err != nil || !strings.HasSuffix(stored.Settings.URL, "token=s3cr3t-t0ken") || stored.Settings.Headers["X-Key"] != "s3cr3t-k3y" || stored.Settings.Secrets[0].Value != hookSecret {
-		t.Errorf("a secret did not survive: %v", err)
+		t.Errorf("a secret did not survive: got %v; want the stored URL, header and secret unchanged", err)
 	}
 	if r := ask("POST", path+"/rotate", `{"secret":"another s3cr3t","overlapSeconds":60}`); r.status != 200 || len(decode[client.WebhookEndpoint](t, r.body).Secrets) != 2 {
-		t.Errorf("rotated: %s", r)
+		t.Errorf("rotated: got %s; want status 200 and two secrets", r)
 	}
 
 	// Disabled, it keeps its events, also those that the stream loses meanwhile.
 	off := decode[client.WebhookEndpoint](t, ask("POST", path+"/disable", `{"reason":"their wish"}`).body)
 	if off.Enabled || off.EnabledReason != "their wish" || off.EnabledChangedBy != "root" {
-		t.Errorf("disabled: %+v", off)
+		t.Errorf("disabled: got %+v; want Enabled false, EnabledReason \"their wish\", EnabledChangedBy \"root\"", off)
 	}
 	tap := endpoints.SubscriptionOf(e.Id)
 	meshtest.Await(t, "its tap to end", func() bool {
@@ -172,7 +172,7 @@ func TestWebhookEndpoints(t *testing.T) {
 	env.AwaitStatus(kept, outbox.StatusDispatched)
 	trim(t, m, "orders")
 	if r := ask("POST", path+"/enable", ""); r.status != 200 || !decode[client.WebhookEndpoint](t, r.body).Enabled {
-		t.Errorf("enabled: %s", r)
+		t.Errorf("enabled: got %s; want status 200 and an enabled endpoint", r)
 	}
 	meshtest.Await(t, "the customer to have what was kept", func() bool { return c.count(kept) >= 1 })
 
@@ -182,14 +182,14 @@ func TestWebhookEndpoints(t *testing.T) {
 	}
 	list := decode[client.WebhookEndpointList](t, ask("GET", hooks, "", viewer).body).Items
 	if len(list) != 2 || list[0].Id != e.Id || list[1].Id != "webhook.order.paid" || !list[1].Configured || list[1].Enabled {
-		t.Errorf("list: %+v", list)
+		t.Errorf("list: got %+v; want the created endpoint, then the disabled configured endpoint webhook.order.paid", list)
 	}
 	if r := ask("POST", hooks+"/webhook.order.paid/enable", ""); r.status != 200 || !decode[client.WebhookEndpoint](t, r.body).Enabled {
-		t.Errorf("one of the settings: %s", r)
+		t.Errorf("one of the settings: got %s; want status 200 and an enabled endpoint", r)
 	}
 	for _, r := range []reply{ask("DELETE", hooks+"/webhook.order.paid", ""), ask("GET", hooks+"/webhook.nobody", ""), ask("GET", hooks+"/nobody", "")} {
 		if !r.is(404, "not_found") {
-			t.Errorf("what is not there: %s", r)
+			t.Errorf("what is not there: got %s; want 404 not_found", r)
 		}
 	}
 
@@ -206,7 +206,7 @@ func TestWebhookEndpoints(t *testing.T) {
 	}
 	meshtest.Await(t, "what failed there to be a group", hasGroup)
 	if r := ask("DELETE", path, ""); r.status != 200 {
-		t.Errorf("removed: %s", r)
+		t.Errorf("removed: got %s; want status 200", r)
 	}
 	meshtest.Await(t, "its tap to be removed", func() bool {
 		list := decode[client.SubscriptionList](t, ask("GET", base+"/subscriptions", "").body).Items
@@ -224,7 +224,7 @@ func TestWebhookEndpoints(t *testing.T) {
 		t.Error("what failed there is still a group")
 	}
 	if left, err := (endpoints.Attempts{Mesh: m}).List(t.Context(), e.Id, 10, 0); err != nil || len(left) != 0 {
-		t.Errorf("%d requests are still kept, %v", len(left), err)
+		t.Errorf("%d requests are still kept, %v; want none", len(left), err)
 	}
 	seen := map[string]bool{}
 	for _, entry := range s.audit("").Items {
@@ -238,7 +238,7 @@ func TestWebhookEndpoints(t *testing.T) {
 		}
 	}
 	if !seen["rotateWebhookSecret ok"] || !seen["redeliverToWebhookEndpoint ok"] || !seen["createWebhookEndpoint refused"] {
-		t.Errorf("the audit log has %v", seen)
+		t.Errorf("the audit log has %v; want the rotation, the redelivery and the refused creation", seen)
 	}
 	for _, text := range answers {
 		if strings.Contains(text, "s3cr3t") {
@@ -267,11 +267,11 @@ func TestEndpointThatNeverRanKeepsItsEvents(t *testing.T) {
 	c, m := newCustomer(t), s.admin.Service.Mesh
 	made := s.ask("POST", base+"/webhook-endpoints", `{"name":"acme","url":"`+c.URL+`","secret":"`+hookSecret+`","consumers":["orders"]}`)
 	if made.status != 201 {
-		t.Fatal(made)
+		t.Fatalf("got %v; want status 201", made)
 	}
 	e := decode[client.WebhookEndpoint](t, made.body)
 	if r := s.ask("POST", base+"/webhook-endpoints/"+e.Id+"/disable", ""); r.status != 200 {
-		t.Fatal(r)
+		t.Fatalf("got %v; want status 200", r)
 	}
 	kept := env.Write(about("orders", "O-1"))[0].Row.ID
 	env.AwaitStatus(kept, outbox.StatusDispatched)
@@ -282,7 +282,7 @@ func TestEndpointThatNeverRanKeepsItsEvents(t *testing.T) {
 	}
 	env.Run("runner of endpoints", runner.Run)
 	if r := s.ask("POST", base+"/webhook-endpoints/"+e.Id+"/enable", ""); r.status != 200 {
-		t.Fatal(r)
+		t.Fatalf("got %v; want status 200", r)
 	}
 	meshtest.Await(t, "the customer to have what was kept", func() bool { return c.count(kept) >= 1 })
 }
@@ -325,7 +325,7 @@ func TestEndpointThatTakesNothingIsOneCause(t *testing.T) {
 		return len(groups) == 1 && groups[0].Subscription == e.Subscription && groups[0].Retryable == 1
 	})
 	if r := s.ask("POST", base+"/webhook-endpoints/"+e.Id+"/disable", `{"reason":"they asked for it"}`); r.status != 200 {
-		t.Fatal(r)
+		t.Fatalf("got %v; want status 200", r)
 	}
 	meshtest.Await(t, "one cause", func() bool {
 		causes := decode[client.Overview](t, s.ask("GET", base+"/overview", "").body).Causes

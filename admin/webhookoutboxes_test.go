@@ -56,6 +56,6 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 	must(taps[0].InheritGap(ctx, &endpoints.Endpoint{ID: "partner", QueuedAt: time.Now()}, gap))
 	all, err := hookqueue.Of(m).Gaps(ctx)
 	if gaps := all[endpoints.SubscriptionOf("partner")]; err != nil || len(gaps) != 2 || gaps[0].Source == gaps[1].Source {
-		t.Errorf("the queue's gaps are %+v, %v", gaps, err)
+		t.Errorf("the queue's gaps are %+v, %v; want two gaps from different outboxes", gaps, err)
 	}
 }

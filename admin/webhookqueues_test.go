@@ -80,10 +80,10 @@ func TestFullQueueHoldsUpNobodyAndIsRefilled(t *testing.T) {
 		return as[client.WebhookEndpoint](s, s.token, "GET", path, "", 200).Waiting >= len(ids)
 	})
 	if got := promtest.Gather(t, s.admin.Collector())[`jetmesh_webhook_queue_waiting_events{subscription="`+e.Subscription+`"}`]; int(got) < len(ids) {
-		t.Errorf("the metric counts %v events", got)
+		t.Errorf("the metric counts %v events; want at least %d", got, len(ids))
 	}
 	if r := s.ask("POST", base+path+"/redeliver", `{"eventId":"`+ids[0]+`"}`); r.status != 503 {
-		t.Errorf("redelivery to a full queue: %s", r)
+		t.Errorf("redelivery to a full queue: got %s; want status 503", r)
 	}
 	if _, err := m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueDepth: 2}); err == nil {
 		t.Error("the stream was shrunk below what waits")
@@ -136,7 +136,7 @@ func TestStoredEndpointMovesToAQueueWithItsPlace(t *testing.T) {
 		return errors.Is(err, mesh.ErrNoSubscription)
 	})
 	if _, err := m.EndSubscription(t.Context(), e.Subscription, mesh.RemoveOptions{Forget: true}); err == nil || !strings.Contains(err.Error(), "jetmesh webhooks") {
-		t.Errorf("ending a queue as a subscription: %v", err)
+		t.Errorf("ending a queue as a subscription: got %v; want an error that points to jetmesh webhooks", err)
 	}
 	as[client.Replayed](s, s.token, "POST", fmt.Sprintf("/dead-letters/%d/replay", dead[0].Seq), "", 200)
 	ids = append(ids, writeFor(env, "acme"))
@@ -167,7 +167,7 @@ func TestTenantManagesItsOwnEndpointsAndNothingElse(t *testing.T) {
 	const public = `{"name":"n","url":"https://hooks.invalid/in","secret":"0123456789"`
 	made := as[client.WebhookEndpoint](s, token, "POST", hooks, public+`}`, 201)
 	if made.Tenant != "acme" || !slices.Equal(made.Consumers, []string{"orders"}) {
-		t.Errorf("made: %+v", made)
+		t.Errorf("made: got %+v; want tenant acme and the consumer orders", made)
 	}
 	// The tenant may undo its own and an automatic disabling, but not an operator's.
 	if _, err := s.admin.Service.EndpointStates.Disable(t.Context(), made.Subscription, endpoints.StateKey, webhook.ChangedBySelf, "it answered 410 Gone"); err != nil {
@@ -193,7 +193,7 @@ func TestTenantManagesItsOwnEndpointsAndNothingElse(t *testing.T) {
 	} {
 		for method, path := range map[string]string{"POST": hooks, "PUT": hooks + "/" + own.Id} {
 			if r := s.ask(method, base+path, body, bearer); r.status != 422 || !r.names(field) {
-				t.Fatalf("%s %s: %s", method, field, r)
+				t.Fatalf("%s %s: got %s; want status 422, an error for the field %s", method, field, r, field)
 			}
 		}
 	}
@@ -216,7 +216,7 @@ func TestTenantManagesItsOwnEndpointsAndNothingElse(t *testing.T) {
 	as[client.Problem](s, token, "POST", hooks+"/"+own.Id+"/redeliver", bodies["POST/redeliver"], 404)
 	as[client.Problem](s, token, "GET", "/webhook-deliveries?endpointId="+foreign.Id, "", 404)
 	if list := as[client.WebhookEndpointList](s, token, "GET", hooks, "", 200).Items; len(list) != 1 || list[0].Id != own.Id {
-		t.Errorf("list: %+v", list)
+		t.Errorf("list: got %+v; want only endpoint %s", list, own.Id)
 	}
 
 	// It finds a failure in the log, and retries it.
@@ -238,18 +238,18 @@ func TestTenantManagesItsOwnEndpointsAndNothingElse(t *testing.T) {
 		"status=401": 1, "outcome=succeeded": 1, "eventId=" + first: 1, "eventId=" + theirs: 0, "eventType=x": 0, "to=2020-01-01T00:00:00Z": 0, "from=2020-01-01T00:00:00Z": 2,
 	} {
 		if got := search(query); len(got) != want {
-			t.Errorf("%s: %+v", query, got)
+			t.Errorf("%s: got %+v; want %d deliveries", query, got, want)
 		}
 	}
 	if st := as[client.WebhookStats](s, token, "GET", hooks+"/"+own.Id+"/stats", "", 200); st.SuccessRate != .5 || st.P99Ms <= 0 {
-		t.Errorf("stats: %+v", st)
+		t.Errorf("stats: got %+v; want a success rate of 0.5 and a positive P99", st)
 	}
 	all, err := m.JetStream().Stream(t.Context(), m.Names.AttemptsStream())
 	if err != nil || all.Purge(t.Context()) != nil { // as if successes had pushed it out
 		t.Fatal(err)
 	}
 	if a := search("outcome=failed")[0]; a.EndpointId != own.Id || a.RequestHeaders["Webhook-Event-Id"] != failed || a.RequestHeaders["X-Key"] != "…" {
-		t.Errorf("the failure: %+v", a)
+		t.Errorf("the failure: got %+v; want endpoint %s, event %s, and X-Key masked", a, own.Id, failed)
 	}
 	acme.knows(hookSecret)
 	for i, body := range []string{`{"failedOnly":true,` + from + `}`, `{` + from + `}`} {
@@ -259,7 +259,7 @@ func TestTenantManagesItsOwnEndpointsAndNothingElse(t *testing.T) {
 			return rec != nil && rec.Closed() && as[client.Job](s, token, "GET", "/jobs/"+job.Id, "", 200).State == client.JobStateSucceeded
 		})
 		if acme.await(t, i+1, first, failed); job.Total != i+1 {
-			t.Errorf("%s: %+v", body, job)
+			t.Errorf("%s: got %+v; want Total %d", body, job, i+1)
 		}
 	}
 	if acme.count(theirs) != 0 || globex.count(theirs) != 1 {

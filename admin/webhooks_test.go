@@ -30,7 +30,7 @@ func TestDisabledEndpointIsToldOfAndSecretsAreNot(t *testing.T) {
 	serve(t, env)
 	rule := `{"name":"webhooks","enabled":true,"source":"webhook.endpoint-disabled","receivers":[{"kind":"subject"}]}`
 	if r := s.ask("POST", base+"/notification-rules", rule); r.status != 201 {
-		t.Fatal(r)
+		t.Fatalf("got %v; want status 201", r)
 	}
 	names := s.admin.Service.Mesh.Names
 	told := make(chan *nats.Msg, 10)
@@ -57,11 +57,11 @@ func TestDisabledEndpointIsToldOfAndSecretsAreNot(t *testing.T) {
 	})
 	for _, r := range []reply{s.ask("GET", base+"/events/"+id, ""), s.ask("GET", base+"/trace/"+id, ""), dead} {
 		if strings.Contains(string(r.body), "hunter2") || r.status != 200 {
-			t.Errorf("%s", r)
+			t.Errorf("got %s; want a body without \"hunter2\", status 200", r)
 		}
 	}
 	if r := s.ask("GET", base+"/events/"+id, ""); !strings.Contains(string(r.body), "t-1") || !strings.Contains(string(r.body), gone.URL) {
-		t.Errorf("%s", r)
+		t.Errorf("got %s; want a body with t-1 and %s", r, gone.URL)
 	}
 	fine := newFine(t)
 	event.Headers = map[string]string{"webhook.endpoint": fine + "/x"}
@@ -74,20 +74,20 @@ func TestDisabledEndpointIsToldOfAndSecretsAreNot(t *testing.T) {
 		return json.Unmarshal(r.body, &detail) == nil && len(detail.Attempts) > 0 && strings.Contains(detail.Attempts[0].ErrorMessage, "all is fine")
 	})
 	if len(detail.Attempts) != 1 || detail.Attempts[0].Outcome != "succeeded" {
-		t.Errorf("attempts %+v", detail.Attempts)
+		t.Errorf("got attempts %+v; want 1 Attempts, Attempts[0].Outcome \"succeeded\"", detail.Attempts)
 	}
 	if r := s.ask("GET", base+"/trace/"+id, ""); strings.Count(string(r.body), "all is fine") != 1 {
-		t.Errorf("%s", r)
+		t.Errorf("got %s; want the note \"all is fine\" once", r)
 	}
 	select {
 	case msg := <-told:
 		if text := string(msg.Data); !strings.Contains(text, "410") || !strings.Contains(text, `"businessId":"default"`) {
-			t.Errorf("told %s", text)
+			t.Errorf("told %s; want a notification about status 410 of the endpoint default", text)
 		}
 	case <-time.After(meshtest.Patience):
 		t.Fatal("nobody was told")
 	}
 	if len(told) > 0 {
-		t.Errorf("told again: %s", (<-told).Data)
+		t.Errorf("told again: got %s; want no second notification", (<-told).Data)
 	}
 }

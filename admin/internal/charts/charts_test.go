@@ -56,7 +56,7 @@ func TestServersMergeTheirSamplesAndSlowEventsCount(t *testing.T) {
 	minutes, err := s.Points(ctx, start, time.Minute)
 	must(t, err)
 	if len(minutes) != 2 || *minutes[0].Failures != (Failures{5, 1}) || minutes[1].Failures != nil {
-		t.Fatalf("the minutes are %+v", minutes)
+		t.Fatalf("the minutes are %+v; want two, the first with 5 retrying and 1 exhausted, the second without failures", minutes)
 	}
 	if fast, slow := minutes[0].Latency, minutes[1].Latency; fast.Count() != 2400 || slow.Count() != 600 || !near(slow.Percentile(0.5), 3*time.Minute) {
 		t.Errorf("handled %d, then %d with a median of %s", fast.Count(), slow.Count(), slow.Percentile(0.5))
@@ -93,7 +93,7 @@ func TestBacklogKeepsTheCohortSmallAndItsWeight(t *testing.T) {
 		total += weight
 	}
 	if len(c.weights) > maxFollowed || total < events*7/10 || total > events*13/10 {
-		t.Errorf("%d events stand for %d", len(c.weights), total)
+		t.Errorf("%d events stand for %d; want at most %d that stand for about %d", len(c.weights), total, maxFollowed, events)
 	}
 }
 
@@ -108,6 +108,6 @@ func TestMigrationLetsExistingAdminRolesRecord(t *testing.T) {
 		select from unnest('{chart_minute,chart_mark}'::text[]) name, unnest('{select,insert,update,delete}'::text[]) privilege
 		where not has_table_privilege('public', 'mesh.' || name, privilege)`)
 	if lacking != 0 {
-		t.Errorf("%d grants are missing", lacking)
+		t.Errorf("%d grants are missing; want none", lacking)
 	}
 }

@@ -52,10 +52,10 @@ func TestRatesAreDifferencesOfMinutes(t *testing.T) {
 	}
 	meshtest.Await(t, "all minutes to be known", func() bool { return len(list("")) == 2 })
 	if all := list(""); all[0].Handled != 61 || all[0].Written != 2 || all[0].Lag != 3 || all[1].Handled != 1 {
-		t.Errorf("in all %+v", all)
+		t.Errorf("in all %+v; want Handled 61, Written 2 and Lag 3, then Handled 1", all)
 	}
 	if mail := list("mail"); mail[0].Handled != 60 || mail[0].Written != 0 || mail[1].Handled != 0 {
-		t.Errorf("mail has %+v", mail)
+		t.Errorf("mail has %+v; want Handled 60 and Written 0, then Handled 0", mail)
 	}
 }
 

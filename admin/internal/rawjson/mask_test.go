@@ -20,7 +20,7 @@ func TestMaskChangesOnlyHiddenValues(t *testing.T) {
 			t.Errorf("Mask(%s) = %s, want %s", payload, masked, want)
 		}
 		if back, err := rawjson.Unmask(masked, []byte(payload), hidden); err != nil || string(back) != payload {
-			t.Errorf("Unmask(%s) = %s, %v", masked, back, err)
+			t.Errorf("Unmask(%s) = %s, %v; want %s", masked, back, err, payload)
 		}
 	}
 }
@@ -40,7 +40,7 @@ func TestUnmaskRestoresOnlyCertainValues(t *testing.T) {
 	} {
 		got, err := rawjson.Unmask([]byte(c.edited), []byte(original), hidden)
 		if string(got) != c.want || (err != nil) != (c.refused != "") || err != nil && !strings.Contains(err.Error(), c.refused) {
-			t.Errorf("Unmask(%s) = %s, %v", c.edited, got, err)
+			t.Errorf("Unmask(%s) = %s, %v; want %s, or an error containing %q", c.edited, got, err, c.want, c.refused)
 		}
 	}
 }

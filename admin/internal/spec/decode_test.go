@@ -17,7 +17,7 @@ func FuzzDecodeAgreesWithTheStandardLibrary(f *testing.F) {
 		var c fieldErrors
 		got, ok := decodeStrictly(&c, body, nil, nil)
 		if ok != (len(c.fields) == 0) {
-			t.Fatalf("%q: %v with %v", body, ok, c.fields)
+			t.Fatalf("%q: got %v with %v; want success exactly if there are no field errors", body, ok, c.fields)
 		}
 		var want any
 		dec := json.NewDecoder(bytes.NewReader(body))
