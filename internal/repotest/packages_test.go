@@ -40,6 +40,7 @@ var packages = []string{
 	"internal/engine/check",
 	"internal/engine/invoke",
 	"mesh/meshtype",
+	"internal/engine/subscribers",
 	"internal/engine/wire",
 	"internal/engine/bus",
 	"internal/engine/topology",

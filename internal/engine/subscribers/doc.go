@@ -1,0 +1,13 @@
+// Package subscribers stores in NATS which consumers subscribe to which published event types, and what each outbox
+// reports about its topics.
+//
+// Handlers and operators write a [Subscriber]. Every relay copies it to its own database, and writes it back if NATS
+// has lost it. [Subscriber.Merge] gives the same result in any order, so these writers need no coordination.
+//
+// All documents are in the bucket mesh-floors. A relay can neither list nor watch that bucket, and may write only keys
+// of one token. So the keys use "=", which no subscription's name contains, and an [Index] lists the subscribers:
+//
+//	topics=index              Index
+//	topics=consumer=<name>    Subscriber
+//	topics=outbox=<source>    Report
+package subscribers

@@ -1,0 +1,174 @@
+package subscribers
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/errgroup"
+
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
+)
+
+const (
+	indexKey    = "topics=index"
+	maxRequests = 32 // concurrent reads of one call
+)
+
+func consumerKey(consumer string) string { return "topics=consumer=" + consumer }
+func reportKey(source string) string     { return "topics=outbox=" + source }
+
+// An Index lists the documents of this package. A writer stores its document first and the index second, so a reader
+// that finds an entry unchanged has missed no completed write. It is stored; keep its JSON.
+type Index struct {
+	Consumers map[string]uint64 `json:"consumers,omitempty"` // the revision of each Subscriber
+	Outboxes  []string          `json:"outboxes,omitempty"`  // the sources that have a Report
+}
+
+// A Store reads and writes the documents. Every role but the receiver may use all of its methods. It is safe for
+// concurrent use.
+type Store struct{ bucket *kv.Bucket }
+
+// Open returns the store of a mesh. It sends no request.
+func Open(js jetstream.JetStream, names meshtype.Names) Store {
+	return Store{kv.Open(js, names.FloorsBucket())}
+}
+
+// Index returns the index and its revision, which is 0 if nothing was stored yet.
+func (s Store) Index(ctx context.Context) (index Index, revision uint64, err error) {
+	revision, _, err = s.bucket.Load(ctx, indexKey, &index)
+	return index, revision, err
+}
+
+// Get returns the subscribers in the given order. An unknown consumer has no topics.
+func (s Store) Get(ctx context.Context, consumers ...string) ([]Subscriber, error) {
+	list := make([]Subscriber, len(consumers))
+	return list, each(len(list), func(i int) error {
+		list[i].Consumer = consumers[i]
+		_, _, err := s.bucket.Load(ctx, consumerKey(consumers[i]), &list[i])
+		return err
+	})
+}
+
+// All returns every subscriber, sorted by consumer, including those that have only tombstones.
+func (s Store) All(ctx context.Context) ([]Subscriber, error) {
+	index, _, err := s.Index(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var consumers []string
+	for consumer := range index.Consumers {
+		consumers = append(consumers, consumer)
+	}
+	slices.Sort(consumers)
+	return s.Get(ctx, consumers...)
+}
+
+// Update lets edit change each consumer's document by compare-and-set, and returns the results. edit may run
+// concurrently and more than once. Update also repairs the index, so it is safe to repeat after a crash.
+func (s Store) Update(ctx context.Context, consumers []string, edit func(*Subscriber) (changed bool)) ([]Subscriber, error) {
+	list, revisions := make([]Subscriber, len(consumers)), make([]uint64, len(consumers))
+	err := each(len(list), func(i int) error {
+		return untilNoConflict(ctx, func() (err error) {
+			key := consumerKey(consumers[i])
+			list[i], err = kv.Change(ctx, s.bucket, key, func(sub *Subscriber, _ bool) bool {
+				sub.Consumer = consumers[i]
+				return edit(sub)
+			})
+			if err == nil {
+				_, revisions[i], _, err = s.bucket.Get(ctx, key)
+			}
+			return err
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return list, s.changeIndex(ctx, func(index *Index) (changed bool) {
+		for i, consumer := range consumers {
+			if revisions[i] > index.Consumers[consumer] {
+				index.Consumers[consumer], changed = revisions[i], true
+			}
+		}
+		return changed
+	})
+}
+
+// PutReport stores an outbox's report, and lists it in the index.
+func (s Store) PutReport(ctx context.Context, r Report) error {
+	if err := s.bucket.Set(ctx, reportKey(r.Source), r); err != nil {
+		return err
+	}
+	return s.changeIndex(ctx, func(index *Index) bool {
+		if slices.Contains(index.Outboxes, r.Source) {
+			return false
+		}
+		index.Outboxes = append(index.Outboxes, r.Source)
+		return true
+	})
+}
+
+// Reports returns the reports of all outboxes, sorted by name.
+func (s Store) Reports(ctx context.Context) ([]Report, error) {
+	index, _, err := s.Index(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list := make([]Report, len(index.Outboxes))
+	err = each(len(list), func(i int) error {
+		_, _, err := s.bucket.Load(ctx, reportKey(index.Outboxes[i]), &list[i])
+		return err
+	})
+	list = slices.DeleteFunc(list, func(r Report) bool { return r.Source == "" })
+	slices.SortFunc(list, func(a, b Report) int { return strings.Compare(a.Name+a.Source, b.Name+b.Source) })
+	return list, err
+}
+
+// ForgetReport removes the report of an outbox that has left the mesh.
+func (s Store) ForgetReport(ctx context.Context, source string) error {
+	err := s.changeIndex(ctx, func(index *Index) bool {
+		before := len(index.Outboxes)
+		index.Outboxes = slices.DeleteFunc(index.Outboxes, func(listed string) bool { return listed == source })
+		return len(index.Outboxes) < before
+	})
+	if err != nil {
+		return err
+	}
+	return s.bucket.Delete(ctx, reportKey(source))
+}
+
+func (s Store) changeIndex(ctx context.Context, edit func(*Index) bool) error {
+	return untilNoConflict(ctx, func() error {
+		_, err := kv.Change(ctx, s.bucket, indexKey, func(index *Index, _ bool) bool {
+			if index.Consumers == nil {
+				index.Consumers = map[string]uint64{}
+			}
+			return edit(index)
+		})
+		return err
+	})
+}
+
+// untilNoConflict outlasts the few tries of kv.Change: in a deploy, many processes write the index at once.
+func untilNoConflict(ctx context.Context, write func() error) error {
+	for try := 1; ; try++ {
+		err := write()
+		if !errors.Is(err, kv.ErrConflict) || retry.Sleep(ctx, retry.Delay(try, 10*time.Millisecond, time.Second)) != nil {
+			return err
+		}
+	}
+}
+
+func each(n int, request func(i int) error) error {
+	var group errgroup.Group
+	group.SetLimit(maxRequests)
+	for i := range n {
+		group.Go(func() error { return request(i) })
+	}
+	return group.Wait()
+}

@@ -1,0 +1,76 @@
+package subscribers
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// ClockSlack is subtracted from a start of "now", because the clocks of NATS and the databases may differ.
+const ClockSlack = 5 * time.Second
+
+// A Subscriber is a consumer with the published event types that it takes. It is stored; keep its JSON.
+type Subscriber struct {
+	Consumer string `json:"consumer"`
+	// Run counts the rebuilds. It is part of the ids and keys of the consumer's copies.
+	Run    int              `json:"run,omitempty"`
+	Topics map[string]Topic `json:"topics"` // by event type
+}
+
+// A Topic is a consumer's subscription to one event type. Its times have the precision of Postgres, a microsecond.
+type Topic struct {
+	// Start selects the events that were numbered at or after this time. Zero means the oldest event.
+	Start time.Time `json:"start,omitzero"`
+	// Removed marks a tombstone, which keeps a handler from subscribing again.
+	Removed bool `json:"removed,omitempty"`
+	// ChangedAt is the time of an operator's latest change, and zero if only handlers have registered the type. When
+	// it rises, relays move the subscriber's place to Start.
+	ChangedAt time.Time `json:"changedAt,omitzero"`
+}
+
+// Merge adds the facts of other to s, and reports whether s changed. The higher run wins. For each type the later
+// change by an operator wins, and otherwise the earlier start.
+func (s *Subscriber) Merge(other Subscriber) (changed bool) {
+	s.Consumer = other.Consumer
+	if other.Run > s.Run {
+		s.Run, changed = other.Run, true
+	}
+	for eventType, theirs := range other.Topics {
+		if ours, known := s.Topics[eventType]; !known || theirs.overrides(ours) {
+			s.Set(eventType, theirs)
+			changed = true
+		}
+	}
+	return changed
+}
+
+func (t Topic) overrides(other Topic) bool {
+	if order := cmp.Or(t.ChangedAt.Compare(other.ChangedAt), other.Start.Compare(t.Start)); order != 0 {
+		return order > 0
+	}
+	return t.Removed && !other.Removed
+}
+
+// Set replaces the subscription to one type.
+func (s *Subscriber) Set(eventType string, t Topic) {
+	if s.Topics == nil {
+		s.Topics = map[string]Topic{}
+	}
+	t.Start, t.ChangedAt = t.Start.Truncate(time.Microsecond).UTC(), t.ChangedAt.Truncate(time.Microsecond).UTC()
+	s.Topics[eventType] = t
+}
+
+// Change is Set for an operator. The new entry overrides the present one even if now is behind its time.
+func (s *Subscriber) Change(eventType string, t Topic, now time.Time) {
+	t.ChangedAt = now
+	if next := s.Topics[eventType].ChangedAt.Add(time.Microsecond); now.Before(next) {
+		t.ChangedAt = next
+	}
+	s.Set(eventType, t)
+}
+
+// Active returns the sorted event types that the consumer subscribes to.
+func (s Subscriber) Active() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Topics)), func(eventType string) bool { return s.Topics[eventType].Removed })
+}
