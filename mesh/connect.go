@@ -20,19 +20,18 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// Connect opens a connection as a mesh needs it and applies opts after its own: it reconnects for ever, waits for a server
-// that is not there yet, and keeps no buffer while it is disconnected. (With the client's default buffer a publish that its
-// caller was told had failed is sent later all the same.) The caller closes the connection.
+// Connect opens a NATS connection for a mesh. It reconnects forever, waits for a server that is not up yet, and has no
+// reconnect buffer, which could send a publish after it was reported as failed. opts override these settings. The
+// caller closes the connection.
 //
-// A user in the URL that is named as those of nats.conf, <role> or <anything>-<role>, receives answers on
-// _INBOX_<user>, as its permissions there say. Users of other names, and those that the URL does not name, receive them on
-// _INBOX, unless opts hold another [nats.CustomInboxPrefix].
+// If the URL's user is named as in nats.conf, <role> or <anything>-<role>, replies arrive on _INBOX_<user>, as that
+// user's permissions require. Otherwise they arrive on _INBOX, unless opts set [nats.CustomInboxPrefix].
 //
-// Of several servers, separated by commas, those without a user get the first one's.
+// urls may list several servers, separated by commas. A URL without a user inherits the first URL's user.
 //
-// If no server has accepted the connection after a second, a warning names the address and the cause, and the attempts
-// go on. The warning goes to the logger of a mesh on the connection, or to stderr if there is no mesh yet. A
-// [nats.ReconnectErrHandler] in opts replaces it.
+// If no server has accepted the connection after a second, Connect logs a warning with the address and the cause, and
+// keeps trying. The warning goes to the logger of a mesh on the connection, or to stderr if there is no mesh yet. A
+// [nats.ReconnectErrHandler] in opts replaces the warning.
 func Connect(urls string, opts ...nats.Option) (*nats.Conn, error) {
 	if user := natsconn.UserOf(urls); isRoleUser(user) {
 		opts = append([]nats.Option{nats.CustomInboxPrefix(natsrights.InboxOf(user))}, opts...)
@@ -46,15 +45,16 @@ func isRoleUser(user string) bool {
 	})
 }
 
-// KeepConnected makes a connection with connect, usually by [Connect], and runs run on it. When the
-// connection was closed permanently, which no setting prevents altogether (a server closes one for a
-// protocol error), it makes another one and runs again. It closes the connections it made. It returns nil when ctx ends, and
-// otherwise the result of run on a connection that is still open, or the error of the first connect. On a later connection it also
-// runs again while streams are missing or NATS does not answer: a process that has run waits for both.
+// KeepConnected opens a connection with connect, which usually calls [Connect], and passes it to run. If the connection
+// is closed permanently, as a server does after a protocol error, KeepConnected opens another and calls run again. It
+// closes every connection that it opens.
+//
+// It returns nil when ctx ends, the error of the first connect, or the result of run if the connection is still open.
+// After a reconnect it also retries run while streams are missing or NATS is unreachable.
 func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run func(context.Context, *nats.Conn) error) error {
-	const least, most = 100 * time.Millisecond, 10 * time.Second
+	const minDelay, maxDelay = 100 * time.Millisecond, 10 * time.Second
 	first := true
-	for b := retry.Start(least, most); ctx.Err() == nil; b.Wait(ctx) {
+	for b := retry.Start(minDelay, maxDelay); ctx.Err() == nil; b.Wait(ctx) {
 		nc, err := connect()
 		if err != nil && first {
 			return err
@@ -71,13 +71,14 @@ func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run 
 			}
 		}
 		first = false
-		b.ResetAfter(most)
+		b.ResetAfter(maxDelay)
 	}
 	return nil
 }
 
-// KeyFrom is an option of [Connect] that proves who a user is by the key that lies in a folder of `jetmesh topology server`: for a
-// service the user is "handler". The folder needs only ca.pem and the user's own key, as handler.nk.
+// KeyFrom returns an option for [Connect] that authenticates user with an nkey from dir, a folder written by `jetmesh
+// topology server`. A service's user is "handler". The folder needs only ca.pem and the user's own key, such as
+// handler.nk.
 func KeyFrom(dir, user string) (nats.Option, error) {
 	ca, seed := filepath.Join(dir, "ca.pem"), filepath.Join(dir, user+".nk")
 	if _, err := os.Stat(ca); err != nil {

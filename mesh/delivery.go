@@ -13,23 +13,23 @@ type Delivery[T any] struct {
 	Event
 	Data         T      // the payload, decoded
 	Subscription string // the subscription it was delivered to
-	Attempt      int    // 1 for the first; runs that were cut off do not count
-	Redelivered  bool   // an earlier run may have happened in part: look before you repeat an effect
+	Attempt      int    // starts at 1; interrupted runs do not count
+	Redelivered  bool   // an earlier run may have done part of the work: check before repeating a side effect
 
-	note     *string // of the attempt
+	note     *string // receives the text given to Note
 	stopping <-chan struct{}
-	payloads *Payloads // by which a typed handler decodes; nil: as encoding/json does
+	payloads *Payloads // decoding rules of a typed handler; nil means plain encoding/json
 
 	publishedAt time.Time
 }
 
-// Stopping is closed when the process takes no more events and waits for its handlers: a
-// handler that is merely waiting should then return [Postpone].
+// Stopping returns a channel that is closed when the process starts to drain. A handler that is only waiting should
+// then return [Postpone].
 func (d Delivery[T]) Stopping() <-chan struct{} { return d.stopping }
 
-// Note adds a text to a successful attempt in the event's delivery log, such as another system's
-// response: up to 2 KiB, without secrets. Of a failed attempt the log has the error. A later note
-// takes the place of an earlier one. It costs a row in the outbox.
+// Note attaches text, such as another system's response, to a successful attempt in the event's delivery log. The log
+// keeps up to 2 KiB; do not include secrets. A failed attempt logs its error instead. A second call replaces the text.
+// A note costs one row in the outbox database.
 func (d Delivery[T]) Note(text string) {
 	if d.note != nil {
 		*d.note = text
@@ -39,13 +39,13 @@ func (d Delivery[T]) Note(text string) {
 // PublishedAt is when the stream stored the event, by the server's clock. It is zero for a replay or a refill.
 func (d Delivery[T]) PublishedAt() time.Time { return d.publishedAt }
 
-// A Handler is told of an event. It returns nil for success, an error to be called again later, or an error wrapped
-// by [Permanent] or [RetryAfter]. It may run more than once for the same event, also at the same time in rare cases,
-// and must be idempotent by the event's idempotency key. Its context ends at the subscription's Timeout. Payload and
-// headers are not the handler's to change: a dead letter is made of them.
+// A Handler processes an event. It returns nil on success, or an error to have the event retried; [Permanent] and
+// [RetryAfter] change how. It may run more than once for the same event, in rare cases concurrently, so it must be
+// idempotent on the event's idempotency key. Its context ends after the subscription's Timeout. It must not modify the
+// payload or the headers, because a dead letter is built from them.
 type Handler func(ctx context.Context, d Delivery[[]byte]) error
 
-// adapt returns the handler as the engine calls it. If it is typed, it decodes by the given rules.
+// adapt converts h to the engine's handler type. A typed handler decodes its payload with rules.
 func (h Handler) adapt(rules Payloads) consume.Handler {
 	var payloads *Payloads
 	if !rules.isZero() {
@@ -59,5 +59,6 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 	}
 }
 
-// Undecodable is a handler's error about a payload that does not decode into the handler's type. It is not retried.
+// Undecodable returns the error with which a handler reports that the payload does not decode into the type of into.
+// The event is not retried.
 func Undecodable(into any, err error) error { return invoke.Undecodable(into, err) }

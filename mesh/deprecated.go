@@ -12,8 +12,8 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// EachLast calls fn with the messages that a stream of this mesh holds under the
-// subjects that match, in order: of a bucket the last message of each.
+// EachLast calls fn, in order, with each message of the stream whose subject matches filter. For a bucket, that is the
+// last message of each key.
 //
 // Deprecated: use [Documents.All], or a consumer of your own.
 func (m *Mesh) EachLast(ctx context.Context, stream, filter string, fn func(jetstream.Msg)) error {
@@ -27,7 +27,7 @@ func (m *Mesh) EachLast(ctx context.Context, stream, filter string, fn func(jets
 	return nil
 }
 
-// Deleted reports whether a message of a bucket says that there is no document any more.
+// Deleted reports whether a bucket's message is a delete marker.
 //
 // Deprecated: [Documents] leaves such messages out.
 func Deleted(msg jetstream.Msg) bool {
@@ -43,7 +43,7 @@ func Forget(ctx context.Context, js jetstream.JetStream, stream string, c jetstr
 	_ = js.DeleteConsumer(ctx, stream, c.CachedInfo().Name)
 }
 
-// A storedMsg was read, not delivered: there is nothing to answer.
+// A storedMsg is a message that was read from a stream, not delivered, so its ack methods do nothing.
 type storedMsg struct {
 	*streamread.Message
 	stream string

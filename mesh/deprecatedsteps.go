@@ -75,7 +75,7 @@ func (m *Mesh) Outstanding(ctx context.Context, subscription, consumer, eventTyp
 	return m.registry.Outstanding(ctx, subscription, consumer, eventType)
 }
 
-// DeadLettersFrom reads dead letters from a number on.
+// DeadLettersFrom reads a batch of dead letters, starting at sequence seq.
 //
 // Deprecated: use [Mesh.EachDeadLetter].
 func (m *Mesh) DeadLettersFrom(ctx context.Context, seq uint64) (letters []DeadLetter, next uint64, err error) {
@@ -103,7 +103,7 @@ func (m *Mesh) MarkRefilled(ctx context.Context, subscription, consumer string, 
 	return m.registry.MarkRefilled(ctx, subscription, consumer, from, to)
 }
 
-// ReconcilePauses lets every durable follow the pause in its checkpoint.
+// ReconcilePauses pauses or resumes each durable to match its checkpoint.
 //
 // Deprecated: the admin API does this.
 func (m *Mesh) ReconcilePauses(ctx context.Context) error {

@@ -11,17 +11,17 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// Documents are the contents of one of the mesh's KV buckets. Reads ask the leader, writes are compare-and-set. Methods are safe for concurrent
-// use.
+// Documents gives access to one of the mesh's KV buckets. Reads go to the stream leader, and writes are
+// compare-and-set. Methods are safe for concurrent use.
 type Documents struct {
 	Mesh   *Mesh
-	Bucket string // one of the mesh's, see [Names]
+	Bucket string // a bucket name from [Names]
 }
 
-// Stream is the bucket's.
+// Stream returns the name of the bucket's stream.
 func (b Documents) Stream() string { return kv.Stream(b.Bucket) }
 
-// Subject is that of a key, or of a pattern of keys.
+// Subject returns the subject of a key or key pattern.
 func (b Documents) Subject(key string) string { return kv.Subject(b.Bucket, key) }
 
 // Get returns the document under a key; found is false if the key is missing or deleted.
@@ -31,8 +31,8 @@ func (b Documents) Get(ctx context.Context, key string) (data []byte, revision u
 	return b.open().Get(ctx, key)
 }
 
-// Put stores data under a key whose revision is still the given one, else [ErrConflict]; nil deletes. It ends after ttl;
-// 0 means never.
+// Put stores data under key, or returns [ErrConflict] if the key is no longer at revision. Nil data deletes the key.
+// The document expires after ttl; 0 means never.
 func (b Documents) Put(ctx context.Context, key string, data []byte, revision uint64, ttl time.Duration) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, bus.DocumentTimeout)
 	defer cancel()
@@ -45,7 +45,7 @@ func (b Documents) Put(ctx context.Context, key string, data []byte, revision ui
 	return b.open().Put(ctx, key, data, revision, jetstream.WithMsgTTL(max(ttl.Truncate(time.Second), time.Second)))
 }
 
-// All calls fn with everything whose key matches a pattern.
+// All calls fn with each document whose key matches pattern.
 func (b Documents) All(ctx context.Context, pattern string, fn func(key string, data []byte, revision uint64)) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*bus.DocumentTimeout)
 	defer cancel()
@@ -63,8 +63,9 @@ func (b Documents) open() *kv.Bucket {
 	return known.(*kv.Bucket)
 }
 
-// Watch calls fn when it has read the bucket, and then whenever a document whose key matches a pattern is stored or deleted, until ctx
-// ends. fn must return soon. It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
+// Watch calls fn once after reading the bucket, and again whenever a document whose key matches pattern is stored or
+// deleted, until ctx ends. fn must not block. Watch returns [nats.ErrConnectionClosed] if the connection is closed
+// permanently.
 func (b Documents) Watch(ctx context.Context, pattern string, fn func()) error {
 	open, stop := b.Mesh.bus.UntilClosed(ctx)
 	defer stop()

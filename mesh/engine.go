@@ -25,7 +25,7 @@ type engine struct {
 	pool *consume.Pool
 }
 
-// Engine is for the other packages of this module: no program can name its argument.
+// Engine is for internal use: other modules cannot name its argument's type.
 func (m *Mesh) Engine(sibling.Key) engine {
 	return engine{m.bus, m.topology, m.ledger, m.registry, m.dead, m.pool}
 }
@@ -35,22 +35,22 @@ func (en engine) HandleQueued(ctx context.Context, q *sibling.Queued, e Event, h
 	return en.pool.HandleQueued(ctx, q, e, handle.adapt(Payloads{}), backoff)
 }
 
-// Within makes a subscription share a budget of memory with others.
+// Within makes s share the memory budget b with other subscriptions.
 func (engine) Within(s Subscription, b *sibling.Budget) Subscription {
 	s.budget = b
 	return s
 }
 
-// Until makes a tap ack, unseen, the events that were published at or after a time: its queue takes over from there.
+// Until makes a tap ack, without handling them, the events published at or after t. The tap's queue delivers those.
 func (engine) Until(s Subscription, t time.Time) Subscription {
 	s.until = t
 	return s
 }
 
-// PassesOver reports whether a subscription passes over the event types that it has never handled.
+// PassesOver reports whether s skips the event types that it has never handled.
 func (engine) PassesOver(s Subscription) bool { return passesOver(s.tap, s.AwaitHandler) }
 
-// InDatabase is for package outbox: no program can name its arguments.
+// InDatabase is for package outbox: other modules cannot name its arguments' types.
 func (s Subscription) InDatabase(_ sibling.Key, db sibling.Database) Subscription {
 	s.databases = map[consume.Route]sibling.Database{}
 	for r := range s.routes {

@@ -6,28 +6,27 @@ import (
 	"jetmesh/internal/engine/view"
 )
 
-// Record reads the failure record of an event from the leader, with the revision that
-// a change of it is compared with. A record that does not exist is nil without error.
+// Record reads an event's failure record from the stream leader, with its revision for compare-and-set. It returns nil
+// and no error if there is no record.
 func (m *Mesh) Record(ctx context.Context, subscription, eventID string) (*Record, uint64, error) {
 	return m.ledger.Record(ctx, subscription, eventID)
 }
 
-// Blocked lists the blocked aggregates of an ordered subscription, those that are blocked the longest
-// first, from the failure records; any process may ask. The numbers of followers are the active
-// process's, a second old, and known for up to 1,000 aggregates; messages that it has not
-// taken yet are not counted.
+// Blocked lists the blocked aggregates of an ordered subscription, longest blocked first. It reads the failure records,
+// so any process may call it. Follower counts come from the active process: they are about a second old, cover up to
+// 1,000 aggregates, and omit messages that the process has not fetched yet.
 func (m *Mesh) Blocked(ctx context.Context, subscription string) ([]BlockedKey, error) {
 	return m.ledger.Blocked(ctx, subscription)
 }
 
-// DeadLetters lists dead letters, newest first, without their payloads. limit is 1 to 200; cursor
-// is the one that the page before returned, "" for the first. The cursor returned is "" on the
-// last page. Of a subscription that was renamed, those under its former names are listed too.
+// DeadLetters returns a page of dead letters, newest first, without payloads. limit is 1 to 200. Pass "" as cursor for
+// the first page, then the returned next, which is "" on the last page. Dead letters stored under a subscription's
+// former names are included.
 func (m *Mesh) DeadLetters(ctx context.Context, f DeadFilter, limit int, cursor string) (page []DeadLetter, next string, err error) {
 	return m.dead.DeadLetters(ctx, f, limit, cursor)
 }
 
-// EachDeadLetter calls fn with every dead letter that matches, the oldest first, without payloads. An error of fn ends it.
+// EachDeadLetter calls fn with each matching dead letter, oldest first, without payloads. It stops at fn's first error.
 func (m *Mesh) EachDeadLetter(ctx context.Context, f DeadFilter, fn func(DeadLetter) error) error {
 	return m.dead.EachDeadLetter(ctx, f, fn)
 }
@@ -37,8 +36,8 @@ func (m *Mesh) DeadLetter(ctx context.Context, seq uint64) (DeadLetter, error) {
 	return m.dead.DeadLetter(ctx, seq)
 }
 
-// DeadLetterDepths counts the stored dead letters of each subscription that has some, by the server's index of subjects: two round
-// trips, and one more per 100,000 kinds of events.
+// DeadLetterDepths counts dead letters by subscription, omitting subscriptions with none. It uses the server's subject
+// index: two round trips, plus one per 100,000 subjects.
 func (m *Mesh) DeadLetterDepths(ctx context.Context) (map[string]uint64, error) {
 	return m.dead.DeadLetterDepths(ctx)
 }

@@ -14,8 +14,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 )
 
-// merge joins the subscriptions by name and fills in defaults; it reports everything
-// that is wrong at once.
+// merge combines subscriptions of the same name and fills in defaults. It reports all invalid settings at once.
 func merge(subs []Subscription) ([]*consume.Subscription, error) {
 	var errs []error
 	byName := map[string]*merged{}
@@ -33,7 +32,7 @@ func merge(subs []Subscription) ([]*consume.Subscription, error) {
 		if into.Tap != s.tap {
 			errs = append(errs, check.Errorf("name", "%s is used for an owner and a tap: give the tap another one", s.Name))
 		}
-		errs = append(errs, into.take(s))
+		errs = append(errs, into.add(s))
 	}
 	var list []*consume.Subscription
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
@@ -59,8 +58,8 @@ func merge(subs []Subscription) ([]*consume.Subscription, error) {
 // merged is the engine's form of the subscriptions of one name, while merge builds it.
 type merged struct{ consume.Subscription }
 
-// take adds other's handlers and settings to s.
-func (s *merged) take(other Subscription) error {
+// add adds other's handlers and settings to s.
+func (s *merged) add(other Subscription) error {
 	var errs []error
 	for r, h := range other.routes {
 		if _, taken := s.Routes[r]; taken {
@@ -79,20 +78,20 @@ func (s *merged) take(other Subscription) error {
 		errs = append(errs, check.Errorf("payloads.versionHeader", "of subscription %s is for Upcast, which is not set", s.Name))
 	}
 	s.Title, s.Until, s.Budget = cmp.Or(s.Title, other.Title), cmp.Or(s.Until, other.until), cmp.Or(s.Budget, other.budget)
-	agree(&errs, s.Name, "maxRetries", &s.MaxRetries, other.MaxRetries)
-	agree(&errs, s.Name, "concurrency", &s.Concurrency, other.Concurrency)
-	agree(&errs, s.Name, "limit", &s.Limit, other.Limit)
-	agree(&errs, s.Name, "timeout", &s.Timeout, other.Timeout)
-	agree(&errs, s.Name, "ackWait", &s.AckWait, other.AckWait)
-	agree(&errs, s.Name, "backoff.base", &s.Backoff.Base, other.Backoff.Base)
-	agree(&errs, s.Name, "backoff.cap", &s.Backoff.Cap, other.Backoff.Cap)
-	agree(&errs, s.Name, "awaitHandler", &s.AwaitHandler, other.AwaitHandler)
-	agree(&errs, s.Name, "start", &s.Start, other.Start)
-	agree(&errs, s.Name, "ordered", &s.Ordered, other.Ordered)
+	mergeSetting(&errs, s.Name, "maxRetries", &s.MaxRetries, other.MaxRetries)
+	mergeSetting(&errs, s.Name, "concurrency", &s.Concurrency, other.Concurrency)
+	mergeSetting(&errs, s.Name, "limit", &s.Limit, other.Limit)
+	mergeSetting(&errs, s.Name, "timeout", &s.Timeout, other.Timeout)
+	mergeSetting(&errs, s.Name, "ackWait", &s.AckWait, other.AckWait)
+	mergeSetting(&errs, s.Name, "backoff.base", &s.Backoff.Base, other.Backoff.Base)
+	mergeSetting(&errs, s.Name, "backoff.cap", &s.Backoff.Cap, other.Backoff.Cap)
+	mergeSetting(&errs, s.Name, "awaitHandler", &s.AwaitHandler, other.AwaitHandler)
+	mergeSetting(&errs, s.Name, "start", &s.Start, other.Start)
+	mergeSetting(&errs, s.Name, "ordered", &s.Ordered, other.Ordered)
 	return errors.Join(errs...)
 }
 
-func agree[T comparable](errs *[]error, name, field string, have *T, want T) {
+func mergeSetting[T comparable](errs *[]error, name, field string, have *T, want T) {
 	var zero T
 	switch {
 	case want == zero || *have == want:

@@ -30,23 +30,24 @@ import (
 	"jetmesh/internal/obs/logging"
 )
 
-// Config of a [Mesh]. The zero value means the documented defaults.
+// Config holds the settings of a [Mesh]. A zero field means the documented default.
 type Config struct {
-	Prefix       string        // of streams, subjects and buckets; default "mesh"
+	Prefix       string        // prefix of stream, subject and bucket names; default "mesh"
 	Instance     string        // names this process in the delivery log; default host-pid-random
-	DrainTimeout time.Duration // how long Run waits for handlers when it ends; default 30s
-	// CheckpointInterval is the time between checkpoints of a durable, see [Checkpoint], and between
-	// looks at whether it still delivers; default 10s. An idle durable is checked only every sixth interval.
+	DrainTimeout time.Duration // how long Run waits for running handlers at shutdown; default 30s
+	// CheckpointInterval is how often a durable's position is saved (see [Checkpoint]) and the durable is checked for
+	// still delivering; default 10s. An idle durable is checked only every sixth interval.
 	CheckpointInterval time.Duration
-	Topology           Topology // sizes; a zero size is not compared with what exists
-	// Role is the kind of NATS user that the connection has. [Mesh.CheckRights] checks its permissions, and only the admin
-	// changes streams. Default: for Run the handler, for a relay on this mesh the relay, for all else the admin.
+	Topology           Topology // stream sizes; a zero size accepts any existing size
+	// Role is the kind of NATS user on the connection. [Mesh.CheckRights] checks its permissions, and only the admin
+	// role changes streams. By default Run assumes the handler role, a relay the relay role, and everything else the
+	// admin role.
 	Role Role
-	// CreateStreams lets Run, and a relay on this mesh, create streams and buckets that do not exist, at their start and
-	// when they are lost with a server's disk. Otherwise a user with that permission must create them ([Mesh.ApplyTopology]).
+	// CreateStreams lets Run, and a relay on this mesh, create missing streams and buckets, both at startup and after a
+	// server loses its disk. Otherwise an admin must create them with [Mesh.ApplyTopology].
 	CreateStreams bool
-	// TracerProvider makes the spans of handlers, and those of a relay on this mesh; default OpenTelemetry's global one,
-	// which makes none until otel.SetTracerProvider was called.
+	// TracerProvider creates the spans of handlers and of a relay on this mesh. The default is OpenTelemetry's global
+	// provider, which creates no spans until otel.SetTracerProvider is called.
 	TracerProvider trace.TracerProvider
 	// Logger receives the log. Left unset, warnings and errors go to stderr; zerolog.Nop() silences them.
 	// Relays, command executors, webhooks and admin servers on this mesh use it unless they have their own.
@@ -70,7 +71,7 @@ type Mesh struct {
 	dead     *deadletter.Store
 	pool     *consume.Pool
 
-	buckets sync.Map // of [Documents]: *kv.Bucket by name
+	buckets sync.Map // *kv.Bucket by name, shared by [Documents] values
 
 	mu      sync.Mutex
 	subs    []Subscription
@@ -143,7 +144,7 @@ func (m *Mesh) Logger() *zerolog.Logger { return &m.bus.Log }
 // Instance names this process in the delivery log.
 func (m *Mesh) Instance() string { return m.bus.Instance }
 
-// Handle adds subscriptions. [Mesh.Run] reports all their invalid settings at once. It panics when Run was already called.
+// Handle adds subscriptions. It panics if Run was already called. [Mesh.Run] reports all invalid settings at once.
 func (m *Mesh) Handle(subs ...Subscription) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -153,15 +154,13 @@ func (m *Mesh) Handle(subs ...Subscription) {
 	m.subs = append(m.subs, subs...)
 }
 
-// Run verifies the topology, binds each subscription's durable (creating it when it does
-// not exist) and runs its handlers from then on, until ctx ends. Then it stops taking messages, lets running
-// handlers finish on a context of their own for up to DrainTimeout, stores their outcomes,
-// acks, and returns nil. A handler that was cut off counts no attempt; its event is
-// delivered again.
+// Run verifies the topology, binds or creates each subscription's durable, and runs the handlers until ctx ends. It
+// then drains: it stops fetching, gives running handlers up to DrainTimeout on a detached context, stores their
+// outcomes, acks, and returns nil. An interrupted handler does not count as an attempt; its event is redelivered.
 //
-// It returns an error when a setting, the topology or a durable is wrong, a [*PermissionError] when the user may neither ack events nor store their outcomes, and
-// [nats.ErrConnectionClosed] when the connection was closed permanently: see [KeepConnected]. Other
-// faults of the network and the server it waits out.
+// Run returns an error if a setting, the topology or a durable is invalid, a [*PermissionError] if the NATS user may
+// neither ack events nor store their outcomes, and [nats.ErrConnectionClosed] if the connection is closed permanently
+// (see [KeepConnected]). It retries after other network and server failures.
 func (m *Mesh) Run(ctx context.Context) error {
 	m.mu.Lock()
 	if m.running {
@@ -184,12 +183,12 @@ func (m *Mesh) Run(ctx context.Context) error {
 	return m.pool.Run(ctx, subs)
 }
 
-// Now is the server's time, as far as the mesh has been told; before that, this process's.
+// Now estimates the NATS server's time. Until the server has reported its time, Now returns the local time.
 func (m *Mesh) Now() time.Time {
 	return m.bus.Now()
 }
 
-// Tracer is the tracer of the mesh, nil while there is none, see [Config].
+// Tracer returns the mesh's tracer, or nil if there is no tracer provider. See [Config].
 func (m *Mesh) Tracer() trace.Tracer {
 	return m.bus.Tracer()
 }

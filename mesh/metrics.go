@@ -6,19 +6,21 @@ import (
 	"jetmesh/internal/engine/consume"
 )
 
-// Collector tells Prometheus about the mesh's subscriptions. Register it once:
+// Collector returns a Prometheus collector for the mesh's subscriptions. Register it once:
 //
 //	prometheus.MustRegister(m.Collector())
 //
-// Labels are names that are registered in the code; no event adds one. A scrape asks the server one question, at most every
-// 5 s, and some for dead letters, however many subscriptions have them, at most every 30 s. It waits 3 s for the answers and then goes
-// without. Several meshes in one process need [CollectorOf], or [prometheus.WrapRegistererWith] around their registries.
+// Label values come from the registered handlers, never from events. A scrape makes one request to the server at most
+// every 5 s, and a few for all dead letters at most every 30 s. It waits up to 3 s for the replies, then continues
+// without them. Several meshes in one process need [CollectorOf], or [prometheus.WrapRegistererWith] around their
+// registries.
 func (m *Mesh) Collector() prometheus.Collector {
 	return CollectorOf(func() []*Mesh { return []*Mesh{m} })
 }
 
-// CollectorOf is [Mesh.Collector] of all meshes of a process, which may come and go. They are of one prefix and on one server, which is
-// asked on the connection of the first; no two run a subscription of the same name. Without any mesh it tells the program's version alone.
+// CollectorOf is [Mesh.Collector] for all meshes of a process; the list may change between scrapes. The meshes must
+// share a prefix and a server, and no two may run a subscription of the same name. The collector queries the server on
+// the first mesh's connection. With no mesh it exports only the program's version.
 func CollectorOf(meshes func() []*Mesh) prometheus.Collector {
 	return consume.NewCollector(func() (pools []*consume.Pool) {
 		for _, m := range meshes() {

@@ -15,20 +15,20 @@ func (m *Mesh) Subscription(ctx context.Context, name string) (SubscriptionState
 	return m.registry.Subscription(ctx, name)
 }
 
-// Durables lists the durables of all subscriptions, by name. One listing is one round trip per 256
-// durables of the stream. With an [*UnansweredError] the list is valid and lacks those named there.
+// Durables lists the durables of all subscriptions, sorted by name, in one round trip per 256 durables. If the error is
+// an [*UnansweredError], the list is valid but omits the durables that the error names.
 func (m *Mesh) Durables(ctx context.Context) ([]Durable, error) {
 	return m.registry.Durables(ctx)
 }
 
-// Durable looks up the durable of a name: for a few of them that is much cheaper than [Mesh.Durables]. found is false if the
-// subscriptions have none of that name.
+// Durable looks up one durable by name, which is much cheaper than [Mesh.Durables]. found is false if no subscription
+// has that durable.
 func (m *Mesh) Durable(ctx context.Context, name string) (d Durable, found bool, err error) {
 	return m.registry.Durable(ctx, name)
 }
 
-// Owners lists the consumers that have an owner, and the owner's durable. With an [*UnansweredError]
-// the list is valid and lacks the consumers of the durables that the error names.
+// Owners maps each owned consumer to its owner's durable. If the error is an [*UnansweredError], the map is valid but
+// omits the consumers of the durables that the error names.
 func (m *Mesh) Owners(ctx context.Context) (map[string]string, error) {
 	return m.registry.Owners(ctx)
 }
@@ -38,45 +38,50 @@ func (m *Mesh) Gaps(ctx context.Context, subscription string) ([]Gap, error) {
 	return m.registry.Gaps(ctx, subscription)
 }
 
-// PauseSubscription stops a subscription's deliveries until a time in the future, for all its processes and across their
-// restarts; messages wait in the stream, and an owner's rows in the outbox once it lags by more than the relay's bound.
-// Running handlers finish. Within two seconds no process starts another, not even for an event that it has already fetched, and an
-// ordered subscription keeps its order. A new pause replaces the current one.
+// PauseSubscription stops a subscription's deliveries until a future time, in all its processes and across restarts.
+// Messages wait in the stream; once an owner lags by more than the relay's limit, its events wait in the outbox.
+// Running handlers finish. After at most two seconds no handler starts, even for an event already fetched. An ordered
+// subscription keeps its order. A new pause replaces the current one.
 //
-// The pause is kept in the checkpoint, and the durable follows it even after being recreated, or paused or resumed by another
-// client: the admin API sees to that. The error is [ErrNoSubscription] where no durable is there to pause.
+// The pause is stored in the checkpoint, so it survives a recreated durable. If another client pauses or resumes the
+// durable, the admin API restores the stored state. PauseSubscription returns [ErrNoSubscription] if there is no
+// durable to pause.
 func (m *Mesh) PauseSubscription(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
 	return m.registry.PauseSubscription(ctx, name, until)
 }
 
-// ResumeSubscription ends a pause; without one it changes nothing.
+// ResumeSubscription ends a pause. It does nothing if the subscription is not paused.
 func (m *Mesh) ResumeSubscription(ctx context.Context, name string) (SubscriptionState, error) {
 	return m.registry.ResumeSubscription(ctx, name)
 }
 
-// SetSubscription changes the settings of a subscription while it runs: its processes drain, for at most wait (default 2 min), and go
-// on with the new ones. Its place stays. It returns a [ChangeError] while a process of an older release runs the subscription, and
-// where it would take the order from a process whose code asks for it. It needs the admin role, and may be run again after an error.
+// SetSubscription changes the settings of a running subscription. Its processes drain for at most wait (default 2 min),
+// then continue from the same position with the new settings. It returns a [ChangeError] if a process of an older
+// release runs the subscription, or if it would turn off ordering for a process whose code sets Ordered. It needs the
+// admin role, and is safe to call again after an error.
 func (m *Mesh) SetSubscription(ctx context.Context, name string, to Settings, wait time.Duration) error {
 	return m.registry.SetSubscription(ctx, name, to, wait)
 }
 
-// RenameSubscription gives a subscription another name. Its place, failure records, open decisions
-// and replays under way go along; its dead letters keep the old name and are listed under both. A
-// process that still runs it under the old name gets an error that says so. It refuses with [ErrInUse] while
-// the subscription is consumed, unless forced: then the events being handled run again.
+// RenameSubscription renames a subscription, which keeps its position, failure records, open decisions and pending
+// replays. Its dead letters keep the old name and are listed under both. A process that still uses the old name gets an
+// error that reports the rename. While a process consumes the subscription, RenameSubscription returns [ErrInUse]
+// unless force is set; with force, the events being handled run again.
 //
 // After a failure, call it again to resume.
 func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bool) error {
 	return m.registry.RenameSubscription(ctx, from, to, force)
 }
 
-// RefilterSubscription changes the consumers of a subscription, before processes start whose code has
-// the new ones. A durable has one place in the stream for all its consumers, and it cannot be moved
-// back: so it is made again at its checkpoint or, where messages of an added consumer are stored below it, at
-// the first of those. The other consumers' handled events from there on are repeated; the result again is their number.
-// An owner's consumers that are dropped are free for another owner, who begins with all that is stored of them:
-// outbox's Operator.Move hands them over without repeating anything.
+// RefilterSubscription changes the consumers of a subscription. Call it before deploying code that has the new
+// consumers.
+//
+// A durable has one position for all its consumers and cannot be rewound. So the durable is recreated at its
+// checkpoint, or at the first stored message of an added consumer if that is earlier. The other consumers' events from
+// that position on are handled again; the result again is their number.
+//
+// A consumer dropped from an owner is free for another owner, which starts at the consumer's oldest stored event. To
+// hand a consumer over without repeating events, use outbox's Operator.Move.
 func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers []string, o RefilterOptions) (again uint64, err error) {
 	return m.registry.RefilterSubscription(ctx, name, consumers, o)
 }
@@ -86,18 +91,18 @@ func (m *Mesh) RemoveSubscription(ctx context.Context, name string, o RemoveOpti
 	return m.registry.RemoveSubscription(ctx, name, o)
 }
 
-// EndSubscription deletes a subscription's durable and gives its name and consumers free. Its
-// checkpoint stays, and a subscription of the same name goes on from there; so do its records and dead
-// letters, unless all is to be forgotten. New events of an owner's consumers wait in the outbox
-// until they have an owner again, and their failures remain in the outbox rows.
+// EndSubscription deletes a subscription's durable and releases its name and consumers. Unless o.Forget is set, its
+// checkpoint, failure records and dead letters remain, and a later subscription of the same name resumes at the
+// checkpoint. New events for an owner's consumers wait in the outbox until they have an owner again, and their failures
+// remain in the outbox rows.
 //
 // After a failure, call it again to resume.
 func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions) (done Ended, err error) {
 	return m.registry.EndSubscription(ctx, name, o)
 }
 
-// Place claims the names and consumers of subscriptions and makes their durables, without running a handler. From then on the
-// server keeps their place. Durables that exist stay as they are.
+// Place claims the names and consumers of subs and creates their durables, without running a handler. From then on the
+// server tracks their positions. Existing durables are left unchanged.
 func (m *Mesh) Place(ctx context.Context, subs ...Subscription) error {
 	merged, err := merge(subs)
 	if err != nil {

@@ -24,8 +24,8 @@ type Payloads struct {
 	// Keys match fields as in encoding/json. A field whose value is null is present, but null in place of the whole payload, or of a
 	// required struct that is not a pointer, lacks that struct's fields.
 	RequireFields bool
-	// Upcast turns a payload of an older form into one of today's, before it is decoded. It is called for every event, with the value
-	// of the header VersionHeader, "" for an event without. The header's name matches in any case.
+	// Upcast converts an older payload to the current form before it is decoded. It is called for every event, with the
+	// value of the header named by VersionHeader, or "" if the event lacks it. The header's name is case-insensitive.
 	Upcast        func(version string, payload []byte) ([]byte, error)
 	VersionHeader string
 }
@@ -34,7 +34,7 @@ func (p *Payloads) isZero() bool {
 	return !p.RefuseUnknown && !p.RequireFields && p.Upcast == nil && p.VersionHeader == ""
 }
 
-// decode puts an event's payload into a value, by the rules if there are any.
+// decode unmarshals payload by the rules in p. A nil p means plain encoding/json.
 func (p *Payloads) decode(e *Event, payload []byte, into any) (err error) {
 	if p == nil {
 		return json.Unmarshal(payload, into)

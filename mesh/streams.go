@@ -6,30 +6,31 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// ApplyTopology creates the streams and buckets that do not exist and verifies those that
-// do; it changes nothing but the limit of consumers, where the admin role finds none. All that differ are reported at once, as [TopologyError]s.
-// It is safe to run in many processes at once. A cluster that is not formed yet, or elects a
-// leader, it waits out for up to 30 seconds.
+// ApplyTopology creates missing streams and buckets and verifies the existing ones. It reports all differences at once,
+// as [TopologyError]s. Its only change to an existing stream is to set an unset consumer limit, and only in the admin
+// role. Many processes may call it at once. It waits up to 30 seconds for a cluster to form or elect a leader.
 func (m *Mesh) ApplyTopology(ctx context.Context, t Topology) error {
 	return m.topology.ApplyTopology(ctx, t)
 }
 
-// ApplyStreams is [Mesh.ApplyTopology] with a result for each stream. The list is empty where nothing was
-// asked for, as of a server without JetStream.
+// ApplyStreams is [Mesh.ApplyTopology] with a result for each stream. The list is empty if it failed before the first
+// stream, as on a server without JetStream.
 func (m *Mesh) ApplyStreams(ctx context.Context, t Topology) ([]StreamState, error) {
 	return m.topology.ApplyStreams(ctx, t)
 }
 
-// ChangeStreams is [Mesh.ApplyStreams] that also gives existing streams the replicas and sizes that t sets. sizes holds bytes by
-// the name of a stream, and wins over t. Durables whose max_ack_pending a limit has lowered get as much as is allowed now.
+// ChangeStreams is like [Mesh.ApplyStreams], but also applies the replicas and sizes set in t to existing streams.
+// sizes maps stream names to bytes and overrides t. If a server limit had lowered a durable's max_ack_pending,
+// ChangeStreams raises it as far as is now allowed.
 //
-// It deletes nothing: a smaller size of which the stream's messages fill more than four fifths is refused. It needs the admin role.
+// It never deletes messages: it refuses to shrink a stream that would then be over 80% full. It needs the admin role.
 func (m *Mesh) ChangeStreams(ctx context.Context, t Topology, sizes map[string]int64) ([]StreamState, error) {
 	return m.topology.ChangeStreams(ctx, t, sizes)
 }
 
-// ApplyWebhookStreams creates the streams by which a mesh serves more than 200 webhook endpoints, with as many replicas as its events have,
-// or changes their sizes and replicas. Call it after [Mesh.ApplyTopology]. Endpoints then move to queues, which the first release does not deliver.
+// ApplyWebhookStreams creates or resizes the streams that a mesh needs for more than 200 webhook endpoints. They get as
+// many replicas as the events stream. Call it after [Mesh.ApplyTopology]. Endpoints then move to queues, which the
+// first release cannot deliver.
 func (m *Mesh) ApplyWebhookStreams(ctx context.Context, sizes WebhookStreams) (states []StreamState, err error) {
 	return m.topology.ApplyWebhookStreams(ctx, sizes)
 }
@@ -45,30 +46,32 @@ func (m *Mesh) EnsureTopology(ctx context.Context) error {
 	return m.topology.EnsureTopology(ctx)
 }
 
-// CheckServer returns an error when the server cannot be reached, is too old for a mesh, allows too little, or has no
-// JetStream for this account. Of a cluster it knows the server to which the connection goes.
+// CheckServer returns an error if the server is unreachable, is too old, has too small a max_payload, or has no
+// JetStream for this account. In a cluster it checks only the connected server.
 func (m *Mesh) CheckServer(ctx context.Context) error {
 	return m.topology.CheckServer(ctx)
 }
 
-// CheckRights returns a [*PermissionError] if the connection's user cannot do the main work of [Config].Role. A user who may do a
-// part of it, as for some consumers only, passes. So does every user if Role is not set, or the server does not tell its rights.
+// CheckRights returns a [*PermissionError] if the connection's user lacks the main permissions of [Config].Role.
+// Partial permissions, such as for some consumers only, pass. The check also passes if Role is unset or the server does
+// not report the user's permissions.
 func (m *Mesh) CheckRights(ctx context.Context) error {
 	return m.topology.CheckRights(ctx)
 }
 
-// Streams looks up the mesh's streams and the streams of its buckets, with their state and, in a cluster, their
-// replicas. Those that do not exist are missing; with an error, so are those that could not be looked up.
+// Streams looks up the mesh's streams, including those of its buckets, with their state and, in a cluster, their
+// replicas. It omits streams that do not exist. If it returns an error, the list also omits the streams whose lookup
+// failed.
 func (m *Mesh) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) {
 	return m.topology.Streams(ctx)
 }
 
-// Events opens the events stream, with its state and the server's time of now.
+// Events opens the events stream. Its CachedInfo has the current state and the server's time.
 func (m *Mesh) Events(ctx context.Context) (jetstream.Stream, error) {
 	return m.bus.Events(ctx)
 }
 
-// Open opens one of the mesh's streams, with its state and the server's time of now.
+// Open opens one of the mesh's streams. Its CachedInfo has the current state and the server's time.
 func (m *Mesh) Open(ctx context.Context, stream string) (jetstream.Stream, error) {
 	return m.bus.Open(ctx, stream)
 }

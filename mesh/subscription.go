@@ -20,43 +20,43 @@ type Subscription struct {
 	Name string
 	// Title says in a few words what its handlers do, for operators; optional.
 	Title string
-	// MaxRetries for events that bring none of their own, see [Event]; default 10.
+	// MaxRetries applies to events that do not set their own, see [Event]; default 10.
 	MaxRetries int
-	// Concurrency is how many handlers run at once in this process; default 16, at most 10,000. As many messages
-	// again are fetched ahead and kept alive, and more while the handlers are fast.
+	// Concurrency is how many handlers run at once in this process; default 16, at most 10,000. The process also
+	// prefetches that many messages, or more while handlers are fast, and keeps them from being redelivered.
 	Concurrency int
 	// Limit bounds the handlers of all processes together; default none.
 	Limit Limit
 	// Timeout of one handler run; default 10 min, at most 1000 h.
 	Timeout time.Duration
-	// AckWait is how long the server waits for a sign of life before it delivers again;
-	// default 30 s, at least 1 s. Running handlers send one every third of it. Once the durable
-	// exists its setting counts: change it with [Mesh.SetSubscription] or jetmesh subs set.
+	// AckWait is how long the server waits for an ack or a heartbeat before it redelivers; default 30 s, at least 1 s.
+	// Running handlers send a heartbeat every AckWait/3. Once the durable exists, the durable's value applies: change
+	// it with [Mesh.SetSubscription] or jetmesh subs set.
 	AckWait time.Duration
 	// Backoff between attempts.
 	Backoff Backoff
 	// Start is where a tap begins; an owner begins with the oldest event.
 	Start Start
-	// Ordered handles the events of each aggregate one at a time, in the order of the stream; an
-	// event that failed blocks those behind it, see the package's comment. Default false. Every
-	// process of an ordered durable keeps the order. With Ordered an unordered durable is refused:
-	// change it with [Mesh.SetSubscription] or jetmesh subs set.
+	// Ordered handles each aggregate's events one at a time, in stream order. A failed event blocks the later ones; see
+	// the package documentation. Default false. If the durable is ordered, every process keeps the order, whatever this
+	// field says. If the durable is unordered, setting Ordered is an error: change the durable with
+	// [Mesh.SetSubscription] or jetmesh subs set.
 	Ordered bool
 	// AwaitHandler is how long an event waits, without an attempt, while no process of the subscription has a handler for its type, as during
-	// a deploy; then it fails. Default 10 min. A tap that leaves it unset passes over the types that it has never handled, see [Tap].
+	// a deploy; then it fails. Default 10 min. A tap that leaves it unset skips the types that it has never handled, see [Tap].
 	AwaitHandler time.Duration
 	// Payloads configures how the typed handlers given here decode payloads. Subscriptions of the same name may differ in it.
 	Payloads Payloads
 
 	tap    bool
 	until  time.Time
-	budget *sibling.Budget // nil: only counts bound the messages that it holds
+	budget *sibling.Budget // memory limit for buffered messages; nil limits only their number
 	typed  bool            // its handler decodes by Payloads
 	routes map[consume.Route]Handler
 	errs   []error
 	atEnd  []func()
 
-	databases map[consume.Route]sibling.Database // of the handlers made with outbox.Once
+	databases map[consume.Route]sibling.Database // databases of the handlers made with outbox.Once
 }
 
 // On makes a subscription with one handler for one event type of a consumer. The payload
@@ -91,8 +91,8 @@ func OnRaw(consumer, eventType string, fn Handler) Subscription {
 	return s
 }
 
-// Invalid adds something that is wrong with the subscription, to be reported by [Mesh.Run] with all the
-// rest. It is for those who make subscriptions of their own settings.
+// Invalid returns s with a configuration error, which [Mesh.Run] reports along with any others. It is for packages that
+// build subscriptions from their own settings.
 func (s Subscription) Invalid(err error) Subscription {
 	s.errs = append(slices.Clip(s.errs), err)
 	return s
@@ -111,15 +111,16 @@ func (s Subscription) AtEnd(fn func()) Subscription {
 //
 //	m.Handle(mesh.Tap("analytics", mesh.On("orders", "order.created", count)))
 //
-// A tap passes over, at once, the event types that it has never had a handler for, and records when. Once it gets a handler for such
-// a type, jetmesh doctor prints the command that refills those events. A type that any process of the tap handles, or has handled,
-// is not passed over: its events wait for a handler and then fail, as do all unhandled events if [Subscription.AwaitHandler] is set.
+// A tap immediately skips the event types that it has never had a handler for, and records when. Once it gets a handler
+// for such a type, jetmesh doctor prints the command that refills those events. A type that any process of the tap
+// handles, or has handled, is not skipped: its events wait for a handler and then fail, as do all unhandled events if
+// [Subscription.AwaitHandler] is set.
 //
 // If a consumer has only taps, its events are dispatched once they are published. An owner that starts later still gets those
 // whose rows exist.
 //
-// Nothing is held back for a tap: messages that its owner has settled are trimmed, see [Gap]. The
-// number of retries that an event brings along binds its owner only.
+// Trimming does not wait for taps: messages are removed once the owner has settled them, see [Gap]. An event's own
+// MaxRetries applies only to the owner.
 func Tap(name string, s Subscription) Subscription {
 	s.Name, s.tap = name, true
 	return s

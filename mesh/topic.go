@@ -16,7 +16,7 @@ type Topic[T any] struct {
 const PublishedIDHeader = "jetmesh-event-id"
 
 // From is where a subscriber starts: [FromOldest], [FromNow] or [FromTime]. There is no default, and the zero value is
-// invalid. It counts only when the consumer first subscribes to a type.
+// invalid. It applies only when the consumer first subscribes to a type.
 type From struct {
 	kind fromKind
 	at   time.Time

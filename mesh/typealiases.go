@@ -38,7 +38,7 @@ const (
 	StreamSkipped = meshtype.StreamSkipped
 )
 
-// Errors of the methods of [Mesh]. See [meshtype.ErrConflict] and those after it.
+// Errors returned by the methods of [Mesh]. Package meshtype documents each; see [meshtype.ErrConflict].
 var (
 	ErrConflict       = meshtype.ErrConflict
 	ErrUnreadable     = meshtype.ErrUnreadable
@@ -47,10 +47,10 @@ var (
 	ErrInUse          = meshtype.ErrInUse
 )
 
-// Names are the names of a mesh on the wire. See [meshtype.Names].
+// Names builds the names of a mesh's streams, buckets, subjects and durables. See [meshtype.Names].
 type Names = meshtype.Names
 
-// NewNames checks the prefix: 1 to 32 of a-z and 0-9; "" means "mesh".
+// NewNames returns the names for a prefix of 1 to 32 characters of a-z and 0-9; "" means "mesh".
 func NewNames(prefix string) (Names, error) { return meshtype.NewNames(prefix) }
 
 // NotifyDurable is the durable through which the notifiers of a mesh read a bucket of failures.
@@ -59,7 +59,7 @@ const NotifyDurable = meshtype.NotifyDurable
 // A Role is a kind of client of the NATS server, with a user of its own. See [meshtype.Role].
 type Role = meshtype.Role
 
-// Roles are those whose users every mesh has.
+// Roles lists the roles that have a user in every mesh.
 func Roles() []Role { return meshtype.Roles() }
 
 // Permissions are the subjects that a user of the server may publish to and subscribe to. See [meshtype.Permissions].
@@ -69,17 +69,16 @@ type Permissions = meshtype.Permissions
 // [meshtype.Checkpoint].
 type Checkpoint = meshtype.Checkpoint
 
-// A Rename is an entry in a checkpoint's ledger: the name that the subscription had before. See [meshtype.Rename].
+// A Rename records a former name of a subscription. See [meshtype.Rename].
 type Rename = meshtype.Rename
 
-// A Gap is a part of the events stream that was trimmed, or purged by hand, before a tap had handled it: nothing is
-// held back for taps. See [meshtype.Gap].
+// A Gap is a range of the events stream that was trimmed or purged before a tap handled it. See [meshtype.Gap].
 type Gap = meshtype.Gap
 
-// Ahead is a tap's last known state of its pending messages. See [meshtype.Ahead].
+// Ahead is a snapshot of a tap's pending messages. See [meshtype.Ahead].
 type Ahead = meshtype.Ahead
 
-// A DeadLetter is an event that its subscription has given up, as MESH_DEAD keeps it. See [meshtype.DeadLetter].
+// A DeadLetter is an event that a subscription has stopped retrying. See [meshtype.DeadLetter].
 type DeadLetter = meshtype.DeadLetter
 
 // A DeadFilter selects dead letters; fields that are set must all match. See [meshtype.DeadFilter].
@@ -99,14 +98,13 @@ type ChangeError = meshtype.ChangeError
 // A Limit bounds the handlers of a subscription in all its processes together. See [meshtype.Limit].
 type Limit = meshtype.Limit
 
-// Start is where a tap begins when its durable is first made: with everything that the stream holds by default. See
-// [meshtype.Start].
+// Start is where a new tap begins; by default, at the oldest stored event. See [meshtype.Start].
 type Start = meshtype.Start
 
 // MaxPause bounds a pause, so that a forgotten pause ends by itself.
 const MaxPause = meshtype.MaxPause
 
-// Settings are those of a [Subscription] that its durable keeps. See [meshtype.Settings].
+// Settings are the fields of a [Subscription] that are stored in its durable. See [meshtype.Settings].
 type Settings = meshtype.Settings
 
 // RefilterOptions of [Mesh.RefilterSubscription]. See [meshtype.RefilterOptions].
@@ -131,8 +129,8 @@ type Record = meshtype.Record
 // An Attempt is one run of a handler as a [Record] and a [DeadLetter] keep it. See [meshtype.Attempt].
 type Attempt = meshtype.Attempt
 
-// A BlockedKey is an aggregate whose events wait, at an ordered subscription, until one of them succeeds, is exhausted,
-// or is skipped by an operator. See [meshtype.BlockedKey].
+// A BlockedKey is an aggregate whose events wait behind a failed event in an ordered subscription. See
+// [meshtype.BlockedKey].
 type BlockedKey = meshtype.BlockedKey
 
 // A SubscriptionState is a subscription as the server knows it, whether a process runs it or not. See

@@ -17,7 +17,7 @@ type Backoff struct {
 	Cap  time.Duration // default 10min
 }
 
-// Delay is a random one before retry n, from 1; zero values stand for their defaults.
+// Delay returns a random delay before the given retry, counted from 1. Zero fields mean their defaults.
 func (b Backoff) Delay(retry int) time.Duration {
 	return b.withDefaults().delay(max(retry, 1))
 }

@@ -24,10 +24,10 @@ const (
 	CodeError       = "handler_error"     // the handler returned an error
 	CodePanic       = "handler_panic"     // the handler panicked
 	CodeTimeout     = "handler_timeout"   // the handler outlived its timeout
-	CodeCrashLoop   = "crash_loop"        // five recorded starts of the handler, after its first run, came to no end
+	CodeCrashLoop   = "crash_loop"        // after the first run, the handler started five times without finishing
 	CodeNoHandler   = "no_handler"        // the consumer is registered, the event type is not
 	CodeUndecodable = "undecodable"       // the payload does not decode into the handler's type
-	CodeMalformed   = "malformed_message" // the message is no event of the mesh
+	CodeMalformed   = "malformed_message" // the message is not a valid event
 	CodeUnpublished = "unpublishable"     // the relay can never publish the row
 )
 
@@ -37,8 +37,7 @@ type PermanentError struct{ Err error }
 func (e *PermanentError) Error() string { return e.Err.Error() }
 func (e *PermanentError) Unwrap() error { return e.Err }
 
-// Permanent wraps a handler's error that no retry can mend: the event is dead-lettered
-// now. Permanent(nil) is nil.
+// Permanent marks a handler's error as not retryable: the event is dead-lettered at once. Permanent(nil) is nil.
 func Permanent(err error) error {
 	if err == nil {
 		return nil
@@ -64,9 +63,10 @@ type PostponedError struct {
 func (e *PostponedError) Error() string { return e.Err.Error() }
 func (e *PostponedError) Unwrap() error { return e.Err }
 
-// Postpone is for a handler that cannot try now, whatever the event: a dependency is paused, or known to be down. The event is redelivered
-// after the delay, from 0 to 24 hours; values outside are clamped. No attempt is counted, so it may wait like that for ever, and it waits
-// in its outbox, not in the stream. Meanwhile it is failed, with this error. Postpone(d, nil) is nil.
+// Postpone wraps a handler's error to delay the event without counting an attempt. Use it when no event can be handled
+// now, as when a dependency is paused or down. The event is redelivered after d, which is clamped to between 0 and 24
+// hours, and may be postponed any number of times. It waits in its outbox, not in the stream, and shows as failed with
+// err. Postpone(d, nil) is nil.
 func Postpone(d time.Duration, err error) error {
 	if err == nil {
 		return nil
@@ -74,9 +74,8 @@ func Postpone(d time.Duration, err error) error {
 	return &PostponedError{Delay: min(max(d, 0), 24*time.Hour), Err: err}
 }
 
-// RetryAfter wraps a handler's error and names the delay before the next attempt, in
-// place of the backoff; from 0 to 24 hours, values outside are clamped. It counts as
-// a failed attempt like any other error. RetryAfter(d, nil) is nil.
+// RetryAfter wraps a handler's error to retry after d instead of the backoff. d is clamped to between 0 and 24 hours.
+// The attempt counts as failed. RetryAfter(d, nil) is nil.
 func RetryAfter(d time.Duration, err error) error {
 	if err == nil {
 		return nil

@@ -7,41 +7,40 @@ import (
 	"jetmesh/internal/engine/bounds"
 )
 
-// Bounds of an event: what an index entry and a header line carry without harm.
+// Limits that keep an event's fields small enough for index entries and header lines.
 const (
 	maxTraceID     = 128
 	maxContentType = 128
 	maxHeaders     = 64
 	maxHeaderKey   = 128
-	maxHeaderBytes = 60 << 10 // of the server's 64 KiB; the rest is for replays and dead letters
+	maxHeaderBytes = 60 << 10 // the server allows 64 KiB; the rest is reserved for replays and dead letters
 
 )
 
-// DefaultMaxPayload is the server's max_payload that is assumed until the relay has met the server: the default of
-// nats-server, in bytes.
+// DefaultMaxPayload is the default max_payload of nats-server, in bytes. It is assumed until a relay has read the
+// server's actual value.
 const DefaultMaxPayload = 1 << 20
 
 // NoRetries as Event.MaxRetries or Subscription.MaxRetries means that the first
 // failure is the last.
 const NoRetries = -1
 
-// DefaultContentType is the content type of an event that names none.
+// DefaultContentType is used when Event.ContentType is empty.
 const DefaultContentType = "application/json"
 
 // ErasedContentType marks an event or a command whose payload and headers were erased. It is not replayed or refilled.
 const ErasedContentType = "application/vnd.jetmesh.erased"
 
-// An Event is a fact that a service tells others. The zero value of an optional
-// field means the default that the field names.
+// An Event is a fact that one service publishes to others. A zero optional field means the documented default.
 type Event struct {
-	// ID is a UUID in its canonical form; made (version 7) when empty.
+	// ID is a UUID in canonical form. If it is empty, a version 7 UUID is generated.
 	ID string
-	// Consumer is whom the event is for: 1 to 64 of A-Z a-z 0-9 _ -.
+	// Consumer names the event's recipient: 1 to 64 of A-Z a-z 0-9 _ -.
 	Consumer string
 	// Type names what happened: tokens of A-Z a-z 0-9 _ - joined by dots, at most 128 bytes.
 	Type string
-	// AggregateType and AggregateID name the thing it happened to: 1 to 255 bytes of
-	// UTF-8 without control characters.
+	// AggregateType and AggregateID identify the entity that the event is about: 1 to 255 bytes of UTF-8 without
+	// control characters.
 	AggregateType, AggregateID string
 	// IdempotencyKey names the business action, see [ValidateKey]. Optional: without
 	// one every Write is an event of its own.
@@ -51,10 +50,9 @@ type Event struct {
 	Payload []byte
 	// ContentType of the payload; default application/json.
 	ContentType string
-	// Headers go along with the message: at most 64, keys of letters, digits, '-', '_'
-	// and '.', values of UTF-8 without control characters or outer spaces. Keys that
-	// begin with ce-, nats- or mesh-, traceparent, tracestate and content-type are
-	// the mesh's own.
+	// Headers are sent with the message. There may be up to 64. Keys consist of letters, digits, '-', '_' and '.';
+	// values are UTF-8 without control characters or surrounding spaces. Reserved keys are traceparent, tracestate,
+	// content-type, and any that begins with ce-, nats- or mesh-.
 	Headers map[string]string
 	// TraceID ties the event to the request that caused it: 1 to 128 of
 	// A-Z a-z 0-9 . _ @ : / -. When empty, Write takes it from the context, else makes one.
@@ -65,17 +63,16 @@ type Event struct {
 	// MaxRetries is how many failures exhaust the event: 3 means three attempts.
 	// 0 means the subscription's setting (default 10), [NoRetries] and 1 mean one attempt.
 	MaxRetries int
-	// Time is when it happened; default: when it was written.
+	// Time is when the event happened; default: when it is written.
 	Time time.Time
 	// NotBefore schedules the event: it enters the outbox within a second after this time, by the database's clock, and counts
 	// as written then. Years 1970 to 2199. Handlers do not see it.
 	NotBefore time.Time
 
-	// Source is the outbox the event came from, Generation how often an operator
-	// replayed, skipped or marked it. Failures is its retryCount and LastAttempt the number of its last
-	// attempt in this generation, as the row had them when it was published. Republished: an earlier
-	// message was lost, or acked without an outcome, so the event may have been handled. They are
-	// set by the mesh, not by a writer.
+	// The mesh sets the following fields; writers do not. Source identifies the event's outbox. Generation counts how
+	// often an operator replayed, skipped or marked the event. Failures is the row's retryCount at publication, and
+	// LastAttempt the number of its last attempt in this generation. Republished means that an earlier message was
+	// lost, or acked without an outcome, so the event may already have been handled.
 	Source      string
 	Generation  int
 	Failures    int
@@ -87,12 +84,11 @@ type Event struct {
 	Sequence int64
 }
 
-// AnyType, as the event type given to mesh.OnRaw, makes a handler for every type of the
-// consumer that has no handler of its own.
+// AnyType, passed to mesh.OnRaw as the event type, matches each of the consumer's event types that has no handler of
+// its own.
 const AnyType = "*"
 
-// MaxRetries is the number of retries that an Event.MaxRetries means where no subscription
-// sets another default.
+// MaxRetries resolves n, a value of Event.MaxRetries: 0 gives the default of 10, and [NoRetries] gives 0.
 func MaxRetries(n int) int {
 	return max(cmp.Or(n, bounds.DefaultMaxRetries), 0)
 }

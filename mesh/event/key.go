@@ -11,7 +11,7 @@ import (
 const (
 	maxKeyLen = 128
 
-	// Legal beside ASCII letters and digits; the separators before conversion.
+	// Characters allowed besides ASCII letters and digits. Kebab converts kebabSeparators to '-'.
 	businessIDSymbols = "._@/-"
 	keySymbols        = businessIDSymbols + ":"
 	kebabSeparators   = " _-./\t"
@@ -22,14 +22,14 @@ var scopedKeyParts = [4]struct{ name, symbols string }{
 	{"businessId", businessIDSymbols},
 }
 
-// KeyError tells why a string is no idempotency key.
+// KeyError explains why a string is not a valid idempotency key.
 type KeyError struct {
 	Key    string // as given; of untrusted length and content
 	Part   string // "key" (the whole), "consumer", "resource", "action" or "businessId"
 	Reason string // continues a sentence that begins with the part: "is empty"
 }
 
-// Error is one printable line whatever the key holds; a long key is cut.
+// Error returns one printable line, whatever the key contains. It truncates a long key.
 func (e *KeyError) Error() string {
 	part := ": part " + e.Part
 	if e.Part == "key" {
@@ -38,9 +38,8 @@ func (e *KeyError) Error() string {
 	return fmt.Sprintf("mesh: idempotency key %s%s %s", quoteKey(e.Key), part, e.Reason)
 }
 
-// ValidateKey reports, as a *[KeyError], whether key is not a plain idempotency key:
-// 1 to 128 characters, each an ASCII letter, a digit or one of . _ @ : / -
-// Keys that differ only in case are different keys.
+// ValidateKey returns a *[KeyError] unless key is 1 to 128 ASCII letters, digits or any of ". _ @ : / -". Keys are
+// case-sensitive.
 func ValidateKey(key string) error {
 	reason := badKeyChar(key, keySymbols)
 	switch {
@@ -55,8 +54,7 @@ func ValidateKey(key string) error {
 	return nil
 }
 
-// NormalizeKey returns s without surrounding white space (as Unicode has it) if that
-// is a valid key, see [ValidateKey].
+// NormalizeKey trims Unicode white space from s and checks the result with [ValidateKey].
 func NormalizeKey(s string) (string, error) {
 	key := strings.TrimSpace(s)
 	if err := ValidateKey(key); err != nil {
@@ -80,9 +78,8 @@ func NewScopedKey(consumer, resource, action, businessID string) (ScopedKey, err
 	return scopedKey([]string{consumer, resource, action, businessID}, false)
 }
 
-// ParseScopedKey is the inverse of [ScopedKey.String]; errors are as of [NewScopedKey].
-// It accepts the canonical form only: converting here would let two spellings of one
-// stored key pass for equal.
+// ParseScopedKey is the inverse of [ScopedKey.String], and returns the same errors as [NewScopedKey]. It accepts only
+// the canonical form: converting would make two different stored keys look equal.
 func ParseScopedKey(s string) (ScopedKey, error) {
 	if n := strings.Count(s, ":") + 1; n != 4 {
 		return ScopedKey{}, &KeyError{s, "key", fmt.Sprintf(
@@ -128,8 +125,8 @@ func scopedKey(parts []string, canonical bool) (ScopedKey, error) {
 //	mesh.Keyf("order:status:%s:%s:%s:v%d", o.ID, before, o.Status, o.Version)
 //
 // The result is always valid, see [ValidateKey]. If free text or a long id would make the key invalid, Keyf returns its first valid
-// characters and a hash of the whole, so different actions keep different keys. Stored keys hold that hash: another one
-// would write known events again.
+// characters and a hash of the whole, so different actions keep different keys. Stored keys contain that hash, so
+// changing the algorithm would break deduplication.
 func Keyf(format string, args ...any) string {
 	key := fmt.Sprintf(format, args...)
 	if ValidateKey(key) == nil {
@@ -144,13 +141,12 @@ func Keyf(format string, args ...any) string {
 }
 
 // Kebab returns s in kebab-case: words in lower case, joined by single '-'.
-// Words end at space, tab and _ - . / (runs count once, at the ends not at all), before
-// an upper-case letter that follows a lower-case one or a digit, and before the last
-// upper-case letter of a run that a lower-case one follows. A digit belongs to the word
-// before it: HTTPServer is http-server, order2Pay is order2-pay, 2FA is 2-fa.
+// Words end at space, tab and _ - . / (repeats count once; leading and trailing ones are dropped), before an upper-case
+// letter that follows a lower-case one or a digit, and before the last upper-case letter of a run that a lower-case one
+// follows. A digit belongs to the word before it: HTTPServer is http-server, order2Pay is order2-pay, 2FA is 2-fa.
 //
-// Only ASCII is converted. Every other byte is kept, so that no two names become one by
-// loss; [NewScopedKey] refuses such names. Kebab is idempotent.
+// Only ASCII is converted. Every other byte is kept, so that no two names collide; [NewScopedKey] refuses such names.
+// Kebab is idempotent.
 func Kebab(s string) string {
 	in := func(c, lo, hi byte) bool { return lo <= c && c <= hi }
 	var b strings.Builder
@@ -175,9 +171,9 @@ func Kebab(s string) string {
 	return b.String()
 }
 
-// KeyToken encodes any string as one token of 1 to 171 characters A-Z a-z 0-9 _ -, good
-// as a KV key or a subject token. Different strings have different tokens (above 128
-// bytes as surely as SHA-256 has no collisions); two may differ by case alone.
+// KeyToken encodes any string as one token of 1 to 171 characters A-Z a-z 0-9 _ -, for use as a KV key or a subject
+// token. Different strings have different tokens (above 128 bytes as surely as SHA-256 has no collisions); two may
+// differ by case alone.
 //
 //	1 to 128 bytes   unpadded base64url, whose length is never 1 modulo 4
 //	longer           "h" and the SHA-256 in hex: length 65, which is 1 modulo 4
@@ -188,14 +184,14 @@ func KeyToken(key string) string {
 	switch {
 	case key == "":
 		return "_"
-	case len(key) > 128: // on its own: a stored token must not follow maxKeyLen
+	case len(key) > 128: // not maxKeyLen: stored tokens must stay the same if that limit changes
 		return fmt.Sprintf("h%x", sha256.Sum256([]byte(key)))
 	}
 	return base64.RawURLEncoding.EncodeToString([]byte(key))
 }
 
-// badKeyChar names the first character of s beside ASCII letters, digits and symbols.
-// With its code point, since a Cyrillic letter printed alone looks right.
+// badKeyChar describes the first character of s that is not an ASCII letter, a digit or in symbols, or returns "". It
+// includes the code point, because a Cyrillic letter can look like a Latin one.
 func badKeyChar(s, symbols string) string {
 	for i, r := range s {
 		if 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' ||

@@ -14,10 +14,10 @@ import (
 	"jetmesh/internal/engine/cloudevent"
 )
 
-// Header is e's header on the wire, without the message id.
+// Header returns e's NATS headers, without the message id.
 func (e *Event) Header() nats.Header {
-	const most = 14 // of one without a past, with its message id: a map of more takes twice the memory
-	header, values := make(nats.Header, most+len(e.Headers)), make([]string, 0, most+len(e.Headers))
+	const usual = 14 // headers of a first publication, with the message id; a larger map takes twice the memory
+	header, values := make(nats.Header, usual+len(e.Headers)), make([]string, 0, usual+len(e.Headers))
 	(*cloudevent.Event)(e).Each(func(key, value string) {
 		n := len(values)
 		values = append(values, value)
@@ -26,8 +26,8 @@ func (e *Event) Header() nats.Header {
 	return header
 }
 
-// headerSize counts the bytes of e's header on the wire, with the message id, a source
-// and a time, whether they are set yet or not. The sequence is left to WireReserve: a relay must not refuse what a writer accepted.
+// headerSize returns the size of e's headers on the wire. It counts the message id, source and time even if they are
+// not set yet. WireReserve covers the sequence, so that a relay never refuses an event that a writer accepted.
 func (e *Event) headerSize() int {
 	const uuidLen, timeLen = 36, len("2006-01-02T15:04:05.999999999Z")
 	line := func(key, value int) int { return key + len(": \r\n") + value }
@@ -65,16 +65,16 @@ func (e *Event) MsgID() string {
 	return e.ID
 }
 
-// Message is e as it is published to subject under the given message id.
+// Message returns e as a NATS message with the given subject and message id.
 func (e *Event) Message(subject, msgID string) *nats.Msg {
 	h := e.Header()
 	h[nats.MsgIdHdr] = []string{msgID}
 	return &nats.Msg{Subject: subject, Header: h, Data: e.Payload}
 }
 
-// ParseMessage reads an event from a message's header and data, which it keeps. Header keys
-// are compared without regard to case, as CloudEvents demands. User headers are those that a writer can set, see [Event]; the
-// server's (Nats-*) and all others are left out. Id, source, consumer and type are good for subjects and keys.
+// ParseMessage reads an event from a message's header and data. It does not copy data. Header keys are
+// case-insensitive, as CloudEvents requires. Event.Headers gets only the headers that a writer may set, see [Event]. On
+// success, ID, Source, Consumer and Type are safe to use in subjects and keys.
 func ParseMessage(header nats.Header, data []byte) (Event, error) {
 	e := Event{Payload: data}
 	var version string
@@ -139,7 +139,7 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 		case cloudevent.HdrLastAttempt:
 			number(&e.LastAttempt, lower, value)
 		case cloudevent.HdrSequence:
-			if n, convErr := strconv.ParseInt(value, 10, 64); convErr == nil && n > 0 { // an event is handled without it
+			if n, convErr := strconv.ParseInt(value, 10, 64); convErr == nil && n > 0 { // a bad sequence is ignored
 				e.Sequence = n
 			}
 		case cloudevent.HdrRepublished:

@@ -14,14 +14,14 @@ import (
 
 type traceKey struct{}
 
-// WithTraceID returns a context that carries a trace id; events written and commands
-// enqueued under it take it over.
+// WithTraceID returns a context that carries a trace id. Events written and commands enqueued with that context inherit
+// the id.
 func WithTraceID(ctx context.Context, id string) context.Context {
 	return context.WithValue(ctx, traceKey{}, id)
 }
 
-// TraceID is the trace id of a context: the one from [WithTraceID], which is also what
-// a handler's context carries, else the one of its OpenTelemetry span, else "".
+// TraceID returns the id set by [WithTraceID], else the trace id of the context's OpenTelemetry span, else "". A
+// handler's context carries its event's trace id.
 func TraceID(ctx context.Context) string {
 	if id, ok := ctx.Value(traceKey{}).(string); ok && id != "" {
 		return id
@@ -32,10 +32,8 @@ func TraceID(ctx context.Context) string {
 	return ""
 }
 
-// Trace completes the event's trace: its own id wins, then the context's, else a new
-// random one of 32 hexadecimal digits. A context's id that would not be safe in a header
-// is replaced by a new one too, so that tracing never keeps a business event from being
-// written. The W3C trace context of the context's span goes along.
+// Trace fills in the event's empty trace fields. TraceID comes from ctx, or is 32 random hex digits if ctx has no id
+// that is safe in a header, so tracing never blocks a write. TraceParent and TraceState come from the span in ctx.
 func (e *Event) Trace(ctx context.Context) {
 	if e.TraceID == "" {
 		e.TraceID = TraceID(ctx)
@@ -65,7 +63,7 @@ func (e *Event) TraceContext(ctx context.Context) context.Context {
 }
 
 func parseTraceParent(parent, state string) (trace.SpanContext, bool) {
-	// 00-<32 hex>-<16 hex>-<2 hex>; later versions may be longer, never shorter; ff is none.
+	// The form is 00-<32 hex>-<16 hex>-<2 hex>. Later versions may be longer; version ff is invalid.
 	if len(parent) < 55 || parent[2] != '-' || parent[35] != '-' || parent[52] != '-' ||
 		parent[:2] == "ff" || strings.Trim(parent[:2], "0123456789abcdef") != "" ||
 		len(parent) > 55 && (parent[:2] == "00" || parent[55] != '-') {
@@ -96,7 +94,7 @@ func (e *Event) SpanAttributes() []attribute.KeyValue {
 	return attrs
 }
 
-// SpanContext is the W3C trace context that the event carries, of the span that wrote it.
+// SpanContext returns the W3C trace context of the span that wrote the event, and whether it is valid.
 func (e *Event) SpanContext() (trace.SpanContext, bool) {
 	return parseTraceParent(e.TraceParent, e.TraceState)
 }

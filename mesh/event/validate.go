@@ -60,7 +60,7 @@ func (e *Event) checkTime() error {
 	return nil
 }
 
-// checkTraceContext: these two go onto the wire as they are.
+// checkTraceContext checks TraceParent and TraceState, which are sent as headers without encoding.
 func (e *Event) checkTraceContext() error {
 	var errs []error
 	for _, f := range []struct{ name, value string }{{"traceParent", e.TraceParent}, {"traceState", e.TraceState}} {
@@ -102,14 +102,13 @@ func isJSON(media string) bool {
 	return media == DefaultContentType || strings.HasSuffix(media, "+json")
 }
 
-// CheckSize reports whether payload and headers together fit a server with the
-// given max_payload in bytes (0 means [DefaultMaxPayload]), with room left for the
-// headers that a replay or a dead letter adds.
+// CheckSize returns an error unless payload and headers fit the given max_payload in bytes (0 means
+// [DefaultMaxPayload]), with room left for the headers that a replay or a dead letter adds.
 func (e *Event) CheckSize(maxPayload int) error {
 	if maxPayload <= 0 {
 		maxPayload = DefaultMaxPayload
 	}
-	if most := e.sizeAtMost(); most <= min(maxHeaderBytes, maxPayload-bounds.WireReserve) {
+	if bound := e.sizeUpperBound(); bound <= min(maxHeaderBytes, maxPayload-bounds.WireReserve) {
 		return nil
 	}
 	headers := e.headerSize()
@@ -123,9 +122,10 @@ func (e *Event) CheckSize(maxPayload int) error {
 	return nil
 }
 
-// sizeAtMost bounds payload and headers without writing them: a byte of text takes up to three.
-func (e *Event) sizeAtMost() int {
-	const names, numbers = 512, 256 // of the mesh's own headers, and what they hold beside text
+// sizeUpperBound overestimates the size of payload and headers without encoding them. Percent-encoding may triple a
+// byte.
+func (e *Event) sizeUpperBound() int {
+	const names, numbers = 512, 256 // bytes for the mesh's header names, and for their non-text values
 	text := 2*len(e.ID) + len(e.Source) + len(e.Type) + len(e.AggregateID) + len(e.ContentType) + len(e.Consumer) + len(e.AggregateType) +
 		2*len(e.IdempotencyKey) + len(e.TraceID) + len(e.TraceParent) + len(e.TraceState)
 	for key, value := range e.Headers {
@@ -134,8 +134,7 @@ func (e *Event) sizeAtMost() int {
 	return names + numbers + 3*text + len(e.Payload)
 }
 
-// NeededMaxPayload is the smallest max_payload in bytes of a server that [Event.CheckSize]
-// accepts the event for.
+// NeededMaxPayload returns the smallest max_payload, in bytes, with which [Event.CheckSize] accepts the event.
 func (e *Event) NeededMaxPayload() int { return e.headerSize() + len(e.Payload) + bounds.WireReserve }
 
 // CheckWire reports why a server with the given max_payload could never deliver or dead-letter the event. It
@@ -149,7 +148,7 @@ func (e *Event) CheckWire(maxPayload int) error {
 		checkHeaders(e.Headers), e.CheckSize(maxPayload), key)
 }
 
-// fieldError is nil without a reason.
+// fieldError returns nil if reason is empty.
 func fieldError(field, reason string) error {
 	if reason == "" {
 		return nil

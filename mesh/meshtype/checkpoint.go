@@ -2,58 +2,59 @@ package meshtype
 
 import "time"
 
-// A Checkpoint is the stored position of a durable, in the KV bucket mesh-floors under the durable's name. A
-// durable that was deleted, or that its server set back, goes on behind it instead of running
-// everything again, as long as the stream is the same one. Events handled since the checkpoint run again.
+// A Checkpoint is the stored position of a durable, in the KV bucket mesh-floors under the durable's name. If the
+// durable is deleted or its server resets it, delivery resumes after the checkpoint, provided that the stream is still
+// the same. Events handled since the checkpoint run again.
 type Checkpoint struct {
 	Subscription  string    `json:"subscription"`
 	Kind          string    `json:"kind"`
 	Consumers     []string  `json:"consumers"`
 	Ordered       bool      `json:"ordered,omitempty"`    // the subscription's setting
-	StreamCreated time.Time `json:"streamCreated"`        // tells a stream from one that took its place
-	Seq           uint64    `json:"seq"`                  // of the stream; up to here everything is answered for good
+	StreamCreated time.Time `json:"streamCreated"`        // distinguishes the stream from a recreated one
+	Seq           uint64    `json:"seq"`                  // stream sequence up to which every message is acked
 	At            time.Time `json:"at"`                   // by the server's clock
-	PausedUntil   time.Time `json:"pausedUntil,omitzero"` // by an operator, see mesh.Mesh.PauseSubscription
-	Ahead         *Ahead    `json:"ahead,omitempty"`      // of a tap that lags
-	Gaps          []Gap     `json:"gaps,omitempty"`       // of a tap, the latest 100
-	// Counted is the sequence up to which gaps count the events that a tap missed when the stream was trimmed, by consumer.
+	PausedUntil   time.Time `json:"pausedUntil,omitzero"` // set by mesh.Mesh.PauseSubscription
+	Ahead         *Ahead    `json:"ahead,omitempty"`      // set only for a lagging tap
+	Gaps          []Gap     `json:"gaps,omitempty"`       // a tap's latest 100 gaps
+	// Counted maps each consumer to the stream sequence up to which Gaps already counts the tap's trimmed events.
 	Counted   map[string]uint64 `json:"counted,omitempty"`
-	Renames   []Rename          `json:"renames,omitempty"`   // of the subscription, the oldest first
-	RenamedTo string            `json:"renamedTo,omitempty"` // the subscription that took this one's place
+	Renames   []Rename          `json:"renames,omitempty"`   // the subscription's former names, oldest first
+	RenamedTo string            `json:"renamedTo,omitempty"` // the subscription that replaced this one
 }
 
-// A Rename is an entry in a checkpoint's ledger: the name that the subscription had before.
+// A Rename records a former name of a subscription.
 type Rename struct {
 	From string    `json:"from"`
 	At   time.Time `json:"at"`
 }
 
-// A Gap is a part of the events stream that was trimmed, or purged by hand, before a tap had
-// handled it: nothing is held back for taps. It stays in the tap's checkpoint until it was refilled from the outbox.
+// A Gap is a range of the events stream that was trimmed, or purged by hand, before a tap handled it. Trimming does not
+// wait for taps. The gap stays open in the tap's checkpoint until it is refilled from the outbox.
 //
-// The relay announces each trim, whether the tap runs or not; the count is then an upper bound,
-// since the tap may still get some of the messages. A lagging tap detects other purges when it runs and when it
-// starts: of the messages that it last knew of, those neither delivered nor stored any more are lost. There a message
-// that was delivered twice, or was just being delivered when the tap last looked, hides a lost one, and a message that
-// was both published and purged while the tap did not run is not seen.
+// The relay records a gap before each trim, whether or not the tap is running. That count is an upper bound, because
+// the tap may still receive some of the messages.
+//
+// A lagging tap detects other purges itself, at startup and while it runs: it counts the formerly pending messages that
+// are now neither delivered nor stored. That count can be too low. A redelivery, or a delivery in flight at the last
+// check, hides one lost message, and a message both published and purged while the tap was down is not counted.
 type Gap struct {
-	Consumers  []string  `json:"consumers"` // those of the tap that lost messages, as far as is known
-	From       uint64    `json:"from"`      // in the stream; the lost messages lie between, both included
+	Consumers  []string  `json:"consumers"` // the tap's consumers that may have lost messages
+	From       uint64    `json:"from"`      // From and To are stream sequences, both inclusive
 	To         uint64    `json:"to"`
-	Count      uint64    `json:"count"` // of lost messages
-	Since      time.Time `json:"since"` // none of them was published before
-	Until      time.Time `json:"until"` // nor after
-	Open       []string  `json:"open"`  // of the consumers, those that were not refilled
+	Count      uint64    `json:"count"` // number of lost messages
+	Since      time.Time `json:"since"` // no lost message was published before this time
+	Until      time.Time `json:"until"` // no lost message was published after this time
+	Open       []string  `json:"open"`  // the Consumers that are not refilled yet
 	RefilledAt time.Time `json:"refilledAt,omitzero"`
 }
 
-// Ahead is a tap's last known state of its pending messages.
+// Ahead is a snapshot of a tap's pending messages, from which the tap detects later purges.
 type Ahead struct {
-	Durable    time.Time `json:"durable"`    // when it was made
-	Deliveries uint64    `json:"deliveries"` // of the durable until then
-	Delivered  uint64    `json:"delivered"`  // the last message delivered
-	Pending    uint64    `json:"pending"`    // not delivered, up to Last
-	Last       uint64    `json:"last"`       // the stream's last message then
-	Removed    uint64    `json:"removed"`    // messages that the stream had lost by then
-	Since      time.Time `json:"since"`      // none of the pending was published before
+	Durable    time.Time `json:"durable"`    // the durable's creation time
+	Deliveries uint64    `json:"deliveries"` // the durable's delivery count
+	Delivered  uint64    `json:"delivered"`  // sequence of the last delivered message
+	Pending    uint64    `json:"pending"`    // undelivered messages up to Last
+	Last       uint64    `json:"last"`       // the stream's last sequence
+	Removed    uint64    `json:"removed"`    // messages removed from the stream so far
+	Since      time.Time `json:"since"`      // no pending message was published before this time
 }

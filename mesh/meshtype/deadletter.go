@@ -6,17 +6,17 @@ import (
 	"jetmesh/mesh/event"
 )
 
-// A DeadLetter is an event that its subscription has given up, as MESH_DEAD keeps it.
+// A DeadLetter is an event that a subscription has stopped retrying, as stored in the stream MESH_DEAD.
 type DeadLetter struct {
-	event.Event            // without its payload in a list
-	Seq          uint64    // in the stream of dead letters: its id
-	Subscription string    // that gave it up
-	ErrorCode    string    // why
-	ErrorMessage string    // at most 256 bytes; the record has it all
-	RetryCount   int       // of the event when it died
+	event.Event            // lists omit the payload
+	Seq          uint64    // sequence in MESH_DEAD; the dead letter's id
+	Subscription string    // the subscription in which the event failed
+	ErrorCode    string    // code of the last failure, such as [event.CodeError]
+	ErrorMessage string    // the first 256 bytes; the failure record has more
+	RetryCount   int       // the event's failure count when it was dead-lettered
 	Attempts     []Attempt // the latest five
 	DiedAt       time.Time
-	StreamSeq    uint64 // of its message in the events stream
+	StreamSeq    uint64 // sequence of the original message in the events stream
 }
 
 // A DeadFilter selects dead letters; fields that are set must all match.

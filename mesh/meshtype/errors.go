@@ -13,26 +13,26 @@ import (
 // ErrConflict means that a record or document was changed concurrently. Read it again before deciding.
 var ErrConflict = kv.ErrConflict
 
-// ErrUnreadable means that a stored failure record does not decode, for example after a manual edit. Delete its key
-// in the bucket, and the event's row alone counts.
+// ErrUnreadable means that a stored failure record does not decode, for example after a manual edit. Delete its key in
+// the bucket; the event's outbox row then determines its state.
 var ErrUnreadable = errors.New("the record does not decode: delete its key in the bucket of failure records")
 
-// ErrNoDeadLetter: there is no dead letter of that number.
+// ErrNoDeadLetter means that no dead letter has the given sequence.
 var ErrNoDeadLetter = errors.New("mesh: no such dead letter")
 
-// ErrNoSubscription: the server knows none of that name.
+// ErrNoSubscription means that the server has no subscription with the given name.
 var ErrNoSubscription = errors.New("mesh: no such subscription")
 
-// ErrInUse: a process consumes the subscription.
+// ErrInUse means that a process is consuming the subscription.
 var ErrInUse = errors.New("mesh: the subscription is being consumed: stop its processes, or force it")
 
 // PermissionError says that the server does not let this connection's user use a subject. It wraps
 // [nats.ErrPermissionViolation].
 type PermissionError struct {
 	Subject   string
-	Subscribe bool   // it may not receive from the subject; false: not publish to it
-	User      string // as the URL names it; "" where none does
-	Inbox     bool   // it may not receive answers, so that every request is in vain
+	Subscribe bool   // true if subscribing was denied, false if publishing was
+	User      string // the user in the connection's URL, if any
+	Inbox     bool   // the user may not receive replies, so every request fails
 }
 
 func (e *PermissionError) Error() string {
@@ -51,8 +51,8 @@ func (e *PermissionError) Error() string {
 
 func (e *PermissionError) Unwrap() error { return nats.ErrPermissionViolation }
 
-// An UnansweredError names durables that exist but whose settings cannot be read at the moment: their leader was lost and the
-// next one is not elected yet, which takes some seconds. It is never a reason to take them for deleted.
+// An UnansweredError names durables that exist but cannot be read now, because they are electing a new leader. That
+// takes a few seconds. Never treat these durables as deleted.
 type UnansweredError struct{ Durables []string }
 
 func (e *UnansweredError) Error() string {

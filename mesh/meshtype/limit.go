@@ -14,9 +14,9 @@ type Limit struct {
 	Per  time.Duration
 }
 
-// Start is where a tap begins when its durable is first made: with everything that the stream
-// holds by default. Later it goes on from where it was.
+// Start is where a tap begins when its durable is first created; by default, at the oldest stored event. After that the
+// tap resumes from its own position.
 type Start struct {
-	New   bool      // with what is published from then on
-	Since time.Time // with what was published since
+	New   bool      // start with events published after the durable is created
+	Since time.Time // start with events published since this time
 }

@@ -9,13 +9,13 @@ import (
 	"jetmesh/internal/engine/check"
 )
 
-// Names are the names of a mesh on the wire. Subscriptions, relays and operators of
-// one mesh must agree on them, and stored messages keep them for ever.
+// Names builds the names of a mesh's streams, buckets, subjects and durables. All processes of a mesh must use the same
+// prefix. Stored messages keep these names, so they cannot change.
 type Names struct{ prefix string }
 
 const defaultPrefix = "mesh"
 
-// NewNames checks the prefix: 1 to 32 of a-z and 0-9; "" means "mesh".
+// NewNames returns the names for a prefix of 1 to 32 characters of a-z and 0-9; "" means "mesh".
 func NewNames(prefix string) (Names, error) {
 	prefix = cmp.Or(prefix, defaultPrefix)
 	if len(prefix) > 32 || !bounds.Only(prefix, func(c byte) bool { return c >= 'a' && c <= 'z' || c >= '0' && c <= '9' }) {
@@ -44,12 +44,12 @@ func (n Names) CommandsStream() string { return n.stream("COMMANDS") }
 // CommandsBucket is the KV bucket of compensation commands, keyed by command id.
 func (n Names) CommandsBucket() string { return n.prefix + "-commands" }
 
-// CommandSubject is where a command is hinted at.
+// CommandSubject is the subject of the hints that wake a command type's executors.
 func (n Names) CommandSubject(consumer, commandType string) string {
 	return n.prefix + ".commands." + consumer + "." + commandType
 }
 
-// CommandFilter matches every hint at a command of a consumer.
+// CommandFilter matches all command hints of a consumer.
 func (n Names) CommandFilter(consumer string) string {
 	return n.prefix + ".commands." + consumer + ".>"
 }
@@ -63,7 +63,7 @@ func (n Names) FailuresBucket() string { return n.prefix + "-failures" }
 // FloorsBucket is the KV bucket of the checkpoints of durables, keyed by durable.
 func (n Names) FloorsBucket() string { return n.prefix + "-floors" }
 
-// AdminBucket is the KV bucket of the admin API: tokens, jobs, answers to repeated requests.
+// AdminBucket is the KV bucket of the admin API: tokens, jobs and responses to idempotent requests.
 func (n Names) AdminBucket() string { return n.prefix + "-admin" }
 
 // AuditStream holds the audit log of the admin API.
@@ -88,10 +88,10 @@ func (n Names) NotificationSubject(source string) string {
 // WebhooksBucket is the KV bucket of the webhook endpoints that operators make, with their secrets.
 func (n Names) WebhooksBucket() string { return n.prefix + "-webhooks" }
 
-// AttemptsStream holds the results of the latest requests to those endpoints.
+// AttemptsStream holds the results of the latest requests to webhook endpoints.
 func (n Names) AttemptsStream() string { return n.stream("WEBHOOK_ATTEMPTS") }
 
-// AttemptSubject is where an attempt at an endpoint is noted; the endpoint's id is a single token.
+// AttemptSubject is the subject of an endpoint's request results. The endpoint's id must be a single token.
 func (n Names) AttemptSubject(endpoint string) string {
 	return n.prefix + ".webhook-attempts." + endpoint
 }

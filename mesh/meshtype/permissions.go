@@ -18,15 +18,15 @@ const (
 // RoleReceiver reads and acks the notifications that rules send to a subject. Its user is optional, so it is not among [Roles].
 const RoleReceiver Role = "notification-receiver"
 
-// Roles are those whose users every mesh has.
+// Roles lists the roles that have a user in every mesh.
 func Roles() []Role { return []Role{RoleRelay, RoleHandler, RoleWebhook, RoleAdmin} }
 
 // Permissions are the subjects that a user of the server may publish to and subscribe to. Everything
 // else is denied to it.
 type Permissions struct{ Publish, Subscribe []string }
 
-// User is the name of a role's user: relay, handler and so on in a mesh of the default prefix,
-// <prefix>-relay and so on in others, since a server knows a user's name once.
+// User returns the name of a role's NATS user: <role> with the default prefix, otherwise <prefix>-<role>, because user
+// names are unique on a server.
 func (n Names) User(r Role) string {
 	if n.prefix == defaultPrefix {
 		return string(r)
@@ -38,10 +38,10 @@ func (n Names) User(r Role) string {
 // subscribe to _INBOX.> can read all users' replies. mesh.Connect uses it for a user of that name.
 func (n Names) InboxPrefix(r Role) string { return natsrights.InboxOf(n.User(r)) }
 
-// Permissions are the minimal NATS permissions of a role. nats.conf spells them out.
+// Permissions returns the minimal NATS permissions of a role, as listed in nats.conf.
 //
-// NATS permissions have limits: a message may be read by all who may read any of its stream, records are written by every
-// handler alike, and the server checks who makes a consumer, not where a push consumer delivers.
+// NATS permissions have limits: read access covers a whole stream, every handler may write any failure record, and the
+// server checks who creates a consumer but not where a push consumer delivers.
 func (n Names) Permissions(r Role) Permissions {
 	events, dead, outcomes := n.EventsStream(), n.DeadStream(), n.OutcomesStream()
 	failures, checkpoints := "KV_"+n.FailuresBucket(), "KV_"+n.FloorsBucket()
@@ -54,13 +54,13 @@ func (n Names) Permissions(r Role) Permissions {
 	publish := []string{"$JS.API.INFO", "$SYS.REQ.USER.INFO"}
 	add := func(subjects ...string) { publish = append(publish, subjects...) }
 	// The configuration and state of streams, compared at each start.
-	looks := func() {
+	inspect := func() {
 		for _, stream := range append(all, audit) {
 			add("$JS.API.STREAM.INFO." + stream)
 		}
 	}
 	read := func(stream string) { add("$JS.API.STREAM.MSG.GET." + stream) }
-	// Lists and watches read a stream by short-lived consumers with names of their own.
+	// Listing and watching a stream use short-lived consumers with generated names.
 	list := func(stream string) {
 		add("$JS.API.CONSUMER.CREATE."+stream+".>", "$JS.API.CONSUMER.INFO."+stream+".*",
 			"$JS.API.CONSUMER.MSG.NEXT."+stream+".*", "$JS.API.CONSUMER.DELETE."+stream+".*")
@@ -68,35 +68,35 @@ func (n Names) Permissions(r Role) Permissions {
 
 	switch r {
 	case RoleRelay:
-		looks()
-		// Events, and those that go to one owner again.
+		inspect()
+		// Publish events and replays.
 		add(n.prefix+".events.>", n.prefix+".replay.>")
-		// Duplicates are verified, lost messages found; handled messages are trimmed.
+		// Read messages to verify duplicates and detect losses; trim handled messages.
 		read(events)
 		add("$JS.API.STREAM.PURGE." + events)
 		// The durables' filters and positions; no durable is made or deleted.
 		add("$JS.API.CONSUMER.LIST."+events, "$JS.API.CONSUMER.INFO."+events+".*")
-		// One consumer of a fixed name counts the events that a trim takes from taps.
+		// One consumer with a fixed name counts the events that taps lose to a trim.
 		add("$JS.API.CONSUMER.CREATE."+events+"."+natsrights.TrimCounter, "$JS.API.CONSUMER.DELETE."+events+"."+natsrights.TrimCounter)
-		// Its own outcomes come through a durable of its own.
+		// Consume the outbox's outcomes through its durable.
 		add("$JS.API.CONSUMER.CREATE."+outcomes+".*."+n.OutcomeSubject("*"), "$JS.API.CONSUMER.INFO."+outcomes+".*",
 			"$JS.API.CONSUMER.MSG.NEXT."+outcomes+".*", "$JS.ACK."+outcomes+".>")
-		// Records of rows that are parked, decisions that rows follow, and their end.
+		// Read the records of parked rows, apply decisions to rows, and delete both when finished.
 		read(failures)
 		list(failures)
 		add("$KV."+n.FailuresBucket()+".>", "$JS.API.STREAM.PURGE."+failures)
-		// Gaps that a trim leaves to a tap, in its checkpoint; no claims.
+		// Record gaps in taps' checkpoints. The single wildcard excludes claims.
 		read(checkpoints)
 		add("$KV." + n.FloorsBucket() + ".*")
-		// Dead letters end with their rows.
+		// Delete dead letters when their rows are purged.
 		read(dead)
 		list(dead)
 		add("$JS.API.STREAM.MSG.DELETE." + dead)
 	case RoleHandler, RoleWebhook:
-		looks()
-		// Outcomes of events.
+		inspect()
+		// Publish outcomes and dead letters.
 		add(n.prefix+".outcomes.*", n.prefix+".dead.>")
-		// Its durables, made, looked after and made again; what the one before it held is read.
+		// Create, check and recreate durables, and read the messages that a replaced durable held.
 		add("$JS.API.CONSUMER.LIST."+events, "$JS.API.CONSUMER.CREATE."+events+".*", "$JS.API.CONSUMER.INFO."+events+".*",
 			"$JS.API.CONSUMER.MSG.NEXT."+events+".*", "$JS.API.CONSUMER.DELETE."+events+".*", "$JS.ACK."+events+".>")
 		read(events)
@@ -123,7 +123,7 @@ func (n Names) Permissions(r Role) Permissions {
 		add("$JS.API.CONSUMER.CREATE."+hints+".*."+n.CommandFilter("*"), "$JS.API.CONSUMER.INFO."+hints+".*",
 			"$JS.API.CONSUMER.MSG.NEXT."+hints+".*", "$JS.ACK."+hints+".>")
 	case RoleAdmin:
-		// Everything about the mesh's streams, by jetmesh or by hand, and nothing about others.
+		// Full access to the mesh's streams, through jetmesh or by hand, and no access to other streams.
 		for _, stream := range all {
 			add("$JS.API.STREAM.*."+stream, "$JS.API.STREAM.MSG.*."+stream, "$JS.API.STREAM.LEADER.*."+stream,
 				"$JS.API.CONSUMER.*."+stream, "$JS.API.CONSUMER.*."+stream+".>", "$JS.API.CONSUMER.MSG.NEXT."+stream+".*",
@@ -134,7 +134,7 @@ func (n Names) Permissions(r Role) Permissions {
 		add("$JS.API.STREAM.INFO."+audit, "$JS.API.STREAM.CREATE."+audit)
 		list(audit)
 		add(n.AuditSubject("*", "*"))
-		// Tokens, jobs, answers.
+		// Tokens, jobs and stored responses.
 		add("$KV." + n.AdminBucket() + ".>")
 		// Refills, and replays that follow a renamed subscription; events are written to an outbox only.
 		add(n.prefix + ".replay.>")
@@ -142,10 +142,10 @@ func (n Names) Permissions(r Role) Permissions {
 		add("$KV."+n.FailuresBucket()+".>", "$KV."+n.FloorsBucket()+".>")
 		// Commands that are enqueued and operated by hand.
 		add("$KV."+n.CommandsBucket()+".*", n.prefix+".commands.>")
-		// Notifications of failures: rules, what is on its way, what a subject is told, and how far failures were read.
+		// Notifications: rules, pending notifications, publishing to subjects, and acking the failures read.
 		add("$KV."+n.RulesBucket()+".>", n.NotificationSubject(">"), "$JS.ACK."+failures+"."+NotifyDurable+".>", "$JS.ACK."+commands+"."+NotifyDurable+".>",
 			"$JS.ACK."+checkpoints+"."+NotifyDurable+".>")
-		// Webhook endpoints; the tests of them are noted, too.
+		// Webhook endpoints, and the results of test requests.
 		add("$KV."+n.WebhooksBucket()+".>", n.AttemptSubject("*"))
 	case RoleReceiver:
 		stream := n.NotificationsStream()

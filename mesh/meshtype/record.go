@@ -11,15 +11,15 @@ import (
 // States of a [Record].
 const (
 	RecordFailed     = "failed"     // waits for NextRetryAt, or is exhausted
-	RecordDispatched = "dispatched" // closed: a later attempt succeeded, or an operator said so
-	RecordSkipped    = "skipped"    // an operator made it unnecessary
+	RecordDispatched = "dispatched" // closed: a later attempt succeeded, or an operator marked it dispatched
+	RecordSkipped    = "skipped"    // closed: an operator skipped the event
 	RecordReplaying  = "replaying"  // an operator asked for another attempt, which has not ended
 	RecordStarted    = "started"    // never failed; a redelivery whose handler has not ended
 )
 
-// A Record is the failure ledger's entry about one event at one subscription, in the KV
-// bucket mesh-failures under <subscription>.<eventId>. It exists only for events that failed, were
-// delivered again, or were decided by an operator, and it decides; the outbox row follows it.
+// A Record holds the failure state of one event in one subscription, in the KV bucket mesh-failures under
+// <subscription>.<eventId>. It exists only if the event failed, was redelivered, or had an operator's decision. The
+// record is authoritative; the outbox row is updated to match it.
 type Record struct {
 	EventID        string    `json:"eventId"`
 	Subscription   string    `json:"subscription"`
@@ -35,16 +35,16 @@ type Record struct {
 	RetryCount     int       `json:"retryCount"`
 	MaxRetries     int       `json:"maxRetries"`
 	Exhausted      bool      `json:"exhausted"`
-	Starts         int       `json:"starts,omitempty"`        // of the handler since its last outcome, from the second delivery on
-	RetriesBefore  int       `json:"retriesBefore,omitempty"` // of RetryCount, what a reset took out of the budget
+	Starts         int       `json:"starts,omitempty"`        // handler starts since the last outcome, not counting the first delivery
+	RetriesBefore  int       `json:"retriesBefore,omitempty"` // RetryCount at the last reset; these failures do not count toward MaxRetries
 	NextRetryAt    time.Time `json:"nextRetryAt,omitzero"`
 	ErrorCode      string    `json:"errorCode,omitempty"`
 	ErrorMessage   string    `json:"errorMessage,omitempty"`
 	Attempts       []Attempt `json:"attempts"`            // the latest 20
 	DecidedBy      string    `json:"decidedBy,omitempty"` // the operator who raised the generation last
 	Reason         string    `json:"reason,omitempty"`
-	DecisionID     string    `json:"decisionId,omitempty"` // of the operator's job or request, where it has one
-	Marked         bool      `json:"marked,omitempty"`     // it failed by an operator's word, not by an attempt
+	DecisionID     string    `json:"decisionId,omitempty"` // id of the operator's job or request, if any
+	Marked         bool      `json:"marked,omitempty"`     // an operator marked the event failed; no attempt did
 	CreatedAt      time.Time `json:"createdAt"`
 	UpdatedAt      time.Time `json:"updatedAt"`
 }
@@ -52,14 +52,14 @@ type Record struct {
 // Closed reports whether no attempt is planned or wanted any more.
 func (r *Record) Closed() bool { return r.Status == RecordDispatched || r.Status == RecordSkipped }
 
-// Fail counts a failure without a run of the handler, as of an operator, and plans the next
-// attempt by the default backoff while the budget lasts.
+// Fail counts a failure that did not come from a handler, such as an operator's. If retries remain, it schedules the
+// next attempt with the default backoff.
 func (r *Record) Fail(code, message string) {
 	r.FailWith(invoke.Failed(code, "%s", message), event.Backoff{})
 }
 
-// FailWith counts a failure at UpdatedAt, and plans the next attempt while the budget lasts. Failures of events and of
-// compensation commands are counted by it alike.
+// FailWith counts a failure at UpdatedAt and, if retries remain, schedules the next attempt. Events and compensation
+// commands both use it.
 func (r *Record) FailWith(f *invoke.Failure, b event.Backoff) {
 	r.Status, r.Marked = RecordFailed, false
 	r.RetryCount++
@@ -75,27 +75,26 @@ func (r *Record) FailWith(f *invoke.Failure, b event.Backoff) {
 	r.NextRetryAt = r.UpdatedAt.Add(delay)
 }
 
-// exhausted reports whether no retry is left. RetryCount is the history of the event and is
-// never set back; a reset counts the budget from there.
+// exhausted reports whether no retry is left. RetryCount never decreases; a reset raises RetriesBefore instead.
 func (r *Record) exhausted() bool { return r.RetryCount-r.RetriesBefore >= r.MaxRetries }
 
 // An Attempt is one run of a handler as a [Record] and a [DeadLetter] keep it.
 type Attempt struct {
-	Number       int           `json:"attempt"` // counts on over generations
+	Number       int           `json:"attempt"` // keeps increasing across generations
 	Generation   int           `json:"generation,omitempty"`
 	Instance     string        `json:"instance"`
 	StartedAt    time.Time     `json:"startedAt"`
 	Duration     time.Duration `json:"durationNs"`
 	ErrorCode    string        `json:"errorCode,omitempty"`
-	ErrorMessage string        `json:"errorMessage,omitempty"` // of a success its note, see mesh.Delivery.Note
+	ErrorMessage string        `json:"errorMessage,omitempty"` // for a success, the text given to mesh.Delivery.Note
 }
 
-// A BlockedKey is an aggregate whose events wait, at an ordered subscription, until one of them
+// A BlockedKey is an aggregate whose events wait behind a failed event in an ordered subscription, until that event
 // succeeds, is exhausted, or is skipped by an operator.
 type BlockedKey struct {
 	AggregateType, AggregateID string
-	Head                       Record    // of the event that blocks the others
-	Since                      time.Time // when the head failed first
-	NextRetryAt                time.Time // of the head
-	Followers                  int       // that wait behind it; -1: not known
+	Head                       Record    // record of the event that blocks the others
+	Since                      time.Time // when the head first failed
+	NextRetryAt                time.Time // when the head is retried
+	Followers                  int       // events waiting behind the head; -1 if unknown
 }

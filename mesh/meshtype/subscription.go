@@ -7,9 +7,9 @@ type SubscriptionState struct {
 	Name      string      `json:"name"`
 	Kind      string      `json:"kind"` // KindOwner or KindTap
 	Consumers []string    `json:"consumers"`
-	Durable   *Durable    `json:"durable"`         // nil when it was removed or renamed, or nobody made it yet
+	Durable   *Durable    `json:"durable"`         // nil if removed, renamed or not created yet
 	Floor     *Checkpoint `json:"floor"`           // nil when nothing was checkpointed yet
-	Queue     *Queue      `json:"queue,omitempty"` // in place of a durable
+	Queue     *Queue      `json:"queue,omitempty"` // set if the subscription has a queue instead of a durable
 }
 
 // Lag is the number of messages that wait for the subscription, 0 without a durable.
@@ -38,14 +38,14 @@ type Durable struct {
 	Ordered      bool      `json:"ordered"` // it keeps the order of each aggregate
 	Filters      []string  `json:"filters"`
 	Pending      uint64    `json:"pending"`    // messages not yet delivered
-	AckPending   int       `json:"ackPending"` // delivered and not answered for good: running, or waiting for a retry
-	Waiting      int       `json:"waiting"`    // pulls that wait for messages; above 0 while somebody consumes
+	AckPending   int       `json:"ackPending"` // delivered but unacked: running, or waiting for a retry
+	Waiting      int       `json:"waiting"`    // open pull requests; above 0 while a process is consuming
 	Delivered    uint64    `json:"delivered"`  // stream sequence of the last message delivered
-	AckFloor     uint64    `json:"ackFloor"`   // stream sequence up to which everything is answered for good
-	Answered     uint64    `json:"answered"`   // deliveries up to AckFloor
-	Deliveries   uint64    `json:"deliveries"` // since it was made, redeliveries included
+	AckFloor     uint64    `json:"ackFloor"`   // stream sequence up to which every message is acked
+	Answered     uint64    `json:"answered"`   // number of deliveries up to AckFloor
+	Deliveries   uint64    `json:"deliveries"` // deliveries since creation, including redeliveries
 	Created      time.Time `json:"created"`
-	Paused       bool      `json:"paused"` // by an operator, who said until when
+	Paused       bool      `json:"paused"` // an operator paused it until PausedUntil
 	PausedUntil  time.Time `json:"pausedUntil,omitzero"`
 }
 

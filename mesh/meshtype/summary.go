@@ -19,13 +19,13 @@ type Summary struct {
 
 // Freshness says how current a view's data is.
 type Freshness struct {
-	AsOf  time.Time // the view showed everything that was stored by then; zero: never yet
-	Stale bool      // it may lack what happened since
+	AsOf  time.Time // the view includes everything stored up to this time; zero before the first load
+	Stale bool      // the view may lack later changes
 }
 
 // Replays is the present state of the events or commands whose latest decision came from one job.
 type Replays struct {
 	Seen    int
-	Pending int      // of Seen: no outcome yet
-	Failed  []string // those that have failed since: <subscription>.<event id>, or a command's id
+	Pending int      // how many of Seen have no outcome yet
+	Failed  []string // failed since the decision: <subscription>.<event id>, or a command's id
 }

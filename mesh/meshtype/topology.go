@@ -8,13 +8,13 @@ import (
 
 // Topology is the size of a mesh's streams. Zero values mean the defaults.
 type Topology struct {
-	Replicas     int   // 1, or 3 on a cluster; default: as the streams that exist, else 1
-	MaxBytes     int64 // of the events stream; default 4 GiB. A full stream pauses the relays
-	MaxDeadBytes int64 // of the dead letters; default 1 GiB
-	MaxLedger    int64 // bytes of failure records, of outcomes on their way, of the admin API's bucket and of its log, each; default 512 MiB
+	Replicas     int   // 1, or 3 on a cluster; default: same as the existing streams, else 1
+	MaxBytes     int64 // size of the events stream; default 4 GiB. A full stream pauses the relays
+	MaxDeadBytes int64 // size of the dead-letter stream; default 1 GiB
+	MaxLedger    int64 // bytes each for failure records, outcomes, the admin bucket and the audit log; default 512 MiB
 	// MaxCommandBytes is the size of the bucket of compensation commands; default MaxLedger.
 	MaxCommandBytes int64
-	DedupeWindow    time.Duration // of Nats-Msg-Id; default 2 min, at least 100 ms
+	DedupeWindow    time.Duration // how long Nats-Msg-Id deduplicates; default 2 min, at least 100 ms
 	// AuditRetention is how long the admin API's log of actions is kept; default 365 days. When it takes more than
 	// MaxLedger, the oldest entries go earlier.
 	AuditRetention time.Duration
@@ -22,9 +22,9 @@ type Topology struct {
 
 // WebhookStreams are the sizes of MESH_HOOKS and MESH_WEBHOOK_FAILURES. Zero means the default, or the size that a stream has already.
 type WebhookStreams struct {
-	QueueBytes   int64 // of all waiting events; default 512 MiB
-	QueueDepth   int64 // waiting events of one endpoint; default 10,000, at least 2
-	FailureBytes int64 // of the log of failed requests; default 128 MiB
+	QueueBytes   int64 // total size of the queued events; default 512 MiB
+	QueueDepth   int64 // queued events per endpoint; default 10,000, at least 2
+	FailureBytes int64 // size of the log of failed requests; default 128 MiB
 
 	// NoNewQueues leaves MESH_HOOKS out unless it exists, so that endpoints keep their durables.
 	NoNewQueues bool
@@ -34,17 +34,17 @@ type WebhookStreams struct {
 type StreamState struct {
 	Stream string
 	State  string
-	Err    error  // of a stream that differs a [*TopologyError]
+	Err    error  // a [*TopologyError] if State is StreamDiffers
 	Note   string // a remark about an accepted stream; usually ""
 }
 
 // States of a stream after mesh.Mesh.ApplyStreams.
 const (
 	StreamCreated = "created"
-	StreamExists  = "exists"  // and is as it should be
+	StreamExists  = "exists"  // it already existed and matches
 	StreamChanged = "changed" // by mesh.Mesh.ChangeStreams; see the note
 	StreamDiffers = "differs" // see the error
-	StreamFailed  = "failed"  // to be looked up, or created
+	StreamFailed  = "failed"  // the lookup, creation or change failed
 
 	// StreamSkipped is the state of an optional stream that this user or server cannot make; the note says why.
 	StreamSkipped = "skipped"
@@ -56,7 +56,7 @@ type TopologyError struct {
 	Stream  string
 	Missing bool     // it does not exist
 	Fields  []string // "max_bytes is 1048576, want 4294967296"
-	Denied  error    // why it was not created: a *PermissionError; nil where nobody tried
+	Denied  error    // the *PermissionError that prevented creation; nil if creation was not tried
 }
 
 func (e *TopologyError) Unwrap() error { return e.Denied }
