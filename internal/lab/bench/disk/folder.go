@@ -1,4 +1,3 @@
-// Package disk creates the data folder for benchmark servers on a real disk.
 package disk
 
 import (

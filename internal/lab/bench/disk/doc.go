@@ -1,0 +1,2 @@
+// Package disk creates the data folder for benchmark servers on a real disk.
+package disk
