@@ -52,8 +52,8 @@ func LogFault(log zerolog.Logger, err error) *zerolog.Event {
 	return logging.Retry(log, err)
 }
 
-// LogRare is LogFault for faults that mend themselves and are told at debug level only.
-func LogRare(log zerolog.Logger, err error) *zerolog.Event {
+// LogTransient is LogFault for faults that mend themselves and are told at debug level only.
+func LogTransient(log zerolog.Logger, err error) *zerolog.Event {
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		return LogFault(log, err)
 	}

@@ -13,8 +13,8 @@ import (
 // scopeName is the instrumentation scope of the spans that the mesh and the outbox make.
 const scopeName = "jetmesh"
 
-// Unset is OpenTelemetry's global provider as long as nobody has set one; nil if somebody had before this package began.
-var Unset = func() trace.TracerProvider {
+// DefaultProvider is OpenTelemetry's global provider as long as nobody has set one; nil if somebody had before this package began.
+var DefaultProvider = func() trace.TracerProvider {
 	p := otel.GetTracerProvider()
 	if t := reflect.TypeOf(p); t.Kind() == reflect.Pointer && strings.HasPrefix(t.Elem().PkgPath(), "go.opentelemetry.io/otel/internal/") {
 		return p
@@ -25,7 +25,7 @@ var Unset = func() trace.TracerProvider {
 // Tracer is a provider's tracer for the spans of the mesh. It is nil, and making a span costs nothing, where there is no
 // provider: the one given is nil, or OpenTelemetry's no-op, or the global one while nobody has set it.
 func Tracer(p trace.TracerProvider) trace.Tracer {
-	if _, isNoop := p.(noop.TracerProvider); isNoop || p == nil || p == Unset {
+	if _, isNoop := p.(noop.TracerProvider); isNoop || p == nil || p == DefaultProvider {
 		return nil
 	}
 	return p.Tracer(scopeName)
@@ -38,7 +38,7 @@ type tracing struct {
 }
 
 func (t *tracing) use(p trace.TracerProvider) {
-	if t.given = p != nil && p != Unset; !t.given {
+	if t.given = p != nil && p != DefaultProvider; !t.given {
 		return
 	}
 	if tracer := Tracer(p); tracer != nil {

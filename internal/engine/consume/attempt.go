@@ -67,7 +67,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		if !d.loadRecord(handlers) {
 			return
 		}
-		if f != nil && ledger.Overtook(d.record, mine, d.r.bus.Instance) {
+		if f != nil && ledger.Superseded(d.record, mine, d.r.bus.Instance) {
 			// The record was stored, and its answer came after a later attempt had ended: the log needs this one too.
 			d.r.pool.tell(handlers, settled{source: d.source(), outcome: d.outcomeOf(tried)})
 		}

@@ -13,7 +13,7 @@ type succession struct {
 	r *runner
 
 	mu    sync.Mutex
-	needs *ledger.Needed
+	needs *ledger.RequiredHandler
 }
 
 // offer ends the runner if another process has announced a handler for the event.
@@ -25,19 +25,19 @@ func (s *succession) offer(e *event.Event) {
 	defer h.mu.Unlock()
 	if s.needs == nil && h.announced(s.r.sub.Name, e, h.unclaimed[s.r.sub.Name]) {
 		s.r.log.Info().Str("consumer", e.Consumer).Str("type", e.Type).Msg("handing the ordered subscription over to a process that handles this event type")
-		s.needs = &ledger.Needed{Consumer: e.Consumer, Type: e.Type}
+		s.needs = &ledger.RequiredHandler{Consumer: e.Consumer, Type: e.Type}
 		_ = s.r.outdate()
 	}
 }
 
-func (s *succession) offered() *ledger.Needed {
+func (s *succession) offered() *ledger.RequiredHandler {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.needs
 }
 
 // mayTake reports whether this process may take a released lease at once. Otherwise it waits until the lease has run out.
-func (s *succession) mayTake(n *ledger.Needed) bool {
+func (s *succession) mayTake(n *ledger.RequiredHandler) bool {
 	if n == nil {
 		return true
 	}

@@ -73,7 +73,7 @@ func (pool *Pool) writeOutcomes(ctx context.Context) {
 		}
 	}()
 	for {
-		gathered, open := pool.collect(int(pool.bus.Conn.MaxPayload()) - wire.LargestOutcome)
+		gathered, open := pool.collect(int(pool.bus.Conn.MaxPayload()) - wire.MaxOutcomeBytes)
 		for key, batch := range gathered {
 			slots <- struct{}{}
 			go func() {

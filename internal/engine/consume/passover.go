@@ -109,7 +109,7 @@ func (pool *Pool) otherProcesses(ctx context.Context, since time.Time) []roster.
 	defer h.mu.Unlock()
 	if !pool.readSince(h.at, since) {
 		if err := h.read(ctx, pool); err != nil && ctx.Err() == nil {
-			bus.LogRare(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
+			bus.LogTransient(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
 		}
 	}
 	return slices.Clone(h.others)
@@ -127,7 +127,7 @@ func (r *runner) noteTypes(ctx context.Context) error {
 	}
 	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, taptypes.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool { return t.Learn(routes, r.bus.Now()) })
 	if err != nil && !bus.Unreachable(err) {
-		bus.LogRare(r.log, err).Msg("cannot store the event types that the tap handles")
+		bus.LogTransient(r.log, err).Msg("cannot store the event types that the tap handles")
 		return nil
 	}
 	return err

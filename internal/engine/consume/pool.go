@@ -75,7 +75,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
 	pool.mu.Lock()
 	pool.runners = runners
 	pool.mu.Unlock()
-	if err := pool.reach(ctx, "start", func() error { return pool.topology.VerifyOwn(ctx) }); err != nil || ctx.Err() != nil {
+	if err := pool.reach(ctx, "start", func() error { return pool.topology.VerifyAtStartup(ctx) }); err != nil || ctx.Err() != nil {
 		return err
 	}
 	if err := pool.checkSettling(ctx, subs); err != nil {
@@ -147,10 +147,10 @@ func (pool *Pool) flush() {
 // are only logged: the program's other subscriptions may work, and the server's operator can grant a right while it runs.
 func (pool *Pool) checkSettling(ctx context.Context, subs []*Subscription) error {
 	rights := pool.bus.JS.Rights(ctx, pool.bus.Log)
-	storing := pool.topology.Need(rights, meshtype.RoleHandler, pool.bus.Names.OutcomeSubject("*"))
+	storing := pool.topology.RequireRights(rights, meshtype.RoleHandler, pool.bus.Names.OutcomeSubject("*"))
 	var missing error
 	for _, s := range subs {
-		acking := pool.topology.Need(rights, meshtype.RoleHandler, topology.Consuming(pool.bus.Names.EventsStream(), wire.DurableName(pool.bus.Names, s.kind(), s.Name))...)
+		acking := pool.topology.RequireRights(rights, meshtype.RoleHandler, topology.ConsumeSubjects(pool.bus.Names.EventsStream(), wire.DurableName(pool.bus.Names, s.kind(), s.Name))...)
 		switch {
 		case s.Tap:
 			missing = cmp.Or(missing, acking)

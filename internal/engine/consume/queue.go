@@ -101,7 +101,7 @@ func (pool *Pool) callQueued(ctx context.Context, d queued, a *meshtype.Attempt)
 // recordQueued stores an attempt and acts on it. rec is nil if the event has not failed here before.
 func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *meshtype.Record, revision uint64, a meshtype.Attempt, f *invoke.Failure) (sibling.QueueResult, error) {
 	e := d.event
-	room := rec != nil || pool.ledger.TakesNew(ctx, pool.bus.Log)
+	room := rec != nil || pool.ledger.HasRoom(ctx, pool.bus.Log)
 	if rec == nil {
 		rec = ledger.NewRecord(e, d.Queue, pool.bus.Now())
 	}

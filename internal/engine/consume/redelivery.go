@@ -113,7 +113,7 @@ func (d *delivery) begin(ctx context.Context) bool {
 			if d.record == nil && d.meta.NumDelivered <= crashLoop {
 				return true
 			}
-			delay := max(d.r.sub.Backoff.Delay(int(d.meta.NumDelivered)), ledger.FillEvery)
+			delay := max(d.r.sub.Backoff.Delay(int(d.meta.NumDelivered)), ledger.UsageCheckInterval)
 			d.finish(ctx, settled{answer: nakAfter(delay)})
 			return false
 		}
@@ -137,7 +137,7 @@ const (
 // put stores the record, waiting out faults that end by themselves.
 func (d *delivery) put(ctx context.Context, rec *meshtype.Record) (result putResult) {
 	l := d.r.ledger
-	if d.record == nil && !l.TakesNew(ctx, d.r.bus.Log) {
+	if d.record == nil && !l.HasRoom(ctx, d.r.bus.Log) {
 		return putNoRoom
 	}
 	d.r.pool.persist(ctx, "write failure record", func() error {
@@ -152,7 +152,7 @@ func (d *delivery) put(ctx context.Context, rec *meshtype.Record) (result putRes
 			return err
 		case natsconn.StreamFull(err):
 			result = putNoRoom
-			l.Refused(d.r.bus.Log)
+			l.MarkFull(d.r.bus.Log)
 		default:
 			return err
 		}

@@ -90,7 +90,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	}
 	if sub.Ordered {
 		r.order = newOrder(r)
-		pool.decided.Tell(sub.Name, r.order.decided)
+		pool.decided.OnDecision(sub.Name, r.order.decided)
 	}
 	return r
 }

@@ -29,7 +29,7 @@ func measureSpans(ctx context.Context, d *delivery) {
 
 // What counts and would trace takes no memory of its own.
 func TestMeasuringWithoutTracingAllocatesNothing(t *testing.T) {
-	if bus.Unset == nil || bus.Tracer(otel.GetTracerProvider()) != nil {
+	if bus.DefaultProvider == nil || bus.Tracer(otel.GetTracerProvider()) != nil {
 		t.Fatal("the global provider, which nobody has set, is taken for one")
 	}
 	ctx, d := t.Context(), idleDelivery()

@@ -37,7 +37,7 @@ func (r *runner) supervise(ctx context.Context) {
 			left = restLooks
 		}
 		if err != nil && ctx.Err() == nil {
-			bus.LogRare(r.log, err).Msg("cannot inspect and checkpoint the durable")
+			bus.LogTransient(r.log, err).Msg("cannot inspect and checkpoint the durable")
 		}
 		if info != nil && r.idle.stalled(info, r.round.Load(), r.hasRoom(), time.Now()) {
 			r.bindAgain(fmt.Errorf("mesh: durable %s has %d messages and delivers none", r.durableName(), info.NumPending))
@@ -94,7 +94,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	}
 	var gap *meshtype.Gap
 	if r.sub.Tap {
-		if gap, err = registry.LookAhead(ctx, stream, r.sub.Name, before, info, &next, holds); err != nil {
+		if gap, err = registry.DetectGap(ctx, stream, r.sub.Name, before, info, &next, holds); err != nil {
 			return info, err
 		}
 	}

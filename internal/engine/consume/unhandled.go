@@ -48,7 +48,7 @@ func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event
 	defer h.mu.Unlock()
 	if time.Since(h.at) > handlersEvery {
 		if err := h.read(ctx, pool); err != nil && ctx.Err() == nil {
-			bus.LogRare(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
+			bus.LogTransient(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
 		}
 	}
 	key := s.Name + " " + e.Type

@@ -15,8 +15,8 @@ import (
 const recordsTenths = 9
 
 const (
-	FillEvery = 2 * time.Second // between checks; a process checks only when it has a new record to store
-	fillTold  = time.Minute     // between log lines
+	UsageCheckInterval = 2 * time.Second // between checks; a process checks only when it has a new record to store
+	fillTold           = time.Minute     // between log lines
 )
 
 // A fill is how full the bucket of failure records was at the last look, for all subscriptions of a mesh.
@@ -27,11 +27,11 @@ type fill struct {
 	told    time.Time
 }
 
-// TakesNew reports whether the bucket has room for a new record. If the check fails, the last result applies.
-func (l *Ledger) TakesNew(ctx context.Context, log zerolog.Logger) bool {
+// HasRoom reports whether the bucket has room for a new record. If the check fails, the last result applies.
+func (l *Ledger) HasRoom(ctx context.Context, log zerolog.Logger) bool {
 	l.fill.mu.Lock()
 	defer l.fill.mu.Unlock()
-	if time.Since(l.fill.looked) < FillEvery {
+	if time.Since(l.fill.looked) < UsageCheckInterval {
 		return !l.fill.crowded
 	}
 	// Other failures wait for the answer: by an old one, a burst of them could use up the operators' reserve.
@@ -51,8 +51,8 @@ func (l *Ledger) TakesNew(ctx context.Context, log zerolog.Logger) bool {
 	return !l.fill.crowded
 }
 
-// Refused notes that the server had no room.
-func (l *Ledger) Refused(log zerolog.Logger) {
+// MarkFull notes that the server had no room.
+func (l *Ledger) MarkFull(log zerolog.Logger) {
 	l.fill.mu.Lock()
 	defer l.fill.mu.Unlock()
 	l.fill.looked, l.fill.crowded = time.Now(), true

@@ -7,17 +7,17 @@ import (
 
 // LeaseDocument is stored; all processes of a subscription read it.
 type LeaseDocument struct {
-	Holder   string         `json:"holder"` // a random id
-	Instance string         `json:"instance"`
-	Epoch    uint64         `json:"epoch"` // +1 with each holder
-	Released bool           `json:"released,omitempty"`
-	Since    time.Time      `json:"since"`
-	Waiting  map[string]int `json:"waiting,omitempty"` // followers, by the id of the event that blocks them
-	Needs    *Needed        `json:"needs,omitempty"`   // of a released lease
+	Holder   string           `json:"holder"` // a random id
+	Instance string           `json:"instance"`
+	Epoch    uint64           `json:"epoch"` // +1 with each holder
+	Released bool             `json:"released,omitempty"`
+	Since    time.Time        `json:"since"`
+	Waiting  map[string]int   `json:"waiting,omitempty"` // followers, by the id of the event that blocks them
+	Needs    *RequiredHandler `json:"needs,omitempty"`   // of a released lease
 }
 
-// A Needed names the handler that the next holder of a lease is to have.
-type Needed struct {
+// A RequiredHandler names the handler that the next holder of a lease is to have.
+type RequiredHandler struct {
 	Consumer string `json:"consumer"`
 	Type     string `json:"type"`
 }

@@ -18,8 +18,8 @@ func LastAttempt(r *meshtype.Record) int {
 	return r.Attempts[len(r.Attempts)-1].Number
 }
 
-// Overtook reports whether the record holds an attempt of this instance, and a later one.
-func Overtook(r *meshtype.Record, attempt int, instance string) bool {
+// Superseded reports whether the record holds an attempt of this instance, and a later one.
+func Superseded(r *meshtype.Record, attempt int, instance string) bool {
 	return r != nil && LastAttempt(r) > attempt &&
 		slices.ContainsFunc(r.Attempts, func(a meshtype.Attempt) bool { return a.Number == attempt && a.Instance == instance })
 }

@@ -39,8 +39,8 @@ func (d *DecisionWatcher) Has(subscription, eventID string) bool {
 	return d.open[subscription][eventID]
 }
 
-// Tell has fn called when a subscription gets decisions. It is called before any are read.
-func (d *DecisionWatcher) Tell(subscription string, fn func()) {
+// OnDecision has fn called when a subscription gets decisions. It is called before any are read.
+func (d *DecisionWatcher) OnDecision(subscription string, fn func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.told[subscription] = fn
@@ -101,12 +101,14 @@ func (d *DecisionWatcher) Load(ctx context.Context, subscription string) error {
 // Follow keeps the set up to date until ctx ends. notice is called with the subject of each message.
 func (d *DecisionWatcher) Follow(ctx context.Context, notice func(subject string)) {
 	d.l.source(d.l.DecisionSubject("*", "*")).Follow(ctx, streamread.Follower{
-		Take:   func(msg *streamread.Message) { d.add(msg); d.lookSoon(); notice(msg.Subject) },
-		Look:   d.look,
-		Failed: func(err error) { bus.LogRare(d.l.bus.Log, err).Msg("cannot watch open operator decisions, retrying") },
+		Take: func(msg *streamread.Message) { d.add(msg); d.lookSoon(); notice(msg.Subject) },
+		Look: d.look,
+		Failed: func(err error) {
+			bus.LogTransient(d.l.bus.Log, err).Msg("cannot watch open operator decisions, retrying")
+		},
 		Current: func(streamread.Moment) {
 			if err := d.drop(ctx); err != nil && ctx.Err() == nil {
-				bus.LogRare(d.l.bus.Log, err).Msg("cannot list open operator decisions, retrying")
+				bus.LogTransient(d.l.bus.Log, err).Msg("cannot list open operator decisions, retrying")
 			}
 		},
 	})

@@ -152,9 +152,9 @@ func RemovedMessages(stream jetstream.Stream) uint64 {
 	return state.LastSeq - min(state.LastSeq, state.Msgs)
 }
 
-// LookAhead compares a tap's last known pending messages with the stream, updates f.Ahead, and returns the gap, if any.
+// DetectGap compares a tap's last known pending messages with the stream, updates f.Ahead, and returns the gap, if any.
 // before is the stream's count of removed messages when the durable was looked up: the next call checks for later purges.
-func LookAhead(ctx context.Context, stream jetstream.Stream, tap string, before uint64, info *jetstream.ConsumerInfo, f *meshtype.Checkpoint, holds bool) (*meshtype.Gap, error) {
+func DetectGap(ctx context.Context, stream jetstream.Stream, tap string, before uint64, info *jetstream.ConsumerInfo, f *meshtype.Checkpoint, holds bool) (*meshtype.Gap, error) {
 	now := meshtype.Ahead{
 		Durable: info.Created, Deliveries: info.Delivered.Consumer, Delivered: info.Delivered.Stream, Pending: info.NumPending,
 		Last: stream.CachedInfo().State.LastSeq, Removed: before,

@@ -31,8 +31,8 @@ func (m *Manager) EnsureTopology(ctx context.Context) error {
 	return err
 }
 
-// VerifyOwn is for a start: here sizes that were set must agree.
-func (m *Manager) VerifyOwn(ctx context.Context) error {
+// VerifyAtStartup is for a start: here sizes that were set must agree.
+func (m *Manager) VerifyAtStartup(ctx context.Context) error {
 	if m.createStreams {
 		_, err := m.applyStreams(ctx, m.configured, m.bus.RoleOr(meshtype.RoleHandler))
 		return err

@@ -21,24 +21,24 @@ func (m *Manager) CheckRights(ctx context.Context) error {
 	var needed []string
 	switch m.bus.Role {
 	case meshtype.RoleRelay:
-		needed = append([]string{n.Prefix() + ".events.>"}, Consuming(n.OutcomesStream(), "*")...)
+		needed = append([]string{n.Prefix() + ".events.>"}, ConsumeSubjects(n.OutcomesStream(), "*")...)
 	case meshtype.RoleHandler, meshtype.RoleWebhook:
-		needed = append(Consuming(n.EventsStream(), "*"), n.OutcomeSubject("*"), n.Prefix()+".dead.>")
+		needed = append(ConsumeSubjects(n.EventsStream(), "*"), n.OutcomeSubject("*"), n.Prefix()+".dead.>")
 	case meshtype.RoleAdmin:
 		needed = []string{n.AuditSubject("*", "*"), "$KV." + n.AdminBucket() + ".>"}
 	default:
 		return nil
 	}
-	return m.Need(m.bus.JS.Rights(ctx, m.bus.Log), m.bus.Role, append(needed, "$KV."+n.FailuresBucket()+".>")...)
+	return m.RequireRights(m.bus.JS.Rights(ctx, m.bus.Log), m.bus.Role, append(needed, "$KV."+n.FailuresBucket()+".>")...)
 }
 
-// Consuming are the subjects by which a durable's messages are pulled and acked.
-func Consuming(stream, durable string) []string {
+// ConsumeSubjects are the subjects by which a durable's messages are pulled and acked.
+func ConsumeSubjects(stream, durable string) []string {
 	return []string{jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + stream + "." + durable, "$JS.ACK." + stream + "." + durable + ".>"}
 }
 
-// Need returns a permission error for the first subject that the rights do not allow, and names the role's user.
-func (m *Manager) Need(rights natsrights.Rights, role meshtype.Role, subjects ...string) error {
+// RequireRights returns a permission error for the first subject that the rights do not allow, and names the role's user.
+func (m *Manager) RequireRights(rights natsrights.Rights, role meshtype.Role, subjects ...string) error {
 	for _, subject := range subjects {
 		if !rights.Some(subject) && !m.allowsLongAck(rights, subject) {
 			denied := &meshtype.PermissionError{Subject: subject, User: natsconn.UserOf(m.bus.Conn.ConnectedUrl())}

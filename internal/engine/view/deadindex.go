@@ -18,7 +18,7 @@ func (v *View) followDead(ctx context.Context) {
 	letters := streamread.Source{JS: v.bus.JS, Stream: v.bus.Names.DeadStream(), Subject: v.bus.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
 	letters.Follow(ctx, streamread.Follower{
 		Every:  mirror.MaxAge,
-		Failed: func(err error) { bus.LogRare(v.bus.Log, err).Msg("index of dead letters is stale, trying again") },
+		Failed: func(err error) { bus.LogTransient(v.bus.Log, err).Msg("index of dead letters is stale, trying again") },
 		Begin: func() { // another stream has other numbers
 			v.mu.Lock()
 			defer v.mu.Unlock()

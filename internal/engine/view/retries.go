@@ -16,7 +16,7 @@ func (v *View) followRetries(ctx context.Context) {
 	v.registry.Checkpoints.Source(kv.RetriesKey("*")).Follow(ctx, streamread.Follower{
 		Every: mirror.MaxAge,
 		Failed: func(err error) {
-			bus.LogRare(v.bus.Log, err).Msg("cannot watch the subscriptions' retry limits, retrying")
+			bus.LogTransient(v.bus.Log, err).Msg("cannot watch the subscriptions' retry limits, retrying")
 		},
 		Take: func(msg *streamread.Message) {
 			n := 0

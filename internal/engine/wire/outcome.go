@@ -234,8 +234,8 @@ func (s *successes) rows(more int) ([]Outcome, error) {
 	return rows, nil
 }
 
-// LargestOutcome bounds the JSON of one outcome and of the batch's envelope.
-const LargestOutcome = 32 << 10
+// MaxOutcomeBytes bounds the JSON of one outcome and of the batch's envelope.
+const MaxOutcomeBytes = 32 << 10
 
 // HeaderRoom is kept free of max_payload for the headers of records and outcomes.
 const HeaderRoom = 1 << 10

@@ -71,7 +71,7 @@ func TestOutcomeIsNeverLargerThanItsBound(t *testing.T) {
 		}
 		data, err := OutcomeBatch{Instance: strings.Repeat("<", bounds.MaxAggregate), Outcomes: []Outcome{o}}.Encode()
 		alone, _ := OutcomeBatch{}.Encode()
-		if size := len(data) - len(alone) - 6*bounds.MaxAggregate; err != nil || size > o.MaxSize() || len(data)+HeaderRoom > LargestOutcome {
+		if size := len(data) - len(alone) - 6*bounds.MaxAggregate; err != nil || size > o.MaxSize() || len(data)+HeaderRoom > MaxOutcomeBytes {
 			t.Errorf("outcome of %d bytes with a text of %.5q, bound %d (%v)", size, text, o.MaxSize(), err)
 		}
 	}
