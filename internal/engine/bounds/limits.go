@@ -9,13 +9,13 @@ const (
 	MaxAggregate = 255
 )
 
-// MaxErrorText bounds the stored text of a handler's error: enough for a person, too little to fill a table.
+// MaxErrorText limits the stored text of a handler's error, in bytes, so that errors cannot bloat a table.
 const MaxErrorText = 2048
 
 // WireReserve is kept free of a server's max_payload for the bytes that replays and dead letters add to the headers of an event.
 const WireReserve = 4 << 10
 
-// MaxWait keeps times that are reckoned from a setting far from overflow.
+// MaxWait limits duration settings, so that times computed from them cannot overflow.
 const MaxWait = 1000 * time.Hour
 
 // Defaults of retries, for events and subscriptions alike.

@@ -75,7 +75,7 @@ func HasControl(s string) bool {
 	return false
 }
 
-// Clip cuts a text to a length in bytes and makes it valid UTF-8, as JSON and Postgres want it.
+// Clip truncates s to limit bytes and makes it valid UTF-8, as JSON and Postgres require.
 func Clip(s string, limit int) string {
 	return strings.ToValidUTF8(clip.Raw(s, limit), "\ufffd")
 }

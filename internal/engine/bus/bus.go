@@ -21,7 +21,7 @@ type Bus struct {
 	Names    meshtype.Names
 	Log      zerolog.Logger
 	Instance string        // names this process in the delivery log
-	Role     meshtype.Role // "" if the settings leave it open
+	Role     meshtype.Role // "" if not configured
 
 	clock   clock
 	tracing tracing
@@ -49,8 +49,8 @@ func New(nc *nats.Conn, names meshtype.Names, cfg Config) (*Bus, error) {
 	return b, nil
 }
 
-// RoleOr is that of the settings, or another where they leave it open.
+// RoleOr returns the configured role, or otherwise if none is set.
 func (b *Bus) RoleOr(otherwise meshtype.Role) meshtype.Role { return cmp.Or(b.Role, otherwise) }
 
-// DocumentTimeout bounds one request to NATS, whatever time its caller has left.
+// DocumentTimeout limits one request to NATS, even if the caller's deadline is later.
 const DocumentTimeout = 3 * time.Second

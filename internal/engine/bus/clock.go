@@ -11,54 +11,53 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A clock tells the server's time: its last reported time, plus the time elapsed since by this
-// process's monotonic clock. Times that processes compare with one another, as when a retry is
-// due, are told by it; the wall clocks of machines disagree, and jump.
+// A clock estimates the server's time: its last reported time plus the monotonic time elapsed since. Timestamps that
+// processes share, such as when a retry is due, use it because machines' wall clocks differ and can jump.
 type clock struct {
-	mu   sync.Mutex
-	said time.Time // by the server; zero: nothing yet
-	at   time.Time // when it said so, with this process's monotonic clock
+	mu         sync.Mutex
+	serverTime time.Time // last time that the server reported; zero before the first report
+	syncedAt   time.Time // local monotonic time of that report
 }
 
-func (c *clock) set(said time.Time) {
-	if said.IsZero() {
+func (c *clock) set(serverTime time.Time) {
+	if serverTime.IsZero() {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.said, c.at = said, time.Now()
+	c.serverTime, c.syncedAt = serverTime, time.Now()
 }
 
 func (c *clock) now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.said.IsZero() {
+	if c.serverTime.IsZero() {
 		return time.Now()
 	}
-	return c.said.Add(time.Since(c.at))
+	return c.serverTime.Add(time.Since(c.syncedAt))
 }
 
-// clockEvery is the time between questions for the server's time.
-const clockEvery = 30 * time.Second
+// clockSyncInterval is how often the server's time is read.
+const clockSyncInterval = 30 * time.Second
 
 // KeepClock follows the server's clock until ctx ends.
 func (b *Bus) KeepClock(ctx context.Context) {
-	for range retry.Every(ctx, clockEvery) {
+	for range retry.Every(ctx, clockSyncInterval) {
 		if _, err := b.Events(ctx); err != nil && ctx.Err() == nil {
 			b.Log.Debug().Err(err).Msg("cannot read the server's time")
 		}
 	}
 }
 
-// Now is the server's time, as far as the mesh has been told; before that, this process's.
+// Now estimates the server's time. Until the server has reported its time, Now returns the local time.
 func (b *Bus) Now() time.Time { return b.clock.now() }
 
-// Events opens the events stream, with its state and the server's time of now.
+// Events is [Bus.Open] for the events stream.
 func (b *Bus) Events(ctx context.Context) (jetstream.Stream, error) {
 	return b.Open(ctx, b.Names.EventsStream())
 }
 
-// Open opens one of the mesh's streams, with its state and the server's time of now.
+// Open looks up one of the mesh's streams and syncs the clock to the reply's timestamp.
 func (b *Bus) Open(ctx context.Context, stream string) (jetstream.Stream, error) {
 	s, err := b.JS.Stream(ctx, stream)
 	if err != nil {

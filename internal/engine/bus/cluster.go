@@ -21,10 +21,10 @@ import (
 // lost, requests go unanswered or are refused until the others have elected the next one: 5 to 8
 // seconds after a crash (measured), at most one after an orderly end.
 
-// formWithin is the time that a cluster gets to form, to elect leaders and to take a lost server back, before a failed creation is reported.
-const formWithin = 30 * time.Second
+// clusterTimeout is the time that a cluster gets to form, to elect leaders and to take a lost server back, before a failed creation is reported.
+const clusterTimeout = 30 * time.Second
 
-// ErrNoLeader: no server in the cluster answers for JetStream.
+// ErrNoLeader means that the cluster has no JetStream leader.
 var ErrNoLeader = errors.New("the cluster has no leader: its servers have not found each other yet, or most of them are down")
 
 // Error codes of a server that cannot answer now, or cannot place a stream.
@@ -55,11 +55,11 @@ func Unreachable(err error) bool {
 	if errors.As(err, new(*meshtype.UnansweredError)) {
 		return true
 	}
-	away := []error{streamread.ErrIncomplete, nats.ErrDisconnected, nats.ErrReconnectBufExceeded, nats.ErrTimeout, jetstream.ErrNoStreamResponse, context.DeadlineExceeded}
-	return slices.ContainsFunc(away, func(target error) bool { return errors.Is(err, target) })
+	outages := []error{streamread.ErrIncomplete, nats.ErrDisconnected, nats.ErrReconnectBufExceeded, nats.ErrTimeout, jetstream.ErrNoStreamResponse, context.DeadlineExceeded}
+	return slices.ContainsFunc(outages, func(target error) bool { return errors.Is(err, target) })
 }
 
-// noRoom: the servers that could take a replica are up, and full. The server says so in its text alone.
+// noRoom reports whether the servers that could hold a replica are up but full. Only the error's text says so.
 func noRoom(api *jetstream.APIError) bool {
 	return api.ErrorCode == codeNoPeers && strings.Contains(api.Description, "insufficient storage")
 }
@@ -82,7 +82,7 @@ func ExplainPlacement(err error) error {
 	return err
 }
 
-// AwaitCluster repeats do while a cluster has no leader or lacks servers, for up to formWithin.
+// AwaitCluster repeats do while a cluster has no leader or lacks servers, for up to clusterTimeout.
 func (b *Bus) AwaitCluster(ctx context.Context, do func() error) error {
 	clustered := b.Conn.ConnectedClusterName() != ""
 	var last error // more useful than the error of a cancelled attempt
@@ -91,7 +91,7 @@ func (b *Bus) AwaitCluster(ctx context.Context, do func() error) error {
 		if ctx.Err() != nil && last != nil {
 			return last
 		}
-		if !Unreachable(err) || !clustered || ctx.Err() != nil || time.Since(began) > formWithin {
+		if !Unreachable(err) || !clustered || ctx.Err() != nil || time.Since(began) > clusterTimeout {
 			return err
 		}
 		last = err
@@ -101,7 +101,7 @@ func (b *Bus) AwaitCluster(ctx context.Context, do func() error) error {
 }
 
 // VersionAtLeast compares major.minor.patch; a pre-release counts as its release.
-func VersionAtLeast(version, least string) bool {
+func VersionAtLeast(version, minimum string) bool {
 	parse := func(s string) (v [3]int) {
 		s, _, _ = strings.Cut(s, "-")
 		for i, part := range strings.SplitN(s, ".", 3) {
@@ -109,6 +109,6 @@ func VersionAtLeast(version, least string) bool {
 		}
 		return v
 	}
-	a, b := parse(version), parse(least)
+	a, b := parse(version), parse(minimum)
 	return slices.Compare(a[:], b[:]) >= 0
 }

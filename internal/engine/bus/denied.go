@@ -21,8 +21,8 @@ func (b *Bus) OnDenied(fn func(*meshtype.PermissionError) bool) (stop func()) {
 	return b.JS.OnDenied(func(d *natsconn.Denial) bool { return fn((*meshtype.PermissionError)(d)) })
 }
 
-// deniedEvery is the least time between two log entries about denials that no caller waits for.
-const deniedEvery = 10 * time.Second
+// denialLogInterval is the minimum time between log entries of [Bus.LogDenials].
+const denialLogInterval = 10 * time.Second
 
 // LogDenials logs denials that no caller waits for, such as of acks, until stop is called.
 func (b *Bus) LogDenials() (stop func()) {
@@ -35,7 +35,7 @@ func (b *Bus) LogDenials() (stop func()) {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if last.IsZero() || time.Since(last) > deniedEvery {
+		if last.IsZero() || time.Since(last) > denialLogInterval {
 			last = time.Now()
 			LogFault(b.Log, e).Msg("the NATS user lacks a permission")
 		}
@@ -43,8 +43,8 @@ func (b *Bus) LogDenials() (stop func()) {
 	})
 }
 
-// LogFault is an entry about a fault that is tried again: an error, with its subject, where it takes a person to mend
-// the permissions, else a warning.
+// LogFault starts a log entry for a failure that will be retried. A permission error needs an operator, so it is logged
+// as an error with its subject. Other failures are warnings.
 func LogFault(log zerolog.Logger, err error) *zerolog.Event {
 	if denied := (*meshtype.PermissionError)(nil); errors.As(err, &denied) {
 		return log.Error().Err(err).Str("subject", denied.Subject)
@@ -52,7 +52,7 @@ func LogFault(log zerolog.Logger, err error) *zerolog.Event {
 	return logging.Retry(log, err)
 }
 
-// LogTransient is LogFault for faults that mend themselves and are told at debug level only.
+// LogTransient is like [LogFault], but logs everything except permission errors at debug level.
 func LogTransient(log zerolog.Logger, err error) *zerolog.Event {
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		return LogFault(log, err)

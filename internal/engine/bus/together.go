@@ -6,11 +6,11 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// togetherMost bounds the requests that one call of [EachTogether] has under way.
-const togetherMost = 32
+// maxInFlight limits the concurrent requests of one call of [EachTogether].
+const maxInFlight = 32
 
-// Together runs independent requests side by side, so that they share a round trip. It waits for all of them, and returns the
-// first error in the order of its arguments.
+// Together runs independent requests concurrently, so that their round trips overlap. It waits for all of them, and
+// returns the first error in argument order.
 func Together(requests ...func() error) error {
 	return EachTogether(len(requests), func(i int) error { return requests[i]() })
 }
@@ -19,7 +19,7 @@ func Together(requests ...func() error) error {
 func EachTogether(n int, request func(i int) error) error {
 	errs := make([]error, n)
 	var group errgroup.Group
-	group.SetLimit(togetherMost)
+	group.SetLimit(maxInFlight)
 	for i := range n {
 		group.Go(func() error { errs[i] = request(i); return nil })
 	}

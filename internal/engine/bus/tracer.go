@@ -13,7 +13,8 @@ import (
 // scopeName is the instrumentation scope of the spans that the mesh and the outbox make.
 const scopeName = "jetmesh"
 
-// DefaultProvider is OpenTelemetry's global provider as long as nobody has set one; nil if somebody had before this package began.
+// DefaultProvider is the placeholder that OpenTelemetry returns until a global provider is set. It is nil if one was
+// set before this package was initialized.
 var DefaultProvider = func() trace.TracerProvider {
 	p := otel.GetTracerProvider()
 	if t := reflect.TypeOf(p); t.Kind() == reflect.Pointer && strings.HasPrefix(t.Elem().PkgPath(), "go.opentelemetry.io/otel/internal/") {
@@ -22,8 +23,8 @@ var DefaultProvider = func() trace.TracerProvider {
 	return nil
 }()
 
-// Tracer is a provider's tracer for the spans of the mesh. It is nil, and making a span costs nothing, where there is no
-// provider: the one given is nil, or OpenTelemetry's no-op, or the global one while nobody has set it.
+// Tracer returns p's tracer for the mesh's spans. It returns nil, so that callers skip spans at no cost, if p is nil,
+// the no-op provider or [DefaultProvider].
 func Tracer(p trace.TracerProvider) trace.Tracer {
 	if _, isNoop := p.(noop.TracerProvider); isNoop || p == nil || p == DefaultProvider {
 		return nil
@@ -31,7 +32,7 @@ func Tracer(p trace.TracerProvider) trace.Tracer {
 	return p.Tracer(scopeName)
 }
 
-// tracing finds the tracer of a mesh: that of the provider it was given, else of the global one, as it was first set.
+// tracing caches a mesh's tracer. It comes from the configured provider, or else from the first global provider seen.
 type tracing struct {
 	given  bool
 	tracer atomic.Pointer[trace.Tracer]
@@ -55,11 +56,11 @@ func (t *tracing) get() trace.Tracer {
 	}
 	tracer := Tracer(otel.GetTracerProvider())
 	if tracer != nil {
-		kept := tracer // or every call would move a tracer to the heap
+		kept := tracer // copy, so that tracer does not escape to the heap on every call
 		t.tracer.Store(&kept)
 	}
 	return tracer
 }
 
-// Tracer is the tracer of the mesh, nil while there is none, see mesh.Config.
+// Tracer returns the mesh's tracer, or nil if there is no tracer provider.
 func (b *Bus) Tracer() trace.Tracer { return b.tracing.get() }

@@ -24,7 +24,7 @@ const (
 	HdrTraceParent    = "traceparent"
 	HdrTraceState     = "tracestate"
 
-	// The mesh's own: absent means 0.
+	// Mesh-specific headers. An absent header means 0.
 	HdrGeneration  = "mesh-generation"
 	HdrRetryCount  = "mesh-retry-count"
 	HdrLastAttempt = "mesh-last-attempt"

@@ -27,8 +27,7 @@ func PercentEncode(s string) string {
 
 func plainByte(c byte) bool { return c > ' ' && c < 0x7f && c != '"' && c != '%' }
 
-// PercentDecode reads it back. A percent sign that begins no %XX stands for itself, as
-// the bindings advise.
+// PercentDecode reverses [PercentEncode]. A percent sign that does not start a %XX is kept, as the bindings advise.
 func PercentDecode(s string) string {
 	if strings.IndexByte(s, '%') < 0 {
 		return s

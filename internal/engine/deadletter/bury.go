@@ -13,8 +13,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A dead letter is the event's message, published to MESH_DEAD with the event's headers and
-// payload and, beside them, why it died:
+// Headers that a dead letter adds to the event's message, to say why it failed.
 const (
 	hdrDeadSubscription = "mesh-subscription"
 	hdrDeadCode         = "mesh-error-code"
@@ -24,12 +23,12 @@ const (
 	hdrDeadAttempts     = "mesh-attempts" // JSON, the latest ones
 )
 
-// These keep a dead letter's headers within what [event.Event.CheckSize] reserves: of 4 KiB, up to
-// 1.3 KiB are for the others.
+// These limits keep a dead letter's headers within the 4 KiB that [event.Event.CheckSize] reserves. The other added
+// headers take up to 1.3 KiB.
 const (
-	deadAttempts      = 5
-	deadAttemptsBytes = 2560 // as encoded
-	DeadText          = 256
+	maxAttempts      = 5
+	maxAttemptsBytes = 2560 // as encoded
+	MaxErrorBytes    = 256
 )
 
 // Bury publishes the dead letter of an exhausted event. It is idempotent: its message id
@@ -40,13 +39,13 @@ func (st *Store) Bury(ctx context.Context, e *event.Event, r *meshtype.Record, s
 	set := func(key, value string) { msg.Header[key] = []string{value} }
 	set(hdrDeadSubscription, r.Subscription)
 	set(hdrDeadCode, r.ErrorCode)
-	set(hdrDeadMessage, cloudevent.PercentEncode(bounds.Clip(r.ErrorMessage, DeadText)))
+	set(hdrDeadMessage, cloudevent.PercentEncode(bounds.Clip(r.ErrorMessage, MaxErrorBytes)))
 	set(cloudevent.HdrRetryCount, strconv.Itoa(r.RetryCount))
 	set(hdrDeadAt, r.UpdatedAt.UTC().Format(time.RFC3339Nano))
 	set(hdrDeadSeq, strconv.FormatUint(streamSeq, 10))
 	short := []meshtype.Attempt{}
-	for _, a := range r.Attempts[max(0, len(r.Attempts)-deadAttempts):] {
-		a.ErrorMessage = bounds.Clip(a.ErrorMessage, DeadText/2)
+	for _, a := range r.Attempts[max(0, len(r.Attempts)-maxAttempts):] {
+		a.ErrorMessage = bounds.Clip(a.ErrorMessage, MaxErrorBytes/2)
 		short = append(short, a)
 	}
 	for {
@@ -54,7 +53,7 @@ func (st *Store) Bury(ctx context.Context, e *event.Event, r *meshtype.Record, s
 		if err != nil {
 			return fmt.Errorf("mesh: encode attempts of event %s: %w", e.ID, err)
 		}
-		if text := cloudevent.PercentEncode(string(data)); len(text) <= deadAttemptsBytes {
+		if text := cloudevent.PercentEncode(string(data)); len(text) <= maxAttemptsBytes {
 			set(hdrDeadAttempts, text)
 			return st.bus.JS.Store(ctx, msg)
 		}

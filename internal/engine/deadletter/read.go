@@ -26,10 +26,10 @@ func (st *Store) DeadLetters(ctx context.Context, f meshtype.DeadFilter, limit i
 	return st.Search(ctx, f, limit, cursor, Narrowing{func(*meshtype.DeadLetter) bool { return true }, func(below uint64) uint64 { return below }})
 }
 
-// A Narrowing narrows a list of dead letters.
+// A Narrowing filters a search of dead letters beyond its subject filter.
 type Narrowing struct {
 	Keep func(*meshtype.DeadLetter) bool
-	Skip func(below uint64) uint64 // lowers a bound past letters that keep would drop
+	Skip func(below uint64) uint64 // lowers the upper bound past letters that Keep would reject
 }
 
 // Search is [Store.DeadLetters] for the letters that a [Narrowing] keeps.
@@ -52,7 +52,7 @@ func (st *Store) Search(ctx context.Context, f meshtype.DeadFilter, limit int, c
 			return nil, "", err
 		}
 	}
-	// Backwards in windows that grow while they hold too little.
+	// Scan backwards, doubling the window until the page is full.
 	for window := uint64(256); below > state.FirstSeq && len(page) <= limit; window *= 2 {
 		if lower := by.Skip(below); lower <= state.FirstSeq {
 			break
@@ -79,7 +79,7 @@ func (st *Store) Search(ctx context.Context, f meshtype.DeadFilter, limit int, c
 	return page, next, nil
 }
 
-// EachDeadLetter calls fn with every dead letter that matches, the oldest first, without payloads. An error of fn ends it.
+// EachDeadLetter calls fn with each matching dead letter, oldest first, without payloads. It stops at fn's first error.
 func (st *Store) EachDeadLetter(ctx context.Context, f meshtype.DeadFilter, fn func(meshtype.DeadLetter) error) error {
 	filters, err := st.deadFilters(ctx, f)
 	if err != nil {
@@ -134,7 +134,7 @@ func (st *Store) deadFilter(f meshtype.DeadFilter) (string, error) {
 	return st.bus.Names.DeadSubject(cmp.Or(f.Subscription, "*"), cmp.Or(f.Consumer, "*"), cmp.Or(f.Type, ">")), errors.Join(errs...)
 }
 
-// deadBetween reads the headers of the dead letters from one number up to, and without, another.
+// deadBetween reads the headers of the dead letters with sequences in [from, to).
 func (st *Store) deadBetween(ctx context.Context, filters []string, from, to uint64) ([]meshtype.DeadLetter, error) {
 	var found []meshtype.DeadLetter
 	for _, filter := range filters {
@@ -209,8 +209,8 @@ func (st *Store) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 	return nil
 }
 
-// parseDeadLetter reads a message that bury wrote. Missing or unreadable fields stay
-// empty: an operator must see a dead letter however it came about.
+// parseDeadLetter reads a message that [Store.Bury] wrote. It leaves missing or unreadable fields empty, so that
+// operators still see a malformed dead letter.
 func parseDeadLetter(header nats.Header, data []byte, seq uint64) meshtype.DeadLetter {
 	e, _ := event.ParseMessage(header, data) // leaves the mesh-* headers out of Event.Headers
 	d := meshtype.DeadLetter{Event: e, Seq: seq}
@@ -224,11 +224,11 @@ func parseDeadLetter(header nats.Header, data []byte, seq uint64) meshtype.DeadL
 	return d
 }
 
-// deadWindow is how many numbers of the dead letters' stream are looked through at once.
+// deadWindow is how many sequences one call of [Store.DeadLettersFrom] scans.
 const deadWindow = 1000
 
-// DeadLettersFrom reads dead letters without their payloads, oldest first, from a number in their stream on: some
-// at once, and the number to go on from, which is 0 at the end.
+// DeadLettersFrom reads a batch of dead letters starting at seq, oldest first, without payloads. next is the sequence
+// to continue from, or 0 at the end.
 func (st *Store) DeadLettersFrom(ctx context.Context, seq uint64) (letters []meshtype.DeadLetter, next uint64, err error) {
 	stream, err := st.bus.JS.Stream(ctx, st.bus.Names.DeadStream())
 	if err != nil {

@@ -10,8 +10,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// Blocked lists the blocked aggregates of an ordered subscription, those that are blocked the longest first, from the
-// failure records; any process may ask. mesh.Mesh.Blocked has the full contract.
+// Blocked lists the blocked aggregates of an ordered subscription, longest blocked first. See mesh.Mesh.Blocked.
 func (l *Ledger) Blocked(ctx context.Context, subscription string) ([]meshtype.BlockedKey, error) {
 	lease, _, err := l.ReadLease(ctx, subscription)
 	if err != nil {
@@ -48,7 +47,7 @@ func (h BlockedHeads) Add(rec *meshtype.Record) {
 	}
 }
 
-// List takes the numbers of followers from the lease, which may be nil.
+// List returns the blocked aggregates, longest blocked first. Follower counts come from lease, which may be nil.
 func (h BlockedHeads) List(lease *LeaseDocument) []meshtype.BlockedKey {
 	list := make([]meshtype.BlockedKey, 0, len(h))
 	for _, rec := range h {

@@ -12,33 +12,32 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A Decision is an operator's word about one event at one subscription: it raised the record's
-// generation, and messages of a lower one count for nothing. While a decision is open, under
-// <subscription>.<eventId>.open beside the record, runners look at the record before they run
-// the handler even of a first delivery, and a relay makes the row follow. The set of open
-// decisions is small; runners watch it.
+// A Decision is an operator's action on one event in one subscription. It raises the record's generation, so messages
+// of lower generations are ignored. An open decision is stored under <subscription>.<eventId>.open. While it is open,
+// runners read the record even before a first delivery, and a relay updates the outbox row to match. Open decisions are
+// few, and runners watch them.
 type Decision struct {
 	Subscription string    `json:"subscription"`
 	EventID      string    `json:"eventId"`
 	Generation   int       `json:"generation"`
 	At           time.Time `json:"at"`
-	// Batch is shared by decisions that are stored, and closed, together; "" where there is one alone.
+	// Batch is the id shared by decisions that are stored and closed together; "" for a single decision.
 	Batch string `json:"-"`
-	// Passing: no message of an older generation can come as a first delivery, so the decision is closed as soon as
-	// the row has followed.
+	// Passing means that no message of an older generation can arrive as a first delivery, so the decision can be
+	// closed as soon as the row is updated.
 	Passing bool `json:"-"`
 }
 
-// Decide opens a decision and stores the record that states it, if its revision is still the
-// given one, else [meshtype.ErrConflict]. The decision is opened first: after a crash between the two it
-// speaks of a generation that no record has, and is closed without effect.
+// Decide opens a decision and stores rec, or returns [meshtype.ErrConflict] if the record is no longer at revision. The
+// decision is written first: after a crash between the writes it names a generation that no record has, and is closed
+// without effect.
 func (l *Ledger) Decide(ctx context.Context, rec *meshtype.Record, revision uint64) error {
 	_, errs := l.decide(ctx, decisionOf(rec), Recorded{Record: rec, Revision: revision})
 	return errs[0]
 }
 
-// CloseDecision ends a decision that the row has followed and no message can contradict any more, and with it those of
-// its batch.
+// CloseDecision deletes a decision and the rest of its batch. Call it once the row is updated and no older message can
+// still arrive.
 func (l *Ledger) CloseDecision(ctx context.Context, d Decision) error {
 	s, err := l.bus.JS.Stream(ctx, l.Stream)
 	if err != nil {

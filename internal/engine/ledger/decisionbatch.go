@@ -14,28 +14,28 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// decisionsMost bounds the decisions of one message, which then stays below the least max_payload.
-const decisionsMost = 500
+// maxDecisionBatch limits the decisions in one message, which keeps it below the smallest supported max_payload.
+const maxDecisionBatch = 500
 
-// readMost bounds the requests for records that are under way for one batch.
-const readMost = 500
+// maxReadBatch limits the record reads that one call has in flight.
+const maxReadBatch = 500
 
-// decideTimeout bounds the time from opening decisions to the last of their records, by half of the time
-// that other processes wait before they take a decision without its record as abandoned.
+// decideTimeout limits the time from opening decisions to storing their last record. It is half the time after which
+// other processes treat a decision without a record as abandoned.
 const decideTimeout = 30 * time.Second
 
 // A Recorded is a failure record and the revision at which it was read; nil and 0 where there is none.
 type Recorded struct {
 	*meshtype.Record
 	Revision uint64
-	Err      error // [meshtype.ErrUnreadable], of this one alone
+	Err      error // [meshtype.ErrUnreadable] if this record does not decode
 }
 
 // Records reads the failure records of events of one subscription, in the order of the ids, from the leader.
 func (l *Ledger) Records(ctx context.Context, subscription string, eventIDs []string) ([]Recorded, error) {
 	list := make([]Recorded, len(eventIDs))
-	for from := 0; from < len(list); from += readMost {
-		to := min(from+readMost, len(list))
+	for from := 0; from < len(list); from += maxReadBatch {
+		to := min(from+maxReadBatch, len(list))
 		if err := l.readMany(ctx, subscription, eventIDs[from:to], list[from:to]); err != nil {
 			return nil, err
 		}
@@ -43,13 +43,13 @@ func (l *Ledger) Records(ctx context.Context, subscription string, eventIDs []st
 	return list, nil
 }
 
-// DecideMany is [Ledger.Decide] for many records of one subscription, in fewer messages: errs has an error, or nil, for
-// each. passing says that none of the events can come as a first delivery of an older generation, as after a failed
-// attempt of its first one. The decisions that were opened are returned for [Ledger.CloseDecision], one of each batch.
+// DecideMany is [Ledger.Decide] for many records of one subscription, using fewer messages. errs has one entry per
+// record. Set passing if no event can still arrive as a first delivery of an older generation; see [Decision].Passing.
+// opened has one decision per batch, for [Ledger.CloseDecision].
 func (l *Ledger) DecideMany(ctx context.Context, list []Recorded, passing bool) (opened []Decision, errs []error) {
 	ctx, cancel := context.WithTimeout(ctx, decideTimeout)
 	defer cancel()
-	for part := range slices.Chunk(list, decisionsMost) {
+	for part := range slices.Chunk(list, maxDecisionBatch) {
 		d := decisionOf(part[0].Record)
 		d.At, d.Batch, d.Passing = l.bus.Now(), "batch-"+uuid.NewString(), passing
 		open, results := l.decide(ctx, d, part...)

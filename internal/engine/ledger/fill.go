@@ -10,58 +10,59 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 )
 
-// New failure records may fill nine tenths of their bucket. The rest is for records that exist, for leases, and for operators, who could not
-// replay or skip anything otherwise, and so make no room.
+// New failure records may fill nine tenths of the bucket. The rest is reserved for updates, leases and operators'
+// decisions: without it, operators could not replay or skip events to free space.
 const recordsTenths = 9
 
 const (
-	UsageCheckInterval = 2 * time.Second // between checks; a process checks only when it has a new record to store
-	fillTold           = time.Minute     // between log lines
+	UsageCheckInterval  = 2 * time.Second // minimum time between checks, which run only before storing a new record
+	fullWarningInterval = time.Minute     // between log lines
 )
 
-// A fill is how full the bucket of failure records was at the last look, for all subscriptions of a mesh.
-type fill struct {
-	mu      sync.Mutex
-	looked  time.Time
-	crowded bool
-	told    time.Time
+// bucketUsage caches whether the bucket of failure records is too full for new records. All subscriptions of a mesh
+// share it.
+type bucketUsage struct {
+	mu        sync.Mutex
+	checkedAt time.Time
+	full      bool
+	warnedAt  time.Time
 }
 
 // HasRoom reports whether the bucket has room for a new record. If the check fails, the last result applies.
 func (l *Ledger) HasRoom(ctx context.Context, log zerolog.Logger) bool {
-	l.fill.mu.Lock()
-	defer l.fill.mu.Unlock()
-	if time.Since(l.fill.looked) < UsageCheckInterval {
-		return !l.fill.crowded
+	l.usage.mu.Lock()
+	defer l.usage.mu.Unlock()
+	if time.Since(l.usage.checkedAt) < UsageCheckInterval {
+		return !l.usage.full
 	}
-	// Other failures wait for the answer: by an old one, a burst of them could use up the operators' reserve.
-	looking, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
-	s, err := l.JS.Stream(looking, l.Stream)
+	// Hold the lock during the request: with a stale result, a burst of failures could use up the reserve.
+	checkCtx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
+	s, err := l.JS.Stream(checkCtx, l.Stream)
 	cancel()
-	l.fill.looked = time.Now()
+	l.usage.checkedAt = time.Now()
 	if err != nil {
-		return !l.fill.crowded
+		return !l.usage.full
 	}
 	info := s.CachedInfo()
-	most := info.Config.MaxBytes
-	l.fill.crowded = most > 0 && info.State.Bytes > uint64(most)/10*recordsTenths
-	if l.fill.crowded {
-		l.fill.tellLocked(log, info.Config.Name)
+	maxBytes := info.Config.MaxBytes
+	l.usage.full = maxBytes > 0 && info.State.Bytes > uint64(maxBytes)/10*recordsTenths
+	if l.usage.full {
+		l.usage.warnLocked(log, info.Config.Name)
 	}
-	return !l.fill.crowded
+	return !l.usage.full
 }
 
-// MarkFull notes that the server had no room.
+// MarkFull records that the server rejected a write for lack of space.
 func (l *Ledger) MarkFull(log zerolog.Logger) {
-	l.fill.mu.Lock()
-	defer l.fill.mu.Unlock()
-	l.fill.looked, l.fill.crowded = time.Now(), true
-	l.fill.tellLocked(log, l.Stream)
+	l.usage.mu.Lock()
+	defer l.usage.mu.Unlock()
+	l.usage.checkedAt, l.usage.full = time.Now(), true
+	l.usage.warnLocked(log, l.Stream)
 }
 
-func (f *fill) tellLocked(log zerolog.Logger, stream string) {
-	if now := time.Now(); f.told.IsZero() || now.Sub(f.told) > fillTold {
-		f.told = now
+func (f *bucketUsage) warnLocked(log zerolog.Logger, stream string) {
+	if now := time.Now(); f.warnedAt.IsZero() || now.Sub(f.warnedAt) > fullWarningInterval {
+		f.warnedAt = now
 		log.Warn().Str("stream", stream).
 			Msg("no room for new failure records: replay or skip failed events, forget removed subscriptions, or enlarge the stream")
 	}

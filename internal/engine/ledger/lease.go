@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// LeaseDocument is stored; all processes of a subscription read it.
+// A LeaseDocument is the stored lease of an ordered subscription. Its holder is the active process.
 type LeaseDocument struct {
 	Holder   string           `json:"holder"` // a random id
 	Instance string           `json:"instance"`
-	Epoch    uint64           `json:"epoch"` // +1 with each holder
+	Epoch    uint64           `json:"epoch"` // incremented for each new holder
 	Released bool             `json:"released,omitempty"`
 	Since    time.Time        `json:"since"`
 	Waiting  map[string]int   `json:"waiting,omitempty"` // followers, by the id of the event that blocks them
-	Needs    *RequiredHandler `json:"needs,omitempty"`   // of a released lease
+	Needs    *RequiredHandler `json:"needs,omitempty"`   // set only on a released lease
 }
 
-// A RequiredHandler names the handler that the next holder of a lease is to have.
+// A RequiredHandler names the handler that the next holder of a lease must have.
 type RequiredHandler struct {
 	Consumer string `json:"consumer"`
 	Type     string `json:"type"`

@@ -19,8 +19,8 @@ import (
 // direct access, see [meshtype.Topology].
 type Ledger struct {
 	*kv.Bucket
-	bus  *bus.Bus
-	fill fill
+	bus   *bus.Bus
+	usage bucketUsage
 }
 
 // New opens the bucket of failure records.
@@ -46,8 +46,8 @@ func (l *Ledger) Record(ctx context.Context, subscription, eventID string) (r *m
 	return r, revision, nil
 }
 
-// Store stores the record if its revision is still the given one, else [meshtype.ErrConflict]. Of a
-// record that is larger than the server's max_payload the oldest attempts go.
+// Store writes the record, or returns [meshtype.ErrConflict] if it is no longer at revision. It drops the oldest
+// attempts if the record would exceed the server's max_payload.
 func (l *Ledger) Store(ctx context.Context, r *meshtype.Record, revision uint64) (uint64, error) {
 	data, err := l.encode(r)
 	if err != nil {
@@ -69,7 +69,7 @@ func (l *Ledger) encode(r *meshtype.Record) ([]byte, error) {
 	}
 }
 
-// source is the part of the bucket that matches.
+// source returns a reader for the bucket's subjects that match filter.
 func (l *Ledger) source(filter string) streamread.Source {
 	return streamread.Source{JS: l.JS, Stream: l.Stream, Subject: filter}
 }
@@ -102,8 +102,7 @@ func (l *Ledger) IDs(ctx context.Context, subscription string) (map[string]bool,
 	return ids, nil
 }
 
-// EachRecord reads every failure record, in no order that counts, and calls fn with it and the revision
-// that [Ledger.ForgetRecord] wants. fn must return soon.
+// EachRecord calls fn with every failure record and its revision, in no particular order. fn must not block.
 func (l *Ledger) EachRecord(ctx context.Context, fn func(rec *meshtype.Record, revision uint64)) error {
 	return l.each(ctx, l.RecordSubject("*", "*"), func(msg *streamread.Message) {
 		if msg.Deleted() {
@@ -116,8 +115,7 @@ func (l *Ledger) EachRecord(ctx context.Context, fn func(rec *meshtype.Record, r
 	})
 }
 
-// ForgetRecord deletes a failure record and the decision it states, unless the record has changed since the given
-// revision.
+// ForgetRecord deletes a failure record and its open decision, unless the record has changed since revision.
 func (l *Ledger) ForgetRecord(ctx context.Context, subscription, eventID string, revision uint64) error {
 	// A decision is stored before its record, so one that is newer than the record stays, too.
 	return kv.Purge(ctx, l.bus.JS, l.Stream, kv.Version{Subject: l.RecordSubject(subscription, eventID), Revision: revision},

@@ -12,8 +12,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// MoveRecords copies records and open decisions to another name; those that were copied before stay. It leaves out the records of
-// consumers that the subscription keeps, and returns the keys that it needs no more.
+// MoveRecords copies records and open decisions to another subscription, without overwriting existing records. It skips
+// the records of the consumers in keeps, and returns the old keys for the caller to purge.
 func (l *Ledger) MoveRecords(ctx context.Context, from, to string, keeps []string) (copied []kv.Version, err error) {
 	var records, decisions []*streamread.Message
 	if err := l.each(ctx, l.RecordSubject(from, "*"), func(msg *streamread.Message) { records = append(records, msg) }); err != nil {

@@ -18,7 +18,7 @@ import (
 // readTimeout bounds the wait for the answers to requests for many records.
 const readTimeout = 10 * time.Second
 
-// readMany is get for one or more events, whose requests are all under way at once and share one subscription.
+// readMany reads the records of eventIDs into list. It pipelines the requests over one reply subscription.
 func (l *Ledger) readMany(ctx context.Context, subscription string, eventIDs []string, list []Recorded) (err error) {
 	// The first read goes through the client, which reports a missing permission at once.
 	list[0].Record, list[0].Revision, err = l.Record(ctx, subscription, eventIDs[0])

@@ -32,7 +32,7 @@ func NewRecord(e *event.Event, subscription string, now time.Time) *meshtype.Rec
 	}
 }
 
-// Conclude adds an attempt that has ended, at a durable or a queue. f is nil for a success.
+// Conclude adds a finished attempt to the record and updates its status. f is nil for a success.
 func Conclude(r *meshtype.Record, a meshtype.Attempt, f *invoke.Failure, b event.Backoff) {
 	r.Status, r.Starts, r.NextRetryAt = meshtype.RecordDispatched, 0, time.Time{}
 	r.ErrorCode, r.ErrorMessage, r.Exhausted = "", "", false

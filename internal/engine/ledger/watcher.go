@@ -9,27 +9,28 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// A DecisionWatcher knows the open decisions about a mesh's subscriptions. One reader follows those of all subscriptions; open
-// decisions are read before the first delivery, and by a runner whose durable is bound again, its own.
+// A DecisionWatcher tracks the open decisions of all of a mesh's subscriptions with one reader. It loads them all
+// before the first delivery, and a runner reloads its own when it rebinds its durable.
 type DecisionWatcher struct {
 	l *Ledger
 
-	beginning sync.Mutex
-	begun     bool // all were read
+	loadMu sync.Mutex
+	loaded bool // the initial load succeeded
 
-	mu   sync.Mutex
-	open map[string]map[string]bool // by subscription and event id
-	told map[string]func()          // by subscription: called when it may have got some
-	look chan struct{}              // requests a new listing of the open decisions
-	soon bool                       // such a request is scheduled
+	mu              sync.Mutex
+	open            map[string]map[string]bool // by subscription and event id
+	callbacks       map[string]func()          // by subscription; called when it may have new decisions
+	relist          chan struct{}              // requests a new listing of the open decisions
+	relistScheduled bool                       // a send on relist is scheduled
 }
 
-// decidedSoon is the delay before a runner is reminded of a decision, whose record is stored only after it.
-const decidedSoon = time.Second
+// relistDelay is how long to wait before notifying a runner of a decision again, because the record is stored after the
+// decision.
+const relistDelay = time.Second
 
 // NewDecisionWatcher makes a watcher that knows no decision until Begin or Follow has read them.
 func NewDecisionWatcher(l *Ledger) *DecisionWatcher {
-	return &DecisionWatcher{l: l, open: map[string]map[string]bool{}, told: map[string]func(){}, look: make(chan struct{}, 1)}
+	return &DecisionWatcher{l: l, open: map[string]map[string]bool{}, callbacks: map[string]func(){}, relist: make(chan struct{}, 1)}
 }
 
 // Has reports whether a decision about the event is open.
@@ -39,11 +40,11 @@ func (d *DecisionWatcher) Has(subscription, eventID string) bool {
 	return d.open[subscription][eventID]
 }
 
-// OnDecision has fn called when a subscription gets decisions. It is called before any are read.
+// OnDecision registers fn to be called when a subscription gets decisions. Call it before any are loaded.
 func (d *DecisionWatcher) OnDecision(subscription string, fn func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.told[subscription] = fn
+	d.callbacks[subscription] = fn
 }
 
 func (d *DecisionWatcher) add(msg *streamread.Message) {
@@ -54,7 +55,7 @@ func (d *DecisionWatcher) add(msg *streamread.Message) {
 			d.open[one.Subscription] = map[string]bool{}
 		}
 		d.open[one.Subscription][one.EventID] = true
-		changed = d.told[one.Subscription]
+		changed = d.callbacks[one.Subscription]
 	}
 	d.mu.Unlock()
 	if changed != nil {
@@ -62,34 +63,34 @@ func (d *DecisionWatcher) add(msg *streamread.Message) {
 	}
 }
 
-// lookSoon schedules a new listing of the open decisions.
-func (d *DecisionWatcher) lookSoon() {
+// scheduleRelist schedules a new listing of the open decisions.
+func (d *DecisionWatcher) scheduleRelist() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.soon {
+	if d.relistScheduled {
 		return
 	}
-	d.soon = true
-	time.AfterFunc(decidedSoon, func() {
+	d.relistScheduled = true
+	time.AfterFunc(relistDelay, func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.soon = false
+		d.relistScheduled = false
 		select {
-		case d.look <- struct{}{}:
+		case d.relist <- struct{}{}:
 		default:
 		}
 	})
 }
 
-// Begin reads the decisions about all subscriptions, once.
+// Begin loads the open decisions of all subscriptions. After one success it does nothing.
 func (d *DecisionWatcher) Begin(ctx context.Context) error {
-	d.beginning.Lock()
-	defer d.beginning.Unlock()
-	if d.begun {
+	d.loadMu.Lock()
+	defer d.loadMu.Unlock()
+	if d.loaded {
 		return nil
 	}
 	err := d.Load(ctx, "*")
-	d.begun = err == nil
+	d.loaded = err == nil
 	return err
 }
 
@@ -101,21 +102,21 @@ func (d *DecisionWatcher) Load(ctx context.Context, subscription string) error {
 // Follow keeps the set up to date until ctx ends. notice is called with the subject of each message.
 func (d *DecisionWatcher) Follow(ctx context.Context, notice func(subject string)) {
 	d.l.source(d.l.DecisionSubject("*", "*")).Follow(ctx, streamread.Follower{
-		Take: func(msg *streamread.Message) { d.add(msg); d.lookSoon(); notice(msg.Subject) },
-		Look: d.look,
+		Take: func(msg *streamread.Message) { d.add(msg); d.scheduleRelist(); notice(msg.Subject) },
+		Look: d.relist,
 		Failed: func(err error) {
 			bus.LogTransient(d.l.bus.Log, err).Msg("cannot watch open operator decisions, retrying")
 		},
 		Current: func(streamread.Moment) {
-			if err := d.drop(ctx); err != nil && ctx.Err() == nil {
+			if err := d.dropClosed(ctx); err != nil && ctx.Err() == nil {
 				bus.LogTransient(d.l.bus.Log, err).Msg("cannot list open operator decisions, retrying")
 			}
 		},
 	})
 }
 
-// drop forgets closed decisions, which the server does not announce, and reminds runners of the open ones.
-func (d *DecisionWatcher) drop(ctx context.Context) error {
+// dropClosed forgets closed decisions, which the server does not announce, and reminds runners of the open ones.
+func (d *DecisionWatcher) dropClosed(ctx context.Context) error {
 	known := map[Decision]bool{}
 	d.mu.Lock()
 	for subscription, ids := range d.open {

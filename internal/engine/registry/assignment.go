@@ -18,13 +18,13 @@ import (
 // It has its own key in the bucket of checkpoints, because older programs drop the fields of a checkpoint that they do not know.
 type Assignment struct {
 	ID      string             `json:"id"`                // new with each write
-	Command string             `json:"command,omitempty"` // while it is set, this command is at work and processes take no events
+	Command string             `json:"command,omitempty"` // the command in progress; while it is set, processes fetch no events
 	Lost    []string           `json:"lost,omitempty"`    // consumers that were moved away
 	Gained  []string           `json:"gained,omitempty"`  // consumers that were moved here
 	Handled map[string]handled `json:"handled,omitempty"` // by consumer
 }
 
-// Apply returns the sorted consumers of a subscription whose code has handlers for the coded ones.
+// Apply returns the subscription's consumers, sorted: those in its code, minus Lost, plus Gained.
 func (a *Assignment) Apply(coded []string) []string { return union(except(coded, a.Lost), a.Gained) }
 
 func assignmentKey(subscription string) string { return "assignment." + subscription }
@@ -35,8 +35,8 @@ func (reg *Registry) Assignment(ctx context.Context, subscription string) (a Ass
 	return a, err
 }
 
-// NoticeID takes the place of an event's id among the open decisions. Every process follows those already, so a message there
-// reaches it at once, without a further permission. Older programs ignore it.
+// NoticeID is the pseudo event id under which an assignment change is announced among the open decisions. Every process
+// already watches those, so it learns of the change at once and needs no extra permission. Older releases ignore it.
 const NoticeID = "assignment"
 
 // assign changes a subscription's assignment and tells its processes.
@@ -61,12 +61,13 @@ func (reg *Registry) unassign(ctx context.Context, subscription string) error {
 	return err
 }
 
-// handled says which messages of a consumer were answered before a move. A durable has one place for all its consumers, so a new
-// one begins at the first message that any of them needs, and processes ack the handled ones behind it.
+// handled records which of a consumer's messages were acked before a move. A durable has one position for all its
+// consumers, so the new durable starts at the first message that any of them needs. Processes ack the handled messages
+// after that without running a handler.
 type handled struct {
 	UpTo   uint64    `json:"upTo"`
 	Except sequences `json:"except,omitempty"`
-	At     time.Time `json:"at"` // by the server's clock; a stream that loses its end gives the numbers to later messages
+	At     time.Time `json:"at"` // server time; a stream that loses its tail reuses the sequences for later messages
 }
 
 // Has reports whether a message was handled before the move.
@@ -78,7 +79,8 @@ func (h handled) Has(seq uint64, stored time.Time) bool {
 	return !open
 }
 
-// sequences ascend. They are stored as differences, so that the 100,000 that a durable may have unacked fit into one message.
+// sequences is an ascending list of stream sequences. It is delta-encoded, so that a durable's 100,000 unacked messages
+// fit into one document.
 type sequences []uint64
 
 func (s sequences) MarshalJSON() ([]byte, error) {

@@ -21,24 +21,25 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A change of running subscriptions has three stages. Its journal says which one is next, so the same command goes on after a failure.
+// A journal records the progress of a change to running subscriptions, so that the same command can resume after a
+// failure. A change has three stages:
 //
-//	stop    pause the durables, let processes drain, find out what is to be done; an error here undoes everything
-//	apply   replace the durables, by what the journal says alone
-//	resume  let processes and durables go on
+//   - stop: pause the durables, drain the processes and make a plan. An error here undoes everything.
+//   - apply: replace the durables, using only the journal.
+//   - resume: restart the processes and the durables.
 type journal struct {
 	Command string               `json:"command"`
-	Pauses  map[string]time.Time `json:"pauses"`          // by subscription: the operator's own pause, which goes on afterwards
-	Plan    *movePlan            `json:"plan,omitempty"`  // from the end of the first stage on
+	Pauses  map[string]time.Time `json:"pauses"`          // by subscription: the operator's pause, to restore afterwards
+	Plan    *movePlan            `json:"plan,omitempty"`  // set at the end of the stop stage
 	Inbox   string               `json:"inbox,omitempty"` // see [MoveStore.Target]
 	Applied bool                 `json:"applied,omitempty"`
 }
 
 const (
-	journalKey = "change.journal"
-	lockKey    = "change.lock"
-	lockTime   = 15 * time.Second // a command that is silent for so long was killed
-	stopLook   = 100 * time.Millisecond
+	journalKey   = "change.journal"
+	lockKey      = "change.lock"
+	lockTTL      = 15 * time.Second // a lock that is not renewed for this long may be taken over
+	pollInterval = 100 * time.Millisecond
 	// defaultStopWait is longer than the default DrainTimeout and AckWait.
 	defaultStopWait = 2 * time.Minute
 )
@@ -47,7 +48,7 @@ func refuseChange(format string, args ...any) error {
 	return &meshtype.ChangeError{Reason: fmt.Sprintf(format, args...)}
 }
 
-func unfinished(command string) error {
+func unfinishedError(command string) error {
 	return refuseChange("`%s` has not finished: wait for it, or run it again", command)
 }
 
@@ -66,7 +67,7 @@ func (reg *Registry) RefuseMoving(ctx context.Context, consumer string) error {
 		return err
 	}
 	if _, moving := j.Plan.Handled[consumer]; moving {
-		return unfinished(j.Command)
+		return unfinishedError(j.Command)
 	}
 	return nil
 }
@@ -76,13 +77,14 @@ func (reg *Registry) refuseChanging(ctx context.Context, subscription string) er
 	var j journal
 	_, _, err := reg.Checkpoints.Load(ctx, journalKey, &j)
 	if _, stopped := j.Pauses[subscription]; stopped {
-		return unfinished(j.Command)
+		return unfinishedError(j.Command)
 	}
 	return err
 }
 
-// changing runs the only change of a mesh, with the journal that an earlier run of the same command left, or a new one.
-func (reg *Registry) changing(ctx context.Context, command string, do func(context.Context, *journal) error) error {
+// runChange calls do while holding the mesh's change lock. It passes the journal that an interrupted run of the same
+// command left, or a new one.
+func (reg *Registry) runChange(ctx context.Context, command string, do func(context.Context, *journal) error) error {
 	if err := reg.checkAdmin(ctx); err != nil {
 		return err
 	}
@@ -96,14 +98,14 @@ func (reg *Registry) changing(ctx context.Context, command string, do func(conte
 		return err
 	}
 	if j.Command != command {
-		return unfinished(j.Command)
+		return unfinishedError(j.Command)
 	}
 	err = do(ctx, j)
 	if errors.Is(context.Cause(ctx), errLockLost) {
 		return errLockLost
 	}
 	if err == nil || j.Plan == nil {
-		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), lockTime)
+		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), lockTTL)
 		defer cancel()
 		resuming := reg.resume(ending, j)
 		if resuming == nil {
@@ -114,7 +116,8 @@ func (reg *Registry) changing(ctx context.Context, command string, do func(conte
 	return fmt.Errorf("%w; the subscriptions stay paused until you run `%s` again", err, command)
 }
 
-// checkAdmin tries rights that only the last stages need, on a subject that holds nothing.
+// checkAdmin fails early if the user lacks the purge permissions that the last stages need. It purges an unused
+// subject.
 func (reg *Registry) checkAdmin(ctx context.Context) error {
 	for _, stream := range []string{reg.bus.Names.EventsStream(), reg.ledger.Stream, reg.Checkpoints.Stream} {
 		if err := kv.Purge(ctx, reg.bus.JS, stream, kv.Version{Subject: "nothing", Revision: 1}); err != nil {
@@ -138,7 +141,7 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 		if err != nil {
 			return nil, nil, err
 		}
-		if !held || time.Since(since) > lockTime && revision == first {
+		if !held || time.Since(since) > lockTTL && revision == first {
 			if err = reg.Checkpoints.Save(ctx, lockKey, me, revision); err == nil {
 				break
 			}
@@ -146,19 +149,19 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 		if errors.Is(err, meshtype.ErrConflict) || first != 0 && revision != first {
 			return nil, nil, refuseChange("another command is changing subscriptions: wait until it has ended")
 		}
-		if err = errors.Join(err, pauseFor(ctx, stopLook)); err != nil {
+		if err = errors.Join(err, sleep(ctx, pollInterval)); err != nil {
 			return nil, nil, err
 		}
 		first = revision
 	}
 	ctx, lose := context.WithCancelCause(ctx)
-	expiry := time.AfterFunc(lockTime*2/3, func() { lose(errLockLost) })
+	expiry := time.AfterFunc(lockTTL*2/3, func() { lose(errLockLost) })
 	var renewing sync.WaitGroup
 	renewing.Go(func() {
-		for pauseFor(ctx, time.Second) == nil {
+		for sleep(ctx, time.Second) == nil {
 			holder, err := kv.Change(ctx, reg.Checkpoints.Bucket, lockKey, func(holder *string, _ bool) bool { return *holder == me })
 			if err == nil && holder == me {
-				expiry.Reset(lockTime * 2 / 3)
+				expiry.Reset(lockTTL * 2 / 3)
 			}
 		}
 	})
@@ -168,7 +171,7 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 		expiry.Stop()
 		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), natsconn.PublishTimeout)
 		defer cancel()
-		_ = kv.DeleteUnless(ending, reg.Checkpoints.Bucket, lockKey, func(holder string) bool { return holder != me }) // or it runs out
+		_ = kv.DeleteUnless(ending, reg.Checkpoints.Bucket, lockKey, func(holder string) bool { return holder != me }) // on failure the lock expires
 	}, nil
 }
 
@@ -207,11 +210,11 @@ func (reg *Registry) resume(ctx context.Context, j *journal) error {
 	return reg.Checkpoints.Delete(ctx, journalKey)
 }
 
-// awaitStopped waits until no process works on a halted subscription, and returns the state of its durable. With idleSuffices,
-// processes that hold no message may go on pulling, as those of an older release do.
+// awaitStopped waits until no process is working on a halted subscription, and returns its durable's state. With
+// idleSuffices it also accepts processes that still pull but hold no message, as those of an older release do.
 func (reg *Registry) awaitStopped(ctx context.Context, d *meshtype.Durable, wait time.Duration, idleSuffices bool) (*jetstream.ConsumerInfo, error) {
-	const calmLooks = 5 // between two pulls nobody seems to wait
-	calm, unacked := 0, 0
+	const idlePollsNeeded = 5 // one poll could fall between two pull requests
+	idlePolls, unacked := 0, 0
 	for began := time.Now(); ; {
 		info, err := reg.DurableInfo(ctx, d.Name)
 		if err != nil {
@@ -223,16 +226,16 @@ func (reg *Registry) awaitStopped(ctx context.Context, d *meshtype.Durable, wait
 		if idleSuffices && info.NumAckPending == 0 {
 			return info, nil
 		}
-		// After AckWait of silence the server, too, takes a process for dead.
-		busy, err := reg.stillRunning(ctx, d.Subscription, time.Since(began) < max(info.Config.AckWait, lockTime))
+		// After AckWait without a reply, treat a process as dead, as the server does.
+		busy, err := reg.stillRunning(ctx, d.Subscription, time.Since(began) < max(info.Config.AckWait, lockTTL))
 		if err != nil {
 			return nil, err
 		}
-		if calm++; len(busy) > 0 || info.NumWaiting > 0 || info.NumAckPending != unacked {
-			calm, unacked = 0, info.NumAckPending
+		if idlePolls++; len(busy) > 0 || info.NumWaiting > 0 || info.NumAckPending != unacked {
+			idlePolls, unacked = 0, info.NumAckPending
 		}
 		switch late := time.Since(began) > wait; {
-		case calm == calmLooks:
+		case idlePolls == idlePollsNeeded:
 			return info, nil
 		case late && len(busy) > 0:
 			return nil, refuseChange("after %s subscription %s still runs in %s: nothing was changed; wait longer, or stop these processes",
@@ -240,13 +243,14 @@ func (reg *Registry) awaitStopped(ctx context.Context, d *meshtype.Durable, wait
 		case late && info.NumWaiting > 0:
 			return nil, refuseChange("a process with an older jetmesh runs subscription %s: nothing was changed; upgrade or stop it, then try again", d.Subscription)
 		}
-		if err := pauseFor(ctx, stopLook); err != nil {
+		if err := sleep(ctx, pollInterval); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// stillRunning lists the processes of a halted subscription whose handlers run, and on request those that have not answered.
+// stillRunning lists the processes of a halted subscription whose handlers are still running. With silentToo it
+// includes those that have not reported.
 func (reg *Registry) stillRunning(ctx context.Context, subscription string, silentToo bool) ([]string, error) {
 	a, err := reg.Assignment(ctx, subscription)
 	if err != nil {
@@ -273,8 +277,8 @@ func (reg *Registry) stillRunning(ctx context.Context, subscription string, sile
 	return slices.Sorted(maps.Keys(running)), err
 }
 
-// pauseFor sleeps. If ctx ends first, it returns the cause.
-func pauseFor(ctx context.Context, d time.Duration) error {
+// sleep sleeps. If ctx ends first, it returns the cause.
+func sleep(ctx context.Context, d time.Duration) error {
 	if retry.Sleep(ctx, d) != nil {
 		return context.Cause(ctx)
 	}

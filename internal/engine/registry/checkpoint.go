@@ -15,7 +15,7 @@ import (
 // clockSkew is the allowed clock difference between the servers of a cluster.
 const clockSkew = 5 * time.Second
 
-// SetPosition copies a durable's position; messages that it counts as acked stay acked.
+// SetPosition sets the checkpoint to the durable's ack floor.
 func SetPosition(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.StreamInfo) {
 	f.Subscription, f.Kind, f.Consumers, f.Ordered = d.Subscription, d.Kind, d.Consumers, d.Ordered
 	if !sameStream(f, stream) {
@@ -24,18 +24,18 @@ func SetPosition(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.S
 	f.StreamCreated, f.Seq, f.At = stream.Created, d.AckFloor, stream.TimeStamp
 }
 
-// sameStream reports whether the checkpoint speaks of this stream, or of the one that it was copied from.
+// sameStream reports whether the checkpoint belongs to this stream, or to the stream that it was copied from.
 func sameStream(f *meshtype.Checkpoint, stream *jetstream.StreamInfo) bool {
 	return !f.StreamCreated.IsZero() && natsconn.Continues(stream, f.StreamCreated)
 }
 
-// Covers reports whether everything of these consumers was answered up to the checkpoint.
+// Covers reports whether the checkpoint applies to all of the given consumers.
 func Covers(f *meshtype.Checkpoint, consumers []string) bool {
 	return len(except(consumers, f.Consumers)) == 0
 }
 
-// streamLostEnd reports whether the stream has lost its end since the checkpoint, as in a power cut: then the
-// numbers up to the checkpoint belong, or will belong, to messages that nobody has seen.
+// streamLostEnd reports whether the stream has lost its latest messages since the checkpoint, as in a power cut. If so,
+// sequences up to the checkpoint are reused for messages that were never delivered.
 func streamLostEnd(ctx context.Context, f *meshtype.Checkpoint, stream jetstream.Stream) (bool, error) {
 	switch last := stream.CachedInfo().State.LastSeq; {
 	case f.Seq == 0:
@@ -53,7 +53,7 @@ func streamLostEnd(ctx context.Context, f *meshtype.Checkpoint, stream jetstream
 	return msg.Time.After(f.At.Add(clockSkew)), nil
 }
 
-// StartAtCheckpoint sets a durable that is to be made behind the checkpoint.
+// StartAtCheckpoint sets cfg so that a new durable starts after the checkpoint.
 func StartAtCheckpoint(ctx context.Context, f *meshtype.Checkpoint, stream jetstream.Stream, cfg *jetstream.ConsumerConfig) error {
 	cfg.DeliverPolicy, cfg.OptStartSeq, cfg.OptStartTime = jetstream.DeliverAllPolicy, 0, nil
 	if !sameStream(f, stream.CachedInfo()) {
@@ -73,9 +73,8 @@ func StartAtCheckpoint(ctx context.Context, f *meshtype.Checkpoint, stream jetst
 	return nil
 }
 
-// Misplaced says what is wrong with the place of a durable, "" if nothing is, and whether the
-// checkpoint is still true. The checkpoint must have been read before the durable's state, and that
-// before the stream's.
+// Misplaced returns why a durable's position is wrong, or "", and whether the checkpoint is still valid. The caller
+// must read the checkpoint first, then the durable's state, then the stream's.
 func Misplaced(ctx context.Context, stream jetstream.Stream, d meshtype.Durable, checkpoint *meshtype.Checkpoint) (why string, holds bool, err error) {
 	info := stream.CachedInfo()
 	holds = checkpoint != nil && sameStream(checkpoint, info) && Covers(checkpoint, d.Consumers)
@@ -93,7 +92,7 @@ func Misplaced(ctx context.Context, stream jetstream.Stream, d meshtype.Durable,
 	case d.Delivered > info.State.LastSeq:
 		why = fmt.Sprintf("the durable is at message %d, beyond the stream's last message %d, and would skip new messages", d.Delivered, info.State.LastSeq)
 	case holds && d.Delivered < checkpoint.Seq:
-		// Delivered but not answered is another matter: that much a crash may take, and is delivered again.
+		// Compare Delivered, not AckFloor: a crash may lose acks, and those messages are simply redelivered.
 		why = fmt.Sprintf("the server reset the durable to message %d, before its checkpoint at %d", d.Delivered, checkpoint.Seq)
 	}
 	return why, holds, nil

@@ -13,9 +13,9 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A claim says whose a name or a consumer is, in the KV bucket mesh-floors. It is made by
-// compare-and-set before the durable is, so that of two owners that start in the same instant one
-// is refused. `jetmesh subs rm` releases it.
+// A claim records which subscription owns a name or a consumer, in the KV bucket mesh-floors. It is written by
+// compare-and-set before the durable is created, so only one of two competing owners succeeds. `jetmesh subs rm`
+// releases it.
 type claim struct {
 	Subscription string    `json:"subscription"`
 	Kind         string    `json:"kind"`
@@ -42,7 +42,7 @@ func (f Checkpoints) release(ctx context.Context, key, subscription string) erro
 	return kv.DeleteUnless(ctx, f.Bucket, key, func(c claim) bool { return c.Subscription != subscription })
 }
 
-// Claim makes a name, and the consumers of an owner, the subscription's, or says who has them.
+// Claim claims the subscription's name and, for an owner, its consumers. If one is taken, the error names the holder.
 func (f Checkpoints) Claim(ctx context.Context, kind, subscription string, consumers []string) (err error) {
 	want := claim{Subscription: subscription, Kind: kind, At: time.Now()}
 	keys := []string{nameKey(subscription)}
@@ -55,20 +55,20 @@ func (f Checkpoints) Claim(ctx context.Context, kind, subscription string, consu
 	if err := bus.EachTogether(len(keys), func(i int) error { _, _, err := f.Load(ctx, keys[i], &holders[i]); return err }); err != nil {
 		return err
 	}
-	var news []string
-	for i, key := range keys { // in order, so that of two rivals one gets them all
+	var acquired []string
+	for i, key := range keys { // in order, so that one of two competitors gets them all
 		if holders[i].Subscription == subscription && holders[i].Kind == kind {
 			continue
 		}
 		taken, holder, err := f.take(ctx, key, want)
 		if taken {
-			news = append(news, key)
+			acquired = append(acquired, key)
 		}
 		if err == nil && (holder.Subscription != subscription || holder.Kind != kind) {
 			err = claimError(key, want, holder)
 		}
 		if err != nil {
-			for _, key := range news {
+			for _, key := range acquired {
 				err = errors.Join(err, f.release(ctx, key, subscription))
 			}
 			return err
@@ -84,27 +84,27 @@ func (e *claimedError) Error() string { return e.text }
 
 func claimError(key string, want, holder claim) error {
 	if consumer, ok := strings.CutPrefix(key, ownerKey("")); ok {
-		return secondOwner(consumer, holder.Subscription, want.Subscription)
+		return secondOwnerError(consumer, holder.Subscription, want.Subscription)
 	}
 	return &claimedError{fmt.Sprintf("mesh: %s is the name of another subscription, of kind %s: give this one, of kind %s, another name, or end the other with `jetmesh subs rm %s`",
 		want.Subscription, holder.Kind, want.Kind, want.Subscription)}
 }
 
-func secondOwner(consumer, owner, second string) error {
+func secondOwnerError(consumer, owner, second string) error {
 	return &claimedError{fmt.Sprintf(`mesh: consumer %[1]s is claimed by subscription %[2]s, so %[3]s cannot own it:
   - for a further process of the same service, name the subscription %[2]s;
   - if both services want the events, write them for a second consumer too, or listen with mesh.Tap;
   - for a rename, split or merge, run `+"`jetmesh subs move %[2]s %[3]s --consumers %[1]s`", consumer, owner, second)}
 }
 
-// claimsKey stands in the bucket while every durable has its claim there.
+// claimsKey marks that every durable's claims are stored. It is missing after the bucket is lost.
 const claimsKey = "claims.whole"
 
-// RestoreClaims claims, once, for durables that have lost their claims with the
-// bucket, or a new subscription might take their names and consumers.
+// RestoreClaims recreates the claims of existing durables after the bucket was lost, so that a new subscription cannot
+// take their names or consumers. After one success it does nothing.
 func (reg *Registry) RestoreClaims(ctx context.Context) error {
-	reg.restoring.Lock()
-	defer reg.restoring.Unlock()
+	reg.restoreMu.Lock()
+	defer reg.restoreMu.Unlock()
 	if reg.restored {
 		return nil
 	}
@@ -131,8 +131,8 @@ func (reg *Registry) RestoreClaims(ctx context.Context) error {
 	return nil
 }
 
-// ClaimedBy is the name of the subscription that owns a consumer, or owned it and was not ended; "" if there is none.
-// Its durable may be away for the moment.
+// ClaimedBy returns the subscription that holds the claim on a consumer, or "". Its durable may be missing at the
+// moment.
 func (reg *Registry) ClaimedBy(ctx context.Context, consumer string) (string, error) {
 	var c claim
 	if _, _, err := reg.Checkpoints.Load(ctx, ownerKey(consumer), &c); err != nil {
@@ -141,7 +141,7 @@ func (reg *Registry) ClaimedBy(ctx context.Context, consumer string) (string, er
 	return c.Subscription, nil
 }
 
-// checkConsumersFree refuses consumers that another owner's durable has.
+// checkConsumersFree returns an error if another owner's durable has one of the consumers.
 func checkConsumersFree(subscription string, consumers []string, list []meshtype.Durable) error {
 	for _, d := range list {
 		if d.Kind != meshtype.KindOwner || d.Subscription == subscription {
@@ -149,7 +149,7 @@ func checkConsumersFree(subscription string, consumers []string, list []meshtype
 		}
 		for _, c := range d.Consumers {
 			if slices.Contains(consumers, c) {
-				return secondOwner(c, d.Subscription, subscription)
+				return secondOwnerError(c, d.Subscription, subscription)
 			}
 		}
 	}

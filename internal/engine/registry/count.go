@@ -12,8 +12,8 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// countBetween counts the stored messages of some subjects from one sequence to another, both
-// included, by a consumer of the given name, or of a random one. Messages published meanwhile may inflate the count by their number.
+// countBetween counts the stored messages that match filters in the inclusive range from..to. It uses a temporary
+// consumer with the given name, or a random name if that is empty. Concurrent publishes may inflate the count.
 func countBetween(ctx context.Context, stream jetstream.Stream, name string, filters []string, from, to uint64) (uint64, error) {
 	if from > to {
 		return 0, nil
@@ -40,25 +40,25 @@ func (reg *Registry) RepeatedAfterSnapshot(ctx context.Context, d *jetstream.Con
 		return 0, fmt.Errorf("mesh: open stream %s: %w", d.Stream, err)
 	}
 	if stream.CachedInfo().Config.Retention == jetstream.WorkQueuePolicy {
-		return 0, nil // it has deleted them
+		return 0, nil // a work queue has already deleted the acked messages
 	}
 	delivered, err := countBetween(ctx, stream, "", FiltersOf(d.Config), d.AckFloor.Stream+1, d.Delivered.Stream)
 	return delivered - min(delivered, uint64(d.NumAckPending)), err
 }
 
-// countKept is the life of a consumer that only counts, should it not be deleted.
-const countKept = 10 * time.Second
+// countConsumerTTL is when the server removes a counting consumer that was not deleted.
+const countConsumerTTL = 10 * time.Second
 
 func countFrom(ctx context.Context, stream jetstream.Stream, name string, filters []string, from uint64) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*countKept)
+	ctx, cancel := context.WithTimeout(ctx, 2*countConsumerTTL)
 	defer cancel()
 	for {
 		c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
 			Name: name, FilterSubjects: filters, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: from,
-			AckPolicy: jetstream.AckNonePolicy, HeadersOnly: true, MemoryStorage: true, InactiveThreshold: countKept,
+			AckPolicy: jetstream.AckNonePolicy, HeadersOnly: true, MemoryStorage: true, InactiveThreshold: countConsumerTTL,
 		})
 		if errors.Is(err, jetstream.ErrConsumerExists) && retry.Sleep(ctx, 50*time.Millisecond) == nil {
-			continue // another process counts under this name, or was killed while it did
+			continue // another process is counting under this name, or died while counting
 		}
 		if err != nil {
 			return 0, fmt.Errorf("mesh: count messages: %w", err)

@@ -17,7 +17,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// DurableConfig is the configuration of a subscription's durable; where it begins is not set.
+// DurableConfig returns the configuration of a subscription's durable. See [StartAtCheckpoint] for its start position.
 func DurableConfig(n meshtype.Names, kind, subscription string, consumers []string, ackWait time.Duration, ordered bool) jetstream.ConsumerConfig {
 	filters := []string{n.ReplayFilter(subscription)}
 	for _, c := range consumers {
@@ -72,7 +72,7 @@ func CompareDurable(want, got jetstream.ConsumerConfig) error {
 // maxDescription leaves room for an ellipsis within the 4,096 bytes that a server allows a consumer's description.
 const maxDescription = 4093
 
-// makeDurable makes the durable of a subscription behind its checkpoint.
+// makeDurable creates a subscription's durable, starting after its checkpoint.
 func (reg *Registry) makeDurable(ctx context.Context, f meshtype.Checkpoint, ackWait time.Duration) error {
 	stream, err := reg.bus.Events(ctx)
 	if err != nil {

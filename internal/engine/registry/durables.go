@@ -42,7 +42,7 @@ func (reg *Registry) Durables(ctx context.Context) ([]meshtype.Durable, error) {
 	return list, nil
 }
 
-// DurableOf reports false for a consumer that is no subscription's.
+// DurableOf converts a JetStream consumer's info. It returns false if the consumer does not belong to a subscription.
 func DurableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 	cfg := info.Config
 	prefix, ok := map[string]string{meshtype.KindOwner: meshtype.Names{}.OwnerDurable(""), meshtype.KindTap: meshtype.Names{}.TapDurable("")}[cfg.Metadata[metaKind]]
@@ -64,7 +64,7 @@ func DurableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 	return d, true
 }
 
-// FiltersOf are the subjects a consumer filters, however it was configured.
+// FiltersOf returns a consumer's filter subjects, from either FilterSubjects or FilterSubject.
 func FiltersOf(cfg jetstream.ConsumerConfig) []string {
 	if len(cfg.FilterSubjects) == 0 && cfg.FilterSubject != "" {
 		return []string{cfg.FilterSubject}
@@ -92,10 +92,10 @@ func (reg *Registry) Owners(ctx context.Context) (map[string]string, error) {
 
 // An OutcomeReader is the durable through which one outbox reads the outcomes of its events.
 type OutcomeReader struct {
-	Source     string // of the outbox
+	Source     string // the outbox's source id
 	Pending    uint64 // outcomes not yet delivered
 	AckPending int    // delivered, their rows not yet settled
-	Waiting    int    // pulls that wait for outcomes; above 0 while a relay of that outbox works
+	Waiting    int    // open pull requests; above 0 while the outbox has an active relay
 	Created    time.Time
 }
 

@@ -17,10 +17,10 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// keptGaps bounds the gaps of a checkpoint; beyond it the oldest two become one.
-const keptGaps = 100
+// maxGaps limits the gaps of a checkpoint. Above it, the oldest two are merged.
+const maxGaps = 100
 
-// addGap merges a gap with an adjacent gap that is not refilled.
+// addGap adds g to the checkpoint, merging it into an adjacent open gap if there is one.
 func addGap(f *meshtype.Checkpoint, g meshtype.Gap) {
 	f.Gaps = slices.Clone(f.Gaps)
 	for i := range f.Gaps {
@@ -30,7 +30,7 @@ func addGap(f *meshtype.Checkpoint, g meshtype.Gap) {
 		}
 	}
 	f.Gaps = append(f.Gaps, g)
-	if len(f.Gaps) > keptGaps {
+	if len(f.Gaps) > maxGaps {
 		joinGap(&f.Gaps[1], f.Gaps[0])
 		f.Gaps = f.Gaps[1:]
 	}
@@ -80,7 +80,7 @@ func (reg *Registry) NoteTrim(ctx context.Context, before uint64, consumers ...s
 			if !slices.Contains(d.Consumers, consumer) {
 				continue
 			}
-			if err := reg.noteMissed(ctx, stream, d, consumer, before); err != nil {
+			if err := reg.recordGap(ctx, stream, d, consumer, before); err != nil {
 				return err
 			}
 		}
@@ -88,14 +88,14 @@ func (reg *Registry) NoteTrim(ctx context.Context, before uint64, consumers ...s
 	return nil
 }
 
-func (reg *Registry) noteMissed(ctx context.Context, stream jetstream.Stream, d meshtype.Durable, consumer string, before uint64) error {
+func (reg *Registry) recordGap(ctx context.Context, stream jetstream.Stream, d meshtype.Durable, consumer string, before uint64) error {
 	var g meshtype.Gap
 	var fault error
 	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, d.Name, func(f *meshtype.Checkpoint, _ bool) bool {
 		if !sameStream(f, stream.CachedInfo()) {
 			SetPosition(f, d, stream.CachedInfo())
 		}
-		if g, fault = reg.willMiss(ctx, stream, d, consumer, f.Counted[consumer], before); fault != nil || g.Count == 0 {
+		if g, fault = reg.predictGap(ctx, stream, d, consumer, f.Counted[consumer], before); fault != nil || g.Count == 0 {
 			return false
 		}
 		addGap(f, g)
@@ -103,7 +103,7 @@ func (reg *Registry) noteMissed(ctx context.Context, stream jetstream.Stream, d 
 			f.Counted = map[string]uint64{}
 		}
 		f.Counted[consumer] = g.To
-		f.Ahead = nil // it would count these once more
+		f.Ahead = nil // otherwise DetectGap would count these messages again
 		return true
 	})
 	if err = errors.Join(err, fault); err == nil && g.Count > 0 {
@@ -112,9 +112,9 @@ func (reg *Registry) noteMissed(ctx context.Context, stream jetstream.Stream, d 
 	return err
 }
 
-// willMiss counts the tap's undelivered and unacked messages in the range to be trimmed. Messages up to the sequence
+// predictGap counts the tap's undelivered and unacked messages in the range to be trimmed. Messages up to the sequence
 // counted were counted earlier. The number of unacked messages is an upper bound.
-func (reg *Registry) willMiss(ctx context.Context, stream jetstream.Stream, d meshtype.Durable, consumer string, counted, before uint64) (meshtype.Gap, error) {
+func (reg *Registry) predictGap(ctx context.Context, stream jetstream.Stream, d meshtype.Durable, consumer string, counted, before uint64) (meshtype.Gap, error) {
 	filter := reg.bus.Names.ConsumerFilter(consumer)
 	ahead, err := countBetween(ctx, stream, natsrights.TrimCounter, []string{filter}, max(d.Delivered, counted)+1, before-1)
 	if err != nil {
@@ -132,7 +132,7 @@ func (reg *Registry) willMiss(ctx context.Context, stream jetstream.Stream, d me
 	}
 	first, err := streamread.First(ctx, stream, filter, max(d.AckFloor, counted)+1)
 	if first == nil || first.Sequence >= before {
-		return meshtype.Gap{}, err // without an error, whoever has purged them just now has counted them
+		return meshtype.Gap{}, err // a nil err means that another process has just counted and purged them
 	}
 	return meshtype.Gap{
 		Consumers: []string{consumer}, Open: []string{consumer}, From: first.Sequence, To: before - 1, Count: ahead,
@@ -153,7 +153,8 @@ func RemovedMessages(stream jetstream.Stream) uint64 {
 }
 
 // DetectGap compares a tap's last known pending messages with the stream, updates f.Ahead, and returns the gap, if any.
-// before is the stream's count of removed messages when the durable was looked up: the next call checks for later purges.
+// before is the stream's count of removed messages when the durable was looked up: the next call checks for later
+// purges.
 func DetectGap(ctx context.Context, stream jetstream.Stream, tap string, before uint64, info *jetstream.ConsumerInfo, f *meshtype.Checkpoint, holds bool) (*meshtype.Gap, error) {
 	now := meshtype.Ahead{
 		Durable: info.Created, Deliveries: info.Delivered.Consumer, Delivered: info.Delivered.Stream, Pending: info.NumPending,
@@ -161,7 +162,7 @@ func DetectGap(ctx context.Context, stream jetstream.Stream, tap string, before 
 	}
 	var found *meshtype.Gap
 	if old := f.Ahead; holds && old != nil && old.Pending > 0 && old.Durable.Equal(now.Durable) && RemovedMessages(stream) > old.Removed {
-		lost, err := lostOf(ctx, stream, FiltersOf(info.Config), *old, now)
+		lost, err := countLost(ctx, stream, FiltersOf(info.Config), *old, now)
 		if err != nil {
 			return nil, err
 		}
@@ -177,21 +178,21 @@ func DetectGap(ctx context.Context, stream jetstream.Stream, tap string, before 
 	// The pending messages may include some that a gap has counted already.
 	trimmed := slices.ContainsFunc(slices.Collect(maps.Values(f.Counted)), func(seq uint64) bool { return seq > now.Delivered })
 	if found == nil && !trimmed && now.Pending > 0 {
-		// The next message of any consumer is no younger than the next of the tap's.
+		// The stream's next message is at least as old as the tap's next message.
 		msg, err := stream.GetMsg(ctx, now.Delivered+1, jetstream.WithGetMsgSubject(">"))
 		switch {
 		case err == nil:
 			now.Since = msg.Time
 			f.Ahead = &now
-		case !errors.Is(err, jetstream.ErrMsgNotFound): // it was purged just now
+		case !errors.Is(err, jetstream.ErrMsgNotFound): // not found means that it was just purged
 			return nil, fmt.Errorf("mesh: look ahead of tap %s: %w", tap, err)
 		}
 	}
 	return found, nil
 }
 
-// lostOf counts the messages that were known and are neither delivered nor stored any more.
-func lostOf(ctx context.Context, stream jetstream.Stream, filters []string, old, now meshtype.Ahead) (uint64, error) {
+// countLost counts the messages that were pending in old and are now neither delivered nor stored.
+func countLost(ctx context.Context, stream jetstream.Stream, filters []string, old, now meshtype.Ahead) (uint64, error) {
 	stored, err := countBetween(ctx, stream, "", filters, now.Delivered+1, old.Last)
 	if err != nil {
 		return 0, err
@@ -205,8 +206,8 @@ func lostOf(ctx context.Context, stream jetstream.Stream, filters []string, old,
 	return old.Pending - min(old.Pending, delivered+stored), nil
 }
 
-// MarkRefilled notes that a consumer's events of a span of time were published to a tap again: gaps
-// that lie within it are closed for that consumer.
+// MarkRefilled records that a consumer's events between from and to were republished to a tap. It closes the gaps
+// within that range for the consumer.
 func (reg *Registry) MarkRefilled(ctx context.Context, subscription, consumer string, from, to time.Time) error {
 	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, reg.bus.Names.TapDurable(subscription), func(f *meshtype.Checkpoint, _ bool) (changed bool) {
 		for i := range f.Gaps {

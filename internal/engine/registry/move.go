@@ -28,13 +28,13 @@ func moveCommand(mv meshtype.Move) string {
 	return command
 }
 
-// MoveStore is the part of a [meshtype.Move] that lies in databases. Package outbox has it: use its Operator.Move.
+// MoveStore is the database side of a [meshtype.Move]. Package outbox implements it for Operator.Move.
 type MoveStore interface {
-	// Target names the inbox that gets the notes. A repeated move must have the same one.
+	// Target identifies the inbox to which the move copies inbox entries. A resumed move must have the same target.
 	Target() string
 	// Prepare is called while the subscriptions still run. An error refuses the move.
 	Prepare(ctx context.Context, from meshtype.Durable, consumers []string) error
-	// Stopped is called when they have stopped.
+	// Stopped is called after the subscriptions have stopped.
 	Stopped(ctx context.Context, consumers []string) error
 	// Unsettled returns the stream sequences of the messages that are still to be handled.
 	Unsettled(ctx context.Context, messages []sibling.Delivered) ([]uint64, error)
@@ -45,15 +45,15 @@ type movePlan struct {
 	Consumers []string           `json:"consumers"`
 	From      plannedOwner       `json:"from"`
 	To        plannedOwner       `json:"to"`
-	Handled   map[string]handled `json:"handled"` // by consumer, of both
+	Handled   map[string]handled `json:"handled"` // by consumer, for both subscriptions
 }
 
 type plannedOwner struct {
-	Checkpoint meshtype.Checkpoint `json:"floor"` // without consumers the subscription ends
+	Checkpoint meshtype.Checkpoint `json:"floor"` // if it has no consumers, the subscription ends
 	AckWait    time.Duration       `json:"ackWait"`
 }
 
-// MoveConsumers is the part of outbox's Operator.Move that lies in NATS.
+// MoveConsumers is the NATS side of outbox's Operator.Move.
 func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store MoveStore) (done meshtype.Moved, err error) {
 	mv.Consumers, mv.Wait = union(mv.Consumers, nil), cmp.Or(mv.Wait, defaultStopWait)
 	switch {
@@ -64,7 +64,7 @@ func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store 
 	case mv.Wait < 0:
 		return done, check.Errorf("wait", "must be positive, not %s", mv.Wait)
 	}
-	err = reg.changing(ctx, moveCommand(mv), func(ctx context.Context, j *journal) error {
+	err = reg.runChange(ctx, moveCommand(mv), func(ctx context.Context, j *journal) error {
 		if j.Plan == nil {
 			if j.Inbox = cmp.Or(j.Inbox, store.Target()); j.Inbox != store.Target() {
 				return refuseChange("the interrupted move copied notes to %s, this one to %s: nothing was moved; run it again with the right --to-inbox-url", j.Inbox, store.Target())
@@ -97,7 +97,8 @@ func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store 
 	return done, err
 }
 
-// checkMove looks up both subscriptions, and notes which consumers move, or that they have moved.
+// checkMove looks up and validates both subscriptions. It sets done.Consumers, and done.Already if they have already
+// moved.
 func (reg *Registry) checkMove(ctx context.Context, mv meshtype.Move, done *meshtype.Moved) (from, to meshtype.SubscriptionState, err error) {
 	if from, err = reg.Subscription(ctx, mv.From); err != nil {
 		return from, to, err
@@ -128,7 +129,7 @@ func (reg *Registry) checkMove(ctx context.Context, mv meshtype.Move, done *mesh
 	return from, to, err
 }
 
-// planMove stops both subscriptions and finds out where they are to go on.
+// planMove stops both subscriptions and computes where each will resume.
 func (reg *Registry) planMove(ctx context.Context, j *journal, mv meshtype.Move, from, to meshtype.SubscriptionState, store MoveStore) (*movePlan, error) {
 	if err := store.Prepare(ctx, *from.Durable, mv.Consumers); err != nil {
 		return nil, err
@@ -180,7 +181,7 @@ func (reg *Registry) planMove(ctx context.Context, j *journal, mv meshtype.Move,
 	return p, reg.checkPlanSize(p, from.Name)
 }
 
-// findHandled notes, for each consumer of a stopped durable, which messages it has answered.
+// findHandled records, for each consumer of a stopped durable, which messages were acked.
 func (reg *Registry) findHandled(ctx context.Context, info *jetstream.ConsumerInfo, store MoveStore, into map[string]handled) error {
 	d, _ := DurableOf(info)
 	a, err := reg.Assignment(ctx, d.Subscription)
@@ -193,11 +194,11 @@ func (reg *Registry) findHandled(ctx context.Context, info *jetstream.ConsumerIn
 	}
 	for _, consumer := range d.Consumers {
 		h := handled{UpTo: d.Delivered, At: info.TimeStamp}
-		// The durable may not have passed yet the messages that an earlier move left to skip.
+		// An earlier move may have left handled messages that the durable has not reached yet.
 		if earlier := a.Handled[consumer]; earlier.UpTo > h.UpTo && earlier.UpTo <= stream.CachedInfo().State.LastSeq && earlier.At.After(natsconn.Began(stream.CachedInfo())) {
 			h.UpTo, h.Except = earlier.UpTo, slices.DeleteFunc(earlier.Except, func(seq uint64) bool { return seq <= d.Delivered })
 		}
-		if d.AckPending > 0 { // the server does not tell which ones
+		if d.AckPending > 0 { // the server does not say which messages are unacked
 			for _, filter := range reg.filtersFor(d.Subscription, consumer) {
 				open, err := reg.findUnsettled(ctx, d, filter, store)
 				if err != nil {
@@ -218,7 +219,7 @@ func (reg *Registry) filtersFor(subscription, consumer string) []string {
 }
 
 func (reg *Registry) findUnsettled(ctx context.Context, d meshtype.Durable, filter string, store MoveStore) (open []uint64, err error) {
-	const most = 5000 // messages in memory
+	const maxBatch = 5000 // messages in memory
 	source := streamread.Source{JS: reg.bus.JS, Stream: reg.bus.Names.EventsStream(), Subject: filter, HeadersOnly: true}
 	for next := d.AckFloor + 1; ; {
 		var batch []sibling.Delivered
@@ -227,7 +228,7 @@ func (reg *Registry) findUnsettled(ctx context.Context, d meshtype.Durable, filt
 				batch = append(batch, sibling.Delivered{Source: e.Source, EventID: e.ID, Generation: e.Generation, StreamSeq: msg.Seq})
 			}
 			next = msg.Seq + 1
-			return len(batch) < most
+			return len(batch) < maxBatch
 		})
 		if err != nil {
 			return nil, fmt.Errorf("mesh: read the messages of %s: %w", d.Subscription, err)

@@ -15,9 +15,9 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// relaysNotice is how long the durables of a move stay deleted. Relays of every release count the stream's consumers each second, and
+// relayNoticeDelay is how long the durables of a move stay deleted. Relays of every release count the stream's consumers each second, and
 // list them when the number differs. A relay that missed the move would publish replays to the former owner for up to a minute.
-const relaysNotice = 2500 * time.Millisecond
+const relayNoticeDelay = 2500 * time.Millisecond
 
 func (reg *Registry) checkPlanSize(p *movePlan, from string) error {
 	data, err := json.Marshal(p)
@@ -48,7 +48,7 @@ func (reg *Registry) applyMove(ctx context.Context, p *movePlan) error {
 			return err
 		}
 	}
-	if err := pauseFor(ctx, relaysNotice); err != nil {
+	if err := sleep(ctx, relayNoticeDelay); err != nil {
 		return err
 	}
 	copied, err := reg.ledger.MoveRecords(ctx, from, to, p.From.Checkpoint.Consumers)
@@ -102,8 +102,8 @@ func (reg *Registry) placeOwner(ctx context.Context, p *movePlan, o plannedOwner
 	}
 }
 
-// redirectReplays publishes the open replays of a consumer to its new owner, and deletes all to the former one: messages that nobody
-// takes would keep the stream from being trimmed.
+// redirectReplays republishes a consumer's pending replays to its new owner, and deletes all its replays to the former
+// owner. Unconsumed messages would keep the stream from being trimmed.
 func (reg *Registry) redirectReplays(ctx context.Context, from, to, consumer string, h handled) error {
 	stream, err := reg.bus.Events(ctx)
 	if err != nil {

@@ -11,14 +11,14 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// Outstanding is when the oldest message was published, of one consumer and type, that a subscription may not have
-// acked yet; the zero time if there is none. It errs on the side of too old.
+// Outstanding returns the publish time of the oldest message of a consumer and type that the subscription may not have
+// acked, or zero if there is none. The result may be too early, but never too late.
 func (reg *Registry) Outstanding(ctx context.Context, subscription, consumer, eventType string) (oldest time.Time, err error) {
 	stream, err := reg.bus.JS.Stream(ctx, reg.bus.Names.EventsStream())
 	if err != nil {
 		return oldest, fmt.Errorf("mesh: open stream %s: %w", reg.bus.Names.EventsStream(), err)
 	}
-	floor := uint64(0) // without a durable, everything may come to one that is made anew
+	floor := uint64(0) // without a durable, a new one might receive every message
 	for _, name := range []string{reg.bus.Names.OwnerDurable(subscription), reg.bus.Names.TapDurable(subscription)} {
 		info, err := reg.DurableInfo(ctx, name)
 		if errors.Is(err, jetstream.ErrConsumerNotFound) {

@@ -13,9 +13,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// PauseSubscription stops a subscription's deliveries until a time in the future, for all its processes and across
-// their restarts; messages wait in the stream, and an owner's rows in the outbox once it lags by more than the relay's
-// bound. mesh.Mesh.PauseSubscription has the full contract.
+// PauseSubscription stops a subscription's deliveries until a future time. See mesh.Mesh.PauseSubscription.
 func (reg *Registry) PauseSubscription(ctx context.Context, name string, until time.Time) (meshtype.SubscriptionState, error) {
 	switch left := until.Sub(reg.bus.Now()); {
 	case left <= 0:
@@ -29,7 +27,7 @@ func (reg *Registry) PauseSubscription(ctx context.Context, name string, until t
 	return reg.setPause(ctx, name, until.UTC())
 }
 
-// ResumeSubscription ends a pause; without one it changes nothing.
+// ResumeSubscription ends a pause. It does nothing if the subscription is not paused.
 func (reg *Registry) ResumeSubscription(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
 	if err := reg.refuseChanging(ctx, name); err != nil {
 		return meshtype.SubscriptionState{}, err
@@ -49,7 +47,7 @@ func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.T
 	if _, err := reg.checkpointNow(ctx, durable); err != nil {
 		return s, err
 	}
-	// The checkpoint first: a durable that is made again between the two is paused by it.
+	// Write the checkpoint first, so that a durable recreated between the two steps starts paused.
 	_, err = kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *meshtype.Checkpoint, found bool) bool {
 		changed := found && !f.PausedUntil.Equal(until)
 		f.PausedUntil = until
@@ -64,7 +62,7 @@ func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.T
 	return reg.Subscription(ctx, name)
 }
 
-// applyPause lets a durable follow its checkpoint, even if the checkpoint changes concurrently.
+// applyPause pauses or resumes a durable to match its checkpoint, and repeats if the checkpoint changes meanwhile.
 func (reg *Registry) applyPause(ctx context.Context, durable string) error {
 	for range 10 {
 		var f, now meshtype.Checkpoint
@@ -90,8 +88,8 @@ func (reg *Registry) applyPause(ctx context.Context, durable string) error {
 	return fmt.Errorf("mesh: pause or resume durable %s: %w", durable, meshtype.ErrConflict)
 }
 
-// ReconcilePauses lets every durable follow its checkpoint, which decides: a process may have ended between the two, and of two
-// that meet one may have been late.
+// ReconcilePauses pauses or resumes each durable to match its checkpoint. They can differ after a crash between the two
+// writes, or after concurrent changes.
 func (reg *Registry) ReconcilePauses(ctx context.Context) error {
 	list, err := reg.Subscriptions(ctx)
 	if err != nil {
@@ -116,7 +114,7 @@ func (reg *Registry) ReconcilePauses(ctx context.Context) error {
 	return nil
 }
 
-// CopyPause sets a durable that is to be made as the checkpoint says.
+// CopyPause copies the checkpoint's pause, unless it has expired, to a new durable's configuration.
 func CopyPause(f *meshtype.Checkpoint, cfg *jetstream.ConsumerConfig, now time.Time) {
 	if f != nil && f.PausedUntil.After(now) {
 		until := f.PausedUntil.UTC()

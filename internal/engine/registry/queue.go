@@ -41,7 +41,7 @@ func (reg *Registry) noSubscription(ctx context.Context, name string) error {
 	return fmt.Errorf("%w: %.80q", meshtype.ErrNoSubscription, name)
 }
 
-// setPause pauses a subscription of either form. While a tap moves to a queue it has both.
+// setPause sets the pause of a subscription's durable or queue. A tap that is moving to a queue has both.
 func (reg *Registry) setPause(ctx context.Context, name string, until time.Time) (meshtype.SubscriptionState, error) {
 	s, err := reg.pauseDurable(ctx, name, until)
 	if !strings.HasPrefix(name, hookstream.QueuePrefix) || err != nil && !errors.Is(err, meshtype.ErrNoSubscription) {

@@ -14,8 +14,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// RefilterSubscription changes the consumers of a subscription, before processes start whose code has the new ones.
-// mesh.Mesh.RefilterSubscription has the full contract.
+// RefilterSubscription changes the consumers of a subscription. See mesh.Mesh.RefilterSubscription.
 func (reg *Registry) RefilterSubscription(ctx context.Context, name string, consumers []string, o meshtype.RefilterOptions) (again uint64, err error) {
 	consumers = union(consumers, nil)
 	if len(consumers) == 0 {
@@ -68,7 +67,7 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 			return 0, err
 		}
 	}
-	place, again, err := reg.placeFor(ctx, stream, checkpoint, consumers, o.KeepPlace)
+	place, again, err := reg.refilterPosition(ctx, stream, checkpoint, consumers, o.KeepPlace)
 	if err != nil {
 		return 0, err
 	}
@@ -97,9 +96,9 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 	return again, nil
 }
 
-// placeFor is the sequence behind which a durable must begin that gets other consumers, and the number
-// of messages of those it keeps that it had answered from there on.
-func (reg *Registry) placeFor(ctx context.Context, stream jetstream.Stream, checkpoint meshtype.Checkpoint, consumers []string, keep bool) (place, again uint64, err error) {
+// refilterPosition returns the sequence after which a refiltered durable must start, and how many acked messages of the
+// remaining consumers it will redeliver.
+func (reg *Registry) refilterPosition(ctx context.Context, stream jetstream.Stream, checkpoint meshtype.Checkpoint, consumers []string, keep bool) (place, again uint64, err error) {
 	if sameStream(&checkpoint, stream.CachedInfo()) {
 		place = checkpoint.Seq
 	}

@@ -16,8 +16,8 @@ type Registry struct {
 	bus    *bus.Bus
 	ledger *ledger.Ledger
 
-	restoring sync.Mutex
-	restored  bool // the claims of all durables are there
+	restoreMu sync.Mutex
+	restored  bool // RestoreClaims has succeeded
 }
 
 // New opens the bucket of checkpoints.
@@ -28,7 +28,7 @@ func New(b *bus.Bus, l *ledger.Ledger) *Registry {
 // Checkpoints is the bucket mesh-floors: checkpoints under the durable's name, claims under owner.<consumer> and name.<subscription>.
 type Checkpoints struct{ *kv.Bucket }
 
-// HalfFull reports whether the bucket is known to have less room left than it holds.
+// HalfFull reports whether the bucket is more than half full. It returns false if the lookup fails.
 func (f Checkpoints) HalfFull(ctx context.Context) bool {
 	s, err := f.JS.Stream(ctx, f.Stream)
 	if err != nil {

@@ -50,7 +50,7 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 		return err
 	}
 
-	// The checkpoint under the old name, which from now on keeps the old name's processes out.
+	// Mark the old checkpoint as renamed, which locks out processes that use the old name.
 	oldDurable := wire.DurableName(reg.bus.Names, old.Kind, from)
 	var ackWait time.Duration
 	if old.Durable != nil {
@@ -110,7 +110,7 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 	if _, revision, err := reg.ledger.ReadLease(ctx, from); err != nil {
 		return err
 	} else if revision > 0 {
-		copied = append(copied, kv.Version{Subject: reg.ledger.Subject(ledger.LeaseKey(from)), Revision: revision}) // nobody needs it under the new name
+		copied = append(copied, kv.Version{Subject: reg.ledger.Subject(ledger.LeaseKey(from)), Revision: revision}) // the lease is deleted, not copied
 	}
 	if err := kv.Purge(ctx, reg.bus.JS, reg.ledger.Stream, copied...); err != nil {
 		return err
@@ -131,7 +131,7 @@ func (reg *Registry) MoveReplays(ctx context.Context, subscription string, from,
 func (reg *Registry) copyReplays(ctx context.Context, stream jetstream.Stream, next, below uint64, from, to string) error {
 	return eachReplay(ctx, stream, reg.bus.Names.ReplayFilter(from), next, below, func(msg *jetstream.RawStreamMsg, e event.Event) error {
 		id := fmt.Sprintf("%s#%s#%d", e.ID, to, e.Generation)
-		if from == to { // the server may remember the first one's
+		if from == to { // the original's message id may still be in the dedupe window
 			id += fmt.Sprintf("#%d", msg.Sequence)
 		}
 		return reg.bus.JS.Store(ctx, e.Message(reg.bus.Names.ReplaySubject(to, e.Consumer, e.Type), id))
@@ -148,7 +148,7 @@ func eachReplay(ctx context.Context, stream jetstream.Stream, filter string, nex
 		next = msg.Sequence + 1
 		e, err := event.ParseMessage(msg.Header, msg.Data)
 		if err != nil {
-			continue // it was never one of ours
+			continue // not a mesh event
 		}
 		if err := fn(msg, e); err != nil {
 			return err

@@ -36,7 +36,7 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 	case wait < 0:
 		return check.Errorf("wait", "must be positive, not %s", wait)
 	}
-	return reg.changing(ctx, SetCommand(to, name), func(ctx context.Context, j *journal) error {
+	return reg.runChange(ctx, SetCommand(to, name), func(ctx context.Context, j *journal) error {
 		s, err := reg.Subscription(ctx, name)
 		if err != nil {
 			return err
@@ -45,7 +45,7 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 			return refuseChange("subscription %s has no durable: the next process makes one with the settings of its code", name)
 		}
 		if to.Ordered != nil && !*to.Ordered {
-			if err := reg.checkNobodyNeedsOrder(ctx, name); err != nil {
+			if err := reg.checkOrderNotRequired(ctx, name); err != nil {
 				return err
 			}
 		}
@@ -69,7 +69,7 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 	})
 }
 
-func (reg *Registry) checkNobodyNeedsOrder(ctx context.Context, subscription string) error {
+func (reg *Registry) checkOrderNotRequired(ctx context.Context, subscription string) error {
 	processes, err := reg.Processes(ctx)
 	for _, p := range processes {
 		if s := p.Subscription(subscription); s != nil && s.Ordered {

@@ -16,7 +16,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// goneRank orders states of one name: there, removed, renamed.
+// goneRank orders the states that share a name: live, then removed, then renamed.
 func goneRank(s *meshtype.SubscriptionState) int {
 	switch {
 	case s.Durable != nil:
@@ -67,12 +67,12 @@ func (reg *Registry) Subscription(ctx context.Context, name string) (meshtype.Su
 	if len(found) == 0 {
 		return meshtype.SubscriptionState{}, reg.noSubscription(ctx, name)
 	}
-	// The name may be a former one of another subscription, or have been of another kind before.
+	// A name has several states if it was renamed away or was once of the other kind. Prefer the live one.
 	return slices.MinFunc(found, func(a, b meshtype.SubscriptionState) int { return cmp.Compare(goneRank(&a), goneRank(&b)) }), nil
 }
 
-// checkIdle refuses a subscription whose durable is being pulled from. A process all of
-// whose handlers are busy does not ask, and is not seen.
+// checkIdle returns an error if a process is pulling from the subscription's durable. It misses a process whose
+// handlers are all busy, since that process does not pull.
 func (reg *Registry) checkIdle(ctx context.Context, s meshtype.SubscriptionState, force bool) error {
 	if err := reg.refuseChanging(ctx, s.Name); err != nil {
 		return err
@@ -93,12 +93,11 @@ func (reg *Registry) RemoveSubscription(ctx context.Context, name string, o mesh
 	return err
 }
 
-// EndSubscription deletes a subscription's durable and gives its name and consumers free. mesh.Mesh.EndSubscription has
-// the full contract.
+// EndSubscription deletes a subscription's durable and releases its name and consumers. See mesh.Mesh.EndSubscription.
 func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtype.RemoveOptions) (done meshtype.Ended, err error) {
 	s, err := reg.Subscription(ctx, name)
 	if errors.Is(err, meshtype.ErrNoSubscription) {
-		var c claim // of one that never got as far as a durable
+		var c claim // a subscription may have a claim but no durable yet
 		_, claimed, getErr := reg.Checkpoints.Load(ctx, nameKey(name), &c)
 		if getErr != nil {
 			return done, errors.Join(err, getErr)
@@ -125,7 +124,7 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 			return done, err
 		}
 	}
-	renamed := s.Floor != nil && s.Floor.RenamedTo != "" // and dead letters under this name are the other's
+	renamed := s.Floor != nil && s.Floor.RenamedTo != "" // if so, dead letters under this name belong to the new name
 	if o.Forget && !renamed {
 		if done, err = reg.forgetFailures(ctx, name); err != nil {
 			return done, err
@@ -142,8 +141,8 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 	return done, reg.releaseClaims(ctx, name, nil)
 }
 
-// releaseClaims ends a subscription's claims on its name and consumers; with keep, only those on
-// consumers that are not kept.
+// releaseClaims releases a subscription's claims on consumers that are not in keep. If keep is nil, it also releases
+// the name.
 func (reg *Registry) releaseClaims(ctx context.Context, name string, keep []string) error {
 	var keys []string
 	err := reg.Checkpoints.All(ctx, ownerKey("*"), func(key string, _ []byte, _ uint64) {

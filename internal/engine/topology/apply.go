@@ -31,7 +31,8 @@ func (m *Manager) EnsureTopology(ctx context.Context) error {
 	return err
 }
 
-// VerifyAtStartup is for a start: here sizes that were set must agree.
+// VerifyAtStartup verifies the streams, including any configured sizes. It creates missing streams if CreateStreams is
+// set.
 func (m *Manager) VerifyAtStartup(ctx context.Context) error {
 	if m.createStreams {
 		_, err := m.applyStreams(ctx, m.configured, m.bus.RoleOr(meshtype.RoleHandler))
@@ -40,8 +41,7 @@ func (m *Manager) VerifyAtStartup(ctx context.Context) error {
 	return m.VerifyTopology(ctx, m.configured)
 }
 
-// ApplyTopology creates the streams and buckets that do not exist and verifies those that do; it changes nothing but
-// the limit of consumers, where the admin role finds none. mesh.Mesh.ApplyTopology has the full contract.
+// ApplyTopology creates missing streams and buckets and verifies the existing ones. See mesh.Mesh.ApplyTopology.
 func (m *Manager) ApplyTopology(ctx context.Context, t meshtype.Topology) error {
 	_, err := m.ApplyStreams(ctx, t)
 	return err
@@ -53,7 +53,7 @@ func (m *Manager) ApplyStreams(ctx context.Context, t meshtype.Topology) ([]mesh
 }
 
 func (m *Manager) applyStreams(ctx context.Context, t meshtype.Topology, r meshtype.Role) ([]meshtype.StreamState, error) {
-	created := map[string]bool{} // by an attempt before, too
+	created := map[string]bool{} // kept across retries
 	var states []meshtype.StreamState
 	err := m.bus.AwaitCluster(ctx, func() (err error) {
 		states, err = m.applyTopology(ctx, t, r, created)
@@ -67,12 +67,12 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 		return nil, err
 	}
 	full := map[string]jetstream.StreamConfig{}
-	for _, cfg := range firstStreams(withDefaults(t), m.bus.Names) {
+	for _, cfg := range requiredStreams(withDefaults(t), m.bus.Names) {
 		full[cfg.Name] = cfg
 	}
 	var states []meshtype.StreamState
 	var errs []error
-	for _, want := range firstStreams(t, m.bus.Names) {
+	for _, want := range requiredStreams(t, m.bus.Names) {
 		st := meshtype.StreamState{Stream: want.Name, State: meshtype.StreamExists}
 		st.Note, st.Err = m.applyStream(ctx, t, r, want, full[want.Name], created)
 		switch differs, ok := errors.AsType[*meshtype.TopologyError](st.Err); {
@@ -120,7 +120,7 @@ func (m *Manager) VerifyTopology(ctx context.Context, t meshtype.Topology) error
 	if err := m.checkTopology(ctx, t); err != nil {
 		return err
 	}
-	all := firstStreams(t, m.bus.Names)
+	all := requiredStreams(t, m.bus.Names)
 	errs := make([]error, len(all))
 	_ = bus.EachTogether(len(all), func(i int) error {
 		switch s, err := m.bus.JS.Stream(ctx, all[i].Name); {
@@ -139,7 +139,7 @@ func (m *Manager) VerifyTopology(ctx context.Context, t meshtype.Topology) error
 // CheckStreams returns an error unless the mesh's streams can store messages now: a [*meshtype.TopologyError] that names the missing ones, or
 // the reason why JetStream is unavailable. It compares no settings. A stream that this user may not look up counts as usable.
 func (m *Manager) CheckStreams(ctx context.Context) error {
-	all := firstStreams(meshtype.Topology{}, m.bus.Names)
+	all := requiredStreams(meshtype.Topology{}, m.bus.Names)
 	missing := make([]error, len(all))
 	streams := func() error {
 		return bus.EachTogether(len(all), func(i int) error {
@@ -155,7 +155,7 @@ func (m *Manager) CheckStreams(ctx context.Context) error {
 			return nil
 		})
 	}
-	cluster := func() error { // streams of one replica answer without its leader, but relays cannot list their durables
+	cluster := func() error { // single-replica streams answer without a cluster leader, but relays cannot list durables
 		if m.bus.Conn.ConnectedClusterName() == "" {
 			return nil
 		}
@@ -202,7 +202,7 @@ func (e missingStreams) Unwrap() []error {
 	return errs
 }
 
-// joinMissing joins errors, those about missing streams into one.
+// joinMissing is like errors.Join, but merges the errors about missing streams into one.
 func joinMissing(errs []error) error {
 	var missing missingStreams
 	var others []error

@@ -10,7 +10,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// compareOwnStream is compareStream with the differences that some of the mesh's streams may have.
+// compareOwnStream is like compareStream, but tolerates the known differences of some streams.
 func (m *Manager) compareOwnStream(want, got jetstream.StreamConfig) error {
 	switch want.Name {
 	case m.bus.Names.AuditStream():
@@ -24,8 +24,8 @@ func (m *Manager) compareOwnStream(want, got jetstream.StreamConfig) error {
 	return compareStream(want, got)
 }
 
-// compareStream reports where got differs. Sizes are compared only where want sets them:
-// a process that leaves them open works with whatever an operator chose.
+// compareStream reports how got differs from want. It ignores sizes that want leaves unset, so a process without size
+// settings accepts whatever an operator chose.
 func compareStream(want, got jetstream.StreamConfig) error {
 	var diff Differences
 	const noLimit = -1 // as the server stores it
@@ -63,7 +63,7 @@ func compareStream(want, got jetstream.StreamConfig) error {
 	return nil
 }
 
-// Differences lists fields in which something that exists is not as it should be.
+// Differences lists the fields in which an existing stream or durable differs from its wanted configuration.
 type Differences []string
 
 // Check adds the field if its two values print differently.

@@ -13,11 +13,11 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// manyConsumers is the consumer limit of the mesh's streams. A server allows 1,000 on a stream
-// that says nothing, of which each subscription takes one, and each reader.
-const manyConsumers = 100_000
+// maxConsumers is the consumer limit of the mesh's streams. The server's default is 1,000, and each subscription and
+// each reader uses one.
+const maxConsumers = 100_000
 
-// codeManyConsumers is the refusal of a stream that allows more consumers than the account.
+// codeManyConsumers is the error code for a stream whose consumer limit exceeds the account's.
 const codeManyConsumers = 10026
 
 func tooManyConsumers(err error) bool {
@@ -25,17 +25,18 @@ func tooManyConsumers(err error) bool {
 	return errors.As(err, &api) && api.ErrorCode == codeManyConsumers
 }
 
-// requiredSize is given to a stream that its message count bounds, where the account wants a size for every stream.
+// requiredSize is the max_bytes of a stream that is limited only by message count, if the account requires max_bytes.
 const requiredSize = 128 << 20
 
-// createStream makes a stream, and lowers defaults that exceed a limit. The values that t sets, given in asked, are not lowered.
+// createStream creates a stream, lowering any default that exceeds a server limit. It never lowers the explicit
+// settings in asked.
 func (m *Manager) createStream(ctx context.Context, t meshtype.Topology, asked, cfg jetstream.StreamConfig) (_ jetstream.Stream, err error) {
 	if t.Replicas == 0 {
 		if cfg.Replicas, err = m.existingReplicas(ctx); err != nil {
 			return nil, err
 		}
 	}
-	cfg.MaxConsumers = manyConsumers
+	cfg.MaxConsumers = maxConsumers
 	for {
 		s, err := m.bus.JS.CreateStream(ctx, cfg)
 		again := false
@@ -65,7 +66,7 @@ func (m *Manager) createStream(ctx context.Context, t meshtype.Topology, asked, 
 
 // existingReplicas is the number of replicas of the mesh's first stream that exists, or 1.
 func (m *Manager) existingReplicas(ctx context.Context) (int, error) {
-	for _, cfg := range firstStreams(meshtype.Topology{}, m.bus.Names) {
+	for _, cfg := range requiredStreams(meshtype.Topology{}, m.bus.Names) {
 		s, err := m.bus.JS.Stream(ctx, cfg.Name)
 		if err == nil {
 			return s.CachedInfo().Config.Replicas, nil
@@ -79,15 +80,15 @@ func (m *Manager) existingReplicas(ctx context.Context) (int, error) {
 
 // allowConsumers raises the limit of a stream that was made without one, if the account allows that.
 func (m *Manager) allowConsumers(ctx context.Context, stream string) error {
-	err := m.bus.JS.SetStreamFields(ctx, stream, map[string]int64{"max_consumers": manyConsumers})
+	err := m.bus.JS.SetStreamFields(ctx, stream, map[string]int64{"max_consumers": maxConsumers})
 	if _, sizeless := natsconn.RefusedWith(err, codeMaxBytesRequired); err != nil && !sizeless && !tooManyConsumers(err) {
 		return fmt.Errorf("mesh: raise max_consumers of stream %s: %w", stream, err)
 	}
 	return nil
 }
 
-// The mesh asks for its defaults first, since programs of the first release compare them exactly. Only when the server
-// refuses does it ask for less. A server tells its own limits nowhere but at the end of that refusal.
+// The mesh requests its defaults first, because the first release compares them exactly, and lowers them only if the
+// server refuses. A server reveals its own limits only at the end of that error's text.
 
 // Codes by which the server refuses a stream or a consumer.
 const (

@@ -12,7 +12,7 @@ import (
 type Manager struct {
 	bus           *bus.Bus
 	configured    meshtype.Topology // a zero size is not compared with the stream
-	createStreams bool              // missing streams are created at a start
+	createStreams bool              // create missing streams at startup
 }
 
 // New takes Topology and CreateStreams of mesh.Config.

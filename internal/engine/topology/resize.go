@@ -22,7 +22,7 @@ import (
 // mesh.Mesh.ChangeStreams has the full contract.
 func (m *Manager) ChangeStreams(ctx context.Context, t meshtype.Topology, sizes map[string]int64) ([]meshtype.StreamState, error) {
 	wanted := map[string]jetstream.StreamConfig{}
-	for _, cfg := range firstStreams(t, m.bus.Names) {
+	for _, cfg := range requiredStreams(t, m.bus.Names) {
 		cfg.MaxBytes = cmp.Or(sizes[cfg.Name], cfg.MaxBytes)
 		wanted[cfg.Name] = cfg
 	}
@@ -54,7 +54,7 @@ func (m *Manager) ChangeStreams(ctx context.Context, t meshtype.Topology, sizes 
 				st.State = meshtype.StreamFailed
 			case len(changes) > 0:
 				st.State, st.Note = meshtype.StreamChanged, strings.Join(changes, "; ")
-			case st.State == meshtype.StreamDiffers: // from t alone, not from sizes
+			case st.State == meshtype.StreamDiffers: // it differed from t, but sizes overrides t
 				st.State = meshtype.StreamExists
 			}
 		}
@@ -63,7 +63,7 @@ func (m *Manager) ChangeStreams(ctx context.Context, t meshtype.Topology, sizes 
 	return states, errors.Join(errs...)
 }
 
-// changeStream leaves a stream alone that differs in more than replicas and size.
+// changeStream applies want's replicas and size. It refuses a stream that differs in other settings.
 func (m *Manager) changeStream(ctx context.Context, want jetstream.StreamConfig) (changes []string, err error) {
 	stream, err := m.bus.JS.Stream(ctx, want.Name)
 	if err != nil {
@@ -106,7 +106,7 @@ func (m *Manager) changeStream(ctx context.Context, want jetstream.StreamConfig)
 	return changes, nil
 }
 
-// raiseAckPending asks again for the max_ack_pending that a limit refused.
+// raiseAckPending retries the wanted max_ack_pending on durables where a server limit had lowered it.
 func (m *Manager) raiseAckPending(ctx context.Context, events jetstream.Stream) (raised int, err error) {
 	durables, _, err := m.bus.JS.Durables(ctx, m.bus.Names.EventsStream())
 	for _, d := range durables {

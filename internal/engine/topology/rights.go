@@ -32,7 +32,7 @@ func (m *Manager) CheckRights(ctx context.Context) error {
 	return m.RequireRights(m.bus.JS.Rights(ctx, m.bus.Log), m.bus.Role, append(needed, "$KV."+n.FailuresBucket()+".>")...)
 }
 
-// ConsumeSubjects are the subjects by which a durable's messages are pulled and acked.
+// ConsumeSubjects returns the subjects needed to pull and ack a durable's messages.
 func ConsumeSubjects(stream, durable string) []string {
 	return []string{jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + stream + "." + durable, "$JS.ACK." + stream + "." + durable + ".>"}
 }

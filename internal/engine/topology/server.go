@@ -11,15 +11,14 @@ import (
 	"jetmesh/internal/engine/bus"
 )
 
-// minServerVersion is the oldest server that holds no known hole in the JetStream API's
-// authorisation and loses no message at a consumer's edge.
+// minServerVersion is the oldest server with no known authorization hole in the JetStream API and no known message loss
+// in consumers.
 const minServerVersion = "2.12.6"
 
-// minMaxPayload is the least max_payload in bytes that leaves events room worth having.
+// minMaxPayload is the smallest max_payload, in bytes, that leaves useful room for events.
 const minMaxPayload = 64 << 10
 
-// CheckServer returns an error when the server cannot be reached, is too old for a mesh, allows too little, or has no
-// JetStream for this account. mesh.Mesh.CheckServer has the full contract.
+// CheckServer returns an error if the server is unreachable or unsuitable for a mesh. See mesh.Mesh.CheckServer.
 func (m *Manager) CheckServer(ctx context.Context) error {
 	switch {
 	case m.bus.Conn.IsClosed():

@@ -12,36 +12,39 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A hint is a command's id and a trace; there are more commands than hints when nobody executes them.
-const maxHints, maxHint = 100_000, 4 << 10
+// Limits on command hints. A hint holds only a command's id and a trace. Without a running executor, old hints are
+// dropped and their commands remain.
+const maxHints, maxHintBytes = 100_000, 4 << 10
 
-// A notification is text for people, with the ids that it is about.
-const maxNotifications, maxNotification = 10_000, 32 << 10
+// Limits on notifications. Each holds a short text and the ids that it refers to.
+const maxNotifications, maxNotificationBytes = 10_000, 32 << 10
 
-const maxRules = 128 << 20 // bytes of rules, and of notifications that are remembered
+const maxRulesBytes = 128 << 20 // bytes for rules and remembered notifications
 
-// A subscription's checkpoint and claims take a KiB, a tap's with a hundred gaps 25. Processes describe themselves in half of it at most.
-const maxCheckpoints = 128 << 20
+// maxCheckpointsBytes is the bucket's size in bytes. A subscription's checkpoint and claims take 1 KiB, or 25 KiB for a tap
+// with 100 gaps. Process registrations may use at most half of the bucket.
+const maxCheckpointsBytes = 128 << 20
 
 // An endpoint's document has its settings, headers and secrets.
-const maxWebhooks, maxWebhook = 64 << 20, 64 << 10
+const maxWebhooksBytes, maxEndpointBytes = 64 << 20, 64 << 10
 
 // The latest request results of each endpoint are kept for operators.
-const maxAttempts, maxAttemptsOfOne = 128 << 20, 1000
+const maxAttemptsBytes, maxAttemptsPerEndpoint = 128 << 20, 1000
 
-// firstStreams are those of the first release. Its programs look up all of them at their start and refuse one that differs: none may
-// be added, left out or changed, except in its size. A new stream must be optional, like those of [Manager.ApplyWebhookStreams].
-func firstStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamConfig {
+// requiredStreams returns the streams of the first release. That release looks up each of them at startup and refuses any
+// difference, so only their sizes may change and the list is fixed. A new stream must be optional, like those of
+// [Manager.ApplyWebhookStreams].
+func requiredStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamConfig {
 	base := func(name string, subjects ...string) jetstream.StreamConfig {
 		return jetstream.StreamConfig{
 			Name: name, Subjects: subjects, Replicas: t.Replicas,
 			Storage: jetstream.FileStorage, Retention: jetstream.LimitsPolicy,
-			// A full stream refuses; the default would drop unhandled messages.
+			// A full stream rejects new messages; the default would drop unhandled ones.
 			Discard: jetstream.DiscardNew,
 		}
 	}
-	// Made by hand: the client's own way turns on direct reads, which any replica may answer with an older value, and
-	// records decide what a runner does.
+	// Buckets are declared as plain streams because the client's KV API enables direct reads. Any replica may answer
+	// those with a stale value, and runners act on the records that they read.
 	bucket := func(name, description string) jetstream.StreamConfig {
 		b := base("KV_"+name, "$KV."+name+".>")
 		b.Description = description
@@ -53,11 +56,11 @@ func firstStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamConfi
 	events.Description = "events and replays of the mesh"
 	events.MaxBytes = t.MaxBytes
 	events.Duplicates = t.DedupeWindow
-	events.AllowAtomicPublish = true // by which relays publish a backlog to a server that syncs always
+	events.AllowAtomicPublish = true // relays publish a backlog in atomic batches if the server syncs every write
 
 	dead := base(n.DeadStream(), n.Prefix()+".dead.>")
 	dead.Description = "dead letters of the mesh"
-	// A process that dies between dead letter and terminate writes the letter again when it is back.
+	// Deduplicates the dead letter that is written again if a process dies before it terminates the message.
 	dead.Duplicates = time.Hour
 	dead.MaxBytes = t.MaxDeadBytes
 
@@ -72,7 +75,7 @@ func firstStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamConfi
 
 	checkpoints := bucket(n.FloorsBucket(), "checkpoints of the mesh's durables")
 	checkpoints.AllowRollup = true
-	checkpoints.MaxBytes = min(t.MaxLedger, maxCheckpoints)
+	checkpoints.MaxBytes = min(t.MaxLedger, maxCheckpointsBytes)
 
 	// Hints only: an executor's sweep republishes lost hints. So a full stream drops the oldest.
 	hints := base(n.CommandsStream(), n.Prefix()+".commands.>")
@@ -80,46 +83,46 @@ func firstStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamConfi
 	hints.Retention = jetstream.WorkQueuePolicy
 	hints.Discard = jetstream.DiscardOld
 	hints.MaxMsgs = maxHints
-	hints.MaxMsgSize = maxHint
+	hints.MaxMsgSize = maxHintBytes
 
 	commands := bucket(n.CommandsBucket(), "compensation commands of the mesh")
 	commands.MaxBytes = cmp.Or(t.MaxCommandBytes, t.MaxLedger)
-	commands.AllowMsgTTL = true // by which finished commands end; others have no end
+	commands.AllowMsgTTL = true // only finished commands expire
 
 	admin := bucket(n.AdminBucket(), "tokens, jobs and answers of the mesh's admin API")
 	admin.MaxBytes = t.MaxLedger
-	admin.AllowMsgTTL = true // of answers to repeated requests, and of jobs
+	admin.AllowMsgTTL = true // stored responses and jobs expire
 
 	audit := base(n.AuditStream(), n.AuditSubject("*", "*"))
 	audit.Description = "what operators did to the mesh"
 	audit.MaxBytes = t.MaxLedger
 	audit.MaxAge = t.AuditRetention
-	audit.Discard = jetstream.DiscardOld // a full log must not keep an operator from work
+	audit.Discard = jetstream.DiscardOld // a full log must not block operators
 	audit.DenyDelete = true
 	audit.DenyPurge = true
 
 	rules := bucket(n.RulesBucket(), "rules of the mesh's notifications, and notifications on their way")
-	rules.MaxBytes = min(t.MaxLedger, maxRules)
-	rules.AllowMsgTTL = true // of notifications, when their dedupe window is over
+	rules.MaxBytes = min(t.MaxLedger, maxRulesBytes)
+	rules.AllowMsgTTL = true // notifications expire after their dedupe window
 
-	// For subscribers of a subject; the oldest go first.
+	// Notifications that rules send to a subject. A full stream drops the oldest.
 	notifications := base(n.NotificationsStream(), n.Prefix()+".notifications.>")
 	notifications.Description = "notifications of the mesh that were sent to a subject"
 	notifications.MaxMsgs = maxNotifications
-	notifications.MaxMsgSize = maxNotification
+	notifications.MaxMsgSize = maxNotificationBytes
 	notifications.MaxAge = 7 * 24 * time.Hour
 	notifications.Discard = jetstream.DiscardOld
 	notifications.Duplicates = time.Hour
 
 	webhooks := bucket(n.WebhooksBucket(), "webhook endpoints of the mesh that operators made")
-	webhooks.MaxBytes = min(t.MaxLedger, maxWebhooks)
-	webhooks.MaxMsgSize = maxWebhook
-	webhooks.AllowMsgTTL = true // of deletions
+	webhooks.MaxBytes = min(t.MaxLedger, maxWebhooksBytes)
+	webhooks.MaxMsgSize = maxEndpointBytes
+	webhooks.AllowMsgTTL = true // delete markers expire
 
 	attempts := base(n.AttemptsStream(), n.AttemptSubject("*"))
 	attempts.Description = "what came of the latest requests to webhook endpoints"
-	attempts.MaxMsgsPerSubject = maxAttemptsOfOne
-	attempts.MaxBytes = min(t.MaxLedger, maxAttempts)
+	attempts.MaxMsgsPerSubject = maxAttemptsPerEndpoint
+	attempts.MaxBytes = min(t.MaxLedger, maxAttemptsBytes)
 	attempts.MaxAge = 7 * 24 * time.Hour
 	attempts.Discard = jetstream.DiscardOld
 
@@ -131,7 +134,7 @@ func firstStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamConfi
 func (m *Manager) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) {
 	var list []*jetstream.StreamInfo
 	var errs []error
-	for _, cfg := range firstStreams(meshtype.Topology{}, m.bus.Names) {
+	for _, cfg := range requiredStreams(meshtype.Topology{}, m.bus.Names) {
 		s, err := m.bus.JS.Stream(ctx, cfg.Name)
 		switch {
 		case err == nil:

@@ -29,7 +29,7 @@ func TestStreamsOfTheFirstReleaseStayAsTheyAre(t *testing.T) {
 		want = append(want, cfg)
 	}
 	names, _ := meshtype.NewNames("")
-	got := firstStreams(meshtype.Topology{}, names)
+	got := requiredStreams(meshtype.Topology{}, names)
 	for i := range got {
 		got[i].Description = "" // for people
 	}

@@ -18,8 +18,8 @@ import (
 
 const queueDepth = 10_000
 
-// ApplyWebhookStreams creates the streams by which a mesh serves more than 200 webhook endpoints, with as many replicas
-// as its events have, or changes their sizes and replicas. mesh.Mesh.ApplyWebhookStreams has the full contract.
+// ApplyWebhookStreams creates or resizes the streams needed for more than 200 webhook endpoints. See
+// mesh.Mesh.ApplyWebhookStreams.
 func (m *Manager) ApplyWebhookStreams(ctx context.Context, sizes meshtype.WebhookStreams) (states []meshtype.StreamState, err error) {
 	if sizes.QueueBytes < 0 || sizes.FailureBytes < 0 || sizes.QueueDepth < 0 || sizes.QueueDepth == 1 {
 		return nil, check.Errorf("sizes", "of the webhook streams must be positive, and the depth of a queue at least 2")

@@ -19,7 +19,7 @@ func (v *View) followDead(ctx context.Context) {
 	letters.Follow(ctx, streamread.Follower{
 		Every:  mirror.MaxAge,
 		Failed: func(err error) { bus.LogTransient(v.bus.Log, err).Msg("index of dead letters is stale, trying again") },
-		Begin: func() { // another stream has other numbers
+		Begin: func() { // a recreated stream reuses sequences
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			v.dead = map[string][]uint64{}
@@ -27,14 +27,13 @@ func (v *View) followDead(ctx context.Context) {
 		Take: func(msg *streamread.Message) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			id := strings.Clone(cloudevent.PercentDecode(msg.Header.Get(cloudevent.HdrID))) // "" of a malformed message, which a search must still find
+			id := strings.Clone(cloudevent.PercentDecode(msg.Header.Get(cloudevent.HdrID))) // "" for a malformed message, which a search must still find
 			v.dead[id] = append(v.dead[id], msg.Seq)
 		},
 	})
 }
 
-// DeadLettersOf reads the dead letters of an event, the oldest first, the latest 20 of them. It knows those that were
-// stored until some moments ago.
+// DeadLettersOf reads an event's latest 20 dead letters, oldest first. It may miss one that was stored a moment ago.
 func (v *View) DeadLettersOf(ctx context.Context, eventID string) ([]meshtype.DeadLetter, error) {
 	v.mu.Lock()
 	seqs := slices.Clone(v.dead[eventID])

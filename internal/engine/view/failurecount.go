@@ -9,11 +9,11 @@ import (
 // failureCount counts a subscription's failed attempts since a [View] was first current.
 type failureCount struct {
 	attempts  int64
-	exhausted int64 // of attempts, the last ones of their events
+	exhausted int64 // how many of those attempts exhausted their event
 }
 
 // countFailure compares a record with its previous version. Either may be nil. The caller holds v.mu.
-func (v *View) countFailure(old, rec *viewed) {
+func (v *View) countFailure(old, rec *cachedRecord) {
 	if rec == nil || rec.Marked {
 		return
 	}
@@ -43,7 +43,7 @@ func (v *View) Handled(durables []*meshtype.Durable) map[string]int64 {
 		failed := failures[d.Subscription]
 		// Each delivery is running, has failed or was handled. An event that waits for its retry is unacked, but not running.
 		unhandled := failed.attempts - int64(parked[d.Subscription])
-		if d.Ordered { // it retries without another delivery
+		if d.Ordered { // an ordered subscription retries without a redelivery
 			unhandled = failed.exhausted
 		}
 		handled[d.Subscription] = int64(d.Deliveries) - int64(d.AckPending) - unhandled

@@ -9,17 +9,17 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A FailureGroup is how many records a subscription has that failed for the same reason, or were skipped after it.
+// A FailureGroup counts a subscription's records that failed for the same reason, or were skipped after such a failure.
 type FailureGroup struct {
 	Subscription                               string
-	Source                                     string // of the outbox that the events belong to
+	Source                                     string // source id of the events' outbox
 	Consumer, EventType, AggregateType, Status string
 	ErrorCode                                  string
-	Error                                      string // numbers, ids and quoted values are an asterisk
-	Fingerprint                                string // of all above but Subscription, Source and Status
+	Error                                      string // the error with numbers, ids and quoted values replaced by asterisks
+	Fingerprint                                string // hash of the fields above, except Subscription, Source and Status
 	Total, Retryable                           int
 	FirstSeenAt, LastSeenAt                    time.Time
-	NextRetryAt                                time.Time // the first one planned; zero: none
+	NextRetryAt                                time.Time // earliest scheduled retry; zero if none
 	Sample                                     string    // id of the event that failed last in the largest variant
 	VariantCount                               int
 
@@ -31,8 +31,8 @@ func (g *FailureGroup) Variants() []FailureVariant {
 	return g.variants[:min(g.VariantCount, len(g.variants))]
 }
 
-// GroupsBeside groups the failed and skipped records that match and that no row of an outbox tells of: those of taps, and of events of other
-// outboxes. own are the present and the former source ids of that outbox.
+// GroupsBeside groups the matching failed and skipped records that the caller's outbox has no row for: those of taps
+// and those of other outboxes. own lists that outbox's current and former source ids.
 func (v *View) GroupsBeside(f meshtype.RecordFilter, own []string) ([]*FailureGroup, meshtype.Freshness) {
 	return v.SearchGroupsBeside(f, ErrorFilter{}, own)
 }
@@ -42,13 +42,13 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 	type key struct{ subscription, source, fingerprint, status string }
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	tells := map[origin]bool{}
+	wanted := map[origin]bool{}
 	for from := range v.mirror.Data().origins {
 		if tap := v.isTapLocked(from.subscription); tap && !f.OwnersOnly || !tap && !slices.Contains(own, from.source) {
-			tells[from] = true
+			wanted[from] = true
 		}
 	}
-	if len(tells) == 0 { // the usual case, which needs no scan of the records
+	if len(wanted) == 0 { // the usual case, which needs no scan of the records
 		return nil, v.freshness()
 	}
 	groups := map[key]*FailureGroup{}
@@ -56,7 +56,7 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 	variants := map[*FailureGroup]variantTally{}
 	causes, matches := map[string]cause{}, by.matcher()
 	for _, r := range v.mirror.Data().records {
-		if r.Status != meshtype.RecordFailed && r.Status != meshtype.RecordSkipped || !tells[origin{r.Subscription, r.Source}] || !recordMatches(f, &r.Record) {
+		if r.Status != meshtype.RecordFailed && r.Status != meshtype.RecordSkipped || !wanted[origin{r.Subscription, r.Source}] || !recordMatches(f, &r.Record) {
 			continue
 		}
 		if r.group(causes); !matches(r) {
@@ -80,11 +80,11 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 	return list, v.freshness()
 }
 
-// A cause is what an error's message decides of its group.
+// A cause holds the parts of a group's identity that derive from the error message.
 type cause struct{ pattern, variant string }
 
 // group sets the fingerprint and the variant. causes caches them by message, since most messages repeat.
-func (r *viewed) group(causes map[string]cause) {
+func (r *cachedRecord) group(causes map[string]cause) {
 	if r.fingerprint != "" {
 		return
 	}
@@ -96,8 +96,8 @@ func (r *viewed) group(causes map[string]cause) {
 	r.fingerprint, r.variant = errorgroup.Fingerprint(r.Consumer, r.EventType, r.AggregateType, r.ErrorCode, c.pattern), c.variant
 }
 
-// Fingerprint names the failure group that a dead letter's event is in at its subscription. Without a record the letter itself tells, of whose
-// error 256 bytes are kept.
+// Fingerprint returns the fingerprint of a dead letter's failure group. Without a record it uses the letter's own
+// error, which is truncated to 256 bytes.
 func (v *View) Fingerprint(d *meshtype.DeadLetter) string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -105,14 +105,14 @@ func (v *View) Fingerprint(d *meshtype.DeadLetter) string {
 }
 
 // failureOf returns a dead letter's record, or a stand-in made from the letter.
-func (v *View) failureOf(d *meshtype.DeadLetter) *viewed {
+func (v *View) failureOf(d *meshtype.DeadLetter) *cachedRecord {
 	r := v.mirror.Data().records[d.Subscription+"."+d.ID]
 	if r != nil && (r.Status == meshtype.RecordFailed || r.Status == meshtype.RecordSkipped) {
 		r.group(map[string]cause{})
 		return r
 	}
-	r = &viewed{Record: meshtype.Record{Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage}}
-	if r.group(map[string]cause{}); len(d.ErrorMessage) >= deadletter.DeadText {
+	r = &cachedRecord{Record: meshtype.Record{Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage}}
+	if r.group(map[string]cause{}); len(d.ErrorMessage) >= deadletter.MaxErrorBytes {
 		r.variant = "" // a code may have been cut off, so the letter belongs to no variant
 	}
 	return r

@@ -30,7 +30,8 @@ func (v *View) followRetries(ctx context.Context) {
 	})
 }
 
-// Retries is how many failures exhaust an event at its owner, as far as the view knows. maxRetries is the event's own, 0 where it has none.
+// Retries returns how many failures exhaust an event at its owner, as far as the view knows. maxRetries is the event's
+// own limit, or 0 if it has none.
 func (v *View) Retries(consumer string, maxRetries int) int {
 	v.mu.Lock()
 	defer v.mu.Unlock()

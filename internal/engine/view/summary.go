@@ -26,12 +26,12 @@ func (v *View) Summarize(f meshtype.RecordFilter) ([]meshtype.Summary, meshtype.
 	return list, v.freshness()
 }
 
-// filtersByRecord reports whether the records of one group need not all match.
+// filtersByRecord reports whether f can match only part of a group, so that the precomputed tally cannot be used.
 func filtersByRecord(f meshtype.RecordFilter) bool {
 	return f.AggregateID != "" || f.IdempotencyKey != "" || f.TraceID != "" || !f.UpdatedFrom.IsZero() || !f.UpdatedTo.IsZero()
 }
 
-// counted are the records that match; nil: all.
+// counted yields the records that match, or all records if matches is nil.
 func (v *View) counted(matches func(*meshtype.Record) bool) iter.Seq[Counted] {
 	return func(yield func(Counted) bool) {
 		for _, r := range v.mirror.Data().records {
@@ -42,6 +42,6 @@ func (v *View) counted(matches func(*meshtype.Record) bool) iter.Seq[Counted] {
 	}
 }
 
-func (r *viewed) counted() Counted {
+func (r *cachedRecord) counted() Counted {
 	return Counted{TallyKey{r.Subscription, r.Consumer, r.EventType, r.AggregateType, r.Status}, r.Exhausted, r.UpdatedAt}
 }

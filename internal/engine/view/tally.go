@@ -10,17 +10,17 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A Tally counts failed and skipped events, or commands, in groups as they come and go, so that a summary does not look at
-// each. It is not safe for concurrent use.
-type Tally struct{ groups map[TallyKey]*tallied }
+// A Tally keeps running counts of failed and skipped events or commands by group, so that a summary needs no scan. It
+// is not safe for concurrent use.
+type Tally struct{ groups map[TallyKey]*groupCount }
 
 // A TallyKey identifies a group.
 type TallyKey struct{ Subscription, Consumer, Type, AggregateType, Status string }
 
-type tallied struct {
+type groupCount struct {
 	total, retryable, exhausted int
 	last                        time.Time
-	stale                       bool // the latest one has left
+	stale                       bool // the newest member was removed, so last must be recomputed
 }
 
 // A Counted is an event or command in a [Tally]. It is ignored unless it is failed or skipped.
@@ -34,7 +34,7 @@ func (c *Counted) counts() bool {
 	return c.Status == meshtype.RecordFailed || c.Status == meshtype.RecordSkipped
 }
 
-// Add counts one.
+// Add counts c in its group.
 func (t *Tally) Add(c Counted) {
 	if !c.counts() {
 		return
@@ -42,9 +42,9 @@ func (t *Tally) Add(c Counted) {
 	g := t.groups[c.TallyKey]
 	if g == nil {
 		if t.groups == nil {
-			t.groups = map[TallyKey]*tallied{}
+			t.groups = map[TallyKey]*groupCount{}
 		}
-		g = &tallied{}
+		g = &groupCount{}
 		t.groups[c.TallyKey] = g
 	}
 	g.count(&c, 1)
@@ -53,7 +53,7 @@ func (t *Tally) Add(c Counted) {
 	}
 }
 
-// Remove takes back what Add has counted.
+// Remove undoes [Tally.Add].
 func (t *Tally) Remove(c Counted) {
 	g := t.groups[c.TallyKey]
 	if g == nil || !c.counts() {
@@ -65,7 +65,7 @@ func (t *Tally) Remove(c Counted) {
 	g.stale = g.stale || !c.UpdatedAt.Before(g.last)
 }
 
-func (g *tallied) count(c *Counted, n int) {
+func (g *groupCount) count(c *Counted, n int) {
 	g.total += n
 	switch {
 	case c.Exhausted:
@@ -75,8 +75,8 @@ func (g *tallied) count(c *Counted, n int) {
 	}
 }
 
-// Summaries are the groups that are wanted, those of several subscriptions together. all lists everything that counts:
-// it is looked at when the latest of a group has left.
+// Summaries returns the groups that want accepts, merged across subscriptions. all must yield every counted item; it is
+// scanned only after a group's newest member was removed.
 func (t *Tally) Summaries(all iter.Seq[Counted], want func(*TallyKey) bool) []meshtype.Summary {
 	t.refresh(all)
 	sums := map[TallyKey]*meshtype.Summary{}

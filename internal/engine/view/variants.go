@@ -25,9 +25,9 @@ type FailureVariant struct {
 
 // An ErrorFilter selects failures by their last error. Fields that are set must all match; of a list, one value must.
 type ErrorFilter struct {
-	Fingerprints []string // of [FailureGroup]
+	Fingerprints []string // values of [FailureGroup].Fingerprint
 	Variants     []string // keys of [FailureVariant]
-	Text         string   // part of the error's message, in any case
+	Text         string   // case-insensitive substring of the error message
 	// Unsearched is a consumer whose errors the caller may not read: Text matches none of its failures.
 	Unsearched string
 	// Hidden marks the part of an error that the caller may not read: Text must be found before it matches. It is applied to lower-case text.
@@ -37,9 +37,9 @@ type ErrorFilter struct {
 func (f ErrorFilter) empty() bool { return len(f.Fingerprints)+len(f.Variants) == 0 && f.Text == "" }
 
 // matcher returns the filter as a test of grouped records.
-func (f ErrorFilter) matcher() func(*viewed) bool {
+func (f ErrorFilter) matcher() func(*cachedRecord) bool {
 	contains := errorgroup.SearchBefore(f.Text, f.Hidden)
-	return func(r *viewed) bool {
+	return func(r *cachedRecord) bool {
 		return (len(f.Fingerprints) == 0 || slices.Contains(f.Fingerprints, r.fingerprint)) &&
 			(len(f.Variants) == 0 || slices.Contains(f.Variants, r.variant)) &&
 			(f.Text == "" || (f.Unsearched == "" || r.Consumer != f.Unsearched) && contains(r.ErrorMessage))
@@ -107,7 +107,7 @@ type countedVariant struct {
 	sampledAt time.Time
 }
 
-func (t variantTally) add(r *viewed) {
+func (t variantTally) add(r *cachedRecord) {
 	c := t[r.variant]
 	if c == nil {
 		c = &countedVariant{FailureVariant: FailureVariant{Key: r.variant}}

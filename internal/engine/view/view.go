@@ -35,7 +35,7 @@ type View struct {
 	letters  *deadletter.Store
 
 	mu     sync.Mutex
-	mirror *mirror.Mirror[seen]
+	mirror *mirror.Mirror[snapshot]
 	taps   map[string]bool     // the subscriptions that are taps
 	dead   map[string][]uint64 // sequences of dead letters by event id, the oldest first
 
@@ -45,28 +45,28 @@ type View struct {
 	failures map[string]failureCount // by subscription
 }
 
-// seen is what a view has read of the bucket.
-type seen struct {
-	records map[string]*viewed // by subscription and event id
-	tally   Tally              // of records
-	origins map[origin]int     // how many records each has
-	names   map[string]bool    // of subscriptions that ever had a record
-	others  map[string]bool    // subjects that hold no record
-	again   map[string]int     // records of events that failed again, by the job that replayed them
+// snapshot is the view's in-memory copy of the bucket.
+type snapshot struct {
+	records     map[string]*cachedRecord // by subscription and event id
+	tally       Tally                    // counts of records by group
+	origins     map[origin]int           // number of records by origin
+	names       map[string]bool          // subscriptions that ever had a record
+	others      map[string]bool          // keys that hold no record, such as leases and decisions
+	failedAgain map[string]int           // number of events that failed again, by the job that replayed them
 }
 
-type viewed struct {
+type cachedRecord struct {
 	meshtype.Record
 	revision    uint64
-	fingerprint string // see FailureGroup; "" until somebody asks
-	variant     string // set with it
+	fingerprint string // see FailureGroup; computed on first use
+	variant     string // computed with fingerprint
 }
 
-// An origin is a subscription and the outbox whose events it has records of.
+// An origin pairs a subscription with the outbox that its failed events came from.
 type origin struct{ subscription, source string }
 
-func newSeen() *seen {
-	return &seen{records: map[string]*viewed{}, origins: map[origin]int{}, names: map[string]bool{}, others: map[string]bool{}, again: map[string]int{}}
+func newSnapshot() *snapshot {
+	return &snapshot{records: map[string]*cachedRecord{}, origins: map[origin]int{}, names: map[string]bool{}, others: map[string]bool{}, failedAgain: map[string]int{}}
 }
 
 // New makes a view; it is empty and stale until [View.Run] has read the bucket.
@@ -75,15 +75,15 @@ func New(b *bus.Bus, l *ledger.Ledger, reg *registry.Registry, letters *deadlett
 		bus: b, ledger: l, registry: reg, letters: letters,
 		dead: map[string][]uint64{}, retries: map[string]int{}, failures: map[string]failureCount{},
 	}
-	v.mirror = mirror.New(mirror.Config[seen]{Lock: &v.mu, New: newSeen, Count: (*seen).count})
+	v.mirror = mirror.New(mirror.Config[snapshot]{Lock: &v.mu, New: newSnapshot, Count: (*snapshot).count})
 	return v
 }
 
 // count returns the number of messages that the bucket should hold.
-func (s *seen) count() int { return len(s.records) + len(s.others) }
+func (s *snapshot) count() int { return len(s.records) + len(s.others) }
 
-// Run keeps the view up to date until ctx ends. It waits out faults, while the view says that it is stale.
-// It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
+// Run keeps the view up to date until ctx ends. It retries after failures, and the view reports itself stale meanwhile.
+// It returns [nats.ErrConnectionClosed] if the connection is closed permanently.
 func (v *View) Run(ctx context.Context) error {
 	open, stop := v.bus.UntilClosed(ctx)
 	defer stop()
@@ -153,11 +153,11 @@ func (v *View) readTaps(ctx context.Context) (taps map[string]bool, owners map[s
 }
 
 // take applies one message of the bucket. It returns the record before and after; either may be nil.
-func (s *seen) take(msg *streamread.Message) (old, rec *viewed) {
+func (s *snapshot) take(msg *streamread.Message) (old, rec *cachedRecord) {
 	key := strings.Join(strings.Split(msg.Subject, ".")[2:], ".")
 	old = s.records[key]
 	s.drop(key)
-	rec = &viewed{revision: msg.Seq}
+	rec = &cachedRecord{revision: msg.Seq}
 	if strings.Count(key, ".") != 1 || msg.Deleted() || json.Unmarshal(msg.Data, &rec.Record) != nil {
 		s.others[key] = true
 		return old, nil
@@ -172,7 +172,7 @@ func (s *seen) take(msg *streamread.Message) (old, rec *viewed) {
 }
 
 // drop forgets the record under a key, if there is one.
-func (s *seen) drop(key string) {
+func (s *snapshot) drop(key string) {
 	old := s.records[key]
 	if old == nil {
 		return
@@ -187,12 +187,12 @@ func (s *seen) drop(key string) {
 	s.countAgain(&old.Record, -1)
 }
 
-func (s *seen) countAgain(r *meshtype.Record, n int) {
+func (s *snapshot) countAgain(r *meshtype.Record, n int) {
 	if !failedAgain(r) {
 		return
 	}
-	if s.again[r.DecisionID] += n; s.again[r.DecisionID] == 0 {
-		delete(s.again, r.DecisionID)
+	if s.failedAgain[r.DecisionID] += n; s.failedAgain[r.DecisionID] == 0 {
+		delete(s.failedAgain, r.DecisionID)
 	}
 }
 
@@ -201,7 +201,7 @@ func (s *seen) countAgain(r *meshtype.Record, n int) {
 func (v *View) FailedAgain(job string) int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.mirror.Data().again[job]
+	return v.mirror.Data().failedAgain[job]
 }
 
 // Of returns an event's failure record at each subscription that has one, by name.
@@ -261,13 +261,13 @@ func (v *View) List(f meshtype.RecordFilter, limit int, cursor string) (page []m
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	var found []*viewed
+	var found []*cachedRecord
 	for _, r := range v.mirror.Data().records {
 		if r.revision < below && recordMatches(f, &r.Record) && !(f.OwnersOnly && v.isTapLocked(r.Subscription)) {
 			found = append(found, r)
 		}
 	}
-	slices.SortFunc(found, func(a, b *viewed) int { return cmp.Compare(b.revision, a.revision) })
+	slices.SortFunc(found, func(a, b *cachedRecord) int { return cmp.Compare(b.revision, a.revision) })
 	if len(found) > limit {
 		found = found[:limit]
 		next = wire.CursorOf("r2", f, found[limit-1].revision)
@@ -297,7 +297,7 @@ func (v *View) isTapLocked(subscription string) bool {
 	return tap || !durable && strings.HasPrefix(subscription, hookstream.QueuePrefix)
 }
 
-// Subscriptions are the names of those that have failure records.
+// Subscriptions returns the sorted names of the subscriptions that have failure records.
 func (v *View) Subscriptions() []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -314,7 +314,7 @@ func (v *View) Subscriptions() []string {
 func (v *View) Forget(subscription string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for _, s := range []*seen{v.mirror.Data(), v.mirror.Target()} {
+	for _, s := range []*snapshot{v.mirror.Data(), v.mirror.Target()} {
 		for key := range s.records {
 			if strings.HasPrefix(key, subscription+".") {
 				s.drop(key)

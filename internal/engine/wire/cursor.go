@@ -8,7 +8,8 @@ import (
 	"jetmesh/internal/engine/check"
 )
 
-// CursorOf is the cursor of a list: its version, the filter it belongs to, and the number below which the next page begins.
+// CursorOf encodes a page cursor: a format version, a hash of the filter, and the sequence below which the next page
+// begins.
 func CursorOf(version string, filter any, below uint64) string {
 	return base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, "%s.%016x.%d", version, filterHash(filter), below))
 }

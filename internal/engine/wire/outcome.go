@@ -12,56 +12,55 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// An Outcome is what one attempt came to. It travels from the handler's process to the
-// outbox that wrote the event, whose row it settles, and is the event's delivery log.
-// The JSON names are short because every failure pays for them; stored batches keep them.
+// An Outcome is the result of one attempt. The handler's process sends it to the event's outbox, where it settles the
+// row and joins the delivery log. The JSON names are short to save space, and cannot change because batches are stored.
 type Outcome struct {
 	EventID    string `json:"id"`
 	Generation int    `json:"gen,omitempty"`
 	Attempt    int    `json:"att"`
 
-	// Failed with retries left if Code is set and Exhausted is not; succeeded if neither.
+	// Code is empty for a success. A failure has retries left unless Exhausted is set.
 	Code       string        `json:"code,omitempty"`
-	Message    string        `json:"msg,omitempty"`     // of a success its note, see mesh.Delivery.Note
-	RetryCount int           `json:"retries,omitempty"` // of the event, this failure included
+	Message    string        `json:"msg,omitempty"`     // the error text, or for a success the text given to mesh.Delivery.Note
+	RetryCount int           `json:"retries,omitempty"` // the event's failures, including this one
 	Exhausted  bool          `json:"exh,omitempty"`
 	RetryIn    time.Duration `json:"in,omitempty"`    // nanoseconds until the next attempt
-	Postponed  bool          `json:"later,omitempty"` // it was no attempt, and the message is answered: the row brings the event back
+	Postponed  bool          `json:"later,omitempty"` // no attempt was counted and the message is acked; the relay republishes the row
 
-	// Working says that the handler of an attempt has not ended yet, and is no outcome. A relay that does not know it sees a
+	// Working marks a progress report from a handler that is still running. An older relay reads the report as a
 	// postponed attempt 0, which changes nothing.
 	Working *sibling.WorkingOn `json:"working,omitempty"`
-	// Command says how the compensation command stands that was made of the event: "made", "open" or "ended".
-	// It is no outcome either, and a relay that does not know it sees the same.
+	// Command reports the state of the compensation command created from the event: "made", "open" or "ended". Like
+	// Working, it has no effect on an older relay.
 	Command string `json:"command,omitempty"`
 
 	StartedAt time.Time     `json:"start"`
 	Duration  time.Duration `json:"dur"` // nanoseconds
 
-	StreamSeq   uint64    `json:"seq"` // of the message in the events stream
+	StreamSeq   uint64    `json:"seq"` // the message's sequence in the events stream
 	PublishedAt time.Time `json:"pub"` // when the events stream stored it
 
-	// Earlier are the failed attempts before this one, as far as the record has them and there is room. Their own
-	// outcomes may come later than this one, or be lost on the way.
+	// Earlier holds as many of the record's previous failed attempts as fit. Their own outcomes may arrive after this
+	// one, or be lost.
 	Earlier []meshtype.Attempt `json:"earlier,omitempty"`
 }
 
 // Succeeded reports whether the handler returned without error.
 func (o *Outcome) Succeeded() bool { return o.Code == "" }
 
-// MaxSize bounds the outcome's JSON in bytes; a byte of text may take six.
+// MaxSize returns an upper bound on the outcome's JSON size in bytes. Escaping may turn one byte into six.
 func (o *Outcome) MaxSize() int {
 	earlier := 0
 	for i := range o.Earlier {
 		earlier += 320 + 6*(len(o.Earlier[i].Instance)+len(o.Earlier[i].ErrorMessage))
 	}
-	return 512 + 6*len(o.Message) + min(earlier, earlierMost)
+	return 512 + 6*len(o.Message) + min(earlier, maxEarlierBytes)
 }
 
-// earlierMost bounds the JSON of Earlier in bytes.
-const earlierMost = 16 << 10
+// maxEarlierBytes bounds the JSON of Earlier in bytes.
+const maxEarlierBytes = 16 << 10
 
-// EarlierFailures are the failures among attempts, the latest of them that fit into an outcome.
+// EarlierFailures returns the latest failed attempts that fit into an outcome.
 func EarlierFailures(attempts []meshtype.Attempt) []meshtype.Attempt {
 	var failed []meshtype.Attempt
 	size := len(`,"earlier":[]`)
@@ -70,7 +69,7 @@ func EarlierFailures(attempts []meshtype.Attempt) []meshtype.Attempt {
 			continue
 		}
 		data, err := json.Marshal(a)
-		if size += len(data) + len(`,`); err != nil || size > earlierMost {
+		if size += len(data) + len(`,`); err != nil || size > maxEarlierBytes {
 			break
 		}
 		failed = append(failed, a)
@@ -85,15 +84,15 @@ type OutcomeBatch struct {
 	Outcomes []Outcome
 }
 
-// batchWire is a batch as it is stored. Nearly all outcomes are successes: these are written as columns, which
-// took the relay a fourth of the time to read that a list of objects did.
+// batchWire is the stored form of a batch. Nearly all outcomes are successes, so those are stored as columns: the relay
+// decodes columns in a quarter of the time of a list of objects.
 type batchWire struct {
 	Instance  string     `json:"instance"`
 	Succeeded *successes `json:"ok,omitempty"`
 	Failed    []Outcome  `json:"failed,omitempty"`
 }
 
-// successes are columns of one length. Times are microseconds since 1970, as fine as Postgres keeps them.
+// successes holds columns of equal length. Times are Unix microseconds, the precision of Postgres.
 type successes struct {
 	EventID     []string `json:"id"`
 	Generation  []int    `json:"gen,omitempty"` // absent: all 0
@@ -108,7 +107,7 @@ type successes struct {
 	Earlier [][]meshtype.Attempt `json:"earlier,omitempty"` // absent: none
 }
 
-// Encode is the batch as [ParseOutcomes] reads it.
+// Encode returns the batch in the format that [ParseOutcomes] reads.
 func (b OutcomeBatch) Encode() ([]byte, error) {
 	w := batchWire{Instance: b.Instance}
 	n := len(b.Outcomes)
@@ -183,7 +182,8 @@ func ParseOutcomes(data []byte) (OutcomeBatch, error) {
 	return b, nil
 }
 
-// scanSuccesses reads the usual batch, of first successes alone. Package json took a tenth of the relay's time for it.
+// scanSuccesses is a fast path for the usual batch, which has only successes without earlier failures. Decoding those
+// with encoding/json took a tenth of the relay's time.
 func scanSuccesses(data []byte) (batchWire, bool) {
 	in, s := jsonscan.Of(data), new(successes)
 	instance := in.After(`{"instance":`).Text()
@@ -200,7 +200,7 @@ func scanSuccesses(data []byte) (batchWire, bool) {
 	return batchWire{Instance: instance, Succeeded: s}, true
 }
 
-// rows turns the columns back, with room for more rows.
+// rows converts the columns to outcomes, with spare capacity for more.
 func (s *successes) rows(more int) ([]Outcome, error) {
 	n := len(s.EventID)
 	for _, length := range []int{len(s.Attempt), len(s.StartedAt), len(s.Duration), len(s.StreamSeq), len(s.PublishedAt)} {
@@ -240,5 +240,5 @@ const MaxOutcomeBytes = 32 << 10
 // HeaderRoom is kept free of max_payload for the headers of records and outcomes.
 const HeaderRoom = 1 << 10
 
-// KeptAttempts bounds the attempts a record and a dead letter keep: the latest ones.
+// KeptAttempts is how many of the latest attempts a failure record keeps.
 const KeptAttempts = 20

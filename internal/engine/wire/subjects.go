@@ -7,7 +7,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// MentionsMesh reports whether a subject is one of the mesh's own, or of an API request or an answer about its streams.
+// MentionsMesh reports whether subject belongs to the mesh or names one of its streams or buckets, as API requests and
+// acks do.
 func MentionsMesh(n meshtype.Names, subject string) bool {
 	if strings.HasPrefix(subject, n.Prefix()+".") {
 		return true
@@ -22,8 +23,8 @@ func MentionsMesh(n meshtype.Names, subject string) bool {
 	return false
 }
 
-// ParseEventSubject takes consumer and type from the subject of an event or a replay; a
-// subject that holds neither gives "unknown".
+// ParseEventSubject extracts the consumer and type from an event or replay subject. For any other subject it returns
+// "unknown" for both.
 func ParseEventSubject(n meshtype.Names, subject string) (consumer, eventType string) {
 	rest, ok := strings.CutPrefix(subject, n.Prefix()+".events.")
 	if !ok {
@@ -38,13 +39,13 @@ func ParseEventSubject(n meshtype.Names, subject string) (consumer, eventType st
 	return consumer, eventType
 }
 
-// SubscriptionOf is the subscription whose dead letter has a subject.
+// SubscriptionOf extracts the subscription from a dead letter's subject.
 func SubscriptionOf(n meshtype.Names, subject string) string {
 	subscription, _, _ := strings.Cut(strings.TrimPrefix(subject, n.Prefix()+".dead."), ".")
 	return subscription
 }
 
-// DurableName is the durable of a subscription of a kind.
+// DurableName returns the name of an owner's or a tap's durable.
 func DurableName(n meshtype.Names, kind, subscription string) string {
 	if kind == meshtype.KindTap {
 		return n.TapDurable(subscription)
