@@ -28,7 +28,7 @@ func TestReplicasOnASingleServerAreRefusedWithAdvice(t *testing.T) {
 	t.Parallel()
 	err := natsMesh(t, natsd.Config{}).ApplyTopology(t.Context(), mesh.Topology{Replicas: 3})
 	if err == nil || !strings.Contains(err.Error(), "3 replicas need a cluster of three servers") || !strings.Contains(err.Error(), "set replicas to 1") {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want an error that asks for three servers or one replica", err)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestOnACluster(t *testing.T) {
 		}
 		err := m.ApplyTopology(t.Context(), mesh.Topology{Replicas: 3, MaxDeadBytes: 1 << 40})
 		if got := differing(err); len(got) != 1 || !strings.Contains(got["?"], "raise max_file_store") {
-			t.Errorf("%v", err)
+			t.Errorf("got %v, want one error that says to raise max_file_store", err)
 		}
 	})
 	e := on(t, smallCluster, connect)
@@ -109,7 +109,7 @@ func TestOnACluster(t *testing.T) {
 
 	t.Run("a lost leader is noticed within two seconds", func(t *testing.T) {
 		if got := e.requests(mesh.OnRaw("beats", mesh.AnyType, nothing))["own_beats"]; got != [2]time.Duration{5 * time.Second, time.Second} {
-			t.Error(got)
+			t.Errorf("pull request timings = %v, want [5s 1s]", got)
 		}
 		e.deleteDurable("own_beats")
 	})

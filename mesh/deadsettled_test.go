@@ -35,7 +35,7 @@ func TestSweepKeepsDeadLettersThatStillNeedAnOperator(t *testing.T) {
 			t.Fatal(err)
 		}
 		if depths, err := p.DeadLetterDepths(t.Context()); err != nil || int(depths["orders"]) != c.left {
-			t.Fatalf("%s: %v, %v", c.name, depths, err)
+			t.Fatalf("%s: DeadLetterDepths = %v, %v; want %d for orders", c.name, depths, err, c.left)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func TestManyRecordsAreReadAndDecided(t *testing.T) {
 	e.store(&nats.Msg{Subject: e.recordSubject("orders", ids[gone]), Header: nats.Header{"KV-Operation": {"DEL"}}})
 	read, err := m.Engine(sibling.Only).Ledger.Records(t.Context(), "orders", append([]string{"unknown"}, ids...))
 	if err != nil || read[0].Record != nil || read[0].Revision != 0 {
-		t.Fatalf("%+v, %v", read[0], err)
+		t.Fatalf("got %+v, %v; want no record and revision 0", read[0], err)
 	}
 	read = read[1:]
 	for i, id := range ids {

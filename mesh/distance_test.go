@@ -109,7 +109,7 @@ func TestPullRequestsGrowWithTheDistanceAndAreBoundedInBytes(t *testing.T) {
 		}
 		msg, err := requests.NextMsg(patience)
 		if err != nil || json.Unmarshal(msg.Data, &pull) != nil {
-			t.Fatal(msg, err)
+			t.Fatalf("got %v, %v; want a pull request in JSON", msg, err)
 		}
 		inboxes[msg.Reply[:len(nats.NewInbox())]] = true
 		if pull.Batch > 9*sub.Concurrency {

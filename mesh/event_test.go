@@ -173,7 +173,7 @@ func TestEverythingWrongWithAnEventIsReportedAtOnce(t *testing.T) {
 		"headers.ok", "id", "key.key", "maxRetries", "time", "traceId", "traceParent", "traceState",
 	}
 	if diff := cmp.Diff(want, problems(t, e.Validate())); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 }
 
@@ -185,7 +185,7 @@ func TestForeignRowThatNoServerTakesIsRefused(t *testing.T) {
 	}
 	want := []string{"consumer", "eventType", "headers.Nats-Rollup", "key.key", "payload", "time", "traceParent"}
 	if diff := cmp.Diff(want, problems(t, e.CheckWire(1<<20))); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 	// Texts that travel encoded may hold what a writer may not.
 	e = valid()
@@ -262,7 +262,7 @@ func TestExtremeEventsMakeTheWholeTripByteForByte(t *testing.T) {
 	e.handle(subs...)
 	for name, want := range extremes(int(e.js.Conn().MaxPayload())) {
 		if err := errors.Join(want.Validate(), want.CheckSize(int(e.js.Conn().MaxPayload())), want.CheckWire(int(e.js.Conn().MaxPayload()))); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want a valid event", name, err)
 		}
 		e.publish(want)
 		got := receive(t, name, h.calls)

@@ -84,7 +84,7 @@ func TestFailureIsRecordedAndRetriedUntilItSucceeds(t *testing.T) {
 	}
 	r.CreatedAt, r.UpdatedAt = time.Time{}, time.Time{}
 	if diff := cmp.Diff(wantRecord, *r); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 	if dead := e.deadLetters(); len(dead) > 0 {
 		t.Errorf("%d dead letters", len(dead))
@@ -231,7 +231,7 @@ func TestPermanentFailureIsDeadLetteredWithEverythingAboutIt(t *testing.T) {
 		t.Error(err)
 	}
 	if diff := cmp.Diff(r.Attempts, attempts); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 	if !r.Exhausted || !r.NextRetryAt.IsZero() || r.RetryCount != 2 || r.MaxRetries != 7 || len(r.Attempts) != 2 || r.Attempts[0].Instance != p.Instance() {
 		t.Errorf("record %+v", r)
@@ -333,7 +333,7 @@ func TestForeignMessageIsDeadLetteredAsMalformed(t *testing.T) {
 		msg := letters[before]
 		if msg.Subject != "mesh.dead.orders."+c.dead || msg.Header.Get("mesh-error-code") != mesh.CodeMalformed || msg.Header.Get("mesh-error-message") == "" ||
 			msg.Header.Get("mesh-stream-seq") != fmt.Sprint(seq) || msg.Header.Get("ce-id") != fmt.Sprint("seq-", seq) {
-			t.Errorf("%s: %s %v", c.name, msg.Subject, msg.Header)
+			t.Errorf("%s: got subject %s and headers %v, want the dead letter of message %d", c.name, msg.Subject, msg.Header, seq)
 		}
 		if !bytes.HasPrefix(c.data, msg.Data) || len(msg.Data) < min(len(c.data), most-8<<10) {
 			t.Errorf("%s: dead letter of %d bytes, the message has %d", c.name, len(msg.Data), len(c.data))

@@ -49,7 +49,7 @@ func TestSuccessIsAckedAndReportedInBatches(t *testing.T) {
 			Batch:   o.Batch, Instance: p.Instance(), Subject: e.OutcomeSubject(ev.Source),
 		}
 		if diff := cmp.Diff(want, o); diff != "" {
-			t.Error(diff)
+			t.Errorf("mismatch (-want +got):\n%s", diff)
 		}
 		if o.Duration <= 0 || o.StartedAt.Before(o.PublishedAt) || o.PublishedAt.Before(ev.Time.Add(-time.Second)) || time.Since(o.StartedAt) > patience {
 			t.Errorf("times %+v", o)

@@ -113,7 +113,7 @@ func TestPauseRefusesBadInput(t *testing.T) {
 	for name, until := range map[string]time.Time{"past": time.Now().Add(-time.Minute), "never": {}, "too long": time.Now().Add(2 * mesh.MaxPause)} {
 		var field *mesh.FieldError
 		if _, err := m.PauseSubscription(t.Context(), "orders", until); !errors.As(err, &field) || field.Field != "until" {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want a FieldError for until", name, err)
 		}
 	}
 	if _, err := m.PauseSubscription(t.Context(), "nobody", time.Now().Add(time.Hour)); !errors.Is(err, mesh.ErrNoSubscription) {

@@ -53,7 +53,7 @@ func TestProcessesDescribeThemselves(t *testing.T) {
 		e.publishRaw("$KV."+e.FloorsBucket()+".process."+mesh.KeyToken(instance), nil, data)
 	}
 	if list, err := upkeep.Processes(t.Context(), m); err != nil || len(list) != 1 || list[0].Instance != "alive" {
-		t.Errorf("%+v, %v", list, err)
+		t.Errorf("Processes = %+v, %v; want only the instance alive", list, err)
 	}
 	if err := upkeep.ForgetProcesses(t.Context(), m); err != nil {
 		t.Fatal(err)

@@ -246,7 +246,7 @@ func TestFailedAttemptThatALaterOneOvertookIsTold(t *testing.T) {
 	for _, o := range e.outcomesOf(ev.ID) {
 		attempts = append(attempts, o.Attempt)
 		if o.Succeeded() != (o.Attempt == 2) {
-			t.Errorf("%+v", o)
+			t.Errorf("got outcome %+v, want success at attempt 2 only", o)
 		}
 	}
 	if slices.Sort(attempts); !slices.Equal(attempts, []int{1, 2}) {

@@ -123,7 +123,7 @@ func TestSampledIsTheFlagOfTheTraceParent(t *testing.T) {
 		e := mesh.Event{TraceParent: parent}
 		//lint:ignore SA1019 the method is deprecated, and must keep working
 		if e.Sampled() != want {
-			t.Errorf("%q: %v", parent, !want)
+			t.Errorf("Sampled() of %q = %v, want %v", parent, !want, want)
 		}
 	}
 }

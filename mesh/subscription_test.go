@@ -209,7 +209,7 @@ func TestDurableThatWasMadeForSomethingElseIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := e.js.CreateConsumer(t.Context(), e.EventsStream(), config); err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("%s: create consumer: %v", name, err)
 		}
 		before := e.durable("orders").Config
 		err := e.runError(mesh.OnRaw("orders", ordered, nothing))

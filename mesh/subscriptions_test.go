@@ -83,7 +83,7 @@ func TestRenamedSubscriptionGoesOnUnderItsNewName(t *testing.T) {
 			}
 			s, err := m.Subscription(t.Context(), "new")
 			if err != nil || s.Kind != kind || s.Durable == nil || fmt.Sprint(s.Consumers) != "[orders]" || len(s.Floor.Renames) != 1 || s.Floor.Renames[0].From != "old" {
-				t.Fatalf("%v %+v", err, s)
+				t.Fatalf("got %+v, %v; want kind %s, a durable for [orders] and one rename from old", s, err, kind)
 			}
 			for _, id := range []string{dead.ID, waits.ID, replay.ID} {
 				if r := e.record("new", id); r == nil || r.Subscription != "new" || e.record("old", id) != nil {
@@ -276,7 +276,7 @@ func TestRemovedSubscriptionIsFreeAndKeepsItsPlace(t *testing.T) {
 	remove("orders", mesh.RemoveOptions{})
 	s, err := m.Subscription(t.Context(), "orders")
 	if err != nil || s.Durable != nil || s.Floor.Seq != 1 {
-		t.Fatalf("%v %+v", err, s)
+		t.Fatalf("got %+v, %v; want no durable and a checkpoint at 1", s, err)
 	}
 	e.bind(named("other", orders(nothing))) // its consumer
 	remove("other", mesh.RemoveOptions{Forget: true})

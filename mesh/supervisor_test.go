@@ -180,7 +180,7 @@ func TestRunEndsWhenItsConnectionIsClosedForGood(t *testing.T) {
 			close(g.open) // what it comes to cannot be told any more
 		}
 		if err := receive(t, name, ended); !errors.Is(err, nats.ErrConnectionClosed) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want ErrConnectionClosed", name, err)
 		}
 	}
 }

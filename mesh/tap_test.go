@@ -66,7 +66,7 @@ func TestTapsListenBesideTheOwner(t *testing.T) {
 		fmt.Sprint("tap_analytics", "analytics", "tap", []string{"orders", "stock"}, []string{"mesh.replay.analytics.>", "mesh.events.orders.>", "mesh.events.stock.>"}, 0),
 		fmt.Sprint("tap_hooks", "hooks", "tap", []string{"orders"}, []string{"mesh.replay.hooks.>", "mesh.events.orders.>"}, 0),
 	}, kinds); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 }
 

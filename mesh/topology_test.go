@@ -73,7 +73,7 @@ func TestTopologyIsCreatedOnceAndLeftAloneAfterwards(t *testing.T) {
 		// What is full refuses, nothing ages, nobody rolls anything up, and all of it is on disk.
 		if c.Discard != jetstream.DiscardNew || c.MaxAge != 0 || c.Storage != jetstream.FileStorage || c.Replicas != 1 ||
 			c.AllowRollup && !strings.HasPrefix(name, "KV_") || c.AllowMsgSchedules || c.AllowMsgTTL || c.AllowDirect {
-			t.Errorf("%s: %+v", name, c)
+			t.Errorf("%s: got config %+v, want the mesh's defaults, without schedules, message TTL or direct reads", name, c)
 		}
 	}
 	if outcomes.Retention != jetstream.WorkQueuePolicy || events.Retention != jetstream.LimitsPolicy || failures.MaxMsgsPerSubject != 1 {
@@ -95,11 +95,11 @@ func TestTopologyIsCreatedOnceAndLeftAloneAfterwards(t *testing.T) {
 	// The same sizes, and sizes left open, find nothing to do and nothing to complain of.
 	for _, again := range []mesh.Topology{topology, {}, {MaxBytes: 1 << 20}} {
 		if err := errors.Join(m.ApplyTopology(t.Context(), again), m.VerifyTopology(t.Context(), again)); err != nil {
-			t.Errorf("%+v: %v", again, err)
+			t.Errorf("applying and verifying %+v again: got %v, want no error", again, err)
 		}
 	}
 	if diff := cmp.Diff(made, streamConfigs(t, m)); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 }
 
@@ -143,7 +143,7 @@ func TestStreamsAllowMoreConsumersThanTheServerDoes(t *testing.T) {
 		t.Errorf("a stream of the first release allows %d consumers afterwards", n)
 	}
 	if diff := cmp.Diff(made, streamConfigs(t, m)[events]); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 
 	const account = `accounts { A { jetstream: { max_file: 1GB, max_consumers: 5 }, users = [ {user: a, password: p} ] } }`
@@ -256,7 +256,7 @@ func TestEachDifferenceIsNamedAndNothingIsOverwritten(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := m.JetStream().CreateStream(t.Context(), config); err != nil {
-			t.Fatalf("%s: %v", c.want, err)
+			t.Fatalf("%s: create stream: %v", c.want, err)
 		}
 		before := streamConfigs(t, m)
 		want := map[string]string{name: strings.ReplaceAll(c.want, "X.", prefix+".")}
@@ -287,7 +287,7 @@ func TestSealedStreamIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := differing(m.ApplyTopology(t.Context(), small)); !strings.Contains(got["MESH_DEAD"], "sealed is true, want false") {
-		t.Errorf("%v", got)
+		t.Errorf("got differences %v, want MESH_DEAD reported as sealed", got)
 	}
 }
 
@@ -314,7 +314,7 @@ func TestAllStreamsThatDifferAreNamedAtOnce(t *testing.T) {
 		"MESH_WEBHOOK_ATTEMPTS": "num_replicas is 1, want 3; max_bytes is 67108864, want 1048576",
 	}
 	if diff := cmp.Diff(want, differing(m.VerifyTopology(t.Context(), other))); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 	if got := problems(t, m.ApplyTopology(t.Context(), mesh.Topology{Replicas: 2})); len(got) != 1 || got[0] != "replicas" {
 		t.Errorf("2 replicas: %q", got)

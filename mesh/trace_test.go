@@ -68,7 +68,7 @@ func TestTraceIDIsTheEventsElseTheContextsElseTheSpansElseNew(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, e.TraceID, c.want)
 		}
 		if err := e.Validate(); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want a valid event", name, err)
 		}
 	}
 }

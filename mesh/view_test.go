@@ -52,10 +52,10 @@ func TestViewListsAndSummarizesFailures(t *testing.T) {
 	})
 	groups, _ := view.Summarize(mesh.RecordFilter{})
 	if g := groups[0]; g.Retryable != 3 || g.Exhausted != 4 || g.Consumer != "orders" || g.Status != mesh.RecordFailed || g.LastUpdatedAt.IsZero() {
-		t.Errorf("%+v", g)
+		t.Errorf("got group %+v, want orders failed with 3 retryable, 4 exhausted and an update time", g)
 	}
 	if groups, _ := view.Summarize(mesh.RecordFilter{AggregateID: "alive"}); len(groups) != 1 || groups[0].Total != 3 {
-		t.Errorf("%+v", groups)
+		t.Errorf("got groups %+v, want one with a total of 3", groups)
 	}
 	// Pages, the latest first, each record once.
 	seen := map[string]bool{}
@@ -63,7 +63,7 @@ func TestViewListsAndSummarizesFailures(t *testing.T) {
 	for pages := 0; ; pages++ {
 		page, next, _, err := view.List(mesh.RecordFilter{Consumer: "orders"}, 2, cursor)
 		if err != nil || len(page) > 2 || pages > 4 {
-			t.Fatal(page, err)
+			t.Fatalf("page %d = %v, %v; want at most 2 records and at most 4 pages", pages, page, err)
 		}
 		for _, r := range page {
 			if seen[r.EventID] {
@@ -120,7 +120,7 @@ func TestDeadLettersAreListedShownAndDiscarded(t *testing.T) {
 	}
 	for i, d := range got {
 		if d.AggregateID != fmt.Sprint(n-1-i) || d.Subscription != "orders" || d.ErrorCode != mesh.CodeError || d.ErrorMessage != "ouch — ü" || d.RetryCount != 1 || len(d.Attempts) != 1 || d.DiedAt.IsZero() {
-			t.Errorf("%+v", d)
+			t.Errorf("got dead letter %+v, want aggregate %d of orders with one failed attempt and its error", d, n-1-i)
 		}
 	}
 	if page, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{Consumer: "bills"}, 3, ""); err != nil || len(page) != 0 {
@@ -128,7 +128,7 @@ func TestDeadLettersAreListedShownAndDiscarded(t *testing.T) {
 	}
 	shown, err := m.DeadLetter(t.Context(), got[0].Seq)
 	if err != nil || len(shown.Payload) == 0 || shown.ID != got[0].ID {
-		t.Errorf("%+v, %v", shown, err)
+		t.Errorf("got %+v, %v; want event %s with its payload", shown, err, got[0].ID)
 	}
 	if err := m.DiscardDeadLetter(t.Context(), got[0].Seq); err != nil {
 		t.Fatal(err)

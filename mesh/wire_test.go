@@ -148,7 +148,7 @@ func TestOnlyUserHeadersReachTheHandler(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(map[string]string{"X-Shop": "yes", "empty": ""}, got.Headers); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 }
 

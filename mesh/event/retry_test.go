@@ -41,7 +41,7 @@ func TestWrappedErrorsKeepTheirCause(t *testing.T) {
 	}
 	for _, err := range []error{Permanent(cause), RetryAfter(time.Second, cause)} {
 		if !errors.Is(err, cause) || err.Error() != "cause" {
-			t.Errorf("%v", err)
+			t.Errorf("got %v, want an error that wraps cause and has its text", err)
 		}
 	}
 	for given, want := range map[time.Duration]time.Duration{
