@@ -42,8 +42,9 @@
 //
 // # Pauses and limits
 //
-// Before a handler starts, its event waits for the subscription's [Limit], and the process checks that the subscription is not paused
-// ([Mesh.PauseSubscription]). Neither wait is an attempt. A process that has heard nothing from NATS for 1.5 s starts no handler.
+// Before a handler starts, its event waits for the subscription's [Limit], and the process checks that the subscription
+// is not paused ([Mesh.PauseSubscription]). Neither wait is an attempt. A process that has heard nothing from NATS for
+// 1.5 s starts no handler.
 //
 // # Taps and checkpoints
 //

@@ -94,13 +94,14 @@ func NewScopedKey(consumer, resource, action, businessID string) (ScopedKey, err
 // ParseScopedKey is the inverse of [event.ScopedKey.String]. See [event.ParseScopedKey].
 func ParseScopedKey(s string) (ScopedKey, error) { return event.ParseScopedKey(s) }
 
-// Keyf builds a plain idempotency key from the facts that make up a business action, with a format as for [fmt.Sprintf]:
+// Keyf builds a plain idempotency key from the facts that make up a business action, with a format as for
+// [fmt.Sprintf]:
 //
 //	mesh.Keyf("order:status:%s:%s:%s:v%d", o.ID, before, o.Status, o.Version)
 //
-// The result is always valid, see [ValidateKey]. If free text or a long id would make the key invalid, Keyf returns its first valid
-// characters and a hash of the whole, so different actions keep different keys. Stored keys contain that hash, so
-// changing the algorithm would break deduplication.
+// The result is always valid, see [ValidateKey]. If free text or a long id would make the key invalid, Keyf returns its
+// first valid characters and a hash of the whole, so different actions keep different keys. Stored keys contain that
+// hash, so changing the algorithm would break deduplication.
 func Keyf(format string, args ...any) string { return event.Keyf(format, args...) }
 
 // Kebab returns s in kebab-case. See [event.Kebab].

@@ -16,13 +16,14 @@ import (
 // value ignores fields that the handler's type lacks, and leaves empty the fields that the payload
 // lacks: then a field that the writer renames is lost silently.
 //
-// An event that is refused is dead-lettered at once, with the field in its error. Replay it when the handler knows the new form.
+// An event that is refused is dead-lettered at once, with the field in its error. Replay it when the handler knows the
+// new form.
 type Payloads struct {
 	// RefuseUnknown refuses a payload with a field that the type lacks.
 	RefuseUnknown bool
 	// RequireFields refuses a payload that lacks a field of the type, unless the field's tag has omitempty or omitzero.
-	// Keys match fields as in encoding/json. A field whose value is null is present, but null in place of the whole payload, or of a
-	// required struct that is not a pointer, lacks that struct's fields.
+	// Keys match fields as in encoding/json. A field whose value is null is present, but null in place of the whole
+	// payload, or of a required struct that is not a pointer, lacks that struct's fields.
 	RequireFields bool
 	// Upcast converts an older payload to the current form before it is decoded. It is called for every event, with the
 	// value of the header named by VersionHeader, or "" if the event lacks it. The header's name is case-insensitive.

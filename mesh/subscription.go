@@ -42,10 +42,12 @@ type Subscription struct {
 	// field says. If the durable is unordered, setting Ordered is an error: change the durable with
 	// [Mesh.SetSubscription] or jetmesh subs set.
 	Ordered bool
-	// AwaitHandler is how long an event waits, without an attempt, while no process of the subscription has a handler for its type, as during
-	// a deploy; then it fails. Default 10 min. A tap that leaves it unset skips the types that it has never handled, see [Tap].
+	// AwaitHandler is how long an event waits, without an attempt, while no process of the subscription has a handler for
+	// its type, as during a deploy; then it fails. Default 10 min. A tap that leaves it unset skips the types that it has
+	// never handled, see [Tap].
 	AwaitHandler time.Duration
-	// Payloads configures how the typed handlers given here decode payloads. Subscriptions of the same name may differ in it.
+	// Payloads configures how the typed handlers given here decode payloads. Subscriptions of the same name may differ in
+	// it.
 	Payloads Payloads
 
 	tap    bool
@@ -105,9 +107,9 @@ func (s Subscription) AtEnd(fn func()) Subscription {
 	return s
 }
 
-// Tap turns a subscription into a listener beside the owner, under a name of its own: for analytics, webhooks, a cache. It has
-// its own progress, failure records, dead letters and maxRetries, and its outcome is not the event's status. A consumer has any
-// number of taps, and taps of one name are merged, so that one tap may listen to many consumers:
+// Tap turns a subscription into a listener beside the owner, under a name of its own: for analytics, webhooks, a cache.
+// It has its own progress, failure records, dead letters and maxRetries, and its outcome is not the event's status. A
+// consumer has any number of taps, and taps of one name are merged, so that one tap may listen to many consumers:
 //
 //	m.Handle(mesh.Tap("analytics", mesh.On("orders", "order.created", count)))
 //
@@ -116,8 +118,8 @@ func (s Subscription) AtEnd(fn func()) Subscription {
 // handles, or has handled, is not skipped: its events wait for a handler and then fail, as do all unhandled events if
 // [Subscription.AwaitHandler] is set.
 //
-// If a consumer has only taps, its events are dispatched once they are published. An owner that starts later still gets those
-// whose rows exist.
+// If a consumer has only taps, its events are dispatched once they are published. An owner that starts later still gets
+// those whose rows exist.
 //
 // Trimming does not wait for taps: messages are removed once the owner has settled them, see [Gap]. An event's own
 // MaxRetries applies only to the owner.

@@ -65,8 +65,8 @@ type Event struct {
 	MaxRetries int
 	// Time is when the event happened; default: when it is written.
 	Time time.Time
-	// NotBefore schedules the event: it enters the outbox within a second after this time, by the database's clock, and counts
-	// as written then. Years 1970 to 2199. Handlers do not see it.
+	// NotBefore schedules the event: it enters the outbox within a second after this time, by the database's clock, and
+	// counts as written then. Years 1970 to 2199. Handlers do not see it.
 	NotBefore time.Time
 
 	// The mesh sets the following fields; writers do not. Source identifies the event's outbox. Generation counts how
@@ -78,9 +78,10 @@ type Event struct {
 	Failures    int
 	LastAttempt int
 	Republished bool
-	// Sequence tells older events from newer ones: it is the number of the event's row, and the same in every retry, replay and
-	// refill. Compare it only between events of one outbox. It follows the order of commits where the writer serialises the
-	// aggregate, as mesh.Subscription.Ordered requires. The mesh sets it; 0 means unknown, as when an older relay published the event.
+	// Sequence tells older events from newer ones: it is the number of the event's row, and the same in every retry,
+	// replay and refill. Compare it only between events of one outbox. It follows the order of commits where the writer
+	// serialises the aggregate, as mesh.Subscription.Ordered requires. The mesh sets it; 0 means unknown, as when an older
+	// relay published the event.
 	Sequence int64
 }
 

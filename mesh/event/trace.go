@@ -53,7 +53,8 @@ func newTraceID() string {
 	return hex.EncodeToString(b[:])
 }
 
-// TraceContext returns a handler's context, which carries the event's trace id and, where the writer had a span, that span as remote parent.
+// TraceContext returns a handler's context, which carries the event's trace id and, where the writer had a span, that
+// span as remote parent.
 func (e *Event) TraceContext(ctx context.Context) context.Context {
 	ctx = WithTraceID(ctx, e.TraceID)
 	if sc, ok := parseTraceParent(e.TraceParent, e.TraceState); ok {

@@ -15,7 +15,8 @@ type Settings struct {
 // RefilterOptions of mesh.Mesh.RefilterSubscription.
 type RefilterOptions struct {
 	Force bool // proceed even while a process consumes the subscription
-	// KeepPlace starts added consumers at the subscription's current position: their earlier events are skipped, and no event runs again.
+	// KeepPlace starts added consumers at the subscription's current position: their earlier events are skipped, and no
+	// event runs again.
 	KeepPlace bool
 }
 
@@ -31,8 +32,8 @@ type Ended struct {
 	DeadLetters int
 }
 
-// A Move gives consumers to another owner. With all consumers it is a rename, or a merge if the other subscription exists; with some
-// of them it is a split.
+// A Move gives consumers to another owner. With all consumers it is a rename, or a merge if the other subscription
+// exists; with some of them it is a split.
 type Move struct {
 	From, To  string        // subscription names
 	Consumers []string      // default: all consumers of From

@@ -5,7 +5,8 @@ import (
 	"jetmesh/internal/jsx/natsrights"
 )
 
-// A Role is a kind of client of the NATS server, with a user of its own. [Names.Permissions] lists each role's permissions.
+// A Role is a kind of client of the NATS server, with a user of its own. [Names.Permissions] lists each role's
+// permissions.
 type Role string
 
 const (
@@ -15,7 +16,8 @@ const (
 	RoleAdmin   Role = "admin"   // makes the streams, and does what operators do: jetmesh topology, jetmesh subs
 )
 
-// RoleReceiver reads and acks the notifications that rules send to a subject. Its user is optional, so it is not among [Roles].
+// RoleReceiver reads and acks the notifications that rules send to a subject. Its user is optional, so it is not among
+// [Roles].
 const RoleReceiver Role = "notification-receiver"
 
 // Roles lists the roles that have a user in every mesh.

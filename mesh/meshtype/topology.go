@@ -20,7 +20,8 @@ type Topology struct {
 	AuditRetention time.Duration
 }
 
-// WebhookStreams are the sizes of MESH_HOOKS and MESH_WEBHOOK_FAILURES. Zero means the default, or the size that a stream has already.
+// WebhookStreams are the sizes of MESH_HOOKS and MESH_WEBHOOK_FAILURES. Zero means the default, or the size that a
+// stream has already.
 type WebhookStreams struct {
 	QueueBytes   int64 // total size of the queued events; default 512 MiB
 	QueueDepth   int64 // queued events per endpoint; default 10,000, at least 2

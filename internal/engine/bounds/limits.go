@@ -12,7 +12,8 @@ const (
 // MaxErrorText limits the stored text of a handler's error, in bytes, so that errors cannot bloat a table.
 const MaxErrorText = 2048
 
-// WireReserve is kept free of a server's max_payload for the bytes that replays and dead letters add to the headers of an event.
+// WireReserve is kept free of a server's max_payload for the bytes that replays and dead letters add to the headers of
+// an event.
 const WireReserve = 4 << 10
 
 // MaxWait limits duration settings, so that times computed from them cannot overflow.

@@ -21,7 +21,8 @@ import (
 // lost, requests go unanswered or are refused until the others have elected the next one: 5 to 8
 // seconds after a crash (measured), at most one after an orderly end.
 
-// clusterTimeout is the time that a cluster gets to form, to elect leaders and to take a lost server back, before a failed creation is reported.
+// clusterTimeout is the time that a cluster gets to form, to elect leaders and to take a lost server back, before a
+// failed creation is reported.
 const clusterTimeout = 30 * time.Second
 
 // ErrNoLeader means that the cluster has no JetStream leader.

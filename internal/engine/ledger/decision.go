@@ -63,7 +63,8 @@ func (l *Ledger) DecisionSubject(subscription, eventID string) string {
 	return l.RecordSubject(subscription, eventID) + ".open"
 }
 
-// DecideAt is [Ledger.Decide] before a replay to a destination. A queue reads the record before every delivery and needs no open decision.
+// DecideAt is [Ledger.Decide] before a replay to a destination. A queue reads the record before every delivery and
+// needs no open decision.
 func (l *Ledger) DecideAt(ctx context.Context, s *meshtype.SubscriptionState, rec *meshtype.Record, revision uint64) error {
 	if s.Queue == nil {
 		return l.Decide(ctx, rec, revision)

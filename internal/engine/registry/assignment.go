@@ -14,8 +14,9 @@ import (
 	"jetmesh/internal/jsx/kv"
 )
 
-// An Assignment holds the changes that operators' commands made to a subscription. Processes follow it, whatever their code says.
-// It has its own key in the bucket of checkpoints, because older programs drop the fields of a checkpoint that they do not know.
+// An Assignment holds the changes that operators' commands made to a subscription. Processes follow it, whatever their
+// code says. It has its own key in the bucket of checkpoints, because older programs drop the fields of a checkpoint
+// that they do not know.
 type Assignment struct {
 	ID      string             `json:"id"`                // new with each write
 	Command string             `json:"command,omitempty"` // the command in progress; while it is set, processes fetch no events

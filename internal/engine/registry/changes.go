@@ -59,8 +59,8 @@ func (reg *Registry) UnfinishedChange(ctx context.Context) (command string, err 
 	return j.Command, err
 }
 
-// RefuseMoving returns a [meshtype.ChangeError] while a move replaces the durable of a consumer's owner. The consumer seems to have no owner
-// then, but its messages will be delivered.
+// RefuseMoving returns a [meshtype.ChangeError] while a move replaces the durable of a consumer's owner. The consumer
+// seems to have no owner then, but its messages will be delivered.
 func (reg *Registry) RefuseMoving(ctx context.Context, consumer string) error {
 	var j journal
 	if _, _, err := reg.Checkpoints.Load(ctx, journalKey, &j); err != nil || j.Plan == nil {
@@ -277,7 +277,7 @@ func (reg *Registry) stillRunning(ctx context.Context, subscription string, sile
 	return slices.Sorted(maps.Keys(running)), err
 }
 
-// sleep sleeps. If ctx ends first, it returns the cause.
+// sleep waits for d. If ctx ends first, it returns the cause.
 func sleep(ctx context.Context, d time.Duration) error {
 	if retry.Sleep(ctx, d) != nil {
 		return context.Cause(ctx)

@@ -26,11 +26,12 @@ func countBetween(ctx context.Context, stream jetstream.Stream, name string, fil
 	return all - min(beyond, all), err
 }
 
-// snapshotsResetDurables is the first version whose clusters leave a durable's unacked messages out of a snapshot, and set it back to
-// its ack floor instead.
+// snapshotsResetDurables is the first version whose clusters leave a durable's unacked messages out of a snapshot, and
+// set it back to its ack floor instead.
 const snapshotsResetDurables = "2.15.0"
 
-// RepeatedAfterSnapshot counts the acked messages that a durable would deliver again if its stream were restored from a snapshot.
+// RepeatedAfterSnapshot counts the acked messages that a durable would deliver again if its stream were restored from a
+// snapshot.
 func (reg *Registry) RepeatedAfterSnapshot(ctx context.Context, d *jetstream.ConsumerInfo) (uint64, error) {
 	if d.NumAckPending == 0 || reg.bus.Conn.ConnectedClusterName() == "" || !bus.VersionAtLeast(reg.bus.Conn.ConnectedServerVersion(), snapshotsResetDurables) {
 		return 0, nil

@@ -15,8 +15,9 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// relayNoticeDelay is how long the durables of a move stay deleted. Relays of every release count the stream's consumers each second, and
-// list them when the number differs. A relay that missed the move would publish replays to the former owner for up to a minute.
+// relayNoticeDelay is how long the durables of a move stay deleted. Relays of every release count the stream's
+// consumers each second, and list them when the number differs. A relay that missed the move would publish replays to
+// the former owner for up to a minute.
 const relayNoticeDelay = 2500 * time.Millisecond
 
 func (reg *Registry) checkPlanSize(p *movePlan, from string) error {
@@ -33,8 +34,8 @@ func (reg *Registry) applyMove(ctx context.Context, p *movePlan) error {
 	if err := reg.Checkpoints.Claim(ctx, meshtype.KindOwner, to, nil); err != nil {
 		return err
 	}
-	// A process of an older release that has the new name starts as soon as it has the claims. Without a paused checkpoint it would
-	// handle the whole stream again.
+	// A process of an older release that has the new name starts as soon as it has the claims. Without a paused checkpoint
+	// it would handle the whole stream again.
 	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, reg.bus.Names.OwnerDurable(to), func(f *meshtype.Checkpoint, found bool) bool { *f = p.To.Checkpoint; return !found })
 	if err != nil {
 		return err

@@ -12,8 +12,8 @@ func (reg *Registry) Processes(ctx context.Context) ([]roster.Process, error) {
 	return roster.List(ctx, reg.Checkpoints.Bucket, reg.bus.Now())
 }
 
-// SkipsUnowned reports whether a subscription has running processes, and all of them skip the messages that were published for
-// taps alone. Processes of older releases handle those messages.
+// SkipsUnowned reports whether a subscription has running processes, and all of them skip the messages that were
+// published for taps alone. Processes of older releases handle those messages.
 func (reg *Registry) SkipsUnowned(ctx context.Context, subscription string) (skips bool, err error) {
 	processes, err := reg.Processes(ctx)
 	if err != nil {

@@ -25,7 +25,8 @@ func New(b *bus.Bus, l *ledger.Ledger) *Registry {
 	return &Registry{Checkpoints: Checkpoints{kv.Open(b.JS, b.Names.FloorsBucket())}, bus: b, ledger: l}
 }
 
-// Checkpoints is the bucket mesh-floors: checkpoints under the durable's name, claims under owner.<consumer> and name.<subscription>.
+// Checkpoints is the bucket mesh-floors: checkpoints under the durable's name, claims under owner.<consumer> and
+// name.<subscription>.
 type Checkpoints struct{ *kv.Bucket }
 
 // HalfFull reports whether the bucket is more than half full. It returns false if the lookup fails.

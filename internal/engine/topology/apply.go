@@ -136,8 +136,9 @@ func (m *Manager) VerifyTopology(ctx context.Context, t meshtype.Topology) error
 	return joinMissing(errs)
 }
 
-// CheckStreams returns an error unless the mesh's streams can store messages now: a [*meshtype.TopologyError] that names the missing ones, or
-// the reason why JetStream is unavailable. It compares no settings. A stream that this user may not look up counts as usable.
+// CheckStreams returns an error unless the mesh's streams can store messages now: a [*meshtype.TopologyError] that
+// names the missing ones, or the reason why JetStream is unavailable. It compares no settings. A stream that this user
+// may not look up counts as usable.
 func (m *Manager) CheckStreams(ctx context.Context) error {
 	all := requiredStreams(meshtype.Topology{}, m.bus.Names)
 	missing := make([]error, len(all))

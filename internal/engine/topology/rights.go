@@ -14,8 +14,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// CheckRights returns a [*meshtype.PermissionError] if the connection's user cannot do the main work of mesh.Config.Role.
-// mesh.Mesh.CheckRights has the full contract.
+// CheckRights returns a [*meshtype.PermissionError] if the connection's user cannot do the main work of
+// mesh.Config.Role. mesh.Mesh.CheckRights has the full contract.
 func (m *Manager) CheckRights(ctx context.Context) error {
 	n := m.bus.Names
 	var needed []string
@@ -37,7 +37,8 @@ func ConsumeSubjects(stream, durable string) []string {
 	return []string{jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + stream + "." + durable, "$JS.ACK." + stream + "." + durable + ".>"}
 }
 
-// RequireRights returns a permission error for the first subject that the rights do not allow, and names the role's user.
+// RequireRights returns a permission error for the first subject that the rights do not allow, and names the role's
+// user.
 func (m *Manager) RequireRights(rights natsrights.Rights, role meshtype.Role, subjects ...string) error {
 	for _, subject := range subjects {
 		if !rights.Some(subject) && !m.allowsLongAck(rights, subject) {
@@ -48,7 +49,8 @@ func (m *Manager) RequireRights(rights natsrights.Rights, role meshtype.Role, su
 	return nil
 }
 
-// allowsLongAck reports whether a rule allows an ack on a server that puts its domain and the account's hash before the stream.
+// allowsLongAck reports whether a rule allows an ack on a server that puts its domain and the account's hash before the
+// stream.
 func (m *Manager) allowsLongAck(rights natsrights.Rights, subject string) bool {
 	rest, isAck := strings.CutPrefix(subject, "$JS.ACK.")
 	return isAck && slices.ContainsFunc(rights.Allow, func(rule string) bool {

@@ -21,8 +21,8 @@ const maxNotifications, maxNotificationBytes = 10_000, 32 << 10
 
 const maxRulesBytes = 128 << 20 // bytes for rules and remembered notifications
 
-// maxCheckpointsBytes is the bucket's size in bytes. A subscription's checkpoint and claims take 1 KiB, or 25 KiB for a tap
-// with 100 gaps. Process registrations may use at most half of the bucket.
+// maxCheckpointsBytes is the bucket's size in bytes. A subscription's checkpoint and claims take 1 KiB, or 25 KiB for a
+// tap with 100 gaps. Process registrations may use at most half of the bucket.
 const maxCheckpointsBytes = 128 << 20
 
 // An endpoint's document has its settings, headers and secrets.
@@ -31,8 +31,8 @@ const maxWebhooksBytes, maxEndpointBytes = 64 << 20, 64 << 10
 // The latest request results of each endpoint are kept for operators.
 const maxAttemptsBytes, maxAttemptsPerEndpoint = 128 << 20, 1000
 
-// requiredStreams returns the streams of the first release. That release looks up each of them at startup and refuses any
-// difference, so only their sizes may change and the list is fixed. A new stream must be optional, like those of
+// requiredStreams returns the streams of the first release. That release looks up each of them at startup and refuses
+// any difference, so only their sizes may change and the list is fixed. A new stream must be optional, like those of
 // [Manager.ApplyWebhookStreams].
 func requiredStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamConfig {
 	base := func(name string, subjects ...string) jetstream.StreamConfig {

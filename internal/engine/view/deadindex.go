@@ -13,7 +13,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// followDead indexes dead letters by event id, which their subjects lack, until ctx ends. A lookup drops deleted letters from the index.
+// followDead indexes dead letters by event id, which their subjects lack, until ctx ends. A lookup drops deleted
+// letters from the index.
 func (v *View) followDead(ctx context.Context) {
 	letters := streamread.Source{JS: v.bus.JS, Stream: v.bus.Names.DeadStream(), Subject: v.bus.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
 	letters.Follow(ctx, streamread.Follower{
@@ -62,7 +63,8 @@ func (v *View) forgetDead(eventID string, seq uint64) {
 	}
 }
 
-// Settled reports whether a dead letter's event was dispatched or skipped since. Such a letter stays until the next sweep.
+// Settled reports whether a dead letter's event was dispatched or skipped since. Such a letter stays until the next
+// sweep.
 func (v *View) Settled(d *meshtype.DeadLetter) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -31,8 +31,8 @@ func (v *View) countFailure(old, rec *cachedRecord) {
 	v.failures[rec.Subscription] = c
 }
 
-// Handled returns a counter for each durable, by subscription, that rises when an event is handled. Only the difference between two
-// calls with one view is meaningful. The counter can dip while a retry is due but not delivered.
+// Handled returns a counter for each durable, by subscription, that rises when an event is handled. Only the difference
+// between two calls with one view is meaningful. The counter can dip while a retry is due but not delivered.
 func (v *View) Handled(durables []*meshtype.Durable) map[string]int64 {
 	parked := v.Parked()
 	v.mu.Lock()

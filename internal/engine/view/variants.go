@@ -30,7 +30,8 @@ type ErrorFilter struct {
 	Text         string   // case-insensitive substring of the error message
 	// Unsearched is a consumer whose errors the caller may not read: Text matches none of its failures.
 	Unsearched string
-	// Hidden marks the part of an error that the caller may not read: Text must be found before it matches. It is applied to lower-case text.
+	// Hidden marks the part of an error that the caller may not read: Text must be found before it matches. It is applied
+	// to lower-case text.
 	Hidden *regexp.Regexp
 }
 
@@ -76,8 +77,8 @@ func (v *View) DeadLetters(ctx context.Context, f meshtype.DeadFilter, by ErrorF
 	})
 }
 
-// candidates returns the sorted numbers of the dead letters that may match, among those up to indexed. Reading all letters would
-// take seconds for each 100,000.
+// candidates returns the sorted numbers of the dead letters that may match, among those up to indexed. Reading all
+// letters would take seconds for each 100,000.
 func (v *View) candidates(by ErrorFilter) (seqs []uint64, indexed uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

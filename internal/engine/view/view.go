@@ -25,8 +25,9 @@ import (
 // A View keeps the failure records in memory, for lists and summaries. [View.Run] follows the
 // bucket; every method may be called at any time and says how fresh its answer is.
 type View struct {
-	// OnFailedAgain, unless it is nil, is called for each record of an event that has failed since a job's decision, with the
-	// record's DecisionID and <subscription>.<event id>. It must return soon, and must not use the view. Set it before Run.
+	// OnFailedAgain, unless it is nil, is called for each record of an event that has failed since a job's decision, with
+	// the record's DecisionID and <subscription>.<event id>. It must return soon, and must not use the view. Set it before
+	// Run.
 	OnFailedAgain func(job, key string)
 
 	bus      *bus.Bus
@@ -196,8 +197,8 @@ func (s *snapshot) countAgain(r *meshtype.Record, n int) {
 	}
 }
 
-// FailedAgain counts the events that have failed since a job replayed them, and have had no operator decision since. The job is known by its
-// [meshtype.Record].DecisionID.
+// FailedAgain counts the events that have failed since a job replayed them, and have had no operator decision since.
+// The job is known by its [meshtype.Record].DecisionID.
 func (v *View) FailedAgain(job string) int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -309,8 +310,8 @@ func (v *View) Subscriptions() []string {
 	return slices.Compact(names)
 }
 
-// Forget drops the view's entries for a subscription whose records were deleted. Otherwise the view notices the deletion
-// within a minute, or later where there are very many records: the server does not announce purges.
+// Forget drops the view's entries for a subscription whose records were deleted. Otherwise the view notices the
+// deletion within a minute, or later where there are very many records: the server does not announce purges.
 func (v *View) Forget(subscription string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
