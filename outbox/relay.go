@@ -50,6 +50,9 @@ type RelayConfig struct {
 	// their event is failed, or unsettled in this outbox. Only a running relay purges.
 	InboxRetention time.Duration
 	Logger         zerolog.Logger
+	// TopicRetention is how long the log keeps a published event, unless its type has a retention of its own; default 7
+	// days, 1 min to 10 years. An event stays until every subscriber has its copy.
+	TopicRetention time.Duration
 }
 
 const (
@@ -104,6 +107,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	cfg.StreamRetention = cmp.Or(cfg.StreamRetention, time.Hour)
 	cfg.Retention = cmp.Or(cfg.Retention, defaultRetention)
 	cfg.InboxRetention = cmp.Or(cfg.InboxRetention, defaultInboxRetention)
+	cfg.TopicRetention = cmp.Or(cfg.TopicRetention, defaultRetention)
 	errs := []error{cfg.Schema.Check()}
 	check := func(ok bool, field, want string, got any) {
 		if !ok {
@@ -121,6 +125,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	check(cfg.Retention >= minRetention && cfg.Retention <= maxRetention, "relay.retention", "between 1m and 10 years", cfg.Retention)
 	check(cfg.InboxRetention > cfg.Retention && cfg.InboxRetention <= maxRetention, "relay.inboxRetention",
 		fmt.Sprintf("longer than relay.retention (%s) and at most 10 years", cfg.Retention), cfg.InboxRetention)
+	check(cfg.TopicRetention >= minRetention && cfg.TopicRetention <= maxRetention, "relay.topicRetention", "between 1m and 10 years", cfg.TopicRetention)
 	check(db.Config().MaxConns >= 4, "pool_max_conns", "at least 4", db.Config().MaxConns)
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
@@ -139,6 +144,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 		StreamRetention: cfg.StreamRetention,
 		Retention:       cfg.Retention,
 		InboxRetention:  cfg.InboxRetention,
+		TopicRetention:  cfg.TopicRetention,
 		Logger:          cfg.Logger,
 	})
 	return &Relay{engine: engine, db: db, schema: cfg.Schema}, nil

@@ -69,6 +69,19 @@ func (h relayHost) Park(ctx context.Context, eventID string, why error) (parked 
 	return err == nil, err
 }
 
+func (h relayHost) Skip(ctx context.Context, ids []string, reason string) error {
+	targets := make([]Target, len(ids))
+	for i, id := range ids {
+		targets[i] = Target{ID: id, Generation: AnyGeneration}
+	}
+	for _, result := range h.op.DecideMany(ctx, OpSkip, targets, Action{By: "relay", Reason: reason}) {
+		if result.Err != nil && !Refused(result.Err) {
+			return result.Err
+		}
+	}
+	return nil
+}
+
 func (h relayHost) ApplyRecord(ctx context.Context, rec *mesh.Record) error {
 	_, err := h.op.Schema.applyRecord(ctx, h.op.db(), opApplyRecord, rec)
 	if _, settled := errors.AsType[*StateError](err); settled || errors.Is(err, ErrNotFound) {

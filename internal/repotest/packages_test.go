@@ -55,6 +55,7 @@ var packages = []string{
 
 	// The outbox
 	"outbox/internal/store",
+	"outbox/internal/topiclog",
 	"outbox/internal/relay",
 	"outbox",
 	"internal/doctor/overdue",

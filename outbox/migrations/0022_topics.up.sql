@@ -70,6 +70,7 @@ create table if not exists {{schema}}.topic_subscriber (
     place      bigint not null default 0, -- events of this type up to this position need no more copy
     primary key (consumer, event_type)
 ) with (fillfactor = 20);
+create index if not exists topic_subscriber_type on {{schema}}.topic_subscriber (event_type);
 
 -- The id of a subscriber's copy. It keeps the event's time prefix and version, and is the same when the copy is made again.
 create or replace function {{schema}}.topic_copy_id(id uuid, consumer text, run integer) returns uuid language sql stable parallel safe as $$

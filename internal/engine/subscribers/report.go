@@ -32,7 +32,7 @@ type Progress struct {
 	// published any more.
 	Run int              `json:"run,omitempty"`
 	Lag map[string]int64 `json:"lag,omitempty"` // by event type: events that are not copied yet
-	// Stopped says why copying has stopped for longer than a moment: [StoppedUnsettled] or [StoppedExhausted].
+	// Stopped says why copying has stopped for longer than a moment: one of the constants below.
 	Stopped string `json:"stopped,omitempty"`
 }
 
@@ -40,4 +40,5 @@ type Progress struct {
 const (
 	StoppedUnsettled = "unsettled" // the subscriber's earlier copies are not handled yet
 	StoppedExhausted = "exhausted" // too many of its copies are exhausted or held
+	StoppedFailing   = "failing"   // its next copy cannot be inserted, as while an open transaction holds the key
 )

@@ -28,6 +28,8 @@ type Host interface {
 	// Park marks a pending event as exhausted because it can never be published. It reports false if an operator
 	// changed the event first.
 	Park(ctx context.Context, eventID string, why error) (parked bool, err error)
+	// Skip skips events as an operator does. It ignores events whose state does not allow that.
+	Skip(ctx context.Context, ids []string, reason string) error
 	// ApplyRecord updates an event's row to match its failure record. It does nothing if the row is gone or a handler
 	// has settled it.
 	ApplyRecord(ctx context.Context, rec *mesh.Record) error

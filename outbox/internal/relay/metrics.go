@@ -43,11 +43,14 @@ func (r *Relay) NewDesc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 // Collector exports the relay's counters and, while the relay is active, the state of the mesh.
-func (r *Relay) Collector() prometheus.Collector { return &collector{r.meters(), r.meshCollector()} }
+func (r *Relay) Collector() prometheus.Collector {
+	return &collector{r.meters(), r.meshCollector(), r.stats.topics.Collector(r.NewDesc)}
+}
 
 type collector struct {
 	meters []meter
 	mesh   *meshCollector
+	topics prometheus.Collector
 }
 
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
@@ -55,6 +58,7 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 		ch <- m.desc
 	}
 	c.mesh.Describe(ch)
+	c.topics.Describe(ch)
 }
 
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
@@ -62,6 +66,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(), m.label...)
 	}
 	c.mesh.Collect(ch)
+	c.topics.Collect(ch)
 }
 
 func (r *Relay) meters() (list []meter) {

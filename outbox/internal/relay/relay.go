@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
+	"jetmesh/outbox/internal/topiclog"
 )
 
 const (
@@ -37,6 +38,7 @@ type Config struct {
 	StreamRetention time.Duration
 	Retention       time.Duration
 	InboxRetention  time.Duration
+	TopicRetention  time.Duration
 	Logger          zerolog.Logger
 }
 
@@ -66,6 +68,7 @@ type relayStats struct {
 	published, duplicates, settled, ignored, parked, retried atomic.Int64
 	republished, stranded, purged, purgeScanned              atomic.Int64
 	active                                                   atomic.Bool
+	topics                                                   topiclog.Metrics
 	meters
 }
 

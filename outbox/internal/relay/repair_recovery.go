@@ -86,6 +86,7 @@ type recovery struct {
 	*session
 	*frontier
 	routes     *routes
+	topics     *topics
 	checkpoint dbCheckpoint // constant after checkForDataLoss
 	notes      noteCheck
 }
@@ -129,6 +130,7 @@ func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) 
 			r.checkpoint.Unsure[consumer] = d.Delivered
 		}
 	}
+	r.topics.log.Recover(ctx)
 	again, err := r.recheckRows(ctx)
 	if err != nil {
 		return err

@@ -178,7 +178,8 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	if err := reclaimer.reclaimAtStart(ctx, info, stream); err != nil {
 		return nil, err
 	}
-	recovery := &recovery{session: s, frontier: front, routes: routes}
+	topics := s.newTopics(routes)
+	recovery := &recovery{session: s, frontier: front, routes: routes, topics: topics}
 	if err := recovery.checkForDataLoss(ctx, watcher); err != nil {
 		return nil, err
 	}
@@ -202,6 +203,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		"memory":       recovery.checkpointLoop,
 		"dead letters": s.deadSweepLoop,
 		"schedule":     s.scheduleLoop,
+		"topics":       topics.topicsLoop,
 	}}, nil
 }
 

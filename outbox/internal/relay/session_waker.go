@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/outbox/internal/store"
+	"jetmesh/outbox/internal/topiclog"
 )
 
 // A waker decides when the reader queries for new rows.
@@ -23,12 +26,14 @@ type waker struct {
 	lease    *lease
 	conn     *pgx.Conn
 	notified chan struct{}
+	topics   *topiclog.Log
 	asleep   bool
 	nextPoll time.Duration
 
 	windowStart   time.Time // start of the current busyWindow, over which rows is counted
 	rows          int
 	notifications atomic.Int64 // received in this window; a duplicate write notifies but adds no row
+	published     atomic.Int64 // events that entered the log since the latest read, less their copies
 	busy          bool
 }
 
@@ -61,9 +66,13 @@ func (r *Relay) newWaker(ctx context.Context, l *lease) (*waker, error) {
 func (w *waker) listen(ctx context.Context) error {
 	for {
 		waiting, cancel := context.WithTimeout(ctx, pingInterval)
-		_, err := w.conn.WaitForNotification(waiting)
+		notification, err := w.conn.WaitForNotification(waiting)
 		cancel()
 		switch {
+		case err == nil && notification.Payload == store.PublishedNotice:
+			if w.topics.Notify(); w.notifications.Add(1) > busyThreshold { // duplicates make no copy that wakes the reader
+				w.signal()
+			}
 		case err == nil:
 			w.notifications.Add(1)
 			w.signal()
@@ -99,7 +108,7 @@ func (w *waker) recordArrivals(ctx context.Context, n int) error {
 		w.windowStart, w.rows = now, 0
 		w.notifications.Store(0)
 	}
-	if w.rows += n; w.rows > busyThreshold || w.notifications.Load() > busyThreshold {
+	if w.rows += n + int(w.published.Swap(0)); w.rows > busyThreshold || w.notifications.Load() > busyThreshold {
 		w.busy = true
 	}
 	if w.busy && w.asleep {
@@ -139,5 +148,6 @@ func (w *waker) setAsleep(ctx context.Context, asleep bool) error {
 		return fmt.Errorf("announce: %w", err)
 	}
 	w.asleep = asleep
+	w.topics.SetNotifying(asleep)
 	return nil
 }

@@ -27,5 +27,8 @@ func (s Schema) SQL(statement string) string {
 // Channel returns the notification channel on which a sleeping relay listens.
 func (s Schema) Channel() string { return string(s) + "_outbox" }
 
+// PublishedNotice is the payload of a notification about published events. For written events it is empty.
+const PublishedNotice = "published"
+
 // InboxName identifies the schema's inbox in the database home. Outcomes carry the name in sibling.InboxHeader.
 func (s Schema) InboxName(home string) string { return string(s) + "@" + home }

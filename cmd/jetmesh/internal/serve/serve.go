@@ -123,6 +123,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	flags.DurationVar(&cfg.ClaimTimeout, "claim-timeout", 0, "how long the relay waits for a handled event's outcome before it delivers the event again (default 10m)")
 	flags.DurationVar(&cfg.StreamRetention, "stream-retention", 0, "how long the stream keeps handled events for late taps (default 1h)")
 	flags.DurationVar(&cfg.Retention, "retention", 0, "how long settled events and their keys are kept (default 168h)")
+	flags.DurationVar(&cfg.TopicRetention, "topic-retention", 0, "how long published events are kept, unless their type has its own retention (default 168h)")
 	flags.DurationVar(&cfg.InboxRetention, "inbox-retention", 0, "how long inbox notes of Once handlers are kept; must exceed --retention (default 720h)")
 	flags.StringVar(&profileFile, "cpu-profile", "", "file to write a CPU profile to, for go tool pprof")
 	flags.BoolVar(&adoptCopy, "adopt-copy", false, "work on a copy of a database: publish its waiting events and compensate its running sagas")

@@ -1,0 +1,76 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/outbox/internal/topiclog"
+)
+
+// topics runs the log of published events in a session. It implements [topiclog.Session].
+type topics struct {
+	s      *session
+	routes *routes
+	log    *topiclog.Log
+	lost   chan error // receives errLeaseLost
+}
+
+func (s *session) newTopics(routes *routes) *topics {
+	t := &topics{s: s, routes: routes, lost: make(chan error, 1)}
+	t.log = topiclog.New(t, topiclog.Config{
+		DB: s.db, Mesh: s.m, Schema: s.cfg.Schema, Source: s.sourceID, FormerSources: s.formerSources, Epoch: s.lease.epoch,
+		PollInterval: s.cfg.PollInterval, Retention: s.cfg.TopicRetention, Metrics: &s.stats.topics, Logger: s.log,
+	})
+	s.wake.topics = t.log
+	return t
+}
+
+// topicsLoop runs the log until ctx ends or the fence rejects one of its transactions.
+func (t *topics) topicsLoop(ctx context.Context) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		t.log.Run(ctx)
+	}()
+	select {
+	case err = <-t.lost:
+		cancel()
+	case <-ctx.Done():
+	}
+	<-done
+	return err
+}
+
+func (t *topics) Begin(lockTimeout time.Duration) *pgx.Batch { return t.s.lease.fenced(lockTimeout) }
+
+func (t *topics) Commit(ctx context.Context, batch *pgx.Batch) error {
+	err := t.s.lease.commit(ctx, batch)
+	if errors.Is(err, errLeaseLost) {
+		select {
+		case t.lost <- err:
+		default:
+		}
+	}
+	return err
+}
+
+// Arrived counts each published event as one arrival. The reader will count the copies, which notify nobody.
+func (t *topics) Arrived(numbered, copies int) {
+	t.s.wake.published.Add(int64(numbered - copies))
+	t.s.wake.signal()
+}
+
+func (t *topics) TapsOnly(consumer string) bool {
+	t.routes.mu.Lock()
+	defer t.routes.mu.Unlock()
+	return t.routes.tapped[consumer]
+}
+
+func (t *topics) Skip(ctx context.Context, ids []string, reason string) error {
+	return t.s.host.Skip(ctx, ids, reason)
+}

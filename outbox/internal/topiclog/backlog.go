@@ -1,0 +1,131 @@
+package topiclog
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"jetmesh/internal/retry"
+)
+
+const (
+	maxCounts       = 8 // subscribers whose copies one step counts
+	maxBacklogPause = time.Second
+)
+
+// backlogLoop serves the subscribers that lag or have no room, and hands them back to the live loop.
+func (l *Log) backlogLoop(ctx context.Context) {
+	for ctx.Err() == nil {
+		if worked, pause := l.backlogStep(ctx); !worked {
+			l.wakeBacklog.wait(ctx, pause)
+		}
+	}
+}
+
+// backlogStep counts the copies of some subscribers, and copies one batch. Without work it returns how long to wait.
+func (l *Log) backlogStep(ctx context.Context) (worked bool, pause time.Duration) {
+	if l.failed(ctx, "load", l.ensureLoaded(ctx)) {
+		return false, maxBacklogPause
+	}
+	l.steps.RLock()
+	defer l.steps.RUnlock()
+	toCount, toCopy, pause := l.planBacklog()
+	for _, s := range toCount {
+		l.failed(ctx, "count", l.count(ctx, s))
+	}
+	if len(toCopy) > 0 {
+		l.failed(ctx, "copy", l.copyBatch(ctx, toCopy))
+	}
+	return len(toCount)+len(toCopy) > 0, pause
+}
+
+// planBacklog chooses the next work, for those who have waited longest. It returns subscribers that are at the head to
+// the live loop.
+func (l *Log) planBacklog() (toCount, toCopy []*subscriber, pause time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now, pause := time.Now(), maxBacklogPause
+	due := func(at time.Time) bool {
+		pause = min(pause, at.Sub(now))
+		return !at.After(now)
+	}
+	for consumer, s := range l.backlog {
+		lags := l.lags(s)
+		if !lags {
+			s.stoppedAt, s.failures, s.batch = time.Time{}, 0, 0
+		} else if s.stoppedAt.IsZero() {
+			s.stoppedAt = now
+		}
+		switch {
+		case len(s.places) == 0:
+			delete(l.backlog, consumer)
+		case !s.unsettled.counted || !s.unsettled.hasRoom():
+			if due(s.unsettled.nextCount) {
+				toCount = append(toCount, s)
+			}
+		case !l.mayCopy(s):
+		case !lags:
+			delete(l.backlog, consumer)
+		case due(s.nextAttempt):
+			toCopy = append(toCopy, s)
+		}
+	}
+	slices.SortFunc(toCount, func(a, b *subscriber) int { return a.unsettled.nextCount.Compare(b.unsettled.nextCount) })
+	slices.SortFunc(toCopy, func(a, b *subscriber) int { return a.servedAt.Compare(b.servedAt) })
+	// A subscriber that has failed goes alone, so that it fails no other.
+	if len(toCopy) > 0 && toCopy[0].batch > 0 {
+		toCopy = toCopy[:1]
+	} else {
+		toCopy = slices.DeleteFunc(toCopy, func(s *subscriber) bool { return s.batch > 0 })
+	}
+	return toCount[:min(len(toCount), maxCounts)], toCopy[:min(len(toCopy), maxConsumers)], pause
+}
+
+var copyBacklog = copyStatement(`select unnest($1::text[]) as consumer`)
+
+// copyBatch copies the next events for subscribers that lag. After a failure each of them continues alone with one
+// event, and doubles its batch with each success. So all copies before a blocked one are made.
+func (l *Log) copyBatch(ctx context.Context, list []*subscriber) error {
+	var consumers []string
+	limit, lockTimeout := maxBatch, copyLockTimeout
+	l.mu.Lock()
+	for _, s := range list {
+		consumers = append(consumers, s.Consumer)
+		if s.batch > 0 {
+			limit, lockTimeout = s.batch, copyLockTimeout/10
+		}
+	}
+	l.mu.Unlock()
+
+	var moves []move
+	batch := l.begin(lockTimeout, backlogLock)
+	l.queueCopy(batch, copyBacklog, consumers, limit, &moves)
+	err := l.commit(ctx, batch)
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err == nil {
+		l.session.Arrived(0, l.applyMoves(moves))
+	}
+	for _, s := range list {
+		s.servedAt = time.Now()
+		if err == nil && slices.ContainsFunc(moves, func(m move) bool { return m.consumer == s.Consumer }) {
+			if s.failures, s.batch = 0, 2*s.batch; s.batch > maxBatch {
+				s.batch = 0
+			}
+			continue
+		}
+		s.failures, s.batch = s.failures+1, 1
+		s.nextAttempt = s.servedAt.Add(retry.Delay(s.failures, 5*time.Millisecond, maxBacklogPause))
+		if err == nil { // the tables differ from the state: a reply was lost, or they were changed by hand
+			s.unsettled.counted = false
+			l.loaded.Store(false)
+			l.registrations.stale.Store(true)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("copy published events for %.200v: %w", consumers[:min(len(consumers), 5)], err)
+	}
+	return nil
+}

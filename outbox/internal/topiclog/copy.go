@@ -1,0 +1,136 @@
+package topiclog
+
+import (
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// The bounds of one transaction. Its consumers share the rows and the bytes, and each gets at least one event.
+const (
+	maxBatch     = 500 // copies for one consumer
+	maxStepRows  = 2000
+	maxStepBytes = store.MaxReadBytes
+	maxConsumers = 100
+
+	// copyLockTimeout is how long a copy waits for an open transaction that has written its key.
+	copyLockTimeout = 100 * time.Millisecond
+)
+
+// keyPrefix starts a copy's key. Consumers have no "." in their names, so no two consumers or runs share a prefix.
+const keyPrefix = `case e.run when 0 then e.consumer else e.consumer || '.' || e.run end`
+
+// wantedKey is the key of the copy of event e. In run 0 it equals mesh.Keyf("%s:%s", consumer, key).
+const wantedKey = `(select case when length(k) > 128 then left(k, 95) || ':' || left(encode(sha256(convert_to(k, 'UTF8')), 'hex'), 32) else k end
+	from (select ` + keyPrefix + ` || ':' || e.idempotency_key offset 0) x (k))`
+
+// digestKey replaces wantedKey if an event of another consumer or type holds that.
+const digestKey = keyPrefix + ` || '.key:' || left(encode(sha256(convert_to(e.event_type || ' ' || e.idempotency_key, 'UTF8')), 'hex'), 32)`
+
+// sameAction is null if the key is free. Otherwise it tells whether the holder has the consumer and type of event e.
+func sameAction(key string) string {
+	return `(select (o.consumer, o.event_type) = (e.consumer, e.event_type) from {{schema}}.outbox o where o.idempotency_key = ` + key + `)`
+}
+
+// copyStatement returns the statement that copies the next events for the consumers that a query selects. $1 belongs to
+// that query; $2 to $5 are the bounds. It returns one row for each place that it moved.
+//
+// A type that has no event beyond its place yields a row without an id, which moves the place to the head. Its events
+// were deleted by hand.
+//
+// The insert has no "on conflict", which would drop a copy whose seq or key collides unexpectedly. The transaction must
+// fail then. It takes its id before any row takes a seq, as the relay's search for gaps requires.
+func copyStatement(consumers string) string {
+	return strings.Replace(`
+with chosen as materialized (select consumer from ({{consumers}}) c limit $5::int),
+share as materialized (
+	select greatest(least($2::int, $3::int / greatest(count(*), 1)), 1) as events, $4::bigint / greatest(count(*), 1) as bytes from chosen
+),
+next as materialized (
+	select e.*, {{schema}}.topic_copy_id(e.id, e.consumer, e.run) as copy_id, case when e.idempotency_key is not null then `+wantedKey+` end as key
+	from chosen c, lateral (
+		select *, sum(octet_length(payload)) over (order by position rows between unbounded preceding and 1 preceding) as bytes_before
+		from (
+			select s.consumer, s.event_type, s.run, e.id, e.aggregate_type, e.aggregate_id, e.idempotency_key, e.payload, e.content_type,
+				e.headers, e.trace_id, e.max_retries, coalesce(e.occurred_at, e.created_at) as occurred_at,
+				e.content_type <> '`+mesh.ErasedContentType+`' and e.numbered_at >= coalesce(s.start_at, '-infinity') as wanted,
+				coalesce(e.position, (select last_position from {{schema}}.topic t where t.event_type = s.event_type and last_position > s.place)) as position
+			from {{schema}}.topic_subscriber s left join lateral (
+				select * from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > s.place
+				order by e.position limit (select events from share)) e on true
+			where s.consumer = c.consumer and not s.removed
+			order by position limit (select events from share)
+		) e where position is not null
+	) e where coalesce(e.bytes_before, 0) < (select bytes from share)
+),
+checked as materialized (
+	select e.*, case when key is not null then `+sameAction("e.key")+` end as held,
+		wanted and (select true from {{schema}}.outbox o where o.id = e.copy_id) is null as missing
+	from next e
+),
+copies as materialized (
+	select e.*, case when held is null then key when digest_held is null then `+digestKey+` end as free_key,
+		coalesce(missing and held is not true and digest_held is not true, false) as made
+	from (select e.*, case when not held then `+sameAction(digestKey)+` end as digest_held from checked e) e
+),
+inserted as (
+	insert into {{schema}}.outbox (`+store.WrittenColumns+`)
+	select copy_id, consumer, event_type, aggregate_type, aggregate_id, free_key, payload, content_type,
+		headers || jsonb_build_object('`+mesh.PublishedIDHeader+`', id), trace_id, max_retries, occurred_at
+	from copies where case when made then pg_current_xact_id() is not null end order by position, consumer
+),
+moves as materialized (
+	select consumer, event_type, max(position) as place, count(*) filter (where made) as copies,
+		coalesce(sum(octet_length(payload)) filter (where made), 0) as bytes,
+		count(*) filter (where made and not held) as rekeyed, coalesce(min(id::text) filter (where made and not held), '') as example
+	from copies group by consumer, event_type
+),
+moved as (
+	insert into {{schema}}.topic_subscriber (consumer, event_type, place) select consumer, event_type, place from moves
+	on conflict (consumer, event_type) do update set place = excluded.place
+)
+select * from moves`, "{{consumers}}", consumers, 1)
+}
+
+// A move is the progress of one subscriber in one type.
+type move struct {
+	consumer, eventType string
+	place               int64
+	copies              int
+	bytes               int64
+	rekeyed             int    // copies whose key another event holds
+	example             string // the id of one such published event
+}
+
+// queueCopy adds a statement made by copyStatement to a batch. Each consumer gets at most limit copies.
+func (l *Log) queueCopy(batch *pgx.Batch, statement string, consumers []string, limit int, moves *[]move) {
+	var m move
+	l.queue(batch, statement, []any{consumers, limit, maxStepRows, maxStepBytes, maxConsumers},
+		[]any{&m.consumer, &m.eventType, &m.place, &m.copies, &m.bytes, &m.rekeyed, &m.example}, func() { *moves = append(*moves, m) })
+}
+
+// applyMoves records committed moves, and returns the number of copies. The caller holds l.mu.
+func (l *Log) applyMoves(moves []move) (copies int) {
+	for _, m := range moves {
+		copies += m.copies
+		if m.rekeyed > 0 {
+			l.Metrics.rekeyed.Add(int64(m.rekeyed))
+			l.Logger.Warn().Str("consumer", m.consumer).Str("type", m.eventType).Int("events", m.rekeyed).Str("event_id", m.example).
+				Msg("published events are delivered under digest keys: other events have their keys")
+		}
+		s := l.all[m.consumer]
+		if s == nil { // the table was changed by hand
+			l.loaded.Store(false)
+			continue
+		}
+		s.places[m.eventType], s.stoppedAt = m.place, time.Time{}
+		s.unsettled.copies += m.copies
+		s.unsettled.bytes += m.bytes
+	}
+	l.Metrics.copied.Add(int64(copies))
+	return copies
+}

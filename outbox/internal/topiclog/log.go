@@ -1,0 +1,243 @@
+package topiclog
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/pgrights"
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// A Session is the relay's session, which runs the log.
+type Session interface {
+	// Begin starts a transaction that checks the lease first, and Commit runs it.
+	Begin(lockTimeout time.Duration) *pgx.Batch
+	Commit(ctx context.Context, batch *pgx.Batch) error
+	// Arrived reports committed work, and wakes the reader.
+	Arrived(numbered, copies int)
+	// TapsOnly reports whether a consumer has taps and no owner. Its rows would be settled without a handler.
+	TapsOnly(consumer string) bool
+	// Skip skips events as an operator does. It ignores events that are settled.
+	Skip(ctx context.Context, ids []string, reason string) error
+}
+
+// Config holds what a [Log] needs from its relay.
+type Config struct {
+	DB            readcommitted.DB
+	Mesh          *mesh.Mesh
+	Schema        store.Schema
+	Source        string   // the outbox's id
+	FormerSources []string // ids that the outbox had before
+	Epoch         int64    // of the session's lease
+	PollInterval  time.Duration
+	Retention     time.Duration // for types without their own
+	Metrics       *Metrics
+	Logger        zerolog.Logger
+}
+
+// A Log numbers, copies and purges one outbox's published events, for the duration of one session.
+type Log struct {
+	Config
+	session Session
+	store   subscribers.Store
+
+	// steps is held shared by each step that copies, and exclusively to replace the state below.
+	steps sync.RWMutex
+
+	mu       sync.Mutex
+	all      map[string]*subscriber   // by consumer
+	byType   map[string][]*subscriber // without tombstones
+	backlog  map[string]*subscriber   // the subscribers of the backlog loop, by consumer
+	heads    map[string]int64         // by type: the highest position
+	head     int64                    // the highest position of all
+	headTime time.Time                // its numbered_at
+
+	loaded   atomic.Bool // the state is believed to match the tables
+	used     atomic.Bool // this outbox has a published event, or the mesh has a subscriber
+	notifies atomic.Bool // writers notify, so the live loop need not poll
+
+	wakeLive, wakeBacklog, wakeRuns, wakeSync signal
+	published                                 atomic.Bool // a notification has announced an event
+
+	registrations registrations
+	reports       reports
+	faults        sync.Map // by task: when its failure was last logged
+}
+
+// New returns a log. It starts no goroutine.
+func New(session Session, cfg Config) *Log {
+	return &Log{
+		Config: cfg, session: session, store: subscribers.Open(cfg.Mesh.JetStream(), cfg.Mesh.Names),
+		wakeLive: newSignal(), wakeBacklog: newSignal(), wakeRuns: newSignal(), wakeSync: newSignal(),
+	}
+}
+
+// Run works until ctx ends. It logs failures and retries: written events must not wait for topics.
+func (l *Log) Run(ctx context.Context) {
+	defer l.Metrics.survey.Store(nil)
+	// Read the registrations first, so that a subscriber that was removed meanwhile gets no more copies.
+	l.failed(ctx, "sync subscribers", l.sync(ctx))
+	var wg sync.WaitGroup
+	for _, loop := range []func(context.Context){l.liveLoop, l.backlogLoop, l.runsLoop, l.syncLoop, l.scheduleLoop} {
+		wg.Go(func() { loop(ctx) })
+	}
+	wg.Wait()
+}
+
+// Recover restores what a database that lost transactions can derive again: registrations, the end of earlier runs,
+// positions and copies. Call it before Run, and before the relay publishes or applies outcomes. A lost copy's outcome
+// would otherwise find no row, and a copy of an earlier run could be published. Run finishes what fails here.
+func (l *Log) Recover(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
+	defer cancel()
+	err := errors.Join(l.sync(ctx), l.endRuns(ctx))
+	for more := err == nil; more; {
+		var numbered int
+		var worked bool
+		if numbered, err = l.liveStep(ctx, true); err == nil {
+			worked, _ = l.backlogStep(ctx)
+		}
+		more = err == nil && ctx.Err() == nil && (numbered == maxNumbered || worked)
+	}
+	l.failed(ctx, "recover", err)
+}
+
+// recoverTimeout bounds how long written events wait for [Log.Recover].
+const recoverTimeout = 20 * time.Second
+
+// Notify tells the log that a transaction has published an event.
+func (l *Log) Notify() {
+	l.published.Store(true)
+	l.wakeLive.send()
+}
+
+// SetNotifying tells the log whether writers notify from now on.
+func (l *Log) SetNotifying(on bool) {
+	l.notifies.Store(on)
+	l.wakeLive.send()
+}
+
+// planning steers the planner for the rest of a transaction. The statistics of a queue are wrong within minutes, so
+// each statement of this package is written to have one plan under these settings.
+const planning = `set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
+	set_config('jit', 'off', true), set_config('plan_cache_mode', 'force_generic_plan', true), set_config('work_mem', '16MB', true)`
+
+// A loop's transactions hold its advisory lock, and check the fence again once they have it. The fence alone would let
+// a former relay's last transaction overlap with this relay's first.
+const (
+	liveLock    = 1
+	backlogLock = 2
+
+	takeLock = `select ` + planning + `, pg_advisory_xact_lock('{{schema}}.topic'::regclass::oid::int, $1), {{schema}}.fence($2)`
+)
+
+// begin starts a fenced transaction that holds the given locks.
+func (l *Log) begin(lockTimeout time.Duration, locks ...int) *pgx.Batch {
+	batch := l.session.Begin(lockTimeout)
+	if len(locks) == 0 {
+		batch.Queue(`select ` + planning)
+	}
+	for _, lock := range locks {
+		batch.Queue(l.Schema.SQL(takeLock), lock, l.Epoch)
+	}
+	return batch
+}
+
+// stepTimeout bounds one transaction. Its connection may die silently while others keep renewing the lease.
+const stepTimeout = time.Minute
+
+func (l *Log) commit(ctx context.Context, batch *pgx.Batch) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	return l.session.Commit(ctx, batch)
+}
+
+// beginRead starts a transaction that only reads, and send runs it.
+func (l *Log) beginRead() *pgx.Batch {
+	batch := readcommitted.NewBatch()
+	batch.Queue(`select ` + planning)
+	return batch
+}
+
+func (l *Log) send(ctx context.Context, batch *pgx.Batch) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	return l.DB.Send(ctx, batch)
+}
+
+// read runs one query, as described for queue.
+func (l *Log) read(ctx context.Context, query string, args, dest []any, each func()) error {
+	batch := l.beginRead()
+	l.queue(batch, query, args, dest, each)
+	return l.send(ctx, batch)
+}
+
+// queue adds a query to a batch. each, if not nil, is called after each row is scanned into dest.
+func (l *Log) queue(batch *pgx.Batch, query string, args, dest []any, each func()) {
+	batch.Queue(l.Schema.SQL(query), args...).Query(func(rows pgx.Rows) error {
+		_, err := pgx.ForEachRow(rows, dest, func() error {
+			if each != nil {
+				each()
+			}
+			return nil
+		})
+		return err
+	})
+}
+
+// faultInterval is the shortest time between two log lines about one task.
+const faultInterval = 30 * time.Second
+
+// failed reports whether a task has failed, and logs the error. It stays silent while nobody uses topics, because the
+// relay's user then needs no grants on their tables.
+func (l *Log) failed(ctx context.Context, task string, err error) bool {
+	if err == nil || ctx.Err() != nil || !l.used.Load() {
+		return err != nil
+	}
+	l.Metrics.errors.Add(1)
+	if last, ok := l.faults.Load(task); ok && time.Since(last.(time.Time)) < faultInterval {
+		return true
+	}
+	l.faults.Store(task, time.Now())
+	if _, denied := errors.AsType[*mesh.PermissionError](err); denied || pgrights.Denied(err) != "" {
+		l.Logger.Error().Err(err).Str("task", task).Msg("published events wait: the relay's user lacks a permission")
+	} else {
+		logging.Retry(l.Logger, err).Str("task", task).Msg("work on topics failed, retrying")
+	}
+	return true
+}
+
+// A signal wakes one loop. Signals that arrive while the loop works count as one.
+type signal chan struct{}
+
+func newSignal() signal { return make(signal, 1) }
+
+func (s signal) send() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+// wait blocks until the signal arrives, the pause is over, or ctx ends. It reports whether the signal arrived.
+func (s signal) wait(ctx context.Context, pause time.Duration) bool {
+	timer := time.NewTimer(pause)
+	defer timer.Stop()
+	select {
+	case <-s:
+		return true
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return false
+}

@@ -1,0 +1,90 @@
+package topiclog
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// maxLabeled bounds the subscribers that have series of their own.
+const maxLabeled = 100
+
+// Metrics holds the counters of a relay's logs, and the active log's latest survey. The zero value is ready for use.
+type Metrics struct {
+	published, copied, rekeyed, purged, errors atomic.Int64
+
+	survey atomic.Pointer[survey] // nil unless a log runs
+}
+
+// Collector exports the metrics. desc describes one, and adds the relay's constant labels.
+func (m *Metrics) Collector(desc func(name, help string, labels ...string) *prometheus.Desc) prometheus.Collector {
+	return &collector{
+		metrics: m,
+		counters: map[*prometheus.Desc]*atomic.Int64{
+			desc("jetmesh_topic_published_total", "Published events that the relay has numbered."):                               &m.published,
+			desc("jetmesh_topic_copies_total", "Outbox rows made from published events, one for each subscriber."):               &m.copied,
+			desc("jetmesh_topic_digest_keys_total", "Events delivered under a digest key, because another event had their key."): &m.rekeyed,
+			desc("jetmesh_topic_purged_total", "Published events deleted past their retention."):                                 &m.purged,
+			desc("jetmesh_topic_errors_total", "Failed steps of the relay's work on topics. They are repeated."):                 &m.errors,
+		},
+		kept:          desc("jetmesh_topic_kept_events", "Published events in the log."),
+		unnumbered:    desc("jetmesh_topic_unnumbered_events", "Published events that wait for the relay to number them, counted up to 100,000."),
+		unnumberedAge: desc("jetmesh_topic_unnumbered_age_seconds", "Age of the oldest published event that is not numbered; 0 if there is none."),
+		lag: desc("jetmesh_topic_lag_events",
+			"Published events that are not yet copied for a subscriber. Only for subscribers that lag, and at most the 100 that have waited longest.", "consumer"),
+		lagAge: desc("jetmesh_topic_lag_seconds", "Age of the oldest event that is not yet copied for a subscriber that lags.", "consumer"),
+		stopped: desc("jetmesh_topic_stopped",
+			"1 while copying for a subscriber has stopped, by reason: unsettled (its copies are not handled), exhausted (too many are exhausted or held), failing (see the relay's log).",
+			"consumer", "reason"),
+	}
+}
+
+type collector struct {
+	metrics                                               *Metrics
+	counters                                              map[*prometheus.Desc]*atomic.Int64
+	kept, unnumbered, unnumberedAge, lag, lagAge, stopped *prometheus.Desc
+}
+
+func (c *collector) Describe(ch chan<- *prometheus.Desc) {
+	for d := range c.counters {
+		ch <- d
+	}
+	for _, d := range []*prometheus.Desc{c.kept, c.unnumbered, c.unnumberedAge, c.lag, c.lagAge, c.stopped} {
+		ch <- d
+	}
+}
+
+func (c *collector) Collect(ch chan<- prometheus.Metric) {
+	for d, count := range c.counters {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(count.Load()))
+	}
+	s := c.metrics.survey.Load()
+	if s == nil {
+		return
+	}
+	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
+	}
+	var kept int64
+	for _, t := range s.report.Types {
+		kept += t.Kept
+	}
+	gauge(c.kept, float64(kept))
+	gauge(c.unnumbered, float64(s.unnumbered))
+	gauge(c.unnumberedAge, s.unnumberedSince.Seconds())
+	lagging := slices.SortedFunc(maps.Keys(s.waits), func(a, b string) int { return cmp.Or(cmp.Compare(s.waits[b], s.waits[a]), cmp.Compare(a, b)) })
+	for _, consumer := range lagging[:min(len(lagging), maxLabeled)] {
+		progress, lag := s.report.Consumers[consumer], int64(0)
+		for _, events := range progress.Lag {
+			lag += events
+		}
+		gauge(c.lag, float64(lag), consumer)
+		gauge(c.lagAge, s.waits[consumer].Seconds(), consumer)
+		if progress.Stopped != "" {
+			gauge(c.stopped, 1, consumer, progress.Stopped)
+		}
+	}
+}

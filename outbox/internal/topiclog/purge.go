@@ -1,0 +1,100 @@
+package topiclog
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/outbox/internal/store"
+)
+
+const (
+	maxPurged = 1000 // events per transaction
+	// maxPurgeStep bounds the time between reading the registrations and purging.
+	maxPurgeStep = 250 * time.Millisecond
+)
+
+var (
+	purgeInterval = time.Minute
+	// newBucketGrace is how long handlers and other relays have to register their subscribers in a new bucket.
+	newBucketGrace = time.Hour
+)
+
+// A purger deletes events that are past their retention and that every subscriber has a copy of. It runs in the sync
+// loop.
+type purger struct {
+	*Log
+	next  time.Time
+	types []string // what is left of the current pass
+}
+
+// step purges for a moment, right after reading the registrations. It reports whether the pass has more to do.
+func (p *purger) step(ctx context.Context) (more bool, err error) {
+	if s := p.Metrics.survey.Load(); len(p.types) == 0 && s != nil && len(s.expired) > 0 && time.Now().After(p.next) {
+		p.types, p.next = s.expired, time.Now().Add(purgeInterval)
+	}
+	if len(p.types) == 0 {
+		return false, nil
+	}
+	defer func() {
+		if !more {
+			p.types = nil
+		}
+	}()
+	// The bucket is checked last: if it is old now, the sync has not read a new one.
+	if err := p.sync(ctx); err != nil {
+		return false, err
+	}
+	bucket, err := p.Mesh.JetStream().Stream(ctx, kv.Stream(p.Mesh.Names.FloorsBucket()))
+	if err != nil {
+		return false, fmt.Errorf("look up bucket %s: %w", p.Mesh.Names.FloorsBucket(), err)
+	}
+	if info := bucket.CachedInfo(); info.TimeStamp.Sub(info.Created) < newBucketGrace {
+		return false, nil
+	}
+	for synced := time.Now(); len(p.types) > 0 && time.Since(synced) < maxPurgeStep; {
+		began := time.Now()
+		purged, err := p.purge(ctx, p.types[0])
+		if err != nil {
+			return false, err
+		}
+		if purged < maxPurged {
+			p.types = p.types[1:]
+		}
+		if err := store.Throttle(ctx, time.Since(began)); err != nil {
+			return false, err
+		}
+	}
+	return len(p.types) > 0, nil
+}
+
+// purgeType deletes up to $3 of the oldest events of type $2. It takes no advisory lock: only the sync loop moves a
+// place back, and a former relay's last purge was right when it began.
+const purgeType = `
+with gone as (
+	delete from {{schema}}.topic_event where id = any(array(
+		select id from (
+			select id, numbered_at from {{schema}}.topic_event where event_type = $2 and position <= (
+				select coalesce(min(place), 9223372036854775807) from {{schema}}.topic_subscriber where event_type = $2 and not removed)
+			order by position limit $3::int) e
+		where numbered_at < (select now() - ` + retentionOf + ` from {{schema}}.topic t where t.event_type = $2)))
+	returning ordinal, numbered_at
+),
+noted as (
+	update {{schema}}.topic set (purged, purged_until) = (select max(ordinal), max(numbered_at) from gone)
+	where event_type = $2 and exists (select from gone)
+)
+select count(*) from gone`
+
+func (p *purger) purge(ctx context.Context, eventType string) (purged int, err error) {
+	batch := p.begin(time.Second)
+	// Numbering waits for the type's row until the commit. A purge that a crash loses is repeated.
+	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
+	p.queue(batch, purgeType, []any{p.Retention.Seconds(), eventType, maxPurged}, []any{&purged}, nil)
+	if err := p.commit(ctx, batch); err != nil {
+		return 0, fmt.Errorf("purge events of type %s: %w", eventType, err)
+	}
+	p.Metrics.purged.Add(int64(purged))
+	return purged, nil
+}

@@ -1,0 +1,161 @@
+package topiclog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"jetmesh/internal/engine/subscribers"
+)
+
+// reportInterval is the time between surveys. A new index or run is reported at once.
+var reportInterval = 3 * time.Second
+
+// reports is the sync loop's state of reporting.
+type reports struct {
+	stored     *subscribers.Report // the latest one, without its time
+	surveyedAt time.Time
+	urgent     atomic.Bool
+}
+
+// A survey is the state of the log at one moment, for the report, the metrics and the purge.
+type survey struct {
+	report          subscribers.Report
+	waits           map[string]time.Duration // by consumer: the age of its oldest event without a copy
+	expired         []string                 // types whose oldest event is past its retention
+	unnumbered      int64
+	unnumberedSince time.Duration
+}
+
+// report stores the outbox's report if it has changed, or if NATS has lost it.
+func (l *Log) report(ctx context.Context) error {
+	r, listed := &l.reports, l.registrations.listed
+	missing := !slices.Contains(listed, l.Source)
+	prompt := r.urgent.Swap(false) || r.stored == nil || r.stored.Index != l.registrations.index
+	if !prompt && !missing && time.Since(r.surveyedAt) < reportInterval {
+		return nil
+	}
+	r.surveyedAt = time.Now()
+	s, err := l.survey(ctx)
+	if err == nil {
+		l.Metrics.survey.Store(s)
+	} else if !missing || s.report.Name == "" {
+		return err
+	} else {
+		s.report.Index = 0 // operators must know that the outbox exists, and that it has applied nothing
+	}
+	if !missing && r.stored != nil && reflect.DeepEqual(*r.stored, s.report) {
+		return nil
+	}
+	report := s.report
+	report.At = l.Mesh.Now()
+	if failure := l.store.PutReport(ctx, report); failure != nil {
+		return errors.Join(err, failure)
+	}
+	r.stored = &s.report
+	for _, former := range l.FormerSources {
+		if former != l.Source && slices.Contains(listed, former) {
+			err = errors.Join(err, l.store.ForgetReport(ctx, former))
+		}
+	}
+	return err
+}
+
+// retentionOf is the retention of the row t of table topic, given the default in seconds as $1. It is null for ever.
+const retentionOf = `case when not t.keep_forever then coalesce(t.retention, $1::float8 * interval '1 s') end`
+
+// surveyTypes reads one event per type. Events that were deleted by hand count as purged.
+const surveyTypes = `
+select t.event_type, t.published, coalesce(t.published - e.ordinal + 1, 0), e.numbered_at, t.last_at,
+	case when coalesce(e.ordinal - 1, t.published) > t.purged then coalesce(e.numbered_at, t.last_at) else t.purged_until end,
+	coalesce(extract(epoch from ` + retentionOf + `), 0)::float8, (e.numbered_at < now() - ` + retentionOf + `) is true
+from {{schema}}.topic t left join lateral (
+	select ordinal, numbered_at from {{schema}}.topic_event e where e.event_type = t.event_type and e.position is not null
+	order by e.position limit 1) e on true`
+
+const surveyLag = `
+select s.consumer, s.event_type, coalesce((select published from {{schema}}.topic t where t.event_type = s.event_type), e.ordinal) - e.ordinal + 1,
+	extract(epoch from now() - e.numbered_at)::float8
+from unnest($1::text[]) c (name), lateral (select * from {{schema}}.topic_subscriber where consumer = c.name and not removed offset 0) s, lateral (
+	select ordinal, numbered_at from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > s.place
+	order by e.position limit 1) e`
+
+const surveyUnnumbered = `
+select count(*), coalesce(extract(epoch from now() - min(created_at)), 0)::float8
+from (select created_at from {{schema}}.topic_event where position is null order by seq limit 100000) e`
+
+// survey reads the state of the log. After an error the result has at most the outbox's id and name.
+func (l *Log) survey(ctx context.Context) (*survey, error) {
+	s := &survey{report: subscribers.Report{Source: l.Source}, waits: map[string]time.Duration{}}
+	if stored := l.reports.stored; stored != nil {
+		s.report.Name = stored.Name
+	} else if err := l.DB.QueryRow(ctx, `select current_database() || '/' || $1`, string(l.Schema)).Scan(&s.report.Name); err != nil {
+		return s, fmt.Errorf("read the database's name: %w", err)
+	}
+	if err := l.ensureLoaded(ctx); err != nil {
+		return s, err
+	}
+	var (
+		types                       = map[string]subscribers.TypeReport{}
+		progress, lagging           = l.progress()
+		t                           subscribers.TypeReport
+		consumer, eventType         string
+		oldest, newest, purgedUntil *time.Time
+		seconds                     float64
+		lag                         int64
+		expired                     bool
+	)
+	duration := func() time.Duration { return time.Duration(min(max(seconds, 0), 9e9) * float64(time.Second)) }
+	batch := l.beginRead()
+	l.queue(batch, surveyTypes, []any{l.Retention.Seconds()}, []any{&eventType, &t.Published, &t.Kept, &oldest, &newest, &purgedUntil, &seconds, &expired}, func() {
+		t.Oldest, t.Newest, t.PurgedUntil, t.Retention = orZero(oldest).UTC(), orZero(newest).UTC(), orZero(purgedUntil).UTC(), duration()
+		types[eventType] = t
+		if expired {
+			s.expired = append(s.expired, eventType)
+		}
+	})
+	l.queue(batch, surveyLag, []any{lagging}, []any{&consumer, &eventType, &lag, &seconds}, func() {
+		p := progress[consumer]
+		if p.Lag == nil {
+			p.Lag = map[string]int64{}
+		}
+		p.Lag[eventType], s.waits[consumer] = lag, max(s.waits[consumer], duration())
+		progress[consumer] = p
+	})
+	l.queue(batch, surveyUnnumbered, nil, []any{&s.unnumbered, &seconds}, func() { s.unnumberedSince = duration() })
+	if err := l.send(ctx, batch); err != nil {
+		return s, fmt.Errorf("survey the log: %w", err)
+	}
+	s.report.Index, s.report.Types, s.report.Consumers = l.registrations.index, types, progress
+	return s, nil
+}
+
+// progress returns the runs and stops of subscribers, and the consumers that may lag.
+func (l *Log) progress() (progress map[string]subscribers.Progress, lagging []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	progress, lagging = map[string]subscribers.Progress{}, []string{}
+	for consumer, s := range l.all {
+		p := subscribers.Progress{Run: s.endedRun}
+		if l.backlog[consumer] != nil {
+			lagging = append(lagging, consumer)
+		}
+		switch {
+		case s.stoppedAt.IsZero() || time.Since(s.stoppedAt) < reportInterval:
+		case s.unsettled.parked >= maxParked:
+			p.Stopped = subscribers.StoppedExhausted
+		case !l.mayCopy(s):
+			p.Stopped = subscribers.StoppedUnsettled
+		case s.failures > 0:
+			p.Stopped = subscribers.StoppedFailing
+		}
+		if p.Run > 0 || p.Stopped != "" {
+			progress[consumer] = p
+		}
+	}
+	return progress, lagging
+}

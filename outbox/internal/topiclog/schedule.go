@@ -1,0 +1,108 @@
+package topiclog
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"jetmesh/internal/retry"
+	"jetmesh/outbox/internal/store"
+)
+
+const (
+	scheduleInterval = 500 * time.Millisecond
+	maxDue           = 500 // events per transaction
+
+	// An event whose key an open transaction has published is blocked, and tried again after blockedPause.
+	blockedPause   = time.Second
+	dueLockTimeout = 10 * time.Millisecond
+)
+
+// scheduleLoop moves due events from table topic_scheduled into the log.
+func (l *Log) scheduleLoop(ctx context.Context) {
+	s := scheduler{Log: l, batch: maxDue, blocked: map[string]time.Time{}}
+	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; {
+		pause = scheduleInterval
+		if more, err := s.step(ctx); !l.failed(ctx, "schedule", err) && more {
+			pause = time.Millisecond
+		}
+	}
+}
+
+// A scheduler finds a blocked event by trying smaller batches, since an uncommitted key shows only when an insert waits
+// for it. It then passes over that event for a while, so that it delays no other.
+type scheduler struct {
+	*Log
+	batch   int
+	blocked map[string]time.Time // by id: when to try again
+}
+
+const selectDue = `select id::text from {{schema}}.topic_scheduled where not_before <= now() and id <> all($1::uuid[])
+	order by not_before, write_order limit $2::int`
+
+// enterLog moves the events $1 that are still due. An event whose key or id the log has for the same type counts as
+// published. If another type holds the key, the event enters under a digest key: a log may keep the holder for ever.
+const enterLog = `
+with due as (
+	delete from {{schema}}.topic_scheduled where id = any(array(
+		select id from (select id, not_before from {{schema}}.topic_scheduled where id = any($1::uuid[]) for update skip locked) s
+		where not_before <= now()))
+	returning *
+),
+checked as materialized (
+	select s.*, (select e.event_type = s.event_type from {{schema}}.topic_event e where e.idempotency_key = s.idempotency_key) as key_held,
+		(select e.event_type = s.event_type from {{schema}}.topic_event e where e.id = s.id) as id_held,
+		'key:' || left(encode(sha256(convert_to(s.event_type || ' ' || s.idempotency_key, 'UTF8')), 'hex'), 32) as digest
+	from due s
+),
+entering as materialized (
+	select * from checked s where key_held is not true and id_held is not true
+		and case when not key_held then (select true from {{schema}}.topic_event e where e.idempotency_key = s.digest) end is null
+),
+entered as (
+	insert into {{schema}}.topic_event (id, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers,
+		trace_id, max_retries, occurred_at)
+	select case when id_held is null then id else gen_random_uuid() end, event_type, aggregate_type, aggregate_id,
+		case when key_held is null then idempotency_key else digest end, payload, content_type, headers, trace_id, max_retries, occurred_at
+	from entering order by not_before, write_order
+)
+select (select count(*) from due), count(*), coalesce(min(id::text), '') from entering where not key_held`
+
+// step moves one batch, and reports whether more events may be due.
+func (s *scheduler) step(ctx context.Context) (more bool, err error) {
+	maps.DeleteFunc(s.blocked, func(_ string, until time.Time) bool { return time.Now().After(until) })
+	var id string
+	var blocked, ids []string
+	for id := range s.blocked {
+		blocked = append(blocked, id)
+	}
+	if err := s.read(ctx, selectDue, []any{store.UUIDs(blocked), s.batch}, []any{&id}, func() { ids = append(ids, id) }); err != nil || len(ids) == 0 {
+		return false, err
+	}
+	s.used.Store(true)
+	var moved, rekeyed int
+	batch := s.begin(dueLockTimeout)
+	s.queue(batch, enterLog, []any{store.UUIDs(ids)}, []any{&moved, &rekeyed, &id}, nil)
+	err = s.commit(ctx, batch)
+	switch state := store.SQLState(err); {
+	case state == "55P03" || state == "23505": // lock_not_available, unique_violation
+		if s.batch = 1; len(ids) == 1 {
+			s.blocked[ids[0]] = time.Now().Add(blockedPause + time.Duration(len(s.blocked))*10*dueLockTimeout)
+		}
+		return true, nil
+	case err != nil:
+		return false, fmt.Errorf("move scheduled events to the log: %w", err)
+	case moved == 0: // other transactions have locked the rows
+		for _, id := range ids {
+			s.blocked[id] = time.Now().Add(blockedPause)
+		}
+		return true, nil
+	case rekeyed > 0:
+		s.Metrics.rekeyed.Add(int64(rekeyed))
+		s.Logger.Warn().Int("events", rekeyed).Str("event_id", id).Msg("published events are delivered under digest keys: other events have their keys")
+	}
+	s.batch = min(2*s.batch, maxDue)
+	s.Notify()
+	return true, nil
+}

@@ -1,0 +1,159 @@
+package topiclog
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"jetmesh/internal/engine/subscribers"
+)
+
+// A subscriber is a consumer's rows of table topic_subscriber, and what the loops know about its copies. Log.mu guards
+// it.
+type subscriber struct {
+	subscribers.Subscriber
+	places map[string]int64 // by type, without tombstones
+
+	endedRun int // no copy of a run below this one is unsettled
+
+	unsettled   unsettled
+	servedAt    time.Time // when the backlog loop last copied for it
+	stoppedAt   time.Time // since when it has lagged without a copy; zero if it does not
+	failures    int       // failed copy steps in a row
+	batch       int       // its batch size while it recovers from a failure; otherwise 0
+	nextAttempt time.Time // after a failure
+}
+
+// ending reports whether copies of an earlier run may still be unsettled.
+func (s *subscriber) ending() bool { return s.endedRun < s.Run }
+
+// lags reports whether the log has events beyond one of the subscriber's places.
+func (l *Log) lags(s *subscriber) bool {
+	for eventType, place := range s.places {
+		if place < l.heads[eventType] {
+			return true
+		}
+	}
+	return false
+}
+
+// mayCopy reports whether the subscriber can take a whole batch now.
+func (l *Log) mayCopy(s *subscriber) bool {
+	return s.unsettled.hasRoom() && !s.ending() && !l.session.TapsOnly(s.Consumer)
+}
+
+// toBacklog hands a subscriber to the backlog loop. No live step may be running, except the caller's.
+func (l *Log) toBacklog(s *subscriber) {
+	if l.backlog[s.Consumer] == nil {
+		l.backlog[s.Consumer] = s
+		l.wakeBacklog.send()
+	}
+}
+
+// restoreTopics repairs table topic if it has lost rows that the log still has events for, as by a truncate. It visits
+// one index entry per type.
+const restoreTopics = `
+with recursive newest as (
+	(select event_type, ordinal, position, numbered_at from {{schema}}.topic_event where position is not null
+		order by event_type desc, position desc limit 1)
+	union all
+	select e.* from newest n, lateral (
+		select event_type, ordinal, position, numbered_at from {{schema}}.topic_event
+		where position is not null and event_type < n.event_type order by event_type desc, position desc limit 1) e
+)
+insert into {{schema}}.topic (event_type, published, last_position, last_at)
+select * from newest n where position > coalesce((select last_position from {{schema}}.topic t where t.event_type = n.event_type), 0)
+on conflict (event_type) do update set published = excluded.published, last_position = excluded.last_position, last_at = excluded.last_at`
+
+const (
+	selectHeads       = `select event_type, last_position, coalesce(last_at, 'epoch') from {{schema}}.topic`
+	selectSubscribers = `select consumer, event_type, start_at, removed, changed_at, run, place from {{schema}}.topic_subscriber`
+)
+
+// ensureLoaded reads the state unless it is believed to be current.
+func (l *Log) ensureLoaded(ctx context.Context) error {
+	if l.loaded.Load() {
+		return nil
+	}
+	return l.load(ctx, nil)
+}
+
+// load stores changed registrations, if any, and replaces the state with the tables' contents.
+func (l *Log) load(ctx context.Context, changes []change) error {
+	l.steps.Lock()
+	defer l.steps.Unlock()
+	batch := l.begin(time.Second, liveLock, backlogLock)
+	if !l.loaded.Swap(false) {
+		batch.Queue(l.Schema.SQL(restoreTopics))
+	}
+	if len(changes) > 0 {
+		batch.Queue(l.Schema.SQL(storeChanges), changesJSON(changes))
+	}
+	var (
+		heads, all          = map[string]int64{}, map[string]*subscriber{}
+		head, position      int64
+		headTime, at        time.Time
+		consumer, eventType string
+		start, changedAt    *time.Time
+		removed             bool
+		run                 int
+	)
+	l.queue(batch, selectHeads, nil, []any{&eventType, &position, &at}, func() {
+		heads[eventType], head = position, max(head, position)
+		if at.After(headTime) {
+			headTime = at
+		}
+	})
+	l.queue(batch, selectSubscribers, nil, []any{&consumer, &eventType, &start, &removed, &changedAt, &run, &position}, func() {
+		s := all[consumer]
+		if s == nil {
+			s = &subscriber{Subscriber: subscribers.Subscriber{Consumer: consumer}, places: map[string]int64{}}
+			all[consumer] = s
+		}
+		s.Set(eventType, subscribers.Topic{Start: orZero(start), Removed: removed, ChangedAt: orZero(changedAt)})
+		s.Run, head = max(s.Run, run), max(head, position) // a new position must be above every place
+		if !removed {
+			s.places[eventType] = position
+		}
+	})
+	if err := l.commit(ctx, batch); err != nil {
+		return fmt.Errorf("load subscribers: %w", err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.heads, l.head, l.headTime = heads, head, headTime
+	l.setSubscribers(all)
+	if head > 0 || len(all) > 0 {
+		l.used.Store(true)
+	}
+	l.loaded.Store(true)
+	return nil
+}
+
+// setSubscribers replaces the subscribers, and keeps what the loops know about them.
+func (l *Log) setSubscribers(all map[string]*subscriber) {
+	l.byType, l.backlog = map[string][]*subscriber{}, map[string]*subscriber{}
+	for consumer, s := range all {
+		if known := l.all[consumer]; known != nil {
+			known.Subscriber, known.places = s.Subscriber, s.places
+			s, all[consumer] = known, known
+		}
+		for eventType := range s.places {
+			l.byType[eventType] = append(l.byType[eventType], s)
+		}
+		if s.ending() {
+			l.wakeRuns.send()
+		}
+		if l.lags(s) || !l.mayCopy(s) {
+			l.toBacklog(s)
+		}
+	}
+	l.all = all
+}
+
+func orZero(t *time.Time) time.Time {
+	if t == nil {
+		return time.Time{}
+	}
+	return *t
+}

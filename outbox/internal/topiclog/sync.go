@@ -1,0 +1,183 @@
+package topiclog
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"jetmesh/internal/engine/subscribers"
+)
+
+const (
+	// The index is polled at the relay's poll interval, within these bounds.
+	minSyncInterval = 100 * time.Millisecond
+	maxSyncInterval = 500 * time.Millisecond
+
+	// fullSyncInterval is the time between reads of all registrations. In a new bucket, a different document can have
+	// the revision that this relay has already seen.
+	fullSyncInterval = time.Minute
+)
+
+// registrations is what the sync loop knows about the documents in NATS.
+type registrations struct {
+	index     uint64            // the revision of the index that is applied
+	revisions map[string]uint64 // by consumer: the revision that is applied
+	listed    []string          // the outboxes in the index
+	fullAt    time.Time         // when all registrations were last read
+	stale     atomic.Bool       // the next sync must read all of them
+}
+
+// syncLoop syncs the subscribers, stores the report, and purges.
+func (l *Log) syncLoop(ctx context.Context) {
+	purger := purger{Log: l}
+	interval := min(max(l.PollInterval, minSyncInterval), maxSyncInterval)
+	for ctx.Err() == nil {
+		l.failed(ctx, "report", l.report(ctx))
+		more, err := purger.step(ctx)
+		if l.failed(ctx, "purge", err); !more {
+			l.wakeSync.wait(ctx, interval)
+		}
+		l.failed(ctx, "sync subscribers", l.sync(ctx))
+	}
+}
+
+// sync merges the registrations that have changed into the table, and writes back what NATS lacks.
+func (l *Log) sync(ctx context.Context) error {
+	r := &l.registrations
+	index, revision, err := l.store.Index(ctx)
+	if err != nil {
+		return err
+	}
+	r.listed = index.Outboxes
+	if len(index.Consumers) > 0 {
+		l.used.Store(true)
+	}
+	if err := l.ensureLoaded(ctx); err != nil {
+		return err
+	}
+	l.holdTapsOnly()
+	lost := revision < r.index || !slices.Contains(index.Outboxes, l.Source)
+	if r.stale.Swap(false) || lost || time.Since(r.fullAt) >= fullSyncInterval {
+		r.revisions, r.fullAt = nil, time.Now()
+	} else if revision == r.index && r.revisions != nil {
+		return nil
+	}
+
+	local := l.registered()
+	var consumers []string
+	for consumer, revision := range index.Consumers {
+		if r.revisions[consumer] != revision {
+			consumers = append(consumers, consumer)
+		}
+	}
+	for consumer := range local {
+		if _, listed := index.Consumers[consumer]; !listed {
+			consumers = append(consumers, consumer)
+		}
+	}
+	remote, err := l.store.Get(ctx, consumers...)
+	if err != nil {
+		return err
+	}
+	var changes []change
+	var lacking []string
+	for _, theirs := range remote {
+		ours, known := local[theirs.Consumer]
+		changes = append(changes, changesOf(ours, theirs)...)
+		if _, listed := index.Consumers[theirs.Consumer]; known && (theirs.Merge(ours) || !listed) {
+			lacking = append(lacking, ours.Consumer)
+		}
+	}
+	if len(changes) > 0 {
+		if err := l.load(ctx, changes); err != nil {
+			return err
+		}
+		l.Logger.Info().Int("changes", len(changes)).Str("consumer", changes[0].Consumer).Msg("subscribers changed")
+	}
+	if len(lacking) > 0 {
+		if _, err := l.store.Update(ctx, lacking, func(s *subscribers.Subscriber) bool { return s.Merge(local[s.Consumer]) }); err != nil {
+			return fmt.Errorf("write subscribers back: %w", err)
+		}
+		l.Logger.Warn().Int("subscribers", len(lacking)).Msg("NATS had lost subscribers: restored them from the database")
+	}
+	r.index, r.revisions = revision, map[string]uint64{}
+	maps.Copy(r.revisions, index.Consumers)
+	return nil
+}
+
+// registered returns the table's registrations. Their maps are shared: a load replaces them, and nothing changes them.
+func (l *Log) registered() map[string]subscribers.Subscriber {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := make(map[string]subscribers.Subscriber, len(l.all))
+	for consumer, s := range l.all {
+		all[consumer] = s.Subscriber
+	}
+	return all
+}
+
+// holdTapsOnly stops copying for live subscribers that have only taps.
+func (l *Log) holdTapsOnly() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for consumer, s := range l.all {
+		if len(s.places) > 0 && l.backlog[consumer] == nil && l.session.TapsOnly(consumer) {
+			l.loaded.Store(false) // the next load moves it between two steps
+		}
+	}
+}
+
+// A change is a new value for a row of table topic_subscriber.
+type change struct {
+	Consumer  string    `json:"consumer"`
+	Type      string    `json:"event_type"`
+	Start     time.Time `json:"start_at,omitzero"`
+	Removed   bool      `json:"removed"`
+	ChangedAt time.Time `json:"changed_at,omitzero"`
+	Run       int       `json:"run"`
+}
+
+// changesOf returns the rows that differ once theirs is merged into ours. A new run changes all rows.
+func changesOf(ours, theirs subscribers.Subscriber) (changes []change) {
+	merged := ours
+	merged.Topics = maps.Clone(ours.Topics)
+	if !merged.Merge(theirs) {
+		return nil
+	}
+	for eventType, t := range merged.Topics {
+		before, known := ours.Topics[eventType]
+		same := known && before.Start.Equal(t.Start) && before.ChangedAt.Equal(t.ChangedAt) && before.Removed == t.Removed
+		if !same || merged.Run != ours.Run {
+			changes = append(changes, change{merged.Consumer, eventType, t.Start, t.Removed, t.ChangedAt, merged.Run})
+		}
+	}
+	return changes
+}
+
+func changesJSON(changes []change) string {
+	data, _ := json.Marshal(changes) // the times came from JSON or Postgres, so they encode
+	return string(data)
+}
+
+// storeChanges stores the changes in $1, and moves each place to its start. No index covers numbered_at, but it never
+// falls as position rises, so a binary search finds the last position before the start.
+const storeChanges = `
+insert into {{schema}}.topic_subscriber (consumer, event_type, start_at, removed, changed_at, run, place)
+select c.*, case when c.start_at is null then 0 else (
+	with recursive search (low, high) as (
+		select 0::bigint, coalesce((select last_position from {{schema}}.topic t where t.event_type = c.event_type), 0)
+		union all
+		select case when early then middle else low end, case when early then high else middle - 1 end
+		from search, lateral (select (low + high + 1) / 2 as middle) m, lateral (select coalesce((
+			select numbered_at < c.start_at from {{schema}}.topic_event e where e.event_type = c.event_type and e.position <= middle
+			order by e.position desc limit 1), true) as early offset 0) e
+		where low < high
+	)
+	select max(low) from search) end
+from json_to_recordset($1::text::json) c (consumer text, event_type text, start_at timestamptz, removed boolean, changed_at timestamptz, run integer)
+on conflict (consumer, event_type) do update
+set start_at = excluded.start_at, removed = excluded.removed, changed_at = excluded.changed_at, run = excluded.run, place = excluded.place`
