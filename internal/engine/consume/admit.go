@@ -2,9 +2,9 @@ package consume
 
 import "context"
 
-// admit is the only way to a handler. The event must be due, its subscription's [meshtype.Limit] must allow the start, a Once handler must
-// have its connection, and the subscription must not be paused. Every wait belongs before the check of the pause. If admit reports false,
-// the message was dealt with.
+// admit performs every wait before a handler starts: the event must be due, the subscription's [meshtype.Limit] must
+// allow the start, a Once handler must have its connection, and the subscription must not be paused. The pause is
+// checked last, because it may begin during any wait. If admit returns false, the message needs no further work.
 func (d *delivery) admit(ctx context.Context) bool {
 	if !d.due(ctx) || d.passOver(ctx) {
 		return false
@@ -25,7 +25,8 @@ func (d *delivery) admit(ctx context.Context) bool {
 	return true
 }
 
-// due reports whether the event's next attempt is due. An earlier attempt may have come to something, or an operator may have decided.
+// due reports whether the event's next attempt is due. It reads the failure record if an earlier attempt or an operator
+// may have written one.
 func (d *delivery) due(ctx context.Context) bool {
 	if d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.again() && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHold(d.event.ID, d.signs) {
 		return true
@@ -45,7 +46,7 @@ func (d *delivery) awaitLimit(ctx context.Context) bool {
 		d.putBack(ctx)
 		return false
 	}
-	// The record may have changed during the wait. A redelivery notices that when it stores its start.
+	// The record may have changed during the wait. A redelivery detects that when it records its start.
 	if d.meta.NumDelivered > 1 && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) {
 		return true
 	}

@@ -16,8 +16,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// finish hands the delivery to the outcome writer, which answers the message after the
-// outcome is stored. When ctx ends before the writer has room, the event is delivered again.
+// finish passes the delivery to the outcome writer, which stores the outcome and then acks or naks the message. If ctx
+// ends while the writer's queue is full, the server redelivers the event.
 func (d *delivery) finish(ctx context.Context, s settled) {
 	if s.of, s.inbox = d, d.inbox(); !d.r.pool.tell(ctx, s) {
 		d.r.forget(d)
@@ -30,7 +30,7 @@ type pendingAnswer struct {
 	answer func(message) error
 }
 
-// send answers the message and forgets the delivery.
+// send acks, naks or terminates the message, and forgets the delivery.
 func (a pendingAnswer) send() error {
 	// In a recreated stream, the answer would apply to another message with the same number.
 	if a.d.stream.Equal(a.d.r.streamOf()) {
@@ -46,7 +46,7 @@ func nakAfter(delay time.Duration) func(message) error {
 	return func(msg message) error { return msg.NakWithDelay(delay) }
 }
 
-// handBack returns a message to the server that was not started.
+// handBack naks a message whose handler has not started.
 func (d *delivery) handBack() {
 	if err := d.msg.Nak(); err != nil {
 		d.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
@@ -54,7 +54,7 @@ func (d *delivery) handBack() {
 	d.r.forget(d)
 }
 
-// retry stores the failed outcome and asks for the message again when the record says.
+// retry stores the failed outcome, and naks the message with a delay until the record's next retry time.
 func (d *delivery) retry(ctx context.Context) {
 	at := d.record.NextRetryAt
 	d.finish(ctx, settled{source: d.source(), outcome: d.outcomeOf(d.record), answer: func(msg message) error {
@@ -62,7 +62,7 @@ func (d *delivery) retry(ctx context.Context) {
 	}})
 }
 
-// postpone has the event delivered later, without an attempt.
+// postpone delays the event without counting an attempt.
 func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Duration) {
 	o := d.outcome()
 	o.Code, o.Message, o.Duration = f.Code, bounds.Clip(f.Text, bounds.MaxErrorText), took
@@ -82,16 +82,16 @@ func (d *delivery) waitInRow(ctx context.Context, o wire.Outcome) {
 	d.finish(ctx, settled{source: source, outcome: o, answer: message.Ack})
 }
 
-// dead buries the exhausted event, stores its outcome and ends the message.
+// dead stores the exhausted event's dead letter and outcome, and terminates the message.
 func (d *delivery) dead(ctx context.Context) {
 	d.bury(ctx, &d.event, d.record, settled{source: d.source(), outcome: d.outcomeOf(d.record)})
 }
 
-// reject buries a message that is no event of the mesh; there is no row to settle.
+// reject dead-letters a message that is not a jetmesh event. There is no row to settle.
 func (d *delivery) reject(ctx context.Context, why error) {
 	d.r.log.Error().Err(why).Str("subject", d.msg.Subject()).Uint64("stream_seq", d.meta.Sequence.Stream).
 		Msg("message is not a jetmesh event, dead-lettered")
-	// Its publisher left no room for a dead letter's headers.
+	// Truncate the payload, because its publisher left no room for a dead letter's headers.
 	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.bus.Conn.MaxPayload())-bounds.WireReserve)]
 	e := event.Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
 	e.Consumer, e.Type = wire.ParseEventSubject(d.r.bus.Names, d.msg.Subject())
@@ -99,8 +99,8 @@ func (d *delivery) reject(ctx context.Context, why error) {
 	d.bury(ctx, &e, rec, settled{})
 }
 
-// bury stores a dead letter and then ends the message. While the dead letter cannot be stored
-// the message comes back, without its handler, and holds up no others.
+// bury stores a dead letter and then terminates the message. If the dead letter cannot be stored, the message is
+// redelivered later: its handler does not run again, and other messages go on.
 func (d *delivery) bury(ctx context.Context, e *event.Event, rec *meshtype.Record, s settled) {
 	if err := d.r.dead.Bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
 		bus.LogFault(d.r.log, err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")

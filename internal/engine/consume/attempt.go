@@ -11,7 +11,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// settle turns the handler's result into record, dead letter, outcome and answer.
+// settle acts on the handler's result: it stores the failure record, dead letter and outcome, and acks or naks the
+// message.
 func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	took := time.Since(d.startedAt)
 	alone := d.signs == d.r.signs()
@@ -23,7 +24,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		d.finish(handlers, settled{source: d.source(), outcome: o, answer: message.Ack})
 		return
 	case handlers.Err() != nil:
-		// Cut off at shutdown: no attempt, no start, and the next one may begin at once.
+		// The handler was cancelled at shutdown. Count no attempt and no start, and allow an immediate redelivery.
 		d.takeBack(handlers)
 		d.count(attemptUncounted)
 		d.finish(handlers, settled{answer: message.Nak})
@@ -34,7 +35,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		d.postpone(handlers, f, took)
 		return
 	case f != nil && d.record == nil && !alone:
-		// Another run may have succeeded meanwhile, without a trace: no attempt either.
+		// Another process may have handled the event meanwhile, and a success leaves no record. Count no attempt.
 		delay := d.r.sub.Backoff.Delay(1)
 		d.count(attemptUncounted)
 		d.finish(handlers, settled{answer: nakAfter(delay)})
@@ -52,27 +53,28 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 				d.count(attemptFailed)
 				d.logFailure(tried)
 				o := d.outcomeOf(tried)
-				o.Earlier = wire.EarlierFailures(tried.Attempts) // the log of attempts has it from here
+				o.Earlier = wire.EarlierFailures(tried.Attempts) // without a record, only the outcome carries these attempts
 				d.waitInRow(handlers, o)
 				return
 			}
-			d.record, result = tried, putStored // its end stands in the row and in the dead letter
+			d.record, result = tried, putStored // the row and the dead letter keep the final result
 		}
 		if result == putStored {
 			break
 		}
-		// Another run of the same event was faster. If it settled this attempt too, the
-		// attempt counts once.
+		// Another delivery of the event changed the record first. If it recorded this attempt too, count the attempt
+		// once.
 		mine := d.attempt
 		if !d.loadRecord(handlers) {
 			return
 		}
-		if f != nil && ledger.Superseded(d.record, mine, d.r.bus.Instance) {
-			// The record was stored, and its answer came after a later attempt had ended: the log needs this one too.
+		if f != nil && ledger.Overtook(d.record, mine, d.r.bus.Instance) {
+			// The write succeeded, but its reply came after a later attempt had ended. The delivery log needs this
+			// attempt too.
 			d.r.pool.tell(handlers, settled{source: d.source(), outcome: d.outcomeOf(tried)})
 		}
 		if f == nil && d.record != nil && d.record.Generation == d.event.Generation && d.record.Status == meshtype.RecordFailed {
-			d.attempt = ledger.LastAttempt(d.record) + 1 // it failed there, but it succeeded here
+			d.attempt = ledger.LastAttempt(d.record) + 1 // the other delivery failed, but this one succeeded
 			continue
 		}
 		if d.decided(handlers) {
@@ -112,20 +114,20 @@ func (d *delivery) takeBack(handlers context.Context) {
 	}
 }
 
-// base is a copy of the record, or a new one.
+// base returns a copy of the failure record, or a new record.
 func (d *delivery) base() *meshtype.Record {
 	now := d.r.bus.Now()
 	rec := ledger.NewRecord(&d.event, d.r.sub.Name, now)
 	rec.RetryCount, rec.MaxRetries = d.event.Failures, d.r.sub.retries(&d.event)
 	if d.record != nil {
 		*rec = *d.record
-		rec.MaxRetries = d.r.sub.retries(&d.event) // an operator may not have known it
+		rec.MaxRetries = d.r.sub.retries(&d.event) // a record written by an operator may lack the limit
 		rec.Attempts = append([]meshtype.Attempt(nil), d.record.Attempts...)
 		if rec.Generation == d.event.Generation {
-			rec.RetryCount = max(rec.RetryCount, d.event.Failures) // a record made anew after a loss knows fewer
+			rec.RetryCount = max(rec.RetryCount, d.event.Failures) // a record that was lost and recreated counts too few
 		}
 		if rec.Generation < d.event.Generation && rec.Closed() {
-			rec.Status = meshtype.RecordStarted // the earlier result must not answer for this generation
+			rec.Status = meshtype.RecordStarted // an earlier generation's result must not apply to this one
 		}
 	}
 	rec.Generation = d.event.Generation
@@ -133,7 +135,7 @@ func (d *delivery) base() *meshtype.Record {
 	return rec
 }
 
-// next is the record after this attempt.
+// next returns the failure record as it is after this attempt.
 func (d *delivery) next(f *invoke.Failure, took time.Duration) *meshtype.Record {
 	rec := d.base()
 	attempt := meshtype.Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}

@@ -14,14 +14,14 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A process that starts binds bindMost subscriptions at once. Later it binds only rebindMost: each takes a dozen requests, and
-// after a restart of the server hundreds of processes may come with theirs.
+// A starting process binds up to bindMost subscriptions at once. Later it binds at most rebindMost at once: each bind
+// takes a dozen requests, and after a server restart hundreds of processes rebind together.
 const (
 	bindMost   = 32
 	rebindMost = 4
 )
 
-// bind looks up the subscription's durable or makes it, and reads the open decisions about its events.
+// bind finds or creates the subscription's durable, and loads operators' open decisions about its events.
 func (r *runner) bind(ctx context.Context) error {
 	share := int64(1)
 	if r.binds++; r.binds > 1 {
@@ -55,7 +55,7 @@ func (r *runner) bind(ctx context.Context) error {
 		},
 		func() error { return r.failedIDs.load(ctx, r.ledger, r.sub.Name, r.signs()) },
 		func() (err error) {
-			if r.sub.Tap { // notes the events that were trimmed while it did not run
+			if r.sub.Tap { // record the events that were trimmed while the tap was not running
 				_, err = r.inspect(ctx)
 			}
 			return err
@@ -72,7 +72,8 @@ func (r *runner) bind(ctx context.Context) error {
 	return nil
 }
 
-// settle claims name and consumers and returns the durable. It refuses a durable that was made for something else.
+// settle claims the subscription's name and consumers, and returns its durable. It refuses a durable whose
+// configuration does not fit the subscription.
 func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream.Consumer, error) {
 	want := r.durable()
 	checkpoint := new(meshtype.Checkpoint)
@@ -94,7 +95,7 @@ func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream
 	return r.place(ctx, stream, want, checkpoint)
 }
 
-// place returns the durable, made or put right where that is needed.
+// place returns the durable. It creates a missing durable, and recreates one that is at a wrong position.
 func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstream.ConsumerConfig, checkpoint *meshtype.Checkpoint) (jetstream.Consumer, error) {
 	c, err := stream.Consumer(ctx, want.Durable)
 	if err == nil {
@@ -104,7 +105,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 	} else if !errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return nil, fmt.Errorf("mesh: bind durable %s: %w", want.Durable, err)
 	}
-	if _, err := stream.Info(ctx); err != nil { // after the durable's state
+	if _, err := stream.Info(ctx); err != nil { // read the stream's state after the durable's, so that it is not older
 		return nil, fmt.Errorf("mesh: look up stream %s: %w", r.bus.Names.EventsStream(), err)
 	}
 	if c != nil {
@@ -151,7 +152,8 @@ func (r *runner) durable() jetstream.ConsumerConfig {
 	return registry.DurableConfig(r.bus.Names, r.sub.kind(), r.sub.Name, r.sub.Consumers(), r.sub.AckWait, r.sub.Ordered)
 }
 
-// compare refuses a durable that was made for something else, and outdates a runner that is to follow the durable's settings.
+// compare refuses a durable that does not fit the subscription. If the durable's settings have changed, it replaces the
+// runner.
 func (r *runner) compare(want, got jetstream.ConsumerConfig) error {
 	if !r.follows(got) {
 		return r.outdate()

@@ -1,6 +1,6 @@
 package consume
 
-// joinBudget returns the function that ends the runner's part in the budget, also for messages that were never answered.
+// joinBudget adds the runner to its memory budget. leave releases all its bytes, including those of unacked messages.
 func (r *runner) joinBudget() (leave func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -14,7 +14,7 @@ func (r *runner) joinBudget() (leave func()) {
 	}
 }
 
-// chargeLocked counts the message of a delivery that is being watched, or takes it off the count if sign is -1.
+// chargeLocked adds a delivery's message to the memory budget, or subtracts it if sign is -1.
 func (r *runner) chargeLocked(d *delivery, sign int) {
 	if !r.charging {
 		return
@@ -36,8 +36,8 @@ func (r *runner) withinBudgetLocked() bool {
 	return r.sub.Budget == nil || r.sub.Budget.Allows(r.charged)
 }
 
-// mayPullLocked reports whether the budget allows another request. An ordered subscription must fetch on to find other aggregates:
-// it puts their content down instead, see [order.crowdedLocked].
+// mayPullLocked reports whether the budget allows another pull request. An ordered subscription must keep pulling to
+// reach other aggregates, so it unloads message content instead; see [order.crowdedLocked].
 func (r *runner) mayPullLocked() bool {
 	return r.order != nil || r.gate.paused.Load() || r.withinBudgetLocked()
 }
@@ -45,7 +45,7 @@ func (r *runner) mayPullLocked() bool {
 // mayLoadLocked reports whether the budget allows another handler, which in an ordered subscription may have to read its message again.
 func (r *runner) mayLoadLocked() bool { return r.order == nil || r.busy == 0 || r.withinBudgetLocked() }
 
-// crowdedLocked reports whether the budget has no room for the content of another message that waits.
+// crowdedLocked reports whether more bytes of waiting messages would exceed the budget.
 func (o *order) crowdedLocked(more int) bool {
 	return o.r.sub.Budget != nil && o.lanes.loaded+more-o.r.charged > o.r.sub.Budget.Portion()
 }

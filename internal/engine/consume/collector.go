@@ -18,15 +18,15 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A scrape queries the server on demand, with this minimum interval and this timeout. A scrape that meets
-// a server which does not answer goes without.
+// A scrape queries the server at most once per sampleEvery, and waits at most sampleTime. If the server does not
+// respond, the scrape omits those metrics.
 const (
 	sampleEvery = 5 * time.Second
 	sampleTime  = 2 * time.Second
-	// Dead letters change seldom, and are counted by the server subject by subject.
+	// Dead letters are counted less often: they seldom change, and the server counts them subject by subject.
 	deadEvery = 30 * time.Second
 	deadTime  = time.Second
-	// A handler's user may be allowed to count dead letters and not to read them, which the server tells by no answer.
+	// A handler's NATS user may be allowed to count dead letters but not to read them. Such a read just times out.
 	refusedEvery = 5 * time.Minute
 )
 
@@ -55,7 +55,7 @@ func NewCollector(pools func() []*Pool) prometheus.Collector { return &collector
 type collector struct {
 	of func() []*Pool
 
-	mu     sync.Mutex // a scrape that comes while another one asks waits for its answer
+	mu     sync.Mutex // concurrent scrapes share one query
 	sample sample
 	dead   deadSample
 }
@@ -70,12 +70,12 @@ type sample struct {
 type deadSample struct {
 	next    time.Time
 	by      map[string]deadLetters // by subscription
-	refused time.Time              // until then none is read
+	refused time.Time              // dead letters are not read before this time, after a denied read
 }
 
 type deadLetters struct {
 	depth  uint64
-	oldest time.Time // zero: not known
+	oldest time.Time // when the oldest dead letter was stored; zero if unknown
 }
 
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
@@ -141,14 +141,14 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// atWork counts the handlers that run, and tells whether an ordered subscription's lease is this process's.
+// atWork counts the running handlers, and reports whether this process holds the ordered subscription's lease.
 func (r *runner) atWork() (running int, active bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.busy + r.abandoned, r.order != nil && r.order.term != nil && r.order.term.Err() == nil
 }
 
-// look asks the server, unless it was asked a moment ago.
+// look returns the state of durables and dead letters. It queries the server only if its cached sample is stale.
 func (c *collector) look(pool *Pool, runners []*runner) (sample, map[string]deadLetters) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -170,7 +170,7 @@ func (c *collector) look(pool *Pool, runners []*runner) (sample, map[string]dead
 	return c.sample, c.dead.by
 }
 
-// lookAtDead counts the dead letters of each subscription, by the server's index of subjects, and finds out how old they are.
+// lookAtDead counts each subscription's dead letters from the server's subject index, and finds the age of the oldest.
 func (c *collector) lookAtDead(ctx context.Context, pool *Pool, runners []*runner, now time.Time) error {
 	before := c.dead.by
 	c.dead.by = nil
@@ -189,7 +189,7 @@ func (c *collector) lookAtDead(ctx context.Context, pool *Pool, runners []*runne
 	for _, r := range runners {
 		d := deadLetters{depth: depths[r.sub.Name]}
 		if d.depth > 0 {
-			d.oldest = before[r.sub.Name].oldest // unless it is found again
+			d.oldest = before[r.sub.Name].oldest // keep the previous time until a read replaces it
 		}
 		by[r.sub.Name] = d
 	}
@@ -203,7 +203,7 @@ func (c *collector) lookAtDead(ctx context.Context, pool *Pool, runners []*runne
 		return nil
 	}
 	if ctx.Err() != nil {
-		return nil // the rights are unknown; the next look asks again
+		return nil // the permissions are unknown; the next scrape asks again
 	}
 	if err := pool.datesOfDead(ctx, stream, by); err != nil {
 		c.dead.refused = now.Add(refusedEvery)
@@ -213,11 +213,11 @@ func (c *collector) lookAtDead(ctx context.Context, pool *Pool, runners []*runne
 }
 
 const (
-	deadRead  = 10_000 // the oldest dead letters, in which most subscriptions have their first one
-	deadAsked = 16     // subscriptions whose first one is younger, and is asked for by itself
+	deadRead  = 10_000 // how many of the oldest dead letters are scanned; that covers most subscriptions
+	deadAsked = 16     // how many remaining subscriptions are looked up one by one
 )
 
-// datesOfDead finds the oldest dead letter of each subscription that has some, by a number of questions that does not grow with them.
+// datesOfDead finds the time of each subscription's oldest dead letter, with a bounded number of requests.
 func (pool *Pool) datesOfDead(ctx context.Context, stream jetstream.Stream, by map[string]deadLetters) error {
 	missing := map[string]bool{}
 	for name, d := range by {
@@ -243,11 +243,11 @@ func (pool *Pool) datesOfDead(ctx context.Context, stream jetstream.Stream, by m
 	asked := 0
 	for name := range missing {
 		if asked++; asked > deadAsked {
-			break // others come next time
+			break // later scrapes cover the other subscriptions
 		}
 		first, err := stream.GetMsg(ctx, 1, jetstream.WithGetMsgSubject(pool.bus.Names.DeadSubject(name, "*", ">")))
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			by[name] = deadLetters{} // since discarded
+			by[name] = deadLetters{} // discarded since the count
 			continue
 		}
 		if err != nil {
@@ -264,7 +264,7 @@ func (pool *Pool) sampleDurables(ctx context.Context) ([]meshtype.Durable, error
 	}
 	list, err := pool.registry.Durables(ctx)
 	if errors.As(err, new(*meshtype.UnansweredError)) {
-		err = nil // those are missing until they have a leader
+		err = nil // omit the durables that have no leader
 	}
 	return list, err
 }

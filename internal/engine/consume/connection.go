@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	connectionCheck       = 100 * time.Millisecond // between checks whether a waiting event should still wait
-	connectionMinPatience = 30 * time.Second       // before a waiting event is put back, if AckWait is shorter
+	connectionCheck       = 100 * time.Millisecond // interval of the checks whether an event should keep waiting
+	connectionMinPatience = 30 * time.Second       // least wait before an event is handed back, even with a shorter AckWait
 )
 
 func (r *runner) warnOfSharedConnection() {
@@ -22,7 +22,7 @@ func (r *runner) warnOfSharedConnection() {
 	}
 }
 
-// A connection is the one that a delivery holds; the zero value is none.
+// A connection is the database connection that a Once handler's delivery holds. The zero value holds none.
 type connection struct {
 	conn   sibling.Connection
 	cancel context.CancelFunc
@@ -62,16 +62,17 @@ func (d *delivery) connect(handlers context.Context) bool {
 	return got
 }
 
-// A connectionWait watches one wait for a connection. A timer does it, since most waits end before the first check.
+// A connectionWait monitors one wait for a database connection. It uses a timer and no goroutine, because most waits
+// end before the first check.
 type connectionWait struct {
 	d       *delivery
 	began   time.Time
-	decided bool // an operator had decided about the event before
+	decided bool // an operator had decided about the event before the wait began
 	cancel  context.CancelFunc
 
 	mu    sync.Mutex
 	timer *time.Timer // nil once the wait has ended
-	slow  bool        // it lasted until the first check
+	slow  bool        // the wait lasted until the first check
 }
 
 func (w *connectionWait) checkSoon() {
@@ -106,7 +107,7 @@ func (w *connectionWait) check() {
 	w.timer.Reset(connectionCheck)
 }
 
-// pointless reports whether the event is better put back.
+// pointless reports whether the event should stop waiting and be handed back.
 func (w *connectionWait) pointless() bool {
 	d, r := w.d, w.d.r
 	select {
@@ -121,7 +122,7 @@ func (w *connectionWait) pointless() bool {
 	return time.Since(w.began) >= max(r.sub.AckWait, connectionMinPatience)
 }
 
-// inbox tells the relay where it can verify the delivery's success.
+// inbox names the Once inbox in which the relay can verify the delivery's success, or returns "".
 func (d *delivery) inbox() string {
 	if db := d.r.sub.database(&d.event); db != nil {
 		return db.Inbox()

@@ -8,18 +8,18 @@ import (
 )
 
 const (
-	starvedAfter     = 5 * time.Second // of waiting for a connection, until operators are told
+	starvedAfter     = 5 * time.Second // a longer wait for a connection is reported to operators
 	starvedWarnEvery = time.Minute
-	starvedGap       = 2 * time.Second // without a waiting event ends a starvation; an event that was put back returns sooner
+	starvedGap       = 2 * time.Second // a starvation ends after this long without a waiting event
 )
 
-// A starvation is the time in which a runner's handlers have waited for a connection and got none.
+// A starvation is a period in which a runner's handlers wait for a database connection and get none.
 type starvation struct {
 	mu                  sync.Mutex
 	since, seen, warned time.Time
 }
 
-// starve notes that a delivery has been waiting for a connection since began.
+// starve records that a delivery has been waiting for a connection since began.
 func (r *runner) starve(began time.Time) {
 	s, now := &r.starvation, time.Now()
 	s.mu.Lock()
@@ -35,7 +35,7 @@ func (r *runner) starve(began time.Time) {
 	}
 }
 
-// fed notes that a waiting delivery got its connection.
+// fed records that a waiting delivery got its connection.
 func (s *starvation) fed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

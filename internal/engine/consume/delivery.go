@@ -14,43 +14,43 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A delivery is one message in the hands of a runner, from the moment it was taken until
-// it was answered.
+// A delivery is one message that a runner has received and not yet acked, nak'd or terminated.
 type delivery struct {
 	r         *runner
 	msg       message
 	meta      metadata
-	pulled    pulled // msg, of an unordered subscription
-	place     int    // 1 + its index in the runner's active; 0: none
+	pulled    pulled // storage for msg in an unordered subscription
+	place     int    // 1 + the index in runner.active; 0 if it is not listed
 	event     event.Event
-	record    *meshtype.Record // nil while the event never failed here
-	revision  uint64           // of the record
+	record    *meshtype.Record // nil if the event has never failed at this subscription
+	revision  uint64           // the record's KV revision
 	attempt   int
 	startedAt time.Time
-	signs     uint64          // of the runner, when the message was taken
-	stream    time.Time       // when the stream was created that it came from
-	deadline  atomic.Int64    // nanoseconds after the runner began; then a running handler is given up; 0 while none runs
-	failure   *invoke.Failure // what the handler came to; nil for success
-	held      *held           // msg, of an ordered subscription
-	lane      *lane           // its place there
-	permit    *permit         // of the subscription's Limit, while it holds one
-	note      string          // of the handler, see mesh.Delivery.Note
-	span      trace.Span      // of the handler's run; nil without tracing
+	signs     uint64          // runner.interruptions when the message arrived
+	stream    time.Time       // creation time of the stream that delivered the message
+	deadline  atomic.Int64    // when to abandon the handler, in nanoseconds since the runner began; 0 if none runs
+	failure   *invoke.Failure // the handler's result; nil for success
+	held      *held           // storage for msg in an ordered subscription
+	lane      *lane           // the aggregate's lane in an ordered subscription
+	permit    *permit         // set while the delivery holds a share of the subscription's Limit
+	note      string          // the handler's note; see mesh.Delivery.Note
+	span      trace.Span      // the handler's span; nil without tracing
 
-	connection connection // of a Once handler, while it holds one
-	passedOver bool       // by a tap: the next event of its aggregate need not wait for the ack
+	connection connection // set while a Once handler holds a database connection
+	passedOver bool       // a tap skipped the event, so its follower need not wait for the ack
 
 	mu       sync.Mutex
-	over     bool // somebody settles it: the handler's return, or the watch
+	over     bool // the handler's return or the heartbeat loop has begun to settle it
 	standing standing
-	shown    bool // the row says who works on it
+	shown    bool // the row already names this process as working on the event
 }
 
-// run handles the message and settles it. handlers ends when the runner cuts handlers off. It returns the worker's next task.
+// run handles the message, settles it, and returns the worker's next task. The context handlers ends when the runner
+// cancels its handlers.
 func (d *delivery) run(handlers context.Context, w worker) (next task) {
 	called := d.prepare(handlers)
 	var left worker
-	defer func() { next = d.end(handlers, called, left) }() // deferred, since a handler may end its goroutine
+	defer func() { next = d.end(handlers, called, left) }() // deferred, because a handler may call runtime.Goexit
 	if called {
 		d.call(handlers)
 	}
@@ -84,9 +84,8 @@ func (d *delivery) end(handlers context.Context, called bool, left worker) task 
 	return next
 }
 
-// abandon settles a delivery whose handler does not return. The handler's goroutine cannot be
-// stopped; as many of them as the subscription's Concurrency are tolerated beside the
-// running ones, beyond that they keep their slot.
+// abandon settles a delivery whose handler does not return. A goroutine cannot be stopped, so up to Concurrency
+// abandoned handlers keep running without a slot. Further ones keep their slot.
 func (d *delivery) abandon(handlers context.Context) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -106,8 +105,8 @@ func (d *delivery) abandon(handlers context.Context) {
 	}()
 }
 
-// prepare reads the event and decides whether the handler is to run. When it is not, the
-// message was dealt with.
+// prepare parses the event and reports whether to call the handler. If it returns false, the message needs no further
+// work.
 func (d *delivery) prepare(ctx context.Context) (call bool) {
 	if !d.load(ctx) {
 		return false
@@ -132,12 +131,12 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 	return d.admit(ctx)
 }
 
-// call runs the handler and turns whatever it does into a failure or none.
+// call runs the handler and stores its result in d.failure.
 func (d *delivery) call(handlers context.Context) {
 	h, ok := d.r.sub.Handler(&d.event)
 	if !ok {
 		d.failure = d.r.pool.unhandled(handlers, d.r.sub, &d.event)
-		if d.held != nil && d.held.tries > 0 { // not at the first try: a process first does what it can, or two would only take turns
+		if d.held != nil && d.held.tries > 0 { // not on the first try, or two processes would only pass the lease back and forth
 			d.r.order.lease.succession.offer(&d.event)
 		}
 		return
@@ -145,7 +144,7 @@ func (d *delivery) call(handlers context.Context) {
 	d.startedAt = time.Now()
 	d.deadline.Store(int64(time.Since(d.r.began) + d.r.sub.Timeout + abandonAfter))
 	if d.held != nil && !d.r.order.mayCall(d) {
-		d.failure = invoke.Failed(event.CodeError, "not started: another process may be the active one") // cut off, no attempt
+		d.failure = invoke.Failed(event.CodeError, "not started: another process may be the active one") // counts as cancelled, not as an attempt
 		return
 	}
 	if d.permit != nil {
@@ -168,8 +167,8 @@ func (d *delivery) publishedAt() time.Time {
 	return d.meta.Timestamp
 }
 
-// faultPoint is called between the steps of a delivery, where a process may end. Only tests that
-// end it there set it, before anything runs.
+// faultPoint is called between the steps of a delivery. Crash tests set it, before anything runs, to kill the process
+// there.
 var faultPoint func(name string)
 
 func fault(name string) {

@@ -8,7 +8,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// logFailure logs an attempt that failed and will be retried. Repeats of a kind are logged at debug level, and summarised.
+// logFailure logs a failed attempt that will be retried. Repeats of the same failure are logged at debug level, and
+// summarised later.
 func (d *delivery) logFailure(rec *meshtype.Record) {
 	level := zerolog.DebugLevel
 	if d.r.pool.flood.First(logging.Failure{
@@ -21,7 +22,7 @@ func (d *delivery) logFailure(rec *meshtype.Record) {
 
 // logDeadLetter logs every dead letter, even in a flood: each one needs an operator.
 func (d *delivery) logDeadLetter(rec *meshtype.Record) {
-	if rec.EventID != "" { // reject has logged a message that is no event
+	if rec.EventID != "" { // reject has already logged a message that is not an event
 		d.withFailure(d.r.log.Error(), rec).Msg("handler failed permanently, the event is a dead letter")
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"jetmesh/internal/engine/wire"
 )
 
-// heartbeat keeps unanswered messages alive on the server, settles those whose handler ignores
-// its timeout, and hands back those that no handler gets to.
+// heartbeat extends the ack deadline of unacked messages, abandons handlers that ignore their timeout, and hands back
+// messages that have waited too long for a slot.
 func (r *runner) heartbeat(ctx, handlers context.Context) {
 	beat := time.NewTicker(r.sub.AckWait / 3)
 	defer beat.Stop()
@@ -38,17 +38,18 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 				}
 				d.show(now)
 			}
-			// A message that waited as long as AckWait is better off with a process that has a slot free.
+			// Hand back messages that have waited for AckWait: another process may have a free slot.
 			r.handBack(0, r.sub.AckWait)
 			r.handBack(r.sub.nearWindow(), surplusWait)
 		}
 	}
 }
 
-// shownAfter is how long a handler runs until the event's row says who works on it. Faster ones cost no message.
+// shownAfter is how long a handler runs before the event's row names its process. Faster handlers cost no extra
+// message.
 const shownAfter = 10 * time.Second
 
-// show tells the row who works on the event, once its handler has run for a while.
+// show reports to the event's row which process is working on it, once the handler has run for shownAfter.
 func (d *delivery) show(now time.Time) {
 	limit := d.deadline.Load()
 	if d.shown || limit == 0 || now.Sub(d.r.began) < time.Duration(limit)-d.r.sub.Timeout-abandonAfter+shownAfter {
@@ -63,12 +64,12 @@ func (d *delivery) show(now time.Time) {
 	select {
 	case d.r.pool.outcomes <- settled{source: d.source(), outcome: o}:
 		d.shown = true
-	default: // the next look tries again
+	default: // the queue is full; the next tick tries again
 	}
 }
 
-// signs changes when the server may have missed the heartbeats for the held messages, and
-// redelivered them elsewhere: with the connection, or when this process stood still.
+// signs counts the times that the server may have missed heartbeats and redelivered this runner's messages elsewhere:
+// disconnects, and stalls of this process.
 func (r *runner) signs() uint64 {
 	r.mu.Lock()
 	lapses := r.lapsesLocked()
@@ -85,12 +86,12 @@ func (r *runner) lapsesLocked() uint64 {
 
 func (r *runner) disconnects() (n uint64) {
 	if !r.bus.Conn.IsConnected() {
-		n++ // what the reconnect will count
+		n++ // the coming reconnect will raise the count
 	}
 	return n + r.bus.Conn.Stats().Reconnects
 }
 
-// streamOf is when the stream was created that messages come from now.
+// streamOf returns the creation time of the stream that the runner pulls from now.
 func (r *runner) streamOf() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -32,16 +32,18 @@ func startInterval(l meshtype.Limit) time.Duration {
 
 const (
 	limitHorizon = 100 * time.Millisecond // how far ahead a process reserves starts
-	limitRenewal = time.Second            // at most, between the writes of a process that runs or waits
-	limitReturn  = 5 * time.Second        // after an outage, for the other processes to reconnect and renew their slots
+	limitRenewal = time.Second            // longest time between writes of a process that has running or waiting events
+	limitReturn  = 5 * time.Second        // time for other processes to reconnect and renew their slots after an outage
 
-	// A turn lasts turnRequests times as long as the exchange with NATS that began it, so that passing slots on costs a small share.
+	// A process keeps its slots for a turn of turnRequests round trips to NATS, so that passing slots between processes
+	// costs little.
 	turnRequests = 10
 	minTurn      = 100 * time.Millisecond
 	maxTurn      = 5 * time.Second
 )
 
-// limitState is the document that the processes share, by compare-and-set. Its times are the server's.
+// limitState is the document through which a subscription's processes share its Limit, by compare-and-set. Its times
+// are by the server's clock.
 type limitState struct {
 	Queue     []limitUser `json:"queue"` // a process that was served goes to the end
 	LastStart time.Time   `json:"lastStart,omitzero"`
@@ -54,10 +56,10 @@ type limitUser struct {
 	Seen    time.Time `json:"seen"`
 }
 
-// present reports whether a process keeps its place in the queue. A killed one soon loses it.
+// present reports whether a process has written recently enough to keep its place in the queue.
 func (u limitUser) present(now time.Time) bool { return now.Sub(u.Seen) < 2*limitRenewal }
 
-// refund takes back a start that no handler used, unless a later one is reserved.
+// refund returns an unused start to the rate, unless a later start is already reserved.
 func (s *limitState) refund(l meshtype.Limit, start time.Time) bool {
 	if l.Rate == 0 || start.IsZero() || !s.LastStart.Equal(start) {
 		return false
@@ -66,7 +68,8 @@ func (s *limitState) refund(l meshtype.Limit, start time.Time) bool {
 	return true
 }
 
-// uncontested reports whether a process may go on using its slots: no other waits, and the limit is kept.
+// uncontested reports whether a process may keep using its slots: no other process waits, and the limit is not
+// exceeded.
 func (s *limitState) uncontested(l meshtype.Limit, me limitUser) bool {
 	running := 0
 	for _, u := range s.Queue {
@@ -77,7 +80,8 @@ func (s *limitState) uncontested(l meshtype.Limit, me limitUser) bool {
 	return running <= l.Concurrency
 }
 
-// reserve enters a process and gives it n starts, the first at the time returned. changed says whether the state must be stored.
+// reserve records a process's demand and grants it n starts, beginning at first. changed reports whether the state must
+// be stored.
 func (s *limitState) reserve(l meshtype.Limit, me limitUser, lease time.Duration) (n int, first time.Time, changed bool) {
 	now, interval := me.Seen, startInterval(l)
 	before, place := limitUser{Seen: now}, slices.IndexFunc(s.Queue, func(u limitUser) bool { return u.ID == me.ID })
@@ -123,15 +127,15 @@ type limiter struct {
 	id string
 	permits
 
-	failed     bool      // the last request to NATS
-	reconnects uint64    // of the connection, at the last answer
-	returned   time.Time // when NATS first answered after an outage
+	failed     bool      // the latest request to NATS failed
+	reconnects uint64    // the connection's reconnect count at the latest response
+	returned   time.Time // when NATS first responded after an outage
 }
 
 // A reservation is the result of one exchange with the shared state.
 type reservation struct {
-	n           int       // starts
-	first       time.Time // of those, by the server's clock
+	n           int       // starts granted
+	first       time.Time // time of the first start, by the server's clock
 	asked       time.Time
 	uncontested bool
 }
@@ -144,7 +148,8 @@ func newLimiter(r *runner) *limiter {
 	return l
 }
 
-// run polls while events wait, since a handler's NATS user may not watch the bucket. An idle runner asks nothing.
+// run reserves slots and starts until ctx ends. It polls while events wait, because a handler's NATS user may not watch
+// the bucket. An idle runner sends no requests.
 func (l *limiter) run(ctx context.Context) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
@@ -184,7 +189,8 @@ func (l *limiter) run(ctx context.Context) {
 	}
 }
 
-// reserve may be repeated after a write of unknown outcome: a process states its totals.
+// reserve stores this process's demand and returns its grant. It writes totals, so it is safe to repeat after a write
+// of unknown outcome.
 func (l *limiter) reserve(ctx context.Context, me limitUser, unused time.Time) (reservation, error) {
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
@@ -203,8 +209,8 @@ func (l *limiter) reserve(ctx context.Context, me limitUser, unused time.Time) (
 	return got, err
 }
 
-// justReturned is called when NATS has answered, and reports whether an outage has only just ended. No process could renew its slots
-// during the outage, so a silent process may still run its handlers.
+// justReturned reports whether a NATS outage has only just ended; call it after a response. No process could renew its
+// slots during the outage, so a silent process may still be running handlers.
 func (l *limiter) justReturned() bool {
 	if reconnects := l.r.bus.Conn.Stats().Reconnects; l.failed || reconnects != l.reconnects {
 		l.reconnects, l.returned = reconnects, time.Now()

@@ -7,36 +7,37 @@ import (
 	"time"
 )
 
-// limitLinger is how long a process keeps a slot that no delivery waits for: the next one may be on its way.
+// limitLinger is how long a process keeps a slot that no delivery waits for, in case the next message is about to
+// arrive.
 const limitLinger = 5 * time.Millisecond
 
 // A permit lets one handler start under a [meshtype.Limit].
 type permit struct {
-	since   time.Time // when its delivery was taken
+	since   time.Time // when the delivery's message arrived
 	granted chan struct{}
-	start   time.Time // that it reserved of the rate, by the server's clock
+	start   time.Time // the start reserved under the rate, by the server's clock
 	used    bool      // its handler has started
-	late    bool      // it has suspended the rate
+	late    bool      // the permit has suspended the rate; see [limiter.suspendRate]
 }
 
 // permits hands the slots and starts that a [limiter] has reserved to the deliveries of its runner. During the process's turn a slot
 // passes from one handler to the next without a request to NATS.
 type permits struct {
 	wake   chan struct{} // tells the limiter that the demand has changed
-	linger *time.Timer   // of wake
+	linger *time.Timer   // signals wake after limitLinger
 
 	mu      sync.Mutex
 	waiting []*permit // the oldest first
-	running int       // granted and not released
-	slots   int       // running and spare ones; the shared state counts at least as many
-	turn    time.Time // its end
+	running int       // permits granted and not released
+	slots   int       // slots in use or spare; the shared state counts at least as many
+	turn    time.Time // when this process's turn ends
 	served  time.Time // when the last permit was granted
 	freed   time.Time // when the last permit was released
 	unused  time.Time // the latest reserved start that no handler used
 	late    int       // permits whose handler is late for its start, see [limiter.suspendRate]
 }
 
-// acquire waits for a permit. It returns nil if ctx ends, the runner stops, or the event is better off with another process.
+// acquire waits for a permit. It returns nil if ctx ends, the runner stops, or the event should go to another process.
 func (l *limiter) acquire(ctx context.Context, since time.Time) *permit {
 	p := &permit{since: since, granted: make(chan struct{})}
 	l.mu.Lock()
@@ -45,7 +46,7 @@ func (l *limiter) acquire(ctx context.Context, since time.Time) *permit {
 		place--
 	}
 	l.waiting = slices.Insert(l.waiting, place, p)
-	if l.reuseLocked(); len(l.waiting) == 1 { // for further ones the limiter polls already
+	if l.reuseLocked(); len(l.waiting) == 1 { // with earlier waiters the limiter is already polling
 		trySend(l.wake, struct{}{})
 	}
 	l.mu.Unlock()
@@ -65,7 +66,8 @@ func (l *limiter) acquire(ctx context.Context, since time.Time) *permit {
 	return nil
 }
 
-// await gives up when the process was granted nothing for AckWait: one that is far from NATS may lose every compare-and-set.
+// await waits until p is granted. It gives up if the process gets no permit for AckWait, because a process far from
+// NATS may lose every compare-and-set.
 func (l *limiter) await(ctx context.Context, p *permit) bool {
 	for starved := false; !starved; {
 		select {
@@ -128,7 +130,7 @@ func (l *limiter) suspendRate(p *permit) {
 	l.late++
 }
 
-// use notes that a permit's handler starts. After a late start the rate resumes one interval later.
+// use records that a permit's handler starts. After a late start the rate resumes one interval later.
 func (l *limiter) use(p *permit) {
 	if p.used = true; !p.late {
 		return
@@ -141,7 +143,7 @@ func (l *limiter) use(p *permit) {
 	})
 }
 
-// demand gives up the spare slots, and returns what the shared state is to say of this process and the start to be refunded.
+// demand gives up spare slots. It returns this process's entry for the shared state, and the unused start to refund.
 func (l *limiter) demand() (me limitUser, unused time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -150,7 +152,7 @@ func (l *limiter) demand() (me limitUser, unused time.Time) {
 	}
 	me = limitUser{ID: l.id, Running: l.slots, Waiting: len(l.waiting)}
 	if most := l.r.sub.Limit.Concurrency; most > 0 {
-		me.Waiting = min(me.Waiting, most) // a number that stays the same needs no write
+		me.Waiting = min(me.Waiting, most) // capped, because an unchanged number needs no write
 	}
 	if l.late > 0 && l.r.sub.Limit.Rate > 0 {
 		me.Waiting = 0

@@ -24,7 +24,7 @@ type message interface {
 	TermWithReason(string) error
 }
 
-// A pulled is a message that a [puller] received.
+// A pulled is a message as a [puller] received it.
 type pulled struct {
 	nc  *nats.Conn
 	msg *nats.Msg
@@ -36,10 +36,10 @@ type pulled struct {
 // messageOverhead is about the memory that a message's parsed headers and its delivery take.
 const messageOverhead = 1500
 
-// memoryOf estimates the bytes that a message takes until it is answered.
+// memoryOf estimates the bytes that a message occupies until it is acked.
 func memoryOf(msg *nats.Msg) int { return msg.Size() + messageOverhead }
 
-// metadata is what the server tells about a delivery in its reply subject.
+// metadata describes a delivery. The server encodes it in the message's reply subject.
 type metadata struct {
 	Sequence     jetstream.SequencePair
 	NumDelivered uint64
@@ -90,7 +90,8 @@ func (p *pulled) NakWithDelay(delay time.Duration) error {
 
 func (p *pulled) TermWithReason(reason string) error { return p.send([]byte("+TERM "+reason), true) }
 
-// send sends nothing after the final answer: "in progress" after a nak would replace the nak's delay by AckWait.
+// send publishes an ack, nak or heartbeat. It sends nothing after a final one, because a heartbeat after a nak would
+// replace the nak's delay with AckWait.
 func (p *pulled) send(body []byte, final bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -13,12 +13,12 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// How an attempt ended, as a label. Dashboards and alerts know these names.
+// Values of the label outcome. Dashboards and alerts depend on their names.
 const (
 	attemptSucceeded = iota // the handler returned nil
 	attemptFailed           // another attempt follows
 	attemptDead             // the event is exhausted: a dead letter
-	attemptUncounted        // cut off at a shutdown, or another delivery of the event was faster
+	attemptUncounted        // cancelled at shutdown, or another delivery of the event finished first
 )
 
 var attemptOutcomes = [...]string{"succeeded", "failed", "dead", "uncounted"}
@@ -29,8 +29,8 @@ const noRoute = "(none)"
 // allTypes labels the event types of a subscription that has too many for a series each.
 const allTypes = "(all)"
 
-// meters are a mesh's metrics. A counter that an event moves is found when its subscription starts, not
-// by the event, and labels come from the registered handlers, never from events.
+// meters holds a mesh's metrics. Counters are looked up when a subscription starts, not for each event. Labels come
+// from registered handlers, never from events.
 type meters struct {
 	duration                       *prometheus.HistogramVec
 	outcomes                       *prometheus.CounterVec
@@ -48,7 +48,7 @@ func newMeters() meters {
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "jetmesh_handler_duration_seconds",
 			Help: "Handler duration in seconds, for successes and failures.",
-			// From a query's time to the default timeout of 10 minutes.
+			// Buckets range from one fast query to the default timeout of 10 minutes.
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 600},
 		}, []string{"subscription", "event_type"}),
 		outcomes: counter("jetmesh_handler_outcomes_total",
@@ -65,8 +65,8 @@ func (m *meters) all() []prometheus.Collector {
 	return []prometheus.Collector{m.duration, m.outcomes, m.deliveries, m.redeliveries, m.dead, m.passed}
 }
 
-// limit folds the subscriptions with the most event types until at most so many types have their own label. The choice
-// depends on the code alone, so all processes of a service export the same series.
+// limit merges the event types of the largest subscriptions into one label, until at most maxTypes types have their
+// own. The choice depends only on the code, so all processes of a service export the same series.
 func (m *meters) limit(subs []*Subscription, most int) {
 	types, total := map[string]int{}, 0
 	for _, sub := range subs {
@@ -88,12 +88,12 @@ func (m *meters) limit(subs []*Subscription, most int) {
 	}
 }
 
-// subscriptionMeters are those of one subscription.
+// subscriptionMeters holds the metrics of one subscription.
 type subscriptionMeters struct {
 	routes                         map[Route]*routeMeters
-	other                          *routeMeters // of events that no handler is registered for
+	other                          *routeMeters // for events without a registered handler
 	deliveries, redeliveries, dead prometheus.Counter
-	passed                         prometheus.Counter // nil unless it passes over events
+	passed                         prometheus.Counter // nil unless the subscription is a tap that passes over events
 }
 
 type routeMeters struct {
@@ -130,7 +130,7 @@ func (m *meters) route(subscription, eventType string) *routeMeters {
 	return rm
 }
 
-// delivery counts a message that came for the nth time.
+// delivery counts a message's nth delivery.
 func (s *subscriptionMeters) delivery(n uint64) {
 	s.deliveries.Inc()
 	if n > 1 {
@@ -149,14 +149,14 @@ func (s *subscriptionMeters) route(e *event.Event) *routeMeters {
 	return s.other
 }
 
-// meterRun notes how long the handler ran.
+// meterRun records how long the handler ran.
 func (d *delivery) meterRun() {
 	if rm := d.r.meters.route(&d.event); rm.duration != nil {
 		rm.duration.Observe(time.Since(d.startedAt).Seconds())
 	}
 }
 
-// count notes how an attempt ended.
+// count records an attempt's outcome.
 func (d *delivery) count(outcome int) { d.r.meters.route(&d.event).outcomes[outcome].Inc() }
 
 func attemptOutcome(f *invoke.Failure, r *meshtype.Record) int {

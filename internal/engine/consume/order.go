@@ -16,43 +16,41 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// order is what an ordered subscription needs beside its runner.
+// order holds the extra state of an ordered subscription's runner. The runner's mutex guards it.
 //
 // # Why the order holds
 //
-// One process at a time has the subscription's lease and takes messages; each start of a handler
-// is preceded by a look at the clock, so a process that was stopped and goes on starts nothing.
-// It holds each message until it is acked, and hands none back: a head waits for its next attempt here, and its followers
-// behind it. JetStream therefore delivers in the order of the stream, except what a process that ended, or a broken
-// connection, had left unanswered: that comes again, in any order, when the holder recalls it or AckWait has passed. Until
-// all of it has come, the process is taking over: it takes messages and starts none:
+// Only the holder of the subscription's lease pulls messages. It checks its lease before it starts each handler, so a
+// process that was frozen and resumes starts nothing. It keeps every message until the ack and naks none: a failed head
+// waits here for its next attempt, with its followers behind it. So JetStream delivers in stream order.
 //
-//   - A new holder notes how many messages wait for an answer, and up to where was delivered. It
-//     has seen them all when it holds as many of that range, or AckWait has passed.
-//   - Deliveries are numbered without a gap. Where one is missing, another process took it, or it
-//     was lost on its way, and a takeover begins anew; it ends when as many messages are held as the
-//     server says are unanswered.
-//   - If the count stays short, because a former holder has acked some meanwhile, the holder counts
-//     anew as a new holder would.
+// The exception is messages that an earlier process or a broken connection left unacked. The server redelivers them in
+// any order, when the holder recalls them or AckWait has passed. Until all have arrived the process is in a takeover,
+// during which it pulls messages but starts no handler:
 //
-// The runner's mutex guards it.
+//   - A new holder reads how many messages are unacked, and the last delivered sequence. The takeover ends when it
+//     has that many messages of that range, or when AckWait has passed.
+//   - Delivery numbers have no gaps. A missing number means that another process got the message or that it was
+//     lost, so a new takeover begins. It ends when the holder has as many messages as the server counts as unacked.
+//   - If a former holder acks some messages meanwhile, that count is never reached. The holder then counts again as
+//     a new holder would.
 type order struct {
 	r     *runner
-	lease lease // of the keeping goroutine alone
+	lease lease // used only by the goroutine that runs keep
 	terms chan context.Context
 
 	stream   jetstream.Stream
-	durable  time.Time       // when the durable was made
-	term     context.Context // nil: this process is not the active one
+	durable  time.Time       // creation time of the durable
+	term     context.Context // lasts while this process holds the lease; nil otherwise
 	end      context.CancelFunc
 	ends     expiry.Deadline
 	lanes    lanes
 	takeover *takeover
-	last     uint64    // number of the last delivery
-	again    time.Time // when something was delivered again last
+	last     uint64    // delivery number of the latest message
+	again    time.Time // when the latest redelivery arrived
 	slowLane time.Time // when a long lane was last found slow
 	wake     chan struct{}
-	running  map[laneKey]int // handlers, with those that were given up and those of earlier terms
+	running  map[laneKey]int // handlers by aggregate, including abandoned ones and those of earlier leases
 }
 
 func newOrder(r *runner) *order {
@@ -80,7 +78,8 @@ func (o *order) events(ctx context.Context) (jetstream.Stream, error) {
 	return s, nil
 }
 
-// await waits until this process is the active one; nil if ctx ended.
+// await waits until this process holds the lease, and returns a context that ends with the lease. It returns nil if ctx
+// ends.
 func (o *order) await(ctx context.Context) context.Context {
 	select {
 	case term := <-o.terms:
@@ -90,7 +89,8 @@ func (o *order) await(ctx context.Context) context.Context {
 	}
 }
 
-// keep seeks the lease, and serves while it has it, until ctx ends, when no handler runs any more.
+// keep acquires the lease and serves under it, again and again, until ctx ends. ctx ends after the last handler has
+// returned.
 func (o *order) keep(ctx, handlers context.Context) {
 	for ctx.Err() == nil {
 		ends, orderly, ok := o.lease.acquire(ctx, func(err error) {
@@ -104,9 +104,9 @@ func (o *order) keep(ctx, handlers context.Context) {
 	}
 }
 
-// serve is one term.
+// serve runs the subscription for as long as this process holds the lease.
 func (o *order) serve(ctx, handlers context.Context, ends expiry.Deadline, orderly bool) {
-	term, cutOff := context.WithCancel(handlers) // of the handlers, which a shutdown may cut off before the lease is given up
+	term, cutOff := context.WithCancel(handlers) // the handlers' context; a shutdown may cancel it before the lease is released
 	working, stop := context.WithCancel(ctx)
 	end := func() { cutOff(); stop() }
 	defer end()
@@ -162,7 +162,7 @@ func (o *order) renew(ctx context.Context) {
 	}
 }
 
-// void ends the term because the held messages may differ from the server's.
+// void ends this turn as the active process, because its buffered messages may be stale.
 func (o *order) void(why error) {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
@@ -172,7 +172,8 @@ func (o *order) void(why error) {
 	}
 }
 
-// boundTo notes the durable that messages come from. It reports whether the durable has changed, which invalidates the held messages.
+// boundTo records the durable that messages come from. It reports whether the durable was recreated, which invalidates
+// the buffered messages.
 func (o *order) boundTo(created time.Time) bool {
 	o.r.mu.Lock()
 	before := o.durable
@@ -185,7 +186,7 @@ func (o *order) boundTo(created time.Time) bool {
 	return true
 }
 
-// clear ends the term: the held messages are redelivered.
+// clear drops the buffered messages after the lease has ended. The server redelivers them.
 func (o *order) clear() {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
@@ -193,7 +194,7 @@ func (o *order) clear() {
 	o.r.tellFreed()
 }
 
-// handOver gives everything back, in order, and lets the next process go on.
+// handOver naks all waiting messages in stream order, and releases the lease to the next process.
 func (o *order) handOver() {
 	o.r.mu.Lock()
 	var back []*held
@@ -206,7 +207,7 @@ func (o *order) handOver() {
 	o.r.mu.Unlock()
 	for _, h := range back {
 		if err := h.Nak(); err != nil {
-			break // it comes again after AckWait
+			break // the server redelivers the rest after AckWait
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), natsconn.PublishTimeout)

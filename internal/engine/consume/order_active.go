@@ -11,9 +11,7 @@ import (
 	"jetmesh/mesh/event"
 )
 
-// Message handling in the active process of an ordered subscription.
-
-// liveLocked reports whether this process may start a handler now. If it no longer may, its term ends.
+// liveLocked reports whether this process still holds the lease. If the lease has expired, it cancels the handlers.
 func (o *order) liveLocked() bool {
 	if o.term == nil || o.term.Err() != nil {
 		return false
@@ -25,7 +23,7 @@ func (o *order) liveLocked() bool {
 	return true
 }
 
-// take holds a message that was delivered.
+// take buffers a delivered message in its aggregate's lane.
 func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	signs := o.r.signs()
 	meta, err := parseMetadata(msg.Reply)
@@ -62,7 +60,7 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 		case t == nil || !t.foreign:
 			o.takeover = &takeover{since: time.Now()}
 			o.r.tellFreed()
-		case h.cseq != t.from+1: // the count covers what was lost before it began
+		case h.cseq != t.from+1: // a foreign takeover already covers deliveries that were lost before it began
 			t.since, t.pending = time.Now(), math.MaxInt
 		}
 	}
@@ -70,14 +68,14 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 		o.again = time.Now()
 	}
 	if known := o.lanes.bySeq[h.seq]; known != nil {
-		known.at.Store(h.at.Load()) // it is still here, and is answered under its latest delivery
+		known.at.Store(h.at.Load()) // a redelivery of a buffered message: ack it under the new reply subject
 		return
 	}
 	o.promoteLocked(o.admitLocked(h))
 	o.r.startLocked(handlers)
 }
 
-// promoteLocked lets the head of a lane wait for a slot, or for its time.
+// promoteLocked queues the head of a lane for a slot, or schedules it if its retry is not due yet.
 func (o *order) promoteLocked(ln *lane) {
 	if ln == nil || o.term == nil || o.takeover != nil || ln.ready || ln.current != nil || o.running[ln.key] > 0 {
 		return
@@ -95,8 +93,8 @@ func (o *order) promoteLocked(ln *lane) {
 	o.r.waiting = append(o.r.waiting, &delivery{r: o.r, lane: ln})
 }
 
-// readyLocked completes a delivery that waited for a slot with the head that its lane has now, and
-// returns the context of its handler; nil if there is nothing to start.
+// readyLocked assigns the lane's current head to a delivery that has got a slot, and returns the handler's context. It
+// returns nil if the lane has nothing to start.
 func (o *order) readyLocked(d *delivery) context.Context {
 	h := o.lanes.next(d.lane, time.Now())
 	if h == nil {
@@ -117,7 +115,8 @@ func (o *order) mayCall(d *delivery) bool {
 	return d.held.by == d && o.lanes.bySeq[d.held.seq] == d.held && o.liveLocked()
 }
 
-// endedLocked notes that a handler's goroutine ends. If the handler succeeded, the next event of its lane may start.
+// endedLocked records that a handler's goroutine has ended. If the handler succeeded, the next event of its lane may
+// start.
 func (o *order) endedLocked(d *delivery, passed bool) {
 	if o.running[d.held.key]--; o.running[d.held.key] <= 0 {
 		delete(o.running, d.held.key)
@@ -130,7 +129,7 @@ func (o *order) endedLocked(d *delivery, passed bool) {
 	o.promoteLocked(o.lanes.byKey[d.held.key])
 }
 
-// putOff keeps a message for another attempt; false: it is not held any more.
+// putOff keeps a message for another attempt after delay. It returns false if the message is no longer buffered.
 func (o *order) putOff(h *held, delay time.Duration) bool {
 	signs := o.r.signs()
 	o.r.mu.Lock()
@@ -148,7 +147,7 @@ func (o *order) putOff(h *held, delay time.Duration) bool {
 	return true
 }
 
-// forgetLocked ends the hold on a message, unless it waits for another attempt.
+// forgetLocked removes a delivery's message from its lane, unless the message waits for another attempt.
 func (o *order) forgetLocked(d *delivery) {
 	if d.held == nil || d.held.by != d {
 		return
@@ -189,7 +188,7 @@ func (o *order) pace(ctx context.Context) {
 	}
 }
 
-// decided lets heads about which an operator has decided look at the record now.
+// decided wakes the waiting heads that an operator has replayed or skipped, so that they read their failure record now.
 func (o *order) decided() {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
@@ -207,7 +206,7 @@ func (o *order) decided() {
 	o.tellPace()
 }
 
-// beat sends heartbeats for the held messages, while this process is the active one.
+// beat sends heartbeats for the buffered messages while this process holds the lease.
 func (o *order) beat() {
 	o.r.mu.Lock()
 	var list []*held
@@ -226,7 +225,7 @@ func (o *order) beat() {
 // followersLocked counts the events that wait behind each failed head, by the head's event id.
 func (o *order) followersLocked() map[string]int {
 	waiting := map[string]int{}
-	for _, d := range o.r.active { // their next attempt runs
+	for _, d := range o.r.active { // failed heads whose next attempt is running
 		if h := d.held; h != nil && h.by == d && h.tries > 0 && h.id != "" && o.lanes.byKey[h.key] != nil {
 			waiting[h.id] = len(o.lanes.byKey[h.key].queue)
 		}

@@ -8,24 +8,25 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// An ordered subscription must fetch past the followers of a slow or blocked aggregate to reach the other aggregates. It keeps
-// their content within prefetchBytes, and reads the rest from the stream again, in batches, when its turn comes.
+// An ordered subscription must pull past the followers of a slow or blocked aggregate to reach other aggregates. It
+// keeps at most prefetchBytes of their content. It unloads the rest, and reads it from the stream again in batches when
+// needed.
 const (
-	readAheadMost  = 256     // requests under way in a process
-	readAheadBytes = 2 << 20 // of one batch
+	readAheadMost  = 256     // concurrent reads in one process
+	readAheadBytes = 2 << 20 // bytes of one batch
 
-	// A lane is long from longLane bytes on, and fast if it gets through fastLane messages in laneLook.
+	// A lane is long if it holds longLane bytes or more. It is fast if it handles fastLane messages within laneLook.
 	longLane      = prefetchBytes / 4
 	fastLane      = 40
 	laneLook      = 20 * time.Millisecond
-	laneLookAgain = 10 * laneLook // after a lane was found slow
+	laneLookAgain = 10 * laneLook // time before a slow lane is measured again
 )
 
 // admitLocked adds a message to its lane, with its content if there is room.
 func (o *order) admitLocked(h *held) *lane {
 	ln := o.lanes.byKey[h.key]
-	if ln != nil || o.takeover != nil { // else it waits only for a slot, and the prefetch bounds those
-		o.r.prefetch.handled++ // it takes no room there, so requests may grow
+	if ln != nil || o.takeover != nil { // otherwise the message waits only for a slot, and the prefetch limit bounds it
+		o.r.prefetch.handled++ // a follower does not count against the prefetch limit, so pulls may grow
 		ahead, blocked := 0, false
 		if ln != nil && len(ln.queue) > 0 {
 			ahead, blocked = len(ln.queue), ln.queue[0].waits > 0
@@ -45,8 +46,8 @@ func (o *order) admitLocked(h *held) *lane {
 	return ln
 }
 
-// awaitFastLane delays the next pull request while a long lane shrinks fast. Its further messages would be put down, and reading
-// them again would take longer than handling them.
+// awaitFastLane delays the next pull request while a long lane drains quickly. Further messages of that lane would be
+// unloaded, and reading them again takes longer than handling them.
 func (o *order) awaitFastLane(ctx context.Context) {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
@@ -63,14 +64,14 @@ func (o *order) awaitFastLane(ctx context.Context) {
 	}
 }
 
-// readAhead reads the next followers of a head from the stream, in the same round trip as the head. Errors are ignored: a follower
-// without content reads it at its turn.
+// readAhead reloads a head's next followers from the stream, in the same round trip as the head. It ignores errors: a
+// follower that is still unloaded is read when its turn comes.
 func (o *order) readAhead(ctx context.Context, head *held) (wait func()) {
 	var reading sync.WaitGroup
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
 	ln := o.lanes.byKey[head.key]
-	failed := !head.due.IsZero() // it may fail again
+	failed := !head.due.IsZero() // a head that has failed may fail again
 	if ln == nil || failed || o.stream == nil || o.lanes.loaded > 2*prefetchBytes {
 		return reading.Wait
 	}
@@ -87,7 +88,7 @@ func (o *order) readAhead(ctx context.Context, head *held) (wait func()) {
 			if msg, _ := h.read(ctx); msg != nil {
 				o.r.mu.Lock()
 				defer o.r.mu.Unlock()
-				h.pickUpLocked(msg) // it has not started: the head's delivery keeps the lane until it has waited
+				h.pickUpLocked(msg) // safe: no follower starts before the head's delivery has called wait
 			}
 		})
 	}

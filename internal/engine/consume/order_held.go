@@ -15,35 +15,34 @@ import (
 	"jetmesh/mesh/event"
 )
 
-// A held is one message of an ordered subscription in the hands of its active process, from the
-// moment it was taken until it was answered; the server is told that it lives all that time. It
-// is a [message] that can put its content down and fetch it again, is never given back for
-// a later attempt, and answers to the latest of its deliveries.
+// An orderedMsg is a [message] that the active process of an ordered subscription buffers until it is acked. Heartbeats
+// keep it alive meanwhile. Its content can be unloaded and read again. It waits for retries in this process, and its
+// ack goes to its latest delivery.
 type held struct {
 	o      *order
 	key    laneKey
-	seq    uint64    // in the stream
-	stream time.Time // when the stream was created
-	cseq   uint64    // of its first delivery to this process
-	id     string    // of the event
+	seq    uint64    // stream sequence
+	stream time.Time // creation time of the stream
+	cseq   uint64    // delivery number of its first arrival in this process
+	id     string    // event id
 	size   int       // bytes of memory, with its content
 
 	at atomic.Pointer[arrival]
 
-	// Guarded by the runner's mutex while the message waits; its handler's own while it runs.
+	// The runner's mutex guards these fields while the message waits. While its handler runs, that goroutine owns them.
 	subject string
 	header  nats.Header
 	data    []byte
 	loaded  bool
-	signs   uint64    // of the runner, when it was taken or its last attempt ended
+	signs   uint64    // runner.interruptions when the message arrived or its last attempt ended
 	tries   int       // earlier attempts in this process
-	due     time.Time // not before
-	waits   int       // 1 + its place among the waiting heads; 0: none
-	by      *delivery // its attempt that is not over
-	passed  bool      // its handler succeeded
+	due     time.Time // earliest time of the next attempt
+	waits   int       // 1 + the index in lanes.waiting; 0 if it is not there
+	by      *delivery // the delivery that is running it, if any
+	passed  bool      // its handler has succeeded
 }
 
-// An arrival is how a message was delivered last.
+// An arrival is the reply subject and metadata of a message's latest delivery.
 type arrival struct {
 	reply string
 	meta  metadata
@@ -71,11 +70,11 @@ func (h *held) Ack() error        { return h.answer("+ACK") }
 func (h *held) Nak() error        { return h.answer("-NAK") }
 func (h *held) InProgress() error { return h.answer("+WPI") }
 
-// TermWithReason ends the message; the reason stands in the server's advisory.
+// TermWithReason terminates the message. The reason appears in the server's advisory.
 func (h *held) TermWithReason(reason string) error { return h.answer("+TERM " + reason) }
 
-// NakWithDelay keeps the message here until the next attempt is due. A message that is not
-// held any more goes to the next holder, which waits as the record says.
+// NakWithDelay keeps the message in its lane until the next attempt is due. If the message is no longer buffered, it is
+// nak'd, and the next lease holder takes the delay from the failure record.
 func (h *held) NakWithDelay(delay time.Duration) error {
 	if h.o.putOff(h, delay) {
 		return nil
@@ -83,18 +82,19 @@ func (h *held) NakWithDelay(delay time.Duration) error {
 	return h.Nak()
 }
 
-// putDown drops the content, which the stream still has.
+// putDown drops the message's content, which the stream still has.
 func (h *held) putDown() { h.header, h.data, h.loaded = nil, nil, false }
 
-// load fetches the content of a message that was put down, before its handler runs. It
-// reports false if the message is no more, or ctx ended.
+// load reads the content of an unloaded message before its handler runs. It returns false if the message is gone or ctx
+// has ended.
 func (d *delivery) load(ctx context.Context) bool {
 	h := d.held
 	if h == nil {
 		return true
 	}
 	if signs := d.r.signs(); signs != h.signs {
-		// It waited here while the server may have heard nothing of this process: the record knows more.
+		// The server may have redelivered the message elsewhere while it waited here, so treat it as a redelivery and
+		// read its record.
 		d.r.mu.Lock()
 		h.signs, d.signs = signs, signs
 		h.tries++
@@ -114,8 +114,8 @@ func (d *delivery) load(ctx context.Context) bool {
 		d.r.forget(d)
 		return false
 	case msg == nil:
-		// Purged, or lost with its stream: its row is published again, and the events waiting behind it
-		// may be lost too. The server redelivers its remaining messages in the next term.
+		// The message was purged or lost with its stream, and its followers may be gone too. The relay republishes its
+		// row. Restart, so that the server redelivers the remaining messages.
 		h.o.void(fmt.Errorf("message %d is gone", h.seq))
 		d.r.forget(d)
 		return false
@@ -142,15 +142,15 @@ func (h *held) read(ctx context.Context) (*jetstream.RawStreamMsg, error) {
 		return nil, fmt.Errorf("mesh: fetch message %d: %w", h.seq, err)
 	}
 	if e, err := event.ParseMessage(msg.Header, msg.Data); h.id != "" && (err != nil || e.ID != h.id) {
-		return nil, nil // another stream has taken the place of the one it was delivered from
+		return nil, nil // the stream was recreated, and this sequence is another event
 	}
 	return msg, nil
 }
 
-// pickUpLocked restores the content of a message that was put down.
+// pickUpLocked restores the content of an unloaded message.
 func (h *held) pickUpLocked(msg *jetstream.RawStreamMsg) {
 	h.header, h.data, h.loaded = msg.Header, msg.Data, true
-	if h.o.lanes.bySeq[h.seq] == h { // the term may have ended meanwhile
+	if h.o.lanes.bySeq[h.seq] == h { // the lease may have ended meanwhile
 		h.o.lanes.loaded += h.size
 	}
 }

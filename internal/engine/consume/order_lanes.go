@@ -11,28 +11,27 @@ import (
 // A laneKey is an aggregate, whose events an ordered subscription handles one at a time. A message that is not an event has a lane of its own.
 type laneKey struct{ aggregateType, aggregateID string }
 
-// A lane is the held messages of one aggregate.
+// A lane holds the buffered messages of one aggregate.
 type lane struct {
 	key     laneKey
-	queue   []*held // in the order of the stream, without current
-	current *held   // taken out for its handler, and neither passed, put off nor answered
-	ready   bool    // waits for a slot
+	queue   []*held // waiting messages in stream order, without current
+	current *held   // the message whose handler is running or about to run
+	ready   bool    // the lane is queued for a slot
 }
 
-// lanes are the messages that the active process of an ordered subscription holds. The content
-// is kept within a bound, see [order.admitLocked]: a blocked aggregate may have many
-// followers. The runner's mutex guards them.
+// lanes holds all messages that the active process of an ordered subscription has buffered. A blocked aggregate may
+// have many followers, so their content is bounded; see [order.admitLocked]. The runner's mutex guards it.
 type lanes struct {
 	byKey   map[laneKey]*lane
-	bySeq   map[uint64]*held // not answered
+	bySeq   map[uint64]*held // all unacked messages, by stream sequence
 	waiting dueHeap          // heads whose next attempt is not due
-	loaded  int              // bytes of the messages whose content is here
-	longest *lane            // of those that have grown since the last pull request
+	loaded  int              // bytes of the messages whose content is in memory
+	longest *lane            // the longest lane that has grown since the last pull request
 }
 
 func newLanes() lanes { return lanes{byKey: map[laneKey]*lane{}, bySeq: map[uint64]*held{}} }
 
-// add takes a message in, at its place.
+// add inserts a message into its lane, in stream order.
 func (l *lanes) add(h *held) *lane {
 	l.bySeq[h.seq] = h
 	if h.loaded {
@@ -55,7 +54,7 @@ func (l *lanes) enqueue(h *held) *lane {
 	return ln
 }
 
-// next takes the head out for its handler; nil if there is none, or it is not due.
+// next removes a lane's head for its handler. It returns nil if the lane is empty or busy, or the head is not due.
 func (l *lanes) next(ln *lane, now time.Time) *held {
 	ln.ready = false
 	if ln.current != nil || len(ln.queue) == 0 || ln.queue[0].due.After(now) {
@@ -67,7 +66,7 @@ func (l *lanes) next(ln *lane, now time.Time) *held {
 	return h
 }
 
-// pass lets the followers of a message go on.
+// pass frees a message's lane, so that its followers can start.
 func (l *lanes) pass(h *held) *lane {
 	ln := l.byKey[h.key]
 	if ln != nil && ln.current == h {
@@ -84,7 +83,7 @@ func (l *lanes) putDown(h *held) {
 	}
 }
 
-// remove ends the hold on a message.
+// remove forgets a message, and returns its lane.
 func (l *lanes) remove(h *held) *lane {
 	if l.bySeq[h.seq] != h {
 		return nil
@@ -102,7 +101,7 @@ func (l *lanes) tidy(ln *lane) {
 	}
 }
 
-// inOrder are the messages held, in the order of the stream.
+// inOrder returns all buffered messages in stream order.
 func (l *lanes) inOrder() []*held {
 	list := slices.AppendSeq(make([]*held, 0, len(l.bySeq)), maps.Values(l.bySeq))
 	slices.SortFunc(list, func(a, b *held) int { return cmp.Compare(a.seq, b.seq) })
@@ -121,7 +120,7 @@ func (l *lanes) stopWaiting(h *held) {
 	}
 }
 
-// A dueHeap has the message that is due first in front.
+// A dueHeap orders messages by the time of their next attempt.
 type dueHeap []*held
 
 func (q dueHeap) Len() int           { return len(q) }
@@ -131,14 +130,14 @@ func (q dueHeap) Swap(i, j int) {
 	q[i].waits, q[j].waits = i+1, j+1
 }
 
-// Push is for package heap.
+// Push implements heap.Interface.
 func (q *dueHeap) Push(x any) {
 	h := x.(*held)
 	*q = append(*q, h)
 	h.waits = len(*q)
 }
 
-// Pop is for package heap.
+// Pop implements heap.Interface.
 func (q *dueHeap) Pop() any {
 	old := *q
 	h := old[len(old)-1]

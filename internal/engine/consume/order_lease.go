@@ -17,12 +17,13 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A lease makes one process the active one of an ordered subscription. It is a document beside
-// the failure records, under <subscription>.order.lease, that its holder replaces by compare-and-set
-// every leaseRenew, and again after leaseRetry where that fails. The holder goes by its own clock: what it has begun to store leaseTTL ago at
-// the latest makes it the holder. The others go by theirs: a document that did not change for
-// leaseTTL and leaseMargin is nobody's. leaseTTL is longer than a pull lives on the server, so
-// nothing is delivered to a process that was stopped after another one took over.
+// A lease makes one process the active one of an ordered subscription. It is the key <subscription>.order.lease in the
+// bucket of failure records. The holder renews it by compare-and-set every leaseRenew, and retries a failed renewal
+// after leaseRetry.
+//
+// Each process uses its own clock. The holder's lease lasts for leaseTTL from the start of its last successful write.
+// The others take over when the document has not changed for leaseTTL plus leaseMargin. leaseTTL is longer than a pull
+// request lives, so a frozen process receives nothing after another has taken over.
 const (
 	leaseTTL    = 7 * time.Second
 	leaseMargin = time.Second
@@ -31,13 +32,13 @@ const (
 	leaseLook   = time.Second
 )
 
-// waitingMost bounds the heads that a lease names.
+// waitingMost bounds the blocked heads that a lease document lists.
 const waitingMost = 1000
 
 type lease struct {
 	ledger       *ledger.Ledger
 	subscription string
-	doc          ledger.LeaseDocument // as this process stored it last
+	doc          ledger.LeaseDocument // the document as this process last stored it
 	revision     uint64
 	succession   *succession
 }
@@ -46,11 +47,11 @@ func newLease(r *runner) lease {
 	return lease{ledger: r.ledger, subscription: r.sub.Name, doc: ledger.LeaseDocument{Holder: uuid.NewString(), Instance: r.bus.Instance}, succession: &succession{r: r}}
 }
 
-// errLeaseOlder: the document is this process's own, but of an earlier time: try again.
+// errLeaseOlder means that the stored document is from an earlier write of this process. The caller should retry.
 var errLeaseOlder = errors.New("mesh: an earlier renewal of the lease had been stored")
 
-// store replaces the document of the given revision by this process's own, else
-// [meshtype.ErrConflict].
+// store writes this process's lease document over the given revision. It returns [meshtype.ErrConflict] if another
+// process has the lease.
 func (l *lease) store(ctx context.Context, revision uint64) error {
 	data, err := json.Marshal(l.doc)
 	if err != nil {
@@ -75,8 +76,8 @@ func (l *lease) store(ctx context.Context, revision uint64) error {
 	return nil
 }
 
-// acquire waits for the lease. It returns when the lease ends unless it is renewed, and whether
-// its last holder handed it over in good order; ok is false if ctx ended. Faults are waited out; denied is called with permission errors.
+// acquire waits for the lease. It returns the lease's deadline, and whether the previous holder released it; ok is
+// false if ctx ended. It retries after errors, and passes permission errors to denied.
 func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.Deadline, orderly, ok bool) {
 	var seen uint64
 	var seenAt time.Time
@@ -86,9 +87,9 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 		if err == nil && (revision != seen || seenAt.IsZero()) {
 			seen, seenAt = revision, time.Now()
 		}
-		// A lease that still names this process was taken by no other: there is nobody to wait for.
+		// If the lease still names this process, no other process has taken it, so there is no need to wait.
 		if err == nil && (doc == nil || doc.Released && l.succession.mayTake(doc.Needs) || doc.Holder == l.doc.Holder || time.Since(seenAt) > leaseTTL+leaseMargin) {
-			l.succession.taking(doc) // before the write, whose answer may be lost
+			l.succession.taking(doc) // before the write, whose reply may be lost
 			began := time.Now()
 			l.doc.Epoch, l.doc.Since, l.doc.Released, l.doc.Waiting = 1, time.Now(), false, nil
 			if doc != nil {
@@ -112,7 +113,7 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 	return expiry.Deadline{}, false, false
 }
 
-// renew tries once, for no longer than the lease lasts, and returns when it ends now.
+// renew makes one attempt to extend the lease before it expires, and returns the new deadline.
 func (l *lease) renew(ctx context.Context, ends expiry.Deadline, waiting map[string]int) (expiry.Deadline, error) {
 	began := time.Now()
 	ctx, cancel := context.WithDeadline(ctx, minTime(ends.Monotonic, began.Add(natsconn.PublishTimeout)))
@@ -124,7 +125,7 @@ func (l *lease) renew(ctx context.Context, ends expiry.Deadline, waiting map[str
 	return expiry.After(began, leaseTTL), nil
 }
 
-// release lets the next process go on at once.
+// release marks the lease as released, so that the next process can take it at once.
 func (l *lease) release(ctx context.Context) error {
 	l.doc.Released, l.doc.Waiting, l.doc.Needs = true, nil, l.succession.offered()
 	return l.store(ctx, l.revision)

@@ -49,7 +49,8 @@ func (o *order) recall(ctx context.Context, info *jetstream.ConsumerInfo, all bo
 	}
 }
 
-// nextMatch returns the first sequence at or after from that matches a filter. next remembers each filter's answer.
+// nextMatch returns the first stream sequence at or after from that matches a filter. next caches the result for each
+// filter.
 func (o *order) nextMatch(ctx context.Context, next map[string]uint64, from uint64) (uint64, error) {
 	stream, err := o.events(ctx)
 	if err != nil {
@@ -70,7 +71,7 @@ func (o *order) nextMatch(ctx context.Context, next map[string]uint64, from uint
 			}
 		}
 		if first = min(first, next[filter]); first-from < recallChunk {
-			return from, nil // too near to ask for the other filters
+			return from, nil // the match is within one chunk, so the other filters cannot change the result
 		}
 	}
 	return first, nil
@@ -81,7 +82,7 @@ func (o *order) nakRange(ctx context.Context, info *jetstream.ConsumerInfo, firs
 	var sequences []uint64
 	o.r.mu.Lock()
 	live := o.liveLocked()
-	handled := map[uint64]bool{} // also under an earlier lease: their acks follow, and a recall would run them twice
+	handled := map[uint64]bool{} // includes successes under an earlier lease: their acks are coming, and a recall would run them twice
 	for _, d := range o.r.active {
 		if d.held.passed {
 			handled[d.held.seq] = true
@@ -99,7 +100,8 @@ func (o *order) nakRange(ctx context.Context, info *jetstream.ConsumerInfo, firs
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
 	for i, seq := range sequences {
-		// Delivery count, stream sequence, delivery number, time, pending. Any delivery number above the ack floor is accepted.
+		// The numbers are delivery count, stream sequence, delivery number, time and pending. The server accepts any
+		// delivery number above the ack floor.
 		subject := fmt.Sprintf("$JS.ACK.%s.%s.1.%d.%d.0.0", info.Stream, info.Name, seq, info.Delivered.Consumer)
 		var err error
 		if i < len(sequences)-1 {

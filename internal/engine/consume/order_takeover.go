@@ -11,21 +11,21 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A takeover is the time in which unanswered messages may exist that are not here.
+// A takeover is a period in which the durable may have unacked messages that this process does not hold.
 type takeover struct {
 	since   time.Time
-	foreign bool   // another process's, which may still answer some
-	pending int    // unanswered when it began,
-	upTo    uint64 // in the stream, up to here
-	from    uint64 // number of the last delivery then
+	foreign bool   // the messages were another process's, which may still ack some
+	pending int    // unacked messages when the takeover began
+	upTo    uint64 // last delivered stream sequence at that time
+	from    uint64 // last delivery number at that time
 	asked   *jetstream.ConsumerInfo
 
-	grace    time.Duration // before the first recall
+	grace    time.Duration // time to wait before the first recall
 	recalls  int
 	recalled time.Time // when the last recall ended
 }
 
-// takeoverMargin is added to AckWait: the server looks for overdue messages a moment late.
+// takeoverMargin is added to AckWait, because the server notices overdue messages a little late.
 const takeoverMargin = 2 * time.Second
 
 const takeoverLook = 100 * time.Millisecond
@@ -36,7 +36,7 @@ const handOverGrace = 5 * time.Second
 // recountAfter is the time without a redelivery after which a recall is repeated. It doubles with each repetition.
 const recountAfter = time.Second
 
-// begin opens the term with the takeover of the messages that earlier holders left.
+// begin starts a takeover of the messages that earlier lease holders left unacked.
 func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly bool) bool {
 	var info *jetstream.ConsumerInfo
 	if !o.r.pool.persist(ctx, "look up the durable of an ordered subscription", func() (err error) {
@@ -70,7 +70,7 @@ func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	return info, err
 }
 
-// resolve ends takeovers.
+// resolve polls the durable during a takeover, and ends the takeover when all unacked messages have arrived.
 func (o *order) resolve(ctx context.Context) {
 	reconnects := o.r.bus.Conn.Stats().Reconnects
 	for retry.Sleep(ctx, takeoverLook) == nil {
@@ -119,7 +119,8 @@ func (o *order) takeOverLostDeliveries(info *jetstream.ConsumerInfo) {
 	}
 }
 
-// shorten recalls the missing messages of a takeover. If that did not end it, it recalls all unacked messages and counts them anew.
+// shorten speeds up a takeover by recalling the missing messages. If that was not enough, it recalls all unacked
+// messages and counts them again.
 func (o *order) shorten(ctx context.Context, t *takeover, info *jetstream.ConsumerInfo) {
 	o.r.mu.Lock()
 	recount := t.recalls > 0
@@ -143,21 +144,21 @@ func (o *order) shorten(ctx context.Context, t *takeover, info *jetstream.Consum
 	t.recalled = time.Now()
 }
 
-// resolvedLocked reports whether everything unanswered is here.
+// resolvedLocked reports whether this process holds every unacked message.
 func (o *order) resolvedLocked(t *takeover, info *jetstream.ConsumerInfo) bool {
 	if quiet := o.r.sub.AckWait + takeoverMargin; time.Since(t.since) > quiet && time.Since(o.again) > takeoverMargin/2 {
 		o.r.log.Info().Int("held", len(o.lanes.bySeq)).Int("unanswered", info.NumAckPending).Msg("AckWait has passed: messages that were not redelivered count as acked")
 		return true
 	}
 	if t.foreign {
-		// Other processes may ack messages held here: only messages that were seen count.
+		// The other process may still ack messages, so count only those that were redelivered to this process.
 		return t.pending <= o.countLocked(func(h *held) bool { return h.at.Load().meta.Sequence.Consumer > t.from && h.seq <= t.upTo })
 	}
 	if t.asked == nil {
 		t.asked = info
 	}
 	if o.last < t.asked.Delivered.Consumer {
-		return false // on its way
+		return false // some deliveries have not arrived yet
 	}
 	all := o.countLocked(func(h *held) bool { return h.cseq <= t.asked.Delivered.Consumer }) >= t.asked.NumAckPending
 	t.asked = nil

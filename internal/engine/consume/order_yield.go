@@ -8,7 +8,8 @@ import (
 	"jetmesh/mesh/event"
 )
 
-// A succession passes the lease of an ordered subscription to a process that handles an event which this one does not.
+// A succession passes the lease of an ordered subscription to another process, when only that process has a handler for
+// an event.
 type succession struct {
 	r *runner
 
@@ -45,7 +46,8 @@ func (s *succession) mayTake(n *ledger.RequiredHandler) bool {
 	return handles
 }
 
-// taking notes that this process is about to follow the given holder.
+// taking is called before this process takes the lease. If the lease was offered for an event type and no process with
+// a handler took it, taking records the time.
 func (s *succession) taking(before *ledger.LeaseDocument) {
 	if before != nil && !s.mayTake(before.Needs) {
 		h := &s.r.pool.handlers

@@ -15,8 +15,8 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// Outcomes are stored in batches, limited by outcomeBatch, outcomeWait and max_payload. While outcomeRush of them come within each
-// outcomeWait, a batch waits for more, up to outcomeWaitMost.
+// Outcomes are stored in batches, limited by outcomeBatch and max_payload. A batch waits outcomeWait for more outcomes.
+// As long as at least outcomeRush arrive in each such wait, it waits again, up to outcomeWaitMost in all.
 const (
 	outcomeBatch     = 500
 	outcomeWait      = 5 * time.Millisecond
@@ -26,17 +26,16 @@ const (
 
 )
 
-// settled is an attempt that ended: its outcome is to be stored, then its message to be
-// answered.
+// A settled is a finished attempt. The outcome writer stores its outcome, and then acks or naks its message.
 type settled struct {
-	source  string // where the outcome goes; "" for nowhere
+	source  string // the outbox that receives the outcome; "" to store none
 	inbox   string // see [sibling.InboxHeader]; "" for none
 	outcome wire.Outcome
-	of      *delivery           // nil: there is no message to answer
+	of      *delivery           // nil if there is no message to ack
 	answer  func(message) error // acks, naks or terminates
 }
 
-// A batchKey is what the outcomes of one batch have in common.
+// A batchKey is the outbox and inbox that all outcomes of a batch share.
 type batchKey struct{ source, inbox string }
 
 // A batch is the outcomes gathered for one key.
@@ -54,7 +53,7 @@ func (b *batch) add(s settled) {
 	}
 }
 
-// reuse ends the use of a batch, whose memory serves for the next one.
+// reuse clears a batch and returns it to the pool.
 func (b *batch) reuse() {
 	clear(b.outcomes)
 	clear(b.answers)
@@ -62,9 +61,9 @@ func (b *batch) reuse() {
 	batches.Put(b)
 }
 
-// writeOutcomes stores outcomes and answers messages afterwards, never before: a message
-// acked without its outcome would leave its row unsettled. It ends when the channel is closed and empty,
-// or when ctx ends; events whose outcomes are not stored by then are redelivered.
+// writeOutcomes stores outcomes and only then acks their messages, because an ack without an outcome would leave the
+// row unsettled. It returns when the channel is closed and drained, or when ctx ends. The server redelivers events
+// whose outcomes were not stored.
 func (pool *Pool) writeOutcomes(ctx context.Context) {
 	slots := make(chan struct{}, outcomesInFlight)
 	defer func() {
@@ -91,7 +90,7 @@ func (pool *Pool) writeOutcomes(ctx context.Context) {
 	}
 }
 
-// tell hands an outcome to the writer. It reports false if ctx ended before there was room.
+// tell queues an outcome for the writer. It returns false if ctx ends while the queue is full.
 func (pool *Pool) tell(ctx context.Context, s settled) bool {
 	select {
 	case pool.outcomes <- s:
@@ -106,7 +105,7 @@ func (pool *Pool) tell(ctx context.Context, s settled) bool {
 	}
 }
 
-// collect waits for outcomes and gathers a batch per key, of about as many bytes as there is room for in a message.
+// collect waits for outcomes and groups them into batches by key. It stops at about room bytes in all.
 func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	first, open := <-pool.outcomes
 	if !open {
@@ -149,8 +148,8 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	return gathered, true
 }
 
-// storeOutcomes publishes a batch, again and again until it is stored or ctx ends. A batch
-// stored twice is harmless: a row applies an attempt once.
+// storeOutcomes publishes a batch, and retries until it is stored or ctx ends. Storing a batch twice is harmless,
+// because a row applies each attempt once.
 func (pool *Pool) storeOutcomes(ctx context.Context, key batchKey, outcomes []wire.Outcome) bool {
 	if key.source == "" {
 		return true
@@ -166,8 +165,8 @@ func (pool *Pool) storeOutcomes(ctx context.Context, key batchKey, outcomes []wi
 	})
 }
 
-// answer acks, naks and terminates. While the connection is down the client refuses to;
-// an answer is worth keeping until it is back, since without one the handler runs again.
+// answer sends acks, naks and terminations. The client rejects them while it is disconnected, so answer retries:
+// without its ack, a handler runs again.
 func (pool *Pool) answer(ctx context.Context, answers []pendingAnswer) {
 	for _, answer := range answers {
 		if answer.send() != nil {
@@ -176,7 +175,7 @@ func (pool *Pool) answer(ctx context.Context, answers []pendingAnswer) {
 	}
 }
 
-// persist repeats do with growing pauses until it succeeds or ctx ends, or the connection does.
+// persist retries do with backoff until it succeeds, ctx ends, or the connection is closed.
 func (pool *Pool) persist(ctx context.Context, what string, do func() error) bool {
 	for b := retry.Start(50*time.Millisecond, 2*time.Second); ; b.Wait(ctx) {
 		err := do()
@@ -192,7 +191,7 @@ func (pool *Pool) persist(ctx context.Context, what string, do func() error) boo
 			bus.LogFault(pool.bus.Log, err).Str("what", what).Msg("NATS request failed, retrying")
 		}
 		if denied {
-			b.Pause = max(b.Pause, time.Second) // it takes a person
+			b.Pause = max(b.Pause, time.Second) // only an operator can grant the permission
 		}
 	}
 }

@@ -24,11 +24,11 @@ type passer struct {
 // PassOver makes a tap pass over the event types that it has never handled.
 func (s *Subscription) PassOver() { s.passer = new(passer) }
 
-// typesEvery is how often a tap that works off a backlog looks for new handlers.
+// typesEvery is how often a tap with a backlog checks whether another process has added handlers.
 const typesEvery = time.Second
 
-// passOver acks an event that the tap has no use for, and reports whether the message was dealt with. An event that has failed here,
-// or that an operator replays, keeps to its failure record.
+// passOver acks an event whose type the tap has never handled, and reports whether the message needs no further work.
+// It leaves alone events that have failed at this tap or that an operator has replayed.
 func (d *delivery) passOver(ctx context.Context) bool {
 	p := d.r.sub.passer
 	if p == nil || d.record != nil && d.record.Status != meshtype.RecordStarted {
@@ -54,7 +54,8 @@ func (d *delivery) passOver(ctx context.Context) bool {
 	return true
 }
 
-// record reports whether an event may be passed over. If so, a stored span covers it.
+// record reports whether an event may be passed over. Before it returns true, it stores a span that covers the event,
+// so that the event can be refilled.
 func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error) {
 	r, e, stored := d.r, &d.event, d.meta.Timestamp
 	span := taptypes.Span{Consumer: e.Consumer, Type: e.Type, Source: e.Source, Since: stored, Until: stored}
@@ -96,13 +97,14 @@ func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error)
 	return !types.Handles(e.Consumer, e.Type), nil
 }
 
-// readSince reports whether a read is recent, and has seen every handler that started before the stream stored an event.
+// readSince reports whether a read of the handlers is recent, and happened after the stream stored an event.
 func (pool *Pool) readSince(read, stored time.Time) bool {
 	age := time.Since(read)
 	return age < typesEvery && pool.bus.Now().Add(-age).After(stored)
 }
 
-// otherProcesses returns the last known list if the bucket cannot be listed: an event that is passed over by mistake can be refilled.
+// otherProcesses lists the other processes. If the bucket cannot be read it returns the last known list, which is safe:
+// an event that is passed over by mistake can be refilled.
 func (pool *Pool) otherProcesses(ctx context.Context, since time.Time) []roster.Process {
 	h := &pool.handlers
 	h.mu.Lock()
@@ -115,8 +117,8 @@ func (pool *Pool) otherProcesses(ctx context.Context, since time.Time) []roster.
 	return slices.Clone(h.others)
 }
 
-// noteTypes adds a tap's handlers to its document, before the process takes events. A full bucket does not keep the tap from
-// starting: the list of processes has the handlers too.
+// noteTypes stores the event types that a tap handles, before the process pulls events. A full bucket does not stop the
+// tap, because the list of processes has the types too.
 func (r *runner) noteTypes(ctx context.Context) error {
 	if !r.sub.Tap {
 		return nil

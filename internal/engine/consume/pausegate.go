@@ -16,33 +16,33 @@ import (
 )
 
 const (
-	gateTrust   = 1500 * time.Millisecond // how long news that the durable is not paused lets handlers start
-	gateRefresh = gateTrust / 3           // before the end of that time, a start asks again
+	gateTrust   = 1500 * time.Millisecond // how long handlers may start after evidence that the durable is not paused
+	gateRefresh = gateTrust / 3           // with less than this left, a start triggers a new check
 
-	// The time between two looks at a paused durable grows with the pause.
+	// The interval between checks of a paused durable grows with the length of the pause, within these bounds.
 	pausedLookMin = 250 * time.Millisecond
 	pausedLookMax = 5 * time.Second
 )
 
-// A pauseGate lets a runner start handlers only while it has recent news that its durable is not paused.
-//
-// A handler's NATS user is not told of a pause, but a paused durable delivers nothing, so each delivery is such news. The gate asks
-// the server only when a handler is to start and no message has come for a second. Idle and flowing subscriptions never ask.
+// A pauseGate lets a runner start handlers only while it has recent evidence that its durable is not paused. The server
+// does not notify handlers of a pause, but a paused durable delivers nothing, so each delivery is such evidence. The
+// gate queries the server only if a handler is about to start and no message has arrived for a second. Idle and busy
+// subscriptions never query.
 type pauseGate struct {
 	r         *runner
 	openUntil atomic.Int64 // nanoseconds after the runner began
-	paused    atomic.Bool  // by the latest news
+	paused    atomic.Bool  // result of the latest check
 	ask       chan struct{}
 
 	mu       sync.Mutex
-	answered chan struct{} // closed and replaced after each look
+	answered chan struct{} // closed and replaced after each check
 }
 
 func newPauseGate(r *runner) *pauseGate {
 	return &pauseGate{r: r, ask: make(chan struct{}, 1), answered: make(chan struct{})}
 }
 
-// notPaused notes news that has just arrived.
+// notPaused records fresh evidence that the durable is not paused.
 func (g *pauseGate) notPaused() {
 	g.openUntil.Store(int64(time.Since(g.r.began) + gateTrust))
 	if g.paused.Load() {
@@ -63,7 +63,7 @@ func (g *pauseGate) open() bool {
 	return left > 0
 }
 
-// closed is the opposite of open, but waits for the server's answer if the news is merely old.
+// closed is the opposite of open, except that it waits for a new check if the evidence is merely stale.
 func (g *pauseGate) closed(ctx context.Context) bool {
 	if g.open() {
 		return false
@@ -71,7 +71,7 @@ func (g *pauseGate) closed(ctx context.Context) bool {
 	g.mu.Lock()
 	answered := g.answered
 	g.mu.Unlock()
-	if !g.open() && !g.paused.Load() { // asks again: the first look may have ended before the channel was read
+	if !g.open() && !g.paused.Load() { // ask again: the first check may have ended before answered was read
 		select {
 		case <-answered:
 		case <-ctx.Done():
@@ -80,7 +80,7 @@ func (g *pauseGate) closed(ctx context.Context) bool {
 	return g.left() <= 0
 }
 
-// run looks at the durable on demand, and during a pause for as long as deliveries wait.
+// run checks the durable on demand. During a pause it keeps checking for as long as deliveries wait.
 func (g *pauseGate) run(ctx, handlers context.Context) {
 	var again <-chan time.Time
 	var since time.Time // when the pause was first seen
@@ -106,7 +106,7 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 				if !g.paused.Swap(true) {
 					since = time.Now()
 				}
-				g.openUntil.Store(0) // last: a gate that is both open and paused would skip its next look, and never ask again
+				g.openUntil.Store(0) // set last: a gate that is both open and paused would skip its next check and never make another
 				again = time.After(max(min(time.Since(since)/16, pausedLookMax, until.Sub(g.r.bus.Now())), pausedLookMin))
 				g.r.tellFreed()
 			}
@@ -127,7 +127,8 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 	}
 }
 
-// rest stops watching a pause if no delivery waits for its end. The gate stays closed until there is news.
+// rest stops polling a paused durable if no delivery is waiting. The gate stays closed until the next delivery or
+// check.
 func (g *pauseGate) rest() bool {
 	g.r.mu.Lock()
 	defer g.r.mu.Unlock()
@@ -138,7 +139,7 @@ func (g *pauseGate) rest() bool {
 	return idle
 }
 
-// look returns the end of the pause, zero without one. For a durable that is missing, the checkpoint answers.
+// look returns the end of the pause, or zero if there is none. If the durable is missing, it uses the checkpoint.
 func (g *pauseGate) look(ctx context.Context) (until time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()

@@ -31,14 +31,14 @@ type Pool struct {
 	flood        logging.Flood
 	decided      *ledger.DecisionWatcher
 	outcomes     chan settled
-	binding      *semaphore.Weighted // of bindMost
-	readingAhead *semaphore.Weighted // of readAheadMost
+	binding      *semaphore.Weighted // bounds concurrent binds to bindMost
+	readingAhead *semaphore.Weighted // bounds concurrent reads to readAheadMost
 	meters       meters
 	handlers     handlers
-	notices      map[string]chan struct{} // by subscription: told when its assignment may have changed
+	notices      map[string]chan struct{} // by subscription: signalled when its assignment may have changed
 
 	mu      sync.Mutex
-	runners []*runner // once Run has made them
+	runners []*runner // nil until Run has created them
 }
 
 // Config is the part of mesh.Config that a [Pool] needs, with the defaults filled in.
@@ -82,7 +82,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
 		return err
 	}
 
-	// Handlers outlive ctx, outcomes outlive handlers.
+	// Shut down in order: first ctx ends, then the handlers finish, then their outcomes are stored.
 	settling, stopSettling := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopSettling()
 	var writer, running sync.WaitGroup
@@ -117,7 +117,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
 	return pool.bus.ClosedError(ctx, "run subscriptions")
 }
 
-// reach runs a startup step, and retries while the server is unreachable. It returns why it was refused.
+// reach runs a startup step, and retries while the server is unreachable. It returns any other error of the step.
 func (pool *Pool) reach(ctx context.Context, what string, do func() error) (refused error) {
 	pool.persist(ctx, what, func() error {
 		err := do()
@@ -143,8 +143,9 @@ func (pool *Pool) flush() {
 	}
 }
 
-// checkSettling refuses a user of the wrong role, who may neither store an owner's outcomes nor ack its events. Other missing rights
-// are only logged: the program's other subscriptions may work, and the server's operator can grant a right while it runs.
+// checkSettling returns an error if the NATS user may neither store an owner's outcomes nor ack its events, which means
+// that it has the wrong role. Other missing permissions are only logged: other subscriptions may still work, and an
+// operator can grant a permission while the process runs.
 func (pool *Pool) checkSettling(ctx context.Context, subs []*Subscription) error {
 	rights := pool.bus.JS.Rights(ctx, pool.bus.Log)
 	storing := pool.topology.RequireRights(rights, meshtype.RoleHandler, pool.bus.Names.OutcomeSubject("*"))

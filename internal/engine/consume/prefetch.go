@@ -7,39 +7,39 @@ import (
 	"time"
 )
 
-// prefetch decides how many messages a runner takes beyond those that it handles. Slow handlers get as many again as Concurrency,
-// so they keep nothing from other processes. Fast handlers get what they have just handled in prefetchTime, or in prefetchTrips
-// round trips if those take longer. The runner's mutex guards it.
+// prefetch decides how many messages a runner pulls beyond those that it is handling. With slow handlers it pulls
+// Concurrency more, so that it withholds little from other processes. With fast handlers it pulls as many as they
+// handled in the last prefetchTime, or in prefetchTrips round trips if that is longer. The runner's mutex guards it.
 type prefetch struct {
-	asked           time.Time // the last request
-	received, bytes int       // since then
+	asked           time.Time // time of the latest pull request
+	received, bytes int       // messages and bytes since that request
 	resized         time.Time
-	handled         int // since then
+	handled         int // messages handled since resized
 
-	waits  [4]time.Duration // from each of the last requests to its first message; the shortest counts as the round trip
-	recent float64          // messages handled lately: each fades with its age
+	waits  [4]time.Duration // time to the first message of recent requests; the shortest is the round trip
+	recent float64          // messages handled recently, with exponential decay
 	more   int              // messages to take beyond twice Concurrency
 }
 
 const (
 	prefetchTime  = 100 * time.Millisecond
 	prefetchTrips = 4
-	longestTrip   = 250 * time.Millisecond // a longer wait was one for events
+	longestTrip   = 250 * time.Millisecond // a longer wait means an empty stream, not a slow network
 
-	// The bound of more is prefetchNear times Concurrency. For a distant server it is one message for each prefetchStep of the
-	// round trip, within prefetchBytes of memory.
+	// prefetch.more is at most prefetchNear times Concurrency. For a distant server it may reach one message per
+	// prefetchStep of round trip, within prefetchBytes of memory.
 	prefetchNear  = 7
 	prefetchStep  = time.Microsecond
 	prefetchBytes = 16 << 20
 
-	// surplusWait is how long the messages that were taken only because of the distance may wait for a slot.
+	// surplusWait is how long messages that were pulled only to hide the round trip may wait for a slot.
 	surplusWait = 5 * time.Second
 )
 
-// nearWindow is the most messages that a runner takes from a server next to it.
+// nearWindow is the largest number of messages that a runner pulls from a nearby server.
 func (s *Subscription) nearWindow() int { return (2 + prefetchNear) * s.Concurrency }
 
-// arrived notes a message that takes size bytes of memory.
+// arrived records a message that takes size bytes of memory.
 func (p *prefetch) arrived(size int, now time.Time) {
 	if p.received == 0 {
 		copy(p.waits[1:], p.waits[:])
@@ -49,13 +49,13 @@ func (p *prefetch) arrived(size int, now time.Time) {
 	p.bytes += size
 }
 
-// ask notes a request for messages.
+// ask records that a pull request was sent.
 func (p *prefetch) ask(now time.Time) { p.asked, p.received, p.bytes = now, 0, 0 }
 
-// resize follows the handlers' pace and the server's distance.
+// resize adapts the prefetch to the handlers' speed and the round trip.
 func (p *prefetch) resize(sub *Subscription, now time.Time) {
 	trip := slices.Min(p.waits[:])
-	// A count and no rate: slow handlers that end in the same instant would look fast.
+	// Use a count, not a rate: slow handlers that finish at the same moment would look fast.
 	age := float64(max(now.Sub(p.resized), 1)) / float64(max(prefetchTime, prefetchTrips*trip))
 	faded := -math.Expm1(-age)
 	p.recent = p.recent*(1-faded) + float64(p.handled)*faded/age
@@ -102,10 +102,10 @@ func (r *runner) windowLocked() int { return 2*r.sub.Concurrency + r.prefetch.mo
 
 func (r *runner) roomLocked() int {
 	if r.order != nil && r.order.takeover != nil {
-		return r.windowLocked() // no handler starts, and makes room, before the missing messages are here
+		return r.windowLocked() // during a takeover no handler frees room, so keep pulling
 	}
 	if r.gate.paused.Load() {
-		return r.windowLocked() // an open request brings nothing, but notices the resume, or the loss of the durable
+		return r.windowLocked() // an open request gets no messages, but detects a resume or a deleted durable
 	}
 	return r.windowLocked() - r.busy - r.storing - len(r.waiting)
 }

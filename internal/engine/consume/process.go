@@ -20,11 +20,12 @@ func handles(s *roster.Subscribed, e *event.Event) bool {
 	return slices.Contains(types, e.Type) || slices.Contains(types, event.AnyType)
 }
 
-// errNotForProcesses: killed processes may have left many records, which only an admin server removes.
+// errNotForProcesses protects the bucket from process records. Killed processes leave theirs, and only an admin server
+// removes them.
 var errNotForProcesses = errors.New("mesh: the checkpoint bucket is half full and takes no more process records")
 
-// describe tells operators of this process until ctx ends, which is after its last handler: a command that changes a
-// subscription waits for the processes that are listed.
+// describe keeps this process in the list of processes until ctx ends. ctx ends after the last handler, because
+// commands that change a subscription wait for the listed processes.
 func (pool *Pool) describe(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
 	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true}
 	for _, s := range subs {
@@ -70,7 +71,7 @@ func (pool *Pool) describe(ctx context.Context, subs []*Subscription, stopping <
 		case <-ctx.Done():
 			if shown && pool.bus.Conn.IsConnected() {
 				ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
-				_ = pool.registry.Checkpoints.Delete(ending, key) // or it is forgotten later
+				_ = pool.registry.Checkpoints.Delete(ending, key) // if this fails, an admin server removes the record later
 				cancel()
 			}
 			return
@@ -78,7 +79,7 @@ func (pool *Pool) describe(ctx context.Context, subs []*Subscription, stopping <
 	}
 }
 
-// types that the subscription has handlers for.
+// types returns the sorted event types that the subscription has handlers for.
 func (s *Subscription) types() []string {
 	var types []string
 	for r := range s.Routes {
@@ -110,10 +111,10 @@ func (pool *Pool) warnOfClashes(ctx context.Context, own roster.Process) {
 	}
 }
 
-// hungLook is how often a process checks whether it has hung handlers to tell operators of.
+// hungLook is how often a process checks for hung handlers to report.
 const hungLook = time.Second
 
-// noteHung lists or unlists a handler that has ignored its Timeout.
+// noteHung adds a handler that has ignored its Timeout to the runner's list, or removes it.
 func (r *runner) noteHung(d *delivery, hung bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	pullExpiry = 5 * time.Second  // life of a pull request in a cluster, and of an ordered subscription
-	longPull   = 30 * time.Second // life of other pull requests
-	largePull  = time.Second      // life of a request that is large because of the distance
+	pullExpiry = 5 * time.Second  // expiry of a pull request in a cluster or for an ordered subscription
+	longPull   = 30 * time.Second // expiry of other pull requests
+	largePull  = time.Second      // expiry of a request that was enlarged to hide a long round trip
 	pullRetry  = 500 * time.Millisecond
 )
 
@@ -35,21 +35,21 @@ type puller struct {
 	subject, inbox    string
 	expiry, heartbeat time.Duration
 	requests          int
-	batch             int           // of the current request
+	batch             int           // size of the current request
 	oversized         bool          // the next message is larger than the last request allowed
-	silence           time.Duration // two heartbeats of the current request
+	silence           time.Duration // two heartbeat intervals of the current request
 
 	sub       *nats.Subscription
 	closed    chan struct{}    // closed when receive is no longer called
-	connected chan nats.Status // reconnects
+	connected chan nats.Status // signalled at each reconnect
 	statuses  chan *nats.Msg   // the server's reasons for ending requests
 	filled    chan struct{}    // signalled when due reaches 0
 	due       atomic.Int64     // messages that the current request may still bring
 	heard     atomic.Int64     // when the last message or heartbeat arrived, in nanoseconds after the runner began
 }
 
-// pull takes messages from the bound durable. It returns an error if the durable must be bound again, and nil when ctx or the
-// term of an ordered subscription ends.
+// pull receives messages from the bound durable. It returns an error if the durable must be bound again. It returns nil
+// when ctx ends, or when an ordered subscription loses its lease.
 func (r *runner) pull(ctx, handlers, term context.Context) error {
 	p, err := newPuller(r, handlers)
 	if err != nil {
@@ -86,7 +86,7 @@ func newPuller(r *runner, handlers context.Context) (*puller, error) {
 		closed: make(chan struct{}), statuses: make(chan *nats.Msg, 16), filled: make(chan struct{}, 1),
 	}
 	switch {
-	case p.clustered(): // the durable's leader may die while the connection stands
+	case p.clustered(): // the durable's leader may die while the connection stays up
 		p.expiry, p.heartbeat = pullExpiry, time.Second
 	case r.order != nil: // the request of a stopped process must expire before its lease does
 		p.expiry, p.heartbeat = pullExpiry, pullExpiry/2
@@ -110,7 +110,7 @@ func (p *puller) clustered() bool {
 	return c != nil && c.Name != ""
 }
 
-// close gives up the inbox. With drain, messages that are on their way are taken first.
+// close unsubscribes from the inbox. With drain, it first receives the messages that are in transit.
 func (p *puller) close(drain bool) {
 	p.r.bus.Conn.RemoveStatusListener(p.connected)
 	// Without a connection, a drain would wait 10 s for the server.
@@ -123,7 +123,7 @@ func (p *puller) close(drain bool) {
 func (p *puller) receive(handlers context.Context, msg *nats.Msg) {
 	p.hear()
 	switch {
-	case msg.Reply != "": // an event may have a header named Status, too
+	case msg.Reply != "": // test the reply subject first: an event may also have a header named Status
 		p.r.taken.Add(1)
 		p.r.gate.notPaused()
 		p.r.take(handlers, msg)
@@ -150,7 +150,8 @@ func (p *puller) run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		// Only after a filled request: otherwise a reconnect would have all idle subscriptions list their records at once.
+		// Reload only after a filled request. Otherwise a reconnect would make all idle subscriptions list their
+		// records at once.
 		if signs := r.signs(); p.due.Load() <= 0 && !r.failedIDs.of(signs) && r.bus.Conn.IsConnected() {
 			if err := r.failedIDs.load(ctx, r.ledger, r.sub.Name, signs); err != nil {
 				return err
@@ -170,7 +171,7 @@ func (p *puller) request(batch int) (reply string) {
 	p.requests++
 	reply = p.inbox + "." + strconv.Itoa(p.requests)
 	expiry, heartbeat, maxBytes := p.expiry, p.heartbeat, 0
-	if batch > p.r.sub.nearWindow() { // later events may be slower or larger than those that it was sized for
+	if batch > p.r.sub.nearWindow() { // the request is sized for recent events, and later ones may be slower or larger
 		expiry, heartbeat, maxBytes = largePull, largePull/2, prefetchBytes/2
 	}
 	batch, maxBytes = p.withinBudget(batch, maxBytes)
@@ -185,7 +186,7 @@ func (p *puller) request(batch int) (reply string) {
 	return reply
 }
 
-// await returns nil when the next request is due.
+// await waits for the current pull request to end. It returns nil when the next request should be sent.
 func (p *puller) await(ctx context.Context, reply string) error {
 	silence := time.NewTimer(p.untilSilent())
 	defer silence.Stop()
@@ -202,12 +203,12 @@ func (p *puller) await(ctx context.Context, reply string) error {
 				return nil
 			}
 		case msg := <-p.statuses:
-			// After a shutdown no server would answer: the reconnect, or the silence, brings the next request.
+			// After a server shutdown, wait: the reconnect or the missing heartbeats trigger the next request.
 			if why := msg.Header.Get("Description"); msg.Subject == reply && !strings.EqualFold(why, "server shutdown") {
 				return p.ended(ctx, msg.Header.Get("Status"), why)
 			}
 		case <-silence.C:
-			// On a stalled line the request still stands, and more requests would bring more than there is room for.
+			// If the connection is only stalled, the request is still open, and another would bring too many messages.
 			if p.untilSilent() <= 0 && p.lineWorks(ctx) && p.untilSilent() <= 0 {
 				return p.missing(ctx)
 			}
@@ -223,7 +224,7 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 	case status == "408", strings.EqualFold(why, "leadership change"):
 		return nil
 	case strings.EqualFold(why, "batch completed"), strings.EqualFold(why, "message size exceeds maxbytes"):
-		p.oversized = p.due.Swap(0) == int64(p.batch) // either way it is filled
+		p.oversized = p.due.Swap(0) == int64(p.batch) // in both cases the request is complete
 		return nil
 	case strings.EqualFold(why, "consumer deleted"):
 		return fmt.Errorf("mesh: durable %s was deleted", name)
@@ -233,7 +234,7 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 	if err := p.missing(ctx); err != nil {
 		return err
 	}
-	if !p.clustered() { // no election explains it: it may have been made anew
+	if !p.clustered() { // without a cluster no election explains the 503; the durable may have been recreated
 		return fmt.Errorf("mesh: durable %s was unavailable: %w", name, nats.ErrNoResponders)
 	}
 	retry.Sleep(ctx, pullRetry)

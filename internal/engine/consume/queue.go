@@ -26,8 +26,8 @@ type queued struct {
 }
 
 const (
-	queueTimeout    = 10 * time.Minute // of a handler
-	unrecordedDelay = time.Minute      // before the retry of an event whose failure found no room in the bucket
+	queueTimeout    = 10 * time.Minute // timeout of one handler run
+	unrecordedDelay = time.Minute      // retry delay for an event whose failure record did not fit into the bucket
 )
 
 // HandleQueued makes the next attempt at an event, if one is due. The failure record decides, as at any subscription.
@@ -67,7 +67,7 @@ func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.E
 	switch {
 	case f == nil && rec == nil:
 		return sibling.QueueResult{Done: true}, nil
-	case ctx.Err() != nil: // cut off: no attempt
+	case ctx.Err() != nil: // cancelled at shutdown, which is not an attempt
 		return sibling.QueueResult{}, nil
 	case f != nil && f.Postponed:
 		return sibling.QueueResult{Postponed: true, Delay: f.Delay}, nil
@@ -120,7 +120,7 @@ func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *meshtype.Reco
 		return err
 	})
 	switch {
-	case !stored, changed: // the next look reads what the record says now
+	case !stored, changed: // the next attempt reads the record again
 		return sibling.QueueResult{}, nil
 	case f == nil:
 		return sibling.QueueResult{Done: true}, nil

@@ -12,8 +12,6 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A redelivered event may already have a result in its failure record.
-
 // loadRecord reads the record. If the record was lost with the server's store, the copy that was read last still applies.
 // If ctx ends first, it forgets the delivery and reports false.
 func (d *delivery) loadRecord(ctx context.Context) bool {
@@ -33,7 +31,8 @@ func (d *delivery) loadRecord(ctx context.Context) bool {
 	return ok
 }
 
-// decided acts on what the record already says, or reports false: the next attempt is due.
+// decided acts on a result that the failure record already holds, and returns true. It returns false if the next
+// attempt is due.
 func (d *delivery) decided(ctx context.Context) bool {
 	rec := d.record
 	switch {
@@ -61,8 +60,8 @@ func (d *delivery) decided(ctx context.Context) bool {
 // retrySlack allows for clock differences between processes: a retry may arrive this much before its recorded time.
 const retrySlack = 100 * time.Millisecond
 
-// retell stores the last attempt's outcome once more if that attempt was another process's: it may
-// have been killed before it could, and the attempt would be missing in the delivery log.
+// retell stores the previous attempt's outcome again if another process made that attempt. That process may have been
+// killed before it stored the outcome, which would leave a gap in the delivery log.
 func (d *delivery) retell(ctx context.Context) {
 	rec := d.record
 	if rec.Status != meshtype.RecordFailed || len(rec.Attempts) == 0 {
@@ -70,21 +69,20 @@ func (d *delivery) retell(ctx context.Context) {
 	}
 	last := rec.Attempts[len(rec.Attempts)-1]
 	if last.Instance == d.r.bus.Instance || last.ErrorCode != rec.ErrorCode || last.ErrorMessage != rec.ErrorMessage {
-		return // told, or what failed since was no attempt
+		return // this process stored the outcome, or the latest failure was not an attempt
 	}
 	d.r.pool.tell(ctx, settled{source: d.source(), outcome: d.outcomeOf(rec)})
 }
 
-// crashLoop is the number of starts without an outcome after which a handler is taken to kill its
-// process. From crashSuspect on it may be one that only ran beside the culprit each time: of such
-// events a process runs one at a time, the others wait for their turn.
+// After crashLoop starts without an outcome, a handler is assumed to kill its process. After crashSuspect starts an
+// event is a suspect: it may only have run beside the culprit. A process runs one suspect at a time.
 const (
 	crashSuspect = 2
 	crashLoop    = 5
 )
 
-// begin records that the handler of a redelivered event starts. A handler that takes its process
-// with it leaves nothing but these.
+// begin records in the failure record that a redelivered event's handler starts. If the handler kills its process,
+// these starts are the only evidence.
 func (d *delivery) begin(ctx context.Context) bool {
 	for {
 		rec := d.base()
@@ -109,7 +107,8 @@ func (d *delivery) begin(ctx context.Context) bool {
 		case putStored:
 			return true
 		case putNoRoom:
-			// An event that never failed must not wait because the process before died. There were no more starts than deliveries.
+			// The bucket is full. An event that never failed may run anyway, since its starts cannot exceed its
+			// deliveries.
 			if d.record == nil && d.meta.NumDelivered <= crashLoop {
 				return true
 			}
@@ -117,7 +116,7 @@ func (d *delivery) begin(ctx context.Context) bool {
 			d.finish(ctx, settled{answer: nakAfter(delay)})
 			return false
 		}
-		d.releasePermit() // a suspect must not wait for its turn with one
+		d.releasePermit() // a suspect must not hold a permit while it waits for its turn
 		if !d.loadRecord(ctx) || d.decided(ctx) {
 			return false
 		}
@@ -129,12 +128,12 @@ type putResult int
 
 const (
 	putNever   putResult = iota // ctx ended
-	putStored                   // and d.record is it
-	putChanged                  // somebody changed the record meanwhile
+	putStored                   // the record was stored, and d.record is updated
+	putChanged                  // another writer changed the record first
 	putNoRoom                   // the bucket is too full
 )
 
-// put stores the record, waiting out faults that end by themselves.
+// put stores the failure record, and retries after temporary errors.
 func (d *delivery) put(ctx context.Context, rec *meshtype.Record) (result putResult) {
 	l := d.r.ledger
 	if d.record == nil && !l.HasRoom(ctx, d.r.bus.Log) {
@@ -148,7 +147,7 @@ func (d *delivery) put(ctx context.Context, rec *meshtype.Record) (result putRes
 		case errors.Is(err, meshtype.ErrConflict):
 			result = putChanged
 		case natsconn.StreamFull(err) && len(rec.Attempts) > 1:
-			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:] // a full stream takes what is no larger than what it replaces
+			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:] // a full bucket still accepts a record that is no larger than the old one
 			return err
 		case natsconn.StreamFull(err):
 			result = putNoRoom

@@ -20,13 +20,13 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// abandonAfter is the time that a handler gets, once its context ended at the timeout, to return by itself.
+// abandonAfter is how long a handler may take to return after its context has timed out.
 const abandonAfter = 2 * time.Second
 
-// A runner is one subscription at work.
+// A runner runs one subscription: it pulls messages, calls handlers, and settles their results.
 type runner struct {
 	pool *Pool
-	// The pool's, for short.
+	// Copied from the pool, for brevity.
 	bus      *bus.Bus
 	ledger   *ledger.Ledger
 	registry *registry.Registry
@@ -43,34 +43,34 @@ type runner struct {
 	gate      *pauseGate
 	meters    subscriptionMeters
 
-	running  sync.WaitGroup  // what was started and is not settled
-	freed    chan struct{}   // told when there is more room for messages
-	stopping <-chan struct{} // closed when no more messages are taken
-	again    chan error      // told why the durable must be bound again
-	outdated chan struct{}   // told when another runner must take this one's place
-	round    atomic.Uint64   // of consuming
-	taken    atomic.Uint64   // messages
-	idle     idle            // the supervisor's
+	running  sync.WaitGroup  // deliveries that have started and are not settled
+	freed    chan struct{}   // signalled when there is more room for messages
+	stopping <-chan struct{} // closed when the runner stops pulling
+	again    chan error      // receives the reason why the durable must be bound again
+	outdated chan struct{}   // signalled when a new runner must replace this one
+	round    atomic.Uint64   // counts the times that the runner has bound its durable
+	taken    atomic.Uint64   // messages received
+	idle     idle            // used only by supervise
 	prefetch prefetch
 
 	starvation starvation
 
 	mu        sync.Mutex
-	active    []*delivery // taken and not answered yet
-	waiting   []*delivery // of those, the ones for which no slot is free
-	busy      int         // slots that are taken, of Concurrency
-	storing   int         // deliveries that have left their slot and store their record
+	active    []*delivery // deliveries that are not acked or nak'd yet
+	waiting   []*delivery // active deliveries that wait for a slot
+	busy      int         // slots in use, out of Concurrency
+	storing   int         // deliveries that have freed their slot and are storing their record
 	charged   int         // bytes of the active deliveries, if the subscription has a budget
 	charging  bool        // the runner has joined its subscription's budget
 	workers   workers
 	abandoned int                    // handlers that ignored their timeout and still run, without a slot
-	hung      map[*delivery]struct{} // those, and the ones that keep their slot
-	stream    time.Time              // when the stream was created that the durable is bound in
-	suspect   *delivery              // the one that may kill this process
-	suspects  []waitingSuspect       // wait for their turn, without a slot
+	hung      map[*delivery]struct{} // all handlers that ignored their timeout, with or without a slot
+	stream    time.Time              // creation time of the stream in which the durable is bound
+	suspect   *delivery              // the running delivery that may kill this process
+	suspects  []waitingSuspect       // further suspects, which wait without a slot
 	stopped   bool
 	lastBeat  time.Time
-	lapses    uint64 // times that lastBeat lay further back than AckWait
+	lapses    uint64 // times that heartbeats stopped for longer than AckWait
 }
 
 // runnerOf returns a runner that can bind the subscription's durable. Use newRunner for one that takes messages.
@@ -95,8 +95,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	return r
 }
 
-// run takes messages until ctx ends and returns when every handler did, or DrainTimeout
-// after that.
+// run pulls messages until ctx ends. It returns when all handlers have returned, or after DrainTimeout.
 func (r *runner) run(ctx context.Context) {
 	handlers, cutOff := context.WithCancel(sibling.WithPaused(context.WithoutCancel(ctx), r.gate.closed))
 	defer cutOff()
@@ -119,7 +118,7 @@ func (r *runner) run(ctx context.Context) {
 	defer stopWatching()
 
 	for ctx.Err() == nil {
-		var term context.Context // of an ordered subscription
+		var term context.Context // ends with the lease of an ordered subscription
 		if r.order != nil {
 			if term = r.order.await(ctx); term == nil {
 				break
@@ -141,7 +140,7 @@ func (r *runner) run(ctx context.Context) {
 		return
 	case <-time.After(r.pool.cfg.DrainTimeout):
 	}
-	cutOff() // from here on whatever a handler returns is not counted
+	cutOff() // from here on, a handler's result does not count as an attempt
 	r.log.Warn().Dur("drain_timeout", r.pool.cfg.DrainTimeout).Msg("handlers cancelled at shutdown; their events will be redelivered")
 	select {
 	case <-done:
@@ -153,7 +152,8 @@ func (r *runner) run(ctx context.Context) {
 	}
 }
 
-// consume binds the durable if necessary and takes messages. It ends with the term, if there is one.
+// consume binds the durable if necessary, and pulls messages. For an ordered subscription it returns when the lease
+// ends.
 func (r *runner) consume(ctx, handlers, term context.Context) error {
 	if r.consumer == nil {
 		r.startRound()

@@ -21,7 +21,7 @@ import (
 // errOutdated ends a runner whose settings are no longer those of the server. A new runner takes its place.
 var errOutdated = errors.New("mesh: the subscription was changed")
 
-// waitLook is how often a subscription that cannot run looks whether it can again, should it miss the notice.
+// waitLook is how often a stopped subscription checks whether it can run again, in case it missed the notice.
 const waitLook = time.Minute
 
 // serve runs a subscription until ctx ends, with a new runner after each change. It returns an error only if the start is refused.
@@ -53,18 +53,19 @@ func (pool *Pool) serve(ctx context.Context, slot int, r *runner) error {
 	}
 }
 
-// outdate has the runner drain and end.
+// outdate tells the runner to drain and stop, so that a new runner replaces it.
 func (r *runner) outdate() error {
 	trySend(r.outdated, struct{}{})
 	return errOutdated
 }
 
-// follows reports whether the runner has the settings that a process takes from its durable.
+// follows reports whether the runner's AckWait and Ordered match the durable's.
 func (r *runner) follows(cfg jetstream.ConsumerConfig) bool {
 	return r.sub.AckWait == ackWaitOf(cfg, r.sub) && (r.sub.Ordered || cfg.Metadata[registry.MetaOrdered] != "true")
 }
 
-// ackWaitOf is the durable's, unless no process could keep it: then the durable is refused.
+// ackWaitOf returns the durable's AckWait. If that is out of range it returns the subscription's, and the durable is
+// then refused.
 func ackWaitOf(cfg jetstream.ConsumerConfig, s *Subscription) time.Duration {
 	if cfg.AckWait < time.Second || cfg.AckWait > bounds.MaxWait {
 		return s.AckWait
@@ -72,7 +73,8 @@ func ackWaitOf(cfg jetstream.ConsumerConfig, s *Subscription) time.Duration {
 	return cfg.AckWait
 }
 
-// runUntilOutdated returns when ctx ends, or when the runner is outdated and has answered all its messages.
+// runUntilOutdated runs the runner until ctx ends, or until the runner is outdated and has acked or nak'd all its
+// messages.
 func (r *runner) runUntilOutdated(ctx context.Context) {
 	running, stop := context.WithCancel(ctx)
 	var watch sync.WaitGroup
@@ -138,7 +140,8 @@ func (pool *Pool) awaitTurn(ctx context.Context, code *Subscription) *Subscripti
 	return nil
 }
 
-// inForce is a subscription that has no runner, as the server wants it. A command that waits for it is told that it has stopped.
+// inForce returns a stopped subscription with the assignment and settings that the server has for it. If an operator's
+// command is waiting, it reports that the subscription has stopped.
 func (pool *Pool) inForce(ctx context.Context, code *Subscription) (_ *Subscription, err error) {
 	sub := *code
 	if sub.assigned, err = pool.registry.Assignment(ctx, sub.Name); err != nil {

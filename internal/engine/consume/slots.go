@@ -8,10 +8,10 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// storingMost bounds the deliveries of a runner that store their record without a slot. Further ones keep their slot.
+// storingMost bounds the deliveries that store their failure record without a slot. Further deliveries keep their slot.
 const storingMost = 512
 
-// A standing says which of its runner's counts a started delivery belongs to.
+// A standing says which of the runner's counters includes a started delivery.
 type standing uint8
 
 const (
@@ -20,7 +20,7 @@ const (
 	givenUp
 )
 
-// take holds a message, which from now on is kept alive until it is answered.
+// take accepts a message. Heartbeats keep it alive until it is acked or nak'd.
 func (r *runner) take(handlers context.Context, msg *nats.Msg) {
 	if r.order != nil {
 		r.order.take(handlers, msg)
@@ -31,7 +31,7 @@ func (r *runner) take(handlers context.Context, msg *nats.Msg) {
 	r.mu.Lock()
 	d.signs, d.stream = d.signs+r.lapsesLocked(), r.stream
 	r.prefetch.arrived(memoryOf(msg), d.startedAt)
-	// A request that was given up for lost may still be answered, and bring more than there is room for.
+	// A pull request that was presumed lost may still deliver, and bring more messages than there is room for.
 	refused := r.stopped || len(r.waiting) >= r.sub.nearWindow()+r.prefetch.more
 	if !refused {
 		r.watchLocked(d)
@@ -57,7 +57,7 @@ func (r *runner) startLocked(handlers context.Context) {
 	r.wakeLocked()
 }
 
-// fillSlotsLocked turns waiting deliveries into tasks. The caller sees to a worker.
+// fillSlotsLocked turns waiting deliveries into tasks. The caller must wake a worker.
 func (r *runner) fillSlotsLocked(handlers context.Context) {
 	r.nextSuspectLocked()
 	for len(r.waiting) > 0 && r.hasSlotLocked() {
@@ -95,8 +95,8 @@ func (r *runner) leaveSlot(handlers context.Context) standing {
 	return storingRecord
 }
 
-// release notes that a delivery's run has ended; passed says that its handler succeeded. It returns the worker's next task.
-// The worker is nil if the handler has ended its goroutine.
+// release frees the slot of a finished delivery, and returns the worker's next task. passed says that the handler
+// succeeded. w is nil if the handler called runtime.Goexit.
 func (r *runner) release(t task, s standing, passed bool, w worker) task {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -123,10 +123,10 @@ func (r *runner) release(t task, s standing, passed bool, w worker) task {
 	return r.nextTaskLocked(w)
 }
 
-// handBack returns waiting messages to the server: behind the first keep ones, those that were taken at least so long ago.
+// handBack naks waiting messages that arrived at least waited ago, except for the first keep messages.
 func (r *runner) handBack(keep int, waited time.Duration) {
 	if r.order != nil {
-		return // it gives up what it holds when no handler runs any more
+		return // an ordered subscription naks its messages in handOver, after the last handler
 	}
 	r.mu.Lock()
 	keep = min(keep, len(r.waiting))
@@ -143,8 +143,8 @@ func (r *runner) handBack(keep int, waited time.Duration) {
 	r.tellFreed()
 }
 
-// giveUp takes the slot from a handler that does not return, if no more than Concurrency run
-// without one; beyond that they keep it.
+// giveUp frees the slot of a handler that does not return. It returns false, and leaves the slot taken, if Concurrency
+// handlers already run without one.
 func (r *runner) giveUp(handlers context.Context) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -167,7 +167,7 @@ func (r *runner) stop() {
 	r.handBack(0, 0)
 }
 
-// forget ends the watch over a delivery: its message was answered, or never will be.
+// forget stops the heartbeats for a delivery whose message was acked or nak'd, or never will be.
 func (r *runner) forget(d *delivery) {
 	r.mu.Lock()
 	if d.place > 0 {

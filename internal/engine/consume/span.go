@@ -39,7 +39,7 @@ func (pool *Pool) openSpan(ctx context.Context, tracer trace.Tracer, e *event.Ev
 	return spans.Origin{Writer: writer, TraceID: e.TraceID, ID: e.ID}.Start(ctx, tracer, "process "+e.Consumer, options...)
 }
 
-// ran notes that the handler has returned, at whatever time.
+// ran records the handler's duration and ends its span, even if the handler was abandoned.
 func (d *delivery) ran() {
 	d.meterRun()
 	if d.span != nil {

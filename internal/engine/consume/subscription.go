@@ -25,12 +25,12 @@ type Subscription struct {
 
 	Tap       bool
 	passer    *passer         // nil unless it is a tap that passes over event types
-	Until     time.Time       // from then on a queue delivers the tap's events; zero: never
-	Budget    *sibling.Budget // nil: only counts bound the messages that it holds
+	Until     time.Time       // the endpoint's queue delivers events published from this time on; zero if never
+	Budget    *sibling.Budget // shared memory limit; nil if only message counts bound the runner
 	Routes    map[Route]Handler
-	Databases map[Route]sibling.Database // of the handlers made with outbox.Once
+	Databases map[Route]sibling.Database // the database of each handler made with outbox.Once
 
-	assigned registry.Assignment // as its runner has read it
+	assigned registry.Assignment // the assignment that the runner has read
 }
 
 // A Route selects the events of one handler. Its type may be AnyType.
@@ -68,7 +68,7 @@ func (s *Subscription) Consumers() []string {
 	return s.assigned.Apply(coded)
 }
 
-// database is that of the event's handler, or nil if the handler was not made with outbox.Once.
+// database returns the database of the event's handler, or nil if the handler was not made with outbox.Once.
 func (s *Subscription) database(e *event.Event) sibling.Database {
 	if s.Databases == nil {
 		return nil
@@ -80,7 +80,7 @@ func (s *Subscription) database(e *event.Event) sibling.Database {
 	return s.Databases[r]
 }
 
-// kind of the subscription's durable.
+// kind returns the kind of the subscription's durable: owner or tap.
 func (s *Subscription) kind() string {
 	if s.Tap {
 		return meshtype.KindTap
@@ -88,7 +88,7 @@ func (s *Subscription) kind() string {
 	return meshtype.KindOwner
 }
 
-// retries that bind an event at this subscription: at its owner the event's own come first.
+// retries returns the retry limit for an event. For an owner, the event's own MaxRetries overrides the subscription's.
 func (s *Subscription) retries(e *event.Event) int {
 	n := e.MaxRetries
 	if n == 0 || s.Tap {

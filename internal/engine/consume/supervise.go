@@ -19,13 +19,13 @@ import (
 // restLooks is how many checks of an idle durable are skipped in a row.
 const restLooks = 5
 
-// supervise looks at the durable every CheckpointInterval until ctx ends: it keeps the checkpoint,
-// and has the durable bound again when something is wrong with it that the client does not notice. A durable at rest is looked at more
-// rarely: nothing waits in it, and since the last look it has delivered nothing to this process, whose connection stood.
+// supervise checks the durable every CheckpointInterval until ctx ends. It updates the checkpoint, and rebinds the
+// durable after faults that the client does not notice. It checks less often while the durable is empty, has delivered
+// nothing since the last check, and the connection has stayed up.
 func (r *runner) supervise(ctx context.Context) {
 	type moved struct{ taken, round, signs uint64 }
 	var last moved
-	left := 0 // looks that may be left out
+	left := 0 // checks that may still be skipped
 	for range retry.Every(ctx, r.pool.cfg.CheckpointInterval) {
 		now := moved{r.taken.Load(), r.round.Load(), r.signs()}
 		if left--; left >= 0 && now == last {
@@ -45,9 +45,8 @@ func (r *runner) supervise(ctx context.Context) {
 	}
 }
 
-// inspect reads the checkpoint, then the durable, then the stream: in this order a durable that is
-// well is never behind its checkpoint nor ahead of its stream. It returns the durable's state, and
-// stores the new checkpoint.
+// inspect returns the durable's state and stores a new checkpoint. It reads the checkpoint, the durable and the stream
+// in that order, so a healthy durable never appears behind its checkpoint or ahead of its stream.
 func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	name := r.durableName()
 	var checkpoint meshtype.Checkpoint
@@ -103,7 +102,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	}
 	err = r.registry.Checkpoints.Save(ctx, name, next, revision)
 	switch {
-	case errors.Is(err, meshtype.ErrConflict): // another process has just done it
+	case errors.Is(err, meshtype.ErrConflict): // another process has just stored the checkpoint
 		return info, nil
 	case err == nil && gap != nil:
 		registry.LogGap(r.bus, r.sub.Name, *gap)
@@ -111,12 +110,12 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	return info, err
 }
 
-// bindAgain ends the present round of consuming.
+// bindAgain makes the runner stop pulling and bind its durable again.
 func (r *runner) bindAgain(why error) {
 	trySend(r.again, why)
 }
 
-// startRound drops a request to bind again that is left from the last round of consuming.
+// startRound counts a new bind, and drops any rebind request left from the previous one.
 func (r *runner) startRound() {
 	select {
 	case <-r.again:
@@ -132,12 +131,12 @@ func (r *runner) hasRoom() bool {
 	return !r.stopped && r.hasRoomLocked()
 }
 
-// idle watches over a durable that has messages and delivers none though there is room for them, as
-// pull consumers are known to do after faults of a cluster.
+// idle detects a durable that has pending messages but delivers none to a runner with room. Pull consumers are known to
+// stall like this after cluster faults.
 type idle struct {
-	delivered uint64    // deliveries of the durable, when it was last seen to move
-	round     uint64    // of consuming, then
-	since     time.Time // zero: it had nothing to deliver
+	delivered uint64    // the durable's delivery count when it last made progress
+	round     uint64    // runner.round at that time
+	since     time.Time // when it last made progress; zero if it had nothing to deliver
 }
 
 // stallAfter is the time without a delivery after which the runner pulls again: three times the life
@@ -158,7 +157,7 @@ func (i *idle) stalled(info *jetstream.ConsumerInfo, round uint64, room bool, no
 // checkpointTimeout bounds the last checkpoint of a process that ends.
 const checkpointTimeout = 2 * time.Second
 
-// checkpoint stores where the durables stand at the end of Run.
+// checkpoint stores the durables' positions at the end of Run.
 func (pool *Pool) checkpoint(runners []*runner) {
 	if !pool.bus.Conn.IsConnected() {
 		return
@@ -168,7 +167,7 @@ func (pool *Pool) checkpoint(runners []*runner) {
 	_ = bus.EachTogether(len(runners), func(i int) error {
 		r := runners[i]
 		if r.streamOf().IsZero() {
-			return nil // it never began
+			return nil // the runner never bound its durable
 		}
 		if _, err := r.inspect(ctx); err != nil {
 			r.log.Debug().Err(err).Msg("cannot store the final checkpoint")

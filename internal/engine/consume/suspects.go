@@ -11,7 +11,7 @@ const maxSuspects = 1024
 // A waitingSuspect is an event that may kill its process, see [crashSuspect], and waits until no other suspect runs.
 type waitingSuspect struct {
 	d    *delivery
-	turn chan struct{} // closed when it may run, and has a slot again
+	turn chan struct{} // closed when the suspect may run and has a slot again
 }
 
 // awaitTurn waits until d is the only suspect that runs. Meanwhile its message is kept alive, and its slot serves other events.
@@ -41,7 +41,7 @@ func (d *delivery) awaitTurn(handlers context.Context) bool {
 		return true
 	case <-handlers.Done():
 	case <-r.stopping:
-		r.stop() // now, or an ordered subscription could start the event's follower
+		r.stop() // stop now, or an ordered subscription could start the event's follower
 	}
 	r.mu.Lock()
 	if i := slices.Index(r.suspects, w); i >= 0 {

@@ -9,7 +9,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// applyStart sets the place in a durable that is to be made.
+// applyStart sets the start position in the configuration of a new durable.
 func applyStart(s meshtype.Start, cfg *jetstream.ConsumerConfig) {
 	switch {
 	case s.New:
@@ -22,8 +22,8 @@ func applyStart(s meshtype.Start, cfg *jetstream.ConsumerConfig) {
 	}
 }
 
-// adapt removes the owner's state from an event: a generation that an operator raised there, and the
-// failures there. Only on the tap's own subject does the generation mean the tap.
+// adapt removes the owner's generation and failure counts from a tap's event. The generation is kept only for a replay
+// on the tap's own subject.
 func (d *delivery) adapt() {
 	if !d.r.sub.Tap {
 		return
@@ -34,13 +34,13 @@ func (d *delivery) adapt() {
 	}
 }
 
-// again reports whether the message is not the event's first: it was published once more, under
-// another message id, and the event may have a record though the server delivers it the first time.
+// again reports whether the event was republished under another message id. It may then have a failure record even on
+// its first delivery.
 func (d *delivery) again() bool {
 	return d.msg.Headers().Get(nats.MsgIdHdr) != d.event.MsgID()
 }
 
-// source is the outbox that is told of outcomes: none, of a tap's.
+// source returns the outbox that receives the delivery's outcome. It returns "" for a tap, which reports none.
 func (d *delivery) source() string {
 	if d.r.sub.Tap {
 		return ""

@@ -13,35 +13,37 @@ import (
 )
 
 const (
-	// handlersEvery is how often a process asks which event types the others handle, while it meets one that it does not.
+	// handlersEvery is how often a process that meets an unhandled event type reads which types the other processes
+	// handle.
 	handlersEvery = 5 * time.Second
-	// elsewhere is when an event goes on that another process handles: this process may get it once more.
+	// elsewhere is the redelivery delay for an event that another process handles. This process may receive it again.
 	elsewhere = time.Second
 	// unhandledMemory is the least time that a process remembers a type without a handler. A waiting event may take much longer
 	// than a short AwaitHandler to return to this process, and would then begin its wait anew.
 	unhandledMemory = 10 * time.Minute
 )
 
-// handlers are those of all processes, as they describe themselves. During a deploy, and in services that share a subscription, one
-// process has handlers that another lacks.
+// handlers caches which event types the other processes handle. During a deploy, or when services share a subscription,
+// one process has handlers that another lacks.
 type handlers struct {
 	mu     sync.Mutex
 	at     time.Time
 	others []roster.Process
-	alone  map[string]unhandledType // types that nobody handles, by subscription and type
+	alone  map[string]unhandledType // types that no process handles, by subscription and type
 
-	// unclaimed is when nobody took the lease that a subscription offered. Earlier announcements are those of killed processes.
+	// unclaimed holds, by subscription, when an offered lease was taken by no process with the handler. Announcements
+	// before that time come from killed processes.
 	unclaimed map[string]time.Time
 }
 
-// unhandledType is when this process met events of a type.
+// unhandledType holds the first and last time that this process received an event of an unhandled type.
 type unhandledType struct{ first, last time.Time }
 
-// unhandledMost bounds the types that a process remembers. Beyond it all begin anew.
+// unhandledMost bounds the unhandled types that a process remembers. Beyond it the process forgets them all.
 const unhandledMost = 10_000
 
-// unhandled deals with an event whose type this process does not handle: it waits, without an attempt, for a process that does. It
-// fails when there was none for the subscription's AwaitHandler.
+// unhandled postpones an event whose type this process does not handle, without counting an attempt. The event fails if
+// no process has had a handler for the subscription's AwaitHandler.
 func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event) *invoke.Failure {
 	h := &pool.handlers
 	h.mu.Lock()

@@ -4,13 +4,13 @@ import (
 	"context"
 )
 
-// workers are the goroutines that run a runner's handlers. They are kept, since a new goroutine must grow its stack, and woken
-// one at a time: each wakes the next before it starts a handler. So slow handlers all run at once, while a few workers get
-// through a backlog of fast ones without a goroutine switch for each. The runner's mutex guards them.
+// workers holds the goroutines that run a runner's handlers. They are reused, because a new goroutine must grow its
+// stack. Each worker wakes the next before it starts a handler. So slow handlers all run at once, while a few workers
+// get through a backlog of fast ones without a goroutine switch for each. The runner's mutex guards it.
 type workers struct {
-	tasks  []task   // have a slot, and no worker yet
-	idle   []worker // the last one was busy last
-	waking bool     // a worker is on its way to the tasks
+	tasks  []task   // deliveries that have a slot but no worker yet
+	idle   []worker // a stack: the most recently busy worker is on top
+	waking bool     // a worker was woken and has not taken a task yet
 }
 
 // A worker sleeps on its channel, and ends when that is closed.
@@ -21,7 +21,7 @@ type task struct {
 	handlers context.Context
 }
 
-// wakeLocked sends a worker to the tasks, unless one is on its way.
+// wakeLocked wakes or starts a worker if there are tasks, unless one is already waking.
 func (r *runner) wakeLocked() {
 	ws := &r.workers
 	if ws.waking || len(ws.tasks) == 0 {
@@ -36,7 +36,7 @@ func (r *runner) wakeLocked() {
 	}
 }
 
-// work ends when the worker is dismissed, or with a handler that ends its goroutine.
+// work runs tasks until the worker is dismissed, or a handler calls runtime.Goexit.
 func (r *runner) work(w worker) {
 	for awake := true; awake; _, awake = <-w {
 		r.mu.Lock()
@@ -71,7 +71,7 @@ func (r *runner) dismissLocked() {
 	r.workers.idle = nil
 }
 
-// shift removes the first element of a queue. A queue that becomes empty keeps its room for the next element.
+// shift removes the first element of a queue. A queue that becomes empty keeps its capacity.
 func shift[T any](queue *[]T) T {
 	q := *queue
 	first := q[0]

@@ -19,12 +19,12 @@ import (
 // A Failure describes a failed attempt.
 type Failure struct {
 	Code, Text string
-	Permanent  bool          // no retry can mend it
-	Delay      time.Duration // before the next attempt; negative: the backoff decides
-	Postponed  bool          // it was no attempt
+	Permanent  bool          // a retry cannot help
+	Delay      time.Duration // delay before the next attempt; negative to use the backoff
+	Postponed  bool          // the run does not count as an attempt
 
-	goType string // of the error or the panic's value; empty for an error that is only text
-	stack  string // of a panic
+	goType string // Go type of the error or panic value; empty for a plain text error
+	stack  string // stack trace of a panic
 }
 
 // Failed makes a failure that did not come from a handler's error.
@@ -32,7 +32,7 @@ func Failed(code, format string, args ...any) *Failure {
 	return &Failure{Code: code, Text: fmt.Sprintf(format, args...), Delay: -1}
 }
 
-// classify is nil for nil.
+// classify converts a handler's error to a Failure. It returns nil for nil.
 func classify(err error) *Failure {
 	if err == nil {
 		return nil
@@ -57,8 +57,7 @@ func classify(err error) *Failure {
 // coded lets a handler's error choose its own error code.
 type coded interface{ ErrorCode() string }
 
-// errorCode is the stable code of a handler's error: its own, if it has one that is
-// a plain name, else [event.CodeError].
+// errorCode returns the error's own code if it has a valid one, and otherwise [event.CodeError].
 func errorCode(err error) string {
 	if c := coded(nil); errors.As(err, &c) {
 		if code := c.ErrorCode(); bounds.ValidName(code, bounds.MaxConsumer) {
@@ -68,8 +67,8 @@ func errorCode(err error) string {
 	return event.CodeError
 }
 
-// Try runs a handler under a timeout and stores the result in failed, nil for success: its error, as [event.Permanent] and [event.RetryAfter] classify
-// it, its panic, or its timeout. A handler that ends its goroutine does not return from here, and has failed too.
+// Try runs a handler under a timeout. It stores the handler's error, panic or timeout in failed, or nil for success. If
+// the handler calls runtime.Goexit, Try stores a failure and does not return.
 func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler func(context.Context) error) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -85,14 +84,14 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 		}
 	}()
 	err := handler(limited)
-	f := classify(err) // here, since an error's own methods may panic too
+	f := classify(err) // inside the recover, because an error's methods may panic too
 	if f != nil && errors.Is(limited.Err(), context.DeadlineExceeded) {
 		f.Code, f.Text, f.Postponed = event.CodeTimeout, fmt.Sprintf("handler ran into its timeout of %s: %s", timeout, f.Text), false
 	}
 	*failed, returned = f, true
 }
 
-// Undecodable is a handler's error about a payload that does not decode into the handler's type. It is not retried.
+// Undecodable returns the error for a payload that does not decode into the handler's type. The event is not retried.
 func Undecodable(into any, err error) error {
 	return &undecodableError{fmt.Errorf("payload does not decode into %T: %w", into, err)}
 }
