@@ -124,7 +124,9 @@ func (h *Health) checkStreams() error {
 // checkSchema checks the connection, migrations and grants. It hides the details of connection errors, because probes
 // are unauthenticated.
 func (h *Health) checkSchema(ctx context.Context) error {
-	away := func(err error) error { return errors.New(cmp.Or(pgrights.Denied(err), "the database does not answer")) }
+	away := func(err error) error {
+		return errors.New(cmp.Or(pgrights.DescribeDenial(err), "the database does not answer"))
+	}
 	conn, err := h.DB.Acquire(ctx)
 	if err != nil {
 		return away(err)
@@ -141,7 +143,7 @@ func (h *Health) checkSchema(ctx context.Context) error {
 	}
 	var lacking string
 	if err == nil {
-		lacking, err = pgrights.Lacking(ctx, conn.Conn(), string(h.Schema), h.Roles)
+		lacking, err = pgrights.MissingGrants(ctx, conn.Conn(), string(h.Schema), h.Roles)
 	}
 	if lacking != "" {
 		return errors.New("the database user lacks grants: " + lacking)

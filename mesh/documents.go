@@ -72,16 +72,16 @@ func (b Documents) Watch(ctx context.Context, pattern string, fn func()) error {
 	documents, current := b.open().Source(pattern), false
 	documents.HeadersOnly = true
 	documents.Follow(open, streamread.Follower{
-		Failed: func(err error) {
+		OnError: func(err error) {
 			bus.LogFault(b.Mesh.bus.Log, err).Str("bucket", b.Bucket).Msg("cannot watch the bucket, retrying")
 		},
-		Begin: func() { current = false },
-		Take: func(*streamread.Message) {
+		OnBegin: func() { current = false },
+		OnMessage: func(*streamread.Message) {
 			if current {
 				fn()
 			}
 		},
-		Current: func(streamread.Moment) {
+		OnCaughtUp: func(streamread.Moment) {
 			if !current {
 				current = true
 				fn()

@@ -87,7 +87,7 @@ func TestTapDoesNotPassOverATypeThatItHandledEarlier(t *testing.T) {
 func TestTapDoesNotPassOverATypeThatAnotherProcessAnnounces(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	older := roster.Process{Instance: "older", SeenAt: time.Now(), Subscriptions: []roster.Subscribed{{Name: "search", Routes: map[string][]string{"orders": {paid}}}}}
+	older := roster.Process{Instance: "older", SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{{Name: "search", Routes: map[string][]string{"orders": {paid}}}}}
 	if err := kv.Open(e.js, e.FloorsBucket()).Set(t.Context(), roster.KeyPrefix+"older", older); err != nil {
 		t.Fatal(err)
 	}

@@ -89,7 +89,7 @@ func (s Schema) withWake(statement string, wake bool) string {
 }
 
 // durableCommit keeps an event from being handled before its transaction is on disk.
-const durableCommit = readcommitted.Durable
+const durableCommit = readcommitted.DurableCommitSQL
 
 // selectExisting finds events by key or by id. The lists are JSON, which every driver can send.
 var selectExisting = `select ` + hexColumns + ` from {{schema}}.outbox o where o.idempotency_key = any(array(select json_array_elements_text($1::json)))

@@ -58,7 +58,7 @@ func runTx(ctx context.Context, db Beginner, tx pgx.Tx, fn func(tx pgx.Tx) error
 	})
 	if err != nil {
 		if pool, ok := db.(*pgxpool.Pool); ok {
-			readcommitted.LeaveReadOnly(pool, err)
+			readcommitted.ResetIfReadOnly(pool, err)
 		}
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 // requireInactive returns an error if a relay is reading the outcomes of any of the source ids.
 func (o Operator) requireInactive(ctx context.Context, ids []string) error {
 	for _, id := range ids {
-		seen, err := natsconn.Of(o.Mesh.JetStream()).Observe(ctx, o.Mesh.Names.OutcomesStream(), o.Mesh.Names.OutcomesDurable(id))
+		seen, err := natsconn.Of(o.Mesh.JetStream()).ObserveDurable(ctx, o.Mesh.Names.OutcomesStream(), o.Mesh.Names.OutcomesDurable(id))
 		if err != nil {
 			return err
 		}

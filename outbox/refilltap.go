@@ -44,7 +44,7 @@ func (o Operator) closeRefilled(ctx context.Context, tap, consumer string, from,
 	if err != nil {
 		return err
 	}
-	return taptypes.Close(ctx, o.floors(), tap, slices.DeleteFunc(spans, func(s taptypes.Span) bool { return s.Source != "" && !ids.Owns(s.Source) }))
+	return taptypes.RemoveSpans(ctx, o.floors(), tap, slices.DeleteFunc(spans, func(s taptypes.Span) bool { return s.Source != "" && !ids.Owns(s.Source) }))
 }
 
 // DismissPassed declares that a tap does not need the events that it passed over before it had a handler for them, so
@@ -59,7 +59,7 @@ func (o Operator) DismissPassed(ctx context.Context, tap, consumer string, from,
 		return 0, err
 	}
 	spans := passedWithin(t, consumer, from, to, types)
-	if err := taptypes.Close(ctx, o.floors(), tap, spans); err != nil {
+	if err := taptypes.RemoveSpans(ctx, o.floors(), tap, spans); err != nil {
 		return 0, err
 	}
 	return len(spans), nil

@@ -125,7 +125,7 @@ func (o Operator) modifyIdleSaga(ctx context.Context, op, id string, decision De
 		d, err = o.readDetail(ctx, tx, id)
 		return err
 	})
-	readcommitted.LeaveReadOnly(o.DB, err)
+	readcommitted.ResetIfReadOnly(o.DB, err)
 	var refused *StateError
 	if err != nil && !errors.As(err, &refused) && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrStaleDecision) {
 		err = fmt.Errorf("saga: %s saga %s: %w", op, id, err)

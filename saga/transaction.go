@@ -65,7 +65,7 @@ func (r *run) transactionContext(ctx context.Context) (_ context.Context, detach
 	stop := context.AfterFunc(ctx, cancel)
 	detach = func() error {
 		if stop(); ctx.Err() != nil {
-			return fmt.Errorf("%w: %w", lazytx.ErrNotTried, ctx.Err())
+			return fmt.Errorf("%w: %w", lazytx.ErrCommitNotSent, ctx.Err())
 		}
 		stop = time.AfterFunc(commitTimeout, cancel).Stop
 		return nil
@@ -127,7 +127,7 @@ func (r *run) rolledBack(ctx context.Context, err error) bool {
 			return status == "aborted"
 		}
 	}
-	if errors.Is(err, lazytx.ErrNotTried) || errors.Is(err, pgx.ErrTxCommitRollback) {
+	if errors.Is(err, lazytx.ErrCommitNotSent) || errors.Is(err, pgx.ErrTxCommitRollback) {
 		return true
 	}
 	// If Postgres answers COMMIT with severity ERROR, it has rolled back, whatever the code. Class 08 and 40003 are the

@@ -190,9 +190,9 @@ func (s States) Follow(ctx context.Context, take func(Known), current func()) {
 		take(Known{subscription, endpoint, st})
 	}
 	bucket.Source("endpoint.>").Follow(ctx, streamread.Follower{
-		Failed: func(err error) { s.m.Logger().Debug().Err(err).Msg("cannot watch the states of webhook endpoints") },
-		Begin:  func() { stale = maps.Clone(known) },
-		Take: func(msg *streamread.Message) {
+		OnError: func(err error) { s.m.Logger().Debug().Err(err).Msg("cannot watch the states of webhook endpoints") },
+		OnBegin: func() { stale = maps.Clone(known) },
+		OnMessage: func(msg *streamread.Message) {
 			var st State
 			key := strings.TrimPrefix(bucket.Key(msg.Subject), "endpoint.")
 			delete(stale, key)
@@ -203,7 +203,7 @@ func (s States) Follow(ctx context.Context, take func(Known), current func()) {
 			}
 			emit(key, st)
 		},
-		Current: func(streamread.Moment) {
+		OnCaughtUp: func(streamread.Moment) {
 			for key := range stale { // these states vanished when the bucket was recreated
 				delete(known, key)
 				emit(key, State{})

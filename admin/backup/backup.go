@@ -94,7 +94,7 @@ func (b *Backup) Run(ctx context.Context) error {
 		source := kv.Open(b.cfg.Mesh.JetStream(), k.bucket(b.cfg.Mesh.Names)).Source(k.prefix + ">")
 		source.HeadersOnly = true
 		following.Go(func() {
-			source.Follow(ctx, streamread.Follower{Begin: notify, Take: func(*streamread.Message) { notify() }})
+			source.Follow(ctx, streamread.Follower{OnBegin: notify, OnMessage: func(*streamread.Message) { notify() }})
 		})
 	}
 	lost := 0

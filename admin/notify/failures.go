@@ -71,7 +71,7 @@ func (f feed) follow(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("notify: make the durable on bucket %s: %w", f.bucket, err)
 	}
-	batch := streamread.Batch(c, feedPrefetch)
+	batch := streamread.BatchSize(c, feedPrefetch)
 	cc, err := c.Consume(func(msg jetstream.Msg) { f.handleAndAck(ctx, msg) }, jetstream.PullMaxMessages(batch))
 	if err != nil {
 		return fmt.Errorf("notify: read bucket %s: %w", f.bucket, err)
@@ -91,7 +91,7 @@ func (f feed) follow(ctx context.Context) error {
 		if _, err := c.Info(ctx); err != nil && ctx.Err() == nil {
 			return fmt.Errorf("notify: ask for the durable on bucket %s: %w", f.bucket, err)
 		}
-		if limit := streamread.Batch(c, batch); limit < batch {
+		if limit := streamread.BatchSize(c, batch); limit < batch {
 			return fmt.Errorf("notify: read bucket %s: the server has lowered max_request_batch to %d", f.bucket, limit)
 		}
 	}

@@ -81,9 +81,9 @@ func (v *view) follow(ctx context.Context, failed func(error)) {
 	bucket := kv.Open(v.bucket.Mesh.JetStream(), v.bucket.Bucket)
 	// Notifier.Run goes on until ctx ends, even if the connection is closed.
 	_ = v.mirror.Follow(ctx, bucket.Source(">"), streamread.Follower{
-		Every: idleSyncInterval, Look: v.syncRequest, Failed: failed,
-		Take: func(msg *streamread.Message) { v.apply(bucket.Key(msg.Subject), msg) },
-		Current: func(at streamread.Moment) {
+		PollInterval: idleSyncInterval, PollNow: v.syncRequest, OnError: failed,
+		OnMessage: func(msg *streamread.Message) { v.apply(bucket.Key(msg.Subject), msg) },
+		OnCaughtUp: func(at streamread.Moment) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			v.mirror.Synced(at)

@@ -154,7 +154,7 @@ func TestChangeANewTypeIsDeployed(t *testing.T) {
 // A killed process stays listed for minutes.
 func TestChangeHandOverToAKilledProcessIsNotRepeated(t *testing.T) {
 	c := newChangingMesh(t)
-	killed, err := json.Marshal(roster.Process{Instance: "killed", SeenAt: time.Now(), Subscriptions: []roster.Subscribed{{Name: "mail", Types: []string{"order.paid"}}}})
+	killed, err := json.Marshal(roster.Process{Instance: "killed", SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{{Name: "mail", Types: []string{"order.paid"}}}})
 	c.check(err)
 	_, err = c.admin.JetStream().Publish(t.Context(), "$KV.mesh-floors.process.killed", killed)
 	c.check(err)

@@ -29,9 +29,9 @@ var pages = map[string]string{
 	"scheduled-events": "scheduled",
 }
 
-// OfAnswer returns the URL of the console page that shows the result of an admin API GET request, or "" if there is no
-// such page.
-func OfAnswer(console string, asked *url.URL) string {
+// ForAPIRequest returns the URL of the console page that shows the result of an admin API GET request, or "" if there
+// is no such page.
+func ForAPIRequest(console string, asked *url.URL) string {
 	_, path, ok := strings.Cut(asked.EscapedPath(), "/api/v1/admin/outbox/")
 	list, id, one := strings.Cut(path, "/")
 	id, _, _ = strings.Cut(id, "/") // sub-resources are shown on their record's page

@@ -31,7 +31,7 @@ func TestAPIRequestMapsToItsConsolePage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := consoleurl.OfAnswer("https://mesh.example.com/", u); got != want {
+		if got := consoleurl.ForAPIRequest("https://mesh.example.com/", u); got != want {
 			t.Errorf("%s: %s, want %s", asked, got, want)
 		}
 	}

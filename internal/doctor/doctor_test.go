@@ -383,7 +383,7 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 		}
 	}
 	_, err = m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 1 << 20, FailureBytes: 1 << 20})
-	if err != nil || hookqueue.Of(m).Place(t.Context(), "hook_4", nil) != nil || hookqueue.Of(m).AddGap(t.Context(), "hook_4", hookqueue.Gap{}) != nil {
+	if err != nil || hookqueue.Of(m).Register(t.Context(), "hook_4", nil) != nil || hookqueue.Of(m).AddGap(t.Context(), "hook_4", hookqueue.Gap{}) != nil {
 		t.Fatalf("cannot set up a queue with a gap: %v", err)
 	}
 	_, by = examine(t, p.cfg)
@@ -504,7 +504,7 @@ func TestProcessesThatDoNotBelongTogether(t *testing.T) {
 		t.Helper()
 		now := time.Now()
 		data, err := json.Marshal(roster.Process{Instance: instance, Program: program, StartedAt: now.Add(-since), SeenAt: now,
-			Subscriptions: []roster.Subscribed{{Name: "orders", MaxRetries: retries}}})
+			Subscriptions: []roster.SubscriptionInfo{{Name: "orders", MaxRetries: retries}}})
 		if err != nil {
 			t.Fatal(err)
 		}

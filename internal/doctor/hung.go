@@ -17,7 +17,7 @@ var checkHung = check{"subscription.hung", func(ctx context.Context, e *examinat
 		return nil, err
 	}
 	now := e.m.Now()
-	processes = slices.DeleteFunc(processes, func(p roster.Process) bool { return now.Sub(p.SeenAt) > roster.HungFor })
+	processes = slices.DeleteFunc(processes, func(p roster.Process) bool { return now.Sub(p.SeenAt) > roster.HungReportTTL })
 	total := map[string]int{}
 	for _, p := range processes {
 		for _, h := range p.Hung {

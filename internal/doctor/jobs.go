@@ -15,13 +15,13 @@ var checkJobs = check{"jobs.stalled", func(ctx context.Context, e *examination) 
 	asking, cancel := context.WithTimeout(ctx, min(permissionsTimeout, e.Timeout/2))
 	defer cancel()
 	info, unknown := askUserInfo(asking, e.m.Conn())
-	if rights := info.Data.Permissions; unknown != nil || rights != nil && !rights.Publish.All("$JS.API.STREAM.MSG.GET.KV_"+e.m.Names.AdminBucket()) {
+	if rights := info.Data.Permissions; unknown != nil || rights != nil && !rights.Publish.AllowsAll("$JS.API.STREAM.MSG.GET.KV_"+e.m.Names.AdminBucket()) {
 		return nil, nil
 	}
 	jobs, err := upkeep.StalledJobs(ctx, e.m, upkeep.JobStalledAfter)
 	var findings []Finding
 	for _, j := range jobs[:min(len(jobs), maxListedJobs)] {
-		f := stalledJobFinding(j).fact("kind", j.Kind).fact("source", j.Outbox).fact("stalledSeconds", seconds(j.For))
+		f := stalledJobFinding(j).fact("kind", j.Kind).fact("source", j.Outbox).fact("stalledSeconds", seconds(j.StalledFor))
 		f.Subject = j.ID
 		findings = append(findings, f)
 	}
@@ -37,10 +37,10 @@ func stalledJobFinding(j upkeep.StalledJob) Finding {
 		outbox = "outbox " + cmp.Or(j.OutboxName, j.Outbox)
 	}
 	if j.Held {
-		return ok("a %s job has retried one step for %s", j.Kind, age(j.For)).
+		return ok("a %s job has retried one step for %s", j.Kind, age(j.StalledFor)).
 			level(Warning, "see \"job cannot continue\" in the log of the admin server of %s", outbox)
 	}
-	return ok("a %s job has waited for %s: no admin server of %s runs it", j.Kind, age(j.For), outbox).
+	return ok("a %s job has waited for %s: no admin server of %s runs it", j.Kind, age(j.StalledFor), outbox).
 		level(Warning, "run `jetmesh serve` of this release with the role admin on that database; if the database has moved, `jetmesh outbox adopt`; "+
 			"if it is gone, `jetmesh jobs cancel %s`", j.ID)
 }

@@ -89,7 +89,7 @@ func (e *examination) refillFinding(tap string, s taptypes.Span, types []string)
 		command += " --type " + strings.Join(types, ",")
 	}
 	from, since := s.Since, ""
-	if from.After(taptypes.Beginning) {
+	if from.After(taptypes.UnknownSince) {
 		from, since = from.Add(-refillMarginBefore), " since "+s.Since.Format(time.RFC3339)
 	}
 	command += fmt.Sprintf(" --from %s --to %s", from.Format(time.RFC3339), s.Until.Add(refillMarginAfter+time.Second).Format(time.RFC3339))

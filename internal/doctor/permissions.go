@@ -54,7 +54,7 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 func (i userInfo) missingPermissions(p mesh.Permissions) []string {
 	var missing []string
 	for _, subject := range p.Publish {
-		if !i.Data.Permissions.Publish.All(subject) {
+		if !i.Data.Permissions.Publish.AllowsAll(subject) {
 			missing = append(missing, subject)
 		}
 	}

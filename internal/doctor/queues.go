@@ -10,7 +10,7 @@ import (
 )
 
 // queueLate is how long an event may wait in a webhook queue before doctor reports the queue.
-var queueLate = hookqueue.Late
+var queueLate = hookqueue.LateAfter
 
 // queueBacklogs returns a finding for each webhook queue that is full or late, and a summary of all queues.
 func queueBacklogs(ctx context.Context, e *examination, paused func(queue string) bool) (findings []Finding, summary Finding, err error) {

@@ -30,7 +30,7 @@ func TestLateAndFullWebhookQueuesAreNamed(t *testing.T) {
 	for _, queue := range []string{"hook_late", "hook_late", "hook_full", "hook_paused"} {
 		e := meshtest.Event("webhook")
 		e.ID, e.Source, e.Time = uuid.NewString(), "test", time.Now()
-		must(store.Place(t.Context(), queue, nil))
+		must(store.Register(t.Context(), queue, nil))
 		must(store.Enqueue(t.Context(), queue, e, ""))
 	}
 	must(store.AddGap(t.Context(), "hook_full", hookqueue.Gap{Source: "test", Since: time.Now().Add(-3*time.Hour - time.Minute), Events: 40}))

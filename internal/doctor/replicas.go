@@ -46,7 +46,7 @@ func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
 		server(info.Cluster.Leader).reachable = true
 		for _, follower := range info.Cluster.Replicas {
 			s := server(follower.Name)
-			if natsconn.Silent(info, follower) {
+			if natsconn.FollowerLost(info, follower) {
 				s.silent = append(s.silent, info.Config.Name)
 				continue
 			}

@@ -17,7 +17,7 @@ var checkStarved = check{"subscription.pool", func(ctx context.Context, e *exami
 	now := e.m.Now()
 	var findings []Finding
 	for _, p := range processes {
-		if now.Sub(p.SeenAt) > roster.HungFor {
+		if now.Sub(p.SeenAt) > roster.HungReportTTL {
 			continue
 		}
 		for _, s := range p.Starved {

@@ -26,7 +26,7 @@ var checkStreamWrites = check{"streams.writes", func(ctx context.Context, e *exa
 	asked := 0
 	for _, info := range infos {
 		name, rights := info.Config.Name, user.Data.Permissions
-		if info.Config.DenyPurge || info.Config.Sealed || info.Config.Replicas > 1 || rights != nil && !rights.Publish.All("$JS.API.STREAM.PURGE."+name) {
+		if info.Config.DenyPurge || info.Config.Sealed || info.Config.Replicas > 1 || rights != nil && !rights.Publish.AllowsAll("$JS.API.STREAM.PURGE."+name) {
 			continue
 		}
 		asked++

@@ -144,7 +144,7 @@ func (s *consumerRunner) pull(ctx, handling context.Context) error {
 		}
 		return e.Subject == subject
 	})()
-	batch, err := s.durable.Fetch(streamread.Batch(s.durable, free), jetstream.FetchContext(pulling))
+	batch, err := s.durable.Fetch(streamread.BatchSize(s.durable, free), jetstream.FetchContext(pulling))
 	if err != nil {
 		return fmt.Errorf("command: pull hints: %w", err)
 	}

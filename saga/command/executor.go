@@ -48,7 +48,7 @@ type Executor struct {
 	cfg       ExecutorConfig
 	lifetimes lifetimes
 	log       zerolog.Logger
-	flood     logging.Flood
+	flood     logging.FailureLimiter
 	meters    meters
 
 	mu         sync.Mutex
@@ -67,7 +67,7 @@ func NewExecutor(m *mesh.Mesh, cfg ExecutorConfig) *Executor {
 	if !logging.IsZero(cfg.Logger) {
 		log = cfg.Logger.With().Str("instance", m.Instance()).Logger()
 	}
-	return &Executor{m: m, store: store{m}, cfg: cfg, log: log, flood: logging.Flood{Log: log}, meters: newMeters(), executions: map[string]*execution{}}
+	return &Executor{m: m, store: store{m}, cfg: cfg, log: log, flood: logging.FailureLimiter{Log: log}, meters: newMeters(), executions: map[string]*execution{}}
 }
 
 // Handle adds handlers. [Executor.Run] reports all invalid handlers at once. It panics when Run was

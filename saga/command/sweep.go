@@ -91,13 +91,13 @@ func (w *sweep) run(ctx context.Context) {
 		documents := w.store.source()
 		documents.HeadersOnly = true
 		documents.Follow(ctx, streamread.Follower{
-			Begin: w.reset, Take: w.apply, Every: mirror.MaxAge,
-			Current: func(streamread.Moment) {
+			OnBegin: w.reset, OnMessage: w.apply, PollInterval: mirror.MaxAge,
+			OnCaughtUp: func(streamread.Moment) {
 				w.mu.Lock()
 				defer w.mu.Unlock()
 				w.synced = true
 			},
-			Failed: func(err error) { bus.LogFault(w.log, err).Msg("cannot watch commands, retrying") },
+			OnError: func(err error) { bus.LogFault(w.log, err).Msg("cannot watch commands, retrying") },
 		})
 	})
 	defer watching.Wait()

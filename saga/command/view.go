@@ -81,8 +81,8 @@ func NewView(m *mesh.Mesh, log zerolog.Logger) *View {
 // stale meanwhile. Run returns [nats.ErrConnectionClosed] if the connection was closed permanently.
 func (v *View) Run(ctx context.Context) error {
 	err := v.mirror.Follow(ctx, v.store.source(), streamread.Follower{
-		Take: v.apply, Current: v.markSynced,
-		Failed: func(err error) { bus.LogFault(v.log, err).Msg("view of commands is stale, trying again") },
+		OnMessage: v.apply, OnCaughtUp: v.markSynced,
+		OnError: func(err error) { bus.LogFault(v.log, err).Msg("view of commands is stale, trying again") },
 	})
 	if err != nil {
 		return fmt.Errorf("command: %w", err)

@@ -68,7 +68,7 @@ func TestSoakTenThousandEndpoints(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			return hookqueue.Of(f.m).Place(t.Context(), endpoints.SubscriptionOf(e.ID), e.Consumers)
+			return hookqueue.Of(f.m).Register(t.Context(), endpoints.SubscriptionOf(e.ID), e.Consumers)
 		})
 	}
 	if err := creating.Wait(); err != nil {

@@ -36,7 +36,7 @@ func (r Registry) Place(ctx context.Context, e *Endpoint) error {
 	if err := m.Place(ctx, subs...); err != nil || !e.Queued() {
 		return err
 	}
-	return hookqueue.Of(m).Place(ctx, name, e.Consumers)
+	return hookqueue.Of(m).Register(ctx, name, e.Consumers)
 }
 
 // Queued reports whether new events reach the endpoint through a queue.

@@ -217,16 +217,16 @@ func (t *Tokens) Run(ctx context.Context) error {
 		defer t.mu.Unlock()
 		applyToken(t.known, key, data)
 	}, streamread.Follower{
-		Every: watchCheckInterval,
-		Begin: func() { reading = map[string]*Token{} },
-		Current: func(streamread.Moment) {
+		PollInterval: watchCheckInterval,
+		OnBegin:      func() { reading = map[string]*Token{} },
+		OnCaughtUp: func(streamread.Moment) {
 			t.mu.Lock()
 			defer t.mu.Unlock()
 			if t.watchedAt = time.Now(); reading != nil {
 				t.known, t.loaded, reading = reading, true, nil
 			}
 		},
-		Failed: func(err error) {
+		OnError: func(err error) {
 			logging.Retry(t.log, err).Msg("cannot watch tokens; retrying, and known tokens stay valid")
 		},
 	})

@@ -199,7 +199,7 @@ func (a *Log) Read(ctx context.Context, from, before uint64, fn func(client.Audi
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	entries := streamread.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*")}
-	err := entries.Log(ctx, from, before, func(msg *streamread.Message) {
+	err := entries.ReadLog(ctx, from, before, func(msg *streamread.Message) {
 		var e client.AuditEntry
 		if json.Unmarshal(msg.Data, &e) == nil {
 			e.Seq, e.DryRun = int64(msg.Seq), e.DryRun || wasPreview(&e)

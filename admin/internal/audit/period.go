@@ -42,7 +42,7 @@ func (a *Log) bisect(ctx context.Context, at time.Time, low, high uint64) (uint6
 	for low+firstBatch < high {
 		middle := low + (high-low)/2
 		var stored time.Time // stays zero if the entry has just expired
-		if err := entries.Log(ctx, middle, middle+1, func(msg *streamread.Message) { stored = msg.Time }); err != nil {
+		if err := entries.ReadLog(ctx, middle, middle+1, func(msg *streamread.Message) { stored = msg.Time }); err != nil {
 			return 0, 0, fmt.Errorf("admin: read the audit log: %w", err)
 		}
 		if stored.Before(at) {

@@ -33,7 +33,7 @@ func (b Bucket) Remove(ctx context.Context, key string, revision uint64) error {
 // Follow watches the keys that match a pattern until ctx ends. set gets each key and its value, or nil for a deleted key.
 func (b Bucket) Follow(ctx context.Context, pattern string, set func(key string, data []byte), f streamread.Follower) {
 	bucket := kv.Open(b.Mesh.JetStream(), b.Bucket)
-	f.Take = func(msg *streamread.Message) {
+	f.OnMessage = func(msg *streamread.Message) {
 		key := bucket.Key(msg.Subject)
 		if msg.Deleted() {
 			set(key, nil)

@@ -81,7 +81,7 @@ func (t *Reconciler) createQueue(ctx context.Context, e *endpoints.Endpoint) err
 	if err != nil {
 		return err
 	}
-	if created := natsconn.Began(events.CachedInfo()); e.QueuedAt.Before(created) {
+	if created := natsconn.FirstCreated(events.CachedInfo()); e.QueuedAt.Before(created) {
 		if err := t.addRestoreGaps(ctx, e, created); err != nil {
 			return err
 		}

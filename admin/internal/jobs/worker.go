@@ -56,7 +56,7 @@ func (j *Runner) ClaimJobs(ctx context.Context, workers *sync.WaitGroup) error {
 	}
 	first := 0
 	for _, q := range list {
-		if first == upkeep.JobsAtOnce || ctx.Err() != nil {
+		if first == upkeep.MaxRunningJobs || ctx.Err() != nil {
 			return nil
 		}
 		foreign := q.Outbox != "" && !ours(q.Outbox)

@@ -27,7 +27,7 @@ func (s *Handlers) addDetails(ctx context.Context, sub *client.Subscription, sta
 	sub.Counts = new(t.Counts(sub.Name, sub.Lag, sub.AckPending))
 	for _, p := range processes {
 		for _, h := range p.Hung {
-			if h.Subscription == sub.Name && s.Mesh.Now().Sub(p.SeenAt) <= roster.HungFor {
+			if h.Subscription == sub.Name && s.Mesh.Now().Sub(p.SeenAt) <= roster.HungReportTTL {
 				sub.Hung = append(sub.Hung, client.HungHandlers{Instance: p.Instance, Handlers: h.Handlers, EventId: h.EventID, Since: h.Since})
 			}
 		}

@@ -98,7 +98,7 @@ func (r *rates) record(ctx context.Context, snap *snapshot.Snapshot) {
 
 // run caches the stored rates until ctx ends.
 func (r *rates) run(ctx context.Context) error {
-	follower := streamread.Follower{Failed: func(err error) { r.log.Debug().Err(err).Msg("follow the rates") }}
+	follower := streamread.Follower{OnError: func(err error) { r.log.Debug().Err(err).Msg("follow the rates") }}
 	var following sync.WaitGroup
 	defer following.Wait()
 	following.Go(func() { r.deps.Bucket.Follow(ctx, writtenKey+">", r.applyLastSeq, follower) })

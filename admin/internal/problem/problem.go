@@ -186,8 +186,8 @@ func Outage(err error) *Problem {
 	switch {
 	case errors.As(err, &schema):
 		return New(503, CodeUnavailable, Message(schema))
-	case pgrights.Denied(err) != "":
-		p := New(503, CodeUnavailable, pgrights.Denied(err))
+	case pgrights.DescribeDenial(err) != "":
+		p := New(503, CodeUnavailable, pgrights.DescribeDenial(err))
 		p.Cause = err
 		return p
 	case errors.As(err, &connect):

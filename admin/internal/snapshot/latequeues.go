@@ -44,7 +44,7 @@ func (c *Cache) findLateQueues(ctx context.Context) (map[string]lateQueue, error
 	store := hookqueue.Of(c.deps.Mesh)
 	backlogs, err := store.Backlogs(ctx)
 	backlogs = slices.DeleteFunc(backlogs, func(b hookqueue.Backlog) bool {
-		return b.Oldest.IsZero() || c.deps.Mesh.Now().Sub(b.Oldest) < hookqueue.Late
+		return b.Oldest.IsZero() || c.deps.Mesh.Now().Sub(b.Oldest) < hookqueue.LateAfter
 	})
 	if err != nil || len(backlogs) == 0 {
 		return nil, err

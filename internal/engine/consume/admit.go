@@ -11,14 +11,14 @@ func (d *delivery) admit(ctx context.Context) bool {
 	}
 	admit := d.awaitLimit
 	if d.meta.NumDelivered > 1 {
-		admit = d.begin
+		admit = d.recordStart
 	}
 	if !admit(ctx) {
 		return false
 	}
 	if !d.connect(ctx) || d.r.gate.closed(ctx) {
 		d.connection.release()
-		d.takeBack(ctx)
+		d.undoStart(ctx)
 		d.putBack(ctx)
 		return false
 	}
@@ -28,10 +28,10 @@ func (d *delivery) admit(ctx context.Context) bool {
 // due reports whether the event's next attempt is due. It reads the failure record if an earlier attempt or an operator
 // may have written one.
 func (d *delivery) due(ctx context.Context) bool {
-	if d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.again() && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHold(d.event.ID, d.signs) {
+	if d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.republished() && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHold(d.event.ID, d.interruptions) {
 		return true
 	}
-	return d.loadRecord(ctx) && !d.decided(ctx)
+	return d.loadRecord(ctx) && !d.applyRecord(ctx)
 }
 
 // awaitLimit waits for a permit if the subscription has a [meshtype.Limit] and a handler for the event.
@@ -63,5 +63,5 @@ func (d *delivery) releasePermit() {
 
 // putBack returns a message whose handler did not start. In an ordered subscription it keeps its place.
 func (d *delivery) putBack(ctx context.Context) {
-	d.finish(ctx, settled{answer: nakAfter(0)})
+	d.finish(ctx, settlement{answer: nakAfter(0)})
 }

@@ -18,8 +18,8 @@ import (
 
 // finish passes the delivery to the outcome writer, which stores the outcome and then acks or naks the message. If ctx
 // ends while the writer's queue is full, the server redelivers the event.
-func (d *delivery) finish(ctx context.Context, s settled) {
-	if s.of, s.inbox = d, d.inbox(); !d.r.pool.tell(ctx, s) {
+func (d *delivery) finish(ctx context.Context, s settlement) {
+	if s.delivery, s.inbox = d, d.inbox(); !d.r.pool.queueOutcome(ctx, s) {
 		d.r.forget(d)
 	}
 }
@@ -33,7 +33,7 @@ type pendingAnswer struct {
 // send acks, naks or terminates the message, and forgets the delivery.
 func (a pendingAnswer) send() error {
 	// In a recreated stream, the answer would apply to another message with the same number.
-	if a.d.stream.Equal(a.d.r.streamOf()) {
+	if a.d.streamCreated.Equal(a.d.r.streamCreatedAt()) {
 		if err := a.answer(a.d.msg); err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
 			return err
 		}
@@ -57,7 +57,7 @@ func (d *delivery) handBack() {
 // retry stores the failed outcome, and naks the message with a delay until the record's next retry time.
 func (d *delivery) retry(ctx context.Context) {
 	at := d.record.NextRetryAt
-	d.finish(ctx, settled{source: d.source(), outcome: d.outcomeOf(d.record), answer: func(msg message) error {
+	d.finish(ctx, settlement{source: d.source(), outcome: d.outcomeOf(d.record), answer: func(msg message) error {
 		return msg.NakWithDelay(max(at.Sub(d.r.bus.Now()), 0))
 	}})
 }
@@ -66,7 +66,7 @@ func (d *delivery) retry(ctx context.Context) {
 func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Duration) {
 	o := d.outcome()
 	o.Code, o.Message, o.Duration = f.Code, bounds.Clip(f.Text, bounds.MaxErrorText), took
-	o.RetryCount, o.RetryIn = d.base().RetryCount, f.Delay
+	o.RetryCount, o.RetryIn = d.currentRecord().RetryCount, f.Delay
 	d.waitInRow(ctx, o)
 }
 
@@ -74,17 +74,17 @@ func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Du
 // If the event has no row, or must keep its place in an order, the message waits instead.
 func (d *delivery) waitInRow(ctx context.Context, o wire.Outcome) {
 	source := d.source()
-	if source == "" || d.held != nil {
-		d.finish(ctx, settled{answer: nakAfter(o.RetryIn)})
+	if source == "" || d.ordered != nil {
+		d.finish(ctx, settlement{answer: nakAfter(o.RetryIn)})
 		return
 	}
 	o.Postponed = true
-	d.finish(ctx, settled{source: source, outcome: o, answer: message.Ack})
+	d.finish(ctx, settlement{source: source, outcome: o, answer: message.Ack})
 }
 
-// dead stores the exhausted event's dead letter and outcome, and terminates the message.
-func (d *delivery) dead(ctx context.Context) {
-	d.bury(ctx, &d.event, d.record, settled{source: d.source(), outcome: d.outcomeOf(d.record)})
+// deadLetter stores the exhausted event's dead letter and outcome, and terminates the message.
+func (d *delivery) deadLetter(ctx context.Context) {
+	d.bury(ctx, &d.event, d.record, settlement{source: d.source(), outcome: d.outcomeOf(d.record)})
 }
 
 // reject dead-letters a message that is not a jetmesh event. There is no row to settle.
@@ -96,16 +96,16 @@ func (d *delivery) reject(ctx context.Context, why error) {
 	e := event.Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
 	e.Consumer, e.Type = wire.ParseEventSubject(d.r.bus.Names, d.msg.Subject())
 	rec := &meshtype.Record{Subscription: d.r.sub.Name, ErrorCode: event.CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}
-	d.bury(ctx, &e, rec, settled{})
+	d.bury(ctx, &e, rec, settlement{})
 }
 
 // bury stores a dead letter and then terminates the message. If the dead letter cannot be stored, the message is
 // redelivered later: its handler does not run again, and other messages go on.
-func (d *delivery) bury(ctx context.Context, e *event.Event, rec *meshtype.Record, s settled) {
+func (d *delivery) bury(ctx context.Context, e *event.Event, rec *meshtype.Record, s settlement) {
 	if err := d.r.dead.Bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
 		bus.LogFault(d.r.log, err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")
 		delay := d.r.sub.Backoff.Delay(int(d.meta.NumDelivered))
-		d.finish(ctx, settled{answer: nakAfter(delay)})
+		d.finish(ctx, settlement{answer: nakAfter(delay)})
 		return
 	}
 	fault("buried")

@@ -15,40 +15,40 @@ import (
 // message.
 func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	took := time.Since(d.startedAt)
-	alone := d.signs == d.r.signs()
+	uninterrupted := d.interruptions == d.r.interruptions()
 	switch {
-	case f == nil && d.record == nil && alone:
+	case f == nil && d.record == nil && uninterrupted:
 		o := d.outcome()
 		o.Duration, o.Message = took, bounds.Clip(d.note, bounds.MaxErrorText)
 		d.count(attemptSucceeded)
-		d.finish(handlers, settled{source: d.source(), outcome: o, answer: message.Ack})
+		d.finish(handlers, settlement{source: d.source(), outcome: o, answer: message.Ack})
 		return
 	case handlers.Err() != nil:
 		// The handler was cancelled at shutdown. Count no attempt and no start, and allow an immediate redelivery.
-		d.takeBack(handlers)
+		d.undoStart(handlers)
 		d.count(attemptUncounted)
-		d.finish(handlers, settled{answer: message.Nak})
+		d.finish(handlers, settlement{answer: message.Nak})
 		return
 	case f != nil && f.Postponed:
-		d.takeBack(handlers)
+		d.undoStart(handlers)
 		d.count(attemptUncounted)
 		d.postpone(handlers, f, took)
 		return
-	case f != nil && d.record == nil && !alone:
+	case f != nil && d.record == nil && !uninterrupted:
 		// Another process may have handled the event meanwhile, and a success leaves no record. Count no attempt.
 		delay := d.r.sub.Backoff.Delay(1)
 		d.count(attemptUncounted)
-		d.finish(handlers, settled{answer: nakAfter(delay)})
+		d.finish(handlers, settlement{answer: nakAfter(delay)})
 		return
 	}
 	for {
-		tried := d.next(f, took)
-		result := d.put(handlers, tried)
-		if result == putNever {
+		tried := d.recordAfter(f, took)
+		result := d.storeRecord(handlers, tried)
+		if result == storeCancelled {
 			d.r.forget(d)
 			return
 		}
-		if result == putNoRoom {
+		if result == storeFull {
 			if f != nil && !tried.Exhausted {
 				d.count(attemptFailed)
 				d.logFailure(tried)
@@ -57,9 +57,9 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 				d.waitInRow(handlers, o)
 				return
 			}
-			d.record, result = tried, putStored // the row and the dead letter keep the final result
+			d.record, result = tried, storeDone // the row and the dead letter keep the final result
 		}
-		if result == putStored {
+		if result == storeDone {
 			break
 		}
 		// Another delivery of the event changed the record first. If it recorded this attempt too, count the attempt
@@ -68,16 +68,16 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		if !d.loadRecord(handlers) {
 			return
 		}
-		if f != nil && ledger.Overtook(d.record, mine, d.r.bus.Instance) {
+		if f != nil && ledger.Superseded(d.record, mine, d.r.bus.Instance) {
 			// The write succeeded, but its reply came after a later attempt had ended. The delivery log needs this
 			// attempt too.
-			d.r.pool.tell(handlers, settled{source: d.source(), outcome: d.outcomeOf(tried)})
+			d.r.pool.queueOutcome(handlers, settlement{source: d.source(), outcome: d.outcomeOf(tried)})
 		}
 		if f == nil && d.record != nil && d.record.Generation == d.event.Generation && d.record.Status == meshtype.RecordFailed {
 			d.attempt = ledger.LastAttempt(d.record) + 1 // the other delivery failed, but this one succeeded
 			continue
 		}
-		if d.decided(handlers) {
+		if d.applyRecord(handlers) {
 			d.count(attemptUncounted)
 			return
 		}
@@ -91,21 +91,21 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	d.count(attemptOutcome(f, d.record))
 	switch {
 	case f == nil:
-		d.finish(handlers, settled{source: d.source(), outcome: d.outcomeOf(d.record), answer: message.Ack})
+		d.finish(handlers, settlement{source: d.source(), outcome: d.outcomeOf(d.record), answer: message.Ack})
 	case d.record.Exhausted:
-		d.dead(handlers)
+		d.deadLetter(handlers)
 	default:
 		d.logFailure(d.record)
 		d.retry(handlers)
 	}
 }
 
-// takeBack removes a recorded start that does not count as an attempt.
-func (d *delivery) takeBack(handlers context.Context) {
+// undoStart removes a recorded start that does not count as an attempt.
+func (d *delivery) undoStart(handlers context.Context) {
 	if d.record == nil || d.record.Starts == 0 {
 		return
 	}
-	rec := d.base()
+	rec := d.currentRecord()
 	rec.Starts--
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(handlers), 2*time.Second)
 	defer cancel()
@@ -114,8 +114,8 @@ func (d *delivery) takeBack(handlers context.Context) {
 	}
 }
 
-// base returns a copy of the failure record, or a new record.
-func (d *delivery) base() *meshtype.Record {
+// currentRecord returns a copy of the failure record, or a new record.
+func (d *delivery) currentRecord() *meshtype.Record {
 	now := d.r.bus.Now()
 	rec := ledger.NewRecord(&d.event, d.r.sub.Name, now)
 	rec.RetryCount, rec.MaxRetries = d.event.Failures, d.r.sub.retries(&d.event)
@@ -135,9 +135,9 @@ func (d *delivery) base() *meshtype.Record {
 	return rec
 }
 
-// next returns the failure record as it is after this attempt.
-func (d *delivery) next(f *invoke.Failure, took time.Duration) *meshtype.Record {
-	rec := d.base()
+// recordAfter returns the failure record as it is after this attempt.
+func (d *delivery) recordAfter(f *invoke.Failure, took time.Duration) *meshtype.Record {
+	rec := d.currentRecord()
 	attempt := meshtype.Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
 	if f == nil {
 		attempt.ErrorMessage = bounds.Clip(d.note, bounds.MaxErrorText)

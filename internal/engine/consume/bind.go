@@ -14,18 +14,18 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A starting process binds up to bindMost subscriptions at once. Later it binds at most rebindMost at once: each bind
+// A starting process binds up to maxBinds subscriptions at once. Later it binds at most maxRebinds at once: each bind
 // takes a dozen requests, and after a server restart hundreds of processes rebind together.
 const (
-	bindMost   = 32
-	rebindMost = 4
+	maxBinds   = 32
+	maxRebinds = 4
 )
 
 // bind finds or creates the subscription's durable, and loads operators' open decisions about its events.
 func (r *runner) bind(ctx context.Context) error {
 	share := int64(1)
 	if r.binds++; r.binds > 1 {
-		share = bindMost / rebindMost
+		share = maxBinds / maxRebinds
 	}
 	if err := r.pool.binding.Acquire(ctx, share); err != nil {
 		return err
@@ -42,39 +42,39 @@ func (r *runner) bind(ctx context.Context) error {
 	if assigned.ID != r.sub.assigned.ID {
 		return r.outdate()
 	}
-	c, err := r.settle(ctx, stream)
+	c, err := r.claimAndPlace(ctx, stream)
 	if err != nil {
 		return err
 	}
 	if err := bus.Together(
 		func() error {
-			if err := r.pool.decided.Begin(ctx); err != nil || r.streamOf().IsZero() {
+			if err := r.pool.decided.Begin(ctx); err != nil || r.streamCreatedAt().IsZero() {
 				return err
 			}
 			return r.pool.decided.Load(ctx, r.sub.Name)
 		},
-		func() error { return r.failedIDs.load(ctx, r.ledger, r.sub.Name, r.signs()) },
+		func() error { return r.failedIDs.load(ctx, r.ledger, r.sub.Name, r.interruptions()) },
 		func() (err error) {
 			if r.sub.Tap { // record the events that were trimmed while the tap was not running
 				_, err = r.inspect(ctx)
 			}
 			return err
 		},
-		func() error { r.noteRetries(ctx); return nil },
-		func() error { return r.noteTypes(ctx) },
+		func() error { r.storeRetryLimit(ctx); return nil },
+		func() error { return r.storeTypes(ctx) },
 	); err != nil {
 		return err
 	}
 	r.consumer = c
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.stream = stream.CachedInfo().Created
+	r.streamCreated = stream.CachedInfo().Created
 	return nil
 }
 
-// settle claims the subscription's name and consumers, and returns its durable. It refuses a durable whose
+// claimAndPlace claims the subscription's name and consumers, and returns its durable. It refuses a durable whose
 // configuration does not fit the subscription.
-func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream.Consumer, error) {
+func (r *runner) claimAndPlace(ctx context.Context, stream jetstream.Stream) (jetstream.Consumer, error) {
 	want := r.durable()
 	checkpoint := new(meshtype.Checkpoint)
 	switch _, found, err := r.registry.Checkpoints.Load(ctx, want.Durable, checkpoint); {
@@ -155,7 +155,7 @@ func (r *runner) durable() jetstream.ConsumerConfig {
 // compare refuses a durable that does not fit the subscription. If the durable's settings have changed, it replaces the
 // runner.
 func (r *runner) compare(want, got jetstream.ConsumerConfig) error {
-	if !r.follows(got) {
+	if !r.matchesDurable(got) {
 		return r.outdate()
 	}
 	if r.sub.Ordered && got.Metadata[registry.MetaOrdered] != "true" {
@@ -172,15 +172,15 @@ func (pool *Pool) Place(ctx context.Context, subs []*Subscription) error {
 		return err
 	}
 	for _, s := range subs {
-		if _, err := pool.runnerOf(s, pool.bus.Log).settle(ctx, stream); err != nil && !errors.Is(err, errOutdated) {
+		if _, err := pool.runnerOf(s, pool.bus.Log).claimAndPlace(ctx, stream); err != nil && !errors.Is(err, errOutdated) {
 			return err
 		}
 	}
 	return nil
 }
 
-// noteRetries stores the subscription's retry limit if it has changed.
-func (r *runner) noteRetries(ctx context.Context) {
+// storeRetryLimit stores the subscription's retry limit if it has changed.
+func (r *runner) storeRetryLimit(ctx context.Context) {
 	want := r.sub.retries(new(event.Event))
 	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, kv.RetriesKey(r.sub.Name), func(n *int, found bool) bool {
 		same := found && *n == want

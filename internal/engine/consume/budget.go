@@ -20,15 +20,15 @@ func (r *runner) chargeLocked(d *delivery, sign int) {
 		return
 	}
 	var size int
-	if d.held != nil {
-		size = d.held.size
+	if d.ordered != nil {
+		size = d.ordered.size
 	} else {
 		size = memoryOf(d.pulled.msg)
 	}
 	r.charged += sign * size
 	r.sub.Budget.Add(sign * size)
 	if sign < 0 {
-		r.tellFreed()
+		r.signalFreed()
 	}
 }
 
@@ -37,7 +37,7 @@ func (r *runner) withinBudgetLocked() bool {
 }
 
 // mayPullLocked reports whether the budget allows another pull request. An ordered subscription must keep pulling to
-// reach other aggregates, so it unloads message content instead; see [order.crowdedLocked].
+// reach other aggregates, so it unloads message content instead; see [order.overBudgetLocked].
 func (r *runner) mayPullLocked() bool {
 	return r.order != nil || r.gate.paused.Load() || r.withinBudgetLocked()
 }
@@ -45,9 +45,9 @@ func (r *runner) mayPullLocked() bool {
 // mayLoadLocked reports whether the budget allows another handler, which in an ordered subscription may have to read its message again.
 func (r *runner) mayLoadLocked() bool { return r.order == nil || r.busy == 0 || r.withinBudgetLocked() }
 
-// crowdedLocked reports whether more bytes of waiting messages would exceed the budget.
-func (o *order) crowdedLocked(more int) bool {
-	return o.r.sub.Budget != nil && o.lanes.loaded+more-o.r.charged > o.r.sub.Budget.Portion()
+// overBudgetLocked reports whether more bytes of waiting messages would exceed the budget.
+func (o *order) overBudgetLocked(more int) bool {
+	return o.r.sub.Budget != nil && o.lanes.loaded+more-o.r.charged > o.r.sub.Budget.RequestLimit()
 }
 
 // withinBudget fits a pull request to the budget. maxBytes is 0 for no limit.
@@ -59,7 +59,7 @@ func (p *puller) withinBudget(batch, maxBytes int) (int, int) {
 	case p.oversized:
 		return 1, 0
 	case maxBytes == 0:
-		return batch, budget.Portion()
+		return batch, budget.RequestLimit()
 	}
-	return batch, min(maxBytes, budget.Portion())
+	return batch, min(maxBytes, budget.RequestLimit())
 }

@@ -18,16 +18,16 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A scrape queries the server at most once per sampleEvery, and waits at most sampleTime. If the server does not
+// A scrape queries the server at most once per sampleInterval, and waits at most sampleTimeout. If the server does not
 // respond, the scrape omits those metrics.
 const (
-	sampleEvery = 5 * time.Second
-	sampleTime  = 2 * time.Second
+	sampleInterval = 5 * time.Second
+	sampleTimeout  = 2 * time.Second
 	// Dead letters are counted less often: they seldom change, and the server counts them subject by subject.
-	deadEvery = 30 * time.Second
-	deadTime  = time.Second
+	deadSampleInterval = 30 * time.Second
+	deadSampleTimeout  = time.Second
 	// A handler's NATS user may be allowed to count dead letters but not to read them. Such a read just times out.
-	refusedEvery = 5 * time.Minute
+	deniedRetryInterval = 5 * time.Minute
 )
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
@@ -50,10 +50,10 @@ var (
 )
 
 // NewCollector exports the metrics of a process's pools, see mesh.CollectorOf.
-func NewCollector(pools func() []*Pool) prometheus.Collector { return &collector{of: pools} }
+func NewCollector(pools func() []*Pool) prometheus.Collector { return &collector{pools: pools} }
 
 type collector struct {
-	of func() []*Pool
+	pools func() []*Pool
 
 	mu     sync.Mutex // concurrent scrapes share one query
 	sample sample
@@ -68,9 +68,9 @@ type sample struct {
 }
 
 type deadSample struct {
-	next    time.Time
-	by      map[string]deadLetters // by subscription
-	refused time.Time              // dead letters are not read before this time, after a denied read
+	next           time.Time
+	bySubscription map[string]deadLetters // by subscription
+	deniedUntil    time.Time              // dead letters are not read before this time, after a denied read
 }
 
 type deadLetters struct {
@@ -93,7 +93,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}
 	gauge(buildDesc, 1, version.Read().Labels()...)
-	pools := c.of()
+	pools := c.pools()
 	if len(pools) == 0 {
 		return
 	}
@@ -108,14 +108,14 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		one.mu.Unlock()
 	}
 	for _, r := range runners {
-		running, active := r.atWork()
+		running, active := r.activity()
 		gauge(runningDesc, float64(running), r.sub.Name)
 		gauge(slotsDesc, float64(r.sub.Concurrency), r.sub.Name)
 		if r.order != nil {
 			gauge(activeDesc, measure.OneIf(active), r.sub.Name)
 		}
 	}
-	s, dead := c.look(pool, runners)
+	s, dead := c.sampleServer(pool, runners)
 	gauge(upDesc, measure.OneIf(s.err == nil))
 	if s.err != nil {
 		return
@@ -141,43 +141,45 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// atWork counts the running handlers, and reports whether this process holds the ordered subscription's lease.
-func (r *runner) atWork() (running int, active bool) {
+// activity counts the running handlers, and reports whether this process holds the ordered subscription's lease.
+func (r *runner) activity() (running int, active bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.busy + r.abandoned, r.order != nil && r.order.term != nil && r.order.term.Err() == nil
+	return r.busy + r.abandoned, r.order != nil && r.order.tenure != nil && r.order.tenure.Err() == nil
 }
 
-// look returns the state of durables and dead letters. It queries the server only if its cached sample is stale.
-func (c *collector) look(pool *Pool, runners []*runner) (sample, map[string]deadLetters) {
+// sampleServer returns the state of durables and dead letters. It queries the server only if its cached sample is
+// stale.
+func (c *collector) sampleServer(pool *Pool, runners []*runner) (sample, map[string]deadLetters) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	if now.Sub(c.sample.at) >= sampleEvery {
-		ctx, cancel := context.WithTimeout(context.Background(), sampleTime)
+	if now.Sub(c.sample.at) >= sampleInterval {
+		ctx, cancel := context.WithTimeout(context.Background(), sampleTimeout)
 		c.sample.durables, c.sample.err = pool.sampleDurables(ctx)
 		cancel()
 		c.sample.at = time.Now()
 	}
 	if c.sample.err == nil && !now.Before(c.dead.next) {
-		c.dead.next = now.Add(deadEvery)
-		ctx, cancel := context.WithTimeout(context.Background(), deadTime)
+		c.dead.next = now.Add(deadSampleInterval)
+		ctx, cancel := context.WithTimeout(context.Background(), deadSampleTimeout)
 		defer cancel()
-		if err := c.lookAtDead(ctx, pool, runners, now); err != nil && pool.bus.Conn.IsConnected() {
+		if err := c.sampleDeadLetters(ctx, pool, runners, now); err != nil && pool.bus.Conn.IsConnected() {
 			pool.bus.Log.Warn().Err(err).Msg("cannot read dead letters for metrics: check the NATS user's permissions")
 		}
 	}
-	return c.sample, c.dead.by
+	return c.sample, c.dead.bySubscription
 }
 
-// lookAtDead counts each subscription's dead letters from the server's subject index, and finds the age of the oldest.
-func (c *collector) lookAtDead(ctx context.Context, pool *Pool, runners []*runner, now time.Time) error {
-	before := c.dead.by
-	c.dead.by = nil
+// sampleDeadLetters counts each subscription's dead letters from the server's subject index, and finds the age of the
+// oldest.
+func (c *collector) sampleDeadLetters(ctx context.Context, pool *Pool, runners []*runner, now time.Time) error {
+	before := c.dead.bySubscription
+	c.dead.bySubscription = nil
 	stream, err := pool.bus.JS.Stream(ctx, pool.bus.Names.DeadStream())
 	if err != nil {
 		if errors.Is(err, nats.ErrPermissionViolation) {
-			c.dead.next = now.Add(refusedEvery)
+			c.dead.next = now.Add(deniedRetryInterval)
 		}
 		return fmt.Errorf("mesh: open stream %s: %w", pool.bus.Names.DeadStream(), err)
 	}
@@ -193,39 +195,39 @@ func (c *collector) lookAtDead(ctx context.Context, pool *Pool, runners []*runne
 		}
 		by[r.sub.Name] = d
 	}
-	c.dead.by = by
-	if len(depths) == 0 || now.Before(c.dead.refused) {
+	c.dead.bySubscription = by
+	if len(depths) == 0 || now.Before(c.dead.deniedUntil) {
 		return nil
 	}
 	// The handler user may count dead letters but not read them. Trying would put an error in the logs of client and server.
-	if !pool.bus.JS.Rights(ctx, pool.bus.Log).All("$JS.API.STREAM.MSG.GET." + pool.bus.Names.DeadStream()) {
-		c.dead.refused = now.Add(refusedEvery)
+	if !pool.bus.JS.Rights(ctx, pool.bus.Log).AllowsAll("$JS.API.STREAM.MSG.GET." + pool.bus.Names.DeadStream()) {
+		c.dead.deniedUntil = now.Add(deniedRetryInterval)
 		return nil
 	}
 	if ctx.Err() != nil {
 		return nil // the permissions are unknown; the next scrape asks again
 	}
-	if err := pool.datesOfDead(ctx, stream, by); err != nil {
-		c.dead.refused = now.Add(refusedEvery)
+	if err := pool.findOldestDead(ctx, stream, by); err != nil {
+		c.dead.deniedUntil = now.Add(deniedRetryInterval)
 		return fmt.Errorf("mesh: read dead letters: %w", err)
 	}
 	return nil
 }
 
 const (
-	deadRead  = 10_000 // how many of the oldest dead letters are scanned; that covers most subscriptions
-	deadAsked = 16     // how many remaining subscriptions are looked up one by one
+	maxDeadScanned = 10_000 // how many of the oldest dead letters are scanned; that covers most subscriptions
+	maxDeadLookups = 16     // how many remaining subscriptions are looked up one by one
 )
 
-// datesOfDead finds the time of each subscription's oldest dead letter, with a bounded number of requests.
-func (pool *Pool) datesOfDead(ctx context.Context, stream jetstream.Stream, by map[string]deadLetters) error {
+// findOldestDead finds the time of each subscription's oldest dead letter, with a bounded number of requests.
+func (pool *Pool) findOldestDead(ctx context.Context, stream jetstream.Stream, by map[string]deadLetters) error {
 	missing := map[string]bool{}
 	for name, d := range by {
 		if d.depth > 0 {
 			missing[name] = true
 		}
 	}
-	if len(missing) > deadAsked {
+	if len(missing) > maxDeadLookups {
 		letters := streamread.Source{JS: pool.bus.JS, Stream: pool.bus.Names.DeadStream(), Subject: pool.bus.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
 		looked := 0
 		err := letters.All(ctx, func(msg *streamread.Message) bool {
@@ -234,7 +236,7 @@ func (pool *Pool) datesOfDead(ctx context.Context, stream jetstream.Stream, by m
 				delete(missing, name)
 			}
 			looked++
-			return len(missing) > 0 && looked < deadRead
+			return len(missing) > 0 && looked < maxDeadScanned
 		})
 		if err != nil {
 			return err
@@ -242,7 +244,7 @@ func (pool *Pool) datesOfDead(ctx context.Context, stream jetstream.Stream, by m
 	}
 	asked := 0
 	for name := range missing {
-		if asked++; asked > deadAsked {
+		if asked++; asked > maxDeadLookups {
 			break // later scrapes cover the other subscriptions
 		}
 		first, err := stream.GetMsg(ctx, 1, jetstream.WithGetMsgSubject(pool.bus.Names.DeadSubject(name, "*", ">")))

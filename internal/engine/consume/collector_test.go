@@ -29,21 +29,21 @@ func TestAgesOfManyDeadLettersTakeFewQuestions(t *testing.T) {
 	<-pool.bus.JS.PublishAsyncComplete()
 	c := &collector{}
 	asked := nc.Stats().OutMsgs
-	if err := c.lookAtDead(t.Context(), pool, runners, time.Now()); err != nil {
+	if err := c.sampleDeadLetters(t.Context(), pool, runners, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if asked = nc.Stats().OutMsgs - asked; asked > 60 {
 		t.Errorf("%d questions", asked)
 	}
 	for i, r := range runners {
-		if d := c.dead.by[r.sub.Name]; d.oldest.IsZero() != (i == many) || (d.depth == 0) != (i == many) {
+		if d := c.dead.bySubscription[r.sub.Name]; d.oldest.IsZero() != (i == many) || (d.depth == 0) != (i == many) {
 			t.Fatalf("%s: %+v", r.sub.Name, d)
 		}
 	}
 
 	late, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
-	if err := c.lookAtDead(late, pool, runners, time.Now()); err == nil || !c.dead.next.IsZero() {
+	if err := c.sampleDeadLetters(late, pool, runners, time.Now()); err == nil || !c.dead.next.IsZero() {
 		t.Errorf("after a timeout (%v) the next look waits until %s, as after a denial", err, c.dead.next)
 	}
 }

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	connectionCheck       = 100 * time.Millisecond // interval of the checks whether an event should keep waiting
-	connectionMinPatience = 30 * time.Second       // least wait before an event is handed back, even with a shorter AckWait
+	connectionCheckInterval = 100 * time.Millisecond // interval of the checks whether an event should keep waiting
+	minConnectionWait       = 30 * time.Second       // least wait before an event is handed back, even with a shorter AckWait
 )
 
 func (r *runner) warnOfSharedConnection() {
@@ -57,7 +57,7 @@ func (d *delivery) connect(handlers context.Context) bool {
 	slow := w.end()
 	got := ctx.Err() == nil
 	if slow && got {
-		d.r.starvation.fed()
+		d.r.starvation.gotConnection()
 	}
 	return got
 }
@@ -78,7 +78,7 @@ type connectionWait struct {
 func (w *connectionWait) checkSoon() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.timer = time.AfterFunc(connectionCheck, w.check)
+	w.timer = time.AfterFunc(connectionCheckInterval, w.check)
 }
 
 func (w *connectionWait) end() (slow bool) {
@@ -99,16 +99,16 @@ func (w *connectionWait) check() {
 		w.d.r.limiter.suspendRate(w.d.permit)
 	}
 	w.slow = true
-	w.d.r.starve(w.began)
-	if w.pointless() {
+	w.d.r.noteStarvation(w.began)
+	if w.shouldGiveUp() {
 		w.cancel()
 		return
 	}
-	w.timer.Reset(connectionCheck)
+	w.timer.Reset(connectionCheckInterval)
 }
 
-// pointless reports whether the event should stop waiting and be handed back.
-func (w *connectionWait) pointless() bool {
+// shouldGiveUp reports whether the event should stop waiting and be handed back.
+func (w *connectionWait) shouldGiveUp() bool {
 	d, r := w.d, w.d.r
 	select {
 	case <-r.stopping:
@@ -119,7 +119,7 @@ func (w *connectionWait) pointless() bool {
 		return true
 	}
 	// Another process may have a free connection, or the one that this wait has picked may never answer.
-	return time.Since(w.began) >= max(r.sub.AckWait, connectionMinPatience)
+	return time.Since(w.began) >= max(r.sub.AckWait, minConnectionWait)
 }
 
 // inbox names the Once inbox in which the relay can verify the delivery's success, or returns "".

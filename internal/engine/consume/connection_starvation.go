@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	starvedAfter     = 5 * time.Second // a longer wait for a connection is reported to operators
-	starvedWarnEvery = time.Minute
-	starvedGap       = 2 * time.Second // a starvation ends after this long without a waiting event
+	starvedAfter        = 5 * time.Second // a longer wait for a connection is reported to operators
+	starvedWarnInterval = time.Minute
+	starvedGap          = 2 * time.Second // a starvation ends after this long without a waiting event
 )
 
 // A starvation is a period in which a runner's handlers wait for a database connection and get none.
@@ -19,8 +19,8 @@ type starvation struct {
 	since, seen, warned time.Time
 }
 
-// starve records that a delivery has been waiting for a connection since began.
-func (r *runner) starve(began time.Time) {
+// noteStarvation records that a delivery has been waiting for a connection since began.
+func (r *runner) noteStarvation(began time.Time) {
 	s, now := &r.starvation, time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -28,15 +28,15 @@ func (r *runner) starve(began time.Time) {
 		s.since = began
 	}
 	s.seen = now
-	if waited := now.Sub(began); waited >= starvedAfter && now.Sub(s.warned) >= starvedWarnEvery {
+	if waited := now.Sub(began); waited >= starvedAfter && now.Sub(s.warned) >= starvedWarnInterval {
 		s.warned = now
 		r.log.Warn().Dur("waited", waited).Int("concurrency", r.sub.Concurrency).
 			Msg("Once handlers are waiting for a database connection: enlarge the pool, or find what holds its connections")
 	}
 }
 
-// fed records that a waiting delivery got its connection.
-func (s *starvation) fed() {
+// gotConnection records that a waiting delivery got its connection.
+func (s *starvation) gotConnection() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.since = time.Now()

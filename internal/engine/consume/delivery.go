@@ -16,33 +16,33 @@ import (
 
 // A delivery is one message that a runner has received and not yet acked, nak'd or terminated.
 type delivery struct {
-	r         *runner
-	msg       message
-	meta      metadata
-	pulled    pulled // storage for msg in an unordered subscription
-	place     int    // 1 + the index in runner.active; 0 if it is not listed
-	event     event.Event
-	record    *meshtype.Record // nil if the event has never failed at this subscription
-	revision  uint64           // the record's KV revision
-	attempt   int
-	startedAt time.Time
-	signs     uint64          // runner.interruptions when the message arrived
-	stream    time.Time       // creation time of the stream that delivered the message
-	deadline  atomic.Int64    // when to abandon the handler, in nanoseconds since the runner began; 0 if none runs
-	failure   *invoke.Failure // the handler's result; nil for success
-	held      *held           // storage for msg in an ordered subscription
-	lane      *lane           // the aggregate's lane in an ordered subscription
-	permit    *permit         // set while the delivery holds a share of the subscription's Limit
-	note      string          // the handler's note; see mesh.Delivery.Note
-	span      trace.Span      // the handler's span; nil without tracing
+	r             *runner
+	msg           message
+	meta          metadata
+	pulled        pulled // storage for msg in an unordered subscription
+	activeIndex   int    // 1 + the index in runner.active; 0 if it is not listed
+	event         event.Event
+	record        *meshtype.Record // nil if the event has never failed at this subscription
+	revision      uint64           // the record's KV revision
+	attempt       int
+	startedAt     time.Time
+	interruptions uint64          // runner.interruptions when the message arrived
+	streamCreated time.Time       // creation time of the stream that delivered the message
+	deadline      atomic.Int64    // when to abandon the handler, in nanoseconds since the runner began; 0 if none runs
+	failure       *invoke.Failure // the handler's result; nil for success
+	ordered       *orderedMsg     // storage for msg in an ordered subscription
+	lane          *lane           // the aggregate's lane in an ordered subscription
+	permit        *permit         // set while the delivery holds a share of the subscription's Limit
+	note          string          // the handler's note; see mesh.Delivery.Note
+	span          trace.Span      // the handler's span; nil without tracing
 
 	connection connection // set while a Once handler holds a database connection
 	passedOver bool       // a tap skipped the event, so its follower need not wait for the ack
 
-	mu       sync.Mutex
-	over     bool // the handler's return or the heartbeat loop has begun to settle it
-	standing standing
-	shown    bool // the row already names this process as working on the event
+	mu              sync.Mutex
+	settling        bool // the handler's return or the heartbeat loop has begun to settle it
+	slotState       slotState
+	reportedWorking bool // the row already names this process as working on the event
 }
 
 // run handles the message, settles it, and returns the worker's next task. The context handlers ends when the runner
@@ -63,8 +63,8 @@ func (d *delivery) end(handlers context.Context, called bool, left worker) task 
 	d.connection.release()
 	d.releasePermit()
 	d.mu.Lock()
-	late, standing := d.over, d.standing
-	d.over = true
+	late, standing := d.settling, d.slotState
+	d.settling = true
 	d.mu.Unlock()
 	switch {
 	case late:
@@ -89,13 +89,13 @@ func (d *delivery) end(handlers context.Context, called bool, left worker) task 
 func (d *delivery) abandon(handlers context.Context) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.over || d.deadline.Load() == 0 {
+	if d.settling || d.deadline.Load() == 0 {
 		return
 	}
-	d.over = true
+	d.settling = true
 	d.r.noteHung(d, true)
-	if d.r.giveUp(handlers) {
-		d.standing = givenUp
+	if d.r.abandonSlot(handlers) {
+		d.slotState = abandonedHandler
 	}
 	d.r.log.Error().Str("event_id", d.event.ID).Str("type", d.event.Type).
 		Msg("handler ignores its context and was abandoned; its goroutine still runs")
@@ -123,10 +123,10 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 		return false
 	}
 	if d.skips() || d.queued() {
-		d.finish(ctx, settled{answer: message.Ack})
+		d.finish(ctx, settlement{answer: message.Ack})
 		return false
 	}
-	d.adapt()
+	d.resetForTap()
 	d.attempt = d.event.LastAttempt + 1
 	return d.admit(ctx)
 }
@@ -136,14 +136,14 @@ func (d *delivery) call(handlers context.Context) {
 	h, ok := d.r.sub.Handler(&d.event)
 	if !ok {
 		d.failure = d.r.pool.unhandled(handlers, d.r.sub, &d.event)
-		if d.held != nil && d.held.tries > 0 { // not on the first try, or two processes would only pass the lease back and forth
-			d.r.order.lease.succession.offer(&d.event)
+		if d.ordered != nil && d.ordered.tries > 0 { // not on the first try, or two processes would only pass the lease back and forth
+			d.r.order.lease.handover.offer(&d.event)
 		}
 		return
 	}
 	d.startedAt = time.Now()
 	d.deadline.Store(int64(time.Since(d.r.began) + d.r.sub.Timeout + abandonAfter))
-	if d.held != nil && !d.r.order.mayCall(d) {
+	if d.ordered != nil && !d.r.order.mayCall(d) {
 		d.failure = invoke.Failed(event.CodeError, "not started: another process may be the active one") // counts as cancelled, not as an attempt
 		return
 	}
@@ -151,7 +151,7 @@ func (d *delivery) call(handlers context.Context) {
 		d.r.limiter.use(d.permit)
 	}
 	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(handlers)))
-	defer d.ran()
+	defer d.finishRun()
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		return h(ctx, Call{
 			Event: &d.event, Subscription: d.r.sub.Name,

@@ -36,7 +36,7 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 				if limit := d.deadline.Load(); limit != 0 && int64(now.Sub(r.began)) > limit {
 					d.abandon(handlers)
 				}
-				d.show(now)
+				d.reportWorking(now)
 			}
 			// Hand back messages that have waited for AckWait: another process may have a free slot.
 			r.handBack(0, r.sub.AckWait)
@@ -45,43 +45,44 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 	}
 }
 
-// shownAfter is how long a handler runs before the event's row names its process. Faster handlers cost no extra
+// reportWorkingAfter is how long a handler runs before the event's row names its process. Faster handlers cost no extra
 // message.
-const shownAfter = 10 * time.Second
+const reportWorkingAfter = 10 * time.Second
 
-// show reports to the event's row which process is working on it, once the handler has run for shownAfter.
-func (d *delivery) show(now time.Time) {
+// reportWorking reports to the event's row which process is working on it, once the handler has run for
+// reportWorkingAfter.
+func (d *delivery) reportWorking(now time.Time) {
 	limit := d.deadline.Load()
-	if d.shown || limit == 0 || now.Sub(d.r.began) < time.Duration(limit)-d.r.sub.Timeout-abandonAfter+shownAfter {
+	if d.reportedWorking || limit == 0 || now.Sub(d.r.began) < time.Duration(limit)-d.r.sub.Timeout-abandonAfter+reportWorkingAfter {
 		return
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.over || d.source() == "" {
+	if d.settling || d.source() == "" {
 		return
 	}
 	o := wire.Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &sibling.WorkingOn{Generation: d.event.Generation, Attempt: d.attempt}, StartedAt: d.startedAt}
 	select {
-	case d.r.pool.outcomes <- settled{source: d.source(), outcome: o}:
-		d.shown = true
+	case d.r.pool.outcomes <- settlement{source: d.source(), outcome: o}:
+		d.reportedWorking = true
 	default: // the queue is full; the next tick tries again
 	}
 }
 
-// signs counts the times that the server may have missed heartbeats and redelivered this runner's messages elsewhere:
-// disconnects, and stalls of this process.
-func (r *runner) signs() uint64 {
+// interruptions counts the times that the server may have missed heartbeats and redelivered this runner's messages
+// elsewhere: disconnects, and stalls of this process.
+func (r *runner) interruptions() uint64 {
 	r.mu.Lock()
-	lapses := r.lapsesLocked()
+	lapses := r.missedBeatsLocked()
 	r.mu.Unlock()
 	return lapses + r.disconnects()
 }
 
-func (r *runner) lapsesLocked() uint64 {
+func (r *runner) missedBeatsLocked() uint64 {
 	if time.Since(r.lastBeat) > r.sub.AckWait {
-		return r.lapses + 1
+		return r.missedBeats + 1
 	}
-	return r.lapses
+	return r.missedBeats
 }
 
 func (r *runner) disconnects() (n uint64) {
@@ -91,17 +92,17 @@ func (r *runner) disconnects() (n uint64) {
 	return n + r.bus.Conn.Stats().Reconnects
 }
 
-// streamOf returns the creation time of the stream that the runner pulls from now.
-func (r *runner) streamOf() time.Time {
+// streamCreatedAt returns the creation time of the stream that the runner pulls from now.
+func (r *runner) streamCreatedAt() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.stream
+	return r.streamCreated
 }
 
 func (r *runner) noteBeat() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lapses = r.lapsesLocked()
+	r.missedBeats = r.missedBeatsLocked()
 	r.lastBeat = time.Now()
 }
 

@@ -31,9 +31,9 @@ func startInterval(l meshtype.Limit) time.Duration {
 }
 
 const (
-	limitHorizon = 100 * time.Millisecond // how far ahead a process reserves starts
-	limitRenewal = time.Second            // longest time between writes of a process that has running or waiting events
-	limitReturn  = 5 * time.Second        // time for other processes to reconnect and renew their slots after an outage
+	limitHorizon      = 100 * time.Millisecond // how far ahead a process reserves starts
+	limitRenewal      = time.Second            // longest time between writes of a process that has running or waiting events
+	limitRecoveryTime = 5 * time.Second        // time for other processes to reconnect and renew their slots after an outage
 
 	// A process keeps its slots for a turn of turnRequests round trips to NATS, so that passing slots between processes
 	// costs little.
@@ -197,7 +197,7 @@ func (l *limiter) reserve(ctx context.Context, me limitUser, unused time.Time) (
 	got, limit, lease := reservation{asked: time.Now()}, l.r.sub.Limit, l.r.sub.AckWait
 	_, err := kv.Change(ctx, l.r.registry.Checkpoints.Bucket, registry.LimitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
 		me.Seen = l.r.bus.Now()
-		if !l.justReturned() {
+		if !l.justRecovered() {
 			s.Queue = slices.DeleteFunc(s.Queue, func(u limitUser) bool { return me.Seen.Sub(u.Seen).Abs() > lease })
 		}
 		refunded := s.refund(limit, unused)
@@ -209,13 +209,13 @@ func (l *limiter) reserve(ctx context.Context, me limitUser, unused time.Time) (
 	return got, err
 }
 
-// justReturned reports whether a NATS outage has only just ended; call it after a response. No process could renew its
+// justRecovered reports whether a NATS outage has only just ended; call it after a response. No process could renew its
 // slots during the outage, so a silent process may still be running handlers.
-func (l *limiter) justReturned() bool {
+func (l *limiter) justRecovered() bool {
 	if reconnects := l.r.bus.Conn.Stats().Reconnects; l.failed || reconnects != l.reconnects {
 		l.reconnects, l.returned = reconnects, time.Now()
 	}
-	return time.Since(l.returned) < limitReturn
+	return time.Since(l.returned) < limitRecoveryTime
 }
 
 // start grants the reserved starts, each at its time, and begins or extends the process's turn. It drops a reservation that may be

@@ -151,8 +151,8 @@ func (l *limiter) demand() (me limitUser, unused time.Time) {
 		l.slots = l.running
 	}
 	me = limitUser{ID: l.id, Running: l.slots, Waiting: len(l.waiting)}
-	if most := l.r.sub.Limit.Concurrency; most > 0 {
-		me.Waiting = min(me.Waiting, most) // capped, because an unchanged number needs no write
+	if limit := l.r.sub.Limit.Concurrency; limit > 0 {
+		me.Waiting = min(me.Waiting, limit) // capped, because an unchanged number needs no write
 	}
 	if l.late > 0 && l.r.sub.Limit.Rate > 0 {
 		me.Waiting = 0

@@ -11,7 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// A message is the part of [jetstream.Msg] that a delivery uses: a [pulled] or, in an ordered subscription, a [held].
+// A message is the part of [jetstream.Msg] that a delivery uses: a [pulled] or, in an ordered subscription, a
+// [orderedMsg].
 type message interface {
 	Metadata() (metadata, error)
 	Subject() string

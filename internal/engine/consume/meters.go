@@ -67,7 +67,7 @@ func (m *meters) all() []prometheus.Collector {
 
 // limit merges the event types of the largest subscriptions into one label, until at most maxTypes types have their
 // own. The choice depends only on the code, so all processes of a service export the same series.
-func (m *meters) limit(subs []*Subscription, most int) {
+func (m *meters) limit(subs []*Subscription, maxTypes int) {
 	types, total := map[string]int{}, 0
 	for _, sub := range subs {
 		distinct := map[string]bool{}
@@ -80,7 +80,7 @@ func (m *meters) limit(subs []*Subscription, most int) {
 	largestFirst := func(a, b string) int { return cmp.Or(types[b]-types[a], cmp.Compare(a, b)) }
 	m.folded = map[string]bool{}
 	for _, name := range slices.SortedFunc(maps.Keys(types), largestFirst) {
-		if total <= most || types[name] == 1 {
+		if total <= maxTypes || types[name] == 1 {
 			return
 		}
 		m.folded[name] = true
@@ -101,7 +101,7 @@ type routeMeters struct {
 	outcomes [len(attemptOutcomes)]prometheus.Counter
 }
 
-func (m *meters) of(sub *Subscription) subscriptionMeters {
+func (m *meters) forSubscription(sub *Subscription) subscriptionMeters {
 	s := subscriptionMeters{
 		routes:     map[Route]*routeMeters{},
 		other:      m.route(sub.Name, noRoute),

@@ -35,27 +35,27 @@ import (
 //   - If a former holder acks some messages meanwhile, that count is never reached. The holder then counts again as
 //     a new holder would.
 type order struct {
-	r     *runner
-	lease lease // used only by the goroutine that runs keep
-	terms chan context.Context
+	r       *runner
+	lease   lease // used only by the goroutine that runs keep
+	tenures chan context.Context
 
-	stream   jetstream.Stream
-	durable  time.Time       // creation time of the durable
-	term     context.Context // lasts while this process holds the lease; nil otherwise
-	end      context.CancelFunc
-	ends     expiry.Deadline
-	lanes    lanes
-	takeover *takeover
-	last     uint64    // delivery number of the latest message
-	again    time.Time // when the latest redelivery arrived
-	slowLane time.Time // when a long lane was last found slow
-	wake     chan struct{}
-	running  map[laneKey]int // handlers by aggregate, including abandoned ones and those of earlier leases
+	stream         jetstream.Stream
+	durableCreated time.Time       // creation time of the durable
+	tenure         context.Context // lasts while this process holds the lease; nil otherwise
+	endTenure      context.CancelFunc
+	leaseDeadline  expiry.Deadline
+	lanes          lanes
+	takeover       *takeover
+	lastDelivery   uint64    // delivery number of the latest message
+	lastRedelivery time.Time // when the latest redelivery arrived
+	slowLane       time.Time // when a long lane was last found slow
+	wake           chan struct{}
+	running        map[laneKey]int // handlers by aggregate, including abandoned ones and those of earlier leases
 }
 
 func newOrder(r *runner) *order {
 	return &order{
-		r: r, lease: newLease(r), terms: make(chan context.Context),
+		r: r, lease: newLease(r), tenures: make(chan context.Context),
 		lanes: newLanes(), wake: make(chan struct{}, 1), running: map[laneKey]int{},
 	}
 }
@@ -82,8 +82,8 @@ func (o *order) events(ctx context.Context) (jetstream.Stream, error) {
 // ends.
 func (o *order) await(ctx context.Context) context.Context {
 	select {
-	case term := <-o.terms:
-		return term
+	case tenure := <-o.tenures:
+		return tenure
 	case <-ctx.Done():
 		return nil
 	}
@@ -106,24 +106,24 @@ func (o *order) keep(ctx, handlers context.Context) {
 
 // serve runs the subscription for as long as this process holds the lease.
 func (o *order) serve(ctx, handlers context.Context, ends expiry.Deadline, orderly bool) {
-	term, cutOff := context.WithCancel(handlers) // the handlers' context; a shutdown may cancel it before the lease is released
+	tenure, cutOff := context.WithCancel(handlers) // the handlers' context; a shutdown may cancel it before the lease is released
 	working, stop := context.WithCancel(ctx)
 	end := func() { cutOff(); stop() }
 	defer end()
 	o.r.mu.Lock()
-	o.ends = ends
+	o.leaseDeadline = ends
 	o.r.mu.Unlock()
 	var wg sync.WaitGroup
 	wg.Go(func() { defer end(); o.renew(working) })
 	wg.Go(func() {
-		if !o.begin(working, term, end, orderly) {
+		if !o.begin(working, tenure, end, orderly) {
 			return
 		}
-		wg.Go(func() { o.pace(working) })
+		wg.Go(func() { o.startDueRetries(working) })
 		wg.Go(func() { o.resolve(working) })
 		for working.Err() == nil {
 			select {
-			case o.terms <- term:
+			case o.tenures <- tenure:
 			case <-working.Done():
 			}
 		}
@@ -140,10 +140,10 @@ func (o *order) serve(ctx, handlers context.Context, ends expiry.Deadline, order
 
 // renew keeps the lease until it is lost or ctx ends.
 func (o *order) renew(ctx context.Context) {
-	pause := leaseRenew
+	pause := leaseRenewInterval
 	for retry.Sleep(ctx, pause) == nil {
 		o.r.mu.Lock()
-		ends, waiting := o.ends, o.followersLocked()
+		ends, waiting := o.leaseDeadline, o.followersLocked()
 		o.r.mu.Unlock()
 		if ends.Passed() {
 			return
@@ -152,23 +152,23 @@ func (o *order) renew(ctx context.Context) {
 		if errors.Is(err, meshtype.ErrConflict) {
 			return
 		}
-		pause = leaseRenew
+		pause = leaseRenewInterval
 		if err != nil {
-			pause = leaseRetry
+			pause = leaseRetryDelay
 		}
 		o.r.mu.Lock()
-		o.ends = ends
+		o.leaseDeadline = ends
 		o.r.mu.Unlock()
 	}
 }
 
-// void ends this turn as the active process, because its buffered messages may be stale.
-func (o *order) void(why error) {
+// restart ends this turn as the active process, because its buffered messages may be stale.
+func (o *order) restart(why error) {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
-	if o.term != nil && o.term.Err() == nil {
+	if o.tenure != nil && o.tenure.Err() == nil {
 		o.r.log.Warn().Err(why).Msg("ordered subscription restarting")
-		o.end()
+		o.endTenure()
 	}
 }
 
@@ -176,13 +176,13 @@ func (o *order) void(why error) {
 // the buffered messages.
 func (o *order) boundTo(created time.Time) bool {
 	o.r.mu.Lock()
-	before := o.durable
-	o.durable = created
+	before := o.durableCreated
+	o.durableCreated = created
 	o.r.mu.Unlock()
 	if before.IsZero() || before.Equal(created) {
 		return false
 	}
-	o.void(errors.New("the durable was recreated"))
+	o.restart(errors.New("the durable was recreated"))
 	return true
 }
 
@@ -190,16 +190,16 @@ func (o *order) boundTo(created time.Time) bool {
 func (o *order) clear() {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
-	o.term, o.takeover, o.lanes, o.r.waiting = nil, nil, newLanes(), nil
-	o.r.tellFreed()
+	o.tenure, o.takeover, o.lanes, o.r.waiting = nil, nil, newLanes(), nil
+	o.r.signalFreed()
 }
 
 // handOver naks all waiting messages in stream order, and releases the lease to the next process.
 func (o *order) handOver() {
 	o.r.mu.Lock()
-	var back []*held
+	var back []*orderedMsg
 	for _, h := range o.lanes.inOrder() {
-		if h.by == nil && !h.passed {
+		if h.delivery == nil && !h.succeeded {
 			back = append(back, h)
 		}
 	}

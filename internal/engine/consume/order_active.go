@@ -13,11 +13,11 @@ import (
 
 // liveLocked reports whether this process still holds the lease. If the lease has expired, it cancels the handlers.
 func (o *order) liveLocked() bool {
-	if o.term == nil || o.term.Err() != nil {
+	if o.tenure == nil || o.tenure.Err() != nil {
 		return false
 	}
-	if o.ends.Passed() {
-		o.end()
+	if o.leaseDeadline.Passed() {
+		o.endTenure()
 		return false
 	}
 	return true
@@ -25,18 +25,18 @@ func (o *order) liveLocked() bool {
 
 // take buffers a delivered message in its aggregate's lane.
 func (o *order) take(handlers context.Context, msg *nats.Msg) {
-	signs := o.r.signs()
+	interruptions := o.r.interruptions()
 	meta, err := parseMetadata(msg.Reply)
 	if err != nil {
 		o.r.log.Error().Err(err).Msg("message without JetStream metadata")
 		return
 	}
-	h := &held{
-		stream: o.r.streamOf(),
-		o:      o, seq: meta.Sequence.Stream, cseq: meta.Sequence.Consumer, signs: signs,
+	h := &orderedMsg{
+		streamCreated: o.r.streamCreatedAt(),
+		o:             o, seq: meta.Sequence.Stream, deliverySeq: meta.Sequence.Consumer, interruptions: interruptions,
 		subject: msg.Subject, header: msg.Header, data: msg.Data, size: memoryOf(msg), loaded: true,
 	}
-	h.at.Store(&arrival{reply: msg.Reply, meta: meta})
+	h.arrival.Store(&arrival{reply: msg.Reply, meta: meta})
 	if e, err := event.ParseMessage(h.header, h.data); err == nil {
 		h.id, h.key = e.ID, laneKey{e.AggregateType, e.AggregateID}
 	} else {
@@ -51,24 +51,24 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 			o.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
 		}
 		return
-	case o.term == nil || o.term.Err() != nil:
+	case o.tenure == nil || o.tenure.Err() != nil:
 		return // the server redelivers it to the next active process
 	}
-	if h.cseq != o.last+1 {
-		o.r.log.Info().Uint64("delivery", h.cseq).Uint64("after", o.last).Msg("deliveries are missing, asking for them again")
+	if h.deliverySeq != o.lastDelivery+1 {
+		o.r.log.Info().Uint64("delivery", h.deliverySeq).Uint64("after", o.lastDelivery).Msg("deliveries are missing, asking for them again")
 		switch t := o.takeover; {
 		case t == nil || !t.foreign:
 			o.takeover = &takeover{since: time.Now()}
-			o.r.tellFreed()
-		case h.cseq != t.from+1: // a foreign takeover already covers deliveries that were lost before it began
+			o.r.signalFreed()
+		case h.deliverySeq != t.from+1: // a foreign takeover already covers deliveries that were lost before it began
 			t.since, t.pending = time.Now(), math.MaxInt
 		}
 	}
-	if o.last = h.cseq; meta.NumDelivered > 1 {
-		o.again = time.Now()
+	if o.lastDelivery = h.deliverySeq; meta.NumDelivered > 1 {
+		o.lastRedelivery = time.Now()
 	}
 	if known := o.lanes.bySeq[h.seq]; known != nil {
-		known.at.Store(h.at.Load()) // a redelivery of a buffered message: ack it under the new reply subject
+		known.arrival.Store(h.arrival.Load()) // a redelivery of a buffered message: ack it under the new reply subject
 		return
 	}
 	o.promoteLocked(o.admitLocked(h))
@@ -77,16 +77,16 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 
 // promoteLocked queues the head of a lane for a slot, or schedules it if its retry is not due yet.
 func (o *order) promoteLocked(ln *lane) {
-	if ln == nil || o.term == nil || o.takeover != nil || ln.ready || ln.current != nil || o.running[ln.key] > 0 {
+	if ln == nil || o.tenure == nil || o.takeover != nil || ln.ready || ln.current != nil || o.running[ln.key] > 0 {
 		return
 	}
 	if len(ln.queue) == 0 {
-		o.lanes.tidy(ln)
+		o.lanes.dropIfEmpty(ln)
 		return
 	}
 	if h := ln.queue[0]; h.due.After(time.Now()) {
 		o.lanes.wait(h)
-		o.tellPace()
+		o.wakeRetries()
 		return
 	}
 	ln.ready = true
@@ -101,69 +101,69 @@ func (o *order) readyLocked(d *delivery) context.Context {
 		o.promoteLocked(d.lane)
 		return nil
 	}
-	d.msg, d.held, d.startedAt, d.signs, d.stream = h, h, time.Now(), h.signs, h.stream
-	h.by = d
+	d.msg, d.ordered, d.startedAt, d.interruptions, d.streamCreated = h, h, time.Now(), h.interruptions, h.streamCreated
+	h.delivery = d
 	o.r.watchLocked(d)
 	o.running[h.key]++
-	return o.term
+	return o.tenure
 }
 
 // mayCall checks, just before a handler starts, that this process still holds the message and the lease.
 func (o *order) mayCall(d *delivery) bool {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
-	return d.held.by == d && o.lanes.bySeq[d.held.seq] == d.held && o.liveLocked()
+	return d.ordered.delivery == d && o.lanes.bySeq[d.ordered.seq] == d.ordered && o.liveLocked()
 }
 
 // endedLocked records that a handler's goroutine has ended. If the handler succeeded, the next event of its lane may
 // start.
 func (o *order) endedLocked(d *delivery, passed bool) {
-	if o.running[d.held.key]--; o.running[d.held.key] <= 0 {
-		delete(o.running, d.held.key)
+	if o.running[d.ordered.key]--; o.running[d.ordered.key] <= 0 {
+		delete(o.running, d.ordered.key)
 	}
-	if passed && d.held.by == d && o.lanes.bySeq[d.held.seq] == d.held {
-		d.held.passed = true
-		o.lanes.putDown(d.held)
-		o.lanes.pass(d.held)
+	if passed && d.ordered.delivery == d && o.lanes.bySeq[d.ordered.seq] == d.ordered {
+		d.ordered.succeeded = true
+		o.lanes.unload(d.ordered)
+		o.lanes.unblock(d.ordered)
 	}
-	o.promoteLocked(o.lanes.byKey[d.held.key])
+	o.promoteLocked(o.lanes.byKey[d.ordered.key])
 }
 
-// putOff keeps a message for another attempt after delay. It returns false if the message is no longer buffered.
-func (o *order) putOff(h *held, delay time.Duration) bool {
-	signs := o.r.signs()
+// scheduleRetry keeps a message for another attempt after delay. It returns false if the message is no longer buffered.
+func (o *order) scheduleRetry(h *orderedMsg, delay time.Duration) bool {
+	interruptions := o.r.interruptions()
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
 	if o.lanes.bySeq[h.seq] != h {
 		return false
 	}
-	o.lanes.putDown(h)
-	h.signs, h.by, h.passed = signs, nil, false
+	o.lanes.unload(h)
+	h.interruptions, h.delivery, h.succeeded = interruptions, nil, false
 	h.tries++
 	h.due = time.Now().Add(delay)
-	o.lanes.pass(h)
+	o.lanes.unblock(h)
 	o.promoteLocked(o.lanes.enqueue(h))
-	o.tellPace()
+	o.wakeRetries()
 	return true
 }
 
 // forgetLocked removes a delivery's message from its lane, unless the message waits for another attempt.
 func (o *order) forgetLocked(d *delivery) {
-	if d.held == nil || d.held.by != d {
+	if d.ordered == nil || d.ordered.delivery != d {
 		return
 	}
-	o.promoteLocked(o.lanes.remove(d.held))
-	if o.term != nil {
-		o.r.startLocked(o.term)
+	o.promoteLocked(o.lanes.remove(d.ordered))
+	if o.tenure != nil {
+		o.r.startLocked(o.tenure)
 	}
 }
 
-func (o *order) tellPace() {
+func (o *order) wakeRetries() {
 	trySend(o.wake, struct{}{})
 }
 
-// pace starts waiting events when they are due.
-func (o *order) pace(ctx context.Context) {
+// startDueRetries starts waiting events when they are due.
+func (o *order) startDueRetries(ctx context.Context) {
 	for ctx.Err() == nil {
 		o.r.mu.Lock()
 		next := time.Hour
@@ -176,8 +176,8 @@ func (o *order) pace(ctx context.Context) {
 			o.promoteLocked(o.lanes.byKey[h.key])
 			next = time.Hour
 		}
-		if o.term != nil {
-			o.r.startLocked(o.term)
+		if o.tenure != nil {
+			o.r.startLocked(o.tenure)
 		}
 		o.r.mu.Unlock()
 		select {
@@ -188,11 +188,12 @@ func (o *order) pace(ctx context.Context) {
 	}
 }
 
-// decided wakes the waiting heads that an operator has replayed or skipped, so that they read their failure record now.
-func (o *order) decided() {
+// wakeDecided wakes the waiting heads that an operator has replayed or skipped, so that they read their failure record
+// now.
+func (o *order) wakeDecided() {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
-	var now []*held
+	var now []*orderedMsg
 	for _, h := range o.lanes.waiting {
 		if o.r.pool.decided.Has(o.r.sub.Name, h.id) {
 			now = append(now, h)
@@ -203,13 +204,13 @@ func (o *order) decided() {
 		h.due = time.Time{}
 		o.promoteLocked(o.lanes.byKey[h.key])
 	}
-	o.tellPace()
+	o.wakeRetries()
 }
 
 // beat sends heartbeats for the buffered messages while this process holds the lease.
 func (o *order) beat() {
 	o.r.mu.Lock()
-	var list []*held
+	var list []*orderedMsg
 	if o.liveLocked() {
 		list = o.lanes.inOrder()
 	}
@@ -226,12 +227,12 @@ func (o *order) beat() {
 func (o *order) followersLocked() map[string]int {
 	waiting := map[string]int{}
 	for _, d := range o.r.active { // failed heads whose next attempt is running
-		if h := d.held; h != nil && h.by == d && h.tries > 0 && h.id != "" && o.lanes.byKey[h.key] != nil {
+		if h := d.ordered; h != nil && h.delivery == d && h.tries > 0 && h.id != "" && o.lanes.byKey[h.key] != nil {
 			waiting[h.id] = len(o.lanes.byKey[h.key].queue)
 		}
 	}
 	for _, h := range o.lanes.waiting {
-		if len(waiting) == waitingMost {
+		if len(waiting) == maxBlockedHeads {
 			break
 		}
 		if ln := o.lanes.byKey[h.key]; ln != nil && h.id != "" {

@@ -12,32 +12,33 @@ import (
 // keeps at most prefetchBytes of their content. It unloads the rest, and reads it from the stream again in batches when
 // needed.
 const (
-	readAheadMost  = 256     // concurrent reads in one process
+	maxReadAhead   = 256     // concurrent reads in one process
 	readAheadBytes = 2 << 20 // bytes of one batch
 
-	// A lane is long if it holds longLane bytes or more. It is fast if it handles fastLane messages within laneLook.
-	longLane      = prefetchBytes / 4
-	fastLane      = 40
-	laneLook      = 20 * time.Millisecond
-	laneLookAgain = 10 * laneLook // time before a slow lane is measured again
+	// A lane is long if it holds longLaneBytes bytes or more. It is fast if it handles fastLaneMessages messages within
+	// laneSampleTime.
+	longLaneBytes    = prefetchBytes / 4
+	fastLaneMessages = 40
+	laneSampleTime   = 20 * time.Millisecond
+	slowLanePause    = 10 * laneSampleTime // time before a slow lane is measured again
 )
 
 // admitLocked adds a message to its lane, with its content if there is room.
-func (o *order) admitLocked(h *held) *lane {
+func (o *order) admitLocked(h *orderedMsg) *lane {
 	ln := o.lanes.byKey[h.key]
 	if ln != nil || o.takeover != nil { // otherwise the message waits only for a slot, and the prefetch limit bounds it
 		o.r.prefetch.handled++ // a follower does not count against the prefetch limit, so pulls may grow
 		ahead, blocked := 0, false
 		if ln != nil && len(ln.queue) > 0 {
-			ahead, blocked = len(ln.queue), ln.queue[0].waits > 0
+			ahead, blocked = len(ln.queue), ln.queue[0].heapIndex > 0
 		}
 		// The lane's own messages count twice, so it leaves half of the room to other lanes.
 		if blocked || ahead >= (prefetchBytes-o.lanes.loaded)/h.size {
-			h.putDown()
+			h.unload()
 		}
 	}
-	if h.loaded && o.crowdedLocked(h.size) {
-		h.putDown()
+	if h.loaded && o.overBudgetLocked(h.size) {
+		h.unload()
 	}
 	ln = o.lanes.add(h)
 	if longest := o.lanes.longest; longest == nil || len(ln.queue) > len(longest.queue) {
@@ -53,12 +54,12 @@ func (o *order) awaitFastLane(ctx context.Context) {
 	defer o.r.mu.Unlock()
 	ln := o.lanes.longest
 	o.lanes.longest = nil
-	for ln != nil && ln.current != nil && len(ln.queue) > longLane/ln.current.size && time.Since(o.slowLane) > laneLookAgain {
+	for ln != nil && ln.current != nil && len(ln.queue) > longLaneBytes/ln.current.size && time.Since(o.slowLane) > slowLanePause {
 		before := len(ln.queue)
 		o.r.mu.Unlock()
-		err := retry.Sleep(ctx, laneLook)
+		err := retry.Sleep(ctx, laneSampleTime)
 		o.r.mu.Lock()
-		if err != nil || before-len(ln.queue) < fastLane {
+		if err != nil || before-len(ln.queue) < fastLaneMessages {
 			o.slowLane = time.Now()
 		}
 	}
@@ -66,7 +67,7 @@ func (o *order) awaitFastLane(ctx context.Context) {
 
 // readAhead reloads a head's next followers from the stream, in the same round trip as the head. It ignores errors: a
 // follower that is still unloaded is read when its turn comes.
-func (o *order) readAhead(ctx context.Context, head *held) (wait func()) {
+func (o *order) readAhead(ctx context.Context, head *orderedMsg) (wait func()) {
 	var reading sync.WaitGroup
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
@@ -76,11 +77,11 @@ func (o *order) readAhead(ctx context.Context, head *held) (wait func()) {
 		return reading.Wait
 	}
 	bytes := 0
-	for _, h := range ln.queue[:min(len(ln.queue), readAheadMost)] {
+	for _, h := range ln.queue[:min(len(ln.queue), maxReadAhead)] {
 		if h.loaded {
 			continue
 		}
-		if bytes += h.size; bytes > readAheadBytes || o.crowdedLocked(bytes) || !o.r.pool.readingAhead.TryAcquire(1) {
+		if bytes += h.size; bytes > readAheadBytes || o.overBudgetLocked(bytes) || !o.r.pool.readingAhead.TryAcquire(1) {
 			break
 		}
 		reading.Go(func() {
@@ -88,7 +89,7 @@ func (o *order) readAhead(ctx context.Context, head *held) (wait func()) {
 			if msg, _ := h.read(ctx); msg != nil {
 				o.r.mu.Lock()
 				defer o.r.mu.Unlock()
-				h.pickUpLocked(msg) // safe: no follower starts before the head's delivery has called wait
+				h.reloadLocked(msg) // safe: no follower starts before the head's delivery has called wait
 			}
 		})
 	}

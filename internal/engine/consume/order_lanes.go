@@ -14,25 +14,25 @@ type laneKey struct{ aggregateType, aggregateID string }
 // A lane holds the buffered messages of one aggregate.
 type lane struct {
 	key     laneKey
-	queue   []*held // waiting messages in stream order, without current
-	current *held   // the message whose handler is running or about to run
-	ready   bool    // the lane is queued for a slot
+	queue   []*orderedMsg // waiting messages in stream order, without current
+	current *orderedMsg   // the message whose handler is running or about to run
+	ready   bool          // the lane is queued for a slot
 }
 
 // lanes holds all messages that the active process of an ordered subscription has buffered. A blocked aggregate may
 // have many followers, so their content is bounded; see [order.admitLocked]. The runner's mutex guards it.
 type lanes struct {
 	byKey   map[laneKey]*lane
-	bySeq   map[uint64]*held // all unacked messages, by stream sequence
-	waiting dueHeap          // heads whose next attempt is not due
-	loaded  int              // bytes of the messages whose content is in memory
-	longest *lane            // the longest lane that has grown since the last pull request
+	bySeq   map[uint64]*orderedMsg // all unacked messages, by stream sequence
+	waiting dueHeap                // heads whose next attempt is not due
+	loaded  int                    // bytes of the messages whose content is in memory
+	longest *lane                  // the longest lane that has grown since the last pull request
 }
 
-func newLanes() lanes { return lanes{byKey: map[laneKey]*lane{}, bySeq: map[uint64]*held{}} }
+func newLanes() lanes { return lanes{byKey: map[laneKey]*lane{}, bySeq: map[uint64]*orderedMsg{}} }
 
 // add inserts a message into its lane, in stream order.
-func (l *lanes) add(h *held) *lane {
+func (l *lanes) add(h *orderedMsg) *lane {
 	l.bySeq[h.seq] = h
 	if h.loaded {
 		l.loaded += h.size
@@ -40,7 +40,7 @@ func (l *lanes) add(h *held) *lane {
 	return l.enqueue(h)
 }
 
-func (l *lanes) enqueue(h *held) *lane {
+func (l *lanes) enqueue(h *orderedMsg) *lane {
 	ln := l.byKey[h.key]
 	if ln == nil {
 		ln = &lane{key: h.key}
@@ -48,14 +48,14 @@ func (l *lanes) enqueue(h *held) *lane {
 	}
 	i := len(ln.queue)
 	if i > 0 && ln.queue[i-1].seq > h.seq {
-		i, _ = slices.BinarySearchFunc(ln.queue, h.seq, func(h *held, seq uint64) int { return cmp.Compare(h.seq, seq) })
+		i, _ = slices.BinarySearchFunc(ln.queue, h.seq, func(h *orderedMsg, seq uint64) int { return cmp.Compare(h.seq, seq) })
 	}
 	ln.queue = slices.Insert(ln.queue, i, h)
 	return ln
 }
 
 // next removes a lane's head for its handler. It returns nil if the lane is empty or busy, or the head is not due.
-func (l *lanes) next(ln *lane, now time.Time) *held {
+func (l *lanes) next(ln *lane, now time.Time) *orderedMsg {
 	ln.ready = false
 	if ln.current != nil || len(ln.queue) == 0 || ln.queue[0].due.After(now) {
 		return nil
@@ -66,8 +66,8 @@ func (l *lanes) next(ln *lane, now time.Time) *held {
 	return h
 }
 
-// pass frees a message's lane, so that its followers can start.
-func (l *lanes) pass(h *held) *lane {
+// unblock frees a message's lane, so that its followers can start.
+func (l *lanes) unblock(h *orderedMsg) *lane {
 	ln := l.byKey[h.key]
 	if ln != nil && ln.current == h {
 		ln.current = nil
@@ -75,66 +75,66 @@ func (l *lanes) pass(h *held) *lane {
 	return ln
 }
 
-// putDown drops the content of a message.
-func (l *lanes) putDown(h *held) {
+// unload drops the content of a message.
+func (l *lanes) unload(h *orderedMsg) {
 	if h.loaded {
 		l.loaded -= h.size
-		h.putDown()
+		h.unload()
 	}
 }
 
 // remove forgets a message, and returns its lane.
-func (l *lanes) remove(h *held) *lane {
+func (l *lanes) remove(h *orderedMsg) *lane {
 	if l.bySeq[h.seq] != h {
 		return nil
 	}
 	delete(l.bySeq, h.seq)
-	l.putDown(h)
+	l.unload(h)
 	l.stopWaiting(h)
-	return l.pass(h)
+	return l.unblock(h)
 }
 
-// tidy drops a lane without messages.
-func (l *lanes) tidy(ln *lane) {
+// dropIfEmpty drops a lane without messages.
+func (l *lanes) dropIfEmpty(ln *lane) {
 	if ln.current == nil && len(ln.queue) == 0 && !ln.ready && l.byKey[ln.key] == ln {
 		delete(l.byKey, ln.key)
 	}
 }
 
 // inOrder returns all buffered messages in stream order.
-func (l *lanes) inOrder() []*held {
-	list := slices.AppendSeq(make([]*held, 0, len(l.bySeq)), maps.Values(l.bySeq))
-	slices.SortFunc(list, func(a, b *held) int { return cmp.Compare(a.seq, b.seq) })
+func (l *lanes) inOrder() []*orderedMsg {
+	list := slices.AppendSeq(make([]*orderedMsg, 0, len(l.bySeq)), maps.Values(l.bySeq))
+	slices.SortFunc(list, func(a, b *orderedMsg) int { return cmp.Compare(a.seq, b.seq) })
 	return list
 }
 
-func (l *lanes) wait(h *held) {
-	if h.waits == 0 {
+func (l *lanes) wait(h *orderedMsg) {
+	if h.heapIndex == 0 {
 		heap.Push(&l.waiting, h)
 	}
 }
 
-func (l *lanes) stopWaiting(h *held) {
-	if h.waits > 0 {
-		heap.Remove(&l.waiting, h.waits-1)
+func (l *lanes) stopWaiting(h *orderedMsg) {
+	if h.heapIndex > 0 {
+		heap.Remove(&l.waiting, h.heapIndex-1)
 	}
 }
 
 // A dueHeap orders messages by the time of their next attempt.
-type dueHeap []*held
+type dueHeap []*orderedMsg
 
 func (q dueHeap) Len() int           { return len(q) }
 func (q dueHeap) Less(i, j int) bool { return q[i].due.Before(q[j].due) }
 func (q dueHeap) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]
-	q[i].waits, q[j].waits = i+1, j+1
+	q[i].heapIndex, q[j].heapIndex = i+1, j+1
 }
 
 // Push implements heap.Interface.
 func (q *dueHeap) Push(x any) {
-	h := x.(*held)
+	h := x.(*orderedMsg)
 	*q = append(*q, h)
-	h.waits = len(*q)
+	h.heapIndex = len(*q)
 }
 
 // Pop implements heap.Interface.
@@ -143,6 +143,6 @@ func (q *dueHeap) Pop() any {
 	h := old[len(old)-1]
 	old[len(old)-1] = nil
 	*q = old[:len(old)-1]
-	h.waits = 0
+	h.heapIndex = 0
 	return h
 }

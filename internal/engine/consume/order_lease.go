@@ -18,33 +18,33 @@ import (
 )
 
 // A lease makes one process the active one of an ordered subscription. It is the key <subscription>.order.lease in the
-// bucket of failure records. The holder renews it by compare-and-set every leaseRenew, and retries a failed renewal
-// after leaseRetry.
+// bucket of failure records. The holder renews it by compare-and-set every leaseRenewInterval, and retries a failed
+// renewal after leaseRetryDelay.
 //
 // Each process uses its own clock. The holder's lease lasts for leaseTTL from the start of its last successful write.
 // The others take over when the document has not changed for leaseTTL plus leaseMargin. leaseTTL is longer than a pull
 // request lives, so a frozen process receives nothing after another has taken over.
 const (
-	leaseTTL    = 7 * time.Second
-	leaseMargin = time.Second
-	leaseRenew  = 2 * time.Second
-	leaseRetry  = 100 * time.Millisecond
-	leaseLook   = time.Second
+	leaseTTL           = 7 * time.Second
+	leaseMargin        = time.Second
+	leaseRenewInterval = 2 * time.Second
+	leaseRetryDelay    = 100 * time.Millisecond
+	leasePollInterval  = time.Second
 )
 
-// waitingMost bounds the blocked heads that a lease document lists.
-const waitingMost = 1000
+// maxBlockedHeads bounds the blocked heads that a lease document lists.
+const maxBlockedHeads = 1000
 
 type lease struct {
 	ledger       *ledger.Ledger
 	subscription string
 	doc          ledger.LeaseDocument // the document as this process last stored it
 	revision     uint64
-	succession   *succession
+	handover     *handover
 }
 
 func newLease(r *runner) lease {
-	return lease{ledger: r.ledger, subscription: r.sub.Name, doc: ledger.LeaseDocument{Holder: uuid.NewString(), Instance: r.bus.Instance}, succession: &succession{r: r}}
+	return lease{ledger: r.ledger, subscription: r.sub.Name, doc: ledger.LeaseDocument{Holder: uuid.NewString(), Instance: r.bus.Instance}, handover: &handover{r: r}}
 }
 
 // errLeaseOlder means that the stored document is from an earlier write of this process. The caller should retry.
@@ -88,8 +88,8 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 			seen, seenAt = revision, time.Now()
 		}
 		// If the lease still names this process, no other process has taken it, so there is no need to wait.
-		if err == nil && (doc == nil || doc.Released && l.succession.mayTake(doc.Needs) || doc.Holder == l.doc.Holder || time.Since(seenAt) > leaseTTL+leaseMargin) {
-			l.succession.taking(doc) // before the write, whose reply may be lost
+		if err == nil && (doc == nil || doc.Released && l.handover.mayTake(doc.Needs) || doc.Holder == l.doc.Holder || time.Since(seenAt) > leaseTTL+leaseMargin) {
+			l.handover.taking(doc) // before the write, whose reply may be lost
 			began := time.Now()
 			l.doc.Epoch, l.doc.Since, l.doc.Released, l.doc.Waiting = 1, time.Now(), false, nil
 			if doc != nil {
@@ -101,10 +101,10 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 			}
 		}
 		cancel()
-		look := leaseLook
+		look := leasePollInterval
 		if errors.Is(err, nats.ErrPermissionViolation) {
 			denied(err)
-			look = 5 * leaseLook
+			look = 5 * leasePollInterval
 		} else if err == nil {
 			look = min(look, max(time.Until(seenAt.Add(leaseTTL+leaseMargin)), time.Millisecond))
 		}
@@ -127,7 +127,7 @@ func (l *lease) renew(ctx context.Context, ends expiry.Deadline, waiting map[str
 
 // release marks the lease as released, so that the next process can take it at once.
 func (l *lease) release(ctx context.Context) error {
-	l.doc.Released, l.doc.Waiting, l.doc.Needs = true, nil, l.succession.offered()
+	l.doc.Released, l.doc.Waiting, l.doc.Needs = true, nil, l.handover.offered()
 	return l.store(ctx, l.revision)
 }
 

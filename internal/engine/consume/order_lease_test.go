@@ -11,13 +11,13 @@ import (
 )
 
 func TestNoHandlerStartsAfterTheMachineWasSuspended(t *testing.T) {
-	o := &order{ends: expiry.After(time.Now(), time.Hour)}
-	o.term, o.end = context.WithCancel(t.Context())
+	o := &order{leaseDeadline: expiry.After(time.Now(), time.Hour)}
+	o.tenure, o.endTenure = context.WithCancel(t.Context())
 	if !o.liveLocked() {
 		t.Fatal("a fresh lease is over")
 	}
-	o.ends.Wall = o.ends.Wall.Add(-2 * time.Hour) // only the wall clock went on
-	if o.liveLocked() || o.term.Err() == nil {
+	o.leaseDeadline.Wall = o.leaseDeadline.Wall.Add(-2 * time.Hour) // only the wall clock went on
+	if o.liveLocked() || o.tenure.Err() == nil {
 		t.Error("the term goes on")
 	}
 }

@@ -84,8 +84,8 @@ func (o *order) nakRange(ctx context.Context, info *jetstream.ConsumerInfo, firs
 	live := o.liveLocked()
 	handled := map[uint64]bool{} // includes successes under an earlier lease: their acks are coming, and a recall would run them twice
 	for _, d := range o.r.active {
-		if d.held.passed {
-			handled[d.held.seq] = true
+		if d.ordered.succeeded {
+			handled[d.ordered.seq] = true
 		}
 	}
 	for seq := first; seq <= last; seq++ {

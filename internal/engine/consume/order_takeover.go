@@ -28,7 +28,7 @@ type takeover struct {
 // takeoverMargin is added to AckWait, because the server notices overdue messages a little late.
 const takeoverMargin = 2 * time.Second
 
-const takeoverLook = 100 * time.Millisecond
+const takeoverPollInterval = 100 * time.Millisecond
 
 // handOverGrace lets a process that handed the lease over send its last acks. Recalled sooner, those events would run twice.
 const handOverGrace = 5 * time.Second
@@ -37,9 +37,9 @@ const handOverGrace = 5 * time.Second
 const recountAfter = time.Second
 
 // begin starts a takeover of the messages that earlier lease holders left unacked.
-func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly bool) bool {
+func (o *order) begin(ctx, tenure context.Context, end context.CancelFunc, orderly bool) bool {
 	var info *jetstream.ConsumerInfo
-	if !o.r.pool.persist(ctx, "look up the durable of an ordered subscription", func() (err error) {
+	if !o.r.pool.retryUntilDone(ctx, "look up the durable of an ordered subscription", func() (err error) {
 		info, err = o.info(ctx)
 		return err
 	}) {
@@ -50,9 +50,9 @@ func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly
 	if ctx.Err() != nil {
 		return false
 	}
-	o.term, o.end, o.lanes = term, end, newLanes()
-	o.last, o.again = info.Delivered.Consumer, time.Now()
-	o.takeover = &takeover{since: time.Now(), foreign: !orderly, pending: info.NumAckPending, upTo: info.Delivered.Stream, from: o.last}
+	o.tenure, o.endTenure, o.lanes = tenure, end, newLanes()
+	o.lastDelivery, o.lastRedelivery = info.Delivered.Consumer, time.Now()
+	o.takeover = &takeover{since: time.Now(), foreign: !orderly, pending: info.NumAckPending, upTo: info.Delivered.Stream, from: o.lastDelivery}
 	if orderly {
 		o.takeover.grace = handOverGrace
 	}
@@ -73,7 +73,7 @@ func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 // resolve polls the durable during a takeover, and ends the takeover when all unacked messages have arrived.
 func (o *order) resolve(ctx context.Context) {
 	reconnects := o.r.bus.Conn.Stats().Reconnects
-	for retry.Sleep(ctx, takeoverLook) == nil {
+	for retry.Sleep(ctx, takeoverPollInterval) == nil {
 		o.r.mu.Lock()
 		t := o.takeover
 		o.r.mu.Unlock()
@@ -100,11 +100,11 @@ func (o *order) resolve(ctx context.Context) {
 			for _, ln := range o.lanes.byKey {
 				o.promoteLocked(ln)
 			}
-			o.r.startLocked(o.term)
+			o.r.startLocked(o.tenure)
 		}
 		o.r.mu.Unlock()
 		if err == nil && !info.Paused {
-			o.shorten(ctx, t, info)
+			o.recallMissing(ctx, t, info)
 		}
 	}
 }
@@ -113,21 +113,21 @@ func (o *order) resolve(ctx context.Context) {
 func (o *order) takeOverLostDeliveries(info *jetstream.ConsumerInfo) {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
-	if o.takeover == nil && o.last < info.Delivered.Consumer {
+	if o.takeover == nil && o.lastDelivery < info.Delivered.Consumer {
 		o.takeover = &takeover{since: time.Now()}
-		o.r.tellFreed()
+		o.r.signalFreed()
 	}
 }
 
-// shorten speeds up a takeover by recalling the missing messages. If that was not enough, it recalls all unacked
+// recallMissing speeds up a takeover by recalling the missing messages. If that was not enough, it recalls all unacked
 // messages and counts them again.
-func (o *order) shorten(ctx context.Context, t *takeover, info *jetstream.ConsumerInfo) {
+func (o *order) recallMissing(ctx context.Context, t *takeover, info *jetstream.ConsumerInfo) {
 	o.r.mu.Lock()
 	recount := t.recalls > 0
 	due := t == o.takeover && time.Since(t.since) >= t.grace
 	if recount {
 		// Not while a handler runs: its ack could cross the redelivery, and the event would run twice.
-		due = due && len(o.r.active) == 0 && min(time.Since(t.recalled), time.Since(o.again)) > retry.Delay(t.recalls, recountAfter, 32*recountAfter)
+		due = due && len(o.r.active) == 0 && min(time.Since(t.recalled), time.Since(o.lastRedelivery)) > retry.Delay(t.recalls, recountAfter, 32*recountAfter)
 	}
 	if due && recount {
 		t.foreign, t.pending, t.upTo, t.from = true, info.NumAckPending, info.Delivered.Stream, info.Delivered.Consumer
@@ -137,7 +137,7 @@ func (o *order) shorten(ctx context.Context, t *takeover, info *jetstream.Consum
 		return
 	}
 	if !recount {
-		retry.Sleep(ctx, takeoverLook) // deliveries that are still on their way need no recall
+		retry.Sleep(ctx, takeoverPollInterval) // deliveries that are still on their way need no recall
 	}
 	o.recall(ctx, info, recount)
 	t.recalls++
@@ -146,26 +146,26 @@ func (o *order) shorten(ctx context.Context, t *takeover, info *jetstream.Consum
 
 // resolvedLocked reports whether this process holds every unacked message.
 func (o *order) resolvedLocked(t *takeover, info *jetstream.ConsumerInfo) bool {
-	if quiet := o.r.sub.AckWait + takeoverMargin; time.Since(t.since) > quiet && time.Since(o.again) > takeoverMargin/2 {
+	if quiet := o.r.sub.AckWait + takeoverMargin; time.Since(t.since) > quiet && time.Since(o.lastRedelivery) > takeoverMargin/2 {
 		o.r.log.Info().Int("held", len(o.lanes.bySeq)).Int("unanswered", info.NumAckPending).Msg("AckWait has passed: messages that were not redelivered count as acked")
 		return true
 	}
 	if t.foreign {
 		// The other process may still ack messages, so count only those that were redelivered to this process.
-		return t.pending <= o.countLocked(func(h *held) bool { return h.at.Load().meta.Sequence.Consumer > t.from && h.seq <= t.upTo })
+		return t.pending <= o.countLocked(func(h *orderedMsg) bool { return h.arrival.Load().meta.Sequence.Consumer > t.from && h.seq <= t.upTo })
 	}
 	if t.asked == nil {
 		t.asked = info
 	}
-	if o.last < t.asked.Delivered.Consumer {
+	if o.lastDelivery < t.asked.Delivered.Consumer {
 		return false // some deliveries have not arrived yet
 	}
-	all := o.countLocked(func(h *held) bool { return h.cseq <= t.asked.Delivered.Consumer }) >= t.asked.NumAckPending
+	all := o.countLocked(func(h *orderedMsg) bool { return h.deliverySeq <= t.asked.Delivered.Consumer }) >= t.asked.NumAckPending
 	t.asked = nil
 	return all
 }
 
-func (o *order) countLocked(counts func(*held) bool) (n int) {
+func (o *order) countLocked(counts func(*orderedMsg) bool) (n int) {
 	for _, h := range o.lanes.bySeq {
 		if counts(h) {
 			n++

@@ -16,23 +16,23 @@ import (
 )
 
 // Outcomes are stored in batches, limited by outcomeBatch and max_payload. A batch waits outcomeWait for more outcomes.
-// As long as at least outcomeRush arrive in each such wait, it waits again, up to outcomeWaitMost in all.
+// As long as at least busyOutcomes arrive in each such wait, it waits again, up to maxOutcomeWait in all.
 const (
 	outcomeBatch     = 500
 	outcomeWait      = 5 * time.Millisecond
-	outcomeWaitMost  = 50 * time.Millisecond
-	outcomeRush      = 10
+	maxOutcomeWait   = 50 * time.Millisecond
+	busyOutcomes     = 10
 	outcomesInFlight = 8 // batches published and not yet acked
 
 )
 
-// A settled is a finished attempt. The outcome writer stores its outcome, and then acks or naks its message.
-type settled struct {
-	source  string // the outbox that receives the outcome; "" to store none
-	inbox   string // see [sibling.InboxHeader]; "" for none
-	outcome wire.Outcome
-	of      *delivery           // nil if there is no message to ack
-	answer  func(message) error // acks, naks or terminates
+// A settlement is a finished attempt. The outcome writer stores its outcome, and then acks or naks its message.
+type settlement struct {
+	source   string // the outbox that receives the outcome; "" to store none
+	inbox    string // see [sibling.InboxHeader]; "" for none
+	outcome  wire.Outcome
+	delivery *delivery           // nil if there is no message to ack
+	answer   func(message) error // acks, naks or terminates
 }
 
 // A batchKey is the outbox and inbox that all outcomes of a batch share.
@@ -46,10 +46,10 @@ type batch struct {
 
 var batches = sync.Pool{New: func() any { return new(batch) }}
 
-func (b *batch) add(s settled) {
+func (b *batch) add(s settlement) {
 	b.outcomes = append(b.outcomes, s.outcome)
-	if s.of != nil {
-		b.answers = append(b.answers, pendingAnswer{s.of, s.answer})
+	if s.delivery != nil {
+		b.answers = append(b.answers, pendingAnswer{s.delivery, s.answer})
 	}
 }
 
@@ -90,8 +90,8 @@ func (pool *Pool) writeOutcomes(ctx context.Context) {
 	}
 }
 
-// tell queues an outcome for the writer. It returns false if ctx ends while the queue is full.
-func (pool *Pool) tell(ctx context.Context, s settled) bool {
+// queueOutcome queues an outcome for the writer. It returns false if ctx ends while the queue is full.
+func (pool *Pool) queueOutcome(ctx context.Context, s settlement) bool {
 	select {
 	case pool.outcomes <- s:
 		return true
@@ -113,7 +113,7 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	}
 	gathered = map[batchKey]*batch{}
 	size, n := 0, 0
-	add := func(s settled) {
+	add := func(s settlement) {
 		key := batchKey{s.source, s.inbox}
 		b := gathered[key]
 		if b == nil {
@@ -139,7 +139,7 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 			}
 			add(s)
 		case now := <-tick.C:
-			if n-before < outcomeRush || now.Sub(began) >= outcomeWaitMost {
+			if n-before < busyOutcomes || now.Sub(began) >= maxOutcomeWait {
 				return gathered, true
 			}
 			before = n
@@ -159,9 +159,9 @@ func (pool *Pool) storeOutcomes(ctx context.Context, key batchKey, outcomes []wi
 		pool.bus.Log.Error().Err(err).Msg("outcomes cannot be encoded; their events will be delivered again")
 		return false
 	}
-	return pool.persist(ctx, "store outcomes", func() error {
+	return pool.retryUntilDone(ctx, "store outcomes", func() error {
 		header := nats.Header{sibling.InboxHeader: {cmp.Or(key.inbox, sibling.NoInbox)}}
-		return pool.bus.JS.Store(ctx, &nats.Msg{Subject: pool.bus.Names.OutcomeSubject(key.source), Header: header, Data: data})
+		return pool.bus.JS.PublishWithRetry(ctx, &nats.Msg{Subject: pool.bus.Names.OutcomeSubject(key.source), Header: header, Data: data})
 	})
 }
 
@@ -170,13 +170,13 @@ func (pool *Pool) storeOutcomes(ctx context.Context, key batchKey, outcomes []wi
 func (pool *Pool) answer(ctx context.Context, answers []pendingAnswer) {
 	for _, answer := range answers {
 		if answer.send() != nil {
-			pool.persist(ctx, "answer message", answer.send)
+			pool.retryUntilDone(ctx, "answer message", answer.send)
 		}
 	}
 }
 
-// persist retries do with backoff until it succeeds, ctx ends, or the connection is closed.
-func (pool *Pool) persist(ctx context.Context, what string, do func() error) bool {
+// retryUntilDone retries do with backoff until it succeeds, ctx ends, or the connection is closed.
+func (pool *Pool) retryUntilDone(ctx context.Context, what string, do func() error) bool {
 	for b := retry.Start(50*time.Millisecond, 2*time.Second); ; b.Wait(ctx) {
 		err := do()
 		if err == nil {

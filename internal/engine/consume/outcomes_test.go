@@ -19,20 +19,20 @@ func TestOutcomesWaitForOthersInARushOnly(t *testing.T) {
 	}{
 		"alone":         {0, 1, 1 << 20, 1, outcomeWait},
 		"a few":         {time.Millisecond - time.Microsecond, 1000, 1 << 20, 6, outcomeWait},
-		"a rush":        {300 * time.Microsecond, 1000, 1 << 20, 167, outcomeWaitMost},
+		"a rush":        {300 * time.Microsecond, 1000, 1 << 20, 167, maxOutcomeWait},
 		"its end":       {300 * time.Microsecond, 30, 1 << 20, 30, 3 * outcomeWait},
 		"a large rush":  {10 * time.Microsecond, 1000, 1 << 20, outcomeBatch, (outcomeBatch - 1) * 10 * time.Microsecond},
 		"small payload": {10 * time.Microsecond, 1000, 5120, 10, 90 * time.Microsecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				pool := &Pool{outcomes: make(chan settled)}
+				pool := &Pool{outcomes: make(chan settlement)}
 				over := make(chan struct{})
 				var handlers sync.WaitGroup
 				handlers.Go(func() {
 					for range c.most {
 						select {
-						case pool.outcomes <- settled{source: "outbox"}:
+						case pool.outcomes <- settlement{source: "outbox"}:
 						case <-over:
 							return
 						}

@@ -24,8 +24,8 @@ type passer struct {
 // PassOver makes a tap pass over the event types that it has never handled.
 func (s *Subscription) PassOver() { s.passer = new(passer) }
 
-// typesEvery is how often a tap with a backlog checks whether another process has added handlers.
-const typesEvery = time.Second
+// typesInterval is how often a tap with a backlog checks whether another process has added handlers.
+const typesInterval = time.Second
 
 // passOver acks an event whose type the tap has never handled, and reports whether the message needs no further work.
 // It leaves alone events that have failed at this tap or that an operator has replayed.
@@ -43,11 +43,11 @@ func (d *delivery) passOver(ctx context.Context) bool {
 	}
 	switch pass, err := p.record(ctx, d); {
 	case err != nil:
-		d.finish(ctx, settled{answer: nakAfter(elsewhere)})
+		d.finish(ctx, settlement{answer: nakAfter(otherProcessDelay)})
 	case pass:
 		d.passedOver = true
 		d.r.meters.passed.Inc()
-		d.finish(ctx, settled{answer: message.Ack})
+		d.finish(ctx, settlement{answer: message.Ack})
 	default:
 		return false
 	}
@@ -60,7 +60,7 @@ func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error)
 	r, e, stored := d.r, &d.event, d.meta.Timestamp
 	span := taptypes.Span{Consumer: e.Consumer, Type: e.Type, Source: e.Source, Since: stored, Until: stored}
 	if d.publishedAt().IsZero() { // a refill
-		span.Since = taptypes.Beginning
+		span.Since = taptypes.UnknownSince
 	}
 	asked := time.Now()
 	p.mu.Lock()
@@ -100,7 +100,7 @@ func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error)
 // readSince reports whether a read of the handlers is recent, and happened after the stream stored an event.
 func (pool *Pool) readSince(read, stored time.Time) bool {
 	age := time.Since(read)
-	return age < typesEvery && pool.bus.Now().Add(-age).After(stored)
+	return age < typesInterval && pool.bus.Now().Add(-age).After(stored)
 }
 
 // otherProcesses lists the other processes. If the bucket cannot be read it returns the last known list, which is safe:
@@ -117,9 +117,9 @@ func (pool *Pool) otherProcesses(ctx context.Context, since time.Time) []roster.
 	return slices.Clone(h.others)
 }
 
-// noteTypes stores the event types that a tap handles, before the process pulls events. A full bucket does not stop the
-// tap, because the list of processes has the types too.
-func (r *runner) noteTypes(ctx context.Context) error {
+// storeTypes stores the event types that a tap handles, before the process pulls events. A full bucket does not stop
+// the tap, because the list of processes has the types too.
+func (r *runner) storeTypes(ctx context.Context) error {
 	if !r.sub.Tap {
 		return nil
 	}

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	gateTrust   = 1500 * time.Millisecond // how long handlers may start after evidence that the durable is not paused
-	gateRefresh = gateTrust / 3           // with less than this left, a start triggers a new check
+	gateOpenTime = 1500 * time.Millisecond // how long handlers may start after evidence that the durable is not paused
+	gateRefresh  = gateOpenTime / 3        // with less than this left, a start triggers a new check
 
 	// The interval between checks of a paused durable grows with the length of the pause, within these bounds.
-	pausedLookMin = 250 * time.Millisecond
-	pausedLookMax = 5 * time.Second
+	minPausedPoll = 250 * time.Millisecond
+	maxPausedPoll = 5 * time.Second
 )
 
 // A pauseGate lets a runner start handlers only while it has recent evidence that its durable is not paused. The server
@@ -44,19 +44,19 @@ func newPauseGate(r *runner) *pauseGate {
 
 // notPaused records fresh evidence that the durable is not paused.
 func (g *pauseGate) notPaused() {
-	g.openUntil.Store(int64(time.Since(g.r.began) + gateTrust))
+	g.openUntil.Store(int64(time.Since(g.r.began) + gateOpenTime))
 	if g.paused.Load() {
 		g.paused.Store(false)
 	}
 }
 
-func (g *pauseGate) left() time.Duration {
+func (g *pauseGate) timeLeft() time.Duration {
 	return time.Duration(g.openUntil.Load()) - time.Since(g.r.began)
 }
 
 // open reports whether a handler may start now. If not, the gate starts the waiting deliveries when it opens.
 func (g *pauseGate) open() bool {
-	left := g.left()
+	left := g.timeLeft()
 	if left < gateRefresh && !g.paused.Load() {
 		trySend(g.ask, struct{}{})
 	}
@@ -77,7 +77,7 @@ func (g *pauseGate) closed(ctx context.Context) bool {
 		case <-ctx.Done():
 		}
 	}
-	return g.left() <= 0
+	return g.timeLeft() <= 0
 }
 
 // run checks the durable on demand. During a pause it keeps checking for as long as deliveries wait.
@@ -90,14 +90,14 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 			return
 		case <-g.ask:
 		case <-again:
-			if again = nil; g.rest() {
+			if again = nil; g.stopIfIdle() {
 				continue
 			}
 		}
 		var err error
-		if g.left() < gateRefresh {
+		if g.timeLeft() < gateRefresh {
 			var until time.Time
-			switch until, err = g.look(ctx); {
+			switch until, err = g.pausedUntil(ctx); {
 			case err != nil:
 				g.paused.Store(false) // unknown: the next waiting delivery asks again
 			case until.IsZero():
@@ -107,8 +107,8 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 					since = time.Now()
 				}
 				g.openUntil.Store(0) // set last: a gate that is both open and paused would skip its next check and never make another
-				again = time.After(max(min(time.Since(since)/16, pausedLookMax, until.Sub(g.r.bus.Now())), pausedLookMin))
-				g.r.tellFreed()
+				again = time.After(max(min(time.Since(since)/16, maxPausedPoll, until.Sub(g.r.bus.Now())), minPausedPoll))
+				g.r.signalFreed()
 			}
 		}
 		g.mu.Lock()
@@ -127,9 +127,9 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 	}
 }
 
-// rest stops polling a paused durable if no delivery is waiting. The gate stays closed until the next delivery or
+// stopIfIdle stops polling a paused durable if no delivery is waiting. The gate stays closed until the next delivery or
 // check.
-func (g *pauseGate) rest() bool {
+func (g *pauseGate) stopIfIdle() bool {
 	g.r.mu.Lock()
 	defer g.r.mu.Unlock()
 	idle := len(g.r.waiting) == 0 && len(g.r.suspects) == 0
@@ -139,8 +139,9 @@ func (g *pauseGate) rest() bool {
 	return idle
 }
 
-// look returns the end of the pause, or zero if there is none. If the durable is missing, it uses the checkpoint.
-func (g *pauseGate) look(ctx context.Context) (until time.Time, err error) {
+// pausedUntil returns the end of the pause, or zero if there is none. If the durable is missing, it uses the
+// checkpoint.
+func (g *pauseGate) pausedUntil(ctx context.Context) (until time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
 	r, durable := g.r, g.r.durableName()

@@ -28,13 +28,13 @@ type Pool struct {
 	dead     *deadletter.Store
 	cfg      Config
 
-	flood        logging.Flood
+	flood        logging.FailureLimiter
 	decided      *ledger.DecisionWatcher
-	outcomes     chan settled
-	binding      *semaphore.Weighted // bounds concurrent binds to bindMost
-	readingAhead *semaphore.Weighted // bounds concurrent reads to readAheadMost
+	outcomes     chan settlement
+	binding      *semaphore.Weighted // bounds concurrent binds to maxBinds
+	readingAhead *semaphore.Weighted // bounds concurrent reads to maxReadAhead
 	meters       meters
-	handlers     handlers
+	handlers     handlerCache
 	notices      map[string]chan struct{} // by subscription: signalled when its assignment may have changed
 
 	mu      sync.Mutex
@@ -53,9 +53,9 @@ func New(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.
 	pool := &Pool{
 		bus: b, topology: streams, ledger: l, registry: reg, dead: dead, cfg: cfg,
 		decided:      ledger.NewDecisionWatcher(l),
-		outcomes:     make(chan settled, outcomeBatch),
-		binding:      semaphore.NewWeighted(bindMost),
-		readingAhead: semaphore.NewWeighted(readAheadMost),
+		outcomes:     make(chan settlement, outcomeBatch),
+		binding:      semaphore.NewWeighted(maxBinds),
+		readingAhead: semaphore.NewWeighted(maxReadAhead),
 		meters:       newMeters(),
 	}
 	pool.flood.Log = b.Log
@@ -75,10 +75,10 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
 	pool.mu.Lock()
 	pool.runners = runners
 	pool.mu.Unlock()
-	if err := pool.reach(ctx, "start", func() error { return pool.topology.VerifyAtStartup(ctx) }); err != nil || ctx.Err() != nil {
+	if err := pool.retryUnreachable(ctx, "start", func() error { return pool.topology.VerifyAtStartup(ctx) }); err != nil || ctx.Err() != nil {
 		return err
 	}
-	if err := pool.checkSettling(ctx, subs); err != nil {
+	if err := pool.checkPermissions(ctx, subs); err != nil {
 		return err
 	}
 
@@ -101,7 +101,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
 		})
 	}
 	running.Go(func() { pool.bus.KeepClock(taking) })
-	writer.Go(func() { pool.describe(following, subs, taking.Done()) })
+	writer.Go(func() { pool.announce(following, subs, taking.Done()) })
 	running.Wait()
 	stopTaking()
 	stopFollowing()
@@ -117,9 +117,10 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
 	return pool.bus.ClosedError(ctx, "run subscriptions")
 }
 
-// reach runs a startup step, and retries while the server is unreachable. It returns any other error of the step.
-func (pool *Pool) reach(ctx context.Context, what string, do func() error) (refused error) {
-	pool.persist(ctx, what, func() error {
+// retryUnreachable runs a startup step, and retries while the server is unreachable. It returns any other error of the
+// step.
+func (pool *Pool) retryUnreachable(ctx context.Context, what string, do func() error) (refused error) {
+	pool.retryUntilDone(ctx, what, func() error {
 		err := do()
 		if bus.Unreachable(err) {
 			return err
@@ -143,10 +144,10 @@ func (pool *Pool) flush() {
 	}
 }
 
-// checkSettling returns an error if the NATS user may neither store an owner's outcomes nor ack its events, which means
-// that it has the wrong role. Other missing permissions are only logged: other subscriptions may still work, and an
-// operator can grant a permission while the process runs.
-func (pool *Pool) checkSettling(ctx context.Context, subs []*Subscription) error {
+// checkPermissions returns an error if the NATS user may neither store an owner's outcomes nor ack its events, which
+// means that it has the wrong role. Other missing permissions are only logged: other subscriptions may still work, and
+// an operator can grant a permission while the process runs.
+func (pool *Pool) checkPermissions(ctx context.Context, subs []*Subscription) error {
 	rights := pool.bus.JS.Rights(ctx, pool.bus.Log)
 	storing := pool.topology.RequireRights(rights, meshtype.RoleHandler, pool.bus.Names.OutcomeSubject("*"))
 	var missing error

@@ -18,13 +18,13 @@ type prefetch struct {
 
 	waits  [4]time.Duration // time to the first message of recent requests; the shortest is the round trip
 	recent float64          // messages handled recently, with exponential decay
-	more   int              // messages to take beyond twice Concurrency
+	extra  int              // messages to take beyond twice Concurrency
 }
 
 const (
 	prefetchTime  = 100 * time.Millisecond
 	prefetchTrips = 4
-	longestTrip   = 250 * time.Millisecond // a longer wait means an empty stream, not a slow network
+	maxRoundTrip  = 250 * time.Millisecond // a longer wait means an empty stream, not a slow network
 
 	// prefetch.more is at most prefetchNear times Concurrency. For a distant server it may reach one message per
 	// prefetchStep of round trip, within prefetchBytes of memory.
@@ -43,7 +43,7 @@ func (s *Subscription) nearWindow() int { return (2 + prefetchNear) * s.Concurre
 func (p *prefetch) arrived(size int, now time.Time) {
 	if p.received == 0 {
 		copy(p.waits[1:], p.waits[:])
-		p.waits[0] = min(now.Sub(p.asked), longestTrip)
+		p.waits[0] = min(now.Sub(p.asked), maxRoundTrip)
 	}
 	p.received++
 	p.bytes += size
@@ -60,14 +60,14 @@ func (p *prefetch) resize(sub *Subscription, now time.Time) {
 	faded := -math.Expm1(-age)
 	p.recent = p.recent*(1-faded) + float64(p.handled)*faded/age
 
-	most, memory := prefetchNear*sub.Concurrency, prefetchBytes
+	limit, memory := prefetchNear*sub.Concurrency, prefetchBytes
 	if sub.Ordered {
-		memory = longLane
+		memory = longLaneBytes
 	}
 	if p.received > 0 {
-		most = max(most, min(int(trip/prefetchStep), memory/(p.bytes/p.received)))
+		limit = max(limit, min(int(trip/prefetchStep), memory/(p.bytes/p.received)))
 	}
-	p.more = min(max(int(p.recent)-sub.Concurrency, 0), most)
+	p.extra = min(max(int(p.recent)-sub.Concurrency, 0), limit)
 	p.resized, p.handled = now, 0
 }
 
@@ -98,7 +98,7 @@ func (r *runner) awaitPrefetch(ctx context.Context) int {
 	}
 }
 
-func (r *runner) windowLocked() int { return 2*r.sub.Concurrency + r.prefetch.more }
+func (r *runner) windowLocked() int { return 2*r.sub.Concurrency + r.prefetch.extra }
 
 func (r *runner) roomLocked() int {
 	if r.order != nil && r.order.takeover != nil {
@@ -114,6 +114,6 @@ func (r *runner) hasRoomLocked() bool {
 	return 4*r.roomLocked() >= r.windowLocked() && r.mayPullLocked()
 }
 
-func (r *runner) tellFreed() {
+func (r *runner) signalFreed() {
 	trySend(r.freed, struct{}{})
 }

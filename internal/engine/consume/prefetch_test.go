@@ -24,12 +24,12 @@ func TestPrefetchFollowsPaceAndDistance(t *testing.T) {
 		for range 20 {
 			a.ask(now)
 			a.arrived(c.size, now.Add(c.trip))
-			a.handled = 2*sub.Concurrency + a.more
+			a.handled = 2*sub.Concurrency + a.extra
 			now = now.Add(c.trip + time.Duration(a.handled)*c.each)
 			a.resize(sub, now)
 		}
-		if a.more < c.least || a.more > c.most {
-			t.Errorf("%s: %d more messages, want %d to %d", name, a.more, c.least, c.most)
+		if a.extra < c.least || a.extra > c.most {
+			t.Errorf("%s: %d more messages, want %d to %d", name, a.extra, c.least, c.most)
 		}
 	}
 }
@@ -37,15 +37,15 @@ func TestPrefetchFollowsPaceAndDistance(t *testing.T) {
 func TestSlowHandlersThatEndTogetherDoNotLookFast(t *testing.T) {
 	now := time.Now()
 	a := prefetch{resized: now, handled: 16}
-	if a.resize(&Subscription{Concurrency: 16}, now.Add(time.Microsecond)); a.more != 0 {
-		t.Errorf("%d more messages", a.more)
+	if a.resize(&Subscription{Concurrency: 16}, now.Add(time.Microsecond)); a.extra != 0 {
+		t.Errorf("%d more messages", a.extra)
 	}
 }
 
 // Handlers that were fast and have become slow are given no more than slow ones.
 func TestSlowHandlersAreGivenNoMoreThanTheyNeed(t *testing.T) {
 	r := &runner{sub: &Subscription{Concurrency: 100}, gate: new(pauseGate), freed: make(chan struct{}, 1)}
-	r.prefetch = prefetch{handled: 1, resized: time.Now().Add(-time.Hour), recent: 800, more: 700}
+	r.prefetch = prefetch{handled: 1, resized: time.Now().Add(-time.Hour), recent: 800, extra: 700}
 	if room := r.awaitPrefetch(t.Context()); room != 200 {
 		t.Errorf("%d messages are asked for, want 200", room)
 	}

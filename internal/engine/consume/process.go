@@ -12,7 +12,7 @@ import (
 	"jetmesh/mesh/event"
 )
 
-func handles(s *roster.Subscribed, e *event.Event) bool {
+func handles(s *roster.SubscriptionInfo, e *event.Event) bool {
 	types := s.Types
 	if s.Routes != nil {
 		types = s.Routes[e.Consumer]
@@ -20,13 +20,13 @@ func handles(s *roster.Subscribed, e *event.Event) bool {
 	return slices.Contains(types, e.Type) || slices.Contains(types, event.AnyType)
 }
 
-// errNotForProcesses protects the bucket from process records. Killed processes leave theirs, and only an admin server
+// errNoRoomForProcess protects the bucket from process records. Killed processes leave theirs, and only an admin server
 // removes them.
-var errNotForProcesses = errors.New("mesh: the checkpoint bucket is half full and takes no more process records")
+var errNoRoomForProcess = errors.New("mesh: the checkpoint bucket is half full and takes no more process records")
 
-// describe keeps this process in the list of processes until ctx ends. ctx ends after the last handler, because
+// announce keeps this process in the list of processes until ctx ends. ctx ends after the last handler, because
 // commands that change a subscription wait for the listed processes.
-func (pool *Pool) describe(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
+func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
 	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true}
 	for _, s := range subs {
 		routes := map[string][]string{}
@@ -36,24 +36,24 @@ func (pool *Pool) describe(ctx context.Context, subs []*Subscription, stopping <
 		for _, types := range routes {
 			slices.Sort(types)
 		}
-		p.Subscriptions = append(p.Subscriptions, roster.Subscribed{
+		p.Subscriptions = append(p.Subscriptions, roster.SubscriptionInfo{
 			Name: s.Name, Title: s.Title, Types: s.types(), MaxRetries: s.MaxRetries, Concurrency: s.Concurrency, Ordered: s.Ordered, Routes: routes,
 		})
 	}
 	key := roster.KeyPrefix + event.KeyToken(pool.bus.Instance)
-	tick := time.NewTicker(hungLook)
+	tick := time.NewTicker(hungCheckInterval)
 	defer tick.Stop()
-	deployed := time.NewTimer(roster.Deploying + roster.Every)
+	deployed := time.NewTimer(roster.DeployGrace + roster.HeartbeatInterval)
 	defer deployed.Stop()
 	var written time.Time
 	for shown := false; ; {
-		hung, starved, every := pool.hungHandlers(), pool.starved(), roster.Every
+		hung, starved, every := pool.hungHandlers(), pool.starved(), roster.HeartbeatInterval
 		if len(hung)+len(starved) > 0 {
-			every = roster.HungEvery
+			every = roster.HungReportInterval
 		}
 		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) || !slices.Equal(starved, p.Starved) {
 			p.SeenAt, p.Hung, p.Starved, written = pool.bus.Now().UTC(), hung, starved, time.Now()
-			err := errNotForProcesses
+			err := errNoRoomForProcess
 			if shown = shown || !pool.registry.Checkpoints.HalfFull(ctx); shown {
 				err = pool.registry.Checkpoints.Set(ctx, key, p)
 			}
@@ -111,8 +111,8 @@ func (pool *Pool) warnOfClashes(ctx context.Context, own roster.Process) {
 	}
 }
 
-// hungLook is how often a process checks for hung handlers to report.
-const hungLook = time.Second
+// hungCheckInterval is how often a process checks for hung handlers to report.
+const hungCheckInterval = time.Second
 
 // noteHung adds a handler that has ignored its Timeout to the runner's list, or removes it.
 func (r *runner) noteHung(d *delivery, hung bool) {

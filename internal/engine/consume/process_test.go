@@ -16,7 +16,7 @@ func TestTwoServicesUnderOneNameAreLogged(t *testing.T) {
 	var log strings.Builder
 	pool.bus.Log = zerolog.New(&log)
 	runs := func(name string, since time.Duration, retries int) {
-		p := roster.Process{Instance: name, Program: "acme/" + name, StartedAt: time.Now().Add(-since), SeenAt: time.Now(), Subscriptions: []roster.Subscribed{{Name: "orders", MaxRetries: retries}}}
+		p := roster.Process{Instance: name, Program: "acme/" + name, StartedAt: time.Now().Add(-since), SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{{Name: "orders", MaxRetries: retries}}}
 		if err := pool.registry.Checkpoints.Save(t.Context(), roster.KeyPrefix+name, p, 0); err != nil {
 			t.Fatal(err)
 		}

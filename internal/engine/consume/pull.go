@@ -50,18 +50,18 @@ type puller struct {
 
 // pull receives messages from the bound durable. It returns an error if the durable must be bound again. It returns nil
 // when ctx ends, or when an ordered subscription loses its lease.
-func (r *runner) pull(ctx, handlers, term context.Context) error {
+func (r *runner) pull(ctx, handlers, tenure context.Context) error {
 	p, err := newPuller(r, handlers)
 	if err != nil {
 		return err
 	}
 	pulling, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	if term != nil {
-		defer context.AfterFunc(term, func() { stop(nil) })()
+	if tenure != nil {
+		defer context.AfterFunc(tenure, func() { stop(nil) })()
 	}
 	defer r.bus.OnDenied(func(e *meshtype.PermissionError) bool {
-		if !(*natsconn.Denial)(e).About(p.subject) {
+		if !(*natsconn.Denial)(e).Affects(p.subject) {
 			return false
 		}
 		stop(fmt.Errorf("mesh: pull from %s: %w", r.durableName(), e))
@@ -72,7 +72,7 @@ func (r *runner) pull(ctx, handlers, term context.Context) error {
 	if ctx.Err() != nil {
 		r.stop() // messages still on their way are handed back too
 	}
-	termOver := term != nil && term.Err() != nil
+	termOver := tenure != nil && tenure.Err() != nil
 	p.close(!termOver)
 	if termOver || ctx.Err() != nil {
 		return nil
@@ -121,7 +121,7 @@ func (p *puller) close(drain bool) {
 }
 
 func (p *puller) receive(handlers context.Context, msg *nats.Msg) {
-	p.hear()
+	p.markHeard()
 	switch {
 	case msg.Reply != "": // test the reply subject first: an event may also have a header named Status
 		p.r.taken.Add(1)
@@ -135,7 +135,7 @@ func (p *puller) receive(handlers context.Context, msg *nats.Msg) {
 	}
 }
 
-func (p *puller) hear() { p.heard.Store(int64(time.Since(p.r.began))) }
+func (p *puller) markHeard() { p.heard.Store(int64(time.Since(p.r.began))) }
 
 // untilSilent is the time left until two heartbeats are missing.
 func (p *puller) untilSilent() time.Duration {
@@ -152,12 +152,12 @@ func (p *puller) run(ctx context.Context) error {
 		}
 		// Reload only after a filled request. Otherwise a reconnect would make all idle subscriptions list their
 		// records at once.
-		if signs := r.signs(); p.due.Load() <= 0 && !r.failedIDs.of(signs) && r.bus.Conn.IsConnected() {
-			if err := r.failedIDs.load(ctx, r.ledger, r.sub.Name, signs); err != nil {
+		if interruptions := r.interruptions(); p.due.Load() <= 0 && !r.failedIDs.loadedAt(interruptions) && r.bus.Conn.IsConnected() {
+			if err := r.failedIDs.load(ctx, r.ledger, r.sub.Name, interruptions); err != nil {
 				return err
 			}
 		}
-		if err := p.await(ctx, p.request(streamread.Batch(r.consumer, room))); err != nil {
+		if err := p.await(ctx, p.request(streamread.BatchSize(r.consumer, room))); err != nil {
 			return err
 		}
 	}
@@ -177,7 +177,7 @@ func (p *puller) request(batch int) (reply string) {
 	batch, maxBytes = p.withinBudget(batch, maxBytes)
 	p.batch, p.oversized = batch, false
 	p.due.Store(int64(batch))
-	p.hear()
+	p.markHeard()
 	p.silence = 2 * heartbeat
 	body := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"idle_heartbeat":%d}`, batch, maxBytes, expiry.Nanoseconds(), heartbeat.Nanoseconds())
 	if err := p.r.bus.Conn.PublishRequest(p.subject, reply, body); err != nil {
@@ -194,7 +194,7 @@ func (p *puller) await(ctx context.Context, reply string) error {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case err := <-p.r.again:
+		case err := <-p.r.rebind:
 			return err
 		case <-p.connected:
 			return nil
@@ -209,8 +209,8 @@ func (p *puller) await(ctx context.Context, reply string) error {
 			}
 		case <-silence.C:
 			// If the connection is only stalled, the request is still open, and another would bring too many messages.
-			if p.untilSilent() <= 0 && p.lineWorks(ctx) && p.untilSilent() <= 0 {
-				return p.missing(ctx)
+			if p.untilSilent() <= 0 && p.answersPing(ctx) && p.untilSilent() <= 0 {
+				return p.checkDurableExists(ctx)
 			}
 			silence.Reset(max(p.untilSilent(), pullRetry))
 		}
@@ -231,7 +231,7 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 	case status != "503":
 		return fmt.Errorf("mesh: NATS refused a pull request to durable %s: %s %s", name, status, why)
 	}
-	if err := p.missing(ctx); err != nil {
+	if err := p.checkDurableExists(ctx); err != nil {
 		return err
 	}
 	if !p.clustered() { // without a cluster no election explains the 503; the durable may have been recreated
@@ -241,15 +241,16 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 	return nil
 }
 
-// lineWorks reports whether the server answers a ping.
-func (p *puller) lineWorks(ctx context.Context) bool {
+// answersPing reports whether the server answers a ping.
+func (p *puller) answersPing(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, pullExpiry)
 	defer cancel()
 	return p.r.bus.Conn.IsConnected() && p.r.bus.Conn.FlushWithContext(ctx) == nil
 }
 
-// missing returns an error if the durable no longer exists. A durable without a leader does not answer, so the wait is short.
-func (p *puller) missing(ctx context.Context) error {
+// checkDurableExists returns an error if the durable no longer exists. A durable without a leader does not answer, so
+// the wait is short.
+func (p *puller) checkDurableExists(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, p.heartbeat)
 	defer cancel()
 	_, err := p.r.consumer.Info(ctx)

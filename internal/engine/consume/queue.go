@@ -110,11 +110,11 @@ func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *meshtype.Reco
 	changed := false
 	stored := !room || d.Persist(ctx, func() error {
 		_, err := pool.ledger.Store(ctx, rec, revision)
-		if natsconn.StreamFull(err) && len(rec.Attempts) > 1 { // a full bucket takes a record that is no larger than the one it replaces
+		if natsconn.IsStreamFull(err) && len(rec.Attempts) > 1 { // a full bucket takes a record that is no larger than the one it replaces
 			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:]
 			return err
 		}
-		if changed, room = errors.Is(err, meshtype.ErrConflict), !natsconn.StreamFull(err); changed || !room {
+		if changed, room = errors.Is(err, meshtype.ErrConflict), !natsconn.IsStreamFull(err); changed || !room {
 			return nil
 		}
 		return err

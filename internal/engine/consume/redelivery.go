@@ -15,7 +15,7 @@ import (
 // loadRecord reads the record. If the record was lost with the server's store, the copy that was read last still applies.
 // If ctx ends first, it forgets the delivery and reports false.
 func (d *delivery) loadRecord(ctx context.Context) bool {
-	ok := d.r.pool.persist(ctx, "read failure record", func() error {
+	ok := d.r.pool.retryUntilDone(ctx, "read failure record", func() error {
 		record, revision, err := d.r.ledger.Record(ctx, d.r.sub.Name, d.event.ID)
 		if err != nil {
 			return err
@@ -31,27 +31,27 @@ func (d *delivery) loadRecord(ctx context.Context) bool {
 	return ok
 }
 
-// decided acts on a result that the failure record already holds, and returns true. It returns false if the next
+// applyRecord acts on a result that the failure record already holds, and returns true. It returns false if the next
 // attempt is due.
-func (d *delivery) decided(ctx context.Context) bool {
+func (d *delivery) applyRecord(ctx context.Context) bool {
 	rec := d.record
 	switch {
 	case rec == nil:
 		return false
 	case rec.Generation > d.event.Generation:
 		// Replayed, skipped or marked since: this message is obsolete.
-		d.finish(ctx, settled{answer: message.Ack})
+		d.finish(ctx, settlement{answer: message.Ack})
 	case rec.Generation < d.event.Generation:
 		return false
 	case rec.Status == meshtype.RecordDispatched:
-		d.finish(ctx, settled{source: d.source(), outcome: d.outcomeOf(rec), answer: message.Ack})
+		d.finish(ctx, settlement{source: d.source(), outcome: d.outcomeOf(rec), answer: message.Ack})
 	case rec.Exhausted:
-		d.dead(ctx)
+		d.deadLetter(ctx)
 	case rec.NextRetryAt.Sub(d.r.bus.Now()) > retrySlack:
 		d.retry(ctx)
 	default:
 		d.attempt = max(ledger.LastAttempt(rec), d.event.LastAttempt) + 1
-		d.retell(ctx)
+		d.resendOutcome(ctx)
 		return false
 	}
 	return true
@@ -60,9 +60,9 @@ func (d *delivery) decided(ctx context.Context) bool {
 // retrySlack allows for clock differences between processes: a retry may arrive this much before its recorded time.
 const retrySlack = 100 * time.Millisecond
 
-// retell stores the previous attempt's outcome again if another process made that attempt. That process may have been
-// killed before it stored the outcome, which would leave a gap in the delivery log.
-func (d *delivery) retell(ctx context.Context) {
+// resendOutcome stores the previous attempt's outcome again if another process made that attempt. That process may have
+// been killed before it stored the outcome, which would leave a gap in the delivery log.
+func (d *delivery) resendOutcome(ctx context.Context) {
 	rec := d.record
 	if rec.Status != meshtype.RecordFailed || len(rec.Attempts) == 0 {
 		return
@@ -71,7 +71,7 @@ func (d *delivery) retell(ctx context.Context) {
 	if last.Instance == d.r.bus.Instance || last.ErrorCode != rec.ErrorCode || last.ErrorMessage != rec.ErrorMessage {
 		return // this process stored the outcome, or the latest failure was not an attempt
 	}
-	d.r.pool.tell(ctx, settled{source: d.source(), outcome: d.outcomeOf(rec)})
+	d.r.pool.queueOutcome(ctx, settlement{source: d.source(), outcome: d.outcomeOf(rec)})
 }
 
 // After crashLoop starts without an outcome, a handler is assumed to kill its process. After crashSuspect starts an
@@ -81,11 +81,11 @@ const (
 	crashLoop    = 5
 )
 
-// begin records in the failure record that a redelivered event's handler starts. If the handler kills its process,
-// these starts are the only evidence.
-func (d *delivery) begin(ctx context.Context) bool {
+// recordStart records in the failure record that a redelivered event's handler starts. If the handler kills its
+// process, these starts are the only evidence.
+func (d *delivery) recordStart(ctx context.Context) bool {
 	for {
-		rec := d.base()
+		rec := d.currentRecord()
 		if rec.Starts >= crashLoop {
 			f := invoke.Failed(event.CodeCrashLoop, "the handler was started %d times and never finished: it seems to kill its process", rec.Starts+1)
 			f.Permanent = true
@@ -98,59 +98,59 @@ func (d *delivery) begin(ctx context.Context) bool {
 		if !d.awaitLimit(ctx) {
 			return false
 		}
-		rec = d.base()
+		rec = d.currentRecord()
 		rec.Starts++
-		switch d.put(ctx, rec) {
-		case putNever:
+		switch d.storeRecord(ctx, rec) {
+		case storeCancelled:
 			d.r.forget(d)
 			return false
-		case putStored:
+		case storeDone:
 			return true
-		case putNoRoom:
+		case storeFull:
 			// The bucket is full. An event that never failed may run anyway, since its starts cannot exceed its
 			// deliveries.
 			if d.record == nil && d.meta.NumDelivered <= crashLoop {
 				return true
 			}
 			delay := max(d.r.sub.Backoff.Delay(int(d.meta.NumDelivered)), ledger.UsageCheckInterval)
-			d.finish(ctx, settled{answer: nakAfter(delay)})
+			d.finish(ctx, settlement{answer: nakAfter(delay)})
 			return false
 		}
 		d.releasePermit() // a suspect must not hold a permit while it waits for its turn
-		if !d.loadRecord(ctx) || d.decided(ctx) {
+		if !d.loadRecord(ctx) || d.applyRecord(ctx) {
 			return false
 		}
 	}
 }
 
 // Results of [delivery.put].
-type putResult int
+type storeResult int
 
 const (
-	putNever   putResult = iota // ctx ended
-	putStored                   // the record was stored, and d.record is updated
-	putChanged                  // another writer changed the record first
-	putNoRoom                   // the bucket is too full
+	storeCancelled storeResult = iota // ctx ended
+	storeDone                         // the record was stored, and d.record is updated
+	storeConflict                     // another writer changed the record first
+	storeFull                         // the bucket is too full
 )
 
-// put stores the failure record, and retries after temporary errors.
-func (d *delivery) put(ctx context.Context, rec *meshtype.Record) (result putResult) {
+// storeRecord stores the failure record, and retries after temporary errors.
+func (d *delivery) storeRecord(ctx context.Context, rec *meshtype.Record) (result storeResult) {
 	l := d.r.ledger
 	if d.record == nil && !l.HasRoom(ctx, d.r.bus.Log) {
-		return putNoRoom
+		return storeFull
 	}
-	d.r.pool.persist(ctx, "write failure record", func() error {
+	d.r.pool.retryUntilDone(ctx, "write failure record", func() error {
 		revision, err := l.Store(ctx, rec, d.revision)
 		switch {
 		case err == nil:
-			result, d.record, d.revision = putStored, rec, revision
+			result, d.record, d.revision = storeDone, rec, revision
 		case errors.Is(err, meshtype.ErrConflict):
-			result = putChanged
-		case natsconn.StreamFull(err) && len(rec.Attempts) > 1:
+			result = storeConflict
+		case natsconn.IsStreamFull(err) && len(rec.Attempts) > 1:
 			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:] // a full bucket still accepts a record that is no larger than the old one
 			return err
-		case natsconn.StreamFull(err):
-			result = putNoRoom
+		case natsconn.IsStreamFull(err):
+			result = storeFull
 			l.MarkFull(d.r.bus.Log)
 		default:
 			return err

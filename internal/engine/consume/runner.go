@@ -46,31 +46,31 @@ type runner struct {
 	running  sync.WaitGroup  // deliveries that have started and are not settled
 	freed    chan struct{}   // signalled when there is more room for messages
 	stopping <-chan struct{} // closed when the runner stops pulling
-	again    chan error      // receives the reason why the durable must be bound again
+	rebind   chan error      // receives the reason why the durable must be bound again
 	outdated chan struct{}   // signalled when a new runner must replace this one
 	round    atomic.Uint64   // counts the times that the runner has bound its durable
 	taken    atomic.Uint64   // messages received
-	idle     idle            // used only by supervise
+	stall    stallDetector   // used only by supervise
 	prefetch prefetch
 
 	starvation starvation
 
-	mu        sync.Mutex
-	active    []*delivery // deliveries that are not acked or nak'd yet
-	waiting   []*delivery // active deliveries that wait for a slot
-	busy      int         // slots in use, out of Concurrency
-	storing   int         // deliveries that have freed their slot and are storing their record
-	charged   int         // bytes of the active deliveries, if the subscription has a budget
-	charging  bool        // the runner has joined its subscription's budget
-	workers   workers
-	abandoned int                    // handlers that ignored their timeout and still run, without a slot
-	hung      map[*delivery]struct{} // all handlers that ignored their timeout, with or without a slot
-	stream    time.Time              // creation time of the stream in which the durable is bound
-	suspect   *delivery              // the running delivery that may kill this process
-	suspects  []waitingSuspect       // further suspects, which wait without a slot
-	stopped   bool
-	lastBeat  time.Time
-	lapses    uint64 // times that heartbeats stopped for longer than AckWait
+	mu            sync.Mutex
+	active        []*delivery // deliveries that are not acked or nak'd yet
+	waiting       []*delivery // active deliveries that wait for a slot
+	busy          int         // slots in use, out of Concurrency
+	storing       int         // deliveries that have freed their slot and are storing their record
+	charged       int         // bytes of the active deliveries, if the subscription has a budget
+	charging      bool        // the runner has joined its subscription's budget
+	workers       workers
+	abandoned     int                    // handlers that ignored their timeout and still run, without a slot
+	hung          map[*delivery]struct{} // all handlers that ignored their timeout, with or without a slot
+	streamCreated time.Time              // creation time of the stream in which the durable is bound
+	suspect       *delivery              // the running delivery that may kill this process
+	suspects      []waitingSuspect       // further suspects, which wait without a slot
+	stopped       bool
+	lastBeat      time.Time
+	missedBeats   uint64 // times that heartbeats stopped for longer than AckWait
 }
 
 // runnerOf returns a runner that can bind the subscription's durable. Use newRunner for one that takes messages.
@@ -80,9 +80,9 @@ func (pool *Pool) runnerOf(sub *Subscription, log zerolog.Logger) *runner {
 
 func newRunner(pool *Pool, sub *Subscription) *runner {
 	r := pool.runnerOf(sub, pool.bus.Log.With().Str("subscription", sub.Name).Logger())
-	r.freed, r.again, r.outdated = make(chan struct{}, 1), make(chan error, 1), make(chan struct{}, 1)
+	r.freed, r.rebind, r.outdated = make(chan struct{}, 1), make(chan error, 1), make(chan struct{}, 1)
 	r.began, r.lastBeat = time.Now(), time.Now()
-	r.meters, r.hung = pool.meters.of(sub), map[*delivery]struct{}{}
+	r.meters, r.hung = pool.meters.forSubscription(sub), map[*delivery]struct{}{}
 	r.gate = newPauseGate(r)
 	r.warnOfSharedConnection()
 	if sub.Limit != (meshtype.Limit{}) {
@@ -90,7 +90,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	}
 	if sub.Ordered {
 		r.order = newOrder(r)
-		pool.decided.OnDecision(sub.Name, r.order.decided)
+		pool.decided.OnDecision(sub.Name, r.order.wakeDecided)
 	}
 	return r
 }
@@ -118,13 +118,13 @@ func (r *runner) run(ctx context.Context) {
 	defer stopWatching()
 
 	for ctx.Err() == nil {
-		var term context.Context // ends with the lease of an ordered subscription
+		var tenure context.Context // ends with the lease of an ordered subscription
 		if r.order != nil {
-			if term = r.order.await(ctx); term == nil {
+			if tenure = r.order.await(ctx); tenure == nil {
 				break
 			}
 		}
-		if err := r.consume(ctx, handlers, term); errors.Is(err, errOutdated) {
+		if err := r.consume(ctx, handlers, tenure); errors.Is(err, errOutdated) {
 			<-ctx.Done()
 		} else if err != nil && ctx.Err() == nil {
 			bus.LogFault(r.log, err).Msg("consuming stopped, starting again")
@@ -154,7 +154,7 @@ func (r *runner) run(ctx context.Context) {
 
 // consume binds the durable if necessary, and pulls messages. For an ordered subscription it returns when the lease
 // ends.
-func (r *runner) consume(ctx, handlers, term context.Context) error {
+func (r *runner) consume(ctx, handlers, tenure context.Context) error {
 	if r.consumer == nil {
 		r.startRound()
 		if err := r.bind(ctx); err != nil {
@@ -164,7 +164,7 @@ func (r *runner) consume(ctx, handlers, term context.Context) error {
 			return nil
 		}
 	}
-	err := r.pull(ctx, handlers, term)
+	err := r.pull(ctx, handlers, tenure)
 	if err != nil {
 		r.consumer = nil
 	}

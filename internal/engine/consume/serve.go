@@ -21,14 +21,15 @@ import (
 // errOutdated ends a runner whose settings are no longer those of the server. A new runner takes its place.
 var errOutdated = errors.New("mesh: the subscription was changed")
 
-// waitLook is how often a stopped subscription checks whether it can run again, in case it missed the notice.
-const waitLook = time.Minute
+// stoppedPollInterval is how often a stopped subscription checks whether it can run again, in case it missed the
+// notice.
+const stoppedPollInterval = time.Minute
 
 // serve runs a subscription until ctx ends, with a new runner after each change. It returns an error only if the start is refused.
 func (pool *Pool) serve(ctx context.Context, slot int, r *runner) error {
 	code := r.sub
 	for started := false; ; {
-		err := pool.reach(ctx, "start subscription "+code.Name, func() error { return r.bind(ctx) })
+		err := pool.retryUnreachable(ctx, "start subscription "+code.Name, func() error { return r.bind(ctx) })
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -59,8 +60,8 @@ func (r *runner) outdate() error {
 	return errOutdated
 }
 
-// follows reports whether the runner's AckWait and Ordered match the durable's.
-func (r *runner) follows(cfg jetstream.ConsumerConfig) bool {
+// matchesDurable reports whether the runner's AckWait and Ordered match the durable's.
+func (r *runner) matchesDurable(cfg jetstream.ConsumerConfig) bool {
 	return r.sub.AckWait == ackWaitOf(cfg, r.sub) && (r.sub.Ordered || cfg.Metadata[registry.MetaOrdered] != "true")
 }
 
@@ -110,9 +111,9 @@ func (r *runner) awaitOutdated(ctx context.Context) {
 // awaitTurn waits until the subscription can run, and returns it with the server's settings; nil if ctx ended.
 func (pool *Pool) awaitTurn(ctx context.Context, code *Subscription) *Subscription {
 	log := pool.bus.Log.With().Str("subscription", code.Name).Logger()
-	for seen := ""; ctx.Err() == nil; pool.awaitNotice(ctx, code.Name, waitLook) {
+	for seen := ""; ctx.Err() == nil; pool.awaitNotice(ctx, code.Name, stoppedPollInterval) {
 		var sub *Subscription
-		if !pool.persist(ctx, "look up subscription "+code.Name, func() (err error) { sub, err = pool.inForce(ctx, code); return err }) {
+		if !pool.retryUntilDone(ctx, "look up subscription "+code.Name, func() (err error) { sub, err = pool.serverSettings(ctx, code); return err }) {
 			return nil
 		}
 		again := seen == sub.assigned.ID
@@ -140,9 +141,9 @@ func (pool *Pool) awaitTurn(ctx context.Context, code *Subscription) *Subscripti
 	return nil
 }
 
-// inForce returns a stopped subscription with the assignment and settings that the server has for it. If an operator's
-// command is waiting, it reports that the subscription has stopped.
-func (pool *Pool) inForce(ctx context.Context, code *Subscription) (_ *Subscription, err error) {
+// serverSettings returns a stopped subscription with the assignment and settings that the server has for it. If an
+// operator's command is waiting, it reports that the subscription has stopped.
+func (pool *Pool) serverSettings(ctx context.Context, code *Subscription) (_ *Subscription, err error) {
 	sub := *code
 	if sub.assigned, err = pool.registry.Assignment(ctx, sub.Name); err != nil {
 		return nil, err
@@ -160,11 +161,11 @@ func (pool *Pool) inForce(ctx context.Context, code *Subscription) (_ *Subscript
 	return &sub, nil
 }
 
-func (pool *Pool) awaitNotice(ctx context.Context, subscription string, most time.Duration) {
+func (pool *Pool) awaitNotice(ctx context.Context, subscription string, limit time.Duration) {
 	select {
 	case <-ctx.Done():
 	case <-pool.notices[subscription]:
-	case <-time.After(most):
+	case <-time.After(limit):
 	}
 }
 

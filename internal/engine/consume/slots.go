@@ -8,16 +8,16 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// storingMost bounds the deliveries that store their failure record without a slot. Further deliveries keep their slot.
-const storingMost = 512
+// maxStoring bounds the deliveries that store their failure record without a slot. Further deliveries keep their slot.
+const maxStoring = 512
 
-// A standing says which of the runner's counters includes a started delivery.
-type standing uint8
+// A slotState says which of the runner's counters includes a started delivery.
+type slotState uint8
 
 const (
-	inSlot standing = iota
+	inSlot slotState = iota
 	storingRecord
-	givenUp
+	abandonedHandler
 )
 
 // take accepts a message. Heartbeats keep it alive until it is acked or nak'd.
@@ -26,13 +26,13 @@ func (r *runner) take(handlers context.Context, msg *nats.Msg) {
 		r.order.take(handlers, msg)
 		return
 	}
-	d := &delivery{r: r, pulled: pulled{nc: r.bus.Conn, msg: msg}, startedAt: time.Now(), signs: r.disconnects()}
+	d := &delivery{r: r, pulled: pulled{nc: r.bus.Conn, msg: msg}, startedAt: time.Now(), interruptions: r.disconnects()}
 	d.msg = &d.pulled
 	r.mu.Lock()
-	d.signs, d.stream = d.signs+r.lapsesLocked(), r.stream
+	d.interruptions, d.streamCreated = d.interruptions+r.missedBeatsLocked(), r.streamCreated
 	r.prefetch.arrived(memoryOf(msg), d.startedAt)
 	// A pull request that was presumed lost may still deliver, and bring more messages than there is room for.
-	refused := r.stopped || len(r.waiting) >= r.sub.nearWindow()+r.prefetch.more
+	refused := r.stopped || len(r.waiting) >= r.sub.nearWindow()+r.prefetch.extra
 	if !refused {
 		r.watchLocked(d)
 		r.waiting = append(r.waiting, d)
@@ -47,7 +47,7 @@ func (r *runner) take(handlers context.Context, msg *nats.Msg) {
 // watchLocked keeps a delivery's message alive until [runner.forget].
 func (r *runner) watchLocked(d *delivery) {
 	r.active = append(r.active, d)
-	d.place = len(r.active)
+	d.activeIndex = len(r.active)
 	r.chargeLocked(d, 1)
 }
 
@@ -83,10 +83,10 @@ func (r *runner) hasSlotLocked() bool {
 
 // leaveSlot frees the slot of a delivery whose handler has returned, while its record is stored. The message still counts as taken,
 // so a process that cannot store records stops fetching. An ordered subscription's aggregate waits for the record.
-func (r *runner) leaveSlot(handlers context.Context) standing {
+func (r *runner) leaveSlot(handlers context.Context) slotState {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.storing == storingMost {
+	if r.storing == maxStoring {
 		return inSlot
 	}
 	r.storing++
@@ -97,10 +97,10 @@ func (r *runner) leaveSlot(handlers context.Context) standing {
 
 // release frees the slot of a finished delivery, and returns the worker's next task. passed says that the handler
 // succeeded. w is nil if the handler called runtime.Goexit.
-func (r *runner) release(t task, s standing, passed bool, w worker) task {
+func (r *runner) release(t task, s slotState, passed bool, w worker) task {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if t.d.held != nil {
+	if t.d.ordered != nil {
 		r.order.endedLocked(t.d, passed)
 	}
 	switch s {
@@ -108,13 +108,13 @@ func (r *runner) release(t task, s standing, passed bool, w worker) task {
 		r.busy--
 	case storingRecord:
 		r.storing--
-	case givenUp:
+	case abandonedHandler:
 		r.abandoned--
 	}
 	r.prefetch.handled++
 	r.fillSlotsLocked(t.handlers)
 	if r.hasRoomLocked() {
-		r.tellFreed()
+		r.signalFreed()
 	}
 	if w == nil {
 		r.wakeLocked()
@@ -140,12 +140,12 @@ func (r *runner) handBack(keep int, waited time.Duration) {
 	for _, d := range back {
 		d.handBack()
 	}
-	r.tellFreed()
+	r.signalFreed()
 }
 
-// giveUp frees the slot of a handler that does not return. It returns false, and leaves the slot taken, if Concurrency
-// handlers already run without one.
-func (r *runner) giveUp(handlers context.Context) bool {
+// abandonSlot frees the slot of a handler that does not return. It returns false, and leaves the slot taken, if
+// Concurrency handlers already run without one.
+func (r *runner) abandonSlot(handlers context.Context) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.abandoned == r.sub.Concurrency {
@@ -154,7 +154,7 @@ func (r *runner) giveUp(handlers context.Context) bool {
 	r.abandoned++
 	r.busy--
 	r.startLocked(handlers)
-	r.tellFreed()
+	r.signalFreed()
 	return true
 }
 
@@ -170,11 +170,11 @@ func (r *runner) stop() {
 // forget stops the heartbeats for a delivery whose message was acked or nak'd, or never will be.
 func (r *runner) forget(d *delivery) {
 	r.mu.Lock()
-	if d.place > 0 {
+	if d.activeIndex > 0 {
 		n := len(r.active) - 1
 		last := r.active[n]
-		r.active[d.place-1], last.place = last, d.place
-		r.active[n], r.active, d.place = nil, r.active[:n], 0
+		r.active[d.activeIndex-1], last.activeIndex = last, d.activeIndex
+		r.active[n], r.active, d.activeIndex = nil, r.active[:n], 0
 		r.chargeLocked(d, -1)
 	}
 	if r.suspect == d {

@@ -39,8 +39,8 @@ func (pool *Pool) openSpan(ctx context.Context, tracer trace.Tracer, e *event.Ev
 	return spans.Origin{Writer: writer, TraceID: e.TraceID, ID: e.ID}.Start(ctx, tracer, "process "+e.Consumer, options...)
 }
 
-// ran records the handler's duration and ends its span, even if the handler was abandoned.
-func (d *delivery) ran() {
+// finishRun records the handler's duration and ends its span, even if the handler was abandoned.
+func (d *delivery) finishRun() {
 	d.meterRun()
 	if d.span != nil {
 		invoke.RecordFailure(d.span, d.failure)

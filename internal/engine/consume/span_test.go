@@ -15,7 +15,7 @@ func idleDelivery() *delivery {
 	sub := Subscription{Name: "orders", Routes: map[Route]Handler{{"orders", event.AnyType}: nil}}
 	pool := &Pool{bus: new(bus.Bus), meters: newMeters()}
 	return &delivery{
-		r: &runner{pool: pool, bus: pool.bus, sub: &sub, meters: pool.meters.of(&sub)}, meta: metadata{NumDelivered: 1},
+		r: &runner{pool: pool, bus: pool.bus, sub: &sub, meters: pool.meters.forSubscription(&sub)}, meta: metadata{NumDelivered: 1},
 		event: event.Event{Consumer: "orders", Type: "order.created", TraceParent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
 	}
 }
@@ -23,7 +23,7 @@ func idleDelivery() *delivery {
 func measureSpans(ctx context.Context, d *delivery) {
 	d.r.meters.delivery(1)
 	d.startSpan(ctx)
-	d.ran()
+	d.finishRun()
 	d.count(attemptSucceeded)
 }
 

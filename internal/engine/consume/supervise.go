@@ -16,30 +16,30 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// restLooks is how many checks of an idle durable are skipped in a row.
-const restLooks = 5
+// idleChecksSkipped is how many checks of an idle durable are skipped in a row.
+const idleChecksSkipped = 5
 
 // supervise checks the durable every CheckpointInterval until ctx ends. It updates the checkpoint, and rebinds the
 // durable after faults that the client does not notice. It checks less often while the durable is empty, has delivered
 // nothing since the last check, and the connection has stayed up.
 func (r *runner) supervise(ctx context.Context) {
-	type moved struct{ taken, round, signs uint64 }
+	type moved struct{ taken, round, interruptions uint64 }
 	var last moved
 	left := 0 // checks that may still be skipped
 	for range retry.Every(ctx, r.pool.cfg.CheckpointInterval) {
-		now := moved{r.taken.Load(), r.round.Load(), r.signs()}
+		now := moved{r.taken.Load(), r.round.Load(), r.interruptions()}
 		if left--; left >= 0 && now == last {
 			continue
 		}
 		last, left = now, 0
 		info, err := r.inspect(ctx)
 		if err == nil && info != nil && info.NumPending == 0 && info.NumAckPending == 0 {
-			left = restLooks
+			left = idleChecksSkipped
 		}
 		if err != nil && ctx.Err() == nil {
 			bus.LogTransient(r.log, err).Msg("cannot inspect and checkpoint the durable")
 		}
-		if info != nil && r.idle.stalled(info, r.round.Load(), r.hasRoom(), time.Now()) {
+		if info != nil && r.stall.stalled(info, r.round.Load(), r.hasRoom(), time.Now()) {
 			r.bindAgain(fmt.Errorf("mesh: durable %s has %d messages and delivers none", r.durableName(), info.NumPending))
 		}
 	}
@@ -75,7 +75,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	if !ok || checkpoint.RenamedTo != "" {
 		return info, nil // another client changed it; bind reports that
 	}
-	if !r.follows(info.Config) {
+	if !r.matchesDurable(info.Config) {
 		_ = r.outdate()
 	}
 	why, holds, err := registry.Misplaced(ctx, stream, d, &checkpoint)
@@ -112,13 +112,13 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 
 // bindAgain makes the runner stop pulling and bind its durable again.
 func (r *runner) bindAgain(why error) {
-	trySend(r.again, why)
+	trySend(r.rebind, why)
 }
 
 // startRound counts a new bind, and drops any rebind request left from the previous one.
 func (r *runner) startRound() {
 	select {
-	case <-r.again:
+	case <-r.rebind:
 	default:
 	}
 	r.round.Add(1)
@@ -131,9 +131,9 @@ func (r *runner) hasRoom() bool {
 	return !r.stopped && r.hasRoomLocked()
 }
 
-// idle detects a durable that has pending messages but delivers none to a runner with room. Pull consumers are known to
-// stall like this after cluster faults.
-type idle struct {
+// stallDetector detects a durable that has pending messages but delivers none to a runner with room. Pull consumers are
+// known to stall like this after cluster faults.
+type stallDetector struct {
 	delivered uint64    // the durable's delivery count when it last made progress
 	round     uint64    // runner.round at that time
 	since     time.Time // when it last made progress; zero if it had nothing to deliver
@@ -143,13 +143,13 @@ type idle struct {
 // of a short pull.
 const stallAfter = 3 * pullExpiry
 
-func (i *idle) stalled(info *jetstream.ConsumerInfo, round uint64, room bool, now time.Time) bool {
+func (i *stallDetector) stalled(info *jetstream.ConsumerInfo, round uint64, room bool, now time.Time) bool {
 	if !room || info.NumPending == 0 || info.Paused || info.NumAckPending >= cmp.Or(info.Config.MaxAckPending, natsconn.MaxAckPending) {
-		*i = idle{}
+		*i = stallDetector{}
 		return false
 	}
 	if info.Delivered.Consumer != i.delivered || round != i.round || i.since.IsZero() {
-		*i = idle{info.Delivered.Consumer, round, now}
+		*i = stallDetector{info.Delivered.Consumer, round, now}
 	}
 	return now.Sub(i.since) > stallAfter
 }
@@ -166,7 +166,7 @@ func (pool *Pool) checkpoint(runners []*runner) {
 	defer cancel()
 	_ = bus.EachTogether(len(runners), func(i int) error {
 		r := runners[i]
-		if r.streamOf().IsZero() {
+		if r.streamCreatedAt().IsZero() {
 			return nil // the runner never bound its durable
 		}
 		if _, err := r.inspect(ctx); err != nil {

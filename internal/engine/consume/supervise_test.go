@@ -28,12 +28,12 @@ func TestStalledDurableIsTold(t *testing.T) {
 		"full of retries":  {func(i *jetstream.ConsumerInfo) { i.NumAckPending = natsconn.MaxAckPending }, true, 1, false},
 		"just bound again": {func(*jetstream.ConsumerInfo) {}, true, 2, false},
 	} {
-		var i idle
+		var i stallDetector
 		now := time.Now()
 		if i.stalled(&stuck, 1, true, now) || i.stalled(&stuck, 1, true, now.Add(stallAfter)) {
 			t.Errorf("%s: stalled too early", name)
 		}
-		var late idle
+		var late stallDetector
 		rested := stuck
 		rested.NumPending = 0
 		if late.stalled(&rested, 1, true, now) || late.stalled(&stuck, 1, true, now.Add(stallAfter+1)) {

@@ -26,14 +26,14 @@ func (d *delivery) awaitTurn(handlers context.Context) bool {
 		return true
 	case len(r.suspects) >= maxSuspects:
 		r.mu.Unlock()
-		d.finish(handlers, settled{answer: nakAfter(r.sub.AckWait)})
+		d.finish(handlers, settlement{answer: nakAfter(r.sub.AckWait)})
 		return false
 	}
 	w := waitingSuspect{d, make(chan struct{})}
 	r.suspects = append(r.suspects, w)
 	r.busy--
 	r.startLocked(handlers)
-	r.tellFreed()
+	r.signalFreed()
 	r.mu.Unlock()
 
 	select {
@@ -49,7 +49,7 @@ func (d *delivery) awaitTurn(handlers context.Context) bool {
 		r.busy++ // the delivery's end releases a slot
 	}
 	r.mu.Unlock()
-	d.finish(handlers, settled{answer: message.Nak})
+	d.finish(handlers, settlement{answer: message.Nak})
 	return false
 }
 

@@ -22,9 +22,9 @@ func applyStart(s meshtype.Start, cfg *jetstream.ConsumerConfig) {
 	}
 }
 
-// adapt removes the owner's generation and failure counts from a tap's event. The generation is kept only for a replay
-// on the tap's own subject.
-func (d *delivery) adapt() {
+// resetForTap removes the owner's generation and failure counts from a tap's event. The generation is kept only for a
+// replay on the tap's own subject.
+func (d *delivery) resetForTap() {
 	if !d.r.sub.Tap {
 		return
 	}
@@ -34,9 +34,9 @@ func (d *delivery) adapt() {
 	}
 }
 
-// again reports whether the event was republished under another message id. It may then have a failure record even on
-// its first delivery.
-func (d *delivery) again() bool {
+// republished reports whether the event was republished under another message id. It may then have a failure record
+// even on its first delivery.
+func (d *delivery) republished() bool {
 	return d.msg.Headers().Get(nats.MsgIdHdr) != d.event.MsgID()
 }
 

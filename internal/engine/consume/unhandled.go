@@ -13,23 +13,24 @@ import (
 )
 
 const (
-	// handlersEvery is how often a process that meets an unhandled event type reads which types the other processes
+	// handlersInterval is how often a process that meets an unhandled event type reads which types the other processes
 	// handle.
-	handlersEvery = 5 * time.Second
-	// elsewhere is the redelivery delay for an event that another process handles. This process may receive it again.
-	elsewhere = time.Second
+	handlersInterval = 5 * time.Second
+	// otherProcessDelay is the redelivery delay for an event that another process handles. This process may receive it
+	// again.
+	otherProcessDelay = time.Second
 	// unhandledMemory is the least time that a process remembers a type without a handler. A waiting event may take much longer
 	// than a short AwaitHandler to return to this process, and would then begin its wait anew.
 	unhandledMemory = 10 * time.Minute
 )
 
-// handlers caches which event types the other processes handle. During a deploy, or when services share a subscription,
-// one process has handlers that another lacks.
-type handlers struct {
-	mu     sync.Mutex
-	at     time.Time
-	others []roster.Process
-	alone  map[string]unhandledType // types that no process handles, by subscription and type
+// handlerCache caches which event types the other processes handle. During a deploy, or when services share a
+// subscription, one process has handlers that another lacks.
+type handlerCache struct {
+	mu        sync.Mutex
+	at        time.Time
+	others    []roster.Process
+	unhandled map[string]unhandledType // types that no process handles, by subscription and type
 
 	// unclaimed holds, by subscription, when an offered lease was taken by no process with the handler. Announcements
 	// before that time come from killed processes.
@@ -39,8 +40,8 @@ type handlers struct {
 // unhandledType holds the first and last time that this process received an event of an unhandled type.
 type unhandledType struct{ first, last time.Time }
 
-// unhandledMost bounds the unhandled types that a process remembers. Beyond it the process forgets them all.
-const unhandledMost = 10_000
+// maxUnhandledTypes bounds the unhandled types that a process remembers. Beyond it the process forgets them all.
+const maxUnhandledTypes = 10_000
 
 // unhandled postpones an event whose type this process does not handle, without counting an attempt. The event fails if
 // no process has had a handler for the subscription's AwaitHandler.
@@ -48,38 +49,38 @@ func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event
 	h := &pool.handlers
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if time.Since(h.at) > handlersEvery {
+	if time.Since(h.at) > handlersInterval {
 		if err := h.read(ctx, pool); err != nil && ctx.Err() == nil {
 			bus.LogTransient(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
 		}
 	}
 	key := s.Name + " " + e.Type
 	if h.announced(s.Name, e, time.Time{}) {
-		delete(h.alone, key)
+		delete(h.unhandled, key)
 		f := invoke.Failed(event.CodeNoHandler, "waits for another process of subscription %s, which handles event type %s", s.Name, e.Type)
-		f.Postponed, f.Delay = true, elsewhere
+		f.Postponed, f.Delay = true, otherProcessDelay
 		return f
 	}
 	f := invoke.Failed(event.CodeNoHandler, "subscription %s has no handler for event type %s of consumer %s", s.Name, e.Type, e.Consumer)
 	now := time.Now()
-	met := h.alone[key]
+	met := h.unhandled[key]
 	if now.Sub(met.last) > max(s.AwaitHandler, unhandledMemory) {
 		met.first = now
 		pool.bus.Log.Warn().Str("subscription", s.Name).Str("consumer", e.Consumer).Str("type", e.Type).Dur("await_handler", s.AwaitHandler).
 			Msg("no process of the subscription handles this event type: its events fail unless a handler starts in time")
 	}
 	met.last = now
-	if h.alone == nil || len(h.alone) >= unhandledMost {
-		h.alone = map[string]unhandledType{}
+	if h.unhandled == nil || len(h.unhandled) >= maxUnhandledTypes {
+		h.unhandled = map[string]unhandledType{}
 	}
-	h.alone[key] = met
+	h.unhandled[key] = met
 	if left := s.AwaitHandler - now.Sub(met.first); left > time.Millisecond {
-		f.Postponed, f.Delay = true, min(left, handlersEvery)
+		f.Postponed, f.Delay = true, min(left, handlersInterval)
 	}
 	return f
 }
 
-func (h *handlers) read(ctx context.Context, pool *Pool) error {
+func (h *handlerCache) read(ctx context.Context, pool *Pool) error {
 	ctx, cancel := context.WithTimeout(ctx, bus.DocumentTimeout)
 	defer cancel()
 	h.at = time.Now()
@@ -92,7 +93,7 @@ func (h *handlers) read(ctx context.Context, pool *Pool) error {
 }
 
 // announced reports whether another process has said, after the given time, that it handles an event.
-func (h *handlers) announced(subscription string, e *event.Event, after time.Time) bool {
+func (h *handlerCache) announced(subscription string, e *event.Event, after time.Time) bool {
 	return slices.ContainsFunc(h.others, func(p roster.Process) bool {
 		s := p.Subscription(subscription)
 		return s != nil && handles(s, e) && p.SeenAt.After(after)

@@ -55,7 +55,7 @@ func (st *Store) Bury(ctx context.Context, e *event.Event, r *meshtype.Record, s
 		}
 		if text := cloudevent.PercentEncode(string(data)); len(text) <= maxAttemptsBytes {
 			set(hdrDeadAttempts, text)
-			return st.bus.JS.Store(ctx, msg)
+			return st.bus.JS.PublishWithRetry(ctx, msg)
 		}
 		short = short[1:] // "[]" is short enough
 	}

@@ -13,20 +13,20 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// Late is how long an event may wait in a queue before operators are warned.
-const Late = 5 * time.Minute
+// LateAfter is how long an event may wait in a queue before operators are warned.
+const LateAfter = 5 * time.Minute
 
 // A Backlog describes the events that wait for one endpoint.
 type Backlog struct {
-	Queue  string
-	Queued int       // events in the queue
-	Beyond int       // estimated events that found the queue full and wait in an outbox
-	Gaps   []Gap     // the gaps that cover the Beyond events
-	Oldest time.Time // when the oldest event began to wait, by the server's clock; zero if not looked up
+	Queue    string
+	Queued   int       // events in the queue
+	Overflow int       // estimated events that found the queue full and wait in an outbox
+	Gaps     []Gap     // the gaps that cover the Overflow events
+	Oldest   time.Time // when the oldest event began to wait, by the server's clock; zero if not looked up
 }
 
 // Events returns the total number of waiting events.
-func (b Backlog) Events() int { return b.Queued + b.Beyond }
+func (b Backlog) Events() int { return b.Queued + b.Overflow }
 
 // Waiting returns the number of waiting events by queue, including events that found the queue full. name is a queue's
 // name, or "*" for all queues.
@@ -59,7 +59,7 @@ func (s Store) count(ctx context.Context, name string) (map[string]Backlog, erro
 	for queue, list := range gaps {
 		b := Backlog{Queue: queue, Queued: depths.Waiting[queue], Gaps: list}
 		for _, g := range list {
-			b.Beyond += g.Events
+			b.Overflow += g.Events
 			b.Oldest = earlier(b.Oldest, g.Since)
 		}
 		backlogs[queue] = b

@@ -123,8 +123,8 @@ func (r *Runner) logError(err error) {
 func (r *Runner) followEvents(ctx context.Context) {
 	n := hookstream.Of(r.m.Names)
 	streamread.Source{JS: r.store.js, Stream: n.Queues(), Subject: n.QueueSubject("*"), HeadersOnly: true}.Follow(ctx, streamread.Follower{
-		Failed: r.logError,
-		Begin: func() { // the stream may be new, which invalidates the workers' sequences
+		OnError: r.logError,
+		OnBegin: func() { // the stream may be new, which invalidates the workers' sequences
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			clear(r.lastSeq)
@@ -132,8 +132,8 @@ func (r *Runner) followEvents(ctx context.Context) {
 				w.stop()
 			}
 		},
-		Take: func(msg *streamread.Message) { r.announce(r.store.queueOf(msg.Subject), position{msg.Seq, msg.Size()}) },
-		Current: func(streamread.Moment) { // the follower's replica may have missed a message
+		OnMessage: func(msg *streamread.Message) { r.announce(r.store.queueOf(msg.Subject), position{msg.Seq, msg.Size()}) },
+		OnCaughtUp: func(streamread.Moment) { // the follower's replica may have missed a message
 			depths, _ := r.store.Depths(ctx, "*") // on error, the next poll tries again
 			for name := range depths.Waiting {
 				r.noteSequence(name, depths.lastSeq)
@@ -145,14 +145,14 @@ func (r *Runner) followEvents(ctx context.Context) {
 func (r *Runner) followPauses(ctx context.Context, current func()) {
 	prefix := r.store.floors.Subject(kv.QueueKey(""))
 	r.store.floors.Source(kv.QueueKey("*")).Follow(ctx, streamread.Follower{
-		Failed: r.logError,
-		Current: func(streamread.Moment) {
+		OnError: r.logError,
+		OnCaughtUp: func(streamread.Moment) {
 			// Pauses and retries use the server's clock. Opening a stream synchronizes the mesh with that clock.
 			if r.persist(ctx, func() error { _, err := r.m.Open(ctx, r.store.floors.Stream); return err }) {
 				current()
 			}
 		},
-		Take: func(msg *streamread.Message) {
+		OnMessage: func(msg *streamread.Message) {
 			var q mesh.Queue
 			name := strings.TrimPrefix(msg.Subject, prefix)
 			r.mu.Lock()

@@ -29,8 +29,8 @@ func (s Store) queueOf(subject string) string {
 	return hookstream.QueuePrefix + strings.TrimPrefix(subject, s.names.QueueSubject(""))
 }
 
-// Place registers a queue, so that operators can replay events to it. An existing queue is left unchanged.
-func (s Store) Place(ctx context.Context, name string, consumers []string) error {
+// Register records a queue, so that operators can replay events to it. An existing queue is left unchanged.
+func (s Store) Register(ctx context.Context, name string, consumers []string) error {
 	_, err := kv.Change(ctx, s.floors, kv.QueueKey(name), func(q *mesh.Queue, found bool) bool {
 		q.Consumers = consumers
 		return !found
@@ -57,8 +57,8 @@ var ErrFull = errors.New("mesh: the queue of the webhook endpoint is full")
 // Enqueue stores a copy of an event in a queue, or returns [ErrFull]. The message id is <event>#<name><suffix>.
 func (s Store) Enqueue(ctx context.Context, name string, e mesh.Event, suffix string) error {
 	e.Generation, e.Failures, e.LastAttempt = 0, 0, 0 // these counters belong to the subscription that routed the event
-	err := s.js.Store(ctx, e.Message(s.names.QueueSubject(name), e.ID+"#"+name+suffix))
-	if natsconn.StreamFull(err) {
+	err := s.js.PublishWithRetry(ctx, e.Message(s.names.QueueSubject(name), e.ID+"#"+name+suffix))
+	if natsconn.IsStreamFull(err) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
 	return err

@@ -93,7 +93,7 @@ func (l *Ledger) openDecision(ctx context.Context, w decisionsWire) error {
 	if err != nil {
 		return fmt.Errorf("mesh: encode decisions: %w", err)
 	}
-	return l.bus.JS.Store(ctx, &nats.Msg{Subject: l.DecisionSubject(w.Subscription, cmp.Or(w.Batch, w.EventID)), Data: data})
+	return l.bus.JS.PublishWithRetry(ctx, &nats.Msg{Subject: l.DecisionSubject(w.Subscription, cmp.Or(w.Batch, w.EventID)), Data: data})
 }
 
 // decisionsWire is the stored form: one decision, or a batch of them.

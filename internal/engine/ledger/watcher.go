@@ -102,12 +102,12 @@ func (d *DecisionWatcher) Load(ctx context.Context, subscription string) error {
 // Follow keeps the set up to date until ctx ends. notice is called with the subject of each message.
 func (d *DecisionWatcher) Follow(ctx context.Context, notice func(subject string)) {
 	d.l.source(d.l.DecisionSubject("*", "*")).Follow(ctx, streamread.Follower{
-		Take: func(msg *streamread.Message) { d.add(msg); d.scheduleRelist(); notice(msg.Subject) },
-		Look: d.relist,
-		Failed: func(err error) {
+		OnMessage: func(msg *streamread.Message) { d.add(msg); d.scheduleRelist(); notice(msg.Subject) },
+		PollNow:   d.relist,
+		OnError: func(err error) {
 			bus.LogTransient(d.l.bus.Log, err).Msg("cannot watch open operator decisions, retrying")
 		},
-		Current: func(streamread.Moment) {
+		OnCaughtUp: func(streamread.Moment) {
 			if err := d.dropClosed(ctx); err != nil && ctx.Err() == nil {
 				bus.LogTransient(d.l.bus.Log, err).Msg("cannot list open operator decisions, retrying")
 			}

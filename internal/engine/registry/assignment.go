@@ -50,7 +50,7 @@ func (reg *Registry) assign(ctx context.Context, subscription string, edit func(
 	if err != nil {
 		return a, err
 	}
-	return a, reg.bus.JS.Store(ctx, &nats.Msg{Subject: reg.ledger.DecisionSubject(subscription, NoticeID), Data: []byte("{}")})
+	return a, reg.bus.JS.PublishWithRetry(ctx, &nats.Msg{Subject: reg.ledger.DecisionSubject(subscription, NoticeID), Data: []byte("{}")})
 }
 
 // unassign lets a subscription's code decide again which consumers it has.

@@ -26,7 +26,7 @@ func SetPosition(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.S
 
 // sameStream reports whether the checkpoint belongs to this stream, or to the stream that it was copied from.
 func sameStream(f *meshtype.Checkpoint, stream *jetstream.StreamInfo) bool {
-	return !f.StreamCreated.IsZero() && natsconn.Continues(stream, f.StreamCreated)
+	return !f.StreamCreated.IsZero() && natsconn.SameOrCopyOf(stream, f.StreamCreated)
 }
 
 // Covers reports whether the checkpoint applies to all of the given consumers.

@@ -194,8 +194,8 @@ func (reg *Registry) findHandled(ctx context.Context, info *jetstream.ConsumerIn
 	}
 	for _, consumer := range d.Consumers {
 		h := handled{UpTo: d.Delivered, At: info.TimeStamp}
-		// An earlier move may have left handled messages that the durable has not reached yet.
-		if earlier := a.Handled[consumer]; earlier.UpTo > h.UpTo && earlier.UpTo <= stream.CachedInfo().State.LastSeq && earlier.At.After(natsconn.Began(stream.CachedInfo())) {
+		// The durable may not have passed yet the messages that an earlier move left to skip.
+		if earlier := a.Handled[consumer]; earlier.UpTo > h.UpTo && earlier.UpTo <= stream.CachedInfo().State.LastSeq && earlier.At.After(natsconn.FirstCreated(stream.CachedInfo())) {
 			h.UpTo, h.Except = earlier.UpTo, slices.DeleteFunc(earlier.Except, func(seq uint64) bool { return seq <= d.Delivered })
 		}
 		if d.AckPending > 0 { // the server does not say which messages are unacked

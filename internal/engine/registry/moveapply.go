@@ -119,7 +119,7 @@ func (reg *Registry) redirectReplays(ctx context.Context, from, to, consumer str
 			return nil
 		}
 		id := fmt.Sprintf("%s#%s#%d#%d", e.ID, to, e.Generation, msg.Sequence)
-		if err := reg.bus.JS.Store(ctx, e.Message(reg.bus.Names.ReplaySubject(to, consumer, e.Type), id)); err != nil {
+		if err := reg.bus.JS.PublishWithRetry(ctx, e.Message(reg.bus.Names.ReplaySubject(to, consumer, e.Type), id)); err != nil {
 			return err
 		}
 		if err := stream.DeleteMsg(ctx, msg.Sequence); err != nil { // at once: the command may be repeated after the dedupe window

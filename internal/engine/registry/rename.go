@@ -134,7 +134,7 @@ func (reg *Registry) copyReplays(ctx context.Context, stream jetstream.Stream, n
 		if from == to { // the original's message id may still be in the dedupe window
 			id += fmt.Sprintf("#%d", msg.Sequence)
 		}
-		return reg.bus.JS.Store(ctx, e.Message(reg.bus.Names.ReplaySubject(to, e.Consumer, e.Type), id))
+		return reg.bus.JS.PublishWithRetry(ctx, e.Message(reg.bus.Names.ReplaySubject(to, e.Consumer, e.Type), id))
 	})
 }
 

@@ -74,7 +74,7 @@ func (reg *Registry) checkOrderNotRequired(ctx context.Context, subscription str
 	for _, p := range processes {
 		if s := p.Subscription(subscription); s != nil && s.Ordered {
 			return refuseChange("the code of process %s sets Ordered for subscription %s: deploy it without Ordered first (a killed process counts for %s)",
-				p.Instance, subscription, roster.Lost)
+				p.Instance, subscription, roster.StaleAfter)
 		}
 	}
 	return err

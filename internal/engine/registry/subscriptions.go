@@ -80,7 +80,7 @@ func (reg *Registry) checkIdle(ctx context.Context, s meshtype.SubscriptionState
 	if s.Durable == nil || force {
 		return nil
 	}
-	seen, err := reg.bus.JS.Observe(ctx, reg.bus.Names.EventsStream(), s.Durable.Name)
+	seen, err := reg.bus.JS.ObserveDurable(ctx, reg.bus.Names.EventsStream(), s.Durable.Name)
 	if seen.Pulled {
 		return fmt.Errorf("%w (%s)", meshtype.ErrInUse, s.Name)
 	}

@@ -30,8 +30,8 @@ func (b *Budget) Add(n int) { b.held.Add(int64(n)) }
 // Allows reports whether a subscription that already holds held bytes may take more.
 func (b *Budget) Allows(held int) bool { return int64(held) < max(b.Bytes-b.held.Load(), minShare) }
 
-// Portion returns how many bytes one subscription may request at once, assuming that all of them request at the same
-// time.
-func (b *Budget) Portion() int {
+// RequestLimit returns how many bytes one subscription may request at once, assuming that all of them request at the
+// same time.
+func (b *Budget) RequestLimit() int {
 	return int(max((b.Bytes-b.held.Load())/max(b.members.Load(), 1), minShare))
 }

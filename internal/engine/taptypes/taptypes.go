@@ -49,11 +49,11 @@ type Span struct {
 	Until    time.Time `json:"until"`
 }
 
-// Beginning is the value of Span.Since when the events' first publication time is unknown.
-var Beginning = time.Unix(0, 0).UTC()
+// UnknownSince is the value of Span.Since when the events' first publication time is unknown.
+var UnknownSince = time.Unix(0, 0).UTC()
 
-// Same reports whether both spans have the same consumer, type and source. It ignores their times.
-func (s Span) Same(o Span) bool {
+// SameKey reports whether both spans have the same consumer, type and source. It ignores their times.
+func (s Span) SameKey(o Span) bool {
 	return s.Consumer == o.Consumer && s.Type == o.Type && s.Source == o.Source
 }
 
@@ -133,17 +133,17 @@ func (t *Types) Pass(e Span, now time.Time) (first bool) {
 		e.Until = now
 	}
 	e.Since, e.Until = e.Since.UTC(), e.Until.Add(spanLookahead).UTC()
-	if len(t.Passed) >= maxSpans && !slices.ContainsFunc(t.Passed, e.Same) {
+	if len(t.Passed) >= maxSpans && !slices.ContainsFunc(t.Passed, e.SameKey) {
 		e.Type = Any
 	}
-	if len(t.Passed) >= 2*maxSpans && !slices.ContainsFunc(t.Passed, e.Same) {
+	if len(t.Passed) >= 2*maxSpans && !slices.ContainsFunc(t.Passed, e.SameKey) {
 		e.Source = ""
 	}
 	return t.merge(e)
 }
 
 func (t *Types) merge(e Span) (added bool) {
-	i := slices.IndexFunc(t.Passed, e.Same)
+	i := slices.IndexFunc(t.Passed, e.SameKey)
 	if i < 0 {
 		t.Passed = append(t.Passed, e)
 		return true
@@ -175,13 +175,13 @@ func Current(ctx context.Context, floors *kv.Bucket, tap string, now time.Time) 
 	return kv.Change(ctx, floors, Key(tap), func(t *Types, found bool) bool { return found && t.LearnFrom(processes, tap) })
 }
 
-// Close removes due spans from a tap's document, once they are refilled or dismissed.
-func Close(ctx context.Context, floors *kv.Bucket, tap string, spans []Span) error {
+// RemoveSpans removes due spans from a tap's document, once they are refilled or dismissed.
+func RemoveSpans(ctx context.Context, floors *kv.Bucket, tap string, spans []Span) error {
 	if len(spans) == 0 {
 		return nil
 	}
 	_, err := kv.Change(ctx, floors, Key(tap), func(t *Types, found bool) bool {
-		t.Passed = slices.DeleteFunc(t.Passed, func(s Span) bool { return slices.ContainsFunc(spans, s.Same) })
+		t.Passed = slices.DeleteFunc(t.Passed, func(s Span) bool { return slices.ContainsFunc(spans, s.SameKey) })
 		return found
 	})
 	return err

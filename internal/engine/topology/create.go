@@ -44,19 +44,19 @@ func (m *Manager) createStream(ctx context.Context, t meshtype.Topology, asked, 
 			again, cfg.MaxConsumers = cfg.MaxConsumers != 0, 0
 		}
 		if _, is := natsconn.RefusedWith(err, codeMaxBytesRequired); is {
-			again = natsconn.Lower(&cfg.MaxBytes, min(withDefaults(t).MaxLedger, requiredSize))
+			again = natsconn.LowerLimit(&cfg.MaxBytes, min(withDefaults(t).MaxLedger, requiredSize))
 		}
 		if _, is := natsconn.RefusedWith(err, codeStreamTooLarge); is && asked.MaxBytes == 0 {
 			limits, err := m.bus.JS.AccountLimits(ctx)
 			if err != nil {
 				return nil, err
 			}
-			again = natsconn.Lower(&cfg.MaxBytes, limits.MaxStreamBytes)
+			again = natsconn.LowerLimit(&cfg.MaxBytes, limits.MaxStreamBytes)
 		}
 		if text, is := natsconn.RefusedWith(err, codeInvalidStream); is && strings.Contains(err.Error(), "server limit") &&
 			(t.DedupeWindow == 0 || cfg.Name != m.bus.Names.EventsStream()) {
 			window, _ := time.ParseDuration(text)
-			again = natsconn.Lower(&cfg.Duplicates, window)
+			again = natsconn.LowerLimit(&cfg.Duplicates, window)
 		}
 		if !again {
 			return s, err

@@ -114,7 +114,7 @@ func (m *Manager) raiseAckPending(ctx context.Context, events jetstream.Stream) 
 		if cfg.MaxAckPending = natsconn.WantedAckPending(cfg); cfg.MaxAckPending == d.Config.MaxAckPending {
 			continue
 		}
-		c, err := natsconn.WithinAckLimit(ctx, cfg, events.UpdateConsumer)
+		c, err := natsconn.PutWithinAckLimit(ctx, cfg, events.UpdateConsumer)
 		if err != nil {
 			return raised, fmt.Errorf("mesh: raise max_ack_pending of durable %s: %w", d.Name, err)
 		}

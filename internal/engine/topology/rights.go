@@ -41,7 +41,7 @@ func ConsumeSubjects(stream, durable string) []string {
 // user.
 func (m *Manager) RequireRights(rights natsrights.Rights, role meshtype.Role, subjects ...string) error {
 	for _, subject := range subjects {
-		if !rights.Some(subject) && !m.allowsLongAck(rights, subject) {
+		if !rights.AllowsSome(subject) && !m.allowsLongAck(rights, subject) {
 			denied := &meshtype.PermissionError{Subject: subject, User: natsconn.UserOf(m.bus.Conn.ConnectedUrl())}
 			return fmt.Errorf("%w; connect with the permissions of the user %s", denied, m.bus.Names.User(role))
 		}
@@ -56,6 +56,6 @@ func (m *Manager) allowsLongAck(rights natsrights.Rights, subject string) bool {
 	return isAck && slices.ContainsFunc(rights.Allow, func(rule string) bool {
 		tokens := strings.Split(rule, ".")
 		return len(tokens) > 3 && !wire.MentionsMesh(m.bus.Names, tokens[2]) && // a stream's name is no domain
-			natsrights.Rights{Allow: []string{rule}, Deny: rights.Deny}.Some("$JS.ACK.*.*."+rest)
+			natsrights.Rights{Allow: []string{rule}, Deny: rights.Deny}.AllowsSome("$JS.ACK.*.*."+rest)
 	})
 }

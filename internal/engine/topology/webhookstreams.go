@@ -94,7 +94,7 @@ func (m *Manager) optionalStreams(ctx context.Context) (list []*jetstream.Stream
 		switch s, err := m.bus.JS.StreamIfAllowed(ctx, name); {
 		case err == nil:
 			list = append(list, s.CachedInfo())
-		case !hookstream.Unusable(err):
+		case !hookstream.IsMissingOrDenied(err):
 			return list, fmt.Errorf("mesh: look up stream %s: %w", name, err)
 		}
 	}

@@ -154,12 +154,12 @@ type snapshotResponse struct {
 }
 
 func snapshotStep(ctx context.Context, m *mesh.Mesh, subject string, data []byte) (a snapshotResponse, err error) {
-	msg, err := natsconn.Of(m.JetStream()).RequestWithin(ctx, snapshotTimeout, subject, data)
+	msg, err := natsconn.Of(m.JetStream()).RequestWithTimeout(ctx, snapshotTimeout, subject, data)
 	// A cluster may announce a restore's subject before every server knows it. No server received the request then, so
 	// a retry is safe.
 	for b, began := retry.Start(10*time.Millisecond, 200*time.Millisecond), time.Now(); errors.Is(err, nats.ErrNoResponders) && time.Since(began) < restoreStallTimeout; {
 		b.Wait(ctx)
-		msg, err = natsconn.Of(m.JetStream()).RequestWithin(ctx, snapshotTimeout, subject, data)
+		msg, err = natsconn.Of(m.JetStream()).RequestWithTimeout(ctx, snapshotTimeout, subject, data)
 	}
 	if err != nil || len(msg.Data) == 0 {
 		return a, err

@@ -75,7 +75,7 @@ func inspectCopy(ctx context.Context, to *mesh.Mesh, s streamState) (copyState, 
 	}
 	// Restored messages keep their times, so they are older than the copy.
 	written := there.State.LastSeq > s.State.LastSeq || there.State.Msgs > 0 && there.State.LastTime.After(there.Created)
-	if written || slices.ContainsFunc(there.durables, hasWaitingPulls) || !natsconn.Continues(there.StreamInfo, s.Created) {
+	if written || slices.ContainsFunc(there.durables, hasWaitingPulls) || !natsconn.SameOrCopyOf(there.StreamInfo, s.Created) {
 		return 0, changeErrorf("the new NATS has a stream %s that is not a copy of the current one: begin with an empty store, without `jetmesh topology apply`", s.Config.Name)
 	}
 	return copyUnfinished, nil

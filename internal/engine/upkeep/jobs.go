@@ -17,8 +17,8 @@ const (
 	JobList       = "outbox-jobs"
 )
 
-// JobsAtOnce is the maximum number of running jobs per outbox.
-const JobsAtOnce = 2
+// MaxRunningJobs is the maximum number of running jobs per outbox.
+const MaxRunningJobs = 2
 
 // JobStalledAfter is how long a job may make no progress: three leases, which is enough for a takeover. After that,
 // doctor reports the job, and a cancel no longer waits for the job's holder.
@@ -35,7 +35,7 @@ type StalledJob struct {
 	ID, Kind   string
 	Outbox     string // source id; "" if the job names no outbox
 	OutboxName string
-	For        time.Duration
+	StalledFor time.Duration
 	Held       bool // an admin server holds the job, but its steps keep failing
 }
 
@@ -59,11 +59,11 @@ func StalledJobs(ctx context.Context, m *mesh.Mesh, after time.Duration) (stalle
 	now := m.Now()
 	running := slices.DeleteFunc(slices.Clone(jobs), func(j jobState) bool { return j.Holder == "" || now.Sub(j.UpdatedAt) > after })
 	for _, j := range jobs {
-		s := StalledJob{ID: j.ID, Kind: j.Kind, Outbox: j.Outbox, OutboxName: j.OutboxName, For: now.Sub(j.UpdatedAt)}
-		if s.Held = j.Holder != "" && s.For <= after && !j.FailingSince.IsZero(); s.Held {
-			s.For = now.Sub(j.FailingSince)
+		s := StalledJob{ID: j.ID, Kind: j.Kind, Outbox: j.Outbox, OutboxName: j.OutboxName, StalledFor: now.Sub(j.UpdatedAt)}
+		if s.Held = j.Holder != "" && s.StalledFor <= after && !j.FailingSince.IsZero(); s.Held {
+			s.StalledFor = now.Sub(j.FailingSince)
 		}
-		if !j.Paused && s.For > after && (s.Held || !j.waitsBehind(running)) {
+		if !j.Paused && s.StalledFor > after && (s.Held || !j.waitsBehind(running)) {
 			stalled = append(stalled, s)
 		}
 	}
@@ -77,7 +77,7 @@ func (j jobState) waitsBehind(running []jobState) bool {
 			ahead++
 		}
 	}
-	return ahead >= JobsAtOnce
+	return ahead >= MaxRunningJobs
 }
 
 func unfinishedJobs(ctx context.Context, bucket *kv.Bucket) (jobs []jobState, err error) {

@@ -45,7 +45,7 @@ func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func
 		return 0, fmt.Errorf("mesh: look up stream %s: %w", m.Names.OutcomesStream(), err)
 	}
 	durable := m.Names.OutcomesDurable(source)
-	seen, err := natsconn.Of(m.JetStream()).Observe(ctx, m.Names.OutcomesStream(), durable)
+	seen, err := natsconn.Of(m.JetStream()).ObserveDurable(ctx, m.Names.OutcomesStream(), durable)
 	if err != nil || seen.Pulled || seen.Acked {
 		return 0, cmp.Or(err, ErrOutboxInUse)
 	}

@@ -17,5 +17,5 @@ func Processes(ctx context.Context, m *mesh.Mesh) ([]roster.Process, error) {
 
 // ForgetProcesses is [roster.Forget] for a mesh.
 func ForgetProcesses(ctx context.Context, m *mesh.Mesh) error {
-	return roster.Forget(ctx, floorsBucket(m), m.Now())
+	return roster.DeleteStale(ctx, floorsBucket(m), m.Now())
 }

@@ -18,14 +18,14 @@ import (
 func (v *View) followDead(ctx context.Context) {
 	letters := streamread.Source{JS: v.bus.JS, Stream: v.bus.Names.DeadStream(), Subject: v.bus.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
 	letters.Follow(ctx, streamread.Follower{
-		Every:  mirror.MaxAge,
-		Failed: func(err error) { bus.LogTransient(v.bus.Log, err).Msg("index of dead letters is stale, trying again") },
-		Begin: func() { // a recreated stream reuses sequences
+		PollInterval: mirror.MaxAge,
+		OnError:      func(err error) { bus.LogTransient(v.bus.Log, err).Msg("index of dead letters is stale, trying again") },
+		OnBegin: func() { // a recreated stream reuses sequences
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			v.dead = map[string][]uint64{}
 		},
-		Take: func(msg *streamread.Message) {
+		OnMessage: func(msg *streamread.Message) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			id := strings.Clone(cloudevent.PercentDecode(msg.Header.Get(cloudevent.HdrID))) // "" for a malformed message, which a search must still find

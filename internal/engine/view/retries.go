@@ -14,11 +14,11 @@ import (
 // followRetries keeps the retry limits of all subscriptions up to date until ctx ends.
 func (v *View) followRetries(ctx context.Context) {
 	v.registry.Checkpoints.Source(kv.RetriesKey("*")).Follow(ctx, streamread.Follower{
-		Every: mirror.MaxAge,
-		Failed: func(err error) {
+		PollInterval: mirror.MaxAge,
+		OnError: func(err error) {
 			bus.LogTransient(v.bus.Log, err).Msg("cannot watch the subscriptions' retry limits, retrying")
 		},
-		Take: func(msg *streamread.Message) {
+		OnMessage: func(msg *streamread.Message) {
 			n := 0
 			if msg.Deleted() || json.Unmarshal(msg.Data, &n) != nil {
 				return

@@ -102,8 +102,8 @@ func (v *View) follow(ctx context.Context) {
 	}
 	// Run reports a closed connection.
 	_ = v.mirror.Follow(ctx, v.ledger.Source(">"), streamread.Follower{
-		Failed: failed, Take: v.take,
-		Current: func(at streamread.Moment) {
+		OnError: failed, OnMessage: v.take,
+		OnCaughtUp: func(at streamread.Moment) {
 			taps, owners, err := v.readTaps(ctx)
 			if err != nil {
 				if ctx.Err() == nil {

@@ -68,13 +68,13 @@ func (n Names) IsRight(subject string) bool {
 // Usable reports whether the stream exists and the NATS user may access it. js must come from mesh.Mesh.JetStream.
 func Usable(ctx context.Context, js jetstream.JetStream, stream string) (bool, error) {
 	_, err := natsconn.Of(js).StreamIfAllowed(ctx, stream)
-	if Unusable(err) {
+	if IsMissingOrDenied(err) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// Unusable reports whether a lookup failed because the stream is missing or denied.
-func Unusable(err error) bool {
+// IsMissingOrDenied reports whether a lookup failed because the stream is missing or denied.
+func IsMissingOrDenied(err error) bool {
 	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, nats.ErrPermissionViolation)
 }

@@ -61,8 +61,8 @@ func (m *Mirror[T]) Stale() bool { return time.Since(m.asOf.At) > MaxAge }
 // Follow passes the source's messages to f, and retries after errors. It returns when ctx ends or the connection is
 // closed permanently. The result is [nats.ErrConnectionClosed] if the connection is closed by then, and nil otherwise.
 //
-// The functions of f run without the lock. f.Take applies a message to Target, and f.Current calls Synced. The mirror
-// sets f.Begin and f.Held itself, and f.Every defaults to a fifth of [MaxAge].
+// The functions of f run without the lock. f.OnMessage applies a message to Target, and f.OnCaughtUp calls Synced. The
+// mirror sets f.OnBegin and f.ExpectedCount itself, and f.PollInterval defaults to a fifth of [MaxAge].
 func (m *Mirror[T]) Follow(ctx context.Context, source streamread.Source, f streamread.Follower) error {
 	nc := source.JS.Conn()
 	ctx, stop := natsconn.UntilClosed(ctx, nc)
@@ -76,13 +76,13 @@ func (m *Mirror[T]) Follow(ctx context.Context, source streamread.Source, f stre
 
 // follower adds the mirror's callbacks to the owner's.
 func (m *Mirror[T]) follower(f streamread.Follower) streamread.Follower {
-	f.Every = cmp.Or(f.Every, MaxAge/5)
-	f.Begin = m.beginReload
+	f.PollInterval = cmp.Or(f.PollInterval, MaxAge/5)
+	f.OnBegin = m.beginReload
 	if m.cfg.Count != nil {
-		f.Held = m.count
+		f.ExpectedCount = m.count
 	}
-	if report := f.Failed; m.cfg.Strict {
-		f.Failed = func(err error) {
+	if report := f.OnError; m.cfg.Strict {
+		f.OnError = func(err error) {
 			m.invalidate()
 			if report != nil {
 				report(err)

@@ -27,7 +27,7 @@ func newKeys(strict bool) *keys {
 		New:   func() *[]string { return new([]string) },
 		Count: func(list *[]string) int { return len(*list) },
 	})}
-	k.Follower = k.follower(streamread.Follower{Failed: func(err error) { k.errs = append(k.errs, err) }})
+	k.Follower = k.follower(streamread.Follower{OnError: func(err error) { k.errs = append(k.errs, err) }})
 	return k
 }
 
@@ -37,23 +37,23 @@ func (k *keys) sync() { k.Synced(streamread.Moment{At: time.Now()}) }
 
 func (k *keys) want(t *testing.T, when string, stale bool, names ...string) {
 	t.Helper()
-	if got := *k.Data(); !slices.Equal(got, names) || k.Held() != len(names) || k.Stale() != stale {
-		t.Errorf("%s: got %q, count %d, stale %t; want %q, stale %t", when, got, k.Held(), k.Stale(), names, stale)
+	if got := *k.Data(); !slices.Equal(got, names) || k.ExpectedCount() != len(names) || k.Stale() != stale {
+		t.Errorf("%s: got %q, count %d, stale %t; want %q, stale %t", when, got, k.ExpectedCount(), k.Stale(), names, stale)
 	}
 }
 
 func TestReadersKeepTheOldCopyDuringAReload(t *testing.T) {
 	k := newKeys(false)
-	k.Begin()
+	k.OnBegin()
 	k.add("a")
 	k.want(t, "during the first load", true)
 	k.sync()
 	k.add("b")
 	k.want(t, "after the first load", false, "a", "b")
 
-	k.Begin()
+	k.OnBegin()
 	k.add("abandoned")
-	k.Begin()
+	k.OnBegin()
 	k.add("c")
 	k.want(t, "during a reload", false, "a", "b")
 	during := k.Loading()
@@ -68,7 +68,7 @@ func TestStrictMirrorDropsItsCopyAtAReload(t *testing.T) {
 	k := newKeys(true)
 	k.add("a")
 	k.sync()
-	k.Begin()
+	k.OnBegin()
 	k.want(t, "at the start of a reload", true)
 	k.add("b")
 	k.want(t, "during a reload", true, "b")
@@ -81,7 +81,7 @@ func TestErrorMakesOnlyAStrictMirrorStaleAtOnce(t *testing.T) {
 		k := newKeys(strict)
 		k.add("a")
 		k.sync()
-		k.Failed(nats.ErrTimeout)
+		k.OnError(nats.ErrTimeout)
 		k.want(t, "after an error", strict, "a")
 		if !slices.Equal(k.errs, []error{nats.ErrTimeout}) {
 			t.Errorf("strict %t: the owner got the errors %v, want one timeout", strict, k.errs)

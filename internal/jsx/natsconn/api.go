@@ -31,7 +31,7 @@ func (g *JS) call(ctx context.Context, limit time.Duration, endpoint string, req
 	if err != nil {
 		return err
 	}
-	msg, err := g.RequestWithin(ctx, limit, jsAPI+endpoint, data)
+	msg, err := g.RequestWithTimeout(ctx, limit, jsAPI+endpoint, data)
 	if err != nil {
 		return err
 	}
@@ -131,12 +131,12 @@ func (g *JS) CountSubjects(ctx context.Context, stream, filter string) (info *je
 	return info, nil
 }
 
-// Activity reports whether a durable exists, and whether [JS.Observe] saw a process pull from it or ack.
+// Activity reports whether a durable exists, and whether [JS.ObserveDurable] saw a process pull from it or ack.
 type Activity struct{ Exists, Pulled, Acked bool }
 
-// Observe checks whether any process uses a durable. It samples several times, because even a busy durable has no
-// waiting request between two pulls.
-func (g *JS) Observe(ctx context.Context, stream, durable string) (a Activity, err error) {
+// ObserveDurable checks whether any process uses a durable. It samples several times, because even a busy durable has
+// no waiting request between two pulls.
+func (g *JS) ObserveDurable(ctx context.Context, stream, durable string) (a Activity, err error) {
 	var floor uint64
 	for look := 0; look < 6 && err == nil; look++ {
 		var c jetstream.Consumer

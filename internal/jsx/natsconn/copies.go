@@ -32,11 +32,11 @@ func creationTimes(stream *jetstream.StreamInfo) (times []time.Time) {
 	return append(times, stream.Created)
 }
 
-// Continues reports whether stream, or a stream it was copied from, was created at the given time. If so, sequence
+// SameOrCopyOf reports whether stream, or a stream it was copied from, was created at the given time. If so, sequence
 // numbers saved for that stream are still valid. Times are compared in microseconds, the precision of Postgres.
-func Continues(stream *jetstream.StreamInfo, created time.Time) bool {
+func SameOrCopyOf(stream *jetstream.StreamInfo, created time.Time) bool {
 	return slices.ContainsFunc(creationTimes(stream), func(t time.Time) bool { return t.UnixMicro() == created.UnixMicro() })
 }
 
-// Began returns the creation time of a stream or, for a copy, of its oldest ancestor.
-func Began(stream *jetstream.StreamInfo) time.Time { return creationTimes(stream)[0] }
+// FirstCreated returns the creation time of a stream or, for a copy, of its oldest ancestor.
+func FirstCreated(stream *jetstream.StreamInfo) time.Time { return creationTimes(stream)[0] }

@@ -25,9 +25,9 @@ type Denial struct {
 	Inbox     bool
 }
 
-// About reports whether the denial makes a request to subject fail. A subject that ends in ".>" stands for all subjects
-// below it. A denied inbox makes every request fail.
-func (e *Denial) About(subject string) bool {
+// Affects reports whether the denial makes a request to subject fail. A subject that ends in ".>" stands for all
+// subjects below it. A denied inbox makes every request fail.
+func (e *Denial) Affects(subject string) bool {
 	below, many := strings.CutSuffix(subject, ">")
 	return !e.Subscribe && (e.Subject == subject || many && strings.HasPrefix(e.Subject, below)) || e.Inbox
 }
@@ -193,13 +193,13 @@ func (g *JS) MayPublish(ctx context.Context, subject string) bool {
 			g.denials.rights.Store(rights)
 		}
 	}
-	return rights.All(subject)
+	return rights.AllowsAll(subject)
 }
 
 // StreamIfAllowed is like Stream, but checks the user's permissions first, so that a denied lookup leaves no violation
 // in the server's log.
 func (g *JS) StreamIfAllowed(ctx context.Context, name string) (jetstream.Stream, error) {
-	if subject := jetstream.DefaultAPIPrefix + "STREAM.INFO." + name; !g.Rights(ctx, zerolog.Nop()).All(subject) {
+	if subject := jetstream.DefaultAPIPrefix + "STREAM.INFO." + name; !g.Rights(ctx, zerolog.Nop()).AllowsAll(subject) {
 		return nil, g.asError(&Denial{Subject: subject})
 	}
 	return g.Stream(ctx, name)

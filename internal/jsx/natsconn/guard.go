@@ -35,7 +35,7 @@ func Of(js jetstream.JetStream) *JS { return js.(*JS) }
 func (g *JS) UntilDenied(ctx context.Context, subjects ...string) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	unwatch := g.OnDenied(func(d *Denial) bool {
-		ours := slices.ContainsFunc(subjects, d.About)
+		ours := slices.ContainsFunc(subjects, d.Affects)
 		if ours {
 			cancel(g.asError(d))
 		}
@@ -94,7 +94,7 @@ func (g *JS) Consumer(ctx context.Context, stream, name string) (jetstream.Consu
 
 func (g *JS) CreateOrUpdateConsumer(ctx context.Context, stream string, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 	return g.guardConsumer(ctx, stream, (&guardedStream{name: stream}).createSubject(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
-		return WithinAckLimit(ctx, cfg, func(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
+		return PutWithinAckLimit(ctx, cfg, func(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 			return g.JetStream.CreateOrUpdateConsumer(ctx, stream, cfg)
 		})
 	})
@@ -195,13 +195,13 @@ func (s *guardedStream) Consumer(ctx context.Context, name string) (jetstream.Co
 
 func (s *guardedStream) CreateConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 	return s.g.guardConsumer(ctx, s.name, s.createSubject(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
-		return WithinAckLimit(ctx, cfg, s.Stream.CreateConsumer)
+		return PutWithinAckLimit(ctx, cfg, s.Stream.CreateConsumer)
 	})
 }
 
 func (s *guardedStream) CreateOrUpdateConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 	return s.g.guardConsumer(ctx, s.name, s.createSubject(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
-		return WithinAckLimit(ctx, cfg, s.Stream.CreateOrUpdateConsumer)
+		return PutWithinAckLimit(ctx, cfg, s.Stream.CreateOrUpdateConsumer)
 	})
 }
 
@@ -252,7 +252,7 @@ func (c *guardedConsumer) Messages(opts ...jetstream.PullMessagesOpt) (jetstream
 	g := &guardedMessages{MessagesContext: it}
 	pulls := jsAPI + "CONSUMER.MSG.NEXT." + c.stream + "." + c.CachedInfo().Name
 	g.unwatch = c.g.OnDenied(func(e *Denial) bool {
-		if !e.About(pulls) {
+		if !e.Affects(pulls) {
 			return false
 		}
 		g.denied.Store(new(c.g.asError(e)))

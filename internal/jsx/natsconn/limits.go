@@ -33,9 +33,9 @@ func RefusedWith(err error, code jetstream.ErrorCode) (limit string, is bool) {
 	return api.Description[strings.LastIndex(api.Description, " ")+1:], true
 }
 
-// WithinAckLimit calls put to create or update a consumer. If the server, account or stream limits max_ack_pending, it
-// retries with that limit.
-func WithinAckLimit(ctx context.Context, cfg jetstream.ConsumerConfig, put func(context.Context, jetstream.ConsumerConfig) (jetstream.Consumer, error)) (jetstream.Consumer, error) {
+// PutWithinAckLimit calls put to create or update a consumer. If the server, account or stream limits max_ack_pending,
+// it retries with that limit.
+func PutWithinAckLimit(ctx context.Context, cfg jetstream.ConsumerConfig, put func(context.Context, jetstream.ConsumerConfig) (jetstream.Consumer, error)) (jetstream.Consumer, error) {
 	for {
 		c, err := put(ctx, cfg)
 		text, _ := RefusedWith(err, codeMaxAckPendingExceeded)
@@ -86,9 +86,9 @@ func (g *JS) Limits(ctx context.Context, eventsStream, deadStream string) (Limit
 	}
 	durables, _, err := g.Durables(ctx, eventsStream)
 	for _, d := range durables {
-		Lower(&l.MaxRequestBatch, d.Config.MaxRequestBatch)
+		LowerLimit(&l.MaxRequestBatch, d.Config.MaxRequestBatch)
 		if d.Config.MaxAckPending < WantedAckPending(d.Config) {
-			Lower(&l.MaxAckPending, d.Config.MaxAckPending)
+			LowerLimit(&l.MaxAckPending, d.Config.MaxAckPending)
 		}
 	}
 	return l, err
@@ -102,10 +102,10 @@ func (g *JS) AccountLimits(ctx context.Context) (l Limits, err error) {
 	}
 	add := func(of jetstream.AccountLimits) {
 		l.MaxBytesRequired = l.MaxBytesRequired || of.MaxBytesRequired
-		Lower(&l.MaxStreamBytes, of.StoreMaxStreamBytes)
-		Lower(&l.MaxConsumers, of.MaxConsumers)
+		LowerLimit(&l.MaxStreamBytes, of.StoreMaxStreamBytes)
+		LowerLimit(&l.MaxConsumers, of.MaxConsumers)
 		if of.MaxAckPending < MaxAckPending {
-			Lower(&l.MaxAckPending, of.MaxAckPending)
+			LowerLimit(&l.MaxAckPending, of.MaxAckPending)
 		}
 	}
 	add(account.Limits)
@@ -115,8 +115,9 @@ func (g *JS) AccountLimits(ctx context.Context) (l Limits, err error) {
 	return l, nil
 }
 
-// Lower sets *limit to the new value if that is stricter, and reports whether it did. Zero or less means unlimited.
-func Lower[T ~int | ~int64](limit *T, to T) bool {
+// LowerLimit sets *limit to the new value if that is stricter, and reports whether it did. Zero or less means
+// unlimited.
+func LowerLimit[T ~int | ~int64](limit *T, to T) bool {
 	if to <= 0 || *limit > 0 && *limit <= to {
 		return false
 	}

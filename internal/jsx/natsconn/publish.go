@@ -14,11 +14,11 @@ import (
 // safe, since these messages may be stored twice.
 const PublishTimeout = 2 * time.Second
 
-// maxPublishAttempts is how many times Store sends a message that gets no ack.
+// maxPublishAttempts is how many times PublishWithRetry sends a message that gets no ack.
 const maxPublishAttempts = 3
 
-// Store publishes msg and retries on a timeout, so the stream may store msg more than once.
-func (g *JS) Store(ctx context.Context, msg *nats.Msg) error {
+// PublishWithRetry publishes msg and retries on a timeout, so the stream may store msg more than once.
+func (g *JS) PublishWithRetry(ctx context.Context, msg *nats.Msg) error {
 	for try := 1; ; try++ {
 		trying, cancel := context.WithTimeout(ctx, PublishTimeout)
 		_, err := g.PublishMsg(trying, msg)
@@ -87,8 +87,8 @@ func (g *JS) PublishAll(ctx context.Context, msgs ...*nats.Msg) ([]*jetstream.Pu
 	return acks, errs
 }
 
-// StreamFull reports whether err says that a stream rejected a message because it is full.
-func StreamFull(err error) bool {
+// IsStreamFull reports whether err says that a stream rejected a message because it is full.
+func IsStreamFull(err error) bool {
 	var api *jetstream.APIError
 	return errors.As(err, &api) && api.ErrorCode == 10077
 }

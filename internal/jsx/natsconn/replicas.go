@@ -10,8 +10,8 @@ import (
 // unreliable: Offline may be set minutes after a crash, and Current is false whenever a write is in flight.
 const maxSilence = 5 * time.Second
 
-// Silent reports whether a stream's leader has lost contact with one of its followers.
-func Silent(stream *jetstream.StreamInfo, follower *jetstream.PeerInfo) bool {
+// FollowerLost reports whether a stream's leader has lost contact with one of its followers.
+func FollowerLost(stream *jetstream.StreamInfo, follower *jetstream.PeerInfo) bool {
 	silence := follower.Active
 	if since := stream.Cluster.LeaderSince; silence == 0 && !follower.Current && since != nil { // this leader has never heard from the follower
 		silence = stream.TimeStamp.Sub(*since)
@@ -26,7 +26,7 @@ func HasQuorum(stream *jetstream.StreamInfo) bool {
 	}
 	reached := 1
 	for _, follower := range stream.Cluster.Replicas {
-		if !Silent(stream, follower) {
+		if !FollowerLost(stream, follower) {
 			reached++
 		}
 	}

@@ -32,11 +32,11 @@ func timeoutError(limit time.Duration) error {
 
 // Request sends a raw request, for APIs that the client's JetStream interface lacks.
 func (g *JS) Request(ctx context.Context, subject string, data []byte) (*nats.Msg, error) {
-	return g.RequestWithin(ctx, RequestTimeout, subject, data)
+	return g.RequestWithTimeout(ctx, RequestTimeout, subject, data)
 }
 
-// RequestWithin is like Request with a custom timeout, for slow operations such as a snapshot.
-func (g *JS) RequestWithin(ctx context.Context, limit time.Duration, subject string, data []byte) (*nats.Msg, error) {
+// RequestWithTimeout is like Request with a custom timeout, for slow operations such as a snapshot.
+func (g *JS) RequestWithTimeout(ctx context.Context, limit time.Duration, subject string, data []byte) (*nats.Msg, error) {
 	return guardedWithTimeout(ctx, g, subject, limit, func(ctx context.Context) (*nats.Msg, error) {
 		return g.Conn().RequestWithContext(ctx, subject, data)
 	})
@@ -66,7 +66,7 @@ func guardedWithTimeout[T any](caller context.Context, g *JS, subject string, li
 	}
 	if errors.Is(err, nats.ErrTimeout) || errors.Is(err, context.DeadlineExceeded) {
 		// If the application replaced the connection's error handler, the denial shows only in LastError.
-		if denied := parseDenial(g.Conn(), g.Conn().LastError()); denied != nil && denied.About(subject) {
+		if denied := parseDenial(g.Conn(), g.Conn().LastError()); denied != nil && denied.Affects(subject) {
 			return none, g.asError(denied)
 		}
 		if ctx.Err() != nil && caller.Err() == nil {

@@ -30,13 +30,13 @@ type Rights struct {
 	Deny  []string `json:"deny"`
 }
 
-// All reports whether every subject that matches a pattern is allowed.
-func (r Rights) All(pattern string) bool {
+// AllowsAll reports whether every subject that matches a pattern is allowed.
+func (r Rights) AllowsAll(pattern string) bool {
 	return !anyRuleMatches(r.Deny, overlaps, pattern) && (len(r.Allow) == 0 || anyRuleMatches(r.Allow, covers, pattern))
 }
 
-// Some reports whether at least one subject that matches pattern may be allowed.
-func (r Rights) Some(pattern string) bool {
+// AllowsSome reports whether at least one subject that matches pattern may be allowed.
+func (r Rights) AllowsSome(pattern string) bool {
 	return !anyRuleMatches(r.Deny, covers, pattern) && (len(r.Allow) == 0 || anyRuleMatches(r.Allow, overlaps, pattern))
 }
 

@@ -16,7 +16,7 @@ func TestPatternsCoverSubjects(t *testing.T) {
 	}
 	r := Rights{Allow: []string{"a.>"}, Deny: []string{"a.secret.*"}}
 	for subject, want := range map[string]bool{"a.b": true, "a.>": false, "a.secret.x": false, "b": false} {
-		if r.All(subject) != want {
+		if r.AllowsAll(subject) != want {
 			t.Errorf("%s: %v", subject, !want)
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Deploying is the grace period for a deploy: old and new processes may run a subscription differently for this long.
-const Deploying = 30 * time.Minute
+// DeployGrace is the grace period for a deploy: old and new processes may run a subscription differently for this long.
+const DeployGrace = 30 * time.Minute
 
 // A Clash is a subscription whose processes have disagreed about it for longer than a deploy takes.
 type Clash struct {
@@ -25,7 +25,7 @@ func Clashes(processes []Process, now time.Time) []Clash {
 	}
 	by := map[string]seen{}
 	for _, p := range processes {
-		if now.Sub(p.StartedAt) < Deploying {
+		if now.Sub(p.StartedAt) < DeployGrace {
 			continue
 		}
 		for _, s := range p.Subscriptions {

@@ -3,11 +3,11 @@ package roster
 import "time"
 
 const (
-	// HungEvery is how often a process with hung handlers rewrites its record.
-	HungEvery = 10 * time.Second
-	// HungFor is how long a report of hung handlers stays valid. It is short, so that the report disappears soon after
-	// the process is killed.
-	HungFor = 3 * HungEvery
+	// HungReportInterval is how often a process with hung handlers rewrites its record.
+	HungReportInterval = 10 * time.Second
+	// HungReportTTL is how long a report of hung handlers stays valid. It is short, so that the report disappears soon
+	// after the process is killed.
+	HungReportTTL = 3 * HungReportInterval
 )
 
 // Hung describes a subscription's handlers that have ignored their Timeout and still run in a [Process].

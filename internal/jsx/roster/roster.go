@@ -10,28 +10,28 @@ import (
 )
 
 const (
-	KeyPrefix = "process."  // followed by the instance id; a key in the KV bucket mesh-floors
-	Every     = time.Minute // how often a process rewrites its record
-	// Lost is the age at which a record is stale, and its process is presumed dead.
-	Lost = 3 * Every
+	KeyPrefix         = "process."  // followed by the instance id; a key in the KV bucket mesh-floors
+	HeartbeatInterval = time.Minute // how often a process rewrites its record
+	// StaleAfter is the age at which a record is stale, and its process is presumed dead.
+	StaleAfter = 3 * HeartbeatInterval
 )
 
 // A Process is the self-description of a process that runs subscriptions.
 type Process struct {
-	Instance      string       `json:"instance"`
-	Version       string       `json:"version"`           // jetmesh version
-	Program       string       `json:"program,omitempty"` // main module path, which identifies the service
-	StartedAt     time.Time    `json:"startedAt"`
-	SeenAt        time.Time    `json:"seenAt"`
-	Stopping      bool         `json:"stopping,omitempty"` // draining: takes no new events and waits for its handlers
-	Subscriptions []Subscribed `json:"subscriptions"`
-	SkipsUnowned  bool         `json:"skipsUnowned,omitempty"` // owning subscriptions skip tap-only messages; false in older releases
-	Hung          []Hung       `json:"hung,omitempty"`
-	Starved       []Starved    `json:"starved,omitempty"`
+	Instance      string             `json:"instance"`
+	Version       string             `json:"version"`           // jetmesh version
+	Program       string             `json:"program,omitempty"` // main module path, which identifies the service
+	StartedAt     time.Time          `json:"startedAt"`
+	SeenAt        time.Time          `json:"seenAt"`
+	Stopping      bool               `json:"stopping,omitempty"` // draining: takes no new events and waits for its handlers
+	Subscriptions []SubscriptionInfo `json:"subscriptions"`
+	SkipsUnowned  bool               `json:"skipsUnowned,omitempty"` // owning subscriptions skip tap-only messages; false in older releases
+	Hung          []Hung             `json:"hung,omitempty"`
+	Starved       []Starved          `json:"starved,omitempty"`
 }
 
-// Subscribed describes one subscription that a [Process] runs.
-type Subscribed struct {
+// SubscriptionInfo describes one subscription that a [Process] runs.
+type SubscriptionInfo struct {
 	Name        string              `json:"name"`
 	Title       string              `json:"title,omitempty"`
 	Types       []string            `json:"types"` // event types with a handler; "*" means all
@@ -42,8 +42,8 @@ type Subscribed struct {
 }
 
 // Subscription returns the named subscription, or nil if the process does not run it.
-func (p *Process) Subscription(name string) *Subscribed {
-	if i := slices.IndexFunc(p.Subscriptions, func(s Subscribed) bool { return s.Name == name }); i >= 0 {
+func (p *Process) Subscription(name string) *SubscriptionInfo {
+	if i := slices.IndexFunc(p.Subscriptions, func(s SubscriptionInfo) bool { return s.Name == name }); i >= 0 {
 		return &p.Subscriptions[i]
 	}
 	return nil
@@ -55,7 +55,7 @@ func List(ctx context.Context, floors *kv.Bucket, now time.Time) ([]Process, err
 	var list []Process
 	err := floors.All(ctx, KeyPrefix+"*", func(_ string, data []byte, _ uint64) {
 		var p Process
-		if json.Unmarshal(data, &p) == nil && now.Sub(p.SeenAt) < Lost {
+		if json.Unmarshal(data, &p) == nil && now.Sub(p.SeenAt) < StaleAfter {
 			list = append(list, p)
 		}
 	})
@@ -63,12 +63,12 @@ func List(ctx context.Context, floors *kv.Bucket, now time.Time) ([]Process, err
 	return list, err
 }
 
-// Forget removes the records of killed processes.
-func Forget(ctx context.Context, floors *kv.Bucket, now time.Time) error {
+// DeleteStale removes the records of killed processes.
+func DeleteStale(ctx context.Context, floors *kv.Bucket, now time.Time) error {
 	var gone []string
 	err := floors.All(ctx, KeyPrefix+"*", func(key string, data []byte, _ uint64) {
 		var p Process
-		if json.Unmarshal(data, &p) != nil || now.Sub(p.SeenAt) > 10*Lost {
+		if json.Unmarshal(data, &p) != nil || now.Sub(p.SeenAt) > 10*StaleAfter {
 			gone = append(gone, key)
 		}
 	})
@@ -76,7 +76,7 @@ func Forget(ctx context.Context, floors *kv.Bucket, now time.Time) error {
 		return err
 	}
 	for _, key := range gone {
-		if err := kv.DeleteUnless(ctx, floors, key, func(p Process) bool { return now.Sub(p.SeenAt) < Lost }); err != nil {
+		if err := kv.DeleteUnless(ctx, floors, key, func(p Process) bool { return now.Sub(p.SeenAt) < StaleAfter }); err != nil {
 			return err
 		}
 	}

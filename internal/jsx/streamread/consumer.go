@@ -42,7 +42,7 @@ func (s Source) newConsumer(ctx context.Context, stream jetstream.Stream, from u
 		return nil, fmt.Errorf("read stream %s: make a consumer: %w", s.Stream, err)
 	}
 	c.pending = made.CachedInfo().NumPending
-	if c.it, err = made.Messages(jetstream.PullMaxMessages(Batch(made, jetstream.DefaultMaxMessages)), jetstream.PullHeartbeat(heartbeatInterval)); err != nil {
+	if c.it, err = made.Messages(jetstream.PullMaxMessages(BatchSize(made, jetstream.DefaultMaxMessages)), jetstream.PullHeartbeat(heartbeatInterval)); err != nil {
 		c.deleteFromServer(ctx)
 		return nil, fmt.Errorf("read stream %s: %w", s.Stream, err)
 	}

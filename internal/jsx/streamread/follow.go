@@ -16,21 +16,21 @@ import (
 // A Follower receives a source's stored messages, and then new ones. Its callbacks run one at a time and must return
 // quickly. Nil callbacks are skipped.
 type Follower struct {
-	// Begin is called before the first message, and again before the stream is reread because it was recreated or lost
-	// messages.
-	Begin func()
-	// Take is called with each message, in stream order.
-	Take func(*Message)
-	// Current is called when Take has received every message that the stream held at the given moment, about once per
-	// Every.
-	Current func(Moment)
-	// Held returns how many messages the follower expects the stream to hold. A lasting difference means that messages
-	// were removed silently, and the stream is reread. Set it only if the source is a whole stream.
-	Held func() int
-	// Failed is called with each error. The follower then retries by itself.
-	Failed func(error)
-	Every  time.Duration   // how often to poll the stream's leader; default 30s
-	Look   <-chan struct{} // a receive triggers an immediate poll; may be nil
+	// OnBegin is called before the first message, and again before the stream is reread because it was recreated or
+	// lost messages.
+	OnBegin func()
+	// OnMessage is called with each message, in stream order.
+	OnMessage func(*Message)
+	// OnCaughtUp is called when OnMessage has received every message that the stream held at the given moment, about
+	// once per PollInterval.
+	OnCaughtUp func(Moment)
+	// ExpectedCount returns how many messages the follower expects the stream to hold. A lasting difference means that
+	// messages were removed silently, and the stream is reread. Set it only if the source is a whole stream.
+	ExpectedCount func() int
+	// OnError is called with each error. The follower then retries by itself.
+	OnError      func(error)
+	PollInterval time.Duration   // how often to poll the stream's leader; default 30s
+	PollNow      <-chan struct{} // a receive triggers an immediate poll; may be nil
 }
 
 // A Moment is the time at which the stream's leader was polled, by two clocks.
@@ -54,8 +54,8 @@ type followState struct {
 	Source
 	Follower
 	created       time.Time // the stream's creation time
-	next          uint64    // every sequence below this was passed to Take
-	mismatchSince time.Time // since when Held differs from the stream's message count; zero if equal
+	next          uint64    // every sequence below this was passed to OnMessage
+	mismatchSince time.Time // since when ExpectedCount differs from the stream's message count; zero if equal
 	readStarted   time.Time // when the current read from the stream's start began
 	readDuration  time.Duration
 }
@@ -63,7 +63,7 @@ type followState struct {
 // Follow reads the source's stored and new messages until ctx ends or the connection is closed permanently. It survives
 // a lost connection, a server restart and a recreated stream.
 func (s Source) Follow(ctx context.Context, f Follower) {
-	f.Every = cmp.Or(f.Every, 30*time.Second)
+	f.PollInterval = cmp.Or(f.PollInterval, 30*time.Second)
 	w := followState{Source: s, Follower: f}
 	for b := retry.Start(minBackoff, maxBackoff); ctx.Err() == nil; b.Wait(ctx) {
 		err := w.runConsumer(ctx)
@@ -74,8 +74,8 @@ func (s Source) Follow(ctx context.Context, f Follower) {
 			b.Pause = 0
 			continue
 		}
-		if f.Failed != nil {
-			f.Failed(err)
+		if f.OnError != nil {
+			f.OnError(err)
 		}
 		b.ResetAfter(maxBackoff)
 	}
@@ -116,7 +116,7 @@ func (w *followState) runConsumer(ctx context.Context) error {
 			w.next = 0
 			return errNewConsumer
 		}
-		poll.Reset(w.Every)
+		poll.Reset(w.PollInterval)
 		return nil
 	}
 	for {
@@ -141,7 +141,7 @@ func (w *followState) runConsumer(ctx context.Context) error {
 				poll.Reset(0)
 			}
 			continue
-		case <-w.Look:
+		case <-w.PollNow:
 		case <-poll.C:
 		}
 		polled = true
@@ -202,8 +202,8 @@ func (w *followState) recreated(info *jetstream.StreamInfo) bool {
 
 func (w *followState) begin(info *jetstream.StreamInfo) {
 	w.created, w.next, w.mismatchSince, w.readStarted, w.readDuration = info.Created, 1, time.Time{}, time.Now(), 0
-	if w.Begin != nil {
-		w.Begin()
+	if w.OnBegin != nil {
+		w.OnBegin()
 	}
 }
 
@@ -212,8 +212,8 @@ func (w *followState) take(m *Message) {
 		return
 	}
 	w.next = m.Seq + 1
-	if w.Take != nil {
-		w.Take(m)
+	if w.OnMessage != nil {
+		w.OnMessage(m)
 	}
 }
 
@@ -221,15 +221,15 @@ func (w *followState) reportCurrent(at Moment) {
 	if w.readDuration == 0 {
 		w.readDuration = time.Since(w.readStarted)
 	}
-	if w.Current != nil {
-		w.Current(at)
+	if w.OnCaughtUp != nil {
+		w.OnCaughtUp(at)
 	}
 }
 
 // needsReread reports whether messages were silently removed from the stream. It delays a true result so that rereading
 // takes less than 1 % of the time.
 func (w *followState) needsReread(info *jetstream.StreamInfo) bool {
-	if w.Held == nil || uint64(w.Held()) == info.State.Msgs {
+	if w.ExpectedCount == nil || uint64(w.ExpectedCount()) == info.State.Msgs {
 		w.mismatchSince = time.Time{}
 		return false
 	}

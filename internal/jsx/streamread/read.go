@@ -104,9 +104,9 @@ func (s Source) mayConsume(ctx context.Context) bool {
 	return !knows || js.MayPublish(ctx, jetstream.DefaultAPIPrefix+"CONSUMER.CREATE."+s.Stream+".read."+s.Subject)
 }
 
-// Log is like Between for a whole stream that only ever drops its oldest messages. The sequence numbers then show
+// ReadLog is like Between for a whole stream that only ever drops its oldest messages. The sequence numbers then show
 // whether the read is complete, so the user needs no permission to get messages from the leader.
-func (s Source) Log(ctx context.Context, from, before uint64, fn func(*Message)) error {
+func (s Source) ReadLog(ctx context.Context, from, before uint64, fn func(*Message)) error {
 	stream, err := s.JS.Stream(ctx, s.Stream)
 	if err != nil {
 		return fmt.Errorf("open stream %s: %w", s.Stream, err)

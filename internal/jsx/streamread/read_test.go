@@ -204,23 +204,23 @@ func follow(t testing.TB, s streamread.Source, every time.Duration) (f *follower
 	go func() {
 		defer close(ended)
 		s.Follow(ctx, streamread.Follower{
-			Every: every,
-			Begin: func() {
+			PollInterval: every,
+			OnBegin: func() {
 				f.mu.Lock()
 				defer f.mu.Unlock()
 				f.keys, f.begun = map[string]string{}, f.begun+1
 			},
-			Take: func(m *streamread.Message) {
+			OnMessage: func(m *streamread.Message) {
 				f.mu.Lock()
 				defer f.mu.Unlock()
 				f.keys[m.Subject] = string(m.Data)
 			},
-			Current: func(streamread.Moment) {
+			OnCaughtUp: func(streamread.Moment) {
 				f.mu.Lock()
 				defer f.mu.Unlock()
 				f.current++
 			},
-			Held: func() int {
+			ExpectedCount: func() int {
 				f.mu.Lock()
 				defer f.mu.Unlock()
 				return len(f.keys)

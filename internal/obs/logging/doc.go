@@ -1,3 +1,3 @@
 // Package logging holds the logging rules that all jetmesh packages share: the default logger, the level of retry
-// warnings, the limit on repeated handler failures ([Flood]), and a bridge from zerolog to log/slog.
+// warnings, the limit on repeated handler failures ([FailureLimiter]), and a bridge from zerolog to log/slog.
 package logging

@@ -30,9 +30,9 @@ func (f Failure) kind() Failure {
 	return f
 }
 
-// A Flood limits failure logs: the first failure of each kind is logged, and repeats are summarised every 30 seconds. A
-// kind that did not recur between two summaries is forgotten. A Flood is safe for concurrent use.
-type Flood struct {
+// A FailureLimiter limits failure logs: the first failure of each kind is logged, and repeats are summarised every 30
+// seconds. A kind that did not recur between two summaries is forgotten. A FailureLimiter is safe for concurrent use.
+type FailureLimiter struct {
 	Log zerolog.Logger // receives the summaries
 
 	mu       sync.Mutex
@@ -47,7 +47,7 @@ type repeats struct {
 }
 
 // First reports whether the caller should log the failure. If not, the next summary counts it.
-func (fl *Flood) First(f Failure) bool {
+func (fl *FailureLimiter) First(f Failure) bool {
 	f.Text, _, _ = strings.Cut(f.Text, "\n") // without a panic's stack
 	kind := f.kind()
 	fl.mu.Lock()
@@ -67,7 +67,7 @@ func (fl *Flood) First(f Failure) bool {
 	return false
 }
 
-func (fl *Flood) tick() {
+func (fl *FailureLimiter) tick() {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
 	fl.summarise()
@@ -79,7 +79,7 @@ func (fl *Flood) tick() {
 }
 
 // Flush writes the pending summaries and stops the timer. Call it at shutdown.
-func (fl *Flood) Flush() {
+func (fl *FailureLimiter) Flush() {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
 	if fl.timer != nil {
@@ -89,7 +89,7 @@ func (fl *Flood) Flush() {
 	}
 }
 
-func (fl *Flood) summarise() {
+func (fl *FailureLimiter) summarise() {
 	for kind, seen := range fl.kinds {
 		if seen.count == 0 {
 			delete(fl.kinds, kind)

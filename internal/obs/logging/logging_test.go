@@ -16,7 +16,7 @@ import (
 func TestFloodIsSummarisedAndForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log logtest.Log
-		flood := Flood{Log: zerolog.New(&log)}
+		flood := FailureLimiter{Log: zerolog.New(&log)}
 		defer flood.Flush()
 		fail := func(i int) bool {
 			return flood.First(Failure{Subscription: "mail", ID: fmt.Sprint(i), Text: fmt.Sprintf("order %d is locked", i)})
@@ -45,7 +45,7 @@ func TestFloodIsSummarisedAndForgotten(t *testing.T) {
 
 func TestFloodOfDifferentErrorsIsBounded(t *testing.T) {
 	var log logtest.Log
-	flood := Flood{Log: zerolog.New(&log)}
+	flood := FailureLimiter{Log: zerolog.New(&log)}
 	for i := range maxKinds + 7 {
 		if first := flood.First(Failure{Text: strings.Repeat("x", i)}); first != (i < maxKinds) {
 			t.Fatalf("kind %d: First = %v, want true only for the first %d kinds", i, first, maxKinds)

@@ -12,8 +12,8 @@ import (
 // endTimeout bounds COMMIT and ROLLBACK. A synchronous standby may delay a COMMIT for some seconds.
 var endTimeout = 30 * time.Second
 
-// ErrNotTried means that the caller's context ended before COMMIT was sent, and the transaction was rolled back.
-var ErrNotTried = errors.New("rolled back, since the context ended before COMMIT")
+// ErrCommitNotSent means that the caller's context ended before COMMIT was sent, and the transaction was rolled back.
+var ErrCommitNotSent = errors.New("rolled back, since the context ended before COMMIT")
 
 // Func runs fn and commits tx. It rolls back if fn fails or panics, or if ctx has ended before COMMIT.
 func Func(ctx context.Context, tx pgx.Tx, fn func() error) error {
@@ -26,7 +26,7 @@ func Func(ctx context.Context, tx pgx.Tx, fn func() error) error {
 		return err
 	}
 	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("%w: %w", ErrNotTried, err)
+		return fmt.Errorf("%w: %w", ErrCommitNotSent, err)
 	}
 	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
 	defer cancel()

@@ -48,7 +48,7 @@ func TestCommitTimesOut(t *testing.T) {
 		_, err := proxy.Toxics.AddToxicJson(strings.NewReader(`{"type": "timeout", "stream": "downstream", "attributes": {"timeout": 0}}`))
 		return err
 	})
-	if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ErrNotTried) {
+	if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ErrCommitNotSent) {
 		t.Errorf("got %v, want context.DeadlineExceeded without ErrNotTried", err)
 	}
 }

@@ -23,9 +23,9 @@ select coalesce(string_agg(distinct privilege || ' on ' || $1 || '.' || relation
 from unnest($2::text[]) need, split_part(need, ' ', 1) privilege, split_part(need, ' ', 2) relation, to_regclass(format('%I.%I', $1::text, relation)) id
 where not case privilege when 'delete' then has_table_privilege(id, privilege) else has_any_column_privilege(id, privilege) end`
 
-// Lacking returns the grants that the user lacks for the roles, as "update on mesh.meta, …", or "" if it has them
+// MissingGrants returns the grants that the user lacks for the roles, as "update on mesh.meta, …", or "" if it has them
 // all.
-func Lacking(ctx context.Context, conn *pgx.Conn, schema string, roles []string) (grants string, err error) {
+func MissingGrants(ctx context.Context, conn *pgx.Conn, schema string, roles []string) (grants string, err error) {
 	var all []string
 	for _, role := range roles {
 		all = append(all, requiredGrants[role]...)
@@ -39,9 +39,9 @@ func Lacking(ctx context.Context, conn *pgx.Conn, schema string, roles []string)
 	return grants, nil
 }
 
-// Denied describes a Postgres permission or login error, and returns "" for any other error. The text names no user or
-// host, because health probes are unauthenticated.
-func Denied(err error) string {
+// DescribeDenial describes a Postgres permission or login error, and returns "" for any other error. The text names no
+// user or host, because health probes are unauthenticated.
+func DescribeDenial(err error) string {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
 	switch {
 	case ok && pg.Code == "42501": // insufficient_privilege

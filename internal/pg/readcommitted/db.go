@@ -33,7 +33,7 @@ func (db DB) send(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 func (db DB) end(ctx context.Context, results pgx.BatchResults) error {
 	err := results.Close()
 	_ = results.Tx().Rollback(ctx) // a no-op unless a statement failed
-	LeaveReadOnly(db.Pool, err)
+	ResetIfReadOnly(db.Pool, err)
 	return err
 }
 

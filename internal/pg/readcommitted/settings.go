@@ -8,10 +8,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// Durable is an SQL expression that makes COMMIT wait for the local WAL flush. With synchronous_commit = off, a
-// transaction is visible before it is flushed: an event could be handled, and a Postgres crash could then undo its
+// DurableCommitSQL is an SQL expression that makes COMMIT wait for the local WAL flush. With synchronous_commit = off,
+// a transaction is visible before it is flushed: an event could be handled, and a Postgres crash could then undo its
 // transaction. To accept this risk, set jetmesh.synchronous_commit = off.
-const Durable = `case when current_setting('synchronous_commit') = 'off' and coalesce(current_setting('jetmesh.synchronous_commit', true), '') <> 'off'
+const DurableCommitSQL = `case when current_setting('synchronous_commit') = 'off' and coalesce(current_setting('jetmesh.synchronous_commit', true), '') <> 'off'
 	then set_config('synchronous_commit', 'local', true) end`
 
 // settings overrides the database's defaults until the transaction ends, so that nothing leaks into a pool shared with
@@ -28,7 +28,7 @@ const settings = `select concat(
 	case when current_setting('statement_timeout')::interval between '1ms' and '1min' then set_config('statement_timeout', '1min', true) end,
 	case when current_setting('lock_timeout')::interval between '1ms' and '10s' then set_config('lock_timeout', '10s', true) end,
 	case when current_setting('transaction_timeout', true) <> '0' then set_config('transaction_timeout', '0', true) end,
-	` + Durable + `)`
+	` + DurableCommitSQL + `)`
 
 // Settings is the first statement of a transaction that takes more than one round trip.
 const Settings = settings + `,
@@ -46,10 +46,10 @@ func options(level pgx.TxIsoLevel, access pgx.TxAccessMode) pgx.TxOptions {
 	return pgx.TxOptions{IsoLevel: level, AccessMode: access, BeginQuery: "begin isolation level " + string(level) + " " + string(access) + "; " + Settings}
 }
 
-// LeaveReadOnly replaces the pool's connections if err says that the database is read-only. A session keeps its initial
-// default_transaction_read_only and stays on the server that it connected to, so only a new session finds the database
-// writable again. Connections that are in use finish their work first.
-func LeaveReadOnly(pool *pgxpool.Pool, err error) {
+// ResetIfReadOnly replaces the pool's connections if err says that the database is read-only. A session keeps its
+// initial default_transaction_read_only and stays on the server that it connected to, so only a new session finds the
+// database writable again. Connections that are in use finish their work first.
+func ResetIfReadOnly(pool *pgxpool.Pool, err error) {
 	if err == nil {
 		return
 	}

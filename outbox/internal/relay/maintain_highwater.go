@@ -64,7 +64,7 @@ func (t *trimmer) forceTrim(ctx context.Context, first, below uint64) (left uint
 	}
 	for tap, replay := range replays {
 		switch err := t.s.m.Engine(sibling.Only).Registry.MoveReplays(ctx, tap, replay, below); {
-		case natsconn.StreamFull(err):
+		case natsconn.IsStreamFull(err):
 			return until, nil
 		case err != nil:
 			return until, err

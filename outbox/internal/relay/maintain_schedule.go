@@ -147,7 +147,7 @@ func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err erro
 	batch := readcommitted.NewBatch()
 	// Planner statistics of a queue table are often stale, so forbid full scans.
 	batch.Queue(`select set_config('lock_timeout', '250', true), set_config('enable_seqscan', 'off', true),
-		set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true), ` + readcommitted.Durable)
+		set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true), ` + readcommitted.DurableCommitSQL)
 	if requeue {
 		batch.Queue(r.cfg.Schema.SQL(requeueBlocked))
 	}

@@ -323,7 +323,7 @@ func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoing) {
 			return nil
 		}
 	}
-	if natsconn.StreamFull(err) {
+	if natsconn.IsStreamFull(err) {
 		select {
 		case p.streamFull <- struct{}{}:
 		default:

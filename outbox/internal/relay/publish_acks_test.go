@@ -150,7 +150,7 @@ func TestAnswersOfServersAreUnderstood(t *testing.T) {
 		got, err := a.parse(&nats.Msg{Data: []byte(data)})
 		switch {
 		case want == nil:
-			if err == nil || natsconn.StreamFull(err) != (data[:min(len(data), 8)] == `{"error"`) {
+			if err == nil || natsconn.IsStreamFull(err) != (data[:min(len(data), 8)] == `{"error"`) {
 				t.Errorf("parsing %s: %+v, %v; want an error, which means a full stream only for an API error", data, got, err)
 			}
 		case err != nil || *got != *want:

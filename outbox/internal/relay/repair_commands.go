@@ -95,7 +95,7 @@ func (k *commandsKeeper) commandsLoop(ctx context.Context) error {
 func (b commandsBucket) continuedBy(stream *jetstream.StreamInfo, sourceID string) bool {
 	text, source, _ := strings.Cut(b.name, " ")
 	created, err := time.Parse(time.RFC3339Nano, text)
-	return err == nil && source == sourceID && natsconn.Continues(stream, created)
+	return err == nil && source == sourceID && natsconn.SameOrCopyOf(stream, created)
 }
 
 // check compares the bucket with its recorded state, and restores commands if the bucket has lost any.

@@ -101,7 +101,7 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 	r.highestMarked.Store(marked)
 
 	created := info.Created.Truncate(time.Microsecond) // the precision of Postgres
-	renewed := known != nil && !natsconn.Continues(info, *known)
+	renewed := known != nil && !natsconn.SameOrCopyOf(info, *known)
 	gone, err := r.queryUnsettled(ctx, `where stream_seq > $2`, int64(info.State.LastSeq))
 	if err != nil {
 		return err

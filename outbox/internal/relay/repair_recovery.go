@@ -108,7 +108,7 @@ func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) 
 		if err != nil {
 			return err
 		}
-		if natsconn.Continues(stream, earlier.Stream) {
+		if natsconn.SameOrCopyOf(stream, earlier.Stream) {
 			r.checkpoint.Unsure = earlier.Unsure
 		}
 	}

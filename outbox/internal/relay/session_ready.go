@@ -52,7 +52,7 @@ func (u *failureStreak) acked() {
 
 func (u *failureStreak) failed(err error, grace time.Duration) {
 	// A server with a full disk either does not reply, or replies with the error code of a full stream.
-	if !errors.Is(err, jetstream.ErrAsyncPublishTimeout) && !(natsconn.StreamFull(err) && strings.Contains(err.Error(), "no space left")) {
+	if !errors.Is(err, jetstream.ErrAsyncPublishTimeout) && !(natsconn.IsStreamFull(err) && strings.Contains(err.Error(), "no space left")) {
 		return
 	}
 	next := failureSpan{time.Now(), time.Now()}
@@ -85,7 +85,7 @@ type denial struct {
 const denialTTL = 5 * time.Second
 
 func (r *Relay) recordDenial(err error) {
-	text := pgrights.Denied(err)
+	text := pgrights.DescribeDenial(err)
 	if denied, ok := errors.AsType[*mesh.PermissionError](err); ok {
 		text = denied.Error()
 	}

@@ -58,7 +58,7 @@ func (s *settler) readSource(ctx context.Context, source string, r *outcomeReade
 				msg.Nak()
 			}
 		},
-		jetstream.PullMaxMessages(streamread.Batch(durable, maxUnackedOutcomes)), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second),
+		jetstream.PullMaxMessages(streamread.BatchSize(durable, maxUnackedOutcomes)), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second),
 		jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { s.log.Debug().Err(err).Msg("cannot pull outcomes") }),
 	)
 	if err != nil {

@@ -114,7 +114,7 @@ func printReplayCommands(ctx context.Context, out io.Writer, m *mesh.Mesh, resto
 	if err != nil {
 		return err
 	}
-	until := natsconn.Began(events.CachedInfo())
+	until := natsconn.FirstCreated(events.CachedInfo())
 	fmt.Fprint(out, `
 The webhooks that were waiting are lost. To send them again from the rows, run these commands
 against the admin server of each outbox. They also repeat what was delivered in that time: set

@@ -47,7 +47,7 @@ func (r *requestRecorder) page(console string) (page string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, asked := range r.list {
-		switch shows := consoleurl.OfAnswer(console, asked); {
+		switch shows := consoleurl.ForAPIRequest(console, asked); {
 		case shows == "":
 		case page != "" && page != shows:
 			return ""

@@ -18,28 +18,28 @@ import (
 // An orderedMsg is a [message] that the active process of an ordered subscription buffers until it is acked. Heartbeats
 // keep it alive meanwhile. Its content can be unloaded and read again. It waits for retries in this process, and its
 // ack goes to its latest delivery.
-type held struct {
-	o      *order
-	key    laneKey
-	seq    uint64    // stream sequence
-	stream time.Time // creation time of the stream
-	cseq   uint64    // delivery number of its first arrival in this process
-	id     string    // event id
-	size   int       // bytes of memory, with its content
+type orderedMsg struct {
+	o             *order
+	key           laneKey
+	seq           uint64    // stream sequence
+	streamCreated time.Time // creation time of the stream
+	deliverySeq   uint64    // delivery number of its first arrival in this process
+	id            string    // event id
+	size          int       // bytes of memory, with its content
 
-	at atomic.Pointer[arrival]
+	arrival atomic.Pointer[arrival]
 
 	// The runner's mutex guards these fields while the message waits. While its handler runs, that goroutine owns them.
-	subject string
-	header  nats.Header
-	data    []byte
-	loaded  bool
-	signs   uint64    // runner.interruptions when the message arrived or its last attempt ended
-	tries   int       // earlier attempts in this process
-	due     time.Time // earliest time of the next attempt
-	waits   int       // 1 + the index in lanes.waiting; 0 if it is not there
-	by      *delivery // the delivery that is running it, if any
-	passed  bool      // its handler has succeeded
+	subject       string
+	header        nats.Header
+	data          []byte
+	loaded        bool
+	interruptions uint64    // runner.interruptions when the message arrived or its last attempt ended
+	tries         int       // earlier attempts in this process
+	due           time.Time // earliest time of the next attempt
+	heapIndex     int       // 1 + the index in lanes.waiting; 0 if it is not there
+	delivery      *delivery // the delivery that is running it, if any
+	succeeded     bool      // its handler has succeeded
 }
 
 // An arrival is the reply subject and metadata of a message's latest delivery.
@@ -49,54 +49,54 @@ type arrival struct {
 }
 
 // Metadata counts the attempts of this process as deliveries.
-func (h *held) Metadata() (metadata, error) {
-	meta := h.at.Load().meta
+func (h *orderedMsg) Metadata() (metadata, error) {
+	meta := h.arrival.Load().meta
 	meta.NumDelivered += uint64(h.tries)
 	return meta, nil
 }
 
-func (h *held) Data() []byte         { return h.data }
-func (h *held) Headers() nats.Header { return h.header }
-func (h *held) Subject() string      { return h.subject }
+func (h *orderedMsg) Data() []byte         { return h.data }
+func (h *orderedMsg) Headers() nats.Header { return h.header }
+func (h *orderedMsg) Subject() string      { return h.subject }
 
-func (h *held) answer(text string) error {
-	if err := h.o.r.bus.Conn.Publish(h.at.Load().reply, []byte(text)); err != nil {
+func (h *orderedMsg) answer(text string) error {
+	if err := h.o.r.bus.Conn.Publish(h.arrival.Load().reply, []byte(text)); err != nil {
 		return fmt.Errorf("mesh: answer message %d: %w", h.seq, err)
 	}
 	return nil
 }
 
-func (h *held) Ack() error        { return h.answer("+ACK") }
-func (h *held) Nak() error        { return h.answer("-NAK") }
-func (h *held) InProgress() error { return h.answer("+WPI") }
+func (h *orderedMsg) Ack() error        { return h.answer("+ACK") }
+func (h *orderedMsg) Nak() error        { return h.answer("-NAK") }
+func (h *orderedMsg) InProgress() error { return h.answer("+WPI") }
 
 // TermWithReason terminates the message. The reason appears in the server's advisory.
-func (h *held) TermWithReason(reason string) error { return h.answer("+TERM " + reason) }
+func (h *orderedMsg) TermWithReason(reason string) error { return h.answer("+TERM " + reason) }
 
 // NakWithDelay keeps the message in its lane until the next attempt is due. If the message is no longer buffered, it is
 // nak'd, and the next lease holder takes the delay from the failure record.
-func (h *held) NakWithDelay(delay time.Duration) error {
-	if h.o.putOff(h, delay) {
+func (h *orderedMsg) NakWithDelay(delay time.Duration) error {
+	if h.o.scheduleRetry(h, delay) {
 		return nil
 	}
 	return h.Nak()
 }
 
-// putDown drops the message's content, which the stream still has.
-func (h *held) putDown() { h.header, h.data, h.loaded = nil, nil, false }
+// unload drops the message's content, which the stream still has.
+func (h *orderedMsg) unload() { h.header, h.data, h.loaded = nil, nil, false }
 
 // load reads the content of an unloaded message before its handler runs. It returns false if the message is gone or ctx
 // has ended.
 func (d *delivery) load(ctx context.Context) bool {
-	h := d.held
+	h := d.ordered
 	if h == nil {
 		return true
 	}
-	if signs := d.r.signs(); signs != h.signs {
+	if interruptions := d.r.interruptions(); interruptions != h.interruptions {
 		// The server may have redelivered the message elsewhere while it waited here, so treat it as a redelivery and
 		// read its record.
 		d.r.mu.Lock()
-		h.signs, d.signs = signs, signs
+		h.interruptions, d.interruptions = interruptions, interruptions
 		h.tries++
 		d.r.mu.Unlock()
 	}
@@ -105,7 +105,7 @@ func (d *delivery) load(ctx context.Context) bool {
 	}
 	defer h.o.readAhead(ctx, h)()
 	var msg *jetstream.RawStreamMsg
-	ok := d.r.pool.persist(ctx, "fetch message "+strconv.FormatUint(h.seq, 10), func() (err error) {
+	ok := d.r.pool.retryUntilDone(ctx, "fetch message "+strconv.FormatUint(h.seq, 10), func() (err error) {
 		msg, err = h.read(ctx)
 		return err
 	})
@@ -116,18 +116,18 @@ func (d *delivery) load(ctx context.Context) bool {
 	case msg == nil:
 		// The message was purged or lost with its stream, and its followers may be gone too. The relay republishes its
 		// row. Restart, so that the server redelivers the remaining messages.
-		h.o.void(fmt.Errorf("message %d is gone", h.seq))
+		h.o.restart(fmt.Errorf("message %d is gone", h.seq))
 		d.r.forget(d)
 		return false
 	}
 	d.r.mu.Lock()
-	h.pickUpLocked(msg)
+	h.reloadLocked(msg)
 	d.r.mu.Unlock()
 	return true
 }
 
 // read fetches the message from the stream. It returns nil if the message is gone.
-func (h *held) read(ctx context.Context) (*jetstream.RawStreamMsg, error) {
+func (h *orderedMsg) read(ctx context.Context) (*jetstream.RawStreamMsg, error) {
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
 	stream, err := h.o.events(ctx)
@@ -147,8 +147,8 @@ func (h *held) read(ctx context.Context) (*jetstream.RawStreamMsg, error) {
 	return msg, nil
 }
 
-// pickUpLocked restores the content of an unloaded message.
-func (h *held) pickUpLocked(msg *jetstream.RawStreamMsg) {
+// reloadLocked restores the content of an unloaded message.
+func (h *orderedMsg) reloadLocked(msg *jetstream.RawStreamMsg) {
 	h.header, h.data, h.loaded = msg.Header, msg.Data, true
 	if h.o.lanes.bySeq[h.seq] == h { // the lease may have ended meanwhile
 		h.o.lanes.loaded += h.size
