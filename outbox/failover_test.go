@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	osexec "os/exec"
 	"strings"
@@ -353,4 +354,26 @@ func TestRelayThatCannotBeginKeepsTheLeaseOfBefore(t *testing.T) {
 			t.Errorf("the lease before was to end at %v, want %v: %v", before, want, err)
 		}
 	}
+}
+
+// A command reports its end once. If the standby lacks that report, the row would stay open for a year, and a later
+// loss of NATS would execute the command again.
+func TestUnfinishedCommandsAreCheckedAgainAfterAFailover(t *testing.T) {
+	t.Parallel()
+	p := newPair(t)
+	commandsOf(t, p.Env, time.Minute, 1)
+	var bridge sink
+	p.Handle(bridge.on("jetmesh-commands"))
+	_, stop := p.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the relay to record the command bucket", func() bool {
+		return scan[bool](t, p.Env, `select commands_bucket is not null from mesh.meta`)
+	})
+	stop()
+	p.part(t)
+	exec(t, p.Env, `update mesh.outbox set command_ended = true where not command_ended`)
+	p.failOver(t)
+	p.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the open command, and no other, to reach the bridge again", func() bool {
+		return maps.Equal(byEnd(t, p.Env, `generation > 0 and status = 'dispatched'`), map[string]int{"false": 1})
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -140,6 +141,18 @@ func (k *commandsKeeper) check(ctx context.Context) error {
 		return fmt.Errorf("record the state of the command bucket: %w", err)
 	}
 	k.known, k.target = &is, ""
+	return nil
+}
+
+// distrustCommands schedules a restore after the database has lost transactions, which may include reports that commands
+// have ended. The bridge then reports each unfinished command again. The bucket is recorded as being ahead of its real
+// position, so that the restore survives a crash.
+func (s *session) distrustCommands(ctx context.Context) error {
+	batch := s.lease.fenced(3 * time.Second)
+	batch.Queue(s.cfg.Schema.SQL(`update {{schema}}.meta set commands_last = $1`), int64(math.MaxInt64))
+	if err := s.lease.commit(ctx, batch); err != nil {
+		return fmt.Errorf("schedule the restore of commands: %w", err)
+	}
 	return nil
 }
 

@@ -131,6 +131,9 @@ func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) 
 		}
 	}
 	r.topics.log.Recover(ctx)
+	if err := r.distrustCommands(ctx); err != nil {
+		return err
+	}
 	again, err := r.recheckRows(ctx)
 	if err != nil {
 		return err
