@@ -53,8 +53,8 @@ func (d *drill) settle(ctx context.Context) error {
 // awaitSettled waits until every row is terminal, every outcome is applied and every webhook is delivered. It gives up
 // after idleTimeout without progress, and returns how many items are left.
 func (d *drill) awaitSettled(ctx context.Context, idleTimeout time.Duration) (left int, err error) {
-	fewest, since, begun := 0, time.Now(), time.Now()
-	for first := true; ; first = false {
+	since, begun := time.Now(), time.Now()
+	for {
 		_, open, err := d.count(ctx)
 		if err == nil && open == 0 {
 			open, err = d.servers.pendingOutcomes(ctx)
@@ -70,11 +70,13 @@ func (d *drill) awaitSettled(ctx context.Context, idleTimeout time.Duration) (le
 		case err != nil:
 		case open == 0:
 			return 0, nil
-		case first || open < fewest:
-			fewest, since = open, time.Now()
+		case open < left || left == 0: // compared with the latest count, not the lowest: rows, outcomes and webhooks take turns
+			left, since = open, time.Now()
+		default:
+			left = open
 		}
 		if time.Since(since) > idleTimeout || time.Since(begun) > settleTimeout {
-			return max(fewest, 1), nil // at least 1, even if every query failed
+			return max(left, 1), nil // at least 1, even if every query failed
 		}
 		retry.Sleep(ctx, 250*time.Millisecond)
 	}
