@@ -209,7 +209,7 @@ func (l *Log) failed(ctx context.Context, task string, err error) bool {
 		return true
 	}
 	l.faults.Store(task, time.Now())
-	if _, denied := errors.AsType[*mesh.PermissionError](err); denied || pgrights.Denied(err) != "" {
+	if _, denied := errors.AsType[*mesh.PermissionError](err); denied || pgrights.DescribeDenial(err) != "" {
 		l.Logger.Error().Err(err).Str("task", task).Msg("published events wait: the relay's user lacks a permission")
 	} else {
 		logging.Retry(l.Logger, err).Str("task", task).Msg("work on topics failed, retrying")
