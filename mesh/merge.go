@@ -71,6 +71,7 @@ func (s *merged) add(other Subscription) error {
 		s.Databases = map[consume.Route]sibling.Database{}
 	}
 	maps.Copy(s.Databases, other.databases)
+	errs = append(errs, s.addTopics(other))
 	if !other.typed && !other.Payloads.isZero() {
 		errs = append(errs, check.Errorf("payloads", "of subscription %s are for handlers made with On or Once: a raw handler decodes by itself", s.Name))
 	}
@@ -88,6 +89,25 @@ func (s *merged) add(other Subscription) error {
 	mergeSetting(&errs, s.Name, "awaitHandler", &s.AwaitHandler, other.AwaitHandler)
 	mergeSetting(&errs, s.Name, "start", &s.Start, other.Start)
 	mergeSetting(&errs, s.Name, "ordered", &s.Ordered, other.Ordered)
+	return errors.Join(errs...)
+}
+
+// addTopics adds the published types that other subscribes to.
+func (s *merged) addTopics(other Subscription) error {
+	var errs []error
+	for r, from := range other.topics {
+		if other.tap {
+			errs = append(errs, check.Errorf("tap", "%s cannot subscribe to %s: remove Tap and give the subscriber a consumer of its own, "+
+				"or tap a subscriber's copies with On", s.Name, r.EventType))
+		}
+		if have, known := s.Topics[r]; known && have != from {
+			errs = append(errs, check.Errorf("from", "of subscriber %s to %s is set twice, to %v and to %v", r.Consumer, r.EventType, have, from))
+		}
+		if s.Topics == nil {
+			s.Topics = map[consume.Route]consume.From{}
+		}
+		s.Topics[r] = from
+	}
 	return errors.Join(errs...)
 }
 

@@ -11,8 +11,8 @@ import (
 )
 
 // A Subscription runs handlers for the events of one or more consumers, which it owns:
-// the outcome of its handler is the event's status. Make one with [On] or [OnRaw], or a listening subscription
-// with [Tap], and give it to [Mesh.Handle]; subscriptions of the same name are merged. The zero value of a
+// the outcome of its handler is the event's status. Make one with [On], [OnRaw] or [Subscribe], or a listening
+// subscription with [Tap], and give it to [Mesh.Handle]; subscriptions of the same name are merged. The zero value of a
 // setting means its default; settings of one subscription that disagree fail at start.
 type Subscription struct {
 	// Name of the subscription and its durable: 1 to 64 of A-Z a-z 0-9 _ -. Default: the
@@ -59,6 +59,7 @@ type Subscription struct {
 	atEnd  []func()
 
 	databases map[consume.Route]sibling.Database // databases of the handlers made with outbox.Once
+	topics    map[consume.Route]consume.From     // starts of the handlers made with Subscribe
 }
 
 // On makes a subscription with one handler for one event type of a consumer. The payload

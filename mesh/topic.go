@@ -1,6 +1,15 @@
 package mesh
 
-import "time"
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/sibling"
+)
 
 // A Topic declares an event type and its payload once, for the service that publishes it and for all that subscribe:
 //
@@ -10,6 +19,59 @@ import "time"
 type Topic[T any] struct {
 	Type          string // as in [Event]
 	AggregateType string
+}
+
+// Event returns an event of this topic, with data as its JSON payload. Set its key, headers or NotBefore as needed, and
+// pass it to outbox.PublishEvents.
+func (t Topic[T]) Event(aggregateID string, data T) (Event, error) {
+	return t.EventFor("", aggregateID, data)
+}
+
+// EventFor returns an event of this type for one consumer, to pass to outbox.Write. Subscribers do not get it.
+func (t Topic[T]) EventFor(consumer, aggregateID string, data T) (Event, error) {
+	payload, err := json.Marshal(&data) // by address, so that a MarshalJSON with a pointer receiver applies
+	if err != nil {
+		return Event{}, fmt.Errorf("mesh: encode the payload of %s: %w", t.Type, err)
+	}
+	return Event{Consumer: consumer, Type: t.Type, AggregateType: t.AggregateType, AggregateID: aggregateID, Payload: payload}, nil
+}
+
+// Subscribe is [On] for a published event type. [Mesh.Run] registers the consumer as a subscriber. From then on every
+// outbox of the mesh delivers the topic's events to it, also those published while no process runs. Only an operator
+// removes a subscriber. The handler also gets the events of this type that are written for the consumer.
+//
+// The handler runs at least once for each event; outbox.Subscribe has its effect in Postgres exactly once.
+func Subscribe[T any](consumer string, topic Topic[T], from From, fn func(context.Context, Delivery[T]) error) Subscription {
+	return On(consumer, topic.Type, fn).Subscribed(sibling.Only, from)
+}
+
+// SubscribeRaw is the untyped form of [Subscribe]: the handler gets the payload's bytes, whatever their content type.
+func SubscribeRaw(consumer, eventType string, from From, fn Handler) Subscription {
+	return OnRaw(consumer, eventType, fn).Subscribed(sibling.Only, from)
+}
+
+// Subscribed is for package outbox: other modules cannot name its first argument's type.
+func (s Subscription) Subscribed(_ sibling.Key, from From) Subscription {
+	s.topics = map[consume.Route]consume.From{}
+	for r := range s.routes {
+		s.topics[r] = consume.From{Now: from.kind == fromNow, Time: from.at}
+		if err := from.check(r); err != nil {
+			s = s.Invalid(err)
+		}
+		if r.EventType == AnyType {
+			s = s.Invalid(check.Errorf("eventType", "of subscriber %s must not be AnyType: subscribe to each type by name", r.Consumer))
+		}
+	}
+	return s
+}
+
+// PublishedID returns the id of the published event of which this delivery is a copy. All subscribers see the same
+// PublishedID, but each has its own ID. For a written event it returns ID.
+func (d Delivery[T]) PublishedID() string {
+	if id := d.Headers[PublishedIDHeader]; id != "" {
+		return id
+	}
+	return d.ID
 }
 
 // PublishedIDHeader is the header in which a subscriber's copy of a published event carries the event's own id.
@@ -38,4 +100,16 @@ var (
 )
 
 // FromTime starts with the events that committed at or after t.
-func FromTime(t time.Time) From { return From{fromTime, t} }
+func FromTime(t time.Time) From { return From{fromTime, t.UTC()} }
+
+func (f From) check(r consume.Route) error {
+	switch year := f.at.Year(); {
+	case f.kind == 0:
+		return check.Errorf("from", "of subscriber %s to %s is not set: choose mesh.FromOldest, FromNow or FromTime. "+
+			"There is no default, because old events could surprise a handler that sends mail", r.Consumer, r.EventType)
+	case f.kind == fromTime && (year < 1970 || year > 2199):
+		return check.Errorf("from", "of subscriber %s to %s is in the year %d, outside 1970 to 2199: for all events use mesh.FromOldest",
+			r.Consumer, r.EventType, year)
+	}
+	return nil
+}

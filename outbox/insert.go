@@ -18,6 +18,22 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
+// A target is where events are inserted: the outbox, or the log of published events.
+type target struct {
+	table               string
+	rows, scheduledRows string // its events and its scheduled events, with the columns of the outbox
+	// The statements, as insertOne, insert and insertScheduled.
+	one, many, scheduled string
+	// delivered returns the event as the checks must see it: the largest form in which a handler can get it.
+	delivered func(*mesh.Event) (*mesh.Event, error)
+}
+
+var toOutbox = &target{
+	table: "outbox", rows: "{{schema}}.outbox", scheduledRows: scheduledRows,
+	one: insertOne, many: insert, scheduled: insertScheduled,
+	delivered: func(e *mesh.Event) (*mesh.Event, error) { return e, nil },
+}
+
 // insertOne writes one event if its size, $1, fits the server's max_payload. It exists because Postgres takes longer to
 // set up the plan of [insert] than to write one row. {{payload}} is the driver's expression for the payload.
 const insertOne = `
@@ -163,7 +179,7 @@ func (s Schema) writeNew(ctx context.Context, d driver, in *input, notify bool) 
 	if err != nil {
 		return nil, err
 	}
-	if err := s.findExisting(ctx, d, in.events, written); err != nil {
+	if err := s.findExisting(ctx, d, in, written); err != nil {
 		return nil, err
 	}
 	return written, nil
@@ -175,6 +191,7 @@ var singleInserts sync.Map
 
 type singleInsert struct {
 	schema  Schema
+	to      *target
 	payload string
 	wake    bool
 }
@@ -182,7 +199,7 @@ type singleInsert struct {
 func (k singleInsert) statement() string {
 	statement, known := singleInserts.Load(k)
 	if !known {
-		statement = k.schema.withWake(strings.Replace(insertOne, "{{payload}}", k.payload, 1), k.wake)
+		statement = k.schema.withWake(strings.Replace(k.to.one, "{{payload}}", k.payload, 1), k.wake)
 		singleInserts.Store(k, statement)
 	}
 	return statement.(string)
@@ -198,14 +215,14 @@ func (s Schema) insertFor(d driver, in *input, notify bool) (statement string, a
 		if e.IdempotencyKey != "" {
 			key = e.IdempotencyKey
 		}
-		return singleInsert{s, expression, notify}.statement(), []any{in.largest, e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID,
+		return singleInsert{s, in.to, expression, notify}.statement(), []any{in.largest, e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID,
 			key, payload, e.ContentType, in.headers[0], e.TraceID, store.MaxRetriesColumn(e), timeText(e.Time)}, nil
 	}
 	input, args, err := d.input(in)
 	if err != nil {
 		return "", nil, err
 	}
-	statement, args = insert, append([]any{in.largest}, args...)
+	statement, args = in.to.many, append([]any{in.largest}, args...)
 	if scheduled {
 		times := make([]string, len(in.events))
 		for i, e := range in.events {
@@ -214,7 +231,7 @@ func (s Schema) insertFor(d driver, in *input, notify bool) (statement string, a
 			}
 		}
 		args = append(args, jsonText(times))
-		statement = strings.Replace(insertScheduled, "{{times}}", fmt.Sprint("$", len(args)), 1)
+		statement = strings.Replace(in.to.scheduled, "{{times}}", fmt.Sprint("$", len(args)), 1)
 	}
 	wake := notify && slices.ContainsFunc(in.events, func(e mesh.Event) bool { return !isScheduled(e) })
 	return s.withWake(strings.Replace(statement, "{{input}}", input, 1), wake), args, nil
@@ -239,7 +256,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) ([
 		}
 		i, ok := in.indexOf(id)
 		if !ok {
-			return fmt.Errorf("a trigger or rule on %s.outbox changed an event's id to %s: remove it", string(s), id)
+			return fmt.Errorf("a trigger or rule on %s.%s changed an event's id to %s: remove it", string(s), in.to.table, id)
 		}
 		row := Row{Event: in.events[i], Seq: seq, Status: StatusPending, CreatedAt: created, UpdatedAt: created}
 		if isScheduled(row.Event) {
@@ -258,7 +275,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) ([
 }
 
 // checkFit refuses events that exceed the server's max_payload.
-func (s Schema) checkFit(ctx context.Context, d driver, events []mesh.Event) error {
+func (s Schema) checkFit(ctx context.Context, d driver, in *input) error {
 	maxPayload := -1
 	err := d.query(ctx, s.SQL(`select max_payload from {{schema}}.meta`), nil, func(scan scanner) error { return scan(&maxPayload) })
 	if err == nil && maxPayload < 0 {
@@ -267,13 +284,13 @@ func (s Schema) checkFit(ctx context.Context, d driver, events []mesh.Event) err
 	if err != nil {
 		return fmt.Errorf("outbox: write events: %w", err)
 	}
-	return checkSizes(events, maxPayload)
+	return checkSizes(in, maxPayload)
 }
 
 // findExisting reads the rows of the events that already existed. It needs its own statement: if the insert waited for
 // a concurrent writer, that writer's event is invisible to the insert's snapshot.
-func (s Schema) findExisting(ctx context.Context, d driver, events []mesh.Event, written []Written) error {
-	ids, keys := []string{}, []string{}
+func (s Schema) findExisting(ctx context.Context, d driver, in *input, written []Written) error {
+	events, ids, keys := in.events, []string{}, []string{}
 	for i := range written {
 		if written[i].Existed {
 			ids = append(ids, events[i].ID)
@@ -285,9 +302,9 @@ func (s Schema) findExisting(ctx context.Context, d driver, events []mesh.Event,
 	if len(ids) == 0 {
 		return nil
 	}
-	statement := selectExisting
+	statement := strings.ReplaceAll(selectExisting, "{{schema}}.outbox", in.to.rows)
 	if slices.ContainsFunc(events, isScheduled) {
-		statement += " union all " + strings.ReplaceAll(selectExisting, "{{schema}}.outbox", scheduledRows)
+		statement += " union all " + strings.ReplaceAll(selectExisting, "{{schema}}.outbox", in.to.scheduledRows)
 	}
 	var found []Row
 	err := d.query(ctx, s.SQL(statement), []any{jsonText(keys), jsonText(ids)}, func(scan scanner) error {
@@ -313,8 +330,11 @@ func (s Schema) findExisting(ctx context.Context, d driver, events []mesh.Event,
 		e := &events[i]
 		r := find(e)
 		if r == nil {
-			if err := s.checkFit(ctx, d, events); err != nil {
+			if err := s.checkFit(ctx, d, in); err != nil {
 				return err
+			}
+			if in.to == toLog { // the log has no unique seq
+				return purgedMeanwhile(e)
 			}
 			return s.whyNotWritten(ctx, d, e)
 		}
@@ -350,6 +370,10 @@ func (s Schema) whyNotWritten(ctx context.Context, d driver, e *mesh.Event) erro
 	if e.IdempotencyKey == "" || met != nil && strings.Contains(met.Error(), "outbox_seq") {
 		return fmt.Errorf("outbox: the sequence of %s.outbox was reset and collides with existing rows: roll back, and write again in 30 s, when the relay has repaired the sequence", string(s))
 	}
+	return purgedMeanwhile(e)
+}
+
+func purgedMeanwhile(e *mesh.Event) error {
 	return fmt.Errorf("outbox: event with key %q existed and was purged meanwhile: roll back, and write it again", e.IdempotencyKey)
 }
 

@@ -70,6 +70,28 @@ func (s Schema) OnceRaw(db Beginner, consumer, eventType string, fn func(ctx con
 	}))
 }
 
+// Subscribe is [Once] for a published event type: the consumer gets each event of the topic from its start on, from
+// every outbox of the mesh, and fn has its effect in db exactly once. db is the subscriber's own database. It needs the
+// schema for its inbox, but need not be the publisher's. See [mesh.Subscribe] for how subscribers are registered.
+func Subscribe[T any](db Beginner, consumer string, topic mesh.Topic[T], from mesh.From, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+	return SubscribeIn(DefaultSchema, db, consumer, topic, from, fn)
+}
+
+// SubscribeIn is [Subscribe] for another schema.
+func SubscribeIn[T any](s Schema, db Beginner, consumer string, topic mesh.Topic[T], from mesh.From, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+	return OnceIn(s, db, consumer, topic.Type, fn).Subscribed(sibling.Only, from)
+}
+
+// SubscribeRaw is the untyped form of [Subscribe]: fn gets the payload's bytes, whatever their content type.
+func SubscribeRaw(db Beginner, consumer, eventType string, from mesh.From, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error) mesh.Subscription {
+	return DefaultSchema.SubscribeRaw(db, consumer, eventType, from, fn)
+}
+
+// SubscribeRaw is [SubscribeRaw] for this schema.
+func (s Schema) SubscribeRaw(db Beginner, consumer, eventType string, from mesh.From, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error) mesh.Subscription {
+	return s.OnceRaw(db, consumer, eventType, fn).Subscribed(sibling.Only, from)
+}
+
 // attach gives the subscription its database. Invalid arguments are reported at start, beside the subscription's other
 // settings.
 func (o *onceDB) attach(sub mesh.Subscription) mesh.Subscription {

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 
 	"go.opentelemetry.io/otel"
@@ -33,7 +34,7 @@ func (in *input) trace(ctx context.Context, e *mesh.Event) {
 }
 
 func (in *input) startSpan(ctx context.Context, tracer trace.Tracer, e *mesh.Event) context.Context {
-	ctx, span := tracer.Start(ctx, "create "+e.Consumer, trace.WithSpanKind(trace.SpanKindProducer))
+	ctx, span := tracer.Start(ctx, "create "+cmp.Or(e.Consumer, e.Type), trace.WithSpanKind(trace.SpanKindProducer))
 	in.spans = append(in.spans, span)
 	if span.IsRecording() {
 		named := *e // a copy, to compute the attributes with the event's final trace id

@@ -36,14 +36,12 @@ func (s Schema) WriteSQL(ctx context.Context, tx *sql.Tx, event mesh.Event) (Wri
 
 // WriteManySQL is [WriteManySQL] for this schema.
 func (s Schema) WriteManySQL(ctx context.Context, tx *sql.Tx, events []mesh.Event) ([]Written, error) {
-	if err := s.Check(); err != nil {
-		return nil, err
-	}
-	if len(events) == 0 {
-		return nil, nil
-	}
-	in, err := prepare(ctx, events)
-	if err != nil {
+	return s.writeSQL(ctx, tx, toOutbox, events)
+}
+
+func (s Schema) writeSQL(ctx context.Context, tx *sql.Tx, to *target, events []mesh.Event) ([]Written, error) {
+	in, err := s.prepare(ctx, to, events)
+	if in == nil {
 		return nil, err
 	}
 	return s.write(ctx, sqlTx{tx}, in, true)

@@ -76,14 +76,12 @@ func singleResult(written []Written) Written {
 
 // WriteMany is [WriteMany] for this schema.
 func (s Schema) WriteMany(ctx context.Context, tx pgx.Tx, events []mesh.Event) ([]Written, error) {
-	if err := s.Check(); err != nil {
-		return nil, err
-	}
-	if len(events) == 0 {
-		return nil, nil
-	}
-	in, err := prepare(ctx, events)
-	if err != nil {
+	return s.writePgx(ctx, tx, toOutbox, events)
+}
+
+func (s Schema) writePgx(ctx context.Context, tx pgx.Tx, to *target, events []mesh.Event) ([]Written, error) {
+	in, err := s.prepare(ctx, to, events)
+	if in == nil {
 		return nil, err
 	}
 	owned, quiet := tx.(*ownedTx) // InTx wakes the relay after the commit, so do not notify here
@@ -95,6 +93,7 @@ func (s Schema) WriteMany(ctx context.Context, tx pgx.Tx, events []mesh.Event) (
 
 // input holds the events of one call, completed and checked.
 type input struct {
+	to        *target
 	events    []mesh.Event
 	headers   []string       // each event's value for column headers
 	largest   int            // the max_payload that the largest event needs
@@ -108,9 +107,12 @@ func (in *input) indexOf(id string) (i int, found bool) {
 	return i, in.events[i].ID == id
 }
 
-// prepare completes and checks the events.
-func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
-	in := &input{events: slices.Clone(events), headers: make([]string, len(events))}
+// prepare completes and checks the events. It returns no input if there are no events.
+func (s Schema) prepare(ctx context.Context, to *target, events []mesh.Event) (*input, error) {
+	if err := s.Check(); err != nil || len(events) == 0 {
+		return nil, err
+	}
+	in := &input{to: to, events: slices.Clone(events), headers: make([]string, len(events))}
 	if len(events) > 1 {
 		in.indexByID = make(map[string]int, len(events))
 	}
@@ -126,9 +128,12 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 		}
 		in.trace(ctx, e)
 		e.Time = e.Time.Truncate(time.Microsecond) // as Postgres keeps it
-		err := e.Validate()
+		sent, err := to.delivered(e)
 		if err == nil {
-			err = e.CheckSize(maxMessage)
+			err = sent.Validate()
+		}
+		if err == nil {
+			err = sent.CheckSize(maxMessage)
 		}
 		if _, seen := in.indexByID[e.ID]; seen {
 			err = &mesh.FieldError{Field: "id", Reason: "appears twice in one call: " + e.ID}
@@ -143,7 +148,7 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 			continue
 		}
 		if e.ContentType == "" {
-			e.ContentType = mesh.DefaultContentType
+			e.ContentType, sent.ContentType = mesh.DefaultContentType, mesh.DefaultContentType
 		}
 		if in.headers[i], err = store.HeadersColumn(e); err != nil {
 			return nil, err
@@ -151,7 +156,7 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 		if e.Payload == nil {
 			e.Payload = []byte{}
 		}
-		in.largest = max(in.largest, e.NeededMaxPayload())
+		in.largest = max(in.largest, sent.NeededMaxPayload())
 	}
 	if err := errors.Join(errs...); err != nil {
 		err = fmt.Errorf("outbox: event refused: %w", err)
@@ -164,10 +169,12 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 // maxMessage bounds an event's size before it is sent to Postgres. No NATS server accepts more than 64 MiB.
 const maxMessage = 64 << 20
 
-func checkSizes(events []mesh.Event, maxPayload int) error {
+func checkSizes(in *input, maxPayload int) error {
+	events := in.events
 	var errs []error
 	for i := range events {
-		if err := events[i].CheckSize(maxPayload); err != nil {
+		sent, _ := in.to.delivered(&events[i]) // prepare has reported any error
+		if err := sent.CheckSize(maxPayload); err != nil {
 			if len(events) > 1 {
 				err = fmt.Errorf("event %d of %d: %w", i+1, len(events), err)
 			}
@@ -178,4 +185,39 @@ func checkSizes(events []mesh.Event, maxPayload int) error {
 		return fmt.Errorf("outbox: event refused: %w", err)
 	}
 	return nil
+}
+
+// A TakenError reports that [Write] did not write an event, because an event for another consumer or of another type
+// has its idempotency key. [PublishEvents] returns it if a published event of another type has the key. The transaction
+// stays usable. If the event is needed, give it its own key.
+type TakenError struct {
+	Event mesh.Event // the event that was not written
+	Row   Row        // the existing event with the same key or id
+}
+
+func (e *TakenError) Error() string {
+	what, remedy := fmt.Sprintf("idempotency key %q", e.Event.IdempotencyKey), ": give each event a key of its own, with the consumer and the type in it"
+	published := e.Event.Consumer == ""
+	if published {
+		remedy = ": give each event a key of its own, with the type in it"
+	}
+	if e.Event.IdempotencyKey == "" || e.Event.IdempotencyKey != e.Row.IdempotencyKey {
+		what, remedy = "id "+e.Event.ID, ": leave the id out, and the event gets a new one"
+	}
+	if published {
+		return fmt.Sprintf("outbox: the event of type %s was not published: its %s belongs to an event of type %s%s", e.Event.Type, what, e.Row.Type, remedy)
+	}
+	return fmt.Sprintf("outbox: the event for consumer %s, type %s, was not written: its %s belongs to an event for consumer %s, type %s%s",
+		e.Event.Consumer, e.Event.Type, what, e.Row.Consumer, e.Row.Type, remedy)
+}
+
+// takenErrors returns a joined [*TakenError] for each event whose key belongs to a different consumer or type.
+func takenErrors(events []mesh.Event, written []Written) error {
+	var errs []error
+	for i, w := range written {
+		if w.Existed && (w.Row.Consumer != events[i].Consumer || w.Row.Type != events[i].Type) {
+			errs = append(errs, &TakenError{Event: events[i], Row: w.Row})
+		}
+	}
+	return errors.Join(errs...)
 }

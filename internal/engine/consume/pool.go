@@ -33,6 +33,7 @@ type Pool struct {
 	outcomes     chan settlement
 	binding      *semaphore.Weighted // bounds concurrent binds to maxBinds
 	readingAhead *semaphore.Weighted // bounds concurrent reads to maxReadAhead
+	registrar    *registrar
 	meters       meters
 	handlers     handlerCache
 	notices      map[string]chan struct{} // by subscription: signalled when its assignment may have changed
@@ -56,6 +57,7 @@ func New(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.
 		outcomes:     make(chan settlement, outcomeBatch),
 		binding:      semaphore.NewWeighted(maxBinds),
 		readingAhead: semaphore.NewWeighted(maxReadAhead),
+		registrar:    newRegistrar(b),
 		meters:       newMeters(),
 	}
 	pool.flood.Log = b.Log

@@ -29,6 +29,7 @@ type Subscription struct {
 	Budget    *sibling.Budget // shared memory limit; nil if only message counts bound the runner
 	Routes    map[Route]Handler
 	Databases map[Route]sibling.Database // the database of each handler made with outbox.Once
+	Topics    map[Route]From             // the published types that it subscribes to
 
 	assigned registry.Assignment // the assignment that the runner has read
 }

@@ -1,0 +1,160 @@
+package consume
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/subscribers"
+)
+
+// From is a valid mesh.From. The zero value means the oldest event.
+type From struct {
+	Now  bool
+	Time time.Time
+}
+
+func (f From) String() string {
+	switch {
+	case f.Now:
+		return "now"
+	case f.Time.IsZero():
+		return "oldest"
+	}
+	return f.Time.Format(time.RFC3339Nano)
+}
+
+// A registrar stores the subscribers of a process in NATS. Subscriptions that bind at the same time share one update,
+// because every update rewrites the mesh's index of subscribers.
+type registrar struct {
+	bus   *bus.Bus
+	store subscribers.Store
+
+	mu      sync.Mutex
+	waiting map[string]map[string]subscribers.Topic // by consumer and type: not stored yet
+	starts  map[Route]time.Time                     // FromNow as first resolved, so that a retry does not move it
+
+	turn   chan struct{}                     // held during an update; guards stored
+	stored map[string]subscribers.Subscriber // as last read, to restore after a lost store
+}
+
+func newRegistrar(b *bus.Bus) *registrar {
+	return &registrar{
+		bus: b, store: subscribers.Open(b.JS, b.Names), turn: make(chan struct{}, 1),
+		waiting: map[string]map[string]subscribers.Topic{}, starts: map[Route]time.Time{}, stored: map[string]subscribers.Subscriber{},
+	}
+}
+
+// register returns once the topics of s are stored. It leaves out consumers that were moved to another subscription.
+func (g *registrar) register(ctx context.Context, s *Subscription) error {
+	if len(s.Topics) == 0 {
+		return nil
+	}
+	consumers := s.Consumers()
+	g.enqueue(s, consumers)
+	select {
+	case g.turn <- struct{}{}:
+		defer func() { <-g.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	g.mu.Lock()
+	batch := maps.Clone(g.waiting)
+	g.mu.Unlock()
+	if !slices.ContainsFunc(consumers, func(c string) bool { return batch[c] != nil }) {
+		return nil // another subscription's update has stored them
+	}
+	if err := g.update(ctx, batch); err != nil {
+		return fmt.Errorf("mesh: register the topics of subscription %s: %w", s.Name, err)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	maps.DeleteFunc(g.waiting, func(consumer string, _ map[string]subscribers.Topic) bool { return batch[consumer] != nil })
+	return nil
+}
+
+func (g *registrar) enqueue(s *Subscription, consumers []string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	wanted := map[string]map[string]subscribers.Topic{}
+	for r, from := range s.Topics {
+		if !slices.Contains(consumers, r.Consumer) {
+			continue
+		}
+		if _, resolved := g.starts[r]; !resolved {
+			if g.starts[r] = from.Time; from.Now {
+				g.starts[r] = g.bus.Now().Add(-subscribers.ClockSlack)
+			}
+		}
+		if wanted[r.Consumer] == nil {
+			wanted[r.Consumer] = map[string]subscribers.Topic{}
+		}
+		wanted[r.Consumer][r.EventType] = subscribers.Topic{Start: g.starts[r]}
+	}
+	maps.Copy(g.waiting, wanted)
+}
+
+// update adds the types that each consumer lacks. It changes no stored start, and lifts no tombstone.
+func (g *registrar) update(ctx context.Context, batch map[string]map[string]subscribers.Topic) error {
+	var added sync.Map // []string by consumer: the types that the last try added
+	list, err := g.store.Update(ctx, slices.Sorted(maps.Keys(batch)), func(sub *subscribers.Subscriber) (changed bool) {
+		if known, ok := g.stored[sub.Consumer]; ok {
+			changed = sub.Merge(known)
+		}
+		var types []string
+		for eventType, topic := range batch[sub.Consumer] {
+			if _, present := sub.Topics[eventType]; !present {
+				sub.Set(eventType, topic)
+				types = append(types, eventType)
+			}
+		}
+		added.Store(sub.Consumer, types)
+		return changed || len(types) > 0
+	})
+	if err != nil {
+		return err
+	}
+	reports := sync.OnceValue(func() []subscribers.Report {
+		reports, err := g.store.Reports(ctx)
+		if err != nil {
+			g.bus.Log.Debug().Err(err).Msg("cannot read the outboxes' reports on their topics")
+		}
+		return reports
+	})
+	for _, sub := range list {
+		g.logTombstones(sub, batch[sub.Consumer])
+		g.stored[sub.Consumer] = sub
+		types, _ := added.Load(sub.Consumer)
+		for _, eventType := range types.([]string) {
+			g.logSubscribed(sub.Consumer, eventType, sub.Topics[eventType].Start, reports())
+		}
+	}
+	return nil
+}
+
+// logTombstones warns once about each wanted type from which an operator has unsubscribed the consumer.
+func (g *registrar) logTombstones(sub subscribers.Subscriber, wanted map[string]subscribers.Topic) {
+	for eventType := range wanted {
+		if sub.Topics[eventType].Removed && !g.stored[sub.Consumer].Topics[eventType].Removed {
+			g.bus.Log.Warn().Str("consumer", sub.Consumer).Str("type", eventType).
+				Str("command", fmt.Sprintf("jetmesh topics subscribe %s %s --from now", sub.Consumer, eventType)).
+				Msg("an operator has unsubscribed the consumer, so it gets no published events of this type: remove the handler, or run the command")
+		}
+	}
+}
+
+// logSubscribed logs a new subscriber, and warns about each outbox that has purged events after its start.
+func (g *registrar) logSubscribed(consumer, eventType string, start time.Time, reports []subscribers.Report) {
+	log := g.bus.Log.With().Str("consumer", consumer).Str("type", eventType).Stringer("from", From{Time: start}).Logger()
+	log.Info().Msg("subscribed")
+	for _, report := range reports {
+		if purged := report.Types[eventType].PurgedUntil; !purged.IsZero() && !start.After(purged) {
+			log.Warn().Str("outbox", report.Name).Time("purged_until", purged).
+				Msg("the subscriber starts before the oldest kept event, and does not get the purged ones")
+		}
+	}
+}

@@ -1,0 +1,125 @@
+package outbox
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// Publish adds an event to the topic's log in the caller's transaction, with data as its JSON payload. If, and only if,
+// the transaction commits, the relay delivers a copy to each subscriber, including those that subscribe later; see
+// [Subscribe]. Publish takes one round trip and inserts one row, whatever the number of subscribers.
+//
+// Errors, tracing and the relay's wake-up are those of [Write]. For a key, headers, NotBefore, raw bytes or several
+// events, use [PublishEvents].
+func Publish[T any](ctx context.Context, tx pgx.Tx, topic mesh.Topic[T], aggregateID string, data T) error {
+	return PublishIn(ctx, DefaultSchema, tx, topic, aggregateID, data)
+}
+
+// PublishIn is [Publish] for another schema.
+func PublishIn[T any](ctx context.Context, s Schema, tx pgx.Tx, topic mesh.Topic[T], aggregateID string, data T) error {
+	e, err := topic.Event(aggregateID, data)
+	if err == nil {
+		_, err = s.PublishEvents(ctx, tx, e)
+	}
+	return err
+}
+
+// PublishSQL is [Publish] for a database/sql transaction; see [WriteSQL].
+func PublishSQL[T any](ctx context.Context, tx *sql.Tx, topic mesh.Topic[T], aggregateID string, data T) error {
+	e, err := topic.Event(aggregateID, data)
+	if err == nil {
+		_, err = PublishEventsSQL(ctx, tx, e)
+	}
+	return err
+}
+
+// PublishEvents is [Publish] for events that the caller has made, with [mesh.Topic.Event] or by hand. They must have no
+// consumer, and at most 63 headers. It takes one round trip, and otherwise behaves as [WriteMany]. Each result's Row
+// is the event in the log, whose status is pending or scheduled: only the subscribers' copies are handled.
+//
+// Published events have their own idempotency keys, apart from written events. A key is known for as long as the log
+// keeps its event. If it belongs to an event of another type, PublishEvents returns a [*TakenError].
+func PublishEvents(ctx context.Context, tx pgx.Tx, events ...mesh.Event) ([]Written, error) {
+	return DefaultSchema.PublishEvents(ctx, tx, events...)
+}
+
+// PublishEventsSQL is [PublishEvents] for a database/sql transaction.
+func PublishEventsSQL(ctx context.Context, tx *sql.Tx, events ...mesh.Event) ([]Written, error) {
+	return DefaultSchema.PublishEventsSQL(ctx, tx, events...)
+}
+
+// PublishEvents is [PublishEvents] for this schema.
+func (s Schema) PublishEvents(ctx context.Context, tx pgx.Tx, events ...mesh.Event) ([]Written, error) {
+	return s.writePgx(ctx, tx, toLog, events)
+}
+
+// PublishEventsSQL is [PublishEventsSQL] for this schema.
+func (s Schema) PublishEventsSQL(ctx context.Context, tx *sql.Tx, events ...mesh.Event) ([]Written, error) {
+	return s.writeSQL(ctx, tx, toLog, events)
+}
+
+var toLog = &target{
+	table: "topic_event", rows: publishedRows, scheduledRows: scheduledPublishedRows,
+	// The condition gives the unused parameter for the consumer its type.
+	one:  strings.Replace(forLog(insertOne), "{{wake}}", "and $3::text = '' {{wake}}", 1),
+	many: forLog(insert), scheduled: forLog(insertScheduled),
+	delivered: largestCopy,
+}
+
+// forLog rewrites an insert into the outbox for the log, whose tables lack the consumer. The log's seq is not returned,
+// because it cannot be compared with an event's Sequence.
+func forLog(statement string) string {
+	columns := strings.Replace(store.WrittenColumns, "consumer, ", "", 1)
+	return strings.NewReplacer(
+		"{{schema}}.outbox", "{{schema}}.topic_event",
+		"{{schema}}.scheduled", "{{schema}}.topic_scheduled",
+		store.WrittenColumns+", ord)", store.WrittenColumns+", ord)", // the driver's input keeps its columns
+		store.WrittenColumns, columns,
+		"$3::text, ", "",
+		"id::text, seq,", "id::text, 0::bigint,",
+	).Replace(statement)
+}
+
+// publishedRows and scheduledPublishedRows give the log's tables the columns of the outbox; see [scheduledRows].
+const (
+	publishedRows = `(select id, '' as consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id,
+	max_retries, occurred_at, created_at, 'pending' as status, null::timestamptz as next_retry_at, ` + unhandledColumns + ` from {{schema}}.topic_event)`
+	scheduledPublishedRows = `(select *, '' as consumer, 'scheduled' as status, not_before as next_retry_at, ` + unhandledColumns + ` from {{schema}}.topic_scheduled)`
+)
+
+// maxPublishedHeaders leaves room for [mesh.PublishedIDHeader] among an event's 64 headers.
+const maxPublishedHeaders = 63
+
+var longestConsumer, longestKey = strings.Repeat("c", bounds.MaxConsumer), strings.Repeat("k", 128)
+
+// largestCopy returns the largest copy that a subscriber can get of e. If that fits, so does every real copy.
+func largestCopy(e *mesh.Event) (*mesh.Event, error) {
+	if e.Consumer != "" {
+		return nil, &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be empty in a published event, not %.80q: use Write for one consumer", e.Consumer)}
+	}
+	if len(e.Headers) > maxPublishedHeaders {
+		return nil, &mesh.FieldError{Field: "headers", Reason: fmt.Sprintf("have %d entries, more than the limit of %d", len(e.Headers), maxPublishedHeaders)}
+	}
+	for name := range e.Headers {
+		if strings.EqualFold(name, mesh.PublishedIDHeader) {
+			return nil, &mesh.FieldError{Field: "headers." + name, Reason: "is a header of the mesh itself"}
+		}
+	}
+	c := *e
+	c.Consumer = longestConsumer
+	if e.IdempotencyKey == "" || mesh.ValidateKey(e.IdempotencyKey) == nil { // an invalid key stays, to be reported
+		c.IdempotencyKey = longestKey
+	}
+	c.Headers = map[string]string{mesh.PublishedIDHeader: "00000000-0000-0000-0000-000000000000"}
+	maps.Copy(c.Headers, e.Headers)
+	return &c, nil
+}
