@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/kv"
@@ -35,6 +36,9 @@ func (reg *Registry) Subscriptions(ctx context.Context) ([]meshtype.Subscription
 	}
 	byDurable := map[string]*meshtype.SubscriptionState{}
 	for key, f := range checkpoints {
+		if strings.HasPrefix(key, subscribers.KeyPrefix) {
+			continue
+		}
 		byDurable[key] = &meshtype.SubscriptionState{Name: f.Subscription, Kind: f.Kind, Consumers: f.Consumers, Floor: &f}
 	}
 	durables, err := reg.Durables(ctx)

@@ -15,13 +15,43 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
+// KeyPrefix begins every key of this package.
+const KeyPrefix = "topics="
+
 const (
-	indexKey    = "topics=index"
+	indexKey    = KeyPrefix + "index"
 	maxRequests = 32 // concurrent reads of one call
 )
 
-func consumerKey(consumer string) string { return "topics=consumer=" + consumer }
-func reportKey(source string) string     { return "topics=outbox=" + source }
+func consumerKey(consumer string) string { return KeyPrefix + "consumer=" + consumer }
+func reportKey(source string) string     { return KeyPrefix + "outbox=" + source }
+
+// An envelope wraps each stored document. Released programs decode every key of one token as a checkpoint, and cannot
+// list or pause subscriptions if that fails. They take an envelope for a renamed subscription, and so ignore it.
+type envelope[T any] struct {
+	Subscription string `json:"subscription"`
+	RenamedTo    string `json:"renamedTo"`
+	Value        T      `json:"value"`
+}
+
+func wrap[T any](key string, value T) envelope[T] {
+	return envelope[T]{Subscription: key, RenamedTo: "(not a subscription)", Value: value}
+}
+
+func load[T any](ctx context.Context, s Store, key string, value *T) (revision uint64, err error) {
+	e := wrap(key, *value)
+	revision, _, err = s.bucket.Load(ctx, key, &e)
+	*value = e.Value
+	return revision, err
+}
+
+func change[T any](ctx context.Context, s Store, key string, edit func(*T) bool) (T, error) {
+	e, err := kv.Change(ctx, s.bucket, key, func(e *envelope[T], _ bool) bool {
+		*e = wrap(key, e.Value)
+		return edit(&e.Value)
+	})
+	return e.Value, err
+}
 
 // An Index lists the documents of this package. A writer stores its document first and the index second, so a reader
 // that finds an entry unchanged has missed no completed write. It is stored; keep its JSON.
@@ -41,7 +71,7 @@ func Open(js jetstream.JetStream, names meshtype.Names) Store {
 
 // Index returns the index and its revision, which is 0 if nothing was stored yet.
 func (s Store) Index(ctx context.Context) (index Index, revision uint64, err error) {
-	revision, _, err = s.bucket.Load(ctx, indexKey, &index)
+	revision, err = load(ctx, s, indexKey, &index)
 	return index, revision, err
 }
 
@@ -50,7 +80,7 @@ func (s Store) Get(ctx context.Context, consumers ...string) ([]Subscriber, erro
 	list := make([]Subscriber, len(consumers))
 	return list, each(len(list), func(i int) error {
 		list[i].Consumer = consumers[i]
-		_, _, err := s.bucket.Load(ctx, consumerKey(consumers[i]), &list[i])
+		_, err := load(ctx, s, consumerKey(consumers[i]), &list[i])
 		return err
 	})
 }
@@ -76,7 +106,7 @@ func (s Store) Update(ctx context.Context, consumers []string, edit func(*Subscr
 	err := each(len(list), func(i int) error {
 		return untilNoConflict(ctx, func() (err error) {
 			key := consumerKey(consumers[i])
-			list[i], err = kv.Change(ctx, s.bucket, key, func(sub *Subscriber, _ bool) bool {
+			list[i], err = change(ctx, s, key, func(sub *Subscriber) bool {
 				sub.Consumer = consumers[i]
 				return edit(sub)
 			})
@@ -101,7 +131,7 @@ func (s Store) Update(ctx context.Context, consumers []string, edit func(*Subscr
 
 // PutReport stores an outbox's report, and lists it in the index.
 func (s Store) PutReport(ctx context.Context, r Report) error {
-	if err := s.bucket.Set(ctx, reportKey(r.Source), r); err != nil {
+	if err := s.bucket.Set(ctx, reportKey(r.Source), wrap(reportKey(r.Source), r)); err != nil {
 		return err
 	}
 	return s.changeIndex(ctx, func(index *Index) bool {
@@ -121,7 +151,7 @@ func (s Store) Reports(ctx context.Context) ([]Report, error) {
 	}
 	list := make([]Report, len(index.Outboxes))
 	err = each(len(list), func(i int) error {
-		_, _, err := s.bucket.Load(ctx, reportKey(index.Outboxes[i]), &list[i])
+		_, err := load(ctx, s, reportKey(index.Outboxes[i]), &list[i])
 		return err
 	})
 	list = slices.DeleteFunc(list, func(r Report) bool { return r.Source == "" })
@@ -144,7 +174,7 @@ func (s Store) ForgetReport(ctx context.Context, source string) error {
 
 func (s Store) changeIndex(ctx context.Context, edit func(*Index) bool) error {
 	return untilNoConflict(ctx, func() error {
-		_, err := kv.Change(ctx, s.bucket, indexKey, func(index *Index, _ bool) bool {
+		_, err := change(ctx, s, indexKey, func(index *Index) bool {
 			if index.Consumers == nil {
 				index.Consumers = map[string]uint64{}
 			}
