@@ -44,7 +44,7 @@ func (r *Relay) NewDesc(name, help string, labels ...string) *prometheus.Desc {
 
 // Collector exports the relay's counters and, while the relay is active, the state of the mesh.
 func (r *Relay) Collector() prometheus.Collector {
-	return &collector{r.meters(), r.meshCollector(), r.stats.topics.Collector(r.NewDesc)}
+	return &collector{r.meters(), r.meshCollector(), r.stats.topics.Collector(r.db, r.cfg.Schema, r.NewDesc)}
 }
 
 type collector struct {

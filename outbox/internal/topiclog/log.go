@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -86,7 +87,9 @@ func New(session Session, cfg Config) *Log {
 func (l *Log) Run(ctx context.Context) {
 	defer l.Metrics.survey.Store(nil)
 	// Read the registrations first, so that a subscriber that was removed meanwhile gets no more copies.
-	l.failed(ctx, "sync subscribers", l.sync(ctx))
+	if err := l.sync(ctx); l.used.Load() {
+		l.failed(ctx, "sync subscribers", err)
+	}
 	var wg sync.WaitGroup
 	for _, loop := range []func(context.Context){l.liveLoop, l.backlogLoop, l.runsLoop, l.syncLoop, l.scheduleLoop} {
 		wg.Go(func() { loop(ctx) })
@@ -109,7 +112,9 @@ func (l *Log) Recover(ctx context.Context) {
 		}
 		more = err == nil && ctx.Err() == nil && (numbered == maxNumbered || worked)
 	}
-	l.failed(ctx, "recover", err)
+	if l.used.Load() {
+		l.failed(ctx, "recover", err)
+	}
 }
 
 // recoverTimeout bounds how long written events wait for [Log.Recover].
@@ -162,10 +167,11 @@ func (l *Log) commit(ctx context.Context, batch *pgx.Batch) error {
 	return l.session.Commit(ctx, batch)
 }
 
-// beginRead starts a transaction that only reads, and send runs it.
-func (l *Log) beginRead() *pgx.Batch {
+// beginRead starts a transaction that only reads, and send runs it. The timeout keeps a locked table from taking the
+// connections that written events need.
+func beginRead() *pgx.Batch {
 	batch := readcommitted.NewBatch()
-	batch.Queue(`select ` + planning)
+	batch.Queue(`select set_config('lock_timeout', '100', true), ` + planning)
 	return batch
 }
 
@@ -177,7 +183,7 @@ func (l *Log) send(ctx context.Context, batch *pgx.Batch) error {
 
 // read runs one query, as described for queue.
 func (l *Log) read(ctx context.Context, query string, args, dest []any, each func()) error {
-	batch := l.beginRead()
+	batch := beginRead()
 	l.queue(batch, query, args, dest, each)
 	return l.send(ctx, batch)
 }
@@ -195,14 +201,22 @@ func (l *Log) queue(batch *pgx.Batch, query string, args, dest []any, each func(
 	})
 }
 
-// faultInterval is the shortest time between two log lines about one task.
-const faultInterval = 30 * time.Second
+const (
+	faultInterval = 30 * time.Second // the shortest time between two log lines about one task
+	deniedPause   = 10 * time.Second
+)
 
 // failed reports whether a task has failed, and logs the error. It stays silent while nobody uses topics, because the
-// relay's user then needs no grants on their tables.
+// relay's user then needs no grants on their tables. It pauses in that case: Postgres logs every denial.
 func (l *Log) failed(ctx context.Context, task string, err error) bool {
-	if err == nil || ctx.Err() != nil || !l.used.Load() {
+	if err == nil || ctx.Err() != nil {
 		return err != nil
+	}
+	if !l.used.Load() {
+		if pgrights.DescribeDenial(err) != "" {
+			_ = retry.Sleep(ctx, deniedPause) // the caller checks ctx
+		}
+		return true
 	}
 	l.Metrics.errors.Add(1)
 	if last, ok := l.faults.Load(task); ok && time.Since(last.(time.Time)) < faultInterval {

@@ -2,15 +2,27 @@ package topiclog
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
+	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/store"
 )
 
-// maxLabeled bounds the subscribers that have series of their own.
-const maxLabeled = 100
+const (
+	maxLabeled = 100 // subscribers that have series of their own
+
+	// A scrape counts the unnumbered events at most once per scrapeInterval, and waits at most scrapeTimeout.
+	scrapeInterval = 5 * time.Second
+	scrapeTimeout  = time.Second
+)
 
 // Metrics holds the counters of a relay's logs, and the active log's latest survey. The zero value is ready for use.
 type Metrics struct {
@@ -20,9 +32,9 @@ type Metrics struct {
 }
 
 // Collector exports the metrics. desc describes one, and adds the relay's constant labels.
-func (m *Metrics) Collector(desc func(name, help string, labels ...string) *prometheus.Desc) prometheus.Collector {
+func (m *Metrics) Collector(db readcommitted.DB, schema store.Schema, desc func(name, help string, labels ...string) *prometheus.Desc) prometheus.Collector {
 	return &collector{
-		metrics: m,
+		metrics: m, db: db, schema: schema,
 		counters: map[*prometheus.Desc]*atomic.Int64{
 			desc("jetmesh_topic_published_total", "Published events that the relay has numbered."):                               &m.published,
 			desc("jetmesh_topic_copies_total", "Outbox rows made from published events, one for each subscriber."):               &m.copied,
@@ -31,7 +43,7 @@ func (m *Metrics) Collector(desc func(name, help string, labels ...string) *prom
 			desc("jetmesh_topic_errors_total", "Failed steps of the relay's work on topics. They are repeated."):                 &m.errors,
 		},
 		kept:          desc("jetmesh_topic_kept_events", "Published events in the log."),
-		unnumbered:    desc("jetmesh_topic_unnumbered_events", "Published events that wait for the relay to number them, counted up to 100,000."),
+		unnumbered:    desc("jetmesh_topic_unnumbered_events", "Published events that wait for the relay to number them, counted up to 100,000. Standbys export it too."),
 		unnumberedAge: desc("jetmesh_topic_unnumbered_age_seconds", "Age of the oldest published event that is not numbered; 0 if there is none."),
 		lag: desc("jetmesh_topic_lag_events",
 			"Published events that are not yet copied for a subscriber. Only for subscribers that lag, and at most the 100 that have waited longest.", "consumer"),
@@ -46,6 +58,33 @@ type collector struct {
 	metrics                                               *Metrics
 	counters                                              map[*prometheus.Desc]*atomic.Int64
 	kept, unnumbered, unnumberedAge, lag, lagAge, stopped *prometheus.Desc
+
+	db     readcommitted.DB
+	schema store.Schema
+
+	mu        sync.Mutex // concurrent scrapes share one count
+	countedAt time.Time
+	waiting   []float64 // the number and age of unnumbered events; nil if the count failed
+}
+
+const countUnnumbered = `
+select array[count(*), coalesce(extract(epoch from now() - min(created_at)), 0)]::float8[]
+from (select created_at from {{schema}}.topic_event where position is null order by seq limit 100000) e`
+
+// countUnnumbered runs on standbys too: the active relay may be of a release that knows no topics.
+func (c *collector) countUnnumbered() []float64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.countedAt) >= scrapeInterval {
+		ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
+		defer cancel()
+		var waiting []float64
+		batch := beginRead()
+		batch.Queue(c.schema.SQL(countUnnumbered)).QueryRow(func(row pgx.Row) error { return row.Scan(&waiting) })
+		_ = c.db.Send(ctx, batch) // after an error the gauges are omitted
+		c.waiting, c.countedAt = waiting, time.Now()
+	}
+	return c.waiting
 }
 
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
@@ -61,20 +100,22 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	for d, count := range c.counters {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(count.Load()))
 	}
+	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
+	}
+	if waiting := c.countUnnumbered(); waiting != nil {
+		gauge(c.unnumbered, waiting[0])
+		gauge(c.unnumberedAge, waiting[1])
+	}
 	s := c.metrics.survey.Load()
 	if s == nil {
 		return
-	}
-	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}
 	var kept int64
 	for _, t := range s.report.Types {
 		kept += t.Kept
 	}
 	gauge(c.kept, float64(kept))
-	gauge(c.unnumbered, float64(s.unnumbered))
-	gauge(c.unnumberedAge, s.unnumberedSince.Seconds())
 	lagging := slices.SortedFunc(maps.Keys(s.waits), func(a, b string) int { return cmp.Or(cmp.Compare(s.waits[b], s.waits[a]), cmp.Compare(a, b)) })
 	for _, consumer := range lagging[:min(len(lagging), maxLabeled)] {
 		progress, lag := s.report.Consumers[consumer], int64(0)

@@ -24,11 +24,9 @@ type reports struct {
 
 // A survey is the state of the log at one moment, for the report, the metrics and the purge.
 type survey struct {
-	report          subscribers.Report
-	waits           map[string]time.Duration // by consumer: the age of its oldest event without a copy
-	expired         []string                 // types whose oldest event is past its retention
-	unnumbered      int64
-	unnumberedSince time.Duration
+	report  subscribers.Report
+	waits   map[string]time.Duration // by consumer: the age of its oldest event without a copy
+	expired []string                 // types whose oldest event is past its retention
 }
 
 // report stores the outbox's report if it has changed, or if NATS has lost it.
@@ -43,11 +41,10 @@ func (l *Log) report(ctx context.Context) error {
 	s, err := l.survey(ctx)
 	if err == nil {
 		l.Metrics.survey.Store(s)
-	} else if !missing || s.report.Name == "" {
+	} else if l.Metrics.survey.Store(nil); !missing || s.report.Name == "" {
 		return err
-	} else {
-		s.report.Index = 0 // operators must know that the outbox exists, and that it has applied nothing
 	}
+	// After an error the report is empty: operators must know that the outbox exists, and that it has applied nothing.
 	if !missing && r.stored != nil && reflect.DeepEqual(*r.stored, s.report) {
 		return nil
 	}
@@ -84,10 +81,6 @@ from unnest($1::text[]) c (name), lateral (select * from {{schema}}.topic_subscr
 	select ordinal, numbered_at from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > s.place
 	order by e.position limit 1) e`
 
-const surveyUnnumbered = `
-select count(*), coalesce(extract(epoch from now() - min(created_at)), 0)::float8
-from (select created_at from {{schema}}.topic_event where position is null order by seq limit 100000) e`
-
 // survey reads the state of the log. After an error the result has at most the outbox's id and name.
 func (l *Log) survey(ctx context.Context) (*survey, error) {
 	s := &survey{report: subscribers.Report{Source: l.Source}, waits: map[string]time.Duration{}}
@@ -110,7 +103,7 @@ func (l *Log) survey(ctx context.Context) (*survey, error) {
 		expired                     bool
 	)
 	duration := func() time.Duration { return time.Duration(min(max(seconds, 0), 9e9) * float64(time.Second)) }
-	batch := l.beginRead()
+	batch := beginRead()
 	l.queue(batch, surveyTypes, []any{l.Retention.Seconds()}, []any{&eventType, &t.Published, &t.Kept, &oldest, &newest, &purgedUntil, &seconds, &expired}, func() {
 		t.Oldest, t.Newest, t.PurgedUntil, t.Retention = orZero(oldest).UTC(), orZero(newest).UTC(), orZero(purgedUntil).UTC(), duration()
 		types[eventType] = t
@@ -126,7 +119,6 @@ func (l *Log) survey(ctx context.Context) (*survey, error) {
 		p.Lag[eventType], s.waits[consumer] = lag, max(s.waits[consumer], duration())
 		progress[consumer] = p
 	})
-	l.queue(batch, surveyUnnumbered, nil, []any{&s.unnumbered, &seconds}, func() { s.unnumberedSince = duration() })
 	if err := l.send(ctx, batch); err != nil {
 		return s, fmt.Errorf("survey the log: %w", err)
 	}

@@ -1,0 +1,158 @@
+package topiclog_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// A pair is a mesh whose database has a standby, under one URL.
+type pair struct {
+	*env
+	primary, standby *postgres.Server
+}
+
+func newPair(t *testing.T) pair {
+	t.Helper()
+	p := pair{primary: pgtest.Server(t, true)}
+	if err := meshtest.Migrate(t.Context(), p.primary.URL("postgres")); err != nil {
+		t.Fatal(err)
+	}
+	p.standby = pgtest.Standby(t, p.primary)
+	host := fmt.Sprintf("127.0.0.1:%d", p.primary.Port())
+	url := strings.Replace(p.primary.URL("postgres"), host, fmt.Sprintf("%s,127.0.0.1:%d", host, p.standby.Port()), 1)
+	pool, err := pgxpool.New(t.Context(), url+"&target_session_attrs=read-write&pool_max_conns=16")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(pool.Close)
+	_, nc := natstest.Start(t)
+	p.env = envOf(t, meshtest.On(t, pool, nc))
+	return p
+}
+
+// detach lets the standby receive everything so far, and nothing more.
+func (p pair) detach() {
+	p.t.Helper()
+	ctx, last := p.t.Context(), scan[string](p.env, `select pg_current_wal_lsn()::text`)
+	conn, err := pgx.Connect(ctx, p.standby.URL("postgres"))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	defer conn.Close(ctx)
+	meshtest.Await(p.t, "the standby to catch up", func() (has bool) {
+		return conn.QueryRow(ctx, `select pg_last_wal_replay_lsn() >= $1::text::pg_lsn`, last).Scan(&has) == nil && has
+	})
+	if err := p.standby.Detach(ctx); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+func (p pair) failOver() {
+	p.t.Helper()
+	if err := p.primary.Kill(); err != nil {
+		p.t.Fatal(err)
+	}
+	if err := p.standby.Promote(p.t.Context()); err != nil {
+		p.t.Fatal(err)
+	}
+	p.Pool.Reset()
+	meshtest.Await(p.t, "the promoted standby", func() bool { return p.Pool.Ping(p.t.Context()) == nil })
+}
+
+func TestFailoverThatLosesCopiesAndARunRepeatsNoEffectAndLosesNone(t *testing.T) {
+	t.Parallel()
+	p := newPair(t)
+	p.exec(p.Pool, `create table effect (n int)`)
+	// The standby has pending copies of run 0 for one subscriber, and unnumbered events for the other.
+	p.subscribe("rebuilt", oldest, "b")
+	p.publish("b", 1, 5)
+	stop := p.relay()
+	await(p.env, 5, copiesOf, "rebuilt")
+	stop()
+	p.publish("a", 1, 50)
+	p.detach()
+
+	p.subscribe("once", oldest, "a")
+	p.rebuild("rebuilt")
+	once := outbox.Once(p.Pool, "once", "a", func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+		_, err := tx.Exec(ctx, `insert into effect values ($1)`, d.Data)
+		return err
+	})
+	p.Handle(once)
+	stop = p.relay()
+	p.awaitRun("rebuilt", 1)
+	p.AwaitCount("dispatched", 50)
+	const ids = `select string_agg(id::text, ' ' order by id) from mesh.outbox where consumer = 'once'`
+	before := scan[string](p.env, ids)
+	stop()
+	j := p.handle("rebuilt", "b")
+	p.failOver()
+
+	p.relay()
+	p.AwaitCount("dispatched", 55)
+	j.expect(t, span(1, 5))
+	await(p.env, before, ids)
+	await(p.env, "50 50", `select count(*) || ' ' || count(distinct n) from effect`)
+}
+
+func TestTruncatedTablesStopNoSubscriber(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.subscribe("c", oldest, "a")
+	j := e.handle("c", "a")
+	stop := e.relay()
+	for i, tables := range []string{"mesh.topic_subscriber", "mesh.topic", "mesh.topic_event restart identity", "mesh.topic, mesh.topic_event"} {
+		e.publish("a", 2*i+1, 2*i+1)
+		j.expect(t, span(1, 2*i+1))
+		if i%2 == 1 {
+			stop()
+		}
+		e.exec(e.Pool, "truncate "+tables)
+		if i%2 == 1 {
+			stop = e.relay()
+		}
+		e.publish("a", 2*i+2, 2*i+2)
+		j.expect(t, span(1, 2*i+2))
+	}
+}
+
+func TestWrittenEventsGoOnWithoutGrantsOnTopics(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	role := scan[string](e, `select current_database() || '_relay'`)
+	e.exec(e.Pool, strings.ReplaceAll(`create role ROLE; grant usage on schema mesh to ROLE; grant all on all tables in schema mesh to ROLE;
+		grant all on all sequences in schema mesh to ROLE;
+		revoke all on mesh.topic, mesh.topic_event, mesh.topic_subscriber, mesh.topic_scheduled from ROLE`, "ROLE", pgx.Identifier{role}.Sanitize()))
+	e.subscribe("c", oldest, "a")
+	j := e.handle("c", "a")
+	e.publish("a", 2, 3)
+	limited := meshtest.On(t, pgtest.Reopen(t, e.Pool, func(c *pgx.ConnConfig) { c.RuntimeParams["role"] = role }), e.NC)
+	r, _ := limited.Relay(outbox.RelayConfig{})
+	written := meshtest.Event("c")
+	written.Type, written.Payload = "a", []byte("1")
+	e.Write(written)
+	j.expect(t, span(1, 1))
+	meshtest.Await(t, "a report that has applied nothing", func() bool {
+		reports, err := e.store.Reports(t.Context())
+		return err == nil && len(reports) == 1 && reports[0].Index == 0
+	})
+	if err := r.Ready(); err != nil {
+		t.Errorf("Ready returned %v, want nil", err)
+	}
+	e.exec(e.Pool, "grant all on all tables in schema mesh to "+pgx.Identifier{role}.Sanitize())
+	j.expect(t, span(1, 3))
+	e.awaitReport("the events", func(r subscribers.Report) bool { return r.Types["a"].Published == 2 })
+}

@@ -1,0 +1,201 @@
+package topiclog_test
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/promtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func (e *env) unsubscribe(consumer, eventType string) {
+	e.t.Helper()
+	e.edit(consumer, func(s *subscribers.Subscriber) { s.Change(eventType, subscribers.Topic{Removed: true}, time.Now()) })
+}
+
+func (e *env) rebuild(consumer string) {
+	e.t.Helper()
+	e.edit(consumer, func(s *subscribers.Subscriber) { s.Run++ })
+}
+
+func (e *env) awaitRun(consumer string, run int) {
+	e.t.Helper()
+	e.awaitReport("the new run", func(r subscribers.Report) bool { return r.Consumers[consumer].Run == run })
+}
+
+// loseBucket replaces the bucket of registrations with an empty one.
+func (e *env) loseBucket() {
+	e.t.Helper()
+	js, ctx := e.mesh.JetStream(), e.t.Context()
+	stream, err := js.Stream(ctx, kv.Stream(e.mesh.Names.FloorsBucket()))
+	if err == nil {
+		err = js.DeleteStream(ctx, stream.CachedInfo().Config.Name)
+	}
+	if err == nil {
+		_, err = js.CreateStream(ctx, stream.CachedInfo().Config)
+	}
+	if err != nil {
+		e.t.Fatal(err)
+	}
+}
+
+func TestLostStoreLosesNoSubscriberTombstoneRunOrPlace(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.subscribe("c", time.Now().Add(-time.Hour), "a", "b")
+	e.subscribe("gone", oldest, "a")
+	e.unsubscribe("gone", "a")
+	e.rebuild("c")
+	e.publish("a", 1, 3)
+	stop := e.relay()
+	await(e, 3, copiesOf, "c")
+	e.exec(e.Pool, `delete from mesh.outbox`) // a place that was lost would show as new copies
+	want, err := e.store.All(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	awaitRestored := func() {
+		meshtest.Await(t, "the registrations to be restored", func() bool {
+			got, _ := e.store.All(t.Context()) // an error leaves got empty
+			return reflect.DeepEqual(got, want)
+		})
+		e.awaitRun("c", 1)
+	}
+	e.loseBucket()
+	awaitRestored()
+
+	// Handlers register again before the relay is back.
+	stop()
+	e.loseBucket()
+	e.subscribe("c", time.Now(), "a")
+	e.subscribe("gone", oldest, "a")
+	e.relay()
+	awaitRestored()
+	e.publish("a", 4, 4)
+	await(e, "c.1:a-4", `select coalesce(string_agg(idempotency_key, ' '), '') from mesh.outbox`)
+}
+
+func TestOutboxThatJoinsLaterServesTheSubscribers(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.relay()
+	e.subscribe("c", time.Now().Add(-time.Minute), "a")
+	j := e.handle("c", "a")
+	e.awaitSynced()
+	later := envOf(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), e.NC))
+	later.publish("a", 1, 3)
+	later.relay()
+	j.expect(t, span(1, 3))
+}
+
+func TestRemovedSubscriberGetsNoMoreCopiesUntilAnOperatorAddsIt(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.subscribe("c", oldest, "a")
+	j := e.handle("c", "a")
+	e.relay()
+	e.publish("a", 1, 2)
+	j.expect(t, span(1, 2))
+	e.unsubscribe("c", "a")
+	e.awaitSynced()
+	e.publish("a", 3, 4)
+	e.awaitNumbered()
+	await(e, 2, copiesOf, "c")
+	e.edit("c", func(s *subscribers.Subscriber) { s.Change("a", subscribers.Topic{}, time.Now()) })
+	j.expect(t, span(1, 4))
+}
+
+func TestRebuildDeliversNoCopyOfTheEarlierRun(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.subscribe("c", oldest, "a")
+	j := e.handle("c", "a")
+	stop := e.relay()
+	e.publish("a", 1, 3)
+	j.expect(t, span(1, 3))
+	if _, err := e.mesh.PauseSubscription(t.Context(), "c", time.Now().Add(time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	// A written event that forwards the header is not a copy.
+	written := meshtest.Event("c")
+	written.Type, written.Payload = "a", []byte("100")
+	written.Headers = map[string]string{mesh.PublishedIDHeader: scan[string](e, `select min(id::text) from mesh.topic_event`)}
+	e.Write(written)
+	e.publish("a", 4, 300)
+	await(e, 0, `select 301 - count(published_at) from mesh.outbox`)
+	e.rebuild("c")
+	e.awaitRun("c", 1)
+	if skipped := e.Count("skipped"); skipped != 297 {
+		t.Fatalf("%d copies are skipped when the run is reported, want 297", skipped)
+	}
+	// The next session must leave the copies of the current run alone.
+	await(e, 601, copiesOf, "c")
+	stop()
+	e.relay()
+	if _, err := e.mesh.ResumeSubscription(t.Context(), "c"); err != nil {
+		t.Fatal(err)
+	}
+	j.expect(t, append([]int{1, 2, 3, 100}, span(1, 300)...))
+}
+
+func TestPurgeKeepsWhatRetentionOrASubscriberNeeds(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.Handle(mesh.Tap("stats", mesh.OnRaw("behind", "held", succeed))) // stops its copying
+	e.relay()
+	e.AwaitStatus(e.Write(meshtest.Event("behind"))[0].Row.ID, "dispatched")
+	e.subscribe("behind", oldest, "held", "left")
+	e.unsubscribe("behind", "left")
+	e.publish("default", 1, 1500)
+	for _, eventType := range []string{"held", "left", "forever", "long", "short"} {
+		e.publish(eventType, 1, 2)
+	}
+	e.awaitNumbered()
+	e.awaitSynced()
+	e.exec(e.Pool, `update mesh.topic set keep_forever = event_type = 'forever',
+		retention = case event_type when 'long' then interval '30 days' when 'short' then interval '1 hour' end`)
+	began := time.Now()
+	e.loseBucket()
+	e.exec(e.Pool, `update mesh.topic_event set numbered_at = now() - case event_type when 'short' then interval '1 day' else '8 days' end where ordinal < 1500`)
+	const kept = `select string_agg(event_type || '=' || n, ' ' order by event_type) from (select event_type, count(*) n from mesh.topic_event group by 1) e`
+	await(e, "default=1 forever=2 held=2 long=2", kept)
+	if took := time.Since(began); took < newBucketGrace {
+		t.Errorf("the log was purged %s after the bucket was made, want at least %s", took, newBucketGrace)
+	}
+	r := e.awaitReport("the purge", func(r subscribers.Report) bool { return r.Types["default"].Kept == 1 })
+	if got := r.Types["default"]; got.Published != 1500 || time.Since(got.PurgedUntil) < 7*24*time.Hour || got.PurgedUntil.IsZero() {
+		t.Errorf("the purged type is reported as %+v, want 1500 events, purged until 8 days ago", got)
+	}
+	if got := r.Types["forever"]; got.Retention != 0 || !got.PurgedUntil.IsZero() {
+		t.Errorf("the type that is kept for ever is reported as %+v, want no retention and no purge", got)
+	}
+	e.handle("behind", "held")
+	await(e, "default=1 forever=2 long=2", kept)
+	await(e, 3, copiesOf, "behind")
+}
+
+func TestMetricsShowUnnumberedEventsAndLag(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.subscribe("c", oldest, "a")
+	e.publish("a", 1, 5010)
+	standby, err := outbox.NewRelay(e.Pool, e.mesh, outbox.RelayConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	promtest.Check(t, promtest.Gather(t, standby.Collector()), map[string]float64{`jetmesh_topic_unnumbered_events{schema="mesh"}`: 5010})
+	r, _ := e.Relay(outbox.RelayConfig{})
+	promtest.Await(t, r.Collector(), map[string]float64{
+		`jetmesh_topic_published_total{schema="mesh"}`:                         5010,
+		`jetmesh_topic_copies_total{schema="mesh"}`:                            5000,
+		`jetmesh_topic_kept_events{schema="mesh"}`:                             5010,
+		`jetmesh_topic_lag_events{consumer="c",schema="mesh"}`:                 10,
+		`jetmesh_topic_stopped{consumer="c",reason="unsettled",schema="mesh"}`: 1,
+	})
+}
