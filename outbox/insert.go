@@ -21,6 +21,7 @@ import (
 // A target is where events are inserted: the outbox, or the log of published events.
 type target struct {
 	table               string
+	notice              string // the payload of its notifications, which tells the relay where to look
 	rows, scheduledRows string // its events and its scheduled events, with the columns of the outbox
 	// The statements, as insertOne, insert and insertScheduled.
 	one, many, scheduled string
@@ -95,11 +96,11 @@ func isScheduled(e mesh.Event) bool { return !e.NotBefore.IsZero() }
 
 // withWake completes a statement. If wake is set, {{wake}} becomes a condition that is always true and notifies a
 // sleeping relay; otherwise it is removed. Postgres merges identical notifications within a transaction.
-func (s Schema) withWake(statement string, wake bool) string {
+func (s Schema) withWake(to *target, statement string, wake bool) string {
 	condition := ""
 	if wake {
 		condition = `and case when relay_asleep and current_setting('jetmesh.notify', true) is distinct from 'off'
-		then pg_notify('` + s.channel() + `', '') is not null else true end`
+		then pg_notify('` + s.channel() + `', '` + to.notice + `') is not null else true end`
 	}
 	return s.SQL(strings.Replace(statement, "{{wake}}", condition, 1))
 }
@@ -199,7 +200,7 @@ type singleInsert struct {
 func (k singleInsert) statement() string {
 	statement, known := singleInserts.Load(k)
 	if !known {
-		statement = k.schema.withWake(strings.Replace(k.to.one, "{{payload}}", k.payload, 1), k.wake)
+		statement = k.schema.withWake(k.to, strings.Replace(k.to.one, "{{payload}}", k.payload, 1), k.wake)
 		singleInserts.Store(k, statement)
 	}
 	return statement.(string)
@@ -234,7 +235,7 @@ func (s Schema) insertFor(d driver, in *input, notify bool) (statement string, a
 		statement = strings.Replace(in.to.scheduled, "{{times}}", fmt.Sprint("$", len(args)), 1)
 	}
 	wake := notify && slices.ContainsFunc(in.events, func(e mesh.Event) bool { return !isScheduled(e) })
-	return s.withWake(strings.Replace(statement, "{{input}}", input, 1), wake), args, nil
+	return s.withWake(in.to, strings.Replace(statement, "{{input}}", input, 1), wake), args, nil
 }
 
 // insert runs the insert. It sets Existed for every event that was not inserted.

@@ -47,7 +47,7 @@ func (s Schema) InTx(ctx context.Context, db Beginner, fn func(tx pgx.Tx) error)
 
 // runTx is [InTx] for a transaction that was begun on db.
 func runTx(ctx context.Context, db Beginner, tx pgx.Tx, fn func(tx pgx.Tx) error) error {
-	var wrote []Schema
+	var wrote []wakeUp
 	own, wakesWithCommit := tx.(*lazytx.Tx)
 	err := lazytx.Func(ctx, tx, func() error {
 		err := fn(&ownedTx{Tx: tx, wrote: &wrote})
@@ -65,8 +65,8 @@ func runTx(ctx context.Context, db Beginner, tx pgx.Tx, fn func(tx pgx.Tx) error
 	if len(wrote) > 0 && !wakesWithCommit {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wakeTimeout)
 		defer cancel()
-		for _, s := range wrote {
-			db.Exec(ctx, s.SQL(wakeRelay), s.channel())
+		for _, w := range wrote {
+			db.Exec(ctx, w.sql())
 		}
 	}
 	return nil
@@ -86,12 +86,22 @@ func beginOn(ctx context.Context, db Beginner) (pgx.Tx, error) {
 	return db.Begin(ctx)
 }
 
+// A wakeUp is a notification that a transaction owes a schema's relay.
+type wakeUp struct {
+	schema Schema
+	notice string
+}
+
+func (w wakeUp) sql() string {
+	return w.schema.SQL(`select pg_notify('` + w.schema.channel() + `', '` + w.notice + `') from {{schema}}.meta where relay_asleep`)
+}
+
 // wakeAfterCommit returns the SQL that notifies sleeping relays. Its lock timeout is short, because a lock on meta,
 // such as a migration's, also delays the reply to COMMIT.
-func wakeAfterCommit(schemas []Schema) string {
+func wakeAfterCommit(wrote []wakeUp) string {
 	sql := `set local lock_timeout = '1s'`
-	for _, s := range schemas {
-		sql += s.SQL(`; select pg_notify('` + s.channel() + `', '') from {{schema}}.meta where relay_asleep`)
+	for _, w := range wrote {
+		sql += "; " + w.sql()
 	}
 	return sql
 }
@@ -99,7 +109,7 @@ func wakeAfterCommit(schemas []Schema) string {
 // ownedTx is a transaction that [InTx] opened.
 type ownedTx struct {
 	pgx.Tx
-	wrote *[]Schema
+	wrote *[]wakeUp
 }
 
 // Begin opens a savepoint. Writes in it also leave the relay's wake-up to [InTx].

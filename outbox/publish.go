@@ -68,7 +68,7 @@ func (s Schema) PublishEventsSQL(ctx context.Context, tx *sql.Tx, events ...mesh
 }
 
 var toLog = &target{
-	table: "topic_event", rows: publishedRows, scheduledRows: scheduledPublishedRows,
+	table: "topic_event", notice: store.PublishedNotice, rows: publishedRows, scheduledRows: scheduledPublishedRows,
 	// The condition gives the unused parameter for the consumer its type.
 	one:  strings.Replace(forLog(insertOne), "{{wake}}", "and $3::text = '' {{wake}}", 1),
 	many: forLog(insert), scheduled: forLog(insertScheduled),

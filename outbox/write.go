@@ -85,8 +85,8 @@ func (s Schema) writePgx(ctx context.Context, tx pgx.Tx, to *target, events []me
 		return nil, err
 	}
 	owned, quiet := tx.(*ownedTx) // InTx wakes the relay after the commit, so do not notify here
-	if quiet && !slices.Contains(*owned.wrote, s) {
-		*owned.wrote = append(*owned.wrote, s)
+	if w := (wakeUp{s, to.notice}); quiet && !slices.Contains(*owned.wrote, w) {
+		*owned.wrote = append(*owned.wrote, w)
 	}
 	return s.write(ctx, pgxTx{tx}, in, !quiet)
 }
