@@ -746,6 +746,50 @@ paths:
         '412': {$ref: '#/components/responses/Problem'}
         '413': {$ref: '#/components/responses/Problem'}
         '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/published-events:
+    get:
+      operationId: listPublishedEvents
+      tags: [events]
+      summary: "A page of this outbox's published events, newest first, without payloads"
+      description: >-
+        Filters must all match, and aggregateType needs aggregateId. from and to compare with numberedAt, or with createdAt until the event is numbered.
+        Each event lists up to 20 subscribers. A page is shorter if its events have many subscribers.
+      x-permission: outbox:event:view
+      parameters:
+        - {$ref: '#/components/parameters/Limit'}
+        - {$ref: '#/components/parameters/Cursor'}
+        - {$ref: '#/components/parameters/EventType'}
+        - {$ref: '#/components/parameters/AggregateType'}
+        - {$ref: '#/components/parameters/AggregateId'}
+        - {$ref: '#/components/parameters/IdempotencyKey'}
+        - {$ref: '#/components/parameters/TraceId'}
+        - {$ref: '#/components/parameters/AuditFrom'}
+        - {$ref: '#/components/parameters/AuditTo'}
+      responses:
+        '200':
+          description: "The page"
+          content: {application/json: {schema: {$ref: '#/components/schemas/PublishedEventPage'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/published-events/{id}:
+    get:
+      operationId: getPublishedEvent
+      tags: [events]
+      summary: "One published event, with its payload and the status of up to 2,000 subscribers"
+      x-permission: outbox:event:view
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+      responses:
+        '200':
+          description: "The event"
+          content: {application/json: {schema: {$ref: '#/components/schemas/PublishedEvent'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/scheduled-events:
     get:
       operationId: listScheduledEvents
@@ -2171,6 +2215,7 @@ components:
             attempts: {type: array, items: {$ref: '#/components/schemas/Attempt'}}
             records: {type: array, description: 'what failed, by subscription: the owner and the taps', items: {$ref: '#/components/schemas/FailureRecord'}}
             deadLetters: {type: array, items: {type: integer, format: int64}}
+            publishedId: {type: string, description: id of the published event that this event is a copy of}
             incomplete: {type: array, description: 'the parts that NATS could not supply; the rest comes from Postgres', items: {type: string}}
     EventPage:
       type: object
@@ -2179,6 +2224,55 @@ components:
         items: {type: array, items: {$ref: '#/components/schemas/Event'}}
         nextCursor: {type: string, description: 'absent: the last page'}
         freshness: {$ref: '#/components/schemas/Freshness'}
+    PublishedEvent:
+      type: object
+      required: [id, eventType, aggregateType, aggregateId, createdAt, subscriberCount, states, subscribers]
+      properties:
+        id: {type: string}
+        eventType: {type: string}
+        aggregateType: {type: string}
+        aggregateId: {type: string}
+        idempotencyKey: {type: string}
+        traceId: {type: string}
+        createdAt: {type: string, format: date-time}
+        numberedAt: {type: string, format: date-time, description: 'when the relay gave the event its position; absent while it waits for the relay'}
+        position: {type: integer, format: int64}
+        contentType: {type: string}
+        payload: {x-go-type: json.RawMessage, description: 'JSON as it was published, byte for byte'}
+        payloadBase64: {type: string, description: a payload that is not JSON}
+        headers: {type: object, additionalProperties: {type: string}}
+        subscriberCount: {type: integer, description: 0 for an event without subscribers}
+        states: {type: array, description: 'all subscribers, counted by state', items: {$ref: '#/components/schemas/StateCount'}}
+        subscribers: {type: array, description: those that need attention come first, items: {$ref: '#/components/schemas/SubscriberStatus'}}
+    PublishedEventPage:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/PublishedEvent'}}
+        nextCursor: {type: string, description: 'absent: the last page'}
+    StateCount:
+      type: object
+      required: [state, count]
+      properties:
+        state: {type: string, description: as in SubscriberStatus}
+        count: {type: integer}
+    SubscriberStatus:
+      type: object
+      required: [consumer, state]
+      properties:
+        consumer: {type: string}
+        state:
+          type: string
+          description: >-
+            With a copy: pending, in flight, handled, retrying, exhausted, held, skipped or taps only. Without one: not copied, before start, purged
+            or erased. More states may be added.
+        removed: {type: boolean, description: an operator has removed the subscriber}
+        copyId: {type: string, description: id of the subscriber's event in /events}
+        retryCount: {type: integer}
+        nextRetryAt: {type: string, format: date-time}
+        errorCode: {type: string}
+        errorMessage: {type: string, description: its first 500 characters}
+        updatedAt: {type: string, format: date-time}
     EventNew:
       type: object
       additionalProperties: false

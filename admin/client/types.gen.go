@@ -1399,6 +1399,9 @@ type EventDetail struct {
 	PayloadBase64 string    `json:"payloadBase64,omitempty,omitzero"`
 	PublishedAt   time.Time `json:"publishedAt,omitempty,omitzero"`
 
+	// PublishedId id of the published event that this event is a copy of
+	PublishedId string `json:"publishedId,omitempty,omitzero"`
+
 	// Records what failed, by subscription: the owner and the taps
 	Records []FailureRecord `json:"records,omitempty,omitzero"`
 
@@ -1998,6 +2001,46 @@ type Problem struct {
 	Type       string      `json:"type"`
 }
 
+// PublishedEvent defines model for PublishedEvent.
+type PublishedEvent struct {
+	AggregateId    string            `json:"aggregateId"`
+	AggregateType  string            `json:"aggregateType"`
+	ContentType    string            `json:"contentType,omitempty,omitzero"`
+	CreatedAt      time.Time         `json:"createdAt"`
+	EventType      string            `json:"eventType"`
+	Headers        map[string]string `json:"headers,omitempty,omitzero"`
+	Id             string            `json:"id"`
+	IdempotencyKey string            `json:"idempotencyKey,omitempty,omitzero"`
+
+	// NumberedAt when the relay gave the event its position; absent while it waits for the relay
+	NumberedAt time.Time `json:"numberedAt,omitempty,omitzero"`
+
+	// Payload JSON as it was published, byte for byte
+	Payload json.RawMessage `json:"payload,omitempty,omitzero"`
+
+	// PayloadBase64 a payload that is not JSON
+	PayloadBase64 string `json:"payloadBase64,omitempty,omitzero"`
+	Position      int64  `json:"position,omitempty,omitzero"`
+
+	// States all subscribers, counted by state
+	States []StateCount `json:"states"`
+
+	// SubscriberCount 0 for an event without subscribers
+	SubscriberCount int `json:"subscriberCount"`
+
+	// Subscribers those that need attention come first
+	Subscribers []SubscriberStatus `json:"subscribers"`
+	TraceId     string             `json:"traceId,omitempty,omitzero"`
+}
+
+// PublishedEventPage defines model for PublishedEventPage.
+type PublishedEventPage struct {
+	Items []PublishedEvent `json:"items"`
+
+	// NextCursor absent: the last page
+	NextCursor string `json:"nextCursor,omitempty,omitzero"`
+}
+
 // Rate defines model for Rate.
 type Rate struct {
 	// At the minute's end
@@ -2189,6 +2232,35 @@ type ServerState struct {
 
 // ServerStateName defines model for ServerState.Name.
 type ServerStateName string
+
+// StateCount defines model for StateCount.
+type StateCount struct {
+	Count int `json:"count"`
+
+	// State as in SubscriberStatus
+	State string `json:"state"`
+}
+
+// SubscriberStatus defines model for SubscriberStatus.
+type SubscriberStatus struct {
+	Consumer string `json:"consumer"`
+
+	// CopyId id of the subscriber's event in /events
+	CopyId    string `json:"copyId,omitempty,omitzero"`
+	ErrorCode string `json:"errorCode,omitempty,omitzero"`
+
+	// ErrorMessage its first 500 characters
+	ErrorMessage string    `json:"errorMessage,omitempty,omitzero"`
+	NextRetryAt  time.Time `json:"nextRetryAt,omitempty,omitzero"`
+
+	// Removed an operator has removed the subscriber
+	Removed    bool `json:"removed,omitempty,omitzero"`
+	RetryCount int  `json:"retryCount,omitempty,omitzero"`
+
+	// State With a copy: pending, in flight, handled, retrying, exhausted, held, skipped or taps only. Without one: not copied, before start, purged or erased. More states may be added.
+	State     string    `json:"state"`
+	UpdatedAt time.Time `json:"updatedAt,omitempty,omitzero"`
+}
 
 // Subscription defines model for Subscription.
 type Subscription struct {
@@ -3251,6 +3323,25 @@ type UpdateNotificationRuleParams struct {
 type TestNotificationRuleParams struct {
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// ListPublishedEventsParams defines parameters for ListPublishedEvents.
+type ListPublishedEventsParams struct {
+	Limit Limit `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
+
+	// Cursor nextCursor of the page before
+	Cursor         Cursor         `form:"cursor,omitempty" json:"cursor,omitempty,omitzero"`
+	EventType      EventType      `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
+	AggregateType  AggregateType  `form:"aggregateType,omitempty" json:"aggregateType,omitempty,omitzero"`
+	AggregateId    AggregateId    `form:"aggregateId,omitempty" json:"aggregateId,omitempty,omitzero"`
+	IdempotencyKey IdempotencyKey `form:"idempotencyKey,omitempty" json:"idempotencyKey,omitempty,omitzero"`
+	TraceId        TraceId        `form:"traceId,omitempty" json:"traceId,omitempty,omitzero"`
+
+	// From inclusive
+	From AuditFrom `form:"from,omitempty" json:"from,omitempty,omitzero"`
+
+	// To exclusive
+	To AuditTo `form:"to,omitempty" json:"to,omitempty,omitzero"`
 }
 
 // ListRatesParams defines parameters for ListRates.

@@ -58,6 +58,7 @@ var packages = []string{
 	"outbox/internal/topiclog",
 	"outbox/internal/relay",
 	"outbox",
+	"outbox/published",
 	"internal/doctor/overdue",
 
 	// Sagas and webhooks

@@ -47,6 +47,10 @@ create unique index if not exists topic_scheduled_key on {{schema}}.topic_schedu
 create index if not exists topic_scheduled_aggregate on {{schema}}.topic_scheduled (aggregate_id);
 create index if not exists topic_scheduled_trace on {{schema}}.topic_scheduled (trace_id);
 
+-- ANALYZE would copy sample values into pg_statistic, where an erasure cannot delete them.
+alter table {{schema}}.topic_event alter column payload set statistics 0, alter column headers set statistics 0;
+alter table {{schema}}.topic_scheduled alter column payload set statistics 0, alter column headers set statistics 0;
+
 -- One row for each event type that was published here, or that has a retention of its own.
 create table if not exists {{schema}}.topic (
     event_type    text primary key,

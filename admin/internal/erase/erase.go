@@ -72,13 +72,15 @@ type erasure struct {
 	// These are sets. ids has the aggregate's events and commands. recipients describes the subscriptions and executors
 	// that may have kept their data.
 	ids, unfinished, otherOutboxes, recipients map[string]bool
+
+	hasPublished bool // the aggregate has published events, erased or not
 }
 
 // A finder searches one place, and returns a step for each entry that has content. Calling a step erases the entry.
 type finder func(context.Context) (steps []func() error, err error)
 
-// Erase erases an aggregate. It reads every stream once. After an error, the report says which places are incomplete,
-// and it is safe to call Erase again.
+// Erase erases an aggregate. After an error, the report says which places are incomplete, and it is safe to call Erase
+// again.
 func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (report Report, err error) {
 	e.Schema = cmp.Or(e.Schema, outbox.DefaultSchema)
 	if e.DB == nil || e.Mesh == nil {
@@ -97,28 +99,17 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	if x.durables, err = e.Mesh.Durables(ctx); err != nil {
 		return report, err
 	}
-	// In these lists, each place comes before the places that hold copies of its data.
-	n := e.Mesh.Names
-	var steps [][]func() error
-	type place struct {
-		name string
-		find finder
+	// The log is searched and erased first, because the relay copies its events into the other places.
+	inLog, logSteps, err := search(ctx, []place{{"scheduled publishes", x.scheduledPublishes}, {"published events", x.published}})
+	if err != nil {
+		return Report{}, err
 	}
-	byAggregate := []place{
-		{"scheduled events", x.scheduled}, {"events and their delivery logs", x.rows}, {"commands", x.commands}, {"failure records", x.records},
-		{"events stream", x.messages(n.EventsStream())}, {"webhook queues", x.ifStreamExists(hookstream.Of(n).Queues(), x.messages)}, {"dead letters", x.messages(n.DeadStream())},
+	byAggregate, byID := x.places()
+	others, steps, err := search(ctx, slices.Concat(byAggregate, byID))
+	if err != nil {
+		return Report{}, err
 	}
-	byID := []place{
-		{"webhook log", x.logEntries(n.AttemptsStream())}, {"webhook failure log", x.ifStreamExists(hookstream.Of(n).Failures(), x.logEntries)},
-		{"notifications", x.sentNotifications}, {"stored API answers", x.storedResponses}, {"waiting notifications and alerts", x.pendingNotifications},
-	}
-	for _, place := range slices.Concat(byAggregate, byID) {
-		found, err := place.find(ctx)
-		if err != nil {
-			return Report{}, fmt.Errorf("admin: search %s: %w", place.name, err)
-		}
-		steps, report.Places = append(steps, found), append(report.Places, placeReport{Name: place.name, Count: len(found)})
-	}
+	report.Places = slices.Concat(others, inLog)
 	sorted := func(set map[string]bool) []string { return append([]string{}, slices.Sorted(maps.Keys(set))...) }
 	report.Unfinished, report.OtherOutboxes, report.NotReached = sorted(x.unfinished), sorted(x.otherOutboxes), append(sorted(x.recipients), neverReached...)
 	switch {
@@ -133,20 +124,57 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 		return Report{}, fmt.Errorf("admin: nothing was erased: %w", err)
 	}
 	entry.Outcome = audit.OutcomeOK
-	// Places that are searched by id are erased first. Once a scheduled event or a message is deleted, a second run
-	// could no longer find its id.
-	if err = erasePlaces(report.Places, steps, len(byAggregate)); err == nil {
+	if err = erasePlaces(inLog, logSteps, 0, nil); err == nil {
+		err = x.searchAgainIfCopied(ctx, others, steps)
+	}
+	// Places that are searched by id come next. Once a scheduled event or a message is deleted, a second run could no
+	// longer find its id.
+	if err = erasePlaces(others, steps, len(byAggregate), err); err == nil {
 		err = x.eraseDerived(ctx)
 	}
+	report.Places = slices.Concat(others, inLog)
 	if err != nil {
 		entry.Outcome = audit.OutcomeFailed
 	}
 	return report, cmp.Or(err, log.Write(ctx, entry))
 }
 
+// A place is a table, stream or bucket.
+type place struct {
+	name string
+	find finder
+}
+
+// places lists all places but the log. Each comes before the places that hold copies of its data.
+func (x *erasure) places() (byAggregate, byID []place) {
+	n := x.Mesh.Names
+	byAggregate = []place{
+		{"scheduled events", x.scheduled}, {"events and their delivery logs", x.rows}, {"commands", x.commands}, {"failure records", x.records},
+		{"events stream", x.messages(n.EventsStream())}, {"webhook queues", x.ifStreamExists(hookstream.Of(n).Queues(), x.messages)}, {"dead letters", x.messages(n.DeadStream())},
+	}
+	byID = []place{
+		{"webhook log", x.logEntries(n.AttemptsStream())}, {"webhook failure log", x.ifStreamExists(hookstream.Of(n).Failures(), x.logEntries)},
+		{"notifications", x.sentNotifications}, {"stored API answers", x.storedResponses}, {"waiting notifications and alerts", x.pendingNotifications},
+	}
+	return byAggregate, byID
+}
+
+// search returns a report and the steps for each place.
+func search(ctx context.Context, places []place) (reports []placeReport, steps [][]func() error, err error) {
+	for _, place := range places {
+		found, err := place.find(ctx)
+		if err != nil {
+			return nil, nil, fmt.Errorf("admin: search %s: %w", place.name, err)
+		}
+		steps, reports = append(steps, found), append(reports, placeReport{Name: place.name, Count: len(found)})
+	}
+	return reports, steps, nil
+}
+
 // erasePlaces runs the steps of all places, starting at firstPlace. It stops at the first error, because the relay
-// would republish a deleted message whose row is not settled.
-func erasePlaces(places []placeReport, steps [][]func() error, firstPlace int) (err error) {
+// would republish a deleted message whose row is not settled. After an earlier error, it only marks the places.
+func erasePlaces(places []placeReport, steps [][]func() error, firstPlace int, earlier error) error {
+	err := earlier
 	for n := range places {
 		i := (firstPlace + n) % len(places)
 		for _, step := range steps[i] {
@@ -191,14 +219,14 @@ func (x *erasure) addEvent(id, consumer string, unfinished bool) {
 }
 
 func (x *erasure) scheduled(ctx context.Context) ([]func() error, error) {
-	return x.findRows(ctx, `true, true from {{schema}}.scheduled`+ofAggregate, func(id string, _ bool) error { return x.Schema.Cancel(ctx, x.DB, id) })
+	return x.findRows(ctx, `consumer, true, true from {{schema}}.scheduled`+ofAggregate, func(id string, _ bool) error { return x.Schema.Cancel(ctx, x.DB, id) })
 }
 
 const ofAggregate = ` where aggregate_type = $1 and aggregate_id = $2`
 
 // rowsToErase lists the newest row first, because in an ordered subscription, skipping an event releases the later
 // ones.
-const rowsToErase = `status not in ('dispatched', 'skipped'), content_type <> '` + mesh.ErasedContentType + `' or coalesce(error_message, '') <> ''
+const rowsToErase = `consumer, status not in ('dispatched', 'skipped'), content_type <> '` + mesh.ErasedContentType + `' or coalesce(error_message, '') <> ''
 	or exists (select from {{schema}}.outbox_attempt a where a.event_id = id and a.error_message <> '') from {{schema}}.outbox` + ofAggregate + ` order by seq desc`
 
 // eraseRow also marks the row's command as ended. Otherwise the relay would recreate the command after a loss of
@@ -262,9 +290,9 @@ func (x *erasure) findHandovers(ctx context.Context) error {
 }
 
 // findRows returns a step for each row of query that is unfinished or has content. query continues a select list with
-// these two booleans.
+// the consumer and these two booleans.
 func (x *erasure) findRows(ctx context.Context, query string, erase func(id string, unfinished bool) error) (steps []func() error, err error) {
-	rows, err := x.db().Query(ctx, x.Schema.SQL(`select id::text, consumer, `+query), x.aggregateType, x.aggregateID)
+	rows, err := x.db().Query(ctx, x.Schema.SQL(`select id::text, `+query), x.aggregateType, x.aggregateID)
 	if err != nil {
 		return nil, err
 	}

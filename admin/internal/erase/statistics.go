@@ -11,7 +11,8 @@ import (
 // such statistics off, except for columns that a user's view or index depends on.
 const sampledTables = `
 select c.oid::regclass::text from pg_class c
-where c.oid in ('{{schema}}.outbox'::regclass, '{{schema}}.outbox_attempt'::regclass, '{{schema}}.scheduled'::regclass)
+where c.oid in ('{{schema}}.outbox'::regclass, '{{schema}}.outbox_attempt'::regclass, '{{schema}}.scheduled'::regclass,
+		to_regclass('{{schema}}.topic_event'), to_regclass('{{schema}}.topic_scheduled'))
 	and (exists (select from pg_index i where i.indrelid = c.oid and i.indexprs is not null)
 		or exists (select from pg_stats s where s.schemaname = $1 and s.tablename = c.relname and s.attname in ('payload', 'headers', 'error_message')))`
 

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/published"
 	"jetmesh/saga/command"
 	"jetmesh/webhook"
 )
@@ -233,7 +234,7 @@ func EventDetailOf(r *outbox.Row) client.EventDetail {
 		TraceId: e.TraceId, Status: e.Status, RetryCount: e.RetryCount, MaxRetries: e.MaxRetries, NextRetryAt: e.NextRetryAt,
 		ErrorCode: e.ErrorCode, ErrorMessage: e.ErrorMessage, LockedBy: e.LockedBy, LockedAt: e.LockedAt, CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt,
 		PublishedAt: e.PublishedAt, DuplicateOf: e.DuplicateOf, Unowned: e.Unowned, SettledAt: e.SettledAt, NotBefore: e.NotBefore, ContentType: r.ContentType, Headers: webhook.ShownHeaders(r.Headers),
-		ReplacedBy: e.ReplacedBy, Replaces: e.Replaces,
+		ReplacedBy: e.ReplacedBy, Replaces: e.Replaces, PublishedId: published.IDOf(&r.Event),
 	}
 	d.Payload, d.PayloadBase64 = render.Payload(r.Payload, r.ContentType)
 	return d

@@ -16,11 +16,13 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/published"
 	"jetmesh/saga/command"
 )
 
-// rows finds the events whose id, aggregate id, trace id, idempotency key or webhook batch matches the traced id.
-func (t *tracer) rows(ctx context.Context) (rows []outbox.Row, err error) {
+// rows finds the events whose id, aggregate id, trace id, idempotency key or webhook batch matches the traced id. It adds
+// the given copies of published events.
+func (t *tracer) rows(ctx context.Context, copies []string) (rows []outbox.Row, err error) {
 	filters := []outbox.Filter{{AggregateID: t.id}, {TraceID: t.id}, {IdempotencyKey: t.id}}
 	for _, f := range filters {
 		page, err := t.s.Schema.List(ctx, t.s.DB, f, maxEvents, "")
@@ -39,7 +41,12 @@ func (t *tracer) rows(ctx context.Context) (rows []outbox.Row, err error) {
 	if id, err := uuid.Parse(t.id); err == nil && id.String() == t.id {
 		ids = append(ids, t.id)
 	}
-	for _, id := range ids {
+	copies = slices.DeleteFunc(copies, func(id string) bool { return slices.ContainsFunc(rows, func(r outbox.Row) bool { return r.ID == id }) })
+	if len(copies) > 0 && len(rows)+len(copies) > maxEvents {
+		copies = copies[len(copies)-max(maxEvents-len(rows), 0):]
+		t.markIncomplete(fmt.Sprintf("events beyond the latest %d", maxEvents))
+	}
+	for _, id := range append(ids, copies...) {
 		row, _, err := t.s.Schema.Get(ctx, t.s.DB, id)
 		if err == nil {
 			rows = append(rows, row)
@@ -79,13 +86,17 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	if r.IdempotencyKey != "" {
 		details["idempotencyKey"] = r.IdempotencyKey
 	}
+	sent := "published"
+	if id := published.IDOf(&r.Event); id != "" {
+		details["publishedId"], sent = id, "sent to NATS"
+	}
 	if r.Status == outbox.StatusFailed && r.NextRetryAt != nil {
 		details["nextRetryAt"] = r.NextRetryAt.UTC()
 	}
 	add("", [3]int{0, stepWritten}, r.CreatedAt, traceItem{Kind: "event", SagaId: t.writers[r.ID], Status: outbox.StatusPending, Details: details,
-		Summary: fmt.Sprintf("written: %s of %s %s to %s", r.Type, r.AggregateType, r.AggregateID, r.Consumer)})
+		Summary: t.writtenSummary(r)})
 	if r.PublishedAt != nil {
-		add("", [3]int{0, stepPublished}, *r.PublishedAt, traceItem{Kind: "published", Status: outbox.StatusDispatching, Summary: "published"})
+		add("", [3]int{0, stepPublished}, *r.PublishedAt, traceItem{Kind: "published", Status: outbox.StatusDispatching, Summary: sent})
 	}
 	_, attempts, err := t.s.Schema.Get(ctx, t.s.DB, r.ID)
 	if errors.Is(err, outbox.ErrNotFound) {

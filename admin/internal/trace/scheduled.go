@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,6 +56,6 @@ func (t *tracer) addScheduled(r *outbox.Row) {
 	t.addSubject(r.ID, "event", "", false)
 	t.add([]orderedItem{{traceItem: traceItem{
 		At: r.CreatedAt.UTC(), Kind: "event", EventId: r.ID, Status: outbox.StatusScheduled, Details: details,
-		Summary: fmt.Sprintf("scheduled for %s: %s of %s %s to %s", due, r.Type, r.AggregateType, r.AggregateID, r.Consumer),
+		Summary: fmt.Sprintf("scheduled for %s: %s of %s %s to %s", due, r.Type, r.AggregateType, r.AggregateID, cmp.Or(r.Consumer, "subscribers")),
 	}}})
 }

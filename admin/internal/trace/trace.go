@@ -92,7 +92,11 @@ func (s *Handlers) Trace(ctx context.Context, r handler.In[handler.None, handler
 	var cancel context.CancelFunc
 	t.natsCtx, cancel = s.Snapshots.OptionalNATS(ctx, s.Mesh)
 	defer cancel()
-	rows, err := t.rows(ctx)
+	published, copies, err := t.published(ctx)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	rows, err := t.rows(ctx, copies)
 	if fatal := t.ignoreOutage(err, "the outbox"); fatal != nil {
 		return handler.Out{}, fatal
 	}
@@ -120,7 +124,7 @@ func (s *Handlers) Trace(ctx context.Context, r handler.In[handler.None, handler
 			return handler.Out{}, err
 		}
 	}
-	if len(rows) == 0 && scheduled == 0 && commands == 0 && sagas == 0 {
+	if len(rows) == 0 && published == 0 && scheduled == 0 && commands == 0 && sagas == 0 {
 		if len(t.incomplete) > 0 {
 			return handler.Out{}, fmt.Errorf("%w: nothing was found, and these could not be searched: %s", problem.ErrUnavailable, strings.Join(t.incomplete, ", "))
 		}

@@ -85,6 +85,7 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	t.Field("duplicate of", e.DuplicateOf)
 	t.Field("replaced by", e.ReplacedBy)
 	t.Field("replaces", e.Replaces)
+	t.Field("copy of", e.PublishedId)
 	if e.Unowned && e.ContentType == mesh.ErasedContentType {
 		t.Field("unowned", "only taps have received it; it was erased, so no owner gets it")
 	} else if e.Unowned {

@@ -20,7 +20,7 @@ notifications, operators' actions, and the saga that wrote an event. Attempts th
 way share a line. Planned retries come last.
 
 ID is an event, command or saga id, an idempotency key, an aggregate id, a trace id, or the
-Webhook-Id of a batch.`}
+Webhook-Id of a batch. A published event is shown with each subscriber's status and its copies.`}
 	all := cmd.Flags().Bool("all", false, "show each attempt on its own line")
 	settings.CommandLineOnly(cmd, "all")
 	withAPI(s, cmd, func(c *adminCall, args []string) error {

@@ -1,0 +1,91 @@
+package remote
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+var publishedResource = resource{noun: "published event", command: "published", id: "ID"}
+
+func newPublished(s *settings.Settings) *cobra.Command {
+	return newGroup(s, "published", "Inspect published events and their subscribers' status", newPublishedList(s),
+		newShow(s, publishedResource, "Show published events in full, with each subscriber's status", (*client.Client).GetPublishedEvent, showPublished))
+}
+
+func newPublishedList(s *settings.Settings) *cobra.Command {
+	var p paging
+	var f client.ListPublishedEventsParams
+	var since, until operate.TimeFlag
+	cmd := &cobra.Command{Use: "ls", Short: "List published events, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		return listing[client.PublishedEvent]{
+			plural: "published events",
+			fetch: func(ctx context.Context, p paging) (any, error) {
+				f.Limit, f.Cursor, f.From, f.To = p.limit, p.cursor, since.Time, until.Time
+				return c.ListPublishedEvents(ctx, f)
+			},
+			header: []string{"ID", "TYPE", "SUBSCRIBERS", "AGGREGATE", "CREATED"},
+			row: func(e client.PublishedEvent) []any {
+				return []any{e.Id, e.EventType, subscriberStates(&e), aggregateName(e.AggregateType, e.AggregateId), e.CreatedAt}
+			},
+		}.run(c, p)
+	})
+	p.register(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&f.EventType, "type", "", "only events of this type")
+	flags.StringVar(&f.AggregateType, "aggregate-type", "", "only this aggregate type; needs --aggregate-id")
+	flags.StringVar(&f.AggregateId, "aggregate-id", "", "only events of this aggregate")
+	flags.StringVar(&f.IdempotencyKey, "key", "", "only the event with this idempotency key")
+	flags.StringVar(&f.TraceId, "trace-id", "", "only this trace id")
+	flags.Var(&since, "since", "in the log since: a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
+	flags.Var(&until, "until", "in the log before, in the same form")
+	settings.CommandLineOnly(cmd, "type", "aggregate-type", "aggregate-id", "key", "trace-id", "since", "until")
+	return cmd
+}
+
+// subscriberStates counts an event's subscribers, such as "1 retrying, 2 handled".
+func subscriberStates(e *client.PublishedEvent) string {
+	switch {
+	case e.Position == 0:
+		return "waiting for the relay"
+	case len(e.States) == 0:
+		return "no subscribers"
+	}
+	var counts []string
+	for _, c := range e.States {
+		counts = append(counts, fmt.Sprint(c.Count, " ", c.State))
+	}
+	return strings.Join(counts, ", ")
+}
+
+func showPublished(t *operate.Table, a operate.Answer[client.PublishedEvent]) {
+	e := a.Value
+	t.Field("id", e.Id)
+	t.Field("type", e.EventType)
+	t.Field("aggregate", aggregateName(e.AggregateType, e.AggregateId))
+	t.Field("key", e.IdempotencyKey)
+	t.Field("trace", e.TraceId)
+	t.Field("created", e.CreatedAt)
+	recordContent{e.ContentType, e.Headers, e.Payload, e.PayloadBase64}.show(t)
+	t.Field("subscribers", subscriberStates(&e))
+	for _, s := range e.Subscribers {
+		text := s.Consumer + ": " + s.State
+		if s.Removed {
+			text += ", unsubscribed since"
+		}
+		if s.CopyId != "" {
+			text += ", copy " + s.CopyId
+		}
+		if s.ErrorCode != "" {
+			text += ", " + errorCell(s.ErrorCode, s.ErrorMessage)
+		}
+		t.Field("subscriber", text)
+	}
+}

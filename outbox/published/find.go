@@ -1,0 +1,180 @@
+package published
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+const (
+	defaultLimit = 50
+	maxLimit     = 200
+	// maxStatuses bounds the statuses of one page: events times subscribers. A page has at least one event.
+	maxStatuses = 10_000
+
+	unnumbered = math.MaxInt64 // sorts an event without a position before all others
+)
+
+// A Query selects published events. All fields that are set must match.
+type Query struct {
+	Type           string
+	AggregateType  string // needs AggregateID
+	AggregateID    string
+	IdempotencyKey string
+	TraceID        string
+	// From (inclusive) and To (exclusive) compare with NumberedAt, as a subscriber's start does. For an event that is not
+	// numbered yet, they compare with CreatedAt.
+	From, To time.Time
+}
+
+// A Page is a part of a list.
+type Page struct {
+	Items      []Event
+	NextCursor string // empty on the last page
+}
+
+// Find returns a page of events, newest first and without payloads. limit is at most 200, and 0 means 50. A page is
+// shorter if its events have many subscribers. An event that the relay numbers between two pages may appear in both.
+func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (page Page, err error) {
+	before := sortKey{unnumbered, math.MaxInt64}
+	if cursor != "" {
+		if _, err := fmt.Sscanf(cursor, "%x-%x", &before.position, &before.seq); err != nil || before.String() != cursor {
+			return Page{}, &mesh.FieldError{Field: "cursor", Reason: "is not a cursor that a list returned"}
+		}
+	}
+	if limit = cmp.Or(limit, defaultLimit); limit < 1 || limit > maxLimit {
+		return Page{}, &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be between 1 and %d", maxLimit)}
+	}
+	if q.AggregateType != "" && q.AggregateID == "" {
+		return Page{}, &mesh.FieldError{Field: "aggregateType", Reason: "needs aggregateId: add it, or filter by event type"}
+	}
+	for _, text := range []string{q.Type, q.AggregateType, q.AggregateID, q.IdempotencyKey, q.TraceID} {
+		if store.CleanText(text) != text { // Postgres would refuse it, and no event has it
+			return Page{}, nil
+		}
+	}
+	err = l.read(ctx, func(r reader) error {
+		events, err := r.find(ctx, q, before, limit+1)
+		if err != nil {
+			return err
+		}
+		n, err := r.affordable(ctx, events[:min(len(events), limit)])
+		if err != nil {
+			return err
+		}
+		if page.Items = events[:n]; n < len(events) {
+			page.NextCursor = sortKey{cmp.Or(events[n-1].Position, unnumbered), events[n-1].seq}.String()
+		}
+		return r.addStatuses(ctx, page.Items)
+	})
+	if err != nil {
+		return Page{}, err
+	}
+	return page, nil
+}
+
+// A sortKey is an event's rank in a list. As a string it is a cursor.
+type sortKey struct{ position, seq int64 }
+
+func (k sortKey) String() string { return fmt.Sprintf("%x-%x", k.position, k.seq) }
+
+// These are parts of the statement of find.
+const (
+	rank = `coalesce(position, @unnumbered::bigint)`
+
+	matches = `(` + rank + `, seq) < (@position::bigint, @seq::bigint) and @type::text in ('', event_type)
+		and @aggregateType::text in ('', aggregate_type) and @aggregate::text in ('', aggregate_id) and @trace::text in ('', trace_id)
+		and coalesce(numbered_at, created_at) >= coalesce(@from::timestamptz, '-infinity')
+		and coalesce(numbered_at, created_at) < coalesce(@to::timestamptz, 'infinity')`
+
+	// newest selects the candidates if no selective index applies. The log is indexed by type and position, so it merges
+	// the newest events of each type. Only the types with the highest positions can contribute.
+	newest = `
+	(select * from {{schema}}.topic_event where position is null and @position::bigint = @unnumbered::bigint and seq < @seq::bigint and ` + matches + `
+		order by seq desc limit @limit)
+	union all
+	(select e.* from (
+		select event_type from {{schema}}.topic t where @type::text in ('', event_type)
+		order by (select max(position) from {{schema}}.topic_event e where e.event_type = t.event_type and position < @below::bigint) desc nulls last
+		limit @limit
+	) t, lateral (
+		select * from {{schema}}.topic_event e where e.event_type = t.event_type and position < @below::bigint order by position desc limit @limit
+	) e)`
+)
+
+func (r reader) find(ctx context.Context, q Query, before sortKey, limit int) (events []Event, err error) {
+	below, candidates := before.position, `select * from {{schema}}.topic_event where `
+	switch {
+	case q.IdempotencyKey != "":
+		candidates += `idempotency_key = @key`
+	case q.AggregateID != "":
+		candidates += `aggregate_id = @aggregate offset 0`
+	case q.TraceID != "":
+		candidates += `trace_id = @trace offset 0`
+	default:
+		if candidates = newest; !q.To.IsZero() && below == unnumbered {
+			if below, err = r.positionAt(ctx, q.Type, q.To); err != nil {
+				return nil, err
+			}
+		}
+	}
+	query := `select ` + columns + `, null::bytea from (` + candidates + `) e where ` + matches + ` order by ` + rank + ` desc, seq desc limit @limit`
+	return store.QueryAll(ctx, r.tx, scanEvent, r.SQL(query), pgx.NamedArgs{
+		"type": q.Type, "aggregateType": q.AggregateType, "aggregate": q.AggregateID, "key": q.IdempotencyKey, "trace": q.TraceID,
+		"from": orNull(q.From), "to": orNull(q.To), "position": before.position, "seq": before.seq, "below": below,
+		"unnumbered": int64(unnumbered), "limit": limit,
+	})
+}
+
+func orNull(t time.Time) *time.Time {
+	if t.IsZero() {
+		return nil
+	}
+	return &t
+}
+
+// bisect finds the lowest position that was numbered at or after $2, among the events of type $1, or of all types if it
+// is empty. No index covers numbered_at, but it never falls as position rises.
+const bisect = `
+with recursive types as materialized (select event_type, last_position from {{schema}}.topic where $1::text in ('', event_type)),
+search (low, high) as (
+	select 0::bigint, coalesce(max(last_position), 0) + 1 from types
+	union all
+	select case when late then low else middle + 1 end, case when late then middle else high end
+	from search, lateral (select (low + high) / 2 as middle) m, lateral (
+		select coalesce(bool_or(numbered_at >= $2), false) as late from types t, lateral (
+			select numbered_at from {{schema}}.topic_event e where e.event_type = t.event_type and position <= middle order by position desc limit 1) e
+	) l
+	where low < high
+)
+select max(low) from search`
+
+func (r reader) positionAt(ctx context.Context, eventType string, at time.Time) (position int64, err error) {
+	err = r.tx.QueryRow(ctx, r.SQL(bisect), eventType, at).Scan(&position)
+	return position, err
+}
+
+// affordable returns how many of the first events stay within maxStatuses.
+func (r reader) affordable(ctx context.Context, events []Event) (int, error) {
+	var types []string
+	for i := range events {
+		types = append(types, events[i].Type)
+	}
+	var subscribers map[string]int
+	err := r.tx.QueryRow(ctx, r.SQL(`select json_object_agg(event_type, n) from (
+		select event_type, count(*) as n from {{schema}}.topic_subscriber where event_type = any($1) group by event_type) t`), types).Scan(&subscribers)
+	statuses := 0
+	for i, eventType := range types {
+		if statuses += subscribers[eventType]; statuses > maxStatuses && i > 0 {
+			return i, err
+		}
+	}
+	return len(events), err
+}

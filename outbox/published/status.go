@@ -1,0 +1,166 @@
+package published
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/outbox"
+	"jetmesh/outbox/internal/store"
+)
+
+// A State says how far a published event has come at one subscriber. The values appear in the admin API.
+type State string
+
+// The states of a subscriber that has a copy.
+const (
+	Pending   State = "pending"
+	InFlight  State = "in flight"
+	Handled   State = "handled"
+	Retrying  State = "retrying"
+	Exhausted State = "exhausted"
+	Held      State = "held" // behind an exhausted event of its aggregate
+	Skipped   State = "skipped"
+	TapsOnly  State = "taps only" // the consumer has taps, but no owner
+)
+
+// The states of a subscriber that has no copy.
+const (
+	NotCopied   State = "not copied"   // the relay has yet to make the copy
+	BeforeStart State = "before start" // the subscriber starts after the event
+	Purged      State = "purged"       // the copy was handled or skipped, and its retention has ended
+	Erased      State = "erased"       // an erased event is never copied
+)
+
+// byUrgency orders the states, those that need attention first.
+var byUrgency = []State{Exhausted, Held, Retrying, NotCopied, Pending, InFlight, TapsOnly, Skipped, Handled, Purged, Erased, BeforeStart}
+
+// A Status is the state of a published event at one subscriber, in the subscriber's current run.
+type Status struct {
+	Consumer string
+	State    State
+	Removed  bool // an operator has removed the subscriber
+
+	// The other fields describe the copy, and are zero if there is none.
+	CopyID       string // for outbox.Get
+	RetryCount   int
+	NextRetryAt  time.Time
+	ErrorCode    string
+	ErrorMessage string // its first 500 characters
+	UpdatedAt    time.Time
+}
+
+// A Count is the number of subscribers in one state.
+type Count struct {
+	State State
+	Count int
+}
+
+// Counts counts the event's subscribers by state, in the order of Subscribers.
+func (e *Event) Counts() (counts []Count) {
+	for i := range e.Subscribers {
+		if state := e.Subscribers[i].State; i == 0 || state != counts[len(counts)-1].State {
+			counts = append(counts, Count{State: state})
+		}
+		counts[len(counts)-1].Count++
+	}
+	return counts
+}
+
+// selectStatuses finds a copy by its id, or else by its key: an event that was written with that key, for the same
+// consumer and type, counts as the copy. The key is the one that package topiclog gives a copy.
+const selectStatuses = `
+select e.id::text, s.consumer, s.removed, coalesce(e.numbered_at < s.start_at, false), coalesce(e.position <= s.place, false),
+	coalesce(o.id::text, ''),
+	case when o.status = 'pending' and o.tracked_status = 'held' then 'held' else coalesce(o.status, '') end,
+	coalesce(o.unowned, false), coalesce(o.retry_count, 0), o.next_retry_at,
+	coalesce(o.error_code, ''), coalesce(left(o.error_message, 500), ''), o.updated_at
+from {{schema}}.topic_event e join {{schema}}.topic_subscriber s using (event_type) left join lateral (
+	select * from {{schema}}.outbox o where o.id = {{schema}}.topic_copy_id(e.id, s.consumer, s.run)
+	union all
+	select o.* from (select case s.run when 0 then s.consumer else s.consumer || '.' || s.run end || ':' || e.idempotency_key offset 0) x (k),
+	lateral (
+		select * from {{schema}}.outbox o where o.idempotency_key =
+			case when length(k) > 128 then left(k, 95) || ':' || left(encode(sha256(convert_to(k, 'UTF8')), 'hex'), 32) else k end
+		offset 0) o
+	where o.consumer = s.consumer and o.event_type = s.event_type
+	limit 1
+) o on true
+where e.id = any($1::uuid[]) and (not s.removed or o.id is not null)`
+
+// addStatuses sets the events' Subscribers.
+func (r reader) addStatuses(ctx context.Context, events []Event) error {
+	if len(events) == 0 {
+		return nil
+	}
+	byID, ids := map[string]*Event{}, make([]string, len(events))
+	for i := range events {
+		byID[events[i].ID], ids[i] = &events[i], events[i].ID
+	}
+	rows, err := r.tx.Query(ctx, r.SQL(selectStatuses), store.UUIDs(ids))
+	if err != nil {
+		return err
+	}
+	var (
+		s                            Status
+		id, status                   string
+		beforeStart, passed, unowned bool
+		nextRetryAt, updatedAt       *time.Time
+	)
+	dest := []any{&id, &s.Consumer, &s.Removed, &beforeStart, &passed, &s.CopyID, &status, &unowned, &s.RetryCount, &nextRetryAt,
+		&s.ErrorCode, &s.ErrorMessage, &updatedAt}
+	_, err = pgx.ForEachRow(rows, dest, func() error {
+		e := byID[id]
+		s.NextRetryAt, s.UpdatedAt = orZero(nextRetryAt), orZero(updatedAt)
+		switch {
+		case s.CopyID != "":
+			s.State = stateOfCopy(status, nextRetryAt != nil, unowned)
+		case beforeStart:
+			s.State = BeforeStart
+		case e.Erased():
+			s.State = Erased
+		case passed:
+			s.State = Purged
+		default:
+			s.State = NotCopied
+		}
+		e.Subscribers = append(e.Subscribers, s)
+		return nil
+	})
+	for i := range events {
+		slices.SortFunc(events[i].Subscribers, func(a, b Status) int {
+			return cmp.Or(slices.Index(byUrgency, a.State)-slices.Index(byUrgency, b.State), cmp.Compare(a.Consumer, b.Consumer))
+		})
+	}
+	return err
+}
+
+func stateOfCopy(status string, retries, unowned bool) State {
+	switch {
+	case status == outbox.StatusFailed && retries:
+		return Retrying
+	case status == outbox.StatusFailed:
+		return Exhausted
+	case status == outbox.StatusDispatching:
+		return InFlight
+	case status == outbox.StatusDispatched && unowned:
+		return TapsOnly
+	case status == outbox.StatusDispatched:
+		return Handled
+	case status == string(Held):
+		return Held
+	case status == outbox.StatusSkipped:
+		return Skipped
+	}
+	return Pending
+}
+
+func orZero(t *time.Time) time.Time {
+	if t == nil {
+		return time.Time{}
+	}
+	return *t
+}
