@@ -30,8 +30,9 @@
 //   - One process is active and fetches messages. Another takes over within a second after a clean stop, and about 8 s
 //     after a crash or a lost connection.
 //   - A failed event blocks its followers, the aggregate's later events, until it succeeds, is exhausted, or an
-//     operator skips it. An exhausted event is dead-lettered, and its followers proceed. [Mesh.Blocked] lists the
-//     blocked aggregates. Followers wait in the active process, up to 100,000 messages of the subscription, most
+//     operator skips it. An exhausted event is dead-lettered, and its followers proceed, unless
+//     [Subscription.HoldOnFailure] is set. [Mesh.Blocked] lists the blocked aggregates.
+//   - Followers wait in the active process, up to 100,000 messages of the subscription, most
 //     without their content. Above that limit, all other aggregates wait too.
 //   - A handler that outlives its timeout blocks its aggregate until it returns.
 //   - Ordering applies to each event's first success. An event may still run again later: after a crash, or when it was

@@ -89,6 +89,7 @@ func (s *merged) add(other Subscription) error {
 	mergeSetting(&errs, s.Name, "awaitHandler", &s.AwaitHandler, other.AwaitHandler)
 	mergeSetting(&errs, s.Name, "start", &s.Start, other.Start)
 	mergeSetting(&errs, s.Name, "ordered", &s.Ordered, other.Ordered)
+	mergeSetting(&errs, s.Name, "holdOnFailure", &s.HoldOnFailure, other.HoldOnFailure)
 	return errors.Join(errs...)
 }
 
@@ -149,6 +150,8 @@ func (s *merged) complete() error {
 	require(s.AwaitHandler > 0 && s.AwaitHandler <= bounds.MaxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)
 	require(s.Backoff.Validate() == nil, "backoff", "positive, with a cap between the base and 1000h", s.Backoff)
 	require(s.Tap || s.Start == Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
+	require(!s.HoldOnFailure || !s.Tap, "holdOnFailure", "false, since a tap has no rows in which events could wait", true)
+	require(!s.HoldOnFailure || s.Ordered, "ordered", "true if HoldOnFailure is set", false)
 	require(!s.Start.New || s.Start.Since.IsZero(), "start", "new or since a time", s.Start)
 	return errors.Join(errs...)
 }

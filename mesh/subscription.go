@@ -42,6 +42,11 @@ type Subscription struct {
 	// field says. If the durable is unordered, setting Ordered is an error: change the durable with
 	// [Mesh.SetSubscription] or jetmesh subs set.
 	Ordered bool
+	// HoldOnFailure makes an exhausted event hold its aggregate: the later events wait in the outbox until it is replayed
+	// with success or skipped. Default false: they go ahead. It requires Ordered, and a tap cannot have it. As with
+	// Ordered, every process follows the durable, and an existing durable must be changed first, with
+	// [Mesh.SetSubscription] or jetmesh subs set --hold-on-failure.
+	HoldOnFailure bool
 	// AwaitHandler is how long an event waits, without an attempt, while no process of the subscription has a handler for
 	// its type, as during a deploy; then it fails. Default 10 min. A tap that leaves it unset skips the types that it has
 	// never handled, see [Tap].

@@ -82,7 +82,10 @@ func (s Schema) Find(ctx context.Context, db SnapshotBeginner, q Query, limit in
 	var next pagePosition
 	err := pgx.BeginTxFunc(ctx, db, readcommitted.Snapshot, func(tx pgx.Tx) (err error) {
 		items, next, err = search{schema: s, tx: tx, query: q, after: after, limit: limit}.run(ctx)
-		return err
+		if err != nil {
+			return err
+		}
+		return s.markHeld(ctx, tx, items)
 	})
 	if err != nil {
 		return Page{}, fmt.Errorf("outbox: list events: %w", s.explainMissing(err))

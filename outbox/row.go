@@ -38,10 +38,15 @@ type Row struct {
 	StreamSeq    int64  // sequence of the event's message in the events stream; 0 if unknown
 	DuplicateOf  string // id of another outbox's event with the same action, or of a replacement; see [Row.ReplacedBy]
 	Unowned      bool   // only taps have received the event; an owner that starts before the row is purged gets it
-	CreatedAt    time.Time
-	UpdatedAt    time.Time
-	PublishedAt  *time.Time
-	SettledAt    *time.Time
+	// Held is set for a pending event that waits behind an exhausted event of its aggregate; see
+	// [mesh.Subscription.HoldOnFailure]. HeldBy is the id of that event, or "" if it has just been settled. Only [Get] and
+	// [Find] set both.
+	Held        bool
+	HeldBy      string
+	CreatedAt   time.Time
+	UpdatedAt   time.Time
+	PublishedAt *time.Time
+	SettledAt   *time.Time
 }
 
 // An Attempt is a failed attempt in the delivery log; the successful attempt is stored in the row. An attempt without
@@ -108,6 +113,9 @@ func (s Schema) Get(ctx context.Context, db Querier, id string) (Row, []Attempt,
 	}
 	if len(rows) == 0 {
 		return Row{}, nil, fmt.Errorf("%w: %s", ErrNotFound, id)
+	}
+	if err := s.markHeld(ctx, db, rows); err != nil {
+		return Row{}, nil, fmt.Errorf("outbox: read event %s: %w", id, err)
 	}
 	attempts, err := store.QueryAll(ctx, db, scanAttempt, s.SQL(`
 		select generation, attempt, instance, `+hexTimes("started_at")+`, duration_ms, error_code, error_message

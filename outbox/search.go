@@ -183,7 +183,7 @@ func (q search) onlyTracked() bool {
 func trackedBy(status string) []string {
 	switch status {
 	case StatusPending:
-		return []string{StatusPending, store.TrackReplay, store.TrackRepublish, store.TrackRedeliver}
+		return []string{StatusPending, store.TrackReplay, store.TrackHeld, store.TrackRepublish, store.TrackRedeliver}
 	case StatusDispatching:
 		return []string{StatusDispatching, store.TrackRepublish, store.TrackRedeliver}
 	case StatusFailed:

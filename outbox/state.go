@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/outbox/internal/hold"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -57,6 +58,57 @@ func (s Schema) Failed(ctx context.Context, db Querier) (retrying, exhausted int
 const failedQuery = `
 select (select count(*) from (select from {{schema}}.outbox where tracked_status between 'retry' and 'retry' order by tracked_status, seq limit $1) r) + count(next_retry_at), count(*) - count(next_retry_at)
 from (select next_retry_at from {{schema}}.outbox where tracked_status between 'failed' and 'failed' order by tracked_status, seq limit $1) f`
+
+// A HeldAggregate has events that wait behind an exhausted one; see mesh.Subscription.HoldOnFailure.
+type HeldAggregate struct {
+	Consumer, AggregateType, AggregateID string
+
+	Head   string        // id of the event to replay or skip; "" if it has just been settled
+	Events int64         // held events
+	Oldest time.Duration // age of the first of them
+}
+
+// HeldAggregates lists up to limit held aggregates of the given consumers, or of all if none is given, the oldest
+// first. It reads at most 100,000 held rows.
+func (s Schema) HeldAggregates(ctx context.Context, db Querier, limit int, consumers ...string) ([]HeldAggregate, error) {
+	if err := s.Check(); err != nil {
+		return nil, err
+	}
+	scan := func(row pgx.CollectableRow) (h HeldAggregate, err error) {
+		var oldest float64
+		err = row.Scan(&h.Consumer, &h.AggregateType, &h.AggregateID, &h.Head, &h.Events, &oldest)
+		h.Oldest = seconds(oldest)
+		return h, err
+	}
+	list, err := store.QueryAll(ctx, withOwnSettings(db), scan, s.SQL(hold.SelectAggregates), consumers, max(limit, 0))
+	if err != nil {
+		return nil, fmt.Errorf("outbox: list held aggregates: %w", err)
+	}
+	return list, nil
+}
+
+// markHeld sets Held and HeldBy.
+func (s Schema) markHeld(ctx context.Context, db Querier, rows []Row) error {
+	var seqs []int64
+	pending := map[int64]*Row{}
+	for i := range rows {
+		if r := &rows[i]; r.Status == StatusPending {
+			seqs, pending[r.Seq] = append(seqs, r.Seq), r
+		}
+	}
+	if len(seqs) == 0 {
+		return nil
+	}
+	type head struct {
+		Seq int64
+		ID  string
+	}
+	heads, err := store.QueryAll(ctx, db, pgx.RowToStructByPos[head], s.SQL(hold.SelectHeads), seqs)
+	for _, h := range heads {
+		pending[h.Seq].Held, pending[h.Seq].HeldBy = true, h.ID
+	}
+	return err
+}
 
 // A WaitingConsumer has rows that were not published when the relay read them: the consumer had no owner, or its owner
 // lagged.

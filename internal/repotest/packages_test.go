@@ -56,6 +56,7 @@ var packages = []string{
 	// The outbox
 	"outbox/internal/store",
 	"outbox/internal/topiclog",
+	"outbox/internal/hold",
 	"outbox/internal/relay",
 	"outbox",
 	"outbox/published",

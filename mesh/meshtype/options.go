@@ -8,8 +8,9 @@ const MaxPause = 366 * 24 * time.Hour
 // Settings are the fields of a mesh.Subscription that are stored in its durable. A zero field leaves the setting
 // unchanged.
 type Settings struct {
-	AckWait time.Duration
-	Ordered *bool
+	AckWait       time.Duration
+	Ordered       *bool
+	HoldOnFailure *bool
 }
 
 // RefilterOptions of mesh.Mesh.RefilterSubscription.

@@ -47,6 +47,8 @@ type Durable struct {
 	Created      time.Time `json:"created"`
 	Paused       bool      `json:"paused"` // an operator paused it until PausedUntil
 	PausedUntil  time.Time `json:"pausedUntil,omitzero"`
+
+	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // an exhausted event holds its aggregate
 }
 
 // Lag is the number of the subscription's pending and unacked messages.

@@ -6,7 +6,7 @@ import "context"
 // allow the start, a Once handler must have its connection, and the subscription must not be paused. The pause is
 // checked last, because it may begin during any wait. If admit returns false, the message needs no further work.
 func (d *delivery) admit(ctx context.Context) bool {
-	if !d.due(ctx) || d.passOver(ctx) {
+	if !d.due(ctx) || d.passOver(ctx) || d.returnIfHeld(ctx) {
 		return false
 	}
 	admit := d.awaitLimit

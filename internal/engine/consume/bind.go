@@ -151,7 +151,9 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 }
 
 func (r *runner) durable() jetstream.ConsumerConfig {
-	return registry.DurableConfig(r.bus.Names, r.sub.kind(), r.sub.Name, r.sub.Consumers(), r.sub.AckWait, r.sub.Ordered)
+	cfg := registry.DurableConfig(r.bus.Names, r.sub.kind(), r.sub.Name, r.sub.Consumers(), r.sub.AckWait, r.sub.Ordered)
+	registry.SetHold(&cfg, r.sub.HoldOnFailure)
+	return cfg
 }
 
 // compare refuses a durable that does not fit the subscription. If the durable's settings have changed, it replaces the
@@ -159,6 +161,10 @@ func (r *runner) durable() jetstream.ConsumerConfig {
 func (r *runner) compare(want, got jetstream.ConsumerConfig) error {
 	if !r.matchesDurable(got) {
 		return r.outdate()
+	}
+	if r.sub.HoldOnFailure && !registry.Holds(got) {
+		return fmt.Errorf("mesh: durable %s was made without HoldOnFailure: deploy this release without it, then run `jetmesh subs set %s --ordered --hold-on-failure`",
+			got.Durable, r.sub.Name)
 	}
 	if r.sub.Ordered && got.Metadata[registry.MetaOrdered] != "true" {
 		return fmt.Errorf("mesh: durable %s was made for an unordered subscription: run `jetmesh subs set %s --ordered` first, or unset Ordered", got.Durable, r.sub.Name)

@@ -37,7 +37,7 @@ type delivery struct {
 	span          trace.Span      // the handler's span; nil without tracing
 
 	connection connection // set while a Once handler holds a database connection
-	passedOver bool       // a tap skipped the event, so its follower need not wait for the ack
+	passedOver bool       // the event was skipped by a tap or returned, so its follower need not wait for the ack
 
 	mu              sync.Mutex
 	settling        bool // the handler's return or the heartbeat loop has begun to settle it

@@ -51,6 +51,8 @@ type order struct {
 	slowLane       time.Time // when a long lane was last found slow
 	wake           chan struct{}
 	running        map[laneKey]int // handlers by aggregate, including abandoned ones and those of earlier leases
+
+	successes successes // only with HoldOnFailure
 }
 
 func newOrder(r *runner) *order {

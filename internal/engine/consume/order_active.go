@@ -122,6 +122,9 @@ func (o *order) endedLocked(d *delivery, passed bool) {
 		delete(o.running, d.ordered.key)
 	}
 	if passed && d.ordered.delivery == d && o.lanes.bySeq[d.ordered.seq] == d.ordered {
+		if o.r.sub.HoldOnFailure && !d.passedOver {
+			o.successes.add(d.ordered.id)
+		}
 		d.ordered.succeeded = true
 		o.lanes.unload(d.ordered)
 		o.lanes.unblock(d.ordered)

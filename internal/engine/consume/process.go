@@ -27,7 +27,7 @@ var errNoRoomForProcess = errors.New("mesh: the checkpoint bucket is half full a
 // announce keeps this process in the list of processes until ctx ends. ctx ends after the last handler, because
 // commands that change a subscription wait for the listed processes.
 func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
-	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true}
+	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true, CanHold: true}
 	for _, s := range subs {
 		routes := map[string][]string{}
 		for r := range s.Routes {
@@ -38,6 +38,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 		}
 		p.Subscriptions = append(p.Subscriptions, roster.SubscriptionInfo{
 			Name: s.Name, Title: s.Title, Types: s.types(), MaxRetries: s.MaxRetries, Concurrency: s.Concurrency, Ordered: s.Ordered, Routes: routes,
+			HoldOnFailure: s.HoldOnFailure,
 		})
 	}
 	key := roster.KeyPrefix + event.KeyToken(pool.bus.Instance)

@@ -60,9 +60,10 @@ func (r *runner) outdate() error {
 	return errOutdated
 }
 
-// matchesDurable reports whether the runner's AckWait and Ordered match the durable's.
+// matchesDurable reports whether the runner's AckWait, Ordered and HoldOnFailure match the durable's.
 func (r *runner) matchesDurable(cfg jetstream.ConsumerConfig) bool {
-	return r.sub.AckWait == ackWaitOf(cfg, r.sub) && (r.sub.Ordered || cfg.Metadata[registry.MetaOrdered] != "true")
+	return r.sub.AckWait == ackWaitOf(cfg, r.sub) && (r.sub.Ordered || cfg.Metadata[registry.MetaOrdered] != "true") &&
+		(r.sub.HoldOnFailure || !registry.Holds(cfg))
 }
 
 // ackWaitOf returns the durable's AckWait. If that is out of range it returns the subscription's, and the durable is
@@ -128,9 +129,13 @@ func (pool *Pool) awaitTurn(ctx context.Context, code *Subscription) *Subscripti
 			if lost := slices.DeleteFunc(code.Consumers(), func(c string) bool { return slices.Contains(kept, c) }); len(lost) > 0 {
 				log.Warn().Strs("consumers", lost).Msg("these consumers were moved to another subscription, so their handlers here get no events")
 			}
-			if sub.AckWait != code.AckWait || sub.Ordered != code.Ordered {
+			if sub.AckWait != code.AckWait || sub.Ordered != code.Ordered || sub.HoldOnFailure != code.HoldOnFailure {
+				coded := meshtype.Settings{AckWait: code.AckWait, Ordered: &code.Ordered}
+				if sub.HoldOnFailure != code.HoldOnFailure {
+					coded.HoldOnFailure = &code.HoldOnFailure
+				}
 				log.Warn().Stringer("ack_wait", sub.AckWait).Bool("ordered", sub.Ordered).
-					Str("command", registry.SetCommand(meshtype.Settings{AckWait: code.AckWait, Ordered: &code.Ordered}, code.Name)).
+					Str("command", registry.SetCommand(coded, code.Name)).
 					Msg("the durable's settings differ from the code, and the process follows the durable: change the code, or run the command")
 			}
 			return sub
@@ -155,6 +160,7 @@ func (pool *Pool) serverSettings(ctx context.Context, code *Subscription) (_ *Su
 	case err == nil:
 		cfg := info.Config
 		sub.AckWait, sub.Ordered = ackWaitOf(cfg, code), code.Ordered || cfg.Metadata[registry.MetaOrdered] == "true"
+		sub.HoldOnFailure = code.HoldOnFailure || registry.Holds(cfg)
 	case !errors.Is(err, jetstream.ErrConsumerNotFound) && !errors.Is(err, jetstream.ErrStreamNotFound):
 		return nil, err
 	}

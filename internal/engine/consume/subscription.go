@@ -23,6 +23,8 @@ type Subscription struct {
 	Ordered      bool
 	AwaitHandler time.Duration
 
+	HoldOnFailure bool
+
 	Tap       bool
 	passer    *passer         // nil unless it is a tap that passes over event types
 	Until     time.Time       // the endpoint's queue delivers events published from this time on; zero if never

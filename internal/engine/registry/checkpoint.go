@@ -18,6 +18,7 @@ const clockSkew = 5 * time.Second
 // SetPosition sets the checkpoint to the durable's ack floor.
 func SetPosition(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.StreamInfo) {
 	f.Subscription, f.Kind, f.Consumers, f.Ordered = d.Subscription, d.Kind, d.Consumers, d.Ordered
+	f.HoldOnFailure = d.HoldOnFailure
 	if !sameStream(f, stream) {
 		f.Counted = nil
 	}

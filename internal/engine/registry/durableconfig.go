@@ -79,6 +79,7 @@ func (reg *Registry) makeDurable(ctx context.Context, f meshtype.Checkpoint, ack
 		return err
 	}
 	cfg := DurableConfig(reg.bus.Names, f.Kind, f.Subscription, f.Consumers, ackWait, f.Ordered)
+	SetHold(&cfg, f.HoldOnFailure)
 	if err := StartAtCheckpoint(ctx, &f, stream, &cfg); err != nil {
 		return err
 	}

@@ -54,6 +54,7 @@ func DurableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 		Name: cfg.Durable, Subscription: subscription, Kind: cfg.Metadata[metaKind], Ordered: cfg.Metadata[MetaOrdered] == "true", Filters: FiltersOf(cfg),
 		Pending: info.NumPending, AckPending: info.NumAckPending, Waiting: info.NumWaiting,
 		Delivered: info.Delivered.Stream, AckFloor: info.AckFloor.Stream, Answered: info.AckFloor.Consumer, Deliveries: info.Delivered.Consumer, Created: info.Created,
+		HoldOnFailure: Holds(cfg),
 	}
 	if d.Paused = info.Paused; d.Paused && cfg.PauseUntil != nil {
 		d.PausedUntil = *cfg.PauseUntil
@@ -142,3 +143,18 @@ func (reg *Registry) DurableInfo(ctx context.Context, name string) (*jetstream.C
 
 // MetaOrdered marks the durable of an ordered subscription.
 const MetaOrdered = "mesh.ordered"
+
+// metaHold marks the durable of a subscription with HoldOnFailure.
+const metaHold = "mesh.hold"
+
+// Holds reports whether a durable has HoldOnFailure. An older release leaves the mark behind when it turns order off.
+func Holds(cfg jetstream.ConsumerConfig) bool {
+	return cfg.Metadata[metaHold] == "true" && cfg.Metadata[MetaOrdered] == "true"
+}
+
+// SetHold sets or clears HoldOnFailure in a durable's configuration.
+func SetHold(cfg *jetstream.ConsumerConfig, hold bool) {
+	if delete(cfg.Metadata, metaHold); hold {
+		cfg.Metadata[metaHold] = "true"
+	}
+}

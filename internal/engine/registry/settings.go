@@ -22,6 +22,9 @@ func SetCommand(s meshtype.Settings, subscription string) string {
 	if s.Ordered != nil {
 		command += fmt.Sprintf(" --ordered=%t", *s.Ordered)
 	}
+	if s.HoldOnFailure != nil {
+		command += fmt.Sprintf(" --hold-on-failure=%t", *s.HoldOnFailure)
+	}
 	return command
 }
 
@@ -30,7 +33,7 @@ func SetCommand(s meshtype.Settings, subscription string) string {
 func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshtype.Settings, wait time.Duration) error {
 	switch {
 	case to == meshtype.Settings{}:
-		return check.Errorf("settings", "are empty: set AckWait or Ordered")
+		return check.Errorf("settings", "are empty: set AckWait, Ordered or HoldOnFailure")
 	case to.AckWait != 0 && (to.AckWait < time.Second || to.AckWait > bounds.MaxWait):
 		return check.Errorf("ackWait", "must be between 1s and 1000h, not %s", to.AckWait)
 	case wait < 0:
@@ -49,6 +52,11 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 				return err
 			}
 		}
+		ordered := *cmp.Or(to.Ordered, &s.Durable.Ordered)
+		hold := *cmp.Or(to.HoldOnFailure, &s.Durable.HoldOnFailure)
+		if err := reg.checkHold(ctx, s.Durable, ordered, hold); err != nil {
+			return err
+		}
 		if err := reg.halt(ctx, j, s); err != nil {
 			return err
 		}
@@ -56,7 +64,8 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 		if err != nil {
 			return err
 		}
-		cfg, ordered := info.Config, *cmp.Or(to.Ordered, &s.Durable.Ordered)
+		cfg := info.Config
+		SetHold(&cfg, hold)
 		cfg.AckWait = cmp.Or(to.AckWait, cfg.AckWait)
 		if delete(cfg.Metadata, MetaOrdered); ordered {
 			cfg.Metadata[MetaOrdered] = "true"
@@ -64,9 +73,38 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 		if _, err := reg.bus.JS.UpdateConsumer(ctx, reg.bus.Names.EventsStream(), cfg); err != nil {
 			return fmt.Errorf("mesh: change durable %s: %w", cfg.Durable, err)
 		}
-		_, err = kv.Change(ctx, reg.Checkpoints.Bucket, cfg.Durable, func(f *meshtype.Checkpoint, found bool) bool { f.Ordered = ordered; return found })
+		_, err = kv.Change(ctx, reg.Checkpoints.Bucket, cfg.Durable, func(f *meshtype.Checkpoint, found bool) bool {
+			f.Ordered, f.HoldOnFailure = ordered, hold
+			return found
+		})
 		return err
 	})
+}
+
+// checkHold refuses a value of HoldOnFailure that the subscription or one of its processes cannot have.
+func (reg *Registry) checkHold(ctx context.Context, d *meshtype.Durable, ordered, hold bool) error {
+	switch name := d.Subscription; {
+	case hold && d.Kind == meshtype.KindTap:
+		return check.Errorf("holdOnFailure", "is for owners: %s is a tap, and has no rows in which events could wait", name)
+	case hold && !ordered && d.HoldOnFailure:
+		return refuseChange("subscription %s holds aggregates on failure, which needs order: add --hold-on-failure=false", name)
+	case hold && !ordered:
+		return check.Errorf("holdOnFailure", "needs order, and subscription %s is unordered: add --ordered", name)
+	case hold == d.HoldOnFailure:
+		return nil
+	}
+	processes, err := reg.Processes(ctx)
+	for _, p := range processes {
+		switch s := p.Subscription(d.Subscription); {
+		case s != nil && hold && !p.CanHold:
+			return refuseChange("process %s runs subscription %s with an older jetmesh, which cannot hold events: upgrade or stop it first (a killed process counts for %s)",
+				p.Instance, d.Subscription, roster.StaleAfter)
+		case s != nil && !hold && s.HoldOnFailure:
+			return refuseChange("the code of process %s sets HoldOnFailure for subscription %s: deploy it without HoldOnFailure first (a killed process counts for %s)",
+				p.Instance, d.Subscription, roster.StaleAfter)
+		}
+	}
+	return err
 }
 
 func (reg *Registry) checkOrderNotRequired(ctx context.Context, subscription string) error {

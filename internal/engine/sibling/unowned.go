@@ -4,3 +4,10 @@ package sibling
 // acks such a message without running a handler, and later gets the event from its outbox row. The name is stored in
 // messages: renaming it makes owners handle those events twice.
 const HeaderUnowned = "mesh-unowned"
+
+// HeaderAfter is set on the messages of an owner with HoldOnFailure: the id of the event that must succeed first, or
+// AfterNothing. Both are stored in messages.
+const (
+	HeaderAfter  = "mesh-after"
+	AfterNothing = "-"
+)

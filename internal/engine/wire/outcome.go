@@ -45,6 +45,10 @@ type Outcome struct {
 	Earlier []meshtype.Attempt `json:"earlier,omitempty"`
 }
 
+// CodeHeld is the Code of a postponed outcome that returns an event to its row, because its predecessor is not known to
+// have succeeded.
+const CodeHeld = "held"
+
 // Succeeded reports whether the handler returned without error.
 func (o *Outcome) Succeeded() bool { return o.Code == "" }
 

@@ -26,6 +26,7 @@ type Process struct {
 	Stopping      bool               `json:"stopping,omitempty"` // draining: takes no new events and waits for its handlers
 	Subscriptions []SubscriptionInfo `json:"subscriptions"`
 	SkipsUnowned  bool               `json:"skipsUnowned,omitempty"` // owning subscriptions skip tap-only messages; false in older releases
+	CanHold       bool               `json:"canHold,omitempty"`      // it knows HoldOnFailure; false in older releases
 	Hung          []Hung             `json:"hung,omitempty"`
 	Starved       []Starved          `json:"starved,omitempty"`
 }
@@ -39,6 +40,8 @@ type SubscriptionInfo struct {
 	Concurrency int                 `json:"concurrency"`
 	Ordered     bool                `json:"ordered,omitempty"` // the program declares the subscription as ordered
 	Routes      map[string][]string `json:"routes,omitempty"`  // event types by consumer name
+
+	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // the program sets it
 }
 
 // Subscription returns the named subscription, or nil if the process does not run it.

@@ -11,7 +11,7 @@ import (
 
 // meters are the counters that only Prometheus sees; [Stats] has the others.
 type meters struct {
-	publishErrors, epoch, handedOver                                               atomic.Int64
+	publishErrors, epoch, handedOver, held                                         atomic.Int64
 	duplicateOwn, duplicateFormer, duplicateForeign, duplicateOther, duplicateGone atomic.Int64
 	succeeded, failed, exhausted                                                   atomic.Int64
 }
@@ -84,6 +84,9 @@ func (r *Relay) meters() (list []meter) {
 	})
 	gauge(desc("jetmesh_outbox_lease_epoch", "Epoch of this relay's current or last lease; 0 if it never held the lease."), func() float64 {
 		return float64(st.epoch.Load())
+	})
+	gauge(desc("jetmesh_outbox_held_events", "Events that wait behind an exhausted event of their aggregate; 0 on a standby."), func() float64 {
+		return float64(st.held.Load()) * measure.OneIf(st.active.Load())
 	})
 	count(desc("jetmesh_outbox_published_total", "Messages stored in the events stream for the first time."), &st.published)
 	count(desc("jetmesh_outbox_publish_errors_total", "Publishes that the stream refused or did not answer; they are repeated, or their event is parked."), &st.publishErrors)

@@ -117,6 +117,9 @@ func (p *publisher) publish(ctx context.Context, it *item) error {
 	if it.event.Republished {
 		it.msgID += fmt.Sprintf("~%d", it.streamSeq) // a new id, or the stream would drop it as a duplicate
 	}
+	if it.after != "" && it.tracked == store.TrackRedeliver {
+		it.msgID += "r" // the returned message may have had this id, if its stream was recreated
+	}
 	return p.send(ctx, it)
 }
 

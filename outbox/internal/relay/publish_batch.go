@@ -235,6 +235,9 @@ func (p *publisher) writeAll(list []outgoing, atomic bool) error {
 		if o.it.unowned {
 			buffer.Set(sibling.HeaderUnowned, "1")
 		}
+		if o.it.after != "" {
+			buffer.Set(sibling.HeaderAfter, o.it.after)
+		}
 		publish, answered := p.acks.publish, o.msg
 		if atomic {
 			buffer.Set("Nats-Batch-Id", batchID)

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/retry"
+	"jetmesh/outbox/internal/store"
 )
 
 // A frontier says how far the table has been read. The reader advances it, and the sweep follows.
@@ -29,6 +30,7 @@ type reader struct {
 	*frontier
 	routes     *routes
 	publisher  *publisher
+	holds      *holds
 	maxPayload int
 
 	cursor        int64 // every seq up to here was read, or is a gap
@@ -204,8 +206,9 @@ func (r *reader) send(ctx context.Context, items []*item) error {
 
 // handToPublisher implements publish and send. It parks rows that can never be published.
 func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait bool) error {
+	var mayHold []*item
 	for _, it := range items {
-		if !it.publishable || mayWait && r.waitsForRetry(it) || r.lacksOwner(it) || r.publisher.inFlight(it.event.ID) {
+		if !it.publishable || it.tracked == store.TrackHeld || mayWait && r.waitsForRetry(it) || r.lacksOwner(it) || r.publisher.inFlight(it.event.ID) {
 			continue
 		}
 		_, behind := r.waiting[it.event.Consumer]
@@ -216,12 +219,18 @@ func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait boo
 			}
 		case mayWait && (behind || !r.routes.admit(it.event.Consumer, len(it.event.Payload))):
 			r.pass(it)
+		case r.holds.applies(it.event.Consumer):
+			r.highestSent = max(r.highestSent, it.seq)
+			mayHold = append(mayHold, it)
 		default:
 			r.highestSent = max(r.highestSent, it.seq)
 			if err := r.publisher.publish(ctx, it); err != nil {
 				return err
 			}
 		}
+	}
+	if err := r.holds.publish(ctx, mayHold); err != nil {
+		return err
 	}
 	return r.publisher.flush()
 }

@@ -277,6 +277,7 @@ type item struct {
 	ordered    bool   // the consumer's owner is ordered
 	unowned    bool   // the consumer has no owner, so the message is for taps only
 	owner      string // last known subscription that owns the consumer
+	after      string // the value of sibling.HeaderAfter; "" unless the owner has HoldOnFailure
 	leadsBatch bool   // the item is the first in an atomic batch of its aggregate
 
 	row *inFlightRow // set when the publisher takes the item

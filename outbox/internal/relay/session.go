@@ -183,15 +183,20 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	if err := recovery.checkForDataLoss(ctx, watcher); err != nil {
 		return nil, err
 	}
+	holds, err := s.openHolds(ctx, routes)
+	if err != nil {
+		return nil, err
+	}
 	publisher, err := newPublisher(ctx, s, routes, recovery)
 	if err != nil {
 		return nil, err
 	}
-	reader := &reader{session: s, frontier: front, routes: routes, publisher: publisher, maxPayload: maxPayload, cursor: cursor,
+	holds.publisher = publisher
+	reader := &reader{session: s, frontier: front, routes: routes, publisher: publisher, holds: holds, maxPayload: maxPayload, cursor: cursor,
 		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheadPacer: pacer{maxPause: maxAheadPause}}
 	return &loops{reader, watcher, map[string]func(context.Context) error{
 		"listen":       s.wake.listen,
-		"settle":       (&settler{session: s, frontier: front, publisher: publisher, recovery: recovery, reclaimer: reclaimer}).settleLoop,
+		"settle":       (&settler{session: s, frontier: front, publisher: publisher, holds: holds, recovery: recovery, reclaimer: reclaimer}).settleLoop,
 		"routes":       watcher.routesLoop,
 		"reclaim":      reclaimer.reclaimLoop,
 		"trim":         (&trimmer{s: s, routes: routes, routeWatcher: watcher, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -147,6 +148,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	var unsureGenerations []int
 	var unsureSeqs []int64
 	var commands commandColumns
+	var returned []*wire.Outcome
 	total := 0
 	for _, a := range got {
 		instance := store.CleanText(a.batch.Instance)
@@ -162,6 +164,10 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 			}
 			if o.Command != "" {
 				commands.add(o)
+				continue
+			}
+			if o.Postponed && o.Code == wire.CodeHeld {
+				returned = append(returned, o)
 				continue
 			}
 			total++
@@ -231,5 +237,5 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	}
 	s.stats.ignored.Add(int64(total) - settledRows)
 	s.publisher.settledRows(&rows)
-	return nil
+	return s.holds.takeBack(ctx, returned, strings.TrimPrefix(update, settleRows))
 }

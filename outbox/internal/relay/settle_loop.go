@@ -21,6 +21,7 @@ type settler struct {
 	*session
 	*frontier
 	publisher *publisher
+	holds     *holds
 	recovery  *recovery
 	reclaimer *reclaimer
 }

@@ -20,7 +20,8 @@ update {{schema}}.outbox o set
 	stream_seq = u.stream_seq, published_at = now() - u.age * interval '1 ms', updated_at = now()
 from (select unnest($1::bigint[]), unnest($2::bigint[]), unnest($3::float8[]), unnest($4::int[]), unnest($5::bool[]), unnest($6::uuid[]))
 	as u (seq, stream_seq, age, generation, done, id)
-where o.seq = u.seq and o.id = u.id and o.generation = u.generation and (o.status = 'pending' or o.tracked_status in ('retry', 'republish', 'redeliver'))`
+where o.seq = u.seq and o.id = u.id and o.generation = u.generation and (o.status = 'pending' or o.tracked_status in ('retry', 'republish', 'redeliver'))
+	and o.tracked_status is distinct from 'held'`
 
 // skipLockedMarks makes markRows skip locked rows, which stay pending until the sweep tracks them. It is only a
 // fallback, because it locks each row before updating it.

@@ -20,6 +20,9 @@ const (
 	TrackRedeliver = "redeliver" // the message was acked, but its outcome was lost or postponed the event
 )
 
+// TrackHeld is the tracked_status of a pending row that waits behind a dead letter; see package hold.
+const TrackHeld = "held"
+
 // AwaitsOwner is the SQL condition for an unowned row o that must still be handed over to an owner. It excludes rows
 // without a payload; see outbox.Row.Purged.
 const AwaitsOwner = `(o.unowned is true and o.status = 'dispatched' and o.content_type <> '` + mesh.ErasedContentType + `'

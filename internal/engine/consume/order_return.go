@@ -1,0 +1,69 @@
+package consume
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
+	"jetmesh/mesh/meshtype"
+)
+
+// With HoldOnFailure, each message names the event that must have succeeded before it. The process returns a message to
+// its outbox unless it has seen that success. Package outbox/internal/hold describes the protocol.
+
+// successes are the ids of the latest events that succeeded in this process. A forgotten one only costs its follower a
+// trip to the outbox. The runner's mutex guards them.
+type successes struct{ recent, older map[string]bool }
+
+const maxSuccesses = 1 << 15
+
+func (s *successes) add(id string) {
+	if s.recent == nil || len(s.recent) == maxSuccesses {
+		s.recent, s.older = map[string]bool{}, s.recent
+	}
+	s.recent[strings.Clone(id)] = true
+}
+
+func (s *successes) has(id string) bool { return s.recent[id] || s.older[id] }
+
+func (s *successes) forget(id string) {
+	delete(s.recent, id)
+	delete(s.older, id)
+}
+
+// returnedRetry is the delay that a relay of an older release stores for a returned event.
+const returnedRetry = 30 * time.Second
+
+// returnIfHeld returns the message to its outbox unless the event may run now. It reports whether it did.
+func (d *delivery) returnIfHeld(ctx context.Context) bool {
+	if !d.r.sub.HoldOnFailure || d.source() == "" || d.followsInOrder() {
+		return false
+	}
+	o := d.outcome()
+	o.Code, o.Message = wire.CodeHeld, "the subscription sets HoldOnFailure, and this event waits for a newer relay"
+	o.RetryCount, o.RetryIn, o.Postponed = d.currentRecord().RetryCount, returnedRetry, true
+	d.passedOver = true
+	d.finish(ctx, settlement{source: d.source(), outcome: o, answer: message.Ack})
+	return true
+}
+
+// followsInOrder reports whether the event's predecessor is known to have succeeded.
+func (d *delivery) followsInOrder() bool {
+	d.r.mu.Lock()
+	defer d.r.mu.Unlock()
+	d.r.order.successes.forget(d.event.ID) // it runs again, so its followers wait for the new result
+	status := ""
+	if d.record != nil && d.record.Generation == d.event.Generation {
+		status = d.record.Status
+	}
+	switch after := d.msg.Headers().Get(sibling.HeaderAfter); {
+	case status == meshtype.RecordFailed && !d.record.Marked: // it was let through for an earlier attempt
+		return true
+	case after == "": // only a refill needs no predecessor: its row is settled, and could not take it back
+		return d.publishedAt().IsZero() && !d.event.Republished && status != meshtype.RecordReplaying
+	default:
+		return after == sibling.AfterNothing || d.r.order.successes.has(after)
+	}
+}

@@ -1,0 +1,85 @@
+package hold
+
+import (
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/wire"
+	"jetmesh/outbox/internal/store"
+)
+
+// setHeld also removes the error that a relay of an older release stores for a returned event.
+const setHeld = `status = 'pending', tracked_status = 'held', next_retry_at = null, updated_at = now(),
+	error_code = nullif(o.error_code, '` + wire.CodeHeld + `'),
+	error_message = case when o.error_code <> '` + wire.CodeHeld + `' then o.error_message end`
+
+const holdRows = `
+update {{schema}}.outbox o set ` + setHeld + `
+from unnest($1::bigint[], $2::int[]) as u (seq, generation)
+where o.seq = u.seq and o.generation = u.generation
+	and (o.status = 'pending' or o.tracked_status in ('retry', 'republish', 'redeliver'))
+	and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked)
+returning o.seq`
+
+// QueueHold makes unpublished rows held, and adds their seqs to held. It leaves out rows that are locked or have
+// changed.
+func QueueHold(batch *pgx.Batch, schema store.Schema, rows []Row, held map[int64]bool) {
+	seqs, generations := make([]int64, len(rows)), make([]int, len(rows))
+	for i, r := range rows {
+		seqs[i], generations[i] = r.Seq, r.Generation
+	}
+	batch.Queue(schema.SQL(holdRows), seqs, generations).Query(func(rows pgx.Rows) error {
+		var seq int64
+		_, err := pgx.ForEachRow(rows, []any{&seq}, func() error { held[seq] = true; return nil })
+		return err
+	})
+}
+
+// holdReturned ignores the return of a message that a later one has replaced. The stream_seq of a row that waits for a
+// publish cannot tell, because it may belong to a lost stream.
+const holdReturned = `
+update {{schema}}.outbox o set ` + setHeld + `,
+	stream_seq = u.stream_seq, published_at = coalesce(o.published_at, u.published_at)
+from unnest($1::uuid[], $2::int[], $3::int[], $4::bigint[], $5::timestamptz[]) as u (id, generation, attempt, stream_seq, published_at)
+where o.id = u.id and o.generation = u.generation and o.attempt < u.attempt
+	and (o.status in ('pending', 'dispatching') or o.status = 'failed' and o.next_retry_at is not null)
+	and (u.stream_seq >= coalesce(o.stream_seq, 0) or o.tracked_status in ('held', 'replay', 'retry', 'republish', 'redeliver'))`
+
+// QueueReturned makes the rows of returned messages held, and adds their consumers to consumers. condition is appended
+// to the statement's own; $1 holds the events' ids.
+func QueueReturned(batch *pgx.Batch, schema store.Schema, returned []*wire.Outcome, condition string, consumers map[string]bool) {
+	n := len(returned)
+	ids, generations, attempts := make([]string, n), make([]int, n), make([]int, n)
+	streamSeqs, published := make([]int64, n), make([]time.Time, n)
+	for i, o := range returned {
+		ids[i], generations[i], attempts[i] = o.EventID, o.Generation, o.Attempt
+		streamSeqs[i], published[i] = int64(o.StreamSeq), o.PublishedAt
+	}
+	statement := schema.SQL(holdReturned + condition + ` returning o.consumer`)
+	batch.Queue(statement, store.UUIDs(ids), generations, attempts, streamSeqs, published).Query(collectInto(consumers))
+}
+
+// selectConsumers jumps from consumer to consumer in the index outbox_tracked_consumer.
+const selectConsumers = `
+with recursive c (consumer) as (
+	select ''::text
+	union all
+	select (select o.consumer from {{schema}}.outbox o where (o.tracked_status, o.consumer) > ('held', c.consumer) and o.tracked_status <= 'held'
+		order by o.tracked_status, o.consumer limit 1)
+	from c where c.consumer is not null
+)
+select consumer from c where consumer <> ''`
+
+// QueueConsumers adds the consumers that have held rows to consumers.
+func QueueConsumers(batch *pgx.Batch, schema store.Schema, consumers map[string]bool) {
+	batch.Queue(schema.SQL(selectConsumers)).Query(collectInto(consumers))
+}
+
+func collectInto(set map[string]bool) func(pgx.Rows) error {
+	return func(rows pgx.Rows) error {
+		var text string
+		_, err := pgx.ForEachRow(rows, []any{&text}, func() error { set[text] = true; return nil })
+		return err
+	}
+}
