@@ -107,6 +107,17 @@ var benchSubcommands = map[string]benchSubcommand{
 		want:    map[string]any{"subscriptions": 5.0, "ordered": 1.0, "processes": 3.0, "databases": 2.0, "seconds": 1.0, "nats_sync_interval": "2m0s"},
 		long:    "--subscriptions 5 --processes 3 --databases 2 --seconds 600", begun: "CPU time of the start",
 	},
+	"topics": {
+		slow:  true,
+		args:  "--deliveries 200 --rate 20 --seconds 1 --quiet-subscribers 10 --old-events 200",
+		costs: []string{"deliveries_1", "end_to_end", "deliveries_5", "deliveries_20"},
+		figures: []string{"end_to_end_per_s", "deliveries_1_per_s", "deliveries_5_per_s", "deliveries_20_per_s",
+			"deliveries_1_ratio", "deliveries_5_ratio", "deliveries_20_ratio", "write_p50_ms", "publish_p50_ms", "latency_ratio",
+			"write_per_s", "publish_0_per_s", "publish_20_per_s", "writer_cost_ratio", "history_rss_mb", "history_per_s"},
+		free: []string{"quiet"},
+		want: map[string]any{"history_events": 200.0, "nats_sync_interval": "2m0s"},
+		long: "--phases quiet --rate 20 --seconds 600 --quiet-subscribers 10", begun: "is committed",
+	},
 	"memory": {
 		slow:    true,
 		args:    "--events 1000",

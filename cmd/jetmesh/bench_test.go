@@ -100,6 +100,14 @@ func TestBenchReportsEveryFigure(t *testing.T) {
 	}
 }
 
+func TestBenchTopicsRunsOnlyTheChosenPhase(t *testing.T) {
+	inProcesses(t)
+	got := runBench(t, "topics", "--phases", "history", "--old-events", "200")
+	if rss, _ := got["history_rss_mb"].(float64); rss <= 0 || got["history_events"] != 200.0 || got["end_to_end_per_s"] != nil {
+		t.Errorf("got %v, want the relay's size for 200 old events, and no figure of another phase", got)
+	}
+}
+
 // checkCosts checks that these phases report CPU time, and removes it from the result.
 func checkCosts(t *testing.T, result map[string]any, phases ...string) {
 	t.Helper()

@@ -95,7 +95,7 @@ func (b *bench) settleBacklog(ctx context.Context, p *phase, handled *atomic.Int
 		return 0, err
 	}
 	allHandled := time.Now()
-	if err := b.awaitAcks(ctx); err != nil {
+	if err := b.awaitAcks(ctx, consumer); err != nil {
 		return 0, err
 	}
 	allAcked := time.Now()
@@ -126,10 +126,10 @@ func (b *bench) settleBacklog(ctx context.Context, p *phase, handled *atomic.Int
 	return rate, err
 }
 
-// awaitAcks waits until the handlers' durable has no pending or unacked messages, which means all outcomes are stored.
-func (b *bench) awaitAcks(ctx context.Context) error {
+// awaitAcks waits until a subscription's durable has no pending or unacked messages, which means all outcomes are stored.
+func (b *bench) awaitAcks(ctx context.Context, name string) error {
 	return await(ctx, "messages to be acked", 10*time.Millisecond, func() (int, error) {
-		info, err := b.ownerInfo(ctx, consumer)
+		info, err := b.ownerInfo(ctx, name)
 		if err != nil {
 			return 0, err
 		}

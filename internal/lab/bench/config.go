@@ -29,12 +29,12 @@ type Config struct {
 	Failures      int           // how many of the Stored events have failed
 	Commands      int           // failed compensation commands stored before the measurement
 	Requests      int           // admin API requests of each kind
-	Subscriptions int           // subscriptions in RunSize
+	Subscriptions int           // subscriptions in RunSize; quiet subscribers in RunTopics
 	Ordered       int           // how many of the Subscriptions are ordered
 	Processes     int           // simulated processes that run the Subscriptions
 	Databases     int           // databases in RunSize, each with an outbox and a relay
 	Waiting       int           // rows whose consumers have no subscription
-	Phases        []string      // phases that Run measures; default DefaultPhases
+	Phases        []string      // phases that Run or RunTopics measures; default for Run: DefaultPhases
 	Concurrency   int           // handlers that run at once; default DefaultConcurrency
 	SharedBuffers int           // shared_buffers of the private Postgres in MiB; default: Postgres's own
 	RoundTrip     time.Duration // latency added between the servers and their clients; default: none

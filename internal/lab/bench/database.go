@@ -157,7 +157,11 @@ func (b *bench) vacuumAndCheckpoint(ctx context.Context) error {
 	if b.noVacuum {
 		command = "analyze "
 	}
-	if _, err := b.pool.Exec(ctx, command+b.table("outbox")); err != nil {
+	tables := b.table("outbox")
+	if b.publishes {
+		tables += ", " + b.table("topic_event")
+	}
+	if _, err := b.pool.Exec(ctx, command+tables); err != nil {
 		return fmt.Errorf("vacuum: %w", err)
 	}
 	_, err := b.pool.Exec(ctx, "checkpoint")

@@ -67,4 +67,7 @@
 //   - [RunAdmin]: sequential requests on one connection, over a filled outbox with scattered
 //     failures; bulk replays with and without a relay, from the request to the job's end; and
 //     end_to_end_per_s with and without an idle admin API.
+//   - [RunTopics]: published events, compared with written ones. A backlog's clock runs from the
+//     numbering of its first event until its last copy is settled, and its cpu is that of one
+//     delivery. Latencies are timed like those of [Run].
 package bench

@@ -10,11 +10,15 @@ import (
 // event returns the i-th event of a phase. Like a service's events, it has an idempotency key, which costs a header and
 // an entry in a unique index.
 func (b *bench) event(phase string, i int) mesh.Event {
-	return mesh.Event{
-		Consumer: consumer, Type: "order.created", AggregateType: "order", AggregateID: fmt.Sprintf("ORDER-%d", i),
+	e := mesh.Event{
+		Consumer: consumer, Type: busyType, AggregateType: "order", AggregateID: fmt.Sprintf("ORDER-%d", i),
 		IdempotencyKey: fmt.Sprintf("%s:order:create:%s-%d", consumer, phase, i),
 		Payload:        b.payload,
 	}
+	if b.publishes {
+		e.Consumer = ""
+	}
+	return e
 }
 
 // payload returns a JSON string of size bytes, at least 2. Its letters are random, because Postgres compresses values

@@ -69,9 +69,13 @@ type beginner interface {
 	Begin(ctx context.Context) (pgx.Tx, error)
 }
 
-// write commits an event in a transaction of its own.
+// write commits an event in a transaction of its own. It publishes an event that has no consumer.
 func (b *bench) write(ctx context.Context, db beginner, e mesh.Event) error {
 	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
+		if e.Consumer == "" {
+			_, err := b.Schema.PublishEvents(ctx, tx, e)
+			return err
+		}
 		_, err := b.Schema.Write(ctx, tx, e)
 		return err
 	})
@@ -95,6 +99,10 @@ func (b *bench) fillWith(ctx context.Context, n int, event func(i int) mesh.Even
 		}
 		group.Go(func() error {
 			return pgx.BeginFunc(filling, b.pool, func(tx pgx.Tx) error {
+				if b.publishes {
+					_, err := b.Schema.PublishEvents(filling, tx, events...)
+					return err
+				}
 				_, err := b.Schema.WriteMany(filling, tx, events)
 				return err
 			})

@@ -39,6 +39,7 @@ type bench struct {
 	source          string     // source id of the raw loops' events
 	payload         []byte
 	firstRow        int64       // seq of the current backlog's first row
+	publishes       bool        // the phase publishes its events instead of writing them
 	noVacuum        bool        // leave the outbox to autovacuum
 	syncAlways      bool        // NATS flushes before it acks
 	monitorPort     int         // NATS monitoring port; 0 turns it off

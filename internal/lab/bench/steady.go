@@ -196,7 +196,7 @@ func (b *bench) awaitSettled(ctx context.Context, unhandled func() (int, error))
 	if err := await(ctx, "events to be handled", 10*time.Millisecond, unhandled); err != nil {
 		return err
 	}
-	if err := b.awaitAcks(ctx); err != nil {
+	if err := b.awaitAcks(ctx, consumer); err != nil {
 		return err
 	}
 	return b.awaitOutcomes(ctx)

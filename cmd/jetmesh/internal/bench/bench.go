@@ -46,14 +46,14 @@ Choose with --phases. The figures of other phases are 0 or absent.
   once, ordered                Once handlers; one aggregate of an ordered subscription
   start                        the first start of 20 subscriptions
   takeover, takeover_kill      the pause after the active relay is stopped, or killed`
-	f.phasesFlag(cmd)
+	f.phasesFlag(cmd, bench.DefaultPhases, bench.Phases)
 	f.intFlag(cmd, &f.concurrency, "concurrency", bench.DefaultConcurrency, 1, 10_000, "concurrent handlers; once and ordered use a subscription's default")
 	f.intFlag(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each throughput phase")
 	f.intFlag(cmd, &f.rate, "rate", 200, 1, 10_000, "events per second while latency is measured")
 	f.intFlag(cmd, &f.seconds, "seconds", 10, 1, 600, "how long latency and write are measured; the limit for once and ordered")
 	f.durationFlag(cmd, &f.silence, "silence", time.Minute, 0, 10*time.Minute, "idle time before one more event is measured; 0 skips this")
 	f.checkCombination = func() error { return f.checkStream(max(f.events, f.rate*(f.seconds+2))) }
-	cmd.AddCommand(newBenchSteady(s), newBenchAged(s), newBenchWriters(s), newBenchAlways(s), newBenchMemory(s), newBenchBare(s), newBenchAdmin(s), newBenchSaga(s), newBenchWebhook(s), newBenchSize(s))
+	cmd.AddCommand(newBenchSteady(s), newBenchAged(s), newBenchWriters(s), newBenchAlways(s), newBenchMemory(s), newBenchBare(s), newBenchAdmin(s), newBenchSaga(s), newBenchWebhook(s), newBenchSize(s), newBenchTopics(s))
 	return cmd
 }
 

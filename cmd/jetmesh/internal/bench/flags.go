@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/lab/bench"
 )
 
 // benchFlags holds the flags of bench and all its subcommands. Each command registers only the flags that it uses.
@@ -45,17 +44,17 @@ func (f *benchFlags) durationFlag(cmd *cobra.Command, value *time.Duration, name
 	f.rangeChecks = append(f.rangeChecks, func() error { return checkRange(name, *value, lowest, highest) })
 }
 
-func (f *benchFlags) phasesFlag(cmd *cobra.Command) {
-	cmd.Flags().StringSliceVar(&f.phases, "phases", bench.DefaultPhases, "phases to run, or all")
+func (f *benchFlags) phasesFlag(cmd *cobra.Command, defaults, all []string) {
+	cmd.Flags().StringSliceVar(&f.phases, "phases", defaults, "phases to run, or all")
 	settings.CommandLineOnly(cmd, "phases")
 	f.rangeChecks = append(f.rangeChecks, func() error {
 		for _, name := range f.phases {
-			if name != "all" && !slices.Contains(bench.Phases, name) {
-				return fmt.Errorf("--phases must be all or some of %s, not %q", strings.Join(bench.Phases, ", "), name)
+			if name != "all" && !slices.Contains(all, name) {
+				return fmt.Errorf("--phases must be all or some of %s, not %q", strings.Join(all, ", "), name)
 			}
 		}
 		if slices.Contains(f.phases, "all") {
-			f.phases = bench.Phases
+			f.phases = all
 		}
 		return nil
 	})
