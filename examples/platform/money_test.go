@@ -115,7 +115,7 @@ func TestCallbackThatCannotPayIsOnlyLogged(t *testing.T) {
 	if n := a.number(`select count(*) from cashier.callback_log where outcome <> 'received'`); n != 10 {
 		t.Errorf("%d callbacks logged, want 10", n)
 	}
-	if n := a.number(`select count(*) from mesh.outbox`) + a.number(`select count(*) from cashier.payment_transaction`); n != 0 {
+	if n := a.number(`select count(*) from mesh.outbox`) + a.number(`select count(*) from mesh.topic_event`) + a.number(`select count(*) from cashier.payment_transaction`); n != 0 {
 		t.Errorf("%d events and transactions", n)
 	}
 }

@@ -97,8 +97,13 @@ func (a *app) hearings() []any {
 }
 
 // settled waits until all events were handled and returns those of a consumer, the oldest first.
+// A copy of a published event has the key and headers with which that was published.
 func (a *app) settled(consumer string) (events []outbox.Row) {
 	a.t.Helper()
+	meshtest.Await(a.t, "all published events to be copied", func() bool {
+		return a.number(`select count(*) from mesh.topic_event e left join mesh.topic_subscriber s using (event_type)
+			where e.position is null or e.position > coalesce(s.place, 0)`) == 0
+	})
 	meshtest.Await(a.t, "all events to be handled", func() bool {
 		return a.Count(outbox.StatusPending)+a.Count(outbox.StatusDispatching)+a.Count(outbox.StatusFailed) == 0
 	})
@@ -107,6 +112,8 @@ func (a *app) settled(consumer string) (events []outbox.Row) {
 	a.must(err)
 	for _, id := range ids {
 		row, _ := a.Row(id)
+		row.IdempotencyKey = strings.TrimPrefix(row.IdempotencyKey, consumer+":")
+		delete(row.Headers, mesh.PublishedIDHeader)
 		events = append(events, row)
 	}
 	return events

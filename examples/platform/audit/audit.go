@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/examples/platform/bridge"
+	"jetmesh/examples/platform/money"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -20,18 +21,18 @@ type Service struct {
 }
 
 // Subscriptions is one subscription with a handler for each type.
-func (s *Service) Subscriptions() (subs []mesh.Subscription) {
-	for _, event := range [][2]string{
-		{"cashier-payment-callback", "payment.callback.notify"},
-		{"cashier-payment-callback", "payment.callback.refund"},
-		{"money-balance-ledger", "money.balance.ledger.applied"},
-		{"money-web3-settlement", "money.web3.payment-settlement.applied"},
-	} {
-		sub := outbox.OnceRaw(s.DB, event[0], event[1], func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
-			return s.OnEvent.Publish(ctx, tx, d.Event)
-		})
-		sub.Name = "money-audit"
-		subs = append(subs, sub)
+func (s *Service) Subscriptions() []mesh.Subscription {
+	tell := func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+		return s.OnEvent.Publish(ctx, tx, d.Event)
+	}
+	subs := []mesh.Subscription{
+		outbox.OnceRaw(s.DB, "cashier-payment-callback", "payment.callback.notify", tell),
+		outbox.OnceRaw(s.DB, "cashier-payment-callback", "payment.callback.refund", tell),
+		outbox.OnceRaw(s.DB, "money-web3-settlement", "money.web3.payment-settlement.applied", tell),
+		outbox.SubscribeRaw(s.DB, "money-balance-ledger", money.LedgerTopic.Type, mesh.FromOldest, tell),
+	}
+	for i := range subs {
+		subs[i].Name = "money-audit"
 	}
 	return subs
 }

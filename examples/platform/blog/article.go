@@ -2,7 +2,6 @@ package blog
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strconv"
 	"time"
@@ -13,6 +12,9 @@ import (
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
+
+// ArticleTopic is published with each change of an article's status.
+var ArticleTopic = mesh.Topic[ArticleStatusChanged]{Type: "blog.article.status-changed", AggregateType: "blog-article"}
 
 // ArticleStatusChanged is the event.
 type ArticleStatusChanged struct {
@@ -73,17 +75,14 @@ func (s *Service) SetStatus(ctx context.Context, c StatusChange) error {
 }
 
 func tell(ctx context.Context, tx pgx.Tx, e ArticleStatusChanged) error {
-	payload, err := json.Marshal(e)
+	event, err := ArticleTopic.Event(e.ArticleID, e)
 	if err != nil {
 		return err
 	}
-	_, err = outbox.Write(ctx, tx, mesh.Event{
-		Consumer: "blog-article-status", Type: "blog.article.status-changed", AggregateType: "blog-article", AggregateID: e.ArticleID,
-		IdempotencyKey: mesh.Keyf("blog-article:status:%s:%s:%s:%s:%s:v%d", e.ArticleID, e.PreviousStatus, e.CurrentStatus,
-			millis(e.PreviousPublishedAt), millis(e.CurrentPublishedAt), e.Version),
-		Headers: map[string]string{"module": "blog", "sourceType": "blog.article.status", "sourceId": e.ArticleID, "occurredAt": e.OccurredAt.Format(time.RFC3339Nano)},
-		Payload: payload,
-	})
+	event.IdempotencyKey = mesh.Keyf("blog-article:status:%s:%s:%s:%s:%s:v%d", e.ArticleID, e.PreviousStatus, e.CurrentStatus,
+		millis(e.PreviousPublishedAt), millis(e.CurrentPublishedAt), e.Version)
+	event.Headers = map[string]string{"module": "blog", "sourceType": "blog.article.status", "sourceId": e.ArticleID, "occurredAt": e.OccurredAt.Format(time.RFC3339Nano)}
+	_, err = outbox.PublishEvents(ctx, tx, event)
 	return err
 }
 

@@ -46,7 +46,8 @@ func Keep(p *platform.Platform) {
 		return note(ctx, tx, "forum-report-status", change(e.ReportID, e.Version))
 	})
 	p.Audit.OnEvent = append(p.Audit.OnEvent, func(ctx context.Context, tx pgx.Tx, e mesh.Event) error {
-		return note(ctx, tx, e.Consumer, e.IdempotencyKey)
+		// A subscriber's copy has the consumer before the published key.
+		return note(ctx, tx, e.Consumer, strings.TrimPrefix(e.IdempotencyKey, e.Consumer+":"))
 	})
 }
 
@@ -62,7 +63,7 @@ func note(ctx context.Context, tx pgx.Tx, consumer, fact string) error {
 type Line struct {
 	Consumer                                   string
 	Written, Handled, Waiting, Failed, Skipped int64
-	Lost                                       int64 // neither handled nor in the outbox
+	Lost                                       int64 // neither handled nor in the outbox or the log
 	Twice                                      int64 // handled with more than one effect
 	Unwritten                                  int64 // handled, but never written
 }

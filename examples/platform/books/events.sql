@@ -17,10 +17,21 @@ with written (consumer, fact) as (
     from cashier.callback_log, lateral (select convert_from(body, 'utf8')::jsonb) as callback (c) where outcome in ('settled', 'repeated')
 ), handled as (
     select consumer, fact, count(*) as effects from books.entry group by consumer, fact
+), subscriber (consumer, event_type) as (
+    values ('mall-order-status', 'mall.order.status-changed'), ('mall-after-sale-status', 'mall.after-sale.status-changed'),
+        ('blog-article-status', 'blog.article.status-changed'), ('money-balance-ledger', 'money.balance.ledger.applied')
+), unhandled as (
+    select consumer, status, next_retry_at, aggregate_id, payload, regexp_replace(idempotency_key, '^money-balance-ledger:', '') as key
+    from mesh.outbox where status <> 'dispatched' and consumer in (select consumer from written)
+    union all
+    -- Published events that the relay has not copied yet.
+    select consumer, 'pending', null, aggregate_id, payload, idempotency_key
+    from subscriber left join mesh.topic_subscriber using (consumer, event_type) join mesh.topic_event using (event_type)
+    where position is null or position > coalesce(place, 0)
 ), remaining as (
     select consumer, status, next_retry_at, case when consumer like '%-status'
-        then aggregate_id || ':v' || (convert_from(payload, 'utf8')::jsonb->>'version') else idempotency_key end as fact
-    from mesh.outbox where status <> 'dispatched' and consumer in (select consumer from written)
+        then aggregate_id || ':v' || (convert_from(payload, 'utf8')::jsonb->>'version') else key end as fact
+    from unhandled
 )
 select consumer, count(w), count(h),
     count(*) filter (where h is null and (r.status in ('pending', 'dispatching') or r.status = 'failed' and r.next_retry_at is not null)),

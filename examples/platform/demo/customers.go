@@ -15,6 +15,7 @@ import (
 	"jetmesh/examples/platform/mall"
 	"jetmesh/examples/platform/money"
 	"jetmesh/examples/platform/web3"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -134,6 +135,22 @@ func (d *Demo) any(ctx context.Context, r *rand.Rand, from string) (string, erro
 	return pick(r, ids), nil
 }
 
+var (
+	// voucherRedeemed has no subscriber. The log keeps its events for a later one.
+	voucherRedeemed = mesh.Topic[redemption]{Type: "voucher.redeemed", AggregateType: "voucher"}
+	// pointsEarned is written, because it is meant for one service.
+	pointsEarned = mesh.Topic[points]{Type: "loyalty.points.earned", AggregateType: "voucher"}
+)
+
+type redemption struct {
+	UserID string `json:"userId"`
+}
+
+type points struct {
+	UserID string `json:"userId"`
+	Points int    `json:"points"`
+}
+
 // topUp redeems a voucher. It earns points at a service that is still being written.
 func (d *Demo) topUp(ctx context.Context, r *rand.Rand) error {
 	voucher, user := d.number("V"), pick(r, people)
@@ -143,7 +160,14 @@ func (d *Demo) topUp(ctx context.Context, r *rand.Rand) error {
 		if err != nil {
 			return err
 		}
-		return ask(ctx, tx, "loyalty", "loyalty.points.earned", "voucher", voucher, 1, map[string]any{"userId": user, "points": 10})
+		earned, err := pointsEarned.EventFor("loyalty", voucher, points{UserID: user, Points: 10})
+		if err != nil {
+			return err
+		}
+		if _, err := outbox.Write(ctx, tx, earned); err != nil {
+			return err
+		}
+		return outbox.Publish(ctx, tx, voucherRedeemed, voucher, redemption{UserID: user})
 	})
 }
 

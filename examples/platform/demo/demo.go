@@ -103,7 +103,6 @@ func New(ctx context.Context, cfg Config) (*Demo, error) {
 	d.Mall.PaymentWindow = 20 * cfg.Beat
 	d.Cashier.Secrets, d.Cashier.Query = secrets, d.world.query
 	books.Keep(d.Platform)
-	d.listen()
 	return d, d.supply(ctx)
 }
 

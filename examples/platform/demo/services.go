@@ -12,63 +12,44 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"jetmesh/examples/checkout/shop"
 	"jetmesh/examples/platform/blog"
 	"jetmesh/examples/platform/mall"
 	"jetmesh/examples/platform/money"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
 
-// listen lets a change on the platform cause work for other services: each gets an event of its own, in the transaction that handles the
-// change.
-func (d *Demo) listen() {
-	d.Mall.OnOrder = append(d.Mall.OnOrder, func(ctx context.Context, tx pgx.Tx, e mall.OrderStatusChanged) error {
-		return ask(ctx, tx, "mail", "mail.requested", "mall-order", e.OrderID, e.Version, letter{e.UserID + "@example.com", "Your order " + e.OrderNo + " is " + e.CurrentStatus})
-	})
-	d.Mall.OnAfterSale = append(d.Mall.OnAfterSale, func(ctx context.Context, tx pgx.Tx, e mall.AfterSaleStatusChanged) error {
-		return ask(ctx, tx, "mail", "mail.requested", "mall-after-sale", e.AfterSaleID, e.Version, letter{e.UserID + "@example.com", "Your return " + e.AfterSaleNo + " is " + e.CurrentStatus})
-	})
-	d.Blog.OnArticle = append(d.Blog.OnArticle, func(ctx context.Context, tx pgx.Tx, e blog.ArticleStatusChanged) error {
-		return ask(ctx, tx, "search-index", "search.article.changed", "blog-article", e.ArticleID, e.Version, e)
-	})
-}
-
-func ask(ctx context.Context, tx pgx.Tx, consumer, eventType, aggregateType, id string, version int64, what any) error {
-	payload, err := json.Marshal(what)
-	if err != nil {
-		return err
-	}
-	_, err = outbox.Write(ctx, tx, mesh.Event{Consumer: consumer, Type: eventType, AggregateType: aggregateType, AggregateID: id,
-		IdempotencyKey: mesh.Keyf("%s:%s:%s:v%d", consumer, aggregateType, id, version), Payload: payload})
-	return err
-}
-
-// services are the handlers of those who are not on the platform.
+// services are the handlers of those who are not on the platform. They subscribe to its topics, and it knows none of them.
 func (d *Demo) services() []mesh.Subscription {
-	mail := mesh.On("mail", "mail.requested", d.mail)
-	mail.Title, mail.MaxRetries = "writes to customers", 4
+	// Mail starts from now: nobody wants a letter about last week's order.
+	orderMail := mesh.Subscribe("mail", mall.OrderTopic, mesh.FromNow, func(ctx context.Context, e mesh.Delivery[mall.OrderStatusChanged]) error {
+		return d.mail(ctx, letter{e.Data.UserID + "@example.com", "Your order " + e.Data.OrderNo + " is " + e.Data.CurrentStatus})
+	})
+	returnMail := mesh.Subscribe("mail", mall.AfterSaleTopic, mesh.FromNow, func(ctx context.Context, e mesh.Delivery[mall.AfterSaleStatusChanged]) error {
+		return d.mail(ctx, letter{e.Data.UserID + "@example.com", "Your return " + e.Data.AfterSaleNo + " is " + e.Data.CurrentStatus})
+	})
+	for _, mail := range []*mesh.Subscription{&orderMail, &returnMail} {
+		mail.Title, mail.MaxRetries = "writes to customers", 4
+	}
 
-	search := mesh.On("search-index", "search.article.changed", func(ctx context.Context, _ mesh.Delivery[blog.ArticleStatusChanged]) error {
+	search := mesh.Subscribe("search-index", blog.ArticleTopic, mesh.FromOldest, func(ctx context.Context, _ mesh.Delivery[blog.ArticleStatusChanged]) error {
 		return d.work(ctx, 2)
 	})
 	search.Title, search.Concurrency = "finds articles", 2
 
 	// Bookings of one account must come in their order: while one fails, those behind it wait.
-	accounting := mesh.Tap("accounting", mesh.On("money-balance-ledger", "money.balance.ledger.applied", func(_ context.Context, e mesh.Delivery[money.Entry]) error {
+	accounting := mesh.Subscribe("accounting", money.LedgerTopic, mesh.FromOldest, func(_ context.Context, _ mesh.Delivery[money.Entry]) error {
 		if d.world.ledgerClosed.Load() {
 			return errors.New("the books are closed until the month's report is out")
 		}
 		return nil
-	}))
+	})
 	accounting.Title, accounting.Ordered = "books money in the order in which it moved", true
 	accounting.MaxRetries = 100
 
 	parcels := mesh.On("shipping", "checkout.order-placed", func(context.Context, mesh.Delivery[shop.Order]) error { return nil })
-	return []mesh.Subscription{mail, search, accounting, parcels}
+	return []mesh.Subscription{orderMail, returnMail, search, accounting, parcels}
 }
 
 // rebuild is a command that takes its time.
@@ -101,8 +82,8 @@ func (m letter) deserted() bool {
 }
 
 // mail hands a letter to the mail server. One that it refuses for good is a dead letter at once.
-func (d *Demo) mail(ctx context.Context, e mesh.Delivery[letter]) error {
-	body, err := json.Marshal(e.Data)
+func (d *Demo) mail(ctx context.Context, m letter) error {
+	body, err := json.Marshal(m)
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package mall
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -30,6 +29,9 @@ type AfterSale struct {
 }
 
 const afterSaleColumns = `id, after_sale_no, order_id, user_id, cents, status, refund_status, return_status, reason, remark, version, updated_at`
+
+// AfterSaleTopic is published with each change of an after-sale's status.
+var AfterSaleTopic = mesh.Topic[AfterSaleStatusChanged]{Type: "mall.after-sale.status-changed", AggregateType: "mall-after-sale"}
 
 // AfterSaleStatusChanged is the event.
 type AfterSaleStatusChanged struct {
@@ -128,21 +130,18 @@ func (s *Service) Advance(ctx context.Context, id string, step Step, reason, rem
 	})
 }
 
-// tell writes the event.
+// tell publishes the event.
 func tell(ctx context.Context, tx pgx.Tx, a AfterSale, before string) error {
-	payload, err := json.Marshal(AfterSaleStatusChanged{
+	e, err := AfterSaleTopic.Event(a.ID, AfterSaleStatusChanged{
 		AfterSaleID: a.ID, AfterSaleNo: a.AfterSaleNo, OrderID: a.OrderID, UserID: a.UserID, PreviousStatus: before, CurrentStatus: a.Status,
 		RefundStatus: a.RefundStatus, ReturnStatus: a.ReturnStatus, Reason: a.Reason, Remark: a.Remark, Version: a.Version, OccurredAt: a.UpdatedAt,
 	})
 	if err != nil {
 		return err
 	}
-	_, err = outbox.Write(ctx, tx, mesh.Event{
-		Consumer: "mall-after-sale-status", Type: "mall.after-sale.status-changed", AggregateType: "mall-after-sale", AggregateID: a.ID,
-		IdempotencyKey: mesh.Keyf("mall-after-sale:status:%s:%s:%s:%s:%s:%s:v%d",
-			a.ID, before, a.Status, a.RefundStatus, a.ReturnStatus, a.Reason, a.Version),
-		Headers: map[string]string{"sourceType": "mall.after-sale.status", "afterSaleNo": a.AfterSaleNo},
-		Payload: payload,
-	})
+	e.IdempotencyKey = mesh.Keyf("mall-after-sale:status:%s:%s:%s:%s:%s:%s:v%d",
+		a.ID, before, a.Status, a.RefundStatus, a.ReturnStatus, a.Reason, a.Version)
+	e.Headers = map[string]string{"sourceType": "mall.after-sale.status", "afterSaleNo": a.AfterSaleNo}
+	_, err = outbox.PublishEvents(ctx, tx, e)
 	return err
 }

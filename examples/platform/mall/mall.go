@@ -5,7 +5,7 @@
 //	              ▼ │                                                ▼ │
 //	            cancelled                                          rejected
 //
-// Each change of a status commits together with an event that tells of it.
+// Each change of a status commits together with a published event. The mall does not know who subscribes.
 package mall
 
 import (
@@ -50,8 +50,8 @@ type Service struct {
 // Subscriptions are the bridges: they tell the listeners of what happened, a replay included.
 func (s *Service) Subscriptions() []mesh.Subscription {
 	return []mesh.Subscription{
-		outbox.Once(s.DB, "mall-order-status", "mall.order.status-changed", s.OnOrder.Tell),
-		outbox.Once(s.DB, "mall-after-sale-status", "mall.after-sale.status-changed", s.OnAfterSale.Tell),
+		outbox.Subscribe(s.DB, "mall-order-status", OrderTopic, mesh.FromOldest, s.OnOrder.Tell),
+		outbox.Subscribe(s.DB, "mall-after-sale-status", AfterSaleTopic, mesh.FromOldest, s.OnAfterSale.Tell),
 	}
 }
 

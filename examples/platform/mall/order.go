@@ -3,7 +3,6 @@ package mall
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -37,6 +36,9 @@ type Order struct {
 }
 
 const orderColumns = `id, order_no, user_id, product_id, quantity, cents, status, payment_status, payment_transaction, provider, gateway, version, updated_at`
+
+// OrderTopic is published with each change of an order's status.
+var OrderTopic = mesh.Topic[OrderStatusChanged]{Type: "mall.order.status-changed", AggregateType: "mall-order"}
 
 // OrderStatusChanged is the event.
 type OrderStatusChanged struct {
@@ -186,7 +188,7 @@ func (s *Service) change(ctx context.Context, tx pgx.Tx, o Order, from, to, reas
 	if err != nil {
 		return false, err
 	}
-	payload, err := json.Marshal(OrderStatusChanged{
+	e, err := OrderTopic.Event(o.ID, OrderStatusChanged{
 		OrderID: o.ID, OrderNo: o.OrderNo, UserID: o.UserID, PreviousStatus: from, CurrentStatus: to, Reason: reason,
 		PaymentStatus: o.PaymentStatus, PaymentTransaction: o.PaymentTransaction, Provider: o.Provider, Gateway: o.Gateway,
 		Version: o.Version, OccurredAt: o.UpdatedAt,
@@ -194,13 +196,10 @@ func (s *Service) change(ctx context.Context, tx pgx.Tx, o Order, from, to, reas
 	if err != nil {
 		return false, err
 	}
-	_, err = outbox.Write(ctx, tx, mesh.Event{
-		Consumer: "mall-order-status", Type: "mall.order.status-changed", AggregateType: "mall-order", AggregateID: o.ID,
-		// The version tells the second cancellation from the first.
-		IdempotencyKey: mesh.Keyf("mall-order:status:%s:%s:%s:%s:v%d", o.ID, from, to, reason, o.Version),
-		Headers:        map[string]string{"sourceType": "mall.order.status", "orderNo": o.OrderNo},
-		Payload:        payload,
-	})
+	// The version tells the second cancellation from the first.
+	e.IdempotencyKey = mesh.Keyf("mall-order:status:%s:%s:%s:%s:v%d", o.ID, from, to, reason, o.Version)
+	e.Headers = map[string]string{"sourceType": "mall.order.status", "orderNo": o.OrderNo}
+	_, err = outbox.PublishEvents(ctx, tx, e)
 	return true, err
 }
 

@@ -40,6 +40,9 @@ type Movement struct {
 	RateSnapshot   string `json:"rateSnapshot"` // of the exchange, "1" without one
 }
 
+// LedgerTopic is published with each new entry of the ledger.
+var LedgerTopic = mesh.Topic[Entry]{Type: "money.balance.ledger.applied", AggregateType: "user-balance-account"}
+
 // An Entry is a row of the ledger, and the payload of its event.
 type Entry struct {
 	LedgerID  string `json:"ledgerId"`
@@ -108,7 +111,7 @@ func find(ctx context.Context, tx pgx.Tx, key string) (e Entry, err error) {
 
 func tell(ctx context.Context, tx pgx.Tx, e Entry) error {
 	event := mesh.Event{
-		Consumer: "money-balance-ledger", Type: "money.balance.ledger.applied", AggregateType: "user-balance-account", AggregateID: e.AccountID,
+		Type: LedgerTopic.Type, AggregateType: LedgerTopic.AggregateType, AggregateID: e.AccountID,
 		IdempotencyKey: mesh.Keyf("money-balance:ledger:%s", e.IdempotencyKey), // which may be too long behind the prefix
 	}
 	event.Trace(ctx)
@@ -118,6 +121,6 @@ func tell(ctx context.Context, tx pgx.Tx, e Entry) error {
 	if event.Payload, err = json.Marshal(e); err != nil {
 		return err
 	}
-	_, err = outbox.Write(ctx, tx, event)
+	_, err = outbox.PublishEvents(ctx, tx, event)
 	return err
 }
