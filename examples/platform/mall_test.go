@@ -95,7 +95,7 @@ func TestReplayRunsTheListeners(t *testing.T) {
 	for _, e := range a.hearings() {
 		heard[fmt.Sprintf("%T", e)]++
 	}
-	want := map[string]int{"mall.OrderStatusChanged": 1, "mall.AfterSaleStatusChanged": 1, "blog.ArticleStatusChanged": 1, "forum.ReportStatusChanged": 1, "mesh.Event": 1}
+	want := map[string]int{"mall.OrderStatusChanged": 1, "mall.AfterSaleStatusChanged": 1, "blog.ArticleStatusChanged": 1, "forum.ReportStatusChanged": 1, fmt.Sprintf("%T", mesh.Event{}): 1}
 	if !maps.Equal(heard, want) {
 		t.Errorf("heard %v, want %v", heard, want)
 	}
