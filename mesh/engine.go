@@ -2,6 +2,8 @@ package mesh
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"jetmesh/internal/engine/bus"
@@ -49,6 +51,9 @@ func (engine) Until(s Subscription, t time.Time) Subscription {
 
 // PassesOver reports whether s skips the event types that it has never handled.
 func (engine) PassesOver(s Subscription) bool { return passesOver(s.tap, s.AwaitHandler) }
+
+// Topics returns the consumers and published types that s subscribes to.
+func (engine) Topics(s Subscription) []consume.Route { return slices.Collect(maps.Keys(s.topics)) }
 
 // InDatabase is for package outbox: other modules cannot name its arguments' types.
 func (s Subscription) InDatabase(_ sibling.Key, db sibling.Database) Subscription {

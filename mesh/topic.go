@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/subscribers"
 )
 
 // A Topic declares an event type and its payload once, for the service that publishes it and for all that subscribe:
@@ -74,8 +75,9 @@ func (d Delivery[T]) PublishedID() string {
 	return d.ID
 }
 
-// PublishedIDHeader is the header in which a subscriber's copy of a published event carries the event's own id.
-const PublishedIDHeader = "jetmesh-event-id"
+// PublishedIDHeader, jetmesh-event-id, is the header in which a subscriber's copy of a published event carries the
+// event's own id.
+const PublishedIDHeader = subscribers.IDHeader
 
 // From is where a subscriber starts: [FromOldest], [FromNow] or [FromTime]. There is no default, and the zero value is
 // invalid. It applies only when the consumer first subscribes to a type.

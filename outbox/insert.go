@@ -269,6 +269,9 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) ([
 		written[i] = Written{Row: row}
 		return nil
 	})
+	if in.to == toLog && store.SQLState(err) == "42501" { // insufficient_privilege
+		return nil, fmt.Errorf("outbox: publish events: the role needs select on meta, and select and insert on topic_event and topic_scheduled: %w", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("outbox: write events: %w", s.explainMissing(err))
 	}

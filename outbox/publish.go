@@ -3,13 +3,11 @@ package outbox
 import (
 	"context"
 	"database/sql"
-	"fmt"
-	"maps"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -72,7 +70,7 @@ var toLog = &target{
 	// The condition gives the unused parameter for the consumer its type.
 	one:  strings.Replace(forLog(insertOne), "{{wake}}", "and $3::text = '' {{wake}}", 1),
 	many: forLog(insert), scheduled: forLog(insertScheduled),
-	delivered: largestCopy,
+	delivered: subscribers.LargestCopy,
 }
 
 // forLog rewrites an insert into the outbox for the log, whose tables lack the consumer. The log's seq is not returned,
@@ -95,31 +93,3 @@ const (
 	max_retries, occurred_at, created_at, 'pending' as status, null::timestamptz as next_retry_at, ` + unhandledColumns + ` from {{schema}}.topic_event)`
 	scheduledPublishedRows = `(select *, '' as consumer, 'scheduled' as status, not_before as next_retry_at, ` + unhandledColumns + ` from {{schema}}.topic_scheduled)`
 )
-
-// maxPublishedHeaders leaves room for [mesh.PublishedIDHeader] among an event's 64 headers.
-const maxPublishedHeaders = 63
-
-var longestConsumer, longestKey = strings.Repeat("c", bounds.MaxConsumer), strings.Repeat("k", 128)
-
-// largestCopy returns the largest copy that a subscriber can get of e. If that fits, so does every real copy.
-func largestCopy(e *mesh.Event) (*mesh.Event, error) {
-	if e.Consumer != "" {
-		return nil, &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be empty in a published event, not %.80q: use Write for one consumer", e.Consumer)}
-	}
-	if len(e.Headers) > maxPublishedHeaders {
-		return nil, &mesh.FieldError{Field: "headers", Reason: fmt.Sprintf("have %d entries, more than the limit of %d", len(e.Headers), maxPublishedHeaders)}
-	}
-	for name := range e.Headers {
-		if strings.EqualFold(name, mesh.PublishedIDHeader) {
-			return nil, &mesh.FieldError{Field: "headers." + name, Reason: "is a header of the mesh itself"}
-		}
-	}
-	c := *e
-	c.Consumer = longestConsumer
-	if e.IdempotencyKey == "" || mesh.ValidateKey(e.IdempotencyKey) == nil { // an invalid key stays, to be reported
-		c.IdempotencyKey = longestKey
-	}
-	c.Headers = map[string]string{mesh.PublishedIDHeader: "00000000-0000-0000-0000-000000000000"}
-	maps.Copy(c.Headers, e.Headers)
-	return &c, nil
-}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -37,13 +38,14 @@ const unhandledColumns = `0::bigint as seq, 0 as generation, 0 as attempt, 0 as 
 type ScheduledFilter struct{ ID, Consumer, Type, AggregateType, AggregateID, IdempotencyKey, TraceID string }
 
 // ListScheduled reads a page of the events that wait for their time, the earliest first, without their payloads. limit
-// and cursor are as for [List]. db may be a transaction.
+// and cursor are as for [List]. db may be a transaction. A scheduled publish has no consumer.
 func ListScheduled(ctx context.Context, db Querier, f ScheduledFilter, limit int, cursor string) (Page, error) {
 	return DefaultSchema.ListScheduled(ctx, db, f, limit, cursor)
 }
 
 // Reschedule gives a scheduled event another time, or returns [ErrNotScheduled]. The event is named by its id or its
-// idempotency key. db may be a transaction: the relay leaves the event alone until that ends.
+// idempotency key. db may be a transaction: the relay leaves the event alone until that ends. If a written and a
+// published event have the same key, the key names the written one.
 func Reschedule(ctx context.Context, db Querier, idOrKey string, notBefore time.Time) error {
 	return DefaultSchema.Reschedule(ctx, db, idOrKey, notBefore)
 }
@@ -75,8 +77,16 @@ func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter
 			where += fmt.Sprintf(" and %s = $%d", c[0], len(args))
 		}
 	}
-	page.Items, err = s.queryScheduled(ctx, db, `select `+strings.Replace(hexColumns, "o.payload", "''", 1)+` from `+scheduledRows+
-		` o where `+where+` order by not_before, id limit $1`, args, scanHexRow)
+	list := func(rows string) ([]Row, error) {
+		return s.queryScheduled(ctx, db, `select `+strings.Replace(hexColumns, "o.payload", "''", 1)+` from `+rows+
+			` o where `+where+` order by not_before, id limit $1`, args, scanHexRow)
+	}
+	if page.Items, err = list(scheduledRows); err == nil && f.Consumer == "" {
+		var published []Row
+		published, err = s.ifScheduledPublishes(ctx, db, "select", func() ([]Row, error) { return list(scheduledPublishedRows) })
+		page.Items = append(page.Items, published...)
+		slices.SortFunc(page.Items, func(a, b Row) int { return cmp.Or(a.NotBefore.Compare(b.NotBefore), cmp.Compare(a.ID, b.ID)) })
+	}
 	if len(page.Items) > limit {
 		last := page.Items[limit-1]
 		page.Items, page.NextCursor = page.Items[:limit], fmt.Sprintf("%d_%s", last.NotBefore.UnixMicro(), last.ID)
@@ -89,29 +99,47 @@ func (s Schema) Reschedule(ctx context.Context, db Querier, idOrKey string, notB
 	if year := notBefore.UTC().Year(); year < 1970 || year > 2199 {
 		return &mesh.FieldError{Field: "notBefore", Reason: fmt.Sprintf("is in the year %d, outside 1970 to 2199", year)}
 	}
-	return s.changeScheduled(ctx, db, `update {{schema}}.scheduled set not_before = $3`, idOrKey, notBefore)
+	return s.changeScheduled(ctx, db, "update", `update {{table}} set not_before = $3`, idOrKey, notBefore)
 }
 
 // Cancel is [Cancel] for this schema.
 func (s Schema) Cancel(ctx context.Context, db Querier, idOrKey string) error {
-	return s.changeScheduled(ctx, db, `delete from {{schema}}.scheduled`, idOrKey)
+	return s.changeScheduled(ctx, db, "delete", `delete from {{table}}`, idOrKey)
 }
 
 // changeScheduled runs a statement on one scheduled event. If idOrKey matches one event's id and another's key, the id
 // wins.
-func (s Schema) changeScheduled(ctx context.Context, db Querier, statement, idOrKey string, args ...any) error {
+func (s Schema) changeScheduled(ctx context.Context, db Querier, privilege, statement, idOrKey string, args ...any) error {
 	var id *string
 	if store.CheckUUID("", idOrKey) == nil {
 		id = &idOrKey
 	}
-	changed, err := s.queryScheduled(ctx, db, statement+` where id = coalesce((select id from {{schema}}.scheduled where id = $1),
-		(select id from {{schema}}.scheduled where idempotency_key = $2)) returning 1`,
-		append([]any{id, store.CleanText(idOrKey)}, args...), func(pgx.CollectableRow) (Row, error) { return Row{}, nil })
+	statement += ` where id = coalesce((select id from {{table}} where id = $1), (select id from {{table}} where idempotency_key = $2)) returning 1`
+	change := func(table string) ([]Row, error) {
+		return s.queryScheduled(ctx, db, strings.ReplaceAll(statement, "{{table}}", table), append([]any{id, store.CleanText(idOrKey)}, args...), scanNothing)
+	}
+	changed, err := change("{{schema}}.scheduled")
+	if err == nil && len(changed) == 0 {
+		changed, err = s.ifScheduledPublishes(ctx, db, privilege, func() ([]Row, error) { return change("{{schema}}.topic_scheduled") })
+	}
 	if err == nil && len(changed) == 0 {
 		return fmt.Errorf("%w: %.130q", ErrNotScheduled, idOrKey)
 	}
 	return err
 }
+
+// ifScheduledPublishes calls query if table topic_scheduled exists and the role has the privilege on it. It asks first,
+// because a service that uses no topics may lack the table or the grant, and an error would abort its transaction.
+func (s Schema) ifScheduledPublishes(ctx context.Context, db Querier, privilege string, query func() ([]Row, error)) ([]Row, error) {
+	allowed, err := s.queryScheduled(ctx, db, `select 1 from to_regclass('{{schema}}.topic_scheduled') t
+		where has_table_privilege(t, 'select') and has_table_privilege(t, $1::text)`, []any{privilege}, scanNothing)
+	if len(allowed) == 0 {
+		return nil, err
+	}
+	return query()
+}
+
+func scanNothing(pgx.CollectableRow) (Row, error) { return Row{}, nil }
 
 func (s Schema) queryScheduled(ctx context.Context, db Querier, statement string, args []any, scan pgx.RowToFunc[Row]) ([]Row, error) {
 	if err := s.Check(); err != nil {

@@ -3,6 +3,7 @@ package overdue
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -24,7 +25,7 @@ type Group struct {
 	More   bool // counting stopped at the limit, so Count is a lower bound
 
 	// The earliest of the counted events:
-	ID, Consumer, Type string
+	ID, Consumer, Type string // a scheduled publish has no consumer
 	Due                time.Time
 	Late               time.Duration // time since Due, by the database's clock
 	// For KeyTaken, the event that holds the key:
@@ -60,10 +61,43 @@ select distinct on (reason) reason, count(*) over same, max(counted) over same =
 	(extract(epoch from now() - not_before) * 1e9)::bigint, coalesce(holder_id::text, ''), coalesce(holder_consumer, ''), coalesce(holder_type, '')
 from explained where reason is not null window same as (partition by reason) order by reason, not_before, write_order`
 
+// findPublishesSQL reads at most $1 scheduled publishes that are a minute late. Only a missing relay or an open
+// transaction delays them: if their key is taken, they enter the log under another.
+const findPublishesSQL = `
+select '` + NotMoved + `', count(*) over (), count(*) over () = $1, id::text, '', event_type, not_before,
+	(extract(epoch from now() - not_before) * 1e9)::bigint, '', '', ''
+from (select id, event_type, not_before, write_order from {{schema}}.topic_scheduled
+	where not_before <= now() - interval '1 minute' order by not_before, write_order limit $1) due
+order by not_before, write_order limit 1`
+
 // Find returns one group for each reason that applies. The transaction should have enable_seqscan and enable_bitmapscan
 // off.
 func Find(ctx context.Context, tx pgx.Tx, schema outbox.Schema) ([]Group, error) {
-	rows, _ := tx.Query(ctx, schema.SQL(findSQL), maxCounted) // CollectRows returns the error
+	groups, err := query(ctx, tx, schema.SQL(findSQL))
+	if err != nil {
+		return nil, err
+	}
+	var readable bool // a role whose grants predate topics may not read the table
+	err = tx.QueryRow(ctx, schema.SQL(`select has_table_privilege(to_regclass('{{schema}}.topic_scheduled'), 'select') is true`)).Scan(&readable)
+	if err != nil || !readable {
+		return groups, err
+	}
+	publishes, err := query(ctx, tx, schema.SQL(findPublishesSQL))
+	i := slices.IndexFunc(groups, func(g Group) bool { return g.Reason == NotMoved })
+	if i < 0 || len(publishes) == 0 {
+		return append(groups, publishes...), err
+	}
+	earlier, later := groups[i], publishes[0]
+	if later.Due.Before(earlier.Due) {
+		earlier, later = later, earlier
+	}
+	earlier.Count, earlier.More = earlier.Count+later.Count, earlier.More || later.More
+	groups[i] = earlier
+	return groups, nil
+}
+
+func query(ctx context.Context, tx pgx.Tx, statement string) ([]Group, error) {
+	rows, _ := tx.Query(ctx, statement, maxCounted) // CollectRows returns the error
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (g Group, err error) {
 		err = row.Scan(&g.Reason, &g.Count, &g.More, &g.ID, &g.Consumer, &g.Type, &g.Due, (*int64)(&g.Late), &g.HolderID, &g.HolderConsumer, &g.HolderType)
 		return g, err
@@ -72,6 +106,9 @@ func Find(ctx context.Context, tx pgx.Tx, schema outbox.Schema) ([]Group, error)
 
 // Subject describes the group's earliest event, for use as the subject of a sentence.
 func (g Group) Subject() string {
+	if g.Consumer == "" {
+		return fmt.Sprintf("scheduled event %s (%s for its subscribers)", g.ID, g.Type)
+	}
 	return fmt.Sprintf("scheduled event %s (%s for %s)", g.ID, g.Type, g.Consumer)
 }
 

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -48,7 +49,7 @@ func newScheduledList(s *settings.Settings) *cobra.Command {
 			},
 			header: []string{"ID", "DUE", "CONSUMER", "TYPE", "AGGREGATE", "KEY"},
 			row: func(e client.Event) []any {
-				return []any{e.Id, e.NotBefore, e.Consumer, e.EventType, e.AggregateType + "/" + e.AggregateId, e.IdempotencyKey}
+				return []any{e.Id, e.NotBefore, cmp.Or(e.Consumer, "(published)"), e.EventType, e.AggregateType + "/" + e.AggregateId, e.IdempotencyKey}
 			},
 		}.run(c, p)
 	})
