@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -26,6 +27,34 @@ type AggregateRoot struct {
 
 // Raise collects events. They are written to the outbox in the transaction that saves the aggregate.
 func (c *AggregateRoot) Raise(events ...mesh.Event) { c.events = append(c.events, events...) }
+
+// AllSubscribers as the consumer of a collected event means that the event is published, not written. An [Aggregate]
+// that does not embed [AggregateRoot] sets it itself.
+const AllSubscribers = "*"
+
+// RaisePublished collects events for a topic's subscribers. They have no consumer, and are published in the transaction
+// that saves the aggregate; see outbox.PublishEvents.
+func (c *AggregateRoot) RaisePublished(events ...mesh.Event) {
+	for _, e := range events {
+		e.Consumer = AllSubscribers + e.Consumer // a consumer that was set stays, so that the event is refused
+		c.events = append(c.events, e)
+	}
+}
+
+// Publish is [AggregateRoot.RaisePublished] for one event of a topic. It fails only if data cannot be encoded.
+func Publish[T any](root *AggregateRoot, topic mesh.Topic[T], aggregateID string, data T) error {
+	e, err := topic.Event(aggregateID, data)
+	if err == nil {
+		root.RaisePublished(e)
+	}
+	return err
+}
+
+// asPublished returns a collected event without its mark, and whether it had one.
+func asPublished(e mesh.Event) (_ mesh.Event, published bool) {
+	e.Consumer, published = strings.CutPrefix(e.Consumer, AllSubscribers)
+	return e, published
+}
 
 // Require queues calls to external systems. Each requirement must have a type that an [Action] is registered for. The
 // actions run in the order given.

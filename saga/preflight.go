@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 )
@@ -84,16 +85,21 @@ func (r *run) preflight(ctx context.Context) error {
 
 // checkRepeats rejects events whose ids or idempotency keys would conflict with each other in the outbox.
 func checkRepeats(events []mesh.Event) error {
-	ids, keys := map[string]bool{}, map[string]*mesh.Event{}
+	type key struct {
+		published bool // the log has its own keys
+		key       string
+	}
+	ids, keys := map[string]bool{}, map[key]*mesh.Event{}
 	for i := range events {
 		e := &events[i]
+		k := key{e.Consumer == AllSubscribers, e.IdempotencyKey}
 		if e.ID != "" && ids[e.ID] {
 			return fmt.Errorf("saga: event %d: %w", i+1, &mesh.FieldError{Field: "id", Reason: "is used by an earlier event; leave it empty"})
 		}
-		if other := keys[e.IdempotencyKey]; e.IdempotencyKey != "" && other != nil && (other.Consumer != e.Consumer || other.Type != e.Type) {
+		if other := keys[k]; e.IdempotencyKey != "" && other != nil && (other.Consumer != e.Consumer || other.Type != e.Type) {
 			return fmt.Errorf("saga: event %d: %w", i+1, &mesh.FieldError{Field: "idempotencyKey", Reason: "is used by an earlier event; give each event its own"})
 		}
-		ids[e.ID], keys[e.IdempotencyKey] = true, e
+		ids[e.ID], keys[k] = true, e
 	}
 	return nil
 }
@@ -114,6 +120,13 @@ func (x *Executor) checkEvent(ctx context.Context, e mesh.Event) error {
 		e.ID = placeholderID
 	}
 	e.Trace(ctx)
+	if e, published := asPublished(e); published {
+		largest, err := subscribers.LargestCopy(&e)
+		if err != nil {
+			return err
+		}
+		return x.checkEvent(ctx, *largest)
+	}
 	if err := e.Validate(); err != nil {
 		return err
 	}

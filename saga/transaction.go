@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/pg/lazytx"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh"
 )
 
 // commitTimeout bounds the COMMIT of a Config.Transactor, as outbox.InTx bounds its own.
@@ -100,7 +101,7 @@ func (r *run) write(ctx context.Context, tx pgx.Tx) error {
 	if err := r.storeResult(ctx, tx); err != nil {
 		return err
 	}
-	if _, err := r.x.cfg.Schema.WriteMany(ctx, tx, r.events); err != nil {
+	if err := r.writeEvents(ctx, tx); err != nil {
 		r.x.sizeLimit.Store(nil) // the limit may have been lowered
 		return outboxError(err)
 	}
@@ -109,6 +110,23 @@ func (r *run) write(ctx context.Context, tx pgx.Tx) error {
 		_ = tx.QueryRow(ctx, `select pg_current_xact_id()::text`).Scan(&r.xid)
 	}
 	return nil
+}
+
+// writeEvents writes or publishes each collected event.
+func (r *run) writeEvents(ctx context.Context, tx pgx.Tx) error {
+	var written, published []mesh.Event
+	for _, e := range r.events {
+		if e, marked := asPublished(e); marked {
+			published = append(published, e)
+		} else {
+			written = append(written, e)
+		}
+	}
+	if _, err := r.x.cfg.Schema.WriteMany(ctx, tx, written); err != nil {
+		return err
+	}
+	_, err := r.x.cfg.Schema.PublishEvents(ctx, tx, published...)
+	return err
 }
 
 func outboxError(err error) error {

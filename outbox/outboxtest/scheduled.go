@@ -6,7 +6,10 @@ import (
 )
 
 // advance moves scheduled events earlier, but not before 1970, the earliest time that the table accepts.
-const advance = `update {{schema}}.scheduled set not_before = greatest(not_before - $1::bigint * interval '1 microsecond', 'epoch')`
+const (
+	setEarlier = `set not_before = greatest(not_before - $1::bigint * interval '1 microsecond', 'epoch')`
+	advance    = `with written as (update {{schema}}.scheduled ` + setEarlier + `) update {{schema}}.topic_scheduled ` + setEarlier
+)
 
 // Advance brings every scheduled event d closer to its time, so those that are scheduled within d become due, in their
 // order. Calls add up. Call [Env.Settle] to have the events handled.

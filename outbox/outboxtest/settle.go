@@ -10,9 +10,9 @@ import (
 )
 
 // Settle runs the relay and the handlers until every event is dispatched, skipped or exhausted. It also waits for taps,
-// and for events that handlers write. Events for a consumer without a subscription stay pending, because they belong to
-// another service. Scheduled events count once they are due (see [Env.Advance]), unless another event has taken their
-// key.
+// for the subscribers' copies of published events, and for events that handlers write or publish. Events for a consumer
+// without a subscription stay pending, because they belong to another service. Scheduled events count once they are due
+// (see [Env.Advance]), unless another event has taken their key.
 //
 // After Env.Timeout it fails the test and lists the events.
 func (e *Env) Settle() {
@@ -44,33 +44,39 @@ func (e *Env) startHandlers() {
 				return "subscription " + s.Name + " has not started"
 			}
 		}
-		return ""
+		return e.unregistered(subs)
 	})
 }
 
-// countEvents reads both tables in one snapshot, so it cannot miss an event that the relay is moving.
+// countEvents reads all tables in one snapshot, so it cannot miss an event that the relay is moving.
 const countEvents = `
 select count(*), count(*) filter (where consumer = any($1) and (status in ('pending', 'dispatching') or status = 'failed' and next_retry_at is not null)
 		or unowned and consumer = any($2) and (select unowned_from from {{schema}}.meta) ? consumer),
-	(select count(*) from ` + dueEvents + ` where not taken)
+	(select count(*) from ` + dueEvents + ` where not taken), ` + countUncopied + `
 from {{schema}}.outbox`
 
 // unsettled describes the work that is still in progress, or returns "". It reads the table before and after the
 // stream, because a tap may write an event and ack its own message in between.
 func (e *Env) unsettled() string {
+	if why := e.unsynced(); why != "" {
+		return why
+	}
 	var consumers, owned []string
 	for _, d := range e.durables() {
 		if consumers = append(consumers, d.Consumers...); d.Kind == mesh.KindOwner {
 			owned = append(owned, d.Consumers...)
 		}
 	}
-	count := func() (all, open, due int) {
-		e.check("count events", e.Pool.QueryRow(e.tb.Context(), e.Schema.SQL(countEvents), consumers, owned).Scan(&all, &open, &due))
-		return all, open, due
+	count := func() (all, open, due, uncopied int) {
+		e.check("count events", e.Pool.QueryRow(e.tb.Context(), e.Schema.SQL(countEvents), consumers, owned).Scan(&all, &open, &due, &uncopied))
+		return all, open, due, uncopied
 	}
-	before, open, due := count()
+	before, open, due, uncopied := count()
 	if due > 0 {
 		return fmt.Sprintf("%d scheduled events are due but not in the outbox: end any transaction that has written their keys or changed them", due)
+	}
+	if uncopied > 0 {
+		return fmt.Sprintf("%d published events are not copied for their subscribers", uncopied)
 	}
 	if open > 0 {
 		return fmt.Sprintf("%d of %d events are not settled", open, before)
@@ -80,7 +86,7 @@ func (e *Env) unsettled() string {
 			return fmt.Sprintf("subscription %s has not finished %d of its messages", d.Subscription, d.Lag())
 		}
 	}
-	if after, open, due := count(); after != before || open+due > 0 {
+	if after, open, due, uncopied := count(); after != before || open+due+uncopied > 0 {
 		return "events are still being written"
 	}
 	return ""

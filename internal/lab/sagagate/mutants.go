@@ -77,7 +77,7 @@ var mutants = []mutant{
 		{"dead.go", "_, err = r.cfg.Schema.Write(ctx, tx, event)", "_ = event"},
 	}},
 	{"events are not written", "TestUnitIsAllOrNothing", []edit{
-		{"transaction.go", "WriteMany(ctx, tx, r.events)", "WriteMany(ctx, tx, nil)"},
+		{"transaction.go", "WriteMany(ctx, tx, written)", "WriteMany(ctx, tx, written[:0])"},
 	}},
 	{"collected events stay in the aggregate", "TestNothingCollectedOutlivesAFailure", []edit{
 		{"unit.go", "\tdefer u.clear()\n\tif len(u.works) == 0 {", "\tif len(u.works) == 0 {"},
