@@ -21,6 +21,7 @@ import (
 	"jetmesh/admin/internal/server"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/admin/internal/spec"
+	"jetmesh/admin/internal/topicops"
 	"jetmesh/admin/internal/trace"
 	"jetmesh/admin/internal/webhooks"
 	"jetmesh/admin/notify"
@@ -93,6 +94,7 @@ func (a *Admin) newHandlers() server.Handlers {
 		Ops:      &ops.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Bulk:     &bulk.Handlers{Deps: a.deps},
 		Webhooks: hooks,
+		Topics:   &topicops.Handlers{Deps: a.deps},
 		Trace:    &trace.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Overview: overview.New(a.deps, snapshots, a.log),
 	}

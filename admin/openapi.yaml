@@ -1191,6 +1191,127 @@ paths:
         '409': {$ref: '#/components/responses/Problem'}
         '413': {$ref: '#/components/responses/Problem'}
         '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/topics:
+    get:
+      operationId: listTopics
+      tags: [topics]
+      summary: "The published event types of the whole mesh, with their outboxes and subscribers"
+      description: "The numbers come from the relays' reports, and are a few seconds old."
+      x-permission: outbox:subscription:view
+      responses:
+        '200':
+          description: "All of them, by type"
+          content: {application/json: {schema: {$ref: '#/components/schemas/TopicList'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/topics/{id}/retain:
+    post:
+      operationId: setTopicRetention
+      tags: [topics]
+      summary: "Set how long this server's outbox keeps the published events of a type"
+      description: >-
+        The path has the event type. The relay purges older events within minutes, except those that a subscriber still needs.
+      x-permission: outbox:topic:update
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/TopicRetentionAction'}}}
+      responses:
+        '200':
+          description: "The retention is stored"
+          content: {application/json: {schema: {$ref: '#/components/schemas/TopicRetention'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/subscribers/{name}/subscribe:
+    post:
+      operationId: subscribeToTopic
+      tags: [topics]
+      summary: "Subscribe a consumer to a published event type"
+      description: >-
+        The path has the consumer. If it already subscribes, nothing changes. A tap cannot subscribe.
+      x-permission: outbox:topic:update
+      parameters:
+        - {$ref: '#/components/parameters/Name'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/TopicSubscribeAction'}}}
+      responses:
+        '200':
+          description: "The consumer subscribes"
+          content: {application/json: {schema: {$ref: '#/components/schemas/TopicSubscribed'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/subscribers/{name}/unsubscribe:
+    post:
+      operationId: unsubscribeFromTopic
+      tags: [topics]
+      summary: "Remove a consumer's subscription to a published event type"
+      description: >-
+        Copies that exist are still delivered. Only an operator can subscribe the consumer again.
+      x-permission: outbox:topic:update
+      parameters:
+        - {$ref: '#/components/parameters/Name'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/TopicUnsubscribeAction'}}}
+      responses:
+        '200':
+          description: "The consumer does not subscribe any more"
+          content: {application/json: {schema: {$ref: '#/components/schemas/TopicUnsubscribed'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/subscribers/{name}/rebuild:
+    post:
+      operationId: rebuildSubscriber
+      tags: [topics]
+      summary: "Pause a subscriber, and prepare to deliver its published events again"
+      description: >-
+        After 202, repeat the request with the same from and a new Idempotency-Key: it continues the same rebuild. After 200, empty the
+        read model and resume the subscription. If events after the start were purged, the response is 409 unless force is set.
+      x-permission: outbox:topic:update
+      parameters:
+        - {$ref: '#/components/parameters/Name'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/TopicRebuildAction'}}}
+      responses:
+        '200':
+          description: "No event of an earlier run will be handled; the subscription stays paused"
+          content: {application/json: {schema: {$ref: '#/components/schemas/TopicRebuild'}}}
+        '202':
+          description: "The subscription is paused, but handlers or outboxes have not finished"
+          content: {application/json: {schema: {$ref: '#/components/schemas/TopicRebuild'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/overview:
     get:
       operationId: getOverview
@@ -2799,6 +2920,133 @@ components:
       type: object
       required: [items]
       properties: {items: {type: array, items: {$ref: '#/components/schemas/Subscription'}}}
+    TopicList:
+      type: object
+      required: [items, outboxes]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Topic'}}
+        outboxes: {type: array, items: {$ref: '#/components/schemas/TopicOutbox'}}
+    Topic:
+      type: object
+      required: [eventType, published, kept, logs, subscribers, unsubscribed]
+      properties:
+        eventType: {type: string}
+        published: {type: integer, format: int64, description: 'events ever published, in all outboxes'}
+        kept: {type: integer, format: int64, description: events that are still in the logs}
+        oldest: {type: string, format: date-time}
+        newest: {type: string, format: date-time}
+        logs: {type: array, description: 'one for each outbox that has the type', items: {$ref: '#/components/schemas/TopicLog'}}
+        subscribers: {type: array, description: 'if there is none, the events are only kept', items: {$ref: '#/components/schemas/TopicSubscriber'}}
+        unsubscribed: {type: array, description: consumers that an operator has removed, items: {type: string}}
+    TopicLog:
+      type: object
+      required: [source, outbox, published, kept, retention]
+      properties:
+        source: {type: string, description: the id of the outbox}
+        outbox: {type: string, description: its name}
+        published: {type: integer, format: int64}
+        kept: {type: integer, format: int64}
+        oldest: {type: string, format: date-time}
+        newest: {type: string, format: date-time}
+        purgedUntil: {type: string, format: date-time, description: events up to this time are gone}
+        retention: {type: string, description: 'the one in force: forever, or a duration such as 7d or 36h'}
+    TopicSubscriber:
+      type: object
+      required: [consumer, run, lag, waiting, paused]
+      properties:
+        consumer: {type: string}
+        start: {type: string, format: date-time, description: 'absent: from the oldest event'}
+        run: {type: integer, description: rises with each rebuild}
+        lag: {type: integer, format: int64, description: 'events of this type that are not copied yet, in all outboxes'}
+        stopped: {type: string, description: 'why an outbox copies nothing at present: unsettled (earlier copies are not handled yet), exhausted (too many copies are exhausted or held), failing (the next copy cannot be inserted) or rebuilding'}
+        stoppedIn: {type: array, description: the names of those outboxes, items: {type: string}}
+        subscription: {type: string, description: 'the owner of the consumer; absent if there is none'}
+        waiting: {type: integer, format: int64, description: 'pending and unacked messages of that subscription, of all types'}
+        paused: {type: boolean}
+    TopicOutbox:
+      type: object
+      required: [source, name, reportedAt, stale]
+      properties:
+        source: {type: string}
+        name: {type: string, description: database/schema}
+        reportedAt: {type: string, format: date-time, description: 'a relay reports only changes, so an old report can be current'}
+        stale: {type: boolean, description: 'its numbers may be out of date: it has no active relay, or one that does not serve topics'}
+    TopicPurge:
+      type: object
+      description: An outbox no longer has all events from the start on
+      required: [eventType, outbox, until]
+      properties:
+        eventType: {type: string}
+        outbox: {type: string}
+        until: {type: string, format: date-time, description: events up to this time are gone}
+        oldest: {type: string, format: date-time, description: the oldest event that is kept}
+    TopicSubscribeAction:
+      type: object
+      additionalProperties: false
+      required: [eventType, from]
+      properties:
+        eventType: {type: string, minLength: 1, maxLength: 128}
+        from: {type: string, minLength: 1, maxLength: 64, description: 'oldest, now, or a past time in RFC 3339'}
+        reason: {type: string, maxLength: 1024}
+    TopicSubscribed:
+      type: object
+      required: [consumer, eventType, changed, known, purged]
+      properties:
+        consumer: {type: string}
+        eventType: {type: string}
+        changed: {type: boolean, description: 'false if the consumer already subscribed; it keeps its start and place'}
+        start: {type: string, format: date-time, description: 'absent: from the oldest event'}
+        subscription: {type: string, description: 'the owner of the consumer; if absent, the events wait until there is one'}
+        known: {type: boolean, description: an outbox has published the type}
+        purged: {type: array, items: {$ref: '#/components/schemas/TopicPurge'}}
+    TopicUnsubscribeAction:
+      type: object
+      additionalProperties: false
+      required: [eventType]
+      properties:
+        eventType: {type: string, minLength: 1, maxLength: 128}
+        reason: {type: string, maxLength: 1024}
+    TopicUnsubscribed:
+      type: object
+      required: [consumer, eventType, changed]
+      properties:
+        consumer: {type: string}
+        eventType: {type: string}
+        changed: {type: boolean, description: false if the consumer was already unsubscribed}
+    TopicRebuildAction:
+      type: object
+      additionalProperties: false
+      required: [from]
+      properties:
+        from: {type: string, minLength: 1, maxLength: 64, description: 'oldest, now, or a past time in RFC 3339'}
+        force: {type: boolean, default: false, description: rebuild even if events after the start were purged}
+        reason: {type: string, maxLength: 1024}
+    TopicRebuild:
+      type: object
+      required: [consumer, subscription, eventTypes, run, done, waitingFor, purged]
+      properties:
+        consumer: {type: string}
+        subscription: {type: string, description: 'the owner of the consumer, which is paused'}
+        eventTypes: {type: array, items: {type: string}}
+        start: {type: string, format: date-time, description: 'absent: from the oldest event'}
+        run: {type: integer, description: 0 while handlers still run}
+        done: {type: boolean}
+        detail: {type: string, description: 'unless done: what the rebuild waits for'}
+        waitingFor: {type: array, description: 'outboxes that have not ended the earlier run', items: {$ref: '#/components/schemas/TopicOutbox'}}
+        purged: {type: array, items: {$ref: '#/components/schemas/TopicPurge'}}
+    TopicRetentionAction:
+      type: object
+      additionalProperties: false
+      required: [retention]
+      properties:
+        retention: {type: string, minLength: 1, maxLength: 64, description: 'forever, default (the setting of the relay), or a duration of at least 1m such as 90d'}
+        reason: {type: string, maxLength: 1024}
+    TopicRetention:
+      type: object
+      required: [eventType, retention]
+      properties:
+        eventType: {type: string}
+        retention: {type: string}
     Overview:
       type: object
       required: [asOf, state, verdict, causes, servers, outboxes]

@@ -2318,6 +2318,194 @@ type SubscriptionList struct {
 	Items []Subscription `json:"items"`
 }
 
+// Topic defines model for Topic.
+type Topic struct {
+	EventType string `json:"eventType"`
+
+	// Kept events that are still in the logs
+	Kept int64 `json:"kept"`
+
+	// Logs one for each outbox that has the type
+	Logs   []TopicLog `json:"logs"`
+	Newest time.Time  `json:"newest,omitempty,omitzero"`
+	Oldest time.Time  `json:"oldest,omitempty,omitzero"`
+
+	// Published events ever published, in all outboxes
+	Published int64 `json:"published"`
+
+	// Subscribers if there is none, the events are only kept
+	Subscribers []TopicSubscriber `json:"subscribers"`
+
+	// Unsubscribed consumers that an operator has removed
+	Unsubscribed []string `json:"unsubscribed"`
+}
+
+// TopicList defines model for TopicList.
+type TopicList struct {
+	Items    []Topic       `json:"items"`
+	Outboxes []TopicOutbox `json:"outboxes"`
+}
+
+// TopicLog defines model for TopicLog.
+type TopicLog struct {
+	Kept   int64     `json:"kept"`
+	Newest time.Time `json:"newest,omitempty,omitzero"`
+	Oldest time.Time `json:"oldest,omitempty,omitzero"`
+
+	// Outbox its name
+	Outbox    string `json:"outbox"`
+	Published int64  `json:"published"`
+
+	// PurgedUntil events up to this time are gone
+	PurgedUntil time.Time `json:"purgedUntil,omitempty,omitzero"`
+
+	// Retention the one in force: forever, or a duration such as 7d or 36h
+	Retention string `json:"retention"`
+
+	// Source the id of the outbox
+	Source string `json:"source"`
+}
+
+// TopicOutbox defines model for TopicOutbox.
+type TopicOutbox struct {
+	// Name database/schema
+	Name string `json:"name"`
+
+	// ReportedAt a relay reports only changes, so an old report can be current
+	ReportedAt time.Time `json:"reportedAt"`
+	Source     string    `json:"source"`
+
+	// Stale its numbers may be out of date: it has no active relay, or one that does not serve topics
+	Stale bool `json:"stale"`
+}
+
+// TopicPurge An outbox no longer has all events from the start on
+type TopicPurge struct {
+	EventType string `json:"eventType"`
+
+	// Oldest the oldest event that is kept
+	Oldest time.Time `json:"oldest,omitempty,omitzero"`
+	Outbox string    `json:"outbox"`
+
+	// Until events up to this time are gone
+	Until time.Time `json:"until"`
+}
+
+// TopicRebuild defines model for TopicRebuild.
+type TopicRebuild struct {
+	Consumer string `json:"consumer"`
+
+	// Detail unless done: what the rebuild waits for
+	Detail     string       `json:"detail,omitempty,omitzero"`
+	Done       bool         `json:"done"`
+	EventTypes []string     `json:"eventTypes"`
+	Purged     []TopicPurge `json:"purged"`
+
+	// Run 0 while handlers still run
+	Run int `json:"run"`
+
+	// Start absent: from the oldest event
+	Start time.Time `json:"start,omitempty,omitzero"`
+
+	// Subscription the owner of the consumer, which is paused
+	Subscription string `json:"subscription"`
+
+	// WaitingFor outboxes that have not ended the earlier run
+	WaitingFor []TopicOutbox `json:"waitingFor"`
+}
+
+// TopicRebuildAction defines model for TopicRebuildAction.
+type TopicRebuildAction struct {
+	// Force rebuild even if events after the start were purged
+	Force bool `json:"force,omitempty,omitzero"`
+
+	// From oldest, now, or a past time in RFC 3339
+	From   string `json:"from"`
+	Reason string `json:"reason,omitempty,omitzero"`
+}
+
+// TopicRetention defines model for TopicRetention.
+type TopicRetention struct {
+	EventType string `json:"eventType"`
+	Retention string `json:"retention"`
+}
+
+// TopicRetentionAction defines model for TopicRetentionAction.
+type TopicRetentionAction struct {
+	Reason string `json:"reason,omitempty,omitzero"`
+
+	// Retention forever, default (the setting of the relay), or a duration of at least 1m such as 90d
+	Retention string `json:"retention"`
+}
+
+// TopicSubscribeAction defines model for TopicSubscribeAction.
+type TopicSubscribeAction struct {
+	EventType string `json:"eventType"`
+
+	// From oldest, now, or a past time in RFC 3339
+	From   string `json:"from"`
+	Reason string `json:"reason,omitempty,omitzero"`
+}
+
+// TopicSubscribed defines model for TopicSubscribed.
+type TopicSubscribed struct {
+	// Changed false if the consumer already subscribed; it keeps its start and place
+	Changed   bool   `json:"changed"`
+	Consumer  string `json:"consumer"`
+	EventType string `json:"eventType"`
+
+	// Known an outbox has published the type
+	Known  bool         `json:"known"`
+	Purged []TopicPurge `json:"purged"`
+
+	// Start absent: from the oldest event
+	Start time.Time `json:"start,omitempty,omitzero"`
+
+	// Subscription the owner of the consumer; if absent, the events wait until there is one
+	Subscription string `json:"subscription,omitempty,omitzero"`
+}
+
+// TopicSubscriber defines model for TopicSubscriber.
+type TopicSubscriber struct {
+	Consumer string `json:"consumer"`
+
+	// Lag events of this type that are not copied yet, in all outboxes
+	Lag    int64 `json:"lag"`
+	Paused bool  `json:"paused"`
+
+	// Run rises with each rebuild
+	Run int `json:"run"`
+
+	// Start absent: from the oldest event
+	Start time.Time `json:"start,omitempty,omitzero"`
+
+	// Stopped why an outbox copies nothing at present: unsettled (earlier copies are not handled yet), exhausted (too many copies are exhausted or held), failing (the next copy cannot be inserted) or rebuilding
+	Stopped string `json:"stopped,omitempty,omitzero"`
+
+	// StoppedIn the names of those outboxes
+	StoppedIn []string `json:"stoppedIn,omitempty,omitzero"`
+
+	// Subscription the owner of the consumer; absent if there is none
+	Subscription string `json:"subscription,omitempty,omitzero"`
+
+	// Waiting pending and unacked messages of that subscription, of all types
+	Waiting int64 `json:"waiting"`
+}
+
+// TopicUnsubscribeAction defines model for TopicUnsubscribeAction.
+type TopicUnsubscribeAction struct {
+	EventType string `json:"eventType"`
+	Reason    string `json:"reason,omitempty,omitzero"`
+}
+
+// TopicUnsubscribed defines model for TopicUnsubscribed.
+type TopicUnsubscribed struct {
+	// Changed false if the consumer was already unsubscribed
+	Changed   bool   `json:"changed"`
+	Consumer  string `json:"consumer"`
+	EventType string `json:"eventType"`
+}
+
 // Trace defines model for Trace.
 type Trace struct {
 	Id string `json:"id"`
@@ -3415,6 +3603,24 @@ type MoveScheduledEventParams struct {
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
 
+// RebuildSubscriberParams defines parameters for RebuildSubscriber.
+type RebuildSubscriberParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// SubscribeToTopicParams defines parameters for SubscribeToTopic.
+type SubscribeToTopicParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// UnsubscribeFromTopicParams defines parameters for UnsubscribeFromTopic.
+type UnsubscribeFromTopicParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
 // PauseSubscriptionParams defines parameters for PauseSubscription.
 type PauseSubscriptionParams struct {
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
@@ -3423,6 +3629,12 @@ type PauseSubscriptionParams struct {
 
 // ResumeSubscriptionParams defines parameters for ResumeSubscription.
 type ResumeSubscriptionParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// SetTopicRetentionParams defines parameters for SetTopicRetention.
+type SetTopicRetentionParams struct {
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
@@ -3647,11 +3859,23 @@ type CancelScheduledEventJSONRequestBody = Action
 // MoveScheduledEventJSONRequestBody defines body for MoveScheduledEvent for application/json ContentType.
 type MoveScheduledEventJSONRequestBody = MoveAction
 
+// RebuildSubscriberJSONRequestBody defines body for RebuildSubscriber for application/json ContentType.
+type RebuildSubscriberJSONRequestBody = TopicRebuildAction
+
+// SubscribeToTopicJSONRequestBody defines body for SubscribeToTopic for application/json ContentType.
+type SubscribeToTopicJSONRequestBody = TopicSubscribeAction
+
+// UnsubscribeFromTopicJSONRequestBody defines body for UnsubscribeFromTopic for application/json ContentType.
+type UnsubscribeFromTopicJSONRequestBody = TopicUnsubscribeAction
+
 // PauseSubscriptionJSONRequestBody defines body for PauseSubscription for application/json ContentType.
 type PauseSubscriptionJSONRequestBody = PauseAction
 
 // ResumeSubscriptionJSONRequestBody defines body for ResumeSubscription for application/json ContentType.
 type ResumeSubscriptionJSONRequestBody = Action
+
+// SetTopicRetentionJSONRequestBody defines body for SetTopicRetention for application/json ContentType.
+type SetTopicRetentionJSONRequestBody = TopicRetentionAction
 
 // CreateWebhookEndpointJSONRequestBody defines body for CreateWebhookEndpoint for application/json ContentType.
 type CreateWebhookEndpointJSONRequestBody = WebhookEndpointInput

@@ -59,6 +59,7 @@ var packages = []string{
 	"outbox/internal/hold",
 	"outbox/internal/relay",
 	"outbox",
+	"outbox/topics",
 	"outbox/published",
 	"internal/doctor/overdue",
 
@@ -94,6 +95,7 @@ var packages = []string{
 	"admin/internal/sagadeaths",
 	"admin/internal/hooktaps",
 	"admin/internal/ops",
+	"admin/internal/topicops",
 	"admin/internal/bulk",
 	"admin/internal/webhooks",
 	"admin/internal/trace",

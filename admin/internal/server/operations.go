@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/overview"
 	"jetmesh/admin/internal/spec"
+	"jetmesh/admin/internal/topicops"
 	"jetmesh/admin/internal/trace"
 	"jetmesh/admin/internal/webhooks"
 )
@@ -19,6 +20,7 @@ type Handlers struct {
 	Ops      *ops.Handlers
 	Bulk     *bulk.Handlers
 	Webhooks *webhooks.Handlers
+	Topics   *topicops.Handlers
 	Trace    *trace.Handlers
 	Overview *overview.Handlers
 }
@@ -102,6 +104,7 @@ func (h Handlers) operations() map[string]route {
 		"listSagas":                  routeTo(h.Ops.ListSagas),
 		"listScheduledEvents":        routeTo(h.Ops.ListScheduledEvents),
 		"listSubscriptions":          routeTo(h.Ops.ListSubscriptions),
+		"listTopics":                 routeTo(h.Topics.ListTopics),
 		"listWebhookDeliveries":      routeTo(h.Webhooks.ListWebhookDeliveries),
 		"listWebhookEndpoints":       routeTo(h.Webhooks.ListWebhookEndpointsOrCopy),
 		"listWebhookEventTypes":      routeTo(h.Webhooks.ListWebhookEventTypes),
@@ -110,6 +113,7 @@ func (h Handlers) operations() map[string]route {
 		"pauseSubscription":          routeTo(h.Ops.PauseSubscription),
 		"pingWebhookEndpoint":        routeTo(h.Webhooks.PingWebhookEndpoint),
 		"putWebhookEventType":        routeTo(h.Webhooks.PutWebhookEventType),
+		"rebuildSubscriber":          routeTo(h.Topics.RebuildSubscriber),
 		"redeliverToWebhookEndpoint": routeTo(h.Webhooks.RedeliverToWebhookEndpoint),
 		"replaceEvent":               routeTo(h.Ops.ReplaceEvent),
 		"replayCommand":              routeTo(h.Ops.ReplayCommand),
@@ -125,17 +129,20 @@ func (h Handlers) operations() map[string]route {
 		"rotateWebhookSecret":        routeTo(h.Webhooks.RotateWebhookSecret),
 		"runCommand":                 routeTo(h.Ops.RunCommand),
 		"searchWebhookDeliveries":    routeTo(h.Webhooks.SearchWebhookDeliveries),
+		"setTopicRetention":          routeTo(h.Topics.SetTopicRetention),
 		"skipCommand":                routeTo(h.Ops.SkipCommand),
 		"skipCommands":               routeTo(h.Bulk.SkipCommands),
 		"skipEvent":                  routeTo(h.Ops.SkipEvent),
 		"skipEvents":                 routeTo(h.Bulk.SkipEvents),
 		"skipSagaStep":               routeTo(h.Ops.SkipSagaStep),
+		"subscribeToTopic":           routeTo(h.Topics.SubscribeToTopic),
 		"succeedCommand":             routeTo(h.Ops.SucceedCommand),
 		"succeedCommands":            routeTo(h.Bulk.SucceedCommands),
 		"summarizeCommands":          routeTo(h.Ops.SummarizeCommands),
 		"summarizeEvents":            routeTo(h.Ops.SummarizeEvents),
 		"testNotificationRule":       routeTo(h.Ops.TestNotificationRule),
 		"trace":                      routeTo(h.Trace.TraceAnyForm),
+		"unsubscribeFromTopic":       routeTo(h.Topics.UnsubscribeFromTopic),
 		"updateNotificationRule":     routeTo(h.Ops.UpdateNotificationRule),
 		"updateWebhookEndpoint":      routeTo(h.Webhooks.UpdateWebhookEndpoint),
 	})

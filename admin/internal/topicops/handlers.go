@@ -1,0 +1,80 @@
+package topicops
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/render"
+	"jetmesh/outbox/topics"
+)
+
+// Handlers has a method for each operation on topics.
+type Handlers struct{ *handler.Deps }
+
+func (s *Handlers) operator() topics.Operator {
+	return topics.Operator{Mesh: s.Mesh, DB: s.DB, Schema: s.Schema}
+}
+
+// ListTopics returns the topics of the whole mesh.
+func (s *Handlers) ListTopics(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+	return respond[client.TopicList](s.operator().List(ctx))
+}
+
+// SubscribeToTopic subscribes a consumer to a type.
+func (s *Handlers) SubscribeToTopic(ctx context.Context, r handler.In[client.SubscribeToTopicParams, client.TopicSubscribeAction]) (handler.Out, error) {
+	from, err := topics.ParseFrom(r.Body.From)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	return respond[client.TopicSubscribed](s.operator().Subscribe(ctx, r.Name, r.Body.EventType, from))
+}
+
+// UnsubscribeFromTopic removes a consumer's subscription to a type.
+func (s *Handlers) UnsubscribeFromTopic(ctx context.Context, r handler.In[client.UnsubscribeFromTopicParams, client.TopicUnsubscribeAction]) (handler.Out, error) {
+	return respond[client.TopicUnsubscribed](s.operator().Unsubscribe(ctx, r.Name, r.Body.EventType))
+}
+
+// RebuildSubscriber begins or continues a rebuild. It waits for half of the request's time, and then responds with 202.
+func (s *Handlers) RebuildSubscriber(ctx context.Context, r handler.In[client.RebuildSubscriberParams, client.TopicRebuildAction]) (handler.Out, error) {
+	from, err := topics.ParseFrom(r.Body.From)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	done, err := s.operator().Rebuild(ctx, r.Name, from, topics.RebuildOptions{Force: r.Body.Force, Wait: max(handler.TimeLeft(ctx)/2, 1)})
+	if !errors.Is(err, topics.ErrUnfinished) {
+		return respond[client.TopicRebuild](done, err)
+	}
+	body := client.TopicRebuild{Detail: message(err)}
+	err = render.ViaJSON(done, &body)
+	return handler.Out{Status: http.StatusAccepted, Body: body}, err
+}
+
+// SetTopicRetention sets a type's retention in this server's outbox.
+func (s *Handlers) SetTopicRetention(ctx context.Context, r handler.In[client.SetTopicRetentionParams, client.TopicRetentionAction]) (handler.Out, error) {
+	retention, err := topics.ParseRetention(r.Body.Retention)
+	if err == nil {
+		err = s.operator().SetRetention(ctx, r.Id, retention)
+	}
+	return handler.Out{Body: client.TopicRetention{EventType: r.Id, Retention: retention.String()}}, err
+}
+
+// respond converts a result of package topics to the API's type T, and its errors to problems.
+func respond[T any](result any, err error) (handler.Out, error) {
+	var body T
+	switch {
+	case errors.Is(err, topics.ErrNotSubscribed):
+		err = problem.New(http.StatusNotFound, problem.CodeNotFound, message(err))
+	case errors.Is(err, topics.ErrPurged):
+		err = problem.New(http.StatusConflict, problem.CodeConflict, message(err))
+	case err == nil:
+		err = render.ViaJSON(result, &body)
+	}
+	return handler.Out{Body: body}, err
+}
+
+func message(err error) string { return strings.TrimPrefix(err.Error(), "topics: ") }

@@ -1,0 +1,43 @@
+package subscribers
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// Remove leaves tombstones for a consumer's subscriptions to the given types, or to all types if none is given. It
+// returns the types that were active.
+func (s Store) Remove(ctx context.Context, consumer string, types []string, now time.Time) (removed []string, err error) {
+	_, err = s.Update(ctx, []string{consumer}, func(sub *Subscriber) bool {
+		removed = slices.DeleteFunc(sub.Active(), func(t string) bool { return len(types) > 0 && !slices.Contains(types, t) })
+		for _, eventType := range removed {
+			sub.Change(eventType, Topic{Start: sub.Topics[eventType].Start, Removed: true}, now)
+		}
+		return len(removed) > 0
+	})
+	return removed, err
+}
+
+// Report returns one outbox's report. Its Source is empty if there is none.
+func (s Store) Report(ctx context.Context, source string) (r Report, err error) {
+	_, err = load(ctx, s, reportKey(source), &r)
+	return r, err
+}
+
+// IndexChange returns the revision of the index, and the server's time of that revision. The index must exist.
+func (s Store) IndexChange(ctx context.Context) (revision uint64, at time.Time, err error) {
+	err = s.bucket.Use(ctx, func(stream jetstream.Stream) error {
+		msg, err := stream.GetLastMsgForSubject(ctx, s.bucket.Subject(indexKey))
+		if err == nil {
+			revision, at = msg.Sequence, msg.Time
+		}
+		return err
+	})
+	if err != nil {
+		return 0, at, s.bucket.Explain("read", indexKey, err)
+	}
+	return revision, at, nil
+}

@@ -1,0 +1,228 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
+)
+
+// A Listing describes the topics of a whole mesh. Its numbers come from the outboxes' reports, which an active relay
+// updates every few seconds.
+type Listing struct {
+	Topics   []Topic  `json:"items"`    // sorted by type
+	Outboxes []Outbox `json:"outboxes"` // sorted by name
+}
+
+// A Topic is an event type that was published, has a retention of its own, or has a subscriber.
+type Topic struct {
+	Type        string       `json:"eventType"`
+	Published   int64        `json:"published"` // events ever published, in all outboxes
+	Kept        int64        `json:"kept"`      // events that are still in the logs
+	Oldest      time.Time    `json:"oldest,omitzero"`
+	Newest      time.Time    `json:"newest,omitzero"`
+	Logs        []Log        `json:"logs"`
+	Subscribers []Subscriber `json:"subscribers"` // sorted by consumer; if there is none, the events are only kept
+	// Unsubscribed lists the consumers that an operator has removed.
+	Unsubscribed []string `json:"unsubscribed"`
+}
+
+// A Log is one outbox's share of a [Topic].
+type Log struct {
+	Source      string    `json:"source"` // the outbox's id
+	Outbox      string    `json:"outbox"` // its name
+	Published   int64     `json:"published"`
+	Kept        int64     `json:"kept"`
+	Oldest      time.Time `json:"oldest,omitzero"`
+	Newest      time.Time `json:"newest,omitzero"`
+	PurgedUntil time.Time `json:"purgedUntil,omitzero"` // events up to this time are gone
+	Retention   Retention `json:"retention"`            // the one in force, so never DefaultRetention
+}
+
+// A Subscriber is one consumer's subscription to a [Topic].
+type Subscriber struct {
+	Consumer string    `json:"consumer"`
+	Start    time.Time `json:"start,omitzero"` // zero means the oldest event
+	Run      int       `json:"run"`            // rises with each rebuild
+	Lag      int64     `json:"lag"`            // events of this type that are not copied yet, in all outboxes
+	// Stopped says why an outbox copies nothing for the consumer at present: one of the Stopped constants, or "".
+	Stopped   string   `json:"stopped,omitempty"`
+	StoppedIn []string `json:"stoppedIn,omitempty"` // the names of those outboxes
+	// Subscription owns the consumer; it is empty if none does. Waiting counts its pending and unacked messages, of
+	// all types and consumers.
+	Subscription string `json:"subscription,omitempty"`
+	Waiting      int64  `json:"waiting"`
+	Paused       bool   `json:"paused"`
+}
+
+// Values of Subscriber.Stopped.
+const (
+	StoppedUnsettled  = subscribers.StoppedUnsettled // earlier copies are not handled yet
+	StoppedExhausted  = subscribers.StoppedExhausted // too many copies are exhausted or held
+	StoppedFailing    = subscribers.StoppedFailing   // the next copy cannot be inserted; the relay's log says why
+	StoppedRebuilding = "rebuilding"                 // the outbox has not ended the earlier run yet
+)
+
+// An Outbox is an outbox whose relay has reported on topics.
+type Outbox struct {
+	Source     string    `json:"source"`
+	Name       string    `json:"name"`       // "database/schema"
+	ReportedAt time.Time `json:"reportedAt"` // a relay reports only changes, so an old report can be current
+	// Stale means that the numbers may be out of date: the outbox has no active relay, or its relay does not apply
+	// changes of subscribers, like one of an older release.
+	Stale bool `json:"stale"`
+}
+
+// List returns all topics with their outboxes and subscribers.
+func (o Operator) List(ctx context.Context) (Listing, error) {
+	if _, err := o.Mesh.Events(ctx); err != nil { // sets the mesh's clock
+		return Listing{}, err
+	}
+	all, err := o.store().All(ctx)
+	if err != nil {
+		return Listing{}, err
+	}
+	reports, err := o.store().Reports(ctx)
+	if err != nil {
+		return Listing{}, err
+	}
+	var durables []mesh.Durable
+	if len(all) > 0 {
+		if durables, err = o.Mesh.Durables(ctx); err != nil {
+			return Listing{}, err
+		}
+	}
+	outboxes, err := o.outboxes(ctx, reports)
+	return Listing{topicsOf(all, reports, ownersOf(durables)), outboxes}, err
+}
+
+func topicsOf(all []subscribers.Subscriber, reports []subscribers.Report, owners map[string]mesh.Durable) []Topic {
+	byType := map[string]*Topic{}
+	topic := func(eventType string) *Topic {
+		if byType[eventType] == nil {
+			byType[eventType] = &Topic{Type: eventType, Logs: []Log{}, Subscribers: []Subscriber{}, Unsubscribed: []string{}}
+		}
+		return byType[eventType]
+	}
+	for _, r := range reports {
+		for eventType, log := range r.Types {
+			topic(eventType).addLog(r, log)
+		}
+	}
+	for _, s := range all {
+		for _, eventType := range s.Active() {
+			t := topic(eventType)
+			t.Subscribers = append(t.Subscribers, subscriberOf(s, eventType, reports, owners[s.Consumer]))
+		}
+	}
+	for _, s := range all {
+		for eventType, entry := range s.Topics {
+			if t := byType[eventType]; t != nil && entry.Removed { // a tombstone alone lists no type, or a typo would stay
+				t.Unsubscribed = append(t.Unsubscribed, s.Consumer)
+			}
+		}
+	}
+	list := make([]Topic, 0, len(byType))
+	for _, eventType := range slices.Sorted(maps.Keys(byType)) {
+		list = append(list, *byType[eventType])
+	}
+	return list
+}
+
+func (t *Topic) addLog(r subscribers.Report, log subscribers.TypeReport) {
+	retention := Retention(log.Retention)
+	if log.Retention == 0 {
+		retention = Forever
+	}
+	t.Logs = append(t.Logs, Log{r.Source, r.Name, log.Published, log.Kept, log.Oldest, log.Newest, log.PurgedUntil, retention})
+	t.Published, t.Kept = t.Published+log.Published, t.Kept+log.Kept
+	if t.Oldest.IsZero() || !log.Oldest.IsZero() && log.Oldest.Before(t.Oldest) {
+		t.Oldest = log.Oldest
+	}
+	if log.Newest.After(t.Newest) {
+		t.Newest = log.Newest
+	}
+}
+
+func subscriberOf(s subscribers.Subscriber, eventType string, reports []subscribers.Report, owner mesh.Durable) Subscriber {
+	to := Subscriber{
+		Consumer: s.Consumer, Start: s.Topics[eventType].Start, Run: s.Run,
+		Subscription: owner.Subscription, Waiting: int64(owner.Lag()), Paused: owner.Paused,
+	}
+	for _, r := range reports {
+		if _, publishes := r.Types[eventType]; !publishes {
+			continue
+		}
+		p := r.Consumers[s.Consumer]
+		to.Lag += p.Lag[eventType]
+		if p.Run < s.Run {
+			p.Stopped = StoppedRebuilding
+		}
+		if p.Stopped == "" {
+			continue
+		}
+		to.StoppedIn = append(to.StoppedIn, r.Name)
+		if to.Stopped == "" || to.Stopped == StoppedUnsettled { // the other reasons need an operator more
+			to.Stopped = p.Stopped
+		}
+	}
+	return to
+}
+
+// staleAfter is how long a relay may take to report a change of subscribers.
+const staleAfter = 10 * time.Second
+
+func (o Operator) outboxes(ctx context.Context, reports []subscribers.Report) ([]Outbox, error) {
+	list := make([]Outbox, len(reports))
+	if len(reports) == 0 {
+		return list, nil
+	}
+	revision, changedAt, err := o.store().IndexChange(ctx)
+	if err != nil {
+		return nil, err
+	}
+	absent, err := o.absentRelays(ctx, reports)
+	for i, r := range reports {
+		behind := r.Index < revision && o.Mesh.Now().Sub(changedAt) > staleAfter
+		list[i] = Outbox{Source: r.Source, Name: r.Name, ReportedAt: r.At, Stale: behind || absent[r.Source]}
+	}
+	return list, err
+}
+
+// absentRelays returns the outboxes whose outcomes no relay reads. One look could fall between two pull requests.
+func (o Operator) absentRelays(ctx context.Context, reports []subscribers.Report) (map[string]bool, error) {
+	const looks, pause = 3, 50 * time.Millisecond
+	absent := map[string]bool{}
+	for _, r := range reports {
+		if o.Mesh.Now().Sub(r.At) > staleAfter {
+			absent[r.Source] = true
+		}
+	}
+	first := map[string]mesh.OutcomeReader{}
+	for look := 0; look < looks && len(absent) > 0; look++ {
+		if err := retry.Sleep(ctx, time.Duration(look)*pause); err != nil {
+			return nil, err
+		}
+		readers, err := o.Mesh.OutcomeReaders(ctx)
+		if errors.As(err, new(*mesh.UnansweredError)) {
+			return nil, nil // NATS is electing leaders, which says nothing about relays
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range readers {
+			if look == 0 {
+				first[r.Source] = r
+			}
+			if r.Waiting > 0 || r.AckPending != first[r.Source].AckPending {
+				delete(absent, r.Source)
+			}
+		}
+	}
+	return absent, nil
+}

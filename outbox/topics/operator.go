@@ -1,0 +1,104 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/input"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// An Operator lists and changes topics. Its NATS user is admin. Its methods are safe for concurrent use, and may be
+// repeated after an error.
+type Operator struct {
+	Mesh   *mesh.Mesh    // for all methods but SetRetention
+	DB     *pgxpool.Pool // only for SetRetention
+	Schema outbox.Schema // default "mesh"
+}
+
+func (o Operator) store() subscribers.Store {
+	return subscribers.Open(o.Mesh.JetStream(), o.Mesh.Names)
+}
+
+// ErrNotSubscribed is returned for a consumer that does not subscribe to the given type, or to any.
+var ErrNotSubscribed = errors.New("topics: no such subscriber")
+
+// ParseFrom reads a start: "oldest", "now", an RFC 3339 time, a date, or a duration before now such as "7d".
+func ParseFrom(text string) (mesh.From, error) {
+	switch text {
+	case "oldest":
+		return mesh.FromOldest, nil
+	case "now":
+		return mesh.FromNow, nil
+	}
+	at, err := input.Time(text)
+	if err == nil {
+		return mesh.FromTime(at), nil
+	}
+	if errors.Is(err, input.ErrNoZone) {
+		return mesh.From{}, check.Errorf("from", "needs a time zone, as in 2026-01-31T08:00:00Z")
+	}
+	if d, err := input.Duration(text); err == nil && d > 0 {
+		return mesh.FromTime(time.Now().Add(-d)), nil
+	}
+	return mesh.From{}, check.Errorf("from", "must be oldest, now, a time like 2026-01-31T08:00:00Z or an age like 7d, not %.60q", text)
+}
+
+// start returns the time from which a subscriber gets events, by the server's clock. Zero means the oldest event.
+func (o Operator) start(ctx context.Context, consumer, eventType string, from mesh.From) (time.Time, error) {
+	at, err := o.Mesh.Engine(sibling.Only).TimeOf(from, consumer, eventType)
+	if err != nil {
+		return at, err
+	}
+	if _, err := o.Mesh.Events(ctx); err != nil { // sets the mesh's clock
+		return at, err
+	}
+	if from == mesh.FromNow {
+		at = o.Mesh.Now().Add(-subscribers.ClockSlack)
+	}
+	if at.After(o.Mesh.Now().Add(subscribers.ClockSlack)) {
+		return at, check.Errorf("from", "is in the future (%s): give a past time, or now", at.Format(time.RFC3339))
+	}
+	return at.Truncate(time.Microsecond).UTC(), nil
+}
+
+// A Purge says that an outbox no longer has all events from a start on.
+type Purge struct {
+	Type   string    `json:"eventType"`
+	Outbox string    `json:"outbox"`          // its name
+	Until  time.Time `json:"until"`           // events up to this time are gone
+	Oldest time.Time `json:"oldest,omitzero"` // the oldest event that is kept; zero if there is none
+}
+
+func (p Purge) String() string {
+	return "outbox " + p.Outbox + " has purged " + p.Type + " up to " + p.Until.UTC().Format(time.RFC3339)
+}
+
+func purgesSince(start time.Time, reports []subscribers.Report, types ...string) []Purge {
+	list := []Purge{}
+	for _, eventType := range types {
+		for _, r := range reports {
+			if t := r.Types[eventType]; !t.PurgedUntil.IsZero() && !start.After(t.PurgedUntil) {
+				list = append(list, Purge{eventType, r.Name, t.PurgedUntil, t.Oldest})
+			}
+		}
+	}
+	return list
+}
+
+// joinSome joins the first few texts for an error message.
+func joinSome(texts []string, separator string) string {
+	const limit = 10
+	if len(texts) > limit {
+		return strings.Join(texts[:limit], separator) + separator + "and more"
+	}
+	return strings.Join(texts, separator)
+}

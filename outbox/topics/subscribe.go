@@ -1,0 +1,136 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// Subscribed is the result of [Operator.Subscribe].
+type Subscribed struct {
+	Consumer string    `json:"consumer"`
+	Type     string    `json:"eventType"`
+	Changed  bool      `json:"changed"`        // false if the consumer already subscribed; it keeps its start and place
+	Start    time.Time `json:"start,omitzero"` // the start in force; zero means the oldest event
+	// Subscription owns the consumer. If it is empty, the events wait until an owner exists.
+	Subscription string  `json:"subscription,omitempty"`
+	Known        bool    `json:"known"`  // an outbox has published the type, so its name is no typo
+	Purged       []Purge `json:"purged"` // events after the start that the subscriber misses
+}
+
+// Subscribe makes every outbox copy the events of a type to a consumer, from a start on. It also subscribes a consumer
+// that was unsubscribed, which a handler cannot do. If the consumer already subscribes, nothing changes: use
+// [Operator.Rebuild] to deliver events again. A tap cannot subscribe.
+func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, from mesh.From) (Subscribed, error) {
+	done := Subscribed{Consumer: consumer, Type: eventType, Purged: []Purge{}}
+	if err := errors.Join(check.Consumer(consumer), check.Type("eventType", eventType)); err != nil {
+		return done, err
+	}
+	if consumer == store.CommandsConsumer {
+		return done, check.Errorf("consumer", "%s is reserved for compensation commands", consumer)
+	}
+	start, err := o.start(ctx, consumer, eventType, from)
+	if err != nil {
+		return done, err
+	}
+	if done.Subscription, err = o.ownerUnlessTap(ctx, consumer); err != nil {
+		return done, err
+	}
+	reports, err := o.store().Reports(ctx)
+	if err != nil {
+		return done, err
+	}
+	stored, err := o.store().Update(ctx, []string{consumer}, func(s *subscribers.Subscriber) bool {
+		if done.Changed = !slices.Contains(s.Active(), eventType); done.Changed {
+			s.Change(eventType, subscribers.Topic{Start: start}, o.Mesh.Now())
+		}
+		return done.Changed
+	})
+	if err != nil {
+		return done, err
+	}
+	done.Start = stored[0].Topics[eventType].Start
+	done.Known = slices.ContainsFunc(reports, func(r subscribers.Report) bool { return r.Types[eventType].Published > 0 })
+	if done.Changed {
+		done.Purged = purgesSince(start, reports, eventType)
+	}
+	return done, nil
+}
+
+// ownerUnlessTap returns the subscription that owns a consumer, or "". It refuses the name of a tap. A consumer that
+// taps merely listen to is accepted, because its owner may be deployed later.
+func (o Operator) ownerUnlessTap(ctx context.Context, consumer string) (string, error) {
+	durables, err := o.Mesh.Durables(ctx)
+	if err != nil {
+		return "", err
+	}
+	if owner, found := ownersOf(durables)[consumer]; found {
+		return owner.Subscription, nil
+	}
+	if slices.ContainsFunc(durables, func(d mesh.Durable) bool { return d.Kind == mesh.KindTap && d.Subscription == consumer }) {
+		return "", check.Errorf("consumer", "%s is a tap, and a tap cannot subscribe: name a consumer that a subscription owns", consumer)
+	}
+	return "", nil
+}
+
+// ownersOf returns the durables of owners by consumer.
+func ownersOf(durables []mesh.Durable) map[string]mesh.Durable {
+	owners := map[string]mesh.Durable{}
+	for _, d := range durables {
+		if d.Kind == mesh.KindOwner {
+			for _, consumer := range d.Consumers {
+				owners[consumer] = d
+			}
+		}
+	}
+	return owners
+}
+
+// Unsubscribed is the result of [Operator.Unsubscribe].
+type Unsubscribed struct {
+	Consumer string `json:"consumer"`
+	Type     string `json:"eventType"`
+	Changed  bool   `json:"changed"` // false if the consumer was already unsubscribed
+}
+
+// Unsubscribe stops the copying of a type to a consumer, and lets outboxes purge the events that it has not received.
+// Copies that exist are still delivered. A handler that still declares the subscription does not renew it. If the
+// consumer has never subscribed to the type, the error is [ErrNotSubscribed].
+func (o Operator) Unsubscribe(ctx context.Context, consumer, eventType string) (Unsubscribed, error) {
+	done := Unsubscribed{Consumer: consumer, Type: eventType}
+	if err := errors.Join(check.Consumer(consumer), check.Type("eventType", eventType)); err != nil {
+		return done, err
+	}
+	if _, err := o.Mesh.Events(ctx); err != nil { // sets the mesh's clock
+		return done, err
+	}
+	stored, err := o.store().Get(ctx, consumer)
+	if err != nil {
+		return done, err
+	}
+	if _, known := stored[0].Topics[eventType]; !known {
+		return done, fmt.Errorf("%w: %s does not subscribe to %s; `jetmesh topics ls` lists the subscribers", ErrNotSubscribed, consumer, eventType)
+	}
+	removed, err := o.store().Remove(ctx, consumer, []string{eventType}, o.Mesh.Now())
+	done.Changed = len(removed) > 0
+	return done, err
+}
+
+// TypesOf returns the sorted event types that a consumer subscribes to.
+func (o Operator) TypesOf(ctx context.Context, consumer string) ([]string, error) {
+	if err := check.Consumer(consumer); err != nil {
+		return nil, err
+	}
+	stored, err := o.store().Get(ctx, consumer)
+	if err != nil {
+		return nil, err
+	}
+	return stored[0].Active(), nil
+}
