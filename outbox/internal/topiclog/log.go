@@ -168,10 +168,11 @@ func (l *Log) commit(ctx context.Context, batch *pgx.Batch) error {
 }
 
 // beginRead starts a transaction that only reads, and send runs it. The timeout keeps a locked table from taking the
-// connections that written events need.
+// connections that written events need. Every read has an index for its order.
 func beginRead() *pgx.Batch {
 	batch := readcommitted.NewBatch()
-	batch.Queue(`select set_config('lock_timeout', '100', true), ` + planning)
+	batch.Queue(`select set_config('lock_timeout', '100', true), set_config('enable_sort', 'off', true),
+		set_config('enable_incremental_sort', 'off', true), ` + planning)
 	return batch
 }
 
