@@ -2321,6 +2321,8 @@ components:
         duplicateOf: {type: string}
         replacedBy: {type: string, description: id of the edited copy that was written in its place}
         replaces: {type: string, description: id of the event that it is an edited copy of}
+        held: {type: boolean, description: 'pending behind an exhausted event of its aggregate, because its owner sets HoldOnFailure'}
+        heldBy: {type: string, description: 'id of that event; absent if it has just been settled'}
         unowned: {type: boolean, description: 'dispatched to taps alone: no owner has handled it. An owner that starts within its retention gets it'}
         settledAt: {type: string, format: date-time}
     EventDetail:
@@ -2907,7 +2909,8 @@ components:
         floor: {type: integer, format: int64}
         paused: {type: boolean}
         pausedUntil: {type: string, format: date-time}
-        blockedKeys: {type: array, description: 'ordered subscriptions: aggregates that wait behind a failing head, the oldest first; at most 1,000, in a list 100', items: {type: string}}
+        holdOnFailure: {type: boolean, description: an exhausted event holds its aggregate until it is replayed with success or skipped}
+        blockedKeys: {type: array, description: 'ordered subscriptions: aggregates that wait behind a failing head, the oldest first; at most 1,000, in a list 100. Except in a list, the held aggregates of this outbox follow', items: {type: string}}
         blockedAggregates: {type: array, description: 'the details of blockedKeys; not in a list', items: {$ref: '#/components/schemas/BlockedAggregate'}}
         counts: {$ref: '#/components/schemas/Counts', x-go-type-skip-optional-pointer: false}
         hung: {type: array, description: not in a list, items: {$ref: '#/components/schemas/HungHandlers'}}
@@ -3107,7 +3110,8 @@ components:
       properties:
         aggregateType: {type: string}
         aggregateId: {type: string}
-        eventId: {type: string, description: the retrying event}
+        eventId: {type: string, description: 'the retrying event, or the event that holds the aggregate'}
+        held: {type: boolean, description: the later events are held in the outbox until the event is replayed with success or skipped}
         since: {type: string, format: date-time}
         blocked: {type: integer, description: 'events behind it; absent if none is known'}
     HungHandlers:

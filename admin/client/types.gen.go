@@ -871,9 +871,12 @@ type BlockedAggregate struct {
 	// Blocked events behind it; absent if none is known
 	Blocked int `json:"blocked,omitempty,omitzero"`
 
-	// EventId the retrying event
-	EventId string    `json:"eventId"`
-	Since   time.Time `json:"since"`
+	// EventId the retrying event, or the event that holds the aggregate
+	EventId string `json:"eventId"`
+
+	// Held the later events are held in the outbox until the event is replayed with success or skipped
+	Held  bool      `json:"held,omitempty,omitzero"`
+	Since time.Time `json:"since"`
 }
 
 // Cause defines model for Cause.
@@ -1315,14 +1318,20 @@ type DoctorReport struct {
 
 // Event defines model for Event.
 type Event struct {
-	AggregateId    string    `json:"aggregateId,omitempty,omitzero"`
-	AggregateType  string    `json:"aggregateType,omitempty,omitzero"`
-	Consumer       string    `json:"consumer"`
-	CreatedAt      time.Time `json:"createdAt"`
-	DuplicateOf    string    `json:"duplicateOf,omitempty,omitzero"`
-	ErrorCode      string    `json:"errorCode,omitempty,omitzero"`
-	ErrorMessage   string    `json:"errorMessage,omitempty,omitzero"`
-	EventType      string    `json:"eventType"`
+	AggregateId   string    `json:"aggregateId,omitempty,omitzero"`
+	AggregateType string    `json:"aggregateType,omitempty,omitzero"`
+	Consumer      string    `json:"consumer"`
+	CreatedAt     time.Time `json:"createdAt"`
+	DuplicateOf   string    `json:"duplicateOf,omitempty,omitzero"`
+	ErrorCode     string    `json:"errorCode,omitempty,omitzero"`
+	ErrorMessage  string    `json:"errorMessage,omitempty,omitzero"`
+	EventType     string    `json:"eventType"`
+
+	// Held pending behind an exhausted event of its aggregate, because its owner sets HoldOnFailure
+	Held bool `json:"held,omitempty,omitzero"`
+
+	// HeldBy id of that event; absent if it has just been settled
+	HeldBy         string    `json:"heldBy,omitempty,omitzero"`
 	Id             string    `json:"id"`
 	IdempotencyKey string    `json:"idempotencyKey,omitempty,omitzero"`
 	LockedAt       time.Time `json:"lockedAt,omitempty,omitzero"`
@@ -1367,20 +1376,26 @@ type EventBatch struct {
 
 // EventDetail defines model for EventDetail.
 type EventDetail struct {
-	AggregateId    string            `json:"aggregateId,omitempty,omitzero"`
-	AggregateType  string            `json:"aggregateType,omitempty,omitzero"`
-	Attempts       []Attempt         `json:"attempts,omitempty,omitzero"`
-	Consumer       string            `json:"consumer"`
-	ContentType    string            `json:"contentType,omitempty,omitzero"`
-	CreatedAt      time.Time         `json:"createdAt"`
-	DeadLetters    []int64           `json:"deadLetters,omitempty,omitzero"`
-	DuplicateOf    string            `json:"duplicateOf,omitempty,omitzero"`
-	ErrorCode      string            `json:"errorCode,omitempty,omitzero"`
-	ErrorMessage   string            `json:"errorMessage,omitempty,omitzero"`
-	EventType      string            `json:"eventType"`
-	Headers        map[string]string `json:"headers,omitempty,omitzero"`
-	Id             string            `json:"id"`
-	IdempotencyKey string            `json:"idempotencyKey,omitempty,omitzero"`
+	AggregateId   string            `json:"aggregateId,omitempty,omitzero"`
+	AggregateType string            `json:"aggregateType,omitempty,omitzero"`
+	Attempts      []Attempt         `json:"attempts,omitempty,omitzero"`
+	Consumer      string            `json:"consumer"`
+	ContentType   string            `json:"contentType,omitempty,omitzero"`
+	CreatedAt     time.Time         `json:"createdAt"`
+	DeadLetters   []int64           `json:"deadLetters,omitempty,omitzero"`
+	DuplicateOf   string            `json:"duplicateOf,omitempty,omitzero"`
+	ErrorCode     string            `json:"errorCode,omitempty,omitzero"`
+	ErrorMessage  string            `json:"errorMessage,omitempty,omitzero"`
+	EventType     string            `json:"eventType"`
+	Headers       map[string]string `json:"headers,omitempty,omitzero"`
+
+	// Held pending behind an exhausted event of its aggregate, because its owner sets HoldOnFailure
+	Held bool `json:"held,omitempty,omitzero"`
+
+	// HeldBy id of that event; absent if it has just been settled
+	HeldBy         string `json:"heldBy,omitempty,omitzero"`
+	Id             string `json:"id"`
+	IdempotencyKey string `json:"idempotencyKey,omitempty,omitzero"`
 
 	// Incomplete the parts that NATS could not supply; the rest comes from Postgres
 	Incomplete  []string  `json:"incomplete,omitempty,omitzero"`
@@ -2270,7 +2285,7 @@ type Subscription struct {
 	// BlockedAggregates the details of blockedKeys; not in a list
 	BlockedAggregates []BlockedAggregate `json:"blockedAggregates,omitempty,omitzero"`
 
-	// BlockedKeys ordered subscriptions: aggregates that wait behind a failing head, the oldest first; at most 1,000, in a list 100
+	// BlockedKeys ordered subscriptions: aggregates that wait behind a failing head, the oldest first; at most 1,000, in a list 100. Except in a list, the held aggregates of this outbox follow
 	BlockedKeys []string `json:"blockedKeys,omitempty,omitzero"`
 	Consumers   []string `json:"consumers"`
 
@@ -2283,6 +2298,9 @@ type Subscription struct {
 	// Exists its durable is there
 	Exists bool  `json:"exists"`
 	Floor  int64 `json:"floor,omitempty,omitzero"`
+
+	// HoldOnFailure an exhausted event holds its aggregate until it is replayed with success or skipped
+	HoldOnFailure bool `json:"holdOnFailure,omitempty,omitzero"`
 
 	// Hung not in a list
 	Hung []HungHandlers   `json:"hung,omitempty,omitzero"`

@@ -218,7 +218,7 @@ func eventOf(r *outbox.Row) client.Event {
 		TraceId: r.TraceID, Status: eventStatusOf(r), RetryCount: r.RetryCount, MaxRetries: mesh.MaxRetries(r.MaxRetries), NextRetryAt: render.OptionalTime(r.NextRetryAt),
 		ErrorCode: r.ErrorCode, ErrorMessage: message, LockedBy: r.LockedBy, LockedAt: render.OptionalTime(r.LockedAt), CreatedAt: r.CreatedAt.UTC(), UpdatedAt: r.UpdatedAt.UTC(),
 		PublishedAt: render.OptionalTime(r.PublishedAt), DuplicateOf: r.DuplicateOf, Unowned: r.Unowned, SettledAt: render.OptionalTime(r.SettledAt), NotBefore: r.NotBefore.UTC(),
-		ReplacedBy: r.ReplacedBy(), Replaces: r.Replaces(),
+		ReplacedBy: r.ReplacedBy(), Replaces: r.Replaces(), Held: r.Held, HeldBy: r.HeldBy,
 	}
 	if e.ReplacedBy != "" {
 		e.DuplicateOf = "" // one column stores both ReplacedBy and DuplicateOf
@@ -234,7 +234,7 @@ func EventDetailOf(r *outbox.Row) client.EventDetail {
 		TraceId: e.TraceId, Status: e.Status, RetryCount: e.RetryCount, MaxRetries: e.MaxRetries, NextRetryAt: e.NextRetryAt,
 		ErrorCode: e.ErrorCode, ErrorMessage: e.ErrorMessage, LockedBy: e.LockedBy, LockedAt: e.LockedAt, CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt,
 		PublishedAt: e.PublishedAt, DuplicateOf: e.DuplicateOf, Unowned: e.Unowned, SettledAt: e.SettledAt, NotBefore: e.NotBefore, ContentType: r.ContentType, Headers: webhook.ShownHeaders(r.Headers),
-		ReplacedBy: e.ReplacedBy, Replaces: e.Replaces, PublishedId: published.IDOf(&r.Event),
+		ReplacedBy: e.ReplacedBy, Replaces: e.Replaces, Held: e.Held, HeldBy: e.HeldBy, PublishedId: published.IDOf(&r.Event),
 	}
 	d.Payload, d.PayloadBase64 = render.Payload(r.Payload, r.ContentType)
 	return d

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
@@ -25,6 +26,7 @@ func (s *Handlers) addDetails(ctx context.Context, sub *client.Subscription, sta
 	t.Blocked = map[string][]mesh.BlockedKey{sub.Name: blocked}
 	sub.BlockedKeys, sub.BlockedAggregates = blockedKeys(blocked, maxBlockedInDetail), blockedAggregates(blocked)
 	sub.Counts = new(t.Counts(sub.Name, sub.Lag, sub.AckPending))
+	s.addHeld(ctx, sub)
 	for _, p := range processes {
 		for _, h := range p.Hung {
 			if h.Subscription == sub.Name && s.Mesh.Now().Sub(p.SeenAt) <= roster.HungReportTTL {
@@ -36,6 +38,33 @@ func (s *Handlers) addDetails(ctx context.Context, sub *client.Subscription, sta
 		sub.PassedOver, err = s.passedOverTypes(ctx, state, processes)
 	}
 	return err
+}
+
+// heldTimeout bounds the read of held aggregates.
+const heldTimeout = 2 * time.Second
+
+// addHeld adds this outbox's held aggregates to the blocked ones. It leaves them out while Postgres is down, so that
+// the subscription can still be seen and paused.
+func (s *Handlers) addHeld(ctx context.Context, sub *client.Subscription) {
+	if !sub.HoldOnFailure || s.DB == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, heldTimeout)
+	defer cancel()
+	held, _ := s.Schema.HeldAggregates(ctx, s.DB, maxBlockedInDetail-len(sub.BlockedKeys), sub.Consumers...)
+	for _, h := range held {
+		switch i := slices.IndexFunc(sub.BlockedAggregates, func(b client.BlockedAggregate) bool { return b.EventId == h.Head }); {
+		case h.Head == "": // about to be released
+		case i >= 0: // the head was replayed, and is retrying
+			sub.BlockedAggregates[i].Blocked += int(h.Events)
+		default:
+			sub.BlockedKeys = append(sub.BlockedKeys, h.AggregateType+"/"+h.AggregateID)
+			sub.BlockedAggregates = append(sub.BlockedAggregates, client.BlockedAggregate{
+				AggregateType: h.AggregateType, AggregateId: h.AggregateID, EventId: h.Head, Held: true, Blocked: int(h.Events),
+				Since: s.Mesh.Now().Add(-h.Oldest).UTC(),
+			})
+		}
+	}
 }
 
 func (s *Handlers) passedOverTypes(ctx context.Context, tap *mesh.SubscriptionState, processes []roster.Process) (list []client.PassedOverType, err error) {

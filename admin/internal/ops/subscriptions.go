@@ -124,6 +124,7 @@ func subscriptionOf(s *mesh.SubscriptionState, parked map[string]int) client.Sub
 	if d := s.Durable; d != nil {
 		to.Exists, to.Lag, to.AckPending, to.Floor = true, int(d.Pending), d.AckPending, int64(d.AckFloor)
 		to.Paused, to.PausedUntil = d.Paused, render.UTC(d.PausedUntil)
+		to.HoldOnFailure = d.HoldOnFailure
 		to.Parked = min(parked[s.Name], d.AckPending)
 	}
 	return to

@@ -110,6 +110,13 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 			Details: map[string]any{"generation": a.Generation, "attempt": a.Attempt, "instance": a.Instance, "durationMs": a.DurationMs},
 			Summary: fmt.Sprintf("attempt %d%s %s%s", a.Attempt, inGeneration(a.Generation), a.Outcome, errorSuffix(a.ErrorCode, a.ErrorMessage))})
 	}
+	if r.Held {
+		it := traceItem{Kind: "record", Status: outbox.StatusPending, Summary: "held: its release is under way", Details: map[string]any{"held": true}}
+		if r.HeldBy != "" {
+			it.Summary, it.Details["heldBy"] = "held behind event "+r.HeldBy+": replay or skip that event", r.HeldBy
+		}
+		add("", [3]int{r.Generation, stepSettled}, r.UpdatedAt, it)
+	}
 	if r.SettledAt != nil && (r.Status == outbox.StatusDispatched || r.Status == outbox.StatusSkipped) {
 		it := traceItem{Kind: "settled", Status: r.Status, Summary: stateOfStatus(r.Status, false)}
 		if r.Unowned {

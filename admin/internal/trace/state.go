@@ -87,6 +87,8 @@ func stateOfEvent(r *outbox.Row, atTaps string) string {
 		return "exhausted"
 	case atTaps == "retrying", r.Status == outbox.StatusFailed:
 		return "retrying"
+	case r.Held:
+		return "held"
 	case r.Status == outbox.StatusDispatching:
 		return "in flight"
 	case r.Status == outbox.StatusDispatched && r.Unowned:

@@ -53,7 +53,7 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 			if d := sub.Durable; d != nil {
 				lag, pending, floor = fmt.Sprint(d.Lag()), fmt.Sprint(d.AckPending), fmt.Sprint(d.AckFloor)
 			}
-			table.Row(operate.Subscription(sub.Name), sub.Kind, lag, pending, stateOf(sub), gap, floor, strings.Join(sub.Consumers, ","))
+			table.Row(operate.Subscription(sub.Name), sub.Kind, lag, pending, remote.WithHold(stateOf(sub), sub.Durable != nil && sub.Durable.HoldOnFailure), gap, floor, strings.Join(sub.Consumers, ","))
 		}
 		return table.Flush()
 	})
@@ -139,6 +139,9 @@ func showSubscription(w io.Writer, sub mesh.SubscriptionState) {
 	line("state", "%s", stateOf(sub))
 	if d := sub.Durable; d != nil {
 		line("durable", "%s, created %s", d.Name, d.Created.UTC().Format(time.RFC3339))
+		if d.HoldOnFailure {
+			line("on failure", "%s", remote.HoldText)
+		}
 		line("lag", "%d pending, %d unacked", d.Pending, d.AckPending)
 		line("delivered", "up to message %d", d.Delivered)
 		line("answered", "up to message %d", d.AckFloor)

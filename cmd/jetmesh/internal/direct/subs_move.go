@@ -75,15 +75,16 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 
 func newSubsSet(s *settings.Settings) *cobra.Command {
 	var to mesh.Settings
-	var ordered bool
+	var ordered, hold bool
 	var wait time.Duration
-	cmd := &cobra.Command{Use: "set NAME [--ack-wait TIME] [--ordered[=false]]", Short: "Change the AckWait or the order of a subscription while it runs",
+	cmd := &cobra.Command{Use: "set NAME [--ack-wait TIME] [--ordered[=false]] [--hold-on-failure[=false]]", Short: "Change the AckWait or the order of a subscription while it runs",
 		Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: remote.CompleteSubscriptions(s),
 		Long: `Change the AckWait or the order of a subscription while it runs.
 
 Its processes finish their handlers and continue with the new setting. Processes with an older jetmesh
 must be stopped first. To turn order on, run the command and then deploy Ordered. To turn it off, deploy
-without Ordered and then run the command.`,
+without Ordered and then run the command. The same applies to HoldOnFailure, with which an exhausted
+event holds the later events of its aggregate until it is replayed with success or skipped.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var now []string
 			if to.AckWait != 0 {
@@ -92,8 +93,11 @@ without Ordered and then run the command.`,
 			if cmd.Flags().Changed("ordered") {
 				to.Ordered, now = &ordered, append(now, map[bool]string{true: "is ordered", false: "is unordered"}[ordered])
 			}
+			if cmd.Flags().Changed("hold-on-failure") {
+				to.HoldOnFailure, now = &hold, append(now, map[bool]string{true: "holds aggregates on failure", false: "does not hold aggregates"}[hold])
+			}
 			if len(now) == 0 {
-				return settings.NewUsageError(errors.New("which setting? Give --ack-wait, --ordered or --ordered=false"))
+				return settings.NewUsageError(errors.New("which setting? Give --ack-wait, --ordered[=false] or --hold-on-failure[=false]"))
 			}
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				if err := m.SetSubscription(ctx, args[0], to, wait); err != nil {
@@ -105,7 +109,8 @@ without Ordered and then run the command.`,
 		}}
 	cmd.Flags().DurationVar(&to.AckWait, "ack-wait", 0, "how long NATS waits for a silent process before it delivers again")
 	cmd.Flags().BoolVar(&ordered, "ordered", false, "handle the events of each aggregate in order")
+	cmd.Flags().BoolVar(&hold, "hold-on-failure", false, "hold an aggregate behind its exhausted event; needs order")
 	cmd.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait for running handlers")
-	settings.CommandLineOnly(cmd, "ack-wait", "ordered", "wait")
+	settings.CommandLineOnly(cmd, "ack-wait", "ordered", "hold-on-failure", "wait")
 	return cmd
 }

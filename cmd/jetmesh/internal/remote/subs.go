@@ -77,7 +77,7 @@ func listSubscriptions(c *adminCall, _ []string) error {
 		t.Header("NAME", "KIND", "LAG", "ACK PENDING", "PARKED", "STATE", "FLOOR", "CONSUMERS")
 		t.Piped("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "PARKED", "FLOOR", "STATE")
 		for _, sub := range a.Value.Items {
-			t.Row(operate.Subscription(sub.Name), sub.Kind, sub.Lag, sub.AckPending, sub.Parked, subscriptionState(sub), sub.Floor, strings.Join(sub.Consumers, ","))
+			t.Row(operate.Subscription(sub.Name), sub.Kind, sub.Lag, sub.AckPending, sub.Parked, WithHold(subscriptionState(sub), sub.HoldOnFailure), sub.Floor, strings.Join(sub.Consumers, ","))
 		}
 	})
 }
@@ -95,16 +95,23 @@ func showSubscription(c *adminCall, args []string) error {
 		t.Field("kind", sub.Kind)
 		t.Field("consumers", strings.Join(sub.Consumers, ", "))
 		t.Field("state", subscriptionState(sub))
+		if sub.HoldOnFailure {
+			t.Field("on failure", HoldText)
+		}
 		t.Field("lag", fmt.Sprintf("%d pending, %d unacked, %d of them retrying", sub.Lag, sub.AckPending, sub.Parked))
 		t.Field("answered", fmt.Sprintf("up to message %d", sub.Floor))
 		if sub.Counts != nil {
 			t.Field("events", countsText(sub.Counts))
 		}
 		for i, key := range sub.BlockedKeys {
+			state := "blocked"
 			if i < len(sub.BlockedAggregates) { // an older server sends only the keys
 				key = BlockedText(key, sub.BlockedAggregates[i].EventId, sub.BlockedAggregates[i].Blocked)
+				if sub.BlockedAggregates[i].Held {
+					state = "held"
+				}
 			}
-			t.Field("blocked", key)
+			t.Field(state, key)
 		}
 		for _, h := range sub.Hung {
 			t.Field("hung handlers", fmt.Sprintf("%d in process %s since %s; restart it", h.Handlers, h.Instance, operate.Time(h.Since)))
@@ -117,6 +124,17 @@ func showSubscription(c *adminCall, args []string) error {
 			t.Field("passed over", fmt.Sprintf("%s of %s: %s", p.EventType, p.Consumer, why))
 		}
 	})
+}
+
+// HoldText describes HoldOnFailure in `subs show`.
+const HoldText = "an exhausted event holds its aggregate"
+
+// WithHold adds HoldOnFailure to a subscription's state in `subs ls`.
+func WithHold(state string, holdOnFailure bool) string {
+	if holdOnFailure {
+		return state + ", holds on failure"
+	}
+	return state
 }
 
 // BlockedText describes a blocked aggregate: the event that blocks it, and how many events wait behind that one.
