@@ -5,6 +5,7 @@
 //
 //   - [Connect] and [New], which make a [Mesh] with a [Config];
 //   - [On], [OnRaw] or [Tap], which make a [Subscription] of a handler that gets a [Delivery] of an [Event];
+//   - [Topic] and [Subscribe], for events that are published to any number of subscribers;
 //   - [Mesh.Handle] and [Mesh.Run], which run the subscriptions;
 //   - [Permanent], [RetryAfter] and [Postpone], by which a handler steers its retries;
 //   - [Keyf], for idempotency keys.
@@ -40,6 +41,12 @@
 //     concurrently with another event of its aggregate.
 //   - If a process is suspended or loses its lease, a running handler may overlap with the next process's handler. Its
 //     context ends when the process notices, and that process starts no further handler.
+//
+// # Topics
+//
+// A [Topic] declares a published event type. [Subscribe] makes a subscription that [Mesh.Run] also registers in NATS,
+// with its start ([From]), before handlers begin. The relay of each outbox then gives the consumer a copy of each
+// event, which is handled like a written one. The registration outlives the process; only an operator removes it.
 //
 // # Pauses and limits
 //

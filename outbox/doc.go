@@ -8,6 +8,8 @@
 //   - [Write] adds an event to the caller's pgx transaction, and [WriteSQL] to a database/sql transaction. [InTx] opens
 //     the transaction for you.
 //   - [Once] makes a handler whose effect in Postgres happens exactly once.
+//   - [Publish] adds an event for whoever subscribes, now or later. [Subscribe] is Once for such events. The relay
+//     gives each subscriber a copy, which is an ordinary row of the outbox.
 //   - [NewRelay] makes the [Relay] that publishes committed events. `jetmesh serve` can run the relay instead.
 //
 // For example:

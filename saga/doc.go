@@ -37,11 +37,11 @@
 // [Execute] changes one aggregate, a [Unit] changes several together, and [DryRun] reports whether a change would be
 // accepted. A saga has three phases:
 //
-//  1. Logic: domain methods run in memory. The aggregate collects events ([AggregateRoot.Raise]) and external
-//     requirements ([AggregateRoot.Require]), which are validated before the first call.
+//  1. Logic: domain methods run in memory. The aggregate collects events ([AggregateRoot.Raise], [Publish]) and
+//     external requirements ([AggregateRoot.Require]), which are validated before the first call.
 //  2. Actions: for each requirement, in order, the saga calls the [Action] that is registered for its type.
 //  3. Commit: the rules are checked. Then one transaction, the business transaction, saves the aggregates and writes
-//     their events to the outbox.
+//     or publishes their events.
 //
 // # Compensation
 //

@@ -13,23 +13,31 @@ import (
 	"jetmesh/outbox"
 )
 
-// Placed tells each service of an order: an event for each, all or none.
-func Placed(ctx context.Context, tx pgx.Tx, order string, payload []byte) error {
-	var events []mesh.Event
-	for _, consumer := range []string{"shipping", "loyalty"} {
-		events = append(events, mesh.Event{
-			Consumer: consumer, Type: "order.placed", AggregateType: "order", AggregateID: order,
-			IdempotencyKey: mesh.Keyf("%s:order:placed:%s", consumer, order), // a key is unique in the whole outbox
-			Payload:        payload,
-		})
+// OrderPlaced is declared once, for the shop and its subscribers.
+var OrderPlaced = mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
+
+// Placed publishes an order. With the key, a repeated call publishes nothing.
+func Placed(ctx context.Context, tx pgx.Tx, id string, o Order) error {
+	e, err := OrderPlaced.Event(id, o)
+	if err != nil {
+		return err
 	}
-	_, err := outbox.WriteMany(ctx, tx, events)
+	e.IdempotencyKey = mesh.Keyf("order:placed:%s", id)
+	_, err = outbox.PublishEvents(ctx, tx, e)
 	return err
+}
+
+// Reward gives points for every order, including those placed before this service existed.
+func Reward(db *pgxpool.Pool) mesh.Subscription {
+	return outbox.Subscribe(db, "loyalty", OrderPlaced, mesh.FromOldest, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
+		_, err := tx.Exec(ctx, `insert into points (order_id, points) values ($1, $2)`, d.AggregateID, d.Data.Cents/100)
+		return err
+	})
 }
 
 // Ship waits until the order is paid. That the customer takes his time is no failure.
 func Ship(db *pgxpool.Pool) mesh.Subscription {
-	return outbox.Once(db, "shipping", "order.placed", func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
+	return outbox.Subscribe(db, "shipping", OrderPlaced, mesh.FromNow, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
 		var paid bool
 		err := tx.QueryRow(ctx, `select exists (select from payments where order_id = $1)`, d.AggregateID).Scan(&paid)
 		if err == nil && !paid {

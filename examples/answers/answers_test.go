@@ -31,11 +31,15 @@ func TestEachServiceHasItsEventAndShippingWaitsForThePayment(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	exec(`create table payments (order_id text); create table parcels (order_id text)`)
+	exec(`create table payments (order_id text); create table parcels (order_id text); create table points (order_id text, points int)`)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(Ship(env.Pool), mesh.On("loyalty", "order.placed", func(context.Context, mesh.Delivery[Order]) error { return nil }))
+	env.Handle(Ship(env.Pool), Reward(env.Pool))
+	meshtest.Await(t, "both subscribers", func() bool {
+		var n int
+		return env.Pool.QueryRow(t.Context(), `select count(*) from mesh.topic_subscriber`).Scan(&n) == nil && n == 2
+	})
 	for range 2 { // a client that got no answer does it again
-		if err := outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error { return Placed(t.Context(), tx, "O-1", []byte(`{"Cents": 490}`)) }); err != nil {
+		if err := outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error { return Placed(t.Context(), tx, "O-1", Order{Cents: 490}) }); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -10,6 +10,9 @@
 //		env.RequireDispatched(id)
 //	}
 //
+// For topics, [Publish] commits an event, [Env.RequirePublished] checks what the service published, and [Env.Copy]
+// finds a subscriber's copy.
+//
 // The first test starts Postgres from the binaries installed on this machine, or uses the server that
 // JETMESH_TEST_DATABASE_URL names. Each test gets its own copy of a migrated database and its own NATS server, so tests
 // may run in parallel.
