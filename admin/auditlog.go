@@ -1,12 +1,17 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"time"
 
+	"github.com/google/uuid"
+
 	"jetmesh/admin/api"
+	"jetmesh/admin/client"
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 
@@ -16,6 +21,27 @@ type Audit struct{ log *audit.Log }
 
 // NewAudit returns the audit log of a mesh.
 func NewAudit(m *mesh.Mesh) *Audit { return &Audit{audit.NewLog(m)} }
+
+// Record is for the jetmesh command: other modules cannot name the key's type. It runs an action between its two
+// entries, and not at all if the first cannot be stored.
+func (a *Audit) Record(ctx context.Context, _ sibling.Key, e client.AuditEntry, action func() (refused bool, err error)) error {
+	e.At, e.RequestId, e.Outcome = time.Now().UTC(), uuid.NewString(), audit.OutcomeBegun
+	if err := a.log.Write(ctx, e); err != nil {
+		return err
+	}
+	refused, err := action()
+	switch {
+	case refused:
+		e.Outcome = audit.OutcomeRefused
+	case err != nil:
+		e.Outcome = audit.OutcomeFailed
+	default:
+		e.Outcome = audit.OutcomeOK
+	}
+	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // an interrupted action has an outcome too
+	defer cancel()
+	return cmp.Or(err, a.log.Write(ending, e))
+}
 
 // An AuditFilter selects audit entries. An entry must match every field that is set.
 type AuditFilter struct {

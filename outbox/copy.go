@@ -70,9 +70,9 @@ type Detached struct{ Events, Commands, Sagas int64 }
 var ErrRelayWorks = errors.New("outbox: a relay works in this database, so it may be the original: check the URL; if it is the clone, stop its relay and try again in 5 s")
 
 // Detach makes a clone independent of its original, in one transaction. It also works on a physical clone. It skips
-// unsettled events and ends compensation commands. It deletes scheduled events, unfinished sagas, and the backup of
-// tokens, rules and endpoints. The outbox gets a new source id, and unowned events are never handed over to an owner.
-// Never call it on the original.
+// unsettled events and ends compensation commands. It deletes scheduled events, the log of published events and its
+// subscribers, unfinished sagas, and the backup of tokens, rules and endpoints. The outbox gets a new source id, and
+// unowned events are never handed over to an owner. Never call it on the original.
 func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, err error) {
 	if err := pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return s.ValidateMigrations(ctx, conn.Conn()) }); err != nil {
 		return done, err
@@ -94,6 +94,10 @@ func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, 
 		run(`set local statement_timeout = 0`)
 		done.Events = run(`update {{schema}}.outbox set ` + skipRow + ` where ` + unsettledRow)
 		done.Events += run(`delete from {{schema}}.scheduled`)
+		done.Events += run(`delete from {{schema}}.topic_scheduled`)
+		run(`delete from {{schema}}.topic_event`) // any new subscriber would get the original's history
+		run(`delete from {{schema}}.topic_subscriber`)
+		run(`update {{schema}}.topic set published = 0, last_position = 0, last_at = null, purged = 0, purged_until = null`)
 		run(`update {{schema}}.outbox set unowned = null where unowned`) // prevents a later handover
 		done.Commands = run(`update {{schema}}.outbox set command_ended = true where consumer = '` + store.CommandsConsumer + `' and not command_ended`)
 		run(`delete from {{schema}}.saga_step where saga_id in (select id from ` + unfinished + `)`)

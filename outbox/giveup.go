@@ -8,6 +8,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -32,6 +35,8 @@ type GivenUp struct {
 	Unpublished int64 `json:"unpublished"`
 	Published   int64 `json:"published"`
 	Cancelled   int64 `json:"cancelled"` // scheduled events, which are deleted
+	// Unsubscribed counts the published event types that the consumer no longer subscribes to.
+	Unsubscribed int64 `json:"unsubscribed,omitempty"`
 }
 
 const (
@@ -87,6 +92,8 @@ select coalesce(max(seq), $5), (select count(*) from skipped), array(select id::
 // GiveUp skips a consumer's unsettled events and cancels its scheduled ones. It skips unpublished rows in Postgres
 // alone, and the others in batches, as [Operator.Skip] does. Events written during the call are not affected. After an
 // error it is safe to run again.
+//
+// Unless u.Before is set, it first unsubscribes the consumer from the selected published types, in the whole mesh.
 func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenUp, err error) {
 	d := o.database()
 	if u.Consumer == "" {
@@ -98,6 +105,11 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 	owner, err := o.ownerForDecision(ctx, OpSkip, u.Consumer)
 	if err != nil {
 		return done, err
+	}
+	if u.Before.IsZero() {
+		if done.Unsubscribed, err = o.unsubscribe(ctx, u); err != nil {
+			return done, err
+		}
 	}
 	// Cancel first, so that an event that becomes due meanwhile is still found in the outbox.
 	cancelled, err := d.db().Exec(ctx, d.Schema.SQL(`delete from {{schema}}.scheduled where consumer = $1 and `+selectedRow), u.args()...)
@@ -129,4 +141,29 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 		}
 	}
 	return done, err
+}
+
+// unsubscribe removes the consumer's subscriptions to published types. It gives this outbox's relay a moment to apply
+// that, because the relay would otherwise replace the skipped copies with new ones.
+func (o Operator) unsubscribe(ctx context.Context, u Unwanted) (types int64, err error) {
+	const relayWait, pollInterval = 3 * time.Second, 100 * time.Millisecond
+	if check.Consumer(u.Consumer) != nil {
+		return 0, nil // such a name cannot subscribe, and may be no valid key
+	}
+	registrations := subscribers.Open(o.Mesh.JetStream(), o.Mesh.Names)
+	removed, err := registrations.Remove(ctx, u.Consumer, u.Types, o.Mesh.Now())
+	for began := time.Now(); err == nil && len(removed) > 0 && time.Since(began) < relayWait; {
+		var copying bool
+		err = o.db().QueryRow(ctx, o.schema().SQL(`
+			select exists (select from {{schema}}.topic_subscriber where consumer = $1 and event_type = any($2) and not removed)`),
+			u.Consumer, removed).Scan(&copying)
+		if !copying {
+			break
+		}
+		err = retry.Sleep(ctx, pollInterval)
+	}
+	if err != nil {
+		err = fmt.Errorf("outbox: unsubscribe %s: %w", u.Consumer, o.schema().explainMissing(err))
+	}
+	return int64(len(removed)), err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh"
 )
@@ -33,9 +34,9 @@ func UnreadOutcomes(ctx context.Context, m *mesh.Mesh) (map[string]uint64, error
 	return unread, nil
 }
 
-// ForgetOutbox purges the outcomes of an outbox that is gone permanently, and deletes its durable. Deleting only the
-// durable would free no space. If confirm is not nil, it is first called with the number of messages, and can abort by
-// returning an error. ForgetOutbox needs the admin role.
+// ForgetOutbox purges the outcomes of an outbox that is gone permanently, and deletes its durable and its report on
+// topics. Deleting only the durable would free no space. If confirm is not nil, it is first called with the number of
+// messages, and can abort by returning an error. ForgetOutbox needs the admin role.
 func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func(messages uint64) error) (purged uint64, err error) {
 	if id, err := uuid.Parse(source); err != nil || id.String() != source { // a wildcard would purge other outboxes' outcomes
 		return 0, fieldErrorf("source", "must be a UUID as `jetmesh doctor` prints it, not %.60q", source)
@@ -53,7 +54,12 @@ func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func
 	if err != nil {
 		return 0, err
 	}
-	if !seen.Exists && unread[source] == 0 {
+	reports := subscribers.Open(m.JetStream(), m.Names)
+	report, err := reports.Report(ctx, source)
+	if err != nil {
+		return 0, err
+	}
+	if !seen.Exists && unread[source] == 0 && report.Source == "" {
 		return 0, ErrNoOutbox
 	}
 	if confirm != nil {
@@ -68,5 +74,5 @@ func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func
 	if err := stream.DeleteConsumer(ctx, durable); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return 0, fmt.Errorf("mesh: delete durable %s: %w", durable, err)
 	}
-	return unread[source], nil
+	return unread[source], reports.ForgetReport(ctx, source)
 }

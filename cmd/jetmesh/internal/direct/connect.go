@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/topics"
 )
 
 // withMesh connects to NATS, calls do with the mesh, and closes the connection.
@@ -53,7 +54,7 @@ func toAPIError(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, mesh.ErrNoSubscription):
+	case errors.Is(err, mesh.ErrNoSubscription), errors.Is(err, topics.ErrNotSubscribed):
 		return operate.NotFound(err.Error())
 	case errors.Is(err, mesh.ErrInUse), errors.Is(err, outbox.ErrRelayWorks), errors.As(err, new(*mesh.ChangeError)), errors.As(err, new(*outbox.AdoptionError)):
 		return operate.Conflict(err.Error())

@@ -15,10 +15,11 @@ func newOutboxDetach(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "detach", Short: "Make a clone safe for tests: drop the original's unfinished work", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `Make a clone safe for tests: drop the original's unfinished work.
 
-It skips unsettled events, ends compensation commands, deletes scheduled events, unfinished sagas
-and the backup of tokens, rules and webhook endpoints, and gives the outbox a new source id. Run it
-as the schema's owner before anything starts on the clone, also on a snapshot, which relays cannot
-recognise. Give the clone its own NATS server or --prefix.`,
+It skips unsettled events, ends compensation commands, and gives the outbox a new source id. It
+deletes scheduled events, published events and their subscribers, unfinished sagas, and the backup
+of tokens, rules and webhook endpoints. Run it as the schema's owner before anything starts on the
+clone, also on a snapshot, which relays cannot recognise.
+Give the clone its own NATS server or --prefix.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			pool, err := s.Pool(cmd.Context(), 1)
 			if err != nil {

@@ -17,8 +17,9 @@ import (
 func newOutboxForget(s *settings.Settings) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{Use: "forget SOURCE", Short: "Purge the outcomes of an outbox that is gone, and delete its durable", Args: settings.CheckArgs(cobra.ExactArgs(1)),
-		Long: `Purge the outcomes of an outbox that is permanently gone, and delete its durable. Unread outcomes fill
-a stream that all outboxes share. jetmesh doctor shows their SOURCE as outboxes.unread.
+		Long: `Purge the outcomes of an outbox that is permanently gone, and delete its durable and its report on
+topics. Unread outcomes fill a stream that all outboxes share, and a rebuild waits for every outbox
+that has a report. jetmesh doctor shows their SOURCE as outboxes.unread.
 
 It needs the NATS user admin, and refuses an outbox whose relay runs. If the outbox comes back after
 all, its unsettled events are delivered again. If its database has moved, use jetmesh outbox adopt.`,

@@ -171,6 +171,7 @@ func newSubsRemove(s *settings.Settings) *cobra.Command {
 
 The checkpoint stays, and a subscription of the same name resumes from there. Events for consumers that have no
 subscription any more wait in the outbox. Failure records and dead letters stay, too, unless you give --forget, now or later.
+Its consumers still subscribe to their topics, until you run jetmesh topics unsubscribe.
 
 If another subscription is to take over, use jetmesh subs move: after rm it would get every event again.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -193,8 +194,11 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 				if o.Forget {
 					forgotten = fmt.Sprintf(", and with it %d failure records and %d dead letters", done.Records, done.DeadLetters)
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "subscription %s was removed%s\n", args[0], forgotten)
-				return err
+				lines := []string{fmt.Sprintf("subscription %s was removed%s", args[0], forgotten)}
+				if sub.Kind == mesh.KindOwner {
+					lines = append(lines, remainingSubscribers(ctx, m, sub.Consumers)...)
+				}
+				return printLines(cmd.OutOrStdout(), lines...)
 			})
 		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")

@@ -1,14 +1,20 @@
 package direct
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/topics"
 )
 
 func newSubsGiveUp(s *settings.Settings) *cobra.Command {
@@ -20,7 +26,9 @@ func newSubsGiveUp(s *settings.Settings) *cobra.Command {
 
 Run it for each outbox that writes for the consumer, and again when the last writer is gone. Then
 remove the subscription with jetmesh subs rm. Skipped events can be replayed as long as their rows last.
-Scheduled events are cancelled permanently.`,
+Scheduled events are cancelled permanently.
+
+Without --before it also unsubscribes the consumer from published types, in the whole mesh.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			u.Consumer, u.Before = args[0], before.Time
 			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
@@ -28,7 +36,11 @@ Scheduled events are cancelled permanently.`,
 				if err != nil {
 					return err
 				}
-				if len(types) == 0 {
+				subscribed, err := subscribedTypes(ctx, op, u)
+				if err != nil {
+					return err
+				}
+				if len(types) == 0 && len(subscribed) == 0 {
 					return operate.NotFound(fmt.Sprintf("this outbox has no event for consumer %.80q: check the name and --database-url", u.Consumer))
 				}
 				waiting := int64(0)
@@ -37,17 +49,25 @@ Scheduled events are cancelled permanently.`,
 					waiting += t.ToSkip
 					table.Row(t.Type, fmt.Sprint(t.Events), fmt.Sprint(t.ToSkip), t.LastWritten)
 				}
-				if err := table.Flush(); err != nil || dry || waiting == 0 {
+				question := fmt.Sprintf("Skip %d events of consumer %s?", waiting, u.Consumer)
+				if err = table.Flush(); len(subscribed) > 0 {
+					question = fmt.Sprintf("Unsubscribe consumer %s in all outboxes, and skip %d events?", u.Consumer, waiting)
+					err = cmp.Or(err, printLines(cmd.OutOrStdout(), u.Consumer+" subscribes to "+strings.Join(subscribed, ", ")))
+				}
+				if err != nil || dry || waiting == 0 && len(subscribed) == 0 {
 					return err
 				}
 				if !yes {
-					if err := confirm(cmd, fmt.Sprintf("Skip %d events of consumer %s?", waiting, u.Consumer)); err != nil {
+					if err := confirm(cmd, question); err != nil {
 						return err
 					}
 				}
 				done, err := op.GiveUp(ctx, u, outbox.Action{By: "jetmesh subs give-up", Reason: "the consumer was given up"})
 				fmt.Fprintf(cmd.OutOrStdout(), "%d events skipped, %d of them only in Postgres; %d scheduled events cancelled\n",
 					done.Published+done.Unpublished, done.Unpublished, done.Cancelled)
+				if done.Unsubscribed > 0 {
+					fmt.Fprintf(cmd.OutOrStdout(), "%s is unsubscribed from %s\n", u.Consumer, operate.Count(int(done.Unsubscribed), "type", "types"))
+				}
 				return err
 			})
 		}}
@@ -57,4 +77,13 @@ Scheduled events are cancelled permanently.`,
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	settings.CommandLineOnly(cmd, "type", "before", "dry-run", "yes")
 	return cmd
+}
+
+// subscribedTypes returns the published types from which giving up would unsubscribe the consumer.
+func subscribedTypes(ctx context.Context, op outbox.Operator, u outbox.Unwanted) ([]string, error) {
+	types, err := topics.Operator{Mesh: op.Mesh}.TypesOf(ctx, u.Consumer)
+	if !u.Before.IsZero() || errors.As(err, new(*mesh.FieldError)) { // no consumer has an invalid name
+		return nil, nil
+	}
+	return slices.DeleteFunc(types, func(t string) bool { return len(u.Types) > 0 && !slices.Contains(u.Types, t) }), err
 }

@@ -17,6 +17,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/doctor"
 	"jetmesh/internal/obs/version"
+	"jetmesh/outbox/topics"
 )
 
 // A supportFile is the JSON document that `jetmesh support` writes.
@@ -26,6 +27,7 @@ type supportFile struct {
 	Platform     string                `json:"platform"`
 	NotCollected []string              `json:"notCollected"`
 	Doctor       doctor.Report         `json:"doctor"`
+	Topics       *topics.Listing       `json:"topics,omitempty"`
 	LastErrors   []lastError           `json:"lastErrors"`
 	Log          []string              `json:"log,omitempty"`
 	Settings     []*settings.Effective `json:"settings"`
@@ -38,9 +40,9 @@ func newSupport(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "support",
 		Short: "Collect versions, settings, findings, metrics and the last errors into one file",
-		Long: `Collect versions, settings, doctor's findings, metrics and the last errors into one JSON file that
-you can share. Nothing is changed or uploaded. If a server is unreachable, the file
-says so and holds the rest.
+		Long: `Collect versions, settings, doctor's findings, topics, metrics and the last errors into one JSON
+file that you can share. Nothing is changed or uploaded. If a server is unreachable, the
+file says so and holds the rest.
 
 The file has no payloads, and passwords, tokens and keys of the settings are masked. It does name
 hosts, users, consumers and event types: read it before you send it.

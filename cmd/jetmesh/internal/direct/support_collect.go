@@ -2,6 +2,7 @@ package direct
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -24,6 +25,7 @@ import (
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/topics"
 )
 
 // Size limits for the support file.
@@ -81,7 +83,7 @@ func (c *supportCollector) collect(cmd *cobra.Command) {
 		c.file.Doctor.Findings[i].Found = c.secrets.mask(f.Found)
 	}
 	part("failed events", c.failedEvents)
-	part("dead letters", c.deadLetters)
+	part("dead letters and topics", c.fromNATS)
 	part("failed commands", c.failedCommands)
 	slices.SortStableFunc(c.file.LastErrors, func(a, b lastError) int { return b.At.Compare(a.At) })
 	for _, url := range c.metricsSources() {
@@ -112,7 +114,7 @@ func (c *supportCollector) failedEvents(ctx context.Context) error {
 	return err
 }
 
-func (c *supportCollector) deadLetters(ctx context.Context) error {
+func (c *supportCollector) fromNATS(ctx context.Context) error {
 	nc, err := c.ConnectNATS(ctx, zerolog.Nop())
 	if err != nil {
 		return err
@@ -126,7 +128,11 @@ func (c *supportCollector) deadLetters(ctx context.Context) error {
 	for _, d := range letters {
 		c.addError(lastError{"dead letter of " + d.Subscription, d.DiedAt, d.ID, d.Consumer, d.Type, d.ErrorCode, d.ErrorMessage})
 	}
-	return err
+	list, listErr := topics.Operator{Mesh: m}.List(ctx)
+	if listErr == nil {
+		c.file.Topics = &list
+	}
+	return cmp.Or(err, listErr)
 }
 
 func (c *supportCollector) failedCommands(ctx context.Context) error {

@@ -1,0 +1,109 @@
+package direct
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/outbox/topics"
+)
+
+func newTopicsList(s *settings.Settings) *cobra.Command {
+	var output settings.OutputFormat
+	cmd := &cobra.Command{Use: "ls", Short: "List the published event types with their outboxes and subscribers", Args: settings.CheckArgs(cobra.NoArgs),
+		Long: `List the published event types of the whole mesh, with their outboxes and subscribers.
+
+LAG counts the events that are not copied for a subscriber yet. WAITING counts the pending and
+unacked messages of its subscription, of all types. The numbers are a few seconds old.`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return withTopics(s, cmd, func(ctx context.Context, op topics.Operator) error {
+				list, err := op.List(ctx)
+				switch {
+				case err != nil:
+					return err
+				case output == "json":
+					return settings.PrintJSON(cmd.OutOrStdout(), list)
+				}
+				return printTopics(cmd.OutOrStdout(), list)
+			})
+		}}
+	output.Register(cmd)
+	return cmd
+}
+
+func printTopics(w io.Writer, list topics.Listing) error {
+	var err error
+	if len(list.Topics) == 0 {
+		err = printLines(w, "No outbox has reported a published event, and no consumer subscribes.")
+	} else {
+		err = printLogs(w, list.Topics)
+	}
+	if slices.ContainsFunc(list.Topics, func(t topics.Topic) bool { return len(t.Subscribers) > 0 }) {
+		err = cmp.Or(err, printLines(w, ""), printSubscribers(w, list.Topics))
+	}
+	for _, o := range list.Outboxes {
+		if o.Stale {
+			err = cmp.Or(err, printLines(w, "", fmt.Sprintf("Outbox %s has no active relay that serves topics.", operate.Printable(o.Name)),
+				fmt.Sprintf("Its last report is from %s. Run `jetmesh doctor` with its database.", operate.Time(o.ReportedAt))))
+		}
+	}
+	return err
+}
+
+func printLogs(w io.Writer, list []topics.Topic) error {
+	table := operate.NewTable(w, "TYPE", "OUTBOX", "PUBLISHED", "KEPT", "OLDEST", "RETENTION", "SUBSCRIBERS")
+	for _, t := range list {
+		subscribers := "none"
+		if len(t.Subscribers) > 0 {
+			subscribers = fmt.Sprint(len(t.Subscribers))
+		}
+		if len(t.Logs) == 0 {
+			table.Row(t.Type, "", 0, 0, "", "", subscribers)
+		}
+		for _, log := range t.Logs {
+			table.Row(t.Type, log.Outbox, log.Published, log.Kept, log.Oldest, log.Retention, subscribers)
+		}
+	}
+	return table.Flush()
+}
+
+func printSubscribers(w io.Writer, list []topics.Topic) error {
+	table := operate.NewTable(w, "TYPE", "SUBSCRIBER", "START", "LAG", "WAITING", "STATE")
+	for _, t := range list {
+		for _, s := range t.Subscribers {
+			var start any = s.Start
+			if s.Start.IsZero() {
+				start = "oldest"
+			}
+			table.Row(t.Type, s.Consumer, start, s.Lag, s.Waiting, subscriberState(s))
+		}
+	}
+	return table.Flush()
+}
+
+// subscriberState names the first thing that an operator would have to change.
+func subscriberState(s topics.Subscriber) string {
+	switch {
+	case s.Stopped == topics.StoppedRebuilding:
+		return "rebuilding"
+	case s.Subscription == "":
+		return "no owner"
+	case s.Paused:
+		return "paused"
+	case s.Stopped == topics.StoppedExhausted:
+		return "stopped: too many exhausted"
+	case s.Stopped == topics.StoppedUnsettled:
+		return "waits for its handlers"
+	case s.Stopped != "":
+		return "stopped: copying fails"
+	case s.Lag > 0:
+		return "catching up"
+	}
+	return "live"
+}
