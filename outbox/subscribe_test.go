@@ -11,6 +11,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/testkit/logtest"
@@ -251,5 +253,28 @@ func TestHandlersAddOnlyAbsentTypesAndRestoreThemAfterALostStore(t *testing.T) {
 	requireNoError(t, m.ApplyTopology(ctx, meshtest.Topology))
 	if again := awaitRegistered(t, store, "mail", "new"); fmt.Sprint(again) != fmt.Sprint(first) {
 		t.Fatalf("after the loss: got %v, want %v", again, first)
+	}
+}
+
+func TestSubscriberContinuesThePublishersTrace(t *testing.T) {
+	t.Parallel()
+	spans, env := tracetest.NewSpanRecorder(), meshtest.New(t)
+	provider := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))
+	t.Cleanup(func() { provider.Shutdown(context.Background()) })
+	ctx, _ := provider.Tracer("test").Start(t.Context(), "request")
+	requireNoError(t, outbox.InTx(ctx, env.Pool, func(tx pgx.Tx) error { return outbox.Publish(ctx, tx, placedTopic, "O-1", placedOrder{1}) }))
+	ended := spans.Ended()
+	if len(ended) != 1 || ended[0].Name() != "create order.placed" {
+		t.Fatalf("got spans %v, want one named after the topic", ended)
+	}
+	var parent atomic.Pointer[string]
+	env.Handle(mesh.Subscribe("mail", placedTopic, mesh.FromOldest, func(_ context.Context, d mesh.Delivery[placedOrder]) error {
+		parent.Store(&d.TraceParent)
+		return nil
+	}))
+	env.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the copy", func() bool { return parent.Load() != nil })
+	if got, want := *parent.Load(), ended[0].SpanContext().SpanID().String(); !strings.Contains(got, want) {
+		t.Errorf("got traceparent %q, want span %s", got, want)
 	}
 }
