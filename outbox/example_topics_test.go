@@ -1,0 +1,56 @@
+package outbox_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// A shop publishes an event that has no subscriber yet. Two services subscribe later, and each gets it.
+func ExamplePublish() {
+	type Order struct{ Cents int }
+	orderPlaced := mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
+
+	db, nc, stop := exampleServers() // a migrated database with a relay (jetmesh serve), a connection to NATS
+	defer stop()
+	ctx, end := context.WithCancel(context.Background())
+	defer end()
+	err := outbox.InTx(ctx, db, func(tx pgx.Tx) error {
+		return outbox.Publish(ctx, tx, orderPlaced, "O-1", Order{Cents: 1200})
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	m, err := mesh.New(nc, mesh.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	heard := make(chan string, 2)
+	// The effects of this handler in tx commit exactly once.
+	m.Handle(outbox.Subscribe(db, "loyalty", orderPlaced, mesh.FromOldest, func(_ context.Context, _ pgx.Tx, d mesh.Delivery[Order]) error {
+		heard <- fmt.Sprintf("loyalty: %d points for %s", d.Data.Cents/100, d.AggregateID)
+		return nil
+	}))
+	// This handler needs no database, and runs at least once.
+	m.Handle(mesh.Subscribe("search", orderPlaced, mesh.FromOldest, func(_ context.Context, d mesh.Delivery[Order]) error {
+		heard <- "search: indexed " + d.AggregateID
+		return nil
+	}))
+	go func() {
+		fmt.Println(<-heard)
+		fmt.Println(<-heard)
+		end()
+	}()
+	if err := m.Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+	// Unordered output:
+	// loyalty: 12 points for O-1
+	// search: indexed O-1
+}
