@@ -10,9 +10,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/view"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/mesh/meshtype"
 )
 
 // failures reads one page of failed and skipped events, using table failure.
@@ -143,7 +143,7 @@ func (g *FailureGroup) Variants() []FailureVariant {
 }
 
 // A FailureVariant is the events of a group whose errors have the same HTTP, SMTP, SQLSTATE and gRPC codes.
-type FailureVariant = view.FailureVariant
+type FailureVariant = meshtype.FailureVariant
 
 // A GroupFilter selects failure groups; fields that are set must all match.
 type GroupFilter struct {

@@ -29,3 +29,11 @@ type Replays struct {
 	Pending int      // how many of Seen have no outcome yet
 	Failed  []string // failed since the decision: <subscription>.<event id>, or a command's id
 }
+
+// A FailureVariant is the failures of a group whose errors have the same HTTP, SMTP, SQLSTATE and gRPC codes.
+type FailureVariant struct {
+	Key              string // the codes, such as "503", "23505" or "451/4.7.1"; "none" without any
+	Total, Retryable int
+	Sample           string // id of one of the latest events
+	Error            string // the first 500 characters of that event's error
+}

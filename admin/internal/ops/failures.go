@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/view"
 	"jetmesh/mesh"
+	"jetmesh/mesh/meshtype"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
 )
@@ -196,7 +197,7 @@ func (s *Handlers) nameHandlers(groups []client.FailureGroup) {
 }
 
 // withVariants adds a group's most frequent error variants to it.
-func withVariants(g client.FailureGroup, variants []view.FailureVariant, count int) client.FailureGroup {
+func withVariants(g client.FailureGroup, variants []meshtype.FailureVariant, count int) client.FailureGroup {
 	g.VariantCount = count
 	var list []client.FailureVariant
 	for i, v := range variants {

@@ -23,11 +23,11 @@ type FailureGroup struct {
 	Sample                                     string    // id of the event that failed last in the largest variant
 	VariantCount                               int
 
-	variants [errorgroup.MaxVariants]FailureVariant // an array keeps groups comparable
+	variants [errorgroup.MaxVariants]meshtype.FailureVariant // an array keeps groups comparable
 }
 
 // Variants returns the ten largest variants, the largest first.
-func (g *FailureGroup) Variants() []FailureVariant {
+func (g *FailureGroup) Variants() []meshtype.FailureVariant {
 	return g.variants[:min(g.VariantCount, len(g.variants))]
 }
 

@@ -15,18 +15,10 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A FailureVariant is the failures of a group whose errors have the same HTTP, SMTP, SQLSTATE and gRPC codes.
-type FailureVariant struct {
-	Key              string // the codes, such as "503", "23505" or "451/4.7.1"; "none" without any
-	Total, Retryable int
-	Sample           string // id of one of the latest events
-	Error            string // the first 500 characters of that event's error
-}
-
 // An ErrorFilter selects failures by their last error. Fields that are set must all match; of a list, one value must.
 type ErrorFilter struct {
 	Fingerprints []string // values of [FailureGroup].Fingerprint
-	Variants     []string // keys of [FailureVariant]
+	Variants     []string // keys of [meshtype.FailureVariant]
 	Text         string   // case-insensitive substring of the error message
 	// Unsearched is a consumer whose errors the caller may not read: Text matches none of its failures.
 	Unsearched string
@@ -104,14 +96,14 @@ func (v *View) candidates(by ErrorFilter) (seqs []uint64, indexed uint64) {
 type variantTally map[string]*countedVariant
 
 type countedVariant struct {
-	FailureVariant
+	meshtype.FailureVariant
 	sampledAt time.Time
 }
 
 func (t variantTally) add(r *cachedRecord) {
 	c := t[r.variant]
 	if c == nil {
-		c = &countedVariant{FailureVariant: FailureVariant{Key: r.variant}}
+		c = &countedVariant{FailureVariant: meshtype.FailureVariant{Key: r.variant}}
 		t[r.variant] = c
 	}
 	if c.Total++; r.Status == meshtype.RecordFailed && !r.Exhausted {
@@ -122,7 +114,7 @@ func (t variantTally) add(r *cachedRecord) {
 	}
 }
 
-func (t variantTally) largest() (list []FailureVariant) {
+func (t variantTally) largest() (list []meshtype.FailureVariant) {
 	all := slices.SortedFunc(maps.Values(t), func(a, b *countedVariant) int { return cmp.Or(b.Total-a.Total, strings.Compare(a.Key, b.Key)) })
 	for _, c := range all[:min(len(all), errorgroup.MaxVariants)] {
 		c.Error = fmt.Sprintf("%.*s", errorgroup.SampleLength, c.Error)

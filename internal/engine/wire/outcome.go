@@ -209,12 +209,12 @@ func (s *successes) rows(more int) ([]Outcome, error) {
 	n := len(s.EventID)
 	for _, length := range []int{len(s.Attempt), len(s.StartedAt), len(s.Duration), len(s.StreamSeq), len(s.PublishedAt)} {
 		if length != n {
-			return nil, fmt.Errorf("columns of %d and %d rows", n, length)
+			return nil, fmt.Errorf("malformed outcome batch: %d event ids, but a column has %d values", n, length)
 		}
 	}
 	for _, length := range []int{len(s.Generation), len(s.RetryCount), len(s.Message), len(s.Earlier)} {
 		if length != 0 && length != n {
-			return nil, fmt.Errorf("columns of %d and %d rows", n, length)
+			return nil, fmt.Errorf("malformed outcome batch: %d event ids, but a column has %d values", n, length)
 		}
 	}
 	rows := make([]Outcome, n, n+more)
