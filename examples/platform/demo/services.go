@@ -39,7 +39,7 @@ func (d *Demo) services() []mesh.Subscription {
 	search.Title, search.Concurrency = "finds articles", 2
 
 	// Bookings of one account must come in their order: while one fails, those behind it wait.
-	accounting := mesh.Subscribe("accounting", money.LedgerTopic, mesh.FromOldest, func(_ context.Context, _ mesh.Delivery[money.Entry]) error {
+	accounting := mesh.Subscribe("bookkeeping", money.LedgerTopic, mesh.FromOldest, func(_ context.Context, _ mesh.Delivery[money.Entry]) error {
 		if d.world.ledgerClosed.Load() {
 			return errors.New("the books are closed until the month's report is out")
 		}
