@@ -2,9 +2,13 @@ package topiclog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
@@ -69,6 +73,15 @@ entered as (
 )
 select (select count(*) from due), count(*), coalesce(min(id::text), '') from entering where not key_held`
 
+var tuple = regexp.MustCompile(`[(][0-9]+, ?[0-9]+[)]`)
+
+// keyInUse reports whether an insert has met another transaction's key. Only such a lock timeout names a tuple; after
+// any other, the event must keep its place in the order.
+func keyInUse(err error) bool {
+	pg, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && (pg.Code == "23505" || pg.Code == "55P03" && tuple.MatchString(pg.Where)) // unique_violation, lock_not_available
+}
+
 // step moves one batch, and reports whether more events may be due.
 func (s *scheduler) step(ctx context.Context) (more bool, err error) {
 	maps.DeleteFunc(s.blocked, func(_ string, until time.Time) bool { return time.Now().After(until) })
@@ -85,8 +98,8 @@ func (s *scheduler) step(ctx context.Context) (more bool, err error) {
 	batch := s.begin(dueLockTimeout)
 	s.queue(batch, enterLog, []any{store.UUIDs(ids)}, []any{&moved, &rekeyed, &id}, nil)
 	err = s.commit(ctx, batch)
-	switch state := store.SQLState(err); {
-	case state == "55P03" || state == "23505": // lock_not_available, unique_violation
+	switch {
+	case keyInUse(err):
 		if s.batch = 1; len(ids) == 1 {
 			s.blocked[ids[0]] = time.Now().Add(blockedPause + time.Duration(len(s.blocked))*10*dueLockTimeout)
 		}
