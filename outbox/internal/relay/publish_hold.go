@@ -217,6 +217,19 @@ func (h *holds) release(ctx context.Context, seqs []int64, unordered []string) e
 	return nil
 }
 
+// withHolding adds to durables the owners with HoldOnFailure that were fetched more than maxDurableAge ago. Such an owner
+// may be idle when the option is switched off, and its held rows must then go on.
+func (t *routes) withHolding(durables []string) []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name, o := range t.durables {
+		if o.durable.HoldOnFailure && time.Since(o.refreshedAt) >= maxDurableAge && !slices.Contains(durables, name) {
+			durables = append(durables, name)
+		}
+	}
+	return durables
+}
+
 // holdsOnFailure reports whether a consumer's owner holds an aggregate behind an exhausted event.
 func (t *routes) holdsOnFailure(consumer string) bool {
 	t.mu.Lock()

@@ -70,7 +70,7 @@ func (l *routeWatcher) refresh(ctx context.Context, fresh bool) error {
 	if fresh || l.incomplete || info.State.Consumers != l.consumers || time.Since(l.listedAt) >= listInterval || time.Now().Before(l.listUntil) {
 		return l.list(ctx, info)
 	}
-	return l.refreshDurablesLocked(ctx, info, l.routes.stale())
+	return l.refreshDurablesLocked(ctx, info, l.routes.withHolding(l.routes.stale()))
 }
 
 // refreshDurables refreshes only the named durables.

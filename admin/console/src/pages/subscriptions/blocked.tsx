@@ -18,12 +18,12 @@ const step = 5;
 
 type Aggregate = Schemas['BlockedAggregate'];
 
-/** Aggregates whose events wait behind one that is retrying. */
+/** Aggregates whose events wait behind one that is retrying, or are held behind an exhausted one. */
 export function Blocked({ sub, aggregates, total, again }: { sub: Subscription; aggregates: readonly Aggregate[]; total: number; again: () => void }): JSX.Element {
   const [most, setMost] = useState(step);
   return (
     <section class="sec" aria-label="Blocked aggregates">
-      <div class="sec-head"><h3>Blocked aggregates</h3><span class="faint">{number(total)}</span></div>
+      <div class="sec-head"><h3>Blocked aggregates</h3><span class="faint">{number(Math.max(total, aggregates.length))}</span></div>
       <ul class="stack-s">{aggregates.slice(0, most).map((a) => <Item key={a.eventId} sub={sub} aggregate={a} again={again} />)}</ul>
       {aggregates.length > most && <p class="pager"><button class="link" type="button" onClick={() => setMost(most + 4 * step)}>Show more</button></p>}
     </section>
@@ -36,11 +36,11 @@ function Item({ sub, aggregate: a, again }: { sub: Subscription; aggregate: Aggr
   const elsewhere = live.error?.status === 404; // an event of another outbox
   return (
     <li class="need-s">
-      <Sign shape="failed" />
+      <Sign shape={a.held ? 'dead' : 'failed'} />
       <div>
         <b>{a.aggregateType}/{a.aggregateId}</b> <span class="faint">for <Ago at={a.since} /></span>
         <p class="dim">
-          <a class="link" href={link('events', { aggregateType: a.aggregateType, aggregateId: a.aggregateId, consumer: sub.consumers })}>{a.blocked ? count(a.blocked, 'event') : 'Later events'}</a> blocked
+          <a class="link" href={link('events', { aggregateType: a.aggregateType, aggregateId: a.aggregateId, consumer: sub.consumers })}>{a.blocked ? count(a.blocked, 'event') : 'Later events'}</a> {a.held ? 'held' : 'blocked'}
         </p>
         {allowed && !elsewhere && <Part live={live} what="the blocking event" rows={1}>{(head) => head && <Head sub={sub} event={head.value} etag={head.etag} again={() => { live.again(); again(); }} />}</Part>}
       </div>
@@ -53,16 +53,17 @@ function Head({ sub, event, etag, again }: { sub: Subscription; event: Schemas['
   const next = record?.nextRetryAt ?? event.nextRetryAt;
   const wait = next ? Date.parse(next) - now.value : 0;
   const [attempt, most] = [record?.retryCount ?? event.retryCount, record?.maxRetries ?? event.maxRetries];
+  const state = next ? 'is retrying' : event.status === 'failed' ? 'is exhausted' : 'is being replayed';
   const target = { id: event.id, name: eventName(event), etag, after: again };
   return (
     <>
       <p class="dim">
-        <a class="link" href={link('events', event.id)}>{event.eventType}</a> is retrying: {record?.errorMessage ?? event.errorMessage ?? record?.errorCode ?? event.errorCode}.{' '}
+        <a class="link" href={link('events', event.id)}>{event.eventType}</a> {state}: {record?.errorMessage ?? event.errorMessage ?? record?.errorCode ?? event.errorCode}.{' '}
         Attempt {attempt}{attempt <= most && ` of ${most}`}{wait > 0 ? `, next attempt in ${span(wait)}` : ''}.
       </p>
       {sub.kind === 'owner' && (
         <div class="btns">
-          <ActButton icon="replay" permission="outbox:event:replay" onClick={() => replayEvent(target)}>Retry now…</ActButton>
+          <ActButton icon="replay" permission="outbox:event:replay" onClick={() => replayEvent(target)}>{next ? 'Retry now…' : 'Replay…'}</ActButton>
           <ActButton icon="skip" permission="outbox:event:skip" onClick={() => skipEvent(target)}>Skip and unblock…</ActButton>
         </div>
       )}
