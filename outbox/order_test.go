@@ -164,10 +164,28 @@ func TestRowsOfAnAggregateReachTheStreamInTheOrderOfTheirCommits(t *testing.T) {
 // A number that comes late, and the next one right behind it.
 func TestLateRowGoesBeforeTheNextOfItsAggregate(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
-	env.Relay(outbox.RelayConfig{})
 	var s sink
-	m, _ := env.Handle(inOrder(&s))
+	testLateRows(t, &s, inOrder(&s))
+}
+
+func TestOrderedTapGetsCommitOrderWithoutAnOrderedOwner(t *testing.T) {
+	t.Parallel()
+	t.Run("no owner", func(t *testing.T) {
+		t.Parallel()
+		var s sink
+		testLateRows(t, &s, mesh.Tap("audit", inOrder(&s)))
+	})
+	t.Run("unordered owner", func(t *testing.T) {
+		t.Parallel()
+		var s, owner sink
+		testLateRows(t, &s, mesh.Tap("audit", inOrder(&s)), owner.on("orders"))
+	})
+}
+
+func testLateRows(t *testing.T, s *sink, subs ...mesh.Subscription) {
+	env := meshtest.New(t)
+	m, _ := env.Handle(subs...)
+	env.Relay(outbox.RelayConfig{})
 	const rounds = 60
 	numbered := func(aggregate string, n int) mesh.Event {
 		ev := meshtest.Event("orders")

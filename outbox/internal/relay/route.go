@@ -21,7 +21,7 @@ type routes struct {
 	tapped           map[string]bool   // the set of tapped consumers that no subscription owns or has claimed
 	durables         map[string]*owner // by durable
 	all              []mesh.Durable    // the latest listing of all durables
-	ordered          map[string]bool   // by consumer: whether its owner is ordered; kept when the owner disappears
+	ordered          map[string]bool   // by consumer: whether its owner or a tap is ordered; kept when the owner disappears
 	appeared         []string          // consumers whose waiting rows the reader must read; see takeAppeared
 	missing          map[string]bool   // consumers that have waiting rows and no durable
 	lastSeqAtListing uint64            // the stream's last sequence when the durables were listed
@@ -132,8 +132,8 @@ func (t *routes) seedMissing(waiting []string) {
 func (t *routes) rereadOrdered() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for consumer, o := range t.owners {
-		if o.durable.Ordered && o.credit > 0 && !slices.Contains(t.appeared, consumer) {
+	for consumer, ordered := range t.ordered {
+		if o := t.owners[consumer]; ordered && (o != nil && o.credit > 0 || t.tapped[consumer]) && !slices.Contains(t.appeared, consumer) {
 			t.appeared = append(t.appeared, consumer)
 		}
 	}
@@ -150,8 +150,8 @@ func (t *routes) rereadWaiting(consumers []string) {
 	}
 }
 
-// inOrder reports whether a consumer's owner is ordered. It keeps the last known answer, because a listing may briefly
-// lack the owner.
+// inOrder reports whether a consumer's owner or one of its taps is ordered. It keeps the last known answer, because a
+// listing may briefly lack the owner.
 func (t *routes) inOrder(consumer string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -255,9 +255,6 @@ func (t *routes) withUnanswered(list []mesh.Durable, unanswered []string) []mesh
 func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) (news bool, lagging []mesh.Durable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.ordered == nil {
-		t.ordered = map[string]bool{}
-	}
 	owners, tapped, durables := map[string]*owner{}, map[string]bool{}, map[string]*owner{}
 	for _, d := range list {
 		if d.Kind != mesh.KindOwner {
@@ -270,7 +267,6 @@ func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) 
 		durables[d.Name] = o
 		for _, consumer := range d.Consumers {
 			owners[consumer] = o
-			t.ordered[consumer] = d.Ordered
 		}
 	}
 	for consumer, o := range owners {
@@ -293,7 +289,29 @@ func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) 
 		}
 	}
 	t.owners, t.tapped, t.durables, t.all, t.lastSeqAtListing = owners, tapped, durables, list, upTo
+	t.setOrderedLocked(list)
 	return len(t.appeared) > 0, lagging
+}
+
+// setOrderedLocked updates routes.ordered. A consumer that becomes ordered is read again, because only the reader of
+// waiting rows republishes an ordered consumer's rows.
+func (t *routes) setOrderedLocked(list []mesh.Durable) {
+	ordered := map[string]bool{}
+	maps.Copy(ordered, t.ordered)
+	for consumer := range t.owners {
+		delete(ordered, consumer)
+	}
+	for _, d := range list {
+		if !d.Ordered {
+			continue
+		}
+		for _, consumer := range d.Consumers {
+			if ordered[consumer] = true; !t.ordered[consumer] && t.acceptsLocked(consumer) && !slices.Contains(t.appeared, consumer) {
+				t.appeared = append(t.appeared, consumer)
+			}
+		}
+	}
+	t.ordered = ordered
 }
 
 // stale lists the owners that need a refresh: those without credit, and those that have used some credit and are either
