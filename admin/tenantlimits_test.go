@@ -126,3 +126,29 @@ func TestEchoedPayloadKeepsHiddenFieldsHidden(t *testing.T) {
 		}
 	}
 }
+
+func TestTenantTakesOnlyPublishedTypesOfTheCatalog(t *testing.T) {
+	t.Parallel()
+	s := serve(t, meshtest.New(t))
+	stored, token, err := s.admin.Service.Tokens.CreateForTenant(t.Context(), "both", admin.Tenant{Name: "acme", Consumers: []string{"orders", "webhook-topics"}}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.awaitToken(stored.ID)
+	body := `{"consumers":["webhook-topics"],"eventTypes":["order.placed"],` + publicEndpoint[1:]
+	refused := func(token, want string) {
+		t.Helper()
+		if got := s.ask("POST", base+"/webhook-endpoints", body, "Authorization: Bearer "+token); got.status != 422 || !strings.Contains(string(got.body), want) {
+			t.Errorf("got %d %s, want 422 with %q", got.status, got.body, want)
+		}
+	}
+	refused(token, "webhooks types ls")
+	as[client.WebhookEventType](s, s.token, "PUT", "/webhook-event-types/order.placed", `{"description":"An order."}`, 200)
+	refused(tenantToken(t, s), "must be among [orders]")
+	if e := as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints", body, 201); e.Tenant != "acme" {
+		t.Errorf("got tenant %q, want acme", e.Tenant)
+	}
+	if e := as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints", publicEndpoint, 201); len(e.Consumers) != 1 {
+		t.Errorf("got the default consumers %v, want only orders", e.Consumers)
+	}
+}

@@ -189,3 +189,25 @@ func TestRefusedFiltersAndHeaders(t *testing.T) {
 		}
 	}
 }
+
+func TestEndpointTakesTopics(t *testing.T) {
+	o := operatedWithHooks(t)
+	id, _ := o.createHook("--url http://127.0.0.1 --topic order.placed")
+	o.expect(exitOK, "", "", "webhooks update "+id+" --topic order.placed --topic order.paid")
+	o.expect(exitOK, "", "", "webhooks update "+id+" --rate 5")
+	if out := o.expect(exitOK, "order.placed, order.paid", "", "webhooks show "+id); !strings.Contains(out, "webhook-topics") {
+		t.Errorf("got %s, want the consumer webhook-topics", out)
+	}
+	written, _ := o.createHook("--url http://127.0.0.1")
+	const create = "webhooks create --name n --url http://127.0.0.1 --topic "
+	for command, want := range map[string]string{
+		"webhooks update " + written + " --topic order.paid": "create another endpoint",
+		create + "order.*":                       "without *",
+		create + "order.paid --owner billing":    "jetmesh topics subscribe billing",
+		create + "order.paid --consumer billing": "--consumer webhook-topics",
+	} {
+		if code, _, errs := runCommand(t, strings.Fields(command)...); code == exitOK || !strings.Contains(errs, want) {
+			t.Errorf("%s: got code %d, %q; want a refusal with %q", command, code, errs, want)
+		}
+	}
+}

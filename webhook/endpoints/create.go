@@ -48,5 +48,6 @@ func (r Registry) CreateIf(ctx context.Context, e Endpoint, by string, allow fun
 	if err != nil {
 		return Endpoint{}, err
 	}
+	r.syncTopicsOf(ctx, &e)
 	return e, nil
 }

@@ -13,4 +13,6 @@
 // Two kinds of endpoint have a durable with that name instead of a queue, and each runs on its own mesh: an owner
 // ([webhook.Owner]), and every endpoint of a mesh without the MESH_HOOKS stream ([webhook.Tap]). [Registry.Move]
 // switches such a tap to a queue.
+//
+// Published events reach endpoints as the events of one shared consumer; see [TopicsConsumer].
 package endpoints

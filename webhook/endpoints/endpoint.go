@@ -194,7 +194,7 @@ func (e *Endpoint) complete() error {
 			wrong("headers", "have only a masked value for %.60q: give the value again, also when the URL leads to another host", name)
 		}
 	}
-	return errors.Join(append(errs, e.Settings.Validate())...)
+	return errors.Join(append(errs, e.checkTopics(), e.Settings.Validate())...)
 }
 
 // setSecretSchemes sets a scheme on each secret if the endpoint has both whsec_ secrets and others. The endpoint's own

@@ -71,7 +71,7 @@ func (r Registry) Get(ctx context.Context, id string) (Endpoint, error) {
 // Update replaces the endpoint with e's id, if it is still at e.Revision; 0 means any revision. Fields masked by
 // [Endpoint.Shown] keep their stored values, and so do the secrets if none are given.
 func (r Registry) Update(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
-	return r.change(ctx, e.ID, e.Revision, by, func(old *Endpoint) error {
+	updated, err := r.change(ctx, e.ID, e.Revision, by, func(old *Endpoint) error {
 		e.restoreMasked(old)
 		for field, changed := range map[string]bool{"owner": e.Owner && !old.Owner, "ordered": e.Ordered && !old.Ordered, "tenant": e.Tenant != "" && e.Tenant != old.Tenant} {
 			if changed {
@@ -90,6 +90,8 @@ func (r Registry) Update(ctx context.Context, e Endpoint, by string) (Endpoint, 
 		*old = e
 		return nil
 	})
+	r.syncTopicsOf(ctx, &updated)
+	return updated, err
 }
 
 // maxSecrets limits how many secrets of an endpoint can be active at once.
@@ -124,7 +126,9 @@ func (r Registry) Remove(ctx context.Context, id string, revision uint64) (Endpo
 	if err != nil {
 		return Endpoint{}, err
 	}
-	_, err = r.documents.Put(ctx, keyPrefix+id, nil, old.Revision, 0)
+	if _, err = r.documents.Put(ctx, keyPrefix+id, nil, old.Revision, 0); err == nil {
+		r.syncTopicsOf(ctx, &old)
+	}
 	return old, err
 }
 

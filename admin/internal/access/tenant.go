@@ -70,6 +70,9 @@ func (t *Tenant) Restrict(e, old *endpoints.Endpoint) error {
 	}
 	if len(e.Consumers) == 0 {
 		e.Consumers = t.Consumers
+		if len(t.Consumers) > 1 { // published events come only on request, because they need exact types
+			e.Consumers = slices.DeleteFunc(slices.Clone(t.Consumers), func(c string) bool { return c == endpoints.TopicsConsumer })
+		}
 	}
 	switch {
 	case e.Tenant != t.Name:

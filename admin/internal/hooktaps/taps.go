@@ -81,6 +81,7 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 			t.log.Debug().Err(err).Str("subscription", tap).Msg("reconcile the tap of a webhook endpoint")
 		}
 	}
+	note(t.deps.Endpoints.SyncTopics(ctx), "")
 	note(t.refillSharedGaps(ctx, func(name string) bool { _, has := queues[name]; return has }), "")
 	movable, err := t.movable(ctx, list)
 	note(err, "")

@@ -10,4 +10,5 @@
 //	topics=index              Index
 //	topics=consumer=<name>    Subscriber
 //	topics=outbox=<source>    Report
+//	topics=idle               Idle, by consumer
 package subscribers

@@ -8,6 +8,8 @@ type Report struct {
 	Source string    `json:"source"` // the outbox's id
 	Name   string    `json:"name"`   // "database/schema", for people
 	At     time.Time `json:"at"`
+	// Epoch is that of the reporting relay's lease. If the outbox has a later one, its active relay does not report.
+	Epoch int64 `json:"epoch,omitempty"`
 	// Index is the revision of the [Index] up to which the relay has applied all subscribers.
 	Index uint64                `json:"index"`
 	Types map[string]TypeReport `json:"types,omitempty"`

@@ -3,10 +3,14 @@ package relay
 import (
 	"context"
 	"errors"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/topiclog"
 )
 
@@ -32,18 +36,32 @@ func (s *session) newTopics(routes *routes) *topics {
 func (t *topics) topicsLoop(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		t.log.Run(ctx)
-	}()
+	var wg sync.WaitGroup
+	wg.Go(func() { t.log.Run(ctx) })
+	wg.Go(func() { t.sampleIdle(ctx) })
 	select {
 	case err = <-t.lost:
 		cancel()
 	case <-ctx.Done():
 	}
-	<-done
+	wg.Wait()
 	return err
+}
+
+// sampleIdle records for doctor which subscribers no process runs, once a minute at the default poll interval.
+func (t *topics) sampleIdle(ctx context.Context) {
+	store := subscribers.Open(t.s.m.JetStream(), t.s.m.Names)
+	for retry.Sleep(ctx, min(60*t.s.cfg.PollInterval, time.Minute)) == nil {
+		t.routes.mu.Lock()
+		durables, listed := slices.Clone(t.routes.all), t.routes.owners != nil
+		t.routes.mu.Unlock()
+		if !listed {
+			continue
+		}
+		if err := store.SampleIdle(ctx, durables, t.s.m.Now()); err != nil && ctx.Err() == nil {
+			t.s.log.Debug().Err(err).Msg("cannot record idle subscribers")
+		}
+	}
 }
 
 func (t *topics) Begin(lockTimeout time.Duration) *pgx.Batch { return t.s.lease.fenced(lockTimeout) }
@@ -68,7 +86,7 @@ func (t *topics) Arrived(numbered, copies int) {
 func (t *topics) TapsOnly(consumer string) bool {
 	t.routes.mu.Lock()
 	defer t.routes.mu.Unlock()
-	return t.routes.tapped[consumer]
+	return t.routes.tapped[consumer] && consumer != subscribers.WebhookConsumer // endpoints are taps by design
 }
 
 func (t *topics) Skip(ctx context.Context, ids []string, reason string) error {

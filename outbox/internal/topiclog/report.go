@@ -83,7 +83,7 @@ from unnest($1::text[]) c (name), lateral (select * from {{schema}}.topic_subscr
 
 // survey reads the state of the log. After an error the result has at most the outbox's id and name.
 func (l *Log) survey(ctx context.Context) (*survey, error) {
-	s := &survey{report: subscribers.Report{Source: l.Source}, waits: map[string]time.Duration{}}
+	s := &survey{report: subscribers.Report{Source: l.Source, Epoch: l.Epoch}, waits: map[string]time.Duration{}}
 	if stored := l.reports.stored; stored != nil {
 		s.report.Name = stored.Name
 	} else if err := l.DB.QueryRow(ctx, `select current_database() || '/' || $1`, string(l.Schema)).Scan(&s.report.Name); err != nil {

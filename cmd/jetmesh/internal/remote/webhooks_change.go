@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,12 +17,14 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
+	"jetmesh/webhook/endpoints"
 )
 
 // endpointFlags holds the flags for a webhook endpoint's fields.
 type endpointFlags struct {
 	input                        client.WebhookEndpointInput
 	method, scheme               string
+	topics                       []string
 	headers, removeHeaders       []string
 	signing, retryClientErrors   bool
 	requestTimeout, disableAfter time.Duration
@@ -34,6 +37,7 @@ func (f *endpointFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&in.Name, "name", "", "name of the endpoint")
 	flags.StringVar(&in.Url, "url", "", "URL that events are sent to")
 	flags.StringArrayVar(&in.EventTypes, "type", nil, "only events of this type, or of a prefix such as order.*; may be repeated")
+	flags.StringArrayVar(&f.topics, "topic", nil, "published event type that the endpoint gets, in place of --consumer and --type; may be repeated")
 	flags.StringArrayVar(&f.headers, "header", nil, "extra request header, NAME=VALUE; may be repeated")
 	flags.BoolVar(&f.signing, "signing", true, "sign the requests")
 	flags.StringVar(&f.scheme, "signature-scheme", "", "sha256, standard (Standard Webhooks) or both (default: both with a whsec_ secret, else sha256)")
@@ -47,7 +51,7 @@ func (f *endpointFlags) register(cmd *cobra.Command) {
 	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests per second (default: no limit)")
 	flags.IntVar(&in.MaxRetries, "max-retries", 0, "failed attempts before an event is exhausted (default 300: about a day; 10 for an owner)")
 	flags.DurationVar(&f.disableAfter, "disable-after", 0, "disable the endpoint after every request has failed for this long; negative: never (default 120h)")
-	settings.CommandLineOnly(cmd, "name", "url", "type", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
+	settings.CommandLineOnly(cmd, "name", "url", "type", "topic", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
 		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-retries", "disable-after")
 	completeValues(cmd, "signature-scheme", "sha256", "standard", "both")
 	completeValues(cmd, "method", "POST", "PUT", "PATCH", "DELETE")
@@ -81,6 +85,10 @@ func (f *endpointFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInpu
 			if to.DisableAfterSeconds = max(int(f.disableAfter/time.Second), -1); f.disableAfter%time.Second != 0 {
 				errs = append(errs, errors.New("--disable-after must be whole seconds"))
 			}
+		},
+		"topic": func() {
+			to.EventTypes = f.topics
+			errs = append(errs, checkTopicFlag(cmd, to))
 		},
 		"header": func() {
 			if to.Headers == nil {
@@ -148,6 +156,19 @@ func (c *adminCall) changeWebhook(result, generated string, change func(context.
 	return operate.PrintJSON(c.out, body)
 }
 
+// checkTopicFlag refuses --topic where it would not mean exactly the published events of those types.
+func checkTopicFlag(cmd *cobra.Command, e *client.WebhookEndpointInput) error {
+	switch {
+	case e.Owner != "":
+		return errors.New("--topic does not go with --owner: create the owner, then run `jetmesh topics subscribe " + e.Owner + " TYPE --from now`")
+	case cmd.Flags().Changed("type") || cmd.Flags().Changed("consumer"):
+		return errors.New("--topic replaces --consumer and --type: for written events too, add --consumer " + endpoints.TopicsConsumer + " and name every type with --type")
+	case !slices.Contains(e.Consumers, endpoints.TopicsConsumer):
+		return errors.New("--topic needs an endpoint that was created with --topic, because its consumers are fixed: create another endpoint")
+	}
+	return nil
+}
+
 func newWebhooksCreate(s *settings.Settings) *cobra.Command {
 	var f endpointFlags
 	var secret secretFlag
@@ -159,6 +180,8 @@ func newWebhooksCreate(s *settings.Settings) *cobra.Command {
 
 Requests are signed: give the receiver the secret that is printed. It is shown only once.
 
+With --topic the endpoint gets published events of those types, from every outbox.
+
 With --owner the endpoint is the handler of a consumer, for a service in any language. It also gets
 the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422, and otherwise retried.`}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
@@ -167,6 +190,9 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 			return settings.NewUsageError(errors.New("give --name and --url"))
 		}
 		e := client.WebhookEndpointInput{Name: f.input.Name, Consumers: consumers, Owner: owner, Tenant: tenant, Ordered: ordered}
+		if len(f.topics) > 0 && len(consumers) == 0 {
+			e.Consumers = []string{endpoints.TopicsConsumer}
+		}
 		if err := errors.Join(f.apply(cmd, &e), f.act.prepare(1)); err != nil {
 			return err
 		}

@@ -1,0 +1,62 @@
+package subscribers
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/mesh/meshtype"
+)
+
+// WebhookConsumer subscribes to the published types that webhook endpoints take. It has taps and no owner.
+const WebhookConsumer = "webhook-topics"
+
+const idleKey = "topics=idle"
+
+// Idle says since when no process has run a subscriber. It is stored; keep its JSON.
+type Idle struct {
+	Since      time.Time `json:"since"`
+	Deliveries uint64    `json:"deliveries,omitempty"` // of the owner's durable; a change reveals a run between two samples
+}
+
+// Idle returns the subscribers that no process runs, by consumer.
+func (s Store) Idle(ctx context.Context) (idle map[string]Idle, err error) {
+	_, _, err = s.bucket.Load(ctx, idleKey, &idle)
+	return idle, err
+}
+
+// SampleIdle updates the idle subscribers from a listing of all durables. Durables show the processes of every release
+// and webhook owners alike. It writes only if something has changed.
+func (s Store) SampleIdle(ctx context.Context, durables []meshtype.Durable, now time.Time) error {
+	index, _, err := s.Index(ctx)
+	if err != nil || len(index.Consumers) == 0 {
+		return err
+	}
+	owners := map[string]meshtype.Durable{}
+	for _, d := range durables {
+		for _, consumer := range d.Consumers {
+			if d.Kind == meshtype.KindOwner {
+				owners[consumer] = d
+			}
+		}
+	}
+	_, err = kv.Change(ctx, s.bucket, idleKey, func(stored *map[string]Idle, _ bool) bool {
+		next := map[string]Idle{}
+		for consumer := range index.Consumers {
+			owner := owners[consumer]
+			if owner.Waiting > 0 || consumer == WebhookConsumer {
+				continue
+			}
+			idle, known := (*stored)[consumer]
+			if !known || owner.Name != "" && owner.Deliveries != idle.Deliveries {
+				idle = Idle{Since: now.UTC(), Deliveries: owner.Deliveries}
+			}
+			next[consumer] = idle
+		}
+		changed := !maps.Equal(*stored, next)
+		*stored = next
+		return changed
+	})
+	return err
+}
