@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/doctor/topicwatch"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -76,6 +77,8 @@ type examination struct {
 	blockingCheck string // name of the check that found why relays cannot write
 	tableLocked   bool   // a lock blocks reads of an outbox table
 
+	topics *topicwatch.Mesh // set by checkSubscribers
+
 	disabledTaps map[string]bool // taps that are idle because their webhook endpoint is disabled
 }
 
@@ -96,6 +99,10 @@ func Run(ctx context.Context, cfg Config) Report {
 	findings := append([]Finding{programVersion()}, append(postgres, nats...)...)
 	if e.m != nil {
 		findings = append(findings, e.run(ctx, checkPassedOver)...)
+		findings = append(findings, e.run(ctx, checkSubscribers)...)
+	}
+	if e.sources.Source != "" {
+		findings = append(findings, e.run(ctx, checkTopicLog)...)
 	}
 	if e.m != nil && e.sources.Source != "" {
 		findings = append(findings, e.run(ctx, checkOutboxes)...)

@@ -15,6 +15,10 @@ func runbook(check string) string {
 		return "docs/runbook.md#stuck-events"
 	case "outbox.unowned":
 		return "docs/runbook.md#a-handover-waits"
+	case "topics.waiting":
+		return "docs/runbook.md#published-events-wait"
+	case "topics.stopped", "topics.abandoned", "topics.retention", "topics.unsubscribed", "topics.rebuild":
+		return "docs/runbook.md#a-subscriber-is-stuck"
 	case "outbox.failed", "dead_letters":
 		return "docs/runbook.md#failed-events"
 	case "sagas":

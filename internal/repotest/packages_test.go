@@ -62,6 +62,7 @@ var packages = []string{
 	"outbox/topics",
 	"outbox/published",
 	"internal/doctor/overdue",
+	"internal/doctor/topicwatch",
 
 	// Sagas and webhooks
 	"saga",

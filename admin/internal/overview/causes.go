@@ -32,10 +32,11 @@ func (s *Handlers) relayCauses(o *client.Overview, snap *snapshot.Snapshot) {
 	}
 }
 
-// eventCauses adds overdue scheduled events and the groups of failed events. Events that are only waiting for a webhook
-// endpoint are left to webhookCauses.
+// eventCauses adds overdue scheduled events, stalled topics and the groups of failed events. Events that are only
+// waiting for a webhook endpoint are left to webhookCauses.
 func (s *Handlers) eventCauses(o *client.Overview, snap *snapshot.Snapshot) {
 	o.Causes = append(o.Causes, overdueCauses(snap.Overdue)...)
+	topicCauses(o, snap)
 	groups, _ := (&ops.Handlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, snap.OwnSources)
 	away := map[string]bool{}
 	for i := range snap.Endpoints {

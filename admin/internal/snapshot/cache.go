@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/doctor/overdue"
+	"jetmesh/internal/doctor/topicwatch"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
@@ -57,6 +58,7 @@ type Snapshot struct {
 	Failures         []outbox.FailureGroup // failure groups of this outbox
 	unlistedFailures []outbox.FailureGroup // sums of the groups that do not fit in Failures
 	Overdue          []overdue.Group       // scheduled events that are past their time
+	TopicLog         topicwatch.Log
 
 	Subscriptions []mesh.SubscriptionState
 	Processes     []roster.Process
@@ -64,6 +66,7 @@ type Snapshot struct {
 	Outboxes      []client.Outbox
 	Blocked       map[string][]mesh.BlockedKey // blocked aggregates, by ordered subscription
 	LateQueues    lateQueues
+	Topics        topics
 }
 
 const (
@@ -160,6 +163,9 @@ func (c *Cache) refresh(ctx context.Context) {
 		})
 	}
 	wg.Wait()
+	if results[NATSServer] == nil {
+		c.readTopics(ctx, &snap)
+	}
 	if ctx.Err() != nil {
 		return
 	}
@@ -207,6 +213,7 @@ func (c *Cache) postgresQueries(snap *Snapshot) []query {
 		func(ctx context.Context) error {
 			return storeOnSuccess(&snap.Overdue)(c.overdueEvents(ctx))
 		},
+		func(ctx context.Context) error { return storeOnSuccess(&snap.TopicLog)(c.readTopicLog(ctx)) },
 		func(ctx context.Context) error {
 			return storeOnSuccess(&snap.DeadSagas)(c.deps.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))
 		},

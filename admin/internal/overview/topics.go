@@ -1,0 +1,39 @@
+package overview
+
+import (
+	"strings"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/doctor/topicwatch"
+	"jetmesh/mesh"
+)
+
+// topicCauses adds published events that wait for the relay, and subscribers that need an operator. They reuse the code
+// of waiting events, because released clients accept only the known codes.
+func topicCauses(o *client.Overview, snap *snapshot.Snapshot) {
+	add := func(p topicwatch.Problem, text string) {
+		o.Causes = append(o.Causes, client.Cause{
+			Kind: "events", Code: client.EventsWaiting, ErrorCode: p.Reason, Error: p.Text, Text: text + ".", NeedsPerson: true,
+			Count: int(p.Events), Since: p.Since.UTC(), Consumer: p.Consumer, Command: "doctor",
+		})
+	}
+	known := snap.Topics.Mesh
+	if p, stalled := snap.TopicLog.Stall(known, snapshot.TopicPatience); stalled {
+		add(p, strings.ToUpper(p.Text[:1])+p.Text[1:])
+	}
+	if known == nil || len(known.Subscribers) == 0 {
+		return
+	}
+	var durables []mesh.Durable
+	for _, s := range snap.Subscriptions {
+		if s.Durable != nil {
+			durables = append(durables, *s.Durable)
+		}
+	}
+	for _, p := range known.Problems(durables, snap.Processes, snap.At) {
+		if p.Reason != topicwatch.Unsubscribed { // no event waits
+			add(p, "Subscriber "+p.Consumer+": "+p.Text)
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package snapshot
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/doctor/topicwatch"
+	"jetmesh/internal/pg/readcommitted"
+)
+
+// topicsInterval is the minimum time between reads of the subscribers, which take one request each.
+const topicsInterval = 15 * time.Second
+
+// TopicPatience is how long published events may wait for the relay before the overview says so.
+const TopicPatience = 30 * time.Second
+
+// topics is the state of the mesh's subscribers.
+type topics struct {
+	readAt time.Time
+	Mesh   *topicwatch.Mesh // nil until it was read
+}
+
+func (c *Cache) readTopicLog(ctx context.Context) (log topicwatch.Log, err error) {
+	err = pgx.BeginTxFunc(ctx, c.deps.DB, readcommitted.ReadOnly, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, useIndexes); err != nil {
+			return err
+		}
+		log, err = topicwatch.ReadLog(ctx, tx, c.deps.Schema)
+		return err
+	})
+	return log, err
+}
+
+// readTopics keeps the previous result after an error; the other queries tell whether NATS is down.
+func (c *Cache) readTopics(ctx context.Context, snap *Snapshot) {
+	// Only a fresh report can tell an older relay from one that has just taken over.
+	stall, _ := snap.TopicLog.Stall(snap.Topics.Mesh, TopicPatience)
+	if time.Since(snap.Topics.readAt) < topicsInterval && stall.Reason != topicwatch.OldRelay {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	snap.Topics.readAt = time.Now()
+	if err := storeOnSuccess(&snap.Topics.Mesh)(topicwatch.ReadMesh(ctx, c.deps.Mesh)); err != nil {
+		c.deps.Mesh.Logger().Debug().Err(err).Msg("cannot read the subscribers")
+	}
+}

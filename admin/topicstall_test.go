@@ -1,0 +1,44 @@
+package admin_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/outbox"
+)
+
+func TestOverviewNamesPublishedEventsThatWaitForAnOlderRelay(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	exec := func(sql string) {
+		t.Helper()
+		if _, err := env.Pool.Exec(t.Context(), sql); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := serve(t, env)
+	exec(`insert into mesh.topic_event (id, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, created_at)
+		values (gen_random_uuid(), 'order.placed', 'order', 'O-1', '{}', 'application/json', 't', now() - interval '1 hour')`)
+	cause := func() (c client.Cause) {
+		causes := as[client.Overview](s, s.token, "GET", "/overview", "", 200).Causes
+		if i := slices.IndexFunc(causes, func(c client.Cause) bool { return strings.HasPrefix(c.ErrorCode, "topic_") }); i >= 0 {
+			c = causes[i]
+		}
+		return c
+	}
+	var c client.Cause
+	meshtest.Await(t, "the cause", func() bool {
+		exec(`update mesh.meta set lease_holder = 'old-1', lease_epoch = 1, lease_until = now() + interval '30 seconds'`)
+		c = cause()
+		return c.ErrorCode == "topic_old_relay"
+	})
+	if !c.NeedsPerson || c.Count != 1 || !strings.Contains(c.Text, "old-1 is of an older release") {
+		t.Errorf("got %+v, want one event that waits for old-1", c)
+	}
+	exec(`update mesh.meta set lease_until = now()`)
+	env.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the cause to end", func() bool { return cause().ErrorCode == "" })
+}

@@ -1,0 +1,49 @@
+package topicwatch
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// The reasons of a [Problem]. Doctor reports them as the fact "reason", and the overview as the errorCode of a cause.
+const (
+	NoRelay      = "topic_no_relay"      // no relay is active
+	OldRelay     = "topic_old_relay"     // the active relay is of a release without topics
+	NoGrant      = "topic_no_grant"      // the relay's user may not change the log
+	RelayFailing = "topic_relay_failing" // the active relay knows topics, and still does not move them
+
+	Exhausted = "topic_exhausted"    // copying has stopped at the bound of exhausted and held copies
+	Failing   = "topic_copy_failing" // the next copy cannot be inserted
+	TapsOnly  = "topic_taps_only"    // the consumer has taps and no owner
+
+	Abandoned    = "topic_abandoned"    // no process has run the subscriber for a week
+	HoldsLog     = "topic_holds_log"    // the subscriber keeps events past their retention
+	Unsubscribed = "topic_unsubscribed" // a handler runs for a type from which an operator has unsubscribed
+	Rebuilding   = "topic_rebuilding"   // a rebuild is unfinished
+)
+
+// A Problem is one thing that an operator should mend.
+type Problem struct {
+	Reason   string
+	Consumer string // empty if the problem concerns the whole outbox
+	Text     string // a clause
+	Advice   string
+	Events   int64     // how many wait, if known
+	Since    time.Time // zero if unknown
+}
+
+func count(n int64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// few joins the first three items and counts the rest.
+func few(items []string) string {
+	if len(items) <= 4 {
+		return strings.Join(items, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(items[:3], ", "), len(items)-3)
+}
