@@ -31,7 +31,7 @@ func TestOverviewNamesPublishedEventsThatWaitForAnOlderRelay(t *testing.T) {
 	}
 	var c client.Cause
 	meshtest.Await(t, "the cause", func() bool {
-		exec(`update mesh.meta set lease_holder = 'old-1', lease_epoch = 1, lease_until = now() + interval '30 seconds'`)
+		exec(`update mesh.meta set lease_holder = 'old-1', lease_epoch = 1, lease_until = now() + interval '9 seconds'`)
 		c = cause()
 		return c.ErrorCode == "topic_old_relay"
 	})

@@ -18,7 +18,7 @@ insert into mesh.topic_event (id, event_type, aggregate_type, aggregate_id, payl
 values (gen_random_uuid(), 'order.placed', 'order', 'O-1', '{}', 'application/json', 't', now() - interval '1 hour')`
 
 // heldByAnOlderRelay takes the lease as any relay does, and reports nothing.
-const heldByAnOlderRelay = `update mesh.meta set lease_holder = 'old-1', lease_epoch = lease_epoch + 1, lease_until = now() + interval '50 seconds'`
+const heldByAnOlderRelay = `update mesh.meta set lease_holder = 'old-1', lease_epoch = lease_epoch + 1, lease_until = now() + interval '9 seconds'`
 
 func (p *patient) subscribers() (*mesh.Mesh, subscribers.Store) {
 	p.t.Helper()
@@ -69,14 +69,19 @@ func TestWaitingPublishedEventsAreExplained(t *testing.T) {
 	_, by = examine(t, p.cfg)
 	expect(t, by, check, doctor.Error, "1 published event waiting: no active relay")
 
-	p.exec(heldByAnOlderRelay)
-	_, by = examine(t, p.cfg)
-	expect(t, by, check, doctor.Error, "relay old-1 is of an older release")
+	examineHeld := func() map[string]doctor.Finding {
+		meshtest.Await(t, "an examination within the lease", func() bool {
+			p.exec(heldByAnOlderRelay)
+			_, by = examine(t, p.cfg)
+			return by[check].Facts["reason"] != "topic_no_relay"
+		})
+		return by
+	}
+	expect(t, examineHeld(), check, doctor.Error, "relay old-1 is of an older release")
 
 	role := "relay_" + p.Pool.Config().ConnConfig.Database
-	p.exec(fmt.Sprintf(`create role %s; grant all on mesh.outbox to %[1]s`, role) + ";" + heldByAnOlderRelay)
-	_, by = examine(t, p.cfg)
-	expect(t, by, check, doctor.Error, role+" lacks a grant")
+	p.exec(fmt.Sprintf(`create role %s; grant all on mesh.outbox to %[1]s`, role))
+	expect(t, examineHeld(), check, doctor.Error, role+" lacks a grant")
 	p.exec(fmt.Sprintf(`drop owned by %s; drop role %[1]s; update mesh.meta set lease_until = now()`, role))
 
 	p.serve()

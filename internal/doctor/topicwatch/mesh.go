@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
 )
@@ -22,6 +23,7 @@ type Mesh struct {
 	Subscribers []subscribers.Subscriber
 	Reports     []subscribers.Report
 	idle        map[string]subscribers.Idle
+	rebuilds    map[string]time.Time // by consumer: the end of the pause that its latest rebuild has set
 }
 
 // ReadMesh reads the subscribers and the outboxes' reports.
@@ -31,12 +33,22 @@ func ReadMesh(ctx context.Context, m *mesh.Mesh) (*Mesh, error) {
 	if err != nil {
 		return nil, err
 	}
-	known := &Mesh{Subscribers: all}
+	known := &Mesh{Subscribers: all, rebuilds: map[string]time.Time{}}
 	if known.Reports, err = store.Reports(ctx); err == nil && len(all) > 0 {
 		known.idle, err = store.Idle(ctx)
 	}
 	if err != nil {
 		return nil, err
+	}
+	for _, s := range all {
+		if s.Run == 0 {
+			continue
+		}
+		var note struct{ PausedUntil time.Time } // stored by topics.Operator.Rebuild
+		if _, _, err := kv.Open(m.JetStream(), m.Names.FloorsBucket()).Load(ctx, "rebuild."+s.Consumer, &note); err != nil {
+			return nil, err
+		}
+		known.rebuilds[s.Consumer] = note.PausedUntil
 	}
 	return known, nil
 }
@@ -210,12 +222,12 @@ func (s subscriber) rebuilding() Problem {
 	case len(behind) > 0:
 		return Problem{
 			Reason: Rebuilding, Text: fmt.Sprintf("rebuild %d waits for %s to end the earlier run", s.Run, few(behind)),
-			Advice: "run a relay of this release there; keep the subscription paused until then",
+			Advice: "run a relay of this release there, then repeat `jetmesh topics rebuild`; keep the subscription paused until it ends",
 		}
-	case s.Run > 0 && s.owner.Paused:
+	case s.owner.Paused && s.owner.PausedUntil.Equal(s.mesh.rebuilds[s.Consumer]):
 		return Problem{
-			Reason: Rebuilding, Events: s.lag(), Text: fmt.Sprintf("it is paused, and rebuild %d is ready in every outbox", s.Run),
-			Advice: fmt.Sprintf("if the rebuild has paused it, empty its read model, then run `jetmesh subs resume %s`", s.owner.Subscription),
+			Reason: Rebuilding, Events: s.lag(), Text: fmt.Sprintf("rebuild %d is ready in every outbox, and the subscription is still paused", s.Run),
+			Advice: fmt.Sprintf("empty its read model, then run `jetmesh subs resume %s`", s.owner.Subscription),
 		}
 	}
 	return Problem{}
