@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go"
@@ -149,6 +150,71 @@ func TestReadyzNamesWhatIsDenied(t *testing.T) {
 	relay.await("/readyz", 503, "permission denied for function home")
 	d.exec(`grant all on function mesh.home to relay`)
 	relay.await("/readyz", 200, "ready")
+}
+
+// Each user has either the manual's grants, or only those from before topics and what the migration adds.
+func TestGrantsSufficeForTopics(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/security.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	grants := regexp.MustCompile(`(?m)^grant ([^;]+) on (mesh[^;]+|schema mesh|all tables in schema mesh) to (app|operator);`).FindAllStringSubmatch(string(page), -1)
+	for name, upgraded := range map[string]bool{"manual": false, "upgraded": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d, ctx := newSecuredDatabase(t), t.Context()
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			database := d.pool.Config().ConnConfig.Database
+			owner, err := pgx.ConnectConfig(ctx, d.pool.Config().ConnConfig)
+			must(err)
+			defer owner.Close(ctx)
+			must(outbox.DefaultSchema.Migrate(ctx, owner))
+			if upgraded {
+				must(outbox.DefaultSchema.MigrateDown(ctx, owner, 21, true))
+			}
+			d.exec(`grant usage on schema mesh to relay; grant select, insert, update, delete on all tables in schema mesh to relay; grant all on all sequences in schema mesh to relay`)
+			for _, grant := range grants {
+				if !upgraded || !strings.Contains(grant[2], "topic") {
+					d.exec(strings.Replace(grant[0], "to operator", "to watcher", 1))
+				}
+			}
+			must(outbox.DefaultSchema.Migrate(ctx, owner))
+
+			for _, grant := range grants {
+				user := strings.Replace(grant[3], "operator", "watcher", 1) + "_" + database
+				const lacking = `select coalesce(string_agg(p || ' on ' || t, ', '), '') from string_to_table($2, ', ') t, string_to_table($3, ', ') p
+					where case when t like 'mesh.topic%' then not has_table_privilege($1::text, t, p) end`
+				var lacks string
+				if must(owner.QueryRow(ctx, lacking, user, grant[2], grant[1]).Scan(&lacks)); lacks != "" {
+					t.Errorf("%s lacks %s, want all of %q", grant[3], lacks, grant[0])
+				}
+			}
+			_, nc := natstest.Start(t)
+			as := func(user string) *meshtest.Env {
+				return meshtest.On(t, pgtest.Reopen(t, d.pool, func(c *pgx.ConnConfig) { c.User, c.Password = user+"_"+database, "x" }), nc)
+			}
+			app, topic := as("app"), mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}
+			as("relay").Relay(outbox.RelayConfig{})
+			app.Handle(outbox.Subscribe(app.Pool, "loyalty", topic, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
+			now, err := topic.Event("O-1", 1)
+			must(err)
+			due := now
+			now.IdempotencyKey, due.NotBefore = "repeated", time.Now()
+			for _, events := range [][]mesh.Event{{now, due}, {now}} {
+				must(pgx.BeginFunc(ctx, app.Pool, func(tx pgx.Tx) error {
+					_, err := outbox.PublishEvents(ctx, tx, events...)
+					return err
+				}))
+			}
+			app.AwaitCount(outbox.StatusDispatched, 2)
+		})
+	}
 }
 
 func TestGrantsOfTheManualSufficeToMigrateReadAndOperate(t *testing.T) {

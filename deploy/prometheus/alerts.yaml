@@ -70,6 +70,38 @@ groups:
           summary: 'Subscription {{ $labels.subscription }} lags by {{ $value | humanize }} events. Give it more processes or a higher Concurrency.'
           runbook_url: docs/runbook.md#subscription-lag
 
+      # Standbys export this age too, so it also fires while the active relay is of a release without topics.
+      - alert: JetmeshPublishedEventsWait
+        expr: max by (cluster, namespace, job, schema) (jetmesh_topic_unnumbered_age_seconds) > 300
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'A published event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} for the relay. Run `jetmesh doctor` to check for an older relay or a missing grant.'
+          runbook_url: docs/runbook.md#published-events-wait
+
+      - alert: JetmeshSubscriberStopped
+        expr: max by (cluster, namespace, job, schema, consumer, reason) (jetmesh_topic_stopped{reason=~"exhausted|failing"}) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Subscriber {{ $labels.consumer }} gets no more published events from {{ $labels.job }}/{{ $labels.schema }} ({{ $labels.reason }}). `jetmesh doctor` names the remedy.'
+          runbook_url: docs/runbook.md#a-subscriber-is-stuck
+
+      # A subscriber that reads history lags by old events too, but its lag shrinks.
+      - alert: JetmeshSubscriberLags
+        expr: |
+          max by (cluster, namespace, job, schema, consumer) (jetmesh_topic_lag_seconds) > 3600
+            and max by (cluster, namespace, job, schema, consumer) (jetmesh_topic_lag_events)
+              >= max by (cluster, namespace, job, schema, consumer) (jetmesh_topic_lag_events offset 15m)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Subscriber {{ $labels.consumer }} is {{ $value | humanizeDuration }} behind the log of {{ $labels.job }}/{{ $labels.schema }}, and is not catching up. Start or scale its service, or unsubscribe it.'
+          runbook_url: docs/runbook.md#a-subscriber-is-stuck
+
       # Streams that drop their oldest messages may be full.
       - alert: JetmeshStreamFull
         expr: max by (cluster, namespace, stream) (jetmesh_stream_fill_ratio{discard="new"}) > 0.9

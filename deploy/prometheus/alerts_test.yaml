@@ -94,6 +94,28 @@ tests:
         exp_samples: [{value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshStreamFillsUp", stream="KV_mesh-commands"}'}]
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 17h, exp_samples: []}
 
+  # Topics, in the same three phases. Only the standby b exports the age, as beside an active relay of an older release.
+  - interval: 1m
+    input_series:
+      - {series: 'jetmesh_outbox_lease_held{job="orders", schema="mesh", instance="a"}', values: '1x240'}
+      - {series: 'jetmesh_topic_unnumbered_age_seconds{job="orders", schema="mesh", instance="b"}', values: '300x59 301x59 0x120'}
+      - {series: 'jetmesh_topic_stopped{job="orders", schema="mesh", consumer="ledger", reason="exhausted"}', values: '_x60 1x59 stale'}
+      - {series: 'jetmesh_topic_lag_seconds{job="orders", schema="mesh", consumer="gone"}', values: '3600x59 3601x59 stale'}
+      - {series: 'jetmesh_topic_lag_events{job="orders", schema="mesh", consumer="gone"}', values: '5x119 stale'}
+      # It reads history.
+      - {series: 'jetmesh_topic_stopped{job="orders", schema="mesh", consumer="search", reason="unsettled"}', values: '1x240'}
+      - {series: 'jetmesh_topic_lag_seconds{job="orders", schema="mesh", consumer="search"}', values: '500000x240'}
+      - {series: 'jetmesh_topic_lag_events{job="orders", schema="mesh", consumer="search"}', values: '1000000-1000x240'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 59m, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1h50m
+        exp_samples:
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="critical", alertname="JetmeshPublishedEventsWait", job="orders", schema="mesh"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="critical", alertname="JetmeshSubscriberStopped", job="orders", schema="mesh", consumer="ledger", reason="exhausted"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshSubscriberLags", job="orders", schema="mesh", consumer="gone"}'}
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 3h30m, exp_samples: []}
+
   # No relay was ever scraped.
   - interval: 1m
     promql_expr_test:

@@ -401,7 +401,7 @@ func TestSoakAlertsFireAndResolve(t *testing.T) {
 	w.await("all to be well again", quiet)
 
 	// These find nothing in a mesh that is well.
-	empty := map[string]bool{"Firing alerts": true, "Disabled endpoints": true}
+	empty := map[string]bool{"Firing alerts": true, "Disabled endpoints": true, "Lagging subscribers": true}
 	for _, p := range readDashboard(t) {
 		for _, target := range p.Targets {
 			if n := w.prom.Query(query(target.Expr)); n == 0 != empty[p.Title] {
