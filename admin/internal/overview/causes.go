@@ -87,9 +87,13 @@ func (s *Handlers) eventCauses(o *client.Overview, snap *snapshot.Snapshot) {
 // because released clients accept only the known codes. errorCode tells the two apart.
 func overdueCauses(groups []overdue.Group) (causes []client.Cause) {
 	for _, g := range groups {
+		command := "scheduled ls"
+		if g.Consumer != "" { // a scheduled publish has none
+			command += " --consumer " + g.Consumer
+		}
 		causes = append(causes, client.Cause{Kind: "events", Code: client.EventsWaiting, NeedsPerson: true, Count: g.Count, Since: g.Due.UTC(),
 			Text: fmt.Sprintf("The %s is overdue: %s.", g.Subject(), g.Why()), ErrorCode: g.Reason, Error: g.Why(),
-			Consumer: g.Consumer, EventType: g.Type, SampleId: g.ID, Command: "scheduled ls --consumer " + g.Consumer + " --type " + g.Type})
+			Consumer: g.Consumer, EventType: g.Type, SampleId: g.ID, Command: command + " --type " + g.Type})
 	}
 	return causes
 }
