@@ -13,6 +13,9 @@
 // consumer's events fail until a bulk job replays them, and each admin server runs such jobs throughout. Subscriptions
 // are paused now and then.
 //
+// Both databases also publish events of two types. Subscribers with ordered Once handlers join at seeded times, and in
+// the middle of failovers and wipes. Each writes its effects to a ledger. See subscribers.go and ledger.go.
+//
 // Two processes send webhooks from queues to ordered and unordered endpoints, and the receiver records them. After a
 // wipe, the drill recreates the endpoints and replays the missed events, as an operator would.
 //

@@ -61,6 +61,9 @@ type drill struct {
 
 	ownerStarted atomic.Bool // the owner of workload.Late has been started
 
+	joining    sync.Mutex   // held by a truncate, which would remove a new subscriber's copies
+	faultJoins atomic.Int64 // calls of joinDuring
+
 	truncated atomic.Int64 // how often the outbox was emptied
 	unsettled bool         // a truncate gave up waiting for events to settle
 
@@ -72,6 +75,7 @@ type drill struct {
 	injected         []injectedFault
 	pauses           []pause
 	jobs             JobCounts
+	joined           []Joined
 }
 
 // A span is an interval on the machine's wall clock, which Postgres uses too.
@@ -211,6 +215,7 @@ func (d *drill) injectAll(ctx context.Context, plan []Fault) error {
 		retry.Sleep(ctx, d.cfg.Duration/2)
 		d.startLateOwner()
 	})
+	all.Go(func() { d.joinAll(ctx) })
 	for _, f := range plan {
 		retry.Sleep(ctx, time.Until(d.begun.Add(f.At)))
 		if ctx.Err() != nil {

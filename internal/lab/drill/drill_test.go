@@ -42,6 +42,9 @@ func TestMeshWithstandsFaults(t *testing.T) {
 	if planned := len(Plan(seed, 25*time.Second, 1, kinds...)); faults != planned || planned < 5 || report.Events < 100 {
 		t.Errorf("%d faults of %d and %d events, want all of at least 5, and 100", faults, planned, report.Events)
 	}
+	if report.Published < 10 || len(report.Subscribers) != 4 {
+		t.Errorf("got %d published events and %d subscribers, want at least 10, and 4", report.Published, len(report.Subscribers))
+	}
 	if report.Webhooks.Accepted < 100 {
 		t.Errorf("got %d webhooks, want at least 100", report.Webhooks.Accepted)
 	}

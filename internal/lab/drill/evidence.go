@@ -19,7 +19,7 @@ import (
 // Evidence is the oracle's only input.
 type Evidence struct {
 	Orders  []Order          // events that the business committed
-	Rows    []Row            // rows of both outboxes, without commands
+	Rows    []Row            // rows of both outboxes, without commands and copies of published events
 	Effects map[string]int   // number of effects of Once handlers, by event id
 	Journal []workload.Entry // entries of writers and handlers; each process's entries are in time order
 	Wipes   []span           // when the stream store was lost
@@ -31,6 +31,10 @@ type Evidence struct {
 	Cancelled []string // ids of scheduled events that the business cancelled; they are not among Orders
 	Faults    []injectedFault
 	Pauses    []pause
+
+	Publications []Publication // published events that the business committed, sorted by aggregate and number
+	Ledger       []LedgerEntry // effects of subscribers, in the order in which they were written
+	Joined       []Joined
 
 	Webhooks    map[Webhook]Receipt // every webhook that the receiver saw
 	HookOutages []span              // from a wipe until the webhooks were restored
@@ -68,7 +72,8 @@ const selectRows = `
 	select id::text as event_id, consumer, status, seq, coalesce(stream_seq, 0) as stream_seq, retry_count, next_retry_at is not null as planned,
 		coalesce(error_code, '') as error_code, coalesce(duplicate_of, '') as duplicate_of,
 		(select count(*) from mesh.outbox_attempt a where a.event_id = o.id and a.error_code <> '') as attempts, created_at, updated_at
-	from mesh.outbox o where consumer <> 'jetmesh-commands' and consumer not like '` + workload.StallPrefix + `%'`
+	from mesh.outbox o where consumer <> 'jetmesh-commands' and consumer not like '` + workload.StallPrefix + `%'
+		and consumer not like '` + workload.SubscriberPrefix + `%'`
 
 // collect reads the tables and journals. All processes must have stopped.
 func (d *drill) collect(ctx context.Context) (Evidence, error) {
@@ -109,7 +114,8 @@ func (d *drill) collect(ctx context.Context) (Evidence, error) {
 			return e, fmt.Errorf("drill: %w", err)
 		}
 	}
-	return e, nil
+	err = d.collectTopics(ctx, &e)
+	return e, err
 }
 
 func (e *Evidence) read(path, process string) error {

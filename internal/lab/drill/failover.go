@@ -76,6 +76,7 @@ func (d *drill) failOver(ctx context.Context, f Fault) (err error) {
 		return err
 	}
 	from := time.Now()
+	d.joinDuring(Failover) // the standby will lack the subscriber, its copies and its effects
 	goOn()
 	retry.Sleep(ctx, f.For)
 	if err := pg.Kill(); err != nil {

@@ -104,6 +104,7 @@ func (d *drill) injectNATSFault(ctx context.Context, f Fault) error {
 	case Replace:
 		return d.replace(ctx, node, f)
 	case Wipe:
+		d.joinDuring(Wipe)
 		from := time.Now()
 		err := s.wipe(context.WithoutCancel(ctx), f)
 		d.recordWipe(from, time.Now())

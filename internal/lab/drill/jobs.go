@@ -24,7 +24,8 @@ const (
 // JobCounts counts the bulk jobs that the drill saw finish, and the events that they replayed.
 type JobCounts struct{ Finished, Replayed int }
 
-// runJobs has each admin server repeatedly replay the failed events of workload.Replayed, until stop is called.
+// runJobs has each admin server repeatedly replay the failed events of workload.Replayed and
+// workload.HoldingSubscriber, until stop is called.
 func (d *drill) runJobs(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var all sync.WaitGroup
@@ -63,7 +64,7 @@ func (d *drill) runJob(ctx context.Context, c *client.Client, process string) er
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	truncated := d.truncated.Load()
-	job, err := c.ReplayEvents(ctx, client.EventReplayBatch{Filter: &client.EventFilter{Consumer: client.Values{workload.Replayed}}, Reason: "drill"})
+	job, err := c.ReplayEvents(ctx, client.EventReplayBatch{Filter: &client.EventFilter{Consumer: client.Values{workload.Replayed, workload.HoldingSubscriber}}, Reason: "drill"})
 	if err == nil {
 		job, err = c.Wait(ctx, job.Id, nil)
 	}

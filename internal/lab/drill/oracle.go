@@ -47,6 +47,13 @@ func (f Finding) String() string {
 //	limit      No more handlers ran at once than the Limit allows. See [oracle.checkLimit].
 //	webhook    Every endpoint accepted all its events, in order if it is ordered. See [oracle.checkWebhooks].
 //
+// These rules apply to each subscriber of published events. See [oracle.checkLedger].
+//
+//	topic-lost   Every committed event from the subscriber's start on has an effect in the ledger.
+//	topic-once   No event has a second effect.
+//	topic-order  The effects of an aggregate are in commit order, across both types.
+//	topic-start  A subscriber from now got no event from more than a few seconds before it joined.
+//
 // Events that wait for a replay or a late owner follow the same rules: they must be handled in the end.
 //
 // The drill adds its own findings: a fault that could not be ended (fault), a process that panicked (crash) or did not
@@ -100,6 +107,7 @@ func Judge(e Evidence) []Finding {
 	o.checkPauses()
 	o.checkLimit()
 	o.checkWebhooks()
+	o.checkLedger()
 	return o.findings
 }
 

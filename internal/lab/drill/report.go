@@ -25,6 +25,8 @@ type Report struct {
 	Features       FeatureCounts
 	Jobs           JobCounts
 	Webhooks       WebhookCounts
+	Published      int // committed published events; they are not among Events
+	Subscribers    []SubscriberCounts
 	Stalls         []string // work that made no progress for a minute, with the check of doctor that named it
 	Faults         map[Kind]int
 	Exits          []string  // processes that exited unexpectedly and were restarted
@@ -45,6 +47,7 @@ func (r *Report) countFeatures(e Evidence) {
 	o := newOracle(e)
 	r.Features = FeatureCounts{Cancelled: len(e.Cancelled), PeakRunning: o.checkLimit(), Pauses: len(e.Pauses)}
 	r.Webhooks = o.checkWebhooks()
+	r.Published, r.Subscribers = len(e.Publications), o.checkLedger()
 	ownerBegan := time.Duration(math.MaxInt64)
 	for _, order := range e.Orders {
 		if order.Due != nil {
@@ -89,6 +92,10 @@ func (r Report) Write(w io.Writer) {
 	hooks := r.Webhooks
 	fmt.Fprintf(w, "soak: %d webhooks, %d checked for order, %d repeats; the slowest took %s\n",
 		hooks.Accepted, hooks.InOrder, hooks.Repeats, hooks.LongestDelay.Round(time.Second))
+	fmt.Fprintf(w, "soak: %d published events, %d subscribers\n", r.Published, len(r.Subscribers))
+	for _, s := range r.Subscribers {
+		fmt.Fprintf(w, "soak:   %s\n", s)
+	}
 	for _, stall := range r.Stalls {
 		fmt.Fprintf(w, "soak: %s\n", stall)
 	}
@@ -124,7 +131,7 @@ func (r *Report) addDetails(e Evidence) {
 	const maxEvents = 10
 	seen := map[string]bool{}
 	for _, f := range r.Findings {
-		if f.Rule == "order" && len(seen) > maxEvents/2 {
+		if strings.HasSuffix(f.Rule, "order") && len(seen) > maxEvents/2 {
 			continue // order findings come in bulk and explain themselves, so leave room for other rules
 		}
 		if f.EventID == "" || seen[f.EventID] || len(seen) == maxEvents {
@@ -139,6 +146,11 @@ func (r *Report) addDetails(e Evidence) {
 		}
 		if n, any := e.Effects[f.EventID]; any {
 			r.Details = append(r.Details, fmt.Sprintf("  %d effects", n))
+		}
+		for i, entry := range e.Ledger {
+			if entry.EventID == f.EventID {
+				r.Details = append(r.Details, fmt.Sprintf("  ledger entry %d: %s, generation %d", i+1, entry.Subscriber, entry.Generation))
+			}
 		}
 		for _, entry := range e.Journal {
 			if entry.EventID == f.EventID {

@@ -16,11 +16,12 @@ import (
 const openWork = `(
 	select consumer, updated_at as since from mesh.outbox
 	where status in ('pending', 'dispatching')
-		or status = 'failed' and (next_retry_at is not null or consumer = '` + workload.Replayed + `')
+		or status = 'failed' and (next_retry_at is not null or consumer in ('` + workload.Replayed + `', '` + workload.HoldingSubscriber + `'))
 		or consumer = 'jetmesh-commands' and status <> 'failed' and command_ended is not true
 		or $1 and unowned
 	union all
 	select consumer, not_before from mesh.scheduled
+	union all` + uncopiedEvents + `
 ) work`
 
 // count returns the numbers of settled and unsettled events. Settled events include the truncated rows.
@@ -29,7 +30,8 @@ func (d *drill) count(ctx context.Context) (settled, open int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	counts, err := queryAll[struct{ Written, Open int }](ctx, d, `select
-		(select count(*) from drill_removed) + (select count(*) from mesh.outbox`+judged+` + (select count(*) from mesh.scheduled`+judged+`,
+		(select count(*) from drill_removed) + (select count(*) from (`+uncopiedEvents+`) uncopied`+judged+` +
+		(select count(*) from mesh.outbox`+judged+` + (select count(*) from mesh.scheduled`+judged+`,
 		(select count(*) from `+openWork+judged, d.ownerStarted.Load())
 	for _, c := range counts {
 		settled, open = settled+c.Written-c.Open, open+c.Open
@@ -55,7 +57,12 @@ func (d *drill) settle(ctx context.Context) error {
 func (d *drill) awaitSettled(ctx context.Context, idleTimeout time.Duration) (left int, err error) {
 	since, begun := time.Now(), time.Now()
 	for {
-		_, open, err := d.count(ctx)
+		open, err := d.countUnseen(ctx) // first, because what a relay notices becomes open work
+		if err == nil {
+			var seen int
+			_, seen, err = d.count(ctx)
+			open += seen
+		}
 		if err == nil && open == 0 {
 			open, err = d.servers.pendingOutcomes(ctx)
 		}

@@ -63,7 +63,7 @@ func (d *drill) startServing(worker string) error {
 		serve(name, "--roles", "webhook")
 	}
 	for _, name := range handlers {
-		errs = append(errs, d.start(name, worker, "-role", "handler", "-name", name, "-journal", d.journal(name), "-owner-file", d.ownerFile()))
+		errs = append(errs, d.start(name, worker, "-role", "handler", "-name", name, "-journal", d.journal(name), "-owner-file", d.ownerFile(), "-subscribers", d.dir))
 	}
 	return errors.Join(errs...)
 }

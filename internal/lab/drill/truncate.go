@@ -26,6 +26,8 @@ func (d *drill) truncate(ctx context.Context, f Fault) error {
 			defer d.processes[name].faults.Unlock()
 		}
 	}
+	d.joining.Lock()
+	defer d.joining.Unlock()
 	unlock, err := d.lockWriters(ctx)
 	if err != nil {
 		return err

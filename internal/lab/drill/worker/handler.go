@@ -18,11 +18,12 @@ import (
 )
 
 type handler struct {
-	name      string
-	ownerFile string
-	pool      *pgxpool.Pool
-	journal   *workload.Journal
-	log       zerolog.Logger
+	name        string
+	ownerFile   string
+	subscribers string // the folder in which the drill names the subscribers that have joined
+	pool        *pgxpool.Pool
+	journal     *workload.Journal
+	log         zerolog.Logger
 }
 
 func (h *handler) run(ctx context.Context) error {
@@ -42,6 +43,7 @@ func (h *handler) run(ctx context.Context) error {
 	g.Go(func() error { return m.Run(ctx) })
 	g.Go(func() error { return x.Run(ctx) })
 	g.Go(func() error { return h.runLateOwner(ctx, nc) })
+	g.Go(func() error { return h.runSubscribers(ctx, nc) })
 	return g.Wait()
 }
 

@@ -32,6 +32,7 @@ func run() error {
 	rate := flag.Float64("rate", 50, "events a second that a writer writes")
 	late := flag.Bool("late", false, "the writer also writes for the consumer whose owner starts late")
 	ownerFile := flag.String("owner-file", "", "the handler starts the late owner when this file exists")
+	subscribers := flag.String("subscribers", "", "the handler starts a subscriber when this folder has a file with its name")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
@@ -56,7 +57,7 @@ func run() error {
 		w := &writer{name: *name, pool: pool, journal: journal, late: *late}
 		return w.run(ctx, *rate, os.Stdin)
 	case "handler":
-		h := &handler{name: *name, pool: pool, journal: journal, ownerFile: *ownerFile, log: log}
+		h := &handler{name: *name, pool: pool, journal: journal, ownerFile: *ownerFile, subscribers: *subscribers, log: log}
 		return h.run(ctx)
 	case "platform", "customers":
 		p := &platform{name: *name, pool: pool, log: log}

@@ -61,6 +61,7 @@ func (w *writer) run(ctx context.Context, rate float64, input io.Reader) error {
 // earlier action. The outbox deduplicates that action by its key, unless it was truncated in between.
 func (w *writer) lane(ctx context.Context, rate float64) {
 	key, late := newAggregate(), newAggregateFor(workload.Late)
+	account := newAggregateFor(workload.Accounts)
 	var singles []action // actions that are alone in their aggregate, and so can be repeated
 	for ctx.Err() == nil {
 		events := 1 + rand.IntN(3)
@@ -81,13 +82,14 @@ func (w *writer) lane(ctx context.Context, rate float64) {
 			cancel = actions[rand.IntN(len(actions))].idempotencyKey
 		}
 		actions = append(actions, w.extras(late)...)
+		actions = append(actions, postings(account)...)
 		switch end := rand.IntN(100); {
 		case end < 10:
 			w.transact(ctx, actions, 0, false)
 		case !w.transact(ctx, actions, 0, true):
 			// The outcome is unknown, and these actions may still commit after later actions. So the writer continues
 			// with new aggregates, and retries the same actions.
-			key, late = newAggregate(), newAggregateFor(workload.Late)
+			key, late, account = newAggregate(), newAggregateFor(workload.Late), newAggregateFor(workload.Accounts)
 			for try := 0; try < 20 && ctx.Err() == nil && !w.transact(ctx, actions, 0, true); try++ {
 				retry.Sleep(ctx, 200*time.Millisecond)
 			}
@@ -99,6 +101,9 @@ func (w *writer) lane(ctx context.Context, rate float64) {
 		}
 		if late.n > 50 {
 			late = newAggregateFor(workload.Late)
+		}
+		if account.n > 30 {
+			account = newAggregateFor(workload.Accounts)
 		}
 		retry.Sleep(ctx, time.Duration(float64(events)/rate*float64(time.Second))-time.Since(begun))
 	}
@@ -119,8 +124,9 @@ func (w *writer) extras(late *aggregateCounter) (actions []action) {
 
 // hold keeps a transaction open for d. If ctx ends first, the transaction still commits or rolls back as requested.
 func (w *writer) hold(ctx context.Context, d time.Duration, commit bool) {
-	key := newAggregate()
-	w.transact(ctx, []action{key.next(), key.next(), newAggregateFor(workload.Commands).next()}, d, commit)
+	key, account := newAggregate(), newAggregateFor(workload.Accounts)
+	actions := []action{key.next(), key.next(), newAggregateFor(workload.Commands).next(), account.next(), account.next()}
+	w.transact(ctx, actions, d, commit)
 }
 
 // An aggregateCounter numbers the actions of one aggregate.
@@ -157,8 +163,8 @@ func (w *writer) transact(ctx context.Context, actions []action, hold time.Durat
 	// A started transaction finishes, unless the server stays unreachable.
 	work, cancel := context.WithTimeout(context.WithoutCancel(ctx), hold+20*time.Second)
 	defer cancel()
-	var ids, commands []string
-	note := func(kind string) {
+	var ids, commands, published []string
+	note := func(kind string, ids []string) {
 		for _, id := range ids {
 			w.journal.Append(kind, id, 0)
 		}
@@ -177,18 +183,23 @@ func (w *writer) transact(ctx context.Context, actions []action, hold time.Durat
 				commands = append(commands, id)
 				continue
 			}
-			id, err := w.write(work, tx, a)
+			write, list := w.write, &ids
+			if a.consumer == workload.Accounts {
+				write, list = w.publish, &published
+			}
+			id, err := write(work, tx, a)
 			if err != nil {
 				return err
 			}
 			if id != "" {
-				ids = append(ids, id)
+				*list = append(*list, id)
 			}
 		}
 		if hold > 0 {
 			retry.Sleep(ctx, hold)
 		}
-		note(workload.Ending)
+		note(workload.Ending, ids)
+		note(workload.Committing, published)
 		if !commit {
 			return errRollBack
 		}
@@ -197,14 +208,13 @@ func (w *writer) transact(ctx context.Context, actions []action, hold time.Durat
 	})
 	switch {
 	case err == nil:
-		note(workload.Committed)
-		for _, id := range commands {
-			w.journal.Append(workload.Enqueued, id, 0)
-		}
+		note(workload.Committed, ids)
+		note(workload.Enqueued, commands)
+		note(workload.Published, published)
 	case !asked:
-		note(workload.RolledBack)
+		note(workload.RolledBack, ids)
 	default:
-		note(workload.Unknown)
+		note(workload.Unknown, ids)
 	}
 	return err == nil || errors.Is(err, errRollBack)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"strings"
 	"time"
 
 	"jetmesh/mesh"
@@ -24,7 +25,9 @@ const (
 const MaxRunning = 3
 
 // IsOrdered reports whether the consumer's owner keeps the order of aggregates.
-func IsOrdered(consumer string) bool { return consumer == Ordered || consumer == Late }
+func IsOrdered(consumer string) bool {
+	return consumer == Ordered || consumer == Late || strings.HasPrefix(consumer, SubscriberPrefix)
+}
 
 // The consumers of the stalls that the drill causes at its end, for doctor to find. The oracle ignores their events.
 const (

@@ -36,6 +36,14 @@ const (
 	Executed  = "executed"  // a handler is about to return nil
 )
 
+// The kinds of journal entries about topics.
+const (
+	Publishing = "publishing" // Publish has returned, and its transaction is still open
+	Committing = "committing" // that transaction is about to end
+	Published  = "published"  // its commit was confirmed
+	Subscribed = "subscribed" // NATS has a subscriber's registration; the subscriber's name stands in place of an id
+)
+
 // An Entry is one line of a journal.
 type Entry struct {
 	At      time.Duration // on the machine's monotonic clock, which is the same in all processes
