@@ -5,6 +5,7 @@ package drill
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"jetmesh/internal/lab/drill/workload"
@@ -36,6 +37,7 @@ type SubscriberCounts struct {
 	Open     int // handled events whose transaction was open while it subscribed
 	InOrder  int // handled events whose order was checked against an earlier one
 	Replayed int // handled events that had been exhausted
+	Redone   int // effects that a failover lost, and that were made again after later ones
 }
 
 func (c SubscriberCounts) String() string {
@@ -43,6 +45,9 @@ func (c SubscriberCounts) String() string {
 		c.Subscriber, c.Handled, c.Due, c.History, c.Open, c.InOrder)
 	if c.Subscriber.Is(workload.Holding) {
 		s += fmt.Sprintf(", %d exhausted and replayed", c.Replayed)
+	}
+	if c.Redone > 0 {
+		s += fmt.Sprintf(", %d redone late after a failover", c.Redone)
 	}
 	if c.During != "" {
 		s += fmt.Sprintf("; joined in a %s", c.During)
@@ -67,11 +72,15 @@ type topicHistory struct {
 	publications map[string]Publication
 	open         map[string]period                     // by event: from Publish until just before the commit
 	subscribed   map[workload.Subscriber]time.Duration // when a handler first saw the registration in NATS
+	posted       map[string][]time.Duration            // by [workload.Subscriber.EntryID]: when its handlers succeeded
 }
 
 // checkLedger checks that each subscriber handled the published events from its start on, once and in order.
 func (o *oracle) checkLedger() (counts []SubscriberCounts) {
-	h := topicHistory{map[string]Publication{}, map[string]period{}, map[workload.Subscriber]time.Duration{}}
+	h := topicHistory{
+		publications: map[string]Publication{}, open: map[string]period{},
+		subscribed: map[workload.Subscriber]time.Duration{}, posted: map[string][]time.Duration{},
+	}
 	for _, p := range o.e.Publications {
 		h.publications[p.EventID] = p
 	}
@@ -86,6 +95,8 @@ func (o *oracle) checkLedger() (counts []SubscriberCounts) {
 			if !there {
 				o.addFinding("kept", id, "was published by %s and is not there", entry.Process)
 			}
+		case workload.Posted:
+			h.posted[id] = append(h.posted[id], entry.At)
 		case workload.Subscribed:
 			if at, known := h.subscribed[workload.Subscriber(id)]; !known || entry.At < at {
 				h.subscribed[workload.Subscriber(id)] = entry.At
@@ -128,10 +139,13 @@ func (o *oracle) checkEntries(h topicHistory, c *SubscriberCounts) (handled map[
 		if follows {
 			c.InOrder++
 		}
-		if before.N > p.N {
-			o.addFinding("topic-order", p.EventID, "(number %d of %s) had its effect at %s after number %d", p.N, p.Aggregate, s, before.N)
-		} else {
+		switch {
+		case before.N < p.N:
 			latest[p.Aggregate] = p
+		case o.lostInFailover(h.posted[s.EntryID(p.EventID)], h.posted[s.EntryID(before.EventID)]):
+			c.Redone++
+		default:
+			o.addFinding("topic-order", p.EventID, "(number %d of %s) had its effect at %s after number %d", p.N, p.Aggregate, s, before.N)
 		}
 		switch open, at := h.open[p.EventID], h.subscribed[s]; {
 		case open.to < at:
@@ -145,6 +159,17 @@ func (o *oracle) checkEntries(h topicHistory, c *SubscriberCounts) (handled map[
 	}
 	c.Handled = len(handled)
 	return handled
+}
+
+// lostInFailover reports whether an event was first handled before its follower, but had to be handled again because a
+// failover lost the effect. The subscriber's own database lost a commit, which the mesh learns only afterwards.
+func (o *oracle) lostInFailover(posted, follower []time.Duration) bool {
+	if len(posted) < 2 || len(follower) == 0 || slices.Min(posted) > slices.Min(follower) {
+		return false
+	}
+	return slices.ContainsFunc(o.e.Faults, func(f injectedFault) bool {
+		return f.Kind == Failover && slices.ContainsFunc(posted, func(at time.Duration) bool { return f.overlaps(period{at, at}) })
+	})
 }
 
 // checkComplete checks that a subscriber lacks no event. A subscriber from now is due the events that committed after

@@ -66,6 +66,30 @@ func TestOracleJudgesTheLedger(t *testing.T) {
 	}
 }
 
+func TestOracleExcusesOnlyASwapThatAFailoverCaused(t *testing.T) {
+	for _, test := range []struct {
+		name   string
+		posted []time.Duration // successes of c; d succeeded at 130, and the failover lasted from 120 to 125
+		wrong  bool
+	}{
+		{"the failover lost its effect", []time.Duration{121, 131}, false},
+		{"it was first handled late", []time.Duration{131, 132}, true},
+		{"its first commit failed before the failover", []time.Duration{110, 131}, true},
+	} {
+		e := ledgerEvidence(workload.Oldest, "abdce")
+		e.Faults = []injectedFault{{Fault{Kind: Failover}, period{120, 125}}}
+		for id, times := range map[string][]time.Duration{"c": test.posted, "d": {130}} {
+			for _, at := range times {
+				e.Journal = append(e.Journal, workload.Entry{At: at, Kind: workload.Posted, EventID: e.Joined[0].Subscriber.EntryID(id)})
+			}
+		}
+		o := newOracle(e)
+		if o.checkLedger(); len(o.findings) > 0 != test.wrong {
+			t.Errorf("%s: found %v, want a finding: %t", test.name, o.findings, test.wrong)
+		}
+	}
+}
+
 func TestOracleFindsALostPublication(t *testing.T) {
 	e := ledgerEvidence(workload.Oldest, "abcd")
 	e.Publications = e.Publications[:4]

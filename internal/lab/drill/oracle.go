@@ -51,7 +51,8 @@ func (f Finding) String() string {
 //
 //	topic-lost   Every committed event from the subscriber's start on has an effect in the ledger.
 //	topic-once   No event has a second effect.
-//	topic-order  The effects of an aggregate are in commit order, across both types.
+//	topic-order  The effects of an aggregate are in commit order, across both types, unless a failover of the
+//	             ledger's database lost an effect that had been made in order.
 //	topic-start  A subscriber from now got no event from more than a few seconds before it joined.
 //
 // Events that wait for a replay or a late owner follow the same rules: they must be handled in the end.

@@ -123,5 +123,9 @@ func (h *handler) post(ctx context.Context, tx pgx.Tx, d mesh.Delivery[workload.
 	if err := retry.Sleep(ctx, fate.Work); err != nil {
 		return err
 	}
-	return fate.Result(d.Attempt)
+	if err := fate.Result(d.Attempt); err != nil {
+		return err
+	}
+	h.journal.Append(workload.Posted, workload.Subscriber(d.Consumer).EntryID(d.PublishedID()), d.Attempt)
+	return nil
 }

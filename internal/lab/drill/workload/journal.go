@@ -41,6 +41,7 @@ const (
 	Publishing = "publishing" // Publish has returned, and its transaction is still open
 	Committing = "committing" // that transaction is about to end
 	Published  = "published"  // its commit was confirmed
+	Posted     = "posted"     // a subscriber's handler is about to return nil; the id is from [Subscriber.EntryID]
 	Subscribed = "subscribed" // NATS has a subscriber's registration; the subscriber's name stands in place of an id
 )
 

@@ -50,6 +50,9 @@ func (s Subscriber) Takes(eventType string) bool { return !s.Is(Credits) || even
 // one bulk replay releases the whole aggregate.
 func (s Subscriber) NeedsReplay(p Posting) bool { return s.Is(Holding) && p.N == 3 }
 
+// EntryID identifies the effect of a published event at s, in a journal.
+func (s Subscriber) EntryID(eventID string) string { return string(s) + "/" + eventID }
+
 // HoldingSubscriber is the only subscriber that holds.
 const HoldingSubscriber = SubscriberPrefix + Holding + "-1"
 
