@@ -133,6 +133,7 @@ var packages = []string{
 	"internal/lab/drill",
 	"internal/lab/drill/cmd",
 	"internal/lab/sagagate",
+	"internal/lab/topicmodel",
 	"internal/repotest",
 	"deploy",
 

@@ -88,7 +88,7 @@ func (h *handler) runSubscriber(ctx context.Context, nc *nats.Conn, s workload.S
 	for _, topic := range []mesh.Topic[workload.Posting]{workload.Credited, workload.Debited} {
 		if s.Takes(topic.Type) {
 			sub := outbox.Subscribe(h.pool, string(s), topic, from, h.post)
-			sub.Ordered = true
+			sub.Ordered, sub.HoldOnFailure = true, s.Is(workload.Holding)
 			m.Handle(withShortWaits(sub)...)
 		}
 	}
@@ -116,7 +116,7 @@ func (h *handler) post(ctx context.Context, tx pgx.Tx, d mesh.Delivery[workload.
 	if _, err := tx.Exec(ctx, workload.InsertLedgerEntry, d.Consumer, d.PublishedID(), d.Generation, h.name); err != nil {
 		return err
 	}
-	if false && workload.Subscriber(d.Consumer).NeedsReplay(d.Data) && d.Generation == 0 {
+	if workload.Subscriber(d.Consumer).NeedsReplay(d.Data) && d.Generation == 0 {
 		return mesh.Permanent(errors.New("the drill's event needs a replay"))
 	}
 	fate := workload.FateOf(d.Consumer, d.ID)
