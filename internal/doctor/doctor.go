@@ -132,7 +132,7 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 			return findings // the remaining checks need the schema's tables to be readable and current
 		}
 	}
-	for _, c := range []check{checkIndexes, checkLease, checkBacklog, checkFailed, checkWaiting, checkStalled, checkScheduled, checkTable, checkSagas} {
+	for _, c := range []check{checkIndexes, checkLease, checkBacklog, checkFailed, checkHeld, checkWaiting, checkStalled, checkScheduled, checkTable, checkSagas} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	return findings
@@ -146,7 +146,7 @@ func (e *examination) nats(ctx context.Context) []Finding {
 	if e.m == nil {
 		return findings
 	}
-	for _, c := range []check{checkPermissions, checkServer, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkWebhooks, checkSubscriptions, checkClashes, checkHung, checkStarved, checkUnfinishedChange, checkDeadLetters, checkJobs} {
+	for _, c := range []check{checkPermissions, checkServer, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkWebhooks, checkSubscriptions, checkClashes, checkHung, checkHoldingProcesses, checkStarved, checkUnfinishedChange, checkDeadLetters, checkJobs} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	e.nameEndpoints(ctx, findings)

@@ -21,6 +21,8 @@ func runbook(check string) string {
 		return "docs/runbook.md#a-subscriber-is-stuck"
 	case "outbox.failed", "dead_letters":
 		return "docs/runbook.md#failed-events"
+	case "outbox.held", "subscription.hold":
+		return "docs/runbook.md#held-events"
 	case "sagas":
 		return "docs/runbook.md#dead-sagas"
 	case "streams.state":
