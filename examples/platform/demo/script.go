@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/examples/checkout/shop"
 	"jetmesh/examples/platform/cashier"
+	"jetmesh/examples/platform/mall"
 )
 
 // A State is something that an operator may meet. Arguments of jetmesh list it; Shown matches their output when it is there.
@@ -171,7 +172,7 @@ func (d *Demo) partners(ctx context.Context) error {
 			_, err = d.cfg.Operate(ctx, "webhooks", "update", id, "--url", d.world.url+path)
 		} else {
 			_, err = d.cfg.Operate(ctx, "webhooks", "create", "--name", name, "--url", d.world.url+path, "--secret-file", secret.Name(),
-				"--consumer", "mall-order-status", "--type", "mall.order.status-changed")
+				"--topic", mall.OrderTopic.Type)
 		}
 		if err != nil {
 			return err
