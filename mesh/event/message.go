@@ -97,7 +97,7 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 			continue
 		}
 		value := values[0]
-		switch lower := lowerKey(key); lower {
+		switch lower := strings.ToLower(key); lower {
 		case cloudevent.HdrSpecVersion:
 			version = value
 		case cloudevent.HdrID:
@@ -169,13 +169,4 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 		return e, fmt.Errorf("mesh: message is not an event: %w", err)
 	}
 	return e, nil
-}
-
-// lowerKey is [strings.ToLower], but quicker for the keys that every message has.
-func lowerKey(key string) string {
-	switch key {
-	case cloudevent.HdrSpecVersion, cloudevent.HdrID, cloudevent.HdrSource, cloudevent.HdrType, cloudevent.HdrSubject, cloudevent.HdrTime, cloudevent.HdrContentType, cloudevent.HdrConsumer, cloudevent.HdrAggregateType, cloudevent.HdrIdempotencyKey, cloudevent.HdrTraceID, cloudevent.HdrSequence:
-		return key
-	}
-	return strings.ToLower(key)
 }
