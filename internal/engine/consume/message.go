@@ -2,8 +2,6 @@ package consume
 
 import (
 	"fmt"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -47,30 +45,15 @@ type metadata struct {
 	Timestamp    time.Time // when the stream stored the message
 }
 
-// parseMetadata reads $JS.ACK.[domain.account.]stream.durable.deliveries.sequence.delivery.time.pending. Unlike the client's
-// parser, it allocates nothing.
-func parseMetadata(reply string) (metadata, error) {
-	rest, ok := strings.CutPrefix(reply, "$JS.ACK.")
-	names := 2
-	if strings.Count(rest, ".") > 6 {
-		names = 4
+func metadataOf(msg *nats.Msg) (metadata, error) {
+	m, err := msg.Metadata()
+	if err != nil {
+		return metadata{}, fmt.Errorf("mesh: reply subject %.100q: %w", msg.Reply, err)
 	}
-	for range names {
-		_, rest, _ = strings.Cut(rest, ".")
-	}
-	var numbers [4]uint64
-	for i := range numbers {
-		token, after, more := strings.Cut(rest, ".")
-		n, err := strconv.ParseUint(token, 10, 64)
-		if !ok || !more || err != nil {
-			return metadata{}, fmt.Errorf("mesh: reply subject %.100q: %w", reply, jetstream.ErrNotJSMessage)
-		}
-		numbers[i], rest = n, after
-	}
-	return metadata{jetstream.SequencePair{Stream: numbers[1], Consumer: numbers[2]}, numbers[0], time.Unix(0, int64(numbers[3]))}, nil
+	return metadata{jetstream.SequencePair(m.Sequence), m.NumDelivered, m.Timestamp}, nil
 }
 
-func (p *pulled) Metadata() (metadata, error) { return parseMetadata(p.msg.Reply) }
+func (p *pulled) Metadata() (metadata, error) { return metadataOf(p.msg) }
 
 func (p *pulled) Subject() string      { return p.msg.Subject }
 func (p *pulled) Headers() nats.Header { return p.msg.Header }

@@ -26,7 +26,7 @@ func (o *order) liveLocked() bool {
 // take buffers a delivered message in its aggregate's lane.
 func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	interruptions := o.r.interruptions()
-	meta, err := parseMetadata(msg.Reply)
+	meta, err := metadataOf(msg)
 	if err != nil {
 		o.r.log.Error().Err(err).Msg("message without JetStream metadata")
 		return
