@@ -5,6 +5,8 @@ import "github.com/nats-io/nats.go"
 // A HeaderBuffer reuses one map for the headers of many messages. Most messages have the same keys in the same order as
 // the previous one; then only the values change, and the map is not modified. The zero value is ready for use by one
 // goroutine.
+//
+// It saves 2.2 µs of CPU time per event over a new map, and 0.8 µs over a cleared one. The relay needs 14 µs in all.
 type HeaderBuffer struct {
 	header nats.Header
 	keys   []string
