@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/topics"
 )
 
 const publishedAnHourAgo = `
@@ -151,4 +152,26 @@ func TestStuckSubscribersAreNamed(t *testing.T) {
 	expect(t, by, "topics.unsubscribed removed", doctor.Warning, "a handler runs for order.placed")
 	expect(t, by, "topics.rebuild search", doctor.Warning, "shop/mesh")
 	expectTopicFindings(t, by, 5)
+}
+
+func TestRebuildIsNamedUntilItIsResumed(t *testing.T) {
+	t.Parallel()
+	p := newPatient(t)
+	p.serve()
+	m, _ := p.Handle(mesh.SubscribeRaw("search", "order.placed", mesh.FromOldest, succeed))
+	_, store := p.subscribers()
+	meshtest.Await(t, "the subscriber and a report", func() bool {
+		index, _, _ := store.Index(t.Context())
+		return len(index.Consumers) > 0 && len(index.Outboxes) > 0
+	})
+	if _, err := (topics.Operator{Mesh: m}).Rebuild(t.Context(), "search", mesh.FromOldest, topics.RebuildOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	_, by := examine(t, p.cfg)
+	expect(t, by, "topics.rebuild search", doctor.Warning, "still paused")
+	if _, err := m.ResumeSubscription(t.Context(), "search"); err != nil {
+		t.Fatal(err)
+	}
+	_, by = examine(t, p.cfg)
+	expectTopicFindings(t, by, 0)
 }
