@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/mesh"
 	"jetmesh/outbox/topics"
 )
 
@@ -44,7 +45,10 @@ rebuild. On a terminal it asks for confirmation.`,
 					done, err = op.Rebuild(ctx, args[0], from, opts)
 					return err
 				})
-				const again = "\nRun the command again: it continues the same rebuild."
+				if from != mesh.FromNow && !done.Start.IsZero() { // an age would give another start each time
+					fromText = done.Start.Format(time.RFC3339Nano)
+				}
+				again := "\nTo continue, run `jetmesh topics rebuild " + args[0] + " --from " + fromText + "`"
 				switch {
 				case err == nil:
 					return c.print(cmd, done, rebuiltLines(done)...)
