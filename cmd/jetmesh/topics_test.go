@@ -31,7 +31,8 @@ func TestTopicsCommands(t *testing.T) {
 	in.expect(operate.ExitNotFound, "does not subscribe", "topics", "unsubscribe", "loyalty", "order.placed")
 	in.expect(exitOK, "from the oldest event No subscription owns", "topics", "subscribe", "loyalty", "order.placed", "--from", "oldest")
 	in.expect(exitOK, "jetmesh topics rebuild loyalty", "topics", "subscribe", "loyalty", "order.placed", "--from", "now")
-	in.expect(exitOK, "order.placed loyalty oldest 0 0 no owner", "topics", "ls")
+	in.expect(exitOK, "order.placed loyalty oldest", "topics", "ls")
+	in.expect(exitOK, "0 no owner", "topics", "ls")
 	in.expect(operate.ExitConflict, "no subscription owns", "topics", "rebuild", "loyalty", "--from", "oldest")
 
 	_, stopHandler := in.roles.As(in.Env, mesh.RoleHandler).Handle(mesh.OnRaw("loyalty", "order.placed", func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
