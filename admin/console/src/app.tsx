@@ -17,9 +17,12 @@ import { Jobs } from './pages/jobs';
 import { Login } from './pages/login';
 import { Notifications } from './pages/notifications';
 import { Overview } from './pages/overview';
+import { PublishedList } from './pages/published/list';
+import { PublishedPage } from './pages/published/page';
 import { Sagas } from './pages/sagas';
 import { Scheduled } from './pages/scheduled';
 import { Subscriptions } from './pages/subscriptions';
+import { Topics } from './pages/topics';
 import { Webhooks } from './pages/webhooks';
 import { Head } from './parts/head';
 import { Sign } from './parts/icon';
@@ -32,6 +35,8 @@ const pages: Record<string, (id: string | undefined) => JSX.Element> = {
   failures: () => <Failures />,
   'dead-letters': (id) => (id ? <DeadLetterPage key={id} id={id} /> : <DeadLetters />),
   events: (id) => (id ? <EventPage key={id} id={id} /> : <Events />),
+  topics: (id) => <Topics type={id} />,
+  published: (id) => (id ? <PublishedPage key={id} id={id} /> : <PublishedList />),
   scheduled: (id) => <Scheduled id={id} />,
   subscriptions: (id) => <Subscriptions name={id} />,
   commands: (id) => (id ? <CommandPage key={id} id={id} /> : <Commands />),

@@ -21,7 +21,7 @@ import { type Cause, isSilent, overview, trouble, useOverview } from './status';
 import { Toasts } from './toast';
 
 /** Pages that belong to another one in the navigation. */
-const within: Record<string, string> = { audit: 'jobs', 'dead-letters': 'failures' };
+const within: Record<string, string> = { audit: 'jobs', 'dead-letters': 'failures', published: 'topics' };
 
 export function Frame({ children }: { children: ComponentChildren }): JSX.Element {
   const here = place.value.path[0] ?? '';

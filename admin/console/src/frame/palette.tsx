@@ -2,7 +2,8 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 
 import { pause, resume } from '../actions/pause';
-import { Problem, type Schemas } from '../api/client';
+import { api, ask, Problem, type Schemas } from '../api/client';
+import { useLive } from '../api/live';
 import { lookUp, recordsOf } from '../parts/found';
 import { Icon } from '../parts/icon';
 import { called, useSubscriptions } from '../parts/subscriptions';
@@ -57,8 +58,9 @@ export function Palette({ start = '' }: { start?: string }): JSX.Element {
   const [at, setAt] = useState(0);
   const id = cleaned(text);
   const subscriptions = useSubscriptions(0);
+  const topics = useLive('topic names', async (signal) => (may('outbox:subscription:view') ? (await ask(api.GET('/api/v1/admin/outbox/topics', { signal }))).items.map((t) => t.eventType) : []), { every: 0 });
   const trace = useTrace(idLike(id) ? id : '');
-  const hits = [...(id ? found(id, trace) : recent().map((r): Hit => ({ icon: 'clock', word: r, to: link('find', { id: r }) }))), ...named(id, subscriptions.value ?? []), ...inErrors(text.trim())];
+  const hits = [...(id ? found(id, trace) : recent().map((r): Hit => ({ icon: 'clock', word: r, to: link('find', { id: r }) }))), ...named(id, subscriptions.value ?? []), ...inTopics(id, topics.value ?? []), ...inErrors(text.trim())];
   const current = Math.min(at, hits.length - 1);
   const open = (hit: Hit | undefined) => {
     if (!hit) return;
@@ -84,7 +86,7 @@ export function Palette({ start = '' }: { start?: string }): JSX.Element {
       />
       <div class="hits" id="hits" role="listbox" aria-label="Results">
         {hits.map((hit, i) => (
-          <a key={hit.icon + hit.word} id={`hit-${i}`} role="option" tabIndex={-1} href={typeof hit.to === 'string' ? hit.to : undefined} aria-selected={i === current} onClick={(e) => { e.preventDefault(); open(hit); }}>
+          <a key={`${i} ${hit.word}`} id={`hit-${i}`} role="option" tabIndex={-1} href={typeof hit.to === 'string' ? hit.to : undefined} aria-selected={i === current} onClick={(e) => { e.preventDefault(); open(hit); }}>
             <Icon name={hit.icon} /><span class="clip">{hit.word} <span class="dim">{hit.more}</span></span>
           </a>
         ))}
@@ -92,6 +94,11 @@ export function Palette({ start = '' }: { start?: string }): JSX.Element {
       <p class="vh" role="status">{hits.length} results</p>
     </Modal>
   );
+}
+
+function inTopics(text: string, types: readonly string[]): Hit[] {
+  const found = text ? types.filter((type) => type.toLowerCase().includes(text.toLowerCase())) : [];
+  return found.slice(0, 5).map((type) => ({ icon: 'stream', word: type, more: 'topic', to: link('topics', type) }));
 }
 
 function inErrors(errorText: string): Hit[] {

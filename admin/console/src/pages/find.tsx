@@ -29,7 +29,8 @@ export function Find(): JSX.Element | null {
 function All({ id }: { id: string }): JSX.Element {
   const live = useLive(`trace ${id}`, (signal) => lookUp(id, signal));
   const found = live.value && recordsOf(live.value);
-  const only = found?.find((r) => r.id === id) ?? (found?.length === 1 ? found[0] : undefined);
+  const first = found?.[0];
+  const only = found?.find((r) => r.id === id) ?? (found?.every((r) => r === first || r.publishedId === first?.id) ? first : undefined);
   const letter = live.value?.letter;
   const to = letter === undefined ? only?.to : found?.length === 0 ? link('dead-letters', letter) : undefined;
   useEffect(() => {
@@ -89,7 +90,7 @@ function Records({ all }: { all: readonly Found[] }): JSX.Element {
     <section class="sec" aria-label="Records">
       <ul class="found">
         {(whole ? all : all.slice(0, mostAtFirst)).map((r) => (
-          <li key={r.id}><Sign shape={r.shape} label={r.status} /><a href={r.to}><b>{r.name}</b></a><span class="dim clip">{r.text}</span><span class="dim">{r.status}</span><span class="faint num"><Ago at={r.at} /></span></li>
+          <li key={r.id} class={all.some((p) => p.id === r.publishedId) ? 'is-copy' : ''}><Sign shape={r.shape} label={r.status} /><a href={r.to}><b>{r.name}</b></a><span class="dim clip">{r.text}</span><span class="dim">{r.status}</span><span class="faint num"><Ago at={r.at} /></span></li>
         ))}
       </ul>
       {!whole && all.length > mostAtFirst && <p class="pager"><button class="link" type="button" onClick={() => setWhole(true)}>Show all {all.length}</button></p>}

@@ -31,7 +31,7 @@ const linkTo = (...path: string[]) => link('scheduled', ...path, Object.fromEntr
 const columns: readonly Column<Event>[] = [
   { head: 'Event', class: 'main-cell c1', cell: (e) => <OpenLink href={linkTo(e.id)}>{e.eventType}</OpenLink> },
   { head: 'Aggregate', class: 'dim c5', cell: (e) => e.aggregateId },
-  { head: 'Consumer', class: 'dim c3', cell: (e) => e.consumer },
+  { head: 'Consumer', class: 'dim c3', cell: (e) => e.consumer || 'all subscribers' },
   { head: 'Due', class: 'c2', width: 'w-cond', cell: (e) => <Due event={e} /> },
 ];
 
@@ -99,7 +99,7 @@ function Details({ id, changed }: { id: string; changed: () => void }): JSX.Elem
           <dl class="kv">
             <dt>Due</dt><dd>{full(e.notBefore ?? e.createdAt)}</dd>
             <dt>Written</dt><dd><At at={e.createdAt} /></dd>
-            <dt>Consumer</dt><dd>{e.consumer}</dd>
+            <dt>Consumer</dt><dd>{e.consumer || 'all subscribers'}</dd>
             <dt>Id</dt><dd class="mono">{e.id}</dd>
             {e.idempotencyKey && <><dt>Key</dt><dd class="mono">{e.idempotencyKey}</dd></>}
             {e.traceId && <><dt>Trace</dt><dd class="mono"><a class="link" href={link('find', { id: e.traceId })}>{e.traceId}</a></dd></>}

@@ -15,16 +15,18 @@ export interface Found {
   status: string;
   shape: Shape;
   at: string;
+  /** Of a copy: the id of its published event. */
+  publishedId: string;
   /** 0 is in trouble, 1 goes on, 2 has ended. */
   rank: number;
 }
 
 const looks: Record<string, [Shape, number]> = {
-  exhausted: ['dead', 0], retrying: ['failed', 0], scheduled: ['pending', 1], 'in flight': ['running', 1],
+  exhausted: ['dead', 0], retrying: ['failed', 0], scheduled: ['pending', 1], 'not copied': ['pending', 1], held: ['pending', 1], 'no subscribers': ['skipped', 2], 'before start': ['skipped', 2], erased: ['skipped', 2], 'in flight': ['running', 1],
   failed: ['dead', 0], dead: ['dead', 0], pending: ['pending', 1], dispatching: ['running', 1], running: ['running', 1], aborting: ['running', 1], skipped: ['skipped', 2], compensated: ['skipped', 2],
 };
 
-/** The records of a trace, each once, those in trouble first. */
+/** The records of a trace, each once, those in trouble first. Copies follow their published event. */
 export function recordsOf(trace: Trace): Found[] {
   const found: Found[] = [];
   for (const i of trace.items) {
@@ -37,13 +39,20 @@ export function recordsOf(trace: Trace): Found[] {
     };
     const status = said('state') || said('status') || said('outcome') || (i.status ?? '');
     const [shape, rank] = looks[status] ?? ['done', 2];
-    const of = /^(?:written|scheduled for \S+): (?:command )?\S+ of (.*) to \S+$/.exec(i.summary)?.[1] ?? '';
+    const of = /^(?:written|scheduled for \S+): (?:command )?\S+ of (.*) to \S+$/.exec(i.summary)?.[1] ?? `${said('aggregateType')} ${said('aggregateId')}`;
+    if (i.details?.['published']) {
+      found.push({ id, page, to: link('published', id), name: said('eventType'), text: `published for ${of}: ${said('subscribers')}`, status, shape, at: i.at, rank, publishedId: '' });
+      continue;
+    }
     found.push({
-      id, page, to: link(status === 'scheduled' ? 'scheduled' : page, id), name: said('eventType') || said('commandType') || said('name'), text: i.kind === 'saga' ? 'saga' : `${i.kind === 'command' ? 'command ' : ''}for ${of}, to ${said('consumer')}`,
-      status: i.kind === 'saga' ? sagaWord(status) : stateWord(status), shape, at: i.at, rank,
+      id, page, to: link(status === 'scheduled' ? 'scheduled' : page, id), name: said('eventType') || said('commandType') || said('name'), text: i.kind === 'saga' ? 'saga' : `${i.kind === 'command' ? 'command ' : ''}for ${of}, to ${said('consumer') || 'subscribers'}`,
+      status: i.kind === 'saga' ? sagaWord(status) : status === 'held' && i.kind === 'event' ? status : stateWord(status), shape, at: i.at, rank, publishedId: said('publishedId'),
     });
   }
-  return found.sort((a, b) => a.rank - b.rank || Date.parse(b.at) - Date.parse(a.at));
+  found.sort((a, b) => a.rank - b.rank || Date.parse(b.at) - Date.parse(a.at));
+  const ids = new Set(found.map((r) => r.id));
+  const copies = Map.groupBy(found, (r) => r.publishedId);
+  return found.filter((r) => !ids.has(r.publishedId)).flatMap((r) => [r, ...(copies.get(r.id) ?? [])]);
 }
 
 /** All that has to do with an id. A number may be that of a dead letter, too. */

@@ -10,6 +10,7 @@ interface Settling {
   maxRetries: number;
   nextRetryAt?: string;
   unowned?: boolean;
+  held?: boolean;
 }
 
 const shapes: Record<string, Shape> = {
@@ -27,6 +28,7 @@ export function shapeOf(record: Settling): Shape {
 
 export function wordOf(record: Settling): string {
   if (record.unowned) return 'taps only';
+  if (record.held) return 'held';
   if (record.status !== 'failed') return stateWord(record.status);
   return exhausted(record) ? 'exhausted' : 'retrying';
 }

@@ -24,6 +24,8 @@ export function Facts({ kind, of: r, owner }: { kind: Kind; of: Detail; owner: S
         {row('Written', <At at={r.createdAt} />)}
         {row('Failed attempts', r.retryCount > r.maxRetries ? `${r.retryCount}, including replays` : `${r.retryCount} of ${r.maxRetries}`)}
         {row('Error', r.errorCode && <a class="link mono" href={link(kind.path, kind.noun === 'event' ? { errorCode: r.errorCode, consumer: r.consumer } : { status: r.status, consumer: r.consumer })}>{r.errorCode}</a>)}
+        {row('Held by', r.heldBy && <a class="link mono" href={link('events', r.heldBy)}>{r.heldBy}</a>)}
+        {row('Copy of', r.publishedId && <a class="link" href={link('published', r.publishedId)}>the published event</a>)}
         {row('Duplicate of', r.duplicateOf && <a class="link mono" href={link(kind.path, r.duplicateOf)}>{r.duplicateOf}</a>)}
       </dl>
     </section>

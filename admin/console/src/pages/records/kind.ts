@@ -26,6 +26,8 @@ export interface Row {
   settledAt?: string;
   /** Dispatched to taps alone. */
   unowned?: boolean;
+  held?: boolean;
+  heldBy?: string;
   /** Of an edited event and its copy: the other's id. */
   replacedBy?: string;
   replaces?: string;
@@ -36,6 +38,7 @@ export interface Detail extends Row, Message {
   records?: readonly Schemas['FailureRecord'][];
   deadLetters?: readonly number[];
   duplicateOf?: string;
+  publishedId?: string;
   leaseUntil?: string;
   decidedBy?: string;
   reason?: string;

@@ -60,7 +60,7 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
   const out: Moment[] = [];
   const owners = new Map(trace.items.filter((i) => i.kind === 'event' || i.kind === 'command').map((i) => [idOf(i), said(i, 'consumer')]));
   const records = new Map(trace.items.filter((i) => i.kind === 'event' || i.kind === 'command').map((i) => [
-    idOf(i), { id: idOf(i), page: `${i.kind}s`, name: said(i, 'eventType') || said(i, 'commandType') },
+    idOf(i), { id: idOf(i), page: i.details?.['published'] ? 'published' : `${i.kind}s`, name: said(i, 'eventType') || said(i, 'commandType') },
   ]));
   const told = new Set(trace.items.filter((i) => i.kind === 'webhook-delivery').map((i) => i.subscription ?? ''));
   const decided = new Set(trace.items.filter((i) => i.kind === 'audit').flatMap((i) => [idOf(i), said(i, 'target')]));
@@ -74,7 +74,9 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
     switch (i.kind) {
       case 'event':
       case 'command':
-        add(i, { icon: 'db', title: said(i, 'notBefore') ? 'Scheduled' : 'Written', text: i.sagaId ? `for ${owner}, in the saga's final transaction` : `for ${owner}`, row: i.kind === 'event' ? 'Outbox' : owner });
+        if (i.details?.['published']) add(i, { icon: 'db', title: 'Published to its topic', text: `(${said(i, 'subscribers')})`, row: 'Outbox' });
+        else if (said(i, 'publishedId')) add(i, { icon: 'db', title: 'Copied from the published event', to: ['published', said(i, 'publishedId')], text: `for ${owner}`, row: 'Outbox' });
+        else add(i, { icon: 'db', title: said(i, 'notBefore') ? 'Scheduled' : 'Written', text: i.sagaId ? `for ${owner}, in the saga's final transaction` : `for ${owner || 'subscribers'}`, row: i.kind === 'event' ? 'Outbox' : owner });
         break;
       case 'published':
         add(i, { icon: 'stream', title: 'Published', took: since(out.filter(ofIt), i), row: 'Outbox' });

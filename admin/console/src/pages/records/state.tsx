@@ -72,6 +72,10 @@ function waiting(kind: Kind, r: Detail, owner: Subscription | undefined): Compon
   const age = now.value - Date.parse(r.createdAt);
   const known = overview.value?.value;
   if (r.status === 'running') return `${r.decidedBy ? `Taken over by ${r.decidedBy}` : `In flight at ${r.consumer}${r.lockedBy ? ` on ${r.lockedBy}` : ''}`}, for ${span(now.value - Date.parse(r.updatedAt))}.`;
+  if (r.held && !r.heldBy) return 'Held, and about to be delivered: the event before it has been handled or skipped.';
+  if (r.heldBy) {
+    return <>Held behind an <a class="link" href={link('events', r.heldBy)}>earlier event for the same {r.aggregateType}</a>, to keep their order. It follows once that event is replayed or skipped.</>;
+  }
   if (kind.noun === 'event' && owner?.blockedKeys?.some((k) => k === `${r.aggregateType ?? ''}/${r.aggregateId ?? ''}`)) {
     return <>Blocked behind an <a class="link" href={link('events', { aggregateId: r.aggregateId, status: 'failed' })}>earlier event for the same {r.aggregateType} that is retrying</a>.</>;
   }

@@ -1,0 +1,106 @@
+package consoletest
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/cdproto/page"
+	"github.com/chromedp/chromedp"
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+type placed struct{ Cents int }
+
+var orderPlaced = mesh.Topic[placed]{Type: "order.placed", AggregateType: "order"}
+
+// serveTopics publishes order.placed, which loyalty handles and mail fails on, and order.viewed, which nobody subscribes to.
+func serveTopics(t *testing.T) *server {
+	t.Helper()
+	env := meshtest.New(t)
+	env.Handle(
+		mesh.Subscribe("loyalty", orderPlaced, mesh.FromOldest, func(context.Context, mesh.Delivery[placed]) error { return nil }),
+		mesh.Subscribe("mail", orderPlaced, mesh.FromOldest, func(context.Context, mesh.Delivery[placed]) error {
+			return mesh.Permanent(errors.New("no such mailbox"))
+		}))
+	env.Relay(outbox.RelayConfig{})
+	err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
+		viewed := mesh.Topic[placed]{Type: "order.viewed", AggregateType: "order"}
+		return errors.Join(outbox.Publish(t.Context(), tx, orderPlaced, "O-1", placed{1200}), outbox.Publish(t.Context(), tx, viewed, "O-1", placed{}))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return serve(t, env)
+}
+
+func TestPublishedEventShowsEachSubscriber(t *testing.T) {
+	t.Parallel()
+	script, err := os.ReadFile(consoleDir + "/node_modules/axe-core/axe.min.js")
+	if err != nil {
+		t.Fatalf("%v: make setup installs it", err)
+	}
+	b := newTab(t, serveTopics(t).base, desk)
+	call(b, page.SetBypassCSP, page.SetBypassCSPParams{Enabled: true}) // for axe
+	accessible := func() {
+		t.Helper()
+		b.run(chromedp.Evaluate[chromedp.Void](string(script)))
+		if found := eval[[]string](b, axe); len(found) > 0 {
+			t.Errorf("%s:\n%s", b.address(), strings.Join(found, "\n"))
+		}
+	}
+	b.open("/topics")
+	b.sees("no subscribers order.viewed")
+	b.press("order.placed")
+	b.sees("1 event published, 1 kept")
+	accessible()
+	b.press("Show events")
+	b.sees("1 exhausted, 1 handled")
+	b.press("order O-1")
+	b.sees("no such mailbox")
+	b.sees("1200")
+	accessible()
+	b.press("mail")
+	b.press("Copied from the published event")
+	b.sees("2 subscribers: 1 exhausted, 1 handled")
+
+	b.open("/find?id=O-1")
+	b.sees("published for order O-1: 1 exhausted, 1 handled")
+	b.sees("published for order O-1: no subscribers")
+}
+
+func TestOperatorSubscribesRebuildsAndUnsubscribes(t *testing.T) {
+	t.Parallel()
+	b := newTab(t, serveTopics(t).base, desk)
+	typeInto := func(id, text string) {
+		t.Helper()
+		b.run(chromedp.WaitVisible(chromedp.CSS("#" + id)))
+		eval[chromedp.Void](b, `document.getElementById('`+id+`').focus()`)
+		b.keys(text)
+	}
+	b.open("/topics/order.viewed")
+	b.sees("Nobody subscribes")
+	b.press("Subscribe…")
+	typeInto("consumer", "loyalty")
+	typeInto("start", "T")
+	b.confirm("Subscribe")
+	b.sees("From the oldest event")
+
+	b.press("Rebuild…")
+	typeInto("start", "T")
+	typeInto("act-word", "loyalty")
+	b.confirm("Rebuild")
+	b.sees("loyalty is paused. Empty its read model")
+	b.sees("Rebuilt once")
+
+	b.press("Unsubscribe…")
+	typeInto("act-word", "loyalty")
+	b.confirm("Unsubscribe")
+	b.sees("Unsubscribed: loyalty")
+}
