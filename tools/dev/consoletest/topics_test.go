@@ -62,7 +62,7 @@ func TestPublishedEventShowsEachSubscriber(t *testing.T) {
 	accessible()
 	b.press("Show events")
 	b.sees("1 exhausted, 1 handled")
-	b.press("order O-1")
+	b.keys("j\r")
 	b.sees("no such mailbox")
 	b.sees("1200")
 	accessible()
