@@ -33,7 +33,7 @@ import (
 var notReached = map[string]string{"MESH_AUDIT": "reasons in the audit log", "mesh.saga_step": "requests, results and errors of sagas"}
 
 // withoutContent are the stores that the test cannot get a marker into. They are searched like all others.
-var withoutContent = []string{"mesh.admin_backup", "mesh.barrier", "mesh.chart_mark", "mesh.chart_minute", "mesh.inbox", "mesh.meta", "mesh.saga", "mesh.saga_relay",
+var withoutContent = []string{"mesh.topic", "mesh.topic_subscriber", "mesh.admin_backup", "mesh.barrier", "mesh.chart_mark", "mesh.chart_minute", "mesh.inbox", "mesh.meta", "mesh.saga", "mesh.saga_relay",
 	"mesh.schema_version", "mesh.schema_addition", "MESH_COMMANDS", "MESH_OUTCOMES", "KV_mesh-floors", "KV_mesh-webhooks"}
 
 // TestEraseLeavesNoContentOfTheAggregate fails for a new table, stream or bucket until it gets a marker, or is listed above.
@@ -122,6 +122,12 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 		}))
 		return kinds["notice"] && kinds["alert"] && kinds["incidents"] && kinds["findings"]
 	})
+	must(o.Pool.Exec(ctx, `select mesh.publish('moved', 'customer', id, to_jsonb('private-' || id), not_before => at)
+		from unnest(array['42', '7']) id, unnest(array[null, '2199-01-01'::timestamptz]) at`))
+	t.Log(o.expect(exitOK, "moved", "", "published ls --aggregate-id 42"))
+	var publishedID string
+	must(nil, o.Pool.QueryRow(ctx, `select id::text from mesh.topic_event where aggregate_id = '42'`).Scan(&publishedID))
+	t.Log(o.expect(exitOK, "private-42", "", "published show "+publishedID))
 	// A column keeps its statistics where a user's view depends on it.
 	must(o.Pool.Exec(ctx, `alter table mesh.outbox_attempt alter column error_message set statistics -1; analyze`))
 
