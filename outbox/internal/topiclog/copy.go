@@ -36,57 +36,59 @@ func sameAction(key string) string {
 	return `(select (o.consumer, o.event_type) = (e.consumer, e.event_type) from {{schema}}.outbox o where o.idempotency_key = ` + key + `)`
 }
 
+// nextEvents selects the next c.events events of consumer c, across its types. A type whose events were deleted by hand
+// yields a row without an id, which moves the place to the head.
+const nextEvents = `
+select *, coalesce(sum(size) over (order by position rows between unbounded preceding and 1 preceding), 0) as bytes_before
+from (
+	select s.consumer, s.event_type, s.run, e.id, e.tid, e.idempotency_key, e.size, e.wanted,
+		coalesce(e.position, (select last_position from {{schema}}.topic t where t.event_type = s.event_type and last_position > s.place)) as position
+	from {{schema}}.topic_subscriber s left join lateral (
+		select id, ctid as tid, idempotency_key, position, octet_length(payload) as size,
+			content_type <> '` + mesh.ErasedContentType + `' and numbered_at >= coalesce(s.start_at, '-infinity') as wanted
+		from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > s.place order by e.position limit c.events) e on true
+	where s.consumer = c.consumer and not s.removed
+	order by position limit c.events
+) e where position is not null`
+
 // copyStatement returns the statement that copies the next events for the consumers that a query selects. $1 belongs to
 // that query; $2 to $5 are the bounds. It returns one row for each place that it moved.
 //
-// A type that has no event beyond its place yields a row without an id, which moves the place to the head. Its events
-// were deleted by hand.
+// Each "offset 0" makes Postgres compute a column once. Payloads are fetched last, so that no sort carries them.
 //
 // The insert has no "on conflict", which would drop a copy whose seq or key collides unexpectedly. The transaction must
 // fail then. It takes its id before any row takes a seq, as the relay's search for gaps requires.
 func copyStatement(consumers string) string {
 	return strings.Replace(`
-with chosen as materialized (select consumer from ({{consumers}}) c limit $5::int),
-share as materialized (
-	select greatest(least($2::int, $3::int / greatest(count(*), 1)), 1) as events, $4::bigint / greatest(count(*), 1) as bytes from chosen
-),
-next as materialized (
-	select e.*, {{schema}}.topic_copy_id(e.id, e.consumer, e.run) as copy_id, case when e.idempotency_key is not null then `+wantedKey+` end as key
-	from chosen c, lateral (
-		select *, sum(octet_length(payload)) over (order by position rows between unbounded preceding and 1 preceding) as bytes_before
-		from (
-			select s.consumer, s.event_type, s.run, e.id, e.aggregate_type, e.aggregate_id, e.idempotency_key, e.payload, e.content_type,
-				e.headers, e.trace_id, e.max_retries, coalesce(e.occurred_at, e.created_at) as occurred_at,
-				e.content_type <> '`+mesh.ErasedContentType+`' and e.numbered_at >= coalesce(s.start_at, '-infinity') as wanted,
-				coalesce(e.position, (select last_position from {{schema}}.topic t where t.event_type = s.event_type and last_position > s.place)) as position
-			from {{schema}}.topic_subscriber s left join lateral (
-				select * from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > s.place
-				order by e.position limit (select events from share)) e on true
-			where s.consumer = c.consumer and not s.removed
-			order by position limit (select events from share)
-		) e where position is not null
-	) e where coalesce(e.bytes_before, 0) < (select bytes from share)
-),
-checked as materialized (
-	select e.*, case when key is not null then `+sameAction("e.key")+` end as held,
-		wanted and (select true from {{schema}}.outbox o where o.id = e.copy_id) is null as missing
-	from next e
-),
-copies as materialized (
-	select e.*, case when held is null then key when digest_held is null then `+digestKey+` end as free_key,
-		coalesce(missing and held is not true and digest_held is not true, false) as made
-	from (select e.*, case when not held then `+sameAction(digestKey)+` end as digest_held from checked e) e
+with copies as materialized (
+	select consumer, event_type, position, id, tid, size, copy_id, held is false as rekeyed,
+		case when held is null then key when digest_held is null then `+digestKey+` end as key,
+		(wanted and held is not true and digest_held is not true and (select true from {{schema}}.outbox o where o.id = e.copy_id) is null) is true as made
+	from (
+		select e.*, case when not held then `+sameAction(digestKey)+` end as digest_held from (
+			select e.*, case when key is not null then `+sameAction("e.key")+` end as held from (
+				select e.*, {{schema}}.topic_copy_id(e.id, e.consumer, e.run) as copy_id,
+					case when e.idempotency_key is not null then `+wantedKey+` end as key
+				from (
+					select consumer, greatest(least($2::int, $3::int / count(*) over ()), 1) as events, $4::bigint / count(*) over () as bytes
+					from ({{consumers}} limit $5::int) c
+				) c, lateral (`+nextEvents+`) e
+				where e.bytes_before < c.bytes offset 0
+			) e offset 0
+		) e offset 0
+	) e
 ),
 inserted as (
 	insert into {{schema}}.outbox (`+store.WrittenColumns+`)
-	select copy_id, consumer, event_type, aggregate_type, aggregate_id, free_key, payload, content_type,
-		headers || jsonb_build_object('`+mesh.PublishedIDHeader+`', id), trace_id, max_retries, occurred_at
-	from copies where case when made then pg_current_xact_id() is not null end order by position, consumer
+	select c.copy_id, c.consumer, c.event_type, e.aggregate_type, e.aggregate_id, c.key, e.payload, e.content_type,
+		e.headers || jsonb_build_object('`+mesh.PublishedIDHeader+`', c.id), e.trace_id, e.max_retries, coalesce(e.occurred_at, e.created_at)
+	from (select * from copies where case when made then pg_current_xact_id() is not null end order by position) c,
+		lateral (select * from {{schema}}.topic_event where ctid = c.tid offset 0) e
+	order by c.position
 ),
 moves as materialized (
-	select consumer, event_type, max(position) as place, count(*) filter (where made) as copies,
-		coalesce(sum(octet_length(payload)) filter (where made), 0) as bytes,
-		count(*) filter (where made and not held) as rekeyed, coalesce(min(id::text) filter (where made and not held), '') as example
+	select consumer, event_type, max(position) as place, count(*) filter (where made) as copies, coalesce(sum(size) filter (where made), 0) as bytes,
+		count(*) filter (where made and rekeyed) as rekeyed, coalesce(min(id::text) filter (where made and rekeyed), '') as example
 	from copies group by consumer, event_type
 ),
 moved as (

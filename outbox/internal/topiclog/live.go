@@ -38,9 +38,9 @@ func (l *Log) liveLoop(ctx context.Context) {
 			continue
 		}
 		notifies := l.notifies.Load()
-		failures, expected = 0, numbered == maxNumbered || numbered > 0 && !notifies
+		failures, expected = 0, numbered >= maxNumbered || numbered > 0 && !notifies
 		switch {
-		case numbered == maxNumbered:
+		case numbered >= maxNumbered:
 			continue
 		case notifies || !l.used.Load():
 			pause = retry.Next(pause, minPoll, l.PollInterval)
@@ -58,36 +58,31 @@ func (l *Log) liveLoop(ctx context.Context) {
 
 const anyUnnumbered = `select (select seq from {{schema}}.topic_event where position is null order by seq limit 1) is not null`
 
-// number gives the next $1 events the positions after $2, and a time not before $3. It returns each type's count and
-// head, and leaves the types in the setting jetmesh.numbered.
+// number gives the next $1 events the positions after $2, and a time not before $3. It returns each type's head,
+// and leaves the types in the setting jetmesh.numbered.
 //
 // The update looks its values up in a JSON object, because a join could be planned as a loop over both sides.
 const number = `
 with fresh as materialized (
 	select id, seq, event_type, $2::bigint + row_number() over (order by seq, id) as position,
-		row_number() over (partition by event_type order by seq, id) as nth
+		row_number() over (partition by event_type order by seq, id)
+			+ coalesce((select published from {{schema}}.topic t where t.event_type = e.event_type), 0) as ordinal
 	from (select id, seq, event_type from {{schema}}.topic_event where position is null order by seq fetch first ($1::int) rows with ties) e
 ),
 clock as materialized (select greatest(clock_timestamp(), $3::timestamptz) as at),
-added as materialized (select event_type, count(*) as events, max(position) as head from fresh group by event_type),
-types as (
-	insert into {{schema}}.topic as t (event_type, published, last_position, last_at)
-	select event_type, events, head, (select at from clock) from added order by event_type
-	on conflict (event_type) do update set published = t.published + excluded.published, last_position = excluded.last_position, last_at = excluded.last_at
-	returning event_type, published
-),
-counts as materialized (select jsonb_object_agg(event_type, published) as published from types),
-numbers as materialized (
-	select jsonb_object_agg(id, array[position, ((select published from counts) -> event_type)::bigint - events + nth]) as by_id
-	from (select *, count(*) over (partition by event_type) as events from fresh) f
-),
 numbered as (
-	update {{schema}}.topic_event e set numbered_at = (select at from clock),
-		(position, ordinal) = (select (n -> 0)::bigint, (n -> 1)::bigint from (select (select by_id from numbers) -> e.id::text offset 0) x (n))
+	update {{schema}}.topic_event e set numbered_at = (select at from clock), (position, ordinal) = (
+		select (n -> 0)::bigint, (n -> 1)::bigint
+		from (select (select jsonb_object_agg(id, array[position, ordinal]) from fresh) -> e.id::text offset 0) x (n))
 	where position is null and seq <= (select max(seq) from fresh)
+),
+types as (
+	insert into {{schema}}.topic (event_type, published, last_position, last_at)
+	select event_type, max(ordinal), max(position), (select at from clock) from fresh group by event_type
+	on conflict (event_type) do update set published = excluded.published, last_position = excluded.last_position, last_at = excluded.last_at
+	returning event_type, last_position, last_at
 )
-select event_type, events, head, (select at from clock), (select set_config('jetmesh.numbered', array_agg(event_type)::text, true) from added) is null
-from added`
+select *, (select set_config('jetmesh.numbered', array_agg(event_type)::text, true) is null from types) from types`
 
 // liveConsumers selects the subscribers of the types that were just numbered, except those in $1.
 const liveConsumers = `
@@ -115,13 +110,12 @@ func (l *Log) liveStep(ctx context.Context, andCopy bool) (numbered int, err err
 	var (
 		heads     = map[string]int64{}
 		eventType string
-		events    int
 		position  int64
 		moves     []move
 	)
 	batch := l.begin(copyLockTimeout, liveLock)
-	l.queue(batch, number, []any{maxNumbered, head, headTime}, []any{&eventType, &events, &position, &headTime, nil}, func() {
-		heads[eventType], head, numbered = position, max(head, position), numbered+events
+	l.queue(batch, number, []any{maxNumbered, head, headTime}, []any{&eventType, &position, &headTime, nil}, func() {
+		heads[eventType], numbered = position, max(numbered, int(position-head))
 	})
 	if andCopy {
 		l.queueCopy(batch, copyLive, others, maxBatch, &moves)
@@ -138,7 +132,7 @@ func (l *Log) liveStep(ctx context.Context, andCopy bool) (numbered int, err err
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.session.Arrived(numbered, l.applyMoves(moves))
-	l.head, l.headTime = head, headTime
+	l.head, l.headTime = head+int64(numbered), headTime
 	for eventType, position := range heads {
 		l.heads[eventType] = position
 		for _, s := range l.byType[eventType] {

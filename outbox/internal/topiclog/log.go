@@ -110,7 +110,7 @@ func (l *Log) Recover(ctx context.Context) {
 		if numbered, err = l.liveStep(ctx, true); err == nil {
 			worked, _ = l.backlogStep(ctx)
 		}
-		more = err == nil && ctx.Err() == nil && (numbered == maxNumbered || worked)
+		more = err == nil && ctx.Err() == nil && (numbered >= maxNumbered || worked)
 	}
 	if l.used.Load() {
 		l.failed(ctx, "recover", err)
