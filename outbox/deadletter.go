@@ -98,7 +98,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	if err := checkReplaced(OpReplay, row, rec); ours && err != nil {
 		return DeadReplay{}, err
 	}
-	if isReplacement(rec) { // the event was replaced in another outbox
+	if isReplacement(rec) { // an operator edited and replayed the event, through another outbox
 		return refuse(rec.Status, "it was replaced by an edited copy")
 	}
 	if row.ContentType == mesh.ErasedContentType { // an erasure deletes dead letters last, and may have been interrupted

@@ -54,7 +54,7 @@ func (u Unwanted) args(more ...any) []any {
 	return append([]any{u.Consumer, u.Types, before}, more...)
 }
 
-const writtenTypes = `
+const selectConsumerTypes = `
 select event_type, count(*), count(*) filter (where ` + unwantedRow + `), max(created_at)
 from (
 	select consumer, event_type, status, created_at from {{schema}}.outbox
@@ -67,7 +67,7 @@ func (o Operator) WrittenTypes(ctx context.Context, u Unwanted) (list []WrittenT
 	if err := d.require(ctx, "outbox", "select"); err != nil {
 		return nil, err
 	}
-	list, err = store.QueryAll(ctx, d.db(), pgx.RowToStructByPos[WrittenType], d.Schema.SQL(writtenTypes), u.args()...)
+	list, err = store.QueryAll(ctx, d.db(), pgx.RowToStructByPos[WrittenType], d.Schema.SQL(selectConsumerTypes), u.args()...)
 	if err != nil {
 		return nil, fmt.Errorf("outbox: list the event types of %s: %w", u.Consumer, d.Schema.explainMissing(err))
 	}

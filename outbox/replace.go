@@ -58,7 +58,7 @@ func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action
 		return Row{}, err
 	}
 	if isReplacement(r.record) && r.row.ReplacedBy() == "" {
-		a.Match = nil // the interrupted call changed the version
+		a.Match = nil // skip the ETag check: an earlier, interrupted Replace has already changed the event
 	}
 	if err := o.admit(ctx, r, a, nil); err != nil {
 		return Row{}, err

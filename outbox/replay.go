@@ -162,8 +162,8 @@ func (s Schema) applyRecords(ctx context.Context, db readcommitted.DB, lock stri
 	return changed, err
 }
 
-// applyRecord applies one record to its row and returns the row. If a handler of an older generation has settled the
-// row meanwhile, the handler wins and the error is a [StateError].
+// applyRecord updates an event's row to match its failure record, and returns the row. If a handler that started before
+// the operator's decision has finished the event meanwhile, the row stays as it is and the error is a [StateError].
 func (s Schema) applyRecord(ctx context.Context, db readcommitted.DB, op string, r *mesh.Record) (Row, error) {
 	changed, err := s.applyRecords(ctx, db, waitForRow, r)
 	if err != nil {

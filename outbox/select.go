@@ -26,8 +26,9 @@ type Selected struct {
 	Consumer string
 }
 
-// Select is [Operator.Choose] for any operation, with all filters of [Find]. For operations other than [OpReplay], the
-// statuses must be pending, dispatching or failed.
+// Select calls take for each event that matches q, in seq order. It accepts all filters of [Find], and selects failed
+// events by default. The statuses must be ones that the operation op accepts: except for [OpReplay], pending,
+// dispatching or failed.
 func (o Operator) Select(ctx context.Context, op string, q Query, take func(Selected) error) error {
 	if err := o.schema().Check(); err != nil {
 		return err

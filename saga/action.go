@@ -121,8 +121,8 @@ func decodeStep[R, T any](request, result []byte) (any, any, error) {
 	return r, answer, nil
 }
 
-// check reports all mistakes in the action at once. Unless strict is set, it accepts requirement types whose content is
-// lost in JSON, because programs that use Register may compensate by the key alone.
+// check reports all mistakes in the action at once. With strict it also rejects a type R that does not survive JSON
+// encoding. Register is not strict, because its callers may need only the step's key to compensate.
 func (act Action[A, R, T]) check(strict bool) error {
 	errs := []error{checkText("Code", act.Code, maxCode)}
 	bad := func(is bool, reason string) {

@@ -47,7 +47,8 @@ const (
 
 var integrationKey = regexp.MustCompile(`^[A-Za-z0-9]{32}$`)
 
-// forPeople reports whether the receiver gets alerts instead of a notification for each failure.
+// forPeople reports whether the receiver is an email address or a chat. Those get one alert for a group of failures,
+// while programs get a message for each failure.
 func (to Receiver) forPeople() bool {
 	return to.Kind == KindEmail || to.Kind == KindWebhook && cmp.Or(to.Format, FormatJSON) != FormatJSON
 }

@@ -136,7 +136,7 @@ func (r *Runner) Run(ctx context.Context) error {
 				if switched {
 					notify()
 				} else { // an outage changes many states but no plans, so skip the refresh
-					r.exportState(exported, id)
+					r.updateStateMetric(exported, id)
 				}
 			}
 		}, sync.OnceFunc(func() { statesRead.Store(true); notify() }))
@@ -200,11 +200,11 @@ func (r *Runner) exportStates(exported map[string]bool) {
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(exported)), maps.Keys(r.states))
 	r.mu.Unlock()
 	for _, id := range ids {
-		r.exportState(exported, id)
+		r.updateStateMetric(exported, id)
 	}
 }
 
-func (r *Runner) exportState(exported map[string]bool, id string) {
+func (r *Runner) updateStateMetric(exported map[string]bool, id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e, st := r.registry.directory.get(id), r.states[id]

@@ -25,8 +25,8 @@ func DecodePayload(raw json.RawMessage, base64Text string) ([]byte, error) {
 	return payload, nil
 }
 
-// Payload returns a payload as raw JSON if that keeps every byte, and otherwise in base64. json.Valid allows any byte
-// in a string, but a response must be UTF-8.
+// Payload returns a payload as raw JSON if it is valid JSON and valid UTF-8, and otherwise in base64. It checks UTF-8
+// separately, because json.Valid does not.
 func Payload(payload []byte, contentType string) (raw json.RawMessage, base64Text string) {
 	media, _, _ := mime.ParseMediaType(contentType)
 	switch {

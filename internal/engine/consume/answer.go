@@ -19,7 +19,7 @@ import (
 // finish passes the delivery to the outcome writer, which stores the outcome and then acks or naks the message. If ctx
 // ends while the writer's queue is full, the server redelivers the event.
 func (d *delivery) finish(ctx context.Context, s settlement) {
-	if s.delivery, s.inbox = d, d.inbox(); !d.r.pool.queueOutcome(ctx, s) {
+	if s.delivery, s.inbox = d, d.onceInboxName(); !d.r.pool.queueOutcome(ctx, s) {
 		d.r.forget(d)
 	}
 }

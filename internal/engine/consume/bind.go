@@ -21,7 +21,8 @@ const (
 	maxRebinds = 4
 )
 
-// bind finds or creates the subscription's durable, and loads operators' open decisions about its events.
+// bind finds or creates the subscription's durable. It also loads which of its events an operator has replayed or
+// skipped.
 func (r *runner) bind(ctx context.Context) error {
 	share := int64(1)
 	if r.binds++; r.binds > 1 {

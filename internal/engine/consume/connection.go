@@ -122,8 +122,8 @@ func (w *connectionWait) shouldGiveUp() bool {
 	return time.Since(w.began) >= max(r.sub.AckWait, minConnectionWait)
 }
 
-// inbox names the Once inbox in which the relay can verify the delivery's success, or returns "".
-func (d *delivery) inbox() string {
+// onceInboxName names the Once inbox in which the relay can verify the delivery's success, or returns "".
+func (d *delivery) onceInboxName() string {
 	if db := d.r.sub.database(&d.event); db != nil {
 		return db.Inbox()
 	}

@@ -43,7 +43,8 @@ func (s Store) List(ctx context.Context) (map[string]mesh.Queue, error) {
 	return kv.Under[mesh.Queue](ctx, s.floors, kv.QueueKey(""))
 }
 
-// Remove deletes a queue with its waiting events and gaps. [mesh.Mesh.EndSubscription] deletes its failures.
+// Remove deletes a queue, its waiting events, and its list of missed time ranges. It leaves the failure records; call
+// [mesh.Mesh.EndSubscription] to delete those.
 func (s Store) Remove(ctx context.Context, name string) error {
 	if _, err := s.js.PurgeSubject(ctx, s.names.Queues(), s.names.QueueSubject(name)); err != nil {
 		return err

@@ -40,7 +40,7 @@ const (
 // Write stores a copy of an event in the named queue, or records a gap if the queue is full. The event was first
 // published between since and until.
 func (w *Writer) Write(ctx context.Context, name string, e mesh.Event, since, until time.Time) error {
-	w.refreshFull(ctx)
+	w.refreshFullQueues(ctx)
 	g := Gap{Consumer: e.Consumer, Source: e.Source, Since: since, Until: until}
 	if _, full := w.gapsOf(name); !full {
 		if err := w.store.Enqueue(ctx, name, e, ""); !errors.Is(err, ErrFull) {
@@ -99,8 +99,8 @@ func (w *Writer) gapsOf(name string) (stored []Gap, full bool) {
 	return stored, full
 }
 
-// refreshFull updates the set of full queues, at most once per refreshInterval.
-func (w *Writer) refreshFull(ctx context.Context) {
+// refreshFullQueues updates the set of full queues, at most once per refreshInterval.
+func (w *Writer) refreshFullQueues(ctx context.Context) {
 	w.mu.Lock()
 	due := time.Since(w.refreshedAt) >= refreshInterval
 	if due {

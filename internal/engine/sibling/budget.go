@@ -11,9 +11,9 @@ type Budget struct {
 	held, members atomic.Int64
 }
 
-// minShare is the number of bytes that a subscription may hold even if the budget is spent. It may always hold one
+// minBudgetBytes is the number of bytes that a subscription may hold even if the budget is spent. It may always hold one
 // message.
-const minShare = 128 << 10
+const minBudgetBytes = 128 << 10
 
 // Join adds a subscription.
 func (b *Budget) Join() { b.members.Add(1) }
@@ -28,10 +28,12 @@ func (b *Budget) Leave(held int) {
 func (b *Budget) Add(n int) { b.held.Add(int64(n)) }
 
 // Allows reports whether a subscription that already holds held bytes may take more.
-func (b *Budget) Allows(held int) bool { return int64(held) < max(b.Bytes-b.held.Load(), minShare) }
+func (b *Budget) Allows(held int) bool {
+	return int64(held) < max(b.Bytes-b.held.Load(), minBudgetBytes)
+}
 
 // RequestLimit returns how many bytes one subscription may request at once, assuming that all of them request at the
 // same time.
 func (b *Budget) RequestLimit() int {
-	return int(max((b.Bytes-b.held.Load())/max(b.members.Load(), 1), minShare))
+	return int(max((b.Bytes-b.held.Load())/max(b.members.Load(), 1), minBudgetBytes))
 }

@@ -241,7 +241,7 @@ func (s *successes) rows(more int) ([]Outcome, error) {
 // MaxOutcomeBytes bounds the JSON of one outcome and of the batch's envelope.
 const MaxOutcomeBytes = 32 << 10
 
-// HeaderRoom is kept free of max_payload for the headers of records and outcomes.
+// HeaderRoom is the part of max_payload that is reserved for the headers of records and outcomes.
 const HeaderRoom = 1 << 10
 
 // KeptAttempts is how many of the latest attempts a failure record keeps.

@@ -62,8 +62,8 @@ func (r *eventRate) perSecond() float64 {
 }
 func (r *eventRate) add(n int) { *r = eventRate{r.perSecond() + float64(n)/rateSeconds, time.Now()} }
 
-// markDelay returns how long after its publish an unsettled row is marked as dispatching.
-func (p *publisher) markDelay() time.Duration {
+// dispatchingMarkDelay returns how long after its publish an unsettled row is marked as dispatching.
+func (p *publisher) dispatchingMarkDelay() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	wait := 2 * p.settleTime
@@ -170,7 +170,7 @@ func (p *publisher) takeOverflow() []*inFlightRow {
 		return nil
 	}
 	if paced {
-		return p.takeDue(time.Now().Add(-p.markDelay()))
+		return p.takeDue(time.Now().Add(-p.dispatchingMarkDelay()))
 	}
 	return p.takeDue(time.Now().Add(-minMarkDelay))
 }

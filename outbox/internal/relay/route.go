@@ -250,9 +250,9 @@ func (t *routes) withUnanswered(list []mesh.Durable, unanswered []string) []mesh
 	return append(all, list...)
 }
 
-// set replaces the routes with a new listing. claimed marks the tapped consumers that an owner has claimed. news
+// applyListing replaces the routes with a new listing. claimed marks the tapped consumers that an owner has claimed. news
 // reports whether waiting rows can now be published; lagging lists the owners that have started to lag.
-func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) (news bool, lagging []mesh.Durable) {
+func (t *routes) applyListing(list []mesh.Durable, upTo uint64, claimed map[string]bool) (news bool, lagging []mesh.Durable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	owners, tapped, durables := map[string]*owner{}, map[string]bool{}, map[string]*owner{}

@@ -14,9 +14,9 @@ func ownerOf(name string, lag uint64, consumers ...string) mesh.Durable {
 // Owners whose durables do not answer are kept; those that are gone, or own something else now, are not.
 func TestOwnersOfUnansweredDurablesAreKept(t *testing.T) {
 	routes := routes{maxLag: 10, claimTimeout: time.Minute}
-	routes.set([]mesh.Durable{ownerOf("orders", 0, "orders"), ownerOf("audit", 0, "stock", "mail"), ownerOf("gone", 0, "gone")}, 0, nil)
+	routes.applyListing([]mesh.Durable{ownerOf("orders", 0, "orders"), ownerOf("audit", 0, "stock", "mail"), ownerOf("gone", 0, "gone")}, 0, nil)
 	routes.takeAppeared()
-	routes.set(routes.withUnanswered([]mesh.Durable{ownerOf("mail", 0, "mail")}, []string{"own_audit", "own_new"}), 0, nil)
+	routes.applyListing(routes.withUnanswered([]mesh.Durable{ownerOf("mail", 0, "mail")}, []string{"own_audit", "own_new"}), 0, nil)
 	for consumer, want := range map[string]string{"stock": "audit", "mail": "mail", "orders": "", "gone": ""} {
 		if got := routes.subscription(consumer); got != want {
 			t.Errorf("%s is owned by %q, want %q", consumer, got, want)
@@ -35,7 +35,7 @@ func TestOwnerThatLagsOpensAtHalfTheBound(t *testing.T) {
 		admitted int
 		appeared int
 	}{{0, 10, 1}, {8, 0, 0}, {5, 0, 0}, {4, 6, 1}, {3, 7, 1}, {10, 0, 0}, {9, 0, 0}} {
-		routes.set([]mesh.Durable{ownerOf("orders", step.lag, "orders")}, 0, nil)
+		routes.applyListing([]mesh.Durable{ownerOf("orders", step.lag, "orders")}, 0, nil)
 		a := routes.takeAppeared()
 		n := 0
 		for routes.admit("orders", 1) {
@@ -56,16 +56,16 @@ func TestFloorsAreKnownAClaimTimeoutLater(t *testing.T) {
 		return d
 	}
 	routes.claimTimeout = time.Hour
-	routes.set([]mesh.Durable{at(5, 1)}, 0, nil)
+	routes.applyListing([]mesh.Durable{at(5, 1)}, 0, nil)
 	if n := routes.agedAckFloor("orders"); n != 0 {
 		t.Errorf("answered %d at once", n)
 	}
 	routes.claimTimeout = 0
-	routes.set([]mesh.Durable{at(7, 1)}, 0, nil)
+	routes.applyListing([]mesh.Durable{at(7, 1)}, 0, nil)
 	if n := routes.agedAckFloor("orders"); n != 5 && n != 7 {
 		t.Errorf("answered %d", n)
 	}
-	routes.set([]mesh.Durable{at(3, 2)}, 0, nil)
+	routes.applyListing([]mesh.Durable{at(3, 2)}, 0, nil)
 	if n := routes.agedAckFloor("orders"); n != 3 {
 		t.Errorf("answered %d by another durable", n)
 	}
@@ -75,13 +75,13 @@ func TestOrderedTapOrdersItsConsumers(t *testing.T) {
 	routes := routes{maxLag: 10, claimTimeout: time.Minute}
 	owner := ownerOf("orders", 0, "orders")
 	tap := mesh.Durable{Name: "tap_audit", Kind: mesh.KindTap, Consumers: []string{"mail", "orders"}, Ordered: true}
-	routes.set([]mesh.Durable{tap, owner}, 0, nil)
+	routes.applyListing([]mesh.Durable{tap, owner}, 0, nil)
 	routes.takeAppeared()
 	routes.rereadOrdered()
 	if again := routes.takeAppeared(); !routes.inOrder("orders") || !routes.inOrder("mail") || len(again) != 2 {
 		t.Errorf("ordered: %v, read again: %v; want mail and orders in both", routes.ordered, again)
 	}
-	if routes.set([]mesh.Durable{owner}, 0, nil); routes.inOrder("orders") {
+	if routes.applyListing([]mesh.Durable{owner}, 0, nil); routes.inOrder("orders") {
 		t.Error("orders is ordered after its tap has gone, want unordered")
 	}
 }

@@ -150,7 +150,7 @@ func (l *routeWatcher) list(ctx context.Context, info *jetstream.StreamInfo) err
 	if err != nil {
 		return err
 	}
-	news, lagging := l.routes.set(list, info.State.LastSeq, claimed)
+	news, lagging := l.routes.applyListing(list, info.State.LastSeq, claimed)
 	if news {
 		l.wake.signal()
 	}

@@ -50,11 +50,11 @@ func TestMarksWaitWhileOutcomesArriveQuickly(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			p.outcomes.add(2000)
 		}
-		if due, after := len(p.takeOverflow()), p.markDelay(); due > 0 || after != maxMarkDelay {
+		if due, after := len(p.takeOverflow()), p.dispatchingMarkDelay(); due > 0 || after != maxMarkDelay {
 			t.Errorf("with fast handlers %d events are marked now, others after %s", due, after)
 		}
 		time.Sleep(2 * time.Second)
-		if due, after := len(p.takeOverflow()), p.markDelay(); due != markThreshold || after != minMarkDelay {
+		if due, after := len(p.takeOverflow()), p.dispatchingMarkDelay(); due != markThreshold || after != minMarkDelay {
 			t.Errorf("without outcomes %d events are marked now, others after %s", due, after)
 		}
 	})

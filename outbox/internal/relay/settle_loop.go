@@ -87,7 +87,7 @@ func (s *settler) settleLoop(ctx context.Context) error {
 				return err
 			}
 		case now := <-marks.C:
-			if err := s.mark(work, s.publisher.takeDue(now.Add(-s.publisher.markDelay()))); err != nil {
+			if err := s.mark(work, s.publisher.takeDue(now.Add(-s.publisher.dispatchingMarkDelay()))); err != nil {
 				return err
 			}
 			s.publisher.decaySettleTime()
