@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// A writer opens a transaction openBefore ahead of a subscriber from now, and commits it openAfter later. The
+	// Each writer opens a transaction openBefore ahead of a subscriber from now, and commits it openAfter later. The
 	// first is longer than the 5 s that such a start may include, so the event is older than the start.
 	openBefore, openAfter = 6 * time.Second, 4 * time.Second
 
@@ -29,7 +29,7 @@ const (
 type join struct {
 	at         time.Duration // since the plan began
 	subscriber workload.Subscriber
-	writer     string // keeps a transaction open across the start; empty for none
+	open       bool // the writers keep transactions open across the start
 }
 
 // planJoins returns the subscribers of a seed. Its random source is its own, so that it does not affect [Plan].
@@ -42,7 +42,7 @@ func planJoins(seed uint64, duration time.Duration) []join {
 		{at: 0, subscriber: workload.NewSubscriber(workload.Credits, 1)},
 		{at: between(0.05, 0.3), subscriber: workload.HoldingSubscriber},
 		{at: between(0.2, 0.7), subscriber: workload.NewSubscriber(workload.Oldest, 1)},
-		{at: between(0.25, 0.6), subscriber: workload.NewSubscriber(workload.Now, 1), writer: writers[r.IntN(len(writers))]},
+		{at: between(0.25, 0.6), subscriber: workload.NewSubscriber(workload.Now, 1), open: true},
 	}
 }
 
@@ -58,9 +58,11 @@ func (d *drill) joinAll(ctx context.Context) {
 	var all sync.WaitGroup
 	for _, j := range planJoins(d.cfg.Seed, d.cfg.Duration) {
 		all.Go(func() {
-			if j.writer != "" {
+			if j.open {
 				retry.Sleep(ctx, time.Until(d.begun.Add(j.at-openBefore)))
-				_ = d.processes[j.writer].sendLine(fmt.Sprint(openBefore+openAfter, " commit")) // a fault may have stopped it
+				for _, name := range writers { // all of them, because a fault may kill one
+					_ = d.processes[name].sendLine(fmt.Sprint(openBefore+openAfter, " commit"))
+				}
 			}
 			if retry.Sleep(ctx, time.Until(d.begun.Add(j.at))) == nil {
 				d.join(j.subscriber, "")

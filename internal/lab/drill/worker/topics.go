@@ -67,13 +67,27 @@ func (h *handler) runSubscribers(ctx context.Context, nc *nats.Conn) error {
 			for _, path := range paths {
 				if !started[path] {
 					started[path] = true
-					g.Go(func() error { return h.runSubscriber(ctx, nc, workload.Subscriber(filepath.Base(path))) })
+					g.Go(func() error { return h.keepSubscriber(ctx, nc, workload.Subscriber(filepath.Base(path))) })
 				}
 			}
 		}
 		return nil
 	})
 	return g.Wait()
+}
+
+// keepSubscriber runs a subscriber. One that joins during a wipe waits for the streams, because its error would end the
+// whole process, which is a fault that the plan does not have.
+func (h *handler) keepSubscriber(ctx context.Context, nc *nats.Conn, s workload.Subscriber) error {
+	for {
+		err := h.runSubscriber(ctx, nc, s)
+		if topology, ok := errors.AsType[*mesh.TopologyError](err); !ok || !topology.Missing {
+			return err
+		}
+		if retry.Sleep(ctx, time.Second) != nil {
+			return nil
+		}
+	}
 }
 
 func (h *handler) runSubscriber(ctx context.Context, nc *nats.Conn, s workload.Subscriber) error {
