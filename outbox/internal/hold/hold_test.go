@@ -125,6 +125,32 @@ func TestOnlySettlingTheHeadReleasesItsFollowers(t *testing.T) {
 	e.expectBooked("a", 4, 5, 6, 7)
 }
 
+func TestPassedDeadLetterHoldsOnceTheLaterRowsArePurged(t *testing.T) {
+	e := newEnv(t)
+	ids, _ := e.start(2)
+	_, err := e.op.Skip(t.Context(), ids[0], outbox.Action{})
+	e.must(err)
+	e.awaitRows(unsettled, 0)
+	e.replay(ids[0])
+	e.awaitRows(exhausted, 1)
+	e.write("a", 1)
+	e.AwaitCount(outbox.StatusDispatched, 2)
+	_, err = e.Pool.Exec(t.Context(), `delete from mesh.outbox where status = 'dispatched'`)
+	e.must(err)
+	e.write("a", 1)
+	e.awaitRows(held, 1)
+	e.expectBooked("a", 2, 3)
+}
+
+func TestReplacementOfTheHeadFollowsTheHeldEvents(t *testing.T) {
+	e := newEnv(t)
+	ids, _ := e.start(3)
+	_, err := e.op.Replace(t.Context(), ids[0], outbox.Edit{Payload: []byte("10")}, outbox.Action{})
+	e.must(err)
+	e.awaitRows(unsettled, 0)
+	e.expectBooked("a", 2, 3, 10)
+}
+
 func TestParkedEventHoldsItsAggregate(t *testing.T) {
 	e := newEnv(t)
 	e.handle()
