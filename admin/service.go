@@ -18,7 +18,8 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// A Service holds the dependencies of the API's operations. [New] fills it in.
+// A Service holds the dependencies of the API's operations. [New] fills it in. Change its fields before the first call
+// of [Admin.Run] or [Admin.Serve]: after that, the HTTP API sees changes only to Now and WebhookClient.
 type Service struct {
 	DB          *pgxpool.Pool
 	Schema      outbox.Schema

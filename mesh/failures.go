@@ -51,5 +51,15 @@ func (m *Mesh) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 func NewView(m *Mesh) *View { return view.New(m.bus, m.ledger, m.registry, m.dead) }
 
 // A View keeps the failure records in memory, for the admin API and for notifications. Make one with [NewView], and
-// call its method Run(ctx), which follows the records until ctx ends. Its other methods serve this module's packages.
+// call its method Run(ctx), which follows the records until ctx ends. Read it with these methods:
+//
+//	List(f RecordFilter, limit int, cursor string) (page []Record, next string, fresh Freshness, err error)
+//	Of(eventID string) ([]Record, Freshness)
+//	Summarize(f RecordFilter) ([]Summary, Freshness)
+//	DeadLettersOf(ctx context.Context, eventID string) ([]DeadLetter, error)
+//	Parked() map[string]int
+//	IsTap(subscription string) bool
+//	Freshness() Freshness
+//
+// Its other methods serve this module's packages. "go doc jetmesh/internal/engine/view.View" describes all of them.
 type View = view.View
