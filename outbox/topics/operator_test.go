@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -40,6 +41,28 @@ func TestOnlyAnOperatorRemovesAndRenewsASubscriber(t *testing.T) {
 	if done, err := e.op.Subscribe(ctx, "loyalty", placed.Type, mesh.FromOldest); err != nil || !done.Changed || !done.Known {
 		t.Errorf("renewing: got %+v and error %v, want a change", done, err)
 	}
+	e.expectSeen([2]int{1, 6})
+}
+
+func TestSubscribingAgainAfterALostStoreKeepsThePlace(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	stop := e.relay()
+	e.publish(1, 3)
+	e.awaitPublished(3)
+	stop()
+	// The database knows a subscriber that is behind, and NATS knows nothing.
+	e.exec(`update mesh.topic_event set numbered_at = numbered_at - interval '1 hour';
+		insert into mesh.topic_subscriber (consumer, event_type) values ('loyalty', 'order.placed')`)
+	stream, err := e.op.Mesh.JetStream().Stream(t.Context(), kv.Stream(e.op.Mesh.Names.FloorsBucket()))
+	e.check(err)
+	e.check(stream.Purge(t.Context()))
+
+	_, err = e.op.Subscribe(t.Context(), "loyalty", placed.Type, mesh.FromNow)
+	e.check(err)
+	e.relay()
+	e.Handle(e.loyalty(mesh.FromNow))
+	e.publish(4, 6)
 	e.expectSeen([2]int{1, 6})
 }
 

@@ -48,7 +48,12 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 		return done, err
 	}
 	stored, err := o.store().Update(ctx, []string{consumer}, func(s *subscribers.Subscriber) bool {
-		if done.Changed = !slices.Contains(s.Active(), eventType); done.Changed {
+		entry, known := s.Topics[eventType]
+		switch done.Changed = !known || entry.Removed; {
+		case !known && len(reports) == 0:
+			// NATS may have lost a subscriber that no relay has written back yet. An operator's change would move its place.
+			s.Set(eventType, subscribers.Topic{Start: start})
+		case done.Changed:
 			s.Change(eventType, subscribers.Topic{Start: start}, o.Mesh.Now())
 		}
 		return done.Changed
