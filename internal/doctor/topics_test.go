@@ -61,7 +61,7 @@ func TestWaitingPublishedEventsAreExplained(t *testing.T) {
 	p := newPatient(t)
 	_, by := examine(t, p.cfg)
 	expectTopicFindings(t, by, 0)
-	p.serve()() // leaves a report
+	p.serve()()
 	_, by = examine(t, p.cfg)
 	expectTopicFindings(t, by, 0)
 

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"time"
 
-	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -22,7 +21,7 @@ type Idle struct {
 
 // Idle returns the subscribers that no process runs, by consumer.
 func (s Store) Idle(ctx context.Context) (idle map[string]Idle, err error) {
-	_, _, err = s.bucket.Load(ctx, idleKey, &idle)
+	_, err = load(ctx, s, idleKey, &idle)
 	return idle, err
 }
 
@@ -41,7 +40,7 @@ func (s Store) SampleIdle(ctx context.Context, durables []meshtype.Durable, now 
 			}
 		}
 	}
-	_, err = kv.Change(ctx, s.bucket, idleKey, func(stored *map[string]Idle, _ bool) bool {
+	_, err = change(ctx, s, idleKey, func(stored *map[string]Idle) bool {
 		next := map[string]Idle{}
 		for consumer := range index.Consumers {
 			owner := owners[consumer]

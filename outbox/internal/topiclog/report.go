@@ -33,8 +33,9 @@ type survey struct {
 func (l *Log) report(ctx context.Context) error {
 	r, listed := &l.reports, l.registrations.listed
 	missing := !slices.Contains(listed, l.Source)
+	unused := len(listed) == 0 && !l.used.Load()
 	prompt := r.urgent.Swap(false) || r.stored == nil || r.stored.Index != l.registrations.index
-	if !prompt && !missing && time.Since(r.surveyedAt) < reportInterval {
+	if !prompt && (!missing || unused) && time.Since(r.surveyedAt) < reportInterval {
 		return nil
 	}
 	r.surveyedAt = time.Now()
@@ -42,6 +43,11 @@ func (l *Log) report(ctx context.Context) error {
 	if err == nil {
 		l.Metrics.survey.Store(s)
 	} else if l.Metrics.survey.Store(nil); !missing || s.report.Name == "" {
+		return err
+	}
+	// A mesh without topics gets no documents, because released programs list them among the subscriptions.
+	if unused && len(s.report.Types) == 0 {
+		r.stored = &s.report
 		return err
 	}
 	// After an error the report is empty: operators must know that the outbox exists, and that it has applied nothing.

@@ -81,6 +81,48 @@ func TestLostStoreLosesNoSubscriberTombstoneRunOrPlace(t *testing.T) {
 	await(e, "c.1:a-4", `select coalesce(string_agg(idempotency_key, ' '), '') from mesh.outbox`)
 }
 
+// checkpoints reads the keys of one token as released programs do.
+func (e *env) checkpoints() map[string]mesh.Checkpoint {
+	e.t.Helper()
+	all, err := kv.Under[mesh.Checkpoint](e.t.Context(), kv.Open(e.mesh.JetStream(), e.mesh.Names.FloorsBucket()), "")
+	if err != nil {
+		e.t.Fatal(err)
+	}
+	return all
+}
+
+func TestEveryDocumentReadsAsARenamedSubscription(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.subscribe("consumers", oldest, "a") // also the name of a checkpoint's field
+	e.relay()
+	e.awaitSynced()
+	if err := e.store.SampleIdle(t.Context(), nil, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	all := e.checkpoints()
+	if len(all) != 4 {
+		t.Errorf("got %+v, want the index, the subscriber, the report and the idle subscribers", all)
+	}
+	for key, c := range all {
+		if c.Subscription != key || c.RenamedTo == "" {
+			t.Errorf("%s reads as %+v, want a renamed subscription of that name", key, c)
+		}
+	}
+}
+
+func TestMeshWithoutTopicsStoresNoDocument(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	r, _ := e.Relay(outbox.RelayConfig{PollInterval: 100 * time.Millisecond})
+	promtest.Await(t, r.Collector(), map[string]float64{`jetmesh_topic_kept_events{schema="mesh"}`: 0}) // the first survey
+	if all := e.checkpoints(); len(all) != 0 {
+		t.Errorf("got %+v, want no document", all)
+	}
+	e.subscribe("c", oldest, "a")
+	e.awaitSynced()
+}
+
 func TestOutboxThatJoinsLaterServesTheSubscribers(t *testing.T) {
 	t.Parallel()
 	e := newEnv(t)
