@@ -268,6 +268,34 @@ func TestLateFailureOfALostMessageDoesNotStopItsRepublication(t *testing.T) {
 	}
 }
 
+// A handler may store a failure after NATS has lost its store. The row must still be published before its followers.
+func TestFailureFromAnEarlierStreamLeavesAPendingRowInOrder(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	relay, _ := env.Relay(outbox.RelayConfig{})
+	head := meshtest.Event("orders")
+	follower := meshtest.Event("orders")
+	follower.AggregateID = head.AggregateID
+	written := env.Write(head, follower)
+	meshtest.Await(t, "the relay to be active", func() bool { return relay.Stats().Active })
+	settle(t, env, "one", wire.Outcome{
+		EventID: written[0].Row.ID, Attempt: 1, Code: "handler_error", Message: "down", RetryCount: 1, RetryIn: time.Millisecond,
+		StreamSeq: 7, PublishedAt: time.Now().Add(-time.Hour),
+	})
+	meshtest.Await(t, "the outcome to be read", func() bool { return relay.Stats().Ignored+relay.Stats().Settled > 0 })
+	handled := make(chan string, 8)
+	sub := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		handled <- d.ID
+		return nil
+	})
+	sub.Ordered = true
+	env.Handle(sub)
+	env.AwaitStatus(written[1].Row.ID, outbox.StatusDispatched)
+	if got, want := <-handled, written[0].Row.ID; got != want {
+		t.Errorf("event %s was handled first, want %s", got, want)
+	}
+}
+
 // A retry whose message is gone comes back from its row; its count goes on.
 func TestOverdueRetryIsDeliveredAgain(t *testing.T) {
 	t.Parallel()

@@ -2,6 +2,7 @@ package outbox_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,7 +87,7 @@ func bulk(t *testing.T, env *meshtest.Env, consumer string, bytes, n int) {
 func settle(t *testing.T, env *meshtest.Env, instance string, outcomes ...wire.Outcome) {
 	t.Helper()
 	for i := range outcomes {
-		outcomes[i].StartedAt, outcomes[i].PublishedAt = time.Now(), time.Now()
+		outcomes[i].StartedAt, outcomes[i].PublishedAt = time.Now(), cmp.Or(outcomes[i].PublishedAt, time.Now())
 	}
 	data, err := wire.OutcomeBatch{Instance: instance, Outcomes: outcomes}.Encode()
 	if err != nil {

@@ -23,6 +23,9 @@ import (
 // A late failure of a lost message does not cancel the row's republish, nor replace the stream_seq of a marked
 // republish. A postponed event waits in its row only, and is published to its owner when due.
 //
+// A pending row ignores a retryable failure from an earlier events stream. That message is gone, so the row must stay
+// pending to be published ahead of its followers.
+//
 // A success leaves tracked_status and the error columns unchanged unless the event had failed, so it needs no index
 // update. The unnest calls are in a select list because a from clause would copy each array into a table first, which
 // takes a tenth of the statement's time.
@@ -48,7 +51,9 @@ from (
 where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.generation, u.attempt) > (o.generation, o.attempt)
 		or (u.generation, u.attempt) = (o.generation, o.attempt) and u.status = 'dispatched')
 	or o.status = 'dispatched' and u.status = 'failed' and u.generation > o.generation
-	or ` + store.AwaitsOwner + ` and u.generation >= o.generation)`
+	or ` + store.AwaitsOwner + ` and u.generation >= o.generation)
+	and case when o.status = 'pending' and u.retry_in is not null and u.postponed is not true
+		then (u.published_at < (select stream_created from {{schema}}.meta)) is not true else true end`
 
 // settleFresh is a cheaper settleRows for the usual case: successful first attempts of rows that are not marked yet. It
 // finds rows by seq, whose index the read has just used. The case expression hides the other conditions from the
