@@ -121,7 +121,6 @@ func TestSampledIsTheFlagOfTheTraceParent(t *testing.T) {
 		traceParent: true, traceParent[:54] + "0": false, traceParent[:53] + "03": true, traceParent[:53] + "02": false, "": false, "00-": false, traceParent[:54]: false,
 	} {
 		e := mesh.Event{TraceParent: parent}
-		//lint:ignore SA1019 the method is deprecated, and must keep working
 		if e.Sampled() != want {
 			t.Errorf("Sampled() of %q = %v, want %v", parent, !want, want)
 		}

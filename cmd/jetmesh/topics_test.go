@@ -50,7 +50,7 @@ func TestTopicsCommands(t *testing.T) {
 	in.expect(exitOK, "fax is unsubscribed from 1 type", "subs", "give-up", "fax", "--yes")
 
 	var got []string
-	entries, _, err := admin.NewAudit(m).List(ctx, admin.AuditFilter{Target: "loyalty"}, 50, "") //lint:ignore SA1019 no admin server runs
+	entries, _, err := admin.NewAudit(m).List(ctx, admin.AuditFilter{Target: "loyalty"}, 50, "")
 	for _, e := range entries {
 		got = append(got, e.Action+" "+string(e.Outcome))
 	}
