@@ -15,6 +15,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/testkit/meshtest"
@@ -353,6 +354,32 @@ func TestRelayThatCannotBeginKeepsTheLeaseOfBefore(t *testing.T) {
 		if before, err := outbox.LeaseBefore(t.Context(), r); err != nil || before == nil || !before.Equal(want) {
 			t.Errorf("the lease before was to end at %v, want %v: %v", before, want, err)
 		}
+	}
+}
+
+// NATS may store a checkpoint whose answer never arrives. If the relay then restored the lease of a killed predecessor,
+// the next relay would take the database for a restored backup, and run handlers again.
+func TestUnconfirmedCheckpointIsNotTakenForDataLoss(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	m, err := mesh.New(env.NC, env.Mesh)
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := scan[string](t, env, `update mesh.meta set home = mesh.home() returning source_id::text`)
+	// The relay cannot change this durable's MaxWaiting, so its checkpoint is never confirmed.
+	_, err = m.JetStream().CreateConsumer(t.Context(), m.Names.OutcomesStream(), jetstream.ConsumerConfig{
+		Durable: m.Names.OutcomesDurable(source), FilterSubject: m.Names.OutcomeSubject(source), MaxWaiting: 7,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	exec(t, env, `update mesh.meta set lease_holder = 'killed', lease_until = now() - interval '1 hour'`)
+	_, stop := env.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "a second session", func() bool { return scan[bool](t, env, `select lease_epoch >= 2 from mesh.meta`) })
+	stop()
+	if got := scan[*time.Time](t, env, `select lease_until from mesh.meta`); got != nil && time.Since(*got) > 30*time.Minute {
+		t.Errorf("the lease ends at %v, the time of the killed relay; want it released", got)
 	}
 }
 

@@ -118,6 +118,7 @@ func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) 
 		}
 	}()
 	if !known || r.hasAllWrites(earlier) {
+		r.lease.complete.Store(true)
 		return nil
 	}
 	if watcher.incomplete {

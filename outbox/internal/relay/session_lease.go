@@ -28,10 +28,11 @@ type lease struct {
 	deadline atomic.Pointer[expiry.Deadline]
 	position atomic.Pointer[walPosition]
 
-	home             string     // identity of the database
-	inherited        bool       // the previous holder did not release its lease
-	previousEnd      *time.Time // when the previous lease was to expire; nil if it was released
-	positionRecorded atomic.Bool
+	home             string      // identity of the database
+	inherited        bool        // the previous holder did not release its lease
+	previousEnd      *time.Time  // when the previous lease was to expire; nil if it was released
+	complete         atomic.Bool // the session has found that the database lost no transaction
+	positionRecorded atomic.Bool // NATS has confirmed this session's checkpoint
 }
 
 const maxLeaseRetry = time.Second // longest pause between a standby's tries for the lease
@@ -119,19 +120,22 @@ func (l *lease) renew(ctx context.Context) error {
 	return nil
 }
 
-// release lets the next relay start at once. If it fails, the lease expires. If the session ended before it recorded
-// the database's position in NATS, release restores the state of the previous lease, which the next relay needs to
-// detect lost transactions.
+// release lets the next relay start at once. If it fails, the lease expires.
+//
+// While a loss of transactions is neither ruled out nor recorded in NATS, release restores the state of the previous
+// lease, which the next relay needs to detect it. It must not do so otherwise: NATS may have stored a checkpoint whose
+// answer was lost, and beside that checkpoint the previous lease looks like a restored backup.
 func (l *lease) release() {
-	before := l.previousEnd
-	if l.positionRecorded.Load() {
-		before = nil
+	var before *time.Time
+	unchecked := !l.complete.Load() && !l.positionRecorded.Load()
+	if unchecked {
+		before = l.previousEnd
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	_, err := l.relay.db.Exec(ctx, l.relay.cfg.Schema.SQL(`
 		update {{schema}}.meta set lease_holder = case when $2 then lease_holder end, lease_until = $3, relay_asleep = false where lease_epoch = $1`),
-		l.epoch, l.inherited && !l.positionRecorded.Load(), before)
+		l.epoch, l.inherited && unchecked, before)
 	if err != nil {
 		l.relay.log.Debug().Err(err).Msg("cannot release the relay's lease; it will expire")
 	}
