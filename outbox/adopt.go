@@ -20,10 +20,10 @@ type Adoption struct {
 	// Source is the id under which the outbox publishes afterwards. A copy in which no relay has run yet keeps the
 	// original's id.
 	Source string
-	Kept   bool     // Source is the original's id
+	Kept   bool     // true if the outbox keeps the original's source id
 	Takes  []string // source ids whose outcomes, records and dead letters this outbox takes over; empty if there is nothing to adopt
 	was    identity
-	former []string // meta.former_sources after the adoption
+	former []string // value of the column meta.former_sources after the adoption
 }
 
 // Needed reports whether there is anything to adopt. It is false after [Operator.Adopt].

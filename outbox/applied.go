@@ -65,7 +65,8 @@ func (m Migration) insertRecordSQL() string {
 	}
 	addition := fmt.Sprintf("insert into {{schema}}.schema_addition (version, name, checksum, oldest_program) values (%d, '%s', '%s', %d);\n", m.Version, m.Name, m.Checksum, m.OldestProgram)
 	if m.OldestProgram > firstReleaseVersion {
-		return addition + version // first-release programs read only schema_version, and must refuse this schema
+		// First-release programs read only schema_version, so a row there makes them refuse this schema.
+		return addition + version
 	}
 	return addition
 }

@@ -60,9 +60,9 @@ type LeaseState struct {
 func (l LeaseState) Held() bool { return l.Holder != "" && l.Left > 0 }
 
 const (
-	backlogWindow   = 20_000 // untracked rows scanned per statement
+	backlogWindow   = 20_000 // rows without a tracked_status that one statement scans
 	backlogWindows  = 25
-	maxTrackedCount = 100_000 // rows counted per tracked state
+	maxTrackedCount = 100_000 // most rows that are counted for each tracked_status
 )
 
 // Backlog measures the outbox's unfinished events. It takes a few milliseconds at any table size, or up to a second if
@@ -123,7 +123,8 @@ select s.state,
 	), 0)::float8
 from unnest($1::text[]) as s (state)`
 
-// untrackedWindow summarises up to $2 rows from seq $1 on. Untracked rows that are unsettled have seq >= relay_low.
+// untrackedWindow summarises up to $2 rows from seq $1 on, to find the unsettled rows that have no tracked_status. All
+// such rows have seq >= meta.relay_low.
 const untrackedWindow = `
 with w as materialized (
 	select o.seq, o.created_at, o.status = 'pending' and o.tracked_status is null as pending, o.status = 'dispatching' and o.tracked_status is null as dispatching
@@ -134,7 +135,7 @@ select count(*), coalesce(max(seq), 0), count(*) filter (where pending),
 	coalesce(extract(epoch from now() - min(created_at) filter (where dispatching)), 0)::float8
 from w`
 
-// highestSeq costs one probe of the index on seq.
+// highestSeq selects the outbox's highest seq, with one index lookup.
 const highestSeq = `select coalesce(max(o.seq), 0) from {{schema}}.outbox o`
 
 // measure fills in b from the tracked rows and the rows from low on. unread is the first seq that no relay has read, or

@@ -52,14 +52,14 @@ func (r *Relay) Collector() prometheus.Collector {
 
 type collector struct {
 	relay  *Relay
-	engine prometheus.Collector // the metrics that need no query of the table
+	engine prometheus.Collector // the relay's in-memory metrics, which need no query
 
 	up, pending, oldestPending, oldestUnsettled, oldest, tracked, exhausted, transaction *prometheus.Desc
 
 	mu           sync.Mutex // concurrent scrapes share one query
 	at           time.Time
 	err          error
-	exportsTable bool // this relay exports the table's metrics
+	exportsTable bool // true if this relay is the one to export the table's gauges
 	sample       sample
 	resumeSeq    int64 // the seq at which the next scan starts while no relay is active
 	epoch        int64 // the lease epoch for which resumeSeq is valid

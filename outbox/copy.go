@@ -38,7 +38,8 @@ func (s Schema) RefuseCopy(ctx context.Context, pool *pgxpool.Pool) error {
 		return ErrCopy
 	case err == nil, errors.Is(err, pgx.ErrNoRows): // an emptied table meta must not stop compensations
 		return nil
-	case store.SQLState(err) == "42501", store.SQLState(err) == "42P01": // neither must a missing privilege or table
+	case store.SQLState(err) == "42501", store.SQLState(err) == "42P01":
+		// A missing privilege or table must not stop compensations either.
 		return nil
 	}
 	return fmt.Errorf("outbox: check whether the database is a copy: %w", err)
@@ -95,17 +96,18 @@ func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, 
 		done.Events = run(`update {{schema}}.outbox set ` + skipRow + ` where ` + unsettledRow)
 		done.Events += run(`delete from {{schema}}.scheduled`)
 		done.Events += run(`delete from {{schema}}.topic_scheduled`)
-		run(`delete from {{schema}}.topic_event`) // any new subscriber would get the original's history
+		run(`delete from {{schema}}.topic_event`) // a new subscriber must not get the original's events
 		run(`delete from {{schema}}.topic_subscriber`)
 		run(`update {{schema}}.topic set published = 0, last_position = 0, last_at = null, purged = 0, purged_until = null`)
-		run(`update {{schema}}.outbox set unowned = null where unowned`) // prevents a later handover
+		// A later owner must not get the original's events.
+		run(`update {{schema}}.outbox set unowned = null where unowned`)
 		done.Commands = run(`update {{schema}}.outbox set command_ended = true where consumer = '` + store.CommandsConsumer + `' and not command_ended`)
 		run(`delete from {{schema}}.saga_step where saga_id in (select id from ` + unfinished + `)`)
 		done.Sagas = run(`delete from ` + unfinished)
 		run(`delete from {{schema}}.admin_backup`)
 		run(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid(), lease_epoch = lease_epoch + 1, lease_holder = null, lease_until = null,
 			unowned_from = '{}'`)
-		run(`update {{schema}}.meta set original_sources = '{}'`) // a trigger has just filled it
+		run(`update {{schema}}.meta set original_sources = '{}'`) // the previous update made a trigger fill this column
 		if err != nil {
 			return fmt.Errorf("outbox: detach the clone: %w", err)
 		}

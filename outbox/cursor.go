@@ -21,14 +21,14 @@ type pagePosition struct {
 type cursorDoc struct {
 	Version int    `json:"v"`
 	Before  int64  `json:"s"`
-	At      int64  `json:"t,omitempty"` // microseconds since 1970
+	At      int64  `json:"t,omitempty"` // sort time of the page's last row, in Unix microseconds
 	Filter  []byte `json:"f"`
 }
 
 // hash identifies a query in its cursors. A query that a [Filter] can express hashes as that filter, so its cursors
 // stay valid for first-release programs.
 func (q *Query) hash() []byte {
-	var data []byte // these types always encode
+	var data []byte // a Filter and a Query always encode
 	if f, ok := q.filter(); ok {
 		f.CreatedFrom, f.CreatedTo = f.CreatedFrom.UTC(), f.CreatedTo.UTC()
 		data, _ = json.Marshal(f)

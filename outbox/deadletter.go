@@ -16,7 +16,7 @@ import (
 // A DeadReplay is a dead letter that was replayed.
 type DeadReplay struct {
 	EventID      string
-	Subscription string // its current name, if it was renamed
+	Subscription string // the subscription's current name, even after a rename
 	Generation   int
 }
 
@@ -42,7 +42,8 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	for hops := 0; err == nil && s.Durable == nil && s.Floor != nil && s.Floor.RenamedTo != "" && hops < 10; hops++ {
 		s, err = o.Mesh.Subscription(ctx, s.Floor.RenamedTo)
 	}
-	if err == nil && s.Kind == mesh.KindOwner && letter.Consumer != "" && !slices.Contains(s.Consumers, letter.Consumer) { // the consumer was moved
+	// The consumer has moved to another subscription.
+	if err == nil && s.Kind == mesh.KindOwner && letter.Consumer != "" && !slices.Contains(s.Consumers, letter.Consumer) {
 		var owner string
 		if owner, err = o.owner(ctx, letter.Consumer); owner != "" {
 			s, err = o.Mesh.Subscription(ctx, owner)

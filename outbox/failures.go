@@ -78,7 +78,7 @@ func (q *Query) addFailures(c *clauses) {
 	if len(q.Fingerprints) > 0 {
 		list := make([]int64, len(q.Fingerprints))
 		for i, text := range q.Fingerprints {
-			bits, _ := strconv.ParseUint(text, 16, 64) // Query.check has validated it
+			bits, _ := strconv.ParseUint(text, 16, 64) // Query.check has validated the text
 			list[i] = int64(bits)
 		}
 		c.add("f.fingerprint = any($%d)", list)
@@ -148,8 +148,9 @@ type FailureVariant = meshtype.FailureVariant
 // A GroupFilter selects failure groups; fields that are set must all match.
 type GroupFilter struct {
 	Consumer, EventType, AggregateType string
-	ErrorText, Unsearched              string         // as in [Query]; groups count only the events that match
-	Hidden                             *regexp.Regexp // as in [Query]
+	// ErrorText and Unsearched filter as in [Query]. A group counts only the events that match.
+	ErrorText, Unsearched string
+	Hidden                *regexp.Regexp // the part of an error that ErrorText may not search; see [Query]
 }
 
 // GroupsMost is the maximum number of groups that [Schema.FailureGroups] returns.

@@ -18,7 +18,7 @@ import (
 // An Unwanted selects the events of one consumer for [Operator.GiveUp].
 type Unwanted struct {
 	Consumer string
-	Types    []string  // default all
+	Types    []string  // event types to select; default all
 	Before   time.Time // only events written before this time; default now
 }
 
@@ -148,7 +148,7 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 func (o Operator) unsubscribe(ctx context.Context, u Unwanted) (types int64, err error) {
 	const relayWait, pollInterval = 3 * time.Second, 100 * time.Millisecond
 	if check.Consumer(u.Consumer) != nil {
-		return 0, nil // such a name cannot subscribe, and may be no valid key
+		return 0, nil // an invalid consumer name has no subscriptions, and may be an invalid bucket key
 	}
 	registrations := subscribers.Open(o.Mesh.JetStream(), o.Mesh.Names)
 	removed, err := registrations.Remove(ctx, u.Consumer, u.Types, o.Mesh.Now())

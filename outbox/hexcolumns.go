@@ -32,7 +32,7 @@ func scanHexColumns(scan scanner) (Row, error) {
 	if err == nil {
 		r.Payload, err = hex.DecodeString(string(r.Payload))
 	}
-	if err == nil && r.Status == StatusScheduled { // see scheduledRows
+	if err == nil && r.Status == StatusScheduled { // a scheduled event's NotBefore is selected as next_retry_at
 		r.NotBefore, r.NextRetryAt = *r.NextRetryAt, nil
 	}
 	return r, err
@@ -56,7 +56,7 @@ func withHexTimes(scan scanner) scanner {
 // hexTime scans the hex of Postgres' binary timestamp: microseconds since the year 2000. For null it does not call set.
 type hexTime struct{ set func(time.Time) }
 
-const year2000 = 946_684_800 // in Unix seconds
+const year2000 = 946_684_800 // 2000-01-01 in Unix seconds
 
 func (h *hexTime) Scan(src any) error {
 	var text string

@@ -62,10 +62,10 @@ const writeNotes = `
 insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, handled_at)
 select $1, $2, * from unnest($3::text[], $4::text[], $5::text[], $6::timestamptz[]) on conflict do nothing`
 
-// copyNotes copies a consumer's inbox notes from one subscription to another, starting at since. It returns the number
-// of new notes.
+// copyNotes copies a consumer's inbox notes (the rows that record handled events) from one subscription to another,
+// starting at since. It returns the number of new notes.
 func (d Database) copyNotes(ctx context.Context, into Database, from, to, consumer string, since time.Time) (copied int64, err error) {
-	var eventType, key, id string // the last note read, which is the cursor for the next page
+	var eventType, key, id string // key of the last inbox row read, where the next page starts
 	var at time.Time
 	for {
 		var types, keys, ids []string

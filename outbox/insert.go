@@ -21,11 +21,11 @@ import (
 // A target is where events are inserted: the outbox, or the log of published events.
 type target struct {
 	table               string
-	notice              string // the payload of its notifications, which tells the relay where to look
-	rows, scheduledRows string // its events and its scheduled events, with the columns of the outbox
-	// The statements, as insertOne, insert and insertScheduled.
+	notice              string // NOTIFY payload that tells the relay which table has new events
+	rows, scheduledRows string // SQL for the target's events and scheduled events, with the outbox's columns
+	// The target's versions of the statements insertOne, insert and insertScheduled.
 	one, many, scheduled string
-	// delivered returns the event as the checks must see it: the largest form in which a handler can get it.
+	// delivered returns the largest form in which a handler can receive the event. Validation checks that form.
 	delivered func(*mesh.Event) (*mesh.Event, error)
 }
 
@@ -105,7 +105,8 @@ func (s Schema) withWake(to *target, statement string, wake bool) string {
 	return s.SQL(strings.Replace(statement, "{{wake}}", condition, 1))
 }
 
-// durableCommit keeps an event from being handled before its transaction is on disk.
+// durableCommit is the SQL that makes the commit wait for the disk, so that no event is handled before its transaction
+// is durable.
 const durableCommit = readcommitted.DurableCommitSQL
 
 // selectExisting finds events by key or by id. The lists are JSON, which every driver can send.
@@ -186,8 +187,8 @@ func (s Schema) writeNew(ctx context.Context, d driver, in *input, notify bool) 
 	return written, nil
 }
 
-// singleInserts caches the completed [insertOne] by singleInsert. Building it on each call took a tenth of Write's
-// client time.
+// singleInserts caches the final SQL of [insertOne] for each of its variants. Building it on each call took a tenth of
+// Write's client time.
 var singleInserts sync.Map
 
 type singleInsert struct {
@@ -337,7 +338,7 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *input, written [
 			if err := s.checkFit(ctx, d, in); err != nil {
 				return err
 			}
-			if in.to == toLog { // the log has no unique seq
+			if in.to == toLog { // the log of published events has no unique seq to conflict on
 				return purgedMeanwhile(e)
 			}
 			return s.whyNotWritten(ctx, d, e)
@@ -349,8 +350,8 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *input, written [
 	return nil
 }
 
-// The trial inserts, inside a savepoint, a row that can conflict only on seq. It detects a reset sequence without
-// reading the sequence, for which a service has no privilege.
+// These statements test whether the outbox's sequence was reset: inside a savepoint, they insert a row that can
+// conflict only on seq. Reading the sequence instead would need a privilege that services lack.
 const (
 	beginTrial = `savepoint jetmesh_trial`
 	trial      = `insert into {{schema}}.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
@@ -383,6 +384,6 @@ func purgedMeanwhile(e *mesh.Event) error {
 
 // jsonText is a list of valid UTF-8 strings as JSON.
 func jsonText(list []string) string {
-	data, _ := json.Marshal(list) // strings only: cannot fail
+	data, _ := json.Marshal(list) // a list of strings always encodes
 	return string(data)
 }

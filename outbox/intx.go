@@ -86,7 +86,7 @@ func beginOn(ctx context.Context, db Beginner) (pgx.Tx, error) {
 	return db.Begin(ctx)
 }
 
-// A wakeUp is a notification that a transaction owes a schema's relay.
+// A wakeUp is a notification to send to a schema's relay after the transaction commits.
 type wakeUp struct {
 	schema Schema
 	notice string

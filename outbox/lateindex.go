@@ -27,7 +27,8 @@ const (
 var lateIndexes = []lateIndex{
 	{indexKind, "(consumer, event_type, aggregate_type, created_at, seq)"},
 	{indexCreated, "(created_at, seq)"},
-	{indexTrackedType, "(tracked_status, event_type, seq) where tracked_status is not null"}, // partial: events that succeed at once never enter it
+	// A partial index, which events that succeed at once never enter.
+	{indexTrackedType, "(tracked_status, event_type, seq) where tracked_status is not null"},
 }
 
 func (i lateIndex) create(how string) string {

@@ -12,8 +12,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// maxKinds bounds the kinds whose rows are merged for one page. A filter that matches more kinds is not selective, so a
-// plain scan serves it.
+// maxKinds bounds the combinations of consumer, event type and aggregate type whose rows are merged for one page. A
+// filter that matches more is not selective, so a plain scan serves it.
 const maxKinds = 1000
 
 // kinds lists combinations of consumer, event type and aggregate type, the leading columns of the index outbox_kind. An
@@ -26,8 +26,9 @@ func (q search) byTime() bool {
 	return f.IdempotencyKey == "" && f.AggregateID == "" && f.TraceID == "" && !q.onlyTracked()
 }
 
-// latest reads a page of the newest rows of the matching kinds. Every row that it reads matches, unless the query
-// filters by status. ok is false if the indexes are not built yet, or there are too many kinds.
+// latest reads a page of the newest rows of the matching consumers, event types and aggregate types. Every row that it
+// reads matches, unless the query filters by status. ok is false if the indexes are not built yet, or more than
+// maxKinds combinations match.
 func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok bool, err error) {
 	if missing, err := q.schema.missingIndexes(ctx, q.tx, indexKind, indexCreated); err != nil || len(missing) > 0 {
 		return nil, next, false, err
@@ -72,7 +73,8 @@ func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok 
 	}
 }
 
-// Row comparisons map to a single index range, which leaves the planner nothing to sort or filter.
+// These statements select the created_at and seq of a page's rows. Their row comparisons map to a single index range,
+// which leaves the planner nothing to sort or filter.
 const (
 	positionsOfAll = `
 	select o.created_at, o.seq from {{schema}}.outbox o where (o.created_at, o.seq) < ($1, $2) and o.created_at >= $3
@@ -109,7 +111,8 @@ func (q search) latestStep(ctx context.Context, positions string, kinds []any, a
 	return items, last, more, nil
 }
 
-// kinds lists the kinds that match the query. enough is false if there are more than maxKinds.
+// kinds lists the combinations of consumer, event type and aggregate type that match the query. enough is false if
+// there are more than maxKinds.
 func (q search) kinds(ctx context.Context) (k kinds, enough bool, err error) {
 	f := q.query
 	c := clauses{args: []any{maxKinds + 1}}
@@ -126,7 +129,7 @@ func (q search) kinds(ctx context.Context) (k kinds, enough bool, err error) {
 	if len(f.AggregateTypes) > 0 {
 		c.add("aggregate_type = any($%d)", f.AggregateTypes)
 	}
-	// Each step jumps to the next kind in the index.
+	// Each step of the recursion jumps to the next distinct combination in the index.
 	rows, err := q.tx.Query(ctx, q.schema.SQL(`
 		with recursive k (consumer, event_type, aggregate_type, n) as (
 			`+first+`

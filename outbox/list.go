@@ -26,8 +26,8 @@ const (
 
 // A Page is one page of a list, newest first.
 type Page struct {
-	Items      []Row  // without their payloads
-	NextCursor string // empty: this is the last page
+	Items      []Row  // the events, without their payloads
+	NextCursor string // cursor of the next page; empty on the last page
 }
 
 // List reads one page of the matching events, newest first, without their payloads. [Find] has more filters.

@@ -65,14 +65,15 @@ func (s Schema) repairMeta(ctx context.Context, conn *pgx.Conn) error {
 	return s.RestoreMeta(ctx, conn, "")
 }
 
-// restoreMeta uses the time in milliseconds as the epoch, which exceeds every earlier one. It sets lease_until one
-// lease ahead, to wait out a relay that still trusts its lease.
+// restoreMeta inserts the row of table meta. Its lease epoch is the time in milliseconds, which exceeds every earlier
+// epoch. It sets lease_until one lease ahead, to wait out a relay that still trusts its lease.
 const restoreMeta = `
 insert into {{schema}}.meta (home, source_id, lease_epoch, lease_until{{column}})
 values ({{schema}}.home(), coalesce(nullif($1, '')::uuid, gen_random_uuid()), extract(epoch from clock_timestamp()) * 1000, clock_timestamp() + $2 * interval '1 ms'{{value}})
 on conflict do nothing`
 
-// firstUnowned rebuilds meta.unowned_from, without which no event is handed over. It reads the whole outbox.
+// firstUnowned computes meta.unowned_from: each consumer's first event that only taps have received. Without it, a new
+// owner never gets those events. It reads the whole outbox.
 const firstUnowned = `(select coalesce(jsonb_object_agg(consumer, seq), '{}') from (
 	select o.consumer, min(o.seq) as seq from {{schema}}.outbox o where ` + store.AwaitsOwner + ` and not exists (select from {{schema}}.meta) group by o.consumer) firsts)`
 

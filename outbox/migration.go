@@ -22,7 +22,7 @@ var migrationFiles fs.FS = embedded
 func init() {
 	ups, err := fs.Glob(embedded, "migrations/*.up.sql")
 	if err != nil {
-		panic(err) // the pattern is wrong
+		panic(err) // Glob fails only for a malformed pattern
 	}
 	version.Schema = len(ups)
 }
@@ -46,11 +46,11 @@ type Migration struct {
 	Version   int
 	Name      string
 	Checksum  string    // SHA-256 of the up file, hexadecimal
-	AppliedAt time.Time // zero: not applied
+	AppliedAt time.Time // zero if the migration is not applied
 	// OldestProgram is the lowest schema version that a program must know to use a schema with this migration. Older
 	// programs refuse the schema.
 	OldestProgram int
-	Newer         bool // a newer program applied it, and this program does not know it
+	Newer         bool // a newer program applied the migration, and this program does not know it
 	up, down      string
 }
 

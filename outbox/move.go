@@ -16,7 +16,7 @@ import (
 type MoveOptions struct {
 	Inbox    Database   // database of the former owner's [Once] handlers
 	ToInbox  Database   // database of the new owner's Once handlers; default Inbox
-	NoInbox  bool       // the handlers are not made with Once
+	NoInbox  bool       // set it if the handlers are not made with Once, and so have no inbox
 	Outboxes []Database // other outboxes that write events for either subscription
 }
 
@@ -46,9 +46,9 @@ type moveStore struct {
 	MoveOptions
 	op      Operator
 	move    mesh.Move
-	sources map[string]Database // by source id
+	sources map[string]Database // the outboxes, keyed by source id
 	current map[string]bool     // sources whose relay has applied all outcomes of the paused handlers
-	since   time.Time           // Prepare has copied the notes older than this
+	since   time.Time           // Prepare has copied the inbox rows older than this time
 	notes   int64
 }
 
@@ -64,8 +64,7 @@ func (s *moveStore) Target() string {
 	return fmt.Sprintf("%s at %s:%d", s.ToInbox.name(), at.Host, at.Port)
 }
 
-// Prepare copies the notes while the subscriptions still run, so that only the newest notes are copied during the
-// pause.
+// Prepare copies the inbox rows while the subscriptions still run, so that only the newest are copied during the pause.
 func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []string) error {
 	for _, d := range append([]Database{{}}, s.Outboxes...) {
 		d = d.or(s.op.database())
@@ -91,8 +90,8 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 	if err := cmp.Or(s.Inbox.require(ctx, "inbox", "select"), s.ToInbox.require(ctx, "inbox", "insert")); err != nil {
 		return err
 	}
-	// Allow a margin: a note carries its transaction's start time, which is earlier than awaitHandlers can see the
-	// transaction.
+	// Allow a margin: an inbox row carries its transaction's start time, which is earlier than awaitHandlers can see
+	// the transaction.
 	const look = `select now() - interval '5 min', exists (select from {{schema}}.inbox where subscription = $1)`
 	var noted bool
 	if err := s.Inbox.db().QueryRow(ctx, s.Inbox.Schema.SQL(look), from.Subscription).Scan(&s.since, &noted); err != nil {
@@ -196,7 +195,8 @@ func (s *moveStore) awaitHandover(ctx context.Context, d Database, consumers []s
 		var open bool
 		looked := time.Now()
 		switch err := d.db().QueryRow(ctx, d.Schema.SQL(handoverOpen), consumers).Scan(&open); {
-		case store.SQLState(err) == "42703", err == nil && !open: // a schema without the columns has no such events
+		case store.SQLState(err) == "42703", err == nil && !open:
+			// A schema that predates these columns has no events to hand over.
 			return nil
 		case err != nil:
 			return fmt.Errorf("outbox: look for unowned events in %s: %w", d.name(), err)

@@ -143,7 +143,7 @@ func (s Schema) RenameInbox(ctx context.Context, db Beginner, from, to string) (
 	return tag.RowsAffected(), nil
 }
 
-// maxNoteTries bounds the tries of a transaction whose insertNote has a serialization failure.
+// maxNoteTries bounds the tries of a transaction whose insert into the inbox has a serialization failure.
 const maxNoteTries = 3
 
 func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, fn func(pgx.Tx) error) error {
@@ -171,7 +171,7 @@ func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, f
 		case err == nil:
 			return nil
 		case !noted && try < maxNoteTries && store.SQLState(err) == "40001": // serialization failure
-			// Above read committed, the note of a concurrent transaction is invisible. The next try sees it.
+			// Above read committed, a concurrent transaction's inbox row is invisible. The next try sees it.
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return fmt.Errorf("outbox: the handler of event %s succeeded although a statement of its transaction had failed: return that error: %w", e.ID, err)
 		case done:

@@ -92,7 +92,7 @@ func (o *onceDB) Acquire(ctx context.Context) sibling.Connection {
 
 // A onceConn is the result of [onceDB.Acquire].
 type onceConn struct {
-	tx   pgx.Tx // nil once the handler has taken it
+	tx   pgx.Tx // the open transaction; nil once the handler has taken it
 	err  error
 	turn chan struct{}
 }

@@ -62,7 +62,7 @@ type StateError struct {
 	Op      string // replay, replace, skip, fail or dispatch
 	EventID string
 	Status  string // the event's status at that time
-	Reason  string // set if the status is not the reason
+	Reason  string // why the operation was refused, if the status does not explain it
 }
 
 func (e *StateError) Error() string {
@@ -158,7 +158,8 @@ func (o Operator) owner(ctx context.Context, consumer string) (string, error) {
 }
 
 // ownerForDecision is like owner, but fails while the consumer is being moved: a skip stored only in the row would not
-// stop the event's message. Parking is exempt, because that event has no message and an error would stop the relay.
+// stop the event's message. The relay's opPark is exempt, because an unpublishable event has no message and an error
+// would stop the relay.
 func (o Operator) ownerForDecision(ctx context.Context, op, consumer string) (string, error) {
 	owner, err := o.owner(ctx, consumer)
 	if err == nil && owner == "" && op != opPark {
@@ -177,7 +178,8 @@ func checkTransition(op string, row Row, rec *mesh.Record) error {
 		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "its payload was erased"}
 	}
 	status := row.Status
-	lost := isReplacement(rec) && rec.Generation == row.Generation && status == StatusFailed // see lostReplacement
+	// A replacement that never committed; see lostReplacement.
+	lost := isReplacement(rec) && rec.Generation == row.Generation && status == StatusFailed
 	if rec != nil && rec.Generation >= row.Generation && status != StatusDispatched && !lost {
 		switch rec.Status {
 		case mesh.RecordReplaying:

@@ -67,7 +67,7 @@ func (s Schema) PublishEventsSQL(ctx context.Context, tx *sql.Tx, events ...mesh
 
 var toLog = &target{
 	table: "topic_event", notice: store.PublishedNotice, rows: publishedRows, scheduledRows: scheduledPublishedRows,
-	// The condition gives the unused parameter for the consumer its type.
+	// The extra condition lets Postgres infer the type of the consumer parameter, which the log does not use.
 	one:  strings.Replace(forLog(insertOne), "{{wake}}", "and $3::text = '' {{wake}}", 1),
 	many: forLog(insert), scheduled: forLog(insertScheduled),
 	delivered: subscribers.LargestCopy,
@@ -80,7 +80,7 @@ func forLog(statement string) string {
 	return strings.NewReplacer(
 		"{{schema}}.outbox", "{{schema}}.topic_event",
 		"{{schema}}.scheduled", "{{schema}}.topic_scheduled",
-		store.WrittenColumns+", ord)", store.WrittenColumns+", ord)", // the driver's input keeps its columns
+		store.WrittenColumns+", ord)", store.WrittenColumns+", ord)", // the column list of the driver's input stays unchanged
 		store.WrittenColumns, columns,
 		"$3::text, ", "",
 		"id::text, seq,", "id::text, 0::bigint,",

@@ -28,7 +28,7 @@ type Query struct {
 	CreatedFrom    time.Time // inclusive
 	CreatedTo      time.Time // exclusive
 
-	// With any of the following, only events that are failed or skipped now match.
+	// If any of the following fields is set, only events that are now failed or skipped match.
 
 	ErrorCodes   []string
 	Fingerprints []string  // values of [FailureGroup].Fingerprint

@@ -49,9 +49,11 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 		return err
 	}
 	now := o.Mesh.Now()
-	row.Source, row.Sequence, row.Generation = state.Source, row.Seq, 0 // a tap counts its own generations
+	// A tap's generations are independent of the row's.
+	row.Source, row.Sequence, row.Generation = state.Source, row.Seq, 0
 	next := cmp.Or(rec, firstRecord(&row.Event, tap, 0, retries, now))
-	resumed := rec != nil && a.ID != "" && rec.DecisionID == a.ID // an interrupted job is retrying; the record makes a second message harmless
+	// An interrupted job repeats its call; the failure record makes a second message harmless.
+	resumed := rec != nil && a.ID != "" && rec.DecisionID == a.ID
 	if !resumed {
 		if next.Status == mesh.RecordReplaying && now.Sub(next.UpdatedAt) < replayInterruptedAfter {
 			return refuse(next.Status, "")

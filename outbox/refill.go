@@ -23,9 +23,9 @@ type Refilled struct {
 	Published int // events published by this call
 	Duplicate int // events deduplicated because an earlier call has just published them
 	Missing   int // events whose row has no payload any more
-	Forgotten int // inbox notes deleted
+	Forgotten int // inbox notes (records of handled events) that were deleted
 
-	// Set only with CountIgnored:
+	// The next two counts are set only with [RefillOptions].CountIgnored.
 	Noted    int // published events that a [Once] handler will skip, because the inbox has their note
 	Recorded int // published events that a tap will skip, because its failure record has their result
 
@@ -114,7 +114,9 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		if err != nil {
 			return done, err
 		}
-		run = uuid.NewString() // an event without its note must not be dropped as a duplicate of an earlier refill
+		// Use new message ids: with its inbox row deleted, an event must not be dropped as a duplicate of an earlier
+		// refill.
+		run = uuid.NewString()
 	}
 	state, err := o.schema().State(ctx, o.DB)
 	if err != nil {

@@ -17,16 +17,17 @@ func (o Operator) floors() *kv.Bucket {
 	return kv.Open(o.Mesh.JetStream(), o.Mesh.Names.FloorsBucket())
 }
 
-// passedWithin lists the spans of passed-over events that are due for a refill and lie within the given range, for all
-// outboxes.
+// passedWithin lists the time spans in which a tap skipped events for lack of a handler, if they are due for a refill
+// and lie within the given range. It covers all outboxes.
 func passedWithin(t taptypes.Types, consumer string, from, to time.Time, types []string) []taptypes.Span {
 	return slices.DeleteFunc(t.Due(), func(s taptypes.Span) bool {
 		return s.Consumer != consumer || len(types) > 0 && !slices.Contains(types, s.Type) || s.Since.Before(from) || s.Until.After(to)
 	})
 }
 
-// closeRefilled closes the gaps and the passed-over spans that a complete refill has covered. before is the tap's state
-// when the refill began: types that had no handler then were passed over again, so their spans stay open.
+// closeRefilled removes the records of a tap's missed events that a complete refill has covered: those trimmed from the
+// stream, and those skipped for lack of a handler. before is the tap's state when the refill began: types that had no
+// handler then were skipped again, so their records stay.
 func (o Operator) closeRefilled(ctx context.Context, tap, consumer string, from, to time.Time, opts RefillOptions, before taptypes.Types) error {
 	if opts.AggregateType+opts.AggregateID != "" {
 		return nil
@@ -92,8 +93,8 @@ func (o Operator) setTapGenerations(ctx context.Context, tap string, batch []Row
 	return recorded, nil
 }
 
-// requireNotes returns an error if the inbox has no note of the tap. The tap then probably uses another inbox, and the
-// refill would have no effect.
+// requireNotes returns an error if the inbox records no event as handled by the tap. The tap then probably uses another
+// inbox, and the refill would have no effect.
 func (d Database) requireNotes(ctx context.Context, tap string) error {
 	var found bool
 	err := d.db().QueryRow(ctx, d.Schema.SQL(`select exists (select from {{schema}}.inbox where subscription = $1)`), tap).Scan(&found)

@@ -79,7 +79,7 @@ type RelayStats struct {
 	Duplicates  int64 // publishes that the stream reported as duplicates
 	Settled     int64 // rows settled by outcomes
 	Ignored     int64 // outcomes that changed no row: duplicate, superseded, or for a purged row
-	Parked      int64 // rows that can never be published
+	Parked      int64 // rows marked failed because they can never be published
 	Retried     int64 // publishes that were repeated because they were not acked
 	Republished int64 // events published again because their message or its outcome was lost
 	Stranded    int64 // events found behind the relay's position after the outbox's sequence was reset

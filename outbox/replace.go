@@ -26,7 +26,7 @@ const HeaderReplaces = "jetmesh-replaces"
 // An Edit says how a replacement differs from its original.
 type Edit struct {
 	Payload     []byte
-	ContentType string // default: the original's
+	ContentType string // content type of the new payload; default: the original's
 	// IdempotencyKey must be new, because the original keeps its key. Default: the original's key, if it has one, with
 	// a suffix.
 	IdempotencyKey string
@@ -71,13 +71,13 @@ func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action
 	if err != nil {
 		return Row{}, err
 	}
-	if !state.Copied { // a copy has no source id of its own yet
+	if !state.Copied { // a copied database has no source id of its own yet
 		r.row.Source = state.Source
 	}
 	now := o.Mesh.Now()
 	record := cmp.Or(r.record, firstRecord(&r.row.Event, r.owner, r.row.RetryCount, r.retries, now))
 	r.next = nextRecord(OpSkip, *record, r.row.Generation, a, now)
-	if r.record == nil { // without an owner, only the row has the error
+	if r.record == nil { // without an owner there is no failure record, so the error is in the row
 		r.next.ErrorCode, r.next.ErrorMessage = original.ErrorCode, original.ErrorMessage
 	}
 	return o.commitReplacement(ctx, r, edit.applyTo(&original))
@@ -183,7 +183,8 @@ func checkReplaced(op string, row Row, rec *mesh.Record) error {
 		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "it was replaced by event " + by}
 	case op == OpReplay && isReplacement(rec):
 		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "its replacement was begun but not written: edit and replay it again, or skip it first"}
-	case op == OpReplace && row.Status == StatusSkipped && row.DuplicateOf != "": // a copy's new key would repeat the action
+	case op == OpReplace && row.Status == StatusSkipped && row.DuplicateOf != "":
+		// A replacement has a new key, so it would repeat the other outbox's action.
 		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "it duplicates event " + row.DuplicateOf + " of another outbox: edit and replay that one"}
 	}
 	return nil

@@ -38,7 +38,7 @@ func firstRecord(e *mesh.Event, subscription string, retryCount, maxRetries int,
 // nextRecord is the record after an operation. Its generation exceeds both the record's and the row's.
 func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.Time) *mesh.Record {
 	r.Generation, r.UpdatedAt = max(r.Generation, rowGeneration)+1, now
-	r.Starts = 0 // starts are counted per generation
+	r.Starts = 0 // handler starts are counted per generation
 	r.DecidedBy, r.Reason, r.DecisionID = a.By, a.Reason, a.ID
 	r.NextRetryAt, r.Exhausted = time.Time{}, false
 	switch op {
@@ -208,7 +208,7 @@ func closeOvertakenRecord(ctx context.Context, m *mesh.Mesh, row Row, decided *m
 	if err := m.Engine(sibling.Only).Ledger.Decide(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) {
 		return err
 	}
-	return nil // whoever changed the record will also find the row dispatched
+	return nil // the process that changed the record will also find the row dispatched
 }
 
 // retriesAt returns how many failures exhaust an event at a subscription. own is the event's MaxRetries, which applies

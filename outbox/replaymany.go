@@ -93,7 +93,7 @@ func prepareTargets(op string, targets []Target) (done []Replayed, todo []*targe
 type targetState struct {
 	*Replayed
 	op             string
-	wantGeneration int // [Target].Generation
+	wantGeneration int // the generation that the caller expects; see [Target]
 	row            Row
 	record         *mesh.Record // nil if the event has no failure record
 	next           *mesh.Record
@@ -101,7 +101,7 @@ type targetState struct {
 	owner          string
 	retries        int // the event's retry limit at its owner
 
-	unreadable error // why the record cannot be read
+	unreadable error // the error from reading the failure record, if any
 
 	single bool // the call is about this event alone: Action.Match applies, and the caller wants the row
 	after  Row  // the updated row; set only if single
@@ -147,7 +147,7 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 			}
 			continue
 		}
-		if !state.Copied { // a copy has no source id of its own yet
+		if !state.Copied { // a copied database has no source id of its own yet
 			r.row.Source = state.Source
 		}
 		rec := *cmp.Or(r.record, firstRecord(&r.row.Event, r.owner, r.row.RetryCount, r.retries, now))
@@ -163,7 +163,7 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 	decided, again, opened := o.decideOwned(ctx, owned)
 	overtaken, all := o.updateRows(ctx, append(following, decided...))
 	for _, d := range opened {
-		// A decision left open here is applied and closed by a relay.
+		// If a decision stays open here, a relay applies and closes it later.
 		if !all || o.Mesh.Engine(sibling.Only).Ledger.CloseDecision(ctx, d) != nil {
 			break
 		}
@@ -171,7 +171,7 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 	return append(again, overtaken...)
 }
 
-// lookUp reads rows, owners and records.
+// lookUp reads each target's row, owning subscription and failure record.
 func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 	ids := make([]string, len(todo))
 	for i, r := range todo {
@@ -247,7 +247,7 @@ func (o Operator) admit(ctx context.Context, r *targetState, a Action, claims ma
 			r.Before, r.Generation, r.Subscription = true, r.record.Generation, r.owner
 			return nil
 		case r.owner == "" && generation == r.wantGeneration+1 && r.row.Status == statusAfter[r.op]:
-			// The row is in the requested state; without a record the actor is unknown.
+			// The row is already in the requested state. Without a failure record, it is unknown who changed it.
 			r.Before, r.Generation = true, generation
 			return nil
 		}
@@ -288,8 +288,8 @@ func (o Operator) decideOwned(ctx context.Context, todo []*targetState) (decided
 	}
 	groups := map[group][]*targetState{}
 	for _, r := range todo {
-		// Such a decision can close early. After a failed attempt in generation 0, the message can only come as a
-		// redelivery, and redeliveries and replays always read the record.
+		// A decision about an event that failed in generation 0 can close early: its message can only come as a
+		// redelivery, and redeliveries and replays always read the failure record.
 		g := group{r.owner, r.record != nil && r.record.Generation == 0 && len(r.record.Attempts) > 0}
 		groups[g] = append(groups[g], r)
 	}

@@ -18,7 +18,7 @@ const (
 	StatusDispatching = "dispatching" // published, not settled
 	StatusDispatched  = "dispatched"  // its owner's handler succeeded
 	StatusFailed      = "failed"      // the last attempt failed; NextRetryAt is nil when exhausted
-	StatusSkipped     = "skipped"     // an operator, or an event already written elsewhere, made it unnecessary
+	StatusSkipped     = "skipped"     // skipped by an operator, or as a duplicate of another outbox's event
 )
 
 // A Row is an event in its outbox.
@@ -92,7 +92,7 @@ func scanColumns(scan scanner) (Row, error) {
 // ErrNotFound is returned when the outbox has no event with the given id.
 var ErrNotFound = errors.New("outbox: no such event")
 
-// Get reads an event and its logged attempts, oldest first: failures, and successes that have a note. It returns
+// Get reads an event and its logged attempts, oldest first: failures, and late successes (see [Attempt]). It returns
 // [ErrNotFound] if there is no event with that id.
 func Get(ctx context.Context, db Querier, id string) (Row, []Attempt, error) {
 	return DefaultSchema.Get(ctx, db, id)

@@ -84,7 +84,7 @@ func (q search) scan(ctx context.Context) (items []Row, next int64, err error) {
 		return nil, 0, err
 	}
 	q.deadline = time.Now().Add(scanBudget)
-	cut := int64(0) // rows below this seq were not covered by every index scan
+	cut := int64(0) // highest seq at which an index scan stopped; the page ends there
 	for _, p := range parts {
 		found, reached, err := q.read(ctx, p)
 		if err != nil {
@@ -118,7 +118,7 @@ func (q search) indexScans(ctx context.Context) (list []indexScan, err error) {
 			return []indexScan{{equal: []equality{{"trace_id", f.TraceID}}}}, err
 		}
 	}
-	var within []equality // one equality per consumer, if there are few
+	var within []equality // one condition for each consumer, if the query names few
 	if len(f.Consumers) <= maxIndexValues {
 		for _, consumer := range f.Consumers {
 			within = append(within, equality{"consumer", consumer})
@@ -146,7 +146,7 @@ func (q search) indexScans(ctx context.Context) (list []indexScan, err error) {
 			}
 		}
 	}
-	// Untracked rows that are unsettled have seq >= relay_low.
+	// Unsettled rows without a tracked_status have seq >= meta.relay_low.
 	var low int64
 	if err := q.tx.QueryRow(ctx, q.schema.SQL(`select relay_low from {{schema}}.meta`)).Scan(&low); err != nil {
 		return nil, err
@@ -173,13 +173,13 @@ func (q search) indexScans(ctx context.Context) (list []indexScan, err error) {
 	return list, nil
 }
 
-// onlyTracked reports whether every matching row is tracked or has seq >= relay_low.
+// onlyTracked reports whether every matching row has a tracked_status or a seq >= meta.relay_low.
 func (q search) onlyTracked() bool {
 	return len(q.query.Statuses) > 0 && !slices.Contains(q.query.Statuses, StatusDispatched)
 }
 
-// trackedBy returns the values of tracked_status that rows of a status can have, or nil for dispatched, which is never
-// tracked.
+// trackedBy returns the values of tracked_status that rows of a status can have. It returns nil for dispatched rows,
+// which have none.
 func trackedBy(status string) []string {
 	switch status {
 	case StatusPending:

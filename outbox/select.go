@@ -84,8 +84,8 @@ func (q *Query) selectStatement() (query string, args []any) {
 	c.args = []any{tracked}
 	q.addTo(&c, func(string) bool { return false })
 	const columns = `select o.seq, o.id::text, o.generation, o.consumer from {{schema}}.outbox o where `
-	return columns + `o.tracked_status = any($1) and ` + c.where() + // tracked rows, by their index
-		` union all ` + columns + `o.tracked_status is null and o.seq >= (select relay_low from {{schema}}.meta) and ` + c.where(), c.args // untracked rows, which have seq >= relay_low
+	return columns + `o.tracked_status = any($1) and ` + c.where() + // rows with a tracked_status, found by its index
+		` union all ` + columns + `o.tracked_status is null and o.seq >= (select relay_low from {{schema}}.meta) and ` + c.where(), c.args // the other rows have seq >= relay_low
 }
 
 // Targets returns the events' current generations, in the order of the ids; an unknown event has generation 0.
@@ -133,7 +133,7 @@ func (o Operator) RefusalsOf(ctx context.Context, op string, targets []Target) (
 				return nil, r.Err
 			}
 		}
-		clear(part) // frees its rows and records
+		clear(part) // lets the garbage collector free the batch's rows and records
 	}
 	refused := make([]error, len(done))
 	for i := range done {

@@ -39,7 +39,7 @@ type identity struct {
 	source           string
 	former, original []string
 	home             string // identity of the database that the ids belong to
-	copied           bool   // the current database is not home
+	copied           bool   // true if the ids belong to another database, of which this is a copy
 	epoch            int64  // epoch of the latest lease
 }
 

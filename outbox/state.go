@@ -65,7 +65,7 @@ type HeldAggregate struct {
 
 	Head   string        // id of the event to replay or skip; "" if it has just been settled
 	Events int64         // held events
-	Oldest time.Duration // age of the first of them
+	Oldest time.Duration // age of the oldest held event
 }
 
 // HeldAggregates lists up to limit held aggregates of the given consumers, or of all if none is given, the oldest
@@ -114,7 +114,7 @@ func (s Schema) markHeld(ctx context.Context, db Querier, rows []Row) error {
 // lagged.
 type WaitingConsumer struct {
 	Consumer string
-	Rows     int64 // at most 100,000
+	Rows     int64 // number of waiting rows, counted up to 100,000
 	Oldest   time.Duration
 }
 

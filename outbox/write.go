@@ -127,7 +127,7 @@ func (s Schema) prepare(ctx context.Context, to *target, events []mesh.Event) (*
 			e.ID = id.String()
 		}
 		in.trace(ctx, e)
-		e.Time = e.Time.Truncate(time.Microsecond) // as Postgres keeps it
+		e.Time = e.Time.Truncate(time.Microsecond) // Postgres stores microseconds
 		sent, err := to.delivered(e)
 		if err == nil {
 			err = sent.Validate()
@@ -173,7 +173,7 @@ func checkSizes(in *input, maxPayload int) error {
 	events := in.events
 	var errs []error
 	for i := range events {
-		sent, _ := in.to.delivered(&events[i]) // prepare has reported any error
+		sent, _ := in.to.delivered(&events[i]) // prepare has already reported any error of this call
 		if err := sent.CheckSize(maxPayload); err != nil {
 			if len(events) > 1 {
 				err = fmt.Errorf("event %d of %d: %w", i+1, len(events), err)

@@ -47,8 +47,8 @@ type Action[A, R, T any] struct {
 
 // Retry bounds how often a compensation is tried.
 type Retry struct {
-	Tries int           // 1 to 100; default 3
-	Pause time.Duration // between two tries; default 200 ms
+	Tries int           // number of tries, 1 to 100; default 3
+	Pause time.Duration // wait between two tries; default 200 ms
 }
 
 // Actions is a list of [Action] values of any type arguments.

@@ -36,7 +36,7 @@ const AllSubscribers = "*"
 // that saves the aggregate; see outbox.PublishEvents.
 func (c *AggregateRoot) RaisePublished(events ...mesh.Event) {
 	for _, e := range events {
-		e.Consumer = AllSubscribers + e.Consumer // a consumer that was set stays, so that the event is refused
+		e.Consumer = AllSubscribers + e.Consumer // keep a consumer that was set, so that validation refuses the event
 		c.events = append(c.events, e)
 	}
 }
@@ -50,7 +50,7 @@ func Publish[T any](root *AggregateRoot, topic mesh.Topic[T], aggregateID string
 	return err
 }
 
-// asPublished returns a collected event without its mark, and whether it had one.
+// asPublished removes the AllSubscribers prefix from an event's consumer, and reports whether it was there.
 func asPublished(e mesh.Event) (_ mesh.Event, published bool) {
 	e.Consumer, published = strings.CutPrefix(e.Consumer, AllSubscribers)
 	return e, published

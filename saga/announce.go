@@ -17,7 +17,7 @@ import (
 const (
 	announceInterval   = 30 * time.Second
 	runLifetime        = 2 * time.Minute // how long an announcement by Relay.Run is valid
-	runOnceLifetime    = time.Hour       // the same for Relay.RunOnce, whose schedule is unknown
+	runOnceLifetime    = time.Hour       // how long one by Relay.RunOnce is valid; its schedule is unknown
 	relayCheckInterval = time.Minute
 	relayCheckTimeout  = 5 * time.Second
 )

@@ -13,7 +13,7 @@ import (
 type claim struct {
 	Ref
 	name, traceID string
-	attempts      int // passes so far, including this one
+	attempts      int // compensation passes so far, including this one
 	exhausted     bool
 }
 

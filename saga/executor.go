@@ -90,8 +90,8 @@ type Executor struct {
 	cfg     Config
 	tx      Transactor
 	actions serviceActions
-	store   *postgresLog // nil unless the log is in Postgres
-	relay   *Relay       // nil if store is nil
+	store   *postgresLog // the saga log; nil unless it is in Postgres
+	relay   *Relay       // nil unless the saga log is in Postgres
 	metrics
 
 	sizeLimit          atomic.Pointer[sizeLimit]

@@ -12,7 +12,7 @@ import (
 // A Key identifies one step of one saga. Send its text to the external system as the idempotency key of the call, of
 // its retries and of its compensation.
 type Key struct {
-	Saga string // a UUID
+	Saga string // the saga's id, a UUID
 	Seq  int    // the step's number, starting at 1
 }
 

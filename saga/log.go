@@ -19,7 +19,7 @@ type sagaRef struct {
 type sagaHeader struct {
 	Ref
 	Name    string
-	Owner   string // unique to this execution
+	Owner   string // identifies this execution as the holder of the saga's lease
 	TraceID string
 	Lease   time.Duration
 }

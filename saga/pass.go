@@ -38,7 +38,7 @@ func (r *Relay) pass(ctx context.Context, c *claim, log zerolog.Logger, s *Stats
 		if ctx.Err() != nil && !c.exhausted {
 			r.release(c)
 		}
-		return err // unless released above, the saga is due again when its lease expires
+		return err // unless its lease was released above, the saga is due again when the lease expires
 	}
 	ctx, cancel := finalWriteContext(ctx)
 	defer cancel()

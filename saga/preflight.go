@@ -86,7 +86,7 @@ func (r *run) preflight(ctx context.Context) error {
 // checkRepeats rejects events whose ids or idempotency keys would conflict with each other in the outbox.
 func checkRepeats(events []mesh.Event) error {
 	type key struct {
-		published bool // the log has its own keys
+		published bool // published events have their own idempotency keys
 		key       string
 	}
 	ids, keys := map[string]bool{}, map[key]*mesh.Event{}

@@ -126,7 +126,7 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 
 // Stats counts a relay's work.
 type Stats struct {
-	Claimed     int // sagas claimed, each for one pass
+	Claimed     int // sagas claimed, each for one compensation pass
 	Compensated int // passes that undid all remaining steps
 	Failed      int // passes that failed and will be retried
 	Dead        int // sagas marked as dead

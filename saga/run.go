@@ -24,10 +24,10 @@ type run struct {
 	loggedSteps int          // number of steps written to the log
 	lastCall    *callOutcome // outcome of the latest call, not yet logged
 
-	checkedRequirements, checkedEvents int // how many of each preflight has validated
+	checkedRequirements, checkedEvents int // requirements and events that preflight has validated
 
 	inDoubt bool   // the business transaction may have committed
-	xid     string // the transaction's id, set only if rolledBack may need it
+	xid     string // the transaction's id, set only if its status may have to be queried
 }
 
 // A queuedRequirement is a requirement together with the work whose aggregate asked for it.

@@ -102,7 +102,7 @@ func (r *run) write(ctx context.Context, tx pgx.Tx) error {
 		return err
 	}
 	if err := r.writeEvents(ctx, tx); err != nil {
-		r.x.sizeLimit.Store(nil) // the limit may have been lowered
+		r.x.sizeLimit.Store(nil) // drop the cached size limit, which may have been lowered
 		return outboxError(err)
 	}
 	if r.x.cfg.Transactor != nil && !r.hasDurableSteps() && tx != nil {

@@ -25,7 +25,7 @@ func (r *run) undo(ctx context.Context, cause error) error {
 		log.Warn().Err(err).AnErr("cause", cause).Msg("it is not known whether a saga committed; the relay finishes it")
 		return fmt.Errorf("saga %s: %w: %w", r.header.ID, ErrOutcomeUnknown, cause)
 	case err != nil && r.loggedSteps == 0:
-		return cause // nothing was called
+		return cause // no action was called, so there is nothing to undo
 	case err != nil:
 		return r.compensationError(cause, err)
 	case decided.Outcome == OutcomeCommitted && !r.inDoubt:
@@ -49,7 +49,8 @@ func (r *run) undo(ctx context.Context, cause error) error {
 	if err != nil {
 		failed = append(failed, err)
 	}
-	if err == nil || ctx.Err() != nil { // also close after RollbackTimeout, so the relay need not wait for the lease
+	// Close the rollback even after RollbackTimeout, so the relay need not wait for the lease.
+	if err == nil || ctx.Err() != nil {
 		ctx, cancel := finalWriteContext(ctx)
 		defer cancel()
 		fault("close")

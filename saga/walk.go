@@ -19,8 +19,8 @@ type walker struct {
 	lease       time.Duration
 	metrics     metrics
 	retry       bool // retry each step according to Action.Retry; if false, try once
-	uncalledSeq int  // a step that may be logged although its call was never made; 0 if unknown
-	exhausted   bool // the final pass was interrupted: try only the steps that it did not reach
+	uncalledSeq int  // number of a step that may be logged although its call was never made; 0 if unknown
+	exhausted   bool // the last allowed pass was interrupted: try only the steps that it did not reach
 }
 
 // walk tries every step that needs compensation. failed holds the errors of the compensations. err is an error of the

@@ -34,7 +34,7 @@ type Env struct {
 	Mesh        *mesh.Mesh // for code that needs a mesh, such as an outbox.Operator; give subscriptions to [Env.Handle]
 	DatabaseURL string
 	NATSURL     string
-	Logger      zerolog.Logger // its last lines are shown if the test fails
+	Logger      zerolog.Logger // a logger whose last lines are shown if the test fails
 	Timeout     time.Duration  // how long [Env.Settle] waits; 1 min unless the test changes it
 
 	tb        testing.TB
@@ -45,7 +45,7 @@ type Env struct {
 }
 
 const (
-	poolSize  = 16 // the driver's default depends on the machine
+	poolSize  = 16 // fixed, because pgx's default pool size depends on the machine
 	drainTime = time.Second
 )
 

@@ -18,7 +18,7 @@ import (
 func (e *Env) Settle() {
 	e.tb.Helper()
 	e.startHandlers()
-	if !e.relaying { // after the handlers, or a tap would miss the first events
+	if !e.relaying { // start the relay after the handlers, or a tap would miss the first events
 		relay, err := outbox.NewRelay(e.Pool, e.newMesh(e.Mesh.Conn()), outbox.RelayConfig{Schema: e.Schema, PollInterval: 20 * time.Millisecond, Logger: e.Logger})
 		e.check("make a relay", err)
 		e.Go(relay.Run)

@@ -78,7 +78,7 @@ func (e *Env) Copy(publishedID, consumer string) (id string) {
 	return id
 }
 
-// subscribers reads the registrations in NATS.
+// subscribers reads the topics' registered subscribers from NATS.
 func (e *Env) subscribers() []subscribers.Subscriber {
 	all, err := subscribers.Open(e.Mesh.JetStream(), e.Mesh.Names).All(e.tb.Context())
 	e.check("read the subscribers", err)
@@ -119,7 +119,8 @@ func (e *Env) unsynced() string {
 	return ""
 }
 
-// countUncopied counts the published events that are due or unnumbered, and those that a consumer in $2 still lacks.
+// countUncopied counts the published events that the relay still has to process: scheduled ones that are due, those
+// without a position in the log, and those not yet copied for a consumer in $2.
 const countUncopied = `(select count(*) from {{schema}}.topic_scheduled where not_before <= now())
 	+ (select count(*) from {{schema}}.topic_event where position is null)
 	+ (select count(*) from {{schema}}.topic_subscriber s join {{schema}}.topic_event e on e.event_type = s.event_type and e.position > s.place

@@ -19,13 +19,13 @@ const (
 	// maxStatuses bounds the statuses of one page: events times subscribers. A page has at least one event.
 	maxStatuses = 10_000
 
-	unnumbered = math.MaxInt64 // sorts an event without a position before all others
+	unnumbered = math.MaxInt64 // sort position of an event that has none yet, which lists it first
 )
 
 // A Query selects published events. All fields that are set must match.
 type Query struct {
 	Type           string
-	AggregateType  string // needs AggregateID
+	AggregateType  string // valid only together with AggregateID
 	AggregateID    string
 	IdempotencyKey string
 	TraceID        string
@@ -56,7 +56,7 @@ func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (page 
 		return Page{}, &mesh.FieldError{Field: "aggregateType", Reason: "needs aggregateId: add it, or filter by event type"}
 	}
 	for _, text := range []string{q.Type, q.AggregateType, q.AggregateID, q.IdempotencyKey, q.TraceID} {
-		if store.CleanText(text) != text { // Postgres would refuse it, and no event has it
+		if store.CleanText(text) != text { // Postgres would refuse such text, and no event contains it
 			return Page{}, nil
 		}
 	}
@@ -85,7 +85,7 @@ type sortKey struct{ position, seq int64 }
 
 func (k sortKey) String() string { return fmt.Sprintf("%x-%x", k.position, k.seq) }
 
-// These are parts of the statement of find.
+// These SQL fragments make up the statement in reader.find.
 const (
 	rank = `coalesce(position, @unnumbered::bigint)`
 
@@ -161,7 +161,8 @@ func (r reader) positionAt(ctx context.Context, eventType string, at time.Time) 
 	return position, err
 }
 
-// affordable returns how many of the first events stay within maxStatuses.
+// affordable returns how many of the first events fit in a page, given the limit maxStatuses on their subscribers'
+// statuses.
 func (r reader) affordable(ctx context.Context, events []Event) (int, error) {
 	var types []string
 	for i := range events {

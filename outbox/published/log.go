@@ -40,7 +40,8 @@ func (e *Event) Erased() bool { return e.ContentType == mesh.ErasedContentType }
 
 // IDOf returns the id of the published event that an event is a copy of, or "" if it is no copy.
 func IDOf(e *mesh.Event) string {
-	// A handler may pass the header on to an event that it writes, but only a copy's id begins like the id in it.
+	// A handler may pass the header on to an event that it writes. So also compare the ids: a real copy's id shares
+	// this prefix with the published event's id.
 	const shared = len("01234567-89ab-cdef-01")
 	if id := e.Headers[mesh.PublishedIDHeader]; store.CheckUUID("id", id) == nil && len(e.ID) == len(id) && e.ID[:shared] == id[:shared] {
 		return id
@@ -79,13 +80,13 @@ func (l Log) get(ctx context.Context, column, value string) (Event, error) {
 	return events[0], nil
 }
 
-// A reader reads from one snapshot, in which places and copies agree.
+// A reader reads from one database snapshot, so that each subscriber's position in the log agrees with its copies.
 type reader struct {
 	outbox.Schema
 	tx pgx.Tx
 }
 
-// planning keeps every statement on its index, whatever the statistics say.
+// planning sets the planner's options so that every statement uses its index, whatever the statistics say.
 const planning = `select set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true),
 	set_config('plan_cache_mode', 'force_custom_plan', true), set_config('max_parallel_workers_per_gather', '0', true)`
 
@@ -105,7 +106,7 @@ func (l Log) read(ctx context.Context, read func(reader) error) error {
 	return nil
 }
 
-// columns, followed by a payload, is what scanEvent reads.
+// columns is the select list that scanEvent reads, except for the payload, which must follow it.
 const columns = `seq, id::text, event_type, aggregate_type, aggregate_id, coalesce(idempotency_key, ''), content_type, headers, trace_id,
 	max_retries, coalesce(occurred_at, created_at), created_at, coalesce(position, 0), numbered_at`
 

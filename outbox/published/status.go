@@ -22,7 +22,7 @@ const (
 	Handled   State = "handled"
 	Retrying  State = "retrying"
 	Exhausted State = "exhausted"
-	Held      State = "held" // behind an exhausted event of its aggregate
+	Held      State = "held" // the copy waits behind an exhausted event of its aggregate
 	Skipped   State = "skipped"
 	TapsOnly  State = "taps only" // the consumer has taps, but no owner
 )
@@ -45,11 +45,11 @@ type Status struct {
 	Removed  bool // an operator has removed the subscriber
 
 	// The other fields describe the copy, and are zero if there is none.
-	CopyID       string // for outbox.Get
+	CopyID       string // id of the subscriber's copy, for outbox.Get
 	RetryCount   int
 	NextRetryAt  time.Time
 	ErrorCode    string
-	ErrorMessage string // its first 500 characters
+	ErrorMessage string // the first 500 characters of the last error
 	UpdatedAt    time.Time
 }
 

@@ -21,13 +21,14 @@ type Listing struct {
 
 // A Topic is an event type that was published, has a retention of its own, or has a subscriber.
 type Topic struct {
-	Type        string       `json:"eventType"`
-	Published   int64        `json:"published"` // events ever published, in all outboxes
-	Kept        int64        `json:"kept"`      // events that are still in the logs
-	Oldest      time.Time    `json:"oldest,omitzero"`
-	Newest      time.Time    `json:"newest,omitzero"`
-	Logs        []Log        `json:"logs"`
-	Subscribers []Subscriber `json:"subscribers"` // sorted by consumer; if there is none, the events are only kept
+	Type      string    `json:"eventType"`
+	Published int64     `json:"published"` // events ever published, in all outboxes
+	Kept      int64     `json:"kept"`      // events that are still in the logs
+	Oldest    time.Time `json:"oldest,omitzero"`
+	Newest    time.Time `json:"newest,omitzero"`
+	Logs      []Log     `json:"logs"`
+	// Subscribers is sorted by consumer; without subscribers, the events just stay in the log.
+	Subscribers []Subscriber `json:"subscribers"`
 	// Unsubscribed lists the consumers that an operator has removed.
 	Unsubscribed []string `json:"unsubscribed"`
 }
@@ -35,24 +36,24 @@ type Topic struct {
 // A Log is one outbox's share of a [Topic].
 type Log struct {
 	Source      string    `json:"source"` // the outbox's id
-	Outbox      string    `json:"outbox"` // its name
+	Outbox      string    `json:"outbox"` // the outbox's name
 	Published   int64     `json:"published"`
 	Kept        int64     `json:"kept"`
 	Oldest      time.Time `json:"oldest,omitzero"`
 	Newest      time.Time `json:"newest,omitzero"`
-	PurgedUntil time.Time `json:"purgedUntil,omitzero"` // events up to this time are gone
-	Retention   Retention `json:"retention"`            // the one in force, so never DefaultRetention
+	PurgedUntil time.Time `json:"purgedUntil,omitzero"` // events up to this time were purged
+	Retention   Retention `json:"retention"`            // the effective retention, never DefaultRetention
 }
 
 // A Subscriber is one consumer's subscription to a [Topic].
 type Subscriber struct {
 	Consumer string    `json:"consumer"`
-	Start    time.Time `json:"start,omitzero"` // zero means the oldest event
-	Run      int       `json:"run"`            // rises with each rebuild
+	Start    time.Time `json:"start,omitzero"` // time from which the subscriber gets events; zero means the oldest
+	Run      int       `json:"run"`            // a counter that rises with each rebuild
 	Lag      int64     `json:"lag"`            // events of this type that are not copied yet, in all outboxes
 	// Stopped says why an outbox copies nothing for the consumer at present: one of the Stopped constants, or "".
 	Stopped   string   `json:"stopped,omitempty"`
-	StoppedIn []string `json:"stoppedIn,omitempty"` // the names of those outboxes
+	StoppedIn []string `json:"stoppedIn,omitempty"` // names of the outboxes that have stopped copying
 	// Subscription owns the consumer; it is empty if none does. Waiting counts its pending and unacked messages, of
 	// all types and consumers.
 	Subscription string `json:"subscription,omitempty"`
@@ -65,7 +66,7 @@ const (
 	StoppedUnsettled  = subscribers.StoppedUnsettled // earlier copies are not handled yet
 	StoppedExhausted  = subscribers.StoppedExhausted // too many copies are exhausted or held
 	StoppedFailing    = subscribers.StoppedFailing   // the next copy cannot be inserted; the relay's log says why
-	StoppedRebuilding = "rebuilding"                 // the outbox has not ended the earlier run yet
+	StoppedRebuilding = "rebuilding"                 // the outbox has not applied the latest rebuild yet
 )
 
 // An Outbox is an outbox whose relay has reported on topics.
@@ -80,7 +81,7 @@ type Outbox struct {
 
 // List returns all topics with their outboxes and subscribers.
 func (o Operator) List(ctx context.Context) (Listing, error) {
-	if _, err := o.Mesh.Events(ctx); err != nil { // sets the mesh's clock
+	if _, err := o.Mesh.Events(ctx); err != nil { // the reply syncs the mesh's clock with the server
 		return Listing{}, err
 	}
 	all, err := o.store().All(ctx)
@@ -122,7 +123,8 @@ func topicsOf(all []subscribers.Subscriber, reports []subscribers.Report, owners
 	}
 	for _, s := range all {
 		for eventType, entry := range s.Topics {
-			if t := byType[eventType]; t != nil && entry.Removed { // a tombstone alone lists no type, or a typo would stay
+			// Do not list a type that has only removed subscribers, or a mistyped name would stay forever.
+			if t := byType[eventType]; t != nil && entry.Removed {
 				t.Unsubscribed = append(t.Unsubscribed, s.Consumer)
 			}
 		}
@@ -167,7 +169,7 @@ func subscriberOf(s subscribers.Subscriber, eventType string, reports []subscrib
 			continue
 		}
 		to.StoppedIn = append(to.StoppedIn, r.Name)
-		if to.Stopped == "" || to.Stopped == StoppedUnsettled { // the other reasons need an operator more
+		if to.Stopped == "" || to.Stopped == StoppedUnsettled { // prefer the reasons that need an operator
 			to.Stopped = p.Stopped
 		}
 	}
@@ -194,7 +196,8 @@ func (o Operator) outboxes(ctx context.Context, reports []subscribers.Report) ([
 	return list, err
 }
 
-// absentRelays returns the outboxes whose outcomes no relay reads. One look could fall between two pull requests.
+// absentRelays returns the outboxes whose outcomes no relay reads. It checks several times, because a single check
+// could fall between two pull requests of a running relay.
 func (o Operator) absentRelays(ctx context.Context, reports []subscribers.Report) (map[string]bool, error) {
 	const looks, pause = 3, 50 * time.Millisecond
 	absent := map[string]bool{}

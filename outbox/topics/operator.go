@@ -19,8 +19,8 @@ import (
 // An Operator lists and changes topics. Its NATS user is admin. Its methods are safe for concurrent use, and may be
 // repeated after an error.
 type Operator struct {
-	Mesh   *mesh.Mesh    // for all methods but SetRetention
-	DB     *pgxpool.Pool // only for SetRetention
+	Mesh   *mesh.Mesh    // needed by all methods except SetRetention
+	DB     *pgxpool.Pool // needed only by SetRetention
 	Schema outbox.Schema // default "mesh"
 }
 
@@ -58,7 +58,7 @@ func (o Operator) start(ctx context.Context, consumer, eventType string, from me
 	if err != nil {
 		return at, err
 	}
-	if _, err := o.Mesh.Events(ctx); err != nil { // sets the mesh's clock
+	if _, err := o.Mesh.Events(ctx); err != nil { // the reply syncs the mesh's clock with the server
 		return at, err
 	}
 	if from == mesh.FromNow {
@@ -70,12 +70,12 @@ func (o Operator) start(ctx context.Context, consumer, eventType string, from me
 	return at.Truncate(time.Microsecond).UTC(), nil
 }
 
-// A Purge says that an outbox no longer has all events from a start on.
+// A Purge reports that an outbox has already purged some of the events after a subscriber's start time.
 type Purge struct {
 	Type   string    `json:"eventType"`
-	Outbox string    `json:"outbox"`          // its name
-	Until  time.Time `json:"until"`           // events up to this time are gone
-	Oldest time.Time `json:"oldest,omitzero"` // the oldest event that is kept; zero if there is none
+	Outbox string    `json:"outbox"`          // the outbox's name
+	Until  time.Time `json:"until"`           // events up to this time were purged
+	Oldest time.Time `json:"oldest,omitzero"` // time of the oldest remaining event; zero if there is none
 }
 
 func (p Purge) String() string {

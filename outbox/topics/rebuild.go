@@ -18,7 +18,7 @@ import (
 // RebuildOptions configures [Operator.Rebuild].
 type RebuildOptions struct {
 	Force bool          // rebuild even if events after the start were purged
-	Wait  time.Duration // for the handlers and the outboxes together; default 2m
+	Wait  time.Duration // total time to wait for handlers and outboxes; default 2m
 }
 
 // Rebuilt is the state of a rebuild.
@@ -26,12 +26,12 @@ type Rebuilt struct {
 	Consumer     string    `json:"consumer"`
 	Subscription string    `json:"subscription"` // the consumer's owner, which is paused
 	Types        []string  `json:"eventTypes"`
-	Start        time.Time `json:"start,omitzero"` // zero means the oldest event
-	Run          int       `json:"run"`            // 0 while handlers still run
+	Start        time.Time `json:"start,omitzero"` // time from which events are delivered again; zero means the oldest
+	Run          int       `json:"run"`            // number of this rebuild's run; 0 while handlers are still running
 	// Done means that no event of an earlier run will be handled: empty the read model, and resume the subscription.
 	Done    bool     `json:"done"`
-	Waiting []Outbox `json:"waitingFor"` // outboxes that have not ended the earlier run
-	Purged  []Purge  `json:"purged"`     // events after the start that are not delivered again
+	Waiting []Outbox `json:"waitingFor"` // outboxes that have not applied the rebuild yet
+	Purged  []Purge  `json:"purged"`     // purged events after the start, which cannot be delivered again
 }
 
 // Errors that [Operator.Rebuild] returns.
@@ -89,7 +89,7 @@ func (o Operator) Rebuild(ctx context.Context, consumer string, from mesh.From, 
 	return done, err
 }
 
-// beginRebuild stops the handlers and raises the run, unless an earlier call has done that.
+// beginRebuild stops the handlers and increments the subscriber's run number, unless an earlier call has done that.
 func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, from mesh.From, opts RebuildOptions) (note rebuildNote, err error) {
 	consumer, reg := done.Consumer, o.Mesh.Engine(sibling.Only).Registry
 	if done.Types, err = o.TypesOf(ctx, consumer); err != nil {
@@ -139,7 +139,7 @@ func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, from mesh.Fro
 	return note, err
 }
 
-// fromText returns a start as --from takes it.
+// fromText formats a subscriber's start as a value for the flag --from.
 func fromText(from mesh.From, start time.Time) string {
 	switch from {
 	case mesh.FromOldest:
@@ -177,7 +177,8 @@ func (o Operator) checkHistory(ctx context.Context, done *Rebuilt, force bool) e
 	return fmt.Errorf("%w: %s. Nothing was changed: choose a later start, or force the rebuild", ErrPurged, joinSome(texts, "; "))
 }
 
-// nextRun also looks at the reports, because NATS may have lost a run that a relay has not written back yet.
+// nextRun returns the run number for a new rebuild. It also looks at the outboxes' reports, because NATS may have lost
+// a number that a relay has not written back yet.
 func (o Operator) nextRun(ctx context.Context, consumer string) (int, error) {
 	stored, err := o.store().Get(ctx, consumer)
 	if err != nil {
@@ -191,7 +192,7 @@ func (o Operator) nextRun(ctx context.Context, consumer string) (int, error) {
 	return run + 1, err
 }
 
-// raiseRun stores the note's run and start in one write, unless the subscriber has that run.
+// raiseRun stores a rebuild's run number and start in the subscriber, in one write, unless it already has that run.
 func (o Operator) raiseRun(ctx context.Context, consumer string, note rebuildNote) error {
 	_, err := o.store().Update(ctx, []string{consumer}, func(s *subscribers.Subscriber) bool {
 		if s.Run >= note.Run {
@@ -206,7 +207,7 @@ func (o Operator) raiseRun(ctx context.Context, consumer string, note rebuildNot
 	return err
 }
 
-// awaitOutboxes waits until every outbox reports the run.
+// awaitOutboxes waits until every outbox reports that it has applied the rebuild.
 func (o Operator) awaitOutboxes(ctx context.Context, done *Rebuilt, deadline time.Time) error {
 	for {
 		reports, err := o.store().Reports(ctx)

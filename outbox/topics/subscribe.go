@@ -17,12 +17,12 @@ import (
 type Subscribed struct {
 	Consumer string    `json:"consumer"`
 	Type     string    `json:"eventType"`
-	Changed  bool      `json:"changed"`        // false if the consumer already subscribed; it keeps its start and place
+	Changed  bool      `json:"changed"`        // false if the consumer already subscribed; its start and progress stay
 	Start    time.Time `json:"start,omitzero"` // the start in force; zero means the oldest event
 	// Subscription owns the consumer. If it is empty, the events wait until an owner exists.
 	Subscription string  `json:"subscription,omitempty"`
-	Known        bool    `json:"known"`  // an outbox has published the type, so its name is no typo
-	Purged       []Purge `json:"purged"` // events after the start that the subscriber misses
+	Known        bool    `json:"known"`  // an outbox has published this type, so the name is not a typo
+	Purged       []Purge `json:"purged"` // purged events after the start, which the subscriber misses
 }
 
 // Subscribe makes every outbox copy the events of a type to a consumer, from a start on. It also subscribes a consumer
@@ -51,7 +51,8 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 		entry, known := s.Topics[eventType]
 		switch done.Changed = !known || entry.Removed; {
 		case !known && len(reports) == 0:
-			// NATS may have lost a subscriber that no relay has written back yet. An operator's change would move its place.
+			// NATS may have lost a subscriber that no relay has written back yet. Do not record this as an operator's
+			// change, which would reset the subscriber's position in the log.
 			s.Set(eventType, subscribers.Topic{Start: start})
 		case done.Changed:
 			s.Change(eventType, subscribers.Topic{Start: start}, o.Mesh.Now())
@@ -113,7 +114,7 @@ func (o Operator) Unsubscribe(ctx context.Context, consumer, eventType string) (
 	if err := errors.Join(check.Consumer(consumer), check.Type("eventType", eventType)); err != nil {
 		return done, err
 	}
-	if _, err := o.Mesh.Events(ctx); err != nil { // sets the mesh's clock
+	if _, err := o.Mesh.Events(ctx); err != nil { // the reply syncs the mesh's clock with the server
 		return done, err
 	}
 	stored, err := o.store().Get(ctx, consumer)

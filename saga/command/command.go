@@ -18,7 +18,7 @@ import (
 const (
 	StatusPending   = "pending"   // waits for an executor
 	StatusRunning   = "running"   // claimed, until LeaseUntil at the latest
-	StatusSucceeded = "succeeded" // final: never changes again
+	StatusSucceeded = "succeeded" // final: the command never changes again
 	StatusFailed    = "failed"    // waits for NextRetryAt, or has no retries left
 	StatusSkipped   = "skipped"   // an operator decided that it need not run
 )
@@ -64,7 +64,7 @@ type Command struct {
 	// last reset the retry budget; those failures do not count against MaxRetries.
 	RetryCount    int       `json:"retryCount"`
 	RetriesBefore int       `json:"retriesBefore,omitempty"`
-	Exhausted     bool      `json:"exhausted"` // failed, and no retry is planned
+	Exhausted     bool      `json:"exhausted"` // the command failed, and no retry is planned
 	NextRetryAt   time.Time `json:"nextRetryAt,omitzero"`
 	ErrorCode     string    `json:"errorCode,omitempty"` // code of the last failure
 	ErrorMessage  string    `json:"errorMessage,omitempty"`
@@ -97,7 +97,7 @@ type Command struct {
 
 	CreatedAt time.Time `json:"createdAt"`
 	UpdatedAt time.Time `json:"updatedAt"`
-	SettledAt time.Time `json:"settledAt,omitzero"` // when it succeeded or was skipped
+	SettledAt time.Time `json:"settledAt,omitzero"` // when the command succeeded or was skipped
 	ExpiresAt time.Time `json:"expiresAt,omitzero"` // when the server deletes the settled command
 }
 

@@ -86,7 +86,8 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 			return Enqueued{}, err
 		}
 		reachFaultPoint("stored")
-		if cmd.NotBefore.After(at) { // no hint yet: an executor of the first release would run it at once
+		// Do not wake executors yet: one of the first release would run the command at once.
+		if cmd.NotBefore.After(at) {
 			return Enqueued{Command: cmd, Revision: revision}, nil
 		}
 		return Enqueued{Command: cmd, Revision: revision}, hintError(s.publishHint(ctx, cmd.Consumer, cmd.Type, cmd.ID))
@@ -94,7 +95,8 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 	return Enqueued{}, fmt.Errorf("command: enqueue %s: %w", cmd.ID, ErrConflict)
 }
 
-// hintError drops a hint's error unless it needs an operator: the command is stored, and a sweep republishes the hint.
+// hintError ignores a failure to wake the executors, unless it needs an operator: the command is stored, and a sweep
+// wakes them later.
 func hintError(err error) error {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return err

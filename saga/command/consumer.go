@@ -20,18 +20,18 @@ import (
 	"jetmesh/mesh"
 )
 
-// maxAckPending limits a consumer's hints that are in progress or wait for a retry.
+// maxAckPending limits a consumer's hints (messages that wake an executor) that are in progress or wait for a retry.
 const maxAckPending = 100_000
 
-// pullExpiry is how long a pull request for hints stays open.
+// pullExpiry is how long an executor's pull request to JetStream stays open.
 const pullExpiry = 5 * time.Second
 
-// A consumerRunner pulls the hints of one consumer and executes its commands.
+// A consumerRunner executes one consumer's commands. It pulls hints: messages that name a command that may be due.
 type consumerRunner struct {
 	executor        *Executor
 	consumer        string
 	log             zerolog.Logger
-	handlers        map[string]Handler // by command type
+	handlers        map[string]Handler // keyed by command type
 	meters          map[string]*typeMeters
 	noHandlerMeters *typeMeters // metrics for command types without a handler
 	slots           chan struct{}
@@ -88,7 +88,7 @@ func (s *consumerRunner) bind(ctx context.Context) error {
 	return nil
 }
 
-// run pulls hints until ctx ends. It returns when every handler has returned or was abandoned.
+// run pulls and executes commands until ctx ends. It returns when every handler has returned or was abandoned.
 func (s *consumerRunner) run(ctx, handling context.Context) {
 	defer s.inFlight.Wait()
 	for ctx.Err() == nil {
@@ -102,7 +102,7 @@ func (s *consumerRunner) run(ctx, handling context.Context) {
 	}
 }
 
-// pull asks for as many hints as there are free slots.
+// pull fetches one wake-up message (hint) for each free handler slot.
 func (s *consumerRunner) pull(ctx, handling context.Context) error {
 	if s.durable == nil {
 		if err := s.bind(ctx); errors.Is(err, jetstream.ErrStreamNotFound) {
@@ -163,7 +163,8 @@ func (s *consumerRunner) pull(ctx, handling context.Context) error {
 	return nil
 }
 
-// handleHint claims and executes the hinted command if it is due, and then acks or naks the hint.
+// handleHint claims and executes the command that a wake-up message names, if it is due. It then acks or naks the
+// message.
 func (s *consumerRunner) handleHint(handling context.Context, msg jetstream.Msg) {
 	defer s.inFlight.Done()
 	slot := true
@@ -247,7 +248,7 @@ func (s *consumerRunner) storeClaim(ctx context.Context, next Command, revision 
 	}
 }
 
-// ackOrDelay naks a hint until its command is due, or acks it if this consumer has nothing more to do.
+// ackOrDelay naks a wake-up message until its command is due, or acks it if this consumer has nothing more to do.
 func (s *consumerRunner) ackOrDelay(msg jetstream.Msg, cmd *Command) {
 	at := cmd.dueAt()
 	if at.IsZero() || cmd.Consumer != s.consumer {
@@ -257,8 +258,8 @@ func (s *consumerRunner) ackOrDelay(msg jetstream.Msg, cmd *Command) {
 	s.logAckError(msg.NakWithDelay(min(max(at.Sub(now(s.executor.m)), time.Millisecond), time.Hour)))
 }
 
-// logAckError logs a failed ack or nak. The failure is harmless: the hint is redelivered and checked against the
-// document.
+// logAckError logs a failed ack or nak. The failure is harmless: the message is redelivered and checked against the
+// stored command.
 func (s *consumerRunner) logAckError(err error) {
 	if err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
 		s.log.Debug().Err(err).Msg("cannot ack or nak a command hint")

@@ -64,7 +64,7 @@ func (e *execution) run(handling context.Context) (slot bool) {
 	began := time.Now()
 	meters.running.Inc()
 	done := make(chan struct{})
-	finish := sync.OnceFunc(func() { // runs however the handler's goroutine ends
+	finish := sync.OnceFunc(func() { // finish runs whether the handler returns, panics or exits its goroutine
 		meters.running.Dec()
 		meters.duration.Observe(time.Since(began).Seconds())
 		close(done)
@@ -104,8 +104,8 @@ func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 	})
 }
 
-// await keeps the hint in progress and renews the lease until the handler returns. It returns false if the handler
-// ignores its timeout or cancellation; the handler's goroutine then keeps running.
+// await extends the message's ack deadline and renews the lease until the handler returns. It returns false if the
+// handler ignores its timeout or cancellation; the handler's goroutine then keeps running.
 func (e *execution) await(handling, ctx context.Context, done <-chan struct{}) bool {
 	cfg := &e.runner.executor.cfg
 	timeout := time.NewTimer(cfg.Timeout + abandonAfter)
@@ -119,7 +119,7 @@ func (e *execution) await(handling, ctx context.Context, done <-chan struct{}) b
 			return true
 		case <-timeout.C:
 			return false
-		case <-ended: // after shutdown or fencing, the handler gets a grace period to return
+		case <-ended: // after shutdown or a lost claim, the handler gets a grace period to return
 			ended, fenced = nil, nil
 			timeout.Reset(abandonAfter)
 		case <-fenced:
@@ -168,7 +168,7 @@ func (e *execution) refresh(ctx context.Context) (held bool, err error) {
 	return held, nil
 }
 
-// settle stores the handler's result, and then acks or naks the hint.
+// settle stores the handler's result, and then acks or naks the message that woke the executor.
 func (e *execution) settle(handling context.Context, meters *typeMeters, f *invoke.Failure, took time.Duration) {
 	x := e.runner.executor
 	if handling.Err() != nil && f != nil {

@@ -33,7 +33,7 @@ type ExecutorConfig struct {
 	// AckWait is how long the server waits for an ack or heartbeat before it redelivers a hint; default 30 s, at least
 	// 1 s. All processes of one consumer must use the same value.
 	AckWait       time.Duration
-	SweepInterval time.Duration  // how often lost hints are republished; default 10 s, at least 10 ms
+	SweepInterval time.Duration  // how often executors are woken again for overdue commands; default 10 s, at least 10 ms
 	DrainTimeout  time.Duration  // how long Run waits for handlers at shutdown; default 30 s
 	Retention     time.Duration  // how long succeeded commands are kept, see [Commands]; default 30 d
 	Logger        zerolog.Logger // default: the mesh's logger
@@ -54,7 +54,7 @@ type Executor struct {
 	mu         sync.Mutex
 	handlers   []Handler
 	running    bool
-	executions map[string]*execution // running in this process, by command id
+	executions map[string]*execution // commands running in this process, keyed by id
 }
 
 // abandonAfter is how long a handler has to return after its context has ended.
@@ -107,7 +107,8 @@ func (x *Executor) Run(ctx context.Context) error {
 	}
 	defer x.flood.Flush()
 	defer x.m.Engine(sibling.Only).Bus.OnDenied(x.logDenied())()
-	// Handlers outlive ctx. The sweep outlives the handlers, because it fences them when an operator overrules a claim.
+	// Handlers outlive ctx. The sweep outlives the handlers, because it cancels them when an operator overrules a
+	// claim.
 	handling, cutOff := context.WithCancel(context.WithoutCancel(ctx))
 	defer cutOff()
 	sweeping, stopSweeping := context.WithCancel(handling)
@@ -194,8 +195,8 @@ func (x *Executor) start(ctx context.Context, by map[string]*consumerRunner) err
 	return nil
 }
 
-// logDenied logs denied acks of hints, which no caller waits for. The hints keep being redelivered, and nothing is
-// lost.
+// logDenied logs the acks that NATS denied for lack of a permission, since no caller waits for them. The messages keep
+// being redelivered, and nothing is lost.
 func (x *Executor) logDenied() func(*mesh.PermissionError) bool {
 	var last atomic.Int64
 	return func(e *mesh.PermissionError) bool {

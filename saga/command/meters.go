@@ -5,8 +5,8 @@ import "github.com/prometheus/client_golang/prometheus"
 // Indexes into attemptOutcomes, the values of the outcome label. Dashboards and alerts depend on those values.
 const (
 	attemptSucceeded = iota // the handler returned nil
-	attemptFailed           // a retry follows
-	attemptExhausted        // no retry follows
+	attemptFailed           // the attempt failed, and a retry follows
+	attemptExhausted        // the attempt failed, and no retry follows
 	attemptUncounted        // cancelled at shutdown, or the claim was lost
 )
 

@@ -73,8 +73,9 @@ func (s store) publishOutcomes(ctx context.Context, outbox string, outcomes []wi
 }
 
 const (
-	reportWindow     = 24 * time.Hour         // a new sweep reports commands again that settled within this time
-	maxQueuedReports = 200_000                // further reports are dropped until a new sweep starts
+	// A new sweep repeats the reports of commands that settled within this time.
+	reportWindow     = 24 * time.Hour
+	maxQueuedReports = 200_000                // above this queue length, reports are dropped until a new sweep starts
 	reportPageSize   = 1000                   // reports taken from the queue at once
 	reportBatchSize  = 100                    // reports per message; fits the smallest max_payload
 	reportPause      = 100 * time.Millisecond // delay between pages, so that reports gather into full messages

@@ -44,7 +44,8 @@ func (k *lifetimes) normalize() error {
 // headerReserve is the part of max_payload that is reserved for a document's NATS headers.
 const headerReserve = 2 << 10
 
-// writeTimeout is short, because a server that dies never replies, and repeating a write is safe.
+// writeTimeout bounds one write to the bucket. It is short, because a server that dies never replies, and repeating a
+// write is safe.
 const writeTimeout = 2 * time.Second
 
 // NATS headers of a command's document.

@@ -39,8 +39,7 @@ type Summary struct {
 }
 
 // Summarize counts the failed and skipped commands that match, by consumer, type, aggregate type and status. A failed
-// command is retryable while another attempt is planned. Skipped ones count until some seconds after they are
-// forgotten.
+// command is retryable while another attempt is planned. A skipped command counts until a few seconds after it expires.
 func (v *View) Summarize(f Filter) ([]Summary, mesh.Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -65,7 +64,7 @@ func (v *View) Summarize(f Filter) ([]Summary, mesh.Freshness) {
 // An ExhaustedGroup describes the commands of one consumer and type that have no retries left.
 type ExhaustedGroup struct {
 	Total  int
-	Since  time.Time // when the first of them was exhausted
+	Since  time.Time // when the group's first command was exhausted
 	Latest Command   // the most recently updated command, without its payload
 }
 

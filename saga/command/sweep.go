@@ -53,8 +53,8 @@ func (s Sweeper) Run(ctx context.Context) error {
 
 const (
 	defaultSweepInterval = 10 * time.Second
-	sweepGrace           = 2 * time.Second // time for the original hint to reach an executor
-	maxSweepHints        = 1000            // hints per consumer in one sweep
+	sweepGrace           = 2 * time.Second // time for a command's first wake-up message to reach an executor
+	maxSweepHints        = 1000            // most wake-up messages for one consumer in one sweep
 	maxHintPause         = 10 * time.Minute
 )
 
@@ -76,8 +76,8 @@ type sweep struct {
 
 type openCommand struct {
 	index
-	nextHintAt time.Time     // earliest time for the next hint
-	pause      time.Duration // delay after the next hint; doubles each time
+	nextHintAt time.Time     // earliest time to wake an executor for the command again
+	pause      time.Duration // delay after the next wake-up; doubles each time
 }
 
 func newSweep(m *mesh.Mesh, interval time.Duration, log zerolog.Logger, serves func(string) bool) *sweep {
@@ -152,15 +152,15 @@ func (w *sweep) reportStatus(id string, i *index, msg *streamread.Message) {
 		if now(w.store.m).Sub(msg.Time) < reportWindow {
 			w.reporter.add(id, sibling.CommandEnded, msg)
 		}
-	case !w.synced: // repeat the bridge's report, which a relay of the first release may have ignored
+	case !w.synced: // at startup, report open commands again: a first-release relay may have ignored the first report
 		w.reporter.add(id, sibling.CommandMade, msg)
-	case !known && i.epoch > 1: // it may have been skipped and then replayed, which takes two epochs
+	case !known && i.epoch > 1: // the command may have been skipped and then replayed, which takes two epochs
 		w.reporter.add(id, sibling.CommandOpen, msg)
 	}
 }
 
-// publishHints publishes hints for due commands. It skips consumers that have undelivered hints: their executors are
-// busy or down, so a late command does not mean that its hint was lost.
+// publishHints publishes a wake-up message (hint) for each due command. It skips consumers that have undelivered hints:
+// their executors are busy or down, so a late command does not mean that its hint was lost.
 func (w *sweep) publishHints(ctx context.Context) error {
 	now := now(w.store.m)
 	due := map[string]map[string]*openCommand{}
@@ -197,7 +197,7 @@ func (w *sweep) publishHints(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// idle reports whether the consumer's durable exists and has no undelivered hints.
+// idle reports whether the consumer's durable exists and has no undelivered messages.
 func (w *sweep) idle(ctx context.Context, consumer string) (bool, error) {
 	c, err := w.store.m.JetStream().Consumer(ctx, w.store.m.Names.CommandsStream(), w.store.m.Names.ExecutorDurable(consumer))
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {

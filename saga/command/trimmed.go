@@ -24,9 +24,9 @@ const (
 	fieldType
 	fieldAggregateType
 	fieldAggregateID
-	fieldCreated // nanoseconds since 1970
-	fieldSettled // seconds after creation
-	fieldExpires // seconds after settling
+	fieldCreated // creation time, in Unix nanoseconds
+	fieldSettled // settling time, in seconds after creation
+	fieldExpires // expiry time, in seconds after settling
 	fieldDigest
 	fieldCount
 )

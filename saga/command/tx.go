@@ -75,7 +75,8 @@ func Bridge(c Commands) mesh.Subscription {
 			return mesh.Undecodable(cmd, err)
 		}
 		outbox := d.Source
-		if d.ID != cmd.ID { // not written by EnqueueTx: reports go by command id, so they would miss this row
+		// EnqueueTx did not write this event: status reports go by command id, so they would miss its row.
+		if d.ID != cmd.ID {
 			outbox = ""
 		}
 		e, err := c.enqueue(ctx, cmd, outbox)

@@ -45,9 +45,9 @@ type listing struct {
 	trimmed map[uuid.UUID]trimmedTimes
 	order   []*entry // ordered by CreatedAt and id, if sorted is true
 	sorted  bool
-	groups  groups // index of order; valid only if sorted is true
+	groups  groups // index of the commands by trace and aggregate; valid only if sorted
 	tally   view.Tally
-	loaded  bool // the whole bucket has been read into it
+	loaded  bool // true once the whole bucket has been read
 }
 
 func newListing() *listing {

@@ -9,7 +9,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// setHeld also removes the error that a relay of an older release stores for a returned event.
+// setHeld is the SET clause that makes a row held. It also clears the error that a relay of an older release stores
+// when a handler's process returns the event as held.
 const setHeld = `status = 'pending', tracked_status = 'held', next_retry_at = null, updated_at = now(),
 	error_code = nullif(o.error_code, '` + wire.CodeHeld + `'),
 	error_message = case when o.error_code <> '` + wire.CodeHeld + `' then o.error_message end`
@@ -36,8 +37,9 @@ func QueueHold(batch *pgx.Batch, schema store.Schema, rows []Row, held map[int64
 	})
 }
 
-// holdReturned ignores the return of a message that a later one has replaced. The stream_seq of a row that waits for a
-// publish cannot tell, because it may belong to a lost stream.
+// holdReturned makes rows held whose messages a handler's process has returned unhandled. It ignores a message that a
+// later publish has replaced. For a row that waits for a publish it does not compare stream_seq, which may belong to a
+// lost stream.
 const holdReturned = `
 update {{schema}}.outbox o set ` + setHeld + `,
 	stream_seq = u.stream_seq, published_at = coalesce(o.published_at, u.published_at)
@@ -60,7 +62,8 @@ func QueueReturned(batch *pgx.Batch, schema store.Schema, returned []*wire.Outco
 	batch.Queue(statement, store.UUIDs(ids), generations, attempts, streamSeqs, published).Query(collectInto(consumers))
 }
 
-// selectConsumers jumps from consumer to consumer in the index outbox_tracked_consumer.
+// selectConsumers lists the consumers that have held rows, by jumping from one to the next in the index
+// outbox_tracked_consumer.
 const selectConsumers = `
 with recursive c (consumer) as (
 	select ''::text

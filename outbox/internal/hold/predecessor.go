@@ -32,7 +32,7 @@ type Row struct {
 type Predecessor struct {
 	ID              string
 	Held, Exhausted bool
-	Waiting         bool // it waits for a publish, unless the relay has one in flight
+	Waiting         bool // the predecessor waits for a publish, unless one is in flight
 }
 
 // QueuePredecessors fills found, by seq, for the rows whose predecessor has not succeeded yet.

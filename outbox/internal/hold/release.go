@@ -9,7 +9,8 @@ import (
 // PageSize is the number of held rows that one step of the scan reads.
 const PageSize = 5000
 
-// selectPage looks up one predecessor for each aggregate of the page, not for each row.
+// selectPage reads a page of held rows and finds those that can be released. It looks up one predecessor for each
+// aggregate, not for each row.
 const selectPage = `
 with page as materialized (
 	select o.seq, o.id, o.consumer, o.aggregate_type, o.aggregate_id from {{schema}}.outbox o
@@ -28,7 +29,7 @@ from free, unnest(free.seqs, free.ids) as f (seq, id)`
 type Page struct {
 	Rows int   // held rows in the page; fewer than PageSize in the last one
 	Last int64 // seq of the last row
-	// The rows that nothing holds any more.
+	// The page's rows that no earlier event blocks any more.
 	Seqs []int64
 	IDs  []string
 }
@@ -40,8 +41,9 @@ func QueuePage(batch *pgx.Batch, schema store.Schema, after int64, optionOff []s
 	})
 }
 
-// releaseRows sends a row that was published before to its owner alone, because taps have had it. The relay finds a
-// tracked pending row of an unordered consumer only if it has passed over it, so such a row becomes a replay.
+// releaseRows makes held rows wait for a publish again. A row that was published before goes to its owner alone,
+// because taps have had it. A row of an unordered consumer becomes a replay, because the relay would not find it as a
+// pending row: it looks only for those that it has passed over itself.
 const releaseRows = `
 update {{schema}}.outbox o set updated_at = now(), tracked_status = case
 	when o.published_at is not null then 'redeliver' when o.consumer = any($2) then 'replay' else 'pending' end

@@ -50,7 +50,7 @@ func (t *trimmer) countUnacked(info *jetstream.StreamInfo) (owners, replays uint
 // sequence. If the stream is too full to move a tap's replay to its end, forceTrim stops at that message.
 func (t *trimmer) forceTrim(ctx context.Context, first, below uint64) (left uint64, err error) {
 	replays, until := map[string]uint64{}, below
-	for _, tap := range t.routes.taps() { // replays to taps have no row to be republished from
+	for _, tap := range t.routes.taps() { // a replay to a tap has no outbox row to be republished from
 		replay, err := t.nextSeq(ctx, t.s.m.Names.ReplayFilter(tap.Subscription), max(tap.AckFloor+1, first))
 		if err != nil {
 			return first, err

@@ -36,7 +36,7 @@ const nearlyFullInterval = 10 * time.Minute
 // bucket is nearly full, records of settled events are deleted early to make room for new failures.
 type purger struct {
 	*session
-	handingOver func() []string // consumers in a handover, whose unowned rows must not be purged
+	handingOver func() []string // lists the consumers whose rows a new owner still has to get
 
 	cursor     int64     // the seq after which the next pass resumes
 	fullScanAt time.Time // when cursor was last reset to 0
@@ -185,7 +185,7 @@ func (p *purger) purgeInbox(ctx context.Context, open map[string]bool) error {
 		if last := list[len(list)-1].HandledAt; last.After(from) {
 			from = last
 		} else if gone == 0 {
-			from = from.Add(time.Microsecond) // the whole batch has one timestamp and must be kept: step past it
+			from = from.Add(time.Microsecond) // all rows of the batch stay and share one timestamp: step past it
 		}
 		if err := store.Throttle(ctx, time.Since(began)); err != nil {
 			return err

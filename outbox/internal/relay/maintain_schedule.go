@@ -15,7 +15,7 @@ import (
 // scheduleInterval is the pause between polls for due events. A poll reads the first entries of two indexes.
 const scheduleInterval = 500 * time.Millisecond
 
-// scheduleLoop moves due events into the outbox. It writes like any service, so it needs no fence.
+// scheduleLoop moves due events into the outbox. It writes like any service, so it need not check the lease.
 //
 // The queue is the scheduled events without a retry_at. An event whose idempotency key is in use is blocked: it leaves
 // the queue, so it keeps its time and delays no other event. Blocked events return in small batches: one batch per

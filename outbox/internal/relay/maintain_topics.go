@@ -19,7 +19,7 @@ type topics struct {
 	s      *session
 	routes *routes
 	log    *topiclog.Log
-	lost   chan error // receives errLeaseLost
+	lost   chan error // receives errLeaseLost if a transaction finds the lease taken over
 }
 
 func (s *session) newTopics(routes *routes) *topics {
@@ -32,7 +32,7 @@ func (s *session) newTopics(routes *routes) *topics {
 	return t
 }
 
-// topicsLoop runs the log until ctx ends or the fence rejects one of its transactions.
+// topicsLoop maintains the log of published events until ctx ends or a transaction finds the lease taken over.
 func (t *topics) topicsLoop(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -77,7 +77,8 @@ func (t *topics) Commit(ctx context.Context, batch *pgx.Batch) error {
 	return err
 }
 
-// Arrived counts each published event as one arrival. The reader will count the copies, which notify nobody.
+// Arrived wakes the reader and adds the published events to the arrival rate, which decides between NOTIFY and polling.
+// It subtracts the subscribers' copies, because the reader counts those although they send no NOTIFY.
 func (t *topics) Arrived(numbered, copies int) {
 	t.s.wake.published.Add(int64(numbered - copies))
 	t.s.wake.signal()
@@ -86,7 +87,7 @@ func (t *topics) Arrived(numbered, copies int) {
 func (t *topics) TapsOnly(consumer string) bool {
 	t.routes.mu.Lock()
 	defer t.routes.mu.Unlock()
-	return t.routes.tapped[consumer] && consumer != subscribers.WebhookConsumer // endpoints are taps by design
+	return t.routes.tapped[consumer] && consumer != subscribers.WebhookConsumer // webhook endpoints never have an owner
 }
 
 func (t *topics) Skip(ctx context.Context, ids []string, reason string) error {

@@ -25,7 +25,7 @@ var trimInterval = 10 * time.Second
 var trimSlice uint64 = 20_000
 
 const (
-	maxTrimSlices = 500 // slices per round
+	maxTrimSlices = 500 // most stream purges in one round of trimming
 	purgeTimeout  = 30 * time.Second
 )
 
@@ -69,7 +69,7 @@ func (t *trimmer) trimLoop(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-		case <-t.full: // signalled for every rejected publish, so limit the rate
+		case <-t.full: // every rejected publish signals here, so limit the rate
 			if time.Since(last) < time.Second {
 				continue
 			}
@@ -180,7 +180,7 @@ func (t *trimmer) routeSpans(info *jetstream.StreamInfo, below uint64) (all []ro
 			all = append(all, routeSpan{names.ConsumerFilter(consumer), consumer, o.AckFloor + 1, o.Ordered, o.Name})
 		}
 	}
-	for _, tap := range t.routes.taps() { // a tap holds back only its own replays
+	for _, tap := range t.routes.taps() { // a tap keeps only its own replays from being trimmed
 		all = append(all, routeSpan{names.ReplayFilter(tap.Subscription), "", tap.AckFloor + 1, false, tap.Name})
 	}
 	for _, consumer := range tapped {

@@ -138,7 +138,7 @@ func fillRatio(s *jetstream.StreamInfo) (share float64, limited bool) {
 // does not reset the idle times.
 type subscriptions struct {
 	mu   sync.Mutex
-	list map[string]listedDurable // by durable
+	list map[string]listedDurable // keyed by durable name
 }
 
 type listedDurable struct {
@@ -165,5 +165,5 @@ func (s *subscriptions) set(list []mesh.Durable, now time.Time) {
 func (s *subscriptions) all() map[string]listedDurable {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.list // safe to share: set replaces the map and never changes it
+	return s.list // safe to share: method set replaces the map and never changes it
 }

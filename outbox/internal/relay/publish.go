@@ -37,22 +37,22 @@ type publisher struct {
 	byMsg        map[*nats.Msg]*item      // single messages that await their ack
 	batches      map[*nats.Msg][]outgoing // atomic batches that await their ack, by last message
 	batched      int                      // number of events in batches
-	byID         map[string]*inFlightRow  // every event that is in flight, to be repeated, or not yet marked
+	byID         map[string]*inFlightRow  // events that are in flight, await a repeat, or are still pending in their row
 	gate         gate
 	bytes        int
-	inFlightRows []*inFlightRow // acked rows that are not yet marked, in ack order
-	marking      int            // rows taken from inFlightRows whose mark is not yet committed
+	inFlightRows []*inFlightRow // acked events whose rows are not yet marked dispatching, in ack order
+	marking      int            // number of rows whose update to dispatching is not yet committed
 	repeats      []*item
 	parked       []rejection
 	closed       bool
 	endErr       error         // the error that stopped sendReady; it ends the session
-	verifying    int           // duplicates being verified
+	verifying    int           // number of duplicate acks being checked against the stream
 	settleTime   time.Duration // moving average of the time from publish ack to settlement
 	outcomes     eventRate
 	warnedAt     time.Time
 	spans        publishSpans
 
-	unsent []outgoing // messages collected for the next flush; only the reader changes it
+	unsent []outgoing // messages collected for the next flush; only the reader goroutine changes the slice
 }
 
 type rejection struct {
@@ -115,10 +115,11 @@ func (p *publisher) publish(ctx context.Context, it *item) error {
 		it.msgID = it.event.MsgID()
 	}
 	if it.event.Republished {
-		it.msgID += fmt.Sprintf("~%d", it.streamSeq) // a new id, or the stream would drop it as a duplicate
+		// Use a new message id, or the stream would drop the message as a duplicate.
+		it.msgID += fmt.Sprintf("~%d", it.streamSeq)
 	}
 	if it.after != "" && it.tracked == store.TrackRedeliver {
-		it.msgID += "r" // the returned message may have had this id, if its stream was recreated
+		it.msgID += "r" // after the stream was recreated, the message that came back as held may have had the same id
 	}
 	return p.send(ctx, it)
 }
@@ -256,7 +257,7 @@ func (p *publisher) release(it *item) {
 	p.signalRoom()
 }
 
-// drop forgets an item that needs no mark.
+// drop forgets an item whose row need not be marked as dispatching.
 func (p *publisher) drop(it *item) {
 	p.release(it)
 	delete(p.byID, it.event.ID)
@@ -288,7 +289,8 @@ func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoin
 	return nil
 }
 
-// stored records that the stream holds the event, which now awaits its outcome or mark.
+// stored records that the stream holds the event. The event stays in memory until its outcome arrives or its row is
+// marked as dispatching.
 func (p *publisher) stored(it *item) {
 	if it.row.settled {
 		p.drop(it)
@@ -370,12 +372,13 @@ func (p *publisher) drain() {
 	p.spans.end()
 }
 
-// awaitAcks waits until every publish is acked or has failed. Call it after the reader and the gate have stopped.
+// awaitAcks waits until every publish is acked or has failed. Call it after the reader has stopped and closeGate was
+// called.
 func (p *publisher) awaitAcks(ctx context.Context) {
 	defer p.wakeOnCancel(ctx)()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.unsent, p.gate.ready = nil, nil // never sent, but they would count as in flight
+	p.unsent, p.gate.ready = nil, nil // these were never sent, but would count as in flight
 	for ctx.Err() == nil && (len(p.byMsg) > 0 || p.batched > 0 || p.verifying > 0) {
 		p.room.Wait()
 	}

@@ -66,7 +66,7 @@ func (a *acks) publish(msg *nats.Msg) error {
 	err := a.nc.PublishMsg(msg)
 	if err != nil {
 		if _, waited := a.take(n); !waited {
-			return nil // watch has already reported the failure
+			return nil // the watch goroutine has already reported this publish as failed
 		}
 	}
 	return err
@@ -90,7 +90,7 @@ func (a *acks) onReply(answer *nats.Msg) {
 		a.recordAck(n, time.Now())
 	}
 	switch msg, waits := a.take(n); {
-	case !waits: // already failed by timeout or disconnect
+	case !waits: // the publish has already failed by timeout or disconnect
 	case err != nil:
 		a.failed(msg, err)
 	default:

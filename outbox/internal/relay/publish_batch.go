@@ -22,7 +22,7 @@ import (
 // 13 to 17 times faster (measured). Without it, the server stages each batched message in a file for no gain. A client
 // cannot read that setting, so the relay measures both modes.
 const (
-	minBatch = 64   // fewer messages are published one by one
+	minBatch = 64   // a smaller number of messages is published one by one
 	maxBatch = 1000 // the server's limit for an atomic batch
 	// A measurement of one mode covers at least minTrialMessages and minTrialTime.
 	minTrialMessages = 256
@@ -40,13 +40,13 @@ const (
 
 // pace chooses between single messages and atomic batches by measuring both during a backlog.
 type pace struct {
-	fixed       bool          // a test has fixed the mode
-	batches     bool          // the current mode
+	fixed       bool          // a test has fixed the publish mode
+	batches     bool          // the current mode: true for atomic batches, false for single messages
 	began       time.Time     // first ack of the current measurement; zero before that ack
 	n           int           // messages acked since began
-	modes       [2]modeRate   // index 0: single messages; index 1: batches
+	modes       [2]modeRate   // measured rates of single messages [0] and of batches [1]
 	losses      int           // consecutive measurements in which the other mode was better
-	rechecks    int           // times that single messages were measured again since they were last fast
+	rechecks    int           // measurements of single messages since they last reached fastSingleRate
 	pause       time.Duration // backoff from the last rejected batch to the next trial
 	fastAt      time.Time     // when single messages last reached fastSingleRate
 	unsupported bool          // the stream has atomic batches disabled
@@ -143,7 +143,7 @@ func (p *pace) acked(batches bool, n int, now time.Time) {
 	case p.batchesWin() == batches:
 		p.losses = 0
 	default:
-		if p.losses++; p.losses > 1 { // do not switch because of one disk stall
+		if p.losses++; p.losses > 1 { // require two losses, so that one disk stall does not switch modes
 			p.switchTo(!batches)
 		}
 	}
@@ -173,7 +173,7 @@ func (p *publisher) updatePace(count func(now time.Time)) {
 	}
 }
 
-// idle tells the pace that the reader has run out of events.
+// idle discards the running throughput measurement, because the reader has run out of events.
 func (p *publisher) idle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -203,7 +203,7 @@ func (p *publisher) flush() error {
 	atomic := len(open) >= minBatch && p.s.pace.batches
 	p.registerSent(open, atomic)
 	p.mu.Unlock()
-	defer clear(open) // frees the payloads
+	defer clear(open) // lets the garbage collector free the payloads
 	return p.writeAll(open, atomic)
 }
 

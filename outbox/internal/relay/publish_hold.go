@@ -22,10 +22,10 @@ type holds struct {
 
 	mu        sync.Mutex
 	consumers map[string]bool // the consumers that may have held rows
-	added     bool            // rows were held since the pass began
+	added     bool            // more rows became held since the current scan began
 
-	scan scan // settleLoop's pass over the held rows
-	seen int  // held rows that this pass has left
+	scan scan // position of the scan that looks for held rows to release
+	seen int  // rows that the current scan has left held
 }
 
 // holdPause is the least time between two passes over the held rows.
@@ -55,7 +55,7 @@ func (h *holds) loadConsumers(ctx context.Context) error {
 	return nil
 }
 
-// add notes consumers whose rows have been held.
+// add remembers consumers that now have held rows.
 func (h *holds) add(consumers map[string]bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -63,7 +63,8 @@ func (h *holds) add(consumers map[string]bool) {
 	h.added = true
 }
 
-// applies reports whether a consumer's rows must go through publish: its owner holds, or still has held rows.
+// applies reports whether a consumer's rows must go through holds.publish: its owner has HoldOnFailure, or the consumer
+// still has held rows.
 func (h *holds) applies(consumer string) bool {
 	h.mu.Lock()
 	has := h.consumers[consumer]
@@ -89,7 +90,7 @@ func (h *holds) publish(ctx context.Context, items []*item) error {
 		return fmt.Errorf("look up the predecessors of events: %w", err)
 	}
 	var holding []hold.Row
-	holdsNow := make(map[string]bool, len(items)) // by the id of each earlier item
+	holdsNow := make(map[string]bool, len(items)) // by event id: whether an earlier item of this call will be held
 	for i, it := range items {
 		p, follows := predecessors[it.seq]
 		waits, inBatch := holdsNow[p.ID]
@@ -138,7 +139,7 @@ func (h *holds) hold(ctx context.Context, rows []hold.Row) (held map[int64]bool,
 	return held, nil
 }
 
-// takeBack holds the rows of messages that a handler's process has returned. condition is "" or skipLocked.
+// takeBack makes rows held whose messages a handler's process has returned unhandled. condition is "" or skipLocked.
 func (h *holds) takeBack(ctx context.Context, returned []*wire.Outcome, condition string) error {
 	if len(returned) == 0 {
 		return nil
@@ -180,7 +181,9 @@ func (h *holds) step(ctx context.Context) error {
 	}
 	var free []int64
 	for i, seq := range page.Seqs {
-		if !h.publisher.inFlight(page.IDs[i]) { // else the reader would pass over the row, and the mark would hide it
+		// Keep a row held while its publish is in flight: the reader would skip it, and marking it as dispatching would
+		// hide it.
+		if !h.publisher.inFlight(page.IDs[i]) {
 			free = append(free, seq)
 		}
 	}

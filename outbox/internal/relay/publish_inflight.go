@@ -11,11 +11,11 @@ import (
 type inFlightRow struct {
 	seq                     int64
 	id                      string
-	generation, lastAttempt int       // values of the row when it was read
+	generation, lastAttempt int       // the row's generation and attempt when it was read
 	lostSeq                 uint64    // stream sequence of the lost message that this publish replaces; 0 if none
 	streamSeq               uint64    // stream sequence from the publish ack
-	publishedAt             time.Time // zero: not acked yet
-	settled                 bool      // an outcome settled the row, so it needs no mark
+	publishedAt             time.Time // time of the publish ack; zero until it arrives
+	settled                 bool      // an outcome settled the row, so it need not become dispatching
 	unowned                 string    // the event's consumer if only taps get the message, since they send no outcome
 }
 
@@ -27,15 +27,15 @@ func (p *publisher) track(it *item) {
 	p.byID[it.row.id] = it.row
 }
 
-// A relay publishes faster than it marks. When markThreshold published events are neither settled nor marked, the relay
-// marks some early. At maxUnmarked it stops publishing.
+// The relay publishes events faster than it marks their rows as dispatching. When markThreshold published events are
+// neither settled nor marked, it marks some early. At maxUnmarked it stops publishing.
 const (
 	markThreshold = 30_000
 	maxUnmarked   = markThreshold + 10_000
 )
 
-// Marking a row costs as much as settling it, and is wasted if the outcome arrives a moment later. So a mark waits for
-// twice the current time to settle, which grows in a backlog, within these bounds.
+// Marking a row as dispatching costs as much as settling it, and is wasted if the outcome arrives a moment later. So
+// the relay waits twice the current time to settle, which grows in a backlog, within these bounds.
 const (
 	minMarkDelay = 200 * time.Millisecond
 	maxMarkDelay = 5 * time.Second // also capped at a quarter of the dedupe window: a new relay republishes unmarked rows
@@ -96,7 +96,7 @@ func (p *publisher) seqsOf(ids []string) []int64 {
 	return seqs
 }
 
-// unsettledCount counts the events that are neither settled nor marked.
+// unsettledCount counts the published events whose rows are neither settled nor marked as dispatching.
 func (p *publisher) unsettledCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,8 +117,8 @@ func (p *publisher) settledRows(rows *settleColumns) {
 	p.signalRoom()
 }
 
-// settledEvent records that an event no longer needs a mark. It ignores an outcome that the row already reflected when
-// it was read, because that outcome belongs to an earlier publish.
+// settledEvent records that an event's row is settled, and need not be marked as dispatching. It ignores an outcome
+// that the row already reflected when it was read, because that outcome belongs to an earlier publish.
 func (p *publisher) settledEvent(id string, generation, attempt int, streamSeq uint64, succeeded bool) {
 	if row, ok := p.byID[id]; ok {
 		if generation < row.generation || generation == row.generation && (attempt < row.lastAttempt || attempt == row.lastAttempt && !succeeded) {
@@ -157,7 +157,8 @@ func (p *publisher) takeDue(before time.Time) []*inFlightRow {
 	return due
 }
 
-// takeOverflow returns the rows that must be marked now to bound memory, even while outcomes keep arriving.
+// takeOverflow returns the rows that must be marked as dispatching now to bound memory, even while outcomes keep
+// arriving.
 func (p *publisher) takeOverflow() []*inFlightRow {
 	p.mu.Lock()
 	if len(p.inFlightRows) >= markThreshold {
@@ -175,7 +176,7 @@ func (p *publisher) takeOverflow() []*inFlightRow {
 	return p.takeDue(time.Now().Add(-minMarkDelay))
 }
 
-// marked forgets rows after their mark was committed.
+// marked removes rows from memory after their update to dispatching was committed.
 func (p *publisher) marked(rows []*inFlightRow) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -26,7 +26,7 @@ import (
 //
 // Replays and events that an operator marks as failed are published outside this order.
 
-// An aggregate is the unit of ordering.
+// An aggregate identifies the events that must be published in order: those of one consumer and one entity.
 type aggregate struct{ consumer, aggregateType, aggregateID string }
 
 func (it *item) aggregate() aggregate {
@@ -38,7 +38,7 @@ type gate struct {
 	current map[aggregate]*item   // the event in flight or to be repeated; for a batch, its last event
 	queues  map[aggregate][]*item // the events that wait behind current, in order
 	queued  int
-	ready   []*item // events that have just become current, for sendReady
+	ready   []*item // events that are now first in their aggregate, for sendReady to publish
 	wake    chan struct{}
 	closed  bool
 
@@ -120,7 +120,7 @@ func (p *publisher) advanceGate(it *item) {
 	}
 }
 
-// closeGate lets nothing more through; the next session finds the queued events in the table.
+// closeGate stops the publishing of queued ordered events. The next session finds them in the table.
 func (p *publisher) closeGate() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -167,7 +167,7 @@ func (p *publisher) sendReady() {
 }
 
 // publishInOrder publishes newly read rows. If any belongs to an ordered consumer, it first merges them in seq order
-// with rows that have appeared in the gaps, because those may have committed earlier.
+// with rows that have committed behind the cursor (see seqGaps), because those may have committed earlier.
 func (r *reader) publishInOrder(ctx context.Context, items []*item) error {
 	ordered := slices.ContainsFunc(items, func(it *item) bool { return it.publishable && r.routes.inOrder(it.event.Consumer) })
 	for more := ordered; more && !r.seqGaps.empty(); {
@@ -176,7 +176,7 @@ func (r *reader) publishInOrder(ctx context.Context, items []*item) error {
 			return err
 		}
 		n := len(items)
-		if more = left; more { // items above the last late row wait for the next gap query
+		if more = left; more { // items with a higher seq than the last late commit wait for the next query
 			n, _ = slices.BinarySearchFunc(items, late[len(late)-1].seq, func(it *item, seq int64) int { return cmp.Compare(it.seq, seq) })
 		}
 		portion := append(late, items[:n]...)
@@ -189,8 +189,8 @@ func (r *reader) publishInOrder(ctx context.Context, items []*item) error {
 	return r.publish(ctx, items)
 }
 
-// readGapsIfOrdered processes the rows that have appeared in the gaps, if any of the consumers is ordered. Call it
-// before reading their waiting rows.
+// readGapsIfOrdered processes the rows that have committed behind the cursor, if any of the consumers is ordered. Call
+// it before reading their waiting rows.
 func (r *reader) readGapsIfOrdered(ctx context.Context, consumers []string) error {
 	for more := slices.ContainsFunc(consumers, r.routes.inOrder); more && !r.seqGaps.empty(); {
 		var err error

@@ -22,8 +22,8 @@ func (p *publisher) scheduleRepeat(it *item, after time.Duration) {
 	p.s.wake.signal()
 }
 
-// repeat parks rejected events and publishes failed ones again. It returns only when no repeat is queued, so the reader
-// reads no new rows while the stream rejects earlier ones.
+// repeat marks events that the server rejected for good as failed, and retries the other failed publishes. It returns
+// only when no repeat is queued, so the reader reads no new rows while the stream rejects earlier ones.
 func (p *publisher) repeat(ctx context.Context) error {
 	for {
 		p.mu.Lock()

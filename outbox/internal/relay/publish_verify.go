@@ -57,7 +57,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	other, parseErr := mesh.ParseMessage(raw.Header, raw.Data)
 	switch {
 	case parseErr == nil && other.ID == it.event.ID && other.Generation < it.event.Generation:
-		// The event was published before the operator's decision, but not marked.
+		// The event was published before the operator's decision, but its row does not record that publish.
 		p.s.stats.duplicateOwn.Add(1)
 		if it.unowned {
 			return again(own)
@@ -80,7 +80,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		if again {
 			p.drop(it)
 		} else {
-			p.stored(it) // our own publish, whose ack was lost
+			p.stored(it) // the stored message is this relay's own publish, whose ack was lost
 		}
 		return nil
 	case parseErr == nil && sameAction(&other, &it.event) && p.s.owns(other.Source):

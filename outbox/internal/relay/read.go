@@ -13,14 +13,15 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A frontier says how far the table has been read. The reader advances it, and the sweep follows.
+// A frontier holds the seqs up to which the relay has processed the outbox table. The reader advances progress, and the
+// sweep later advances low.
 type frontier struct {
 	progress      atomic.Int64 // rows up to this seq were handed to the publisher or need no publish
-	low           atomic.Int64 // every row below this seq is settled, tracked, or in a gap
-	highestMarked atomic.Int64 // no untracked row above this seq is dispatching
+	low           atomic.Int64 // every row below this seq is settled, has a tracked_status, or is awaited in seqGaps
+	highestMarked atomic.Int64 // a dispatching row above this seq always has a tracked_status
 	seqGaps       seqGaps
-	sweeping      sync.Mutex // keeps gap queries and sweep steps from overlapping
-	passedSeqs    chan int64 // rows that the reader passed over, for the sweep to track early
+	sweeping      sync.Mutex // keeps the sweep from running during a query for late commits
+	passedSeqs    chan int64 // seqs of rows left unpublished, which the sweep gives a tracked_status early
 	sequenceFile  uint32     // filenode of the outbox's sequence; changes when the sequence is restarted
 }
 
@@ -33,14 +34,14 @@ type reader struct {
 	holds      *holds
 	maxPayload int
 
-	cursor        int64 // every seq up to here was read, or is a gap
+	cursor        int64 // every seq up to this one was read, or is recorded as missing in seqGaps
 	largePayloads bool  // the latest rows had large payloads, so the next read counts bytes
 	highestSent   int64 // highest seq handed to the publisher
-	skipScanned   int64 // last seq scanned by a skip that stopped early
+	skipScanned   int64 // last seq that method skip scanned when it stopped early
 	prefetch      *prefetch
 
 	waiting    map[string]int64 // by consumer: how far its waiting rows were read; see read_waiting.go
-	passed     map[string]int64 // by consumer: the first seq that was passed over
+	passed     map[string]int64 // by consumer: seq of the first row that was left unpublished
 	ahead      map[string]int64 // by consumer: how far readAhead has read beyond the cursor
 	served     map[string]bool  // consumers that had rows in the latest batch
 	aheadPacer pacer
@@ -85,7 +86,7 @@ func (r *reader) read(ctx context.Context) error {
 				return err
 			}
 			gapPacer.done(time.Since(began), found > 0)
-			if truncated { // the gaps hold more rows: query again soon
+			if truncated { // the query for late commits hit its limit: repeat it soon
 				gapPacer.resetPause()
 				more = true
 			}
@@ -142,7 +143,7 @@ func (p *pacer) done(took time.Duration, found bool) {
 	p.pause = max(p.pause, 10*took)
 }
 
-// readGaps publishes the rows that have appeared in the gaps.
+// readGaps publishes the rows that committed late, after the cursor had passed their seqs.
 func (r *reader) readGaps(ctx context.Context) (found int, more bool, err error) {
 	items, more, err := r.queryGaps(ctx)
 	if err != nil {
@@ -151,14 +152,14 @@ func (r *reader) readGaps(ctx context.Context) (found int, more bool, err error)
 	return len(items), more, r.publish(ctx, items)
 }
 
-// queryGaps reads the rows that have appeared in the gaps, and updates the gaps. It locks out the sweep, which could
-// otherwise move past a row before the gaps are updated.
+// queryGaps reads the rows that committed after the cursor had passed their seqs, and removes those seqs from seqGaps.
+// It locks out the sweep, which could otherwise move past a row in between.
 func (r *reader) queryGaps(ctx context.Context) (items []*item, more bool, err error) {
 	r.sweeping.Lock()
 	defer r.sweeping.Unlock()
 	from, to := r.seqGaps.ranges()
-	// The order and limit make Postgres look up each gap in the index. It expects almost no pending rows, and would
-	// otherwise scan the whole table.
+	// The order and limit make Postgres look up each range of missing seqs in the index. It expects almost no pending
+	// rows, and would otherwise scan the whole table.
 	q := r.newQuery(`unnest($2::bigint[], $3::bigint[]) as gap (a, b)
 		cross join lateral (select * from {{schema}}.outbox r where r.seq between gap.a and gap.b and r.status = 'pending' order by r.seq limit $1) r`, from, to)
 	// Take the snapshot before the read, so that every transaction it shows as ended has also ended for the read. The
@@ -185,7 +186,7 @@ func (r *reader) queryGaps(ctx context.Context) (items []*item, more bool, err e
 			below = append(below, it.seq)
 		}
 	}
-	// The sweep has already passed these seqs, so track them here.
+	// These rows lie below the watermark, so set their tracked_status here: the sweep will not return to them.
 	if err := r.trackPending(ctx, below); err != nil {
 		return nil, false, err
 	}
@@ -204,7 +205,7 @@ func (r *reader) send(ctx context.Context, items []*item) error {
 	return r.handToPublisher(ctx, items, false)
 }
 
-// handToPublisher implements publish and send. It parks rows that can never be published.
+// handToPublisher implements publish and send. It marks rows that can never be published as failed.
 func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait bool) error {
 	var mayHold []*item
 	for _, it := range items {

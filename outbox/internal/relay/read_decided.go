@@ -25,7 +25,8 @@ func (r *reader) readDecided(ctx context.Context) (found bool, err error) {
 		}
 		var due []*item
 		for _, it := range items {
-			again := it.event.Republished && r.routes.inOrder(it.event.Consumer) // readWaiting publishes these, in order
+			// readWaiting republishes an ordered consumer's rows.
+			again := it.event.Republished && r.routes.inOrder(it.event.Consumer)
 			if !again && !r.waitsForRetry(it) && r.routes.accepts(it.event.Consumer) && !r.lacksOwner(it) && !r.publisher.inFlight(it.event.ID) {
 				due = append(due, it)
 			}
@@ -48,7 +49,7 @@ type scan struct {
 	took    time.Duration // query time spent in this pass
 	found   bool          // this pass has found due rows
 	next    time.Time     // earliest start of the next pass
-	skipped bool          // the latest step was skipped because next had not come yet
+	skipped bool          // the latest step did not run, because the pause was not over
 }
 
 const scanBatch = 5000
@@ -106,7 +107,7 @@ func (r *reader) stepScans(ctx context.Context) (steps []*scanStep, err error) {
 	return steps, nil
 }
 
-// readDue reads the rows that a step has found, and moves its scan on.
+// readDue reads the due rows that a scan step has found, and advances the scan to its next page.
 func (r *reader) readDue(ctx context.Context, c *scanStep) (items []*item, more bool, err error) {
 	began := time.Now()
 	last, more, due := c.last, c.more, c.due

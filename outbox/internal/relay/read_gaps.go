@@ -17,7 +17,7 @@ type seqGaps struct {
 
 // A seqGap is a range of missing seqs.
 type seqGap struct {
-	from, to int64  // both inclusive
+	from, to int64  // first and last missing seq
 	horizon  uint64 // transactions from this id on began after the gap was seen; 0: not yet known
 }
 
@@ -53,7 +53,7 @@ func mergeGaps(list []seqGap) []seqGap {
 	return list
 }
 
-// ranges returns the bounds of all gaps, as arguments for a query.
+// ranges returns the first and last seq of each range of missing seqs, as arguments for a query.
 func (h *seqGaps) ranges() (from, to []int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -70,7 +70,7 @@ func (h *seqGaps) applyResult(found []int64, upTo int64, oldest, next uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var left []seqGap
-	var rest []seqGap // gaps beyond upTo, which the query did not cover
+	var rest []seqGap // ranges above upTo, which the query did not cover
 	for _, x := range h.list {
 		if x.to > upTo {
 			rest = append(rest, seqGap{max(x.from, upTo+1), x.to, x.horizon})
@@ -82,7 +82,7 @@ func (h *seqGaps) applyResult(found []int64, upTo int64, oldest, next uint64) {
 		if x.horizon == 0 {
 			x.horizon = next
 		}
-		// Split the gap around the seqs that were found.
+		// Split the range of missing seqs around those that now have a row.
 		i, _ := slices.BinarySearch(found, x.from)
 		for ; i < len(found) && found[i] <= x.to; i++ {
 			if found[i] > x.from {
@@ -107,7 +107,7 @@ func (h *seqGaps) lowest() (seq int64, ok bool) {
 	return slices.MinFunc(h.list, func(a, b seqGap) int { return cmp.Compare(a.from, b.from) }).from, true
 }
 
-// hasUnchecked reports whether any gap has not been queried yet, and so has no horizon.
+// hasUnchecked reports whether any range of missing seqs has not been queried yet, so that its horizon is unknown.
 func (h *seqGaps) hasUnchecked() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -14,7 +14,8 @@ import (
 const (
 	// nextRows selects the rows after the cursor, or none if the sequence was restarted; see repair_stranded.go.
 	nextRows = `{{schema}}.outbox r where r.seq > $2 and pg_relation_filenode('{{schema}}.outbox_seq_seq') = $3`
-	// publishableNow excludes blocked consumers, so that their payloads are not transferred.
+	// publishableNow is the SQL condition for a row that needs a publish and whose consumer accepts events now. Other
+	// rows' payloads are not transferred.
 	publishableNow = publishable + ` and r.consumer <> all($4::text[])`
 )
 
@@ -32,7 +33,8 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 		work = work || it.publishable
 		r.advance(it.seq)
 	}
-	if got.more && work && got.bytes <= store.MaxReadBytes/2 { // two full reads would take too much memory
+	// No prefetch after a large read: two would take too much memory.
+	if got.more && work && got.bytes <= store.MaxReadBytes/2 {
 		r.startPrefetch(ctx)
 	} else if got.more && !work {
 		if err := r.skip(ctx); err != nil {
@@ -46,7 +48,7 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 	return len(got.items), got.more, nil
 }
 
-// advance moves the cursor to seq, and records the seqs in between as a gap.
+// advance moves the cursor to seq, and remembers the missing seqs in between, whose rows may still commit.
 func (r *reader) advance(seq int64) {
 	if seq > r.cursor+1 {
 		r.seqGaps.add(r.cursor+1, seq-1)
@@ -113,7 +115,7 @@ func (r *reader) takeNext(ctx context.Context) (rowsRead, error) {
 	return r.readWithTimeout(ctx, r.nextQuery(r.blockedConsumers()))
 }
 
-// skipRows scans the next $1 rows and returns only those that follow a gap, are publishable, or come last.
+// skipRows scans the next $1 rows and returns only those that follow a missing seq, need a publish, or come last.
 const skipRows = `
 select previous, seq, publish from (
 	select lag(r.seq, 1, $2::bigint) over w as previous, r.seq, r.publish, lead(r.seq) over w is null as last
@@ -121,7 +123,7 @@ select previous, seq, publish from (
 	window w as (order by r.seq)
 ) r where publish or last or seq > previous + 1 order by seq limit $5`
 
-// skipReads is how many reads one skip replaces.
+// skipReads is how many batches of rows one call of reader.skip scans.
 const skipReads = 20
 
 // skip moves the cursor past rows that need no publish, without transferring them. Examples are rows that a killed
@@ -193,7 +195,7 @@ func (r *reader) readAhead(ctx context.Context) error {
 		consumers, cursors, ordered = append(consumers, consumer), append(cursors, cursor), append(ordered, inOrder)
 	}
 	limit := r.readLimit()
-	n := min(len(consumers), limit) // the others get their turn later: accepting returns a random order
+	n := min(len(consumers), limit) // the other consumers get a later turn, since their order is random
 	if n == 0 {
 		return nil
 	}

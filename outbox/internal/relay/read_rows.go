@@ -58,11 +58,11 @@ type rowQuery struct {
 	from        string
 	args        []any            // parameters from $2 on; $1 is limit
 	publishable string           // the condition for rows to publish
-	settings    string           // the statement that steers the planner
+	settings    string           // SQL that sets the planner's options for the read
 	conn        *pgx.Conn        // a connection that already has these settings; nil means the pool
-	first       func(*pgx.Batch) // queues further statements before the read; may be nil
+	first       func(*pgx.Batch) // adds statements to run before the read; may be nil
 	limit       int              // maximum number of rows
-	large       bool             // large payloads are expected
+	large       bool             // true to read with readLarge, because large payloads are expected
 }
 
 // rowsRead is the result of a rowQuery.
@@ -261,7 +261,7 @@ func closeConn(conn *pgx.Conn) {
 // An item is an outbox row from the time it is read until its publish is acked.
 type item struct {
 	seq             int64
-	publishable     bool   // the row is pending, or tracked for another publish
+	publishable     bool   // the row is pending, or its tracked_status asks for another publish
 	publishedBefore bool   // the row has a published_at
 	due             bool   // next_retry_at is null or has passed
 	tracked         string // the row's tracked_status
@@ -270,14 +270,14 @@ type item struct {
 	size       int    // bytes counted against maxBytesInFlight; 0 until it is sent or queued
 	msgID      string // message id of the latest publish
 	tries      int    // publishes that failed or timed out
-	refusals   int    // tries that the server rejected because of the message itself
+	refusals   int    // publishes that the server rejected because of the message itself
 	notBefore  time.Time
 	streamSeq  uint64 // stream sequence of the event's latest message
 	lostSeq    uint64 // stream sequence of the lost message that this publish replaces; 0 if none
 	ordered    bool   // the consumer's owner is ordered
 	unowned    bool   // the consumer has no owner, so the message is for taps only
 	owner      string // last known subscription that owns the consumer
-	after      string // the value of sibling.HeaderAfter; "" unless the owner has HoldOnFailure
+	after      string // id of the event that must succeed first (sibling.HeaderAfter); only with HoldOnFailure
 	leadsBatch bool   // the item is the first in an atomic batch of its aggregate
 
 	row *inFlightRow // set when the publisher takes the item

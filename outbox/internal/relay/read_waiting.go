@@ -13,11 +13,11 @@ import (
 // frontier.low and the cursor, or by its tracked_status if the sweep has reached it; see settle_sweep.go. So a consumer
 // that is slow for a few seconds costs no row updates, and a flood for an absent consumer delays no other consumer.
 
-// maxPassedSeqs bounds the passed-over rows that are tracked ahead of the sweep. Tracking a few early shows operators
-// at once which consumers have waiting events.
+// maxPassedSeqs bounds the unpublished rows that get a tracked_status before the sweep reaches them. A few such rows
+// show operators at once which consumers have waiting events.
 const maxPassedSeqs = 200
 
-// pass passes over a row, to be published when its consumer accepts events again.
+// pass leaves a row unpublished until its consumer accepts events again, and remembers where to find it.
 func (r *reader) pass(it *item) {
 	if it.seq > r.cursor {
 		return // the row was read ahead; the cursor will reach it again
@@ -63,8 +63,8 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 	if err := r.readGapsIfOrdered(ctx, consumers); err != nil {
 		return false, err
 	}
-	// Two ranges cover all waiting rows without overlap: tracked rows below low, then rows from the first passed-over
-	// seq to the cursor.
+	// Two ranges cover all waiting rows without overlap: the rows below low, which have a tracked_status, and then the
+	// rows from the consumer's first unpublished seq to the cursor.
 	low := r.low.Load()
 	var tracked, recent []string
 	for _, consumer := range consumers {
@@ -125,7 +125,8 @@ const trackedWaiting = `(
 	) r
 ) r`
 
-// passedWaiting is trackedWaiting for rows that may be untracked. It uses the index outbox_consumer.
+// passedWaiting is like trackedWaiting, for waiting rows that may have no tracked_status yet. It uses the index
+// outbox_consumer.
 const passedWaiting = `(
 	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
 		select * from {{schema}}.outbox r
@@ -189,7 +190,8 @@ func (r *reader) admitWaiting(rows []*item) (n int, early bool) {
 	return len(rows), false
 }
 
-// lacksOwner reports whether a row is a replay whose consumer has no owner. The row is tracked, so it is found later.
+// lacksOwner reports whether a row is a replay whose consumer has no owner. A later scan finds the row again by its
+// tracked_status.
 func (r *reader) lacksOwner(it *item) bool {
 	return it.isReplay() && r.routes.subscription(it.event.Consumer) == ""
 }

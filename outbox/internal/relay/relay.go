@@ -29,7 +29,7 @@ type Config struct {
 	Schema          store.Schema
 	PollInterval    time.Duration
 	BatchSize       int
-	GrowBatchSize   bool // BatchSize is the default, so reads grow with the round trip to Postgres
+	GrowBatchSize   bool // true if BatchSize was not configured, and may grow with the latency to Postgres
 	Grace           time.Duration
 	MaxAttempts     int
 	MaxInFlight     int
@@ -56,10 +56,10 @@ type Relay struct {
 	denial         atomic.Pointer[denial] // the permission error, if any, that ended the latest session
 	streamsExisted bool                   // the topology was valid once, so a missing stream is waited for and is not fatal
 	durables       map[string]*owner      // owners from the last session, kept for their ack floor history
-	subscriptions  subscriptions          // for metrics
+	subscriptions  subscriptions          // the latest listing of the mesh's durables, for metrics
 	pace           pace                   // the publish mode and its measurements, kept across sessions
 	clock          dbClock
-	strandedCursor int64 // seq at which the search for stranded rows resumes; only strandedLoop uses it
+	strandedCursor int64 // seq at which strandedLoop resumes its search for overlooked rows
 
 	publishFailures failureStreak
 }
@@ -95,8 +95,8 @@ func (r *Relay) Stats() Stats {
 	}
 }
 
-// Position reports how far the reader is: rows below low are settled or tracked, and rows from unread on have not been
-// read. active is false unless this relay has a running session.
+// Position reports how far the reader is: rows below low are settled or have a tracked_status, and rows from unread on
+// have not been read. active is false unless this relay has a running session.
 func (r *Relay) Position() (low, unread int64, active bool) {
 	s := r.activeLoops.Load()
 	if s == nil {

@@ -33,7 +33,7 @@ where o.id = u.id and o.command_ended is distinct from coalesce(u.ended, o.comma
 // commandColumns are the arguments of updateCommands, with one entry for each command.
 type commandColumns struct {
 	ids   []string
-	ended []*bool // nil: keep the row's value, or set false if it has none
+	ended []*bool // new command_ended; nil keeps the row's value, or sets false if it has none
 	at    map[string]int
 }
 
@@ -60,8 +60,8 @@ const (
 	commandsBatch    = 1000            // rows scanned per statement
 )
 
-// lateCommandWindow is how long after the loss of the bucket the bridge may still report documents that it created
-// earlier.
+// lateCommandWindow is how long after the loss of the commands bucket a process may still report commands that it
+// stored there earlier.
 var lateCommandWindow = 30 * time.Second
 
 // A commandsBucket is the bucket's state as recorded in table meta.
@@ -76,7 +76,7 @@ type commandsBucket struct {
 // A commandsKeeper restores the commands that the bucket has lost.
 type commandsKeeper struct {
 	*session
-	known       *commandsBucket // the state in table meta; nil until it is read
+	known       *commandsBucket // the bucket's state as table meta records it; nil until read
 	target      string          // name of the bucket being restored; "" if no restore is running
 	cursor      int64           // last seq that the restore has scanned, so that it resumes after an error
 	firstPassAt time.Time       // when the restore finished its first pass
@@ -130,7 +130,7 @@ func (k *commandsKeeper) check(ctx context.Context) error {
 		if err := k.restore(ctx); err != nil {
 			return err
 		}
-		if k.firstPassAt.IsZero() { // plan a second pass, for commands that the bridge reports late
+		if k.firstPassAt.IsZero() { // plan a second pass, for commands that are reported late
 			k.firstPassAt, k.cursor = time.Now(), 0
 			return nil
 		}
@@ -170,8 +170,8 @@ back as (
 )
 select coalesce(max(seq), $1), count(*) = $2::int, (select count(*) from back) from looked`
 
-// restore has the events of all unfinished commands republished to the bridge. After an error, the next call resumes at
-// cursor.
+// restore has the events of all unfinished compensation commands republished, so that their handler stores the commands
+// again. After an error, the next call resumes at cursor.
 func (k *commandsKeeper) restore(ctx context.Context) error {
 	var total int64
 	defer func() {

@@ -15,7 +15,8 @@ import (
 // if a handler keeps its inbox in this database, a success from before the restart counts only if the inbox has its
 // note. Other handlers cannot be verified, and are trusted, because a mere restart must not repeat them.
 
-// A noteCheck verifies successes against the inbox. Its zero value trusts all of them.
+// A noteCheck verifies that the inbox has a row (a note) for each success that a handler reports. Its zero value trusts
+// all successes.
 type noteCheck struct {
 	inbox         string // name of this outbox's own inbox, as outcomes carry it
 	home          string // identity of the database
@@ -38,8 +39,8 @@ func (c *noteCheck) suspects(o *wire.Outcome, inbox string) bool {
 	return o.Succeeded() && (o.StartedAt.Before(c.postgresStart) || inbox == c.inbox && o.StreamSeq <= c.streamLast)
 }
 
-// withoutNote finds the unsettled events whose note is missing. The subqueries keep the planner from scanning the
-// outbox or the inbox.
+// withoutNote finds the unsettled events that the inbox does not record as handled. The subqueries keep the planner
+// from scanning the outbox or the inbox.
 const withoutNote = `
 with missing as materialized (
 	select o.*, u.stream_seq as outcome_seq, $4::jsonb ->> o.consumer as subscription
@@ -63,8 +64,8 @@ const (
 )` + missingRows + `join once using (consumer, event_type)`
 )
 
-// verifyNotes redelivers the events whose success has no inbox note. It runs before the outcomes are applied, which
-// then belong to an older generation and change nothing.
+// verifyNotes redelivers the events whose success the inbox does not record. It runs before the outcomes are applied,
+// which then belong to an older generation and change nothing.
 func (r *recovery) verifyNotes(ctx context.Context, got []outcomeMsg) error {
 	byInbox := map[string][]*wire.Outcome{}
 	for _, a := range got {
@@ -130,7 +131,8 @@ func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*w
 	schema, _, _ := strings.Cut(inbox, "@")
 	rows, err := find(store.Schema(schema).SQL(noteOfRow), missingRows)
 	if state := store.SQLState(err); state == "42501" || state == "42P01" { // insufficient_privilege, undefined_table
-		return find("null", missingRows) // redeliver all: the handler skips events that have a note
+		// The inbox cannot be read, so redeliver all events. The handler skips those that it has already handled.
+		return find("null", missingRows)
 	}
 	return rows, err
 }

@@ -32,7 +32,7 @@ var reclaimInterval = time.Minute
 
 const (
 	maxReclaimRows     = 2_000 // overdue rows checked against the stream per round
-	reclaimChunk       = 256   // findLostTail stops after this many consecutive intact rows
+	reclaimChunk       = 256   // findLostTail stops after this many consecutive rows whose message exists
 	reclaimConcurrency = 16    // concurrent message lookups; up to three times as many for a distant server
 )
 
@@ -45,7 +45,7 @@ type reclaimer struct {
 	*frontier
 	routes       *routes
 	routeWatcher *routeWatcher
-	lost         chan []unsettledRow // lost rows, for settleLoop to flag
+	lost         chan []unsettledRow // rows with a lost message or outcome, which settleLoop flags for a republish
 
 	overdueFrom int64       // the seq at which the search for overdue rows continues
 	lastStart   streamStart // the streams' positions at the previous check
@@ -85,7 +85,7 @@ func (r *reclaimer) queryUnsettled(ctx context.Context, where string, args ...an
 	if err != nil {
 		return nil, fmt.Errorf("look for lost messages: %w", err)
 	}
-	if len(list) > 0 { // judging these rows needs current ack floors
+	if len(list) > 0 { // deciding whether these rows are lost needs the owners' current ack floors
 		err = r.routeWatcher.ensureFresh(ctx)
 	}
 	return list, err
@@ -93,14 +93,14 @@ func (r *reclaimer) queryUnsettled(ctx context.Context, where string, args ...an
 
 // reclaimAtStart finds messages that the stream lost between sessions, before anything is published to it.
 func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamInfo, known *time.Time) error {
-	var marked int64 // the only query that scans the whole backlog
+	var marked int64 // the next query is the only one that scans the whole backlog
 	const lastMarked = `select coalesce(max(seq) filter (where status = 'dispatching'), 0) from {{schema}}.outbox where seq >= $1`
 	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(lastMarked), r.low.Load()).Scan(&marked); err != nil {
 		return fmt.Errorf("look for published rows: %w", err)
 	}
 	r.highestMarked.Store(marked)
 
-	created := info.Created.Truncate(time.Microsecond) // the precision of Postgres
+	created := info.Created.Truncate(time.Microsecond) // Postgres stores microseconds
 	renewed := known != nil && !natsconn.SameOrCopyOf(info, *known)
 	gone, err := r.queryUnsettled(ctx, `where stream_seq > $2`, int64(info.State.LastSeq))
 	if err != nil {
@@ -281,7 +281,7 @@ func (r *reclaimer) verify(ctx context.Context, list []unsettledRow, judge func(
 	return slices.DeleteFunc(list, unsettledRow.intact), nil
 }
 
-// presence is what the stream holds at a row's sequence.
+// A presence says whether the stream holds a row's message, another message or none at the row's stream sequence.
 type presence int
 
 const (

@@ -50,14 +50,14 @@ func (p walPosition) offset() uint64 {
 // durable.
 type dbCheckpoint struct {
 	Database walPosition `json:"database"`
-	Home     string      `json:"home"`  // identity of the database; a copy has another one, and its own WAL
+	Home     string      `json:"home"`  // identity of the database; a copy has a different identity and its own WAL
 	Epoch    int64       `json:"epoch"` // epoch of the relay's lease; every later lease has a higher one
 	// Unsure holds, by consumer, the last stream sequence delivered to its owner when the database last lost
 	// transactions. Successes up to that sequence are not trusted.
 	Unsure map[string]uint64 `json:"unsure,omitempty"`
 	Stream time.Time         `json:"stream,omitzero"` // creation time of the events stream that Unsure refers to
 
-	highest uint64 // the maximum of Unsure, as a quick filter for outcomes
+	highest uint64 // highest sequence in the map Unsure, to rule out most outcomes quickly
 }
 
 const (
@@ -74,7 +74,7 @@ func (m dbCheckpoint) metadata() (map[string]string, error) {
 	return map[string]string{checkpointKey: string(data)}, nil
 }
 
-// RecordedHome returns the database that a relay recorded in the metadata of its outcomes durable.
+// RecordedHome returns the identity of the database that a relay recorded in the metadata of its outcomes durable.
 func RecordedHome(metadata map[string]string) (home string, ok bool) {
 	var m dbCheckpoint
 	err := json.Unmarshal([]byte(metadata[checkpointKey]), &m)
@@ -87,7 +87,7 @@ type recovery struct {
 	*frontier
 	routes     *routes
 	topics     *topics
-	checkpoint dbCheckpoint // constant after checkForDataLoss
+	checkpoint dbCheckpoint // does not change once checkForDataLoss has run
 	notes      noteCheck
 }
 

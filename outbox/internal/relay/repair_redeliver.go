@@ -27,7 +27,7 @@ type suspectRow struct {
 	exhausted    bool
 	streamSeq    int64
 	succeeded    bool // a success for the row is about to be applied
-	succeededIn  int  // that outcome's generation, which exceeds the row's if a handover was lost
+	succeededIn  int  // generation of that success; above the row's if the database lost a handover
 }
 
 const (
@@ -142,7 +142,7 @@ func (m *dbCheckpoint) isSuspect(o *wire.Outcome) bool {
 	return o.Succeeded() && o.StreamSeq <= m.highest
 }
 
-// unsureJSON is Unsure as JSON.
+// unsureJSON encodes, by consumer, the stream sequence up to which successes are not trusted.
 func (m *dbCheckpoint) unsureJSON() string {
 	data, err := json.Marshal(m.Unsure)
 	if err != nil {

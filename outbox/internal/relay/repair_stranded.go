@@ -22,7 +22,8 @@ import (
 //
 // Statements here name the table before the sequence, because a truncate locks them in that order.
 
-// A strandedSearch watches the sequence, and finds unsettled rows below the frontier.
+// A strandedSearch detects a reset of the outbox's sequence, and finds the unsettled rows that a reset has left below
+// the seq at which the relay reads.
 type strandedSearch struct {
 	*session
 	*frontier
@@ -36,14 +37,14 @@ var errSequenceReset = errors.New("the outbox's sequence was reset (truncated, r
 const sequenceMargin = 10_000
 
 // prepareSequence repairs the sequence at the start of a session that reads from low. After a reset, rows lie below
-// low, and open transactions may add more. That range becomes a gap, so that its events are published before newer
-// ones. In a large table, the search for stranded rows finds them later.
+// low, and open transactions may add more. That range is added to seqGaps, so that its events are published before
+// newer ones. In a large table, strandedLoop finds them later.
 func (s *strandedSearch) prepareSequence(ctx context.Context, low int64) error {
 	drawn, err := s.repairSequence(ctx)
 	if err != nil {
 		return err
 	}
-	// Search before the reader starts, so that stranded rows are published before newer ones.
+	// Search below the watermark before the reader starts, so that the rows found are published before newer ones.
 	next, found, err := s.findStranded(ctx, 0)
 	if err != nil {
 		return err
@@ -80,7 +81,7 @@ func (s *strandedSearch) repairSequence(ctx context.Context) (drawn int64, err e
 // checkSequence returns errSequenceReset if the sequence is behind the rows or the reader, or if its filenode has
 // changed, as it does after a truncate.
 func (s *strandedSearch) checkSequence(ctx context.Context) error {
-	progress := s.progress.Load() // load it before the query: the reader and the sequence both keep advancing
+	progress := s.progress.Load() // load before the query, because the reader and the sequence keep advancing
 	var last, highest int64
 	var numbers uint32
 	err := s.db.QueryRow(ctx, s.cfg.Schema.SQL(`
@@ -107,7 +108,8 @@ const (
 	strandedBatch    = 10_000
 )
 
-// trackStranded tracks the stranded rows among the next $2 rows. It leaves locked rows to the next pass.
+// trackStranded sets tracked_status on the unsettled rows that lack it, among the next $2 rows below the watermark. It
+// leaves locked rows to the next pass.
 const trackStranded = `
 with looked as materialized (
 	select o.seq, o.status in ('pending', 'dispatching') and o.tracked_status is null as stranded
@@ -123,8 +125,9 @@ tracked as (
 )
 select case when count(*) = $2::int then max(seq) + 1 else 0 end, (select count(*) from tracked), array(select distinct consumer from tracked) from looked`
 
-// findStranded scans one batch from a seq on, and continues while it finds stranded rows. It tracks them, so they are
-// published like other waiting rows. next is where the following search starts.
+// findStranded searches below the watermark for unsettled rows without a tracked_status, from a seq on. It reads one
+// batch, and more while it finds any. It sets their tracked_status, so they are published like other waiting rows. next
+// is where the following search starts.
 func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, found int64, err error) {
 	defer func() {
 		if found > 0 {
@@ -157,7 +160,7 @@ func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, fo
 	}
 }
 
-// strandedLoop checks the sequence and searches for stranded rows until ctx ends.
+// strandedLoop checks for a reset of the sequence, and searches for rows that the reader has missed, until ctx ends.
 func (s *strandedSearch) strandedLoop(ctx context.Context) error {
 	for range retry.Every(ctx, strandedInterval) {
 		err := s.checkSequence(ctx)

@@ -17,9 +17,9 @@ type routes struct {
 	claimTimeout time.Duration
 
 	mu               sync.Mutex
-	owners           map[string]*owner // by consumer
+	owners           map[string]*owner // keyed by consumer
 	tapped           map[string]bool   // the set of tapped consumers that no subscription owns or has claimed
-	durables         map[string]*owner // by durable
+	durables         map[string]*owner // the same owners, keyed by durable name
 	all              []mesh.Durable    // the latest listing of all durables
 	ordered          map[string]bool   // by consumer: whether its owner or a tap is ordered; kept when the owner disappears
 	appeared         []string          // consumers whose waiting rows the reader must read; see takeAppeared
@@ -33,10 +33,10 @@ type routes struct {
 type owner struct {
 	durable       mesh.Durable
 	refreshedAt   time.Time // when durable was fetched from the server
-	initialCredit int64     // credit at refreshedAt
+	initialCredit int64     // value of the field credit at the latest refresh
 	credit        int64     // messages that may be published before the next refresh; 0 stops publishing
 	byteCredit    int64     // payload bytes that may be published before the next refresh
-	lagging       bool      // the owner had no credit at refreshedAt
+	lagging       bool      // the owner had too many unacked messages at the latest refresh
 	floors        []floorSample
 }
 
@@ -79,8 +79,8 @@ func (t *routes) accepting() (owned, tapped []string) {
 	return owned, slices.Collect(maps.Keys(t.tapped))
 }
 
-// admit reports whether one event may be published now, and charges it to the owner's credit. It refuses while older
-// rows of the consumer are about to be read.
+// admit reports whether one event may be published now, and deducts it from the owner's allowance of messages and
+// bytes. It refuses while older rows of the consumer are about to be read.
 func (t *routes) admit(consumer string, bytes int) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -271,7 +271,8 @@ func (t *routes) applyListing(list []mesh.Durable, upTo uint64, claimed map[stri
 	}
 	for consumer, o := range owners {
 		delete(t.missing, consumer)
-		if t.owners != nil && t.owners[consumer] == nil { // a new owner: replays have waited for it, even if taps got the other rows
+		// A new owner: replays have waited for one, even if taps got the other rows.
+		if t.owners != nil && t.owners[consumer] == nil {
 			t.rereadLocked(consumer, 0)
 		}
 		if o.credit > 0 && (!t.acceptsLocked(consumer) || t.tapped[consumer]) {
@@ -328,7 +329,7 @@ func (t *routes) stale() (durables []string) {
 }
 
 // update refreshes one durable. same is false if its configuration has changed, which calls for a full listing. news
-// and lags are as for set.
+// reports whether waiting rows can now be published, and lags whether the owner has started to lag.
 func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -27,7 +27,7 @@ type handover struct {
 	*session
 	routes    *routes
 	publisher *publisher
-	given     map[string]int64 // events handed over so far, by consumer, for the log
+	given     map[string]int64 // by consumer: events given to the new owner so far, for the log line
 }
 
 const (
@@ -60,7 +60,7 @@ func (h *handover) handoverLoop(ctx context.Context) error {
 	return nil
 }
 
-// toOwner gives each consumer of a durable one turn, and reports whether any has advanced.
+// toOwner hands over events of each of a durable's consumers for a limited time, and reports whether any made progress.
 func (h *handover) toOwner(ctx context.Context, durable string, consumers []dueHandover, inFlight map[string]bool) (moved bool, err error) {
 	owner, open, err := h.openMessages(ctx, durable)
 	if err != nil || owner == "" {
@@ -203,11 +203,12 @@ select (select count(*) from held), coalesce(place.seq, 0), coalesce(next.seq, 0
 // A handoverResult is the result of one handOverRows statement.
 type handoverResult struct {
 	given      int64
-	from, next int64 // meta.unowned_from before and after
+	from, next int64 // the consumer's seq in meta.unowned_from, before and after the statement
 	done       bool
 }
 
-// step hands over the next rows of a consumer. It does nothing if events were published for taps after open was read.
+// step gives a consumer's next unowned rows to its new owner. It does nothing if more events were published for taps
+// alone since the caller read the range open.
 func (h *handover) step(ctx context.Context, c dueHandover, open seqRange) (r handoverResult, err error) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()

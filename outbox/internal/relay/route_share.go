@@ -10,7 +10,7 @@ import (
 
 // A lagShare is the share of the stream that each lagging owner may take.
 type lagShare struct {
-	bytes       int64 // 0: no limit
+	bytes       int64 // stream bytes for each lagging owner; 0 means no limit
 	avgMsgBytes float64
 }
 

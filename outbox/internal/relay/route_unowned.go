@@ -55,7 +55,8 @@ update {{schema}}.meta m set unowned_from = m.unowned_from || lower.seqs from (
 	where coalesce(u.seq < (k.unowned_from ->> u.consumer)::bigint, true)
 ) lower where lower.seqs is not null`
 
-// commitMarks commits a batch of marks. If some rows are unowned, it lowers meta.unowned_from in the same transaction.
+// commitMarks commits a batch that records publishes in their rows. If some rows are unowned, it lowers
+// meta.unowned_from in the same transaction.
 func (s *settler) commitMarks(ctx context.Context, batch *pgx.Batch, rows []*inFlightRow) error {
 	var consumers []string
 	var seqs []int64
@@ -96,7 +97,8 @@ func (p *publisher) flagUnowned(it *item) {
 	p.routes.countUnownedLocked(consumer)
 }
 
-// unownedInFlight is the set of consumers with unowned events whose rows are not marked yet.
+// unownedInFlight returns the consumers with events that were sent to taps alone, and whose rows do not record that
+// yet.
 func (p *publisher) unownedInFlight() map[string]bool {
 	consumers := map[string]bool{}
 	p.mu.Lock()
@@ -117,7 +119,8 @@ func (t *routes) forTaps(consumer string) bool {
 	return t.tapped[consumer] || t.heldLocked(consumer)
 }
 
-// heldLocked reports whether a consumer's events wait until the unowned ones are handed over.
+// heldLocked reports whether a consumer's new events must wait until its owner has got the events from before it
+// existed.
 func (t *routes) heldLocked(consumer string) bool {
 	return t.unowned.published[consumer] > 0 && t.owners[consumer] != nil && t.owners[consumer].durable.Ordered
 }
@@ -132,7 +135,7 @@ func (t *routes) countUnownedLocked(consumer string) {
 // A dueHandover is a consumer that has an owner, and may have unowned events.
 type dueHandover struct {
 	consumer  string
-	published int // the consumer's unownedConsumers.published when it was listed
+	published int // the consumer's count of unowned events when it was listed
 }
 
 // dueHandovers lists the consumers that need a handover, by their owner's durable.
@@ -148,7 +151,7 @@ func (t *routes) dueHandovers() map[string][]dueHandover {
 	return due
 }
 
-// handingOver lists the consumers of dueHandovers.
+// handingOver lists the consumers whose new owner may still have to get earlier, unowned events.
 func (t *routes) handingOver() []string {
 	consumers := []string{}
 	for _, list := range t.dueHandovers() {
@@ -176,7 +179,7 @@ func (t *routes) handedOver(h dueHandover) {
 	if t.heldLocked(h.consumer) {
 		t.appeared = append(t.appeared, h.consumer)
 	}
-	t.rereadLocked(h.consumer, 0) // a locked row may have missed its mark and still be pending
+	t.rereadLocked(h.consumer, 0) // a row that was locked when its publish was recorded may still be pending
 	delete(t.unowned.published, h.consumer)
 }
 
@@ -196,7 +199,7 @@ func (t *routes) rereadLocked(consumer string, from int64) {
 	}
 }
 
-// rewind applies the calls of reread: the reader treats those rows as passed over, and reads them again.
+// rewind makes the reader return to the seqs that routes.reread has requested, and read those pending rows again.
 func (r *reader) rewind() {
 	r.routes.mu.Lock()
 	rereads := maps.Clone(r.routes.unowned.rereads)

@@ -26,7 +26,7 @@ type routeWatcher struct {
 	mu        sync.Mutex // serialises refreshes
 	consumers int        // the stream's JetStream consumer count at the latest listing
 	listedAt  time.Time
-	listUntil time.Time         // after a new claim, every refresh is a full listing until this time
+	listUntil time.Time         // after a subscription claims a consumer, each refresh lists all durables until this time
 	claims    map[string]string // by consumer whose rows wait: the subscription that has claimed it
 
 	streamCreated time.Time // creation time of the events stream when the session began
@@ -40,8 +40,8 @@ const (
 	routesInterval     = time.Second
 	maxDurableAge      = 5 * time.Second // a durable in use is fetched again after this long
 	maxDurableRequests = 50              // above this many single fetches, a full listing is cheaper
-	maxClaimChecks     = 10              // consumers whose claim is checked per refresh
-	claimToDurableTime = 5 * time.Second // time allowed for a durable to appear after its claim
+	maxClaimChecks     = 10              // most consumers that one refresh checks for a new owner's claim
+	claimToDurableTime = 5 * time.Second // time allowed for an owner to create its durable after claiming a consumer
 )
 
 var (

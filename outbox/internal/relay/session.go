@@ -31,14 +31,14 @@ type session struct {
 	stopping      func() bool // reports whether Run's context has ended
 
 	toPostgres, toNATS latency
-	readStatements     sync.Map // cached SQL by readKind
+	readStatements     sync.Map // cache of the read statements' SQL, keyed by readKind
 }
 
 // loops are the loops of an open session.
 type loops struct {
 	reader       *reader
 	routeWatcher *routeWatcher
-	background   map[string]func(context.Context) error // by name, which prefixes the loop's error
+	background   map[string]func(context.Context) error // keyed by the loop's name, which prefixes its error
 }
 
 // session waits for the lease, then runs the loops until ctx ends or one of them fails.
@@ -82,14 +82,14 @@ func (r *Relay) session(ctx context.Context) (err error) {
 		wg.Go(func() {
 			if err := run(ctx); err != nil && ctx.Err() == nil {
 				stopReading(fmt.Errorf("%s: %w", name, err))
-				if errors.Is(err, errLeaseLost) { // the fence would reject all further writes, so stop at once
+				if errors.Is(err, errLeaseLost) { // without the lease all further writes would fail, so stop at once
 					stopServing()
 					s.cancelLease()
 				}
 			}
 		})
 	}
-	// Start renewing before open, which can outlast a lease with a large backlog. Renew until the last row is written.
+	// Renew the lease from before open, which can outlast a lease with a large backlog, until the last row is written.
 	part(&renewing, s.leaseCtx, "lease", l.renewLoop)
 	renewing.Go(func() { s.toPostgres.measure(s.leaseCtx, r.db.Pool.Ping) })
 	renewing.Go(func() { s.toNATS.measure(s.leaseCtx, r.m.Conn().FlushWithContext) })

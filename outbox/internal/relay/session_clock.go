@@ -19,7 +19,7 @@ type dbClock struct {
 	mu        sync.Mutex
 	dbTime    time.Time // the database's time at the latest observation
 	localTime time.Time // this process's monotonic time at that observation
-	epoch     int64     // lease epoch at that observation; if another relay held the lease since, it handled any jump
+	epoch     int64     // lease epoch at the latest observation; a relay that held the lease since has handled any jump
 	offset    time.Duration
 	jumpedAt  time.Time     // local time of the last observation before the latest jump
 	applied   time.Duration // total shift already applied to due times

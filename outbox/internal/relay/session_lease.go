@@ -32,7 +32,7 @@ type lease struct {
 	inherited        bool        // the previous holder did not release its lease
 	previousEnd      *time.Time  // when the previous lease was to expire; nil if it was released
 	complete         atomic.Bool // the session has found that the database lost no transaction
-	positionRecorded atomic.Bool // NATS has confirmed this session's checkpoint
+	positionRecorded atomic.Bool // NATS has stored this session's WAL position
 }
 
 const maxLeaseRetry = time.Second // longest pause between a standby's tries for the lease
@@ -157,7 +157,7 @@ func (l *lease) commit(ctx context.Context, b *pgx.Batch) error {
 }
 
 func fenceError(err error) error {
-	if store.SQLState(err) == "JM001" { // raised by the SQL function fence
+	if store.SQLState(err) == "JM001" { // the SQL function fence raises this code if the lease was lost
 		return errLeaseLost
 	}
 	return err

@@ -30,17 +30,17 @@ type waker struct {
 	asleep   bool
 	nextPoll time.Duration
 
-	windowStart   time.Time // start of the current busyWindow, over which rows is counted
+	windowStart   time.Time // start of the period in which new rows are being counted
 	rows          int
-	notifications atomic.Int64 // received in this window; a duplicate write notifies but adds no row
-	published     atomic.Int64 // events that entered the log since the latest read, less their copies
+	notifications atomic.Int64 // notifications in this period; a duplicate write notifies but adds no row
+	published     atomic.Int64 // events published since the latest read, minus their subscribers' copies
 	busy          bool
 }
 
 const (
 	busyWindow    = 250 * time.Millisecond
-	busyThreshold = 100 // rows per window that start polling; notifying commits begin to queue at 200 to 250
-	idleThreshold = 75  // rows per window that end polling; close to busyThreshold, because polling adds latency
+	busyThreshold = 100 // rows per busyWindow at which polling starts; commits with NOTIFY queue from 200 to 250
+	idleThreshold = 75  // rows per busyWindow at which polling ends; close to busyThreshold, as polling adds latency
 	busyPause     = 2 * time.Millisecond
 	pingInterval  = 10 * time.Second
 )
@@ -70,7 +70,9 @@ func (w *waker) listen(ctx context.Context) error {
 		cancel()
 		switch {
 		case err == nil && notification.Payload == store.PublishedNotice:
-			if w.topics.Notify(); w.notifications.Add(1) > busyThreshold { // duplicates make no copy that wakes the reader
+			// Wake the reader after many notifications: duplicate publishes notify too, but create no copy that would
+			// wake it.
+			if w.topics.Notify(); w.notifications.Add(1) > busyThreshold {
 				w.signal()
 			}
 		case err == nil:

@@ -193,7 +193,8 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 			}
 		}
 	}
-	if err := s.recovery.recheckOutcomes(ctx, unsure, unsureGenerations, unsureSeqs); err != nil { // redelivery raises the generation, so these outcomes then change nothing
+	// A redelivery raises the row's generation, so the doubtful successes then change nothing.
+	if err := s.recovery.recheckOutcomes(ctx, unsure, unsureGenerations, unsureSeqs); err != nil {
 		return err
 	}
 	if err := s.recovery.verifyNotes(ctx, got); err != nil {

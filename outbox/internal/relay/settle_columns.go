@@ -37,7 +37,7 @@ type settleColumns struct {
 	generations, attempts []int
 	retryCounts           []int
 	retryIn               []*float64
-	codes, messages       []*string // nil for a success
+	codes, messages       []*string // error code and message of each outcome; nil for a success
 	instances             []string  // distinct instance names
 	instance              []int     // 1-based index into instances
 	started               []time.Time
@@ -149,7 +149,8 @@ func (c *settleColumns) lateArgs() []any {
 	return []any{store.UUIDs(c.ids), c.generations, c.attempts, c.codes, c.instance, c.started, c.durations, c.instances}
 }
 
-// attemptColumns are the arguments of logAttempts: failures, and successes with a note.
+// attemptColumns are the arguments of logAttempts: failed attempts, and successes that carry a remark for the delivery
+// log.
 type attemptColumns struct {
 	ids                   []string
 	generations, attempts []int

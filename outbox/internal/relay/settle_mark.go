@@ -23,8 +23,8 @@ from (select unnest($1::bigint[]), unnest($2::bigint[]), unnest($3::float8[]), u
 where o.seq = u.seq and o.id = u.id and o.generation = u.generation and (o.status = 'pending' or o.tracked_status in ('retry', 'republish', 'redeliver'))
 	and o.tracked_status is distinct from 'held'`
 
-// skipLockedMarks makes markRows skip locked rows, which stay pending until the sweep tracks them. It is only a
-// fallback, because it locks each row before updating it.
+// skipLockedMarks makes markRows skip locked rows, which stay pending until the sweep gives them a tracked_status. It
+// is only a fallback, because it locks each row before updating it.
 const skipLockedMarks = ` and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked)`
 
 // mark sets published rows that are still unsettled to dispatching. Unowned rows become dispatched.
@@ -44,7 +44,8 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 		}
 		s.highestMarked.Store(max(s.highestMarked.Load(), slices.Max(seqs)))
 		update := func(statement string) error {
-			// Commit asynchronously. If a crash loses the mark, the row is republished, deduplicated and marked again.
+			// Commit asynchronously. If a crash loses this update, the event is republished, deduplicated and recorded
+			// again.
 			batch := s.lease.fenced(time.Second)
 			batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
 			batch.Queue(s.cfg.Schema.SQL(statement), seqs, streamSeqs, ages, generations, done, store.UUIDs(ids))

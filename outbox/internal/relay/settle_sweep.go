@@ -9,9 +9,10 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A sweep advances the watermark meta.relay_low, where a new relay starts reading. It tracks each row that is still
-// unsettled one trackInterval after the relay passed it. It works in small steps, with outcomes applied in between:
-// tracking a row costs as much as settling it, and a million rows may wait for an absent consumer.
+// A sweep advances the watermark meta.relay_low, where a new relay starts reading. It sets tracked_status on each row
+// that is still unsettled one trackInterval after the relay read it, so that an index finds the row. It works in small
+// steps, with outcomes applied in between: that update costs as much as settling the row, and a million rows may wait
+// for an absent consumer.
 type sweep struct {
 	*settler
 	nextUpTo  int64 // the relay's position when this interval began; the next sweep ends there
@@ -26,7 +27,7 @@ var trackInterval = 15 * time.Second
 const (
 	sweepStepInterval = 100 * time.Millisecond
 	maxSweepScan      = 10_000 // seqs scanned per step
-	maxSweepRows      = 1000   // rows tracked per step
+	maxSweepRows      = 1000   // most rows that get a tracked_status in one step
 )
 
 const trackRows = `
@@ -66,7 +67,7 @@ func (w *sweep) finish(ctx context.Context) {
 	}
 }
 
-// advance tracks the next unsettled rows below upTo, and stores the new watermark.
+// advance sets tracked_status on the next unsettled rows below upTo, and stores the new watermark.
 func (w *sweep) advance(ctx context.Context) error {
 	w.sweeping.Lock()
 	defer w.sweeping.Unlock()
@@ -83,7 +84,7 @@ func (w *sweep) advance(ctx context.Context) error {
 		}
 		w.low.Store(low)
 	}
-	// Keep the watermark at or below the gaps, so that a new relay finds rows that commit late.
+	// Keep the watermark at or below the lowest missing seq, so that a new relay finds rows that commit late.
 	if seq, ok := w.seqGaps.lowest(); ok {
 		low = min(low, seq)
 	}
@@ -99,8 +100,8 @@ func (w *sweep) advance(ctx context.Context) error {
 	return nil
 }
 
-// asyncCommitBatch begins a fenced transaction that commits asynchronously. Steps that a crash loses are repeated, and
-// the WAL order ensures that a later step never survives an earlier one.
+// asyncCommitBatch begins a transaction that checks the lease and commits asynchronously. Steps that a crash loses are
+// repeated, and the WAL order ensures that a later step never survives an earlier one.
 func (w *sweep) asyncCommitBatch() *pgx.Batch {
 	batch := w.lease.fenced(3 * time.Second)
 	batch.Queue(forceIndexScans)
@@ -108,7 +109,8 @@ func (w *sweep) asyncCommitBatch() *pgx.Batch {
 	return batch
 }
 
-// trackPassed tracks the passed-over rows that the reader has queued in passedSeqs. It leaves locked rows to the sweep.
+// trackPassed sets tracked_status on the unpublished rows that the reader has queued in passedSeqs. It leaves locked
+// rows to a later step.
 func (w *sweep) trackPassed(ctx context.Context) error {
 	var seqs []int64
 	for range len(w.passedSeqs) {

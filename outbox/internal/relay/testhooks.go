@@ -69,7 +69,7 @@ func NewPurger(r *Relay, source string, retention, inbox time.Duration) *Purger 
 	return &Purger{&purger{session: &session{Relay: r, lease: &lease{relay: r}, sourceID: source}, handingOver: new(routes).handingOver}}
 }
 
-// join borrows the current lease's epoch, so that the purger's writes pass the fence.
+// join borrows the current lease's epoch, so that the purger's writes pass the lease check.
 func (p *Purger) join(ctx context.Context) error {
 	here := new(walPosition)
 	p.p.lease.position.Store(here)

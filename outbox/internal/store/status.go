@@ -10,7 +10,7 @@ const (
 
 // Values of tracked_status for rows that an operator has changed. tracked_status can also equal the row's status.
 const (
-	TrackReplay = "replay" // the row is pending, and goes to its owner alone
+	TrackReplay = "replay" // the row is pending, and is published to its owner but not to taps
 	TrackRetry  = "retry"  // the row was marked failed, and goes to its owner alone at next_retry_at
 )
 
