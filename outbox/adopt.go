@@ -22,7 +22,7 @@ type Adoption struct {
 	Source string
 	Kept   bool     // true if the outbox keeps the original's source id
 	Takes  []string // source ids whose outcomes, records and dead letters this outbox takes over; empty if there is nothing to adopt
-	was    identity
+	was    outboxIdentity
 	former []string // value of the column meta.former_sources after the adoption
 }
 

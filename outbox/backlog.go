@@ -107,12 +107,12 @@ func (s Schema) measureWithLease(ctx context.Context, db SnapshotBeginner, measu
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// trackedCounts counts the rows of each tracked state and finds the age of the first. Each state costs an index-only
+// countByTrackedStatus counts the rows of each tracked state and finds the age of the first. Each state costs an index-only
 // scan of at most maxTrackedCount entries, and one row fetch. A replay's age counts from its request.
 //
 // It uses "between" because an equality lets the planner order by seq alone. With stale statistics, Postgres then
 // scanned the whole table for a state that no row had.
-const trackedCounts = `
+const countByTrackedStatus = `
 select s.state,
 	(select count(*) from (
 		select o.seq from {{schema}}.outbox o where o.tracked_status between s.state and s.state order by o.tracked_status, o.seq limit $2
@@ -123,9 +123,9 @@ select s.state,
 	), 0)::float8
 from unnest($1::text[]) as s (state)`
 
-// untrackedWindow summarises up to $2 rows from seq $1 on, to find the unsettled rows that have no tracked_status. All
+// summarizeRowWindow summarises up to $2 rows from seq $1 on, to find the unsettled rows that have no tracked_status. All
 // such rows have seq >= meta.relay_low.
-const untrackedWindow = `
+const summarizeRowWindow = `
 with w as materialized (
 	select o.seq, o.created_at, o.status = 'pending' and o.tracked_status is null as pending, o.status = 'dispatching' and o.tracked_status is null as dispatching
 	from {{schema}}.outbox o where o.seq >= $1 order by o.seq limit $2
@@ -135,8 +135,8 @@ select count(*), coalesce(max(seq), 0), count(*) filter (where pending),
 	coalesce(extract(epoch from now() - min(created_at) filter (where dispatching)), 0)::float8
 from w`
 
-// highestSeq selects the outbox's highest seq, with one index lookup.
-const highestSeq = `select coalesce(max(o.seq), 0) from {{schema}}.outbox o`
+// selectHighestSeq selects the outbox's highest seq, with one index lookup.
+const selectHighestSeq = `select coalesce(max(o.seq), 0) from {{schema}}.outbox o`
 
 // measure fills in b from the tracked rows and the rows from low on. unread is the first seq that no relay has read, or
 // 0 if unknown. It returns the seq at which a later call may start, as long as no relay becomes active.
@@ -148,7 +148,7 @@ func (b *Backlog) measure(ctx context.Context, s Schema, tx pgx.Tx, low, unread 
 		next = low
 		var n, last, pending int64
 		var oldestPending, oldestDispatching float64
-		err := tx.QueryRow(ctx, s.SQL(untrackedWindow), low, backlogWindow).Scan(&n, &last, &pending, &oldestPending, &oldestDispatching)
+		err := tx.QueryRow(ctx, s.SQL(summarizeRowWindow), low, backlogWindow).Scan(&n, &last, &pending, &oldestPending, &oldestDispatching)
 		if err != nil {
 			return 0, err
 		}
@@ -162,7 +162,7 @@ func (b *Backlog) measure(ctx context.Context, s Schema, tx pgx.Tx, low, unread 
 		case unread > 0 && last >= unread || unread == 0 && pending > n/2:
 			// Nothing beyond this window was published, so estimate the rest from the highest seq.
 			var highest int64
-			if err := tx.QueryRow(ctx, s.SQL(highestSeq)).Scan(&highest); err != nil {
+			if err := tx.QueryRow(ctx, s.SQL(selectHighestSeq)).Scan(&highest); err != nil {
 				return 0, err
 			}
 			b.Pending, b.Estimated = b.Pending+max(highest-last, 0), true
@@ -174,7 +174,7 @@ func (b *Backlog) measure(ctx context.Context, s Schema, tx pgx.Tx, low, unread 
 }
 
 func (b *Backlog) measureTracked(ctx context.Context, s Schema, tx pgx.Tx) error {
-	rows, err := tx.Query(ctx, s.SQL(trackedCounts), TrackedStates, maxTrackedCount)
+	rows, err := tx.Query(ctx, s.SQL(countByTrackedStatus), TrackedStates, maxTrackedCount)
 	if err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ type collector struct {
 	at           time.Time
 	err          error
 	exportsTable bool // true if this relay is the one to export the table's gauges
-	sample       sample
+	sample       tableSample
 	resumeSeq    int64 // the seq at which the next scan starts while no relay is active
 	epoch        int64 // the lease epoch for which resumeSeq is valid
 
@@ -68,8 +68,8 @@ type collector struct {
 	nextCountAt    time.Time // when exhaustedCount may be refreshed
 }
 
-// A sample is the result of one metrics query.
-type sample struct {
+// A tableSample is the result of one metrics query.
+type tableSample struct {
 	Backlog
 	exhausted   int64         // number of exhausted events
 	transaction time.Duration // age of the oldest open transaction
@@ -110,12 +110,12 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 }
 
 // refresh returns the table's sample, cached for sampleInterval.
-func (c *collector) refresh() (s sample, exports bool, err error) {
+func (c *collector) refresh() (s tableSample, exports bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.at) >= sampleInterval {
 		ctx, cancel := context.WithTimeout(context.Background(), sampleTimeout)
-		c.sample = sample{}
+		c.sample = tableSample{}
 		c.err = c.relay.schema.measureWithLease(ctx, c.relay.db, func(tx pgx.Tx, low int64) error { return c.measure(ctx, tx, low) }, &c.sample.Backlog)
 		cancel()
 		c.at = time.Now()
@@ -154,14 +154,14 @@ func (c *collector) measure(ctx context.Context, tx pgx.Tx, low int64) (err erro
 	}
 	c.sample.exhausted = c.exhaustedCount
 	var age float64
-	err = tx.QueryRow(ctx, oldestTransaction).Scan(&age)
+	err = tx.QueryRow(ctx, selectOldestTransactionAge).Scan(&age)
 	c.sample.transaction = seconds(age)
 	return err
 }
 
-// oldestTransaction finds the age of the oldest transaction that can keep vacuum from removing dead rows. It includes
+// selectOldestTransactionAge finds the age of the oldest transaction that can keep vacuum from removing dead rows. It includes
 // standbys that report their xmin, and excludes autovacuum and other databases.
-const oldestTransaction = `
+const selectOldestTransactionAge = `
 select greatest(0, extract(epoch from clock_timestamp() - least(
 	(select min(xact_start) from pg_stat_activity
 		where pid <> pg_backend_pid() and backend_type <> 'autovacuum worker' and (datname = current_database() or backend_xmin is not null and datname is null)),

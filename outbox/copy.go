@@ -93,7 +93,7 @@ func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, 
 		}
 		const unfinished = `{{schema}}.saga where outcome in ('running', 'aborting', 'dead')`
 		run(`set local statement_timeout = 0`)
-		done.Events = run(`update {{schema}}.outbox set ` + skipRow + ` where ` + unsettledRow)
+		done.Events = run(`update {{schema}}.outbox set ` + setSkipped + ` where ` + whereUnsettled)
 		done.Events += run(`delete from {{schema}}.scheduled`)
 		done.Events += run(`delete from {{schema}}.topic_scheduled`)
 		run(`delete from {{schema}}.topic_event`) // a new subscriber must not get the original's events

@@ -70,9 +70,9 @@ func StateQueries() []string {
 // The statements of a Backlog, with their arguments.
 func BacklogStatements(s Schema, low int64) map[string][]any {
 	return map[string][]any{
-		s.SQL(trackedCounts):   {TrackedStates, maxTrackedCount},
-		s.SQL(untrackedWindow): {low, backlogWindow},
-		s.SQL(highestSeq):      nil,
+		s.SQL(countByTrackedStatus): {TrackedStates, maxTrackedCount},
+		s.SQL(summarizeRowWindow):   {low, backlogWindow},
+		s.SQL(selectHighestSeq):     nil,
 	}
 }
 
@@ -81,7 +81,7 @@ const MaxBacklogScan = maxTrackedCount
 
 // TraceAllocations is what writing an event costs in memory for its trace, if it has a trace id.
 func TraceAllocations(ctx context.Context, runs int) float64 {
-	in, e := new(input), &mesh.Event{TraceID: "request-7"}
+	in, e := new(writeInput), &mesh.Event{TraceID: "request-7"}
 	return testing.AllocsPerRun(runs, func() { in.trace(ctx, e) })
 }
 

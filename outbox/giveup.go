@@ -40,10 +40,10 @@ type GivenUp struct {
 }
 
 const (
-	unsettledRow = `status in ('pending', 'dispatching', 'failed')`
-	unwantedRow  = unsettledRow + ` and ` + selectedRow
-	selectedRow  = `(coalesce(cardinality($2::text[]), 0) = 0 or event_type = any($2)) and created_at < coalesce($3::timestamptz, 'infinity')`
-	skipRow      = `status = 'skipped', tracked_status = 'skipped', generation = generation + 1, attempt = 0, next_retry_at = null, updated_at = now(), settled_at = now()`
+	whereUnsettled   = `status in ('pending', 'dispatching', 'failed')`
+	whereUnwanted    = whereUnsettled + ` and ` + whereTypeAndTime
+	whereTypeAndTime = `(coalesce(cardinality($2::text[]), 0) = 0 or event_type = any($2)) and created_at < coalesce($3::timestamptz, 'infinity')`
+	setSkipped       = `status = 'skipped', tracked_status = 'skipped', generation = generation + 1, attempt = 0, next_retry_at = null, updated_at = now(), settled_at = now()`
 )
 
 func (u Unwanted) args(more ...any) []any {
@@ -55,7 +55,7 @@ func (u Unwanted) args(more ...any) []any {
 }
 
 const selectConsumerTypes = `
-select event_type, count(*), count(*) filter (where ` + unwantedRow + `), max(created_at)
+select event_type, count(*), count(*) filter (where ` + whereUnwanted + `), max(created_at)
 from (
 	select consumer, event_type, status, created_at from {{schema}}.outbox
 	union all select consumer, event_type, 'pending', created_at from {{schema}}.scheduled
@@ -78,10 +78,10 @@ func (o Operator) WrittenTypes(ctx context.Context, u Unwanted) (list []WrittenT
 // after publishing it, so if the consumer has an owner ($6), recent rows count as published.
 const skipUnpublished = `
 with looked as materialized (
-	select seq, id, ` + unwantedRow + ` as unwanted from {{schema}}.outbox
+	select seq, id, ` + whereUnwanted + ` as unwanted from {{schema}}.outbox
 	where consumer between $1 and $1 and seq > $4 and seq <= $5 order by consumer, seq limit 5000 -- by the index outbox_consumer
 ), skipped as (
-	update {{schema}}.outbox set ` + skipRow + ` where seq = any(array(
+	update {{schema}}.outbox set ` + setSkipped + ` where seq = any(array(
 		select seq from {{schema}}.outbox where seq = any(array(select seq from looked where unwanted))
 			and status = 'pending' and published_at is null and generation = 0 and (not $6 or created_at < now() - interval '1 min')
 		for update skip locked))
@@ -112,13 +112,13 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 		}
 	}
 	// Cancel first, so that an event that becomes due meanwhile is still found in the outbox.
-	cancelled, err := d.db().Exec(ctx, d.Schema.SQL(`delete from {{schema}}.scheduled where consumer = $1 and `+selectedRow), u.args()...)
+	cancelled, err := d.db().Exec(ctx, d.Schema.SQL(`delete from {{schema}}.scheduled where consumer = $1 and `+whereTypeAndTime), u.args()...)
 	if err != nil {
 		return done, fmt.Errorf("outbox: cancel the scheduled events of %s: %w", u.Consumer, d.Schema.explainMissing(err))
 	}
 	done.Cancelled = cancelled.RowsAffected()
 	var seq, last int64
-	if err := d.db().QueryRow(ctx, d.Schema.SQL(highestSeq)).Scan(&last); err != nil {
+	if err := d.db().QueryRow(ctx, d.Schema.SQL(selectHighestSeq)).Scan(&last); err != nil {
 		return done, fmt.Errorf("outbox: skip events of %s: %w", u.Consumer, err)
 	}
 	for seq < last && err == nil {

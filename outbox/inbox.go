@@ -52,13 +52,13 @@ func (d Database) require(ctx context.Context, table string, rights ...string) e
 	return nil
 }
 
-const notesBatch = 5000
+const inboxCopyBatch = 5000
 
-const readNotes = `
+const selectInboxPage = `
 select event_type, key, event_id, handled_at from {{schema}}.inbox
 where subscription = $1 and consumer = $2 and (event_type, key) > ($3, $4) and handled_at >= $5 order by event_type, key limit $6`
 
-const writeNotes = `
+const insertInboxPage = `
 insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, handled_at)
 select $1, $2, * from unnest($3::text[], $4::text[], $5::text[], $6::timestamptz[]) on conflict do nothing`
 
@@ -70,7 +70,7 @@ func (d Database) copyNotes(ctx context.Context, into Database, from, to, consum
 	for {
 		var types, keys, ids []string
 		var times []time.Time
-		rows, err := d.db().Query(ctx, d.Schema.SQL(readNotes), from, consumer, eventType, key, since, notesBatch)
+		rows, err := d.db().Query(ctx, d.Schema.SQL(selectInboxPage), from, consumer, eventType, key, since, inboxCopyBatch)
 		if err == nil {
 			_, err = pgx.ForEachRow(rows, []any{&eventType, &key, &id, &at}, func() error {
 				types, keys, ids, times = append(types, eventType), append(keys, key), append(ids, id), append(times, at)
@@ -80,17 +80,17 @@ func (d Database) copyNotes(ctx context.Context, into Database, from, to, consum
 		if err != nil {
 			return copied, fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
 		}
-		tag, err := into.db().Exec(ctx, into.Schema.SQL(writeNotes), to, consumer, types, keys, ids, times)
+		tag, err := into.db().Exec(ctx, into.Schema.SQL(insertInboxPage), to, consumer, types, keys, ids, times)
 		if err != nil {
 			return copied, fmt.Errorf("outbox: write the inbox in %s: %w", into.name(), err)
 		}
-		if copied += tag.RowsAffected(); len(keys) < notesBatch {
+		if copied += tag.RowsAffected(); len(keys) < inboxCopyBatch {
 			return copied, nil
 		}
 	}
 }
 
-const inboxWriters = `
+const selectInboxWriters = `
 select array(select virtualtransaction from pg_locks
 	where relation = '{{schema}}.inbox'::regclass and mode = 'RowExclusiveLock' and ($1::text[] is null or virtualtransaction = any($1))
 		and database = (select oid from pg_database where datname = current_database()))`
@@ -100,7 +100,7 @@ select array(select virtualtransaction from pg_locks
 func (d Database) awaitHandlers(ctx context.Context, wait time.Duration) error {
 	var open []string
 	for began := time.Now(); ; {
-		if err := d.db().QueryRow(ctx, d.Schema.SQL(inboxWriters), open).Scan(&open); err != nil {
+		if err := d.db().QueryRow(ctx, d.Schema.SQL(selectInboxWriters), open).Scan(&open); err != nil {
 			return fmt.Errorf("outbox: look for running handlers in %s: %w", d.name(), err)
 		}
 		if len(open) == 0 {

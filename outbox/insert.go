@@ -18,8 +18,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A target is where events are inserted: the outbox, or the log of published events.
-type target struct {
+// An insertTarget is where events are inserted: the outbox, or the log of published events.
+type insertTarget struct {
 	table               string
 	notice              string // NOTIFY payload that tells the relay which table has new events
 	rows, scheduledRows string // SQL for the target's events and scheduled events, with the outbox's columns
@@ -29,7 +29,7 @@ type target struct {
 	delivered func(*mesh.Event) (*mesh.Event, error)
 }
 
-var toOutbox = &target{
+var outboxTarget = &insertTarget{
 	table: "outbox", rows: "{{schema}}.outbox", scheduledRows: scheduledRows,
 	one: insertOne, many: insert, scheduled: insertScheduled,
 	delivered: func(e *mesh.Event) (*mesh.Event, error) { return e, nil },
@@ -40,7 +40,7 @@ var toOutbox = &target{
 const insertOne = `
 insert into {{schema}}.outbox (` + store.WrittenColumns + `)
 select $2::uuid, $3::text, $4::text, $5::text, $6::text, $7::text, {{payload}}, $9::text, $10::jsonb, $11::text, $12::int, $13::timestamptz
-` + ifAllFit + `
+` + fromMetaIfSizeFits + `
 on conflict do nothing
 returning ` + insertedColumns
 
@@ -48,20 +48,20 @@ returning ` + insertedColumns
 // fastest.
 const insertedColumns = `id::text, seq, encode(timestamptz_send(created_at), 'hex')`
 
-// ifAllFit yields one row if the largest event, of size $1, fits. It also assigns the transaction id before any row
+// fromMetaIfSizeFits yields one row if the largest event, of size $1, fits. It also assigns the transaction id before any row
 // takes its seq. The relay relies on that order to decide when a gap in the seqs can no longer be filled.
-const ifAllFit = `from {{schema}}.meta where max_payload >= $1::int and pg_current_xact_id() is not null and (` + durableCommit + `) is distinct from '' {{wake}}`
+const fromMetaIfSizeFits = `from {{schema}}.meta where max_payload >= $1::int and pg_current_xact_id() is not null and (` + durableCommit + `) is distinct from '' {{wake}}`
 
-// withInput is the start of the statements that write several events. {{input}} is the driver's select of the events,
+// insertInputCTE is the start of the statements that write several events. {{input}} is the driver's select of the events,
 // with parameters from $2 on.
-const withInput = `
-with fits as materialized (select ` + ifAllFit + ` limit 1),
+const insertInputCTE = `
+with fits as materialized (select ` + fromMetaIfSizeFits + ` limit 1),
 input (` + store.WrittenColumns + `, ord) as (
 	{{input}}
 )`
 
 // insert writes several events, or none if one is too large.
-const insert = withInput + `
+const insert = insertInputCTE + `
 insert into {{schema}}.outbox (` + store.WrittenColumns + `)
 select ` + store.WrittenColumns + ` from fits, input order by ord
 on conflict do nothing
@@ -69,7 +69,7 @@ returning ` + insertedColumns
 
 // insertScheduled replaces insert if any event has a NotBefore. Other calls do not touch table scheduled, and need no
 // privilege on it. {{times}} is a JSON list with a time, or "", for each event.
-const insertScheduled = withInput + `,
+const insertScheduled = insertInputCTE + `,
 timed as materialized (
 	select i.*, nullif(t.at, '')::timestamptz as not_before
 	from fits, input i join json_array_elements_text({{times}}::json) with ordinality t (at, ord) using (ord)
@@ -96,7 +96,7 @@ func isScheduled(e mesh.Event) bool { return !e.NotBefore.IsZero() }
 
 // withWake completes a statement. If wake is set, {{wake}} becomes a condition that is always true and notifies a
 // sleeping relay; otherwise it is removed. Postgres merges identical notifications within a transaction.
-func (s Schema) withWake(to *target, statement string, wake bool) string {
+func (s Schema) withWake(to *insertTarget, statement string, wake bool) string {
 	condition := ""
 	if wake {
 		condition = `and case when relay_asleep and current_setting('jetmesh.notify', true) is distinct from 'off'
@@ -119,7 +119,7 @@ type driver interface {
 	// query runs a statement and calls fn with each row's Scan.
 	query(ctx context.Context, statement string, args []any, fn func(scan scanner) error) error
 	// input returns a select of the events' columns and ordinal, with parameters from $2 on.
-	input(in *input) (query string, args []any, err error)
+	input(in *writeInput) (query string, args []any, err error)
 	// payload returns the SQL expression for a single event's payload, and the value of its parameter $8.
 	payload(data []byte) (expression string, arg any)
 }
@@ -146,7 +146,7 @@ func (d pgxTx) query(ctx context.Context, statement string, args []any, fn func(
 
 // input avoids nulls in arrays: with array_nulls = off, the text protocols would turn a null key into "NULL". The
 // subquery hides the number of events from the planner, which would otherwise plan each short list again.
-func (d pgxTx) input(in *input) (string, []any, error) {
+func (d pgxTx) input(in *writeInput) (string, []any, error) {
 	texts := func() []string { return make([]string, len(in.events)) }
 	ids, consumers, types, aggTypes, aggIDs, keys, contentTypes, traceIDs := texts(), texts(), texts(), texts(), texts(), texts(), texts(), texts()
 	payloads, maxRetries, occurred := make([][]byte, len(ids)), make([]int, len(ids)), make([]time.Time, len(ids))
@@ -166,7 +166,7 @@ func (d pgxTx) input(in *input) (string, []any, error) {
 func (pgxTx) payload(data []byte) (string, any) { return `$8::bytea`, data }
 
 // write writes prepared events. If it returns a [*TakenError], the other events are still written.
-func (s Schema) write(ctx context.Context, d driver, in *input, notify bool) ([]Written, error) {
+func (s Schema) write(ctx context.Context, d driver, in *writeInput, notify bool) ([]Written, error) {
 	written, err := s.writeNew(ctx, d, in, notify)
 	if err != nil {
 		return nil, err
@@ -175,7 +175,7 @@ func (s Schema) write(ctx context.Context, d driver, in *input, notify bool) ([]
 }
 
 // writeNew inserts the new events, and reads the rows of those that already exist.
-func (s Schema) writeNew(ctx context.Context, d driver, in *input, notify bool) (_ []Written, err error) {
+func (s Schema) writeNew(ctx context.Context, d driver, in *writeInput, notify bool) (_ []Written, err error) {
 	defer func() { in.endSpans(err) }()
 	written, err := s.insert(ctx, d, in, notify)
 	if err != nil {
@@ -187,28 +187,28 @@ func (s Schema) writeNew(ctx context.Context, d driver, in *input, notify bool) 
 	return written, nil
 }
 
-// singleInserts caches the final SQL of [insertOne] for each of its variants. Building it on each call took a tenth of
+// insertOneCache caches the final SQL of [insertOne] for each of its variants. Building it on each call took a tenth of
 // Write's client time.
-var singleInserts sync.Map
+var insertOneCache sync.Map
 
-type singleInsert struct {
+type insertOneCacheKey struct {
 	schema  Schema
-	to      *target
+	to      *insertTarget
 	payload string
 	wake    bool
 }
 
-func (k singleInsert) statement() string {
-	statement, known := singleInserts.Load(k)
+func (k insertOneCacheKey) statement() string {
+	statement, known := insertOneCache.Load(k)
 	if !known {
 		statement = k.schema.withWake(k.to, strings.Replace(k.to.one, "{{payload}}", k.payload, 1), k.wake)
-		singleInserts.Store(k, statement)
+		insertOneCache.Store(k, statement)
 	}
 	return statement.(string)
 }
 
 // insertFor chooses the statement for the events.
-func (s Schema) insertFor(d driver, in *input, notify bool) (statement string, args []any, err error) {
+func (s Schema) insertFor(d driver, in *writeInput, notify bool) (statement string, args []any, err error) {
 	scheduled := slices.ContainsFunc(in.events, isScheduled)
 	if len(in.events) == 1 && !scheduled {
 		e := &in.events[0]
@@ -217,7 +217,7 @@ func (s Schema) insertFor(d driver, in *input, notify bool) (statement string, a
 		if e.IdempotencyKey != "" {
 			key = e.IdempotencyKey
 		}
-		return singleInsert{s, in.to, expression, notify}.statement(), []any{in.largest, e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID,
+		return insertOneCacheKey{s, in.to, expression, notify}.statement(), []any{in.largest, e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID,
 			key, payload, e.ContentType, in.headers[0], e.TraceID, store.MaxRetriesColumn(e), timeText(e.Time)}, nil
 	}
 	input, args, err := d.input(in)
@@ -240,7 +240,7 @@ func (s Schema) insertFor(d driver, in *input, notify bool) (statement string, a
 }
 
 // insert runs the insert. It sets Existed for every event that was not inserted.
-func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) ([]Written, error) {
+func (s Schema) insert(ctx context.Context, d driver, in *writeInput, notify bool) ([]Written, error) {
 	statement, args, err := s.insertFor(d, in, notify)
 	if err != nil {
 		return nil, err
@@ -270,7 +270,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) ([
 		written[i] = Written{Row: row}
 		return nil
 	})
-	if in.to == toLog && store.SQLState(err) == "42501" { // insufficient_privilege
+	if in.to == topicLogTarget && store.SQLState(err) == "42501" { // insufficient_privilege
 		return nil, fmt.Errorf("outbox: publish events: the role needs select on meta, and select and insert on topic_event and topic_scheduled: %w", err)
 	}
 	if err != nil {
@@ -280,7 +280,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) ([
 }
 
 // checkFit refuses events that exceed the server's max_payload.
-func (s Schema) checkFit(ctx context.Context, d driver, in *input) error {
+func (s Schema) checkFit(ctx context.Context, d driver, in *writeInput) error {
 	maxPayload := -1
 	err := d.query(ctx, s.SQL(`select max_payload from {{schema}}.meta`), nil, func(scan scanner) error { return scan(&maxPayload) })
 	if err == nil && maxPayload < 0 {
@@ -294,7 +294,7 @@ func (s Schema) checkFit(ctx context.Context, d driver, in *input) error {
 
 // findExisting reads the rows of the events that already existed. It needs its own statement: if the insert waited for
 // a concurrent writer, that writer's event is invisible to the insert's snapshot.
-func (s Schema) findExisting(ctx context.Context, d driver, in *input, written []Written) error {
+func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, written []Written) error {
 	events, ids, keys := in.events, []string{}, []string{}
 	for i := range written {
 		if written[i].Existed {
@@ -338,8 +338,8 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *input, written [
 			if err := s.checkFit(ctx, d, in); err != nil {
 				return err
 			}
-			if in.to == toLog { // the log of published events has no unique seq to conflict on
-				return purgedMeanwhile(e)
+			if in.to == topicLogTarget { // the log of published events has no unique seq to conflict on
+				return purgedKeyError(e)
 			}
 			return s.whyNotWritten(ctx, d, e)
 		}
@@ -353,10 +353,10 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *input, written [
 // These statements test whether the outbox's sequence was reset: inside a savepoint, they insert a row that can
 // conflict only on seq. Reading the sequence instead would need a privilege that services lack.
 const (
-	beginTrial = `savepoint jetmesh_trial`
-	trial      = `insert into {{schema}}.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
+	beginSeqProbe  = `savepoint jetmesh_trial`
+	insertSeqProbe = `insert into {{schema}}.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
 		values (gen_random_uuid(), '', '', '', '', '', '', '')`
-	endTrial = `rollback to savepoint jetmesh_trial`
+	rollbackSeqProbe = `rollback to savepoint jetmesh_trial`
 )
 
 // whyNotWritten explains why an event was neither inserted nor found.
@@ -364,21 +364,21 @@ func (s Schema) whyNotWritten(ctx context.Context, d driver, e *mesh.Event) erro
 	run := func(statement string) error {
 		return d.query(ctx, s.SQL(statement), nil, func(scanner) error { return nil })
 	}
-	if err := run(beginTrial); err != nil {
+	if err := run(beginSeqProbe); err != nil {
 		return fmt.Errorf("outbox: write events: %w", s.explainMissing(err))
 	}
-	met := run(trial)
-	if err := run(endTrial); err != nil {
+	met := run(insertSeqProbe)
+	if err := run(rollbackSeqProbe); err != nil {
 		return fmt.Errorf("outbox: write events: %w", errors.Join(met, err))
 	}
 	// The id is fresh, so without an idempotency key the conflict must be on seq.
 	if e.IdempotencyKey == "" || met != nil && strings.Contains(met.Error(), "outbox_seq") {
 		return fmt.Errorf("outbox: the sequence of %s.outbox was reset and collides with existing rows: roll back, and write again in 30 s, when the relay has repaired the sequence", string(s))
 	}
-	return purgedMeanwhile(e)
+	return purgedKeyError(e)
 }
 
-func purgedMeanwhile(e *mesh.Event) error {
+func purgedKeyError(e *mesh.Event) error {
 	return fmt.Errorf("outbox: event with key %q existed and was purged meanwhile: roll back, and write it again", e.IdempotencyKey)
 }
 

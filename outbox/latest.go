@@ -34,7 +34,7 @@ func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok 
 		return nil, next, false, err
 	}
 	f := q.query
-	positions, args := positionsOfAll, []any(nil)
+	positions, args := selectNewestPositions, []any(nil)
 	if len(f.Consumers)+len(f.Types)+len(f.AggregateTypes) > 0 {
 		k, enough, err := q.kinds(ctx)
 		if err != nil || !enough {
@@ -43,7 +43,7 @@ func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok 
 		if len(k.consumers) == 0 {
 			return nil, next, true, nil
 		}
-		positions, args = positionsOfKinds, []any{k.consumers, k.types, k.aggregateTypes}
+		positions, args = selectNewestPositionsByKind, []any{k.consumers, k.types, k.aggregateTypes}
 	}
 	after := q.after
 	if after.at.IsZero() && after.seq != math.MaxInt64 { // the cursor comes from a page sorted by seq: look up its time
@@ -76,10 +76,10 @@ func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok 
 // These statements select the created_at and seq of a page's rows. Their row comparisons map to a single index range,
 // which leaves the planner nothing to sort or filter.
 const (
-	positionsOfAll = `
+	selectNewestPositions = `
 	select o.created_at, o.seq from {{schema}}.outbox o where (o.created_at, o.seq) < ($1, $2) and o.created_at >= $3
 	order by o.created_at desc, o.seq desc limit $4`
-	positionsOfKinds = `
+	selectNewestPositionsByKind = `
 	select p.created_at, p.seq from unnest($5::text[], $6::text[], $7::text[]) k (consumer, event_type, aggregate_type), lateral (
 		select o.created_at, o.seq from {{schema}}.outbox o
 		where (o.consumer, o.event_type, o.aggregate_type, o.created_at, o.seq) < (k.consumer, k.event_type, k.aggregate_type, $1, $2)

@@ -72,9 +72,9 @@ insert into {{schema}}.meta (home, source_id, lease_epoch, lease_until{{column}}
 values ({{schema}}.home(), coalesce(nullif($1, '')::uuid, gen_random_uuid()), extract(epoch from clock_timestamp()) * 1000, clock_timestamp() + $2 * interval '1 ms'{{value}})
 on conflict do nothing`
 
-// firstUnowned computes meta.unowned_from: each consumer's first event that only taps have received. Without it, a new
+// selectFirstUnownedSeqs computes meta.unowned_from: each consumer's first event that only taps have received. Without it, a new
 // owner never gets those events. It reads the whole outbox.
-const firstUnowned = `(select coalesce(jsonb_object_agg(consumer, seq), '{}') from (
+const selectFirstUnownedSeqs = `(select coalesce(jsonb_object_agg(consumer, seq), '{}') from (
 	select o.consumer, min(o.seq) as seq from {{schema}}.outbox o where ` + store.AwaitsOwner + ` and not exists (select from {{schema}}.meta) group by o.consumer) firsts)`
 
 // RestoreMeta restores the row of table meta, and changes nothing if the row exists. source is the outbox's former
@@ -92,7 +92,7 @@ func (s Schema) RestoreMeta(ctx context.Context, conn *pgx.Conn, source string) 
 	if err == nil {
 		statement := strings.NewReplacer("{{column}}", "", "{{value}}", "").Replace(restoreMeta)
 		if hasUnowned {
-			statement = strings.NewReplacer("{{column}}", ", unowned_from", "{{value}}", ", "+firstUnowned).Replace(restoreMeta)
+			statement = strings.NewReplacer("{{column}}", ", unowned_from", "{{value}}", ", "+selectFirstUnownedSeqs).Replace(restoreMeta)
 		}
 		_, err = conn.Exec(ctx, s.SQL(statement), source, store.LeaseTime.Milliseconds())
 	}

@@ -116,7 +116,7 @@ func (s Schema) MigrationSQL(version int) (string, error) {
 		return "", err
 	}
 	var b strings.Builder
-	b.WriteString(s.SQL(createRecords))
+	b.WriteString(s.SQL(createMigrationTables))
 	for _, m := range all {
 		if m.Version > version {
 			fmt.Fprintf(&b, "\n-- %04d %s\n%s\n%s", m.Version, m.Name, s.SQL(m.up), s.SQL(m.insertRecordSQL()))
@@ -153,7 +153,7 @@ func (s Schema) withMigrationLock(ctx context.Context, conn *pgx.Conn, do func([
 		_, unlockErr := conn.Exec(context.WithoutCancel(ctx), unlock, string(s))
 		err = errors.Join(err, unlockErr)
 	}()
-	if _, err := conn.Exec(ctx, s.SQL(createRecords)); err != nil {
+	if _, err := conn.Exec(ctx, s.SQL(createMigrationTables)); err != nil {
 		return fmt.Errorf("outbox: create schema %s: %w", string(s), err)
 	}
 	all, err := s.status(ctx, conn)

@@ -183,7 +183,7 @@ func (s *moveStore) awaitOutcomes(ctx context.Context, source string, d Database
 	}
 }
 
-const handoverOpen = `
+const selectHandoverPending = `
 select exists (select from {{schema}}.meta where unowned_from ?| $1::text[]) or exists (
 	select from {{schema}}.outbox o where o.tracked_status in ('pending', 'dispatching', 'failed', 'republish', 'redeliver') and o.consumer = any($1)
 		and o.unowned is false and (o.status <> 'failed' or o.next_retry_at is not null))`
@@ -194,7 +194,7 @@ func (s *moveStore) awaitHandover(ctx context.Context, d Database, consumers []s
 	for began := time.Now(); ; {
 		var open bool
 		looked := time.Now()
-		switch err := d.db().QueryRow(ctx, d.Schema.SQL(handoverOpen), consumers).Scan(&open); {
+		switch err := d.db().QueryRow(ctx, d.Schema.SQL(selectHandoverPending), consumers).Scan(&open); {
 		case store.SQLState(err) == "42703", err == nil && !open:
 			// A schema that predates these columns has no events to hand over.
 			return nil

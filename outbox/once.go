@@ -104,8 +104,8 @@ func (o *onceDB) attach(sub mesh.Subscription) mesh.Subscription {
 	return sub.InDatabase(sibling.Only, o)
 }
 
-// insertNote records an action in the inbox. It blocks while another open transaction has recorded the same action.
-const insertNote = `
+// insertInboxRow records an action in the inbox. It blocks while another open transaction has recorded the same action.
+const insertInboxRow = `
 with me as materialized (select ` + durableCommit + `)
 insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id) select $1, $2, $3, $4, $5::uuid from me
 on conflict do nothing`
@@ -143,8 +143,8 @@ func (s Schema) RenameInbox(ctx context.Context, db Beginner, from, to string) (
 	return tag.RowsAffected(), nil
 }
 
-// maxNoteTries bounds the tries of a transaction whose insert into the inbox has a serialization failure.
-const maxNoteTries = 3
+// maxInboxInsertTries bounds the tries of a transaction whose insert into the inbox has a serialization failure.
+const maxInboxInsertTries = 3
 
 func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, fn func(pgx.Tx) error) error {
 	s := o.schema
@@ -155,7 +155,7 @@ func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, f
 		}
 		noted, done := false, false
 		err = runTx(ctx, o.db, tx, func(tx pgx.Tx) error {
-			tag, err := tx.Exec(ctx, s.SQL(insertNote), subscription, e.Consumer, e.Type, inboxKey(e), e.ID)
+			tag, err := tx.Exec(ctx, s.SQL(insertInboxRow), subscription, e.Consumer, e.Type, inboxKey(e), e.ID)
 			if err != nil {
 				return fmt.Errorf("outbox: note event %s in the inbox: %w", e.ID, s.explainMissing(err))
 			}
@@ -170,7 +170,7 @@ func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, f
 		switch {
 		case err == nil:
 			return nil
-		case !noted && try < maxNoteTries && store.SQLState(err) == "40001": // serialization failure
+		case !noted && try < maxInboxInsertTries && store.SQLState(err) == "40001": // serialization failure
 			// Above read committed, a concurrent transaction's inbox row is invisible. The next try sees it.
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return fmt.Errorf("outbox: the handler of event %s succeeded although a statement of its transaction had failed: return that error: %w", e.ID, err)

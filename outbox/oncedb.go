@@ -33,7 +33,7 @@ func newOnceDB(s Schema, db Beginner) *onceDB {
 		return o
 	}
 	if conn := singleConn(db); conn != nil {
-		o.turn = turnOf(conn)
+		o.turn = connSemaphore(conn)
 	}
 	return o
 }
@@ -57,14 +57,14 @@ func singleConn(db Beginner) *pgconn.PgConn {
 	return nil
 }
 
-// turns holds a semaphore for each single connection, shared by all subscriptions and meshes of the process.
-var turns sync.Map
+// connSemaphores holds a semaphore for each single connection, shared by all subscriptions and meshes of the process.
+var connSemaphores sync.Map
 
-func turnOf(conn *pgconn.PgConn) chan struct{} {
+func connSemaphore(conn *pgconn.PgConn) chan struct{} {
 	key := weak.Make(conn)
-	turn, known := turns.LoadOrStore(key, make(chan struct{}, 1))
+	turn, known := connSemaphores.LoadOrStore(key, make(chan struct{}, 1))
 	if !known {
-		runtime.AddCleanup(conn, turns.Delete, any(key))
+		runtime.AddCleanup(conn, connSemaphores.Delete, any(key))
 	}
 	return turn.(chan struct{})
 }

@@ -57,25 +57,25 @@ func PublishEventsSQL(ctx context.Context, tx *sql.Tx, events ...mesh.Event) ([]
 
 // PublishEvents is [PublishEvents] for this schema.
 func (s Schema) PublishEvents(ctx context.Context, tx pgx.Tx, events ...mesh.Event) ([]Written, error) {
-	return s.writePgx(ctx, tx, toLog, events)
+	return s.writePgx(ctx, tx, topicLogTarget, events)
 }
 
 // PublishEventsSQL is [PublishEventsSQL] for this schema.
 func (s Schema) PublishEventsSQL(ctx context.Context, tx *sql.Tx, events ...mesh.Event) ([]Written, error) {
-	return s.writeSQL(ctx, tx, toLog, events)
+	return s.writeSQL(ctx, tx, topicLogTarget, events)
 }
 
-var toLog = &target{
+var topicLogTarget = &insertTarget{
 	table: "topic_event", notice: store.PublishedNotice, rows: publishedRows, scheduledRows: scheduledPublishedRows,
 	// The extra condition lets Postgres infer the type of the consumer parameter, which the log does not use.
-	one:  strings.Replace(forLog(insertOne), "{{wake}}", "and $3::text = '' {{wake}}", 1),
-	many: forLog(insert), scheduled: forLog(insertScheduled),
+	one:  strings.Replace(rewriteForTopicLog(insertOne), "{{wake}}", "and $3::text = '' {{wake}}", 1),
+	many: rewriteForTopicLog(insert), scheduled: rewriteForTopicLog(insertScheduled),
 	delivered: subscribers.LargestCopy,
 }
 
-// forLog rewrites an insert into the outbox for the log, whose tables lack the consumer. The log's seq is not returned,
+// rewriteForTopicLog rewrites an insert into the outbox for the log, whose tables lack the consumer. The log's seq is not returned,
 // because it cannot be compared with an event's Sequence.
-func forLog(statement string) string {
+func rewriteForTopicLog(statement string) string {
 	columns := strings.Replace(store.WrittenColumns, "consumer, ", "", 1)
 	return strings.NewReplacer(
 		"{{schema}}.outbox", "{{schema}}.topic_event",
@@ -90,6 +90,6 @@ func forLog(statement string) string {
 // publishedRows and scheduledPublishedRows give the log's tables the columns of the outbox; see [scheduledRows].
 const (
 	publishedRows = `(select id, '' as consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id,
-	max_retries, occurred_at, created_at, 'pending' as status, null::timestamptz as next_retry_at, ` + unhandledColumns + ` from {{schema}}.topic_event)`
-	scheduledPublishedRows = `(select *, '' as consumer, 'scheduled' as status, not_before as next_retry_at, ` + unhandledColumns + ` from {{schema}}.topic_scheduled)`
+	max_retries, occurred_at, created_at, 'pending' as status, null::timestamptz as next_retry_at, ` + defaultDeliveryColumns + ` from {{schema}}.topic_event)`
+	scheduledPublishedRows = `(select *, '' as consumer, 'scheduled' as status, not_before as next_retry_at, ` + defaultDeliveryColumns + ` from {{schema}}.topic_scheduled)`
 )

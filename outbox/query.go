@@ -50,7 +50,7 @@ type Query struct {
 // maxQueryValues bounds the values of one list.
 const maxQueryValues = 100
 
-var fingerprintText = regexp.MustCompile(`^[0-9a-f]{16}$`)
+var fingerprintPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
 // Find is [List] with more filters.
 func Find(ctx context.Context, db SnapshotBeginner, q Query, limit int, cursor string) (Page, error) {
@@ -122,7 +122,7 @@ func (q *Query) check() error {
 		}
 	}
 	for _, f := range q.Fingerprints {
-		if !fingerprintText.MatchString(f) {
+		if !fingerprintPattern.MatchString(f) {
 			return &mesh.FieldError{Field: "fingerprint", Reason: fmt.Sprintf("must be 16 hexadecimal digits, as a failure group has, not %.40q", f)}
 		}
 	}

@@ -173,9 +173,9 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 	}
 }
 
-// keptSince finds the creation time of the row that will be purged next. The oldest row would mislead, because rows
+// selectOldestKeptTime finds the creation time of the row that will be purged next. The oldest row would mislead, because rows
 // that were settled late outlive their neighbours.
-const keptSince = `
+const selectOldestKeptTime = `
 select created_at from (
 	select created_at, settled_at from {{schema}}.outbox where consumer = $1 and settled_at is not null order by seq limit 10000
 ) oldest order by settled_at, created_at limit 1`
@@ -186,7 +186,7 @@ func (o Operator) KeptSince(ctx context.Context, consumer string) (since time.Ti
 	if err := d.Schema.Check(); err != nil {
 		return since, err
 	}
-	if err := d.db().QueryRow(ctx, d.Schema.SQL(keptSince), consumer).Scan(&since); err != nil && !errors.Is(err, pgx.ErrNoRows) {
+	if err := d.db().QueryRow(ctx, d.Schema.SQL(selectOldestKeptTime), consumer).Scan(&since); err != nil && !errors.Is(err, pgx.ErrNoRows) {
 		return since, fmt.Errorf("outbox: look for the oldest event of %s: %w", consumer, err)
 	}
 	return since, nil

@@ -17,9 +17,9 @@ func (o Operator) floors() *kv.Bucket {
 	return kv.Open(o.Mesh.JetStream(), o.Mesh.Names.FloorsBucket())
 }
 
-// passedWithin lists the time spans in which a tap skipped events for lack of a handler, if they are due for a refill
+// unhandledSpansWithin lists the time spans in which a tap skipped events for lack of a handler, if they are due for a refill
 // and lie within the given range. It covers all outboxes.
-func passedWithin(t taptypes.Types, consumer string, from, to time.Time, types []string) []taptypes.Span {
+func unhandledSpansWithin(t taptypes.Types, consumer string, from, to time.Time, types []string) []taptypes.Span {
 	return slices.DeleteFunc(t.Due(), func(s taptypes.Span) bool {
 		return s.Consumer != consumer || len(types) > 0 && !slices.Contains(types, s.Type) || s.Since.Before(from) || s.Until.After(to)
 	})
@@ -37,7 +37,7 @@ func (o Operator) closeRefilled(ctx context.Context, tap, consumer string, from,
 			return err
 		}
 	}
-	spans := passedWithin(before, consumer, from, to, opts.Types)
+	spans := unhandledSpansWithin(before, consumer, from, to, opts.Types)
 	if len(spans) == 0 {
 		return nil
 	}
@@ -59,7 +59,7 @@ func (o Operator) DismissPassed(ctx context.Context, tap, consumer string, from,
 	if err != nil {
 		return 0, err
 	}
-	spans := passedWithin(t, consumer, from, to, types)
+	spans := unhandledSpansWithin(t, consumer, from, to, types)
 	if err := taptypes.RemoveSpans(ctx, o.floors(), tap, spans); err != nil {
 		return 0, err
 	}
@@ -108,17 +108,17 @@ func (d Database) requireNotes(ctx context.Context, tap string) error {
 	return nil
 }
 
-const countNotes = `
+const countInboxRows = `
 select count(*) from {{schema}}.inbox i join unnest($3::text[], $4::text[]) as u (event_type, key) using (event_type, key)
 where i.subscription = $1 and i.consumer = $2`
 
-// countNotes counts the events that a subscription's [Once] handlers will skip.
+// countInboxRows counts the events that a subscription's [Once] handlers will skip.
 func (d Database) countNotes(ctx context.Context, subscription, consumer string, events []mesh.Event) (n int, err error) {
 	types, keys := make([]string, len(events)), make([]string, len(events))
 	for i := range events {
 		types[i], keys[i] = events[i].Type, inboxKey(&events[i])
 	}
-	err = d.db().QueryRow(ctx, d.Schema.SQL(countNotes), subscription, consumer, types, keys).Scan(&n)
+	err = d.db().QueryRow(ctx, d.Schema.SQL(countInboxRows), subscription, consumer, types, keys).Scan(&n)
 	if err != nil && store.SQLState(err) != "42501" { // ignore insufficient_privilege: a refill must work without access to the inbox
 		return 0, fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
 	}

@@ -113,8 +113,8 @@ func (o Operator) sendTo(ctx context.Context, to *mesh.SubscriptionState, run st
 // Only a single-row statement may wait for a lock. A statement that holds other rows while it waits could deadlock with
 // the relay.
 const (
-	waitForRow   = "for no key update of o"
-	skipHeldRows = "for update of o skip locked"
+	lockRowWaiting     = "for no key update of o"
+	lockRowsSkipLocked = "for update of o skip locked"
 )
 
 const applyRecordsSQL = `
@@ -165,7 +165,7 @@ func (s Schema) applyRecords(ctx context.Context, db readcommitted.DB, lock stri
 // applyRecord updates an event's row to match its failure record, and returns the row. If a handler that started before
 // the operator's decision has finished the event meanwhile, the row stays as it is and the error is a [StateError].
 func (s Schema) applyRecord(ctx context.Context, db readcommitted.DB, op string, r *mesh.Record) (Row, error) {
-	changed, err := s.applyRecords(ctx, db, waitForRow, r)
+	changed, err := s.applyRecords(ctx, db, lockRowWaiting, r)
 	if err != nil {
 		return Row{}, fmt.Errorf("outbox: %s event %s: %w", op, r.EventID, err)
 	}

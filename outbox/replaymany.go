@@ -266,18 +266,18 @@ func (o Operator) admit(ctx context.Context, r *targetState, a Action, claims ma
 	if !known {
 		var name string
 		if name, err = o.Mesh.Engine(sibling.Only).Registry.ClaimedBy(ctx, r.row.Consumer); err == nil && name == "" {
-			err = errUnowned
+			err = errNoOwner
 		}
 		claims[r.row.Consumer] = err
 	}
-	if errors.Is(err, errUnowned) {
+	if errors.Is(err, errNoOwner) {
 		return &StateError{Op: OpReplay, EventID: r.ID, Status: r.row.Status,
 			Reason: fmt.Sprintf("no subscription owns consumer %s any more: start one, or skip the event", r.row.Consumer)}
 	}
 	return err
 }
 
-var errUnowned = errors.New("no subscription owns the consumer")
+var errNoOwner = errors.New("no subscription owns the consumer")
 
 // decideOwned stores the records of events that have an owner. It returns the targets that were stored, the ones that
 // had a conflict, and the decisions to close once the rows are updated.
@@ -336,7 +336,7 @@ func (o Operator) updateRows(ctx context.Context, todo []*targetState) (again []
 			records[i] = r.next
 		}
 		var err error
-		if moved, err = o.schema().applyRecords(ctx, o.db(), skipHeldRows, records...); err != nil {
+		if moved, err = o.schema().applyRecords(ctx, o.db(), lockRowsSkipLocked, records...); err != nil {
 			failAll(todo, fmt.Errorf("outbox: %s events: %w", todo[0].op, err))
 			return nil, false
 		}

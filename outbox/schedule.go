@@ -26,10 +26,10 @@ var ErrNotScheduled = errors.New("outbox: no such scheduled event (it may have b
 
 // scheduledRows gives table scheduled the columns of the outbox, so that one scanner reads both. next_retry_at carries
 // NotBefore.
-const scheduledRows = `(select *, 'scheduled' as status, not_before as next_retry_at, ` + unhandledColumns + ` from {{schema}}.scheduled)`
+const scheduledRows = `(select *, 'scheduled' as status, not_before as next_retry_at, ` + defaultDeliveryColumns + ` from {{schema}}.scheduled)`
 
-// unhandledColumns are the outbox's columns about delivery, for an event that is not in the outbox.
-const unhandledColumns = `0::bigint as seq, 0 as generation, 0 as attempt, 0 as retry_count,
+// defaultDeliveryColumns are the outbox's columns about delivery, for an event that is not in the outbox.
+const defaultDeliveryColumns = `0::bigint as seq, 0 as generation, 0 as attempt, 0 as retry_count,
 	null as error_code, null as error_message, null as locked_by, null::timestamptz as locked_at, null::timestamptz as started_at,
 	null::float8 as duration_ms, null::bigint as stream_seq, null as duplicate_of, created_at as updated_at,
 	null::timestamptz as published_at, null::timestamptz as settled_at`

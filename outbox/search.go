@@ -159,7 +159,7 @@ func (q search) indexScans(ctx context.Context) (list []indexScan, err error) {
 	}
 	var values []string
 	for _, status := range f.Statuses {
-		values = append(values, trackedBy(status)...)
+		values = append(values, trackedStatusesFor(status)...)
 	}
 	slices.Sort(values)
 	for _, value := range slices.Compact(values) {
@@ -178,9 +178,9 @@ func (q search) onlyTracked() bool {
 	return len(q.query.Statuses) > 0 && !slices.Contains(q.query.Statuses, StatusDispatched)
 }
 
-// trackedBy returns the values of tracked_status that rows of a status can have. It returns nil for dispatched rows,
+// trackedStatusesFor returns the values of tracked_status that rows of a status can have. It returns nil for dispatched rows,
 // which have none.
-func trackedBy(status string) []string {
+func trackedStatusesFor(status string) []string {
 	switch status {
 	case StatusPending:
 		return []string{StatusPending, store.TrackReplay, store.TrackHeld, store.TrackRepublish, store.TrackRedeliver}

@@ -79,7 +79,7 @@ func (q *Query) selectStatement() (query string, args []any) {
 	}
 	var tracked []string
 	for _, status := range q.Statuses {
-		tracked = append(tracked, trackedBy(status)...)
+		tracked = append(tracked, trackedStatusesFor(status)...)
 	}
 	c.args = []any{tracked}
 	q.addTo(&c, func(string) bool { return false })

@@ -34,8 +34,8 @@ func (s Schema) Sources(ctx context.Context, db Querier) (Sources, error) {
 	return m.sources(), nil
 }
 
-// An identity is the outbox's ids and location, as recorded in table meta.
-type identity struct {
+// An outboxIdentity is the outbox's ids and location, as recorded in table meta.
+type outboxIdentity struct {
 	source           string
 	former, original []string
 	home             string // identity of the database that the ids belong to
@@ -43,17 +43,17 @@ type identity struct {
 	epoch            int64  // epoch of the latest lease
 }
 
-func (s Schema) identity(ctx context.Context, db Querier) (m identity, err error) {
+func (s Schema) identity(ctx context.Context, db Querier) (m outboxIdentity, err error) {
 	err = store.QueryOne(ctx, withOwnSettings(db), s.SQL(`
 		select source_id::text, former_sources::text[], original_sources::text[], home, home <> {{schema}}.home(), lease_epoch from {{schema}}.meta`),
 		nil, &m.source, &m.former, &m.original, &m.home, &m.copied, &m.epoch)
 	if err != nil {
-		return identity{}, fmt.Errorf("outbox: read table meta: %w", err)
+		return outboxIdentity{}, fmt.Errorf("outbox: read table meta: %w", err)
 	}
 	return m, nil
 }
 
-func (m identity) sources() Sources {
+func (m outboxIdentity) sources() Sources {
 	switch {
 	case !m.copied:
 		return Sources{Source: m.source, Former: m.former, Original: m.original}

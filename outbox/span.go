@@ -24,7 +24,7 @@ func writeTracer(ctx context.Context) trace.Tracer {
 
 // trace fills in the event's trace fields. If tracing is on, the event gets its own span. The span's context is stored
 // with the event, so every delivery refers to it, even a replay weeks later.
-func (in *input) trace(ctx context.Context, e *mesh.Event) {
+func (in *writeInput) trace(ctx context.Context, e *mesh.Event) {
 	if e.TraceParent == "" {
 		if tracer := writeTracer(ctx); tracer != nil {
 			ctx = in.startSpan(ctx, tracer, e)
@@ -33,7 +33,7 @@ func (in *input) trace(ctx context.Context, e *mesh.Event) {
 	e.Trace(ctx)
 }
 
-func (in *input) startSpan(ctx context.Context, tracer trace.Tracer, e *mesh.Event) context.Context {
+func (in *writeInput) startSpan(ctx context.Context, tracer trace.Tracer, e *mesh.Event) context.Context {
 	ctx, span := tracer.Start(ctx, "create "+cmp.Or(e.Consumer, e.Type), trace.WithSpanKind(trace.SpanKindProducer))
 	in.spans = append(in.spans, span)
 	if span.IsRecording() {
@@ -46,7 +46,7 @@ func (in *input) startSpan(ctx context.Context, tracer trace.Tracer, e *mesh.Eve
 }
 
 // endSpans ends the events' spans after the insert. They cannot show whether the transaction commits.
-func (in *input) endSpans(err error) {
+func (in *writeInput) endSpans(err error) {
 	for _, span := range in.spans {
 		if err != nil {
 			spans.Fail(span, err, "not_written")

@@ -36,10 +36,10 @@ func (s Schema) WriteSQL(ctx context.Context, tx *sql.Tx, event mesh.Event) (Wri
 
 // WriteManySQL is [WriteManySQL] for this schema.
 func (s Schema) WriteManySQL(ctx context.Context, tx *sql.Tx, events []mesh.Event) ([]Written, error) {
-	return s.writeSQL(ctx, tx, toOutbox, events)
+	return s.writeSQL(ctx, tx, outboxTarget, events)
 }
 
-func (s Schema) writeSQL(ctx context.Context, tx *sql.Tx, to *target, events []mesh.Event) ([]Written, error) {
+func (s Schema) writeSQL(ctx context.Context, tx *sql.Tx, to *insertTarget, events []mesh.Event) ([]Written, error) {
 	in, err := s.prepare(ctx, to, events)
 	if in == nil {
 		return nil, err
@@ -84,7 +84,7 @@ type jsonRow struct {
 	OccurredAt     *string         `json:"occurred_at"`
 }
 
-func (d sqlTx) input(in *input) (string, []any, error) {
+func (d sqlTx) input(in *writeInput) (string, []any, error) {
 	rows := make([]jsonRow, len(in.events))
 	for i := range rows {
 		e := &in.events[i]

@@ -76,10 +76,10 @@ func singleResult(written []Written) Written {
 
 // WriteMany is [WriteMany] for this schema.
 func (s Schema) WriteMany(ctx context.Context, tx pgx.Tx, events []mesh.Event) ([]Written, error) {
-	return s.writePgx(ctx, tx, toOutbox, events)
+	return s.writePgx(ctx, tx, outboxTarget, events)
 }
 
-func (s Schema) writePgx(ctx context.Context, tx pgx.Tx, to *target, events []mesh.Event) ([]Written, error) {
+func (s Schema) writePgx(ctx context.Context, tx pgx.Tx, to *insertTarget, events []mesh.Event) ([]Written, error) {
 	in, err := s.prepare(ctx, to, events)
 	if in == nil {
 		return nil, err
@@ -91,9 +91,9 @@ func (s Schema) writePgx(ctx context.Context, tx pgx.Tx, to *target, events []me
 	return s.write(ctx, pgxTx{tx}, in, !quiet)
 }
 
-// input holds the events of one call, completed and checked.
-type input struct {
-	to        *target
+// writeInput holds the events of one call, completed and checked.
+type writeInput struct {
+	to        *insertTarget
 	events    []mesh.Event
 	headers   []string       // each event's value for column headers
 	largest   int            // the max_payload that the largest event needs
@@ -102,17 +102,17 @@ type input struct {
 }
 
 // indexOf finds an event by its id.
-func (in *input) indexOf(id string) (i int, found bool) {
+func (in *writeInput) indexOf(id string) (i int, found bool) {
 	i = in.indexByID[id]
 	return i, in.events[i].ID == id
 }
 
 // prepare completes and checks the events. It returns no input if there are no events.
-func (s Schema) prepare(ctx context.Context, to *target, events []mesh.Event) (*input, error) {
+func (s Schema) prepare(ctx context.Context, to *insertTarget, events []mesh.Event) (*writeInput, error) {
 	if err := s.Check(); err != nil || len(events) == 0 {
 		return nil, err
 	}
-	in := &input{to: to, events: slices.Clone(events), headers: make([]string, len(events))}
+	in := &writeInput{to: to, events: slices.Clone(events), headers: make([]string, len(events))}
 	if len(events) > 1 {
 		in.indexByID = make(map[string]int, len(events))
 	}
@@ -133,7 +133,7 @@ func (s Schema) prepare(ctx context.Context, to *target, events []mesh.Event) (*
 			err = sent.Validate()
 		}
 		if err == nil {
-			err = sent.CheckSize(maxMessage)
+			err = sent.CheckSize(maxMessageBytes)
 		}
 		if _, seen := in.indexByID[e.ID]; seen {
 			err = &mesh.FieldError{Field: "id", Reason: "appears twice in one call: " + e.ID}
@@ -166,10 +166,10 @@ func (s Schema) prepare(ctx context.Context, to *target, events []mesh.Event) (*
 	return in, nil
 }
 
-// maxMessage bounds an event's size before it is sent to Postgres. No NATS server accepts more than 64 MiB.
-const maxMessage = 64 << 20
+// maxMessageBytes bounds an event's size before it is sent to Postgres. No NATS server accepts more than 64 MiB.
+const maxMessageBytes = 64 << 20
 
-func checkSizes(in *input, maxPayload int) error {
+func checkSizes(in *writeInput, maxPayload int) error {
 	events := in.events
 	var errs []error
 	for i := range events {

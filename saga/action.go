@@ -124,7 +124,7 @@ func decodeStep[R, T any](request, result []byte) (any, any, error) {
 // check reports all mistakes in the action at once. With strict it also rejects a type R that does not survive JSON
 // encoding. Register is not strict, because its callers may need only the step's key to compensate.
 func (act Action[A, R, T]) check(strict bool) error {
-	errs := []error{checkText("Code", act.Code, maxCode)}
+	errs := []error{checkText("Code", act.Code, maxCodeBytes)}
 	bad := func(is bool, reason string) {
 		if is {
 			errs = append(errs, errors.New(reason))

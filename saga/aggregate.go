@@ -157,7 +157,7 @@ func (c *Command[A]) check() error {
 	if c.Save == nil {
 		return errNoSave
 	}
-	if err := errors.Join(checkText("Work.Name", c.Name, maxName), checkText("Work.ID", c.ID, maxName)); err != nil {
+	if err := errors.Join(checkText("Work.Name", c.Name, maxNameBytes), checkText("Work.ID", c.ID, maxNameBytes)); err != nil {
 		return fmt.Errorf("saga: %w", err)
 	}
 	return nil

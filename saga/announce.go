@@ -15,11 +15,11 @@ import (
 // The rows also record the database's identity, so relays can detect a copied database even if no outbox relay has run
 // on it.
 const (
-	announceInterval   = 30 * time.Second
-	runLifetime        = 2 * time.Minute // how long an announcement by Relay.Run is valid
-	runOnceLifetime    = time.Hour       // how long one by Relay.RunOnce is valid; its schedule is unknown
-	relayCheckInterval = time.Minute
-	relayCheckTimeout  = 5 * time.Second
+	announceInterval       = 30 * time.Second
+	runAnnouncementTTL     = 2 * time.Minute // how long an announcement by Relay.Run is valid
+	runOnceAnnouncementTTL = time.Hour       // how long one by Relay.RunOnce is valid; its schedule is unknown
+	relayCheckInterval     = time.Minute
+	relayCheckTimeout      = 5 * time.Second
 )
 
 // A throttle lets one caller through in each period.
@@ -48,7 +48,7 @@ func (r *Relay) announce(ctx context.Context, lifetime time.Duration) {
 
 func (r *Relay) keepAnnouncing(ctx context.Context) {
 	for ctx.Err() == nil {
-		r.announce(ctx, runLifetime)
+		r.announce(ctx, runAnnouncementTTL)
 		retry.Sleep(ctx, announceInterval)
 	}
 }

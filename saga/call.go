@@ -14,9 +14,9 @@ import (
 const (
 	// callGrace is how long a callback may take to return after its context has ended.
 	callGrace = time.Second
-	// maxHanging is how many abandoned calls of one callback may be running. Further calls fail, which bounds the
+	// maxAbandonedCalls is how many abandoned calls of one callback may be running. Further calls fail, which bounds the
 	// goroutine leak.
-	maxHanging = 1000
+	maxAbandonedCalls = 1000
 )
 
 // A callback is one function of an action: Forward, Lookup or Compensate.
@@ -33,7 +33,7 @@ type callResult struct {
 	panicked any
 }
 
-var errTooManyHanging = errors.New("too many earlier calls still hang; make the action honour its context, and restart the process")
+var errTooManyAbandoned = errors.New("too many earlier calls still hang; make the action honour its context, and restart the process")
 
 // A caller invokes the callbacks of one step. Go cannot stop a function that ignores its context, so each call runs in
 // its own goroutine, which the caller can abandon.
@@ -48,8 +48,8 @@ type caller struct {
 // call runs fn and waits for it. It abandons fn callGrace after the timeout expires or interrupt is closed. If an
 // abandoned fn returns later, its result is passed to late.
 func (c caller) call(ctx context.Context, cb *callback, interrupt <-chan struct{}, fn func(context.Context) (any, error), late func(callResult)) callResult {
-	if cb.hanging.Load() >= maxHanging {
-		return callResult{err: fmt.Errorf("%s of action %q was not called: %w", cb.name, c.code, errTooManyHanging)}
+	if cb.hanging.Load() >= maxAbandonedCalls {
+		return callResult{err: fmt.Errorf("%s of action %q was not called: %w", cb.name, c.code, errTooManyAbandoned)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, cb.timeout)
 	defer cancel()
@@ -105,7 +105,7 @@ func (c caller) forward(ctx context.Context, aggregate, requirement any, request
 	r := c.call(ctx, &c.act.forwardCall, nil, func(ctx context.Context) (any, error) {
 		return c.act.forward(ctx, c.step, aggregate, requirement)
 	}, func(r callResult) { c.undoLate(context.WithoutCancel(ctx), request, r) })
-	if errors.Is(r.err, errTooManyHanging) {
+	if errors.Is(r.err, errTooManyAbandoned) {
 		r.err = NotApplied(r.err)
 	}
 	return r

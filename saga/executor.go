@@ -28,10 +28,10 @@ const (
 
 // Size limits of a saga. They keep the DeadEventType event small enough for one NATS message.
 const (
-	maxSteps = 100
-	maxName  = 256
-	maxCode  = 128
-	maxText  = 2048
+	maxSteps     = 100
+	maxNameBytes = 256
+	maxCodeBytes = 128
+	maxTextBytes = 2048
 )
 
 // A Transactor runs fn in a Postgres transaction. It commits if fn returns nil; otherwise it rolls back and returns
@@ -127,7 +127,7 @@ func New(cfg Config) (*Executor, error) {
 	bad(cfg.Lease < time.Second, "Lease must be at least 1 s")
 	bad(cfg.RollbackTimeout < 0, "RollbackTimeout is negative")
 	bad(cfg.SettleTimeout < 0, "SettleTimeout is negative")
-	errs = append(errs, cfg.Schema.Check(), checkService(cfg.Service), checkText("Name", cfg.Name, maxName), checkText("Instance", cfg.Instance, maxText))
+	errs = append(errs, cfg.Schema.Check(), checkService(cfg.Service), checkText("Name", cfg.Name, maxNameBytes), checkText("Instance", cfg.Instance, maxTextBytes))
 	if cfg.Actions != nil {
 		reg, err := cfg.Actions.registry()
 		x.cfg.Registry, errs = reg, append(errs, err)

@@ -44,7 +44,7 @@ func (p *postgresLog) Append(ctx context.Context, ref sagaRef, before *callOutco
 		next.Seq, next.Code, nullableJSON(next.Request))
 }
 
-const decideSaga = `
+const commitSaga = `
 with h as (
 	update {{schema}}.saga set outcome = 'committed', settled_at = now(), updated_at = now(), owner = ''
 	where id = $1::uuid and outcome = 'running' and epoch = $2 returning id
@@ -53,7 +53,7 @@ update {{schema}}.saga_step s set state = 'CONFIRMED', result = case when s.seq 
 from h where s.saga_id = h.id`
 
 func (p *postgresLog) Decide(ctx context.Context, tx pgx.Tx, ref sagaRef, last *callOutcome) error {
-	tag, err := tx.Exec(ctx, p.schema.SQL(decideSaga), ref.ID, ref.Epoch, last.Seq, nullableJSON(last.Result))
+	tag, err := tx.Exec(ctx, p.schema.SQL(commitSaga), ref.ID, ref.Epoch, last.Seq, nullableJSON(last.Result))
 	switch {
 	case err != nil:
 		return fmt.Errorf("saga: decide: %w", err)

@@ -114,7 +114,7 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 	bad(cfg.Concurrency < 0, "Concurrency is negative")
 	bad(cfg.Backoff < 0 || cfg.MaxBackoff < cfg.Backoff, "Backoff must lie between 0 and MaxBackoff")
 	bad(cfg.DrainTimeout < 0, "DrainTimeout is negative")
-	errs = append(errs, cfg.Schema.Check(), checkDeadConsumer(cfg.DeadConsumer), checkService(cfg.Service), checkText("Instance", cfg.Instance, maxText))
+	errs = append(errs, cfg.Schema.Check(), checkDeadConsumer(cfg.DeadConsumer), checkService(cfg.Service), checkText("Instance", cfg.Instance, maxTextBytes))
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("saga: make a relay: %w", err)
 	}
@@ -136,7 +136,7 @@ type Stats struct {
 // from your own scheduler. Errors come from Postgres; the Stats cover the work done before the error.
 func (r *Relay) RunOnce(ctx context.Context) (Stats, error) {
 	if r.announceThrottle.allow(announceInterval) {
-		r.announce(ctx, runOnceLifetime)
+		r.announce(ctx, runOnceAnnouncementTTL)
 	}
 	var (
 		wg    sync.WaitGroup

@@ -43,7 +43,7 @@ func (r *run) undo(ctx context.Context, cause error) error {
 	}
 	fault("settled")
 	ref := sagaRef{ID: r.header.ID, Epoch: decided.Epoch}
-	failed, err := (&walker{
+	failed, err := (&compensator{
 		log: r.log, actions: r.x.actions, logger: log, lease: r.x.cfg.Lease, metrics: r.x.metrics, retry: true, uncalledSeq: r.loggedSteps + 1,
 	}).walk(ctx, ref)
 	if err != nil {
@@ -82,11 +82,11 @@ func (r *run) settle(ctx context.Context, cause error) (decided settlement, err 
 	return decided, err
 }
 
-// truncateText makes text safe to store: at most maxText bytes of valid UTF-8, without NUL.
+// truncateText makes text safe to store: at most maxTextBytes bytes of valid UTF-8, without NUL.
 func truncateText(text string) string {
 	text = strings.ReplaceAll(text, "\x00", "")
-	if len(text) > maxText {
-		text = text[:maxText]
+	if len(text) > maxTextBytes {
+		text = text[:maxTextBytes]
 	}
 	return strings.ToValidUTF8(text, "")
 }

@@ -11,8 +11,8 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A walker compensates a saga's steps in reverse order. Both the executor's immediate rollback and the relay use it.
-type walker struct {
+// A compensator compensates a saga's steps in reverse order. Both the executor's immediate rollback and the relay use it.
+type compensator struct {
 	log         sagaLog
 	actions     serviceActions
 	logger      zerolog.Logger
@@ -25,7 +25,7 @@ type walker struct {
 
 // walk tries every step that needs compensation. failed holds the errors of the compensations. err is an error of the
 // saga log, such as ErrFenced, after which the caller must stop working on the saga.
-func (w *walker) walk(ctx context.Context, ref sagaRef) (failed []error, err error) {
+func (w *compensator) walk(ctx context.Context, ref sagaRef) (failed []error, err error) {
 	ctx, stop := keepLease(ctx, w.log, ref, w.lease)
 	defer stop()
 	defer func() {
@@ -60,7 +60,7 @@ func (w *walker) walk(ctx context.Context, ref sagaRef) (failed []error, err err
 }
 
 // compensateStep compensates one step and records the result in the saga log.
-func (w *walker) compensateStep(ctx context.Context, ref sagaRef, s loggedStep) (failure, err error) {
+func (w *compensator) compensateStep(ctx context.Context, ref sagaRef, s loggedStep) (failure, err error) {
 	if s.Seq == w.uncalledSeq {
 		return nil, w.log.End(ctx, ref, s.Seq, StepNotApplied, "the call was never made")
 	}
@@ -87,7 +87,7 @@ func (w *walker) compensateStep(ctx context.Context, ref sagaRef, s loggedStep) 
 	return failure, err
 }
 
-func (w *walker) inMemory() bool {
+func (w *compensator) inMemory() bool {
 	_, is := w.log.(*memoryLog)
 	return is
 }
@@ -105,7 +105,7 @@ var errNoPassesLeft = errors.New("no compensation pass is left")
 // errNoHandler means that a step's action was removed from the program, or belongs to another program.
 var errNoHandler = errors.New("no handler: no action of this code is registered in this process")
 
-func (w *walker) compensate(ctx context.Context, c caller, s loggedStep) error {
+func (w *compensator) compensate(ctx context.Context, c caller, s loggedStep) error {
 	calling := ctx
 	if w.inMemory() && ctx.Err() != nil { // no relay will follow, so this is the step's only try
 		calling = context.WithoutCancel(ctx)

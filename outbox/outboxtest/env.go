@@ -73,7 +73,7 @@ func (e *Env) openDatabase() {
 	e.check("create a database", err)
 	e.tb.Cleanup(func() { e.check("drop the database", drop()) })
 	if e.DatabaseURL = url; e.Schema != outbox.DefaultSchema {
-		e.check("migrate", connected(e.tb.Context(), url, e.Schema.Migrate))
+		e.check("migrate", withConn(e.tb.Context(), url, e.Schema.Migrate))
 	}
 	cfg, err := pgxpool.ParseConfig(url)
 	e.check("open a pool", err)

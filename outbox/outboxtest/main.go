@@ -20,15 +20,15 @@ type Migration func(ctx context.Context, databaseURL string) error
 // SQL is a [Migration] that executes statements.
 func SQL(statements string) Migration {
 	return func(ctx context.Context, url string) error {
-		return connected(ctx, url, func(ctx context.Context, conn *pgx.Conn) error {
+		return withConn(ctx, url, func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, statements)
 			return err
 		})
 	}
 }
 
-// template fills the database that tests get copies of. It is nil outside of Run.
-var template Migration
+// templateMigration fills the database that tests get copies of. It is nil outside of Run.
+var templateMigration Migration
 
 // Main is a whole TestMain: it runs the tests, removes their databases, and exits. The migrations run once, after the
 // outbox's.
@@ -36,8 +36,8 @@ func Main(m *testing.M, migrations ...Migration) { os.Exit(Run(m, migrations...)
 
 // Run is [Main] for a TestMain that has more to do. It returns the exit code.
 func Run(m *testing.M, migrations ...Migration) int {
-	template = func(ctx context.Context, url string) error {
-		if err := connected(ctx, url, outbox.DefaultSchema.Migrate); err != nil {
+	templateMigration = func(ctx context.Context, url string) error {
+		if err := withConn(ctx, url, outbox.DefaultSchema.Migrate); err != nil {
 			return err
 		}
 		for i, migrate := range migrations {
@@ -51,17 +51,17 @@ func Run(m *testing.M, migrations ...Migration) int {
 }
 
 func newDatabase() (url string, drop func() error, err error) {
-	if template == nil {
+	if templateMigration == nil {
 		return "", nil, errors.New("add this to the package's tests: func TestMain(m *testing.M) { outboxtest.Main(m) }")
 	}
-	url, drop, err = pgtest.Clone(template)
+	url, drop, err = pgtest.Clone(templateMigration)
 	if errors.Is(err, postgres.ErrNoBinaries) {
 		err = errors.New("no Postgres is installed: install the package postgresql, or set JETMESH_TEST_DATABASE_URL to a server whose user may create databases")
 	}
 	return url, drop, err
 }
 
-func connected(ctx context.Context, url string, do func(context.Context, *pgx.Conn) error) error {
+func withConn(ctx context.Context, url string, do func(context.Context, *pgx.Conn) error) error {
 	conn, err := pgx.Connect(ctx, url)
 	if err != nil {
 		return err

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// advance moves scheduled events earlier, but not before 1970, the earliest time that the table accepts.
+// advanceScheduled moves scheduled events earlier, but not before 1970, the earliest time that the table accepts.
 const (
-	setEarlier = `set not_before = greatest(not_before - $1::bigint * interval '1 microsecond', 'epoch')`
-	advance    = `with written as (update {{schema}}.scheduled ` + setEarlier + `) update {{schema}}.topic_scheduled ` + setEarlier
+	setEarlierNotBefore = `set not_before = greatest(not_before - $1::bigint * interval '1 microsecond', 'epoch')`
+	advanceScheduled    = `with written as (update {{schema}}.scheduled ` + setEarlierNotBefore + `) update {{schema}}.topic_scheduled ` + setEarlierNotBefore
 )
 
 // Advance brings every scheduled event d closer to its time, so those that are scheduled within d become due, in their
@@ -22,7 +22,7 @@ func (e *Env) Advance(d time.Duration) {
 	}
 	ctx, cancel := context.WithTimeout(e.tb.Context(), e.Timeout)
 	defer cancel()
-	_, err := e.Pool.Exec(ctx, e.Schema.SQL(advance), d.Microseconds())
+	_, err := e.Pool.Exec(ctx, e.Schema.SQL(advanceScheduled), d.Microseconds())
 	e.check("advance the scheduled events", err)
 }
 

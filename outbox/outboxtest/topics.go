@@ -101,7 +101,7 @@ func (e *Env) unregistered(subs []mesh.Subscription) string {
 	return ""
 }
 
-const isSynced = `select exists (select from {{schema}}.topic_subscriber
+const selectSubscriberSynced = `select exists (select from {{schema}}.topic_subscriber
 	where consumer = $1 and event_type = $2 and run >= $3 and ($5 or changed_at >= $4))`
 
 // unsynced names a registration that the relay has not applied yet, or returns "".
@@ -109,7 +109,7 @@ func (e *Env) unsynced() string {
 	for _, s := range e.subscribers() {
 		for eventType, t := range s.Topics {
 			var synced bool
-			e.check("read the relay's subscribers", e.Pool.QueryRow(e.tb.Context(), e.Schema.SQL(isSynced),
+			e.check("read the relay's subscribers", e.Pool.QueryRow(e.tb.Context(), e.Schema.SQL(selectSubscriberSynced),
 				s.Consumer, eventType, s.Run, t.ChangedAt, t.ChangedAt.IsZero()).Scan(&synced))
 			if !synced {
 				return fmt.Sprintf("the relay does not know that %s subscribes to %s", s.Consumer, eventType)

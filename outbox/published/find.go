@@ -19,7 +19,7 @@ const (
 	// maxStatuses bounds the statuses of one page: events times subscribers. A page has at least one event.
 	maxStatuses = 10_000
 
-	unnumbered = math.MaxInt64 // sort position of an event that has none yet, which lists it first
+	unnumberedPosition = math.MaxInt64 // sort position of an event that has none yet, which lists it first
 )
 
 // A Query selects published events. All fields that are set must match.
@@ -43,7 +43,7 @@ type Page struct {
 // Find returns a page of events, newest first and without payloads. limit is at most 200, and 0 means 50. A page is
 // shorter if its events have many subscribers. An event that the relay numbers between two pages may appear in both.
 func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (page Page, err error) {
-	before := sortKey{unnumbered, math.MaxInt64}
+	before := sortKey{unnumberedPosition, math.MaxInt64}
 	if cursor != "" {
 		if _, err := fmt.Sscanf(cursor, "%x-%x", &before.position, &before.seq); err != nil || before.String() != cursor {
 			return Page{}, &mesh.FieldError{Field: "cursor", Reason: "is not a cursor that a list returned"}
@@ -70,7 +70,7 @@ func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (page 
 			return err
 		}
 		if page.Items = events[:n]; n < len(events) {
-			page.NextCursor = sortKey{cmp.Or(events[n-1].Position, unnumbered), events[n-1].seq}.String()
+			page.NextCursor = sortKey{cmp.Or(events[n-1].Position, unnumberedPosition), events[n-1].seq}.String()
 		}
 		return r.addStatuses(ctx, page.Items)
 	})
@@ -87,17 +87,17 @@ func (k sortKey) String() string { return fmt.Sprintf("%x-%x", k.position, k.seq
 
 // These SQL fragments make up the statement in reader.find.
 const (
-	rank = `coalesce(position, @unnumbered::bigint)`
+	sortPositionSQL = `coalesce(position, @unnumbered::bigint)`
 
-	matches = `(` + rank + `, seq) < (@position::bigint, @seq::bigint) and @type::text in ('', event_type)
+	whereQueryMatches = `(` + sortPositionSQL + `, seq) < (@position::bigint, @seq::bigint) and @type::text in ('', event_type)
 		and @aggregateType::text in ('', aggregate_type) and @aggregate::text in ('', aggregate_id) and @trace::text in ('', trace_id)
 		and coalesce(numbered_at, created_at) >= coalesce(@from::timestamptz, '-infinity')
 		and coalesce(numbered_at, created_at) < coalesce(@to::timestamptz, 'infinity')`
 
-	// newest selects the candidates if no selective index applies. The log is indexed by type and position, so it merges
+	// selectNewestByType selects the candidates if no selective index applies. The log is indexed by type and position, so it merges
 	// the newest events of each type. Only the types with the highest positions can contribute.
-	newest = `
-	(select * from {{schema}}.topic_event where position is null and @position::bigint = @unnumbered::bigint and seq < @seq::bigint and ` + matches + `
+	selectNewestByType = `
+	(select * from {{schema}}.topic_event where position is null and @position::bigint = @unnumbered::bigint and seq < @seq::bigint and ` + whereQueryMatches + `
 		order by seq desc limit @limit)
 	union all
 	(select e.* from (
@@ -119,17 +119,17 @@ func (r reader) find(ctx context.Context, q Query, before sortKey, limit int) (e
 	case q.TraceID != "":
 		candidates += `trace_id = @trace offset 0`
 	default:
-		if candidates = newest; !q.To.IsZero() && below == unnumbered {
+		if candidates = selectNewestByType; !q.To.IsZero() && below == unnumberedPosition {
 			if below, err = r.positionAt(ctx, q.Type, q.To); err != nil {
 				return nil, err
 			}
 		}
 	}
-	query := `select ` + columns + `, null::bytea from (` + candidates + `) e where ` + matches + ` order by ` + rank + ` desc, seq desc limit @limit`
+	query := `select ` + eventColumns + `, null::bytea from (` + candidates + `) e where ` + whereQueryMatches + ` order by ` + sortPositionSQL + ` desc, seq desc limit @limit`
 	return store.QueryAll(ctx, r.tx, scanEvent, r.SQL(query), pgx.NamedArgs{
 		"type": q.Type, "aggregateType": q.AggregateType, "aggregate": q.AggregateID, "key": q.IdempotencyKey, "trace": q.TraceID,
 		"from": orNull(q.From), "to": orNull(q.To), "position": before.position, "seq": before.seq, "below": below,
-		"unnumbered": int64(unnumbered), "limit": limit,
+		"unnumbered": int64(unnumberedPosition), "limit": limit,
 	})
 }
 
@@ -140,9 +140,9 @@ func orNull(t time.Time) *time.Time {
 	return &t
 }
 
-// bisect finds the lowest position that was numbered at or after $2, among the events of type $1, or of all types if it
+// selectPositionAtTime finds the lowest position that was numbered at or after $2, among the events of type $1, or of all types if it
 // is empty. No index covers numbered_at, but it never falls as position rises.
-const bisect = `
+const selectPositionAtTime = `
 with recursive types as materialized (select event_type, last_position from {{schema}}.topic where $1::text in ('', event_type)),
 search (low, high) as (
 	select 0::bigint, coalesce(max(last_position), 0) + 1 from types
@@ -157,7 +157,7 @@ search (low, high) as (
 select max(low) from search`
 
 func (r reader) positionAt(ctx context.Context, eventType string, at time.Time) (position int64, err error) {
-	err = r.tx.QueryRow(ctx, r.SQL(bisect), eventType, at).Scan(&position)
+	err = r.tx.QueryRow(ctx, r.SQL(selectPositionAtTime), eventType, at).Scan(&position)
 	return position, err
 }
 

@@ -65,7 +65,7 @@ func (l Log) GetByKey(ctx context.Context, key string) (Event, error) {
 func (l Log) get(ctx context.Context, column, value string) (Event, error) {
 	var events []Event
 	err := l.read(ctx, func(r reader) (err error) {
-		query := `select ` + columns + `, payload from {{schema}}.topic_event where ` + column + ` = $1`
+		query := `select ` + eventColumns + `, payload from {{schema}}.topic_event where ` + column + ` = $1`
 		if events, err = store.QueryAll(ctx, r.tx, scanEvent, r.SQL(query), value); err != nil {
 			return err
 		}
@@ -86,8 +86,8 @@ type reader struct {
 	tx pgx.Tx
 }
 
-// planning sets the planner's options so that every statement uses its index, whatever the statistics say.
-const planning = `select set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true),
+// plannerSettings sets the planner's options so that every statement uses its index, whatever the statistics say.
+const plannerSettings = `select set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true),
 	set_config('plan_cache_mode', 'force_custom_plan', true), set_config('max_parallel_workers_per_gather', '0', true)`
 
 func (l Log) read(ctx context.Context, read func(reader) error) error {
@@ -95,7 +95,7 @@ func (l Log) read(ctx context.Context, read func(reader) error) error {
 	if err := schema.Check(); err != nil {
 		return err
 	}
-	begin := pgx.TxOptions{BeginQuery: "begin isolation level repeatable read read only; " + readcommitted.Settings + "; " + planning}
+	begin := pgx.TxOptions{BeginQuery: "begin isolation level repeatable read read only; " + readcommitted.Settings + "; " + plannerSettings}
 	err := pgx.BeginTxFunc(ctx, l.DB, begin, func(tx pgx.Tx) error { return read(reader{schema, tx}) })
 	if store.SQLState(err) == "42P01" { // undefined_table
 		err = fmt.Errorf("%w: %w", &outbox.SchemaError{Reason: fmt.Sprintf("schema %s lacks migrations: run `jetmesh migrate up`", string(schema))}, err)
@@ -106,8 +106,8 @@ func (l Log) read(ctx context.Context, read func(reader) error) error {
 	return nil
 }
 
-// columns is the select list that scanEvent reads, except for the payload, which must follow it.
-const columns = `seq, id::text, event_type, aggregate_type, aggregate_id, coalesce(idempotency_key, ''), content_type, headers, trace_id,
+// eventColumns is the select list that scanEvent reads, except for the payload, which must follow it.
+const eventColumns = `seq, id::text, event_type, aggregate_type, aggregate_id, coalesce(idempotency_key, ''), content_type, headers, trace_id,
 	max_retries, coalesce(occurred_at, created_at), created_at, coalesce(position, 0), numbered_at`
 
 func scanEvent(row pgx.CollectableRow) (e Event, err error) {

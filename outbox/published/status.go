@@ -35,8 +35,8 @@ const (
 	Erased      State = "erased"       // an erased event is never copied
 )
 
-// byUrgency orders the states, those that need attention first.
-var byUrgency = []State{Exhausted, Held, Retrying, NotCopied, Pending, InFlight, TapsOnly, Skipped, Handled, Purged, Erased, BeforeStart}
+// statesByUrgency orders the states, those that need attention first.
+var statesByUrgency = []State{Exhausted, Held, Retrying, NotCopied, Pending, InFlight, TapsOnly, Skipped, Handled, Purged, Erased, BeforeStart}
 
 // A Status is the state of a published event at one subscriber, in the subscriber's current run.
 type Status struct {
@@ -132,7 +132,7 @@ func (r reader) addStatuses(ctx context.Context, events []Event) error {
 	})
 	for i := range events {
 		slices.SortFunc(events[i].Subscribers, func(a, b Status) int {
-			return cmp.Or(slices.Index(byUrgency, a.State)-slices.Index(byUrgency, b.State), cmp.Compare(a.Consumer, b.Consumer))
+			return cmp.Or(slices.Index(statesByUrgency, a.State)-slices.Index(statesByUrgency, b.State), cmp.Compare(a.Consumer, b.Consumer))
 		})
 	}
 	return err

@@ -176,8 +176,8 @@ func subscriberOf(s subscribers.Subscriber, eventType string, reports []subscrib
 	return to
 }
 
-// staleAfter is how long a relay may take to report a change of subscribers.
-const staleAfter = 10 * time.Second
+// reportStaleAfter is how long a relay may take to report a change of subscribers.
+const reportStaleAfter = 10 * time.Second
 
 func (o Operator) outboxes(ctx context.Context, reports []subscribers.Report) ([]Outbox, error) {
 	list := make([]Outbox, len(reports))
@@ -190,7 +190,7 @@ func (o Operator) outboxes(ctx context.Context, reports []subscribers.Report) ([
 	}
 	absent, err := o.absentRelays(ctx, reports)
 	for i, r := range reports {
-		behind := r.Index < revision && o.Mesh.Now().Sub(changedAt) > staleAfter
+		behind := r.Index < revision && o.Mesh.Now().Sub(changedAt) > reportStaleAfter
 		list[i] = Outbox{Source: r.Source, Name: r.Name, ReportedAt: r.At, Stale: behind || absent[r.Source]}
 	}
 	return list, err
@@ -202,7 +202,7 @@ func (o Operator) absentRelays(ctx context.Context, reports []subscribers.Report
 	const looks, pause = 3, 50 * time.Millisecond
 	absent := map[string]bool{}
 	for _, r := range reports {
-		if o.Mesh.Now().Sub(r.At) > staleAfter {
+		if o.Mesh.Now().Sub(r.At) > reportStaleAfter {
 			absent[r.Source] = true
 		}
 	}

@@ -94,8 +94,8 @@ func purgesSince(start time.Time, reports []subscribers.Report, types ...string)
 	return list
 }
 
-// joinSome joins the first few texts for an error message.
-func joinSome(texts []string, separator string) string {
+// joinFirstFew joins the first few texts for an error message.
+func joinFirstFew(texts []string, separator string) string {
 	const limit = 10
 	if len(texts) > limit {
 		return strings.Join(texts[:limit], separator) + separator + "and more"

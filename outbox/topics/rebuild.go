@@ -47,15 +47,15 @@ const (
 	reportPollInterval = 200 * time.Millisecond
 )
 
-// A rebuildNote identifies a consumer's latest rebuild; see the package's comment. It is stored; keep its JSON.
-type rebuildNote struct {
+// A rebuildRecord identifies a consumer's latest rebuild; see the package's comment. It is stored; keep its JSON.
+type rebuildRecord struct {
 	From        string    `json:"from"`
 	Start       time.Time `json:"start,omitzero"`
 	Run         int       `json:"run"`
 	PausedUntil time.Time `json:"pausedUntil"`
 }
 
-func noteKey(consumer string) string { return "rebuild." + consumer }
+func rebuildKey(consumer string) string { return "rebuild." + consumer }
 
 // Rebuild delivers all types that a consumer subscribes to again from a start, in order, and with new ids and keys, so
 // that Once handlers run too. It pauses the consumer's subscription, waits for its handlers, and waits until every
@@ -90,7 +90,7 @@ func (o Operator) Rebuild(ctx context.Context, consumer string, from mesh.From, 
 }
 
 // beginRebuild stops the handlers and increments the subscriber's run number, unless an earlier call has done that.
-func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, from mesh.From, opts RebuildOptions) (note rebuildNote, err error) {
+func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, from mesh.From, opts RebuildOptions) (note rebuildRecord, err error) {
 	consumer, reg := done.Consumer, o.Mesh.Engine(sibling.Only).Registry
 	if done.Types, err = o.TypesOf(ctx, consumer); err != nil {
 		return note, err
@@ -101,14 +101,14 @@ func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, from mesh.Fro
 	if done.Start, err = o.start(ctx, consumer, done.Types[0], from); err != nil {
 		return note, err
 	}
-	wanted := rebuildNote{From: fromText(from, done.Start), Start: done.Start}
+	wanted := rebuildRecord{From: formatFromFlag(from, done.Start), Start: done.Start}
 	command := "jetmesh topics rebuild " + consumer + " --from " + wanted.From
 	owner, err := o.ownerToPause(ctx, consumer)
 	if err != nil {
 		return note, err
 	}
 	done.Subscription = owner.Subscription
-	if _, _, err := reg.Checkpoints.Load(ctx, noteKey(consumer), &note); err != nil {
+	if _, _, err := reg.Checkpoints.Load(ctx, rebuildKey(consumer), &note); err != nil {
 		return note, err
 	}
 	interrupted, err := reg.UnfinishedChange(ctx)
@@ -130,7 +130,7 @@ func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, from mesh.Fro
 			if note.Run, err = o.nextRun(ctx, consumer); err != nil {
 				return err
 			}
-			if err := reg.Checkpoints.Set(ctx, noteKey(consumer), note); err != nil {
+			if err := reg.Checkpoints.Set(ctx, rebuildKey(consumer), note); err != nil {
 				return err
 			}
 		}
@@ -139,8 +139,8 @@ func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, from mesh.Fro
 	return note, err
 }
 
-// fromText formats a subscriber's start as a value for the flag --from.
-func fromText(from mesh.From, start time.Time) string {
+// formatFromFlag formats a subscriber's start as a value for the flag --from.
+func formatFromFlag(from mesh.From, start time.Time) string {
 	switch from {
 	case mesh.FromOldest:
 		return "oldest"
@@ -174,7 +174,7 @@ func (o Operator) checkHistory(ctx context.Context, done *Rebuilt, force bool) e
 	for _, p := range done.Purged {
 		texts = append(texts, p.String())
 	}
-	return fmt.Errorf("%w: %s. Nothing was changed: choose a later start, or force the rebuild", ErrPurged, joinSome(texts, "; "))
+	return fmt.Errorf("%w: %s. Nothing was changed: choose a later start, or force the rebuild", ErrPurged, joinFirstFew(texts, "; "))
 }
 
 // nextRun returns the run number for a new rebuild. It also looks at the outboxes' reports, because NATS may have lost
@@ -193,7 +193,7 @@ func (o Operator) nextRun(ctx context.Context, consumer string) (int, error) {
 }
 
 // raiseRun stores a rebuild's run number and start in the subscriber, in one write, unless it already has that run.
-func (o Operator) raiseRun(ctx context.Context, consumer string, note rebuildNote) error {
+func (o Operator) raiseRun(ctx context.Context, consumer string, note rebuildRecord) error {
 	_, err := o.store().Update(ctx, []string{consumer}, func(s *subscribers.Subscriber) bool {
 		if s.Run >= note.Run {
 			return false
@@ -230,7 +230,7 @@ func (o Operator) awaitOutboxes(ctx context.Context, done *Rebuilt, deadline tim
 				return err
 			}
 			return fmt.Errorf("%w: no answer from outbox %s. Each needs an active relay of this release; "+
-				"if one is gone for good, run `jetmesh outbox forget`", ErrUnfinished, joinSome(names, ", "))
+				"if one is gone for good, run `jetmesh outbox forget`", ErrUnfinished, joinFirstFew(names, ", "))
 		}
 		if err := retry.Sleep(ctx, reportPollInterval); err != nil {
 			return err

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	maxBy     = 255
-	maxReason = 2048
-	maxCode   = 64
+	maxActorBytes  = 255
+	maxReasonBytes = 2048
+	maxCodeBytes   = 64
 )
 
 // check fills in the action's defaults, and reports fields that cannot be stored.
@@ -26,7 +26,7 @@ func (a *Action) check(op string) error {
 	for _, f := range []struct {
 		name, value string
 		limit       int
-	}{{"by", a.By, maxBy}, {"reason", a.Reason, maxReason}} {
+	}{{"by", a.By, maxActorBytes}, {"reason", a.Reason, maxReasonBytes}} {
 		switch {
 		case len(f.value) > f.limit:
 			errs = append(errs, &mesh.FieldError{Field: f.name, Reason: fmt.Sprintf("has %d bytes, more than the limit of %d", len(f.value), f.limit)})
@@ -36,8 +36,8 @@ func (a *Action) check(op string) error {
 			errs = append(errs, &mesh.FieldError{Field: f.name, Reason: "holds a NUL"})
 		}
 	}
-	if plain := strings.Trim(a.ErrorCode, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"); plain != "" || len(a.ErrorCode) > maxCode {
-		errs = append(errs, &mesh.FieldError{Field: "errorCode", Reason: fmt.Sprintf("must be at most %d of A-Z a-z 0-9 _ -, not %.80q", maxCode, a.ErrorCode)})
+	if plain := strings.Trim(a.ErrorCode, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"); plain != "" || len(a.ErrorCode) > maxCodeBytes {
+		errs = append(errs, &mesh.FieldError{Field: "errorCode", Reason: fmt.Sprintf("must be at most %d of A-Z a-z 0-9 _ -, not %.80q", maxCodeBytes, a.ErrorCode)})
 	}
 	return errors.Join(errs...)
 }

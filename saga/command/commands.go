@@ -66,7 +66,7 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 				}
 			}
 			if stored.Status == StatusPending && !stored.NotBefore.After(now(c.Mesh)) {
-				err = hintError(s.publishHint(ctx, stored.Consumer, stored.Type, stored.ID))
+				err = operatorErrorOnly(s.publishHint(ctx, stored.Consumer, stored.Type, stored.ID))
 			}
 			return Enqueued{Command: stored, Revision: revision, Existed: true, Differs: cmd.differs(&stored)}, err
 		}
@@ -90,14 +90,14 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 		if cmd.NotBefore.After(at) {
 			return Enqueued{Command: cmd, Revision: revision}, nil
 		}
-		return Enqueued{Command: cmd, Revision: revision}, hintError(s.publishHint(ctx, cmd.Consumer, cmd.Type, cmd.ID))
+		return Enqueued{Command: cmd, Revision: revision}, operatorErrorOnly(s.publishHint(ctx, cmd.Consumer, cmd.Type, cmd.ID))
 	}
 	return Enqueued{}, fmt.Errorf("command: enqueue %s: %w", cmd.ID, ErrConflict)
 }
 
-// hintError ignores a failure to wake the executors, unless it needs an operator: the command is stored, and a sweep
+// operatorErrorOnly ignores a failure to wake the executors, unless it needs an operator: the command is stored, and a sweep
 // wakes them later.
-func hintError(err error) error {
+func operatorErrorOnly(err error) error {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return err
 	}
@@ -182,7 +182,7 @@ func (c Commands) applyDecision(ctx context.Context, op, id string, a Action) (C
 		}
 		reachFaultPoint("decided")
 		if !next.dueAt().IsZero() {
-			err = hintError(s.publishHint(ctx, next.Consumer, next.Type, id))
+			err = operatorErrorOnly(s.publishHint(ctx, next.Consumer, next.Type, id))
 		}
 		return next, revision, err
 	}

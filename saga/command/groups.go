@@ -2,17 +2,17 @@ package command
 
 import "slices"
 
-// groups indexes commands by trace id and by aggregate id, oldest first, so that filtered lists need no full scan.
-type groups map[group][]*entry
+// groupIndex indexes commands by trace id and by aggregate id, oldest first, so that filtered lists need no full scan.
+type groupIndex map[groupKey][]*entry
 
-// A group is a key of the index. Only one of its fields is set.
-type group struct{ traceID, aggregateID string }
+// A groupKey is a key of the index. Only one of its fields is set.
+type groupKey struct{ traceID, aggregateID string }
 
-func groupsOf(c *entry) [2]group {
-	return [2]group{{traceID: c.TraceID}, {aggregateID: c.AggregateID}}
+func groupsOf(c *entry) [2]groupKey {
+	return [2]groupKey{{traceID: c.TraceID}, {aggregateID: c.AggregateID}}
 }
 
-func (g groups) add(c *entry) {
+func (g groupIndex) add(c *entry) {
 	for _, key := range groupsOf(c) {
 		list := g[key]
 		at := len(list)
@@ -23,7 +23,7 @@ func (g groups) add(c *entry) {
 	}
 }
 
-func (g groups) remove(c *entry) {
+func (g groupIndex) remove(c *entry) {
 	for _, key := range groupsOf(c) {
 		list := g[key]
 		at, found := slices.BinarySearchFunc(list, c, compareByCreation)

@@ -174,14 +174,14 @@ func (s store) publishHint(ctx context.Context, consumer, commandType, id string
 	return nil
 }
 
-// An index is the parsed form of a document's hdrIndex header.
-type index struct {
+// An indexHeader is the parsed form of a document's hdrIndex header.
+type indexHeader struct {
 	status, consumer, commandType string
 	epoch                         uint64
 	due                           time.Time // when the command needs an executor; zero means never
 }
 
-func (i *index) settled() bool { return i.status == StatusSucceeded || i.status == StatusSkipped }
+func (i *indexHeader) settled() bool { return i.status == StatusSucceeded || i.status == StatusSkipped }
 
 func indexOf(c *Command) string {
 	var due int64
@@ -191,17 +191,17 @@ func indexOf(c *Command) string {
 	return fmt.Sprintf("%s %s %s %d %d", c.Status, c.Consumer, c.Type, c.Epoch, due)
 }
 
-func parseIndex(header nats.Header) (i index, ok bool) {
+func parseIndex(header nats.Header) (i indexHeader, ok bool) {
 	fields := strings.Fields(header.Get(hdrIndex))
 	if len(fields) != 5 {
-		return index{}, false
+		return indexHeader{}, false
 	}
 	epoch, epochErr := strconv.ParseUint(fields[3], 10, 64)
 	due, dueErr := strconv.ParseInt(fields[4], 10, 64)
 	if epochErr != nil || dueErr != nil {
-		return index{}, false
+		return indexHeader{}, false
 	}
-	i = index{status: fields[0], consumer: fields[1], commandType: fields[2], epoch: epoch}
+	i = indexHeader{status: fields[0], consumer: fields[1], commandType: fields[2], epoch: epoch}
 	if due != 0 {
 		i.due = time.Unix(0, due)
 	}

@@ -54,7 +54,7 @@ func (s Sweeper) Run(ctx context.Context) error {
 const (
 	defaultSweepInterval = 10 * time.Second
 	sweepGrace           = 2 * time.Second // time for a command's first wake-up message to reach an executor
-	maxSweepHints        = 1000            // most wake-up messages for one consumer in one sweep
+	maxHintsPerSweep     = 1000            // most wake-up messages for one consumer in one sweep
 	maxHintPause         = 10 * time.Minute
 )
 
@@ -75,7 +75,7 @@ type sweep struct {
 }
 
 type openCommand struct {
-	index
+	indexHeader
 	nextHintAt time.Time     // earliest time to wake an executor for the command again
 	pause      time.Duration // delay after the next wake-up; doubles each time
 }
@@ -131,7 +131,7 @@ func (w *sweep) apply(msg *streamread.Message) {
 		delete(w.open, id)
 		return
 	}
-	w.open[id] = &openCommand{index: i, nextHintAt: i.due.Add(sweepGrace), pause: w.interval}
+	w.open[id] = &openCommand{indexHeader: i, nextHintAt: i.due.Add(sweepGrace), pause: w.interval}
 }
 
 // reportedSeq returns the stream sequence up to which all documents were reported to their outboxes, or 0 if unknown.
@@ -145,7 +145,7 @@ func (w *sweep) reportedSeq() uint64 {
 }
 
 // reportStatus queues a report of the command's state for its outboxes, if they may not know that state.
-func (w *sweep) reportStatus(id string, i *index, msg *streamread.Message) {
+func (w *sweep) reportStatus(id string, i *indexHeader, msg *streamread.Message) {
 	_, known := w.open[id]
 	switch {
 	case i.settled():
@@ -167,7 +167,7 @@ func (w *sweep) publishHints(ctx context.Context) error {
 	w.mu.Lock()
 	if w.synced {
 		for id, c := range w.open {
-			if byID := due[c.consumer]; !c.nextHintAt.After(now) && len(byID) < maxSweepHints {
+			if byID := due[c.consumer]; !c.nextHintAt.After(now) && len(byID) < maxHintsPerSweep {
 				if byID == nil {
 					byID = map[string]*openCommand{}
 					due[c.consumer] = byID

@@ -45,13 +45,13 @@ type listing struct {
 	trimmed map[uuid.UUID]trimmedTimes
 	order   []*entry // ordered by CreatedAt and id, if sorted is true
 	sorted  bool
-	groups  groups // index of the commands by trace and aggregate; valid only if sorted
+	groups  groupIndex // index of the commands by trace and aggregate; valid only if sorted
 	tally   view.Tally
 	loaded  bool // true once the whole bucket has been read
 }
 
 func newListing() *listing {
-	return &listing{byID: map[string]*entry{}, trimmed: map[uuid.UUID]trimmedTimes{}, groups: groups{}, sorted: true}
+	return &listing{byID: map[string]*entry{}, trimmed: map[uuid.UUID]trimmedTimes{}, groups: groupIndex{}, sorted: true}
 }
 
 // count returns the number of documents that the bucket should hold.
@@ -190,7 +190,7 @@ func (l *listing) insert(id string, c *entry, stored bool) (changed bool) {
 func (l *listing) sortLocked() {
 	if !l.sorted {
 		slices.SortFunc(l.order, compareByCreation)
-		l.sorted, l.groups = true, groups{}
+		l.sorted, l.groups = true, groupIndex{}
 		for _, c := range l.order {
 			l.groups.add(c)
 		}
@@ -274,9 +274,9 @@ func (v *View) List(f Filter, limit int, cursor string) (page []Command, next st
 			from, f = []*entry{c}, Filter{}
 		}
 	case f.TraceID != "":
-		from = l.groups[group{traceID: f.TraceID}]
+		from = l.groups[groupKey{traceID: f.TraceID}]
 	case f.AggregateID != "":
-		from = l.groups[group{aggregateID: f.AggregateID}]
+		from = l.groups[groupKey{aggregateID: f.AggregateID}]
 	}
 	if below != nil {
 		end, _ := slices.BinarySearchFunc(from, below, compareByCreation)

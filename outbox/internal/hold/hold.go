@@ -37,10 +37,10 @@ func QueueHold(batch *pgx.Batch, schema store.Schema, rows []Row, held map[int64
 	})
 }
 
-// holdReturned makes rows held whose messages a handler's process has returned unhandled. It ignores a message that a
+// holdReturnedRows makes rows held whose messages a handler's process has returned unhandled. It ignores a message that a
 // later publish has replaced. For a row that waits for a publish it does not compare stream_seq, which may belong to a
 // lost stream.
-const holdReturned = `
+const holdReturnedRows = `
 update {{schema}}.outbox o set ` + setHeld + `,
 	stream_seq = u.stream_seq, published_at = coalesce(o.published_at, u.published_at)
 from unnest($1::uuid[], $2::int[], $3::int[], $4::bigint[], $5::timestamptz[]) as u (id, generation, attempt, stream_seq, published_at)
@@ -58,7 +58,7 @@ func QueueReturned(batch *pgx.Batch, schema store.Schema, returned []*wire.Outco
 		ids[i], generations[i], attempts[i] = o.EventID, o.Generation, o.Attempt
 		streamSeqs[i], published[i] = int64(o.StreamSeq), o.PublishedAt
 	}
-	statement := schema.SQL(holdReturned + condition + ` returning o.consumer`)
+	statement := schema.SQL(holdReturnedRows + condition + ` returning o.consumer`)
 	batch.Queue(statement, store.UUIDs(ids), generations, attempts, streamSeqs, published).Query(collectInto(consumers))
 }
 

@@ -6,9 +6,9 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// earlier selects the rows p before row r of its aggregate, latest first. The conditions avoid a plain equality, so
+// fromEarlierRows selects the rows p before row r of its aggregate, latest first. The conditions avoid a plain equality, so
 // that only the index outbox_aggregate provides the order.
-const earlier = `from {{schema}}.outbox p
+const fromEarlierRows = `from {{schema}}.outbox p
 	where (p.aggregate_id, p.seq) < (r.aggregate_id, r.seq) and p.aggregate_id >= r.aggregate_id
 		and p.consumer = r.consumer and p.aggregate_type = r.aggregate_type
 		and p.status <> 'skipped' and (p.status <> 'dispatched' or p.attempt > 0)
@@ -18,7 +18,7 @@ const selectPredecessors = `
 select r.seq, p.id::text, p.tracked_status is not distinct from 'held', p.status = 'failed' and p.next_retry_at is null,
 	coalesce(p.tracked_status in ('pending', 'replay', 'retry', 'republish', 'redeliver'), false)
 from unnest($1::bigint[], $2::text[], $3::text[], $4::text[]) as r (seq, consumer, aggregate_type, aggregate_id),
-	lateral (select p.id, p.status, p.tracked_status, p.next_retry_at ` + earlier + ` limit 1) p
+	lateral (select p.id, p.status, p.tracked_status, p.next_retry_at ` + fromEarlierRows + ` limit 1) p
 where p.status <> 'dispatched'`
 
 // A Row identifies an outbox row as the relay has read it.

@@ -20,7 +20,7 @@ with page as materialized (
 		select consumer, aggregate_type, aggregate_id, min(seq) as seq, array_agg(seq) as seqs, array_agg(id::text) as ids
 		from page group by consumer, aggregate_type, aggregate_id
 	) r
-	where r.consumer = any($3) or coalesce((select p.status = 'dispatched' ` + earlier + ` limit 1), true)
+	where r.consumer = any($3) or coalesce((select p.status = 'dispatched' ` + fromEarlierRows + ` limit 1), true)
 )
 select (select count(*) from page), (select coalesce(max(seq), 0) from page), coalesce(array_agg(f.seq), '{}'), coalesce(array_agg(f.id), '{}')
 from free, unnest(free.seqs, free.ids) as f (seq, id)`

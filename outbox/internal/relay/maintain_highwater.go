@@ -37,7 +37,7 @@ func (t *trimmer) countUnacked(info *jetstream.StreamInfo) (owners, replays uint
 	for _, tap := range t.routes.taps() {
 		stored := uint64(0)
 		for subject, n := range info.State.Subjects {
-			if matches(t.s.m.Names.ReplayFilter(tap.Subscription), subject) {
+			if subjectMatches(t.s.m.Names.ReplayFilter(tap.Subscription), subject) {
 				stored += n
 			}
 		}

@@ -139,7 +139,7 @@ func (p *purger) retainedEvents(ctx context.Context, ids []string, kept time.Dur
 	return set, nil
 }
 
-const oldNotes = `
+const selectOldInboxRows = `
 select subscription, consumer, event_type, key, event_id, handled_at from {{schema}}.inbox
 where handled_at >= $1 and handled_at < now() - $2::float8 * interval '1 s' order by handled_at limit $3::int`
 
@@ -153,7 +153,7 @@ func (p *purger) purgeInbox(ctx context.Context, open map[string]bool) error {
 			Subscription, Consumer, EventType, Key, EventID string
 			HandledAt                                       time.Time
 		}
-		list, err := store.QueryAll(ctx, p.db, pgx.RowToStructByPos[old], p.cfg.Schema.SQL(oldNotes), from, p.cfg.InboxRetention.Seconds(), purgeBatch)
+		list, err := store.QueryAll(ctx, p.db, pgx.RowToStructByPos[old], p.cfg.Schema.SQL(selectOldInboxRows), from, p.cfg.InboxRetention.Seconds(), purgeBatch)
 		if err != nil {
 			return fmt.Errorf("read old inbox notes: %w", err)
 		}

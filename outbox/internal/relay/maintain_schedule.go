@@ -44,8 +44,8 @@ func (s *session) scheduleLoop(ctx context.Context) error {
 	}
 }
 
-// anyDue reports whether the queue has a due event, and whether a blocked event is due for another try.
-const anyDue = `select coalesce((select not_before <= now() from {{schema}}.scheduled where retry_at is null order by not_before, write_order limit 1), false),
+// selectAnyDue reports whether the queue has a due event, and whether a blocked event is due for another try.
+const selectAnyDue = `select coalesce((select not_before <= now() from {{schema}}.scheduled where retry_at is null order by not_before, write_order limit 1), false),
 	exists (select from unnest(array['key', 'transaction']) reason
 		where (select retry_at from {{schema}}.scheduled where blocked_by = reason order by retry_at limit 1) <= now())`
 
@@ -57,13 +57,13 @@ update {{schema}}.scheduled set retry_at = null where id = any(array(
 		select id from {{schema}}.scheduled where blocked_by = reason and retry_at <= now()
 		order by retry_at, write_order limit 100 for update skip locked) b))`
 
-// sameKey finds the outbox rows that conflict with the scheduled event s. "offset 0" keeps outer conditions from
+// selectKeyConflicts finds the outbox rows that conflict with the scheduled event s. "offset 0" keeps outer conditions from
 // choosing another index: a plan made for a small outbox would read all events of the consumer.
-const sameKey = `select from (
+const selectKeyConflicts = `select from (
 	select consumer, event_type from {{schema}}.outbox where id = s.id union all
 	select consumer, event_type from {{schema}}.outbox where idempotency_key = s.idempotency_key offset 0) o`
 
-// copyDue copies the head of the queue into the outbox. It stores the ids that it has processed in the setting
+// copyDueEvents copies the head of the queue into the outbox. It stores the ids that it has processed in the setting
 // jetmesh.copied. It stores the ids whose keys an open transaction has written in jetmesh.held.
 //
 // An uncommitted key shows only when an insert waits for it. So after a lock timeout the block continues with one
@@ -71,7 +71,7 @@ const sameKey = `select from (
 // subtransactions that Postgres tracks cheaply.
 //
 // Locking the rows assigns the transaction id before a row takes its seq, which seqGaps relies on.
-const copyDue = `
+const copyDueEvents = `
 do $$
 declare
 	tries constant integer := 60;
@@ -89,7 +89,7 @@ begin
 		perform set_config('lock_timeout', case try when 1 then '10' else '1' end, true);
 		begin
 			insert into {{schema}}.outbox (` + store.WrittenColumns + `)
-			select ` + store.WrittenColumns + ` from {{schema}}.scheduled s where id = any(part) and not exists (` + sameKey + `)
+			select ` + store.WrittenColumns + ` from {{schema}}.scheduled s where id = any(part) and not exists (` + selectKeyConflicts + `)
 			order by not_before, write_order, id on conflict do nothing;
 			copied := copied || part;
 			due := due[size + 1:];
@@ -109,11 +109,11 @@ begin
 	perform set_config('lock_timeout', '250', true), set_config('jetmesh.copied', copied::text, true), set_config('jetmesh.held', held::text, true);
 end $$`
 
-// finishDue deletes a scheduled event only if the outbox now has it, or has the same action under its key. An event
+// finishDueEvents deletes a scheduled event only if the outbox now has it, or has the same action under its key. An event
 // that is neither deleted nor blocked stays in the queue: its seq collided after a reset of the sequence.
-const finishDue = `
+const finishDueEvents = `
 with copied as materialized (
-	select id, blocked_by, exists (` + sameKey + ` where o.consumer = s.consumer and o.event_type = s.event_type) as arrived
+	select id, blocked_by, exists (` + selectKeyConflicts + ` where o.consumer = s.consumer and o.event_type = s.event_type) as arrived
 	from {{schema}}.scheduled s where id = any(current_setting('jetmesh.copied')::uuid[])
 ),
 deleted as (
@@ -121,7 +121,7 @@ deleted as (
 ),
 taken as (
 	update {{schema}}.scheduled s set blocked_by = 'key', retry_at = now() + interval '5 seconds'
-	where id = any(array(select id from copied where not arrived)) and exists (` + sameKey + `) returning id
+	where id = any(array(select id from copied where not arrived)) and exists (` + selectKeyConflicts + `) returning id
 ),
 held as (
 	update {{schema}}.scheduled set blocked_by = 'transaction', retry_at = now() + interval '400 milliseconds'
@@ -136,7 +136,7 @@ type dueBatch struct{ moved, blocked int }
 // moveDue moves one batch of due events into the outbox. With requeue, it first retries blocked events.
 func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err error) {
 	var due, blocked bool
-	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(anyDue)).Scan(&due, &blocked); err != nil {
+	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(selectAnyDue)).Scan(&due, &blocked); err != nil {
 		return m, err
 	}
 	if requeue = requeue && blocked; !due && !requeue {
@@ -151,8 +151,8 @@ func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err erro
 	if requeue {
 		batch.Queue(r.cfg.Schema.SQL(requeueBlocked))
 	}
-	batch.Queue(r.cfg.Schema.SQL(copyDue))
-	batch.Queue(r.cfg.Schema.SQL(finishDue)).QueryRow(func(row pgx.Row) error { return row.Scan(&m.moved, &m.blocked, &newlyTaken, &example) })
+	batch.Queue(r.cfg.Schema.SQL(copyDueEvents))
+	batch.Queue(r.cfg.Schema.SQL(finishDueEvents)).QueryRow(func(row pgx.Row) error { return row.Scan(&m.moved, &m.blocked, &newlyTaken, &example) })
 	if err := r.db.Send(ctx, batch); err != nil {
 		return dueBatch{}, err
 	}

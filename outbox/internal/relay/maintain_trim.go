@@ -49,8 +49,8 @@ type trimmer struct {
 	stream jetstream.Stream
 }
 
-// A routeSpan is the messages that match one subject filter, with how far their durable has acked them.
-type routeSpan struct {
+// A subjectProgress is the messages that match one subject filter, with how far their durable has acked them.
+type subjectProgress struct {
 	filter     string
 	consumer   string // "" for replay subjects, which the consumer's taps do not receive
 	ackedBelow uint64
@@ -144,7 +144,7 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 
 // firstNeeded finds the first unacked message below a sequence (needed), the first one of an ordered owner (held), and
 // the durables that have any (by).
-func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, below uint64) (shares []routeSpan, needed, held uint64, by []string, err error) {
+func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, below uint64) (shares []subjectProgress, needed, held uint64, by []string, err error) {
 	shares = t.routeSpans(info, below)
 	needed, held = below, below
 	for _, s := range shares {
@@ -168,35 +168,35 @@ func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, b
 
 // routeSpans lists how far each route has acked, and the subjects without a route. All messages of a consumer that has
 // only taps count as acked.
-func (t *trimmer) routeSpans(info *jetstream.StreamInfo, below uint64) (all []routeSpan) {
+func (t *trimmer) routeSpans(info *jetstream.StreamInfo, below uint64) (all []subjectProgress) {
 	names := t.s.m.Names
 	owners, tapped := t.routes.list()
 	for _, o := range owners {
 		if !aboveHighWater(info) && t.routes.idle(o, below) {
 			o.AckFloor = max(o.AckFloor, below-1)
 		}
-		all = append(all, routeSpan{names.ReplayFilter(o.Subscription), "", o.AckFloor + 1, o.Ordered, o.Name})
+		all = append(all, subjectProgress{names.ReplayFilter(o.Subscription), "", o.AckFloor + 1, o.Ordered, o.Name})
 		for _, consumer := range o.Consumers {
-			all = append(all, routeSpan{names.ConsumerFilter(consumer), consumer, o.AckFloor + 1, o.Ordered, o.Name})
+			all = append(all, subjectProgress{names.ConsumerFilter(consumer), consumer, o.AckFloor + 1, o.Ordered, o.Name})
 		}
 	}
 	for _, tap := range t.routes.taps() { // a tap keeps only its own replays from being trimmed
-		all = append(all, routeSpan{names.ReplayFilter(tap.Subscription), "", tap.AckFloor + 1, false, tap.Name})
+		all = append(all, subjectProgress{names.ReplayFilter(tap.Subscription), "", tap.AckFloor + 1, false, tap.Name})
 	}
 	for _, consumer := range tapped {
-		all = append(all, routeSpan{names.ConsumerFilter(consumer), consumer, info.State.LastSeq + 1, false, ""})
+		all = append(all, subjectProgress{names.ConsumerFilter(consumer), consumer, info.State.LastSeq + 1, false, ""})
 	}
 	taken := len(all)
 	for subject := range info.State.Subjects {
-		if !slices.ContainsFunc(all[:taken], func(s routeSpan) bool { return matches(s.filter, subject) }) {
-			all = append(all, routeSpan{filter: subject})
+		if !slices.ContainsFunc(all[:taken], func(s subjectProgress) bool { return subjectMatches(s.filter, subject) }) {
+			all = append(all, subjectProgress{filter: subject})
 		}
 	}
 	return all
 }
 
-// matches reports whether a subject matches a filter that ends in ">".
-func matches(filter, subject string) bool {
+// subjectMatches reports whether a subject matches a filter that ends in ">".
+func subjectMatches(filter, subject string) bool {
 	return strings.HasPrefix(subject, strings.TrimSuffix(filter, ">"))
 }
 

@@ -23,7 +23,7 @@ type publisher struct {
 	routes       *routes
 	recovery     *recovery
 	streamFull   chan struct{} // signals the trimmer that the stream rejected a message because it is full
-	acks         *acks
+	acks         *ackTracker
 	stream       jetstream.Stream
 	dedupeWindow time.Duration
 	verify       chan *item
@@ -34,11 +34,11 @@ type publisher struct {
 
 	mu           sync.Mutex
 	room         *sync.Cond
-	byMsg        map[*nats.Msg]*item      // single messages that await their ack
-	batches      map[*nats.Msg][]outgoing // atomic batches that await their ack, by last message
-	batched      int                      // number of events in batches
-	byID         map[string]*inFlightRow  // events that are in flight, await a repeat, or are still pending in their row
-	gate         gate
+	byMsg        map[*nats.Msg]*item         // single messages that await their ack
+	batches      map[*nats.Msg][]outgoingMsg // atomic batches that await their ack, by last message
+	batched      int                         // number of events in batches
+	byID         map[string]*inFlightRow     // events that are in flight, await a repeat, or are still pending in their row
+	gate         orderGate
 	bytes        int
 	inFlightRows []*inFlightRow // acked events whose rows are not yet marked dispatching, in ack order
 	marking      int            // number of rows whose update to dispatching is not yet committed
@@ -52,7 +52,7 @@ type publisher struct {
 	warnedAt     time.Time
 	spans        publishSpans
 
-	unsent []outgoing // messages collected for the next flush; only the reader goroutine changes the slice
+	unsent []outgoingMsg // messages collected for the next flush; only the reader goroutine changes the slice
 }
 
 type rejection struct {
@@ -67,10 +67,10 @@ func newPublisher(ctx context.Context, s *session, routes *routes, recovery *rec
 	}
 	p := &publisher{s: s, routes: routes, recovery: recovery, streamFull: make(chan struct{}, 1), stream: stream,
 		dedupeWindow: stream.CachedInfo().Config.Duplicates, dbSlots: make(chan struct{}, 4),
-		verify: make(chan *item, s.cfg.MaxInFlight), byMsg: map[*nats.Msg]*item{}, batches: map[*nats.Msg][]outgoing{}, byID: map[string]*inFlightRow{}, gate: newGate()}
+		verify: make(chan *item, s.cfg.MaxInFlight), byMsg: map[*nats.Msg]*item{}, batches: map[*nats.Msg][]outgoingMsg{}, byID: map[string]*inFlightRow{}, gate: newOrderGate()}
 	p.room = sync.NewCond(&p.mu)
 	p.ctx, p.stop = context.WithCancel(context.WithoutCancel(ctx))
-	p.acks, err = newAcks(s.m.Conn(), s.m.Names.EventsStream(), s.cfg.Grace,
+	p.acks, err = newAckTracker(s.m.Conn(), s.m.Names.EventsStream(), s.cfg.Grace,
 		func(msg *nats.Msg, ack *jetstream.PubAck) { p.spans.stored(msg, p.acked(msg, ack), ack) }, p.onFailure)
 	if err != nil {
 		return nil, err
@@ -182,9 +182,9 @@ func (p *publisher) send(ctx context.Context, it *item) error {
 	if it.tries > 0 {
 		p.byMsg[msg] = it
 		p.mu.Unlock()
-		return p.writeAll([]outgoing{{it, msg}}, false)
+		return p.writeAll([]outgoingMsg{{it, msg}}, false)
 	}
-	p.unsent = append(p.unsent, outgoing{it, msg})
+	p.unsent = append(p.unsent, outgoingMsg{it, msg})
 	p.mu.Unlock()
 	if len(p.unsent) >= maxBatch {
 		return p.flush()
@@ -264,7 +264,7 @@ func (p *publisher) drop(it *item) {
 }
 
 // acked handles a publish ack. If the ack is for an atomic batch, it returns the batch.
-func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoing) {
+func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoingMsg) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.s.publishFailures.acked()
@@ -306,7 +306,7 @@ func (p *publisher) onFailure(msg *nats.Msg, err error) {
 	p.spans.failed(msg, p.failed(msg, err), err)
 }
 
-func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoing) {
+func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoingMsg) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.s.publishFailures.failed(err, p.s.cfg.Grace)
@@ -357,8 +357,8 @@ func (p *publisher) drain() {
 	p.closeGate()
 	p.awaitAcks(ctx)
 	p.mu.Lock()
-	p.stop()                                                               // the next session republishes the duplicates that are still unverified
-	p.byMsg, p.batches = map[*nats.Msg]*item{}, map[*nats.Msg][]outgoing{} // ignore late acks
+	p.stop()                                                                  // the next session republishes the duplicates that are still unverified
+	p.byMsg, p.batches = map[*nats.Msg]*item{}, map[*nats.Msg][]outgoingMsg{} // ignore late acks
 	closed := p.closed
 	p.closed = true
 	p.mu.Unlock()

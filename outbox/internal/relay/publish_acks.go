@@ -13,11 +13,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// acks publishes messages and receives their acks. It replaces the client's PublishAsync, which makes a timer, a
+// ackTracker publishes messages and receives their acks. It replaces the client's PublishAsync, which makes a timer, a
 // future, a copy and a JSON decoder for each message: an eighth of the relay's work per event.
 //
 // Unless publish returns an error, exactly one of stored and failed is called for each message, on another goroutine.
-type acks struct {
+type ackTracker struct {
 	nc      *nats.Conn
 	timeout time.Duration // a publish fails after this long, unless the server is still acking earlier ones
 	stored  func(*nats.Msg, *jetstream.PubAck)
@@ -43,8 +43,8 @@ type pendingAck struct {
 	at  time.Time
 }
 
-func newAcks(nc *nats.Conn, stream string, timeout time.Duration, stored func(*nats.Msg, *jetstream.PubAck), failed func(*nats.Msg, error)) (*acks, error) {
-	a := &acks{nc: nc, timeout: timeout, stored: stored, failed: failed, prefix: nc.NewInbox() + ".", plainAckPrefix: fmt.Appendf(nil, `{"stream":%q,`, stream),
+func newAckTracker(nc *nats.Conn, stream string, timeout time.Duration, stored func(*nats.Msg, *jetstream.PubAck), failed func(*nats.Msg, error)) (*ackTracker, error) {
+	a := &ackTracker{nc: nc, timeout: timeout, stored: stored, failed: failed, prefix: nc.NewInbox() + ".", plainAckPrefix: fmt.Appendf(nil, `{"stream":%q,`, stream),
 		closed: make(chan struct{}), oldest: 1, waiting: map[uint64]pendingAck{}}
 	a.status = nc.StatusChanged(nats.RECONNECTING, nats.CLOSED)
 	var err error
@@ -56,7 +56,7 @@ func newAcks(nc *nats.Conn, stream string, timeout time.Duration, stored func(*n
 }
 
 // publish hands a message to the connection.
-func (a *acks) publish(msg *nats.Msg) error {
+func (a *ackTracker) publish(msg *nats.Msg) error {
 	a.mu.Lock()
 	a.last++
 	n := a.last
@@ -72,7 +72,7 @@ func (a *acks) publish(msg *nats.Msg) error {
 	return err
 }
 
-func (a *acks) take(n uint64) (*nats.Msg, bool) {
+func (a *ackTracker) take(n uint64) (*nats.Msg, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	u, ok := a.waiting[n]
@@ -80,7 +80,7 @@ func (a *acks) take(n uint64) (*nats.Msg, bool) {
 	return u.msg, ok
 }
 
-func (a *acks) onReply(answer *nats.Msg) {
+func (a *ackTracker) onReply(answer *nats.Msg) {
 	n, err := strconv.ParseUint(answer.Subject[len(a.prefix):], 10, 64)
 	if err != nil {
 		return
@@ -99,7 +99,7 @@ func (a *acks) onReply(answer *nats.Msg) {
 }
 
 // recordAck records the server's progress. The server acks in publish order; only errors arrive out of order.
-func (a *acks) recordAck(n uint64, now time.Time) {
+func (a *ackTracker) recordAck(n uint64, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if n > a.highestAcked {
@@ -108,7 +108,7 @@ func (a *acks) recordAck(n uint64, now time.Time) {
 }
 
 // parse decodes a publish ack. It reads the usual form, {"stream":"MESH_EVENTS", "seq":7}, without a JSON decoder.
-func (a *acks) parse(answer *nats.Msg) (*jetstream.PubAck, error) {
+func (a *ackTracker) parse(answer *nats.Msg) (*jetstream.PubAck, error) {
 	if data, seq := answer.Data, []byte(`"seq":`); bytes.HasPrefix(data, a.plainAckPrefix) && data[len(data)-1] == '}' {
 		if at := bytes.LastIndex(data, seq); at > 0 {
 			if n, err := strconv.ParseUint(string(data[at+len(seq):len(data)-1]), 10, 64); err == nil {
@@ -133,7 +133,7 @@ func (a *acks) parse(answer *nats.Msg) (*jetstream.PubAck, error) {
 }
 
 // watch fails publishes whose ack is overdue, until close is called.
-func (a *acks) watch() {
+func (a *ackTracker) watch() {
 	tick := time.NewTicker(a.timeout / 10)
 	defer tick.Stop()
 	status := a.status
@@ -154,7 +154,7 @@ func (a *acks) watch() {
 
 // fail fails the publishes made before a time, or all of them if the time is zero. It spares publishes that are queued
 // behind a recent ack: a slow server would receive each of them twice and fall further behind.
-func (a *acks) fail(before time.Time, why error) {
+func (a *ackTracker) fail(before time.Time, why error) {
 	var lost []*nats.Msg
 	a.mu.Lock()
 	for ; a.oldest <= a.last; a.oldest++ {
@@ -176,7 +176,7 @@ func (a *acks) fail(before time.Time, why error) {
 }
 
 // close stops receiving acks: outstanding publishes get none.
-func (a *acks) close() error {
+func (a *ackTracker) close() error {
 	close(a.closed)
 	a.nc.RemoveStatusListener(a.status)
 	if err := a.sub.Unsubscribe(); err != nil && !errors.Is(err, nats.ErrConnectionClosed) && !errors.Is(err, nats.ErrBadSubscription) {

@@ -42,8 +42,8 @@ func TestEachPublishIsAnsweredOnce(t *testing.T) {
 	}
 	defer own.Close()
 	answers := make(chan answer, 10)
-	start := func(timeout time.Duration) *acks {
-		a, err := newAcks(own, "EVENTS", timeout,
+	start := func(timeout time.Duration) *ackTracker {
+		a, err := newAckTracker(own, "EVENTS", timeout,
 			func(msg *nats.Msg, ack *jetstream.PubAck) { answers <- answer{msg, ack, nil} },
 			func(msg *nats.Msg, err error) { answers <- answer{msg, nil, err} })
 		if err != nil {
@@ -60,7 +60,7 @@ func TestEachPublishIsAnsweredOnce(t *testing.T) {
 		return a
 	}
 	patient, hasty := start(2*time.Minute), start(200*time.Millisecond)
-	publish := func(a *acks, subject, id string, size int) answer {
+	publish := func(a *ackTracker, subject, id string, size int) answer {
 		t.Helper()
 		msg := &nats.Msg{Subject: subject, Header: nats.Header{nats.MsgIdHdr: []string{id}}, Data: make([]byte, size)}
 		if err := a.publish(msg); err != nil {
@@ -116,7 +116,7 @@ func TestEachPublishIsAnsweredOnce(t *testing.T) {
 func TestPublishesThatQueueInASlowServerAreNotRepeated(t *testing.T) {
 	t.Parallel()
 	var failed []string
-	a := &acks{oldest: 1, last: 5, waiting: map[uint64]pendingAck{}, stored: func(*nats.Msg, *jetstream.PubAck) {},
+	a := &ackTracker{oldest: 1, last: 5, waiting: map[uint64]pendingAck{}, stored: func(*nats.Msg, *jetstream.PubAck) {},
 		failed: func(msg *nats.Msg, _ error) { failed = append(failed, msg.Subject) }}
 	for i, subject := range []string{"lost", "stored", "queued", "refused", "last"} {
 		a.waiting[uint64(i+1)] = pendingAck{&nats.Msg{Subject: subject}, time.Now().Add(-time.Hour)}
@@ -132,7 +132,7 @@ func TestPublishesThatQueueInASlowServerAreNotRepeated(t *testing.T) {
 }
 
 func TestAnswersOfServersAreUnderstood(t *testing.T) {
-	a := &acks{plainAckPrefix: []byte(`{"stream":"EVENTS",`)}
+	a := &ackTracker{plainAckPrefix: []byte(`{"stream":"EVENTS",`)}
 	for data, want := range map[string]*jetstream.PubAck{
 		`{"stream":"EVENTS","seq":7}`:                               {Sequence: 7},
 		`{"stream":"EVENTS", "seq":18446744073709551615}`:           {Sequence: 1<<64 - 1},

@@ -38,8 +38,8 @@ const (
 	batchRetryBase = 2 * time.Second // pause after the first rejected batch; doubles with each further one
 )
 
-// pace chooses between single messages and atomic batches by measuring both during a backlog.
-type pace struct {
+// modeChooser chooses between single messages and atomic batches by measuring both during a backlog.
+type modeChooser struct {
 	fixed       bool          // a test has fixed the publish mode
 	batches     bool          // the current mode: true for atomic batches, false for single messages
 	began       time.Time     // first ack of the current measurement; zero before that ack
@@ -60,7 +60,7 @@ type modeRate struct {
 // window returns how many messages may be in flight. It is small during a trial of single messages, because all of them
 // are still in flight when the trial ends. It adds the messages in transit on the network: enough for 100,000 per
 // second, or a third of that during a trial.
-func (p *pace) window(limit int, roundTrip time.Duration) int {
+func (p *modeChooser) window(limit int, roundTrip time.Duration) int {
 	if p.batches {
 		return limit
 	}
@@ -73,29 +73,29 @@ func (p *pace) window(limit int, roundTrip time.Duration) int {
 }
 
 // batchesWin reports whether batches are so much faster that they justify twice the work for the server.
-func (p *pace) batchesWin() bool { return p.modes[1].rate > 1.5*p.modes[0].rate }
+func (p *modeChooser) batchesWin() bool { return p.modes[1].rate > 1.5*p.modes[0].rate }
 
 // staleAfter is the age at which the rate of single messages is measured again. A cold or busy machine can make them
 // look slow, and batches then cost a third of the throughput. So a small lead of batches is checked soon, and less
 // often with each confirmation.
-func (p *pace) staleAfter() time.Duration {
+func (p *modeChooser) staleAfter() time.Duration {
 	lead := p.modes[1].rate / p.modes[0].rate
 	return time.Duration(min(float64(minTrialTime)*lead*lead*math.Pow(4, float64(p.rechecks)), float64(trialInterval)))
 }
 
-func (p *pace) index(batches bool) int {
+func (p *modeChooser) index(batches bool) int {
 	if batches {
 		return 1
 	}
 	return 0
 }
 
-func (p *pace) switchTo(batches bool) {
+func (p *modeChooser) switchTo(batches bool) {
 	p.batches, p.began, p.n, p.losses = batches, time.Time{}, 0, 0
 }
 
 // idle discards the current measurement, because the reader has run out of events.
-func (p *pace) idle() {
+func (p *modeChooser) idle() {
 	p.began, p.n = time.Time{}, 0
 	if !p.fixed && p.batches && p.modes[1].rate == 0 {
 		p.switchTo(false) // an unfinished trial of batches proves nothing
@@ -103,7 +103,7 @@ func (p *pace) idle() {
 }
 
 // acked counts n messages acked in the given mode. When a measurement is complete, it may switch modes.
-func (p *pace) acked(batches bool, n int, now time.Time) {
+func (p *modeChooser) acked(batches bool, n int, now time.Time) {
 	if batches != p.batches || p.unsupported || p.fixed {
 		return
 	}
@@ -150,7 +150,7 @@ func (p *pace) acked(batches bool, n int, now time.Time) {
 }
 
 // refused falls back to single messages after the server has refused a batch, and delays the next trial.
-func (p *pace) refused(err error, now time.Time) {
+func (p *modeChooser) refused(err error, now time.Time) {
 	if p.fixed {
 		return
 	}
@@ -182,8 +182,8 @@ func (p *publisher) idle() {
 
 const codeAtomicDisabled = 10174
 
-// An outgoing is an item with the message that carries it.
-type outgoing struct {
+// An outgoingMsg is an item with the message that carries it.
+type outgoingMsg struct {
 	it  *item
 	msg *nats.Msg
 }
@@ -208,7 +208,7 @@ func (p *publisher) flush() error {
 }
 
 // registerSent records messages as in flight. Call it before writing them, because an ack can arrive at once.
-func (p *publisher) registerSent(list []outgoing, atomic bool) {
+func (p *publisher) registerSent(list []outgoingMsg, atomic bool) {
 	if atomic {
 		p.batches[list[len(list)-1].msg] = slices.Clone(list)
 		p.batched += len(list)
@@ -223,7 +223,7 @@ var headerBuffers = sync.Pool{New: func() any { return new(sibling.HeaderBuffer)
 
 // writeAll writes messages to the connection. A message has headers only during its write, so all messages can share
 // one header map.
-func (p *publisher) writeAll(list []outgoing, atomic bool) error {
+func (p *publisher) writeAll(list []outgoingMsg, atomic bool) error {
 	buffer := headerBuffers.Get().(*sibling.HeaderBuffer)
 	defer headerBuffers.Put(buffer)
 	var batchID string
@@ -267,7 +267,7 @@ func (p *publisher) writeAll(list []outgoing, atomic bool) error {
 }
 
 // takeBatch removes a batch from the pipeline, by its last message. The batch is stored as a whole or not at all.
-func (p *publisher) takeBatch(last *nats.Msg) []outgoing {
+func (p *publisher) takeBatch(last *nats.Msg) []outgoingMsg {
 	batch := p.batches[last]
 	if batch != nil {
 		delete(p.batches, last)
@@ -278,7 +278,7 @@ func (p *publisher) takeBatch(last *nats.Msg) []outgoing {
 }
 
 // storedBatch handles the ack of a batch, whose messages have consecutive stream sequences up to lastSeq.
-func (p *publisher) storedBatch(batch []outgoing, lastSeq uint64) {
+func (p *publisher) storedBatch(batch []outgoingMsg, lastSeq uint64) {
 	for i, o := range batch {
 		o.it.streamSeq = lastSeq - uint64(len(batch)-1-i)
 		p.stored(o.it)
@@ -291,7 +291,7 @@ func (p *publisher) storedBatch(batch []outgoing, lastSeq uint64) {
 
 // failedBatch repeats each message of a failed batch singly. The server rejects a whole batch for one duplicate, and a
 // batch whose ack was lost may be stored.
-func (p *publisher) failedBatch(batch []outgoing, err error) {
+func (p *publisher) failedBatch(batch []outgoingMsg, err error) {
 	p.s.log.Debug().Err(err).Int("events", len(batch)).Msg("a batch was not acked, its events are published one by one")
 	p.s.stats.retried.Add(int64(len(batch)))
 	p.s.stats.publishErrors.Add(int64(len(batch)))

@@ -10,7 +10,7 @@ import (
 
 // paceRun has a pace count what is acked, as it is published, on a clock of its own.
 type paceRun struct {
-	pace
+	modeChooser
 	now           time.Time
 	single, batch float64 // messages per second that the server takes
 	singly        int     // messages that went so
@@ -56,13 +56,13 @@ func TestTheFasterWayOfABacklogIsTaken(t *testing.T) {
 		r := newPaceRun(c.single, c.batch)
 		r.publish(20_000)
 		if tried := r.modes[1].rate > 0; r.batches != c.want || tried != (c.single < fastSingleRate) {
-			t.Errorf("%s: %+v; want the faster mode, and a trial of batches only below fastSingleRate", name, r.pace)
+			t.Errorf("%s: %+v; want the faster mode, and a trial of batches only below fastSingleRate", name, r.modeChooser)
 		}
 		r.idle() // in the next backlog the other way is tried again
 		r.now, r.single, r.batch = r.now.Add(2*trialInterval), c.batch, c.single
 		r.publish(20_000)
 		if r.batches != c.changed {
-			t.Errorf("%s, changed: %+v; want the mode that is faster after the change", name, r.pace)
+			t.Errorf("%s, changed: %+v; want the mode that is faster after the change", name, r.modeChooser)
 		}
 	}
 }
@@ -72,17 +72,17 @@ func TestTrialOfSingleMessagesIsShort(t *testing.T) {
 	r := newPaceRun(3000, 30_000)
 	r.publish(100_000)
 	if !r.batches || r.flips > 0 || r.singly > 2*minTrialMessages+1 {
-		t.Errorf("%d went singly, %d flips, %+v; want batches, no flip, and only one short trial of single messages", r.singly, r.flips, r.pace)
+		t.Errorf("%d went singly, %d flips, %+v; want batches, no flip, and only one short trial of single messages", r.singly, r.flips, r.modeChooser)
 	}
 	r.idle()
 	r.now, r.singly = r.now.Add(2*trialInterval), 0
 	r.publish(100_000)
 	if !r.batches || r.flips != 1 || r.singly == 0 || r.singly > 4*minTrialMessages+1 {
-		t.Errorf("tried again: %d went singly, %d flips, %+v", r.singly, r.flips, r.pace)
+		t.Errorf("tried again: %d went singly, %d flips, %+v", r.singly, r.flips, r.modeChooser)
 	}
 	fast := newPaceRun(60_000, 1)
 	if fast.publish(1500); fast.modes[0].rate > 0 {
-		t.Errorf("a trial of %s is over, %+v", fast.now.Sub(time.Unix(1_000_000, 0)), fast.pace)
+		t.Errorf("a trial of %s is over, %+v", fast.now.Sub(time.Unix(1_000_000, 0)), fast.modeChooser)
 	}
 	if w := fast.window(4096, 0); w < 1000 {
 		t.Errorf("%d messages may be in flight where 1,500 were acked in 25 ms", w)
@@ -92,16 +92,16 @@ func TestTrialOfSingleMessagesIsShort(t *testing.T) {
 func TestSlowStartDoesNotKeepTheRelayOnBatches(t *testing.T) {
 	r := newPaceRun(9000, 20_000)
 	if r.publish(1500); !r.batches {
-		t.Fatalf("batches are not tried: %+v", r.pace)
+		t.Fatalf("batches are not tried: %+v", r.modeChooser)
 	}
 	r.single = 30_000
 	if r.publish(15_000); r.batches {
-		t.Errorf("still batches: %+v; want single messages", r.pace)
+		t.Errorf("still batches: %+v; want single messages", r.modeChooser)
 	}
 
 	r = newPaceRun(6000, 13_000) // their lead is real
 	if r.publish(13_000 * 120); !r.batches || r.flips > 6 {
-		t.Errorf("%d flips in two minutes, %+v", r.flips, r.pace)
+		t.Errorf("%d flips in two minutes, %+v", r.flips, r.modeChooser)
 	}
 }
 
@@ -123,18 +123,18 @@ func TestOneStallDoesNotChangeTheWay(t *testing.T) {
 		r := newPaceRun(3000, 12_000)
 		r.publish(600)
 		if !r.batches {
-			t.Fatalf("batches are not tried: %+v", r.pace)
+			t.Fatalf("batches are not tried: %+v", r.modeChooser)
 		}
 		r.acked(true, maxBatch, r.now) // the first begins the measurement
 		r.publish(before)
 		r.now = r.now.Add(5 * time.Second)
 		r.publish(20_000)
 		if !r.batches || r.flips > r.rechecks || r.modes[1].rate < 10_000 { // a return only measures
-			t.Errorf("%d flips by a stall after %d, %+v", r.flips, before, r.pace)
+			t.Errorf("%d flips by a stall after %d, %+v", r.flips, before, r.modeChooser)
 		}
 		r.batch = 1000
 		if r.publish(20_000); r.batches {
-			t.Errorf("batches had become slow, %+v", r.pace)
+			t.Errorf("batches had become slow, %+v", r.modeChooser)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func TestRefusedBatchesAreTriedAgainAtGrowingPauses(t *testing.T) {
 		from := r.now
 		for !r.batches {
 			if r.publish(1); r.now.Sub(from) > 2*trialInterval {
-				t.Fatalf("never tried again: %+v; want another trial within two intervals", r.pace)
+				t.Fatalf("never tried again: %+v; want another trial within two intervals", r.modeChooser)
 			}
 		}
 		took := r.now.Sub(from)
@@ -159,7 +159,7 @@ func TestRefusedBatchesAreTriedAgainAtGrowingPauses(t *testing.T) {
 			r.refused(errors.New("duplicate"), r.now)
 		}
 		if r.batches || r.window(4096, 0) != maxSingleInFlight {
-			t.Errorf("after refusal %d: %+v; want single messages with the full window", i, r.pace)
+			t.Errorf("after refusal %d: %+v; want single messages with the full window", i, r.modeChooser)
 		}
 	}
 	if last < trialInterval/2 {
@@ -168,7 +168,7 @@ func TestRefusedBatchesAreTriedAgainAtGrowingPauses(t *testing.T) {
 	r.idle()
 	r.now = r.now.Add(2 * trialInterval)
 	if r.publish(20_000); !r.batches || r.pause != 0 {
-		t.Errorf("batches were taken again, %+v", r.pace)
+		t.Errorf("batches were taken again, %+v", r.modeChooser)
 	}
 	r.refused(&jetstream.APIError{ErrorCode: codeAtomicDisabled}, r.now)
 	r.now = r.now.Add(9 * trialInterval)

@@ -14,8 +14,8 @@ import (
 	"jetmesh/outbox/internal/hold"
 )
 
-// holds keeps events behind their aggregate's dead letter, and releases them. Package hold describes the protocol.
-type holds struct {
+// aggregateHolder keeps events behind their aggregate's dead letter, and releases them. Package hold describes the protocol.
+type aggregateHolder struct {
 	*session
 	routes    *routes
 	publisher *publisher
@@ -24,21 +24,21 @@ type holds struct {
 	consumers map[string]bool // the consumers that may have held rows
 	added     bool            // more rows became held since the current scan began
 
-	scan scan // position of the scan that looks for held rows to release
-	seen int  // rows that the current scan has left held
+	scan statusScan // position of the scan that looks for held rows to release
+	seen int        // rows that the current scan has left held
 }
 
-// holdPause is the least time between two passes over the held rows.
-const holdPause = 200 * time.Millisecond
+// heldScanPause is the least time between two passes over the held rows.
+const heldScanPause = 200 * time.Millisecond
 
-func (s *session) openHolds(ctx context.Context, routes *routes) (*holds, error) {
-	h := &holds{session: s, routes: routes}
+func (s *session) openHolds(ctx context.Context, routes *routes) (*aggregateHolder, error) {
+	h := &aggregateHolder{session: s, routes: routes}
 	s.stats.held.Store(0)
 	return h, h.loadConsumers(ctx)
 }
 
 // loadConsumers replaces holds.consumers by the table's, unless rows were held meanwhile.
-func (h *holds) loadConsumers(ctx context.Context) error {
+func (h *aggregateHolder) loadConsumers(ctx context.Context) error {
 	found := map[string]bool{}
 	batch := readcommitted.NewBatch()
 	batch.Queue(forceIndexScans)
@@ -56,7 +56,7 @@ func (h *holds) loadConsumers(ctx context.Context) error {
 }
 
 // add remembers consumers that now have held rows.
-func (h *holds) add(consumers map[string]bool) {
+func (h *aggregateHolder) add(consumers map[string]bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	maps.Copy(h.consumers, consumers)
@@ -65,7 +65,7 @@ func (h *holds) add(consumers map[string]bool) {
 
 // applies reports whether a consumer's rows must go through holds.publish: its owner has HoldOnFailure, or the consumer
 // still has held rows.
-func (h *holds) applies(consumer string) bool {
+func (h *aggregateHolder) applies(consumer string) bool {
 	h.mu.Lock()
 	has := h.consumers[consumer]
 	h.mu.Unlock()
@@ -73,7 +73,7 @@ func (h *holds) applies(consumer string) bool {
 }
 
 // publish publishes or holds each item, by the state of its predecessor. The items must be in seq order.
-func (h *holds) publish(ctx context.Context, items []*item) error {
+func (h *aggregateHolder) publish(ctx context.Context, items []*item) error {
 	if len(items) == 0 {
 		return nil
 	}
@@ -120,7 +120,7 @@ func (h *holds) publish(ctx context.Context, items []*item) error {
 	return nil
 }
 
-func (h *holds) hold(ctx context.Context, rows []hold.Row) (held map[int64]bool, err error) {
+func (h *aggregateHolder) hold(ctx context.Context, rows []hold.Row) (held map[int64]bool, err error) {
 	if len(rows) == 0 {
 		return nil, nil
 	}
@@ -140,7 +140,7 @@ func (h *holds) hold(ctx context.Context, rows []hold.Row) (held map[int64]bool,
 }
 
 // takeBack makes rows held whose messages a handler's process has returned unhandled. condition is "" or skipLocked.
-func (h *holds) takeBack(ctx context.Context, returned []*wire.Outcome, condition string) error {
+func (h *aggregateHolder) takeBack(ctx context.Context, returned []*wire.Outcome, condition string) error {
 	if len(returned) == 0 {
 		return nil
 	}
@@ -163,7 +163,7 @@ func (h *holds) takeBack(ctx context.Context, returned []*wire.Outcome, conditio
 
 // step releases the free rows in the next page of held rows. Without held rows it runs no statement, and while it
 // releases none it takes at most a tenth of the time.
-func (h *holds) step(ctx context.Context) error {
+func (h *aggregateHolder) step(ctx context.Context) error {
 	began := time.Now()
 	h.mu.Lock()
 	consumers := slices.Collect(maps.Keys(h.consumers))
@@ -195,16 +195,16 @@ func (h *holds) step(ctx context.Context) error {
 	if page.Rows == hold.PageSize {
 		return nil
 	}
-	pause := holdPause
+	pause := heldScanPause
 	if !h.scan.found {
 		pause = max(pause, 9*h.scan.took)
 	}
 	h.stats.held.Store(int64(h.seen))
-	h.scan, h.seen = scan{next: time.Now().Add(pause)}, 0
+	h.scan, h.seen = statusScan{next: time.Now().Add(pause)}, 0
 	return h.loadConsumers(ctx)
 }
 
-func (h *holds) release(ctx context.Context, seqs []int64, unordered []string) error {
+func (h *aggregateHolder) release(ctx context.Context, seqs []int64, unordered []string) error {
 	if len(seqs) == 0 {
 		return nil
 	}

@@ -55,12 +55,14 @@ type eventRate struct {
 	at    time.Time
 }
 
-const rateSeconds = 0.5
+const rateDecaySeconds = 0.5
 
 func (r *eventRate) perSecond() float64 {
-	return r.value * math.Exp(-time.Since(r.at).Seconds()/rateSeconds)
+	return r.value * math.Exp(-time.Since(r.at).Seconds()/rateDecaySeconds)
 }
-func (r *eventRate) add(n int) { *r = eventRate{r.perSecond() + float64(n)/rateSeconds, time.Now()} }
+func (r *eventRate) add(n int) {
+	*r = eventRate{r.perSecond() + float64(n)/rateDecaySeconds, time.Now()}
+}
 
 // dispatchingMarkDelay returns how long after its publish an unsettled row is marked as dispatching.
 func (p *publisher) dispatchingMarkDelay() time.Duration {

@@ -33,8 +33,8 @@ func (it *item) aggregate() aggregate {
 	return aggregate{it.event.Consumer, it.event.AggregateType, it.event.AggregateID}
 }
 
-// A gate lets one event of an aggregate through at a time. The publisher's mutex guards it.
-type gate struct {
+// An orderGate lets one event of an aggregate through at a time. The publisher's mutex guards it.
+type orderGate struct {
 	current map[aggregate]*item   // the event in flight or to be repeated; for a batch, its last event
 	queues  map[aggregate][]*item // the events that wait behind current, in order
 	queued  int
@@ -45,8 +45,8 @@ type gate struct {
 	refusedAt time.Time // when a batch of an aggregate last failed
 }
 
-func newGate() gate {
-	return gate{current: map[aggregate]*item{}, queues: map[aggregate][]*item{}, wake: make(chan struct{}, 1)}
+func newOrderGate() orderGate {
+	return orderGate{current: map[aggregate]*item{}, queues: map[aggregate][]*item{}, wake: make(chan struct{}, 1)}
 }
 
 // holdBack queues an ordered item behind an earlier item of its aggregate. It blocks while the queues are full, unless
@@ -153,9 +153,9 @@ func (p *publisher) sendReady() {
 				p.s.wake.signal()
 				return // the next session reads the event from the table again
 			}
-			list := []outgoing{{it, p.message(it)}}
+			list := []outgoingMsg{{it, p.message(it)}}
 			for _, next := range p.takeFollowers(it) {
-				list = append(list, outgoing{next, p.message(next)})
+				list = append(list, outgoingMsg{next, p.message(next)})
 			}
 			p.registerSent(list, len(list) > 1)
 			p.mu.Unlock()
@@ -243,7 +243,7 @@ func (p *publisher) takeFollowers(first *item) []*item {
 
 // requeue handles an aggregate's failed batch: it repeats the first event alone and queues the others behind it. If the
 // batch still arrives afterwards, the server rejects it because it contains a duplicate.
-func (p *publisher) requeue(batch []outgoing, err error) {
+func (p *publisher) requeue(batch []outgoingMsg, err error) {
 	g, first := &p.gate, batch[0].it
 	key := first.aggregate()
 	var queue []*item

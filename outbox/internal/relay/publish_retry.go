@@ -150,7 +150,7 @@ func (p *publisher) failSubject(subject string) (found bool) {
 		}
 	}
 	for last, batch := range p.batches {
-		if slices.ContainsFunc(batch, func(o outgoing) bool { return o.msg.Subject == subject }) {
+		if slices.ContainsFunc(batch, func(o outgoingMsg) bool { return o.msg.Subject == subject }) {
 			p.takeBatch(last)
 			p.s.stats.publishErrors.Add(int64(len(batch)))
 			found = true

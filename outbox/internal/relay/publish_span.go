@@ -61,7 +61,7 @@ func (s *publishSpans) take(msg *nats.Msg) trace.Span {
 }
 
 // stored ends the span of an acked message, or all spans of an acked batch.
-func (s *publishSpans) stored(msg *nats.Msg, batch []outgoing, ack *jetstream.PubAck) {
+func (s *publishSpans) stored(msg *nats.Msg, batch []outgoingMsg, ack *jetstream.PubAck) {
 	for i := 0; i < len(batch)-1; i++ {
 		s.stored(batch[i].msg, nil, &jetstream.PubAck{Sequence: batch[i].it.streamSeq})
 	}
@@ -71,7 +71,7 @@ func (s *publishSpans) stored(msg *nats.Msg, batch []outgoing, ack *jetstream.Pu
 	}
 }
 
-func (s *publishSpans) failed(msg *nats.Msg, batch []outgoing, err error) {
+func (s *publishSpans) failed(msg *nats.Msg, batch []outgoingMsg, err error) {
 	for i := 0; i < len(batch)-1; i++ {
 		s.failed(batch[i].msg, nil, err)
 	}

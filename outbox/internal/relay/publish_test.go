@@ -16,14 +16,14 @@ func TestUnpublishedEventsDoNotHoldUpTheEnd(t *testing.T) {
 	for name, unpublished := range map[string]func(*publisher, []*item){
 		"collected": func(p *publisher, items []*item) {
 			for _, it := range items {
-				p.unsent = append(p.unsent, outgoing{it, &nats.Msg{}})
+				p.unsent = append(p.unsent, outgoingMsg{it, &nats.Msg{}})
 			}
 		},
 		"let through": func(p *publisher, items []*item) { p.gate.ready = items },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}, byMsg: map[*nats.Msg]*item{}, gate: newGate()}
+				p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}, byMsg: map[*nats.Msg]*item{}, gate: newOrderGate()}
 				p.room = sync.NewCond(&p.mu)
 				unpublished(p, make([]*item, 62))
 				msg := &nats.Msg{}
@@ -49,7 +49,7 @@ func TestUnpublishedEventsDoNotHoldUpTheEnd(t *testing.T) {
 
 // Marks of a fast backlog wait for its outcomes: what is settled takes no room among what is not marked.
 func TestOnlyUnsettledEventsBecomeOverdue(t *testing.T) {
-	p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}, gate: newGate()}
+	p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}, gate: newOrderGate()}
 	p.room = sync.NewCond(&p.mu)
 	published := time.Now().Add(-time.Second)
 	for range markThreshold {
@@ -82,8 +82,8 @@ func TestBatchIsBegunWithRoomForAllOfIt(t *testing.T) {
 		{64, 64, 0, true},
 		{32, 16, 0, false}, // no batch is as small
 	} {
-		p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: c.most}}}, batched: c.batched, unsent: make([]outgoing, c.open), gate: newGate()}
-		p.s.pace = pace{fixed: true, batches: true}
+		p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: c.most}}}, batched: c.batched, unsent: make([]outgoingMsg, c.open), gate: newOrderGate()}
+		p.s.pace = modeChooser{fixed: true, batches: true}
 		if full := p.full(&item{}); full != c.full {
 			t.Errorf("%+v: full is %v; want the opposite", c, full)
 		}
@@ -94,7 +94,7 @@ func TestBatchIsBegunWithRoomForAllOfIt(t *testing.T) {
 func TestPublishingWaitsForMarks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &session{Relay: &Relay{m: &mesh.Mesh{}, cfg: Config{MaxInFlight: 64}}}
-		p := &publisher{s: s, byID: map[string]*inFlightRow{}, gate: newGate()}
+		p := &publisher{s: s, byID: map[string]*inFlightRow{}, gate: newOrderGate()}
 		s.pace.fixed = true
 		p.room = sync.NewCond(&p.mu)
 		for range maxUnmarked {

@@ -13,9 +13,9 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A frontier holds the seqs up to which the relay has processed the outbox table. The reader advances progress, and the
+// A readProgress holds the seqs up to which the relay has processed the outbox table. The reader advances progress, and the
 // sweep later advances low.
-type frontier struct {
+type readProgress struct {
 	progress      atomic.Int64 // rows up to this seq were handed to the publisher or need no publish
 	low           atomic.Int64 // every row below this seq is settled, has a tracked_status, or is awaited in seqGaps
 	highestMarked atomic.Int64 // a dispatching row above this seq always has a tracked_status
@@ -28,10 +28,10 @@ type frontier struct {
 // A reader finds the rows to publish.
 type reader struct {
 	*session
-	*frontier
+	*readProgress
 	routes     *routes
 	publisher  *publisher
-	holds      *holds
+	holds      *aggregateHolder
 	maxPayload int
 
 	cursor        int64 // every seq up to this one was read, or is recorded as missing in seqGaps
@@ -44,16 +44,16 @@ type reader struct {
 	passed     map[string]int64 // by consumer: seq of the first row that was left unpublished
 	ahead      map[string]int64 // by consumer: how far readAhead has read beyond the cursor
 	served     map[string]bool  // consumers that had rows in the latest batch
-	aheadPacer pacer
+	aheadPacer queryPacer
 
-	replays, retries, republish, redeliver scan // one scan per tracked_status that needs another publish
+	replays, retries, republish, redeliver statusScan // one scan per tracked_status that needs another publish
 }
 
 // read finds rows and publishes them until ctx ends. Each round does a bounded part of every kind of read, so that a
 // backlog cannot starve late commits or other consumers.
 func (r *reader) read(ctx context.Context) error {
 	defer r.endPrefetch()
-	gapPacer := pacer{maxPause: r.cfg.PollInterval}
+	gapPacer := queryPacer{maxPause: r.cfg.PollInterval}
 	for ctx.Err() == nil {
 		if err := r.publisher.repeat(ctx); err != nil {
 			return err
@@ -119,22 +119,22 @@ func (r *reader) read(ctx context.Context) error {
 	return nil
 }
 
-// A pacer spaces out a repeated query. The pause is short after rows arrive and doubles while the query finds nothing.
+// A queryPacer spaces out a repeated query. The pause is short after rows arrive and doubles while the query finds nothing.
 // The query never takes more than a tenth of the time.
-type pacer struct {
+type queryPacer struct {
 	maxPause, pause time.Duration
 	last            time.Time
 }
 
 const minPacerPause = 10 * time.Millisecond
 
-func (p *pacer) resetPause() { p.pause = minPacerPause }
-func (p *pacer) due() bool   { return time.Since(p.last) >= p.pause }
-func (p *pacer) wait() time.Duration {
+func (p *queryPacer) resetPause() { p.pause = minPacerPause }
+func (p *queryPacer) due() bool   { return time.Since(p.last) >= p.pause }
+func (p *queryPacer) wait() time.Duration {
 	return max(p.pause-time.Since(p.last), time.Millisecond)
 }
 
-func (p *pacer) done(took time.Duration, found bool) {
+func (p *queryPacer) done(took time.Duration, found bool) {
 	p.last = time.Now()
 	p.pause = retry.Next(p.pause, 2*minPacerPause, p.maxPause)
 	if found {

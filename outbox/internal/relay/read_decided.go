@@ -39,12 +39,12 @@ func (r *reader) readDecided(ctx context.Context) (found bool, err error) {
 	return found, nil
 }
 
-const decidedPause = 50 * time.Millisecond
+const replayScanPause = 50 * time.Millisecond
 
-// A scan pages through the rows of one tracked_status. Rows keep that status until they are marked, and very many may
+// A statusScan pages through the rows of one tracked_status. Rows keep that status until they are marked, and very many may
 // not be due yet. So a scan reads one page per step, and restarts after a pause when it reaches the end. While it finds
 // nothing, it takes at most a tenth of the time.
-type scan struct {
+type statusScan struct {
 	from    int64         // last seq read; 0 at the start of a pass
 	took    time.Duration // query time spent in this pass
 	found   bool          // this pass has found due rows
@@ -66,7 +66,7 @@ select coalesce(max(seq), 0), count(*) = $3, coalesce(array_agg(seq) filter (whe
 
 // A scanStep is one step of a scan.
 type scanStep struct {
-	*scan
+	*statusScan
 	state string
 	pause time.Duration
 
@@ -79,10 +79,10 @@ type scanStep struct {
 func (r *reader) stepScans(ctx context.Context) (steps []*scanStep, err error) {
 	began := time.Now()
 	for _, c := range []*scanStep{
-		{scan: &r.replays, state: store.TrackReplay, pause: decidedPause},
-		{scan: &r.retries, state: store.TrackRetry, pause: decidedPause},
-		{scan: &r.republish, state: store.TrackRepublish, pause: r.cfg.PollInterval},
-		{scan: &r.redeliver, state: store.TrackRedeliver, pause: r.cfg.PollInterval},
+		{statusScan: &r.replays, state: store.TrackReplay, pause: replayScanPause},
+		{statusScan: &r.retries, state: store.TrackRetry, pause: replayScanPause},
+		{statusScan: &r.republish, state: store.TrackRepublish, pause: r.cfg.PollInterval},
+		{statusScan: &r.redeliver, state: store.TrackRedeliver, pause: r.cfg.PollInterval},
 	} {
 		if c.skipped = c.from == 0 && began.Before(c.next); !c.skipped {
 			steps = append(steps, c)
@@ -131,6 +131,6 @@ func (r *reader) readDue(ctx context.Context, c *scanStep) (items []*item, more 
 	if !c.found {
 		rest *= 9
 	}
-	*c.scan = scan{next: time.Now().Add(max(c.pause, rest))}
+	*c.statusScan = statusScan{next: time.Now().Add(max(c.pause, rest))}
 	return items, false, nil
 }

@@ -123,11 +123,11 @@ select previous, seq, publish from (
 	window w as (order by r.seq)
 ) r where publish or last or seq > previous + 1 order by seq limit $5`
 
-// skipReads is how many batches of rows one call of reader.skip scans.
-const skipReads = 20
+// batchesPerSkip is how many batches of rows one call of reader.skip scans.
+const batchesPerSkip = 20
 
 // skip moves the cursor past rows that need no publish, without transferring them. Examples are rows that a killed
-// relay had settled, or a flood for an absent consumer. A skip scans up to skipReads batches and may stop at the first
+// relay had settled, or a flood for an absent consumer. A skip scans up to batchesPerSkip batches and may stop at the first
 // row. So it runs only after a whole batch without work, and never twice over the same rows.
 func (r *reader) skip(ctx context.Context) error {
 	if r.cursor < r.skipScanned {
@@ -140,7 +140,7 @@ func (r *reader) skip(ctx context.Context) error {
 	var stops []stop
 	batch := readcommitted.NewBatch()
 	batch.Queue(forceIndexScans)
-	batch.Queue(r.cfg.Schema.SQL(skipRows), skipReads*r.readLimit(), r.cursor, r.sequenceFile, r.blockedConsumers(), r.readLimit()).Query(func(rows pgx.Rows) (err error) {
+	batch.Queue(r.cfg.Schema.SQL(skipRows), batchesPerSkip*r.readLimit(), r.cursor, r.sequenceFile, r.blockedConsumers(), r.readLimit()).Query(func(rows pgx.Rows) (err error) {
 		stops, err = pgx.CollectRows(rows, pgx.RowToStructByPos[stop])
 		return err
 	})
@@ -162,12 +162,12 @@ func (r *reader) skip(ctx context.Context) error {
 // therefore also reads ahead: for each consumer that had no row in the latest batch, it publishes the next rows beyond
 // the cursor. This costs one index lookup per consumer.
 
-// maxAheadPause is the longest pause between two reads ahead, unless a read takes more than a tenth of it.
-const maxAheadPause = 250 * time.Millisecond
+// maxReadAheadPause is the longest pause between two reads ahead, unless a read takes more than a tenth of it.
+const maxReadAheadPause = 250 * time.Millisecond
 
-// aheadRows reads the next $5 rows of each consumer, so the consumers share one batch. For an ordered consumer it
+// readAheadRows reads the next $5 rows of each consumer, so the consumers share one batch. For an ordered consumer it
 // includes rows to be republished, which must precede newer events. For other consumers readDecided finds those.
-const aheadRows = `(
+const readAheadRows = `(
 	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
 		select * from {{schema}}.outbox r
 		where (r.consumer, r.seq) > (c.name, c.place) and r.consumer <= c.name
@@ -200,7 +200,7 @@ func (r *reader) readAhead(ctx context.Context) error {
 		return nil
 	}
 	began := time.Now()
-	items, _, err := r.query(ctx, aheadRows, consumers[:n], cursors[:n], ordered[:n], limit/n)
+	items, _, err := r.query(ctx, readAheadRows, consumers[:n], cursors[:n], ordered[:n], limit/n)
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ func TestPrefetchedRowsAreUsedOnlyWhileTheyAreCurrent(t *testing.T) {
 	}
 	run(`insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
 		values (gen_random_uuid(), 'orders', 'order.created', 'order', 'O-1', '1', 'application/json', '')`)
-	front := new(frontier)
+	front := new(readProgress)
 	must(pool.QueryRow(t.Context(), `select pg_relation_filenode('mesh.outbox_seq_seq')`).Scan(&front.sequenceFile))
 	relay := &Relay{db: readcommitted.DB{Pool: pool}, cfg: Config{Schema: "mesh", BatchSize: 10}, readTimeout: readTimeout}
 
@@ -39,7 +39,7 @@ func TestPrefetchedRowsAreUsedOnlyWhileTheyAreCurrent(t *testing.T) {
 		"a row was published ahead": {func(r *reader) { r.highestSent = 1 }, false},
 	} {
 		run(`update mesh.outbox set status = 'pending'`)
-		r := &reader{session: &session{Relay: relay}, frontier: front, waiting: map[string]int64{}}
+		r := &reader{session: &session{Relay: relay}, readProgress: front, waiting: map[string]int64{}}
 		r.startPrefetch(t.Context())
 		<-r.prefetch.done
 		run(`update mesh.outbox set status = 'dispatched'`)

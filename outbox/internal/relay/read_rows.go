@@ -33,13 +33,13 @@ const itemColumns = `r.consumer, r.event_type, r.aggregate_type, r.aggregate_id,
 	then json_build_object('Published', r.published_at is not null, 'Early', r.next_retry_at > now(), 'StreamSeq', r.stream_seq,
 		'Generation', r.generation, 'Failures', r.retry_count, 'Attempt', r.attempt) end`
 
-// readSmall reads up to $1 outbox rows in seq order. It leaves out any payload so large that $1 of them would exceed
+// selectSmallRows reads up to $1 outbox rows in seq order. It leaves out any payload so large that $1 of them would exceed
 // store.MaxReadBytes.
-const readSmall = `select ` + itemColumns + ` from {{from}} order by r.seq limit $1`
+const selectSmallRows = `select ` + itemColumns + ` from {{from}} order by r.seq limit $1`
 
-// readLarge is readSmall with every payload. It stops after the row that crosses store.MaxReadBytes. Summing the sizes
+// selectLargeRows is selectSmallRows with every payload. It stops after the row that crosses store.MaxReadBytes. Summing the sizes
 // makes it slower (measured: 8.8 instead of 5 µs per row).
-const readLarge = `select ` + itemColumns + ` from (
+const selectLargeRows = `select ` + itemColumns + ` from (
 		select r.*, coalesce(sum(octet_length(r.payload)) filter (where {{publishable}}) over (order by r.seq rows between unbounded preceding and 1 preceding), 0) as before
 		from {{from}} order by r.seq limit $1
 	) r where r.before < {{bytes}} order by r.seq`
@@ -62,7 +62,7 @@ type rowQuery struct {
 	conn        *pgx.Conn        // a connection that already has these settings; nil means the pool
 	first       func(*pgx.Batch) // adds statements to run before the read; may be nil
 	limit       int              // maximum number of rows
-	large       bool             // true to read with readLarge, because large payloads are expected
+	large       bool             // true to read with selectLargeRows, because large payloads are expected
 }
 
 // rowsRead is the result of a rowQuery.
@@ -70,7 +70,7 @@ type rowsRead struct {
 	items []*item
 	bytes int  // total size of the payloads
 	more  bool // the row or byte limit was reached, so more rows may follow
-	large bool // a payload was too large for readSmall
+	large bool // a payload was too large for selectSmallRows
 }
 
 func (r *reader) newQuery(from string, args ...any) rowQuery {
@@ -91,9 +91,9 @@ func (r *reader) recordSizes(got rowsRead) {
 }
 
 func (q rowQuery) statement() string {
-	text, fits := readSmall, "octet_length(r.payload) <= "+strconv.Itoa(store.MaxReadBytes/q.limit)
+	text, fits := selectSmallRows, "octet_length(r.payload) <= "+strconv.Itoa(store.MaxReadBytes/q.limit)
 	if q.large {
-		text, fits = strings.ReplaceAll(readLarge, "{{bytes}}", strconv.Itoa(store.MaxReadBytes)), "true"
+		text, fits = strings.ReplaceAll(selectLargeRows, "{{bytes}}", strconv.Itoa(store.MaxReadBytes)), "true"
 	}
 	text = strings.ReplaceAll(text, "{{fits}}", fits)
 	text = strings.ReplaceAll(text, "{{publishable}}", q.publishable)
@@ -102,7 +102,7 @@ func (q rowQuery) statement() string {
 
 // statementOf returns the query's SQL from a cache. A session uses only a few distinct statements.
 func (s *session) statementOf(q rowQuery) string {
-	key := readKind{q.from, q.publishable, q.limit, q.large}
+	key := readStatementKey{q.from, q.publishable, q.limit, q.large}
 	text, known := s.readStatements.Load(key)
 	if !known {
 		text = s.cfg.Schema.SQL(q.statement())
@@ -111,7 +111,7 @@ func (s *session) statementOf(q rowQuery) string {
 	return text.(string)
 }
 
-type readKind struct {
+type readStatementKey struct {
 	from, publishable string
 	limit             int
 	large             bool
@@ -151,7 +151,7 @@ func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err e
 	if err != nil {
 		return rowsRead{}, fmt.Errorf("read rows: %w", err)
 	}
-	if got.large && !q.large { // readSmall left out payloads: read again with readLarge
+	if got.large && !q.large { // selectSmallRows left out payloads: read again with selectLargeRows
 		q.large = true
 		return s.readRows(ctx, q)
 	}
@@ -170,22 +170,22 @@ type itemRow struct {
 	texts                     []byte
 }
 
-const itemTexts = 8
+const textColumnCount = 8
 
 // targets returns the scan destinations. The text columns are nil, because item copies them all into one string.
 func (r *itemRow) targets() []any {
-	return append(make([]any, itemTexts), &r.seq, &r.id, &r.time, &r.maxRetries, &r.size, &r.payload, &r.headers, &r.history)
+	return append(make([]any, textColumnCount), &r.seq, &r.id, &r.time, &r.maxRetries, &r.size, &r.payload, &r.headers, &r.history)
 }
 
 func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
 	it := &item{seq: r.seq, publishable: r.size.Valid, due: true}
 	e := &it.event
 	r.texts = r.texts[:0]
-	for _, text := range raw[:itemTexts] {
+	for _, text := range raw[:textColumnCount] {
 		r.texts = append(r.texts, text...)
 	}
 	texts := string(r.texts)
-	for i, field := range [itemTexts]*string{&e.Consumer, &e.Type, &e.AggregateType, &e.AggregateID, &e.IdempotencyKey, &e.ContentType, &e.TraceID, &it.tracked} {
+	for i, field := range [textColumnCount]*string{&e.Consumer, &e.Type, &e.AggregateType, &e.AggregateID, &e.IdempotencyKey, &e.ContentType, &e.TraceID, &it.tracked} {
 		*field, texts = texts[:len(raw[i])], texts[len(raw[i]):]
 	}
 	e.ID, e.Source, e.Time, e.Payload = uuid.UUID(r.id.Bytes).String(), source, r.time.Time, r.payload

@@ -77,7 +77,7 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 			recent = append(recent, consumer)
 		}
 	}
-	done, more, err := r.readWaiting(ctx, trackedWaiting, tracked, low-1)
+	done, more, err := r.readWaiting(ctx, selectWaitingByStatus, tracked, low-1)
 	if err != nil {
 		return false, err
 	}
@@ -93,7 +93,7 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 		r.waiting[consumer] = max(r.waiting[consumer], low-1, first-1)
 		passed = append(passed, consumer)
 	}
-	done, left, err := r.readWaiting(ctx, passedWaiting, passed, r.cursor)
+	done, left, err := r.readWaiting(ctx, selectWaitingBySeq, passed, r.cursor)
 	for _, consumer := range done {
 		delete(r.waiting, consumer)
 		delete(r.passed, consumer)
@@ -111,10 +111,10 @@ func (r *reader) stopReadingWaiting(consumer string) {
 	}
 }
 
-// trackedWaiting reads the next $6 tracked rows of each consumer, up to seq $5. For an ordered consumer it includes
+// selectWaitingByStatus reads the next $6 tracked rows of each consumer, up to seq $5. For an ordered consumer it includes
 // rows to be republished, even retries that are not due: the messages behind them were lost too. The conditions avoid a
 // plain equality, so that only the index outbox_tracked_consumer provides the order.
-const trackedWaiting = `(
+const selectWaitingByStatus = `(
 	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
 		select r.* from unnest(case when c.ordered then array['pending', 'republish', 'redeliver'] else array['pending'] end) as s (state), lateral (
 			select * from {{schema}}.outbox r
@@ -125,9 +125,9 @@ const trackedWaiting = `(
 	) r
 ) r`
 
-// passedWaiting is like trackedWaiting, for waiting rows that may have no tracked_status yet. It uses the index
+// selectWaitingBySeq is like selectWaitingByStatus, for waiting rows that may have no tracked_status yet. It uses the index
 // outbox_consumer.
-const passedWaiting = `(
+const selectWaitingBySeq = `(
 	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
 		select * from {{schema}}.outbox r
 		where (r.consumer, r.seq) > (c.name, c.place) and (r.consumer, r.seq) <= (c.name, $5)

@@ -52,12 +52,12 @@ type Relay struct {
 	stats relayStats
 
 	readTimeout    time.Duration
-	activeLoops    atomic.Pointer[loops]  // nil unless a session is running
-	denial         atomic.Pointer[denial] // the permission error, if any, that ended the latest session
-	streamsExisted bool                   // the topology was valid once, so a missing stream is waited for and is not fatal
-	durables       map[string]*owner      // owners from the last session, kept for their ack floor history
-	subscriptions  subscriptions          // the latest listing of the mesh's durables, for metrics
-	pace           pace                   // the publish mode and its measurements, kept across sessions
+	activeLoops    atomic.Pointer[loops]            // nil unless a session is running
+	denial         atomic.Pointer[permissionDenial] // the permission error, if any, that ended the latest session
+	streamsExisted bool                             // the topology was valid once, so a missing stream is waited for and is not fatal
+	durables       map[string]*owner                // owners from the last session, kept for their ack floor history
+	subscriptions  subscriptions                    // the latest listing of the mesh's durables, for metrics
+	pace           modeChooser                      // the publish mode and its measurements, kept across sessions
 	clock          dbClock
 	strandedCursor int64 // seq at which strandedLoop resumes its search for overlooked rows
 

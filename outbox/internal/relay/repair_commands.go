@@ -73,8 +73,8 @@ type commandsBucket struct {
 	last int64
 }
 
-// A commandsKeeper restores the commands that the bucket has lost.
-type commandsKeeper struct {
+// A commandRestorer restores the commands that the bucket has lost.
+type commandRestorer struct {
 	*session
 	known       *commandsBucket // the bucket's state as table meta records it; nil until read
 	target      string          // name of the bucket being restored; "" if no restore is running
@@ -83,7 +83,7 @@ type commandsKeeper struct {
 }
 
 // commandsLoop checks the commands bucket for data loss until ctx ends.
-func (k *commandsKeeper) commandsLoop(ctx context.Context) error {
+func (k *commandRestorer) commandsLoop(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, commandsInterval) {
 		if err := k.check(ctx); err != nil && ctx.Err() == nil {
 			k.logFault(zerolog.WarnLevel, err).Msg("cannot check the command bucket for lost commands, retrying")
@@ -100,7 +100,7 @@ func (b commandsBucket) continuedBy(stream *jetstream.StreamInfo, sourceID strin
 }
 
 // check compares the bucket with its recorded state, and restores commands if the bucket has lost any.
-func (k *commandsKeeper) check(ctx context.Context) error {
+func (k *commandRestorer) check(ctx context.Context) error {
 	if k.known == nil {
 		var b commandsBucket
 		if err := k.db.QueryRow(ctx, k.cfg.Schema.SQL(`select coalesce(commands_bucket, ''), coalesce(commands_last, 0) from {{schema}}.meta`)).Scan(&b.name, &b.last); err != nil {
@@ -172,7 +172,7 @@ select coalesce(max(seq), $1), count(*) = $2::int, (select count(*) from back) f
 
 // restore has the events of all unfinished compensation commands republished, so that their handler stores the commands
 // again. After an error, the next call resumes at cursor.
-func (k *commandsKeeper) restore(ctx context.Context) error {
+func (k *commandRestorer) restore(ctx context.Context) error {
 	var total int64
 	defer func() {
 		k.stats.republished.Add(total)

@@ -15,9 +15,9 @@ import (
 // if a handler keeps its inbox in this database, a success from before the restart counts only if the inbox has its
 // note. Other handlers cannot be verified, and are trusted, because a mere restart must not repeat them.
 
-// A noteCheck verifies that the inbox has a row (a note) for each success that a handler reports. Its zero value trusts
+// An inboxCheck verifies that the inbox has a row (a note) for each success that a handler reports. Its zero value trusts
 // all successes.
-type noteCheck struct {
+type inboxCheck struct {
 	inbox         string // name of this outbox's own inbox, as outcomes carry it
 	home          string // identity of the database
 	postgresStart time.Time
@@ -25,7 +25,7 @@ type noteCheck struct {
 }
 
 func (r *recovery) openNoteCheck(ctx context.Context, streamLast uint64) error {
-	r.notes = noteCheck{inbox: r.cfg.Schema.InboxName(r.lease.home), home: r.lease.home, streamLast: streamLast}
+	r.notes = inboxCheck{inbox: r.cfg.Schema.InboxName(r.lease.home), home: r.lease.home, streamLast: streamLast}
 	if err := r.db.QueryRow(ctx, `select pg_postmaster_start_time()`).Scan(&r.notes.postgresStart); err != nil {
 		return fmt.Errorf("ask when Postgres started: %w", err)
 	}
@@ -35,13 +35,13 @@ func (r *recovery) openNoteCheck(ctx context.Context, streamLast uint64) error {
 // suspects reports whether a success may have committed before Postgres started. It tests the start time and the stream
 // sequence. The sequence test needs no clock, but also matches after a mere restart of the relay, so it applies only to
 // this outbox's own inbox. The time test covers a success that a failure record reports again for a newer message.
-func (c *noteCheck) suspects(o *wire.Outcome, inbox string) bool {
+func (c *inboxCheck) suspects(o *wire.Outcome, inbox string) bool {
 	return o.Succeeded() && (o.StartedAt.Before(c.postgresStart) || inbox == c.inbox && o.StreamSeq <= c.streamLast)
 }
 
-// withoutNote finds the unsettled events that the inbox does not record as handled. The subqueries keep the planner
+// withMissingInboxRows finds the unsettled events that the inbox does not record as handled. The subqueries keep the planner
 // from scanning the outbox or the inbox.
-const withoutNote = `
+const withMissingInboxRows = `
 with missing as materialized (
 	select o.*, u.stream_seq as outcome_seq, $4::jsonb ->> o.consumer as subscription
 	from unnest($1::uuid[], $2::int[], $3::bigint[]) u (id, generation, stream_seq),
@@ -50,7 +50,7 @@ with missing as materialized (
 )`
 
 const (
-	noteOfRow = `(select true from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type, i.key) =
+	inboxRowExists = `(select true from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type, i.key) =
 		($4::jsonb ->> o.consumer, o.consumer, o.event_type, coalesce(o.idempotency_key, '#' || o.id)))`
 	missingRows = ` ` + suspectColumns + `o.outcome_seq from missing o `
 	// Handlers of older releases do not name their inbox. Such a handler is assumed to use this inbox if it has notes
@@ -59,7 +59,7 @@ const (
 	missingRowsOfOlderHandlers = `, once as materialized (
 	select k.consumer, k.event_type from (select distinct subscription, consumer, event_type from missing) k
 	where case when exists (select from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type) = (k.subscription, k.consumer, k.event_type))
-		then coalesce((select ` + noteOfRow + ` is not null from {{schema}}.outbox o
+		then coalesce((select ` + inboxRowExists + ` is not null from {{schema}}.outbox o
 			where (o.consumer, o.event_type, o.status) = (k.consumer, k.event_type, 'dispatched') order by o.seq desc limit 1), true) end
 )` + missingRows + `join once using (consumer, event_type)`
 )
@@ -96,7 +96,7 @@ func (r *recovery) verifyNotes(ctx context.Context, got []outcomeMsg) error {
 }
 
 // mayBeHere reports whether an inbox may be in this database. An unnamed inbox may be.
-func (c *noteCheck) mayBeHere(inbox string) bool {
+func (c *inboxCheck) mayBeHere(inbox string) bool {
 	schema, home, named := strings.Cut(inbox, "@")
 	return inbox == "" || named && (home == c.home || home == "") && store.Schema(schema).Check() == nil
 }
@@ -121,15 +121,15 @@ func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*w
 		return nil, fmt.Errorf("encode the owners of consumers: %w", err)
 	}
 	find := func(note, rows string) ([]suspectRow, error) {
-		found, err := r.querySuspects(ctx, strings.Replace(withoutNote, "{{note}}", note, 1)+rows, store.UUIDs(ids), generations, streamSeqs, string(byConsumer))
+		found, err := r.querySuspects(ctx, strings.Replace(withMissingInboxRows, "{{note}}", note, 1)+rows, store.UUIDs(ids), generations, streamSeqs, string(byConsumer))
 		setSucceeded(found, ids, generations)
 		return found, err
 	}
 	if inbox == "" {
-		return find(noteOfRow, missingRowsOfOlderHandlers)
+		return find(inboxRowExists, missingRowsOfOlderHandlers)
 	}
 	schema, _, _ := strings.Cut(inbox, "@")
-	rows, err := find(store.Schema(schema).SQL(noteOfRow), missingRows)
+	rows, err := find(store.Schema(schema).SQL(inboxRowExists), missingRows)
 	if state := store.SQLState(err); state == "42501" || state == "42P01" { // insufficient_privilege, undefined_table
 		// The inbox cannot be read, so redeliver all events. The handler skips those that it has already handled.
 		return find("null", missingRows)

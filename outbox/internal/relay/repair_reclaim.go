@@ -42,13 +42,13 @@ var errStreamChanged = errors.New("the events stream was recreated or lost its l
 // A reclaimer finds rows whose message or outcome was lost.
 type reclaimer struct {
 	*session
-	*frontier
+	*readProgress
 	routes       *routes
 	routeWatcher *routeWatcher
 	lost         chan []unsettledRow // rows with a lost message or outcome, which settleLoop flags for a republish
 
-	overdueFrom int64       // the seq at which the search for overdue rows continues
-	lastStart   streamStart // the streams' positions at the previous check
+	overdueFrom int64           // the seq at which the search for overdue rows continues
+	lastStart   streamPositions // the streams' positions at the previous check
 }
 
 // An unsettledRow is a row that was published and has no final outcome.
@@ -124,7 +124,7 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 		if err != nil {
 			return err
 		}
-		lost, err := r.verify(ctx, rest, func(u *unsettledRow, there presence) string {
+		lost, err := r.verify(ctx, rest, func(u *unsettledRow, there messagePresence) string {
 			if there == messagePresent {
 				return ""
 			}
@@ -176,8 +176,8 @@ func (r *reclaimer) findTrimmed(ctx context.Context, info *jetstream.StreamInfo,
 	return slices.DeleteFunc(list, unsettledRow.intact), nil
 }
 
-// A streamStart is the first sequence of the events stream and the last sequence of the outcomes stream at one moment.
-type streamStart struct{ first, outcome uint64 }
+// A streamPositions is the first sequence of the events stream and the last sequence of the outcomes stream at one moment.
+type streamPositions struct{ first, outcome uint64 }
 
 // outcomeWatermark returns the stream sequence below which no more outcomes can arrive. The owner's ack floor cannot
 // show this, because the server moves it past purged messages. But an outcome is stored before its message is acked. So
@@ -198,7 +198,7 @@ func (r *reclaimer) outcomeWatermark(ctx context.Context, info *jetstream.Stream
 			below = 0
 		}
 	}
-	r.lastStart = streamStart{info.State.FirstSeq, stream.CachedInfo().State.LastSeq}
+	r.lastStart = streamPositions{info.State.FirstSeq, stream.CachedInfo().State.LastSeq}
 	return below, nil
 }
 
@@ -235,7 +235,7 @@ func (r *reclaimer) findOverdue(ctx context.Context) ([]unsettledRow, error) {
 	if len(list) == maxReclaimRows {
 		r.overdueFrom = list[len(list)-1].seq
 	}
-	return r.verify(ctx, list, func(u *unsettledRow, there presence) string {
+	return r.verify(ctx, list, func(u *unsettledRow, there messagePresence) string {
 		if there == messagePresent && uint64(u.streamSeq) <= r.routes.agedAckFloor(u.consumer) {
 			return store.TrackRedeliver
 		}
@@ -246,7 +246,7 @@ func (r *reclaimer) findOverdue(ctx context.Context) ([]unsettledRow, error) {
 // statusIfGone returns the tracked_status for a row whose message is gone, or "" if the message does not count as gone.
 // An acked message may have been trimmed while its outcome is in transit, so it counts as gone only after a claim
 // timeout.
-func (r *reclaimer) statusIfGone(u *unsettledRow, there presence) string {
+func (r *reclaimer) statusIfGone(u *unsettledRow, there messagePresence) string {
 	seq := uint64(u.streamSeq)
 	switch {
 	case there == otherMessage, there == messageMissing && (seq > r.routes.ackFloor(u.consumer) || seq <= r.routes.agedAckFloor(u.consumer)):
@@ -258,7 +258,7 @@ func (r *reclaimer) statusIfGone(u *unsettledRow, there presence) string {
 
 // verify asks the stream for the rows' messages and returns the rows that are to be published again. It overwrites
 // list.
-func (r *reclaimer) verify(ctx context.Context, list []unsettledRow, judge func(*unsettledRow, presence) string) ([]unsettledRow, error) {
+func (r *reclaimer) verify(ctx context.Context, list []unsettledRow, judge func(*unsettledRow, messagePresence) string) ([]unsettledRow, error) {
 	stream, err := r.m.JetStream().Stream(ctx, r.m.Names.EventsStream())
 	if err != nil {
 		return nil, fmt.Errorf("open stream %s: %w", r.m.Names.EventsStream(), err)
@@ -281,16 +281,16 @@ func (r *reclaimer) verify(ctx context.Context, list []unsettledRow, judge func(
 	return slices.DeleteFunc(list, unsettledRow.intact), nil
 }
 
-// A presence says whether the stream holds a row's message, another message or none at the row's stream sequence.
-type presence int
+// A messagePresence says whether the stream holds a row's message, another message or none at the row's stream sequence.
+type messagePresence int
 
 const (
-	messageMissing presence = iota
+	messageMissing messagePresence = iota
 	otherMessage
 	messagePresent
 )
 
-func checkPresence(ctx context.Context, stream jetstream.Stream, u *unsettledRow) (presence, error) {
+func checkPresence(ctx context.Context, stream jetstream.Stream, u *unsettledRow) (messagePresence, error) {
 	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
 	defer cancel()
 	raw, err := stream.GetMsg(ctx, uint64(u.streamSeq))

@@ -84,11 +84,11 @@ func RecordedHome(metadata map[string]string) (home string, ok bool) {
 // A recovery delivers events again after the database has lost its latest transactions.
 type recovery struct {
 	*session
-	*frontier
+	*readProgress
 	routes     *routes
 	topics     *topics
 	checkpoint dbCheckpoint // does not change once checkForDataLoss has run
-	notes      noteCheck
+	notes      inboxCheck
 }
 
 // checkForDataLoss compares the database with the checkpoint in NATS, and redelivers events if transactions were lost.

@@ -26,7 +26,7 @@ import (
 // the seq at which the relay reads.
 type strandedSearch struct {
 	*session
-	*frontier
+	*readProgress
 	routes *routes
 }
 

@@ -37,18 +37,18 @@ type owner struct {
 	credit        int64     // messages that may be published before the next refresh; 0 stops publishing
 	byteCredit    int64     // payload bytes that may be published before the next refresh
 	lagging       bool      // the owner had too many unacked messages at the latest refresh
-	floors        []floorSample
+	floors        []ackFloorSample
 }
 
 // newOwner builds an owner from a durable's current state.
 func (t *routes) newOwner(d mesh.Durable) (o *owner, lagsNow bool) {
 	before, room := t.durables[d.Name], t.creditOf(d)
-	o = &owner{durable: d, refreshedAt: time.Now(), initialCredit: room, credit: room, byteCredit: t.lagShare.bytes - int64(float64(d.Lag())*t.lagShare.avgMsgBytes), lagging: room == 0, floors: floorsOf(before, d, t.claimTimeout)}
+	o = &owner{durable: d, refreshedAt: time.Now(), initialCredit: room, credit: room, byteCredit: t.lagShare.bytes - int64(float64(d.Lag())*t.lagShare.avgMsgBytes), lagging: room == 0, floors: ackFloorHistory(before, d, t.claimTimeout)}
 	return o, o.lagging && (before == nil || !before.lagging)
 }
 
-// A floorSample is an owner's ack floor at one moment of this process's monotonic clock.
-type floorSample struct {
+// An ackFloorSample is an owner's ack floor at one moment of this process's monotonic clock.
+type ackFloorSample struct {
 	at    time.Time
 	floor uint64
 }
@@ -104,14 +104,14 @@ func (t *routes) admit(consumer string, bytes int) bool {
 	}
 }
 
-// maxMissing bounds routes.missing, because an outbox can name any number of consumers.
-const maxMissing = 1000
+// maxMissingConsumers bounds routes.missing, because an outbox can name any number of consumers.
+const maxMissingConsumers = 1000
 
 func (t *routes) addMissing(consumer string) {
 	if t.missing == nil {
 		t.missing = map[string]bool{}
 	}
-	if len(t.missing) < maxMissing {
+	if len(t.missing) < maxMissingConsumers {
 		t.missing[consumer] = true
 	}
 }

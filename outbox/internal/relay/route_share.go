@@ -55,11 +55,11 @@ func (t *routes) creditOf(d mesh.Durable) int64 {
 	return int64(limit - lag)
 }
 
-// floorsOf appends a durable's ack floor to its history. It drops old samples, but keeps the newest one that is at
+// ackFloorHistory appends a durable's ack floor to its history. It drops old samples, but keeps the newest one that is at
 // least a claim timeout old as the first entry.
-func floorsOf(before *owner, d mesh.Durable, claim time.Duration) []floorSample {
+func ackFloorHistory(before *owner, d mesh.Durable, claim time.Duration) []ackFloorSample {
 	now := time.Now()
-	var floors []floorSample
+	var floors []ackFloorSample
 	if before != nil && before.durable.Created.Equal(d.Created) && before.durable.AckFloor <= d.AckFloor {
 		floors = before.floors
 	}
@@ -67,7 +67,7 @@ func floorsOf(before *owner, d mesh.Durable, claim time.Duration) []floorSample 
 		floors = floors[1:]
 	}
 	if n := len(floors); n == 0 || now.Sub(floors[n-1].at) >= claim/16 {
-		floors = append(floors, floorSample{now, d.AckFloor})
+		floors = append(floors, ackFloorSample{now, d.AckFloor})
 	}
 	return floors
 }

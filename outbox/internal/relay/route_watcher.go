@@ -128,7 +128,7 @@ func (l *routeWatcher) watchClaims(ctx context.Context) error {
 		if l.claims[consumer] != name {
 			l.listUntil = time.Now().Add(claimToDurableTime)
 		}
-		if len(l.claims) >= maxMissing {
+		if len(l.claims) >= maxMissingConsumers {
 			clear(l.claims)
 		}
 		l.claims[consumer] = name

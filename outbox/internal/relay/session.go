@@ -31,7 +31,7 @@ type session struct {
 	stopping      func() bool // reports whether Run's context has ended
 
 	toPostgres, toNATS latency
-	readStatements     sync.Map // cache of the read statements' SQL, keyed by readKind
+	readStatements     sync.Map // cache of the read statements' SQL, keyed by readStatementKey
 }
 
 // loops are the loops of an open session.
@@ -131,7 +131,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 // open reads table meta, stores the server's max_payload there, repairs what was lost since the last session, and
 // builds the loops.
 func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
-	front := &frontier{passedSeqs: make(chan int64, maxPassedSeqs)}
+	front := &readProgress{passedSeqs: make(chan int64, maxPassedSeqs)}
 	maxPayload := int(s.m.Conn().MaxPayload())
 	s.reconnects = s.m.Conn().Stats().Reconnects
 	if err := s.openSources(ctx); err != nil {
@@ -151,7 +151,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read table meta: %w", err)
 	}
-	stranded := &strandedSearch{session: s, frontier: front, routes: routes}
+	stranded := &strandedSearch{session: s, readProgress: front, routes: routes}
 	if err := stranded.prepareSequence(ctx, low); err != nil {
 		return nil, err
 	}
@@ -174,12 +174,12 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		return nil, err
 	}
 	routes.seedMissing(waiting)
-	reclaimer := &reclaimer{session: s, frontier: front, routes: routes, routeWatcher: watcher, lost: make(chan []unsettledRow)}
+	reclaimer := &reclaimer{session: s, readProgress: front, routes: routes, routeWatcher: watcher, lost: make(chan []unsettledRow)}
 	if err := reclaimer.reclaimAtStart(ctx, info, stream); err != nil {
 		return nil, err
 	}
 	topics := s.newTopics(routes)
-	recovery := &recovery{session: s, frontier: front, routes: routes, topics: topics}
+	recovery := &recovery{session: s, readProgress: front, routes: routes, topics: topics}
 	if err := recovery.checkForDataLoss(ctx, watcher); err != nil {
 		return nil, err
 	}
@@ -192,18 +192,18 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		return nil, err
 	}
 	holds.publisher = publisher
-	reader := &reader{session: s, frontier: front, routes: routes, publisher: publisher, holds: holds, maxPayload: maxPayload, cursor: cursor,
-		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheadPacer: pacer{maxPause: maxAheadPause}}
+	reader := &reader{session: s, readProgress: front, routes: routes, publisher: publisher, holds: holds, maxPayload: maxPayload, cursor: cursor,
+		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheadPacer: queryPacer{maxPause: maxReadAheadPause}}
 	return &loops{reader, watcher, map[string]func(context.Context) error{
 		"listen":       s.wake.listen,
-		"settle":       (&settler{session: s, frontier: front, publisher: publisher, holds: holds, recovery: recovery, reclaimer: reclaimer}).settleLoop,
+		"settle":       (&settler{session: s, readProgress: front, publisher: publisher, holds: holds, recovery: recovery, reclaimer: reclaimer}).settleLoop,
 		"routes":       watcher.routesLoop,
 		"reclaim":      reclaimer.reclaimLoop,
 		"trim":         (&trimmer{s: s, routes: routes, routeWatcher: watcher, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,
 		"decisions":    (&decisionSweeper{session: s, routes: routes}).decisionsLoop,
 		"purge":        (&purger{session: s, handingOver: routes.handingOver}).purgeLoop,
 		"handover":     (&handover{session: s, routes: routes, publisher: publisher}).handoverLoop,
-		"commands":     (&commandsKeeper{session: s}).commandsLoop,
+		"commands":     (&commandRestorer{session: s}).commandsLoop,
 		"stranded":     stranded.strandedLoop,
 		"memory":       recovery.checkpointLoop,
 		"dead letters": s.deadSweepLoop,

@@ -74,8 +74,8 @@ func (r *Relay) logFault(level zerolog.Level, err error) *zerolog.Event {
 	return r.log.WithLevel(level).Err(err)
 }
 
-// A denial is a permission error from Postgres or NATS.
-type denial struct {
+// A permissionDenial is a permission error from Postgres or NATS.
+type permissionDenial struct {
 	text string
 	at   time.Time
 }
@@ -89,7 +89,7 @@ func (r *Relay) recordDenial(err error) {
 	if denied, ok := errors.AsType[*mesh.PermissionError](err); ok {
 		text = denied.Error()
 	}
-	r.denial.Store(&denial{text, time.Now()})
+	r.denial.Store(&permissionDenial{text, time.Now()})
 }
 
 // recentDenial describes the missing permission that restarted the relay within denialTTL, or returns "".

@@ -16,7 +16,7 @@ func TestRequestsGrowWithTheDistance(t *testing.T) {
 			30 * time.Millisecond:  {8000, 4096},
 			time.Second:            {8000, 4096},
 		} {
-			s := &session{Relay: &Relay{cfg: Config{BatchSize: 1000, GrowBatchSize: true, MaxInFlight: 4096}, pace: pace{fixed: true}}}
+			s := &session{Relay: &Relay{cfg: Config{BatchSize: 1000, GrowBatchSize: true, MaxInFlight: 4096}, pace: modeChooser{fixed: true}}}
 			pings := 0
 			ping := func(context.Context) error {
 				if pings++; pings%3 != 0 {

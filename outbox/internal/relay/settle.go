@@ -55,10 +55,10 @@ where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.
 	and case when o.status = 'pending' and u.retry_in is not null and u.postponed is not true
 		then (u.published_at < (select stream_created from {{schema}}.meta)) is not true else true end`
 
-// settleFresh is a cheaper settleRows for the usual case: successful first attempts of rows that are not marked yet. It
+// settleFirstSuccesses is a cheaper settleRows for the usual case: successful first attempts of rows that are not marked yet. It
 // finds rows by seq, whose index the read has just used. The case expression hides the other conditions from the
 // planner, which expects no pending row and would compare each one with every outcome.
-const settleFresh = `
+const settleFirstSuccesses = `
 update {{schema}}.outbox o set
 	status = 'dispatched', tracked_status = null, attempt = 1, locked_by = ($8::text[])[coalesce(u.instance, 1)], locked_at = u.started_at, started_at = u.started_at,
 	duration_ms = u.duration_ms, stream_seq = u.stream_seq, published_at = coalesce(o.published_at, u.published_at), updated_at = now(), settled_at = now()
@@ -212,7 +212,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	}
 	if seqs != nil {
 		batch.Queue(forceIndexScans)
-		batch.Queue(s.cfg.Schema.SQL(settleFresh), rows.freshArgs(seqs)...).Exec(count)
+		batch.Queue(s.cfg.Schema.SQL(settleFirstSuccesses), rows.freshArgs(seqs)...).Exec(count)
 	} else {
 		batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
 	}
@@ -231,7 +231,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	s.stats.settled.Add(settledRows)
 	if first := settledRows; int(first) < len(rows.ids) {
 		batch := s.lease.fenced(3 * time.Second)
-		if seqs != nil { // settleFresh missed some rows: use the general statement
+		if seqs != nil { // settleFirstSuccesses missed some rows: use the general statement
 			batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
 		}
 		// Log successes that changed no row because an operator's decision came first.

@@ -135,7 +135,7 @@ func (c *settleColumns) firstSuccesses() bool {
 	return len(c.ids) > 0
 }
 
-// freshArgs returns the arguments of settleFresh.
+// freshArgs returns the arguments of settleFirstSuccesses.
 func (c *settleColumns) freshArgs(seqs []int64) []any {
 	instance := c.instance
 	if len(c.instances) == 1 {

@@ -19,9 +19,9 @@ var settleTimeout = 30 * time.Second
 // A settler writes the outcomes of published events to their rows.
 type settler struct {
 	*session
-	*frontier
+	*readProgress
 	publisher *publisher
-	holds     *holds
+	holds     *aggregateHolder
 	recovery  *recovery
 	reclaimer *reclaimer
 }

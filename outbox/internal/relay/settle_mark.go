@@ -10,9 +10,9 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// markRows records the publish of rows. It compares the generation, because an operator's decision after the publish
+// markPublishedRows records the publish of rows. It compares the generation, because an operator's decision after the publish
 // needs its own publish. It compares the id, because another event may have the same seq after a reset of the sequence.
-const markRows = `
+const markPublishedRows = `
 update {{schema}}.outbox o set
 	status = case when u.done then 'dispatched' when o.status = 'pending' then 'dispatching' else o.status end,
 	tracked_status = case when u.done or o.tracked_status is null then null when o.status in ('pending', 'dispatching') then 'dispatching' else 'failed' end,
@@ -23,7 +23,7 @@ from (select unnest($1::bigint[]), unnest($2::bigint[]), unnest($3::float8[]), u
 where o.seq = u.seq and o.id = u.id and o.generation = u.generation and (o.status = 'pending' or o.tracked_status in ('retry', 'republish', 'redeliver'))
 	and o.tracked_status is distinct from 'held'`
 
-// skipLockedMarks makes markRows skip locked rows, which stay pending until the sweep gives them a tracked_status. It
+// skipLockedMarks makes markPublishedRows skip locked rows, which stay pending until the sweep gives them a tracked_status. It
 // is only a fallback, because it locks each row before updating it.
 const skipLockedMarks = ` and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked)`
 
@@ -51,9 +51,9 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 			batch.Queue(s.cfg.Schema.SQL(statement), seqs, streamSeqs, ages, generations, done, store.UUIDs(ids))
 			return s.commitMarks(ctx, batch, chunk)
 		}
-		err := update(markRows)
+		err := update(markPublishedRows)
 		if isLockTimeout(err) {
-			err = update(markRows + skipLockedMarks)
+			err = update(markPublishedRows + skipLockedMarks)
 		}
 		if err != nil {
 			return fmt.Errorf("mark rows: %w", err)
