@@ -14,8 +14,8 @@ type SchemaError struct{ Reason string }
 
 func (e *SchemaError) Error() string { return "outbox: " + e.Reason }
 
-// createMigrationTables creates the schema and the two tables that record its migrations. schema_addition gets the owner and
-// the readers of schema_version, so that doctor, /readyz and relays need no new grant.
+// createMigrationTables creates the schema and the two tables that record its migrations. schema_addition gets the
+// owner and the readers of schema_version, so that doctor, /readyz and relays need no new grant.
 const createMigrationTables = `do $$
 begin
     if to_regnamespace('{{schema}}') is null then -- even "if not exists" needs CREATE on the database

@@ -107,8 +107,8 @@ func (s Schema) measureWithLease(ctx context.Context, db SnapshotBeginner, measu
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// countByTrackedStatus counts the rows of each tracked state and finds the age of the first. Each state costs an index-only
-// scan of at most maxTrackedCount entries, and one row fetch. A replay's age counts from its request.
+// countByTrackedStatus counts the rows of each tracked state and finds the age of the first. Each state costs an
+// index-only scan of at most maxTrackedCount entries, and one row fetch. A replay's age counts from its request.
 //
 // It uses "between" because an equality lets the planner order by seq alone. With stale statistics, Postgres then
 // scanned the whole table for a state that no row had.
@@ -123,8 +123,8 @@ select s.state,
 	), 0)::float8
 from unnest($1::text[]) as s (state)`
 
-// summarizeRowWindow summarises up to $2 rows from seq $1 on, to find the unsettled rows that have no tracked_status. All
-// such rows have seq >= meta.relay_low.
+// summarizeRowWindow summarises up to $2 rows from seq $1 on, to find the unsettled rows that have no tracked_status.
+// All such rows have seq >= meta.relay_low.
 const summarizeRowWindow = `
 with w as materialized (
 	select o.seq, o.created_at, o.status = 'pending' and o.tracked_status is null as pending, o.status = 'dispatching' and o.tracked_status is null as dispatching

@@ -159,8 +159,8 @@ func (c *collector) measure(ctx context.Context, tx pgx.Tx, low int64) (err erro
 	return err
 }
 
-// selectOldestTransactionAge finds the age of the oldest transaction that can keep vacuum from removing dead rows. It includes
-// standbys that report their xmin, and excludes autovacuum and other databases.
+// selectOldestTransactionAge finds the age of the oldest transaction that can keep vacuum from removing dead rows. It
+// includes standbys that report their xmin, and excludes autovacuum and other databases.
 const selectOldestTransactionAge = `
 select greatest(0, extract(epoch from clock_timestamp() - least(
 	(select min(xact_start) from pg_stat_activity

@@ -48,12 +48,12 @@ returning ` + insertedColumns
 // fastest.
 const insertedColumns = `id::text, seq, encode(timestamptz_send(created_at), 'hex')`
 
-// fromMetaIfSizeFits yields one row if the largest event, of size $1, fits. It also assigns the transaction id before any row
-// takes its seq. The relay relies on that order to decide when a gap in the seqs can no longer be filled.
+// fromMetaIfSizeFits yields one row if the largest event, of size $1, fits. It also assigns the transaction id before
+// any row takes its seq. The relay relies on that order to decide when a gap in the seqs can no longer be filled.
 const fromMetaIfSizeFits = `from {{schema}}.meta where max_payload >= $1::int and pg_current_xact_id() is not null and (` + durableCommit + `) is distinct from '' {{wake}}`
 
-// insertInputCTE is the start of the statements that write several events. {{input}} is the driver's select of the events,
-// with parameters from $2 on.
+// insertInputCTE is the start of the statements that write several events. {{input}} is the driver's select of the
+// events, with parameters from $2 on.
 const insertInputCTE = `
 with fits as materialized (select ` + fromMetaIfSizeFits + ` limit 1),
 input (` + store.WrittenColumns + `, ord) as (

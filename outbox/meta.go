@@ -72,8 +72,8 @@ insert into {{schema}}.meta (home, source_id, lease_epoch, lease_until{{column}}
 values ({{schema}}.home(), coalesce(nullif($1, '')::uuid, gen_random_uuid()), extract(epoch from clock_timestamp()) * 1000, clock_timestamp() + $2 * interval '1 ms'{{value}})
 on conflict do nothing`
 
-// selectFirstUnownedSeqs computes meta.unowned_from: each consumer's first event that only taps have received. Without it, a new
-// owner never gets those events. It reads the whole outbox.
+// selectFirstUnownedSeqs computes meta.unowned_from: each consumer's first event that only taps have received. Without
+// it, a new owner never gets those events. It reads the whole outbox.
 const selectFirstUnownedSeqs = `(select coalesce(jsonb_object_agg(consumer, seq), '{}') from (
 	select o.consumer, min(o.seq) as seq from {{schema}}.outbox o where ` + store.AwaitsOwner + ` and not exists (select from {{schema}}.meta) group by o.consumer) firsts)`
 

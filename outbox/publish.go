@@ -73,8 +73,8 @@ var topicLogTarget = &insertTarget{
 	delivered: subscribers.LargestCopy,
 }
 
-// rewriteForTopicLog rewrites an insert into the outbox for the log, whose tables lack the consumer. The log's seq is not returned,
-// because it cannot be compared with an event's Sequence.
+// rewriteForTopicLog rewrites an insert into the outbox for the log, whose tables lack the consumer. The log's seq is
+// not returned, because it cannot be compared with an event's Sequence.
 func rewriteForTopicLog(statement string) string {
 	columns := strings.Replace(store.WrittenColumns, "consumer, ", "", 1)
 	return strings.NewReplacer(

@@ -173,8 +173,8 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 	}
 }
 
-// selectOldestKeptTime finds the creation time of the row that will be purged next. The oldest row would mislead, because rows
-// that were settled late outlive their neighbours.
+// selectOldestKeptTime finds the creation time of the row that will be purged next. The oldest row would mislead,
+// because rows that were settled late outlive their neighbours.
 const selectOldestKeptTime = `
 select created_at from (
 	select created_at, settled_at from {{schema}}.outbox where consumer = $1 and settled_at is not null order by seq limit 10000

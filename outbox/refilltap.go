@@ -17,8 +17,8 @@ func (o Operator) floors() *kv.Bucket {
 	return kv.Open(o.Mesh.JetStream(), o.Mesh.Names.FloorsBucket())
 }
 
-// unhandledSpansWithin lists the time spans in which a tap skipped events for lack of a handler, if they are due for a refill
-// and lie within the given range. It covers all outboxes.
+// unhandledSpansWithin lists the time spans in which a tap skipped events for lack of a handler, if they are due for a
+// refill and lie within the given range. It covers all outboxes.
 func unhandledSpansWithin(t taptypes.Types, consumer string, from, to time.Time, types []string) []taptypes.Span {
 	return slices.DeleteFunc(t.Due(), func(s taptypes.Span) bool {
 		return s.Consumer != consumer || len(types) > 0 && !slices.Contains(types, s.Type) || s.Since.Before(from) || s.Until.After(to)

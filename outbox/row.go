@@ -92,8 +92,8 @@ func scanColumns(scan scanner) (Row, error) {
 // ErrNotFound is returned when the outbox has no event with the given id.
 var ErrNotFound = errors.New("outbox: no such event")
 
-// Get reads an event and its logged attempts, oldest first: failures, and late successes (see [Attempt]). It returns
-// [ErrNotFound] if there is no event with that id.
+// Get reads an event and its logged attempts, oldest first: failures, late successes (see [Attempt]), and successes
+// whose handler called [mesh.Delivery.Note]. It returns [ErrNotFound] if there is no event with that id.
 func Get(ctx context.Context, db Querier, id string) (Row, []Attempt, error) {
 	return DefaultSchema.Get(ctx, db, id)
 }

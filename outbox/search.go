@@ -178,8 +178,8 @@ func (q search) onlyTracked() bool {
 	return len(q.query.Statuses) > 0 && !slices.Contains(q.query.Statuses, StatusDispatched)
 }
 
-// trackedStatusesFor returns the values of tracked_status that rows of a status can have. It returns nil for dispatched rows,
-// which have none.
+// trackedStatusesFor returns the values of tracked_status that rows of a status can have. It returns nil for dispatched
+// rows, which have none.
 func trackedStatusesFor(status string) []string {
 	switch status {
 	case StatusPending:

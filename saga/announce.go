@@ -17,7 +17,7 @@ import (
 const (
 	announceInterval       = 30 * time.Second
 	runAnnouncementTTL     = 2 * time.Minute // how long an announcement by Relay.Run is valid
-	runOnceAnnouncementTTL = time.Hour       // how long one by Relay.RunOnce is valid; its schedule is unknown
+	runOnceAnnouncementTTL = time.Hour       // how long an announcement by Relay.RunOnce, whose schedule is unknown, is valid
 	relayCheckInterval     = time.Minute
 	relayCheckTimeout      = 5 * time.Second
 )

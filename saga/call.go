@@ -14,8 +14,8 @@ import (
 const (
 	// callGrace is how long a callback may take to return after its context has ended.
 	callGrace = time.Second
-	// maxAbandonedCalls is how many abandoned calls of one callback may be running. Further calls fail, which bounds the
-	// goroutine leak.
+	// maxAbandonedCalls is how many abandoned calls of one callback may be running. Further calls fail, which bounds
+	// the goroutine leak.
 	maxAbandonedCalls = 1000
 )
 

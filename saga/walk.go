@@ -11,7 +11,8 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A compensator compensates a saga's steps in reverse order. Both the executor's immediate rollback and the relay use it.
+// A compensator compensates a saga's steps in reverse order. Both the executor's immediate rollback and the relay use
+// it.
 type compensator struct {
 	log         sagaLog
 	actions     serviceActions

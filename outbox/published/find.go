@@ -94,8 +94,8 @@ const (
 		and coalesce(numbered_at, created_at) >= coalesce(@from::timestamptz, '-infinity')
 		and coalesce(numbered_at, created_at) < coalesce(@to::timestamptz, 'infinity')`
 
-	// selectNewestByType selects the candidates if no selective index applies. The log is indexed by type and position, so it merges
-	// the newest events of each type. Only the types with the highest positions can contribute.
+	// selectNewestByType selects the candidates if no selective index applies. The log is indexed by type and position,
+	// so it merges the newest events of each type. Only the types with the highest positions can contribute.
 	selectNewestByType = `
 	(select * from {{schema}}.topic_event where position is null and @position::bigint = @unnumbered::bigint and seq < @seq::bigint and ` + whereQueryMatches + `
 		order by seq desc limit @limit)
@@ -140,8 +140,8 @@ func orNull(t time.Time) *time.Time {
 	return &t
 }
 
-// selectPositionAtTime finds the lowest position that was numbered at or after $2, among the events of type $1, or of all types if it
-// is empty. No index covers numbered_at, but it never falls as position rises.
+// selectPositionAtTime finds the lowest position that was numbered at or after $2, among the events of type $1, or of
+// all types if it is empty. No index covers numbered_at, but it never falls as position rises.
 const selectPositionAtTime = `
 with recursive types as materialized (select event_type, last_position from {{schema}}.topic where $1::text in ('', event_type)),
 search (low, high) as (

@@ -95,8 +95,8 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 	return Enqueued{}, fmt.Errorf("command: enqueue %s: %w", cmd.ID, ErrConflict)
 }
 
-// operatorErrorOnly ignores a failure to wake the executors, unless it needs an operator: the command is stored, and a sweep
-// wakes them later.
+// operatorErrorOnly ignores a failure to wake the executors, unless it needs an operator: the command is stored, and a
+// sweep wakes them later.
 func operatorErrorOnly(err error) error {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return err

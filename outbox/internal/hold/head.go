@@ -1,7 +1,8 @@
 package hold
 
-// blockingEventSQL is the SQL expression for the id of the event that holds row r, or null if the row is about to be released.
-// It walks back over at most 200 held rows. Behind a longer queue it searches the consumer's failed rows instead.
+// blockingEventSQL is the SQL expression for the id of the event that holds row r, or null if the row is about to be
+// released. It walks back over at most 200 held rows. Behind a longer queue it searches the consumer's failed rows
+// instead.
 const blockingEventSQL = `(select nullif(id, '') from (select coalesce(
 	(select case when p.status = 'dispatched' then '' else p.id::text end
 		from (select p.id, p.status, p.tracked_status ` + fromEarlierRows + ` limit 200) p where p.tracked_status is distinct from 'held' limit 1),

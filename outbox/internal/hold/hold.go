@@ -37,9 +37,9 @@ func QueueHold(batch *pgx.Batch, schema store.Schema, rows []Row, held map[int64
 	})
 }
 
-// holdReturnedRows makes rows held whose messages a handler's process has returned unhandled. It ignores a message that a
-// later publish has replaced. For a row that waits for a publish it does not compare stream_seq, which may belong to a
-// lost stream.
+// holdReturnedRows makes rows held whose messages a handler's process has returned unhandled. It ignores a message that
+// a later publish has replaced. For a row that waits for a publish it does not compare stream_seq, which may belong to
+// a lost stream.
 const holdReturnedRows = `
 update {{schema}}.outbox o set ` + setHeld + `,
 	stream_seq = u.stream_seq, published_at = coalesce(o.published_at, u.published_at)

@@ -6,8 +6,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// fromEarlierRows selects the rows p before row r of its aggregate, latest first. The conditions avoid a plain equality, so
-// that only the index outbox_aggregate provides the order.
+// fromEarlierRows selects the rows p before row r of its aggregate, latest first. The conditions avoid a plain
+// equality, so that only the index outbox_aggregate provides the order.
 const fromEarlierRows = `from {{schema}}.outbox p
 	where (p.aggregate_id, p.seq) < (r.aggregate_id, r.seq) and p.aggregate_id >= r.aggregate_id
 		and p.consumer = r.consumer and p.aggregate_type = r.aggregate_type

@@ -57,8 +57,8 @@ update {{schema}}.scheduled set retry_at = null where id = any(array(
 		select id from {{schema}}.scheduled where blocked_by = reason and retry_at <= now()
 		order by retry_at, write_order limit 100 for update skip locked) b))`
 
-// selectKeyConflicts finds the outbox rows that conflict with the scheduled event s. "offset 0" keeps outer conditions from
-// choosing another index: a plan made for a small outbox would read all events of the consumer.
+// selectKeyConflicts finds the outbox rows that conflict with the scheduled event s. "offset 0" keeps outer conditions
+// from choosing another index: a plan made for a small outbox would read all events of the consumer.
 const selectKeyConflicts = `select from (
 	select consumer, event_type from {{schema}}.outbox where id = s.id union all
 	select consumer, event_type from {{schema}}.outbox where idempotency_key = s.idempotency_key offset 0) o`
@@ -109,8 +109,8 @@ begin
 	perform set_config('lock_timeout', '250', true), set_config('jetmesh.copied', copied::text, true), set_config('jetmesh.held', held::text, true);
 end $$`
 
-// finishDueEvents deletes a scheduled event only if the outbox now has it, or has the same action under its key. An event
-// that is neither deleted nor blocked stays in the queue: its seq collided after a reset of the sequence.
+// finishDueEvents deletes a scheduled event only if the outbox now has it, or has the same action under its key. An
+// event that is neither deleted nor blocked stays in the queue: its seq collided after a reset of the sequence.
 const finishDueEvents = `
 with copied as materialized (
 	select id, blocked_by, exists (` + selectKeyConflicts + ` where o.consumer = s.consumer and o.event_type = s.event_type) as arrived

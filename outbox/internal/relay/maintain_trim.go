@@ -49,7 +49,7 @@ type trimmer struct {
 	stream jetstream.Stream
 }
 
-// A subjectProgress is the messages that match one subject filter, with how far their durable has acked them.
+// A subjectProgress says how far a durable has acked the messages that match one subject filter.
 type subjectProgress struct {
 	filter     string
 	consumer   string // "" for replay subjects, which the consumer's taps do not receive

@@ -14,7 +14,8 @@ import (
 	"jetmesh/outbox/internal/hold"
 )
 
-// aggregateHolder keeps events behind their aggregate's dead letter, and releases them. Package hold describes the protocol.
+// aggregateHolder keeps events behind their aggregate's dead letter, and releases them. Package hold describes the
+// protocol.
 type aggregateHolder struct {
 	*session
 	routes    *routes

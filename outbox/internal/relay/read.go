@@ -13,8 +13,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A readProgress holds the seqs up to which the relay has processed the outbox table. The reader advances progress, and the
-// sweep later advances low.
+// A readProgress holds the seqs up to which the relay has processed the outbox table. The reader advances progress, and
+// the sweep later advances low.
 type readProgress struct {
 	progress      atomic.Int64 // rows up to this seq were handed to the publisher or need no publish
 	low           atomic.Int64 // every row below this seq is settled, has a tracked_status, or is awaited in seqGaps
@@ -119,8 +119,8 @@ func (r *reader) read(ctx context.Context) error {
 	return nil
 }
 
-// A queryPacer spaces out a repeated query. The pause is short after rows arrive and doubles while the query finds nothing.
-// The query never takes more than a tenth of the time.
+// A queryPacer spaces out a repeated query. The pause is short after rows arrive and doubles while the query finds
+// nothing. The query never takes more than a tenth of the time.
 type queryPacer struct {
 	maxPause, pause time.Duration
 	last            time.Time

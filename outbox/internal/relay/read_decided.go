@@ -41,9 +41,9 @@ func (r *reader) readDecided(ctx context.Context) (found bool, err error) {
 
 const replayScanPause = 50 * time.Millisecond
 
-// A statusScan pages through the rows of one tracked_status. Rows keep that status until they are marked, and very many may
-// not be due yet. So a scan reads one page per step, and restarts after a pause when it reaches the end. While it finds
-// nothing, it takes at most a tenth of the time.
+// A statusScan pages through the rows of one tracked_status. Rows keep that status until they are marked, and very many
+// may not be due yet. So a scan reads one page per step, and restarts after a pause when it reaches the end. While it
+// finds nothing, it takes at most a tenth of the time.
 type statusScan struct {
 	from    int64         // last seq read; 0 at the start of a pass
 	took    time.Duration // query time spent in this pass

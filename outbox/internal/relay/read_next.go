@@ -127,8 +127,8 @@ select previous, seq, publish from (
 const batchesPerSkip = 20
 
 // skip moves the cursor past rows that need no publish, without transferring them. Examples are rows that a killed
-// relay had settled, or a flood for an absent consumer. A skip scans up to batchesPerSkip batches and may stop at the first
-// row. So it runs only after a whole batch without work, and never twice over the same rows.
+// relay had settled, or a flood for an absent consumer. A skip scans up to batchesPerSkip batches and may stop at the
+// first row. So it runs only after a whole batch without work, and never twice over the same rows.
 func (r *reader) skip(ctx context.Context) error {
 	if r.cursor < r.skipScanned {
 		return nil

@@ -33,12 +33,12 @@ const itemColumns = `r.consumer, r.event_type, r.aggregate_type, r.aggregate_id,
 	then json_build_object('Published', r.published_at is not null, 'Early', r.next_retry_at > now(), 'StreamSeq', r.stream_seq,
 		'Generation', r.generation, 'Failures', r.retry_count, 'Attempt', r.attempt) end`
 
-// selectSmallRows reads up to $1 outbox rows in seq order. It leaves out any payload so large that $1 of them would exceed
-// store.MaxReadBytes.
+// selectSmallRows reads up to $1 outbox rows in seq order. It leaves out any payload so large that $1 of them would
+// exceed store.MaxReadBytes.
 const selectSmallRows = `select ` + itemColumns + ` from {{from}} order by r.seq limit $1`
 
-// selectLargeRows is selectSmallRows with every payload. It stops after the row that crosses store.MaxReadBytes. Summing the sizes
-// makes it slower (measured: 8.8 instead of 5 µs per row).
+// selectLargeRows is selectSmallRows with every payload. It stops after the row that crosses store.MaxReadBytes.
+// Summing the sizes makes it slower (measured: 8.8 instead of 5 µs per row).
 const selectLargeRows = `select ` + itemColumns + ` from (
 		select r.*, coalesce(sum(octet_length(r.payload)) filter (where {{publishable}}) over (order by r.seq rows between unbounded preceding and 1 preceding), 0) as before
 		from {{from}} order by r.seq limit $1

@@ -111,9 +111,9 @@ func (r *reader) stopReadingWaiting(consumer string) {
 	}
 }
 
-// selectWaitingByStatus reads the next $6 tracked rows of each consumer, up to seq $5. For an ordered consumer it includes
-// rows to be republished, even retries that are not due: the messages behind them were lost too. The conditions avoid a
-// plain equality, so that only the index outbox_tracked_consumer provides the order.
+// selectWaitingByStatus reads the next $6 tracked rows of each consumer, up to seq $5. For an ordered consumer it
+// includes rows to be republished, even retries that are not due: the messages behind them were lost too. The
+// conditions avoid a plain equality, so that only the index outbox_tracked_consumer provides the order.
 const selectWaitingByStatus = `(
 	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
 		select r.* from unnest(case when c.ordered then array['pending', 'republish', 'redeliver'] else array['pending'] end) as s (state), lateral (
@@ -125,8 +125,8 @@ const selectWaitingByStatus = `(
 	) r
 ) r`
 
-// selectWaitingBySeq is like selectWaitingByStatus, for waiting rows that may have no tracked_status yet. It uses the index
-// outbox_consumer.
+// selectWaitingBySeq is like selectWaitingByStatus, for waiting rows that may have no tracked_status yet. It uses the
+// index outbox_consumer.
 const selectWaitingBySeq = `(
 	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
 		select * from {{schema}}.outbox r

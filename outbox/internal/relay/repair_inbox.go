@@ -15,8 +15,8 @@ import (
 // if a handler keeps its inbox in this database, a success from before the restart counts only if the inbox has its
 // note. Other handlers cannot be verified, and are trusted, because a mere restart must not repeat them.
 
-// An inboxCheck verifies that the inbox has a row (a note) for each success that a handler reports. Its zero value trusts
-// all successes.
+// An inboxCheck verifies that the inbox has a row (a note) for each success that a handler reports. Its zero value
+// trusts all successes.
 type inboxCheck struct {
 	inbox         string // name of this outbox's own inbox, as outcomes carry it
 	home          string // identity of the database
@@ -39,8 +39,8 @@ func (c *inboxCheck) suspects(o *wire.Outcome, inbox string) bool {
 	return o.Succeeded() && (o.StartedAt.Before(c.postgresStart) || inbox == c.inbox && o.StreamSeq <= c.streamLast)
 }
 
-// withMissingInboxRows finds the unsettled events that the inbox does not record as handled. The subqueries keep the planner
-// from scanning the outbox or the inbox.
+// withMissingInboxRows finds the unsettled events that the inbox does not record as handled. The subqueries keep the
+// planner from scanning the outbox or the inbox.
 const withMissingInboxRows = `
 with missing as materialized (
 	select o.*, u.stream_seq as outcome_seq, $4::jsonb ->> o.consumer as subscription

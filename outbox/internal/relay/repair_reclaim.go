@@ -176,7 +176,7 @@ func (r *reclaimer) findTrimmed(ctx context.Context, info *jetstream.StreamInfo,
 	return slices.DeleteFunc(list, unsettledRow.intact), nil
 }
 
-// A streamPositions is the first sequence of the events stream and the last sequence of the outcomes stream at one moment.
+// streamPositions holds the first sequence of the events stream and the last of the outcomes stream, at one moment.
 type streamPositions struct{ first, outcome uint64 }
 
 // outcomeWatermark returns the stream sequence below which no more outcomes can arrive. The owner's ack floor cannot
@@ -281,7 +281,8 @@ func (r *reclaimer) verify(ctx context.Context, list []unsettledRow, judge func(
 	return slices.DeleteFunc(list, unsettledRow.intact), nil
 }
 
-// A messagePresence says whether the stream holds a row's message, another message or none at the row's stream sequence.
+// A messagePresence says whether the stream holds a row's message, another message or none at the row's stream
+// sequence.
 type messagePresence int
 
 const (

@@ -55,8 +55,8 @@ func (t *routes) creditOf(d mesh.Durable) int64 {
 	return int64(limit - lag)
 }
 
-// ackFloorHistory appends a durable's ack floor to its history. It drops old samples, but keeps the newest one that is at
-// least a claim timeout old as the first entry.
+// ackFloorHistory appends a durable's ack floor to its history. It drops old samples, but keeps the newest one that is
+// at least a claim timeout old as the first entry.
 func ackFloorHistory(before *owner, d mesh.Durable, claim time.Duration) []ackFloorSample {
 	now := time.Now()
 	var floors []ackFloorSample

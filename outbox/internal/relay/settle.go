@@ -55,9 +55,9 @@ where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.
 	and case when o.status = 'pending' and u.retry_in is not null and u.postponed is not true
 		then (u.published_at < (select stream_created from {{schema}}.meta)) is not true else true end`
 
-// settleFirstSuccesses is a cheaper settleRows for the usual case: successful first attempts of rows that are not marked yet. It
-// finds rows by seq, whose index the read has just used. The case expression hides the other conditions from the
-// planner, which expects no pending row and would compare each one with every outcome.
+// settleFirstSuccesses is a cheaper settleRows for the usual case: successful first attempts of rows that are not
+// marked yet. It finds rows by seq, whose index the read has just used. The case expression hides the other conditions
+// from the planner, which expects no pending row and would compare each one with every outcome.
 const settleFirstSuccesses = `
 update {{schema}}.outbox o set
 	status = 'dispatched', tracked_status = null, attempt = 1, locked_by = ($8::text[])[coalesce(u.instance, 1)], locked_at = u.started_at, started_at = u.started_at,

@@ -149,8 +149,7 @@ func (c *settleColumns) lateArgs() []any {
 	return []any{store.UUIDs(c.ids), c.generations, c.attempts, c.codes, c.instance, c.started, c.durations, c.instances}
 }
 
-// attemptColumns are the arguments of logAttempts: failed attempts, and successes that carry a remark for the delivery
-// log.
+// attemptColumns are the arguments of logAttempts: failures, and successes whose handler called mesh.Delivery.Note.
 type attemptColumns struct {
 	ids                   []string
 	generations, attempts []int

@@ -10,8 +10,9 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// markPublishedRows records the publish of rows. It compares the generation, because an operator's decision after the publish
-// needs its own publish. It compares the id, because another event may have the same seq after a reset of the sequence.
+// markPublishedRows records the publish of rows. It compares the generation, because an operator's decision after the
+// publish needs its own publish. It compares the id, because another event may have the same seq after a reset of the
+// sequence.
 const markPublishedRows = `
 update {{schema}}.outbox o set
 	status = case when u.done then 'dispatched' when o.status = 'pending' then 'dispatching' else o.status end,
@@ -23,8 +24,8 @@ from (select unnest($1::bigint[]), unnest($2::bigint[]), unnest($3::float8[]), u
 where o.seq = u.seq and o.id = u.id and o.generation = u.generation and (o.status = 'pending' or o.tracked_status in ('retry', 'republish', 'redeliver'))
 	and o.tracked_status is distinct from 'held'`
 
-// skipLockedMarks makes markPublishedRows skip locked rows, which stay pending until the sweep gives them a tracked_status. It
-// is only a fallback, because it locks each row before updating it.
+// skipLockedMarks makes markPublishedRows skip locked rows, which stay pending until the sweep gives them a
+// tracked_status. It is only a fallback, because it locks each row before updating it.
 const skipLockedMarks = ` and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked)`
 
 // mark sets published rows that are still unsettled to dispatching. Unowned rows become dispatched.
