@@ -12,7 +12,7 @@ import (
 type Delivery[T any] struct {
 	Event
 	Data         T      // the payload, decoded
-	Subscription string // the subscription it was delivered to
+	Subscription string // the subscription that received the event
 	Attempt      int    // starts at 1; interrupted runs do not count
 	Redelivered  bool   // an earlier run may have done part of the work: check before repeating a side effect
 

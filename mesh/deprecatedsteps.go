@@ -96,7 +96,7 @@ func (m *Mesh) MoveReplays(ctx context.Context, subscription string, from, below
 	return m.registry.MoveReplays(ctx, subscription, from, below)
 }
 
-// MarkRefilled closes a tap's gaps.
+// MarkRefilled records that events that a tap missed were sent to it again.
 //
 // Deprecated: outbox's Operator.Refill does this.
 func (m *Mesh) MarkRefilled(ctx context.Context, subscription, consumer string, from, to time.Time) error {

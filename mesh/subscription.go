@@ -58,13 +58,13 @@ type Subscription struct {
 	tap    bool
 	until  time.Time
 	budget *sibling.Budget // memory limit for buffered messages; nil limits only their number
-	typed  bool            // its handler decodes by Payloads
+	typed  bool            // the handler decodes its payload by the rules in Payloads
 	routes map[consume.Route]Handler
 	errs   []error
 	atEnd  []func()
 
 	databases map[consume.Route]sibling.Database // databases of the handlers made with outbox.Once
-	topics    map[consume.Route]consume.From     // starts of the handlers made with Subscribe
+	topics    map[consume.Route]consume.From     // where each handler made with Subscribe starts in its topic
 }
 
 // On makes a subscription with one handler for one event type of a consumer. The payload

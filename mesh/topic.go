@@ -18,7 +18,7 @@ import (
 //
 // See outbox.Publish and outbox.Subscribe.
 type Topic[T any] struct {
-	Type          string // as in [Event]
+	Type          string // the event type, as in [Event]
 	AggregateType string
 }
 

@@ -36,7 +36,7 @@ type Config struct {
 	Timeout time.Duration
 
 	Unpublished time.Duration // warn if an unpublished event is older; default 30s; error at ten times that
-	Unsettled   time.Duration // the same for unsettled events; default 15m
+	Unsettled   time.Duration // like Unpublished, for unsettled events; default 15m
 	Transaction time.Duration // warn if an open transaction is older; default 5m; error at twelve times that
 	Lag         uint64        // warn if a subscription lags by more messages; default 10,000; error at ten times that
 	ClockSkew   time.Duration // warn if clocks differ by more; default 2s
@@ -72,12 +72,12 @@ type examination struct {
 	Config
 	db      *pgxpool.Pool
 	m       *mesh.Mesh
-	sources outbox.Sources // set by checkLease; for the checks that need both servers
+	sources outbox.Sources // the outbox's ids; set by checkLease for checks that need both servers
 
 	blockingCheck string // name of the check that found why relays cannot write
 	tableLocked   bool   // a lock blocks reads of an outbox table
 
-	topics *topicwatch.Mesh // set by checkSubscribers
+	topics *topicwatch.Mesh // the topics' state in NATS; set by checkSubscribers
 
 	disabledTaps map[string]bool // taps that are idle because their webhook endpoint is disabled
 }
@@ -163,7 +163,8 @@ func (e *examination) run(ctx context.Context, c check) []Finding {
 			findings[i].Check = c.name
 		}
 	}
-	if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) { // streams.configuration reports missing streams
+	// The check streams.configuration reports missing streams.
+	if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 		findings = append(findings, errorFinding(c.name, err))
 	}
 	return findings

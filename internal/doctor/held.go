@@ -39,7 +39,8 @@ var checkHeld = check{"outbox.held", func(ctx context.Context, e *examination) (
 	if len(held) == maxHeldAggregates {
 		atLeast = "at least "
 	}
-	held = slices.DeleteFunc(held, func(h outbox.HeldAggregate) bool { return h.Head == "" }) // about to be released
+	// Ignore aggregates that are about to be released.
+	held = slices.DeleteFunc(held, func(h outbox.HeldAggregate) bool { return h.Head == "" })
 	for len(held) > 0 {
 		first, aggregates, events := held[0], 0, int64(0)
 		held = slices.DeleteFunc(held, func(h outbox.HeldAggregate) bool {

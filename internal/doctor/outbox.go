@@ -180,8 +180,8 @@ var checkSagas = check{"sagas", func(ctx context.Context, e *examination) ([]Fin
 const sagaOverdue = 5 * time.Minute
 
 const (
-	maxDeadRows     = 100_000 // warn only if there are more dead rows than this,
-	maxDeadFraction = 0.5     // and more than this fraction of the live rows
+	maxDeadRows     = 100_000 // warn only if a table has more dead rows than this
+	maxDeadFraction = 0.5     // warn only if dead rows also exceed this fraction of live rows
 )
 
 // checkTable reports the outbox table's size and bloat. It reads only file sizes and statistics, no rows.

@@ -15,15 +15,16 @@ import (
 	"jetmesh/mesh"
 )
 
-// These margins widen a refill, because it selects rows by Postgres' clock while spans use the NATS clock. The margin
-// after the span is smaller, since it repeats events that the new handler has already seen.
+// These margins widen a refill's time range, because a refill selects rows by Postgres' clock while skipped events are
+// recorded by the NATS clock. The margin after the range is smaller, since it repeats events that the new handler has
+// already seen.
 const (
 	refillMarginBefore = time.Minute
 	refillMarginAfter  = 5 * time.Second
 )
 
-// checkPassedOver reports the event types that taps pass over. For types that now have a handler, it suggests the
-// refill command.
+// checkPassedOver reports the event types that taps skip for lack of a handler. For types that now have a handler, it
+// suggests the refill command.
 var checkPassedOver = check{"subscription.passed_over", func(ctx context.Context, e *examination) ([]Finding, error) {
 	taps, err := taptypes.All(ctx, kv.Open(e.m.JetStream(), e.m.Names.FloorsBucket()))
 	maps.DeleteFunc(taps, func(_ string, t taptypes.Types) bool { return len(t.Passed) == 0 })

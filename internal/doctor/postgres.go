@@ -115,7 +115,7 @@ func notifyWorks(ctx context.Context, e *examination) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	conn := listener.Hijack() // keep it out of the pool, since it may still be listening
+	conn := listener.Hijack() // take the connection out of the pool, since it may still be listening
 	defer conn.Close(context.WithoutCancel(ctx))
 	const channel = "jetmesh_doctor"
 	if _, err := conn.Exec(ctx, "listen "+channel); err != nil {

@@ -19,7 +19,7 @@ type serverState struct {
 	reachable bool     // the server leads a stream, or is in contact with a leader
 	silent    []string // streams whose leader has lost contact with the server
 	behind    []string
-	lag       uint64 // the largest lag among the streams in behind
+	lag       uint64 // the server's largest lag in any stream, in operations
 }
 
 // replicaFindings returns one finding for each faulty server, however many streams it holds. It returns none if no
@@ -50,7 +50,8 @@ func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
 				s.silent = append(s.silent, info.Config.Name)
 				continue
 			}
-			s.reachable = s.reachable || follower.Active > 0 // 0 means that a new leader has not heard from it yet
+			// Active is 0 if a new leader has not heard from the follower yet.
+			s.reachable = s.reachable || follower.Active > 0
 			if follower.Lag >= maxReplicaLag {
 				s.behind, s.lag = append(s.behind, info.Config.Name), max(s.lag, follower.Lag)
 			}

@@ -128,10 +128,10 @@ func errorFinding(name string, err error) Finding {
 	switch {
 	case overloadAdvice(err) != "":
 		f.Advice = overloadAdvice(err)
-	case errors.As(err, &pg) && pg.Code == "42501": // insufficient_privilege
+	case errors.As(err, &pg) && pg.Code == "42501": // SQLSTATE insufficient_privilege
 		f.Found = "could not be checked: " + pg.Message
 		f.Advice = "grant the user of --database-url usage on the outbox's schema, select on its tables, and pg_monitor"
-	case errors.As(err, &pg) && pg.Code == "57014": // query_canceled
+	case errors.As(err, &pg) && pg.Code == "57014": // SQLSTATE query_canceled
 		f.Found, f.Advice = "could not be checked within the time limit: Postgres is busy", "try again, with a longer --timeout"
 	case errors.Is(err, context.DeadlineExceeded):
 		f.Found, f.Advice = "no answer within the time limit: "+summarizeError(err), "look at the server's load and log, or try again with a longer --timeout"

@@ -137,7 +137,7 @@ func (e *examination) lagFinding(s mesh.SubscriptionState, served bool) Finding 
 	return f.level(f.Level, "%s", advice)
 }
 
-// gapFinding returns a finding if a tap has gaps that were not refilled.
+// gapFinding returns a finding if a tap has missed events that were not refilled.
 func gapFinding(s mesh.SubscriptionState) (Finding, bool) {
 	if s.Floor == nil {
 		return Finding{}, false
@@ -208,7 +208,7 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 		return nil, err
 	}
 	for source, n := range unread {
-		if _, has := readers[source]; !has { // its durable was deleted, but the outcomes remain
+		if _, has := readers[source]; !has { // the outbox's durable was deleted, but its outcomes remain
 			readers[source] = registry.OutcomeReader{Pending: n}
 		}
 	}

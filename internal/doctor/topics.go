@@ -36,7 +36,7 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 	}
 	durables, err := e.m.Durables(ctx)
 	if _, unanswered := errors.AsType[*mesh.UnansweredError](err); unanswered {
-		return findings, nil // checkSubscriptions reports it, and a missing owner would mislead
+		return findings, nil // checkSubscriptions reports the error; without durables, owners would seem missing
 	} else if err != nil {
 		return findings, err
 	}

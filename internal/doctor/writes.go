@@ -19,7 +19,7 @@ var checkStreamWrites = check{"streams.writes", func(ctx context.Context, e *exa
 	defer cancel()
 	user, err := askUserInfo(asking, e.m.Conn())
 	if err != nil {
-		return nil, nil // nats.permissions reports it
+		return nil, nil // the check nats.permissions reports the missing permission
 	}
 	infos, _ := e.m.Streams(ctx) // streams.state reports the error
 	var findings []Finding

@@ -115,7 +115,7 @@ func parseTable(text string) (rows []row, err error) {
 		if !decoration.MatchString(trim(line)) {
 			data.WriteString(strings.Trim(line, " "))
 		}
-		data.WriteByte('\n') // keeps the line numbers
+		data.WriteByte('\n') // a blank line in its place keeps the line numbers right
 	}
 	r := csv.NewReader(strings.NewReader(data.String()))
 	r.FieldsPerRecord, r.LazyQuotes = -1, true

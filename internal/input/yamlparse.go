@@ -90,7 +90,7 @@ type jsonParser struct {
 }
 
 func (p *jsonParser) node() *yaml.Node {
-	token, _ := p.Token() // the text is valid
+	token, _ := p.Token() // no error is possible: the text is valid JSON
 	end := int(p.InputOffset())
 	p.line += strings.Count(p.text[p.offset:end], "\n")
 	p.offset = end
@@ -107,7 +107,7 @@ func (p *jsonParser) node() *yaml.Node {
 		for p.More() {
 			n.Content = append(n.Content, p.node())
 		}
-		_, _ = p.Token() // the closing bracket
+		_, _ = p.Token() // consume the closing bracket
 	}
 	n.Tag = n.ShortTag()
 	return n

@@ -13,8 +13,8 @@ import (
 // (from 1) the delay is random between 0 and min(Cap, Base·2ⁿ⁻¹), so that events that
 // failed together do not come back together.
 type Backoff struct {
-	Base time.Duration // default 1s
-	Cap  time.Duration // default 10min
+	Base time.Duration // longest delay before the first retry; default 1s
+	Cap  time.Duration // longest delay before any retry; default 10min
 }
 
 // Delay returns a random delay before the given retry, counted from 1. Zero fields mean their defaults.

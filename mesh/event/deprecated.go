@@ -8,7 +8,7 @@ func (e *Event) Sampled() bool {
 	if len(e.TraceParent) < flags+2 {
 		return false
 	}
-	switch e.TraceParent[flags+1] { // the lowest bit
+	switch e.TraceParent[flags+1] { // "sampled" is the lowest bit of the trace flags
 	case '1', '3', '5', '7', '9', 'b', 'd', 'f':
 		return true
 	}

@@ -8,7 +8,7 @@ import (
 // FieldError says which field of an event or a setting cannot be accepted, and why.
 // Several come joined with [errors.Join]; find one with [errors.As].
 type FieldError struct {
-	Field  string // as in JSON: consumer, eventType, headers.x-shop, payload, …
+	Field  string // the field's JSON name, such as eventType or headers.x-shop
 	Reason string
 }
 

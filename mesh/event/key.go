@@ -24,7 +24,7 @@ var scopedKeyParts = [4]struct{ name, symbols string }{
 
 // KeyError explains why a string is not a valid idempotency key.
 type KeyError struct {
-	Key    string // as given; of untrusted length and content
+	Key    string // the rejected key, of untrusted length and content
 	Part   string // "key" (the whole), "consumer", "resource", "action" or "businessId"
 	Reason string // continues a sentence that begins with the part: "is empty"
 }
@@ -66,8 +66,8 @@ func NormalizeKey(s string) (string, error) {
 // ScopedKey is the idempotency key consumer:resource:action:businessId. [NewScopedKey]
 // and [ParseScopedKey] return only canonical ones; a literal is not checked.
 type ScopedKey struct {
-	Consumer, Resource, Action string // kebab-case
-	BusinessID                 string // case kept, holds no ':'
+	Consumer, Resource, Action string // each in kebab-case
+	BusinessID                 string // keeps its case; must not contain ':'
 }
 
 // NewScopedKey builds the key of a business action: the first three parts go through
@@ -153,7 +153,7 @@ func Kebab(s string) string {
 	var b strings.Builder
 	boundary := false
 	for i, c := range []byte(s) {
-		prev := s[max(i-1, 0)] // for the first byte itself: harmless, nothing precedes it
+		prev := s[max(i-1, 0)] // at i == 0 this is the byte itself, which is harmless
 		if strings.IndexByte(kebabSeparators, c) >= 0 {
 			boundary = true
 			continue

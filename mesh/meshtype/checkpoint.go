@@ -9,14 +9,14 @@ type Checkpoint struct {
 	Subscription  string    `json:"subscription"`
 	Kind          string    `json:"kind"`
 	Consumers     []string  `json:"consumers"`
-	Ordered       bool      `json:"ordered,omitempty"`       // the subscription's setting
-	HoldOnFailure bool      `json:"holdOnFailure,omitempty"` // the subscription's setting
+	Ordered       bool      `json:"ordered,omitempty"`       // the subscription is Ordered
+	HoldOnFailure bool      `json:"holdOnFailure,omitempty"` // the subscription has HoldOnFailure
 	StreamCreated time.Time `json:"streamCreated"`           // distinguishes the stream from a recreated one
 	Seq           uint64    `json:"seq"`                     // stream sequence up to which every message is acked
-	At            time.Time `json:"at"`                      // by the server's clock
+	At            time.Time `json:"at"`                      // when it was saved, by the server's clock
 	PausedUntil   time.Time `json:"pausedUntil,omitzero"`    // set by mesh.Mesh.PauseSubscription
-	Ahead         *Ahead    `json:"ahead,omitempty"`         // set only for a lagging tap
-	Gaps          []Gap     `json:"gaps,omitempty"`          // a tap's latest 100 gaps
+	Ahead         *Ahead    `json:"ahead,omitempty"`         // pending messages; only for a lagging tap
+	Gaps          []Gap     `json:"gaps,omitempty"`          // a tap's latest 100 ranges of missed events
 	// Counted maps each consumer to the stream sequence up to which Gaps already counts the tap's trimmed events.
 	Counted   map[string]uint64 `json:"counted,omitempty"`
 	Renames   []Rename          `json:"renames,omitempty"`   // the subscription's former names, oldest first

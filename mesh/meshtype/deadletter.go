@@ -8,13 +8,13 @@ import (
 
 // A DeadLetter is an event that a subscription has stopped retrying, as stored in the stream MESH_DEAD.
 type DeadLetter struct {
-	event.Event            // lists omit the payload
+	event.Event            // the failed event; lists omit its payload
 	Seq          uint64    // sequence in MESH_DEAD; the dead letter's id
 	Subscription string    // the subscription in which the event failed
 	ErrorCode    string    // code of the last failure, such as [event.CodeError]
-	ErrorMessage string    // the first 256 bytes; the failure record has more
+	ErrorMessage string    // the last error's first 256 bytes; the failure record has more
 	RetryCount   int       // the event's failure count when it was dead-lettered
-	Attempts     []Attempt // the latest five
+	Attempts     []Attempt // the latest five attempts
 	DiedAt       time.Time
 	StreamSeq    uint64 // sequence of the original message in the events stream
 }

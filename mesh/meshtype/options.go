@@ -29,7 +29,7 @@ type RemoveOptions struct {
 
 // Ended says what mesh.Mesh.EndSubscription has deleted.
 type Ended struct {
-	Records     int // failure records
+	Records     int // number of failure records deleted
 	DeadLetters int
 }
 

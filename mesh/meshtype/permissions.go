@@ -52,10 +52,10 @@ func (n Names) Permissions(r Role) Permissions {
 	all := []string{events, dead, outcomes, failures, checkpoints, hints, commands, admin, "KV_" + n.RulesBucket(), n.NotificationsStream(),
 		webhooks, n.AttemptsStream()}
 
-	// Server information and the user's own permissions.
+	// Every role may read the server's information and its own permissions.
 	publish := []string{"$JS.API.INFO", "$SYS.REQ.USER.INFO"}
 	add := func(subjects ...string) { publish = append(publish, subjects...) }
-	// The configuration and state of streams, compared at each start.
+	// Read the configuration and state of streams, which each start compares.
 	inspect := func() {
 		for _, stream := range append(all, audit) {
 			add("$JS.API.STREAM.INFO." + stream)
@@ -76,18 +76,19 @@ func (n Names) Permissions(r Role) Permissions {
 		// Read messages to verify duplicates and detect losses; trim handled messages.
 		read(events)
 		add("$JS.API.STREAM.PURGE." + events)
-		// The durables' filters and positions; no durable is made or deleted.
+		// Read the durables' filters and positions, but create or delete no durable.
 		add("$JS.API.CONSUMER.LIST."+events, "$JS.API.CONSUMER.INFO."+events+".*")
 		// One consumer with a fixed name counts the events that taps lose to a trim.
 		add("$JS.API.CONSUMER.CREATE."+events+"."+natsrights.TrimCounter, "$JS.API.CONSUMER.DELETE."+events+"."+natsrights.TrimCounter)
 		// Consume the outbox's outcomes through its durable.
 		add("$JS.API.CONSUMER.CREATE."+outcomes+".*."+n.OutcomeSubject("*"), "$JS.API.CONSUMER.INFO."+outcomes+".*",
 			"$JS.API.CONSUMER.MSG.NEXT."+outcomes+".*", "$JS.ACK."+outcomes+".>")
-		// Read the records of parked rows, apply decisions to rows, and delete both when finished.
+		// Read the failure records of waiting rows, apply operators' decisions to rows, and delete both when finished.
 		read(failures)
 		list(failures)
 		add("$KV."+n.FailuresBucket()+".>", "$JS.API.STREAM.PURGE."+failures)
-		// Record gaps in taps' checkpoints. The single wildcard excludes claims.
+		// Record missed events in taps' checkpoints. The single wildcard excludes the keys that claim names and
+		// consumers.
 		read(checkpoints)
 		add("$KV." + n.FloorsBucket() + ".*")
 		// Delete dead letters when their rows are purged.
@@ -102,23 +103,23 @@ func (n Names) Permissions(r Role) Permissions {
 		add("$JS.API.CONSUMER.LIST."+events, "$JS.API.CONSUMER.CREATE."+events+".*", "$JS.API.CONSUMER.INFO."+events+".*",
 			"$JS.API.CONSUMER.MSG.NEXT."+events+".*", "$JS.API.CONSUMER.DELETE."+events+".*", "$JS.ACK."+events+".>")
 		read(events)
-		// Records and leases.
+		// Read and write failure records and leases.
 		read(failures)
 		list(failures)
 		add("$KV." + n.FailuresBucket() + ".>")
-		// Checkpoints and claims.
+		// Read and write checkpoints, and claims on names and consumers.
 		read(checkpoints)
 		add("$KV." + n.FloorsBucket() + ".>")
 		if r == RoleWebhook {
-			// Endpoints with their secrets, which no other service may read, and whether they are enabled.
+			// Read webhook endpoints with their secrets, which no other service may read, and enable or disable them.
 			read(webhooks)
 			list(webhooks)
 			list(checkpoints)
-			// The result of each request.
+			// Publish the result of each webhook request.
 			add(n.AttemptSubject("*"))
 			break
 		}
-		// Compensation commands: documents, watched for due commands, and their hints.
+		// Read, write and watch compensation commands, and wake their executors.
 		read(commands)
 		list(commands)
 		add("$KV."+n.CommandsBucket()+".*", n.prefix+".commands.>")
@@ -136,18 +137,18 @@ func (n Names) Permissions(r Role) Permissions {
 		add("$JS.API.STREAM.INFO."+audit, "$JS.API.STREAM.CREATE."+audit)
 		list(audit)
 		add(n.AuditSubject("*", "*"))
-		// Tokens, jobs and stored responses.
+		// Write the admin API's tokens, jobs and stored responses.
 		add("$KV." + n.AdminBucket() + ".>")
-		// Refills, and replays that follow a renamed subscription; events are written to an outbox only.
+		// Publish refills and replays. New events enter only through an outbox.
 		add(n.prefix + ".replay.>")
-		// Operators' decisions; checkpoints and claims of subscriptions that are renamed or removed.
+		// Write operators' decisions, and the checkpoints and claims of renamed or removed subscriptions.
 		add("$KV."+n.FailuresBucket()+".>", "$KV."+n.FloorsBucket()+".>")
-		// Commands that are enqueued and operated by hand.
+		// Enqueue compensation commands, and change them for operators.
 		add("$KV."+n.CommandsBucket()+".*", n.prefix+".commands.>")
 		// Notifications: rules, pending notifications, publishing to subjects, and acking the failures read.
 		add("$KV."+n.RulesBucket()+".>", n.NotificationSubject(">"), "$JS.ACK."+failures+"."+NotifyDurable+".>", "$JS.ACK."+commands+"."+NotifyDurable+".>",
 			"$JS.ACK."+checkpoints+"."+NotifyDurable+".>")
-		// Webhook endpoints, and the results of test requests.
+		// Write webhook endpoints, and publish the results of test requests.
 		add("$KV."+n.WebhooksBucket()+".>", n.AttemptSubject("*"))
 	case RoleReceiver:
 		stream := n.NotificationsStream()

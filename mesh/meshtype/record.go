@@ -10,11 +10,11 @@ import (
 
 // States of a [Record].
 const (
-	RecordFailed     = "failed"     // waits for NextRetryAt, or is exhausted
+	RecordFailed     = "failed"     // the event waits for NextRetryAt, or is exhausted
 	RecordDispatched = "dispatched" // closed: a later attempt succeeded, or an operator marked it dispatched
 	RecordSkipped    = "skipped"    // closed: an operator skipped the event
 	RecordReplaying  = "replaying"  // an operator asked for another attempt, which has not ended
-	RecordStarted    = "started"    // never failed; a redelivery whose handler has not ended
+	RecordStarted    = "started"    // the event never failed, but was redelivered and its handler has not ended
 )
 
 // A Record holds the failure state of one event in one subscription, in the KV bucket mesh-failures under
@@ -40,8 +40,8 @@ type Record struct {
 	NextRetryAt    time.Time `json:"nextRetryAt,omitzero"`
 	ErrorCode      string    `json:"errorCode,omitempty"`
 	ErrorMessage   string    `json:"errorMessage,omitempty"`
-	Attempts       []Attempt `json:"attempts"`            // the latest 20
-	DecidedBy      string    `json:"decidedBy,omitempty"` // the operator who raised the generation last
+	Attempts       []Attempt `json:"attempts"`            // the latest 20 attempts
+	DecidedBy      string    `json:"decidedBy,omitempty"` // the operator who last replayed, skipped or marked the event
 	Reason         string    `json:"reason,omitempty"`
 	DecisionID     string    `json:"decisionId,omitempty"` // id of the operator's job or request, if any
 	Marked         bool      `json:"marked,omitempty"`     // an operator marked the event failed; no attempt did
@@ -80,7 +80,7 @@ func (r *Record) exhausted() bool { return r.RetryCount-r.RetriesBefore >= r.Max
 
 // An Attempt is one run of a handler as a [Record] and a [DeadLetter] keep it.
 type Attempt struct {
-	Number       int           `json:"attempt"` // keeps increasing across generations
+	Number       int           `json:"attempt"` // the attempt's number; a replay does not reset it
 	Generation   int           `json:"generation,omitempty"`
 	Instance     string        `json:"instance"`
 	StartedAt    time.Time     `json:"startedAt"`
@@ -94,7 +94,7 @@ type Attempt struct {
 type BlockedKey struct {
 	AggregateType, AggregateID string
 	Head                       Record    // record of the event that blocks the others
-	Since                      time.Time // when the head first failed
-	NextRetryAt                time.Time // when the head is retried
-	Followers                  int       // events waiting behind the head; -1 if unknown
+	Since                      time.Time // when the blocking event first failed
+	NextRetryAt                time.Time // when the blocking event is retried
+	Followers                  int       // events waiting behind the blocking event; -1 if unknown
 }

@@ -25,8 +25,8 @@ func (s *SubscriptionState) Exists() bool { return s.Durable != nil || s.Queue !
 
 // Kinds of a [Durable]. They are stored in its metadata.
 const (
-	KindOwner = "owner" // its outcome is the event's status
-	KindTap   = "tap"   // listens beside the owner
+	KindOwner = "owner" // the subscription whose outcome is the event's status
+	KindTap   = "tap"   // a subscription that listens beside the owner
 )
 
 // A Durable is the server's state of one subscription: its position in the events stream.
@@ -35,7 +35,7 @@ type Durable struct {
 	Subscription string    `json:"subscription"`
 	Kind         string    `json:"kind"` // KindOwner or KindTap
 	Consumers    []string  `json:"consumers"`
-	Ordered      bool      `json:"ordered"` // it keeps the order of each aggregate
+	Ordered      bool      `json:"ordered"` // each aggregate's events are handled in order
 	Filters      []string  `json:"filters"`
 	Pending      uint64    `json:"pending"`    // messages not yet delivered
 	AckPending   int       `json:"ackPending"` // delivered but unacked: running, or waiting for a retry
@@ -45,10 +45,10 @@ type Durable struct {
 	Answered     uint64    `json:"answered"`   // number of deliveries up to AckFloor
 	Deliveries   uint64    `json:"deliveries"` // deliveries since creation, including redeliveries
 	Created      time.Time `json:"created"`
-	Paused       bool      `json:"paused"` // an operator paused it until PausedUntil
+	Paused       bool      `json:"paused"` // deliveries are paused until PausedUntil
 	PausedUntil  time.Time `json:"pausedUntil,omitzero"`
 
-	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // an exhausted event holds its aggregate
+	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // an exhausted event blocks its aggregate
 }
 
 // Lag is the number of the subscription's pending and unacked messages.

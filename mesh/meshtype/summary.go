@@ -5,7 +5,8 @@ import "time"
 // A RecordFilter selects failure records; fields that are set must all match.
 type RecordFilter struct {
 	Subscription, Consumer, EventType, AggregateType, AggregateID, IdempotencyKey, TraceID, Status string
-	UpdatedFrom, UpdatedTo                                                                         time.Time // inclusive, exclusive
+	// UpdatedFrom is inclusive, and UpdatedTo is exclusive.
+	UpdatedFrom, UpdatedTo time.Time
 	// OwnersOnly leaves out failures at taps, which do not fail the event.
 	OwnersOnly bool
 }

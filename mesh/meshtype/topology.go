@@ -42,9 +42,9 @@ type StreamState struct {
 // States of a stream after mesh.Mesh.ApplyStreams.
 const (
 	StreamCreated = "created"
-	StreamExists  = "exists"  // it already existed and matches
-	StreamChanged = "changed" // by mesh.Mesh.ChangeStreams; see the note
-	StreamDiffers = "differs" // see the error
+	StreamExists  = "exists"  // the stream already existed and matches
+	StreamChanged = "changed" // mesh.Mesh.ChangeStreams changed the stream; Note says how
+	StreamDiffers = "differs" // the stream has other settings; Err lists them
 	StreamFailed  = "failed"  // the lookup, creation or change failed
 
 	// StreamSkipped is the state of an optional stream that this user or server cannot make; the note says why.
@@ -55,8 +55,8 @@ const (
 // needs. The mesh does not change it: correct the setting, or the stream.
 type TopologyError struct {
 	Stream  string
-	Missing bool     // it does not exist
-	Fields  []string // "max_bytes is 1048576, want 4294967296"
+	Missing bool     // the stream does not exist
+	Fields  []string // the differences, such as "max_bytes is 1048576, want 4294967296"
 	Denied  error    // the *PermissionError that prevented creation; nil if creation was not tried
 }
 

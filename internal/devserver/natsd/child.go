@@ -157,7 +157,7 @@ func (p *childProcess) stop() error {
 // readyLine is a writer that finds the ready line in the child's output and discards the rest.
 type readyLine struct {
 	url     string
-	ready   chan string // receives the URL once
+	ready   chan string // receives the server's URL, once
 	partial string      // the unfinished last line
 	found   bool
 }

@@ -35,7 +35,7 @@ func RunChild(ctx context.Context, args []string, out io.Writer, log zerolog.Log
 	cfg := Config{Logger: log}
 	var routes string
 	flags := flag.NewFlagSet("nats-server", flag.ContinueOnError)
-	flags.SetOutput(io.Discard) // the error is returned
+	flags.SetOutput(io.Discard) // print nothing: the caller gets the parse error
 	flags.StringVar(&cfg.StoreDir, "store", "", "")
 	flags.StringVar(&cfg.ConfigFile, "config", "", "")
 	flags.BoolVar(&cfg.Open, "open", false, "")

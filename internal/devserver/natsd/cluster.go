@@ -10,7 +10,7 @@ import (
 
 // Cluster configures a server's cluster membership. JetStream needs three servers for streams of three replicas.
 type Cluster struct {
-	Name   string   // the same for every member
+	Name   string   // the cluster's name, the same for every member
 	Port   int      // port for routes from other members, on the same host as the client port
 	Routes []string // the members as nats://host:port; may include this server
 }

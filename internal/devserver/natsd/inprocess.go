@@ -35,7 +35,7 @@ func (p inProcess) InProcessConn() (net.Conn, error) {
 // on. Both would block until the server's 10 s write deadline, and the error would be lost.
 type pipe struct {
 	net.Conn
-	once sync.Once // selects the first PING
+	once sync.Once // ensures that only the first PING is written asynchronously
 	ping sync.WaitGroup
 }
 

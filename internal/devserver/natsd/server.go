@@ -206,7 +206,7 @@ func (s *Server) URL() string {
 	if !ok {
 		return ""
 	}
-	scheme, _, _ := strings.Cut(s.srv.ClientURL(), "://") // nats or tls
+	scheme, _, _ := strings.Cut(s.srv.ClientURL(), "://") // the scheme is "nats" or "tls"
 	host := addr.IP.String()
 	if addr.IP.IsUnspecified() {
 		host = "127.0.0.1"

@@ -73,7 +73,7 @@ func (b *Bouncer) start(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if libraries != "" { // unpacked, perhaps in a folder that the server's user cannot read
+	if libraries != "" { // Copy an unpacked pgbouncer: the server's user may be unable to read its folder.
 		if program, libraries, err = b.copyProgram(program, libraries); err != nil {
 			return err
 		}

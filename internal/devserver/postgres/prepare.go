@@ -49,7 +49,8 @@ func prepare(ctx context.Context, dir string) error {
 	if err := copyCluster(dir, fresh); err != nil {
 		return err
 	}
-	if err := os.Rename(fresh, shared); err != nil && !errors.Is(err, os.ErrExist) { // another process was faster
+	// Another process may have filled the cache first.
+	if err := os.Rename(fresh, shared); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
 	return nil

@@ -33,7 +33,7 @@ func spawn(cmd *exec.Cmd, log logFile) (*process, error) {
 
 func (p *process) pid() int { return p.cmd.Process.Pid }
 
-func (p *process) signal(sig syscall.Signal) { _ = p.cmd.Process.Signal(sig) } // fails only after exit
+func (p *process) signal(sig syscall.Signal) { _ = p.cmd.Process.Signal(sig) } // an error means the process has exited
 
 // failure reports the postmaster's exit and last log lines.
 func (p *process) failure() error {

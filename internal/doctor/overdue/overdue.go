@@ -24,7 +24,7 @@ type Group struct {
 	Count  int
 	More   bool // counting stopped at the limit, so Count is a lower bound
 
-	// The earliest of the counted events:
+	// These fields describe the earliest of the counted events.
 	ID, Consumer, Type string // a scheduled publish has no consumer
 	Due                time.Time
 	Late               time.Duration // time since Due, by the database's clock

@@ -14,7 +14,9 @@ import (
 
 // A Log is the state of one outbox's published events, as its database shows it.
 type Log struct {
-	Unnumbered, Due, Uncopied Backlog // Due: scheduled events past their time
+	// Unnumbered events have no position in the log yet. Due events are scheduled and past their time. Uncopied events
+	// are in the log, but not yet copied for a subscriber.
+	Unnumbered, Due, Uncopied Backlog
 
 	schema    outbox.Schema
 	state     outbox.State
@@ -87,7 +89,8 @@ func (l Log) Stall(m *Mesh, patience time.Duration) (p Problem, stalled bool) {
 		return r.Source == l.state.Source && r.Epoch == lease.Epoch
 	})
 	age := max(l.Unnumbered.Age, l.Due.Age)
-	if !active || m != nil && !reporting { // under a relay that copies, a lag has its cause in the subscriber
+	// If the active relay supports topics, uncopied events are the subscriber's problem.
+	if !active || m != nil && !reporting {
 		age = max(age, l.Uncopied.Age)
 	}
 	if age <= patience {

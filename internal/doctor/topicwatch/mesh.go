@@ -15,7 +15,7 @@ import (
 
 const (
 	abandonedAfter = 7 * 24 * time.Hour
-	purgeSlack     = time.Hour // a subscriber that reads the oldest events holds them for a moment
+	purgeSlack     = time.Hour // allowance for a subscriber that briefly keeps the oldest events from the purge
 )
 
 // A Mesh is what NATS knows about the topics of all outboxes.
@@ -111,9 +111,9 @@ type subscriber struct {
 	subscribers.Subscriber
 	mesh    *Mesh
 	now     time.Time
-	owner   mesh.Durable // zero if there is none
+	owner   mesh.Durable // the durable of the consumer's owner; zero if there is none
 	tapped  bool
-	running []roster.SubscriptionInfo // the owner, in each process that runs it
+	running []roster.SubscriptionInfo // the owning subscription, as each running process reports it
 }
 
 func (s subscriber) lag() (events int64) {

@@ -11,7 +11,7 @@ const (
 	NoRelay      = "topic_no_relay"      // no relay is active
 	OldRelay     = "topic_old_relay"     // the active relay is of a release without topics
 	NoGrant      = "topic_no_grant"      // the relay's user may not change the log
-	RelayFailing = "topic_relay_failing" // the active relay knows topics, and still does not move them
+	RelayFailing = "topic_relay_failing" // the active relay supports topics, but does not process their events
 
 	Exhausted = "topic_exhausted"    // copying has stopped at the bound of exhausted and held copies
 	Failing   = "topic_copy_failing" // the next copy cannot be inserted
@@ -27,10 +27,10 @@ const (
 type Problem struct {
 	Reason   string
 	Consumer string // empty if the problem concerns the whole outbox
-	Text     string // a clause
+	Text     string // the problem, worded as a clause
 	Advice   string
-	Events   int64     // how many wait, if known
-	Since    time.Time // zero if unknown
+	Events   int64     // number of waiting events, if known
+	Since    time.Time // when the problem began; zero if unknown
 }
 
 func count(n int64, noun string) string {

@@ -2,7 +2,7 @@ package bounds
 
 import "time"
 
-// Lengths in bytes. Names end up in subjects and durables, so they are short and plain.
+// Maximum lengths of names, in bytes. Names end up in subjects and durables, so they are short and plain.
 const (
 	MaxConsumer  = 64
 	maxType      = 128

@@ -55,7 +55,7 @@ func Alphanumeric(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
 }
 
-// Only reports whether every byte of s is ok.
+// Only reports whether ok returns true for every byte of s.
 func Only(s string, ok func(byte) bool) bool {
 	for i := range len(s) {
 		if !ok(s[i]) {

@@ -86,7 +86,7 @@ func ExplainPlacement(err error) error {
 // AwaitCluster repeats do while a cluster has no leader or lacks servers, for up to clusterTimeout.
 func (b *Bus) AwaitCluster(ctx context.Context, do func() error) error {
 	clustered := b.Conn.ConnectedClusterName() != ""
-	var last error // more useful than the error of a cancelled attempt
+	var last error // the last real error, reported in place of a cancellation
 	for began := time.Now(); ; {
 		err := do()
 		if ctx.Err() != nil && last != nil {

@@ -29,7 +29,7 @@ const (
 	HdrRetryCount  = "mesh-retry-count"
 	HdrLastAttempt = "mesh-last-attempt"
 	HdrSequence    = "mesh-seq"
-	// Present, as "1", where an earlier message of the event may have been handled.
+	// HdrRepublished is set to "1" if an earlier message of the event may have been handled.
 	HdrRepublished = "mesh-republished"
 )
 

@@ -46,7 +46,7 @@ func (d *delivery) awaitLimit(ctx context.Context) bool {
 		d.putBack(ctx)
 		return false
 	}
-	// The record may have changed during the wait. A redelivery detects that when it records its start.
+	// The failure record may have changed during the wait. A redelivery detects that when it records its start.
 	if d.meta.NumDelivered > 1 && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) {
 		return true
 	}
@@ -61,7 +61,8 @@ func (d *delivery) releasePermit() {
 	}
 }
 
-// putBack returns a message whose handler did not start. In an ordered subscription it keeps its place.
+// putBack returns a message whose handler did not start. An ordered message stays ahead of its aggregate's later
+// events.
 func (d *delivery) putBack(ctx context.Context) {
 	d.finish(ctx, settlement{answer: nakAfter(0)})
 }

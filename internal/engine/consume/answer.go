@@ -32,7 +32,7 @@ type pendingAnswer struct {
 
 // send acks, naks or terminates the message, and forgets the delivery.
 func (a pendingAnswer) send() error {
-	// In a recreated stream, the answer would apply to another message with the same number.
+	// In a recreated stream, the ack or nak would apply to another message with the same sequence.
 	if a.d.streamCreated.Equal(a.d.r.streamCreatedAt()) {
 		if err := a.answer(a.d.msg); err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
 			return err
@@ -70,8 +70,8 @@ func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Du
 	d.waitInRow(ctx, o)
 }
 
-// waitInRow acks the message and lets the outbox row schedule the retry, because an unacked message blocks trimming.
-// If the event has no row, or must keep its place in an order, the message waits instead.
+// waitInRow acks the message and lets the outbox row schedule the retry, because an unacked message blocks trimming. If
+// the event has no row, or its subscription is ordered, the message stays unacked instead.
 func (d *delivery) waitInRow(ctx context.Context, o wire.Outcome) {
 	source := d.source()
 	if source == "" || d.ordered != nil {

@@ -53,7 +53,8 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 				d.count(attemptFailed)
 				d.logFailure(tried)
 				o := d.outcomeOf(tried)
-				o.Earlier = wire.EarlierFailures(tried.Attempts) // without a record, only the outcome carries these attempts
+				// Without a failure record, only the outcome carries the earlier attempts.
+				o.Earlier = wire.EarlierFailures(tried.Attempts)
 				d.waitInRow(handlers, o)
 				return
 			}
@@ -74,7 +75,8 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 			d.r.pool.queueOutcome(handlers, settlement{source: d.source(), outcome: d.outcomeOf(tried)})
 		}
 		if f == nil && d.record != nil && d.record.Generation == d.event.Generation && d.record.Status == meshtype.RecordFailed {
-			d.attempt = ledger.LastAttempt(d.record) + 1 // the other delivery failed, but this one succeeded
+			// A concurrent delivery of the event failed, but this delivery succeeded.
+			d.attempt = ledger.LastAttempt(d.record) + 1
 			continue
 		}
 		if d.applyRecord(handlers) {
@@ -100,7 +102,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	}
 }
 
-// undoStart removes a recorded start that does not count as an attempt.
+// undoStart removes a handler's start from the failure record, when that run does not count as an attempt.
 func (d *delivery) undoStart(handlers context.Context) {
 	if d.record == nil || d.record.Starts == 0 {
 		return
@@ -121,13 +123,13 @@ func (d *delivery) currentRecord() *meshtype.Record {
 	rec.RetryCount, rec.MaxRetries = d.event.Failures, d.r.sub.retries(&d.event)
 	if d.record != nil {
 		*rec = *d.record
-		rec.MaxRetries = d.r.sub.retries(&d.event) // a record written by an operator may lack the limit
+		rec.MaxRetries = d.r.sub.retries(&d.event) // a failure record written by an operator may lack MaxRetries
 		rec.Attempts = append([]meshtype.Attempt(nil), d.record.Attempts...)
 		if rec.Generation == d.event.Generation {
 			rec.RetryCount = max(rec.RetryCount, d.event.Failures) // a record that was lost and recreated counts too few
 		}
 		if rec.Generation < d.event.Generation && rec.Closed() {
-			rec.Status = meshtype.RecordStarted // an earlier generation's result must not apply to this one
+			rec.Status = meshtype.RecordStarted // a result from before the latest replay must not apply to this run
 		}
 	}
 	rec.Generation = d.event.Generation

@@ -63,7 +63,8 @@ func (r *runner) bind(ctx context.Context) error {
 		},
 		func() error { r.storeRetryLimit(ctx); return nil },
 		func() error { return r.storeTypes(ctx) },
-		// After claimAndPlace: a relay publishes the first copies in order only if it finds the durable marked as ordered.
+		// Register after claimAndPlace: a relay publishes a subscriber's first events in order only if it finds the
+		// durable marked as ordered.
 		func() error { return r.pool.registrar.register(ctx, r.sub) },
 	); err != nil {
 		return err

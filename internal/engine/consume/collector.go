@@ -69,7 +69,7 @@ type sample struct {
 
 type deadSample struct {
 	next           time.Time
-	bySubscription map[string]deadLetters // by subscription
+	bySubscription map[string]deadLetters // dead-letter counts by subscription name
 	deniedUntil    time.Time              // dead letters are not read before this time, after a denied read
 }
 
@@ -191,7 +191,7 @@ func (c *collector) sampleDeadLetters(ctx context.Context, pool *Pool, runners [
 	for _, r := range runners {
 		d := deadLetters{depth: depths[r.sub.Name]}
 		if d.depth > 0 {
-			d.oldest = before[r.sub.Name].oldest // keep the previous time until a read replaces it
+			d.oldest = before[r.sub.Name].oldest // keep the oldest letter's last known time until it is read again
 		}
 		by[r.sub.Name] = d
 	}
@@ -215,8 +215,8 @@ func (c *collector) sampleDeadLetters(ctx context.Context, pool *Pool, runners [
 }
 
 const (
-	maxDeadScanned = 10_000 // how many of the oldest dead letters are scanned; that covers most subscriptions
-	maxDeadLookups = 16     // how many remaining subscriptions are looked up one by one
+	maxDeadScanned = 10_000 // dead letters scanned from the oldest on; enough for most subscriptions
+	maxDeadLookups = 16     // subscriptions that the scan missed and that are looked up one by one
 )
 
 // findOldestDead finds the time of each subscription's oldest dead letter, with a bounded number of requests.
@@ -249,7 +249,7 @@ func (pool *Pool) findOldestDead(ctx context.Context, stream jetstream.Stream, b
 		}
 		first, err := stream.GetMsg(ctx, 1, jetstream.WithGetMsgSubject(pool.bus.Names.DeadSubject(name, "*", ">")))
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			by[name] = deadLetters{} // discarded since the count
+			by[name] = deadLetters{} // the dead letters were discarded after they were counted
 			continue
 		}
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	connectionCheckInterval = 100 * time.Millisecond // interval of the checks whether an event should keep waiting
+	connectionCheckInterval = 100 * time.Millisecond // how often a wait for a connection is reconsidered
 	minConnectionWait       = 30 * time.Second       // least wait before an event is handed back, even with a shorter AckWait
 )
 
@@ -72,7 +72,7 @@ type connectionWait struct {
 
 	mu    sync.Mutex
 	timer *time.Timer // nil once the wait has ended
-	slow  bool        // the wait lasted until the first check
+	slow  bool        // the wait outlasted connectionCheckInterval
 }
 
 func (w *connectionWait) checkSoon() {

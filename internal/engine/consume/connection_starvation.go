@@ -10,7 +10,7 @@ import (
 const (
 	starvedAfter        = 5 * time.Second // a longer wait for a connection is reported to operators
 	starvedWarnInterval = time.Minute
-	starvedGap          = 2 * time.Second // a starvation ends after this long without a waiting event
+	starvedGap          = 2 * time.Second // the pool counts as healthy again once no event has waited for this long
 )
 
 // A starvation is a period in which a runner's handlers wait for a database connection and get none.

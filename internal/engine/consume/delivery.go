@@ -19,28 +19,28 @@ type delivery struct {
 	r             *runner
 	msg           message
 	meta          metadata
-	pulled        pulled // storage for msg in an unordered subscription
+	pulled        pulled // backs msg in an unordered subscription, to save an allocation
 	activeIndex   int    // 1 + the index in runner.active; 0 if it is not listed
 	event         event.Event
 	record        *meshtype.Record // nil if the event has never failed at this subscription
 	revision      uint64           // the record's KV revision
 	attempt       int
 	startedAt     time.Time
-	interruptions uint64          // runner.interruptions when the message arrived
+	interruptions uint64          // the runner's count of disconnects and stalls when the message arrived
 	streamCreated time.Time       // creation time of the stream that delivered the message
 	deadline      atomic.Int64    // when to abandon the handler, in nanoseconds since the runner began; 0 if none runs
 	failure       *invoke.Failure // the handler's result; nil for success
-	ordered       *orderedMsg     // storage for msg in an ordered subscription
-	lane          *lane           // the aggregate's lane in an ordered subscription
+	ordered       *orderedMsg     // the buffered message behind msg; ordered subscriptions only
+	lane          *lane           // the queue of the event's aggregate; ordered subscriptions only
 	permit        *permit         // set while the delivery holds a share of the subscription's Limit
-	note          string          // the handler's note; see mesh.Delivery.Note
+	note          string          // the text that the handler gave to mesh.Delivery.Note
 	span          trace.Span      // the handler's span; nil without tracing
 
 	connection connection // set while a Once handler holds a database connection
-	passedOver bool       // the event was skipped by a tap or returned, so its follower need not wait for the ack
+	passedOver bool       // no handler ran, so the aggregate's next event need not wait for the ack
 
 	mu              sync.Mutex
-	settling        bool // the handler's return or the heartbeat loop has begun to settle it
+	settling        bool // settling has begun, after the handler returned or was abandoned
 	slotState       slotState
 	reportedWorking bool // the row already names this process as working on the event
 }
@@ -136,7 +136,8 @@ func (d *delivery) call(handlers context.Context) {
 	h, ok := d.r.sub.Handler(&d.event)
 	if !ok {
 		d.failure = d.r.pool.unhandled(handlers, d.r.sub, &d.event)
-		if d.ordered != nil && d.ordered.tries > 0 { // not on the first try, or two processes would only pass the lease back and forth
+		// Offer the lease only on a retry, or two processes would pass it back and forth.
+		if d.ordered != nil && d.ordered.tries > 0 {
 			d.r.order.lease.handover.offer(&d.event)
 		}
 		return
@@ -144,7 +145,8 @@ func (d *delivery) call(handlers context.Context) {
 	d.startedAt = time.Now()
 	d.deadline.Store(int64(time.Since(d.r.began) + d.r.sub.Timeout + abandonAfter))
 	if d.ordered != nil && !d.r.order.mayCall(d) {
-		d.failure = invoke.Failed(event.CodeError, "not started: another process may be the active one") // counts as cancelled, not as an attempt
+		// The run counts as cancelled, not as an attempt.
+		d.failure = invoke.Failed(event.CodeError, "not started: another process may be the active one")
 		return
 	}
 	if d.permit != nil {

@@ -12,18 +12,19 @@ import (
 // durable's state reaches the disk up to 100 ms late), and a recreated durable forgets them all.
 type failedIDs struct {
 	mu            sync.Mutex
-	interruptions uint64 // runner.interruptions when the records were listed
+	interruptions uint64 // the runner's count of disconnects and stalls when the records were listed
 	ids           map[string]bool
 }
 
-// loadedAt reports whether the list was loaded at the given count of interruptions.
+// loadedAt reports whether the list was loaded when the runner had counted that many disconnects and stalls.
 func (f *failedIDs) loadedAt(interruptions uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.interruptions == interruptions
 }
 
-// mayHold reports whether an event that arrived at the given count of interruptions may already have a record.
+// mayHold reports whether an event may already have a failure record. interruptions is the runner's count of
+// disconnects and stalls when the event arrived.
 func (f *failedIDs) mayHold(eventID string, interruptions uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

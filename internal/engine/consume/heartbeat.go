@@ -87,7 +87,7 @@ func (r *runner) missedBeatsLocked() uint64 {
 
 func (r *runner) disconnects() (n uint64) {
 	if !r.bus.Conn.IsConnected() {
-		n++ // the coming reconnect will raise the count
+		n++ // count the current disconnect now; the client counts it only on reconnect
 	}
 	return n + r.bus.Conn.Stats().Reconnects
 }

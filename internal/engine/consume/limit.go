@@ -22,7 +22,7 @@ func ValidLimit(l meshtype.Limit) bool {
 	return l.Concurrency >= 0 && l.Rate >= 0 && l.Per >= 0 && l.Per <= bounds.MaxWait && (l.Per == 0 || l.Rate > 0)
 }
 
-// startInterval is the time between two starts, 0 without a rate.
+// startInterval is the time between two handler starts under the Limit's rate, or 0 without a rate.
 func startInterval(l meshtype.Limit) time.Duration {
 	if l.Rate == 0 {
 		return 0
@@ -31,12 +31,12 @@ func startInterval(l meshtype.Limit) time.Duration {
 }
 
 const (
-	limitHorizon      = 100 * time.Millisecond // how far ahead a process reserves starts
+	limitHorizon      = 100 * time.Millisecond // how far ahead a process reserves handler starts under a rate
 	limitRenewal      = time.Second            // longest time between writes of a process that has running or waiting events
 	limitRecoveryTime = 5 * time.Second        // time for other processes to reconnect and renew their slots after an outage
 
-	// A process keeps its slots for a turn of turnRequests round trips to NATS, so that passing slots between processes
-	// costs little.
+	// A process keeps its concurrency slots for this many round trips to NATS before it offers them to other processes,
+	// so that passing slots costs little.
 	turnRequests = 10
 	minTurn      = 100 * time.Millisecond
 	maxTurn      = 5 * time.Second
@@ -45,7 +45,7 @@ const (
 // limitState is the document through which a subscription's processes share its Limit, by compare-and-set. Its times
 // are by the server's clock.
 type limitState struct {
-	Queue     []limitUser `json:"queue"` // a process that was served goes to the end
+	Queue     []limitUser `json:"queue"` // processes in line for slots; a served process goes to the end
 	LastStart time.Time   `json:"lastStart,omitzero"`
 }
 
@@ -59,7 +59,7 @@ type limitUser struct {
 // present reports whether a process has written recently enough to keep its place in the queue.
 func (u limitUser) present(now time.Time) bool { return now.Sub(u.Seen) < 2*limitRenewal }
 
-// refund returns an unused start to the rate, unless a later start is already reserved.
+// refund gives back a reserved handler start that was not used, unless a later start is already reserved.
 func (s *limitState) refund(l meshtype.Limit, start time.Time) bool {
 	if l.Rate == 0 || start.IsZero() || !s.LastStart.Equal(start) {
 		return false
@@ -134,7 +134,7 @@ type limiter struct {
 
 // A reservation is the result of one exchange with the shared state.
 type reservation struct {
-	n           int       // starts granted
+	n           int       // number of handler starts granted
 	first       time.Time // time of the first start, by the server's clock
 	asked       time.Time
 	uncontested bool
@@ -158,7 +158,7 @@ func (l *limiter) run(ctx context.Context) {
 		l.turn = time.Time{}
 		l.mu.Unlock()
 		me, unused := l.demand()
-		l.reserve(ctx, me, unused) // if this fails, the slots are free after AckWait
+		l.reserve(ctx, me, unused) // if this release fails, the process's slots expire after AckWait
 	}()
 	var again <-chan time.Time
 	for served := time.Now(); ; {
@@ -218,8 +218,9 @@ func (l *limiter) justRecovered() bool {
 	return time.Since(l.returned) < limitRecoveryTime
 }
 
-// start grants the reserved starts, each at its time, and begins or extends the process's turn. It drops a reservation that may be
-// about to expire. Under a rate there are no turns, since every start needs a reservation.
+// start lets handlers begin at their reserved times, and begins or extends the period in which this process may reuse
+// its slots. It drops a reservation that may be about to expire. Under a rate no slot is reused, since every start
+// needs a reservation.
 func (l *limiter) start(got reservation) {
 	interval, expires := startInterval(l.r.sub.Limit), got.asked.Add(l.r.sub.AckWait/2)
 	if interval == 0 && (got.n > 0 || got.uncontested) {

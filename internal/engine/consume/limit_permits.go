@@ -15,26 +15,26 @@ const limitLinger = 5 * time.Millisecond
 type permit struct {
 	since   time.Time // when the delivery's message arrived
 	granted chan struct{}
-	start   time.Time // the start reserved under the rate, by the server's clock
-	used    bool      // its handler has started
+	start   time.Time // the reserved start time of the handler, by the server's clock
+	used    bool      // the permit's handler has started
 	late    bool      // the permit has suspended the rate; see [limiter.suspendRate]
 }
 
-// permits hands the slots and starts that a [limiter] has reserved to the deliveries of its runner. During the process's turn a slot
-// passes from one handler to the next without a request to NATS.
+// permits hands the concurrency slots and start times that a [limiter] has reserved to the deliveries of its runner.
+// For a short period, the process's turn, a slot passes from one handler to the next without a request to NATS.
 type permits struct {
 	wake   chan struct{} // tells the limiter that the demand has changed
 	linger *time.Timer   // signals wake after limitLinger
 
 	mu      sync.Mutex
-	waiting []*permit // the oldest first
+	waiting []*permit // permits not yet granted, oldest first
 	running int       // permits granted and not released
 	slots   int       // slots in use or spare; the shared state counts at least as many
-	turn    time.Time // when this process's turn ends
+	turn    time.Time // until this time the process may reuse its slots without asking NATS
 	served  time.Time // when the last permit was granted
 	freed   time.Time // when the last permit was released
 	unused  time.Time // the latest reserved start that no handler used
-	late    int       // permits whose handler is late for its start, see [limiter.suspendRate]
+	late    int       // permits whose handler missed its start time; see [limiter.suspendRate]
 }
 
 // acquire waits for a permit. It returns nil if ctx ends, the runner stops, or the event should go to another process.
@@ -46,7 +46,7 @@ func (l *limiter) acquire(ctx context.Context, since time.Time) *permit {
 		place--
 	}
 	l.waiting = slices.Insert(l.waiting, place, p)
-	if l.reuseLocked(); len(l.waiting) == 1 { // with earlier waiters the limiter is already polling
+	if l.reuseLocked(); len(l.waiting) == 1 { // Only the first waiter wakes the limiter, which then keeps polling.
 		trySend(l.wake, struct{}{})
 	}
 	l.mu.Unlock()
@@ -122,7 +122,8 @@ func (l *limiter) grantLocked(start time.Time) {
 	close(p.granted)
 }
 
-// suspendRate stops reserving starts while a permit's handler waits for its connection. Otherwise the starts would pile up there.
+// suspendRate stops reserving handler starts while a permit's handler waits for a database connection. Otherwise the
+// waiting handlers would all start at once and exceed the rate.
 func (l *limiter) suspendRate(p *permit) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -152,7 +153,7 @@ func (l *limiter) demand() (me limitUser, unused time.Time) {
 	}
 	me = limitUser{ID: l.id, Running: l.slots, Waiting: len(l.waiting)}
 	if limit := l.r.sub.Limit.Concurrency; limit > 0 {
-		me.Waiting = min(me.Waiting, limit) // capped, because an unchanged number needs no write
+		me.Waiting = min(me.Waiting, limit) // cap the count: a stable value saves writes of the shared state
 	}
 	if l.late > 0 && l.r.sub.Limit.Rate > 0 {
 		me.Waiting = 0

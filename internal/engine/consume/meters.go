@@ -37,7 +37,7 @@ type meters struct {
 	deliveries, redeliveries, dead *prometheus.CounterVec
 	passed                         *prometheus.CounterVec
 
-	folded map[string]bool // subscriptions that report their types as allTypes
+	folded map[string]bool // subscriptions whose event types share the label "(all)"
 }
 
 func newMeters() meters {
@@ -93,11 +93,11 @@ type subscriptionMeters struct {
 	routes                         map[Route]*routeMeters
 	other                          *routeMeters // for events without a registered handler
 	deliveries, redeliveries, dead prometheus.Counter
-	passed                         prometheus.Counter // nil unless the subscription is a tap that passes over events
+	passed                         prometheus.Counter // counts skipped events; nil unless the tap skips unhandled types
 }
 
 type routeMeters struct {
-	duration prometheus.Observer // nil where no handler can run
+	duration prometheus.Observer // handler run time; nil for events without a handler
 	outcomes [len(attemptOutcomes)]prometheus.Counter
 }
 

@@ -41,18 +41,18 @@ type order struct {
 
 	stream         jetstream.Stream
 	durableCreated time.Time       // creation time of the durable
-	tenure         context.Context // lasts while this process holds the lease; nil otherwise
+	tenure         context.Context // a context that ends with this process's lease; nil without the lease
 	endTenure      context.CancelFunc
 	leaseDeadline  expiry.Deadline
 	lanes          lanes
 	takeover       *takeover
 	lastDelivery   uint64    // delivery number of the latest message
 	lastRedelivery time.Time // when the latest redelivery arrived
-	slowLane       time.Time // when a long lane was last found slow
+	slowLane       time.Time // when a long queue of one aggregate was last found to drain slowly
 	wake           chan struct{}
 	running        map[laneKey]int // handlers by aggregate, including abandoned ones and those of earlier leases
 
-	successes successes // only with HoldOnFailure
+	successes successes // recently handled event ids; used only with HoldOnFailure
 }
 
 func newOrder(r *runner) *order {
@@ -164,7 +164,7 @@ func (o *order) renew(ctx context.Context) {
 	}
 }
 
-// restart ends this turn as the active process, because its buffered messages may be stale.
+// restart gives up this process's lease, because its buffered messages may be stale.
 func (o *order) restart(why error) {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()

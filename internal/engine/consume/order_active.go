@@ -23,7 +23,7 @@ func (o *order) liveLocked() bool {
 	return true
 }
 
-// take buffers a delivered message in its aggregate's lane.
+// take buffers a delivered message in its aggregate's queue.
 func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	interruptions := o.r.interruptions()
 	meta, err := metadataOf(msg)
@@ -52,7 +52,7 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 		}
 		return
 	case o.tenure == nil || o.tenure.Err() != nil:
-		return // the server redelivers it to the next active process
+		return // the server redelivers the message to the next lease holder
 	}
 	if h.deliverySeq != o.lastDelivery+1 {
 		o.r.log.Info().Uint64("delivery", h.deliverySeq).Uint64("after", o.lastDelivery).Msg("deliveries are missing, asking for them again")
@@ -60,7 +60,7 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 		case t == nil || !t.foreign:
 			o.takeover = &takeover{since: time.Now()}
 			o.r.signalFreed()
-		case h.deliverySeq != t.from+1: // a foreign takeover already covers deliveries that were lost before it began
+		case h.deliverySeq != t.from+1: // the running takeover already covers deliveries lost before it began
 			t.since, t.pending = time.Now(), math.MaxInt
 		}
 	}
@@ -75,7 +75,7 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	o.r.startLocked(handlers)
 }
 
-// promoteLocked queues the head of a lane for a slot, or schedules it if its retry is not due yet.
+// promoteLocked lines up an aggregate's first message for a handler slot, or schedules it if its retry is not due yet.
 func (o *order) promoteLocked(ln *lane) {
 	if ln == nil || o.tenure == nil || o.takeover != nil || ln.ready || ln.current != nil || o.running[ln.key] > 0 {
 		return
@@ -93,8 +93,8 @@ func (o *order) promoteLocked(ln *lane) {
 	o.r.waiting = append(o.r.waiting, &delivery{r: o.r, lane: ln})
 }
 
-// readyLocked assigns the lane's current head to a delivery that has got a slot, and returns the handler's context. It
-// returns nil if the lane has nothing to start.
+// readyLocked assigns the aggregate's first message to a delivery that has got a handler slot, and returns the
+// handler's context. It returns nil if the aggregate has nothing to start.
 func (o *order) readyLocked(d *delivery) context.Context {
 	h := o.lanes.next(d.lane, time.Now())
 	if h == nil {
@@ -115,7 +115,7 @@ func (o *order) mayCall(d *delivery) bool {
 	return d.ordered.delivery == d && o.lanes.bySeq[d.ordered.seq] == d.ordered && o.liveLocked()
 }
 
-// endedLocked records that a handler's goroutine has ended. If the handler succeeded, the next event of its lane may
+// endedLocked records that a handler's goroutine has ended. If the handler succeeded, the aggregate's next event may
 // start.
 func (o *order) endedLocked(d *delivery, passed bool) {
 	if o.running[d.ordered.key]--; o.running[d.ordered.key] <= 0 {
@@ -150,7 +150,7 @@ func (o *order) scheduleRetry(h *orderedMsg, delay time.Duration) bool {
 	return true
 }
 
-// forgetLocked removes a delivery's message from its lane, unless the message waits for another attempt.
+// forgetLocked removes a delivery's message from its aggregate's queue, unless the message waits for another attempt.
 func (o *order) forgetLocked(d *delivery) {
 	if d.ordered == nil || d.ordered.delivery != d {
 		return
@@ -191,8 +191,8 @@ func (o *order) startDueRetries(ctx context.Context) {
 	}
 }
 
-// wakeDecided wakes the waiting heads that an operator has replayed or skipped, so that they read their failure record
-// now.
+// wakeDecided wakes the events awaiting a retry that an operator has replayed or skipped, so that they read their
+// failure record now.
 func (o *order) wakeDecided() {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
@@ -226,10 +226,10 @@ func (o *order) beat() {
 	}
 }
 
-// followersLocked counts the events that wait behind each failed head, by the head's event id.
+// followersLocked counts the events that wait behind each failed event, by the failed event's id.
 func (o *order) followersLocked() map[string]int {
 	waiting := map[string]int{}
-	for _, d := range o.r.active { // failed heads whose next attempt is running
+	for _, d := range o.r.active { // include failed events whose next attempt is running
 		if h := d.ordered; h != nil && h.delivery == d && h.tries > 0 && h.id != "" && o.lanes.byKey[h.key] != nil {
 			waiting[h.id] = len(o.lanes.byKey[h.key].queue)
 		}

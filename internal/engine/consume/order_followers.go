@@ -8,31 +8,32 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// An ordered subscription must pull past the followers of a slow or blocked aggregate to reach other aggregates. It
-// keeps at most prefetchBytes of their content. It unloads the rest, and reads it from the stream again in batches when
-// needed.
+// An ordered subscription must pull past the waiting events of a slow or blocked aggregate to reach other aggregates.
+// It keeps at most prefetchBytes of their content. It unloads the rest, and reads it from the stream again in batches
+// when needed.
 const (
-	maxReadAhead   = 256     // concurrent reads in one process
-	readAheadBytes = 2 << 20 // bytes of one batch
+	maxReadAhead   = 256     // concurrent reloads of messages in one process
+	readAheadBytes = 2 << 20 // bytes reloaded in one batch
 
-	// A lane is long if it holds longLaneBytes bytes or more. It is fast if it handles fastLaneMessages messages within
-	// laneSampleTime.
+	// An aggregate's queue is long if it holds longLaneBytes bytes or more. It is fast if fastLaneMessages of its
+	// messages are handled within laneSampleTime.
 	longLaneBytes    = prefetchBytes / 4
 	fastLaneMessages = 40
 	laneSampleTime   = 20 * time.Millisecond
-	slowLanePause    = 10 * laneSampleTime // time before a slow lane is measured again
+	slowLanePause    = 10 * laneSampleTime // time before a slow aggregate's speed is measured again
 )
 
-// admitLocked adds a message to its lane, with its content if there is room.
+// admitLocked adds a message to its aggregate's queue, and keeps its content in memory if there is room.
 func (o *order) admitLocked(h *orderedMsg) *lane {
 	ln := o.lanes.byKey[h.key]
-	if ln != nil || o.takeover != nil { // otherwise the message waits only for a slot, and the prefetch limit bounds it
-		o.r.prefetch.handled++ // a follower does not count against the prefetch limit, so pulls may grow
+	// Any other message waits only for a handler slot, so the prefetch limit bounds its memory.
+	if ln != nil || o.takeover != nil {
+		o.r.prefetch.handled++ // a message queued behind its aggregate frees prefetch room, like a handled one
 		ahead, blocked := 0, false
 		if ln != nil && len(ln.queue) > 0 {
 			ahead, blocked = len(ln.queue), ln.queue[0].heapIndex > 0
 		}
-		// The lane's own messages count twice, so it leaves half of the room to other lanes.
+		// The aggregate's own messages count twice, so that half of the memory is left to other aggregates.
 		if blocked || ahead >= (prefetchBytes-o.lanes.loaded)/h.size {
 			h.unload()
 		}
@@ -47,8 +48,8 @@ func (o *order) admitLocked(h *orderedMsg) *lane {
 	return ln
 }
 
-// awaitFastLane delays the next pull request while a long lane drains quickly. Further messages of that lane would be
-// unloaded, and reading them again takes longer than handling them.
+// awaitFastLane delays the next pull request while one aggregate's long queue drains quickly. Further messages of that
+// aggregate would be unloaded, and reading them again takes longer than handling them.
 func (o *order) awaitFastLane(ctx context.Context) {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
@@ -65,14 +66,14 @@ func (o *order) awaitFastLane(ctx context.Context) {
 	}
 }
 
-// readAhead reloads a head's next followers from the stream, in the same round trip as the head. It ignores errors: a
-// follower that is still unloaded is read when its turn comes.
+// readAhead reloads the messages queued behind head from the stream, in the same round trip as head. It ignores errors:
+// a message that is still unloaded is read when its turn comes.
 func (o *order) readAhead(ctx context.Context, head *orderedMsg) (wait func()) {
 	var reading sync.WaitGroup
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
 	ln := o.lanes.byKey[head.key]
-	failed := !head.due.IsZero() // a head that has failed may fail again
+	failed := !head.due.IsZero() // an event that has failed may fail again, and keep the later ones waiting
 	if ln == nil || failed || o.stream == nil || o.lanes.loaded > 2*prefetchBytes {
 		return reading.Wait
 	}
@@ -89,7 +90,7 @@ func (o *order) readAhead(ctx context.Context, head *orderedMsg) (wait func()) {
 			if msg, _ := h.read(ctx); msg != nil {
 				o.r.mu.Lock()
 				defer o.r.mu.Unlock()
-				h.reloadLocked(msg) // safe: no follower starts before the head's delivery has called wait
+				h.reloadLocked(msg) // safe: no later message starts before head's delivery has called wait
 			}
 		})
 	}

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A laneKey is an aggregate, whose events an ordered subscription handles one at a time. A message that is not an event has a lane of its own.
+// A laneKey identifies an aggregate, whose events an ordered subscription handles one at a time. A message that is not
+// an event gets a key of its own.
 type laneKey struct{ aggregateType, aggregateID string }
 
 // A lane holds the buffered messages of one aggregate.
@@ -16,22 +17,23 @@ type lane struct {
 	key     laneKey
 	queue   []*orderedMsg // waiting messages in stream order, without current
 	current *orderedMsg   // the message whose handler is running or about to run
-	ready   bool          // the lane is queued for a slot
+	ready   bool          // the aggregate is waiting for a handler slot
 }
 
-// lanes holds all messages that the active process of an ordered subscription has buffered. A blocked aggregate may
-// have many followers, so their content is bounded; see [order.admitLocked]. The runner's mutex guards it.
+// lanes holds all messages that the lease holder of an ordered subscription has buffered, in one queue per aggregate.
+// Many may wait behind a failed event, so their content is bounded; see [order.admitLocked]. The runner's mutex guards
+// it.
 type lanes struct {
 	byKey   map[laneKey]*lane
 	bySeq   map[uint64]*orderedMsg // all unacked messages, by stream sequence
-	waiting dueHeap                // heads whose next attempt is not due
+	waiting dueHeap                // failed messages whose next attempt is not due
 	loaded  int                    // bytes of the messages whose content is in memory
-	longest *lane                  // the longest lane that has grown since the last pull request
+	longest *lane                  // the longest aggregate queue that has grown since the last pull request
 }
 
 func newLanes() lanes { return lanes{byKey: map[laneKey]*lane{}, bySeq: map[uint64]*orderedMsg{}} }
 
-// add inserts a message into its lane, in stream order.
+// add inserts a message into its aggregate's queue, in stream order.
 func (l *lanes) add(h *orderedMsg) *lane {
 	l.bySeq[h.seq] = h
 	if h.loaded {
@@ -54,7 +56,8 @@ func (l *lanes) enqueue(h *orderedMsg) *lane {
 	return ln
 }
 
-// next removes a lane's head for its handler. It returns nil if the lane is empty or busy, or the head is not due.
+// next takes an aggregate's first message for its handler. It returns nil if the aggregate has none, is already being
+// handled, or waits for a retry.
 func (l *lanes) next(ln *lane, now time.Time) *orderedMsg {
 	ln.ready = false
 	if ln.current != nil || len(ln.queue) == 0 || ln.queue[0].due.After(now) {
@@ -66,7 +69,7 @@ func (l *lanes) next(ln *lane, now time.Time) *orderedMsg {
 	return h
 }
 
-// unblock frees a message's lane, so that its followers can start.
+// unblock lets the messages queued behind h start, and returns their queue.
 func (l *lanes) unblock(h *orderedMsg) *lane {
 	ln := l.byKey[h.key]
 	if ln != nil && ln.current == h {
@@ -83,7 +86,7 @@ func (l *lanes) unload(h *orderedMsg) {
 	}
 }
 
-// remove forgets a message, and returns its lane.
+// remove forgets a message, and returns its aggregate's queue.
 func (l *lanes) remove(h *orderedMsg) *lane {
 	if l.bySeq[h.seq] != h {
 		return nil
@@ -94,7 +97,7 @@ func (l *lanes) remove(h *orderedMsg) *lane {
 	return l.unblock(h)
 }
 
-// dropIfEmpty drops a lane without messages.
+// dropIfEmpty forgets an aggregate that has no buffered messages.
 func (l *lanes) dropIfEmpty(ln *lane) {
 	if ln.current == nil && len(ln.queue) == 0 && !ln.ready && l.byKey[ln.key] == ln {
 		delete(l.byKey, ln.key)

@@ -32,7 +32,7 @@ const (
 	leasePollInterval  = time.Second
 )
 
-// maxBlockedHeads bounds the blocked heads that a lease document lists.
+// maxBlockedHeads bounds the failed events for which a lease document counts the events waiting behind them.
 const maxBlockedHeads = 1000
 
 type lease struct {
@@ -89,7 +89,7 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 		}
 		// If the lease still names this process, no other process has taken it, so there is no need to wait.
 		if err == nil && (doc == nil || doc.Released && l.handover.mayTake(doc.Needs) || doc.Holder == l.doc.Holder || time.Since(seenAt) > leaseTTL+leaseMargin) {
-			l.handover.taking(doc) // before the write, whose reply may be lost
+			l.handover.taking(doc) // call before the write, because the write's reply may be lost
 			began := time.Now()
 			l.doc.Epoch, l.doc.Since, l.doc.Released, l.doc.Waiting = 1, time.Now(), false, nil
 			if doc != nil {

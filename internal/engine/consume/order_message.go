@@ -23,7 +23,7 @@ type orderedMsg struct {
 	key           laneKey
 	seq           uint64    // stream sequence
 	streamCreated time.Time // creation time of the stream
-	deliverySeq   uint64    // delivery number of its first arrival in this process
+	deliverySeq   uint64    // the durable's delivery number when the message first reached this process
 	id            string    // event id
 	size          int       // bytes of memory, with its content
 
@@ -34,12 +34,12 @@ type orderedMsg struct {
 	header        nats.Header
 	data          []byte
 	loaded        bool
-	interruptions uint64    // runner.interruptions when the message arrived or its last attempt ended
+	interruptions uint64    // the runner's count of disconnects and stalls at arrival or at the last attempt's end
 	tries         int       // earlier attempts in this process
 	due           time.Time // earliest time of the next attempt
 	heapIndex     int       // 1 + the index in lanes.waiting; 0 if it is not there
-	delivery      *delivery // the delivery that is running it, if any
-	succeeded     bool      // its handler has succeeded
+	delivery      *delivery // the delivery that is handling the message, if any
+	succeeded     bool      // the message's handler has succeeded
 }
 
 // An arrival is the reply subject and metadata of a message's latest delivery.
@@ -48,7 +48,7 @@ type arrival struct {
 	meta  metadata
 }
 
-// Metadata counts the attempts of this process as deliveries.
+// Metadata returns the message's metadata, with this process's local retries counted as deliveries.
 func (h *orderedMsg) Metadata() (metadata, error) {
 	meta := h.arrival.Load().meta
 	meta.NumDelivered += uint64(h.tries)
@@ -73,7 +73,7 @@ func (h *orderedMsg) InProgress() error { return h.answer("+WPI") }
 // TermWithReason terminates the message. The reason appears in the server's advisory.
 func (h *orderedMsg) TermWithReason(reason string) error { return h.answer("+TERM " + reason) }
 
-// NakWithDelay keeps the message in its lane until the next attempt is due. If the message is no longer buffered, it is
+// NakWithDelay keeps the message buffered until the next attempt is due. If the message is no longer buffered, it is
 // nak'd, and the next lease holder takes the delay from the failure record.
 func (h *orderedMsg) NakWithDelay(delay time.Duration) error {
 	if h.o.scheduleRetry(h, delay) {
@@ -114,7 +114,7 @@ func (d *delivery) load(ctx context.Context) bool {
 		d.r.forget(d)
 		return false
 	case msg == nil:
-		// The message was purged or lost with its stream, and its followers may be gone too. The relay republishes its
+		// The message was purged or lost with its stream, and later ones may be gone too. The relay republishes its
 		// row. Restart, so that the server redelivers the remaining messages.
 		h.o.restart(fmt.Errorf("message %d is gone", h.seq))
 		d.r.forget(d)

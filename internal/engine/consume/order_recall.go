@@ -82,7 +82,8 @@ func (o *order) nakRange(ctx context.Context, info *jetstream.ConsumerInfo, firs
 	var sequences []uint64
 	o.r.mu.Lock()
 	live := o.liveLocked()
-	handled := map[uint64]bool{} // includes successes under an earlier lease: their acks are coming, and a recall would run them twice
+	// Skip handled messages, also those of an earlier lease: their acks are coming, and a nak would run them twice.
+	handled := map[uint64]bool{}
 	for _, d := range o.r.active {
 		if d.ordered.succeeded {
 			handled[d.ordered.seq] = true

@@ -13,8 +13,8 @@ import (
 // With HoldOnFailure, each message names the event that must have succeeded before it. The process returns a message to
 // its outbox unless it has seen that success. Package outbox/internal/hold describes the protocol.
 
-// successes are the ids of the latest events that succeeded in this process. A forgotten one only costs its follower a
-// trip to the outbox. The runner's mutex guards them.
+// successes are the ids of the latest events that succeeded in this process. Forgetting an id only sends the
+// aggregate's next event back to the outbox once. The runner's mutex guards them.
 type successes struct{ recent, older map[string]bool }
 
 const maxSuccesses = 1 << 15
@@ -33,7 +33,7 @@ func (s *successes) forget(id string) {
 	delete(s.older, id)
 }
 
-// returnedRetry is the delay that a relay of an older release stores for a returned event.
+// returnedRetry is the retry delay that an older relay stores for an event that a handler sent back to the outbox.
 const returnedRetry = 30 * time.Second
 
 // returnIfHeld returns the message to its outbox unless the event may run now. It reports whether it did.
@@ -53,15 +53,15 @@ func (d *delivery) returnIfHeld(ctx context.Context) bool {
 func (d *delivery) followsInOrder() bool {
 	d.r.mu.Lock()
 	defer d.r.mu.Unlock()
-	d.r.order.successes.forget(d.event.ID) // it runs again, so its followers wait for the new result
+	d.r.order.successes.forget(d.event.ID) // the event runs again, so later events wait for its new result
 	status := ""
 	if d.record != nil && d.record.Generation == d.event.Generation {
 		status = d.record.Status
 	}
 	switch after := d.msg.Headers().Get(sibling.HeaderAfter); {
-	case status == meshtype.RecordFailed && !d.record.Marked: // it was let through for an earlier attempt
+	case status == meshtype.RecordFailed && !d.record.Marked: // the event was allowed to run for an earlier attempt
 		return true
-	case after == "": // only a refill needs no predecessor: its row is settled, and could not take it back
+	case after == "": // only a refill needs no predecessor: its row is settled, and cannot take the event back
 		return d.publishedAt().IsZero() && !d.event.Republished && status != meshtype.RecordReplaying
 	default:
 		return after == sibling.AfterNothing || d.r.order.successes.has(after)

@@ -14,15 +14,15 @@ import (
 // A takeover is a period in which the durable may have unacked messages that this process does not hold.
 type takeover struct {
 	since   time.Time
-	foreign bool   // the messages were another process's, which may still ack some
+	foreign bool   // another process held the messages, and may still ack some
 	pending int    // unacked messages when the takeover began
-	upTo    uint64 // last delivered stream sequence at that time
-	from    uint64 // last delivery number at that time
+	upTo    uint64 // last delivered stream sequence when the takeover began
+	from    uint64 // last delivery number when the takeover began
 	asked   *jetstream.ConsumerInfo
 
-	grace    time.Duration // time to wait before the first recall
+	grace    time.Duration // time to wait before first requesting redelivery
 	recalls  int
-	recalled time.Time // when the last recall ended
+	recalled time.Time // when redelivery was last requested
 }
 
 // takeoverMargin is added to AckWait, because the server notices overdue messages a little late.
@@ -30,10 +30,12 @@ const takeoverMargin = 2 * time.Second
 
 const takeoverPollInterval = 100 * time.Millisecond
 
-// handOverGrace lets a process that handed the lease over send its last acks. Recalled sooner, those events would run twice.
+// handOverGrace lets the previous lease holder send its last acks. If redelivery were requested sooner, those events
+// would run twice.
 const handOverGrace = 5 * time.Second
 
-// recountAfter is the time without a redelivery after which a recall is repeated. It doubles with each repetition.
+// recountAfter is how long a takeover waits without a redelivery before it naks the missing messages again. It doubles
+// with each repetition.
 const recountAfter = time.Second
 
 // begin starts a takeover of the messages that earlier lease holders left unacked.
@@ -119,14 +121,15 @@ func (o *order) takeOverLostDeliveries(info *jetstream.ConsumerInfo) {
 	}
 }
 
-// recallMissing speeds up a takeover by recalling the missing messages. If that was not enough, it recalls all unacked
-// messages and counts them again.
+// recallMissing speeds up a takeover by asking the server to redeliver the missing messages. If that was not enough, it
+// asks for all unacked messages and counts them again.
 func (o *order) recallMissing(ctx context.Context, t *takeover, info *jetstream.ConsumerInfo) {
 	o.r.mu.Lock()
 	recount := t.recalls > 0
 	due := t == o.takeover && time.Since(t.since) >= t.grace
 	if recount {
-		// Not while a handler runs: its ack could cross the redelivery, and the event would run twice.
+		// Request no redelivery while a handler runs: its ack could cross the redelivery, and the event would run
+		// twice.
 		due = due && len(o.r.active) == 0 && min(time.Since(t.recalled), time.Since(o.lastRedelivery)) > retry.Delay(t.recalls, recountAfter, 32*recountAfter)
 	}
 	if due && recount {
@@ -137,7 +140,8 @@ func (o *order) recallMissing(ctx context.Context, t *takeover, info *jetstream.
 		return
 	}
 	if !recount {
-		retry.Sleep(ctx, takeoverPollInterval) // deliveries that are still on their way need no recall
+		// Wait for deliveries that are still in transit, so that they are not requested again.
+		retry.Sleep(ctx, takeoverPollInterval)
 	}
 	o.recall(ctx, info, recount)
 	t.recalls++

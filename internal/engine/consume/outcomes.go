@@ -22,17 +22,17 @@ const (
 	outcomeWait      = 5 * time.Millisecond
 	maxOutcomeWait   = 50 * time.Millisecond
 	busyOutcomes     = 10
-	outcomesInFlight = 8 // batches published and not yet acked
+	outcomesInFlight = 8 // the most batches that may be published and not yet acked
 
 )
 
 // A settlement is a finished attempt. The outcome writer stores its outcome, and then acks or naks its message.
 type settlement struct {
 	source   string // the outbox that receives the outcome; "" to store none
-	inbox    string // see [sibling.InboxHeader]; "" for none
+	inbox    string // where Once handlers record successes; see [sibling.InboxHeader]; "" for none
 	outcome  wire.Outcome
 	delivery *delivery           // nil if there is no message to ack
-	answer   func(message) error // acks, naks or terminates
+	answer   func(message) error // acks, naks or terminates the message
 }
 
 // A batchKey is the outbox and inbox that all outcomes of a batch share.

@@ -13,15 +13,15 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A passer decides which events a tap passes over: those of types that none of its processes has ever handled.
+// A passer decides which events a tap skips: those of types that none of its processes has ever handled.
 type passer struct {
 	mu     sync.Mutex
 	types  taptypes.Types
-	readAt time.Time // when the read of types began
+	readAt time.Time // when the latest read of the tap's handled types began
 	warned time.Time
 }
 
-// PassOver makes a tap pass over the event types that it has never handled.
+// PassOver makes a tap skip the event types that it has never handled.
 func (s *Subscription) PassOver() { s.passer = new(passer) }
 
 // typesInterval is how often a tap with a backlog checks whether another process has added handlers.
@@ -54,12 +54,12 @@ func (d *delivery) passOver(ctx context.Context) bool {
 	return true
 }
 
-// record reports whether an event may be passed over. Before it returns true, it stores a span that covers the event,
-// so that the event can be refilled.
+// record reports whether the tap may skip an event. Before it returns true, it stores a time range that covers the
+// event, so that the event can be refilled.
 func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error) {
 	r, e, stored := d.r, &d.event, d.meta.Timestamp
 	span := taptypes.Span{Consumer: e.Consumer, Type: e.Type, Source: e.Source, Since: stored, Until: stored}
-	if d.publishedAt().IsZero() { // a refill
+	if d.publishedAt().IsZero() { // a refilled event has no publish time
 		span.Since = taptypes.UnknownSince
 	}
 	asked := time.Now()
@@ -97,7 +97,7 @@ func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error)
 	return !types.Handles(e.Consumer, e.Type), nil
 }
 
-// readSince reports whether a read of the handlers is recent, and happened after the stream stored an event.
+// readSince reports whether the list of handlers was read recently, and after the stream stored an event.
 func (pool *Pool) readSince(read, stored time.Time) bool {
 	age := time.Since(read)
 	return age < typesInterval && pool.bus.Now().Add(-age).After(stored)

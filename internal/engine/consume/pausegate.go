@@ -17,7 +17,7 @@ import (
 
 const (
 	gateOpenTime = 1500 * time.Millisecond // how long handlers may start after evidence that the durable is not paused
-	gateRefresh  = gateOpenTime / 3        // with less than this left, a start triggers a new check
+	gateRefresh  = gateOpenTime / 3        // a handler start rechecks the pause when less of gateOpenTime is left
 
 	// The interval between checks of a paused durable grows with the length of the pause, within these bounds.
 	minPausedPoll = 250 * time.Millisecond
@@ -30,8 +30,8 @@ const (
 // subscriptions never query.
 type pauseGate struct {
 	r         *runner
-	openUntil atomic.Int64 // nanoseconds after the runner began
-	paused    atomic.Bool  // result of the latest check
+	openUntil atomic.Int64 // handlers may start until this time, in nanoseconds after the runner began
+	paused    atomic.Bool  // the latest check found the durable paused
 	ask       chan struct{}
 
 	mu       sync.Mutex
@@ -99,7 +99,7 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 			var until time.Time
 			switch until, err = g.pausedUntil(ctx); {
 			case err != nil:
-				g.paused.Store(false) // unknown: the next waiting delivery asks again
+				g.paused.Store(false) // the state is unknown: the next waiting delivery checks again
 			case until.IsZero():
 				g.notPaused()
 			default:

@@ -36,7 +36,7 @@ type Pool struct {
 	registrar    *registrar
 	meters       meters
 	handlers     handlerCache
-	notices      map[string]chan struct{} // by subscription: signalled when its assignment may have changed
+	notices      map[string]chan struct{} // by subscription: signalled when an operator may have changed it
 
 	mu      sync.Mutex
 	runners []*runner // nil until Run has created them

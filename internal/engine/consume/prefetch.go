@@ -12,9 +12,9 @@ import (
 // handled in the last prefetchTime, or in prefetchTrips round trips if that is longer. The runner's mutex guards it.
 type prefetch struct {
 	asked           time.Time // time of the latest pull request
-	received, bytes int       // messages and bytes since that request
+	received, bytes int       // messages and bytes received since the latest pull request
 	resized         time.Time
-	handled         int // messages handled since resized
+	handled         int // messages handled since the last resize
 
 	waits  [4]time.Duration // time to the first message of recent requests; the shortest is the round trip
 	recent float64          // messages handled recently, with exponential decay
@@ -26,8 +26,8 @@ const (
 	prefetchTrips = 4
 	maxRoundTrip  = 250 * time.Millisecond // a longer wait means an empty stream, not a slow network
 
-	// prefetch.more is at most prefetchNear times Concurrency. For a distant server it may reach one message per
-	// prefetchStep of round trip, within prefetchBytes of memory.
+	// The extra messages are at most prefetchNear times Concurrency. For a distant server they may reach one message
+	// per prefetchStep of round trip, within prefetchBytes of memory.
 	prefetchNear  = 7
 	prefetchStep  = time.Microsecond
 	prefetchBytes = 16 << 20
@@ -102,10 +102,10 @@ func (r *runner) windowLocked() int { return 2*r.sub.Concurrency + r.prefetch.ex
 
 func (r *runner) roomLocked() int {
 	if r.order != nil && r.order.takeover != nil {
-		return r.windowLocked() // during a takeover no handler frees room, so keep pulling
+		return r.windowLocked() // no handler runs until all unacked messages have arrived, so keep pulling
 	}
 	if r.gate.paused.Load() {
-		return r.windowLocked() // an open request gets no messages, but detects a resume or a deleted durable
+		return r.windowLocked() // while paused, an open pull request detects a resume or a deleted durable
 	}
 	return r.windowLocked() - r.busy - r.storing - len(r.waiting)
 }

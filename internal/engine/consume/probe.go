@@ -8,7 +8,7 @@ type Probe struct{ Pool *Pool }
 // SetFaultPoint is for processes that a test kills in the middle of a delivery.
 func SetFaultPoint(fn func(name string)) { faultPoint = fn }
 
-// Unanswered counts the deliveries that a running mesh keeps alive.
+// Unanswered counts the deliveries that are not yet acked, nak'd or terminated.
 func (p Probe) Unanswered() (n int) {
 	p.Pool.mu.Lock()
 	defer p.Pool.mu.Unlock()

@@ -37,13 +37,13 @@ type puller struct {
 	requests          int
 	batch             int           // size of the current request
 	oversized         bool          // the next message is larger than the last request allowed
-	silence           time.Duration // two heartbeat intervals of the current request
+	silence           time.Duration // the request counts as lost after this silence: two heartbeats
 
 	sub       *nats.Subscription
 	closed    chan struct{}    // closed when receive is no longer called
 	connected chan nats.Status // signalled at each reconnect
 	statuses  chan *nats.Msg   // the server's reasons for ending requests
-	filled    chan struct{}    // signalled when due reaches 0
+	filled    chan struct{}    // signalled when the current request has brought all its messages
 	due       atomic.Int64     // messages that the current request may still bring
 	heard     atomic.Int64     // when the last message or heartbeat arrived, in nanoseconds after the runner began
 }
@@ -70,7 +70,7 @@ func (r *runner) pull(ctx, handlers, tenure context.Context) error {
 
 	err = p.run(pulling)
 	if ctx.Err() != nil {
-		r.stop() // messages still on their way are handed back too
+		r.stop() // stopping also naks the messages that are still in transit
 	}
 	termOver := tenure != nil && tenure.Err() != nil
 	p.close(!termOver)
@@ -98,7 +98,7 @@ func newPuller(r *runner, handlers context.Context) (*puller, error) {
 		return nil, fmt.Errorf("mesh: consume %s: %w", r.durableName(), err)
 	}
 	p.sub.SetClosedHandler(func(string) { close(p.closed) })
-	if !p.sub.IsValid() { // closed before the handler was set
+	if !p.sub.IsValid() { // the inbox may have closed before its closed handler was set
 		return nil, fmt.Errorf("mesh: consume %s: %w", r.durableName(), nats.ErrConnectionClosed)
 	}
 	p.connected = r.bus.Conn.StatusChanged(nats.CONNECTED)
@@ -130,8 +130,8 @@ func (p *puller) receive(handlers context.Context, msg *nats.Msg) {
 		if p.due.Add(-1) == 0 {
 			trySend(p.filled, struct{}{})
 		}
-	case msg.Header.Get("Status") != "100": // not a heartbeat
-		trySend(p.statuses, msg) // if it is dropped, the missing heartbeats end the request
+	case msg.Header.Get("Status") != "100": // status 100 is a heartbeat; any other status ends the request
+		trySend(p.statuses, msg) // if the status is dropped, missing heartbeats end the request
 	}
 }
 
@@ -150,8 +150,8 @@ func (p *puller) run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		// Reload only after a filled request. Otherwise a reconnect would make all idle subscriptions list their
-		// records at once.
+		// Reload the ids of failed events only after a request that brought all its messages. Otherwise a reconnect
+		// would make all idle subscriptions list their records at once.
 		if interruptions := r.interruptions(); p.due.Load() <= 0 && !r.failedIDs.loadedAt(interruptions) && r.bus.Conn.IsConnected() {
 			if err := r.failedIDs.load(ctx, r.ledger, r.sub.Name, interruptions); err != nil {
 				return err
@@ -181,7 +181,7 @@ func (p *puller) request(batch int) (reply string) {
 	p.silence = 2 * heartbeat
 	body := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"idle_heartbeat":%d}`, batch, maxBytes, expiry.Nanoseconds(), heartbeat.Nanoseconds())
 	if err := p.r.bus.Conn.PublishRequest(p.subject, reply, body); err != nil {
-		p.r.log.Debug().Err(err).Msg("pull request failed") // repeated after the reconnect
+		p.r.log.Debug().Err(err).Msg("pull request failed") // the request is repeated after the reconnect
 	}
 	return reply
 }
@@ -224,7 +224,8 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 	case status == "408", strings.EqualFold(why, "leadership change"):
 		return nil
 	case strings.EqualFold(why, "batch completed"), strings.EqualFold(why, "message size exceeds maxbytes"):
-		p.oversized = p.due.Swap(0) == int64(p.batch) // in both cases the request is complete
+		// The request is complete; if it brought nothing, the next message is too large.
+		p.oversized = p.due.Swap(0) == int64(p.batch)
 		return nil
 	case strings.EqualFold(why, "consumer deleted"):
 		return fmt.Errorf("mesh: durable %s was deleted", name)

@@ -17,7 +17,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A queued is an event of a [meshtype.Queue] with its handler.
+// A queued pairs an event from a webhook endpoint's [meshtype.Queue] with its handler.
 type queued struct {
 	*sibling.Queued
 	event   *event.Event

@@ -39,7 +39,7 @@ func (d *delivery) applyRecord(ctx context.Context) bool {
 	case rec == nil:
 		return false
 	case rec.Generation > d.event.Generation:
-		// Replayed, skipped or marked since: this message is obsolete.
+		// An operator has since replayed, skipped or marked the event, so this message is obsolete.
 		d.finish(ctx, settlement{answer: message.Ack})
 	case rec.Generation < d.event.Generation:
 		return false
@@ -116,7 +116,7 @@ func (d *delivery) recordStart(ctx context.Context) bool {
 			d.finish(ctx, settlement{answer: nakAfter(delay)})
 			return false
 		}
-		d.releasePermit() // a suspect must not hold a permit while it waits for its turn
+		d.releasePermit() // an event suspected of crashes must not use up the Limit while it waits to run
 		if !d.loadRecord(ctx) || d.applyRecord(ctx) {
 			return false
 		}

@@ -35,11 +35,11 @@ type registrar struct {
 	store subscribers.Store
 
 	mu      sync.Mutex
-	waiting map[string]map[string]subscribers.Topic // by consumer and type: not stored yet
-	starts  map[Route]time.Time                     // FromNow as first resolved, so that a retry does not move it
+	waiting map[string]map[string]subscribers.Topic // subscribed topics that are not stored yet, by consumer and type
+	starts  map[Route]time.Time                     // the time first chosen for each FromNow, so that a retry keeps it
 
 	turn   chan struct{}                     // held during an update; guards stored
-	stored map[string]subscribers.Subscriber // as last read, to restore after a lost store
+	stored map[string]subscribers.Subscriber // the subscribers as last read, for restoring them if NATS loses its data
 }
 
 func newRegistrar(b *bus.Bus) *registrar {
@@ -66,7 +66,7 @@ func (g *registrar) register(ctx context.Context, s *Subscription) error {
 	batch := maps.Clone(g.waiting)
 	g.mu.Unlock()
 	if !slices.ContainsFunc(consumers, func(c string) bool { return batch[c] != nil }) {
-		return nil // another subscription's update has stored them
+		return nil // another subscription's update has stored these topics
 	}
 	if err := g.update(ctx, batch); err != nil {
 		return fmt.Errorf("mesh: register the topics of subscription %s: %w", s.Name, err)
@@ -98,7 +98,8 @@ func (g *registrar) enqueue(s *Subscription, consumers []string) {
 	maps.Copy(g.waiting, wanted)
 }
 
-// update adds the types that each consumer lacks. It changes no stored start, and lifts no tombstone.
+// update stores the event types that each consumer newly subscribes to. It changes no stored start, and restores no
+// type that an operator has removed.
 func (g *registrar) update(ctx context.Context, batch map[string]map[string]subscribers.Topic) error {
 	var added sync.Map // []string by consumer: the types that the last try added
 	list, err := g.store.Update(ctx, slices.Sorted(maps.Keys(batch)), func(sub *subscribers.Subscriber) (changed bool) {

@@ -39,7 +39,7 @@ type runner struct {
 	binds     int // attempts to bind the durable
 	failedIDs failedIDs
 	order     *order   // nil unless the subscription is ordered
-	limiter   *limiter // nil unless it has a Limit
+	limiter   *limiter // nil unless the subscription has a Limit
 	gate      *pauseGate
 	meters    subscriptionMeters
 
@@ -50,7 +50,7 @@ type runner struct {
 	outdated chan struct{}   // signalled when a new runner must replace this one
 	round    atomic.Uint64   // counts the times that the runner has bound its durable
 	taken    atomic.Uint64   // messages received
-	stall    stallDetector   // used only by supervise
+	stall    stallDetector   // detects a durable that stops delivering; used only by supervise
 	prefetch prefetch
 
 	starvation starvation
@@ -67,7 +67,7 @@ type runner struct {
 	hung          map[*delivery]struct{} // all handlers that ignored their timeout, with or without a slot
 	streamCreated time.Time              // creation time of the stream in which the durable is bound
 	suspect       *delivery              // the running delivery that may kill this process
-	suspects      []waitingSuspect       // further suspects, which wait without a slot
+	suspects      []waitingSuspect       // other deliveries suspected of crashes; they wait without a slot
 	stopped       bool
 	lastBeat      time.Time
 	missedBeats   uint64 // times that heartbeats stopped for longer than AckWait

@@ -104,7 +104,7 @@ func (r *runner) awaitOutdated(ctx context.Context) {
 			err = r.registry.Report(ctx, r.sub.Name, registry.StopReport{Assignment: a.ID})
 		}
 		if err != nil || a.ID != r.sub.assigned.ID {
-			return // after an error, awaitTurn asks again
+			return // after an error, awaitTurn reads the server's state again
 		}
 	}
 }
@@ -175,7 +175,7 @@ func (pool *Pool) awaitNotice(ctx context.Context, subscription string, limit ti
 	}
 }
 
-// notice wakes a subscription of this process if the subject is that of its notices.
+// notice wakes the subscription, if any, whose changes are announced on subject.
 func (pool *Pool) notice(subject string) {
 	name, _, _ := strings.Cut(pool.ledger.Key(subject), ".")
 	if subject == pool.ledger.DecisionSubject(name, registry.NoticeID) {

@@ -6,7 +6,8 @@ import (
 	"jetmesh/internal/engine/sibling"
 )
 
-// skips reports whether a message was handled before a move, belongs to a consumer that has another owner now, or is for taps alone.
+// skips reports whether to ack a message without a handler: it was handled before its consumer was moved, its consumer
+// has another owner now, or it is for taps alone.
 func (d *delivery) skips() bool {
 	a := &d.r.sub.assigned
 	return d.forTaps() || a.ID != "" && (slices.Contains(a.Lost, d.event.Consumer) || a.Handled[d.event.Consumer].Has(d.meta.Sequence.Stream, d.meta.Timestamp))

@@ -10,7 +10,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A Subscription is a mesh.Subscription after those of its name were merged and checked, with the defaults filled in.
+// A Subscription is the merged and validated form of all mesh.Subscription values of one name, with the defaults filled
+// in.
 type Subscription struct {
 	Name, Title  string
 	MaxRetries   int
@@ -26,14 +27,14 @@ type Subscription struct {
 	HoldOnFailure bool
 
 	Tap       bool
-	passer    *passer         // nil unless it is a tap that passes over event types
+	passer    *passer         // nil unless this is a tap that skips unhandled event types
 	Until     time.Time       // the endpoint's queue delivers events published from this time on; zero if never
 	Budget    *sibling.Budget // shared memory limit; nil if only message counts bound the runner
 	Routes    map[Route]Handler
 	Databases map[Route]sibling.Database // the database of each handler made with outbox.Once
-	Topics    map[Route]From             // the published types that it subscribes to
+	Topics    map[Route]From             // the subscribed topics, each with its start
 
-	assigned registry.Assignment // the assignment that the runner has read
+	assigned registry.Assignment // operators' changes to the subscription, as last read
 }
 
 // A Route selects the events of one handler. Its type may be AnyType.
@@ -48,7 +49,7 @@ type Call struct {
 	Subscription string
 	Attempt      int
 	Redelivered  bool
-	Note         *string // receives the handler's note
+	Note         *string // receives the text given to mesh.Delivery.Note
 	Stopping     <-chan struct{}
 	PublishedAt  time.Time // zero for a replay or a refill
 }

@@ -73,7 +73,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	info := c.CachedInfo()
 	d, ok := registry.DurableOf(info)
 	if !ok || checkpoint.RenamedTo != "" {
-		return info, nil // another client changed it; bind reports that
+		return info, nil // another client changed the durable; bind reports that
 	}
 	if !r.matchesDurable(info.Config) {
 		_ = r.outdate()
@@ -135,8 +135,8 @@ func (r *runner) hasRoom() bool {
 // known to stall like this after cluster faults.
 type stallDetector struct {
 	delivered uint64    // the durable's delivery count when it last made progress
-	round     uint64    // runner.round at that time
-	since     time.Time // when it last made progress; zero if it had nothing to deliver
+	round     uint64    // the runner's bind count at the last progress
+	since     time.Time // when the durable last made progress; zero if it had nothing to deliver
 }
 
 // stallAfter is the time without a delivery after which the runner pulls again: three times the life

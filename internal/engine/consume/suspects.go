@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// maxSuspects bounds the suspects that wait in one runner. Further ones return after AckWait.
+// maxSuspects bounds the events suspected of crashing their process that wait in one runner. Further ones are
+// redelivered after AckWait.
 const maxSuspects = 1024
 
 // A waitingSuspect is an event that may kill its process, see [crashSuspect], and waits until no other suspect runs.
@@ -14,8 +15,8 @@ type waitingSuspect struct {
 	turn chan struct{} // closed when the suspect may run and has a slot again
 }
 
-// awaitTurn waits until d is the only suspect that runs. Meanwhile its message is kept alive, and its slot serves other events.
-// If awaitTurn reports false, the message was handed back.
+// awaitTurn waits until d is the only running event that is suspected of crashing its process. Meanwhile its message is
+// kept alive, and its slot serves other events. If awaitTurn reports false, the message was nak'd.
 func (d *delivery) awaitTurn(handlers context.Context) bool {
 	r := d.r
 	r.mu.Lock()
@@ -41,19 +42,19 @@ func (d *delivery) awaitTurn(handlers context.Context) bool {
 		return true
 	case <-handlers.Done():
 	case <-r.stopping:
-		r.stop() // stop now, or an ordered subscription could start the event's follower
+		r.stop() // stop now, or an ordered subscription could start the aggregate's next event
 	}
 	r.mu.Lock()
 	if i := slices.Index(r.suspects, w); i >= 0 {
 		r.suspects = slices.Delete(r.suspects, i, i+1)
-		r.busy++ // the delivery's end releases a slot
+		r.busy++ // take a slot, because the delivery releases one when it ends
 	}
 	r.mu.Unlock()
 	d.finish(handlers, settlement{answer: message.Nak})
 	return false
 }
 
-// nextSuspectLocked starts the first waiting suspect, if none runs and a slot is free.
+// nextSuspectLocked starts the next event suspected of crashing its process, if no such event runs and a slot is free.
 func (r *runner) nextSuspectLocked() {
 	if len(r.suspects) == 0 || r.suspect != nil || !r.hasSlotLocked() {
 		return

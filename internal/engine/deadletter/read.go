@@ -212,7 +212,7 @@ func (st *Store) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 // parseDeadLetter reads a message that [Store.Bury] wrote. It leaves missing or unreadable fields empty, so that
 // operators still see a malformed dead letter.
 func parseDeadLetter(header nats.Header, data []byte, seq uint64) meshtype.DeadLetter {
-	e, _ := event.ParseMessage(header, data) // leaves the mesh-* headers out of Event.Headers
+	e, _ := event.ParseMessage(header, data) // ParseMessage leaves the mesh-* headers out of Event.Headers
 	d := meshtype.DeadLetter{Event: e, Seq: seq}
 	d.Subscription = header.Get(hdrDeadSubscription)
 	d.ErrorCode = header.Get(hdrDeadCode)
@@ -220,7 +220,8 @@ func parseDeadLetter(header nats.Header, data []byte, seq uint64) meshtype.DeadL
 	d.RetryCount, _ = strconv.Atoi(header.Get(cloudevent.HdrRetryCount))
 	d.DiedAt, _ = time.Parse(time.RFC3339Nano, header.Get(hdrDeadAt))
 	d.StreamSeq, _ = strconv.ParseUint(header.Get(hdrDeadSeq), 10, 64)
-	_ = json.Unmarshal([]byte(cloudevent.PercentDecode(header.Get(hdrDeadAttempts))), &d.Attempts) // left empty, see above
+	// Malformed attempts are left empty, so that the letter is still listed.
+	_ = json.Unmarshal([]byte(cloudevent.PercentDecode(header.Get(hdrDeadAttempts))), &d.Attempts)
 	return d
 }
 

@@ -20,14 +20,14 @@ const (
 	hdrDeadMessage      = "mesh-error-message"
 	hdrDeadAt           = "mesh-died-at"
 	hdrDeadSeq          = "mesh-stream-seq"
-	hdrDeadAttempts     = "mesh-attempts" // JSON, the latest ones
+	hdrDeadAttempts     = "mesh-attempts" // the latest attempts, as JSON
 )
 
 // These limits keep a dead letter's headers within the 4 KiB that [event.Event.CheckSize] reserves. The other added
 // headers take up to 1.3 KiB.
 const (
 	maxAttempts      = 5
-	maxAttemptsBytes = 2560 // as encoded
+	maxAttemptsBytes = 2560 // size of the attempts header after encoding
 	MaxErrorBytes    = 256
 )
 
@@ -57,6 +57,6 @@ func (st *Store) Bury(ctx context.Context, e *event.Event, r *meshtype.Record, s
 			set(hdrDeadAttempts, text)
 			return st.bus.JS.PublishWithRetry(ctx, msg)
 		}
-		short = short[1:] // "[]" is short enough
+		short = short[1:] // the loop ends, because an empty list always fits
 	}
 }

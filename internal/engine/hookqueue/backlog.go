@@ -21,7 +21,7 @@ type Backlog struct {
 	Queue    string
 	Queued   int       // events in the queue
 	Overflow int       // estimated events that found the queue full and wait in an outbox
-	Gaps     []Gap     // the gaps that cover the Overflow events
+	Gaps     []Gap     // the periods in which the queue was full
 	Oldest   time.Time // when the oldest event began to wait, by the server's clock; zero if not looked up
 }
 

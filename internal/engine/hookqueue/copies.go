@@ -18,7 +18,7 @@ type eventCopy struct {
 	malformed  error
 	unrecorded bool // a lookup found no failure record for the event
 	readAt     time.Time
-	reconnects uint64 // the connection's reconnect count at readAt
+	reconnects uint64 // the connection's reconnect count when the copy was read
 }
 
 // readFirst reads a queue's first message at or after sequence from. It returns nil if the leader has none.

@@ -30,7 +30,8 @@ func (g Gap) covers(o Gap) bool {
 
 func gapsKey(name string) string { return "queue-gaps." + name }
 
-// Gaps returns the open gaps by queue, oldest first. Queues without gaps are omitted.
+// Gaps returns the periods in which each queue was full and that are not refilled yet, oldest first. Queues without any
+// are omitted.
 func (s Store) Gaps(ctx context.Context) (map[string][]Gap, error) {
 	gaps, err := kv.Under[[]Gap](ctx, s.floors, gapsKey(""))
 	maps.DeleteFunc(gaps, func(_ string, list []Gap) bool { return len(list) == 0 })
@@ -42,8 +43,8 @@ func (s Store) AddGap(ctx context.Context, name string, g Gap) error {
 	return s.addGap(ctx, name, g, false)
 }
 
-// maxGaps bounds a queue's gaps. At this limit a new gap is merged into the latest one, and the events between the two
-// are sent twice.
+// maxGaps bounds the stored periods in which a queue was full. At this limit a new period is merged into the latest
+// one, and the events between the two are sent twice.
 const maxGaps = 50
 
 // addGap appends g, or extends the latest gap of the same origin if no refill of that gap has begun and either they
@@ -72,7 +73,7 @@ func (s Store) addGap(ctx context.Context, name string, g Gap, fullSince bool) e
 	return err
 }
 
-// countInGap adds to the event count of the origin's latest gap, if it still has an open gap.
+// countInGap adds to the number of events that found the queue full, in o's latest [Gap] if one is still open.
 func (s Store) countInGap(ctx context.Context, o origin, events int) error {
 	_, err := kv.Change(ctx, s.floors, gapsKey(o.queue), func(gaps *[]Gap, _ bool) bool {
 		for i, g := range slices.Backward(*gaps) {

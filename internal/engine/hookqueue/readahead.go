@@ -14,7 +14,7 @@ import (
 type readAhead struct {
 	r         *Runner
 	queue     string
-	entries   map[uint64]*prefetchEntry // by requested sequence
+	entries   map[uint64]*prefetchEntry // reads that have started, by requested sequence
 	bytes     int64
 	expiredAt time.Time
 
@@ -25,7 +25,7 @@ type readAhead struct {
 
 const (
 	maxCopyAge = 2 * time.Second // an older copy is reread: the event may have been erased or replayed
-	maxAhead   = 256             // bounds each of the two lists in [worker.upcoming]
+	maxAhead   = 256             // the most waiting events, and the most new events, to read ahead
 
 	// These limits apply to the whole process. One queue may use maxQueueBytes of the memory.
 	maxPrefetchMemory, maxPrefetchRequests = 32 << 20, 512
@@ -40,7 +40,7 @@ type position struct {
 
 type prefetchEntry struct {
 	memory int64
-	done   chan struct{} // closed when the fields below are set
+	done   chan struct{} // closed when the read has finished
 	copy   *eventCopy    // nil after an error, or if there was no message
 	readAt time.Time
 }
@@ -134,7 +134,8 @@ func (a *readAhead) take(from uint64) *eventCopy {
 
 // keep caches an event that must wait behind an earlier event of its aggregate, if there is room.
 func (a *readAhead) keep(c *eventCopy) {
-	if a.entries[c.msg.Sequence] != nil || 2*a.bytes > maxQueueBytes { // the other half is for planned reads
+	// Use at most half of the queue's memory, and leave the rest for planned reads.
+	if a.entries[c.msg.Sequence] != nil || 2*a.bytes > maxQueueBytes {
 		return
 	}
 	if e := a.add(position{c.msg.Sequence, len(c.msg.Data)}); e != nil {

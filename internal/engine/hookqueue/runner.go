@@ -133,7 +133,7 @@ func (r *Runner) followEvents(ctx context.Context) {
 			}
 		},
 		OnMessage: func(msg *streamread.Message) { r.announce(r.store.queueOf(msg.Subject), position{msg.Seq, msg.Size()}) },
-		OnCaughtUp: func(streamread.Moment) { // the follower's replica may have missed a message
+		OnCaughtUp: func(streamread.Moment) { // the replica that is being watched may have missed a message
 			depths, _ := r.store.Depths(ctx, "*") // on error, the next poll tries again
 			for name := range depths.Waiting {
 				r.noteSequence(name, depths.lastSeq)

@@ -42,7 +42,7 @@ type shardHolder struct {
 	Instance string    `json:"instance"`
 	Shards   shardSet  `json:"shards"`
 	Beat     uint64    `json:"beat"`
-	At       time.Time `json:"at"` // by the server's clock, for operators
+	At       time.Time `json:"at"` // time of the last renewal by the server's clock, for operators
 }
 
 // Runners lists the instances that currently deliver queues. ever reports whether any process has ever done so.
@@ -73,7 +73,7 @@ type shardLease struct {
 
 type shardBeat struct {
 	beat uint64
-	at   time.Time // when this process first saw this beat
+	at   time.Time // when this process first saw the holder's latest heartbeat
 }
 
 // renewDelay returns the pause after a renewal. Two processes conflict if one writes between the other's read and

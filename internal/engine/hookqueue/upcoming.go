@@ -9,14 +9,14 @@ import (
 )
 
 // A queue's messages are scattered over the stream, so a worker needs hints (their sequences and sizes) to read several
-// at once. The runner's follower supplies hints for new events. For an older backlog, the worker skims the stream's
-// headers.
+// at once. The runner watches the stream and supplies hints for new events. For an older backlog, the worker skims the
+// stream's headers.
 const (
 	maxHints       = 10_000
-	skimAfter      = 3    // skim after this many events were found without a hint
-	skimRetryAfter = 1000 // after a failed skim, wait for this many more such events
-	maxSkims       = 8    // concurrent skims per process; each needs a consumer on the server
-	skimWindow     = 32   // a skim pays off only if this many sequences are left to read
+	skimAfter      = 3    // scan the headers after this many events were read one by one
+	skimRetryAfter = 1000 // after a failed scan, read this many more events one by one
+	maxSkims       = 8    // concurrent header scans per process; each needs a consumer
+	skimWindow     = 32   // a header scan pays off only if this many sequences are left
 )
 
 // upcoming predicts the worker's next reads: up to depth events that are already scheduled or blocked, and up to depth
@@ -53,7 +53,7 @@ func (w *worker) upcoming(depth int) (list []position) {
 	return list
 }
 
-// addHints appends the hints that come after the worker's existing hints.
+// addHints appends the positions of upcoming events that lie beyond those that the worker already knows.
 func (w *worker) addHints(hints []position) {
 	for _, hint := range hints {
 		if n := len(w.hints); hint.seq >= w.next && n < 2*maxHints && (n == 0 || hint.seq > w.hints[n-1].seq) {
@@ -74,7 +74,8 @@ func (w *worker) advance(seq uint64) {
 	}
 }
 
-// skim fetches hints for a backlog, if the worker has read several events without a hint.
+// skim scans the stream's headers for the positions of a backlog, if the worker has had to find several events one by
+// one.
 func (w *worker) skim(ctx context.Context, last uint64) {
 	if w.unhinted < skimAfter || last < w.next+skimWindow || !w.r.skimSlots.TryAcquire(1) {
 		return

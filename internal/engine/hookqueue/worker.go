@@ -25,12 +25,12 @@ type worker struct {
 	results        chan queueResult
 	removed        chan int // receives the payload size of each deleted copy
 
-	announced []position // hints from the runner's follower; guarded by the runner's mutex
+	announced []position // positions of new events, from the runner; guarded by its mutex
 
 	next        uint64                // every event below this sequence was read
 	checkedUpTo uint64                // the leader had no further event up to this sequence
 	hints       []position            // positions of the events at or after next
-	unhinted    int                   // events that were found without a hint
+	unhinted    int                   // events read whose position was not known in advance
 	waiting     []queueEntry          // scheduled events, sorted by due time
 	blocked     map[uint64][]position // ordered queues only: events blocked behind each aggregate's unsettled event
 	active      map[uint64]bool       // the aggregates that have a running delivery
@@ -182,7 +182,7 @@ func (w *worker) start(accepting, handlers context.Context, h *Handler, due bool
 			w.release(entry.aggregate)
 		}
 	case c == nil:
-		w.checkedUpTo = last // w.next stays, so that no event can be skipped
+		w.checkedUpTo = last // w.next is not advanced, so that no event can be skipped
 	default:
 		entry.position = position{c.msg.Sequence, len(c.msg.Data)}
 		w.advance(entry.seq)
@@ -211,7 +211,8 @@ func (w *worker) start(accepting, handlers context.Context, h *Handler, due bool
 		w.r.memory.Release(memory - payload)
 		var deleting sync.WaitGroup // delete concurrently: the worker may be blocked on this memory and not receiving results
 		deleting.Go(func() { w.r.remove(handlers, w.name, c); w.r.memory.Release(payload) })
-		if h.Ordered && !w.r.isFresh(c) { // else later events could be deleted first, and a crash would resend this one after them
+		// Delete first, or later events could be deleted before this one, and a crash would resend it after them.
+		if h.Ordered && !w.r.isFresh(c) {
 			deleting.Wait()
 		}
 		w.results <- result // the aggregate's next event normally does not wait for the deletion

@@ -19,9 +19,9 @@ type Writer struct {
 	gapMu sync.Mutex // serializes gap writes, so that one write covers the events that waited for the lock
 
 	mu          sync.Mutex
-	full        map[string][]Gap // full queues and their latest gaps; a queue stays here until it is half empty
+	full        map[string][]Gap // periods of overflow by queue; kept until the queue is half empty
 	refreshedAt time.Time
-	uncounted   map[origin]int // events not yet added to their gap's count
+	uncounted   map[origin]int // overflowed events not yet counted in their Gap
 }
 
 // An origin identifies the events of one consumer and one outbox in one queue.
@@ -34,7 +34,7 @@ func NewWriter(m *mesh.Mesh) *Writer {
 
 const (
 	refreshInterval = 2 * time.Second
-	gapLookahead    = 2 * time.Second // a gap extends this far past its event, so that later events need no write
+	gapLookahead    = 2 * time.Second // a Gap extends this far past its event, so that later overflow needs no write
 )
 
 // Write stores a copy of an event in the named queue, or records a gap if the queue is full. The event was first
@@ -71,7 +71,7 @@ func (w *Writer) Run(ctx context.Context) {
 	}
 }
 
-// ensureGap stores g, unless a recently stored gap covers it.
+// ensureGap stores a period in which a queue was full, unless a recently stored period covers it.
 func (w *Writer) ensureGap(ctx context.Context, name string, g Gap) error {
 	w.gapMu.Lock()
 	defer w.gapMu.Unlock()

@@ -34,7 +34,7 @@ func Blocks(r *meshtype.Record) bool {
 	return r.Status == meshtype.RecordFailed && !r.Exhausted && !r.NextRetryAt.IsZero()
 }
 
-// BlockedHeads has the oldest retrying record of each aggregate.
+// BlockedHeads maps each aggregate to its oldest retrying event, which blocks the later ones.
 type BlockedHeads map[aggregate]*meshtype.Record
 
 type aggregate struct{ aggregateType, id string }
@@ -47,7 +47,8 @@ func (h BlockedHeads) Add(rec *meshtype.Record) {
 	}
 }
 
-// List returns the blocked aggregates, longest blocked first. Follower counts come from lease, which may be nil.
+// List returns the blocked aggregates, longest blocked first. The numbers of waiting events come from lease, which may
+// be nil.
 func (h BlockedHeads) List(lease *LeaseDocument) []meshtype.BlockedKey {
 	list := make([]meshtype.BlockedKey, 0, len(h))
 	for _, rec := range h {

@@ -7,13 +7,13 @@ import (
 
 // A LeaseDocument is the stored lease of an ordered subscription. Its holder is the active process.
 type LeaseDocument struct {
-	Holder   string           `json:"holder"` // a random id
+	Holder   string           `json:"holder"` // random id of the process that holds the lease
 	Instance string           `json:"instance"`
 	Epoch    uint64           `json:"epoch"` // incremented for each new holder
 	Released bool             `json:"released,omitempty"`
 	Since    time.Time        `json:"since"`
-	Waiting  map[string]int   `json:"waiting,omitempty"` // followers, by the id of the event that blocks them
-	Needs    *RequiredHandler `json:"needs,omitempty"`   // set only on a released lease
+	Waiting  map[string]int   `json:"waiting,omitempty"` // number of events waiting behind each failed event, by its id
+	Needs    *RequiredHandler `json:"needs,omitempty"`   // the handler that the next holder needs; set only on release
 }
 
 // A RequiredHandler names the handler that the next holder of a lease must have.

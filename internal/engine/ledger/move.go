@@ -37,7 +37,8 @@ func (l *Ledger) MoveRecords(ctx context.Context, from, to string, keeps []strin
 		}
 	}
 	for _, msg := range decisions {
-		if len(keeps) == 0 { // otherwise both have the decision, and a relay closes it where there is no record
+		// If some consumers stay, both subscriptions keep the decision, and a relay closes the one without a record.
+		if len(keeps) == 0 {
 			copied = append(copied, kv.Version{Subject: msg.Subject, Revision: msg.Seq})
 		}
 		var d decisionsWire

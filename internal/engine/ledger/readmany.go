@@ -96,7 +96,7 @@ func storedRecord(msg *nats.Msg) (r Recorded, err error) {
 	if len(answer.Message.Header) > 0 {
 		h, err := nats.DecodeHeadersMsg(answer.Message.Header)
 		if err != nil || h.Get("KV-Operation") != "" {
-			return r, err // deleted
+			return r, err // the record was deleted
 		}
 	}
 	if err := json.Unmarshal(answer.Message.Data, &r.Record); err != nil {

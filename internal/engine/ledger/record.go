@@ -18,7 +18,7 @@ func LastAttempt(r *meshtype.Record) int {
 	return r.Attempts[len(r.Attempts)-1].Number
 }
 
-// Superseded reports whether the record holds an attempt of this instance, and a later one.
+// Superseded reports whether the record holds the given attempt by the given process, and also a later attempt.
 func Superseded(r *meshtype.Record, attempt int, instance string) bool {
 	return r != nil && LastAttempt(r) > attempt &&
 		slices.ContainsFunc(r.Attempts, func(a meshtype.Attempt) bool { return a.Number == attempt && a.Instance == instance })

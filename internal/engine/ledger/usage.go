@@ -16,7 +16,7 @@ const recordsTenths = 9
 
 const (
 	UsageCheckInterval  = 2 * time.Second // minimum time between checks, which run only before storing a new record
-	fullWarningInterval = time.Minute     // between log lines
+	fullWarningInterval = time.Minute     // minimum time between warnings that the bucket is full
 )
 
 // bucketUsage caches whether the bucket of failure records is too full for new records. All subscriptions of a mesh

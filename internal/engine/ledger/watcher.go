@@ -18,8 +18,8 @@ type DecisionWatcher struct {
 	loaded bool // the initial load succeeded
 
 	mu              sync.Mutex
-	open            map[string]map[string]bool // by subscription and event id
-	callbacks       map[string]func()          // by subscription; called when it may have new decisions
+	open            map[string]map[string]bool // the set of open decisions, by subscription and event id
+	callbacks       map[string]func()          // by subscription; called when the subscription may have new decisions
 	relist          chan struct{}              // requests a new listing of the open decisions
 	relistScheduled bool                       // a send on relist is scheduled
 }

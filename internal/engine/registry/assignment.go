@@ -18,11 +18,11 @@ import (
 // code says. It has its own key in the bucket of checkpoints, because older programs drop the fields of a checkpoint
 // that they do not know.
 type Assignment struct {
-	ID      string             `json:"id"`                // new with each write
+	ID      string             `json:"id"`                // changes with each write of the assignment
 	Command string             `json:"command,omitempty"` // the command in progress; while it is set, processes fetch no events
 	Lost    []string           `json:"lost,omitempty"`    // consumers that were moved away
 	Gained  []string           `json:"gained,omitempty"`  // consumers that were moved here
-	Handled map[string]handled `json:"handled,omitempty"` // by consumer
+	Handled map[string]handled `json:"handled,omitempty"` // by consumer: messages acked before a move
 }
 
 // Apply returns the subscription's consumers, sorted: those in its code, minus Lost, plus Gained.

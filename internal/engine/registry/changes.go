@@ -31,7 +31,7 @@ type journal struct {
 	Command string               `json:"command"`
 	Pauses  map[string]time.Time `json:"pauses"`          // by subscription: the operator's pause, to restore afterwards
 	Plan    *movePlan            `json:"plan,omitempty"`  // set at the end of the stop stage
-	Inbox   string               `json:"inbox,omitempty"` // see [MoveStore.Target]
+	Inbox   string               `json:"inbox,omitempty"` // the inbox that a move copies to; see [MoveStore.Target]
 	Applied bool                 `json:"applied,omitempty"`
 }
 

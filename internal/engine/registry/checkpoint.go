@@ -46,7 +46,7 @@ func streamLostEnd(ctx context.Context, f *meshtype.Checkpoint, stream jetstream
 	}
 	msg, err := stream.GetMsg(ctx, f.Seq)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return false, nil // trimmed
+		return false, nil // the message was trimmed, not lost
 	}
 	if err != nil {
 		return false, fmt.Errorf("mesh: read message %d: %w", f.Seq, err)

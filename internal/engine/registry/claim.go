@@ -56,7 +56,7 @@ func (f Checkpoints) Claim(ctx context.Context, kind, subscription string, consu
 		return err
 	}
 	var acquired []string
-	for i, key := range keys { // in order, so that one of two competitors gets them all
+	for i, key := range keys { // Claim in a fixed order, so that one of two competing subscriptions gets every key.
 		if holders[i].Subscription == subscription && holders[i].Kind == kind {
 			continue
 		}

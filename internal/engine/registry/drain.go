@@ -13,7 +13,7 @@ import (
 type Drain struct {
 	Command      string // the command line that resumes the work after a crash
 	Subscription string
-	Wait         time.Duration // for the handlers
+	Wait         time.Duration // how long to wait for running handlers
 	// PausedUntil is the pause that an earlier call left. It is kept if it is still in force; any other pause is
 	// replaced. So the end of the pause tells whether the subscription was resumed between two calls.
 	PausedUntil time.Time
@@ -46,7 +46,8 @@ func (reg *Registry) Drain(ctx context.Context, d Drain, stopped func(ctx contex
 		}
 		_, err = reg.awaitStopped(ctx, s.Durable, d.Wait, true)
 		if refusal := (*meshtype.ChangeError)(nil); errors.As(err, &refusal) {
-			return &BusyError{strings.Replace(refusal.Reason, "nothing was changed; ", "", 1)} // the pause stays
+			// The subscription stays paused, so correct the message.
+			return &BusyError{strings.Replace(refusal.Reason, "nothing was changed; ", "", 1)}
 		}
 		if err != nil {
 			return err

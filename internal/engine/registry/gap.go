@@ -17,10 +17,10 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// maxGaps limits the gaps of a checkpoint. Above it, the oldest two are merged.
+// maxGaps limits the ranges of missed events in a tap's checkpoint. Above it, the oldest two are merged.
 const maxGaps = 100
 
-// addGap adds g to the checkpoint, merging it into an adjacent open gap if there is one.
+// addGap adds a range of missed events to the checkpoint, merging it into an adjacent range that is not refilled yet.
 func addGap(f *meshtype.Checkpoint, g meshtype.Gap) {
 	f.Gaps = slices.Clone(f.Gaps)
 	for i := range f.Gaps {
@@ -175,7 +175,7 @@ func DetectGap(ctx context.Context, stream jetstream.Stream, tap string, before 
 		}
 	}
 	f.Ahead = nil
-	// The pending messages may include some that a gap has counted already.
+	// The pending messages may include some that were already counted as missed.
 	trimmed := slices.ContainsFunc(slices.Collect(maps.Values(f.Counted)), func(seq uint64) bool { return seq > now.Delivered })
 	if found == nil && !trimmed && now.Pending > 0 {
 		// The stream's next message is at least as old as the tap's next message.
@@ -184,7 +184,7 @@ func DetectGap(ctx context.Context, stream jetstream.Stream, tap string, before 
 		case err == nil:
 			now.Since = msg.Time
 			f.Ahead = &now
-		case !errors.Is(err, jetstream.ErrMsgNotFound): // not found means that it was just purged
+		case !errors.Is(err, jetstream.ErrMsgNotFound): // not found means that the message was just purged
 			return nil, fmt.Errorf("mesh: look ahead of tap %s: %w", tap, err)
 		}
 	}

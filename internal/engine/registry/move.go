@@ -45,11 +45,11 @@ type movePlan struct {
 	Consumers []string           `json:"consumers"`
 	From      plannedOwner       `json:"from"`
 	To        plannedOwner       `json:"to"`
-	Handled   map[string]handled `json:"handled"` // by consumer, for both subscriptions
+	Handled   map[string]handled `json:"handled"` // messages already acked at either subscription, by consumer
 }
 
 type plannedOwner struct {
-	Checkpoint meshtype.Checkpoint `json:"floor"` // if it has no consumers, the subscription ends
+	Checkpoint meshtype.Checkpoint `json:"floor"` // a checkpoint without consumers ends the subscription
 	AckWait    time.Duration       `json:"ackWait"`
 }
 
@@ -196,7 +196,7 @@ func (reg *Registry) findHandled(ctx context.Context, info *jetstream.ConsumerIn
 	}
 	for _, consumer := range d.Consumers {
 		h := handled{UpTo: d.Delivered, At: info.TimeStamp}
-		// The durable may not have passed yet the messages that an earlier move left to skip.
+		// An earlier move may have left acked messages to skip that the durable has not reached yet.
 		if earlier := a.Handled[consumer]; earlier.UpTo > h.UpTo && earlier.UpTo <= stream.CachedInfo().State.LastSeq && earlier.At.After(natsconn.FirstCreated(stream.CachedInfo())) {
 			h.UpTo, h.Except = earlier.UpTo, slices.DeleteFunc(earlier.Except, func(seq uint64) bool { return seq <= d.Delivered })
 		}
@@ -221,7 +221,7 @@ func (reg *Registry) filtersFor(subscription, consumer string) []string {
 }
 
 func (reg *Registry) findUnsettled(ctx context.Context, d meshtype.Durable, filter string, store MoveStore) (open []uint64, err error) {
-	const maxBatch = 5000 // messages in memory
+	const maxBatch = 5000 // the most messages held in memory at once
 	source := streamread.Source{JS: reg.bus.JS, Stream: reg.bus.Names.EventsStream(), Subject: filter, HeadersOnly: true}
 	for next := d.AckFloor + 1; ; {
 		var batch []sibling.Delivered

@@ -122,7 +122,8 @@ func (reg *Registry) redirectReplays(ctx context.Context, from, to, consumer str
 		if err := reg.bus.JS.PublishWithRetry(ctx, e.Message(reg.bus.Names.ReplaySubject(to, consumer, e.Type), id)); err != nil {
 			return err
 		}
-		if err := stream.DeleteMsg(ctx, msg.Sequence); err != nil { // at once: the command may be repeated after the dedupe window
+		// Delete each message at once: a repeated command could republish it after the dedupe window.
+		if err := stream.DeleteMsg(ctx, msg.Sequence); err != nil {
 			return fmt.Errorf("mesh: delete replay %d of %s: %w", msg.Sequence, from, err)
 		}
 		return nil

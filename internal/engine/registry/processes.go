@@ -34,7 +34,7 @@ func (reg *Registry) SkipsUnowned(ctx context.Context, subscription string) (ski
 type StopReport struct {
 	Assignment string `json:"assignment"`
 	Instance   string `json:"instance"`
-	Stopped    bool   `json:"stopped"` // false: its handlers still run
+	Stopped    bool   `json:"stopped"` // false while the process's handlers still run
 }
 
 func reportKey(subscription, instance string) string {

@@ -106,7 +106,8 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 		if getErr != nil {
 			return done, errors.Join(err, getErr)
 		}
-		if !claimed && o.Forget && !errors.Is(err, errIsQueue) && bounds.ValidName(name, bounds.MaxConsumer) { // it may have ended before, and left failures
+		// The subscription may have ended earlier and left failure records.
+		if !claimed && o.Forget && !errors.Is(err, errIsQueue) && bounds.ValidName(name, bounds.MaxConsumer) {
 			if left, forgetErr := reg.forgetFailures(ctx, name); forgetErr != nil || left != (meshtype.Ended{}) {
 				return left, forgetErr
 			}
@@ -128,7 +129,8 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 			return done, err
 		}
 	}
-	renamed := s.Floor != nil && s.Floor.RenamedTo != "" // if so, dead letters under this name belong to the new name
+	// After a rename, dead letters under this name belong to the new name.
+	renamed := s.Floor != nil && s.Floor.RenamedTo != ""
 	if o.Forget && !renamed {
 		if done, err = reg.forgetFailures(ctx, name); err != nil {
 			return done, err

@@ -22,7 +22,7 @@ type WorkingOn struct {
 
 // The states of a compensation command, as stored in outcomes. If two outcomes differ, the later one wins.
 const (
-	CommandMade  = "made"  // created, perhaps earlier; never overrides a reported state
-	CommandOpen  = "open"  // pending, or pending again
-	CommandEnded = "ended" // succeeded or skipped
+	CommandMade  = "made"  // the command was created; never overrides a reported state
+	CommandOpen  = "open"  // the command is pending, or pending again
+	CommandEnded = "ended" // the command succeeded or was skipped
 )

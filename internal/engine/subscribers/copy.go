@@ -33,7 +33,8 @@ func LargestCopy(e *event.Event) (*event.Event, error) {
 	}
 	c := *e
 	c.Consumer = longestConsumer
-	if e.IdempotencyKey == "" || event.ValidateKey(e.IdempotencyKey) == nil { // an invalid key stays, to be reported
+	// Keep an invalid key, so that validation reports it.
+	if e.IdempotencyKey == "" || event.ValidateKey(e.IdempotencyKey) == nil {
 		c.IdempotencyKey = longestKey
 	}
 	c.Headers = map[string]string{IDHeader: "00000000-0000-0000-0000-000000000000"}

@@ -16,7 +16,7 @@ const idleKey = "topics=idle"
 // Idle says since when no process has run a subscriber. It is stored; keep its JSON.
 type Idle struct {
 	Since      time.Time `json:"since"`
-	Deliveries uint64    `json:"deliveries,omitempty"` // of the owner's durable; a change reveals a run between two samples
+	Deliveries uint64    `json:"deliveries,omitempty"` // the owner's delivery count; a change shows that a process ran
 }
 
 // Idle returns the subscribers that no process runs, by consumer.

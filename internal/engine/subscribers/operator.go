@@ -8,8 +8,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Remove leaves tombstones for a consumer's subscriptions to the given types, or to all types if none is given. It
-// returns the types that were active.
+// Remove unsubscribes a consumer from the given types, or from all types if none is given, and marks them so that no
+// handler subscribes again. It returns the types that were active.
 func (s Store) Remove(ctx context.Context, consumer string, types []string, now time.Time) (removed []string, err error) {
 	_, err = s.Update(ctx, []string{consumer}, func(sub *Subscriber) bool {
 		removed = slices.DeleteFunc(sub.Active(), func(t string) bool { return len(types) > 0 && !slices.Contains(types, t) })

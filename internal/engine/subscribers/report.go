@@ -8,30 +8,31 @@ type Report struct {
 	Source string    `json:"source"` // the outbox's id
 	Name   string    `json:"name"`   // "database/schema", for people
 	At     time.Time `json:"at"`
-	// Epoch is that of the reporting relay's lease. If the outbox has a later one, its active relay does not report.
+	// Epoch is the lease epoch of the relay that wrote the report. If the outbox has a later epoch, its active relay
+	// writes no reports.
 	Epoch int64 `json:"epoch,omitempty"`
 	// Index is the revision of the [Index] up to which the relay has applied all subscribers.
 	Index uint64                `json:"index"`
 	Types map[string]TypeReport `json:"types,omitempty"`
-	// Consumers lists only subscribers that are behind, stopped, or in a run above 0.
+	// Consumers lists only subscribers that are behind, are stopped, or have been rebuilt.
 	Consumers map[string]Progress `json:"consumers,omitempty"`
 }
 
 // A TypeReport describes the log of one event type in one outbox.
 type TypeReport struct {
-	Published int64     `json:"published"` // events ever numbered
+	Published int64     `json:"published"` // events that have ever entered the log
 	Kept      int64     `json:"kept"`      // events that are still in the log
 	Oldest    time.Time `json:"oldest,omitzero"`
 	Newest    time.Time `json:"newest,omitzero"`
-	// PurgedUntil is when the newest purged event was numbered. A start before it misses events.
+	// PurgedUntil is when the newest purged event entered the log. A subscriber that starts earlier misses events.
 	PurgedUntil time.Time     `json:"purgedUntil,omitzero"`
-	Retention   time.Duration `json:"retention,omitempty"` // the one in force; 0 means for ever
+	Retention   time.Duration `json:"retention,omitempty"` // the retention in force; 0 means for ever
 }
 
 // Progress is how far an outbox has served one subscriber.
 type Progress struct {
-	// Run is the subscriber's run in this outbox. The relay reports a run once no copy of an earlier one can be
-	// published any more.
+	// Run is the number of the subscriber's rebuilds that this outbox has applied. The relay reports a number once no
+	// copy from before that rebuild can be published any more.
 	Run int              `json:"run,omitempty"`
 	Lag map[string]int64 `json:"lag,omitempty"` // by event type: events that are not copied yet
 	// Stopped says why copying has stopped for longer than a moment: one of the constants below.

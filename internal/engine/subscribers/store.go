@@ -57,7 +57,7 @@ func change[T any](ctx context.Context, s Store, key string, edit func(*T) bool)
 // that finds an entry unchanged has missed no completed write. It is stored; keep its JSON.
 type Index struct {
 	Consumers map[string]uint64 `json:"consumers,omitempty"` // the revision of each Subscriber
-	Outboxes  []string          `json:"outboxes,omitempty"`  // the sources that have a Report
+	Outboxes  []string          `json:"outboxes,omitempty"`  // ids of the outboxes that have stored a Report
 }
 
 // A Store reads and writes the documents. Every role but the receiver may use all of its methods. It is safe for
@@ -85,7 +85,7 @@ func (s Store) Get(ctx context.Context, consumers ...string) ([]Subscriber, erro
 	})
 }
 
-// All returns every subscriber, sorted by consumer, including those that have only tombstones.
+// All returns every subscriber, sorted by consumer, including those that were unsubscribed from all their types.
 func (s Store) All(ctx context.Context) ([]Subscriber, error) {
 	index, _, err := s.Index(ctx)
 	if err != nil {
@@ -184,7 +184,8 @@ func (s Store) changeIndex(ctx context.Context, edit func(*Index) bool) error {
 	})
 }
 
-// untilNoConflict outlasts the few tries of kv.Change: in a deploy, many processes write the index at once.
+// untilNoConflict repeats write until it meets no conflict. The few tries of kv.Change are not enough in a deploy, when
+// many processes write the index at once.
 func untilNoConflict(ctx context.Context, write func() error) error {
 	for try := 1; ; try++ {
 		err := write()

@@ -15,21 +15,21 @@ type Subscriber struct {
 	Consumer string `json:"consumer"`
 	// Run counts the rebuilds. It is part of the ids and keys of the consumer's copies.
 	Run    int              `json:"run,omitempty"`
-	Topics map[string]Topic `json:"topics"` // by event type
+	Topics map[string]Topic `json:"topics"` // the subscribed topics, by event type
 }
 
 // A Topic is a consumer's subscription to one event type. Its times have the precision of Postgres, a microsecond.
 type Topic struct {
-	// Start selects the events that were numbered at or after this time. Zero means the oldest event.
+	// Start selects the events that entered the log at or after this time. Zero means the oldest event.
 	Start time.Time `json:"start,omitzero"`
-	// Removed marks a tombstone, which keeps a handler from subscribing again.
+	// Removed means that an operator has unsubscribed the consumer, and keeps a handler from subscribing again.
 	Removed bool `json:"removed,omitempty"`
-	// ChangedAt is the time of an operator's latest change, and zero if only handlers have registered the type. When
-	// it rises, relays move the subscriber's place to Start.
+	// ChangedAt is the time of an operator's latest change, and zero if only handlers have registered the type. When it
+	// advances, relays move the subscriber's position in the log to Start.
 	ChangedAt time.Time `json:"changedAt,omitzero"`
 }
 
-// Merge adds the facts of other to s, and reports whether s changed. The higher run wins. For each type the later
+// Merge combines other into s, and reports whether s changed. The higher rebuild count wins. For each type the later
 // change by an operator wins, and otherwise the earlier start.
 func (s *Subscriber) Merge(other Subscriber) (changed bool) {
 	s.Consumer = other.Consumer

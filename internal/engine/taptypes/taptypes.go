@@ -10,17 +10,19 @@ import (
 )
 
 const (
-	keyPrefix = "types." // followed by the tap's name; a key in the KV bucket mesh-floors
+	keyPrefix = "types." // prefix of a tap's key in the KV bucket mesh-floors
 
 	// Any stands for all event types of a consumer, like mesh.AnyType.
 	Any = "*"
 
-	// maxSpans bounds the spans that name a single type. Further types share one span per consumer and outbox.
+	// maxSpans bounds the time ranges of skipped events that are kept for single types. Further types share one range
+	// per consumer and outbox.
 	maxSpans = 100
-	// spanLookahead is how far a span extends into the future, so that a type needs only one write in that time.
+	// spanLookahead is how far a time range of skipped events extends into the future, so that a type needs only one
+	// write in that time.
 	spanLookahead = time.Minute
-	// spanRetention is how long a span is kept after its last event. It is far longer than an outbox's default
-	// retention.
+	// spanRetention is how long a time range of skipped events is kept after its last event. It is far longer than an
+	// outbox's default retention.
 	spanRetention = 90 * 24 * time.Hour
 )
 
@@ -35,12 +37,12 @@ type Routes map[string][]string
 type Types struct {
 	Handled Routes `json:"handled"` // types that any process has ever had a handler for
 	Passed  []Span `json:"passed,omitempty"`
-	// Round increases when a span becomes due. Refills put it in their message ids; otherwise the stream would drop the
-	// messages as duplicates of an earlier refill that the tap passed over.
+	// Round increases when a skipped type gets a handler. Refills put it in their message ids; otherwise the stream
+	// would drop the messages as duplicates of an earlier refill that the tap skipped.
 	Round int `json:"round,omitempty"`
 }
 
-// A Span is the period in which the passed-over events of one type were published, by the NATS server's clock.
+// A Span is the period in which the events of one type that a tap skipped were published, by the NATS server's clock.
 type Span struct {
 	Consumer string    `json:"consumer"`
 	Type     string    `json:"type"`   // an event type, or Any
@@ -65,13 +67,13 @@ func (t *Types) Handles(consumer, eventType string) bool {
 	return slices.Contains(t.Handled[consumer], eventType) || slices.Contains(t.Handled[consumer], Any)
 }
 
-// Due lists the spans whose type has a handler now.
+// Due lists the time ranges of skipped events whose type has a handler now, so that they can be refilled.
 func (t *Types) Due() []Span {
 	return slices.DeleteFunc(slices.Clone(t.Passed), func(s Span) bool { return !t.Handles(s.Consumer, s.Type) })
 }
 
-// Learn records that the tap handles the given routes. If end is not zero, the spans that become due are cut off at
-// end.
+// Learn records that the tap handles the given routes. If end is not zero, the time ranges in which those types were
+// skipped are cut off at end.
 func (t *Types) Learn(routes Routes, end time.Time) (changed bool) {
 	for consumer, types := range routes {
 		for _, eventType := range types {
@@ -86,7 +88,8 @@ func (t *Types) Learn(routes Routes, end time.Time) (changed bool) {
 
 func (t *Types) learn(consumer, eventType string, end time.Time) {
 	for _, s := range t.Passed {
-		if s.Consumer == consumer && s.Type == Any && eventType != Any { // the shared span may include events of this type
+		// A range shared by several types may include events of this type.
+		if s.Consumer == consumer && s.Type == Any && eventType != Any {
 			s.Type = eventType
 			t.merge(s)
 		}
@@ -118,7 +121,7 @@ func (t *Types) LearnFrom(processes []roster.Process, tap string) (changed bool)
 	return changed
 }
 
-// Covers reports whether a recorded span includes the given one.
+// Covers reports whether a recorded time range of skipped events includes e.
 func (t *Types) Covers(e Span) bool {
 	return slices.ContainsFunc(t.Passed, func(s Span) bool {
 		return s.Consumer == e.Consumer && (s.Type == e.Type || s.Type == Any) && (s.Source == e.Source || s.Source == "") &&
@@ -126,7 +129,7 @@ func (t *Types) Covers(e Span) bool {
 	})
 }
 
-// Pass records that the tap passed over events of a type without a handler. It reports whether this created a new span.
+// Pass records that the tap skipped events of a type without a handler. It reports whether this began a new time range.
 func (t *Types) Pass(e Span, now time.Time) (first bool) {
 	t.Passed = slices.DeleteFunc(t.Passed, func(s Span) bool { return s.Expired(now) })
 	if now.After(e.Until) {
@@ -175,7 +178,7 @@ func Current(ctx context.Context, floors *kv.Bucket, tap string, now time.Time) 
 	return kv.Change(ctx, floors, Key(tap), func(t *Types, found bool) bool { return found && t.LearnFrom(processes, tap) })
 }
 
-// RemoveSpans removes due spans from a tap's document, once they are refilled or dismissed.
+// RemoveSpans removes time ranges of skipped events from a tap's document, once they are refilled or dismissed.
 func RemoveSpans(ctx context.Context, floors *kv.Bucket, tap string, spans []Span) error {
 	if len(spans) == 0 {
 		return nil

@@ -25,7 +25,8 @@ func (m *Manager) EnsureTopology(ctx context.Context) error {
 		var states []meshtype.StreamState
 		states, err = m.applyStreams(ctx, m.configured, m.bus.RoleOr(meshtype.RoleRelay))
 		if slices.ContainsFunc(states, func(s meshtype.StreamState) bool { return s.State == meshtype.StreamDiffers }) {
-			return m.VerifyTopology(ctx, meshtype.Topology{}) // perhaps only in size: another process may be creating them too
+			// Another process may have just created the streams with other sizes, so ignore sizes.
+			return m.VerifyTopology(ctx, meshtype.Topology{})
 		}
 	}
 	return err
@@ -53,7 +54,7 @@ func (m *Manager) ApplyStreams(ctx context.Context, t meshtype.Topology) ([]mesh
 }
 
 func (m *Manager) applyStreams(ctx context.Context, t meshtype.Topology, r meshtype.Role) ([]meshtype.StreamState, error) {
-	created := map[string]bool{} // kept across retries
+	created := map[string]bool{} // the streams that this call created, kept across retries
 	var states []meshtype.StreamState
 	err := m.bus.AwaitCluster(ctx, func() (err error) {
 		states, err = m.applyTopology(ctx, t, r, created)

@@ -14,12 +14,12 @@ import (
 func (m *Manager) compareOwnStream(want, got jetstream.StreamConfig) error {
 	switch want.Name {
 	case m.bus.Names.AuditStream():
-		want.MaxAge = cmp.Or(want.MaxAge, got.MaxAge) // compared only where it is set, like a size
+		want.MaxAge = cmp.Or(want.MaxAge, got.MaxAge) // compare MaxAge only if the wanted configuration sets it
 	case "KV_" + m.bus.Names.FloorsBucket():
-		want.MaxBytes = 0 // the first release made it without a limit
+		want.MaxBytes = 0 // the first release made this stream without a size limit
 	}
 	if want.Name != m.bus.Names.EventsStream() {
-		want.Duplicates = min(want.Duplicates, got.Duplicates) // the server may allow less
+		want.Duplicates = min(want.Duplicates, got.Duplicates) // the server may allow only a shorter dedupe window
 	}
 	return compareStream(want, got)
 }
@@ -28,7 +28,7 @@ func (m *Manager) compareOwnStream(want, got jetstream.StreamConfig) error {
 // settings accepts whatever an operator chose.
 func compareStream(want, got jetstream.StreamConfig) error {
 	var diff Differences
-	const noLimit = -1 // as the server stores it
+	const noLimit = -1 // the server stores "unlimited" as -1
 	want.Duplicates = cmp.Or(want.Duplicates, got.Duplicates)
 	want.Replicas = cmp.Or(want.Replicas, got.Replicas)
 	want.MaxBytes = cmp.Or(want.MaxBytes, got.MaxBytes)

@@ -78,7 +78,7 @@ func (m *Manager) existingReplicas(ctx context.Context) (int, error) {
 	return 1, nil
 }
 
-// allowConsumers raises the limit of a stream that was made without one, if the account allows that.
+// allowConsumers raises the consumer limit of a stream that was made without one, if the account allows that.
 func (m *Manager) allowConsumers(ctx context.Context, stream string) error {
 	err := m.bus.JS.SetStreamFields(ctx, stream, map[string]int64{"max_consumers": maxConsumers})
 	if _, sizeless := natsconn.RefusedWith(err, codeMaxBytesRequired); err != nil && !sizeless && !tooManyConsumers(err) {

@@ -54,7 +54,7 @@ func (m *Manager) ChangeStreams(ctx context.Context, t meshtype.Topology, sizes 
 				st.State = meshtype.StreamFailed
 			case len(changes) > 0:
 				st.State, st.Note = meshtype.StreamChanged, strings.Join(changes, "; ")
-			case st.State == meshtype.StreamDiffers: // it differed from t, but sizes overrides t
+			case st.State == meshtype.StreamDiffers: // the stream differed from t, but sizes overrides t
 				st.State = meshtype.StreamExists
 			}
 		}
@@ -84,7 +84,8 @@ func (m *Manager) changeStream(ctx context.Context, want jetstream.StreamConfig)
 	if size != got.MaxBytes {
 		changes = append(changes, fmt.Sprintf("max_bytes from %d to %d", got.MaxBytes, size))
 	}
-	if want.Name == m.bus.Names.EventsStream() { // first: durables do not answer while they get new replicas
+	// Update the durables before the stream: they do not answer while they get new replicas.
+	if want.Name == m.bus.Names.EventsStream() {
 		raised, err := m.raiseAckPending(ctx, stream)
 		if err != nil {
 			return nil, err

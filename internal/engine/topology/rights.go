@@ -55,7 +55,8 @@ func (m *Manager) allowsLongAck(rights natsrights.Rights, subject string) bool {
 	rest, isAck := strings.CutPrefix(subject, "$JS.ACK.")
 	return isAck && slices.ContainsFunc(rights.Allow, func(rule string) bool {
 		tokens := strings.Split(rule, ".")
-		return len(tokens) > 3 && !wire.MentionsMesh(m.bus.Names, tokens[2]) && // a stream's name is no domain
+		// A token that names a stream is not a domain.
+		return len(tokens) > 3 && !wire.MentionsMesh(m.bus.Names, tokens[2]) &&
 			natsrights.Rights{Allow: []string{rule}, Deny: rights.Deny}.AllowsSome("$JS.ACK.*.*."+rest)
 	})
 }

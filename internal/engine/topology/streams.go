@@ -12,8 +12,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// Limits on command hints. A hint holds only a command's id and a trace. Without a running executor, old hints are
-// dropped and their commands remain.
+// Limits on command hints, the messages that wake an executor. A hint holds only a command's id and a trace. Without a
+// running executor, old hints are dropped and their commands remain.
 const maxHints, maxHintBytes = 100_000, 4 << 10
 
 // Limits on notifications. Each holds a short text and the ids that it refers to.
@@ -25,7 +25,7 @@ const maxRulesBytes = 128 << 20 // bytes for rules and remembered notifications
 // tap with 100 gaps. Process registrations may use at most half of the bucket.
 const maxCheckpointsBytes = 128 << 20
 
-// An endpoint's document has its settings, headers and secrets.
+// Size limits of the webhooks bucket, and of one endpoint's document with its settings, headers and secrets.
 const maxWebhooksBytes, maxEndpointBytes = 64 << 20, 64 << 10
 
 // The latest request results of each endpoint are kept for operators.
@@ -77,7 +77,7 @@ func requiredStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamCo
 	checkpoints.AllowRollup = true
 	checkpoints.MaxBytes = min(t.MaxLedger, maxCheckpointsBytes)
 
-	// Hints only: an executor's sweep republishes lost hints. So a full stream drops the oldest.
+	// This stream only wakes executors, and their sweep republishes lost messages. So a full stream drops the oldest.
 	hints := base(n.CommandsStream(), n.Prefix()+".commands.>")
 	hints.Description = "hints at compensation commands that wait"
 	hints.Retention = jetstream.WorkQueuePolicy

@@ -53,7 +53,8 @@ func (m *Manager) ApplyWebhookStreams(ctx context.Context, sizes meshtype.Webhoo
 	return states, err
 }
 
-// Refusals of a stream for lack of storage, and by the account's limit of streams.
+// noRoomForStream lists the error codes with which a server refuses a stream for lack of storage, or because the
+// account has too many streams.
 var noRoomForStream = []jetstream.ErrorCode{10047, 10027}
 
 func (m *Manager) applyOptional(ctx context.Context, bytes, depth int64, cfg jetstream.StreamConfig) meshtype.StreamState {

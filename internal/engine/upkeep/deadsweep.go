@@ -73,7 +73,7 @@ func (s *DeadSweeper) remove(ctx context.Context, d *mesh.DeadLetter, list []set
 		case !applies:
 			continue
 		}
-		// The record under the dead letter's own subscription name decides, because a former name may be in use again.
+		// Look up the record under the letter's own subscription name, because a former name may be in use again.
 		rec, _, err := s.Mesh.Record(ctx, d.Subscription, d.ID)
 		if err != nil || rec != nil && !rec.Closed() {
 			return err
@@ -159,7 +159,8 @@ func (s *DeadSweeper) newlySettled(ctx context.Context) (settled map[mesh.DeadFi
 	err = records.Between(ctx, s.lastRevision+1, info.State.LastSeq+1, func(msg *streamread.Message) bool {
 		last = msg.Seq
 		var rec mesh.Record
-		// Only an operator's decision settles a dead event, and it raises the generation. Ordinary retries end at 0.
+		// Only an operator's decision settles a dead event, and it raises the generation above 0. Ordinary retries do
+		// not.
 		if json.Unmarshal(msg.Data, &rec) == nil && rec.Closed() && rec.Generation > 0 && rec.Subscription != "" && s.Owns(rec.Source) {
 			kind := mesh.DeadFilter{Consumer: rec.Consumer, Type: rec.EventType}
 			if settled[kind] == nil {

@@ -33,7 +33,7 @@ func JobKey(id string) string { return "job." + id }
 // A StalledJob is an unfinished job that makes no progress, though it is not paused and not waiting for its turn.
 type StalledJob struct {
 	ID, Kind   string
-	Outbox     string // source id; "" if the job names no outbox
+	Outbox     string // id of the job's outbox; "" if the job names none
 	OutboxName string
 	StalledFor time.Duration
 	Held       bool // an admin server holds the job, but its steps keep failing

@@ -12,8 +12,8 @@ import (
 // maxLeaseReads bounds the round trips of [View.Blocked].
 const maxLeaseReads = 100
 
-// Blocked is mesh.Mesh.Blocked for many ordered subscriptions, from the records of a view. The numbers of followers are
-// known for the first 100 subscriptions that have a blocked aggregate.
+// Blocked is mesh.Mesh.Blocked for many ordered subscriptions, from the records of a view. The numbers of waiting
+// events are known for the first 100 subscriptions that have a blocked aggregate.
 func (v *View) Blocked(ctx context.Context, ordered map[string]bool) (map[string][]meshtype.BlockedKey, error) {
 	if len(ordered) == 0 {
 		return nil, nil

@@ -28,7 +28,8 @@ func (v *View) followDead(ctx context.Context) {
 		OnMessage: func(msg *streamread.Message) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			id := strings.Clone(cloudevent.PercentDecode(msg.Header.Get(cloudevent.HdrID))) // "" for a malformed message, which a search must still find
+			// The id is "" for a malformed message, which a search must still find.
+			id := strings.Clone(cloudevent.PercentDecode(msg.Header.Get(cloudevent.HdrID)))
 			v.dead[id] = append(v.dead[id], msg.Seq)
 		},
 	})

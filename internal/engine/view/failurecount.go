@@ -9,7 +9,7 @@ import (
 // failureCount counts a subscription's failed attempts since a [View] was first current.
 type failureCount struct {
 	attempts  int64
-	exhausted int64 // how many of those attempts exhausted their event
+	exhausted int64 // failed attempts that exhausted their event
 }
 
 // countFailure compares a record with its previous version. Either may be nil. The caller holds v.mu.
@@ -17,7 +17,7 @@ func (v *View) countFailure(old, rec *cachedRecord) {
 	if rec == nil || rec.Marked {
 		return
 	}
-	n := min(rec.RetryCount, 1) // a first record may carry the count of the event's row
+	n := min(rec.RetryCount, 1) // a new record may include failures that the event's row counted earlier
 	if old != nil {
 		n = rec.RetryCount - old.RetryCount
 	}

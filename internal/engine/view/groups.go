@@ -26,7 +26,7 @@ type FailureGroup struct {
 	variants [errorgroup.MaxVariants]meshtype.FailureVariant // an array keeps groups comparable
 }
 
-// Variants returns the ten largest variants, the largest first.
+// Variants returns the group's ten largest subgroups by status code, the largest first.
 func (g *FailureGroup) Variants() []meshtype.FailureVariant {
 	return g.variants[:min(g.VariantCount, len(g.variants))]
 }
@@ -83,7 +83,8 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 // A cause holds the parts of a group's identity that derive from the error message.
 type cause struct{ pattern, variant string }
 
-// group sets the fingerprint and the variant. causes caches them by message, since most messages repeat.
+// group sets the record's failure fingerprint and status-code variant. causes caches them by error message, since most
+// messages repeat.
 func (r *cachedRecord) group(causes map[string]cause) {
 	if r.fingerprint != "" {
 		return
@@ -113,7 +114,7 @@ func (v *View) failureOf(d *meshtype.DeadLetter) *cachedRecord {
 	}
 	r = &cachedRecord{Record: meshtype.Record{Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage}}
 	if r.group(map[string]cause{}); len(d.ErrorMessage) >= deadletter.MaxErrorBytes {
-		r.variant = "" // a code may have been cut off, so the letter belongs to no variant
+		r.variant = "" // the truncated error may lack a status code, so assign no variant
 	}
 	return r
 }

@@ -75,7 +75,8 @@ func (v *View) candidates(by ErrorFilter) (seqs []uint64, indexed uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	matches, causes := by.matcher(), map[string]cause{}
-	matched := make(map[string]bool, len(v.mirror.Data().records)) // by event id; absent without a record
+	// Note whether each event's error matches. Events without a record are left out.
+	matched := make(map[string]bool, len(v.mirror.Data().records))
 	for _, r := range v.mirror.Data().records {
 		if r.Status == meshtype.RecordFailed || r.Status == meshtype.RecordSkipped {
 			r.group(causes)
@@ -92,7 +93,7 @@ func (v *View) candidates(by ErrorFilter) (seqs []uint64, indexed uint64) {
 	return seqs, indexed
 }
 
-// A variantTally counts a group's records by variant.
+// A variantTally counts a failure group's records by the status codes in their errors.
 type variantTally map[string]*countedVariant
 
 type countedVariant struct {

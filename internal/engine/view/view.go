@@ -41,16 +41,16 @@ type View struct {
 	dead   map[string][]uint64 // sequences of dead letters by event id, the oldest first
 
 	owners  map[string]string // subscriptions by the consumers that they own
-	retries map[string]int    // by kv.RetriesKey
+	retries map[string]int    // each subscription's MaxRetries, by kv.RetriesKey
 
-	failures map[string]failureCount // by subscription
+	failures map[string]failureCount // failed attempts, by subscription
 }
 
 // snapshot is the view's in-memory copy of the bucket.
 type snapshot struct {
-	records     map[string]*cachedRecord // by subscription and event id
+	records     map[string]*cachedRecord // failure records, by subscription and event id
 	tally       Tally                    // counts of records by group
-	origins     map[origin]int           // number of records by origin
+	origins     map[origin]int           // number of records by subscription and outbox
 	names       map[string]bool          // subscriptions that ever had a record
 	others      map[string]bool          // keys that hold no record, such as leases and decisions
 	failedAgain map[string]int           // number of events that failed again, by the job that replayed them
@@ -59,8 +59,8 @@ type snapshot struct {
 type cachedRecord struct {
 	meshtype.Record
 	revision    uint64
-	fingerprint string // see FailureGroup; computed on first use
-	variant     string // computed with fingerprint
+	fingerprint string // the id of the record's FailureGroup; computed on first use
+	variant     string // the error's status codes; computed with fingerprint
 }
 
 // An origin pairs a subscription with the outbox that its failed events came from.

@@ -35,10 +35,10 @@ type Outcome struct {
 	Command string `json:"command,omitempty"`
 
 	StartedAt time.Time     `json:"start"`
-	Duration  time.Duration `json:"dur"` // nanoseconds
+	Duration  time.Duration `json:"dur"` // the handler's run time, in nanoseconds
 
 	StreamSeq   uint64    `json:"seq"` // the message's sequence in the events stream
-	PublishedAt time.Time `json:"pub"` // when the events stream stored it
+	PublishedAt time.Time `json:"pub"` // when the events stream stored the message
 
 	// Earlier holds as many of the record's previous failed attempts as fit. Their own outcomes may arrive after this
 	// one, or be lost.
@@ -84,7 +84,7 @@ func EarlierFailures(attempts []meshtype.Attempt) []meshtype.Attempt {
 
 // An OutcomeBatch is one message of the outcomes stream.
 type OutcomeBatch struct {
-	Instance string // the handler process
+	Instance string // the process that ran the handlers
 	Outcomes []Outcome
 }
 
@@ -99,16 +99,16 @@ type batchWire struct {
 // successes holds columns of equal length. Times are Unix microseconds, the precision of Postgres.
 type successes struct {
 	EventID     []string `json:"id"`
-	Generation  []int    `json:"gen,omitempty"` // absent: all 0
+	Generation  []int    `json:"gen,omitempty"` // omitted if every value is 0
 	Attempt     []int    `json:"att"`
-	RetryCount  []int    `json:"retries,omitempty"` // absent: all 0
+	RetryCount  []int    `json:"retries,omitempty"` // omitted if every value is 0
 	StartedAt   []int64  `json:"start"`
-	Duration    []int64  `json:"dur"` // nanoseconds
+	Duration    []int64  `json:"dur"` // handler run times, in nanoseconds
 	StreamSeq   []uint64 `json:"seq"`
 	PublishedAt []int64  `json:"pub"`
 
-	Message []string             `json:"msg,omitempty"`     // absent: none
-	Earlier [][]meshtype.Attempt `json:"earlier,omitempty"` // absent: none
+	Message []string             `json:"msg,omitempty"`     // omitted if no handler left a note
+	Earlier [][]meshtype.Attempt `json:"earlier,omitempty"` // omitted if no event had failed before
 }
 
 // Encode returns the batch in the format that [ParseOutcomes] reads.

@@ -14,12 +14,12 @@ import (
 type field struct {
 	name     string
 	typ      reflect.Type
-	index    []int // as for reflect.Type.FieldByIndex
+	index    []int // the field's path, as for reflect.Type.FieldByIndex
 	tagged   bool
 	optional bool
 }
 
-var fieldCache sync.Map // []field by reflect.Type
+var fieldCache sync.Map // caches the []field of each reflect.Type
 
 // fieldsOf lists a struct's fields in declaration order.
 func fieldsOf(t reflect.Type) []field {

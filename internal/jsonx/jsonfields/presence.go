@@ -14,7 +14,7 @@ type presence struct {
 }
 
 type entry struct {
-	key   string // as the payload spells it
+	key   string // the map key, as the payload spells it
 	value *presence
 }
 
@@ -57,7 +57,7 @@ func readPresence(d *json.Decoder, t reflect.Type, g *presence) (*presence, erro
 		err = g.readList(d, t)
 	}
 	if err == nil {
-		_, err = d.Token() // the closing bracket
+		_, err = d.Token() // consume the closing bracket
 	}
 	return g, err
 }
@@ -93,7 +93,7 @@ func mapKey(t reflect.Type, key string) any {
 		return key
 	}
 	m := reflect.New(reflect.MapOf(t, reflect.TypeFor[bool]()))
-	object, _ := json.Marshal(map[string]bool{key: true}) // cannot fail
+	object, _ := json.Marshal(map[string]bool{key: true}) // a map of strings always encodes
 	if json.Unmarshal(object, m.Interface()) != nil {
 		return key
 	}

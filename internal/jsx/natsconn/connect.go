@@ -48,7 +48,7 @@ type connState struct {
 	denials denials
 }
 
-var connections sync.Map // weak.Pointer[nats.Conn] to *shared
+var connections sync.Map // maps weak.Pointer[nats.Conn] to *connState
 
 // stateOf returns a connection's state. The first call creates it with log; later calls ignore log.
 func stateOf(nc *nats.Conn, log *connLog) *connState {

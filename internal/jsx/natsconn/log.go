@@ -21,7 +21,7 @@ type connLog struct {
 	hookOnce sync.Once
 
 	mu     sync.Mutex
-	log    zerolog.Logger // unset until a mesh supplies one
+	log    zerolog.Logger // the outage logger; unset until a mesh supplies one
 	lostAt time.Time
 }
 
@@ -50,7 +50,7 @@ func (c *connLog) hook(nc *nats.Conn) {
 	server := serverFields(&nc.Opts)
 	next, nextOld := nc.DisconnectErrHandler(), nc.Opts.DisconnectedCB
 	nc.SetDisconnectErrHandler(func(nc *nats.Conn, err error) {
-		if err != nil { // nil when the program itself closes or reconnects
+		if err != nil { // err is nil when the program itself closes or reconnects
 			c.swapLostAt(time.Now())
 			c.logger().Warn().Fields(server).Err(err).Msg("NATS is away")
 		}
@@ -106,7 +106,7 @@ type connectWatcher struct {
 
 	mu         sync.Mutex
 	timer      *time.Timer // nil before watch and after stop
-	nc         *nats.Conn  // nil during the first attempt
+	nc         *nats.Conn  // the connection; nil during the first attempt
 	cause      error
 	warned     bool
 	warnedAuth bool // the warning about rejected credentials was logged

@@ -13,8 +13,8 @@ const DeployGrace = 30 * time.Minute
 // A Clash is a subscription whose processes have disagreed about it for longer than a deploy takes.
 type Clash struct {
 	Subscription string   `json:"subscription"`
-	Programs     []string `json:"programs,omitempty"`   // main modules, if they differ: the services take each other's events
-	MaxRetries   []int    `json:"maxRetries,omitempty"` // values, if they differ: the first process to record a failure decides
+	Programs     []string `json:"programs,omitempty"`   // the processes' main modules, if they differ
+	MaxRetries   []int    `json:"maxRetries,omitempty"` // the processes' MaxRetries, if they differ
 }
 
 // Clashes returns the subscriptions on which the processes disagree, sorted by name.

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	KeyPrefix         = "process."  // followed by the instance id; a key in the KV bucket mesh-floors
+	KeyPrefix         = "process."  // prefix of a process's key in the KV bucket mesh-floors
 	HeartbeatInterval = time.Minute // how often a process rewrites its record
 	// StaleAfter is the age at which a record is stale, and its process is presumed dead.
 	StaleAfter = 3 * HeartbeatInterval
@@ -26,7 +26,7 @@ type Process struct {
 	Stopping      bool               `json:"stopping,omitempty"` // draining: takes no new events and waits for its handlers
 	Subscriptions []SubscriptionInfo `json:"subscriptions"`
 	SkipsUnowned  bool               `json:"skipsUnowned,omitempty"` // owning subscriptions skip tap-only messages; false in older releases
-	CanHold       bool               `json:"canHold,omitempty"`      // it knows HoldOnFailure; false in older releases
+	CanHold       bool               `json:"canHold,omitempty"`      // false in releases without HoldOnFailure
 	Hung          []Hung             `json:"hung,omitempty"`
 	Starved       []Starved          `json:"starved,omitempty"`
 }
@@ -41,7 +41,7 @@ type SubscriptionInfo struct {
 	Ordered     bool                `json:"ordered,omitempty"` // the program declares the subscription as ordered
 	Routes      map[string][]string `json:"routes,omitempty"`  // event types by consumer name
 
-	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // the program sets it
+	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // the program's code sets HoldOnFailure
 }
 
 // Subscription returns the named subscription, or nil if the process does not run it.

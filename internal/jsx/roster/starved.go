@@ -6,5 +6,5 @@ import "time"
 // and expires in the same way as [Hung].
 type Starved struct {
 	Subscription string    `json:"subscription"`
-	Since        time.Time `json:"since"` // by the process's clock
+	Since        time.Time `json:"since"` // when the wait began, by the process's clock
 }

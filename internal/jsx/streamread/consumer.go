@@ -92,5 +92,5 @@ func (c *consumer) deleteFromServer(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	_ = c.s.JS.DeleteConsumer(ctx, c.s.Stream, c.name) // on failure, inactiveThreshold applies too
+	_ = c.s.JS.DeleteConsumer(ctx, c.s.Stream, c.name) // if this fails, the server deletes the idle consumer later
 }

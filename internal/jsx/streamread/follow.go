@@ -35,8 +35,8 @@ type Follower struct {
 
 // A Moment is the time at which the stream's leader was polled, by two clocks.
 type Moment struct {
-	At     time.Time // by this process's clock
-	Server time.Time // by the leader's clock
+	At     time.Time // time of the poll by this process's clock
+	Server time.Time // time of the poll by the stream leader's clock
 }
 
 const (

@@ -18,7 +18,7 @@ var ErrIncomplete = errors.New("the replica that answered lacks messages")
 type Source struct {
 	JS          jetstream.JetStream
 	Stream      string
-	Subject     string           // may have wildcards
+	Subject     string           // the subject filter; may have wildcards
 	HeadersOnly bool             // the caller needs no payloads, so Message.Data may be empty
 	Opened      jetstream.Stream // optional: the open stream, which saves the request to look it up
 }
@@ -79,8 +79,9 @@ func (s Source) Between(ctx context.Context, from, before uint64, fn func(*Messa
 			return fmt.Errorf("read stream %s: %w", s.Stream, err)
 		}
 		began := next
-		ended, _ := s.readFromConsumer(ctx, stream, next, take) // on error, the leader supplies the rest
-		agrees := ended && next > info.State.LastSeq            // the consumer reached the leader's last message
+		// After an error, the rest is read from the stream's leader.
+		ended, _ := s.readFromConsumer(ctx, stream, next, take)
+		agrees := ended && next > info.State.LastSeq // the consumer reached the leader's last message
 		switch {
 		case done:
 			return nil

@@ -24,12 +24,12 @@ const (
 // statusCodes finds status codes in a lower-case error. A number counts only where its context marks it as a code:
 // "order 404 is unknown" has none. The SQL function error_variant has the same expression.
 var statusCodes = compileLongest(`(?:` +
-	// HTTP and SMTP, with SMTP's enhanced code
+	// HTTP and SMTP status codes, with SMTP's enhanced code
 	`(?:(?:status|code|http(?:/[0-9.]+)?|smtp|answered)[^a-z0-9/]{1,5}([1-5][0-9][0-9])` +
 	`|(?:^|: |(?:error|got|returned|response|responded|replied|with) )([45][0-9][0-9]))` +
 	`(?:[ -]"?([45][.][0-9]{1,3}[.][0-9]{1,3}))?` +
 	`|sqlstate[^a-z0-9]{1,4}([a-z0-9]{5})` +
-	// gRPC
+	// gRPC status codes
 	`|code = ([a-z0-9]{1,20}) desc|grpc[ _-]?(?:status|code|status code|error)[^a-z0-9]{1,4}([0-9]{1,2})` +
 	`)(?:$|[][:space:],;:()"'}<-]|[.](?:$|[^0-9]))`)
 

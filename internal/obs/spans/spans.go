@@ -55,8 +55,8 @@ func ErrorType(err error, wrappers ...error) string {
 	return ""
 }
 
-// typeName names the errors that package mesh has aliases for as its own, like *mesh.FieldError. That is how programs
-// name them, and dashboards filter by it.
+// typeName returns a type's name. An error type that package mesh aliases gets its name there, such as
+// *mesh.FieldError, because programs and dashboards use that name.
 func typeName(t reflect.Type) string {
 	if t.Kind() == reflect.Pointer && strings.HasPrefix(t.Elem().PkgPath(), "jetmesh/mesh/") {
 		return "*mesh." + t.Elem().Name()

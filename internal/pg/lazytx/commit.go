@@ -17,7 +17,7 @@ var ErrCommitNotSent = errors.New("rolled back, since the context ended before C
 
 // Func runs fn and commits tx. It rolls back if fn fails or panics, or if ctx has ended before COMMIT.
 func Func(ctx context.Context, tx pgx.Tx, fn func() error) error {
-	defer func() { // does nothing after COMMIT
+	defer func() { // the rollback does nothing after COMMIT
 		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
 		defer cancel()
 		_ = tx.Rollback(ending) // if ROLLBACK fails the connection is closed, which also rolls back

@@ -9,7 +9,7 @@ import (
 // A firstResult is the result of the statement that shared a batch with BEGIN. It closes the batch whenever pgx would
 // free the connection after a single statement.
 type firstResult struct {
-	results        pgx.BatchResults // nil once closed
+	results        pgx.BatchResults // the open batch; nil once closed
 	simpleProtocol bool
 	notExecuted    bool
 	err            error
@@ -50,7 +50,7 @@ type firstRow struct {
 
 func (r firstRow) Scan(dest ...any) error {
 	err := r.row.Scan(dest...)
-	if r.first.results == nil { // scanned before
+	if r.first.results == nil { // the row was already scanned
 		return err
 	}
 	return r.first.finish(err)

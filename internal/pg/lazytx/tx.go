@@ -13,13 +13,13 @@ import (
 // with COMMIT.
 type Tx struct {
 	*session
-	savepoint string // empty for the transaction itself
+	savepoint string // the savepoint's name; empty for the outer transaction
 	released  bool   // the savepoint has ended
 }
 
 // A session is the state that a transaction shares with its savepoints.
 type session struct {
-	ctx    context.Context // for Conn and LargeObjects, which take none
+	ctx    context.Context // for Conn and LargeObjects, which take no context
 	conn   *pgx.Conn
 	pool   *pgxpool.Pool // nil if the caller supplied the connection
 	pooled *pgxpool.Conn

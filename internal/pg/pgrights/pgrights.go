@@ -44,7 +44,7 @@ func MissingGrants(ctx context.Context, conn *pgx.Conn, schema string, roles []s
 func DescribeDenial(err error) string {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
 	switch {
-	case ok && pg.Code == "42501": // insufficient_privilege
+	case ok && pg.Code == "42501": // SQLSTATE insufficient_privilege
 		return "the database user lacks a grant: " + pg.Message
 	case ok && (pg.Code == "28000" || pg.Code == "28P01"):
 		return "the database refuses the login: check user, password and pg_hba.conf"

@@ -52,9 +52,9 @@ func (db DB) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, erro
 	b := NewBatch()
 	b.Queue(sql, args...)
 	results := db.send(ctx, b)
-	_, err := results.Exec() // begin
+	_, err := results.Exec() // consume the result of BEGIN
 	if err == nil {
-		_, err = results.Exec() // settings
+		_, err = results.Exec() // consume the result of the settings statement
 	}
 	if err == nil {
 		var found pgx.Rows
@@ -76,7 +76,7 @@ type rows struct {
 	pgx.Rows
 	db      DB
 	ctx     context.Context
-	results pgx.BatchResults // nil once the transaction has ended
+	results pgx.BatchResults // the open batch; nil once the transaction has ended
 	err     error
 }
 

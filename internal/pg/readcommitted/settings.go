@@ -39,7 +39,7 @@ const Settings = settings + `,
 var (
 	Options  = options(pgx.ReadCommitted, "")
 	ReadOnly = options(pgx.ReadCommitted, pgx.ReadOnly)
-	Snapshot = options(pgx.RepeatableRead, pgx.ReadOnly) // all its statements see the same rows
+	Snapshot = options(pgx.RepeatableRead, pgx.ReadOnly) // all statements see the same rows
 )
 
 func options(level pgx.TxIsoLevel, access pgx.TxAccessMode) pgx.TxOptions {
@@ -53,7 +53,7 @@ func ResetIfReadOnly(pool *pgxpool.Pool, err error) {
 	if err == nil {
 		return
 	}
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "25006" { // read_only_sql_transaction
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "25006" { // SQLSTATE read_only_sql_transaction
 		pool.Reset()
 	}
 }
