@@ -22,8 +22,8 @@ func Page(console string, filter url.Values, path ...string) string {
 	return address
 }
 
-// pages maps each list of the admin API to the console page that shows it; "" is the overview.
-var pages = map[string]string{
+// pageByAPIList maps each list of the admin API to the console page that shows it; "" is the overview.
+var pageByAPIList = map[string]string{
 	"events": "events", "failure-groups": "failures", "compensation-commands": "commands", "sagas": "sagas", "subscriptions": "subscriptions", "webhook-endpoints": "webhooks",
 	"dead-letters": "dead-letters", "jobs": "jobs", "audit": "audit", "notification-rules": "notifications", "trace": "find", "overview": "", "relays": "",
 	"scheduled-events": "scheduled",
@@ -36,7 +36,7 @@ func ForAPIRequest(console string, asked *url.URL) string {
 	list, id, one := strings.Cut(path, "/")
 	id, _, _ = strings.Cut(id, "/") // sub-resources are shown on their record's page
 	id, err := url.PathUnescape(id)
-	page, known := pages[list]
+	page, known := pageByAPIList[list]
 	if !ok || !known || err != nil {
 		return ""
 	}

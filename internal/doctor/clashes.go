@@ -10,8 +10,8 @@ import (
 	"jetmesh/internal/jsx/roster"
 )
 
-// checkClashes reports subscriptions whose processes run different programs or use different MaxRetries.
-var checkClashes = check{"subscription.programs", func(ctx context.Context, e *examination) ([]Finding, error) {
+// checkProcessClashes reports subscriptions whose processes run different programs or use different MaxRetries.
+var checkProcessClashes = check{"subscription.programs", func(ctx context.Context, e *examination) ([]Finding, error) {
 	processes, err := upkeep.Processes(ctx, e.m)
 	if err != nil {
 		return nil, err

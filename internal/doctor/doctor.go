@@ -98,7 +98,7 @@ func Run(ctx context.Context, cfg Config) Report {
 	}
 	findings := append([]Finding{programVersion()}, append(postgres, nats...)...)
 	if e.m != nil {
-		findings = append(findings, e.run(ctx, checkPassedOver)...)
+		findings = append(findings, e.run(ctx, checkSkippedTypes)...)
 		findings = append(findings, e.run(ctx, checkSubscribers)...)
 	}
 	if e.sources.Source != "" {
@@ -106,7 +106,7 @@ func Run(ctx context.Context, cfg Config) Report {
 	}
 	if e.m != nil && e.sources.Source != "" {
 		findings = append(findings, e.run(ctx, checkOutboxes)...)
-		findings = append(findings, e.run(ctx, checkUnowned)...)
+		findings = append(findings, e.run(ctx, checkUnownedEvents)...)
 	}
 	return newReport(findings)
 }
@@ -119,7 +119,7 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 	if e.db == nil {
 		return findings
 	}
-	for _, c := range []check{checkPostgresVersion, checkSettings, checkProxy, checkPostgresClock, checkTransactions, checkPrepared, checkSlots, checkConnections, checkDisk, checkLocks} {
+	for _, c := range []check{checkPostgresVersion, checkSettings, checkProxy, checkPostgresClock, checkTransactions, checkPreparedTransactions, checkReplicationSlots, checkConnections, checkDisk, checkLocks} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	if e.tableLocked {
@@ -132,7 +132,7 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 			return findings // the remaining checks need the schema's tables to be readable and current
 		}
 	}
-	for _, c := range []check{checkIndexes, checkLease, checkBacklog, checkFailed, checkHeld, checkWaiting, checkStalled, checkScheduled, checkTable, checkSagas} {
+	for _, c := range []check{checkIndexes, checkLease, checkBacklog, checkFailedEvents, checkHeldEvents, checkWaitingConsumers, checkStalledEvents, checkScheduled, checkTable, checkSagas} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	return findings
@@ -146,7 +146,7 @@ func (e *examination) nats(ctx context.Context) []Finding {
 	if e.m == nil {
 		return findings
 	}
-	for _, c := range []check{checkPermissions, checkServer, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkWebhooks, checkSubscriptions, checkClashes, checkHung, checkHoldingProcesses, checkStarved, checkUnfinishedChange, checkDeadLetters, checkJobs} {
+	for _, c := range []check{checkPermissions, checkServer, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkWebhooks, checkSubscriptions, checkProcessClashes, checkHungHandlers, checkHoldingProcesses, checkPoolStarvation, checkUnfinishedChange, checkDeadLetters, checkJobs} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	e.nameEndpoints(ctx, findings)

@@ -13,22 +13,22 @@ import (
 	"jetmesh/outbox"
 )
 
-// maxHeldAggregates bounds the aggregates that checkHeld counts.
+// maxHeldAggregates bounds the aggregates that checkHeldEvents counts.
 const maxHeldAggregates = 1000
 
-// returnedEvents counts the events that handlers have returned to a relay of an older release, which stores them as
+// returnedEventsSQL counts the events that handlers have returned to a relay of an older release, which stores them as
 // postponed.
-const returnedEvents = `
+const returnedEventsSQL = `
 select consumer, count(*) from (
 	select consumer, error_code from {{schema}}.outbox where tracked_status between 'redeliver' and 'redeliver'
 	order by tracked_status, seq limit 20000
 ) o where error_code = $1 group by consumer order by consumer`
 
-// checkHeld reports events that wait because their subscription sets HoldOnFailure.
-var checkHeld = check{"outbox.held", func(ctx context.Context, e *examination) (findings []Finding, err error) {
+// checkHeldEvents reports events that wait because their subscription sets HoldOnFailure.
+var checkHeldEvents = check{"outbox.held", func(ctx context.Context, e *examination) (findings []Finding, err error) {
 	var held []outbox.HeldAggregate
 	err = e.read(ctx, func(tx pgx.Tx) error {
-		rows, _ := tx.Query(ctx, e.Schema.SQL(returnedEvents), wire.CodeHeld) // CollectRows returns the error
+		rows, _ := tx.Query(ctx, e.Schema.SQL(returnedEventsSQL), wire.CodeHeld) // CollectRows returns the error
 		if findings, err = pgx.CollectRows(rows, scanReturned); err != nil {
 			return err
 		}
@@ -50,7 +50,7 @@ var checkHeld = check{"outbox.held", func(ctx context.Context, e *examination) (
 			return h.Consumer == first.Consumer
 		})
 		f := ok("%s%d events of %d aggregates are held, the oldest for %s: %s/%s behind event %s",
-			atLeast, events, aggregates, age(first.Oldest), first.AggregateType, first.AggregateID, first.Head).
+			atLeast, events, aggregates, formatAge(first.Oldest), first.AggregateType, first.AggregateID, first.Head).
 			level(Warning, "fix the cause, then replay or skip the exhausted events of %s: the held events follow in order", first.Consumer).
 			fact("events", events).fact("aggregates", aggregates).fact("eventId", first.Head).fact("oldestAgeSeconds", seconds(first.Oldest))
 		f.Subject = first.Consumer

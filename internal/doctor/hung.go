@@ -9,9 +9,9 @@ import (
 	"jetmesh/internal/jsx/roster"
 )
 
-// checkHung reports processes whose handlers have ignored their Timeout. Only a restart frees the resources that such
-// handlers hold.
-var checkHung = check{"subscription.hung", func(ctx context.Context, e *examination) ([]Finding, error) {
+// checkHungHandlers reports processes whose handlers have ignored their Timeout. Only a restart frees the resources
+// that such handlers hold.
+var checkHungHandlers = check{"subscription.hung", func(ctx context.Context, e *examination) ([]Finding, error) {
 	processes, err := upkeep.Processes(ctx, e.m)
 	if err != nil {
 		return nil, err
@@ -28,7 +28,7 @@ var checkHung = check{"subscription.hung", func(ctx context.Context, e *examinat
 	for _, p := range processes {
 		for _, h := range p.Hung {
 			running := max(now.Sub(h.Since), 0)
-			f := ok("process %s has handlers that ignore their Timeout: %d, the oldest for %s, on event %s", p.Instance, h.Handlers, age(running), h.EventID).
+			f := ok("process %s has handlers that ignore their Timeout: %d, the oldest for %s, on event %s", p.Instance, h.Handlers, formatAge(running), h.EventID).
 				fact("instance", p.Instance).fact("handlers", h.Handlers).fact("eventId", h.EventID).fact("oldestAgeSeconds", seconds(running))
 			f.Subject = h.Subscription
 			level := Warning

@@ -37,10 +37,10 @@ func stalledJobFinding(j upkeep.StalledJob) Finding {
 		outbox = "outbox " + cmp.Or(j.OutboxName, j.Outbox)
 	}
 	if j.Held {
-		return ok("a %s job has retried one step for %s", j.Kind, age(j.StalledFor)).
+		return ok("a %s job has retried one step for %s", j.Kind, formatAge(j.StalledFor)).
 			level(Warning, "see \"job cannot continue\" in the log of the admin server of %s", outbox)
 	}
-	return ok("a %s job has waited for %s: no admin server of %s runs it", j.Kind, age(j.StalledFor), outbox).
+	return ok("a %s job has waited for %s: no admin server of %s runs it", j.Kind, formatAge(j.StalledFor), outbox).
 		level(Warning, "run `jetmesh serve` of this release with the role admin on that database; if the database has moved, `jetmesh outbox adopt`; "+
 			"if it is gone, `jetmesh jobs cancel %s`", j.ID)
 }

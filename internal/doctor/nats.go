@@ -67,7 +67,7 @@ var checkNATS = check{"nats.connection", func(ctx context.Context, e *examinatio
 		f = f.fact("cluster", cluster)
 	}
 	if rtt > slowPing {
-		f.Found += "; it is slow: a ping took " + age(rtt)
+		f.Found += "; it is slow: a ping took " + formatAge(rtt)
 		f = f.level(Warning, "check the server's load and the network to it")
 	}
 	return []Finding{f}, nil

@@ -34,9 +34,9 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 	case l.Holder == "":
 		f.Found = fmt.Sprintf("no active relay: the last relay shut down cleanly, epoch %d", l.Epoch)
 	case l.Void():
-		f.Found = fmt.Sprintf("no active relay: the lease of %s ends %s from now and is void; a clock was probably set back", l.Holder, age(l.Left))
+		f.Found = fmt.Sprintf("no active relay: the lease of %s ends %s from now and is void; a clock was probably set back", l.Holder, formatAge(l.Left))
 	default:
-		f.Found = fmt.Sprintf("no active relay: the lease of %s, epoch %d, expired %s ago: the relay was killed or cannot reach Postgres", l.Holder, l.Epoch, age(-l.Left))
+		f.Found = fmt.Sprintf("no active relay: the lease of %s, epoch %d, expired %s ago: the relay was killed or cannot reach Postgres", l.Holder, l.Epoch, formatAge(-l.Left))
 	}
 	if !held && e.blockingCheck != "" {
 		f.Found = "no relay holds the lease, and Postgres is blocking writes"
@@ -87,7 +87,7 @@ var checkBacklog = check{"outbox.backlog", func(ctx context.Context, e *examinat
 	unsettled := e.backlogFinding("outbox.unsettled", "", 0, b.OldestUnsettled, e.Unsettled,
 		"check whether the event's handler is stuck or not running; see subscription.lag")
 	if b.OldestUnsettled > 0 {
-		unsettled.Found = "the oldest for " + age(b.OldestUnsettled)
+		unsettled.Found = "the oldest for " + formatAge(b.OldestUnsettled)
 	}
 	delete(unsettled.Facts, "count")
 	return []Finding{unpublished, unsettled}, nil
@@ -97,7 +97,7 @@ func (e *examination) backlogFinding(name, about string, n int64, oldest, bound 
 	f := ok("none").fact("count", n).fact("oldestAgeSeconds", seconds(oldest))
 	f.Check = name
 	if n > 0 {
-		f.Found = fmt.Sprintf("%s%d, the oldest for %s", about, n, age(oldest))
+		f.Found = fmt.Sprintf("%s%d, the oldest for %s", about, n, formatAge(oldest))
 	}
 	switch {
 	case oldest > 10*bound:
@@ -108,8 +108,8 @@ func (e *examination) backlogFinding(name, about string, n int64, oldest, bound 
 	return f
 }
 
-// checkFailed reports retrying and exhausted events. It counts at most 100,000 rows using an index.
-var checkFailed = check{"outbox.failed", func(ctx context.Context, e *examination) ([]Finding, error) {
+// checkFailedEvents reports retrying and exhausted events. It counts at most 100,000 rows using an index.
+var checkFailedEvents = check{"outbox.failed", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var retrying, exhausted int64
 	err := e.read(ctx, func(tx pgx.Tx) (err error) {
 		retrying, exhausted, err = e.Schema.Failed(ctx, tx)
@@ -125,8 +125,9 @@ var checkFailed = check{"outbox.failed", func(ctx context.Context, e *examinatio
 	return []Finding{f}, nil
 }}
 
-// checkWaiting reports consumers whose events wait for an owner. It uses a skip scan over an index, so it stays cheap.
-var checkWaiting = check{"outbox.waiting", func(ctx context.Context, e *examination) ([]Finding, error) {
+// checkWaitingConsumers reports consumers whose events wait for an owner. It uses a skip scan over an index, so it
+// stays cheap.
+var checkWaitingConsumers = check{"outbox.waiting", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var list []outbox.WaitingConsumer
 	err := e.read(ctx, func(tx pgx.Tx) (err error) {
 		list, err = e.Schema.WaitingConsumers(ctx, tx)
@@ -140,7 +141,7 @@ var checkWaiting = check{"outbox.waiting", func(ctx context.Context, e *examinat
 	}
 	var findings []Finding
 	for _, c := range list {
-		f := ok("%d events are waiting, the oldest for %s: no subscription owns the consumer, or its owner lags", c.Rows, age(c.Oldest)).
+		f := ok("%d events are waiting, the oldest for %s: no subscription owns the consumer, or its owner lags", c.Rows, formatAge(c.Oldest)).
 			level(Warning, "start the service that handles consumer %s; if it no longer exists, skip the events", c.Consumer).
 			fact("rows", c.Rows).fact("oldestAgeSeconds", seconds(c.Oldest))
 		f.Subject = c.Consumer
@@ -166,8 +167,8 @@ var checkSagas = check{"sagas", func(ctx context.Context, e *examination) ([]Fin
 	waits := time.Duration(overdue * float64(time.Second))
 	f := ok("%d in progress, %d dead", open, dead).fact("open", open).fact("dead", dead).fact("overdueSeconds", seconds(waits))
 	switch {
-	case waits > sagaOverdue:
-		f.Found += fmt.Sprintf("; one has waited for a relay for %s", age(waits))
+	case waits > sagaOverdueAfter:
+		f.Found += fmt.Sprintf("; one has waited for a relay for %s", formatAge(waits))
 		f = f.level(Warning, "run the saga.Relay (Executor.Run) of the service that started the saga; if that service is gone, `jetmesh serve --roles saga` marks it dead")
 	case dead > 0:
 		f = f.level(Warning, "see `jetmesh sagas ls --outcome dead`: fix the failing compensation and replay the sagas, or undo the steps by hand and skip them")
@@ -175,9 +176,9 @@ var checkSagas = check{"sagas", func(ctx context.Context, e *examination) ([]Fin
 	return []Finding{f}, nil
 }}
 
-// sagaOverdue is how long a due saga may wait before doctor warns. It is the longest wait under a healthy relay (the
-// lease of a dead relay), plus a margin.
-const sagaOverdue = 5 * time.Minute
+// sagaOverdueAfter is how long a due saga may wait before doctor warns. It is the longest wait under a healthy relay
+// (the lease of a dead relay), plus a margin.
+const sagaOverdueAfter = 5 * time.Minute
 
 const (
 	maxDeadRows     = 100_000 // warn only if a table has more dead rows than this
@@ -201,7 +202,7 @@ var checkTable = check{"outbox.table", func(ctx context.Context, e *examination)
 	}
 	when := "it was never vacuumed"
 	if vacuumed != nil {
-		when = fmt.Sprintf("vacuumed %s ago", age(now.Sub(*vacuumed)))
+		when = fmt.Sprintf("vacuumed %s ago", formatAge(now.Sub(*vacuumed)))
 	}
 	f := ok("%s, %s of it indexes; about %d rows, %d dead, %s. Postgres does not report free disk space", formatBytes(total), formatBytes(indexes), live, dead, when).
 		fact("bytes", total).fact("indexBytes", indexes).fact("liveRows", live).fact("deadRows", dead)

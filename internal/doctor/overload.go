@@ -83,8 +83,8 @@ var checkDisk = check{"postgres.disk", func(ctx context.Context, e *examination)
 	return []Finding{ok("accepts writes")}, nil
 }}
 
-// A blocker is a transaction whose lock blocks access to an outbox table.
-type blocker struct {
+// A lockHolder is a transaction whose lock blocks access to an outbox table.
+type lockHolder struct {
 	PID                      int // 0 for a prepared transaction
 	Table, Mode              string
 	StopsReaders             bool
@@ -118,7 +118,7 @@ order by o.pid, o.stops_readers desc, o.rank, o.relname limit 10`
 // itself. It samples twice, since short locks are normal.
 var checkLocks = check{"postgres.locks", func(ctx context.Context, e *examination) ([]Finding, error) {
 	before, err := e.blockers(ctx)
-	var now []blocker
+	var now []lockHolder
 	if err == nil && len(before) > 0 {
 		select {
 		case <-ctx.Done():
@@ -128,7 +128,7 @@ var checkLocks = check{"postgres.locks", func(ctx context.Context, e *examinatio
 	}
 	var findings []Finding
 	for _, b := range now {
-		if slices.ContainsFunc(before, func(a blocker) bool { return a.PID == b.PID && a.Began == b.Began }) {
+		if slices.ContainsFunc(before, func(a lockHolder) bool { return a.PID == b.PID && a.Began == b.Began }) {
 			f := b.finding()
 			if f.Level == Error {
 				e.blockingCheck = "postgres.locks"
@@ -143,18 +143,18 @@ var checkLocks = check{"postgres.locks", func(ctx context.Context, e *examinatio
 	return findings, err
 }}
 
-func (e *examination) blockers(ctx context.Context) (list []blocker, err error) {
+func (e *examination) blockers(ctx context.Context) (list []lockHolder, err error) {
 	err = e.read(ctx, func(tx pgx.Tx) error {
 		rows, err := tx.Query(ctx, selectBlockers, string(e.Schema))
 		if err == nil {
-			list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[blocker])
+			list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[lockHolder])
 		}
 		return err
 	})
 	return list, err
 }
 
-func (b blocker) finding() Finding {
+func (b lockHolder) finding() Finding {
 	owner := fmt.Sprintf("process %d (user %s, application %q)", b.PID, b.User, b.Application)
 	advice := fmt.Sprintf("let that transaction finish, or end it: select pg_terminate_backend(%d)", b.PID)
 	if b.PID == 0 {
@@ -167,7 +167,7 @@ func (b blocker) finding() Finding {
 	f := ok("%s holds %s", owner, b.Mode).level(level, "%s", advice).fact("pid", b.PID).fact("user", b.User).fact("application", b.Application)
 	f.Subject = b.Table
 	if b.Began > 0 {
-		f.Found += fmt.Sprintf("; %s, started %s ago", b.State, age(time.Duration(b.Seconds*float64(time.Second))))
+		f.Found += fmt.Sprintf("; %s, started %s ago", b.State, formatAge(time.Duration(b.Seconds*float64(time.Second))))
 	}
 	if b.StopsReaders {
 		f.Found += "; the outbox's tables are not checked"

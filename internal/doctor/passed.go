@@ -23,9 +23,9 @@ const (
 	refillMarginAfter  = 5 * time.Second
 )
 
-// checkPassedOver reports the event types that taps skip for lack of a handler. For types that now have a handler, it
+// checkSkippedTypes reports the event types that taps skip for lack of a handler. For types that now have a handler, it
 // suggests the refill command.
-var checkPassedOver = check{"subscription.passed_over", func(ctx context.Context, e *examination) ([]Finding, error) {
+var checkSkippedTypes = check{"subscription.passed_over", func(ctx context.Context, e *examination) ([]Finding, error) {
 	taps, err := taptypes.All(ctx, kv.Open(e.m.JetStream(), e.m.Names.FloorsBucket()))
 	maps.DeleteFunc(taps, func(_ string, t taptypes.Types) bool { return len(t.Passed) == 0 })
 	if err != nil || len(taps) == 0 {

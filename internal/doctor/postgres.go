@@ -210,7 +210,7 @@ func (e *examination) clockFinding(server string, serverTime, began, ended time.
 		if off < 0 {
 			word = "behind"
 		}
-		f.Found = fmt.Sprintf("the clock of %s is %s %s this machine's", server, age(off.Abs()), word)
+		f.Found = fmt.Sprintf("the clock of %s is %s %s this machine's", server, formatAge(off.Abs()), word)
 		f = f.level(Warning, "synchronize both clocks with NTP: retries are not affected, but times in rows, records and logs disagree")
 	}
 	return f

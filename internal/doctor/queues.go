@@ -9,8 +9,8 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// queueLate is how long an event may wait in a webhook queue before doctor reports the queue.
-var queueLate = hookqueue.LateAfter
+// queueLateAfter is how long an event may wait in a webhook queue before doctor reports the queue.
+var queueLateAfter = hookqueue.LateAfter
 
 // queueBacklogs returns a finding for each webhook queue that is full or late, and a summary of all queues.
 func queueBacklogs(ctx context.Context, e *examination, paused func(queue string) bool) (findings []Finding, summary Finding, err error) {
@@ -23,13 +23,13 @@ func queueBacklogs(ctx context.Context, e *examination, paused func(queue string
 			waited = max(e.m.Now().Sub(b.Oldest), 0)
 		}
 		events, oldest = events+b.Events(), max(oldest, waited)
-		f := ok("%d events are waiting, the oldest for %s", b.Events(), age(waited)).fact("waiting", b.Events()).fact("oldest", b.Oldest)
+		f := ok("%d events are waiting, the oldest for %s", b.Events(), formatAge(waited)).fact("waiting", b.Events()).fact("oldest", b.Oldest)
 		switch {
 		case len(b.Gaps) > 0:
 			g := b.Gaps[0]
 			f.Found += fmt.Sprintf("; its queue was full, and events since %s wait in outbox %s", g.Since.UTC().Format(time.RFC3339), g.Source)
 			f = f.fact("since", g.Since).level(Warning, "fix the endpoint before --retention purges the events; an admin server on that outbox refills the queue")
-		case waited >= queueLate && !e.disabledTaps[b.Queue] && !paused(b.Queue): // disabled and paused endpoints have their own finding
+		case waited >= queueLateAfter && !e.disabledTaps[b.Queue] && !paused(b.Queue): // disabled and paused endpoints have their own finding
 			f = f.level(Warning, "`jetmesh webhooks deliveries %s` shows whether requests fail or are slow; if they are slow, raise --concurrency", id)
 		default:
 			continue
@@ -40,5 +40,5 @@ func queueBacklogs(ctx context.Context, e *examination, paused func(queue string
 	if events == 0 {
 		return findings, ok("no endpoint is disabled or failing, and the queues are empty"), err
 	}
-	return findings, ok("no endpoint is disabled or failing; %d events are waiting in %d queues, the oldest for %s", events, len(backlogs), age(oldest)).fact("waiting", events), err
+	return findings, ok("no endpoint is disabled or failing; %d events are waiting in %d queues, the oldest for %s", events, len(backlogs), formatAge(oldest)).fact("waiting", events), err
 }

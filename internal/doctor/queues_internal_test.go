@@ -3,4 +3,4 @@ package doctor
 import "time"
 
 // Tests do not wait for minutes.
-func init() { queueLate = time.Nanosecond }
+func init() { queueLateAfter = time.Nanosecond }

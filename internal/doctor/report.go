@@ -141,8 +141,8 @@ func errorFinding(name string, err error) Finding {
 	return f
 }
 
-// age formats a duration for people to read.
-func age(d time.Duration) string {
+// formatAge formats a duration for people to read.
+func formatAge(d time.Duration) string {
 	switch d = max(d, 0); {
 	case d < time.Minute:
 		return d.Round(100 * time.Millisecond).String()

@@ -12,7 +12,7 @@ func TestAgesAndSizesAreHumanReadable(t *testing.T) {
 		-time.Second: "0s", 1234 * time.Millisecond: "1.2s", 70 * time.Second: "1m10s", 10 * time.Minute: "10m", 2 * time.Hour: "2h",
 		90 * time.Minute: "1h30m", 100 * time.Hour: "4 days",
 	} {
-		if got := age(d); got != want {
+		if got := formatAge(d); got != want {
 			t.Errorf("%s is %q, want %q", d, got, want)
 		}
 	}

@@ -31,7 +31,7 @@ var checkScheduled = check{"outbox.scheduled", func(ctx context.Context, e *exam
 	var found, advice, ids []string
 	var late time.Duration
 	for _, g := range groups {
-		found = append(found, fmt.Sprintf("%s has been due for %s: %s", g.Subject(), age(g.Late), g.Why()))
+		found = append(found, fmt.Sprintf("%s has been due for %s: %s", g.Subject(), formatAge(g.Late), g.Why()))
 		advice, ids, late = append(advice, overdueAdvice[g.Reason]), append(ids, g.ID), max(late, g.Late)
 	}
 	return []Finding{ok("%s", strings.Join(found, "; ")).fact("overdueSeconds", seconds(late)).fact("eventIds", ids).

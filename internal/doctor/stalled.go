@@ -11,14 +11,14 @@ import (
 // stalledAfter is how long an event may make no progress before doctor reports it.
 const stalledAfter = time.Minute
 
-// stalledEvents finds, for each consumer, the event that has made no progress for the longest time.
+// stalledEventsSQL finds, for each consumer, the event that has made no progress for the longest time.
 //
 // An event's age is no guide, since a moving backlog is old too. So the query takes each consumer's first in-flight
 // event, and measures from the last update of that event or of the 100 before it, which is roughly when the event
 // became next in line. A retry is measured from its planned time.
 //
 // The query does a skip scan over the index outbox_tracked_consumer, and reads at most 20,000 failed rows.
-const stalledEvents = `
+const stalledEventsSQL = `
 with recursive first (state, consumer, seq) as (
 	select s.state, o.consumer, o.seq from unnest(array['dispatching', 'replay', 'republish', 'redeliver']) s (state), lateral (
 		select consumer, seq from {{schema}}.outbox where tracked_status between s.state and s.state order by tracked_status, consumer, seq limit 1
@@ -46,10 +46,10 @@ waiting as (
 select distinct on (consumer) consumer, id::text, retry, extract(epoch from now() - since)::float8
 from waiting where since < now() - make_interval(secs => $1) order by consumer, since`
 
-// checkStalled reports events that are stuck for any reason. Other checks report specific causes.
-var checkStalled = check{"outbox.stalled", func(ctx context.Context, e *examination) (findings []Finding, err error) {
+// checkStalledEvents reports events that are stuck for any reason. Other checks report specific causes.
+var checkStalledEvents = check{"outbox.stalled", func(ctx context.Context, e *examination) (findings []Finding, err error) {
 	err = e.read(ctx, func(tx pgx.Tx) error {
-		rows, _ := tx.Query(ctx, e.Schema.SQL(stalledEvents), stalledAfter.Seconds()) // CollectRows returns the error
+		rows, _ := tx.Query(ctx, e.Schema.SQL(stalledEventsSQL), stalledAfter.Seconds()) // CollectRows returns the error
 		findings, err = pgx.CollectRows(rows, scanStalled)
 		return err
 	})
@@ -64,9 +64,9 @@ func scanStalled(row pgx.CollectableRow) (Finding, error) {
 		return Finding{}, err
 	}
 	since := time.Duration(secs * float64(time.Second))
-	f := ok("event %s has made no progress for %s", id, age(since)).fact("eventId", id).fact("stalledSeconds", seconds(since))
+	f := ok("event %s has made no progress for %s", id, formatAge(since)).fact("eventId", id).fact("stalledSeconds", seconds(since))
 	if f.Subject = consumer; retry {
-		f.Found = fmt.Sprintf("the retry of event %s has been due for %s", id, age(since))
+		f.Found = fmt.Sprintf("the retry of event %s has been due for %s", id, formatAge(since))
 	}
 	return f.level(Warning, "its handler may hang or be slow, or its subscription may be paused or not running: see `jetmesh trace %s` and `jetmesh subs ls`", id), nil
 }

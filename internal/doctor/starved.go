@@ -7,9 +7,9 @@ import (
 	"jetmesh/internal/jsx/roster"
 )
 
-// checkStarved reports processes whose Once handlers cannot get a database connection. Waiting for one fails no
+// checkPoolStarvation reports processes whose Once handlers cannot get a database connection. Waiting for one fails no
 // attempt, so nothing else reveals the problem.
-var checkStarved = check{"subscription.pool", func(ctx context.Context, e *examination) ([]Finding, error) {
+var checkPoolStarvation = check{"subscription.pool", func(ctx context.Context, e *examination) ([]Finding, error) {
 	processes, err := upkeep.Processes(ctx, e.m)
 	if err != nil {
 		return nil, err
@@ -22,7 +22,7 @@ var checkStarved = check{"subscription.pool", func(ctx context.Context, e *exami
 		}
 		for _, s := range p.Starved {
 			waited := max(now.Sub(s.Since), 0)
-			f := ok("Once handlers in process %s have had no database connection for %s", p.Instance, age(waited)).
+			f := ok("Once handlers in process %s have had no database connection for %s", p.Instance, formatAge(waited)).
 				fact("instance", p.Instance).fact("waitedSeconds", seconds(waited))
 			f.Subject = s.Subscription
 			findings = append(findings, f.level(Warning, "find what holds the connections of that process's pool, or raise pool_max_conns"))

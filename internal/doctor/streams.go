@@ -54,8 +54,8 @@ func flattenErrors(err error) []error {
 }
 
 const (
-	fullWarning = 0.8 // fraction of the size limit; above it the relay trims events that it would keep for late taps
-	fullError   = 0.9 // above this fraction, new commands are refused
+	streamFullWarningRatio = 0.8 // of the size limit; above it the relay trims events kept for late taps
+	streamFullErrorRatio   = 0.9 // above this fraction, new commands are refused
 )
 
 var checkStreamSpace = check{"streams.state", func(ctx context.Context, e *examination) ([]Finding, error) {
@@ -83,13 +83,13 @@ func streamSpaceFinding(info *jetstream.StreamInfo, names mesh.Names) Finding {
 	share := float64(used) / float64(limit)
 	f.Found += fmt.Sprintf(" of %s (%.0f %%)", formatBytes(limit), 100*share)
 	if info.Config.Discard == jetstream.DiscardOld {
-		if f.Found += "; when full, it drops the oldest messages"; name == names.AuditStream() && share > fullError {
+		if f.Found += "; when full, it drops the oldest messages"; name == names.AuditStream() && share > streamFullErrorRatio {
 			return f.level(Warning, "audit entries are dropped early, the oldest is from %s: raise max_bytes", info.State.FirstTime.UTC().Format(time.DateOnly))
 		}
 		return f
 	}
 	if left := timeUntilFull(share, info.TimeStamp.Sub(info.State.FirstTime)); left > 0 {
-		f.Found += fmt.Sprintf("; if nothing is removed it is full in %s, at the rate since its oldest message", age(left))
+		f.Found += fmt.Sprintf("; if nothing is removed it is full in %s, at the rate since its oldest message", formatAge(left))
 		f = f.fact("fullInSeconds", seconds(left))
 	}
 	if name == hookstream.Of(names).Queues() && share > 0.5 {
@@ -109,9 +109,9 @@ func streamSpaceFinding(info *jetstream.StreamInfo, names mesh.Names) Finding {
 		advice += "; or "
 	}
 	switch advice += "give it a larger max_bytes: `jetmesh topology apply --change --size " + name + "=BYTES`"; {
-	case share > fullError:
+	case share > streamFullErrorRatio:
 		return f.level(Error, "%s", advice)
-	case share > fullWarning:
+	case share > streamFullWarningRatio:
 		return f.level(Warning, "%s", advice)
 	}
 	return f
@@ -138,9 +138,9 @@ var checkAccountSpace = check{"nats.storage", func(ctx context.Context, e *exami
 		share := float64(used) / float64(limit)
 		f.Found = fmt.Sprintf("%s stored of the account's %s (%.0f %%), %s reserved", formatBytes(used), formatBytes(limit), 100*share, formatBytes(int64(info.ReservedStore)))
 		switch {
-		case share > fullError:
+		case share > streamFullErrorRatio:
 			f = f.level(Error, "raise the account's max_file: when it is full, nothing is published")
-		case share > fullWarning:
+		case share > streamFullWarningRatio:
 			f = f.level(Warning, "raise the account's max_file before it is full")
 		}
 	}

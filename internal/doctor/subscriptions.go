@@ -170,7 +170,7 @@ var checkDeadLetters = check{"dead_letters", func(ctx context.Context, e *examin
 	f := ok("none").fact("count", info.State.Msgs)
 	if info.State.Msgs > 0 {
 		old := info.TimeStamp.Sub(info.State.FirstTime)
-		f = ok("%d, the oldest for %s", info.State.Msgs, age(old)).fact("count", info.State.Msgs).fact("oldestAgeSeconds", seconds(old)).
+		f = ok("%d, the oldest for %s", info.State.Msgs, formatAge(old)).fact("count", info.State.Msgs).fact("oldestAgeSeconds", seconds(old)).
 			level(Warning, "fix the cause, then replay or skip the events, or discard the dead letters")
 	}
 	return []Finding{f}, nil

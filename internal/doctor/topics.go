@@ -15,7 +15,7 @@ import (
 // maxListedSubscribers bounds the findings of each check about subscribers.
 const maxListedSubscribers = 20
 
-var checkOfReason = map[string]string{
+var checkNameByReason = map[string]string{
 	topicwatch.Exhausted: "topics.stopped", topicwatch.Failing: "topics.stopped", topicwatch.TapsOnly: "topics.stopped",
 	topicwatch.Abandoned: "topics.abandoned", topicwatch.HoldsLog: "topics.retention",
 	topicwatch.Unsubscribed: "topics.unsubscribed", topicwatch.Rebuilding: "topics.rebuild",
@@ -50,7 +50,7 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 		if p.Reason == topicwatch.Exhausted {
 			f.Level = Error
 		}
-		f.Check, f.Subject = checkOfReason[p.Reason], p.Consumer
+		f.Check, f.Subject = checkNameByReason[p.Reason], p.Consumer
 		if listed[f.Check]++; listed[f.Check] > maxListedSubscribers {
 			more++
 			continue
@@ -79,7 +79,7 @@ var checkTopicLog = check{"topics.waiting", func(ctx context.Context, e *examina
 	}
 	waited := time.Since(p.Since)
 	f := problemFinding(p).fact("oldestSeconds", seconds(waited))
-	if f.Found += "; the oldest has waited for " + age(waited); waited > 10*e.Unpublished {
+	if f.Found += "; the oldest has waited for " + formatAge(waited); waited > 10*e.Unpublished {
 		f.Level = Error
 	}
 	return []Finding{f}, nil

@@ -44,7 +44,7 @@ var checkTransactions = check{"postgres.oldest_transaction", func(ctx context.Co
 	open := time.Duration(secs * float64(time.Second))
 	f := ok("no open transaction").fact("ageSeconds", secs).fact("seesAll", seesAll)
 	if pid != 0 {
-		f = ok("open for %s: process %d, user %s, application %q, %s", age(open), pid, user, application, state).
+		f = ok("open for %s: process %d, user %s, application %q, %s", formatAge(open), pid, user, application, state).
 			fact("ageSeconds", secs).fact("seesAll", seesAll).fact("pid", pid).fact("user", user).fact("application", application)
 	}
 	switch {
@@ -59,7 +59,7 @@ var checkTransactions = check{"postgres.oldest_transaction", func(ctx context.Co
 	return []Finding{f}, nil
 }}
 
-var checkPrepared = check{"postgres.prepared_transactions", func(ctx context.Context, e *examination) ([]Finding, error) {
+var checkPreparedTransactions = check{"postgres.prepared_transactions", func(ctx context.Context, e *examination) ([]Finding, error) {
 	const query = `select count(*), coalesce(min(gid), ''), coalesce(extract(epoch from clock_timestamp() - min(prepared)), 0)::float8
 		from pg_prepared_xacts where database = current_database()`
 	var n int
@@ -70,7 +70,7 @@ var checkPrepared = check{"postgres.prepared_transactions", func(ctx context.Con
 	}
 	f := ok("none").fact("count", n).fact("ageSeconds", secs)
 	if n > 0 {
-		f.Found = fmt.Sprintf("%d, the oldest prepared %s ago, one of them %q", n, age(time.Duration(secs*float64(time.Second))), gid)
+		f.Found = fmt.Sprintf("%d, the oldest prepared %s ago, one of them %q", n, formatAge(time.Duration(secs*float64(time.Second))), gid)
 	}
 	if secs > e.Transaction.Seconds() {
 		f = f.level(Warning, "commit or roll back the abandoned transactions (commit prepared, rollback prepared): %s", bloatConsequence)
@@ -83,8 +83,8 @@ const (
 	maxSlotXIDAge = 100_000_000 // warn if a slot's xmin is older; half the default autovacuum_freeze_max_age
 )
 
-// checkSlots reports replication slots that are inactive or far behind. It reads one row per slot.
-var checkSlots = check{"postgres.replication_slots", func(ctx context.Context, e *examination) ([]Finding, error) {
+// checkReplicationSlots reports replication slots that are inactive or far behind. It reads one row per slot.
+var checkReplicationSlots = check{"postgres.replication_slots", func(ctx context.Context, e *examination) ([]Finding, error) {
 	const query = `select slot_name::text, active, coalesce(greatest(age(xmin), age(catalog_xmin)), 0)::bigint, xmin is not null,
 			coalesce(case when not pg_is_in_recovery() then pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn) end, 0)::bigint
 		from pg_replication_slots order by 5 desc limit 100`

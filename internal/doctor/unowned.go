@@ -11,9 +11,9 @@ import (
 	"jetmesh/mesh"
 )
 
-// unownedRows counts each consumer's unowned events, within a row budget that all consumers share. No index finds
+// unownedRowsSQL counts each consumer's unowned events, within a row budget that all consumers share. No index finds
 // unowned rows, but table meta records where they begin.
-const unownedRows = `
+const unownedRowsSQL = `
 select u.key, w.unowned, w.looked = budget.most, w.oldest
 from {{schema}}.meta m, lateral (select greatest(100, 50000 / greatest(count(*), 1)) as most from jsonb_object_keys(m.unowned_from)) budget,
 	jsonb_each_text(m.unowned_from) u, lateral (
@@ -25,9 +25,9 @@ from {{schema}}.meta m, lateral (select greatest(100, 50000 / greatest(count(*),
 	) w
 where w.unowned > 0 order by u.key`
 
-// checkUnowned reports consumers with events that only taps have received. This is a problem only if the consumer now
-// has an owner.
-var checkUnowned = check{"outbox.unowned", func(ctx context.Context, e *examination) (findings []Finding, err error) {
+// checkUnownedEvents reports consumers with events that only taps have received. This is a problem only if the consumer
+// now has an owner.
+var checkUnownedEvents = check{"outbox.unowned", func(ctx context.Context, e *examination) (findings []Finding, err error) {
 	type unowned struct {
 		Consumer string
 		Events   int64
@@ -36,7 +36,7 @@ var checkUnowned = check{"outbox.unowned", func(ctx context.Context, e *examinat
 	}
 	var list []unowned
 	err = e.read(ctx, func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, e.Schema.SQL(unownedRows), mesh.ErasedContentType)
+		rows, err := tx.Query(ctx, e.Schema.SQL(unownedRowsSQL), mesh.ErasedContentType)
 		if err == nil {
 			list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[unowned])
 		}
@@ -54,7 +54,7 @@ var checkUnowned = check{"outbox.unowned", func(ctx context.Context, e *examinat
 		if u.More {
 			count = "at least " + count
 		}
-		f := ok("%s events went to taps only, the oldest %s ago; an owner that starts within their retention gets them", count, age(oldest))
+		f := ok("%s events went to taps only, the oldest %s ago; an owner that starts within their retention gets them", count, formatAge(oldest))
 		if i := slices.IndexFunc(durables, func(d mesh.Durable) bool { return d.Kind == mesh.KindOwner && slices.Contains(d.Consumers, u.Consumer) }); i >= 0 {
 			owner := durables[i]
 			f = ok("%s events that went to taps only wait for their handover to %s", count, owner.Subscription).fact("owner", owner.Subscription)

@@ -54,7 +54,7 @@ func truncateEndpoints(findings []Finding) []Finding {
 func endpointFinding(id string, registered bool, st webhook.State) (f Finding, found bool) {
 	switch {
 	case st.Disabled:
-		f = ok("disabled %s ago by %s", age(time.Since(st.ChangedAt)), st.ChangedBy).fact("by", st.ChangedBy).fact("since", st.ChangedAt).fact("reason", st.Reason)
+		f = ok("disabled %s ago by %s", formatAge(time.Since(st.ChangedAt)), st.ChangedBy).fact("by", st.ChangedBy).fact("since", st.ChangedAt).fact("reason", st.Reason)
 		if st.Reason != "" {
 			f.Found += ": " + st.Reason
 		}
@@ -68,7 +68,7 @@ func endpointFinding(id string, registered bool, st webhook.State) (f Finding, f
 		if registered {
 			command = "webhooks deliveries " + id + " --outcome failed"
 		}
-		f = ok("every request has failed for %s", age(time.Since(st.FailingSince))).fact("failingSince", st.FailingSince)
+		f = ok("every request has failed for %s", formatAge(time.Since(st.FailingSince))).fact("failingSince", st.FailingSince)
 		return f.level(Warning, "`jetmesh %s` shows the responses", command), true
 	}
 	return f, false

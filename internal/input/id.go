@@ -34,8 +34,9 @@ func Lines(text string) (lines []string) {
 }
 
 var (
-	// decoration matches a line of psql output that holds no data: a rule, the row count, or the query's timing.
-	decoration           = regexp.MustCompile(`^(?:[-+|:─┼┌┬┐├┤└┴┘ ]{2,}|\(\d+ \pL+\)|Time: [\d.,]+ ms.*)$`)
+	// psqlDecorationLine matches a line of psql output that holds no data: a rule, the row count, or the query's
+	// timing.
+	psqlDecorationLine   = regexp.MustCompile(`^(?:[-+|:─┼┌┬┐├┤└┴┘ ]{2,}|\(\d+ \pL+\)|Time: [\d.,]+ ms.*)$`)
 	expandedRecordHeader = regexp.MustCompile(`^[-─]\[ RECORD \d+ \]`)
 	idColumn             = regexp.MustCompile(`(?i)^(?:\w+_)?(?:id|seq)$`)
 )
@@ -60,7 +61,7 @@ func IDs(text, column string) (ids []string, err error) {
 	if expandedRecordHeader.MatchString(lines[0]) {
 		return expandedIDs(lines, column)
 	}
-	ruled := len(lines) > 1 && decoration.MatchString(lines[1]) && !strings.ContainsAny(lines[1], "(0123456789")
+	ruled := len(lines) > 1 && psqlDecorationLine.MatchString(lines[1]) && !strings.ContainsAny(lines[1], "(0123456789")
 	rows, err := parseTable(text)
 	if err != nil || len(rows) == 0 {
 		return nil, err
@@ -112,7 +113,7 @@ func countFilled(cells []string) (n int) {
 func parseTable(text string) (rows []row, err error) {
 	var data strings.Builder
 	for line := range strings.SplitSeq(strings.ReplaceAll(text, "│", "|"), "\n") {
-		if !decoration.MatchString(trim(line)) {
+		if !psqlDecorationLine.MatchString(trim(line)) {
 			data.WriteString(strings.Trim(line, " "))
 		}
 		data.WriteByte('\n') // a blank line in its place keeps the line numbers right

@@ -95,11 +95,11 @@ func (f YAML) check(n *yaml.Node, depth int, budget *int) error {
 	return nil
 }
 
-// plainName matches the names that are safe to show in an error. A syntax mistake can turn a secret into a name.
-var plainName = regexp.MustCompile(`^[\w.-]{1,60}$`)
+// safeNamePattern matches the names that are safe to show in an error. A syntax mistake can turn a secret into a name.
+var safeNamePattern = regexp.MustCompile(`^[\w.-]{1,60}$`)
 
 func displayName(key *yaml.Node) string {
-	if plainName.MatchString(key.Value) {
+	if safeNamePattern.MatchString(key.Value) {
 		return key.Value
 	}
 	return "this name"

@@ -65,9 +65,9 @@ func pasteProblem(line string) string {
 
 var yamlLine = regexp.MustCompile(`line (\d+)`)
 
-// brokenLine returns the number of the first line after the file's longest valid prefix. The parser's own line number
-// is often off by one or missing, so it is used only for files that are too large to parse repeatedly.
-func brokenLine(lines []string, err error) int {
+// firstInvalidLine returns the number of the first line after the file's longest valid prefix. The parser's own line
+// number is often off by one or missing, so it is used only for files that are too large to parse repeatedly.
+func firstInvalidLine(lines []string, err error) int {
 	if at := yamlLine.FindStringSubmatch(err.Error()); len(lines) > 500 {
 		n := 1
 		if at != nil {

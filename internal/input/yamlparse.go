@@ -43,7 +43,7 @@ func (f YAML) parse(text string, content Content) ([]*yaml.Node, error) {
 	case looksLikeJSON.MatchString(text):
 		return nil, fmt.Errorf("%s:%d:%d: is not valid JSON: %s", f.Path, notJSON.Line, notJSON.Column, notJSON.Reason)
 	}
-	n := brokenLine(lines, err)
+	n := firstInvalidLine(lines, err)
 	for i := max(n-2, 0); i < n; i++ { // a damaged name is a valid value, so the parser may fail a line later
 		if problem := pasteProblem(lines[i]); problem != "" && !isFence(lines[i]) {
 			return nil, fmt.Errorf("%s:%d: %s", f.Path, i+1, problem)
@@ -52,11 +52,11 @@ func (f YAML) parse(text string, content Content) ([]*yaml.Node, error) {
 	return nil, fmt.Errorf("%s:%d: is not valid YAML: %s", f.Path, n, syntaxAdvice(lines[n-1], err))
 }
 
-// slashMark is a private-use character that replaces the backslash of the escape \/ during parsing. YAML 1.2 has that
-// escape, but the parser does not support it.
-const slashMark = "\U0010FFFD"
+// escapedSlashPlaceholder is a private-use character that replaces the backslash of the escape \/ during parsing. YAML
+// 1.2 has that escape, but the parser does not support it.
+const escapedSlashPlaceholder = "\U0010FFFD"
 
-var markSlashes = strings.NewReplacer(`\\`, `\\`, `\/`, slashMark+"/")
+var markSlashes = strings.NewReplacer(`\\`, `\\`, `\/`, escapedSlashPlaceholder+"/")
 
 func parseDocuments(text string) (documents []*yaml.Node, err error) {
 	for decoder := yaml.NewDecoder(strings.NewReader(markSlashes.Replace(text))); ; {
@@ -76,7 +76,7 @@ func unmarkSlashes(n *yaml.Node) {
 	if n.Style&yaml.DoubleQuotedStyle != 0 {
 		slash = "/"
 	}
-	n.Value = strings.ReplaceAll(n.Value, slashMark+"/", slash)
+	n.Value = strings.ReplaceAll(n.Value, escapedSlashPlaceholder+"/", slash)
 	for _, child := range n.Content {
 		unmarkSlashes(child)
 	}

@@ -28,15 +28,15 @@ var installDirs = []string{
 // FindBinaries returns the folder that holds initdb and postgres. It tries PATH first, then the newest version in the
 // install folders of Debian, Red Hat, Homebrew and the source build. It returns ErrNoBinaries if there is none.
 func FindBinaries() (dir string, err error) {
-	found := installed(installDirs)
+	found := installedBinDirs(installDirs)
 	if len(found) == 0 {
 		return "", ErrNoBinaries
 	}
 	return found[0], nil
 }
 
-// installed lists every folder with both binaries, the preferred one first.
-func installed(places []string) []string {
+// installedBinDirs lists every folder with both binaries, the preferred one first.
+func installedBinDirs(places []string) []string {
 	var dirs []string
 	for _, place := range places {
 		match, _ := filepath.Glob(place) // the patterns are constant and valid
@@ -66,11 +66,11 @@ func executable(dir, name string) bool {
 	return err == nil
 }
 
-var digits = regexp.MustCompile(`\d+(\.\d+)?`)
+var digitsPattern = regexp.MustCompile(`\d+(\.\d+)?`)
 
 // pathVersion returns the version in a path such as /usr/lib/postgresql/15/bin, or 0.
 func pathVersion(path string) float64 {
-	v, _ := strconv.ParseFloat(digits.FindString(path), 64)
+	v, _ := strconv.ParseFloat(digitsPattern.FindString(path), 64)
 	return v
 }
 
@@ -78,7 +78,7 @@ var versionLine = regexp.MustCompile(`PostgreSQL\) (\d+)`)
 
 // majorVersion runs `postgres --version` as the server's user and in the server's folder, so that permission problems
 // show up early.
-func (o *owner) majorVersion(dir, bin string) (string, error) {
+func (o *systemUser) majorVersion(dir, bin string) (string, error) {
 	cmd := exec.Command(filepath.Join(bin, "postgres"), "--version")
 	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, environment(), attributes(o, 0)
 	out, err := cmd.Output()

@@ -88,7 +88,7 @@ func (b *Bouncer) start(ctx context.Context) (err error) {
 	return err
 }
 
-func (b *Bouncer) run(ctx context.Context, own *owner, program, libraries string) error {
+func (b *Bouncer) run(ctx context.Context, own *systemUser, program, libraries string) error {
 	users := fmt.Sprintf("%s %s\n", quoteIni(b.server.User), quoteIni(b.server.Password))
 	ini := fmt.Sprintf(`[databases]
 * = host=%s port=%d

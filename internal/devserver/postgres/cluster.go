@@ -20,7 +20,7 @@ const superuser = "postgres"
 // cluster is a server's data folder, with the binaries and password that belong to it.
 type cluster struct {
 	dir      string
-	owner    *owner
+	owner    *systemUser
 	bin      string // folder of the binaries
 	version  string // major version of the binaries
 	password string
@@ -60,7 +60,7 @@ func (c *cluster) open(ctx context.Context, durable bool) error {
 // chooseBinaries selects the preferred installation. For an existing cluster it selects one of the cluster's major
 // version, so that the cluster keeps working when a newer package is installed beside the old one.
 func (c *cluster) chooseBinaries(version string) error {
-	found := installed(installDirs)
+	found := installedBinDirs(installDirs)
 	if len(found) == 0 {
 		return ErrNoBinaries
 	}

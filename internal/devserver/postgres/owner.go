@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// owner is the system user that runs the server.
-type owner struct {
+// systemUser is the system user that runs the server.
+type systemUser struct {
 	name     string
 	uid, gid int
 	dropRoot bool // this process is root, so the server must switch to this user
@@ -18,16 +18,16 @@ type owner struct {
 
 const serverUser = "postgres"
 
-func findOwner() (*owner, error) {
+func findOwner() (*systemUser, error) {
 	if os.Geteuid() != 0 {
-		return &owner{uid: os.Geteuid(), gid: os.Getegid()}, nil
+		return &systemUser{uid: os.Geteuid(), gid: os.Getegid()}, nil
 	}
 	u, err := user.Lookup(serverUser)
 	if err != nil {
 		return nil, fmt.Errorf("PostgreSQL does not run as root, and this system has no user %q to run it as: "+
 			"create it (`useradd --system %s`) or run as an ordinary user: %w", serverUser, serverUser, err)
 	}
-	o := &owner{name: u.Username, dropRoot: true}
+	o := &systemUser{name: u.Username, dropRoot: true}
 	if o.uid, err = strconv.Atoi(u.Uid); err != nil {
 		return nil, fmt.Errorf("uid of user %s: %w", u.Username, err)
 	}
@@ -38,7 +38,7 @@ func findOwner() (*owner, error) {
 }
 
 // chown makes the server's user the owner of a file or folder, if this process is root.
-func (o *owner) chown(path string) error {
+func (o *systemUser) chown(path string) error {
 	if !o.dropRoot {
 		return nil
 	}
@@ -47,7 +47,7 @@ func (o *owner) chown(path string) error {
 
 // makeDir creates the cluster's folder. If this process is root, root keeps owning the folder, so that the server's
 // user cannot plant symlinks among the files that root writes there.
-func (o *owner) makeDir(dir string) error {
+func (o *systemUser) makeDir(dir string) error {
 	mode := os.FileMode(0o700)
 	if o.dropRoot {
 		mode = 0o711 // the server's user may traverse the folder, but not list it
@@ -66,7 +66,7 @@ func (o *owner) makeDir(dir string) error {
 }
 
 // checkAccess returns an error that names the first folder on the way to path that the user may not enter.
-func (o *owner) checkAccess(path string) error {
+func (o *systemUser) checkAccess(path string) error {
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return err

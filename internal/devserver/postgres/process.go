@@ -50,10 +50,10 @@ type logFile struct {
 	offset int64
 }
 
-const maxLog = 16 << 20 // bytes; a larger log is rotated at the next start
+const maxLogBytes = 16 << 20 // bytes; a larger log is rotated at the next start
 
 func openLog(path string) (*os.File, logFile, error) {
-	if info, err := os.Stat(path); err == nil && info.Size() > maxLog {
+	if info, err := os.Stat(path); err == nil && info.Size() > maxLogBytes {
 		if err := os.Rename(path, path+".1"); err != nil {
 			return nil, logFile{}, err
 		}

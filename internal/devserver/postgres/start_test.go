@@ -177,7 +177,7 @@ func TestBinaries(t *testing.T) {
 	patterns := []string{filepath.Join(root, "[0-9]*", "bin")}
 
 	t.Setenv("PATH", t.TempDir())
-	if diff := cmp.Diff([]string{twelve, nine}, installed(patterns)); diff != "" {
+	if diff := cmp.Diff([]string{twelve, nine}, installedBinDirs(patterns)); diff != "" {
 		t.Errorf("without PATH (-want +got):\n%s", diff)
 	}
 	links := t.TempDir()
@@ -187,7 +187,7 @@ func TestBinaries(t *testing.T) {
 		}
 	}
 	t.Setenv("PATH", links)
-	if diff := cmp.Diff([]string{onPath, twelve, nine}, installed(patterns)); diff != "" {
+	if diff := cmp.Diff([]string{onPath, twelve, nine}, installedBinDirs(patterns)); diff != "" {
 		t.Errorf("with links on PATH (-want +got):\n%s", diff)
 	}
 

@@ -13,7 +13,7 @@ func supported() error {
 	return errors.New("no private server on this system: set JETMESH_DATABASE_URL to a server you have")
 }
 
-func attributes(*owner, syscall.Signal) *syscall.SysProcAttr { return nil }
+func attributes(*systemUser, syscall.Signal) *syscall.SysProcAttr { return nil }
 
 func ownerOf(fs.FileInfo) (uid, gid int) { return 0, 0 }
 

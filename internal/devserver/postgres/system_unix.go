@@ -15,7 +15,7 @@ import (
 func supported() error { return nil }
 
 // attributes returns [child.Attributes], plus the credentials of the server's user if this process is root.
-func attributes(o *owner, death syscall.Signal) *syscall.SysProcAttr {
+func attributes(o *systemUser, death syscall.Signal) *syscall.SysProcAttr {
 	attr := child.Attributes(death)
 	if o.dropRoot {
 		attr.Credential = &syscall.Credential{Uid: uint32(o.uid), Gid: uint32(o.gid)}

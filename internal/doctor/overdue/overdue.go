@@ -73,7 +73,7 @@ order by not_before, write_order limit 1`
 // Find returns one group for each reason that applies. The transaction should have enable_seqscan and enable_bitmapscan
 // off.
 func Find(ctx context.Context, tx pgx.Tx, schema outbox.Schema) ([]Group, error) {
-	groups, err := query(ctx, tx, schema.SQL(findSQL))
+	groups, err := queryGroups(ctx, tx, schema.SQL(findSQL))
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func Find(ctx context.Context, tx pgx.Tx, schema outbox.Schema) ([]Group, error)
 	if err != nil || !readable {
 		return groups, err
 	}
-	publishes, err := query(ctx, tx, schema.SQL(findPublishesSQL))
+	publishes, err := queryGroups(ctx, tx, schema.SQL(findPublishesSQL))
 	i := slices.IndexFunc(groups, func(g Group) bool { return g.Reason == NotMoved })
 	if i < 0 || len(publishes) == 0 {
 		return append(groups, publishes...), err
@@ -96,7 +96,7 @@ func Find(ctx context.Context, tx pgx.Tx, schema outbox.Schema) ([]Group, error)
 	return groups, nil
 }
 
-func query(ctx context.Context, tx pgx.Tx, statement string) ([]Group, error) {
+func queryGroups(ctx context.Context, tx pgx.Tx, statement string) ([]Group, error) {
 	rows, _ := tx.Query(ctx, statement, maxCounted) // CollectRows returns the error
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (g Group, err error) {
 		err = row.Scan(&g.Reason, &g.Count, &g.More, &g.ID, &g.Consumer, &g.Type, &g.Due, (*int64)(&g.Late), &g.HolderID, &g.HolderConsumer, &g.HolderType)

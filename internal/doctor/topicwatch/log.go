@@ -32,12 +32,12 @@ type Backlog struct {
 
 const maxCounted = 10_000
 
-// readable is false on a schema without topics, and for a user without the grants.
-const readable = `
+// logReadableSQL is false on a schema without topics, and for a user without the grants.
+const logReadableSQL = `
 select bool_and(coalesce(has_table_privilege(to_regclass($1::text || '.' || name), 'select'), false))
 from unnest(array['topic_event', 'topic_scheduled', 'topic_subscriber']) name`
 
-const backlogs = `
+const backlogsSQL = `
 with ages (kind, at) as (
 	select 0, created_at from (select created_at from {{schema}}.topic_event where position is null order by seq limit $1) e
 	union all
@@ -49,7 +49,7 @@ with ages (kind, at) as (
 )
 select kind, count(*), (extract(epoch from now() - min(at)) * 1e9)::bigint from ages where at is not null group by kind`
 
-const ungranted = `
+const rolesWithoutGrantSQL = `
 select coalesce(array_agg(distinct grantee::regrole::text), '{}')
 from pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner)))
 where oid = ($1::text || '.outbox')::regclass and privilege_type = 'DELETE' and grantee <> 0 and exists (
@@ -62,12 +62,12 @@ where oid = ($1::text || '.outbox')::regclass and privilege_type = 'DELETE' and 
 func ReadLog(ctx context.Context, tx pgx.Tx, schema outbox.Schema) (Log, error) {
 	l, name := Log{schema: schema, readAt: time.Now()}, schema.SQL("{{schema}}")
 	var allowed bool
-	if err := tx.QueryRow(ctx, readable, name).Scan(&allowed); err != nil || !allowed {
+	if err := tx.QueryRow(ctx, logReadableSQL, name).Scan(&allowed); err != nil || !allowed {
 		return l, err
 	}
 	var kind int
 	var b Backlog
-	rows, _ := tx.Query(ctx, schema.SQL(backlogs), maxCounted) // ForEachRow returns the error
+	rows, _ := tx.Query(ctx, schema.SQL(backlogsSQL), maxCounted) // ForEachRow returns the error
 	found, err := pgx.ForEachRow(rows, []any{&kind, &b.Events, (*int64)(&b.Age)}, func() error {
 		*[]*Backlog{&l.Unnumbered, &l.Due, &l.Uncopied}[kind] = b
 		return nil
@@ -78,7 +78,7 @@ func ReadLog(ctx context.Context, tx pgx.Tx, schema outbox.Schema) (Log, error) 
 	if l.state, err = schema.State(ctx, tx); err != nil {
 		return l, err
 	}
-	return l, tx.QueryRow(ctx, ungranted, name).Scan(&l.ungranted)
+	return l, tx.QueryRow(ctx, rolesWithoutGrantSQL, name).Scan(&l.ungranted)
 }
 
 // Stall explains why events have waited for the relay for longer than patience. m is nil if NATS could not be read.
@@ -104,7 +104,7 @@ func (l Log) Stall(m *Mesh, patience time.Duration) (p Problem, stalled bool) {
 		p.Text = "at least "
 		fallthrough
 	default:
-		p.Text += count(p.Events, "published event") + " waiting"
+		p.Text += formatCount(p.Events, "published event") + " waiting"
 	}
 	switch {
 	case !active:
@@ -112,7 +112,7 @@ func (l Log) Stall(m *Mesh, patience time.Duration) (p Problem, stalled bool) {
 		p.Text += ": no active relay"
 	case len(l.ungranted) > 0:
 		p.Reason = NoGrant
-		p.Text += fmt.Sprintf(": database user %s lacks a grant on the tables of topics", few(l.ungranted))
+		p.Text += fmt.Sprintf(": database user %s lacks a grant on the tables of topics", joinFirstFew(l.ungranted))
 		p.Advice = fmt.Sprintf("if that is the relay's user: `grant select, insert, update, delete on %[1]s.topic_event, %[1]s.topic_scheduled, %[1]s.topic, %[1]s.topic_subscriber to %[2]s`",
 			l.schema, l.ungranted[0])
 	case reporting:

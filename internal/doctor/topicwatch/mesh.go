@@ -137,10 +137,10 @@ func (s subscriber) outboxes(match func(subscribers.Progress) bool) (names []str
 
 func (s subscriber) stopped() Problem {
 	stoppedIn := func(why string) string {
-		return few(s.outboxes(func(p subscribers.Progress) bool { return p.Stopped == why }))
+		return joinFirstFew(s.outboxes(func(p subscribers.Progress) bool { return p.Stopped == why }))
 	}
 	p := Problem{Events: s.lag()}
-	behind := "; " + count(p.Events, "published event") + " not copied"
+	behind := "; " + formatCount(p.Events, "published event") + " not copied"
 	if names := stoppedIn(subscribers.StoppedExhausted); names != "" {
 		p.Reason, p.Text = Exhausted, "copying has stopped in "+names+": too many copies are exhausted or held"+behind
 		p.Advice = "fix the handler, then replay or skip the events of `jetmesh events ls --status failed --consumer " + s.Consumer + "`"
@@ -166,7 +166,7 @@ func (s subscriber) abandoned() Problem {
 	days := int64(s.now.Sub(idle.Since) / (24 * time.Hour))
 	return Problem{
 		Reason: Abandoned, Since: idle.Since, Events: s.lag(),
-		Text:   fmt.Sprintf("no process has run it for %s; it subscribes to %s", count(days, "day"), few(s.Active())),
+		Text:   fmt.Sprintf("no process has run it for %s; it subscribes to %s", formatCount(days, "day"), joinFirstFew(s.Active())),
 		Advice: "start its service; if that is gone, run " + s.unsubscribeCommand(s.Active()[0]) + ", and the same for each type",
 	}
 }
@@ -187,7 +187,7 @@ func (s subscriber) holdsLog() (p Problem) {
 	if slices.Sort(types); len(types) > 0 {
 		p.Reason = HoldsLog
 		p.Text = fmt.Sprintf("it holds the log of %s past its retention: %s not copied, the oldest from %s",
-			few(slices.Compact(types)), count(p.Events, "event"), p.Since.UTC().Format(time.DateOnly))
+			joinFirstFew(slices.Compact(types)), formatCount(p.Events, "event"), p.Since.UTC().Format(time.DateOnly))
 		p.Advice = "let it catch up, or give up those events with " + s.unsubscribeCommand(types[0])
 	}
 	return p
@@ -211,7 +211,7 @@ func (s subscriber) unsubscribed() Problem {
 	}
 	return Problem{
 		Reason: Unsubscribed, Since: s.Topics[types[0]].ChangedAt,
-		Text:   fmt.Sprintf("a handler runs for %s, but an operator has unsubscribed: it gets only written events", few(types)),
+		Text:   fmt.Sprintf("a handler runs for %s, but an operator has unsubscribed: it gets only written events", joinFirstFew(types)),
 		Advice: fmt.Sprintf("remove the handler, or run `jetmesh topics subscribe %s %s --from TIME`", s.Consumer, types[0]),
 	}
 }
@@ -221,7 +221,7 @@ func (s subscriber) rebuilding() Problem {
 	switch {
 	case len(behind) > 0:
 		return Problem{
-			Reason: Rebuilding, Text: fmt.Sprintf("rebuild %d waits for %s to end the earlier run", s.Run, few(behind)),
+			Reason: Rebuilding, Text: fmt.Sprintf("rebuild %d waits for %s to end the earlier run", s.Run, joinFirstFew(behind)),
 			Advice: "run a relay of this release there, then repeat `jetmesh topics rebuild`; keep the subscription paused until it ends",
 		}
 	case s.owner.Paused && s.owner.PausedUntil.Equal(s.mesh.rebuilds[s.Consumer]):

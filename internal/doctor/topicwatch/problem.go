@@ -33,15 +33,15 @@ type Problem struct {
 	Since    time.Time // when the problem began; zero if unknown
 }
 
-func count(n int64, noun string) string {
+func formatCount(n int64, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// few joins the first three items and counts the rest.
-func few(items []string) string {
+// joinFirstFew joins the first three items and counts the rest.
+func joinFirstFew(items []string) string {
 	if len(items) <= 4 {
 		return strings.Join(items, ", ")
 	}

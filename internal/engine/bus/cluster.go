@@ -50,7 +50,7 @@ func Unreachable(err error) bool {
 		return true
 	}
 	if api := (*jetstream.APIError)(nil); errors.As(err, &api) {
-		return !noRoom(api) && slices.Contains([]jetstream.ErrorCode{codeIncomplete, codeNoPeers, codeNotActive, codeNotAssigned, codeNotAvailable, codeNotLeader, codeNoResources,
+		return !isStorageFull(api) && slices.Contains([]jetstream.ErrorCode{codeIncomplete, codeNoPeers, codeNotActive, codeNotAssigned, codeNotAvailable, codeNotLeader, codeNoResources,
 			codeStreamOffline, codeConsumerOffline, codeNotReady}, api.ErrorCode)
 	}
 	if errors.As(err, new(*meshtype.UnansweredError)) {
@@ -60,8 +60,8 @@ func Unreachable(err error) bool {
 	return slices.ContainsFunc(outages, func(target error) bool { return errors.Is(err, target) })
 }
 
-// noRoom reports whether the servers that could hold a replica are up but full. Only the error's text says so.
-func noRoom(api *jetstream.APIError) bool {
+// isStorageFull reports whether the servers that could hold a replica are up but full. Only the error's text says so.
+func isStorageFull(api *jetstream.APIError) bool {
 	return api.ErrorCode == codeNoPeers && strings.Contains(api.Description, "insufficient storage")
 }
 
@@ -75,7 +75,7 @@ func ExplainPlacement(err error) error {
 		return fmt.Errorf("3 replicas need a cluster of three servers, but the server is standalone: set replicas to 1, or set up a cluster: %w", err)
 	case api.ErrorCode == codeNoStorage:
 		return fmt.Errorf("JetStream storage is fully reserved: raise max_file_store in the server's configuration, or make the mesh's streams smaller: %w", err)
-	case noRoom(api):
+	case isStorageFull(api):
 		return fmt.Errorf("the cluster's JetStream storage is fully reserved: raise max_file_store on its servers, or make the mesh's streams smaller: %w", err)
 	case api.ErrorCode == codeNoPeers:
 		return fmt.Errorf("each replica needs a server of its own: start the missing servers, or set replicas to 1: %w", err)

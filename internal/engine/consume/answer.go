@@ -108,7 +108,7 @@ func (d *delivery) bury(ctx context.Context, e *event.Event, rec *meshtype.Recor
 		d.finish(ctx, settlement{answer: nakAfter(delay)})
 		return
 	}
-	fault("buried")
+	reachFaultPoint("buried")
 	d.r.meters.dead.Inc()
 	d.logDeadLetter(rec)
 	s.answer = func(msg message) error { return msg.TermWithReason(rec.ErrorCode) }

@@ -89,7 +89,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 			return
 		}
 	}
-	fault("recorded")
+	reachFaultPoint("recorded")
 	d.count(attemptOutcome(f, d.record))
 	switch {
 	case f == nil:

@@ -182,7 +182,7 @@ func (pool *Pool) Place(ctx context.Context, subs []*Subscription) error {
 		return err
 	}
 	for _, s := range subs {
-		if _, err := pool.runnerOf(s, pool.bus.Log).claimAndPlace(ctx, stream); err != nil && !errors.Is(err, errOutdated) {
+		if _, err := pool.runnerOf(s, pool.bus.Log).claimAndPlace(ctx, stream); err != nil && !errors.Is(err, errRunnerOutdated) {
 			return err
 		}
 	}

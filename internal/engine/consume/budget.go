@@ -23,7 +23,7 @@ func (r *runner) chargeLocked(d *delivery, sign int) {
 	if d.ordered != nil {
 		size = d.ordered.size
 	} else {
-		size = memoryOf(d.pulled.msg)
+		size = messageMemory(d.pulled.msg)
 	}
 	r.charged += sign * size
 	r.sub.Budget.Add(sign * size)

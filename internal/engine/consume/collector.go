@@ -30,22 +30,22 @@ const (
 	deniedRetryInterval = 5 * time.Minute
 )
 
-func desc(name, help string, labels ...string) *prometheus.Desc {
+func newMetricDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc(name, help, labels, nil)
 }
 
 var (
-	buildDesc = desc("jetmesh_build_info", "Always 1. The labels give the jetmesh version of this process.", version.LabelNames...)
-	upDesc    = desc("jetmesh_mesh_up",
+	buildDesc = newMetricDesc("jetmesh_build_info", "Always 1. The labels give the jetmesh version of this process.", version.LabelNames...)
+	upDesc    = newMetricDesc("jetmesh_mesh_up",
 		"1 if the latest NATS query for the subscriptions' durables succeeded (at most 5 seconds ago). If 0, the metrics read from NATS are missing.")
-	runningDesc = desc("jetmesh_handlers_running",
+	runningDesc = newMetricDesc("jetmesh_handlers_running",
 		"Running handlers, including those that were abandoned at their timeout and have not returned.", "subscription")
-	slotsDesc   = desc("jetmesh_handler_slots", "Handlers that may run at once in this process: the subscription's Concurrency.", "subscription")
-	activeDesc  = desc("jetmesh_ordered_lease_held", "1 if this process is the active one of an ordered subscription, 0 if it stands by.", "subscription")
-	lagDesc     = desc("jetmesh_subscription_pending_messages", "Messages in the stream that were not delivered yet to any process of the subscription.", "subscription")
-	ackDesc     = desc("jetmesh_subscription_ack_pending_messages", "Delivered but unacked messages: being handled, or waiting for a retry.", "subscription")
-	depthDesc   = desc("jetmesh_dead_letter_depth", "Dead letters of the subscription that are stored.", "subscription")
-	deadAgeDesc = desc("jetmesh_dead_letter_oldest_age_seconds", "Age of the subscription's oldest dead letter, in seconds; 0 if there is none.", "subscription")
+	slotsDesc   = newMetricDesc("jetmesh_handler_slots", "Handlers that may run at once in this process: the subscription's Concurrency.", "subscription")
+	activeDesc  = newMetricDesc("jetmesh_ordered_lease_held", "1 if this process is the active one of an ordered subscription, 0 if it stands by.", "subscription")
+	lagDesc     = newMetricDesc("jetmesh_subscription_pending_messages", "Messages in the stream that were not delivered yet to any process of the subscription.", "subscription")
+	ackDesc     = newMetricDesc("jetmesh_subscription_ack_pending_messages", "Delivered but unacked messages: being handled, or waiting for a retry.", "subscription")
+	depthDesc   = newMetricDesc("jetmesh_dead_letter_depth", "Dead letters of the subscription that are stored.", "subscription")
+	deadAgeDesc = newMetricDesc("jetmesh_dead_letter_oldest_age_seconds", "Age of the subscription's oldest dead letter, in seconds; 0 if there is none.", "subscription")
 	serverDescs = []*prometheus.Desc{buildDesc, upDesc, runningDesc, slotsDesc, activeDesc, lagDesc, ackDesc, depthDesc, deadAgeDesc}
 )
 
@@ -56,24 +56,24 @@ type collector struct {
 	pools func() []*Pool
 
 	mu     sync.Mutex // concurrent scrapes share one query
-	sample sample
-	dead   deadSample
+	sample durablesSample
+	dead   deadLetterSample
 }
 
-// A sample is the server's report on the durables; it is valid if err is nil.
-type sample struct {
+// A durablesSample is the server's report on the durables; it is valid if err is nil.
+type durablesSample struct {
 	at       time.Time
 	durables []meshtype.Durable
 	err      error
 }
 
-type deadSample struct {
+type deadLetterSample struct {
 	next           time.Time
-	bySubscription map[string]deadLetters // dead-letter counts by subscription name
-	deniedUntil    time.Time              // dead letters are not read before this time, after a denied read
+	bySubscription map[string]deadLetterStats // dead-letter counts by subscription name
+	deniedUntil    time.Time                  // dead letters are not read before this time, after a denied read
 }
 
-type deadLetters struct {
+type deadLetterStats struct {
 	depth  uint64
 	oldest time.Time // when the oldest dead letter was stored; zero if unknown
 }
@@ -150,7 +150,7 @@ func (r *runner) activity() (running int, active bool) {
 
 // sampleServer returns the state of durables and dead letters. It queries the server only if its cached sample is
 // stale.
-func (c *collector) sampleServer(pool *Pool, runners []*runner) (sample, map[string]deadLetters) {
+func (c *collector) sampleServer(pool *Pool, runners []*runner) (durablesSample, map[string]deadLetterStats) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
@@ -187,9 +187,9 @@ func (c *collector) sampleDeadLetters(ctx context.Context, pool *Pool, runners [
 	if err != nil {
 		return err
 	}
-	by := make(map[string]deadLetters, len(runners))
+	by := make(map[string]deadLetterStats, len(runners))
 	for _, r := range runners {
-		d := deadLetters{depth: depths[r.sub.Name]}
+		d := deadLetterStats{depth: depths[r.sub.Name]}
 		if d.depth > 0 {
 			d.oldest = before[r.sub.Name].oldest // keep the oldest letter's last known time until it is read again
 		}
@@ -215,28 +215,28 @@ func (c *collector) sampleDeadLetters(ctx context.Context, pool *Pool, runners [
 }
 
 const (
-	maxDeadScanned = 10_000 // dead letters scanned from the oldest on; enough for most subscriptions
-	maxDeadLookups = 16     // subscriptions that the scan missed and that are looked up one by one
+	maxDeadLettersScanned = 10_000 // dead letters scanned from the oldest on; enough for most subscriptions
+	maxDeadLetterLookups  = 16     // subscriptions that the scan missed and that are looked up one by one
 )
 
 // findOldestDead finds the time of each subscription's oldest dead letter, with a bounded number of requests.
-func (pool *Pool) findOldestDead(ctx context.Context, stream jetstream.Stream, by map[string]deadLetters) error {
+func (pool *Pool) findOldestDead(ctx context.Context, stream jetstream.Stream, by map[string]deadLetterStats) error {
 	missing := map[string]bool{}
 	for name, d := range by {
 		if d.depth > 0 {
 			missing[name] = true
 		}
 	}
-	if len(missing) > maxDeadLookups {
+	if len(missing) > maxDeadLetterLookups {
 		letters := streamread.Source{JS: pool.bus.JS, Stream: pool.bus.Names.DeadStream(), Subject: pool.bus.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
 		looked := 0
 		err := letters.All(ctx, func(msg *streamread.Message) bool {
 			if name := wire.SubscriptionOf(pool.bus.Names, msg.Subject); missing[name] {
-				by[name] = deadLetters{by[name].depth, msg.Time}
+				by[name] = deadLetterStats{by[name].depth, msg.Time}
 				delete(missing, name)
 			}
 			looked++
-			return len(missing) > 0 && looked < maxDeadScanned
+			return len(missing) > 0 && looked < maxDeadLettersScanned
 		})
 		if err != nil {
 			return err
@@ -244,18 +244,18 @@ func (pool *Pool) findOldestDead(ctx context.Context, stream jetstream.Stream, b
 	}
 	asked := 0
 	for name := range missing {
-		if asked++; asked > maxDeadLookups {
+		if asked++; asked > maxDeadLetterLookups {
 			break // later scrapes cover the other subscriptions
 		}
 		first, err := stream.GetMsg(ctx, 1, jetstream.WithGetMsgSubject(pool.bus.Names.DeadSubject(name, "*", ">")))
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			by[name] = deadLetters{} // the dead letters were discarded after they were counted
+			by[name] = deadLetterStats{} // the dead letters were discarded after they were counted
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		by[name] = deadLetters{by[name].depth, first.Time}
+		by[name] = deadLetterStats{by[name].depth, first.Time}
 	}
 	return nil
 }

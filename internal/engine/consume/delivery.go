@@ -19,8 +19,8 @@ type delivery struct {
 	r             *runner
 	msg           message
 	meta          metadata
-	pulled        pulled // backs msg in an unordered subscription, to save an allocation
-	activeIndex   int    // 1 + the index in runner.active; 0 if it is not listed
+	pulled        pulledMsg // backs msg in an unordered subscription, to save an allocation
+	activeIndex   int       // 1 + the index in runner.active; 0 if it is not listed
 	event         event.Event
 	record        *meshtype.Record // nil if the event has never failed at this subscription
 	revision      uint64           // the record's KV revision
@@ -31,7 +31,7 @@ type delivery struct {
 	deadline      atomic.Int64    // when to abandon the handler, in nanoseconds since the runner began; 0 if none runs
 	failure       *invoke.Failure // the handler's result; nil for success
 	ordered       *orderedMsg     // the buffered message behind msg; ordered subscriptions only
-	lane          *lane           // the queue of the event's aggregate; ordered subscriptions only
+	lane          *aggregateQueue // the queue of the event's aggregate; ordered subscriptions only
 	permit        *permit         // set while the delivery holds a share of the subscription's Limit
 	note          string          // the text that the handler gave to mesh.Delivery.Note
 	span          trace.Span      // the handler's span; nil without tracing
@@ -71,7 +71,7 @@ func (d *delivery) end(handlers context.Context, called bool, left worker) task 
 		d.r.noteHung(d, false)
 		d.r.log.Warn().Str("event_id", d.event.ID).Dur("after", time.Since(d.startedAt)).Msg("an abandoned handler has returned")
 	case called:
-		fault("handled")
+		reachFaultPoint("handled")
 		if d.record != nil || d.failure != nil && !d.failure.Postponed {
 			standing = d.r.leaveSlot(handlers)
 		}
@@ -173,7 +173,7 @@ func (d *delivery) publishedAt() time.Time {
 // there.
 var faultPoint func(name string)
 
-func fault(name string) {
+func reachFaultPoint(name string) {
 	if faultPoint != nil {
 		faultPoint(name)
 	}

@@ -29,7 +29,7 @@
 // # Order
 //
 // One process of an ordered subscription holds its lease and takes messages. It keeps the unacked messages of each
-// aggregate in a lane, and starts only the first of each lane. A successor has the server redeliver the unacked
+// aggregate in a queue, and starts only the first of each. A successor has the server redeliver the unacked
 // messages at once, and starts handlers when it holds them all. The comment of type order says why that keeps the
 // order.
 //

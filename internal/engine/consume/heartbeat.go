@@ -40,7 +40,7 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 			}
 			// Hand back messages that have waited for AckWait: another process may have a free slot.
 			r.handBack(0, r.sub.AckWait)
-			r.handBack(r.sub.nearWindow(), surplusWait)
+			r.handBack(r.sub.nearWindow(), maxSurplusMessageWait)
 		}
 	}
 }

@@ -31,25 +31,25 @@ func startInterval(l meshtype.Limit) time.Duration {
 }
 
 const (
-	limitHorizon      = 100 * time.Millisecond // how far ahead a process reserves handler starts under a rate
-	limitRenewal      = time.Second            // longest time between writes of a process that has running or waiting events
-	limitRecoveryTime = 5 * time.Second        // time for other processes to reconnect and renew their slots after an outage
+	limitReserveAhead  = 100 * time.Millisecond // how far ahead a process reserves handler starts under a rate
+	limitRenewInterval = time.Second            // longest time between writes while events run or wait
+	limitRecoveryTime  = 5 * time.Second        // time for other processes to renew their slots after an outage
 
 	// A process keeps its concurrency slots for this many round trips to NATS before it offers them to other processes,
 	// so that passing slots costs little.
-	turnRequests = 10
-	minTurn      = 100 * time.Millisecond
-	maxTurn      = 5 * time.Second
+	slotHoldRoundTrips = 10
+	minSlotHoldTime    = 100 * time.Millisecond
+	maxSlotHoldTime    = 5 * time.Second
 )
 
 // limitState is the document through which a subscription's processes share its Limit, by compare-and-set. Its times
 // are by the server's clock.
 type limitState struct {
-	Queue     []limitUser `json:"queue"` // processes in line for slots; a served process goes to the end
-	LastStart time.Time   `json:"lastStart,omitzero"`
+	Queue     []limitParticipant `json:"queue"` // processes in line for slots; a served process goes to the end
+	LastStart time.Time          `json:"lastStart,omitzero"`
 }
 
-type limitUser struct {
+type limitParticipant struct {
 	ID      string    `json:"id"`
 	Running int       `json:"running"`
 	Waiting int       `json:"waiting"`
@@ -57,7 +57,7 @@ type limitUser struct {
 }
 
 // present reports whether a process has written recently enough to keep its place in the queue.
-func (u limitUser) present(now time.Time) bool { return now.Sub(u.Seen) < 2*limitRenewal }
+func (u limitParticipant) present(now time.Time) bool { return now.Sub(u.Seen) < 2*limitRenewInterval }
 
 // refund gives back a reserved handler start that was not used, unless a later start is already reserved.
 func (s *limitState) refund(l meshtype.Limit, start time.Time) bool {
@@ -70,7 +70,7 @@ func (s *limitState) refund(l meshtype.Limit, start time.Time) bool {
 
 // uncontested reports whether a process may keep using its slots: no other process waits, and the limit is not
 // exceeded.
-func (s *limitState) uncontested(l meshtype.Limit, me limitUser) bool {
+func (s *limitState) uncontested(l meshtype.Limit, me limitParticipant) bool {
 	running := 0
 	for _, u := range s.Queue {
 		if running += u.Running; u.ID != me.ID && u.Waiting > 0 && u.present(me.Seen) {
@@ -82,9 +82,9 @@ func (s *limitState) uncontested(l meshtype.Limit, me limitUser) bool {
 
 // reserve records a process's demand and grants it n starts, beginning at first. changed reports whether the state must
 // be stored.
-func (s *limitState) reserve(l meshtype.Limit, me limitUser, lease time.Duration) (n int, first time.Time, changed bool) {
+func (s *limitState) reserve(l meshtype.Limit, me limitParticipant, lease time.Duration) (n int, first time.Time, changed bool) {
 	now, interval := me.Seen, startInterval(l)
-	before, place := limitUser{Seen: now}, slices.IndexFunc(s.Queue, func(u limitUser) bool { return u.ID == me.ID })
+	before, place := limitParticipant{Seen: now}, slices.IndexFunc(s.Queue, func(u limitParticipant) bool { return u.ID == me.ID })
 	if place >= 0 {
 		before = s.Queue[place]
 		s.Queue = slices.Delete(s.Queue, place, place+1)
@@ -109,7 +109,7 @@ func (s *limitState) reserve(l meshtype.Limit, me limitUser, lease time.Duration
 		if next := s.LastStart.Add(interval); next.After(now) {
 			first = next
 		}
-		n = min(n, int((limitHorizon-first.Sub(now)+interval)/interval)-ahead)
+		n = min(n, int((limitReserveAhead-first.Sub(now)+interval)/interval)-ahead)
 	}
 	if n = max(n, 0); n > 0 {
 		me.Running, me.Waiting, place = me.Running+n, me.Waiting-n, len(s.Queue)
@@ -118,7 +118,7 @@ func (s *limitState) reserve(l meshtype.Limit, me limitUser, lease time.Duration
 	if me.Running+me.Waiting > 0 {
 		s.Queue = slices.Insert(s.Queue, place, me)
 	}
-	return n, first, n > 0 || me.Running != before.Running || me.Waiting != before.Waiting || now.Sub(before.Seen).Abs() > min(limitRenewal, lease/4)
+	return n, first, n > 0 || me.Running != before.Running || me.Waiting != before.Waiting || now.Sub(before.Seen).Abs() > min(limitRenewInterval, lease/4)
 }
 
 // A limiter reserves slots and starts in the shared state, for the deliveries of a runner whose subscription has a [meshtype.Limit].
@@ -176,13 +176,13 @@ func (l *limiter) run(ctx context.Context) {
 		switch {
 		case err != nil && !errors.Is(err, meshtype.ErrConflict) && ctx.Err() == nil:
 			bus.LogFault(l.r.log, err).Msg("cannot check the subscription's limit: handlers wait until the check succeeds")
-			again = time.After(min(limitRenewal, l.r.sub.AckWait/4))
+			again = time.After(min(limitRenewInterval, l.r.sub.AckWait/4))
 		case err == nil && got.n > 0:
 			served, again = time.Now(), time.After(0)
 		case err != nil || me.Waiting > 0:
-			again = time.After(min(5*time.Millisecond+time.Since(served)/8, limitHorizon))
+			again = time.After(min(5*time.Millisecond+time.Since(served)/8, limitReserveAhead))
 		case me.Running > 0:
-			again = time.After(min(limitRenewal, l.r.sub.AckWait/4))
+			again = time.After(min(limitRenewInterval, l.r.sub.AckWait/4))
 		default:
 			again = nil
 		}
@@ -191,14 +191,14 @@ func (l *limiter) run(ctx context.Context) {
 
 // reserve stores this process's demand and returns its grant. It writes totals, so it is safe to repeat after a write
 // of unknown outcome.
-func (l *limiter) reserve(ctx context.Context, me limitUser, unused time.Time) (reservation, error) {
+func (l *limiter) reserve(ctx context.Context, me limitParticipant, unused time.Time) (reservation, error) {
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
 	got, limit, lease := reservation{asked: time.Now()}, l.r.sub.Limit, l.r.sub.AckWait
 	_, err := kv.Change(ctx, l.r.registry.Checkpoints.Bucket, registry.LimitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
 		me.Seen = l.r.bus.Now()
 		if !l.justRecovered() {
-			s.Queue = slices.DeleteFunc(s.Queue, func(u limitUser) bool { return me.Seen.Sub(u.Seen).Abs() > lease })
+			s.Queue = slices.DeleteFunc(s.Queue, func(u limitParticipant) bool { return me.Seen.Sub(u.Seen).Abs() > lease })
 		}
 		refunded := s.refund(limit, unused)
 		got.n, got.first, changed = s.reserve(limit, me, lease)
@@ -224,7 +224,7 @@ func (l *limiter) justRecovered() bool {
 func (l *limiter) start(got reservation) {
 	interval, expires := startInterval(l.r.sub.Limit), got.asked.Add(l.r.sub.AckWait/2)
 	if interval == 0 && (got.n > 0 || got.uncontested) {
-		turn := min(max(turnRequests*time.Since(got.asked), minTurn), maxTurn)
+		turn := min(max(slotHoldRoundTrips*time.Since(got.asked), minSlotHoldTime), maxSlotHoldTime)
 		l.mu.Lock()
 		l.turn = minTime(time.Now().Add(turn), expires)
 		l.reuseLocked()
@@ -232,7 +232,7 @@ func (l *limiter) start(got reservation) {
 	}
 	for i := range got.n {
 		at := got.first.Add(time.Duration(i) * interval)
-		time.Sleep(min(at.Sub(l.r.bus.Now()), limitHorizon))
+		time.Sleep(min(at.Sub(l.r.bus.Now()), limitReserveAhead))
 		l.mu.Lock()
 		if len(l.waiting) > 0 && time.Now().Before(expires) {
 			l.slots++

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// limitLinger is how long a process keeps a slot that no delivery waits for, in case the next message is about to
+// idleSlotKeepTime is how long a process keeps a slot that no delivery waits for, in case the next message is about to
 // arrive.
-const limitLinger = 5 * time.Millisecond
+const idleSlotKeepTime = 5 * time.Millisecond
 
 // A permit lets one handler start under a [meshtype.Limit].
 type permit struct {
@@ -24,7 +24,7 @@ type permit struct {
 // For a short period, the process's turn, a slot passes from one handler to the next without a request to NATS.
 type permits struct {
 	wake   chan struct{} // tells the limiter that the demand has changed
-	linger *time.Timer   // signals wake after limitLinger
+	linger *time.Timer   // signals wake after idleSlotKeepTime
 
 	mu      sync.Mutex
 	waiting []*permit // permits not yet granted, oldest first
@@ -102,7 +102,7 @@ func (l *limiter) release(p *permit) {
 	case !l.inTurnLocked():
 		trySend(l.wake, struct{}{})
 	case l.running < l.slots:
-		l.linger.Reset(limitLinger)
+		l.linger.Reset(idleSlotKeepTime)
 	}
 }
 
@@ -116,7 +116,7 @@ func (l *limiter) reuseLocked() {
 }
 
 func (l *limiter) grantLocked(start time.Time) {
-	p := shift(&l.waiting)
+	p := popFront(&l.waiting)
 	p.start = start
 	l.running, l.served = l.running+1, time.Now()
 	close(p.granted)
@@ -145,13 +145,13 @@ func (l *limiter) use(p *permit) {
 }
 
 // demand gives up spare slots. It returns this process's entry for the shared state, and the unused start to refund.
-func (l *limiter) demand() (me limitUser, unused time.Time) {
+func (l *limiter) demand() (me limitParticipant, unused time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.inTurnLocked() || time.Since(l.freed) >= limitLinger {
+	if !l.inTurnLocked() || time.Since(l.freed) >= idleSlotKeepTime {
 		l.slots = l.running
 	}
-	me = limitUser{ID: l.id, Running: l.slots, Waiting: len(l.waiting)}
+	me = limitParticipant{ID: l.id, Running: l.slots, Waiting: len(l.waiting)}
 	if limit := l.r.sub.Limit.Concurrency; limit > 0 {
 		me.Waiting = min(me.Waiting, limit) // cap the count: a stable value saves writes of the shared state
 	}

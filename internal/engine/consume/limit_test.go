@@ -20,7 +20,7 @@ func TestLimitSpacesStartsAndServesProcessesInTurn(t *testing.T) {
 			if p > 0 && ms%10 != p {
 				continue
 			}
-			n, first, _ := state.reserve(meshtype.Limit{Rate: 100}, limitUser{ID: fmt.Sprint(p), Waiting: 16, Seen: time.UnixMilli(int64(ms))}, time.Minute)
+			n, first, _ := state.reserve(meshtype.Limit{Rate: 100}, limitParticipant{ID: fmt.Sprint(p), Waiting: 16, Seen: time.UnixMilli(int64(ms))}, time.Minute)
 			if n == 0 {
 				continue
 			}
@@ -41,7 +41,7 @@ func TestUnusedStartIsRefundedUnlessALaterOneIsReserved(t *testing.T) {
 	var state limitState
 	limit, now := meshtype.Limit{Rate: 1, Per: time.Hour}, time.Now()
 	reserve := func(at time.Time) (int, time.Time) {
-		n, first, _ := state.reserve(limit, limitUser{ID: "a", Waiting: 1, Seen: at}, time.Minute)
+		n, first, _ := state.reserve(limit, limitParticipant{ID: "a", Waiting: 1, Seen: at}, time.Minute)
 		return n, first
 	}
 	_, first := reserve(now)
@@ -59,14 +59,14 @@ func TestUnusedStartIsRefundedUnlessALaterOneIsReserved(t *testing.T) {
 func TestSlotsAreNotReusedAboveTheLimitOrWhileOthersWait(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	me := limitUser{ID: "a", Running: 2, Waiting: 3, Seen: now}
-	for other, want := range map[limitUser]bool{
+	me := limitParticipant{ID: "a", Running: 2, Waiting: 3, Seen: now}
+	for other, want := range map[limitParticipant]bool{
 		{Running: 1, Seen: now}:                   true,
 		{Running: 2, Seen: now}:                   false,
 		{Waiting: 1, Seen: now}:                   false,
 		{Waiting: 1, Seen: now.Add(-time.Minute)}: true,
 	} {
-		state := limitState{Queue: []limitUser{me, other}}
+		state := limitState{Queue: []limitParticipant{me, other}}
 		if got := state.uncontested(meshtype.Limit{Concurrency: 3}, me); got != want {
 			t.Errorf("beside %+v: %t", other, got)
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// A message is the part of [jetstream.Msg] that a delivery uses: a [pulled] or, in an ordered subscription, a
+// A message is the part of [jetstream.Msg] that a delivery uses: a [pulledMsg] or, in an ordered subscription, a
 // [orderedMsg].
 type message interface {
 	Metadata() (metadata, error)
@@ -23,8 +23,8 @@ type message interface {
 	TermWithReason(string) error
 }
 
-// A pulled is a message as a [puller] received it.
-type pulled struct {
+// A pulledMsg is a message as a [puller] received it.
+type pulledMsg struct {
 	nc  *nats.Conn
 	msg *nats.Msg
 
@@ -35,8 +35,8 @@ type pulled struct {
 // messageOverhead is about the memory that a message's parsed headers and its delivery take.
 const messageOverhead = 1500
 
-// memoryOf estimates the bytes that a message occupies until it is acked.
-func memoryOf(msg *nats.Msg) int { return msg.Size() + messageOverhead }
+// messageMemory estimates the bytes that a message occupies until it is acked.
+func messageMemory(msg *nats.Msg) int { return msg.Size() + messageOverhead }
 
 // metadata describes a delivery. The server encodes it in the message's reply subject.
 type metadata struct {
@@ -53,30 +53,30 @@ func metadataOf(msg *nats.Msg) (metadata, error) {
 	return metadata{jetstream.SequencePair(m.Sequence), m.NumDelivered, m.Timestamp}, nil
 }
 
-func (p *pulled) Metadata() (metadata, error) { return metadataOf(p.msg) }
+func (p *pulledMsg) Metadata() (metadata, error) { return metadataOf(p.msg) }
 
-func (p *pulled) Subject() string      { return p.msg.Subject }
-func (p *pulled) Headers() nats.Header { return p.msg.Header }
-func (p *pulled) Data() []byte         { return p.msg.Data }
+func (p *pulledMsg) Subject() string      { return p.msg.Subject }
+func (p *pulledMsg) Headers() nats.Header { return p.msg.Header }
+func (p *pulledMsg) Data() []byte         { return p.msg.Data }
 
 var ackBody, nakBody, progressBody = []byte("+ACK"), []byte("-NAK"), []byte("+WPI")
 
-func (p *pulled) Ack() error        { return p.send(ackBody, true) }
-func (p *pulled) Nak() error        { return p.send(nakBody, true) }
-func (p *pulled) InProgress() error { return p.send(progressBody, false) }
+func (p *pulledMsg) Ack() error        { return p.send(ackBody, true) }
+func (p *pulledMsg) Nak() error        { return p.send(nakBody, true) }
+func (p *pulledMsg) InProgress() error { return p.send(progressBody, false) }
 
-func (p *pulled) NakWithDelay(delay time.Duration) error {
+func (p *pulledMsg) NakWithDelay(delay time.Duration) error {
 	if delay <= 0 {
 		return p.Nak()
 	}
 	return p.send(fmt.Appendf(nil, `-NAK {"delay":%d}`, delay.Nanoseconds()), true)
 }
 
-func (p *pulled) TermWithReason(reason string) error { return p.send([]byte("+TERM "+reason), true) }
+func (p *pulledMsg) TermWithReason(reason string) error { return p.send([]byte("+TERM "+reason), true) }
 
 // send publishes an ack, nak or heartbeat. It sends nothing after a final one, because a heartbeat after a nak would
 // replace the nak's delay with AckWait.
-func (p *pulled) send(body []byte, final bool) error {
+func (p *pulledMsg) send(body []byte, final bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.answered {

@@ -23,11 +23,11 @@ const (
 
 var attemptOutcomes = [...]string{"succeeded", "failed", "dead", "uncounted"}
 
-// noRoute labels attempts at events for whose type no handler is registered. No event type has parentheses.
-const noRoute = "(none)"
+// noHandlerLabel labels attempts at events for whose type no handler is registered. No event type has parentheses.
+const noHandlerLabel = "(none)"
 
-// allTypes labels the event types of a subscription that has too many for a series each.
-const allTypes = "(all)"
+// allTypesLabel labels the event types of a subscription that has too many for a series each.
+const allTypesLabel = "(all)"
 
 // meters holds a mesh's metrics. Counters are looked up when a subscription starts, not for each event. Labels come
 // from registered handlers, never from events.
@@ -104,7 +104,7 @@ type routeMeters struct {
 func (m *meters) forSubscription(sub *Subscription) subscriptionMeters {
 	s := subscriptionMeters{
 		routes:     map[Route]*routeMeters{},
-		other:      m.route(sub.Name, noRoute),
+		other:      m.route(sub.Name, noHandlerLabel),
 		deliveries: m.deliveries.WithLabelValues(sub.Name), redeliveries: m.redeliveries.WithLabelValues(sub.Name), dead: m.dead.WithLabelValues(sub.Name),
 	}
 	if sub.passer != nil {
@@ -113,7 +113,7 @@ func (m *meters) forSubscription(sub *Subscription) subscriptionMeters {
 	for r := range sub.Routes {
 		label := r.EventType
 		if m.folded[sub.Name] {
-			label = allTypes
+			label = allTypesLabel
 		}
 		rm := m.route(sub.Name, label)
 		rm.duration = m.duration.WithLabelValues(sub.Name, label)

@@ -44,21 +44,21 @@ type order struct {
 	tenure         context.Context // a context that ends with this process's lease; nil without the lease
 	endTenure      context.CancelFunc
 	leaseDeadline  expiry.Deadline
-	lanes          lanes
+	lanes          aggregateQueues
 	takeover       *takeover
 	lastDelivery   uint64    // delivery number of the latest message
 	lastRedelivery time.Time // when the latest redelivery arrived
 	slowLane       time.Time // when a long queue of one aggregate was last found to drain slowly
 	wake           chan struct{}
-	running        map[laneKey]int // handlers by aggregate, including abandoned ones and those of earlier leases
+	running        map[aggregateKey]int // handlers by aggregate, including abandoned ones and those of earlier leases
 
-	successes successes // recently handled event ids; used only with HoldOnFailure
+	successes recentSuccesses // recently handled event ids; used only with HoldOnFailure
 }
 
 func newOrder(r *runner) *order {
 	return &order{
 		r: r, lease: newLease(r), tenures: make(chan context.Context),
-		lanes: newLanes(), wake: make(chan struct{}, 1), running: map[laneKey]int{},
+		lanes: newAggregateQueues(), wake: make(chan struct{}, 1), running: map[aggregateKey]int{},
 	}
 }
 
@@ -192,7 +192,7 @@ func (o *order) boundTo(created time.Time) bool {
 func (o *order) clear() {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
-	o.tenure, o.takeover, o.lanes, o.r.waiting = nil, nil, newLanes(), nil
+	o.tenure, o.takeover, o.lanes, o.r.waiting = nil, nil, newAggregateQueues(), nil
 	o.r.signalFreed()
 }
 
@@ -205,7 +205,7 @@ func (o *order) handOver() {
 			back = append(back, h)
 		}
 	}
-	o.lanes = newLanes()
+	o.lanes = newAggregateQueues()
 	o.r.mu.Unlock()
 	for _, h := range back {
 		if err := h.Nak(); err != nil {

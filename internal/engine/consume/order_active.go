@@ -34,13 +34,13 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	h := &orderedMsg{
 		streamCreated: o.r.streamCreatedAt(),
 		o:             o, seq: meta.Sequence.Stream, deliverySeq: meta.Sequence.Consumer, interruptions: interruptions,
-		subject: msg.Subject, header: msg.Header, data: msg.Data, size: memoryOf(msg), loaded: true,
+		subject: msg.Subject, header: msg.Header, data: msg.Data, size: messageMemory(msg), loaded: true,
 	}
-	h.arrival.Store(&arrival{reply: msg.Reply, meta: meta})
+	h.arrival.Store(&latestDelivery{reply: msg.Reply, meta: meta})
 	if e, err := event.ParseMessage(h.header, h.data); err == nil {
-		h.id, h.key = e.ID, laneKey{e.AggregateType, e.AggregateID}
+		h.id, h.key = e.ID, aggregateKey{e.AggregateType, e.AggregateID}
 	} else {
-		h.key = laneKey{"", fmt.Sprintf("message %d", h.seq)}
+		h.key = aggregateKey{"", fmt.Sprintf("message %d", h.seq)}
 	}
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
@@ -76,7 +76,7 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 }
 
 // promoteLocked lines up an aggregate's first message for a handler slot, or schedules it if its retry is not due yet.
-func (o *order) promoteLocked(ln *lane) {
+func (o *order) promoteLocked(ln *aggregateQueue) {
 	if ln == nil || o.tenure == nil || o.takeover != nil || ln.ready || ln.current != nil || o.running[ln.key] > 0 {
 		return
 	}
@@ -235,7 +235,7 @@ func (o *order) followersLocked() map[string]int {
 		}
 	}
 	for _, h := range o.lanes.waiting {
-		if len(waiting) == maxBlockedHeads {
+		if len(waiting) == maxBlockedAggregates {
 			break
 		}
 		if ln := o.lanes.byKey[h.key]; ln != nil && h.id != "" {

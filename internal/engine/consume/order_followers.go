@@ -15,16 +15,16 @@ const (
 	maxReadAhead   = 256     // concurrent reloads of messages in one process
 	readAheadBytes = 2 << 20 // bytes reloaded in one batch
 
-	// An aggregate's queue is long if it holds longLaneBytes bytes or more. It is fast if fastLaneMessages of its
-	// messages are handled within laneSampleTime.
-	longLaneBytes    = prefetchBytes / 4
-	fastLaneMessages = 40
-	laneSampleTime   = 20 * time.Millisecond
-	slowLanePause    = 10 * laneSampleTime // time before a slow aggregate's speed is measured again
+	// An aggregate's queue is long if it holds longQueueBytes bytes or more. It is fast if fastQueueMessages of its
+	// messages are handled within queueSampleTime.
+	longQueueBytes    = prefetchBytes / 4
+	fastQueueMessages = 40
+	queueSampleTime   = 20 * time.Millisecond
+	slowQueueRecheck  = 10 * queueSampleTime // time before a slow aggregate's speed is measured again
 )
 
 // admitLocked adds a message to its aggregate's queue, and keeps its content in memory if there is room.
-func (o *order) admitLocked(h *orderedMsg) *lane {
+func (o *order) admitLocked(h *orderedMsg) *aggregateQueue {
 	ln := o.lanes.byKey[h.key]
 	// Any other message waits only for a handler slot, so the prefetch limit bounds its memory.
 	if ln != nil || o.takeover != nil {
@@ -55,12 +55,12 @@ func (o *order) awaitFastLane(ctx context.Context) {
 	defer o.r.mu.Unlock()
 	ln := o.lanes.longest
 	o.lanes.longest = nil
-	for ln != nil && ln.current != nil && len(ln.queue) > longLaneBytes/ln.current.size && time.Since(o.slowLane) > slowLanePause {
+	for ln != nil && ln.current != nil && len(ln.queue) > longQueueBytes/ln.current.size && time.Since(o.slowLane) > slowQueueRecheck {
 		before := len(ln.queue)
 		o.r.mu.Unlock()
-		err := retry.Sleep(ctx, laneSampleTime)
+		err := retry.Sleep(ctx, queueSampleTime)
 		o.r.mu.Lock()
-		if err != nil || before-len(ln.queue) < fastLaneMessages {
+		if err != nil || before-len(ln.queue) < fastQueueMessages {
 			o.slowLane = time.Now()
 		}
 	}

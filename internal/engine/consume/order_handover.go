@@ -8,9 +8,9 @@ import (
 	"jetmesh/mesh/event"
 )
 
-// A handover passes the lease of an ordered subscription to another process, when only that process has a handler for
-// an event.
-type handover struct {
+// A leaseHandover passes the lease of an ordered subscription to another process, when only that process has a handler
+// for an event.
+type leaseHandover struct {
 	r *runner
 
 	mu    sync.Mutex
@@ -18,7 +18,7 @@ type handover struct {
 }
 
 // offer ends the runner if another process has announced a handler for the event.
-func (s *handover) offer(e *event.Event) {
+func (s *leaseHandover) offer(e *event.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := &s.r.pool.handlers
@@ -31,14 +31,14 @@ func (s *handover) offer(e *event.Event) {
 	}
 }
 
-func (s *handover) offered() *ledger.RequiredHandler {
+func (s *leaseHandover) offered() *ledger.RequiredHandler {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.needs
 }
 
 // mayTake reports whether this process may take a released lease at once. Otherwise it waits until the lease has run out.
-func (s *handover) mayTake(n *ledger.RequiredHandler) bool {
+func (s *leaseHandover) mayTake(n *ledger.RequiredHandler) bool {
 	if n == nil {
 		return true
 	}
@@ -48,7 +48,7 @@ func (s *handover) mayTake(n *ledger.RequiredHandler) bool {
 
 // taking is called before this process takes the lease. If the lease was offered for an event type and no process with
 // a handler took it, taking records the time.
-func (s *handover) taking(before *ledger.LeaseDocument) {
+func (s *leaseHandover) taking(before *ledger.LeaseDocument) {
 	if before != nil && !s.mayTake(before.Needs) {
 		h := &s.r.pool.handlers
 		h.mu.Lock()

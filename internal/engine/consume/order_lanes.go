@@ -8,33 +8,35 @@ import (
 	"time"
 )
 
-// A laneKey identifies an aggregate, whose events an ordered subscription handles one at a time. A message that is not
-// an event gets a key of its own.
-type laneKey struct{ aggregateType, aggregateID string }
+// An aggregateKey identifies an aggregate, whose events an ordered subscription handles one at a time. A message that
+// is not an event gets a key of its own.
+type aggregateKey struct{ aggregateType, aggregateID string }
 
-// A lane holds the buffered messages of one aggregate.
-type lane struct {
-	key     laneKey
+// An aggregateQueue holds the buffered messages of one aggregate.
+type aggregateQueue struct {
+	key     aggregateKey
 	queue   []*orderedMsg // waiting messages in stream order, without current
 	current *orderedMsg   // the message whose handler is running or about to run
 	ready   bool          // the aggregate is waiting for a handler slot
 }
 
-// lanes holds all messages that the lease holder of an ordered subscription has buffered, in one queue per aggregate.
-// Many may wait behind a failed event, so their content is bounded; see [order.admitLocked]. The runner's mutex guards
-// it.
-type lanes struct {
-	byKey   map[laneKey]*lane
+// aggregateQueues holds all messages that the lease holder of an ordered subscription has buffered, in one queue per
+// aggregate. Many may wait behind a failed event, so their content is bounded; see [order.admitLocked]. The runner's
+// mutex guards it.
+type aggregateQueues struct {
+	byKey   map[aggregateKey]*aggregateQueue
 	bySeq   map[uint64]*orderedMsg // all unacked messages, by stream sequence
 	waiting dueHeap                // failed messages whose next attempt is not due
 	loaded  int                    // bytes of the messages whose content is in memory
-	longest *lane                  // the longest aggregate queue that has grown since the last pull request
+	longest *aggregateQueue        // the longest aggregate queue that has grown since the last pull request
 }
 
-func newLanes() lanes { return lanes{byKey: map[laneKey]*lane{}, bySeq: map[uint64]*orderedMsg{}} }
+func newAggregateQueues() aggregateQueues {
+	return aggregateQueues{byKey: map[aggregateKey]*aggregateQueue{}, bySeq: map[uint64]*orderedMsg{}}
+}
 
 // add inserts a message into its aggregate's queue, in stream order.
-func (l *lanes) add(h *orderedMsg) *lane {
+func (l *aggregateQueues) add(h *orderedMsg) *aggregateQueue {
 	l.bySeq[h.seq] = h
 	if h.loaded {
 		l.loaded += h.size
@@ -42,10 +44,10 @@ func (l *lanes) add(h *orderedMsg) *lane {
 	return l.enqueue(h)
 }
 
-func (l *lanes) enqueue(h *orderedMsg) *lane {
+func (l *aggregateQueues) enqueue(h *orderedMsg) *aggregateQueue {
 	ln := l.byKey[h.key]
 	if ln == nil {
-		ln = &lane{key: h.key}
+		ln = &aggregateQueue{key: h.key}
 		l.byKey[h.key] = ln
 	}
 	i := len(ln.queue)
@@ -58,19 +60,19 @@ func (l *lanes) enqueue(h *orderedMsg) *lane {
 
 // next takes an aggregate's first message for its handler. It returns nil if the aggregate has none, is already being
 // handled, or waits for a retry.
-func (l *lanes) next(ln *lane, now time.Time) *orderedMsg {
+func (l *aggregateQueues) next(ln *aggregateQueue, now time.Time) *orderedMsg {
 	ln.ready = false
 	if ln.current != nil || len(ln.queue) == 0 || ln.queue[0].due.After(now) {
 		return nil
 	}
-	h := shift(&ln.queue)
+	h := popFront(&ln.queue)
 	l.stopWaiting(h)
 	ln.current = h
 	return h
 }
 
 // unblock lets the messages queued behind h start, and returns their queue.
-func (l *lanes) unblock(h *orderedMsg) *lane {
+func (l *aggregateQueues) unblock(h *orderedMsg) *aggregateQueue {
 	ln := l.byKey[h.key]
 	if ln != nil && ln.current == h {
 		ln.current = nil
@@ -79,7 +81,7 @@ func (l *lanes) unblock(h *orderedMsg) *lane {
 }
 
 // unload drops the content of a message.
-func (l *lanes) unload(h *orderedMsg) {
+func (l *aggregateQueues) unload(h *orderedMsg) {
 	if h.loaded {
 		l.loaded -= h.size
 		h.unload()
@@ -87,7 +89,7 @@ func (l *lanes) unload(h *orderedMsg) {
 }
 
 // remove forgets a message, and returns its aggregate's queue.
-func (l *lanes) remove(h *orderedMsg) *lane {
+func (l *aggregateQueues) remove(h *orderedMsg) *aggregateQueue {
 	if l.bySeq[h.seq] != h {
 		return nil
 	}
@@ -98,26 +100,26 @@ func (l *lanes) remove(h *orderedMsg) *lane {
 }
 
 // dropIfEmpty forgets an aggregate that has no buffered messages.
-func (l *lanes) dropIfEmpty(ln *lane) {
+func (l *aggregateQueues) dropIfEmpty(ln *aggregateQueue) {
 	if ln.current == nil && len(ln.queue) == 0 && !ln.ready && l.byKey[ln.key] == ln {
 		delete(l.byKey, ln.key)
 	}
 }
 
 // inOrder returns all buffered messages in stream order.
-func (l *lanes) inOrder() []*orderedMsg {
+func (l *aggregateQueues) inOrder() []*orderedMsg {
 	list := slices.AppendSeq(make([]*orderedMsg, 0, len(l.bySeq)), maps.Values(l.bySeq))
 	slices.SortFunc(list, func(a, b *orderedMsg) int { return cmp.Compare(a.seq, b.seq) })
 	return list
 }
 
-func (l *lanes) wait(h *orderedMsg) {
+func (l *aggregateQueues) wait(h *orderedMsg) {
 	if h.heapIndex == 0 {
 		heap.Push(&l.waiting, h)
 	}
 }
 
-func (l *lanes) stopWaiting(h *orderedMsg) {
+func (l *aggregateQueues) stopWaiting(h *orderedMsg) {
 	if h.heapIndex > 0 {
 		heap.Remove(&l.waiting, h.heapIndex-1)
 	}

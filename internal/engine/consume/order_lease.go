@@ -32,23 +32,23 @@ const (
 	leasePollInterval  = time.Second
 )
 
-// maxBlockedHeads bounds the failed events for which a lease document counts the events waiting behind them.
-const maxBlockedHeads = 1000
+// maxBlockedAggregates bounds the failed events for which a lease document counts the events waiting behind them.
+const maxBlockedAggregates = 1000
 
 type lease struct {
 	ledger       *ledger.Ledger
 	subscription string
 	doc          ledger.LeaseDocument // the document as this process last stored it
 	revision     uint64
-	handover     *handover
+	handover     *leaseHandover
 }
 
 func newLease(r *runner) lease {
-	return lease{ledger: r.ledger, subscription: r.sub.Name, doc: ledger.LeaseDocument{Holder: uuid.NewString(), Instance: r.bus.Instance}, handover: &handover{r: r}}
+	return lease{ledger: r.ledger, subscription: r.sub.Name, doc: ledger.LeaseDocument{Holder: uuid.NewString(), Instance: r.bus.Instance}, handover: &leaseHandover{r: r}}
 }
 
-// errLeaseOlder means that the stored document is from an earlier write of this process. The caller should retry.
-var errLeaseOlder = errors.New("mesh: an earlier renewal of the lease had been stored")
+// errStaleLeaseWrite means that the stored document is from an earlier write of this process. The caller should retry.
+var errStaleLeaseWrite = errors.New("mesh: an earlier renewal of the lease had been stored")
 
 // store writes this process's lease document over the given revision. It returns [meshtype.ErrConflict] if another
 // process has the lease.
@@ -67,7 +67,7 @@ func (l *lease) store(ctx context.Context, revision uint64) error {
 			return meshtype.ErrConflict
 		}
 		l.revision = stored
-		return errLeaseOlder
+		return errStaleLeaseWrite
 	}
 	if err != nil {
 		return err

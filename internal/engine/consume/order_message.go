@@ -20,14 +20,14 @@ import (
 // ack goes to its latest delivery.
 type orderedMsg struct {
 	o             *order
-	key           laneKey
+	key           aggregateKey
 	seq           uint64    // stream sequence
 	streamCreated time.Time // creation time of the stream
 	deliverySeq   uint64    // the durable's delivery number when the message first reached this process
 	id            string    // event id
 	size          int       // bytes of memory, with its content
 
-	arrival atomic.Pointer[arrival]
+	arrival atomic.Pointer[latestDelivery]
 
 	// The runner's mutex guards these fields while the message waits. While its handler runs, that goroutine owns them.
 	subject       string
@@ -42,8 +42,8 @@ type orderedMsg struct {
 	succeeded     bool      // the message's handler has succeeded
 }
 
-// An arrival is the reply subject and metadata of a message's latest delivery.
-type arrival struct {
+// A latestDelivery is the reply subject and metadata of a message's latest delivery.
+type latestDelivery struct {
 	reply string
 	meta  metadata
 }

@@ -13,8 +13,8 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// recallChunk is the number of naks sent before the server must confirm them.
-const recallChunk = 1024
+// nakBatchSize is the number of naks sent before the server must confirm them.
+const nakBatchSize = 1024
 
 // recall has the server redeliver the durable's unacked messages now instead of after AckWait: all of them, or only those that
 // this process does not hold. Only the lease holder may do that.
@@ -31,16 +31,16 @@ func (o *order) recall(ctx context.Context, info *jetstream.ConsumerInfo, all bo
 	for _, filter := range registry.FiltersOf(info.Config) {
 		next[filter] = 0
 	}
-	for from, last := info.AckFloor.Stream+1, info.Delivered.Stream; from <= last; from += recallChunk {
+	for from, last := info.AckFloor.Stream+1, info.Delivered.Stream; from <= last; from += nakBatchSize {
 		var err error
-		if last-from >= recallChunk {
+		if last-from >= nakBatchSize {
 			from, err = o.nextMatch(ctx, next, from)
 		}
 		if from > last {
 			return
 		}
 		if err == nil {
-			err = o.nakRange(ctx, info, from, min(from+recallChunk-1, last), all)
+			err = o.nakRange(ctx, info, from, min(from+nakBatchSize-1, last), all)
 		}
 		if err != nil {
 			o.r.log.Debug().Err(err).Msg("cannot recall unacked messages")
@@ -70,7 +70,7 @@ func (o *order) nextMatch(ctx context.Context, next map[string]uint64, from uint
 				next[filter] = msg.Sequence
 			}
 		}
-		if first = min(first, next[filter]); first-from < recallChunk {
+		if first = min(first, next[filter]); first-from < nakBatchSize {
 			return from, nil // the match is within one chunk, so the other filters cannot change the result
 		}
 	}

@@ -13,28 +13,28 @@ import (
 // With HoldOnFailure, each message names the event that must have succeeded before it. The process returns a message to
 // its outbox unless it has seen that success. Package outbox/internal/hold describes the protocol.
 
-// successes are the ids of the latest events that succeeded in this process. Forgetting an id only sends the
+// recentSuccesses are the ids of the latest events that succeeded in this process. Forgetting an id only sends the
 // aggregate's next event back to the outbox once. The runner's mutex guards them.
-type successes struct{ recent, older map[string]bool }
+type recentSuccesses struct{ recent, older map[string]bool }
 
-const maxSuccesses = 1 << 15
+const maxRecentSuccesses = 1 << 15
 
-func (s *successes) add(id string) {
-	if s.recent == nil || len(s.recent) == maxSuccesses {
+func (s *recentSuccesses) add(id string) {
+	if s.recent == nil || len(s.recent) == maxRecentSuccesses {
 		s.recent, s.older = map[string]bool{}, s.recent
 	}
 	s.recent[strings.Clone(id)] = true
 }
 
-func (s *successes) has(id string) bool { return s.recent[id] || s.older[id] }
+func (s *recentSuccesses) has(id string) bool { return s.recent[id] || s.older[id] }
 
-func (s *successes) forget(id string) {
+func (s *recentSuccesses) forget(id string) {
 	delete(s.recent, id)
 	delete(s.older, id)
 }
 
-// returnedRetry is the retry delay that an older relay stores for an event that a handler sent back to the outbox.
-const returnedRetry = 30 * time.Second
+// returnedEventDelay is the retry delay that an older relay stores for an event that a handler sent back to the outbox.
+const returnedEventDelay = 30 * time.Second
 
 // returnIfHeld returns the message to its outbox unless the event may run now. It reports whether it did.
 func (d *delivery) returnIfHeld(ctx context.Context) bool {
@@ -43,7 +43,7 @@ func (d *delivery) returnIfHeld(ctx context.Context) bool {
 	}
 	o := d.outcome()
 	o.Code, o.Message = wire.CodeHeld, "the subscription sets HoldOnFailure, and this event waits for a newer relay"
-	o.RetryCount, o.RetryIn, o.Postponed = d.currentRecord().RetryCount, returnedRetry, true
+	o.RetryCount, o.RetryIn, o.Postponed = d.currentRecord().RetryCount, returnedEventDelay, true
 	d.passedOver = true
 	d.finish(ctx, settlement{source: d.source(), outcome: o, answer: message.Ack})
 	return true

@@ -34,9 +34,9 @@ const takeoverPollInterval = 100 * time.Millisecond
 // would run twice.
 const handOverGrace = 5 * time.Second
 
-// recountAfter is how long a takeover waits without a redelivery before it naks the missing messages again. It doubles
-// with each repetition.
-const recountAfter = time.Second
+// repeatNaksAfter is how long a takeover waits without a redelivery before it naks the missing messages again. It
+// doubles with each repetition.
+const repeatNaksAfter = time.Second
 
 // begin starts a takeover of the messages that earlier lease holders left unacked.
 func (o *order) begin(ctx, tenure context.Context, end context.CancelFunc, orderly bool) bool {
@@ -52,7 +52,7 @@ func (o *order) begin(ctx, tenure context.Context, end context.CancelFunc, order
 	if ctx.Err() != nil {
 		return false
 	}
-	o.tenure, o.endTenure, o.lanes = tenure, end, newLanes()
+	o.tenure, o.endTenure, o.lanes = tenure, end, newAggregateQueues()
 	o.lastDelivery, o.lastRedelivery = info.Delivered.Consumer, time.Now()
 	o.takeover = &takeover{since: time.Now(), foreign: !orderly, pending: info.NumAckPending, upTo: info.Delivered.Stream, from: o.lastDelivery}
 	if orderly {
@@ -130,7 +130,7 @@ func (o *order) recallMissing(ctx context.Context, t *takeover, info *jetstream.
 	if recount {
 		// Request no redelivery while a handler runs: its ack could cross the redelivery, and the event would run
 		// twice.
-		due = due && len(o.r.active) == 0 && min(time.Since(t.recalled), time.Since(o.lastRedelivery)) > retry.Delay(t.recalls, recountAfter, 32*recountAfter)
+		due = due && len(o.r.active) == 0 && min(time.Since(t.recalled), time.Since(o.lastRedelivery)) > retry.Delay(t.recalls, repeatNaksAfter, 32*repeatNaksAfter)
 	}
 	if due && recount {
 		t.foreign, t.pending, t.upTo, t.from = true, info.NumAckPending, info.Delivered.Stream, info.Delivered.Consumer

@@ -15,14 +15,15 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// Outcomes are stored in batches, limited by outcomeBatch and max_payload. A batch waits outcomeWait for more outcomes.
-// As long as at least busyOutcomes arrive in each such wait, it waits again, up to maxOutcomeWait in all.
+// Outcomes are stored in batches, limited by maxOutcomeBatch and max_payload. A batch waits outcomeWait for more
+// outcomes. As long as at least minOutcomesToKeepWaiting arrive in each such wait, it waits again, up to maxOutcomeWait
+// in all.
 const (
-	outcomeBatch     = 500
-	outcomeWait      = 5 * time.Millisecond
-	maxOutcomeWait   = 50 * time.Millisecond
-	busyOutcomes     = 10
-	outcomesInFlight = 8 // the most batches that may be published and not yet acked
+	maxOutcomeBatch          = 500
+	outcomeWait              = 5 * time.Millisecond
+	maxOutcomeWait           = 50 * time.Millisecond
+	minOutcomesToKeepWaiting = 10
+	maxBatchesInFlight       = 8 // the most batches that may be published and not yet acked
 
 )
 
@@ -44,7 +45,7 @@ type batch struct {
 	answers  []pendingAnswer
 }
 
-var batches = sync.Pool{New: func() any { return new(batch) }}
+var batchPool = sync.Pool{New: func() any { return new(batch) }}
 
 func (b *batch) add(s settlement) {
 	b.outcomes = append(b.outcomes, s.outcome)
@@ -58,16 +59,16 @@ func (b *batch) reuse() {
 	clear(b.outcomes)
 	clear(b.answers)
 	b.outcomes, b.answers = b.outcomes[:0], b.answers[:0]
-	batches.Put(b)
+	batchPool.Put(b)
 }
 
 // writeOutcomes stores outcomes and only then acks their messages, because an ack without an outcome would leave the
 // row unsettled. It returns when the channel is closed and drained, or when ctx ends. The server redelivers events
 // whose outcomes were not stored.
 func (pool *Pool) writeOutcomes(ctx context.Context) {
-	slots := make(chan struct{}, outcomesInFlight)
+	slots := make(chan struct{}, maxBatchesInFlight)
 	defer func() {
-		for range outcomesInFlight {
+		for range maxBatchesInFlight {
 			slots <- struct{}{}
 		}
 	}()
@@ -78,7 +79,7 @@ func (pool *Pool) writeOutcomes(ctx context.Context) {
 			go func() {
 				defer func() { <-slots }()
 				if pool.storeOutcomes(ctx, key, batch.outcomes) {
-					fault("stored")
+					reachFaultPoint("stored")
 					pool.answer(ctx, batch.answers)
 				}
 				batch.reuse()
@@ -117,7 +118,7 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 		key := batchKey{s.source, s.inbox}
 		b := gathered[key]
 		if b == nil {
-			b = batches.Get().(*batch)
+			b = batchPool.Get().(*batch)
 			gathered[key] = b
 		}
 		b.add(s)
@@ -127,7 +128,7 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	began, before := time.Now(), 0
 	tick := time.NewTicker(outcomeWait)
 	defer tick.Stop()
-	for n < outcomeBatch && size < room {
+	for n < maxOutcomeBatch && size < room {
 		if len(pool.outcomes) > 0 { // cheaper than a select with a timer
 			add(<-pool.outcomes)
 			continue
@@ -139,7 +140,7 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 			}
 			add(s)
 		case now := <-tick.C:
-			if n-before < busyOutcomes || now.Sub(began) >= maxOutcomeWait {
+			if n-before < minOutcomesToKeepWaiting || now.Sub(began) >= maxOutcomeWait {
 				return gathered, true
 			}
 			before = n

@@ -21,7 +21,7 @@ func TestOutcomesWaitForOthersInARushOnly(t *testing.T) {
 		"a few":         {time.Millisecond - time.Microsecond, 1000, 1 << 20, 6, outcomeWait},
 		"a rush":        {300 * time.Microsecond, 1000, 1 << 20, 167, maxOutcomeWait},
 		"its end":       {300 * time.Microsecond, 30, 1 << 20, 30, 3 * outcomeWait},
-		"a large rush":  {10 * time.Microsecond, 1000, 1 << 20, outcomeBatch, (outcomeBatch - 1) * 10 * time.Microsecond},
+		"a large rush":  {10 * time.Microsecond, 1000, 1 << 20, maxOutcomeBatch, (maxOutcomeBatch - 1) * 10 * time.Microsecond},
 		"small payload": {10 * time.Microsecond, 1000, 5120, 10, 90 * time.Microsecond},
 	} {
 		t.Run(name, func(t *testing.T) {

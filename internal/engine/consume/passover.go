@@ -13,8 +13,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A passer decides which events a tap skips: those of types that none of its processes has ever handled.
-type passer struct {
+// A tapTypeFilter decides which events a tap skips: those of types that none of its processes has ever handled.
+type tapTypeFilter struct {
 	mu     sync.Mutex
 	types  taptypes.Types
 	readAt time.Time // when the latest read of the tap's handled types began
@@ -22,10 +22,10 @@ type passer struct {
 }
 
 // PassOver makes a tap skip the event types that it has never handled.
-func (s *Subscription) PassOver() { s.passer = new(passer) }
+func (s *Subscription) PassOver() { s.passer = new(tapTypeFilter) }
 
-// typesInterval is how often a tap with a backlog checks whether another process has added handlers.
-const typesInterval = time.Second
+// tapTypesRefreshInterval is how often a tap with a backlog checks whether another process has added handlers.
+const tapTypesRefreshInterval = time.Second
 
 // passOver acks an event whose type the tap has never handled, and reports whether the message needs no further work.
 // It leaves alone events that have failed at this tap or that an operator has replayed.
@@ -56,7 +56,7 @@ func (d *delivery) passOver(ctx context.Context) bool {
 
 // record reports whether the tap may skip an event. Before it returns true, it stores a time range that covers the
 // event, so that the event can be refilled.
-func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error) {
+func (p *tapTypeFilter) record(ctx context.Context, d *delivery) (pass bool, err error) {
 	r, e, stored := d.r, &d.event, d.meta.Timestamp
 	span := taptypes.Span{Consumer: e.Consumer, Type: e.Type, Source: e.Source, Since: stored, Until: stored}
 	if d.publishedAt().IsZero() { // a refilled event has no publish time
@@ -100,7 +100,7 @@ func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error)
 // readSince reports whether the list of handlers was read recently, and after the stream stored an event.
 func (pool *Pool) readSince(read, stored time.Time) bool {
 	age := time.Since(read)
-	return age < typesInterval && pool.bus.Now().Add(-age).After(stored)
+	return age < tapTypesRefreshInterval && pool.bus.Now().Add(-age).After(stored)
 }
 
 // otherProcesses lists the other processes. If the bucket cannot be read it returns the last known list, which is safe:

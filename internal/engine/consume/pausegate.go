@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	gateOpenTime = 1500 * time.Millisecond // how long handlers may start after evidence that the durable is not paused
-	gateRefresh  = gateOpenTime / 3        // a handler start rechecks the pause when less of gateOpenTime is left
+	pauseCheckValidity = 1500 * time.Millisecond // how long handlers may start after the durable was seen unpaused
+	pauseRecheckMargin = pauseCheckValidity / 3  // a handler start rechecks the pause when less time is left
 
 	// The interval between checks of a paused durable grows with the length of the pause, within these bounds.
 	minPausedPoll = 250 * time.Millisecond
@@ -44,7 +44,7 @@ func newPauseGate(r *runner) *pauseGate {
 
 // notPaused records fresh evidence that the durable is not paused.
 func (g *pauseGate) notPaused() {
-	g.openUntil.Store(int64(time.Since(g.r.began) + gateOpenTime))
+	g.openUntil.Store(int64(time.Since(g.r.began) + pauseCheckValidity))
 	if g.paused.Load() {
 		g.paused.Store(false)
 	}
@@ -57,7 +57,7 @@ func (g *pauseGate) timeLeft() time.Duration {
 // open reports whether a handler may start now. If not, the gate starts the waiting deliveries when it opens.
 func (g *pauseGate) open() bool {
 	left := g.timeLeft()
-	if left < gateRefresh && !g.paused.Load() {
+	if left < pauseRecheckMargin && !g.paused.Load() {
 		trySend(g.ask, struct{}{})
 	}
 	return left > 0
@@ -95,7 +95,7 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 			}
 		}
 		var err error
-		if g.timeLeft() < gateRefresh {
+		if g.timeLeft() < pauseRecheckMargin {
 			var until time.Time
 			switch until, err = g.pausedUntil(ctx); {
 			case err != nil:
@@ -122,7 +122,7 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 			if g.r.bus.Conn.IsConnected() { // a lost connection is logged once, elsewhere
 				bus.LogFault(g.r.log, err).Msg("cannot check whether the subscription is paused: handlers wait until the check succeeds")
 			}
-			retry.Sleep(ctx, pullRetry)
+			retry.Sleep(ctx, pullRetryDelay)
 		}
 	}
 }

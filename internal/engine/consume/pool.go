@@ -33,7 +33,7 @@ type Pool struct {
 	outcomes     chan settlement
 	binding      *semaphore.Weighted // bounds concurrent binds to maxBinds
 	readingAhead *semaphore.Weighted // bounds concurrent reads to maxReadAhead
-	registrar    *registrar
+	registrar    *subscriberRegistrar
 	meters       meters
 	handlers     handlerCache
 	notices      map[string]chan struct{} // by subscription: signalled when an operator may have changed it
@@ -54,10 +54,10 @@ func New(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.
 	pool := &Pool{
 		bus: b, topology: streams, ledger: l, registry: reg, dead: dead, cfg: cfg,
 		decided:      ledger.NewDecisionWatcher(l),
-		outcomes:     make(chan settlement, outcomeBatch),
+		outcomes:     make(chan settlement, maxOutcomeBatch),
 		binding:      semaphore.NewWeighted(maxBinds),
 		readingAhead: semaphore.NewWeighted(maxReadAhead),
-		registrar:    newRegistrar(b),
+		registrar:    newSubscriberRegistrar(b),
 		meters:       newMeters(),
 	}
 	pool.flood.Log = b.Log

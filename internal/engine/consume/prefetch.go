@@ -9,7 +9,8 @@ import (
 
 // prefetch decides how many messages a runner pulls beyond those that it is handling. With slow handlers it pulls
 // Concurrency more, so that it withholds little from other processes. With fast handlers it pulls as many as they
-// handled in the last prefetchTime, or in prefetchTrips round trips if that is longer. The runner's mutex guards it.
+// handled in the last prefetchTime, or in prefetchRoundTrips round trips if that is longer. The runner's mutex guards
+// it.
 type prefetch struct {
 	asked           time.Time // time of the latest pull request
 	received, bytes int       // messages and bytes received since the latest pull request
@@ -22,22 +23,22 @@ type prefetch struct {
 }
 
 const (
-	prefetchTime  = 100 * time.Millisecond
-	prefetchTrips = 4
-	maxRoundTrip  = 250 * time.Millisecond // a longer wait means an empty stream, not a slow network
+	prefetchTime       = 100 * time.Millisecond
+	prefetchRoundTrips = 4
+	maxRoundTrip       = 250 * time.Millisecond // a longer wait means an empty stream, not a slow network
 
-	// The extra messages are at most prefetchNear times Concurrency. For a distant server they may reach one message
-	// per prefetchStep of round trip, within prefetchBytes of memory.
-	prefetchNear  = 7
-	prefetchStep  = time.Microsecond
-	prefetchBytes = 16 << 20
+	// The extra messages are at most nearPrefetchFactor times Concurrency. For a distant server they may reach one
+	// message per prefetchStep of round trip, within prefetchBytes of memory.
+	nearPrefetchFactor = 7
+	prefetchStep       = time.Microsecond
+	prefetchBytes      = 16 << 20
 
-	// surplusWait is how long messages that were pulled only to hide the round trip may wait for a slot.
-	surplusWait = 5 * time.Second
+	// maxSurplusMessageWait is how long messages that were pulled only to hide the round trip may wait for a slot.
+	maxSurplusMessageWait = 5 * time.Second
 )
 
 // nearWindow is the largest number of messages that a runner pulls from a nearby server.
-func (s *Subscription) nearWindow() int { return (2 + prefetchNear) * s.Concurrency }
+func (s *Subscription) nearWindow() int { return (2 + nearPrefetchFactor) * s.Concurrency }
 
 // arrived records a message that takes size bytes of memory.
 func (p *prefetch) arrived(size int, now time.Time) {
@@ -56,13 +57,13 @@ func (p *prefetch) ask(now time.Time) { p.asked, p.received, p.bytes = now, 0, 0
 func (p *prefetch) resize(sub *Subscription, now time.Time) {
 	trip := slices.Min(p.waits[:])
 	// Use a count, not a rate: slow handlers that finish at the same moment would look fast.
-	age := float64(max(now.Sub(p.resized), 1)) / float64(max(prefetchTime, prefetchTrips*trip))
+	age := float64(max(now.Sub(p.resized), 1)) / float64(max(prefetchTime, prefetchRoundTrips*trip))
 	faded := -math.Expm1(-age)
 	p.recent = p.recent*(1-faded) + float64(p.handled)*faded/age
 
-	limit, memory := prefetchNear*sub.Concurrency, prefetchBytes
+	limit, memory := nearPrefetchFactor*sub.Concurrency, prefetchBytes
 	if sub.Ordered {
-		memory = longLaneBytes
+		memory = longQueueBytes
 	}
 	if p.received > 0 {
 		limit = max(limit, min(int(trip/prefetchStep), memory/(p.bytes/p.received)))

@@ -18,8 +18,8 @@ func (p Probe) Unanswered() (n int) {
 	return n
 }
 
-// ofRunner returns what fn reads of the first runner, or zero before Run.
-func ofRunner[T any](p Probe, fn func(*runner) T) (value T) {
+// readFirstRunner returns what fn reads of the first runner, or zero before Run.
+func readFirstRunner[T any](p Probe, fn func(*runner) T) (value T) {
 	p.Pool.mu.Lock()
 	defer p.Pool.mu.Unlock()
 	if len(p.Pool.runners) > 0 {
@@ -29,21 +29,23 @@ func ofRunner[T any](p Probe, fn func(*runner) T) (value T) {
 }
 
 // Taken counts the messages that the first subscription has received.
-func (p Probe) Taken() int { return ofRunner(p, func(r *runner) int { return int(r.taken.Load()) }) }
+func (p Probe) Taken() int {
+	return readFirstRunner(p, func(r *runner) int { return int(r.taken.Load()) })
+}
 
 // SawPause reports whether the first subscription knows that it is paused.
 func (p Probe) SawPause() bool {
-	return ofRunner(p, func(r *runner) bool { return r.gate.paused.Load() })
+	return readFirstRunner(p, func(r *runner) bool { return r.gate.paused.Load() })
 }
 
 // AssumeNoPause lets the first subscription start handlers without news from NATS, until its next delivery.
 func (p Probe) AssumeNoPause() {
-	ofRunner(p, func(r *runner) int64 { return r.gate.openUntil.Swap(int64(bounds.MaxWait)) })
+	readFirstRunner(p, func(r *runner) int64 { return r.gate.openUntil.Swap(int64(bounds.MaxWait)) })
 }
 
 // AwaitingLimit counts the first subscription's deliveries that wait for its Limit.
 func (p Probe) AwaitingLimit() int {
-	return ofRunner(p, func(r *runner) int {
+	return readFirstRunner(p, func(r *runner) int {
 		r.limiter.mu.Lock()
 		defer r.limiter.mu.Unlock()
 		return len(r.limiter.waiting)

@@ -12,7 +12,7 @@ import (
 	"jetmesh/mesh/event"
 )
 
-func handles(s *roster.SubscriptionInfo, e *event.Event) bool {
+func hasHandlerFor(s *roster.SubscriptionInfo, e *event.Event) bool {
 	types := s.Types
 	if s.Routes != nil {
 		types = s.Routes[e.Consumer]

@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	pullExpiry = 5 * time.Second  // expiry of a pull request in a cluster or for an ordered subscription
-	longPull   = 30 * time.Second // expiry of other pull requests
-	largePull  = time.Second      // expiry of a request that was enlarged to hide a long round trip
-	pullRetry  = 500 * time.Millisecond
+	pullExpiry      = 5 * time.Second  // expiry of a pull request in a cluster or for an ordered subscription
+	longPullExpiry  = 30 * time.Second // expiry of other pull requests
+	largePullExpiry = time.Second      // expiry of a request that was enlarged to hide a long round trip
+	pullRetryDelay  = 500 * time.Millisecond
 )
 
 // A puller requests as many messages as its runner has room for, one request at a time. All requests share one inbox, so a
@@ -91,7 +91,7 @@ func newPuller(r *runner, handlers context.Context) (*puller, error) {
 	case r.order != nil: // the request of a stopped process must expire before its lease does
 		p.expiry, p.heartbeat = pullExpiry, pullExpiry/2
 	default:
-		p.expiry, p.heartbeat = longPull, longPull/2
+		p.expiry, p.heartbeat = longPullExpiry, longPullExpiry/2
 	}
 	var err error
 	if p.sub, err = r.bus.Conn.Subscribe(p.inbox+".*", func(msg *nats.Msg) { p.receive(handlers, msg) }); err != nil {
@@ -172,7 +172,7 @@ func (p *puller) request(batch int) (reply string) {
 	reply = p.inbox + "." + strconv.Itoa(p.requests)
 	expiry, heartbeat, maxBytes := p.expiry, p.heartbeat, 0
 	if batch > p.r.sub.nearWindow() { // the request is sized for recent events, and later ones may be slower or larger
-		expiry, heartbeat, maxBytes = largePull, largePull/2, prefetchBytes/2
+		expiry, heartbeat, maxBytes = largePullExpiry, largePullExpiry/2, prefetchBytes/2
 	}
 	batch, maxBytes = p.withinBudget(batch, maxBytes)
 	p.batch, p.oversized = batch, false
@@ -212,7 +212,7 @@ func (p *puller) await(ctx context.Context, reply string) error {
 			if p.untilSilent() <= 0 && p.answersPing(ctx) && p.untilSilent() <= 0 {
 				return p.checkDurableExists(ctx)
 			}
-			silence.Reset(max(p.untilSilent(), pullRetry))
+			silence.Reset(max(p.untilSilent(), pullRetryDelay))
 		}
 	}
 }
@@ -238,7 +238,7 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 	if !p.clustered() { // without a cluster no election explains the 503; the durable may have been recreated
 		return fmt.Errorf("mesh: durable %s was unavailable: %w", name, nats.ErrNoResponders)
 	}
-	retry.Sleep(ctx, pullRetry)
+	retry.Sleep(ctx, pullRetryDelay)
 	return nil
 }
 

@@ -17,8 +17,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A queued pairs an event from a webhook endpoint's [meshtype.Queue] with its handler.
-type queued struct {
+// A queuedEvent pairs an event from a webhook endpoint's [meshtype.Queue] with its handler.
+type queuedEvent struct {
 	*sibling.Queued
 	event   *event.Event
 	handle  Handler
@@ -26,14 +26,14 @@ type queued struct {
 }
 
 const (
-	queueTimeout    = 10 * time.Minute // timeout of one handler run
-	unrecordedDelay = time.Minute      // retry delay for an event whose failure record did not fit into the bucket
+	queueTimeout         = 10 * time.Minute // timeout of one handler run
+	bucketFullRetryDelay = time.Minute      // retry delay for an event whose failure record did not fit into the bucket
 )
 
 // HandleQueued makes the next attempt at an event, if one is due. The failure record decides, as at any subscription.
 // After an error the event stays in its queue, and the result's Failed and Delay still apply.
 func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.Event, handle Handler, backoff event.Backoff) (sibling.QueueResult, error) {
-	d := queued{q, &e, handle, backoff}
+	d := queuedEvent{q, &e, handle, backoff}
 	if d.Malformed != nil {
 		e = event.Event{ID: fmt.Sprintf("seq-%d", d.Seq), Consumer: "unknown", Type: "unknown"}
 		return pool.buryQueued(ctx, d, &meshtype.Record{Subscription: d.Queue, ErrorCode: event.CodeMalformed, ErrorMessage: d.Malformed.Error(), UpdatedAt: pool.bus.Now()})
@@ -78,7 +78,7 @@ func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.E
 }
 
 // callQueued runs the handler, under a span if the mesh makes any.
-func (pool *Pool) callQueued(ctx context.Context, d queued, a *meshtype.Attempt) (f *invoke.Failure) {
+func (pool *Pool) callQueued(ctx context.Context, d queuedEvent, a *meshtype.Attempt) (f *invoke.Failure) {
 	ctx = d.event.TraceContext(ctx)
 	if tracer := pool.bus.Tracer(); tracer != nil {
 		var span trace.Span
@@ -99,7 +99,7 @@ func (pool *Pool) callQueued(ctx context.Context, d queued, a *meshtype.Attempt)
 }
 
 // recordQueued stores an attempt and acts on it. rec is nil if the event has not failed here before.
-func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *meshtype.Record, revision uint64, a meshtype.Attempt, f *invoke.Failure) (sibling.QueueResult, error) {
+func (pool *Pool) recordQueued(ctx context.Context, d queuedEvent, rec *meshtype.Record, revision uint64, a meshtype.Attempt, f *invoke.Failure) (sibling.QueueResult, error) {
 	e := d.event
 	room := rec != nil || pool.ledger.HasRoom(ctx, pool.bus.Log)
 	if rec == nil {
@@ -127,16 +127,16 @@ func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *meshtype.Reco
 	case rec.Exhausted:
 		outcome, err := pool.buryQueued(ctx, d, rec)
 		if !room {
-			outcome.Delay = unrecordedDelay
+			outcome.Delay = bucketFullRetryDelay
 		}
 		return outcome, err
 	case !room:
-		return sibling.QueueResult{Delay: unrecordedDelay}, nil
+		return sibling.QueueResult{Delay: bucketFullRetryDelay}, nil
 	}
 	return sibling.QueueResult{Delay: rec.NextRetryAt.Sub(pool.bus.Now())}, nil
 }
 
-func (pool *Pool) buryQueued(ctx context.Context, d queued, rec *meshtype.Record) (sibling.QueueResult, error) {
+func (pool *Pool) buryQueued(ctx context.Context, d queuedEvent, rec *meshtype.Record) (sibling.QueueResult, error) {
 	if err := pool.dead.Bury(ctx, d.event, rec, 0); err != nil {
 		return sibling.QueueResult{}, err
 	}

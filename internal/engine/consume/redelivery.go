@@ -74,11 +74,11 @@ func (d *delivery) resendOutcome(ctx context.Context) {
 	d.r.pool.queueOutcome(ctx, settlement{source: d.source(), outcome: d.outcomeOf(rec)})
 }
 
-// After crashLoop starts without an outcome, a handler is assumed to kill its process. After crashSuspect starts an
-// event is a suspect: it may only have run beside the culprit. A process runs one suspect at a time.
+// After crashLoopStarts starts without an outcome, a handler is assumed to kill its process. After crashSuspectStarts
+// starts an event is a suspect: it may only have run beside the culprit. A process runs one suspect at a time.
 const (
-	crashSuspect = 2
-	crashLoop    = 5
+	crashSuspectStarts = 2
+	crashLoopStarts    = 5
 )
 
 // recordStart records in the failure record that a redelivered event's handler starts. If the handler kills its
@@ -86,13 +86,13 @@ const (
 func (d *delivery) recordStart(ctx context.Context) bool {
 	for {
 		rec := d.currentRecord()
-		if rec.Starts >= crashLoop {
+		if rec.Starts >= crashLoopStarts {
 			f := invoke.Failed(event.CodeCrashLoop, "the handler was started %d times and never finished: it seems to kill its process", rec.Starts+1)
 			f.Permanent = true
 			d.settle(ctx, f)
 			return false
 		}
-		if rec.Starts >= crashSuspect && !d.awaitTurn(ctx) {
+		if rec.Starts >= crashSuspectStarts && !d.awaitTurn(ctx) {
 			return false
 		}
 		if !d.awaitLimit(ctx) {
@@ -109,7 +109,7 @@ func (d *delivery) recordStart(ctx context.Context) bool {
 		case storeFull:
 			// The bucket is full. An event that never failed may run anyway, since its starts cannot exceed its
 			// deliveries.
-			if d.record == nil && d.meta.NumDelivered <= crashLoop {
+			if d.record == nil && d.meta.NumDelivered <= crashLoopStarts {
 				return true
 			}
 			delay := max(d.r.sub.Backoff.Delay(int(d.meta.NumDelivered)), ledger.UsageCheckInterval)

@@ -28,9 +28,9 @@ func (f From) String() string {
 	return f.Time.Format(time.RFC3339Nano)
 }
 
-// A registrar stores the subscribers of a process in NATS. Subscriptions that bind at the same time share one update,
-// because every update rewrites the mesh's index of subscribers.
-type registrar struct {
+// A subscriberRegistrar stores the subscribers of a process in NATS. Subscriptions that bind at the same time share one
+// update, because every update rewrites the mesh's index of subscribers.
+type subscriberRegistrar struct {
 	bus   *bus.Bus
 	store subscribers.Store
 
@@ -42,15 +42,15 @@ type registrar struct {
 	stored map[string]subscribers.Subscriber // the subscribers as last read, for restoring them if NATS loses its data
 }
 
-func newRegistrar(b *bus.Bus) *registrar {
-	return &registrar{
+func newSubscriberRegistrar(b *bus.Bus) *subscriberRegistrar {
+	return &subscriberRegistrar{
 		bus: b, store: subscribers.Open(b.JS, b.Names), turn: make(chan struct{}, 1),
 		waiting: map[string]map[string]subscribers.Topic{}, starts: map[Route]time.Time{}, stored: map[string]subscribers.Subscriber{},
 	}
 }
 
 // register returns once the topics of s are stored. It leaves out consumers that were moved to another subscription.
-func (g *registrar) register(ctx context.Context, s *Subscription) error {
+func (g *subscriberRegistrar) register(ctx context.Context, s *Subscription) error {
 	if len(s.Topics) == 0 {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (g *registrar) register(ctx context.Context, s *Subscription) error {
 	return nil
 }
 
-func (g *registrar) enqueue(s *Subscription, consumers []string) {
+func (g *subscriberRegistrar) enqueue(s *Subscription, consumers []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	wanted := map[string]map[string]subscribers.Topic{}
@@ -100,7 +100,7 @@ func (g *registrar) enqueue(s *Subscription, consumers []string) {
 
 // update stores the event types that each consumer newly subscribes to. It changes no stored start, and restores no
 // type that an operator has removed.
-func (g *registrar) update(ctx context.Context, batch map[string]map[string]subscribers.Topic) error {
+func (g *subscriberRegistrar) update(ctx context.Context, batch map[string]map[string]subscribers.Topic) error {
 	var added sync.Map // []string by consumer: the types that the last try added
 	list, err := g.store.Update(ctx, slices.Sorted(maps.Keys(batch)), func(sub *subscribers.Subscriber) (changed bool) {
 		if known, ok := g.stored[sub.Consumer]; ok {
@@ -138,7 +138,7 @@ func (g *registrar) update(ctx context.Context, batch map[string]map[string]subs
 }
 
 // logTombstones warns once about each wanted type from which an operator has unsubscribed the consumer.
-func (g *registrar) logTombstones(sub subscribers.Subscriber, wanted map[string]subscribers.Topic) {
+func (g *subscriberRegistrar) logTombstones(sub subscribers.Subscriber, wanted map[string]subscribers.Topic) {
 	for eventType := range wanted {
 		if sub.Topics[eventType].Removed && !g.stored[sub.Consumer].Topics[eventType].Removed {
 			g.bus.Log.Warn().Str("consumer", sub.Consumer).Str("type", eventType).
@@ -149,7 +149,7 @@ func (g *registrar) logTombstones(sub subscribers.Subscriber, wanted map[string]
 }
 
 // logSubscribed logs a new subscriber, and warns about each outbox that has purged events after its start.
-func (g *registrar) logSubscribed(consumer, eventType string, start time.Time, reports []subscribers.Report) {
+func (g *subscriberRegistrar) logSubscribed(consumer, eventType string, start time.Time, reports []subscribers.Report) {
 	log := g.bus.Log.With().Str("consumer", consumer).Str("type", eventType).Stringer("from", From{Time: start}).Logger()
 	log.Info().Msg("subscribed")
 	for _, report := range reports {

@@ -67,7 +67,7 @@ type runner struct {
 	hung          map[*delivery]struct{} // all handlers that ignored their timeout, with or without a slot
 	streamCreated time.Time              // creation time of the stream in which the durable is bound
 	suspect       *delivery              // the running delivery that may kill this process
-	suspects      []waitingSuspect       // other deliveries suspected of crashes; they wait without a slot
+	suspects      []waitingCrashSuspect  // other deliveries suspected of crashes; they wait without a slot
 	stopped       bool
 	lastBeat      time.Time
 	missedBeats   uint64 // times that heartbeats stopped for longer than AckWait
@@ -124,7 +124,7 @@ func (r *runner) run(ctx context.Context) {
 				break
 			}
 		}
-		if err := r.consume(ctx, handlers, tenure); errors.Is(err, errOutdated) {
+		if err := r.consume(ctx, handlers, tenure); errors.Is(err, errRunnerOutdated) {
 			<-ctx.Done()
 		} else if err != nil && ctx.Err() == nil {
 			bus.LogFault(r.log, err).Msg("consuming stopped, starting again")

@@ -18,8 +18,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// errOutdated ends a runner whose settings are no longer those of the server. A new runner takes its place.
-var errOutdated = errors.New("mesh: the subscription was changed")
+// errRunnerOutdated ends a runner whose settings are no longer those of the server. A new runner takes its place.
+var errRunnerOutdated = errors.New("mesh: the subscription was changed")
 
 // stoppedPollInterval is how often a stopped subscription checks whether it can run again, in case it missed the
 // notice.
@@ -36,7 +36,7 @@ func (pool *Pool) serve(ctx context.Context, slot int, r *runner) error {
 		case err == nil:
 			started = true
 			r.runUntilOutdated(ctx)
-		case errors.Is(err, errOutdated):
+		case errors.Is(err, errRunnerOutdated):
 		case !started:
 			return err
 		default:
@@ -57,7 +57,7 @@ func (pool *Pool) serve(ctx context.Context, slot int, r *runner) error {
 // outdate tells the runner to drain and stop, so that a new runner replaces it.
 func (r *runner) outdate() error {
 	trySend(r.outdated, struct{}{})
-	return errOutdated
+	return errRunnerOutdated
 }
 
 // matchesDurable reports whether the runner's AckWait, Ordered and HoldOnFailure match the durable's.

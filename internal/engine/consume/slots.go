@@ -8,8 +8,9 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// maxStoring bounds the deliveries that store their failure record without a slot. Further deliveries keep their slot.
-const maxStoring = 512
+// maxConcurrentRecordWrites bounds the deliveries that store their failure record without a slot. Further deliveries
+// keep their slot.
+const maxConcurrentRecordWrites = 512
 
 // A slotState says which of the runner's counters includes a started delivery.
 type slotState uint8
@@ -26,11 +27,11 @@ func (r *runner) take(handlers context.Context, msg *nats.Msg) {
 		r.order.take(handlers, msg)
 		return
 	}
-	d := &delivery{r: r, pulled: pulled{nc: r.bus.Conn, msg: msg}, startedAt: time.Now(), interruptions: r.disconnects()}
+	d := &delivery{r: r, pulled: pulledMsg{nc: r.bus.Conn, msg: msg}, startedAt: time.Now(), interruptions: r.disconnects()}
 	d.msg = &d.pulled
 	r.mu.Lock()
 	d.interruptions, d.streamCreated = d.interruptions+r.missedBeatsLocked(), r.streamCreated
-	r.prefetch.arrived(memoryOf(msg), d.startedAt)
+	r.prefetch.arrived(messageMemory(msg), d.startedAt)
 	// A pull request that was presumed lost may still deliver, and bring more messages than there is room for.
 	refused := r.stopped || len(r.waiting) >= r.sub.nearWindow()+r.prefetch.extra
 	if !refused {
@@ -64,7 +65,7 @@ func (r *runner) fillSlotsLocked(handlers context.Context) {
 		if r.order != nil && (r.order.takeover != nil || !r.order.liveLocked()) {
 			return
 		}
-		t := task{shift(&r.waiting), handlers}
+		t := task{popFront(&r.waiting), handlers}
 		if r.order != nil {
 			if t.handlers = r.order.readyLocked(t.d); t.handlers == nil {
 				continue
@@ -86,7 +87,7 @@ func (r *runner) hasSlotLocked() bool {
 func (r *runner) leaveSlot(handlers context.Context) slotState {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.storing == maxStoring {
+	if r.storing == maxConcurrentRecordWrites {
 		return inSlot
 	}
 	r.storing++

@@ -27,7 +27,7 @@ type Subscription struct {
 	HoldOnFailure bool
 
 	Tap       bool
-	passer    *passer         // nil unless this is a tap that skips unhandled event types
+	passer    *tapTypeFilter  // nil unless this is a tap that skips unhandled event types
 	Until     time.Time       // the endpoint's queue delivers events published from this time on; zero if never
 	Budget    *sibling.Budget // shared memory limit; nil if only message counts bound the runner
 	Routes    map[Route]Handler

@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// maxSuspects bounds the events suspected of crashing their process that wait in one runner. Further ones are
+// maxCrashSuspects bounds the events suspected of crashing their process that wait in one runner. Further ones are
 // redelivered after AckWait.
-const maxSuspects = 1024
+const maxCrashSuspects = 1024
 
-// A waitingSuspect is an event that may kill its process, see [crashSuspect], and waits until no other suspect runs.
-type waitingSuspect struct {
+// A waitingCrashSuspect is an event that may kill its process, see [crashSuspectStarts], and waits until no other
+// suspect runs.
+type waitingCrashSuspect struct {
 	d    *delivery
 	turn chan struct{} // closed when the suspect may run and has a slot again
 }
@@ -25,12 +26,12 @@ func (d *delivery) awaitTurn(handlers context.Context) bool {
 		r.suspect = d
 		r.mu.Unlock()
 		return true
-	case len(r.suspects) >= maxSuspects:
+	case len(r.suspects) >= maxCrashSuspects:
 		r.mu.Unlock()
 		d.finish(handlers, settlement{answer: nakAfter(r.sub.AckWait)})
 		return false
 	}
-	w := waitingSuspect{d, make(chan struct{})}
+	w := waitingCrashSuspect{d, make(chan struct{})}
 	r.suspects = append(r.suspects, w)
 	r.busy--
 	r.startLocked(handlers)

@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// handlersInterval is how often a process that meets an unhandled event type reads which types the other processes
-	// handle.
-	handlersInterval = 5 * time.Second
+	// handlerCacheRefreshInterval is how often a process that meets an unhandled event type reads which types the other
+	// processes handle.
+	handlerCacheRefreshInterval = 5 * time.Second
 	// otherProcessDelay is the redelivery delay for an event that another process handles. This process may receive it
 	// again.
 	otherProcessDelay = time.Second
-	// unhandledMemory is the least time that a process remembers a type without a handler. A waiting event may take much longer
-	// than a short AwaitHandler to return to this process, and would then begin its wait anew.
-	unhandledMemory = 10 * time.Minute
+	// unhandledTypeTTL is the least time that a process remembers a type without a handler. A waiting event may take
+	// much longer than a short AwaitHandler to return to this process, and would then begin its wait anew.
+	unhandledTypeTTL = 10 * time.Minute
 )
 
 // handlerCache caches which event types the other processes handle. During a deploy, or when services share a
@@ -49,7 +49,7 @@ func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event
 	h := &pool.handlers
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if time.Since(h.at) > handlersInterval {
+	if time.Since(h.at) > handlerCacheRefreshInterval {
 		if err := h.read(ctx, pool); err != nil && ctx.Err() == nil {
 			bus.LogTransient(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
 		}
@@ -64,7 +64,7 @@ func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event
 	f := invoke.Failed(event.CodeNoHandler, "subscription %s has no handler for event type %s of consumer %s", s.Name, e.Type, e.Consumer)
 	now := time.Now()
 	met := h.unhandled[key]
-	if now.Sub(met.last) > max(s.AwaitHandler, unhandledMemory) {
+	if now.Sub(met.last) > max(s.AwaitHandler, unhandledTypeTTL) {
 		met.first = now
 		pool.bus.Log.Warn().Str("subscription", s.Name).Str("consumer", e.Consumer).Str("type", e.Type).Dur("await_handler", s.AwaitHandler).
 			Msg("no process of the subscription handles this event type: its events fail unless a handler starts in time")
@@ -75,7 +75,7 @@ func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event
 	}
 	h.unhandled[key] = met
 	if left := s.AwaitHandler - now.Sub(met.first); left > time.Millisecond {
-		f.Postponed, f.Delay = true, min(left, handlersInterval)
+		f.Postponed, f.Delay = true, min(left, handlerCacheRefreshInterval)
 	}
 	return f
 }
@@ -96,6 +96,6 @@ func (h *handlerCache) read(ctx context.Context, pool *Pool) error {
 func (h *handlerCache) announced(subscription string, e *event.Event, after time.Time) bool {
 	return slices.ContainsFunc(h.others, func(p roster.Process) bool {
 		s := p.Subscription(subscription)
-		return s != nil && handles(s, e) && p.SeenAt.After(after)
+		return s != nil && hasHandlerFor(s, e) && p.SeenAt.After(after)
 	})
 }

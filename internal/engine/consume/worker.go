@@ -53,7 +53,7 @@ func (r *runner) work(w worker) {
 func (r *runner) nextTaskLocked(w worker) (t task) {
 	switch ws := &r.workers; {
 	case len(ws.tasks) > 0:
-		t = shift(&ws.tasks)
+		t = popFront(&ws.tasks)
 		r.wakeLocked()
 	case r.stopped || len(ws.idle) >= r.sub.Concurrency:
 		close(w)
@@ -71,8 +71,8 @@ func (r *runner) dismissLocked() {
 	r.workers.idle = nil
 }
 
-// shift removes the first element of a queue. A queue that becomes empty keeps its capacity.
-func shift[T any](queue *[]T) T {
+// popFront removes the first element of a queue. A queue that becomes empty keeps its capacity.
+func popFront[T any](queue *[]T) T {
 	q := *queue
 	first := q[0]
 	clear(q[:1])

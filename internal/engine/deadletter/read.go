@@ -225,8 +225,8 @@ func parseDeadLetter(header nats.Header, data []byte, seq uint64) meshtype.DeadL
 	return d
 }
 
-// deadWindow is how many sequences one call of [Store.DeadLettersFrom] scans.
-const deadWindow = 1000
+// deadLetterScanSize is how many sequences one call of [Store.DeadLettersFrom] scans.
+const deadLetterScanSize = 1000
 
 // DeadLettersFrom reads a batch of dead letters starting at seq, oldest first, without payloads. next is the sequence
 // to continue from, or 0 at the end.
@@ -241,10 +241,10 @@ func (st *Store) DeadLettersFrom(ctx context.Context, seq uint64) (letters []mes
 		return nil, 0, nil
 	}
 	all := st.bus.Names.DeadSubject("*", "*", ">")
-	if letters, err = st.deadBetween(ctx, []string{all}, seq, seq+deadWindow); err != nil {
+	if letters, err = st.deadBetween(ctx, []string{all}, seq, seq+deadLetterScanSize); err != nil {
 		return nil, 0, err
 	}
-	if next = seq + deadWindow; next > state.LastSeq {
+	if next = seq + deadLetterScanSize; next > state.LastSeq {
 		next = 0
 	}
 	return letters, next, nil

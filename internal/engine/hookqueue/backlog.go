@@ -60,7 +60,7 @@ func (s Store) count(ctx context.Context, name string) (map[string]Backlog, erro
 		b := Backlog{Queue: queue, Queued: depths.Waiting[queue], Gaps: list}
 		for _, g := range list {
 			b.Overflow += g.Events
-			b.Oldest = earlier(b.Oldest, g.Since)
+			b.Oldest = earlierTime(b.Oldest, g.Since)
 		}
 		backlogs[queue] = b
 	}
@@ -96,7 +96,7 @@ func (s Store) Backlogs(ctx context.Context) ([]Backlog, error) {
 			reading.Go(func() error {
 				msg, err := streamread.First(ctx, stream, s.names.QueueSubject(b.Queue), 1)
 				if msg != nil {
-					b.Oldest = earlier(b.Oldest, msg.Time)
+					b.Oldest = earlierTime(b.Oldest, msg.Time)
 				}
 				return err
 			})
@@ -105,8 +105,8 @@ func (s Store) Backlogs(ctx context.Context) ([]Backlog, error) {
 	return list, reading.Wait()
 }
 
-// earlier returns the earlier of two times, or b if a is zero.
-func earlier(a, b time.Time) time.Time {
+// earlierTime returns the earlier of two times, or b if a is zero.
+func earlierTime(a, b time.Time) time.Time {
 	if a.IsZero() || b.Before(a) {
 		return b
 	}

@@ -56,7 +56,7 @@ func (c *Collector) Collect(to chan<- prometheus.Metric) {
 	other := Backlog{Queue: "(other)"}
 	for _, b := range backlogs[maxAgeLookups:] {
 		if other.Queued += b.Events(); !b.Oldest.IsZero() {
-			other.Oldest = earlier(other.Oldest, b.Oldest)
+			other.Oldest = earlierTime(other.Oldest, b.Oldest)
 		}
 	}
 	export(other)

@@ -43,9 +43,9 @@ func (s Store) AddGap(ctx context.Context, name string, g Gap) error {
 	return s.addGap(ctx, name, g, false)
 }
 
-// maxGaps bounds the stored periods in which a queue was full. At this limit a new period is merged into the latest
-// one, and the events between the two are sent twice.
-const maxGaps = 50
+// maxOverflowGaps bounds the stored periods in which a queue was full. At this limit a new period is merged into the
+// latest one, and the events between the two are sent twice.
+const maxOverflowGaps = 50
 
 // addGap appends g, or extends the latest gap of the same origin if no refill of that gap has begun and either they
 // overlap or the queue stayed full in between (fullSince).
@@ -55,7 +55,7 @@ func (s Store) addGap(ctx context.Context, name string, g Gap, fullSince bool) e
 			if !old.sameOrigin(g) {
 				continue
 			}
-			if old.After == 0 && (fullSince || !g.Since.After(old.Until)) || len(*gaps) >= maxGaps {
+			if old.After == 0 && (fullSince || !g.Since.After(old.Until)) || len(*gaps) >= maxOverflowGaps {
 				if old.After = 0; g.Since.Before(old.Since) {
 					old.Since = g.Since
 				}
@@ -74,7 +74,7 @@ func (s Store) addGap(ctx context.Context, name string, g Gap, fullSince bool) e
 }
 
 // countInGap adds to the number of events that found the queue full, in o's latest [Gap] if one is still open.
-func (s Store) countInGap(ctx context.Context, o origin, events int) error {
+func (s Store) countInGap(ctx context.Context, o overflowKey, events int) error {
 	_, err := kv.Change(ctx, s.floors, gapsKey(o.queue), func(gaps *[]Gap, _ bool) bool {
 		for i, g := range slices.Backward(*gaps) {
 			if g.Consumer == o.consumer && g.Source == o.source {

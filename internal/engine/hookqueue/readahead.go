@@ -24,8 +24,8 @@ type readAhead struct {
 }
 
 const (
-	maxCopyAge = 2 * time.Second // an older copy is reread: the event may have been erased or replayed
-	maxAhead   = 256             // the most waiting events, and the most new events, to read ahead
+	maxCopyAge         = 2 * time.Second // an older copy is reread: the event may have been erased or replayed
+	maxReadAheadEvents = 256             // the most waiting events, and the most new events, to read ahead
 
 	// These limits apply to the whole process. One queue may use maxQueueBytes of the memory.
 	maxPrefetchMemory, maxPrefetchRequests = 32 << 20, 512
@@ -57,7 +57,7 @@ func (e *prefetchEntry) pending() bool {
 func (e *prefetchEntry) stale() bool { return !e.pending() && time.Since(e.readAt) > maxCopyAge }
 
 // depth is the number of events that the worker is likely to take within a second.
-func (a *readAhead) depth() int { return min(1+int(2*a.rate()), maxAhead) }
+func (a *readAhead) depth() int { return min(1+int(2*a.rate()), maxReadAheadEvents) }
 
 func (a *readAhead) rate() float64 { return a.recent * math.Exp(-2*time.Since(a.takenAt).Seconds()) }
 

@@ -56,7 +56,7 @@ func NewRunner(m *mesh.Mesh, drain time.Duration, handler func(name string) *Han
 		store: Of(m), m: m, drainTimeout: cmp.Or(drain, 30*time.Second),
 		handler: handler, stream: streamread.Handle{JS: m.JetStream(), Stream: hookstream.Of(m.Names).Queues()},
 		memory: semaphore.NewWeighted(maxDeliveryMemory), log: m.Logger().Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
-		prefetchMemory: semaphore.NewWeighted(maxPrefetchMemory), prefetchRequests: semaphore.NewWeighted(maxPrefetchRequests), skimSlots: semaphore.NewWeighted(maxSkims),
+		prefetchMemory: semaphore.NewWeighted(maxPrefetchMemory), prefetchRequests: semaphore.NewWeighted(maxPrefetchRequests), skimSlots: semaphore.NewWeighted(maxHeaderScans),
 		leader:  leaderState{lock: make(chan struct{}, 1)},
 		lastSeq: map[string]uint64{}, workers: map[string]*worker{}, paused: map[string]time.Time{},
 	}
@@ -181,7 +181,7 @@ func (r *Runner) announce(name string, p position) {
 	defer r.mu.Unlock()
 	r.lastSeq[name] = max(r.lastSeq[name], p.seq)
 	r.wakeLocked(name)
-	if w := r.workers[name]; w != nil && len(w.announced) < maxHints {
+	if w := r.workers[name]; w != nil && len(w.announced) < maxKnownPositions {
 		w.announced = append(w.announced, p)
 	}
 }

@@ -64,14 +64,14 @@ type shardLease struct {
 	Store
 	id   string
 	beat uint64
-	seen map[string]shardBeat // the last heartbeat seen of each holder
+	seen map[string]holderHeartbeat // the last heartbeat seen of each holder
 
 	readAt       time.Time     // when the document was last read
 	failed       bool          // a NATS request has failed since readAt
 	writeLatency time.Duration // duration of the last write
 }
 
-type shardBeat struct {
+type holderHeartbeat struct {
 	beat uint64
 	at   time.Time // when this process first saw the holder's latest heartbeat
 }
@@ -136,14 +136,14 @@ func (l *shardLease) tryRenew(ctx context.Context, busy shardSet, leaving bool) 
 func (l *shardLease) liveHolders(doc map[string]shardHolder) map[string]shardHolder {
 	if l.failed {
 		for id, b := range l.seen {
-			l.seen[id] = shardBeat{b.beat, b.at.Add(time.Since(l.readAt))}
+			l.seen[id] = holderHeartbeat{b.beat, b.at.Add(time.Since(l.readAt))}
 		}
 	}
 	l.readAt, l.failed = time.Now(), false
-	holders, seen := map[string]shardHolder{}, map[string]shardBeat{}
+	holders, seen := map[string]shardHolder{}, map[string]holderHeartbeat{}
 	for id, h := range doc {
 		if seen[id] = l.seen[id]; seen[id].beat != h.Beat {
-			seen[id] = shardBeat{h.Beat, time.Now()}
+			seen[id] = holderHeartbeat{h.Beat, time.Now()}
 		}
 		if id != l.id && time.Since(seen[id].at) <= shardTTL+time.Second {
 			holders[id] = h

@@ -21,7 +21,7 @@ func TestNoDeliveryStartsAfterTheMachineWasSuspended(t *testing.T) {
 func TestOutageOfNATSCostsNoProcessItsShards(t *testing.T) {
 	doc, before := map[string]shardHolder{"other": {Beat: 1}}, time.Now().Add(-time.Hour)
 	for failed, want := range map[bool]int{true: 1, false: 0} {
-		l := shardLease{id: "own", seen: map[string]shardBeat{"other": {1, before}}, readAt: before, failed: failed}
+		l := shardLease{id: "own", seen: map[string]holderHeartbeat{"other": {1, before}}, readAt: before, failed: failed}
 		if got := len(l.liveHolders(doc)); got != want {
 			t.Errorf("outage %v: got %d other holders, want %d", failed, got, want)
 		}
@@ -29,7 +29,7 @@ func TestOutageOfNATSCostsNoProcessItsShards(t *testing.T) {
 }
 
 func TestProcessesOnASlowNATSLeaveEachOtherTimeToRenew(t *testing.T) {
-	l := shardLease{seen: map[string]shardBeat{"a": {}, "b": {}, "c": {}, "d": {}, "e": {}, "f": {}}}
+	l := shardLease{seen: map[string]holderHeartbeat{"a": {}, "b": {}, "c": {}, "d": {}, "e": {}, "f": {}}}
 	for trip, want := range map[time.Duration]time.Duration{time.Millisecond: shardRenewInterval, 200 * time.Millisecond: 2400 * time.Millisecond, time.Second: maxRenewDelay} {
 		if l.writeLatency = trip; l.renewDelay() != want {
 			t.Errorf("renewDelay at a write latency of %s = %s, want %s", trip, l.renewDelay(), want)

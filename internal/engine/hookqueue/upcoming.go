@@ -12,11 +12,11 @@ import (
 // at once. The runner watches the stream and supplies hints for new events. For an older backlog, the worker skims the
 // stream's headers.
 const (
-	maxHints       = 10_000
-	skimAfter      = 3    // scan the headers after this many events were read one by one
-	skimRetryAfter = 1000 // after a failed scan, read this many more events one by one
-	maxSkims       = 8    // concurrent header scans per process; each needs a consumer
-	skimWindow     = 32   // a header scan pays off only if this many sequences are left
+	maxKnownPositions    = 10_000
+	scanAfterSingleReads = 3    // scan the headers after this many events were read one by one
+	scanRetryAfterReads  = 1000 // after a failed scan, read this many more events one by one
+	maxHeaderScans       = 8    // concurrent header scans per process; each needs a consumer
+	minHeaderScanRange   = 32   // a header scan pays off only if this many sequences are left
 )
 
 // upcoming predicts the worker's next reads: up to depth events that are already scheduled or blocked, and up to depth
@@ -56,7 +56,7 @@ func (w *worker) upcoming(depth int) (list []position) {
 // addHints appends the positions of upcoming events that lie beyond those that the worker already knows.
 func (w *worker) addHints(hints []position) {
 	for _, hint := range hints {
-		if n := len(w.hints); hint.seq >= w.next && n < 2*maxHints && (n == 0 || hint.seq > w.hints[n-1].seq) {
+		if n := len(w.hints); hint.seq >= w.next && n < 2*maxKnownPositions && (n == 0 || hint.seq > w.hints[n-1].seq) {
 			w.hints = append(w.hints, hint)
 		}
 	}
@@ -77,7 +77,7 @@ func (w *worker) advance(seq uint64) {
 // skim scans the stream's headers for the positions of a backlog, if the worker has had to find several events one by
 // one.
 func (w *worker) skim(ctx context.Context, last uint64) {
-	if w.unhinted < skimAfter || last < w.next+skimWindow || !w.r.skimSlots.TryAcquire(1) {
+	if w.unhinted < scanAfterSingleReads || last < w.next+minHeaderScanRange || !w.r.skimSlots.TryAcquire(1) {
 		return
 	}
 	defer w.r.skimSlots.Release(1)
@@ -85,13 +85,13 @@ func (w *worker) skim(ctx context.Context, last uint64) {
 	source := streamread.Source{JS: w.r.store.js, Stream: w.r.store.names.Queues(), Subject: w.r.store.names.QueueSubject(w.name), HeadersOnly: true}
 	err := source.Skim(ctx, w.next, func(msg *streamread.Message) bool {
 		found = append(found, position{msg.Seq, msg.Size()})
-		return len(found) < maxHints
+		return len(found) < maxKnownPositions
 	})
 	if w.unhinted = 0; err != nil || len(found) == 0 {
-		w.unhinted = -skimRetryAfter
+		w.unhinted = -scanRetryAfterReads
 	}
 	later := w.hints
 	w.hints = found
 	w.addHints(later)
-	w.ahead.expect(min(len(found), skimWindow))
+	w.ahead.expect(min(len(found), minHeaderScanRange))
 }

@@ -45,14 +45,14 @@ type worker struct {
 func newWorker(r *Runner, name string, stop context.CancelFunc) *worker {
 	return &worker{
 		r: r, name: name, stop: stop, wake: make(chan struct{}, 1), results: make(chan queueResult), removed: make(chan int),
-		next: 1, window: initialWindow, blocked: map[uint64][]position{}, active: map[uint64]bool{}, ahead: readAhead{r: r, queue: name},
+		next: 1, window: initialConcurrency, blocked: map[uint64][]position{}, active: map[uint64]bool{}, ahead: readAhead{r: r, queue: name},
 	}
 }
 
-// maxRemoving bounds the events that a crash would send again because their copies are not deleted yet.
-const maxRemoving = 256
+// maxPendingDeletes bounds the events that a crash would send again because their copies are not deleted yet.
+const maxPendingDeletes = 256
 
-const initialWindow = 4
+const initialConcurrency = 4
 
 // maxQueueBytes bounds the payload bytes that one queue holds in memory, so that a hung endpoint with batches of large
 // events leaves memory for the other queues.
@@ -109,7 +109,7 @@ func (w *worker) run(accepting, handlers context.Context) (empty bool) {
 		switch {
 		case w.running+w.removing+len(w.waiting) == 0 && !w.mayHaveUnread(last):
 			return true
-		case wait > 0 || w.running >= w.window*h.Batch || w.bytes >= maxQueueBytes || w.removing >= maxRemoving:
+		case wait > 0 || w.running >= w.window*h.Batch || w.bytes >= maxQueueBytes || w.removing >= maxPendingDeletes:
 		case due || w.mayHaveUnread(last):
 			from := w.next
 			if due {

@@ -21,20 +21,20 @@ type Writer struct {
 	mu          sync.Mutex
 	full        map[string][]Gap // periods of overflow by queue; kept until the queue is half empty
 	refreshedAt time.Time
-	uncounted   map[origin]int // overflowed events not yet counted in their Gap
+	uncounted   map[overflowKey]int // overflowed events not yet counted in their Gap
 }
 
-// An origin identifies the events of one consumer and one outbox in one queue.
-type origin struct{ queue, consumer, source string }
+// An overflowKey identifies the events of one consumer and one outbox in one queue.
+type overflowKey struct{ queue, consumer, source string }
 
 // NewWriter returns a Writer. The mesh's NATS user needs the webhook role.
 func NewWriter(m *mesh.Mesh) *Writer {
-	return &Writer{store: Of(m), full: map[string][]Gap{}, uncounted: map[origin]int{}}
+	return &Writer{store: Of(m), full: map[string][]Gap{}, uncounted: map[overflowKey]int{}}
 }
 
 const (
-	refreshInterval = 2 * time.Second
-	gapLookahead    = 2 * time.Second // a Gap extends this far past its event, so that later overflow needs no write
+	refreshInterval   = 2 * time.Second
+	overflowLookahead = 2 * time.Second // a Gap extends this far past its event, so that later overflow needs no write
 )
 
 // Write stores a copy of an event in the named queue, or records a gap if the queue is full. The event was first
@@ -52,7 +52,7 @@ func (w *Writer) Write(ctx context.Context, name string, e mesh.Event, since, un
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.uncounted[origin{name, g.Consumer, g.Source}]++
+	w.uncounted[overflowKey{name, g.Consumer, g.Source}]++
 	return nil
 }
 
@@ -61,7 +61,7 @@ func (w *Writer) Run(ctx context.Context) {
 	for range retry.Every(ctx, refreshInterval) {
 		w.mu.Lock()
 		uncounted := w.uncounted
-		w.uncounted = map[origin]int{}
+		w.uncounted = map[overflowKey]int{}
 		w.mu.Unlock()
 		for o, events := range uncounted {
 			if err := w.store.countInGap(ctx, o, events); err != nil { // no retry: the update may have taken effect
@@ -79,7 +79,7 @@ func (w *Writer) ensureGap(ctx context.Context, name string, g Gap) error {
 	if slices.ContainsFunc(stored, func(old Gap) bool { return old.covers(g) }) {
 		return nil
 	}
-	g.Since, g.Until = g.Since.Add(-gapLookahead/10), g.Until.Add(gapLookahead) // events are routed concurrently, so a slightly older one may follow
+	g.Since, g.Until = g.Since.Add(-overflowLookahead/10), g.Until.Add(overflowLookahead) // events are routed concurrently, so a slightly older one may follow
 	if err := w.store.addGap(ctx, name, g, slices.ContainsFunc(stored, g.sameOrigin)); err != nil {
 		return err
 	}

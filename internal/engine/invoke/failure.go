@@ -54,12 +54,12 @@ func classify(err error) *Failure {
 	return f
 }
 
-// coded lets a handler's error choose its own error code.
-type coded interface{ ErrorCode() string }
+// errorCoder lets a handler's error choose its own error code.
+type errorCoder interface{ ErrorCode() string }
 
 // errorCode returns the error's own code if it has a valid one, and otherwise [event.CodeError].
 func errorCode(err error) string {
-	if c := coded(nil); errors.As(err, &c) {
+	if c := errorCoder(nil); errors.As(err, &c) {
 		if code := c.ErrorCode(); bounds.ValidName(code, bounds.MaxConsumer) {
 			return code
 		}

@@ -66,7 +66,7 @@ func decisionOf(r *meshtype.Record) Decision {
 
 // decide opens a decision about records, then stores each by compare-and-set.
 func (l *Ledger) decide(ctx context.Context, d Decision, list ...Recorded) (opened bool, errs []error) {
-	w := decisionsWire{Decision: d, Batch: d.Batch, Passing: d.Passing}
+	w := storedDecisions{Decision: d, Batch: d.Batch, Passing: d.Passing}
 	msgs := make([]*nats.Msg, len(list))
 	for i, r := range list {
 		data, err := l.encode(r.Record)
@@ -88,7 +88,7 @@ func (l *Ledger) decide(ctx context.Context, d Decision, list ...Recorded) (open
 	return true, errs
 }
 
-func (l *Ledger) openDecision(ctx context.Context, w decisionsWire) error {
+func (l *Ledger) openDecision(ctx context.Context, w storedDecisions) error {
 	data, err := json.Marshal(w)
 	if err != nil {
 		return fmt.Errorf("mesh: encode decisions: %w", err)
@@ -96,8 +96,8 @@ func (l *Ledger) openDecision(ctx context.Context, w decisionsWire) error {
 	return l.bus.JS.PublishWithRetry(ctx, &nats.Msg{Subject: l.DecisionSubject(w.Subscription, cmp.Or(w.Batch, w.EventID)), Data: data})
 }
 
-// decisionsWire is the stored form: one decision, or a batch of them.
-type decisionsWire struct {
+// storedDecisions is the stored form: one decision, or a batch of them.
+type storedDecisions struct {
 	Decision
 	Batch       string   `json:"batch,omitempty"`
 	Passing     bool     `json:"passing,omitempty"`
@@ -107,7 +107,7 @@ type decisionsWire struct {
 
 // parseDecisions returns nothing for invalid data.
 func parseDecisions(data []byte) (list []Decision) {
-	var w decisionsWire
+	var w storedDecisions
 	switch {
 	case json.Unmarshal(data, &w) != nil:
 	case w.Batch == "" && w.EventID != "":

@@ -41,7 +41,7 @@ func (l *Ledger) MoveRecords(ctx context.Context, from, to string, keeps []strin
 		if len(keeps) == 0 {
 			copied = append(copied, kv.Version{Subject: msg.Subject, Revision: msg.Seq})
 		}
-		var d decisionsWire
+		var d storedDecisions
 		if json.Unmarshal(msg.Data, &d) != nil || cmp.Or(d.Batch, d.EventID) == "" {
 			continue
 		}

@@ -59,7 +59,7 @@ func (l *Ledger) readMany(ctx context.Context, subscription string, eventIDs []s
 			if err != nil || i < 1 || i >= len(list) || known[i] {
 				continue
 			}
-			if list[i], err = storedRecord(msg); err != nil {
+			if list[i], err = parseRecordResponse(msg); err != nil {
 				return fmt.Errorf("mesh: read failure record of event %s: %w", eventIDs[i], err)
 			}
 			known[i] = true
@@ -69,8 +69,8 @@ func (l *Ledger) readMany(ctx context.Context, subscription string, eventIDs []s
 	return nil
 }
 
-// storedRecord takes a record out of the server's answer; there may be none.
-func storedRecord(msg *nats.Msg) (r Recorded, err error) {
+// parseRecordResponse takes a record out of the server's answer; there may be none.
+func parseRecordResponse(msg *nats.Msg) (r Recorded, err error) {
 	if msg.Header.Get("Status") == "503" {
 		return r, jetstream.ErrJetStreamNotEnabled
 	}

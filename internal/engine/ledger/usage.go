@@ -12,7 +12,7 @@ import (
 
 // New failure records may fill nine tenths of the bucket. The rest is reserved for updates, leases and operators'
 // decisions: without it, operators could not replay or skip events to free space.
-const recordsTenths = 9
+const newRecordLimitTenths = 9
 
 const (
 	UsageCheckInterval  = 2 * time.Second // minimum time between checks, which run only before storing a new record
@@ -45,7 +45,7 @@ func (l *Ledger) HasRoom(ctx context.Context, log zerolog.Logger) bool {
 	}
 	info := s.CachedInfo()
 	maxBytes := info.Config.MaxBytes
-	l.usage.full = maxBytes > 0 && info.State.Bytes > uint64(maxBytes)/10*recordsTenths
+	l.usage.full = maxBytes > 0 && info.State.Bytes > uint64(maxBytes)/10*newRecordLimitTenths
 	if l.usage.full {
 		l.usage.warnLocked(log, info.Config.Name)
 	}

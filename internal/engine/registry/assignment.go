@@ -18,11 +18,11 @@ import (
 // code says. It has its own key in the bucket of checkpoints, because older programs drop the fields of a checkpoint
 // that they do not know.
 type Assignment struct {
-	ID      string             `json:"id"`                // changes with each write of the assignment
-	Command string             `json:"command,omitempty"` // the command in progress; while it is set, processes fetch no events
-	Lost    []string           `json:"lost,omitempty"`    // consumers that were moved away
-	Gained  []string           `json:"gained,omitempty"`  // consumers that were moved here
-	Handled map[string]handled `json:"handled,omitempty"` // by consumer: messages acked before a move
+	ID      string                   `json:"id"`                // changes with each write of the assignment
+	Command string                   `json:"command,omitempty"` // the command in progress; while it is set, processes fetch no events
+	Lost    []string                 `json:"lost,omitempty"`    // consumers that were moved away
+	Gained  []string                 `json:"gained,omitempty"`  // consumers that were moved here
+	Handled map[string]ackedMessages `json:"handled,omitempty"` // by consumer: messages acked before a move
 }
 
 // Apply returns the subscription's consumers, sorted: those in its code, minus Lost, plus Gained.
@@ -62,17 +62,17 @@ func (reg *Registry) unassign(ctx context.Context, subscription string) error {
 	return err
 }
 
-// handled records which of a consumer's messages were acked before a move. A durable has one position for all its
+// ackedMessages records which of a consumer's messages were acked before a move. A durable has one position for all its
 // consumers, so the new durable starts at the first message that any of them needs. Processes ack the handled messages
 // after that without running a handler.
-type handled struct {
-	UpTo   uint64    `json:"upTo"`
-	Except sequences `json:"except,omitempty"`
-	At     time.Time `json:"at"` // server time; a stream that loses its tail reuses the sequences for later messages
+type ackedMessages struct {
+	UpTo   uint64       `json:"upTo"`
+	Except sequenceList `json:"except,omitempty"`
+	At     time.Time    `json:"at"` // server time; a stream that loses its tail reuses the sequences for later messages
 }
 
 // Has reports whether a message was handled before the move.
-func (h handled) Has(seq uint64, stored time.Time) bool {
+func (h ackedMessages) Has(seq uint64, stored time.Time) bool {
 	if seq > h.UpTo || stored.After(h.At.Add(clockSkew)) {
 		return false
 	}
@@ -80,11 +80,11 @@ func (h handled) Has(seq uint64, stored time.Time) bool {
 	return !open
 }
 
-// sequences is an ascending list of stream sequences. It is delta-encoded, so that a durable's 100,000 unacked messages
-// fit into one document.
-type sequences []uint64
+// sequenceList is an ascending list of stream sequences. It is delta-encoded, so that a durable's 100,000 unacked
+// messages fit into one document.
+type sequenceList []uint64
 
-func (s sequences) MarshalJSON() ([]byte, error) {
+func (s sequenceList) MarshalJSON() ([]byte, error) {
 	var packed []byte
 	last := uint64(0)
 	for _, seq := range s {
@@ -93,7 +93,7 @@ func (s sequences) MarshalJSON() ([]byte, error) {
 	return json.Marshal(packed)
 }
 
-func (s *sequences) UnmarshalJSON(data []byte) error {
+func (s *sequenceList) UnmarshalJSON(data []byte) error {
 	var packed []byte
 	if err := json.Unmarshal(data, &packed); err != nil {
 		return err

@@ -21,13 +21,13 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A journal records the progress of a change to running subscriptions, so that the same command can resume after a
-// failure. A change has three stages:
+// A changeJournal records the progress of a change to running subscriptions, so that the same command can resume after
+// a failure. A change has three stages:
 //
 //   - stop: pause the durables, drain the processes and make a plan. An error here undoes everything.
 //   - apply: replace the durables, using only the journal.
 //   - resume: restart the processes and the durables.
-type journal struct {
+type changeJournal struct {
 	Command string               `json:"command"`
 	Pauses  map[string]time.Time `json:"pauses"`          // by subscription: the operator's pause, to restore afterwards
 	Plan    *movePlan            `json:"plan,omitempty"`  // set at the end of the stop stage
@@ -54,7 +54,7 @@ func unfinishedError(command string) error {
 
 // UnfinishedChange is the command that is changing subscriptions, or was interrupted while it did; "" if there is none.
 func (reg *Registry) UnfinishedChange(ctx context.Context) (command string, err error) {
-	var j journal
+	var j changeJournal
 	_, _, err = reg.Checkpoints.Load(ctx, journalKey, &j)
 	return j.Command, err
 }
@@ -62,7 +62,7 @@ func (reg *Registry) UnfinishedChange(ctx context.Context) (command string, err 
 // RefuseMoving returns a [meshtype.ChangeError] while a move replaces the durable of a consumer's owner. The consumer
 // seems to have no owner then, but its messages will be delivered.
 func (reg *Registry) RefuseMoving(ctx context.Context, consumer string) error {
-	var j journal
+	var j changeJournal
 	if _, _, err := reg.Checkpoints.Load(ctx, journalKey, &j); err != nil || j.Plan == nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (reg *Registry) RefuseMoving(ctx context.Context, consumer string) error {
 
 // refuseChanging refuses a subscription that a command has stopped, from the command's first write to its last.
 func (reg *Registry) refuseChanging(ctx context.Context, subscription string) error {
-	var j journal
+	var j changeJournal
 	_, _, err := reg.Checkpoints.Load(ctx, journalKey, &j)
 	if _, stopped := j.Pauses[subscription]; stopped {
 		return unfinishedError(j.Command)
@@ -84,7 +84,7 @@ func (reg *Registry) refuseChanging(ctx context.Context, subscription string) er
 
 // runChange calls do while holding the mesh's change lock. It passes the journal that an interrupted run of the same
 // command left, or a new one.
-func (reg *Registry) runChange(ctx context.Context, command string, do func(context.Context, *journal) error) error {
+func (reg *Registry) runChange(ctx context.Context, command string, do func(context.Context, *changeJournal) error) error {
 	if err := reg.checkAdmin(ctx); err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (reg *Registry) runChange(ctx context.Context, command string, do func(cont
 		return err
 	}
 	defer unlock()
-	j := &journal{Command: command, Pauses: map[string]time.Time{}}
+	j := &changeJournal{Command: command, Pauses: map[string]time.Time{}}
 	if _, _, err := reg.Checkpoints.Load(ctx, journalKey, j); err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 }
 
 // halt pauses a subscription's durable, if it has one, and tells its processes to stop.
-func (reg *Registry) halt(ctx context.Context, j *journal, s meshtype.SubscriptionState) error {
+func (reg *Registry) halt(ctx context.Context, j *changeJournal, s meshtype.SubscriptionState) error {
 	if _, noted := j.Pauses[s.Name]; !noted {
 		j.Pauses[s.Name] = time.Time{}
 		if s.Durable != nil {
@@ -195,7 +195,7 @@ func (reg *Registry) halt(ctx context.Context, j *journal, s meshtype.Subscripti
 	return err
 }
 
-func (reg *Registry) resume(ctx context.Context, j *journal) error {
+func (reg *Registry) resume(ctx context.Context, j *changeJournal) error {
 	for name, until := range j.Pauses {
 		if _, err := reg.assign(ctx, name, func(a *Assignment) { a.Command = "" }); err != nil {
 			return err

@@ -35,9 +35,9 @@ func Covers(f *meshtype.Checkpoint, consumers []string) bool {
 	return len(except(consumers, f.Consumers)) == 0
 }
 
-// streamLostEnd reports whether the stream has lost its latest messages since the checkpoint, as in a power cut. If so,
-// sequences up to the checkpoint are reused for messages that were never delivered.
-func streamLostEnd(ctx context.Context, f *meshtype.Checkpoint, stream jetstream.Stream) (bool, error) {
+// streamLostTail reports whether the stream has lost its latest messages since the checkpoint, as in a power cut. If
+// so, sequences up to the checkpoint are reused for messages that were never delivered.
+func streamLostTail(ctx context.Context, f *meshtype.Checkpoint, stream jetstream.Stream) (bool, error) {
 	switch last := stream.CachedInfo().State.LastSeq; {
 	case f.Seq == 0:
 		return false, nil
@@ -60,7 +60,7 @@ func StartAtCheckpoint(ctx context.Context, f *meshtype.Checkpoint, stream jetst
 	if !sameStream(f, stream.CachedInfo()) {
 		return nil
 	}
-	cut, err := streamLostEnd(ctx, f, stream)
+	cut, err := streamLostTail(ctx, f, stream)
 	if err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func Misplaced(ctx context.Context, stream jetstream.Stream, d meshtype.Durable,
 	info := stream.CachedInfo()
 	holds = checkpoint != nil && sameStream(checkpoint, info) && Covers(checkpoint, d.Consumers)
 	if holds {
-		cut, err := streamLostEnd(ctx, checkpoint, stream)
+		cut, err := streamLostTail(ctx, checkpoint, stream)
 		if err != nil {
 			return "", false, err
 		}

@@ -97,8 +97,8 @@ func secondOwnerError(consumer, owner, second string) error {
   - for a rename, split or merge, run `+"`jetmesh subs move %[2]s %[3]s --consumers %[1]s`", consumer, owner, second)}
 }
 
-// claimsKey marks that every durable's claims are stored. It is missing after the bucket is lost.
-const claimsKey = "claims.whole"
+// claimsCompleteKey marks that every durable's claims are stored. It is missing after the bucket is lost.
+const claimsCompleteKey = "claims.whole"
 
 // RestoreClaims recreates the claims of existing durables after the bucket was lost, so that a new subscription cannot
 // take their names or consumers. After one success it does nothing.
@@ -108,7 +108,7 @@ func (reg *Registry) RestoreClaims(ctx context.Context) error {
 	if reg.restored {
 		return nil
 	}
-	_, whole, err := reg.Checkpoints.Load(ctx, claimsKey, new(time.Time))
+	_, whole, err := reg.Checkpoints.Load(ctx, claimsCompleteKey, new(time.Time))
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (reg *Registry) RestoreClaims(ctx context.Context) error {
 				return err
 			}
 		}
-		if _, err := kv.Change(ctx, reg.Checkpoints.Bucket, claimsKey, func(at *time.Time, found bool) bool { *at = time.Now().UTC(); return !found }); err != nil {
+		if _, err := kv.Change(ctx, reg.Checkpoints.Bucket, claimsCompleteKey, func(at *time.Time, found bool) bool { *at = time.Now().UTC(); return !found }); err != nil {
 			return err
 		}
 	}

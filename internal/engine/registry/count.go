@@ -26,14 +26,14 @@ func countBetween(ctx context.Context, stream jetstream.Stream, name string, fil
 	return all - min(beyond, all), err
 }
 
-// snapshotsResetDurables is the first version whose clusters leave a durable's unacked messages out of a snapshot, and
+// snapshotResetVersion is the first version whose clusters leave a durable's unacked messages out of a snapshot, and
 // set it back to its ack floor instead.
-const snapshotsResetDurables = "2.15.0"
+const snapshotResetVersion = "2.15.0"
 
 // RepeatedAfterSnapshot counts the acked messages that a durable would deliver again if its stream were restored from a
 // snapshot.
 func (reg *Registry) RepeatedAfterSnapshot(ctx context.Context, d *jetstream.ConsumerInfo) (uint64, error) {
-	if d.NumAckPending == 0 || reg.bus.Conn.ConnectedClusterName() == "" || !bus.VersionAtLeast(reg.bus.Conn.ConnectedServerVersion(), snapshotsResetDurables) {
+	if d.NumAckPending == 0 || reg.bus.Conn.ConnectedClusterName() == "" || !bus.VersionAtLeast(reg.bus.Conn.ConnectedServerVersion(), snapshotResetVersion) {
 		return 0, nil
 	}
 	stream, err := reg.bus.JS.Stream(ctx, d.Stream)

@@ -27,7 +27,7 @@ func (e *BusyError) Error() string { return "mesh: " + e.Reason }
 // Drain pauses a subscription for as long as possible, waits for its handlers, and then calls stopped with the end of
 // the pause. The subscription stays paused, also after an error.
 func (reg *Registry) Drain(ctx context.Context, d Drain, stopped func(ctx context.Context, pausedUntil time.Time) error) error {
-	return reg.runChange(ctx, d.Command, func(ctx context.Context, j *journal) error {
+	return reg.runChange(ctx, d.Command, func(ctx context.Context, j *changeJournal) error {
 		s, err := reg.Subscription(ctx, d.Subscription)
 		if err != nil {
 			return err

@@ -17,11 +17,12 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// maxGaps limits the ranges of missed events in a tap's checkpoint. Above it, the oldest two are merged.
-const maxGaps = 100
+// maxTapGaps limits the ranges of missed events in a tap's checkpoint. Above it, the oldest two are merged.
+const maxTapGaps = 100
 
-// addGap adds a range of missed events to the checkpoint, merging it into an adjacent range that is not refilled yet.
-func addGap(f *meshtype.Checkpoint, g meshtype.Gap) {
+// addTapGap adds a range of missed events to the checkpoint, merging it into an adjacent range that is not refilled
+// yet.
+func addTapGap(f *meshtype.Checkpoint, g meshtype.Gap) {
 	f.Gaps = slices.Clone(f.Gaps)
 	for i := range f.Gaps {
 		if old := &f.Gaps[i]; old.RefilledAt.IsZero() && g.From <= old.To+1 && old.From <= g.To+1 && slices.Equal(old.Consumers, g.Consumers) {
@@ -30,7 +31,7 @@ func addGap(f *meshtype.Checkpoint, g meshtype.Gap) {
 		}
 	}
 	f.Gaps = append(f.Gaps, g)
-	if len(f.Gaps) > maxGaps {
+	if len(f.Gaps) > maxTapGaps {
 		joinGap(&f.Gaps[1], f.Gaps[0])
 		f.Gaps = f.Gaps[1:]
 	}
@@ -98,7 +99,7 @@ func (reg *Registry) recordGap(ctx context.Context, stream jetstream.Stream, d m
 		if g, fault = reg.predictGap(ctx, stream, d, consumer, f.Counted[consumer], before); fault != nil || g.Count == 0 {
 			return false
 		}
-		addGap(f, g)
+		addTapGap(f, g)
 		if f.Counted == nil {
 			f.Counted = map[string]uint64{}
 		}
@@ -162,7 +163,7 @@ func DetectGap(ctx context.Context, stream jetstream.Stream, tap string, before 
 	}
 	var found *meshtype.Gap
 	if old := f.Ahead; holds && old != nil && old.Pending > 0 && old.Durable.Equal(now.Durable) && RemovedMessages(stream) > old.Removed {
-		lost, err := countLost(ctx, stream, FiltersOf(info.Config), *old, now)
+		lost, err := countLostMessages(ctx, stream, FiltersOf(info.Config), *old, now)
 		if err != nil {
 			return nil, err
 		}
@@ -171,7 +172,7 @@ func DetectGap(ctx context.Context, stream jetstream.Stream, tap string, before 
 				Consumers: f.Consumers, Open: f.Consumers, From: old.Delivered + 1, To: old.Last, Count: lost,
 				Since: old.Since, Until: stream.CachedInfo().TimeStamp,
 			}
-			addGap(f, *found)
+			addTapGap(f, *found)
 		}
 	}
 	f.Ahead = nil
@@ -191,8 +192,8 @@ func DetectGap(ctx context.Context, stream jetstream.Stream, tap string, before 
 	return found, nil
 }
 
-// countLost counts the messages that were pending in old and are now neither delivered nor stored.
-func countLost(ctx context.Context, stream jetstream.Stream, filters []string, old, now meshtype.Ahead) (uint64, error) {
+// countLostMessages counts the messages that were pending in old and are now neither delivered nor stored.
+func countLostMessages(ctx context.Context, stream jetstream.Stream, filters []string, old, now meshtype.Ahead) (uint64, error) {
 	stored, err := countBetween(ctx, stream, "", filters, now.Delivered+1, old.Last)
 	if err != nil {
 		return 0, err

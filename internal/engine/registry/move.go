@@ -42,10 +42,10 @@ type MoveStore interface {
 
 // A movePlan is all that is needed to finish a move when the former durables are gone.
 type movePlan struct {
-	Consumers []string           `json:"consumers"`
-	From      plannedOwner       `json:"from"`
-	To        plannedOwner       `json:"to"`
-	Handled   map[string]handled `json:"handled"` // messages already acked at either subscription, by consumer
+	Consumers []string                 `json:"consumers"`
+	From      plannedOwner             `json:"from"`
+	To        plannedOwner             `json:"to"`
+	Handled   map[string]ackedMessages `json:"handled"` // messages already acked at either subscription, by consumer
 }
 
 type plannedOwner struct {
@@ -64,7 +64,7 @@ func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store 
 	case mv.Wait < 0:
 		return done, check.Errorf("wait", "must be positive, not %s", mv.Wait)
 	}
-	err = reg.runChange(ctx, moveCommand(mv), func(ctx context.Context, j *journal) error {
+	err = reg.runChange(ctx, moveCommand(mv), func(ctx context.Context, j *changeJournal) error {
 		if j.Plan == nil {
 			if j.Inbox = cmp.Or(j.Inbox, store.Target()); j.Inbox != store.Target() {
 				return refuseChange("the interrupted move copied notes to %s, this one to %s: nothing was moved; run it again with the right --to-inbox-url", j.Inbox, store.Target())
@@ -132,7 +132,7 @@ func (reg *Registry) checkMove(ctx context.Context, mv meshtype.Move, done *mesh
 }
 
 // planMove stops both subscriptions and computes where each will resume.
-func (reg *Registry) planMove(ctx context.Context, j *journal, mv meshtype.Move, from, to meshtype.SubscriptionState, store MoveStore) (*movePlan, error) {
+func (reg *Registry) planMove(ctx context.Context, j *changeJournal, mv meshtype.Move, from, to meshtype.SubscriptionState, store MoveStore) (*movePlan, error) {
 	if err := store.Prepare(ctx, *from.Durable, mv.Consumers); err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (reg *Registry) planMove(ctx context.Context, j *journal, mv meshtype.Move,
 	if err := store.Stopped(ctx, mv.Consumers); err != nil {
 		return nil, err
 	}
-	p := &movePlan{Consumers: mv.Consumers, Handled: map[string]handled{}}
+	p := &movePlan{Consumers: mv.Consumers, Handled: map[string]ackedMessages{}}
 	for _, info := range stopped {
 		if err := reg.findHandled(ctx, info, store, p.Handled); err != nil {
 			return nil, err
@@ -184,7 +184,7 @@ func (reg *Registry) planMove(ctx context.Context, j *journal, mv meshtype.Move,
 }
 
 // findHandled records, for each consumer of a stopped durable, which messages were acked.
-func (reg *Registry) findHandled(ctx context.Context, info *jetstream.ConsumerInfo, store MoveStore, into map[string]handled) error {
+func (reg *Registry) findHandled(ctx context.Context, info *jetstream.ConsumerInfo, store MoveStore, into map[string]ackedMessages) error {
 	d, _ := DurableOf(info)
 	a, err := reg.Assignment(ctx, d.Subscription)
 	if err != nil {
@@ -195,7 +195,7 @@ func (reg *Registry) findHandled(ctx context.Context, info *jetstream.ConsumerIn
 		return err
 	}
 	for _, consumer := range d.Consumers {
-		h := handled{UpTo: d.Delivered, At: info.TimeStamp}
+		h := ackedMessages{UpTo: d.Delivered, At: info.TimeStamp}
 		// An earlier move may have left acked messages to skip that the durable has not reached yet.
 		if earlier := a.Handled[consumer]; earlier.UpTo > h.UpTo && earlier.UpTo <= stream.CachedInfo().State.LastSeq && earlier.At.After(natsconn.FirstCreated(stream.CachedInfo())) {
 			h.UpTo, h.Except = earlier.UpTo, slices.DeleteFunc(earlier.Except, func(seq uint64) bool { return seq <= d.Delivered })
@@ -247,7 +247,7 @@ func (reg *Registry) findUnsettled(ctx context.Context, d meshtype.Durable, filt
 }
 
 // planOwner places a subscription before the first message that one of its consumers needs.
-func (reg *Registry) planOwner(ctx context.Context, s meshtype.SubscriptionState, consumers []string, like jetstream.ConsumerConfig, done map[string]handled) (plannedOwner, error) {
+func (reg *Registry) planOwner(ctx context.Context, s meshtype.SubscriptionState, consumers []string, like jetstream.ConsumerConfig, done map[string]ackedMessages) (plannedOwner, error) {
 	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return plannedOwner{}, err

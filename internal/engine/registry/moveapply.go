@@ -75,7 +75,7 @@ func (reg *Registry) placeOwner(ctx context.Context, p *movePlan, o plannedOwner
 	name, checkpoint := o.Checkpoint.Subscription, o.Checkpoint
 	_, err := reg.assign(ctx, name, func(a *Assignment) {
 		a.Gained, a.Lost = union(except(a.Gained, lost), gained), union(except(a.Lost, gained), lost)
-		a.Handled = map[string]handled{}
+		a.Handled = map[string]ackedMessages{}
 		for _, consumer := range checkpoint.Consumers {
 			a.Handled[consumer] = p.Handled[consumer]
 		}
@@ -105,7 +105,7 @@ func (reg *Registry) placeOwner(ctx context.Context, p *movePlan, o plannedOwner
 
 // redirectReplays republishes a consumer's pending replays to its new owner, and deletes all its replays to the former
 // owner. Unconsumed messages would keep the stream from being trimmed.
-func (reg *Registry) redirectReplays(ctx context.Context, from, to, consumer string, h handled) error {
+func (reg *Registry) redirectReplays(ctx context.Context, from, to, consumer string, h ackedMessages) error {
 	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return err

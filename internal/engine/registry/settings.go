@@ -39,7 +39,7 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 	case wait < 0:
 		return check.Errorf("wait", "must be positive, not %s", wait)
 	}
-	return reg.runChange(ctx, SetCommand(to, name), func(ctx context.Context, j *journal) error {
+	return reg.runChange(ctx, SetCommand(to, name), func(ctx context.Context, j *changeJournal) error {
 		s, err := reg.Subscription(ctx, name)
 		if err != nil {
 			return err

@@ -17,8 +17,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// goneRank orders the states that share a name: live, then removed, then renamed.
-func goneRank(s *meshtype.SubscriptionState) int {
+// livenessRank orders the states that share a name: live, then removed, then renamed.
+func livenessRank(s *meshtype.SubscriptionState) int {
 	switch {
 	case s.Durable != nil:
 		return 0
@@ -72,7 +72,7 @@ func (reg *Registry) Subscription(ctx context.Context, name string) (meshtype.Su
 		return meshtype.SubscriptionState{}, reg.noSubscription(ctx, name)
 	}
 	// A name has several states if it was renamed away or was once of the other kind. Prefer the live one.
-	return slices.MinFunc(found, func(a, b meshtype.SubscriptionState) int { return cmp.Compare(goneRank(&a), goneRank(&b)) }), nil
+	return slices.MinFunc(found, func(a, b meshtype.SubscriptionState) int { return cmp.Compare(livenessRank(&a), livenessRank(&b)) }), nil
 }
 
 // checkIdle returns an error if a process is pulling from the subscription's durable. It misses a process whose

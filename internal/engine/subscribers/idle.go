@@ -21,7 +21,7 @@ type Idle struct {
 
 // Idle returns the subscribers that no process runs, by consumer.
 func (s Store) Idle(ctx context.Context) (idle map[string]Idle, err error) {
-	_, err = load(ctx, s, idleKey, &idle)
+	_, err = loadDocument(ctx, s, idleKey, &idle)
 	return idle, err
 }
 
@@ -40,7 +40,7 @@ func (s Store) SampleIdle(ctx context.Context, durables []meshtype.Durable, now 
 			}
 		}
 	}
-	_, err = change(ctx, s, idleKey, func(stored *map[string]Idle) bool {
+	_, err = changeDocument(ctx, s, idleKey, func(stored *map[string]Idle) bool {
 		next := map[string]Idle{}
 		for consumer := range index.Consumers {
 			owner := owners[consumer]

@@ -23,7 +23,7 @@ func (s Store) Remove(ctx context.Context, consumer string, types []string, now 
 
 // Report returns one outbox's report. Its Source is empty if there is none.
 func (s Store) Report(ctx context.Context, source string) (r Report, err error) {
-	_, err = load(ctx, s, reportKey(source), &r)
+	_, err = loadDocument(ctx, s, reportKey(source), &r)
 	return r, err
 }
 

@@ -34,20 +34,20 @@ type envelope[T any] struct {
 	Value        T      `json:"value"`
 }
 
-func wrap[T any](key string, value T) envelope[T] {
+func newEnvelope[T any](key string, value T) envelope[T] {
 	return envelope[T]{Subscription: key, RenamedTo: "(not a subscription)", Value: value}
 }
 
-func load[T any](ctx context.Context, s Store, key string, value *T) (revision uint64, err error) {
-	e := wrap(key, *value)
+func loadDocument[T any](ctx context.Context, s Store, key string, value *T) (revision uint64, err error) {
+	e := newEnvelope(key, *value)
 	revision, _, err = s.bucket.Load(ctx, key, &e)
 	*value = e.Value
 	return revision, err
 }
 
-func change[T any](ctx context.Context, s Store, key string, edit func(*T) bool) (T, error) {
+func changeDocument[T any](ctx context.Context, s Store, key string, edit func(*T) bool) (T, error) {
 	e, err := kv.Change(ctx, s.bucket, key, func(e *envelope[T], _ bool) bool {
-		*e = wrap(key, e.Value)
+		*e = newEnvelope(key, e.Value)
 		return edit(&e.Value)
 	})
 	return e.Value, err
@@ -71,16 +71,16 @@ func Open(js jetstream.JetStream, names meshtype.Names) Store {
 
 // Index returns the index and its revision, which is 0 if nothing was stored yet.
 func (s Store) Index(ctx context.Context) (index Index, revision uint64, err error) {
-	revision, err = load(ctx, s, indexKey, &index)
+	revision, err = loadDocument(ctx, s, indexKey, &index)
 	return index, revision, err
 }
 
 // Get returns the subscribers in the given order. An unknown consumer has no topics.
 func (s Store) Get(ctx context.Context, consumers ...string) ([]Subscriber, error) {
 	list := make([]Subscriber, len(consumers))
-	return list, each(len(list), func(i int) error {
+	return list, runConcurrently(len(list), func(i int) error {
 		list[i].Consumer = consumers[i]
-		_, err := load(ctx, s, consumerKey(consumers[i]), &list[i])
+		_, err := loadDocument(ctx, s, consumerKey(consumers[i]), &list[i])
 		return err
 	})
 }
@@ -103,10 +103,10 @@ func (s Store) All(ctx context.Context) ([]Subscriber, error) {
 // concurrently and more than once. Update also repairs the index, so it is safe to repeat after a crash.
 func (s Store) Update(ctx context.Context, consumers []string, edit func(*Subscriber) (changed bool)) ([]Subscriber, error) {
 	list, revisions := make([]Subscriber, len(consumers)), make([]uint64, len(consumers))
-	err := each(len(list), func(i int) error {
-		return untilNoConflict(ctx, func() (err error) {
+	err := runConcurrently(len(list), func(i int) error {
+		return retryOnConflict(ctx, func() (err error) {
 			key := consumerKey(consumers[i])
-			list[i], err = change(ctx, s, key, func(sub *Subscriber) bool {
+			list[i], err = changeDocument(ctx, s, key, func(sub *Subscriber) bool {
 				sub.Consumer = consumers[i]
 				return edit(sub)
 			})
@@ -131,7 +131,7 @@ func (s Store) Update(ctx context.Context, consumers []string, edit func(*Subscr
 
 // PutReport stores an outbox's report, and lists it in the index.
 func (s Store) PutReport(ctx context.Context, r Report) error {
-	if err := s.bucket.Set(ctx, reportKey(r.Source), wrap(reportKey(r.Source), r)); err != nil {
+	if err := s.bucket.Set(ctx, reportKey(r.Source), newEnvelope(reportKey(r.Source), r)); err != nil {
 		return err
 	}
 	return s.changeIndex(ctx, func(index *Index) bool {
@@ -150,8 +150,8 @@ func (s Store) Reports(ctx context.Context) ([]Report, error) {
 		return nil, err
 	}
 	list := make([]Report, len(index.Outboxes))
-	err = each(len(list), func(i int) error {
-		_, err := load(ctx, s, reportKey(index.Outboxes[i]), &list[i])
+	err = runConcurrently(len(list), func(i int) error {
+		_, err := loadDocument(ctx, s, reportKey(index.Outboxes[i]), &list[i])
 		return err
 	})
 	list = slices.DeleteFunc(list, func(r Report) bool { return r.Source == "" })
@@ -173,8 +173,8 @@ func (s Store) ForgetReport(ctx context.Context, source string) error {
 }
 
 func (s Store) changeIndex(ctx context.Context, edit func(*Index) bool) error {
-	return untilNoConflict(ctx, func() error {
-		_, err := change(ctx, s, indexKey, func(index *Index) bool {
+	return retryOnConflict(ctx, func() error {
+		_, err := changeDocument(ctx, s, indexKey, func(index *Index) bool {
 			if index.Consumers == nil {
 				index.Consumers = map[string]uint64{}
 			}
@@ -184,9 +184,9 @@ func (s Store) changeIndex(ctx context.Context, edit func(*Index) bool) error {
 	})
 }
 
-// untilNoConflict repeats write until it meets no conflict. The few tries of kv.Change are not enough in a deploy, when
+// retryOnConflict repeats write until it meets no conflict. The few tries of kv.Change are not enough in a deploy, when
 // many processes write the index at once.
-func untilNoConflict(ctx context.Context, write func() error) error {
+func retryOnConflict(ctx context.Context, write func() error) error {
 	for try := 1; ; try++ {
 		err := write()
 		if !errors.Is(err, kv.ErrConflict) || retry.Sleep(ctx, retry.Delay(try, 10*time.Millisecond, time.Second)) != nil {
@@ -195,7 +195,7 @@ func untilNoConflict(ctx context.Context, write func() error) error {
 	}
 }
 
-func each(n int, request func(i int) error) error {
+func runConcurrently(n int, request func(i int) error) error {
 	var group errgroup.Group
 	group.SetLimit(maxRequests)
 	for i := range n {

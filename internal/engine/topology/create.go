@@ -17,16 +17,17 @@ import (
 // each reader uses one.
 const maxConsumers = 100_000
 
-// codeManyConsumers is the error code for a stream whose consumer limit exceeds the account's.
-const codeManyConsumers = 10026
+// codeTooManyConsumers is the error code for a stream whose consumer limit exceeds the account's.
+const codeTooManyConsumers = 10026
 
 func tooManyConsumers(err error) bool {
 	api := (*jetstream.APIError)(nil)
-	return errors.As(err, &api) && api.ErrorCode == codeManyConsumers
+	return errors.As(err, &api) && api.ErrorCode == codeTooManyConsumers
 }
 
-// requiredSize is the max_bytes of a stream that is limited only by message count, if the account requires max_bytes.
-const requiredSize = 128 << 20
+// fallbackMaxBytes is the max_bytes of a stream that is limited only by message count, if the account requires
+// max_bytes.
+const fallbackMaxBytes = 128 << 20
 
 // createStream creates a stream, lowering any default that exceeds a server limit. It never lowers the explicit
 // settings in asked.
@@ -44,7 +45,7 @@ func (m *Manager) createStream(ctx context.Context, t meshtype.Topology, asked, 
 			again, cfg.MaxConsumers = cfg.MaxConsumers != 0, 0
 		}
 		if _, is := natsconn.RefusedWith(err, codeMaxBytesRequired); is {
-			again = natsconn.LowerLimit(&cfg.MaxBytes, min(withDefaults(t).MaxLedger, requiredSize))
+			again = natsconn.LowerLimit(&cfg.MaxBytes, min(withDefaults(t).MaxLedger, fallbackMaxBytes))
 		}
 		if _, is := natsconn.RefusedWith(err, codeStreamTooLarge); is && asked.MaxBytes == 0 {
 			limits, err := m.bus.JS.AccountLimits(ctx)

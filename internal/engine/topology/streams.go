@@ -14,7 +14,7 @@ import (
 
 // Limits on command hints, the messages that wake an executor. A hint holds only a command's id and a trace. Without a
 // running executor, old hints are dropped and their commands remain.
-const maxHints, maxHintBytes = 100_000, 4 << 10
+const maxCommandHints, maxCommandHintBytes = 100_000, 4 << 10
 
 // Limits on notifications. Each holds a short text and the ids that it refers to.
 const maxNotifications, maxNotificationBytes = 10_000, 32 << 10
@@ -82,8 +82,8 @@ func requiredStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamCo
 	hints.Description = "hints at compensation commands that wait"
 	hints.Retention = jetstream.WorkQueuePolicy
 	hints.Discard = jetstream.DiscardOld
-	hints.MaxMsgs = maxHints
-	hints.MaxMsgSize = maxHintBytes
+	hints.MaxMsgs = maxCommandHints
+	hints.MaxMsgSize = maxCommandHintBytes
 
 	commands := bucket(n.CommandsBucket(), "compensation commands of the mesh")
 	commands.MaxBytes = cmp.Or(t.MaxCommandBytes, t.MaxLedger)

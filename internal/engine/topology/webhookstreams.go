@@ -16,7 +16,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-const queueDepth = 10_000
+const defaultQueueDepth = 10_000
 
 // ApplyWebhookStreams creates or resizes the streams needed for more than 200 webhook endpoints. See
 // mesh.Mesh.ApplyWebhookStreams.
@@ -39,7 +39,7 @@ func (m *Manager) ApplyWebhookStreams(ctx context.Context, sizes meshtype.Webhoo
 		if states = nil; queues {
 			states = append(states, m.applyOptional(ctx, sizes.QueueBytes, sizes.QueueDepth, jetstream.StreamConfig{
 				Name: n.Queues(), Subjects: []string{n.QueueSubject("*")}, Description: "events that wait for webhook endpoints", Replicas: replicas,
-				MaxBytes: 512 << 20, MaxMsgsPerSubject: queueDepth, Discard: jetstream.DiscardNew, DiscardNewPerSubject: true, Duplicates: events.CachedInfo().Config.Duplicates,
+				MaxBytes: 512 << 20, MaxMsgsPerSubject: defaultQueueDepth, Discard: jetstream.DiscardNew, DiscardNewPerSubject: true, Duplicates: events.CachedInfo().Config.Duplicates,
 			}))
 			err = states[0].Err
 		}
@@ -53,9 +53,9 @@ func (m *Manager) ApplyWebhookStreams(ctx context.Context, sizes meshtype.Webhoo
 	return states, err
 }
 
-// noRoomForStream lists the error codes with which a server refuses a stream for lack of storage, or because the
+// noRoomErrorCodes lists the error codes with which a server refuses a stream for lack of storage, or because the
 // account has too many streams.
-var noRoomForStream = []jetstream.ErrorCode{10047, 10027}
+var noRoomErrorCodes = []jetstream.ErrorCode{10047, 10027}
 
 func (m *Manager) applyOptional(ctx context.Context, bytes, depth int64, cfg jetstream.StreamConfig) meshtype.StreamState {
 	st, replicas := meshtype.StreamState{Stream: cfg.Name, State: meshtype.StreamExists}, cfg.Replicas
@@ -73,7 +73,7 @@ func (m *Manager) applyOptional(ctx context.Context, bytes, depth int64, cfg jet
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		st.State = meshtype.StreamCreated
 		_, err = m.createStream(ctx, meshtype.Topology{Replicas: replicas}, jetstream.StreamConfig{MaxBytes: bytes}, want)
-		if api := (*jetstream.APIError)(nil); errors.As(err, &api) && slices.Contains(noRoomForStream, api.ErrorCode) && bytes == 0 {
+		if api := (*jetstream.APIError)(nil); errors.As(err, &api) && slices.Contains(noRoomErrorCodes, api.ErrorCode) && bytes == 0 {
 			st.State, st.Note, err = meshtype.StreamSkipped, api.Description, nil
 		}
 	case err != nil, want.MaxBytes == cfg.MaxBytes && want.MaxMsgsPerSubject == cfg.MaxMsgsPerSubject && replicas == cfg.Replicas:

@@ -27,14 +27,14 @@ type DeadSweeper struct {
 	lastRevision  uint64    // the last revision that was examined
 }
 
-// A settlement is a closed failure record.
-type settlement struct {
+// A closedRecord is the failure record of an event that was dispatched or skipped.
+type closedRecord struct {
 	subscription string
 	generation   int
 }
 
-// settlements maps event ids to their settlements, for one consumer and event type.
-type settlements map[string][]settlement
+// closedRecords maps event ids to their closed failure records, for one consumer and event type.
+type closedRecords map[string][]closedRecord
 
 // Sweep reads the failure records that changed since the last sweep, and reads dead letters only if one of those
 // records is settled. When nothing has changed it makes two small requests, however many dead letters there are.
@@ -50,7 +50,7 @@ func (s *DeadSweeper) Sweep(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("mesh: list failure records: %w", err)
 	}
-	names := newLineages(s.Mesh)
+	names := newSubscriptionHistories(s.Mesh)
 	for kind, events := range settled {
 		err := s.Mesh.EachDeadLetter(ctx, kind, func(d mesh.DeadLetter) error { return s.remove(ctx, &d, events[d.ID], names) })
 		if err != nil && !errors.As(err, new(*mesh.FieldError)) { // a row with an illegal name was never published
@@ -61,8 +61,8 @@ func (s *DeadSweeper) Sweep(ctx context.Context) error {
 	return nil
 }
 
-// remove deletes a dead letter if one of its event's settlements applies to it.
-func (s *DeadSweeper) remove(ctx context.Context, d *mesh.DeadLetter, list []settlement, names lineages) error {
+// remove deletes a dead letter if one of its event's closed records applies to it.
+func (s *DeadSweeper) remove(ctx context.Context, d *mesh.DeadLetter, list []closedRecord, names subscriptionHistories) error {
 	for _, by := range list {
 		if d.Generation > by.generation || !s.Owns(d.Source) { // a later generation is a new failure
 			continue
@@ -86,29 +86,29 @@ func (s *DeadSweeper) remove(ctx context.Context, d *mesh.DeadLetter, list []set
 	return nil
 }
 
-// lineages finds out which subscription took over another's events. Failure records move with the events, but dead
-// letters keep the old subscription name.
-type lineages struct {
+// subscriptionHistories finds out which subscription took over another's events. Failure records move with the events,
+// but dead letters keep the old subscription name.
+type subscriptionHistories struct {
 	floors *kv.Bucket
 	names  mesh.Names
-	known  map[string]lineage
+	known  map[string]subscriptionHistory
 }
 
-func newLineages(m *mesh.Mesh) lineages {
-	return lineages{floorsBucket(m), m.Names, map[string]lineage{}}
+func newSubscriptionHistories(m *mesh.Mesh) subscriptionHistories {
+	return subscriptionHistories{checkpointBucket(m), m.Names, map[string]subscriptionHistory{}}
 }
 
-// subscriptionName validates a name from a dead letter's header, which may be damaged, before the name is used in a
-// subject.
-var subscriptionName = regexp.MustCompile(`^[\w-]{1,64}$`)
+// subscriptionNamePattern validates a name from a dead letter's header, which may be damaged, before the name is used
+// in a subject.
+var subscriptionNamePattern = regexp.MustCompile(`^[\w-]{1,64}$`)
 
-type lineage struct {
+type subscriptionHistory struct {
 	isOwner     bool
 	formerNames []string
 }
 
 // tookOver reports whether the subscription named now is responsible for events that failed at the one named before.
-func (l lineages) tookOver(ctx context.Context, now, before string) (bool, error) {
+func (l subscriptionHistories) tookOver(ctx context.Context, now, before string) (bool, error) {
 	if now == before {
 		return true, nil
 	}
@@ -120,15 +120,15 @@ func (l lineages) tookOver(ctx context.Context, now, before string) (bool, error
 	return other.isOwner, err // an event has one owner at a time, so its consumer must have moved
 }
 
-func (l lineages) lookup(ctx context.Context, subscription string) (lineage, error) {
+func (l subscriptionHistories) lookup(ctx context.Context, subscription string) (subscriptionHistory, error) {
 	found, ok := l.known[subscription]
-	if ok || !subscriptionName.MatchString(subscription) {
+	if ok || !subscriptionNamePattern.MatchString(subscription) {
 		return found, nil
 	}
 	for _, durable := range []string{l.names.OwnerDurable(subscription), l.names.TapDurable(subscription)} {
 		var f mesh.Checkpoint
 		if _, _, err := l.floors.Load(ctx, durable, &f); err != nil {
-			return lineage{}, err
+			return subscriptionHistory{}, err
 		}
 		if f.Subscription != "" {
 			found.isOwner = durable == l.names.OwnerDurable(subscription)
@@ -142,7 +142,7 @@ func (l lineages) lookup(ctx context.Context, subscription string) (lineage, err
 }
 
 // newlySettled returns the newly settled events, by consumer and type.
-func (s *DeadSweeper) newlySettled(ctx context.Context) (settled map[mesh.DeadFilter]settlements, last uint64, err error) {
+func (s *DeadSweeper) newlySettled(ctx context.Context) (settled map[mesh.DeadFilter]closedRecords, last uint64, err error) {
 	records := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FailuresBucket()).Source("*.*")
 	if records.Opened, err = records.JS.Stream(ctx, records.Stream); err != nil {
 		return nil, 0, err
@@ -154,7 +154,7 @@ func (s *DeadSweeper) newlySettled(ctx context.Context) (settled map[mesh.DeadFi
 	if s.lastRevision == info.State.LastSeq {
 		return nil, s.lastRevision, nil
 	}
-	settled = map[mesh.DeadFilter]settlements{}
+	settled = map[mesh.DeadFilter]closedRecords{}
 	found := 0
 	err = records.Between(ctx, s.lastRevision+1, info.State.LastSeq+1, func(msg *streamread.Message) bool {
 		last = msg.Seq
@@ -164,9 +164,9 @@ func (s *DeadSweeper) newlySettled(ctx context.Context) (settled map[mesh.DeadFi
 		if json.Unmarshal(msg.Data, &rec) == nil && rec.Closed() && rec.Generation > 0 && rec.Subscription != "" && s.Owns(rec.Source) {
 			kind := mesh.DeadFilter{Consumer: rec.Consumer, Type: rec.EventType}
 			if settled[kind] == nil {
-				settled[kind] = settlements{}
+				settled[kind] = closedRecords{}
 			}
-			settled[kind][rec.EventID] = append(settled[kind][rec.EventID], settlement{rec.Subscription, rec.Generation})
+			settled[kind][rec.EventID] = append(settled[kind][rec.EventID], closedRecord{rec.Subscription, rec.Generation})
 			found++
 		}
 		return found < maxSettledPerSweep

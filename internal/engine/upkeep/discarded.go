@@ -31,7 +31,7 @@ func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *mesh.View, groups [
 	if limit := info.Config.MaxBytes; info.State.LastSeq == 0 || limit > 0 && int64(info.State.Bytes)+m.Conn().MaxPayload() > limit {
 		return nil // the stream is new or full, so a missing dead letter may never have been stored
 	}
-	names := newLineages(m)
+	names := newSubscriptionHistories(m)
 	for kind, list := range kinds {
 		missing := -int(info.State.Subjects[m.Names.DeadSubject(kind.Subscription, kind.Consumer, kind.Type)])
 		for _, g := range list {

@@ -8,14 +8,14 @@ import (
 	"jetmesh/mesh"
 )
 
-func floorsBucket(m *mesh.Mesh) *kv.Bucket { return kv.Open(m.JetStream(), m.Names.FloorsBucket()) }
+func checkpointBucket(m *mesh.Mesh) *kv.Bucket { return kv.Open(m.JetStream(), m.Names.FloorsBucket()) }
 
 // Processes is [roster.List] for a mesh.
 func Processes(ctx context.Context, m *mesh.Mesh) ([]roster.Process, error) {
-	return roster.List(ctx, floorsBucket(m), m.Now())
+	return roster.List(ctx, checkpointBucket(m), m.Now())
 }
 
 // ForgetProcesses is [roster.Forget] for a mesh.
 func ForgetProcesses(ctx context.Context, m *mesh.Mesh) error {
-	return roster.DeleteStale(ctx, floorsBucket(m), m.Now())
+	return roster.DeleteStale(ctx, checkpointBucket(m), m.Now())
 }

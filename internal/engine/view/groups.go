@@ -42,7 +42,7 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 	type key struct{ subscription, source, fingerprint, status string }
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	wanted := map[origin]bool{}
+	wanted := map[subscriptionOutbox]bool{}
 	for from := range v.mirror.Data().origins {
 		if tap := v.isTapLocked(from.subscription); tap && !f.OwnersOnly || !tap && !slices.Contains(own, from.source) {
 			wanted[from] = true
@@ -54,9 +54,9 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 	groups := map[key]*FailureGroup{}
 	var list []*FailureGroup
 	variants := map[*FailureGroup]variantTally{}
-	causes, matches := map[string]cause{}, by.matcher()
+	causes, matches := map[string]errorSignature{}, by.matcher()
 	for _, r := range v.mirror.Data().records {
-		if r.Status != meshtype.RecordFailed && r.Status != meshtype.RecordSkipped || !wanted[origin{r.Subscription, r.Source}] || !recordMatches(f, &r.Record) {
+		if r.Status != meshtype.RecordFailed && r.Status != meshtype.RecordSkipped || !wanted[subscriptionOutbox{r.Subscription, r.Source}] || !recordMatches(f, &r.Record) {
 			continue
 		}
 		if r.group(causes); !matches(r) {
@@ -80,18 +80,18 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 	return list, v.freshness()
 }
 
-// A cause holds the parts of a group's identity that derive from the error message.
-type cause struct{ pattern, variant string }
+// An errorSignature holds the parts of a group's identity that derive from the error message.
+type errorSignature struct{ pattern, variant string }
 
 // group sets the record's failure fingerprint and status-code variant. causes caches them by error message, since most
 // messages repeat.
-func (r *cachedRecord) group(causes map[string]cause) {
+func (r *cachedRecord) group(causes map[string]errorSignature) {
 	if r.fingerprint != "" {
 		return
 	}
 	c, known := causes[r.ErrorMessage]
 	if !known {
-		c = cause{errorgroup.Pattern(r.ErrorMessage), errorgroup.Variant(r.ErrorMessage)}
+		c = errorSignature{errorgroup.Pattern(r.ErrorMessage), errorgroup.Variant(r.ErrorMessage)}
 		causes[r.ErrorMessage] = c
 	}
 	r.fingerprint, r.variant = errorgroup.Fingerprint(r.Consumer, r.EventType, r.AggregateType, r.ErrorCode, c.pattern), c.variant
@@ -109,11 +109,11 @@ func (v *View) Fingerprint(d *meshtype.DeadLetter) string {
 func (v *View) failureOf(d *meshtype.DeadLetter) *cachedRecord {
 	r := v.mirror.Data().records[d.Subscription+"."+d.ID]
 	if r != nil && (r.Status == meshtype.RecordFailed || r.Status == meshtype.RecordSkipped) {
-		r.group(map[string]cause{})
+		r.group(map[string]errorSignature{})
 		return r
 	}
 	r = &cachedRecord{Record: meshtype.Record{Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage}}
-	if r.group(map[string]cause{}); len(d.ErrorMessage) >= deadletter.MaxErrorBytes {
+	if r.group(map[string]errorSignature{}); len(d.ErrorMessage) >= deadletter.MaxErrorBytes {
 		r.variant = "" // the truncated error may lack a status code, so assign no variant
 	}
 	return r

@@ -74,7 +74,7 @@ func (v *View) DeadLetters(ctx context.Context, f meshtype.DeadFilter, by ErrorF
 func (v *View) candidates(by ErrorFilter) (seqs []uint64, indexed uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	matches, causes := by.matcher(), map[string]cause{}
+	matches, causes := by.matcher(), map[string]errorSignature{}
 	// Note whether each event's error matches. Events without a record are left out.
 	matched := make(map[string]bool, len(v.mirror.Data().records))
 	for _, r := range v.mirror.Data().records {

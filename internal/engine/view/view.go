@@ -48,12 +48,12 @@ type View struct {
 
 // snapshot is the view's in-memory copy of the bucket.
 type snapshot struct {
-	records     map[string]*cachedRecord // failure records, by subscription and event id
-	tally       Tally                    // counts of records by group
-	origins     map[origin]int           // number of records by subscription and outbox
-	names       map[string]bool          // subscriptions that ever had a record
-	others      map[string]bool          // keys that hold no record, such as leases and decisions
-	failedAgain map[string]int           // number of events that failed again, by the job that replayed them
+	records     map[string]*cachedRecord   // failure records, by subscription and event id
+	tally       Tally                      // counts of records by group
+	origins     map[subscriptionOutbox]int // number of records by subscription and outbox
+	names       map[string]bool            // subscriptions that ever had a record
+	others      map[string]bool            // keys that hold no record, such as leases and decisions
+	failedAgain map[string]int             // number of events that failed again, by the job that replayed them
 }
 
 type cachedRecord struct {
@@ -63,11 +63,11 @@ type cachedRecord struct {
 	variant     string // the error's status codes; computed with fingerprint
 }
 
-// An origin pairs a subscription with the outbox that its failed events came from.
-type origin struct{ subscription, source string }
+// A subscriptionOutbox pairs a subscription with the outbox that its failed events came from.
+type subscriptionOutbox struct{ subscription, source string }
 
 func newSnapshot() *snapshot {
-	return &snapshot{records: map[string]*cachedRecord{}, origins: map[origin]int{}, names: map[string]bool{}, others: map[string]bool{}, failedAgain: map[string]int{}}
+	return &snapshot{records: map[string]*cachedRecord{}, origins: map[subscriptionOutbox]int{}, names: map[string]bool{}, others: map[string]bool{}, failedAgain: map[string]int{}}
 }
 
 // New makes a view; it is empty and stale until [View.Run] has read the bucket.
@@ -165,7 +165,7 @@ func (s *snapshot) take(msg *streamread.Message) (old, rec *cachedRecord) {
 	}
 	delete(s.others, key)
 	s.tally.Add(rec.counted())
-	s.origins[origin{rec.Subscription, rec.Source}]++
+	s.origins[subscriptionOutbox{rec.Subscription, rec.Source}]++
 	s.records[key] = rec
 	s.countAgain(&rec.Record, 1)
 	s.names[rec.Subscription] = true
@@ -179,7 +179,7 @@ func (s *snapshot) drop(key string) {
 		return
 	}
 	s.tally.Remove(old.counted())
-	if from := (origin{old.Subscription, old.Source}); s.origins[from] > 1 {
+	if from := (subscriptionOutbox{old.Subscription, old.Source}); s.origins[from] > 1 {
 		s.origins[from]--
 	} else {
 		delete(s.origins, from)

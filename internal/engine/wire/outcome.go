@@ -88,16 +88,16 @@ type OutcomeBatch struct {
 	Outcomes []Outcome
 }
 
-// batchWire is the stored form of a batch. Nearly all outcomes are successes, so those are stored as columns: the relay
-// decodes columns in a quarter of the time of a list of objects.
-type batchWire struct {
-	Instance  string     `json:"instance"`
-	Succeeded *successes `json:"ok,omitempty"`
-	Failed    []Outcome  `json:"failed,omitempty"`
+// storedBatch is the stored form of a batch. Nearly all outcomes are successes, so those are stored as columns: the
+// relay decodes columns in a quarter of the time of a list of objects.
+type storedBatch struct {
+	Instance  string          `json:"instance"`
+	Succeeded *successColumns `json:"ok,omitempty"`
+	Failed    []Outcome       `json:"failed,omitempty"`
 }
 
-// successes holds columns of equal length. Times are Unix microseconds, the precision of Postgres.
-type successes struct {
+// successColumns holds columns of equal length. Times are Unix microseconds, the precision of Postgres.
+type successColumns struct {
 	EventID     []string `json:"id"`
 	Generation  []int    `json:"gen,omitempty"` // omitted if every value is 0
 	Attempt     []int    `json:"att"`
@@ -113,9 +113,9 @@ type successes struct {
 
 // Encode returns the batch in the format that [ParseOutcomes] reads.
 func (b OutcomeBatch) Encode() ([]byte, error) {
-	w := batchWire{Instance: b.Instance}
+	w := storedBatch{Instance: b.Instance}
 	n := len(b.Outcomes)
-	s := successes{
+	s := successColumns{
 		EventID: make([]string, 0, n), Generation: make([]int, 0, n), Attempt: make([]int, 0, n), RetryCount: make([]int, 0, n),
 		StartedAt: make([]int64, 0, n), Duration: make([]int64, 0, n), StreamSeq: make([]uint64, 0, n), PublishedAt: make([]int64, 0, n),
 	}
@@ -188,8 +188,8 @@ func ParseOutcomes(data []byte) (OutcomeBatch, error) {
 
 // scanSuccesses is a fast path for the usual batch, which has only successes without earlier failures. It takes 0.4 µs
 // of CPU time per event, where encoding/json takes 2.1 µs. The relay needs 14 µs in all.
-func scanSuccesses(data []byte) (batchWire, bool) {
-	in, s := jsonscan.Of(data), new(successes)
+func scanSuccesses(data []byte) (storedBatch, bool) {
+	in, s := jsonscan.Of(data), new(successColumns)
 	instance := in.After(`{"instance":`).Text()
 	s.EventID = jsonscan.List(in.After(`,"ok":{"id":`), 0, in.Text)
 	n := len(s.EventID)
@@ -199,13 +199,13 @@ func scanSuccesses(data []byte) (batchWire, bool) {
 	s.StreamSeq = jsonscan.List(in.After(`,"seq":`), n, func() uint64 { return in.Uint(63) })
 	s.PublishedAt = jsonscan.List(in.After(`,"pub":`), n, micros)
 	if !in.After(`}}`).Done() {
-		return batchWire{}, false
+		return storedBatch{}, false
 	}
-	return batchWire{Instance: instance, Succeeded: s}, true
+	return storedBatch{Instance: instance, Succeeded: s}, true
 }
 
 // rows converts the columns to outcomes, with spare capacity for more.
-func (s *successes) rows(more int) ([]Outcome, error) {
+func (s *successColumns) rows(more int) ([]Outcome, error) {
 	n := len(s.EventID)
 	for _, length := range []int{len(s.Attempt), len(s.StartedAt), len(s.Duration), len(s.StreamSeq), len(s.PublishedAt)} {
 		if length != n {

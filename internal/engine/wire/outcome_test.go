@@ -39,7 +39,7 @@ func TestScanOfSuccessesAgreesWithPackageJSON(t *testing.T) {
 			continue
 		}
 		scanned++
-		var want batchWire
+		var want storedBatch
 		if err := json.Unmarshal(data, &want); err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("%s: scanned %+v, decoded %+v, %v", data, got.Succeeded, want.Succeeded, err)
 		}

@@ -27,7 +27,7 @@ func Missing(t reflect.Type, payload []byte) (string, error) {
 }
 
 // missingPath returns the path of the first missing field, such as ".lines[0].product", or "".
-func missingPath(t reflect.Type, g *presence) string {
+func missingPath(t reflect.Type, g *presentFields) string {
 	if g == opaquePresence || isOpaque(t) {
 		return ""
 	}
@@ -46,7 +46,7 @@ func missingPath(t reflect.Type, g *presence) string {
 	return missingPath(t.Elem(), g)
 }
 
-func missingField(fields []field, g *presence) string {
+func missingField(fields []field, g *presentFields) string {
 	for i, f := range fields {
 		part := g.part(i)
 		if f.optional && (part == nil || part.null) {
@@ -62,7 +62,7 @@ func missingField(fields []field, g *presence) string {
 	return ""
 }
 
-func missingElement(t reflect.Type, g *presence, length int) string {
+func missingElement(t reflect.Type, g *presentFields, length int) string {
 	for i := range length {
 		if path := missingPath(t, g.part(i)); path != "" {
 			return fmt.Sprintf("[%d]%s", i, path)
@@ -72,7 +72,7 @@ func missingElement(t reflect.Type, g *presence, length int) string {
 }
 
 // missingEntry returns the smallest path, so that a payload always gets the same error.
-func missingEntry(t reflect.Type, g *presence) (first string) {
+func missingEntry(t reflect.Type, g *presentFields) (first string) {
 	for _, e := range g.entries {
 		if path := missingPath(t, e.value); path != "" {
 			if path = "." + e.key + path; first == "" || path < first {

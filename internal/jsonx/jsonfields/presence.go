@@ -5,21 +5,21 @@ import (
 	"reflect"
 )
 
-// A presence records which parts of a Go value a payload sets. A nil *presence means that the payload omits the value.
-type presence struct {
+// presentFields records which parts of a Go value a payload sets. A nil pointer means that the payload omits the value.
+type presentFields struct {
 	null    bool
-	parts   []*presence // a struct's fields in fieldsOf order, or a list's elements
-	length  int         // number of elements, for a list
+	parts   []*presentFields // a struct's fields in fieldsOf order, or a list's elements
+	length  int              // number of elements, for a list
 	entries map[any]entry
 }
 
 type entry struct {
 	key   string // the map key, as the payload spells it
-	value *presence
+	value *presentFields
 }
 
 // opaquePresence is shared by all values of opaque types (see isOpaque). It is never modified.
-var opaquePresence = new(presence)
+var opaquePresence = new(presentFields)
 
 type skippedValue struct{}
 
@@ -27,7 +27,7 @@ func (*skippedValue) UnmarshalJSON([]byte) error { return nil }
 
 // readPresence consumes the next JSON value. If the value's key is a duplicate, g holds the parts that the earlier
 // values set, because encoding/json merges duplicates.
-func readPresence(d *json.Decoder, t reflect.Type, g *presence) (*presence, error) {
+func readPresence(d *json.Decoder, t reflect.Type, g *presentFields) (*presentFields, error) {
 	nilable := t.Kind() != reflect.Struct && t.Kind() != reflect.Array
 	for t.Kind() == reflect.Pointer && !isOpaque(t) {
 		t = t.Elem()
@@ -40,13 +40,13 @@ func readPresence(d *json.Decoder, t reflect.Type, g *presence) (*presence, erro
 	case err != nil:
 		return nil, err
 	case token == nil && (nilable || g == nil):
-		return &presence{null: true}, nil
+		return &presentFields{null: true}, nil
 	case token == nil:
 		return g, nil // null leaves a struct or an array as it is
 	case !opens:
-		return new(presence), nil // a []byte, which is encoded as a base64 string
+		return new(presentFields), nil // a []byte, which is encoded as a base64 string
 	case g == nil || g.null:
-		g = new(presence)
+		g = new(presentFields)
 	}
 	switch t.Kind() {
 	case reflect.Struct:
@@ -62,9 +62,9 @@ func readPresence(d *json.Decoder, t reflect.Type, g *presence) (*presence, erro
 	return g, err
 }
 
-func (g *presence) readStruct(d *json.Decoder, fields []field) error {
+func (g *presentFields) readStruct(d *json.Decoder, fields []field) error {
 	if g.parts == nil {
-		g.parts = make([]*presence, len(fields))
+		g.parts = make([]*presentFields, len(fields))
 	}
 	return eachKey(d, func(key string) (err error) {
 		i := fieldFor(fields, key)
@@ -76,7 +76,7 @@ func (g *presence) readStruct(d *json.Decoder, fields []field) error {
 	})
 }
 
-func (g *presence) readMap(d *json.Decoder, t reflect.Type) error {
+func (g *presentFields) readMap(d *json.Decoder, t reflect.Type) error {
 	if g.entries == nil {
 		g.entries = map[any]entry{}
 	}
@@ -100,7 +100,7 @@ func mapKey(t reflect.Type, key string) any {
 	return m.Elem().MapKeys()[0].Interface()
 }
 
-func (g *presence) readList(d *json.Decoder, t reflect.Type) (err error) {
+func (g *presentFields) readList(d *json.Decoder, t reflect.Type) (err error) {
 	for g.length = 0; err == nil && d.More(); {
 		if t.Kind() == reflect.Array && g.length == t.Len() {
 			err = d.Decode(new(skippedValue))
@@ -135,7 +135,7 @@ func eachKey(d *json.Decoder, readValue func(key string) error) error {
 }
 
 // part returns the presence of a struct's i-th field or a list's i-th element.
-func (g *presence) part(i int) *presence {
+func (g *presentFields) part(i int) *presentFields {
 	if g == nil || i >= len(g.parts) {
 		return nil
 	}

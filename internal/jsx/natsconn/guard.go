@@ -45,11 +45,11 @@ func (g *JS) UntilDenied(ctx context.Context, subjects ...string) (_ context.Con
 }
 
 func (g *JS) AccountInfo(ctx context.Context) (*jetstream.AccountInfo, error) {
-	return guarded(ctx, g, jsAPI+"INFO", g.JetStream.AccountInfo)
+	return callUntilDenied(ctx, g, jsAPI+"INFO", g.JetStream.AccountInfo)
 }
 
 func (g *JS) PublishMsg(ctx context.Context, msg *nats.Msg, opts ...jetstream.PublishOpt) (*jetstream.PubAck, error) {
-	return guarded(ctx, g, msg.Subject, func(ctx context.Context) (*jetstream.PubAck, error) {
+	return callUntilDenied(ctx, g, msg.Subject, func(ctx context.Context) (*jetstream.PubAck, error) {
 		return g.JetStream.PublishMsg(ctx, msg, opts...)
 	})
 }
@@ -59,21 +59,21 @@ func (g *JS) Publish(ctx context.Context, subject string, data []byte, opts ...j
 }
 
 func (g *JS) Stream(ctx context.Context, name string) (jetstream.Stream, error) {
-	s, err := guarded(ctx, g, jsAPI+"STREAM.INFO."+name, func(ctx context.Context) (jetstream.Stream, error) {
+	s, err := callUntilDenied(ctx, g, jsAPI+"STREAM.INFO."+name, func(ctx context.Context) (jetstream.Stream, error) {
 		return g.JetStream.Stream(ctx, name)
 	})
 	return g.guardStream(s, name, err)
 }
 
 func (g *JS) CreateStream(ctx context.Context, cfg jetstream.StreamConfig) (jetstream.Stream, error) {
-	s, err := guarded(ctx, g, jsAPI+"STREAM.CREATE."+cfg.Name, func(ctx context.Context) (jetstream.Stream, error) {
+	s, err := callUntilDenied(ctx, g, jsAPI+"STREAM.CREATE."+cfg.Name, func(ctx context.Context) (jetstream.Stream, error) {
 		return g.JetStream.CreateStream(ctx, cfg)
 	})
 	return g.guardStream(s, cfg.Name, err)
 }
 
 func (g *JS) UpdateStream(ctx context.Context, cfg jetstream.StreamConfig) (jetstream.Stream, error) {
-	s, err := guarded(ctx, g, jsAPI+"STREAM.UPDATE."+cfg.Name, func(ctx context.Context) (jetstream.Stream, error) {
+	s, err := callUntilDenied(ctx, g, jsAPI+"STREAM.UPDATE."+cfg.Name, func(ctx context.Context) (jetstream.Stream, error) {
 		return g.JetStream.UpdateStream(ctx, cfg)
 	})
 	return g.guardStream(s, cfg.Name, err)
@@ -107,13 +107,13 @@ func (g *JS) UpdateConsumer(ctx context.Context, stream string, cfg jetstream.Co
 }
 
 func (g *JS) PauseConsumer(ctx context.Context, stream, name string, until time.Time) (*jetstream.ConsumerPauseResponse, error) {
-	return guarded(ctx, g, jsAPI+"CONSUMER.PAUSE."+stream+"."+name, func(ctx context.Context) (*jetstream.ConsumerPauseResponse, error) {
+	return callUntilDenied(ctx, g, jsAPI+"CONSUMER.PAUSE."+stream+"."+name, func(ctx context.Context) (*jetstream.ConsumerPauseResponse, error) {
 		return g.JetStream.PauseConsumer(ctx, stream, name, until)
 	})
 }
 
 func (g *JS) ResumeConsumer(ctx context.Context, stream, name string) (*jetstream.ConsumerPauseResponse, error) {
-	return guarded(ctx, g, jsAPI+"CONSUMER.PAUSE."+stream+"."+name, func(ctx context.Context) (*jetstream.ConsumerPauseResponse, error) {
+	return callUntilDenied(ctx, g, jsAPI+"CONSUMER.PAUSE."+stream+"."+name, func(ctx context.Context) (*jetstream.ConsumerPauseResponse, error) {
 		return g.JetStream.ResumeConsumer(ctx, stream, name)
 	})
 }
@@ -125,14 +125,14 @@ func (g *JS) OrderedConsumer(ctx context.Context, stream string, cfg jetstream.O
 }
 
 func (g *JS) DeleteConsumer(ctx context.Context, stream, name string) error {
-	_, err := guarded(ctx, g, jsAPI+"CONSUMER.DELETE."+stream+"."+name, func(ctx context.Context) (struct{}, error) {
+	_, err := callUntilDenied(ctx, g, jsAPI+"CONSUMER.DELETE."+stream+"."+name, func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, g.JetStream.DeleteConsumer(ctx, stream, name)
 	})
 	return err
 }
 
 func (g *JS) guardConsumer(ctx context.Context, stream, subject string, get func(context.Context) (jetstream.Consumer, error)) (jetstream.Consumer, error) {
-	c, err := guarded(ctx, g, subject, get)
+	c, err := callUntilDenied(ctx, g, subject, get)
 	if err != nil {
 		return nil, err
 	}
@@ -146,25 +146,25 @@ type guardedStream struct {
 }
 
 func (s *guardedStream) Info(ctx context.Context, opts ...jetstream.StreamInfoOpt) (*jetstream.StreamInfo, error) {
-	return guarded(ctx, s.g, jsAPI+"STREAM.INFO."+s.name, func(ctx context.Context) (*jetstream.StreamInfo, error) {
+	return callUntilDenied(ctx, s.g, jsAPI+"STREAM.INFO."+s.name, func(ctx context.Context) (*jetstream.StreamInfo, error) {
 		return s.Stream.Info(ctx, opts...)
 	})
 }
 
 func (s *guardedStream) GetMsg(ctx context.Context, seq uint64, opts ...jetstream.GetMsgOpt) (*jetstream.RawStreamMsg, error) {
-	return guarded(ctx, s.g, jsAPI+"STREAM.MSG.GET."+s.name, func(ctx context.Context) (*jetstream.RawStreamMsg, error) {
+	return callUntilDenied(ctx, s.g, jsAPI+"STREAM.MSG.GET."+s.name, func(ctx context.Context) (*jetstream.RawStreamMsg, error) {
 		return s.Stream.GetMsg(ctx, seq, opts...)
 	})
 }
 
 func (s *guardedStream) GetLastMsgForSubject(ctx context.Context, subject string) (*jetstream.RawStreamMsg, error) {
-	return guarded(ctx, s.g, jsAPI+"STREAM.MSG.GET."+s.name, func(ctx context.Context) (*jetstream.RawStreamMsg, error) {
+	return callUntilDenied(ctx, s.g, jsAPI+"STREAM.MSG.GET."+s.name, func(ctx context.Context) (*jetstream.RawStreamMsg, error) {
 		return s.Stream.GetLastMsgForSubject(ctx, subject)
 	})
 }
 
 func (s *guardedStream) do(ctx context.Context, subject string, do func(context.Context) error) error {
-	_, err := guarded(ctx, s.g, subject, func(ctx context.Context) (struct{}, error) { return struct{}{}, do(ctx) })
+	_, err := callUntilDenied(ctx, s.g, subject, func(ctx context.Context) (struct{}, error) { return struct{}{}, do(ctx) })
 	return err
 }
 
@@ -177,7 +177,7 @@ func (s *guardedStream) SecureDeleteMsg(ctx context.Context, seq uint64) error {
 }
 
 func (s *guardedStream) Purge(ctx context.Context, opts ...jetstream.StreamPurgeOpt) error {
-	_, err := guardedWithTimeout(ctx, s.g, jsAPI+"STREAM.PURGE."+s.name, purgeTimeoutFor(ctx), func(ctx context.Context) (struct{}, error) {
+	_, err := callUntilDeniedOrTimeout(ctx, s.g, jsAPI+"STREAM.PURGE."+s.name, purgeTimeoutFor(ctx), func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, s.Stream.Purge(ctx, opts...)
 	})
 	return err
@@ -240,7 +240,7 @@ type guardedConsumer struct {
 }
 
 func (c *guardedConsumer) Info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
-	return guarded(ctx, c.g, jsAPI+"CONSUMER.INFO."+c.stream+".>", c.Consumer.Info)
+	return callUntilDenied(ctx, c.g, jsAPI+"CONSUMER.INFO."+c.stream+".>", c.Consumer.Info)
 }
 
 // Messages returns an iterator that stops with a permission error when the server denies its pull requests.

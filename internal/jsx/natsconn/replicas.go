@@ -6,9 +6,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// maxSilence is how long a follower may be silent before it counts as lost: five heartbeats. The server's own flags are
-// unreliable: Offline may be set minutes after a crash, and Current is false whenever a write is in flight.
-const maxSilence = 5 * time.Second
+// maxFollowerSilence is how long a follower may be silent before it counts as lost: five heartbeats. The server's own
+// flags are unreliable: Offline may be set minutes after a crash, and Current is false whenever a write is in flight.
+const maxFollowerSilence = 5 * time.Second
 
 // FollowerLost reports whether a stream's leader has lost contact with one of its followers.
 func FollowerLost(stream *jetstream.StreamInfo, follower *jetstream.PeerInfo) bool {
@@ -16,7 +16,7 @@ func FollowerLost(stream *jetstream.StreamInfo, follower *jetstream.PeerInfo) bo
 	if since := stream.Cluster.LeaderSince; silence == 0 && !follower.Current && since != nil { // this leader has never heard from the follower
 		silence = stream.TimeStamp.Sub(*since)
 	}
-	return follower.Offline || silence > maxSilence
+	return follower.Offline || silence > maxFollowerSilence
 }
 
 // HasQuorum reports whether a stream has a leader that reaches a majority of the replicas, and so can store messages.

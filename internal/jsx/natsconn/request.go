@@ -37,18 +37,18 @@ func (g *JS) Request(ctx context.Context, subject string, data []byte) (*nats.Ms
 
 // RequestWithTimeout is like Request with a custom timeout, for slow operations such as a snapshot.
 func (g *JS) RequestWithTimeout(ctx context.Context, limit time.Duration, subject string, data []byte) (*nats.Msg, error) {
-	return guardedWithTimeout(ctx, g, subject, limit, func(ctx context.Context) (*nats.Msg, error) {
+	return callUntilDeniedOrTimeout(ctx, g, subject, limit, func(ctx context.Context) (*nats.Msg, error) {
 		return g.Conn().RequestWithContext(ctx, subject, data)
 	})
 }
 
-// guarded calls do, which sends a request to subject, and cancels it as soon as the server denies the request. subject
-// may end in ".>".
-func guarded[T any](ctx context.Context, g *JS, subject string, do func(context.Context) (T, error)) (T, error) {
-	return guardedWithTimeout(ctx, g, subject, RequestTimeout, do)
+// callUntilDenied calls do, which sends a request to subject, and cancels it as soon as the server denies the request.
+// subject may end in ".>".
+func callUntilDenied[T any](ctx context.Context, g *JS, subject string, do func(context.Context) (T, error)) (T, error) {
+	return callUntilDeniedOrTimeout(ctx, g, subject, RequestTimeout, do)
 }
 
-func guardedWithTimeout[T any](caller context.Context, g *JS, subject string, limit time.Duration, do func(context.Context) (T, error)) (T, error) {
+func callUntilDeniedOrTimeout[T any](caller context.Context, g *JS, subject string, limit time.Duration, do func(context.Context) (T, error)) (T, error) {
 	var none T
 	ctx, stop := g.UntilDenied(caller, subject)
 	defer stop()

@@ -15,7 +15,7 @@ type DB struct{ Pool *pgxpool.Pool }
 func NewBatch() *pgx.Batch {
 	b := new(pgx.Batch)
 	b.BeginTx(pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
-	b.Queue(settings)
+	b.Queue(settingsSQL)
 	return b
 }
 
