@@ -37,9 +37,9 @@ type Admin struct {
 	cfg    Config
 	log    zerolog.Logger
 	server *server.Server
-	loops  []func(context.Context) error // background work that New has set up
+	loops  []func(context.Context) error // the background loops that Run starts
 
-	deps    *handler.Deps // shared by all handlers
+	deps    *handler.Deps // the dependencies that all handlers share
 	started sync.Once
 }
 
@@ -79,7 +79,7 @@ func New(cfg Config) (*Admin, error) {
 	a.loops = append(a.loops, a.deps.Jobs.TrackFailures(a.deps.Failures, a.deps.CommandView))
 	if cfg.Gatherer == nil {
 		registry := prometheus.NewRegistry()
-		registry.MustRegister(a.Collector(), mesh.CollectorOf(func() []*mesh.Mesh { return nil })) // exports the program's version
+		registry.MustRegister(a.Collector(), mesh.CollectorOf(func() []*mesh.Mesh { return nil })) // the empty mesh collector exports the program's version
 		health.Gatherer = registry
 	}
 	return a, nil

@@ -22,8 +22,9 @@ type Audit struct{ log *audit.Log }
 // NewAudit returns the audit log of a mesh.
 func NewAudit(m *mesh.Mesh) *Audit { return &Audit{audit.NewLog(m)} }
 
-// Record is for the jetmesh command: other modules cannot name the key's type. It runs an action between its two
-// entries, and not at all if the first cannot be stored.
+// Record writes an audit entry, runs the action, and writes a second entry with its outcome. If the first entry cannot
+// be stored, the action does not run. Only the jetmesh command can call Record: other modules cannot name the key's
+// type.
 func (a *Audit) Record(ctx context.Context, _ sibling.Key, e client.AuditEntry, action func() (refused bool, err error)) error {
 	e.At, e.RequestId, e.Outcome = time.Now().UTC(), uuid.NewString(), audit.OutcomeBegun
 	if err := a.log.Write(ctx, e); err != nil {
@@ -38,7 +39,7 @@ func (a *Audit) Record(ctx context.Context, _ sibling.Key, e client.AuditEntry, 
 	default:
 		e.Outcome = audit.OutcomeOK
 	}
-	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // an interrupted action has an outcome too
+	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // record the outcome even if the action was interrupted
 	defer cancel()
 	return cmp.Or(err, a.log.Write(ending, e))
 }

@@ -34,8 +34,8 @@ type Config struct {
 	Anonymous bool
 
 	RequestTimeout time.Duration // time allowed for handling a request; default 10s, at most 25s
-	MaxInFlight    int           // concurrent requests; default 64. Further requests get 429
-	MaxConns       int           // concurrent connections; default 256
+	MaxInFlight    int           // limit on concurrent requests; default 64. Further requests get 429
+	MaxConns       int           // limit on concurrent connections; default 256
 
 	Notify   notify.Config        // notification settings; New fills in the servers, views and Logger
 	Webhooks webhook.ClientConfig // limits the addresses that a webhook ping may reach

@@ -17,7 +17,7 @@ type Eraser struct {
 	Mesh   *mesh.Mesh    // connected as the NATS user admin
 	Schema outbox.Schema // default "mesh"
 
-	By, Reason string // recorded in the audit log
+	By, Reason string // who erases and why, for the audit log
 	// SkipUnfinished skips the events and commands that are not handled yet. Otherwise they cause [ErrUnfinished].
 	SkipUnfinished bool
 	DryRun         bool // report what would be erased, and change nothing
@@ -43,7 +43,7 @@ type Erasure struct {
 type ErasedPlace struct {
 	Name  string `json:"name"`
 	Count int    `json:"count"`
-	Error string `json:"error,omitempty"` // set if the place was not erased completely
+	Error string `json:"error,omitempty"` // set if this table, stream or bucket was not erased completely
 }
 
 // Erase erases an aggregate. It reads every stream once. After an error, the report says which places are incomplete,

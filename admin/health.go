@@ -28,7 +28,7 @@ import (
 type Health struct {
 	DB       *pgxpool.Pool
 	Schema   outbox.Schema
-	Conn     func() *nats.Conn // returns nil while there is no connection; leave nil if NATS is not needed
+	Conn     func() *nats.Conn // returns the NATS connection, or nil while there is none; leave nil if NATS is not needed
 	Mesh     func() *mesh.Mesh // returns the mesh whose streams must exist, or nil; leave nil to skip that check
 	Gatherer prometheus.Gatherer
 	More     func() []string // returns further reasons why the process is not ready; may be nil
@@ -104,7 +104,7 @@ func (h *Health) checkStreams() error {
 	defer cancel()
 	err := m.Engine(sibling.Only).Topology.CheckStreams(ctx)
 	if missing := (*mesh.TopologyError)(nil); errors.As(err, &missing) {
-		h.streamsOKAt = time.Time{} // missing streams get no electionGrace
+		h.streamsOKAt = time.Time{} // a missing stream is reported at once, without waiting for a leader election
 		return fmt.Errorf("%w; if NATS has lost its store, `jetmesh topology restore` then restores tokens, rules and webhook endpoints", err)
 	}
 	if err != nil && time.Since(h.streamsOKAt) < electionGrace {

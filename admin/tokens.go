@@ -19,7 +19,7 @@ import (
 type Token struct {
 	ID          string    `json:"id"`
 	Name        string    `json:"name"`
-	Permissions []string  `json:"permissions"` // as in openapi.yaml; "*" grants all
+	Permissions []string  `json:"permissions"` // permission names from openapi.yaml; "*" grants all
 	CreatedAt   time.Time `json:"createdAt"`
 	ExpiresAt   time.Time `json:"expiresAt,omitzero"` // zero if the token never expires
 	RevokedAt   time.Time `json:"revokedAt,omitzero"`

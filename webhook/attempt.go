@@ -43,7 +43,7 @@ const (
 // An Attempt is one request and its result.
 type Attempt struct {
 	Endpoint string // the endpoint's key
-	Host     string // scheme and host
+	Host     string // the scheme and host of the endpoint's URL
 	EventID  string
 	Type     string // the event's type
 	Number   int    // the event's attempt number, starting at 1
@@ -59,8 +59,8 @@ type Attempt struct {
 	Err      error  // nil on success; a [mesh.PermanentError] if retrying is pointless
 
 	retryAfter time.Duration      // from the Retry-After header
-	request    *map[string]string // see RequestHeaders; a pointer keeps Attempt comparable
-	halved     *[]string          // see Halved
+	request    *map[string]string // the headers sent; a pointer keeps Attempt comparable
+	halved     *[]string          // the event ids of a batch that was split; a pointer keeps Attempt comparable
 }
 
 // Halved returns the event ids of a batch that the receiver rejected and that was then resent in two halves. Such an
@@ -84,7 +84,7 @@ func (a *Attempt) RequestHeaders() map[string]string {
 
 const (
 	maxResponseRead    = 64 << 10 // bytes of a response body that are read, so that the connection can be reused
-	maxResponseScanned = 8 << 10  // bytes that are scanned for secrets
+	maxResponseScanned = 8 << 10  // bytes of a response body that are scanned for secrets
 	maxResponseKept    = 1 << 10
 )
 

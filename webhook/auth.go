@@ -18,7 +18,7 @@ import (
 
 // TLS holds one endpoint's TLS settings, in PEM. Printing a TLS shows only a placeholder.
 type TLS struct {
-	CA          string // trusted in addition to the system's roots
+	CA          string // CA certificates that are trusted in addition to the system's roots
 	Certificate string // the client certificate; needs Key
 	Key         string
 }
@@ -59,7 +59,7 @@ type OAuth struct {
 	ClientID     string
 	ClientSecret string
 	Scopes       []string
-	Audience     string // required by some token servers
+	Audience     string // the audience parameter, which some token servers require
 }
 
 // String returns a placeholder, to keep the secret out of logs.

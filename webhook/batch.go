@@ -34,7 +34,7 @@ type batchItem struct {
 	AggregateID   string          `json:"aggregateId"`
 	Time          time.Time       `json:"time,omitzero"`
 	Data          json.RawMessage `json:"data,omitempty"`
-	DataBase64    []byte          `json:"dataBase64,omitempty"` // used if the payload is not JSON
+	DataBase64    []byte          `json:"dataBase64,omitempty"` // replaces Data if the payload is not JSON
 }
 
 // A batcher combines the events of concurrent handlers into one request, and gives each event the request's result. If
@@ -96,7 +96,7 @@ func (b *batcher) add(ctx context.Context, e *mesh.Event, number int, send sendF
 func (b *batcher) join(m *batchMember) (mine *batch, first bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	size := 1 + len(m.item) // with the bracket or comma before it
+	size := 1 + len(m.item) // the item's size, with the bracket or comma before it
 	if b.open != nil && b.open.bytes+size >= maxBatchBytes {
 		b.closeLocked(b.open)
 	}

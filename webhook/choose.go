@@ -23,8 +23,8 @@ const (
 	extraHeaderPrefix   = "webhook.header."
 )
 
-// resolveDelivery picks the event's endpoint and lane, and applies the event's control headers to the endpoint's
-// settings.
+// resolveDelivery picks the event's endpoint and its limiter (lane), and applies the event's control headers to the
+// endpoint's settings.
 func (h *handler) resolveDelivery(e *mesh.Event) (*delivery, *lane, error) {
 	own, headers := splitEventHeaders(e)
 	key, err := h.keyFor(e, own)

@@ -58,7 +58,7 @@ type Client struct {
 	http1          atomic.Bool // a receiver has demanded HTTP/1.1
 
 	mu              sync.Mutex
-	http            *http.Transport // not an http.Client, which follows redirects
+	http            *http.Transport // a bare transport, because an http.Client would follow redirects
 	transportMadeAt time.Time
 }
 
@@ -98,7 +98,7 @@ func newTransport(cfg *ClientConfig, g *guard, proxy *url.URL) *http.Transport {
 	t := &http.Transport{
 		Proxy:               nil, // ignore proxy environment variables
 		DialContext:         g.dial,
-		TLSClientConfig:     cfg.TLSConfig.Clone(), // net/http modifies it
+		TLSClientConfig:     cfg.TLSConfig.Clone(), // clone the config, because net/http modifies it
 		TLSHandshakeTimeout: cfg.ConnectTimeout,
 		ForceAttemptHTTP2:   true, // a custom dialer would otherwise disable HTTP/2
 		MaxConnsPerHost:     cfg.Connections, MaxIdleConnsPerHost: max(cfg.Connections, 64), MaxIdleConns: 1000, IdleConnTimeout: idleTimeout,
@@ -112,7 +112,7 @@ func newTransport(cfg *ClientConfig, g *guard, proxy *url.URL) *http.Transport {
 	}
 	if proxy != nil {
 		t.Proxy = http.ProxyURL(proxy)
-		t.DialContext = (&net.Dialer{Timeout: cfg.ConnectTimeout, KeepAlive: 30 * time.Second}).DialContext // unguarded: it dials only the proxy
+		t.DialContext = (&net.Dialer{Timeout: cfg.ConnectTimeout, KeepAlive: 30 * time.Second}).DialContext // this dialer skips the address check, because it dials only the proxy
 	}
 	return t
 }

@@ -18,12 +18,12 @@ import (
 // An Endpoint says where and how events are delivered. A zero field means its default. A named endpoint inherits zero
 // fields from the default endpoint.
 type Endpoint struct {
-	URL string // http or https; default: none
+	URL string // the receiver's http or https URL; default: none
 	// Enabled, if false, stops deliveries to the endpoint, and its events wait. Default true.
 	Enabled *bool
 
 	Secrets []Secret // signing secrets, newest first; at least one must have no NotAfter
-	Signing *bool    // default true, which needs a secret
+	Signing *bool    // whether requests are signed; default true, which needs a secret
 	Scheme  string   // the signature scheme: [SchemeMesh] (default), [SchemeStandard] or [SchemeBoth]
 
 	Method      string // POST (default), PUT, PATCH or DELETE
@@ -43,8 +43,8 @@ type Endpoint struct {
 	// are always retried, and 410 never.
 	RetryClientErrors *bool
 
-	ConnectTimeout time.Duration // for the DNS lookup and the connection; default 5s, 10ms to 1m
-	RequestTimeout time.Duration // from getting a connection to the last response byte; default 15s, 10ms to 5m
+	ConnectTimeout time.Duration // time limit for the DNS lookup and the connection; default 5s, 10ms to 1m
+	RequestTimeout time.Duration // time limit from getting a connection to the last response byte; default 15s, 10ms to 5m
 
 	BlockPrivateNetworks *bool    // default true; see [ClientConfig].AllowPrivateNetworks
 	AllowedHosts         []string // exempt from BlockPrivateNetworks; see [ClientConfig]

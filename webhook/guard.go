@@ -31,7 +31,7 @@ type guard struct {
 	denied       []netip.Prefix
 	nat64        nat64
 	resolver     Resolver
-	timeout      time.Duration // for the DNS lookup and the connection together
+	timeout      time.Duration // time limit for the DNS lookup and the connection together
 
 	beforeConnect func(address string) error // called before a socket connects; for tests
 }

@@ -18,7 +18,7 @@ const maxRefused = 10
 // storeFailingAfter is how long an endpoint may fail before it is marked as failing, even below failingThreshold.
 var storeFailingAfter = time.Minute
 
-// maxFailureGap is the longest retry delay. A longer gap between two failures means that the endpoint was idle.
+// maxFailureGap is the longest retry delay. A longer time between two failures means that the endpoint was idle.
 const maxFailureGap = maxRetryAfter
 
 // recordAttempt updates the endpoint's health from the result of an attempt.
@@ -75,14 +75,14 @@ func (l *lane) recordFailure(ctx context.Context, a *Attempt) {
 	overThreshold := l.failures >= failingThreshold && time.Since(state.WorkedAt) > flapWindow
 	l.mu.Unlock()
 	switch known := state.failsSince(worked); {
-	case hasCode(a.Err, CodeGone) && l.shared == nil: // not for ad hoc hosts, where one URL may be gone while others work
+	case hasCode(a.Err, CodeGone) && l.shared == nil: // never disable a host that an event names: one URL may be gone while others work
 		began := l.now().Add(-time.Since(a.StartedAt))
-		l.disable(ctx, "it answered 410 Gone", func(st *State) bool { return began.After(st.ChangedAt) }) // unless it was re-enabled since
+		l.disable(ctx, "it answered 410 Gone", func(st *State) bool { return began.After(st.ChangedAt) }) // disable the endpoint unless it was re-enabled since the request began
 	case !known && (overThreshold || time.Since(failing) >= storeFailingAfter):
 		l.storeFailing(ctx, a, failing, worked)
 	case known && l.failedTooLong(&state):
 		l.disable(ctx, "nothing but failures since "+state.FailingSince.Format(time.RFC3339), l.failedTooLong)
-	case known && l.addFailureTime(&state): // try on the local copy first, to save a read from NATS
+	case known && l.addFailureTime(&state): // try on the cached state first, to save a read from NATS
 		l.updateState(ctx, l.addFailureTime)
 	}
 }
@@ -138,7 +138,8 @@ func (l *lane) failedTooLong(st *State) bool {
 	return l.disableAfter > 0 && st.FailedFor+l.uncountedFailureTime(st) >= l.disableAfter
 }
 
-// disable disables the endpoint, so that its events wait, provided that still returns true for the stored state.
+// disable disables the endpoint, so that its events wait. It does nothing if the function still returns false for the
+// stored state.
 func (l *lane) disable(ctx context.Context, reason string, still func(*State) bool) {
 	ours := false
 	stored := l.updateState(ctx, func(st *State) bool {

@@ -23,17 +23,17 @@ type lane struct {
 	subscription, key string
 	disableAfter      time.Duration
 	stateInterval     time.Duration
-	states            *States // nil if the state is local to this process
+	states            *States // the shared store of endpoint states; nil if the state is local to this process
 	log               zerolog.Logger
 	meters            meters
 
-	shared  chan struct{} // semaphore shared by all ad hoc lanes; nil for a configured endpoint
+	shared  chan struct{} // semaphore shared by all hosts that events name in webhook.endpoint; nil for a configured endpoint
 	slots   chan struct{} // semaphore for requests in flight
 	queue   chan struct{} // semaphore for requests in flight or waiting for a slot
 	limit   *rate.Limiter
 	breaker *gobreaker.CircuitBreaker[*Attempt]
 
-	readMu         sync.Mutex // held during a state read that other events must wait for
+	readMu         sync.Mutex // held while the endpoint's state is read from NATS and other events must wait for it
 	mu             sync.Mutex
 	pausedUntil    time.Time     // end of the pause requested by Retry-After
 	pace           time.Duration // moving average of the time between responses
@@ -45,9 +45,9 @@ type lane struct {
 	lastFailureAt  time.Time
 	lastSuccessAt  time.Time
 	refusals       int       // new events rejected since lastSuccessAt
-	firstRefusalAt time.Time // when the first of those refusals happened
+	firstRefusalAt time.Time // when the endpoint first rejected a new event after its last success
 	state          State
-	stateKnown     bool      // true once the state has been read
+	stateKnown     bool      // true once the endpoint's state has been read
 	stateReadAt    time.Time // when the latest state read began
 }
 
@@ -159,9 +159,8 @@ func (l *lane) beginRequest() (end func()) {
 	}
 }
 
-// acquire takes a place in the semaphore room. If it is full, acquire waits up to maxQueueWait, but only if the
-// endpoint responds fast enough to free a place by then. Waiting for a slow endpoint would take handlers away from the
-// others.
+// acquire takes a slot of the semaphore room. If it is full, acquire waits up to maxQueueWait, but only if the endpoint
+// responds fast enough to free a slot by then. Waiting for a slow endpoint would take handlers away from the others.
 func (l *lane) acquire(ctx context.Context, room chan struct{}) bool {
 	select {
 	case room <- struct{}{}:
@@ -210,8 +209,8 @@ func (l *lane) pauseRemaining() time.Duration {
 	return max(time.Until(l.pausedUntil), l.state.PausedUntil.Sub(l.now()))
 }
 
-// nextRetryDelay returns how long to postpone an event that found the lane full. It spaces such events out at the rate
-// at which the endpoint responds.
+// nextRetryDelay returns how long to postpone an event that found the endpoint at its concurrency limit. It spaces such
+// events out at the rate at which the endpoint responds.
 func (l *lane) nextRetryDelay() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

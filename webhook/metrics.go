@@ -161,7 +161,7 @@ func (m meters) setState(st State) {
 	for gauge, value := range map[*prometheus.GaugeVec]int64{m.failing: min(st.FailingSince.Unix(), 1), m.paused: st.PausedUntil.Unix()} {
 		if value > 0 {
 			gauge.WithLabelValues(m.subscription, m.endpoint).Set(float64(value))
-		} else { // the time is not set
+		} else { // the endpoint is not failing, or not paused: remove that series
 			gauge.DeleteLabelValues(m.subscription, m.endpoint)
 		}
 	}

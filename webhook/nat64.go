@@ -51,7 +51,7 @@ func (n *nat64) discover(ctx context.Context, r Resolver) []netip.Prefix {
 	if time.Now().Before(n.expires) {
 		return n.discovered
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second) // other requests use the result too
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second) // ignore this request's cancellation: other requests use the result too
 	defer cancel()
 	list, err := r.LookupNetIP(ctx, "ip", "ipv4only.arpa.")
 	if dns := (*net.DNSError)(nil); err != nil && !(errors.As(err, &dns) && dns.IsNotFound) {

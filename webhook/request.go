@@ -100,7 +100,7 @@ func (d *delivery) redactRequestHeaders(h http.Header) map[string]string {
 	if text := shown[HeaderSignature]; text != "" {
 		signatures := strings.Fields(text)
 		for i, s := range signatures {
-			signatures[i] = s[:15] + hidden // enough to compare with the receiver's
+			signatures[i] = s[:15] + hidden // a prefix is enough to compare with the receiver's signature
 		}
 		shown[HeaderSignature] = strings.Join(signatures, " ")
 	}

@@ -28,11 +28,11 @@ const (
 
 // A Message is the data that a signature covers.
 type Message struct {
-	Method    string // in upper case
-	Path      string // escaped, as it is sent; "" counts as "/"
-	Query     string // as it is sent, without the "?"
+	Method    string // the HTTP method, in upper case
+	Path      string // the URL's path, escaped as it is sent; "" counts as "/"
+	Query     string // the URL's query as it is sent, without the "?"
 	Timestamp int64  // Unix seconds, as in the header Webhook-Timestamp
-	EventID   string // as in the header Webhook-Event-Id
+	EventID   string // the value of the header Webhook-Event-Id
 	Body      []byte
 }
 

@@ -18,7 +18,7 @@ import (
 type State struct {
 	Disabled     bool      `json:"disabled,omitempty"` // events for a disabled endpoint wait
 	Reason       string    `json:"reason,omitempty"`   // why the endpoint was disabled or enabled
-	WorkedAt     time.Time `json:"workedAt,omitzero"`  // the latest success that ended a stored run of failures
+	WorkedAt     time.Time `json:"workedAt,omitzero"`  // time of the latest success that ended a stored run of failures
 	ChangedBy    string    `json:"changedBy,omitempty"`
 	ChangedAt    time.Time `json:"changedAt,omitzero"`    // when the endpoint was disabled or enabled
 	FailingSince time.Time `json:"failingSince,omitzero"` // every request has failed since then; zero if the endpoint is healthy
@@ -27,7 +27,7 @@ type State struct {
 
 	// FailedFor is how long requests have failed between FailingSince and CountedAt. Time without requests is left out.
 	FailedFor time.Duration `json:"failedForNs,omitempty"`
-	CountedAt time.Time     `json:"countedAt,omitzero"` // zero means FailingSince
+	CountedAt time.Time     `json:"countedAt,omitzero"` // when FailedFor was last updated; zero means FailingSince
 }
 
 func (st *State) disabledByOperator() bool {

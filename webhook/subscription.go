@@ -59,15 +59,15 @@ type handler struct {
 	cfg       Config
 	states    *States
 	endpoints map[string]*route
-	transform func(context.Context, *mesh.Event) ([]byte, error) // may be nil
-	batcher   *batcher                                           // may be nil
+	transform func(context.Context, *mesh.Event) ([]byte, error) // replaces an event's payload before it is sent; may be nil
+	batcher   *batcher                                           // nil if events are sent one by one
 
 	mu         sync.Mutex
-	adHocLanes map[string]*lane // by origin, for hosts that events name in webhook.endpoint
-	adHocSlots chan struct{}    // semaphore shared by those lanes
+	adHocLanes map[string]*lane // limiters for hosts that events name in webhook.endpoint, by origin
+	adHocSlots chan struct{}    // semaphore shared by all hosts that events name
 }
 
-// route is an endpoint and its lane.
+// A route is an endpoint together with its lane, which limits the requests to it.
 type route struct {
 	delivery
 	lane *lane
@@ -88,8 +88,8 @@ func Subscription(cfg Config) mesh.Subscription {
 	if err != nil {
 		return s.Invalid(err)
 	}
-	// Each lane holds at most twice its concurrency in handlers, apart from brief waits. Size the pool so that full
-	// lanes always leave handlers for the others.
+	// Each endpoint occupies at most twice its concurrency in handlers, apart from brief waits. Size the pool so that
+	// busy endpoints always leave handlers for the others.
 	s.Concurrency = maxAdHocHandlers + 64
 	for _, r := range h.endpoints {
 		s.Concurrency += 2 * r.Concurrency
@@ -100,7 +100,7 @@ func Subscription(cfg Config) mesh.Subscription {
 
 // Validate checks the settings. The error joins a [mesh.FieldError] for each invalid one.
 func (cfg Config) Validate() error {
-	cfg.Metrics = nil // validation must not create series
+	cfg.Metrics = nil // validation must not create metric series
 	_, err := newHandler(cfg)
 	return err
 }
@@ -112,7 +112,7 @@ func newHandler(cfg Config) (*handler, error) {
 	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
 	h := &handler{cfg: cfg, endpoints: map[string]*route{}, adHocLanes: map[string]*lane{}, adHocSlots: make(chan struct{}, maxAdHocHandlers)}
 	if cfg.Metrics == nil {
-		h.cfg.Metrics = NewMetrics() // never registered; avoids nil checks
+		h.cfg.Metrics = NewMetrics() // these metrics are never registered, and only spare nil checks
 	}
 	if cfg.Mesh != nil {
 		states := NewStates(cfg.Mesh)
@@ -173,8 +173,8 @@ func (h *handler) add(f *fieldErrors, key string, e Endpoint) {
 // host can take half of them.
 const maxAdHocHandlers = 64
 
-// adHocLane returns the lane for a host that an event names in webhook.endpoint. Such a lane is never disabled. Idle
-// lanes are evicted once there are 1000.
+// adHocLane returns the limiter (lane) for a host that an event names in webhook.endpoint. Such a host is never
+// disabled. Idle lanes are evicted once there are 1000.
 func (h *handler) adHocLane(u *url.URL, e *Endpoint) *lane {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -44,7 +44,7 @@ func checkURL(u *url.URL) (host string, err error) {
 // resolvers treat as IP addresses, such as 127.1 and 0x7f000001.
 func canonicalHost(host string) (string, error) {
 	if strings.ContainsFunc(host, func(r rune) bool { return r >= 0x80 }) {
-		ascii, err := idna.Lookup.ToASCII(host) // as net/http does
+		ascii, err := idna.Lookup.ToASCII(host) // convert an international name to ASCII, as net/http does
 		if err != nil {
 			return "", refused("the URL's host is not a valid host name")
 		}

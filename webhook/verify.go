@@ -42,9 +42,9 @@ func Verify(r *http.Request, secrets ...string) ([]byte, error) {
 
 // A Verifier checks the signatures of requests. The zero value of a setting means its default.
 type Verifier struct {
-	Secrets   []string      // any one must match; list both the new and the old secret during a rotation
+	Secrets   []string      // any one secret must match; list both the new and the old one during a rotation
 	Tolerance time.Duration // allowed difference between the timestamp and the local clock; default 5m
-	MaxBody   int64         // in bytes; default 1 MiB, the largest event with NATS's default max_payload
+	MaxBody   int64         // limit on the body, in bytes; default 1 MiB, the largest event with NATS's default max_payload
 }
 
 // Verify is [Verify] with these settings.

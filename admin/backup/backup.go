@@ -20,7 +20,7 @@ import (
 type Config struct {
 	DB     DB
 	Schema outbox.Schema
-	Mesh   *mesh.Mesh // its connection needs the admin role
+	Mesh   *mesh.Mesh // the mesh's NATS connection needs the admin role
 	Key    string     // encrypts secrets: 32 random bytes in base64; if empty, secrets are not backed up
 	Logger zerolog.Logger
 }
@@ -30,7 +30,7 @@ type Config struct {
 type Backup struct {
 	cfg          Config
 	key          *key
-	dbFailing    atomic.Bool // the last sync failed in Postgres, so Save does not try
+	dbFailing    atomic.Bool // the last sync failed in Postgres, so Save skips its write
 	rekeyWarning sync.Once   // warns once about copies encrypted with another key
 }
 
@@ -45,8 +45,8 @@ func New(cfg Config) (*Backup, error) {
 
 const (
 	saveTimeout     = 2 * time.Second
-	compareInterval = 10 * time.Minute // between syncs when no document changes
-	retryInterval   = 10 * time.Second // after a failed sync
+	compareInterval = 10 * time.Minute // time between syncs when no document changes
+	retryInterval   = 10 * time.Second // wait after a failed sync
 	changeDebounce  = time.Second      // minimum time between syncs, to batch changes
 	idleFactor      = 20               // idle 20 times as long as a sync took, so syncing takes at most 5% of the time
 )

@@ -14,7 +14,7 @@ import (
 
 // A difference lists the keys on which a bucket and its copies in Postgres disagree.
 type difference struct {
-	streamID     int64    // see streamIDOf
+	streamID     int64    // the creation time of the bucket's stream, which reveals a recreated stream
 	lastRevision uint64   // the stream's last sequence
 	rolledBack   bool     // a copy has a later revision than the stream
 	rekeyed      bool     // a copy was encrypted with another key
@@ -42,7 +42,7 @@ func streamIDOf(s jetstream.Stream) int64 { return s.CachedInfo().Created.UnixNa
 
 // diff compares a kind's documents in NATS with their copies. It changes nothing.
 func (b *Backup) diff(ctx context.Context, k *Kind) (*difference, error) {
-	copies, err := b.rows(ctx, k) // read first, so that the bucket's listing is no older than the copies
+	copies, err := b.rows(ctx, k) // read the copies first, so that the bucket's listing is no older than they are
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (b *Backup) diff(ctx context.Context, k *Kind) (*difference, error) {
 		d.rolledBack = d.rolledBack || c.streamID == d.streamID && c.revision > d.lastRevision
 		switch {
 		case seen[key]:
-		case c.streamID == d.streamID && c.revision > 0 && c.revision <= d.lastRevision: // deleted so long ago that the delete marker has expired
+		case c.streamID == d.streamID && c.revision > 0 && c.revision <= d.lastRevision: // the key was deleted, and its delete marker has expired
 			d.deleted = append(d.deleted, key)
 		default:
 			d.lost = append(d.lost, key)

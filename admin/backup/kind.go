@@ -26,7 +26,7 @@ var (
 	Token    = &Kind{"token", mesh.Names.AdminBucket, "token.", stripToken}
 	Rule     = &Kind{"rule", mesh.Names.RulesBucket, "rule.", stripRule}
 	Endpoint = &Kind{"endpoint", mesh.Names.WebhooksBucket, "endpoint.", stripEndpoint}
-	State    = &Kind{"state", mesh.Names.FloorsBucket, "endpoint.", stripState} // whether an endpoint is disabled, and why
+	State    = &Kind{"state", mesh.Names.FloorsBucket, "endpoint.", stripState} // an endpoint's state: whether it is disabled, and why
 )
 
 var kinds = []*Kind{Token, Rule, Endpoint, State}

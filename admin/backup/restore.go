@@ -17,8 +17,8 @@ type Restored struct {
 	Kind    *Kind
 	ID      string
 	Name    string
-	Partial bool  // restored disabled, because its secrets were not available
-	Err     error // why it could not be restored
+	Partial bool  // the document was restored disabled, because its secrets were not available
+	Err     error // why the document could not be restored
 }
 
 // reasonNoSecrets is the reason stored with an endpoint that is restored disabled.

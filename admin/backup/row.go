@@ -22,7 +22,7 @@ type row struct {
 	bucket, key string
 	document    []byte
 	sealed      []byte
-	sealedBy    *string // the key's fingerprint; nil if the document has no secret; "" if no key was set
+	sealedBy    *string // fingerprint of the encryption key; nil if the document has no secret; "" if no key was set
 	streamID    int64
 	revision    uint64
 	revoked     bool // the document is a revoked token

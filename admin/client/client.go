@@ -14,7 +14,7 @@ import (
 type Config struct {
 	URL       string            // http or https, without a password; required
 	Token     string            // as printed by `jetmesh token create`; empty if the server needs none
-	Timeout   time.Duration     // for one call, including its retries; default 30s
+	Timeout   time.Duration     // time limit for one call, including its retries; default 30s
 	Transport http.RoundTripper // default: a transport that uses the proxy environment variables
 }
 
@@ -53,8 +53,8 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 // A Response is the raw HTTP response to a call. See [WithResponse].
 type Response struct {
 	Status int
-	Header http.Header // pass its ETag as the IfMatch of a later call
-	Body   []byte      // JSON
+	Header http.Header // pass the ETag header as the IfMatch of a later call
+	Body   []byte      // the response's JSON
 }
 
 type responseKey struct{}

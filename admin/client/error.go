@@ -99,7 +99,7 @@ func (c *Client) problemError(answer Response) error {
 func (c *Client) foreignError(answer Response) error {
 	e := newError("", "Not the admin API", fmt.Sprintf("%s answers %d %s with %q, which is not an admin API response", c.url, answer.Status, http.StatusText(answer.Status), answer.Header.Get("Content-Type")), ErrForeign)
 	e.Status = answer.Status
-	if shouldRetry(answer, nil) { // probably from a proxy in front of the API
+	if shouldRetry(answer, nil) { // the error status probably comes from a proxy in front of the API
 		e.Code = CodeUnavailable
 	}
 	return e

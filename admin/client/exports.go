@@ -51,7 +51,7 @@ func (c *Client) stream(ctx context.Context, params any, path ...string) (_ io.R
 	if err != nil {
 		return nil, c.transportError(ctx, callCtx, err)
 	}
-	if resp.StatusCode == http.StatusOK && !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html") { // HTML would be a proxy's login page
+	if resp.StatusCode == http.StatusOK && !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html") { // an HTML response would be a proxy's login page
 		return exportBody{resp.Body, cancel}, nil
 	}
 	defer resp.Body.Close()

@@ -24,7 +24,7 @@ type request struct {
 func (c *Client) request(method string, body, params any, path []string) (r request, err error) {
 	r = request{method: method, url: strings.TrimSuffix(c.url, "/") + basePath, header: http.Header{}}
 	for _, part := range path {
-		if part == "" || part == "." || part == ".." { // these would change the path
+		if part == "" || part == "." || part == ".." { // such a segment would change the request's path
 			return r, invalidArgument("id", fmt.Sprintf("must not be %q", part))
 		}
 		r.url += "/" + url.PathEscape(part)

@@ -18,7 +18,7 @@ import (
 const (
 	maxResponseBytes = 64 << 20
 	maxRetries       = 4
-	firstRetryDelay  = 200 * time.Millisecond // then 0.4, 0.8 and 1.6 seconds, or the server's Retry-After
+	firstRetryDelay  = 200 * time.Millisecond // later retries wait 0.4, 0.8 and 1.6 seconds, or the server's Retry-After
 )
 
 var errTooLong = fmt.Errorf("the answer is longer than %d MiB", maxResponseBytes>>20)

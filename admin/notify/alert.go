@@ -19,7 +19,7 @@ const (
 
 // An Alert is a message for people about an incident. Its JSON is the body of webhooks in the format alert.
 type Alert struct {
-	ID         string    `json:"id"`       // stays the same when sending is retried
+	ID         string    `json:"id"`       // the alert's id, which stays the same when sending is retried
 	Incident   string    `json:"incident"` // shared by all alerts of a rule about one consumer, saga, endpoint or relay
 	State      string    `json:"state"`
 	Source     string    `json:"source"`
@@ -29,7 +29,7 @@ type Alert struct {
 	Count      int       `json:"count"`
 	Since      time.Time `json:"since"`
 	At         time.Time `json:"at"`
-	Causes     []Cause   `json:"causes,omitempty"`     // at most 5: new ones first, then the largest
+	Causes     []Cause   `json:"causes,omitempty"`     // at most 5 causes: new ones first, then the largest
 	MoreCauses int       `json:"moreCauses,omitempty"` // number of causes left out of Causes
 	Advice     string    `json:"advice"`
 }

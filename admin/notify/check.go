@@ -17,7 +17,7 @@ const testTimeout = 5 * time.Second
 
 // A TestResult is the outcome of a test at one receiver.
 type TestResult struct {
-	Receiver Receiver // with its secrets masked
+	Receiver Receiver // the receiver, with its secrets masked
 	Err      error    // nil if the message was sent
 }
 
@@ -98,7 +98,7 @@ func (n *Notifier) Warnings(ctx context.Context, r Rule) (warnings []string) {
 	warn(n.missingSetting(KindEmail) != nil && has(func(to Receiver) bool { return to.Kind == KindEmail }),
 		"This admin server has no --smtp-address. Mail waits for one that has.")
 	warn(n.cfg.ConsoleURL == "" && has(Receiver.forPeople), "This admin server has no --console-url, so alerts cannot link to the console.")
-	all, _ := n.Rules.List(ctx) // on error, only this warning is skipped
+	all, _ := n.Rules.List(ctx) // an error only skips the warning about a duplicate name
 	warn(slices.ContainsFunc(all, func(o Rule) bool { return o.Name == r.Name && o.ID != r.ID }), "Another rule has this name. Rename one to tell them apart.")
 	return warnings
 }

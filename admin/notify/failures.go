@@ -64,7 +64,7 @@ func (f feed) follow(ctx context.Context) error {
 			DeliverPolicy: jetstream.DeliverByStartTimePolicy, OptStartTime: &since,
 			AckPolicy: jetstream.AckExplicitPolicy, AckWait: feedAckWait, MaxAckPending: feedAckPending, MaxDeliver: -1,
 		})
-		if errors.Is(err, jetstream.ErrConsumerExists) { // another notifier was faster
+		if errors.Is(err, jetstream.ErrConsumerExists) { // another notifier created the durable first
 			c, err = s.Consumer(ctx, mesh.NotifyDurable)
 		}
 	}
@@ -97,10 +97,10 @@ func (f feed) follow(ctx context.Context) error {
 	}
 }
 
-// handleAndAck handles a message, and acks it once its notices are stored.
+// handleAndAck handles a failure's message, and acks it once the notifications about it are queued.
 func (f feed) handleAndAck(ctx context.Context, msg jetstream.Msg) {
 	if ctx.Err() != nil {
-		_ = msg.Nak() // leave it to another notifier
+		_ = msg.Nak() // leave the message to another notifier
 		return
 	}
 	if err := f.handle(ctx, msg); err != nil {

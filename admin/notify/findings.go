@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	findingsKey     = "findings." // followed by findings.Key
+	findingsKey     = "findings." // prefix of the bucket key; findings.Key follows
 	findingsMaxAge  = 3 * time.Minute
-	findingsTTL     = 7 * 24 * time.Hour // after this, the findings of a decommissioned database expire
+	findingsTTL     = 7 * 24 * time.Hour // how long the findings of a decommissioned database are kept
 	findingsTimeout = 20 * time.Second
 	maxGroups       = 300 // limit on groups of failed events: the document must fit a NATS message
 

@@ -16,7 +16,7 @@ const (
 	maxReportedCauses = 20_000 // limit on the cause ids that an incident stores
 
 	resolveAfter      = time.Minute      // an incident is resolved after this long without any problem
-	resolveAfterEarly = 15 * time.Minute // used instead while early problems remain, such as replayed events that fail again
+	resolveAfterEarly = 15 * time.Minute // replaces resolveAfter while some problems may still resolve themselves, such as retrying events
 )
 
 // An incident is the state of one problem, as last reported to people.
@@ -25,17 +25,17 @@ type incident struct {
 	Alert     *Alert   `json:"alert"`               // the latest alert
 	Delivered []string `json:"delivered,omitempty"` // ids of the receivers that accepted Alert
 
-	Baseline int             `json:"baseline"` // lowest count since Alert; reaching twice this counts as worse
+	Baseline int             `json:"baseline"` // lowest count since the latest alert; twice this count makes the incident worse
 	Reported map[string]bool `json:"reported"` // ids of the causes that Alert covered and that still exist
-	Count    int             `json:"count"`    // the count at the last survey
+	Count    int             `json:"count"`    // the incident's count at the last check of the mesh
 	GrewAt   time.Time       `json:"grewAt"`
 	GoneAt   time.Time       `json:"goneAt,omitzero"` // when the last problem that needed an operator went away
 }
 
 // incidents holds the open incidents of one rule and source. It is stored as one document.
 type incidents struct {
-	At     time.Time            `json:"at"`     // time of the survey that wrote the document
-	Filter string               `json:"filter"` // the rule's consumer and type at that time
+	At     time.Time            `json:"at"`     // time of the check that wrote this document
+	Filter string               `json:"filter"` // the rule's consumer and type filter when the document was written
 	Open   map[string]*incident `json:"open"`
 }
 

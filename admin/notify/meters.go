@@ -6,10 +6,10 @@ import "github.com/prometheus/client_golang/prometheus"
 const (
 	outcomeSent      = "sent"
 	outcomeRetried   = "retried"   // an attempt failed, and a retry follows
-	outcomeOverdue   = "overdue"   // still not sent after some minutes
+	outcomeOverdue   = "overdue"   // the message is still not sent after some minutes
 	outcomeFailed    = "failed"    // failed permanently
 	outcomeDropped   = "dropped"   // the queue was full, or the rule was disabled or removed
-	outcomeDuplicate = "duplicate" // already reported
+	outcomeDuplicate = "duplicate" // the failure was already reported
 )
 
 // meters are the notifier's metrics. Dashboards depend on their names.

@@ -13,7 +13,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// States of a notice; see the package comment.
+// States of a notice, a message queued for one receiver; see the package comment.
 const (
 	stateWaiting = "waiting"
 	stateSending = "sending"
@@ -62,8 +62,8 @@ type notice struct {
 	Attempts    int       `json:"attempts,omitempty"` // number of attempts started
 	NextAt      time.Time `json:"nextAt,omitzero"`
 	LeaseUntil  time.Time `json:"leaseUntil,omitzero"` // end of the sending notifier's lease
-	HoldUntil   time.Time `json:"holdUntil,omitzero"`  // from the receiver's Retry-After; pauses the whole lane
-	GivenUp     string    `json:"givenUp,omitempty"`   // see Notification.givenUp
+	HoldUntil   time.Time `json:"holdUntil,omitzero"`  // from the receiver's Retry-After; pauses all messages to that receiver
+	GivenUp     string    `json:"givenUp,omitempty"`   // identifies a final failure; empty if the failed event is retried
 
 	key      string
 	revision uint64
@@ -109,7 +109,7 @@ func (n *notice) planRetry(f invoke.Failure, attempts int, now time.Time) bool {
 	if f.Delay > 0 {
 		n.HoldUntil = now.Add(f.Delay)
 	}
-	f.Delay = -1 // Retry-After pauses the lane, and must not shorten the backoff
+	f.Delay = -1 // Retry-After pauses the receiver's queue, and must not shorten the backoff
 	rec := mesh.Record{RetryCount: n.Attempts - 1, MaxRetries: cmp.Or(attempts, math.MaxInt), UpdatedAt: now}
 	if rec.FailWith(&f, backoff); rec.Exhausted {
 		return false
@@ -135,7 +135,7 @@ func (n *notice) dueAt() time.Time {
 	return time.Time{}
 }
 
-// lane identifies the notice's send queue. Lanes do not delay each other.
+// lane identifies the send queue of the notice's receiver. One receiver's queue never delays another's.
 func (n *notice) lane() string { return n.Receiver.id() }
 
 // ttl returns how long the server keeps the notice: until its dedupe window ends and, while it is unsent, for longer

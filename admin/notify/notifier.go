@@ -26,7 +26,7 @@ import (
 
 // Config holds the settings of a [Notifier]. Zero values mean the documented defaults.
 type Config struct {
-	Mesh *mesh.Mesh // its connection needs the admin role
+	Mesh *mesh.Mesh // the mesh's NATS connection needs the admin role
 
 	// DB is the database of an outbox. Without it, this notifier cannot alert on that outbox's relay, sagas, or
 	// consumers without an owner.
@@ -39,7 +39,7 @@ type Config struct {
 	// HTTP sends webhooks. It must restrict the addresses that it reaches, since a rule's target may have been set with
 	// a stolen token. If it is nil, webhooks are left to other notifiers.
 	HTTP HTTPClient
-	SMTP SMTP // without an address, mail is left to other notifiers
+	SMTP SMTP // the mail server; without an address, mail is left to other notifiers
 
 	Attempts int           // attempts per message, 1 to 20; default: retry for a day. The backoff grows from about 1s to 5m
 	Timeout  time.Duration // limit for one attempt; default 10s, 100ms to 60s
@@ -69,23 +69,23 @@ type Notifier struct {
 	surveyClock    func() time.Time
 
 	mu     sync.Mutex
-	busy   map[string]bool      // lanes that are sending
-	warned map[string]time.Time // time of the last warning, by topic
+	busy   map[string]bool      // the receivers whose queues are being sent, by receiver id
+	warned map[string]time.Time // time of the last logged warning of each kind
 }
 
 const (
 	leaseMargin       = 20 * time.Second // how much longer a lease lasts than the attempt's timeout
-	shutdownTimeout   = 5 * time.Second  // time to record sent notices when Run ends
-	giveUpAfter       = 24 * time.Hour   // older notices are no longer sent
-	maxWaitingPerLane = 1000             // unsent notices in one lane
-	maxNotices        = 50_000           // all notices, including sent ones kept for deduplication
-	maxLanes          = 64               // lanes that send concurrently
+	shutdownTimeout   = 5 * time.Second  // time to record sent messages when Run ends
+	giveUpAfter       = 24 * time.Hour   // a queued message older than this is no longer sent
+	maxWaitingPerLane = 1000             // limit on the unsent messages of one receiver
+	maxNotices        = 50_000           // limit on all stored messages, including sent ones kept for deduplication
+	maxLanes          = 64               // limit on the receivers that are sent to concurrently
 
-	// givenUpReserve is extra room for final failures beyond maxWaitingPerLane and maxNotices, shared by all lanes. It
-	// keeps failures that will be retried from crowding them out.
+	// givenUpReserve is extra room for messages about final failures, beyond maxWaitingPerLane and maxNotices and
+	// shared by all receivers. It keeps failures that will be retried from crowding them out.
 	givenUpReserve = 10_000
 
-	overdueAttempts = 8 // a notice counts as overdue after these, about two minutes
+	overdueAttempts = 8 // a message counts as overdue after this many attempts, about two minutes
 	unclaimedAfter  = time.Minute
 )
 
@@ -147,7 +147,7 @@ func (n *Notifier) Run(ctx context.Context) error {
 	for i, run := range n.ownViews {
 		wg.Go(func() { errs[i] = run(ctx) })
 	}
-	if n.surveyInterval > 0 { // 0 in tests that trigger surveys themselves
+	if n.surveyInterval > 0 { // the interval is 0 in tests that trigger the checks themselves
 		wg.Go(func() { n.runSurveys(ctx) })
 	}
 	wg.Go(func() { n.runLanes(ctx) })

@@ -24,7 +24,7 @@ type problem struct {
 	// Early means that the problem may still resolve itself. It opens no incident, but delays the end of an open one.
 	Early bool `json:"early,omitempty"`
 
-	stale  bool          // the data is outdated: it opens no incident, and keeps an open one open
+	stale  bool          // the problem was found in outdated data: it opens no incident, and resolves none
 	sample func() string // looks up Sample on demand, if that is too costly for every survey
 }
 
@@ -36,7 +36,7 @@ func (r *Rule) selects(p *problem) bool {
 	return (r.Consumer == "" || slices.Contains(p.Consumers, r.Consumer)) && (r.Type == "" || r.Type == p.Type)
 }
 
-// A wording holds the alert titles for one source. In broken, %[1]s is a name and %[2]s a count of units.
+// A wording holds the alert titles for one source. In openTitle, %[1]s is a name and %[2]s a count of units.
 type wording struct{ unit, openTitle, resolvedTitle, othersName string }
 
 var wordings = map[string]wording{

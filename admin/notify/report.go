@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	incidentsKey      = "incidents."        // followed by the rule's id and the source
-	incidentsTTL      = 30 * 24 * time.Hour // so that the incidents of deleted rules expire
+	incidentsKey      = "incidents."        // prefix of the bucket key; the rule's id and the source follow
+	incidentsTTL      = 30 * 24 * time.Hour // lets the incidents of deleted rules expire
 	incidentsRefresh  = 24 * time.Hour
-	alertDedupeWindow = 7 * 24 * time.Hour // prevents a repeat even if no survey recorded the alert's delivery
+	alertDedupeWindow = 7 * 24 * time.Hour // prevents a repeated alert even if its delivery was never recorded
 )
 
 // report advances the incidents of a rule and source. An alert is stored in its incident before it is queued, and every
@@ -31,7 +31,7 @@ func (n *Notifier) report(ctx context.Context, r *Rule, source string, found sur
 		}
 	}
 	if !now.After(d.At) {
-		return nil // another notifier has stored a later survey
+		return nil // another notifier has stored a more recent result
 	}
 	if err := n.queueAlerts(ctx, r, &d); err != nil {
 		return err

@@ -61,7 +61,7 @@ func decodeRule(key string, data []byte, revision uint64) (Rule, bool) {
 // Get reads a rule, or returns [ErrNotFound].
 func (s Rules) Get(ctx context.Context, id string) (Rule, error) {
 	if _, err := uuid.Parse(id); err != nil {
-		return Rule{}, fmt.Errorf("%w: %.80q", ErrNotFound, id) // the id may not be valid as a key
+		return Rule{}, fmt.Errorf("%w: %.80q", ErrNotFound, id) // an invalid id might not be a valid bucket key either
 	}
 	data, revision, found, err := s.bucket.Get(ctx, ruleKey+id)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// runLanes starts a goroutine for each lane that has due notices, until ctx ends.
+// runLanes starts a goroutine for each receiver's queue (lane) that has due messages, until ctx ends.
 func (n *Notifier) runLanes(ctx context.Context) {
 	var lanes sync.WaitGroup
 	defer lanes.Wait()
@@ -57,7 +57,7 @@ func (n *Notifier) releaseLane(lane string) {
 	delete(n.busy, lane)
 }
 
-// drainLane sends a lane's due notices one by one. After a failure the lane yields its slot to other lanes.
+// drainLane sends one receiver's due messages one by one. After a failure it stops, to let other receivers take a turn.
 func (n *Notifier) drainLane(ctx context.Context, lane string) {
 	for ctx.Err() == nil {
 		due := n.view.next(lane, n.m.Now())
@@ -67,7 +67,7 @@ func (n *Notifier) drainLane(ctx context.Context, lane string) {
 	}
 }
 
-// deliver makes one attempt to send a notice. It reports whether the lane may continue with its next notice.
+// deliver makes one attempt to send a queued message. It reports whether the receiver's next message may follow.
 func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 	if err := n.view.catchUp(ctx, time.Time{}); err != nil {
 		return false
@@ -79,12 +79,12 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 		return false
 	case to == nil:
 		return n.finish(ctx, it, stateFailed, outcomeDropped)
-	case it.isTest() && it.expired(now): // Test has already returned an error to its caller
+	case it.isTest() && it.expired(now): // a test message expired: Test has already returned an error to its caller
 		return n.finish(ctx, it, stateFailed, outcomeFailed)
 	case it.expired(now) || n.outOfAttempts(&it):
 		n.logGiveUp(&r, &it, errors.Join(errors.New("no attempt succeeded in time"), missing))
 		return n.finish(ctx, it, stateFailed, outcomeFailed)
-	case missing != nil: // left to a notifier that can send it
+	case missing != nil: // this process lacks a setting, so leave the message to another notifier
 		if now.Sub(it.CreatedAt) > unclaimedAfter && now.Sub(it.dueAt()) > unclaimedAfter && n.shouldWarn("unclaimed") {
 			n.meter.count(to.Kind, outcomeOverdue)
 			n.log.Warn().Err(missing).Str("rule", r.Name).Str("sink", to.Kind).Msg("a notification waits for an admin server that can send it")
@@ -95,7 +95,7 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 	it.LeaseUntil, it.NextAt = n.m.Now().Add(n.cfg.Timeout+leaseMargin).UTC(), time.Time{}
 	// Claim the notice. The lease has a margin, so a slow reply from NATS still leaves time to send.
 	if err := n.store(ctx, &it, it.revision); err != nil {
-		return errors.Is(err, mesh.ErrConflict) && n.syncAfterConflict(ctx) // another notifier claimed it
+		return errors.Is(err, mesh.ErrConflict) && n.syncAfterConflict(ctx) // after a conflict, another notifier has claimed the message
 	}
 	f, err := n.attemptSend(ctx, &r, to, it.message)
 	if f == nil {

@@ -24,7 +24,7 @@ const (
 	surveyInterval = 15 * time.Second
 	surveyTimeout  = time.Minute
 
-	unservedAfter = 2 * time.Minute // longer than a restart or a deploy
+	unservedAfter = 2 * time.Minute // how long a backlog may have no process before an alert; longer than a deploy
 	failingAfter  = 5 * time.Minute // how long an endpoint may fail without a success before an alert
 )
 
@@ -39,7 +39,7 @@ type survey struct {
 	*Notifier
 	now       time.Time
 	outboxes  []findings
-	endpoints func() (map[string]endpoints.Endpoint, error) // by subscription; read at most once
+	endpoints func() (map[string]endpoints.Endpoint, error) // returns the webhook endpoints by subscription; reads them at most once
 	states    func() ([]webhook.Known, error)
 }
 

@@ -28,22 +28,22 @@ type view struct {
 	mu          sync.Mutex
 	mirror      *mirror.Mirror[contents]
 	synced      chan struct{} // closed and replaced each time the mirror is synced
-	syncRequest chan struct{} // signals that the stream's leader should be asked at once
+	syncRequest chan struct{} // asks the watch to check with the stream's leader at once
 	changed     chan struct{} // signals that a notice may be due
 }
 
 // contents is the view's copy of the bucket.
 type contents struct {
 	rules     map[string]Rule
-	waiting   map[string]map[string]*notice // unsent notices, by lane and key
-	notices   map[string]noticeSummary      // all notices, by key
+	waiting   map[string]map[string]*notice // unsent messages, by receiver id and key
+	notices   map[string]noticeSummary      // all stored messages, sent or not, by key
 	documents map[string]document           // incidents and findings by key
 }
 
 type noticeSummary struct {
 	revision    uint64
 	dedupeUntil time.Time
-	lane        string // empty once the notice is sent or has failed
+	lane        string // the receiver's id; empty once the message is sent or has failed
 	sent        bool
 	givenUp     string
 }
@@ -194,7 +194,7 @@ func (v *view) catchUp(ctx context.Context, moment time.Time) error {
 	}
 }
 
-// farFuture makes agree ask the server, since no view is synced past this time.
+// farFuture makes catchUp ask the server, since no view is synced past this time.
 var farFuture = time.Unix(1<<40, 0)
 
 // matchingRules returns the rules for which keep is true, the oldest first.
@@ -231,7 +231,8 @@ func (v *view) givenUp(key string) string {
 	return v.mirror.Data().notices[key].givenUp
 }
 
-// isFull reports whether a lane has no room for another notice. Final failures (givenUp) may use the reserve.
+// isFull reports whether a receiver's queue has no room for another message. Messages about final failures (givenUp)
+// may use givenUpReserve.
 func (v *view) isFull(lane string, givenUp bool) bool {
 	reserve := givenUp && v.countWaiting() < givenUpReserve
 	v.mu.Lock()
@@ -267,7 +268,7 @@ func (v *view) documentsUnder(prefix string) (list [][]byte) {
 	return list
 }
 
-// dueLanes returns the lanes that have a due notice.
+// dueLanes returns the ids of the receivers that have a message due.
 func (v *view) dueLanes(now time.Time) (due []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -282,8 +283,8 @@ func (v *view) dueLanes(now time.Time) (due []string) {
 	return due
 }
 
-// next returns the oldest due notice of a lane, or nil. Alerts of one incident keep their order: a pager that got
-// "over" before "began" would never resolve the incident.
+// next returns the oldest due message in a receiver's queue, or nil. Alerts of one incident keep their order: a pager
+// that got "over" before "began" would never resolve the incident.
 func (v *view) next(lane string, now time.Time) (first *notice) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -27,7 +27,7 @@ type HTTPClient interface {
 type webhookSink struct{ client HTTPClient }
 
 const (
-	maxResponseBytes = 64 << 10 // reading up to this much lets the connection be reused
+	maxResponseBytes = 64 << 10 // reading this much of a response lets the connection be reused
 	maxRetryAfter    = 6 * time.Hour
 )
 

@@ -28,7 +28,7 @@ One file serves all commands. A key that no command knows is an error, and so is
 two from that of a setting; other variables that begin with JETMESH_ are left alone, and listed here on stderr. Flags
 for a single call, such as --yes or --force, are taken from the command line only.`,
 		Args: settings.CheckArgs(cobra.NoArgs),
-		// Skip the root's check: this command prints the settings first, then their errors.
+		// Skip the root command's validation: this command prints the settings first, then their errors.
 		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			list, unknown, wrong := settings.ListEffective(cmd)

@@ -15,7 +15,7 @@ func newVersion() *cobra.Command {
 		Use:   "version",
 		Short: "Print the version, commit, newest migration and Go version",
 		Args:  settings.CheckArgs(cobra.NoArgs),
-		// Skip the root's check, so that the version is printed even if a setting is invalid.
+		// Skip the root command's validation, so that the version is printed even if a setting is invalid.
 		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			program := version.Read()

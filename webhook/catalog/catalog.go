@@ -18,9 +18,9 @@ import (
 // A Type describes the events of one type.
 type Type struct {
 	Name        string          `json:"name"`
-	Description string          `json:"description"`       // Markdown
+	Description string          `json:"description"`       // what the event means, in Markdown
 	Schema      json.RawMessage `json:"schema,omitempty"`  // JSON Schema of the payload, without external references; draft 7 by default
-	Example     json.RawMessage `json:"example,omitempty"` // a payload; it must match Schema
+	Example     json.RawMessage `json:"example,omitempty"` // an example payload; it must match Schema
 	Deprecated  bool            `json:"deprecated,omitempty"`
 }
 
@@ -88,7 +88,7 @@ func (c Catalog) Put(ctx context.Context, t Type) error {
 	if err := t.Validate(); err != nil {
 		return err
 	}
-	data, _ := json.Marshal(t) // Validate has already marshalled it
+	data, _ := json.Marshal(t) // cannot fail: Validate has already marshalled the type
 	old, revision, _, err := c.documents.Get(ctx, keyPrefix+t.Name)
 	if err == nil && !bytes.Equal(old, data) {
 		_, err = c.documents.Put(ctx, keyPrefix+t.Name, data, revision, 0)

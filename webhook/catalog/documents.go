@@ -44,7 +44,8 @@ func headersOf(eventType string) object {
 	}}
 }
 
-// rebaseRefs rewrites a schema's local $refs so that they resolve when the schema is embedded at place.
+// rebaseRefs rewrites a schema's local $refs so that they resolve when the schema is embedded in a larger document.
+// place is its path there.
 func rebaseRefs(schema any, place string) any {
 	switch v := schema.(type) {
 	case object:

@@ -31,7 +31,8 @@ type directory struct {
 	broken map[string]error // decoding errors, by endpoint id
 }
 
-// An audience is the index key of queued endpoints: a consumer and a tenant, which may be empty.
+// An audience is the key by which endpoints with a queue are looked up for an event: a consumer and a tenant, which may
+// be empty.
 type audience struct{ consumer, tenant string }
 
 // staleAfter is the age at which the directory is reloaded in full. It is well below the hour for which the bucket

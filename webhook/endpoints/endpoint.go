@@ -48,7 +48,7 @@ type Endpoint struct {
 	// schemes, and other secrets with sha256.
 	DefaultScheme bool `json:"defaultScheme,omitempty"`
 
-	Settings webhook.Endpoint `json:"settings"` // its network restrictions are ignored; the process's apply
+	Settings webhook.Endpoint `json:"settings"` // delivery settings; the process's network restrictions override those set here
 
 	CreatedAt time.Time `json:"createdAt"`
 	UpdatedAt time.Time `json:"updatedAt"`

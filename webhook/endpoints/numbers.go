@@ -35,7 +35,7 @@ func convertNumbers(v any) any {
 		if n, err := strconv.ParseUint(v.String(), 10, 64); err == nil {
 			return n
 		}
-		f, _ := v.Float64() // infinite if it is too large
+		f, _ := v.Float64() // a number that is too large becomes infinity
 		return exactNumber{types.Double(f), v}
 	case []any:
 		for i := range v {

@@ -26,7 +26,7 @@ import (
 
 // RunnerConfig configures a [Runner].
 type RunnerConfig struct {
-	Conn   *nats.Conn           // needs the webhook role
+	Conn   *nats.Conn           // the connection needs the NATS webhook role
 	Mesh   mesh.Config          // settings for the meshes that the runner creates
 	Client webhook.ClientConfig // network restrictions for all endpoints; an endpoint cannot override them
 
@@ -39,22 +39,22 @@ type Runner struct {
 	m          *mesh.Mesh
 	log        zerolog.Logger
 	registry   Registry
-	client     *webhook.Client // shared by all queues
+	client     *webhook.Client // the HTTP client that all queues share
 	queues     *hookqueue.Runner
 	writer     *hookqueue.Writer
-	budget     *sibling.Budget // memory shared by all endpoints with a durable
+	budget     *sibling.Budget // limits the memory of all endpoints with a durable together
 	logLimiter rate.Sometimes  // rate-limits errors that would be logged for every event
 
 	hasQueues, logsFailures atomic.Bool // whether the optional queue and failure streams are usable
 
 	mu      sync.Mutex
-	running map[string]*mesh.Mesh    // by subscription name
-	states  map[string]webhook.State // by endpoint id
-	senders map[string]sender        // by endpoint id
+	running map[string]*mesh.Mesh    // the running meshes, by subscription name
+	states  map[string]webhook.State // each endpoint's state, by endpoint id
+	senders map[string]sender        // cached senders, by endpoint id
 }
 
 const (
-	refreshInterval = 30 * time.Second      // rereads the endpoints even if no change was announced
+	refreshInterval = 30 * time.Second      // time after which the endpoints are reread even if no change was announced
 	restartDelay    = 10 * time.Second      // wait after an endpoint failed to run
 	changeDebounce  = 20 * time.Millisecond // batches changes, because each refresh visits all endpoints
 )
@@ -75,7 +75,7 @@ func NewRunner(cfg RunnerConfig) (*Runner, error) {
 	}
 	cfg.Mesh.Instance = m.Instance()
 	if cfg.Metrics == nil {
-		cfg.Metrics = webhook.NewMetrics() // never registered; avoids nil checks
+		cfg.Metrics = webhook.NewMetrics() // these metrics are never registered, and only spare nil checks
 	}
 	r := &Runner{
 		cfg: cfg, m: m, log: *m.Logger(), registry: NewRegistry(m), client: client, writer: hookqueue.NewWriter(m), logLimiter: rate.Sometimes{Interval: time.Minute},
@@ -100,7 +100,7 @@ func (r *Runner) Meshes() []*mesh.Mesh {
 
 // A plan describes a subscription that should run: an endpoint with a durable, or a router.
 type plan struct {
-	revision uint64 // a change restarts the subscription
+	revision uint64 // the subscription restarts when this revision changes
 	make     func() ([]mesh.Subscription, error)
 }
 
@@ -135,7 +135,7 @@ func (r *Runner) Run(ctx context.Context) error {
 				r.updateState(id, k.State)
 				if switched {
 					notify()
-				} else { // an outage changes many states but no plans, so skip the refresh
+				} else { // an outage changes many endpoint states but no subscriptions, so skip the refresh
 					r.updateStateMetric(exported, id)
 				}
 			}
@@ -304,7 +304,7 @@ func (r *Runner) reconcile(ctx context.Context, all *sync.WaitGroup, active map[
 	}
 }
 
-// run runs a plan on its own mesh, so that it can start and stop independently.
+// run runs one planned subscription on its own mesh, so that it can start and stop independently.
 func (r *Runner) run(ctx context.Context, name string, p plan) error {
 	m, err := mesh.New(r.cfg.Conn, r.cfg.Mesh)
 	if err != nil {

@@ -31,7 +31,7 @@ func (r *Runner) handlerOf(queue string) *hookqueue.Handler {
 	e := r.registry.directory.get(id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if e == nil || r.states[id].Disabled || e.Ordered && e.Draining { // ordered: the durable must deliver the older events first
+	if e == nil || r.states[id].Disabled || e.Ordered && e.Draining { // an ordered endpoint's queue waits until its old durable has delivered the older events
 		return nil
 	}
 	if r.senders[id].endpoint != e {

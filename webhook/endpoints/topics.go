@@ -18,7 +18,8 @@ const TopicsConsumer = subscribers.WebhookConsumer
 // TakesTopics reports whether the endpoint gets published events of its types.
 func (e *Endpoint) TakesTopics() bool { return slices.Contains(e.Consumers, TopicsConsumer) }
 
-// checkTopics demands exact types. With a prefix, an endpoint would get whatever other endpoints happen to take.
+// checkTopics returns an error unless an endpoint that takes published events names exact types. With a prefix, it
+// would get whatever other endpoints happen to take.
 func (e *Endpoint) checkTopics() error {
 	switch {
 	case !e.TakesTopics():
@@ -83,14 +84,14 @@ func wantedTopics(list []*Endpoint) map[string]time.Time {
 	return wanted
 }
 
-// subscribe adds the wanted types that s lacks.
+// subscribe adds the wanted event types that the subscriber lacks.
 func subscribe(s *subscribers.Subscriber, wanted map[string]time.Time, now time.Time) (changed bool) {
 	for eventType, since := range wanted {
 		switch t, known := s.Topics[eventType]; {
-		case !known: // not an operator's change, so that after a lost store the relays' entry wins and keeps its place
+		case !known: // use Set, not Change, so that after NATS lost its store the relays' entry wins and keeps its position
 			s.Set(eventType, subscribers.Topic{Start: since.Add(-subscribers.ClockSlack)})
 		case t.Removed:
-			if t.ChangedAt.After(since) { // the events before the tombstone were sent already
+			if t.ChangedAt.After(since) { // the events from before the unsubscription were sent already
 				since = t.ChangedAt
 			}
 			s.Change(eventType, subscribers.Topic{Start: since.Add(-subscribers.ClockSlack)}, now)

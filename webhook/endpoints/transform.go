@@ -22,11 +22,11 @@ import (
 	"jetmesh/mesh"
 )
 
-// These limits catch mistakes, not attacks: CEL charges a step only after it has run. That suffices because only
-// operators write transformations.
+// These limits on a transformation catch mistakes, not attacks: CEL charges a step only after it has run. That suffices
+// because only operators write transformations.
 const (
 	maxExpressionChars = 4096
-	maxCost            = 100_000 // in CEL cost units
+	maxCost            = 100_000 // limit for one evaluation, in CEL cost units
 	maxResultBytes     = 1 << 20
 	transformTimeout   = time.Second
 )

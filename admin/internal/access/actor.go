@@ -5,7 +5,7 @@ import "context"
 // An Actor is the caller of an operation: a token, or an anonymous user in dev.
 type Actor struct {
 	Name    string // the token's name, or the user that a trusted proxy names; "anonymous" in dev
-	TokenID string // "" in dev
+	TokenID string // empty if authentication is off
 
 	Token      *Token // nil if the actor may do everything
 	Secret     string // the token's full text, as the caller sent it

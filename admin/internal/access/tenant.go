@@ -16,7 +16,7 @@ import (
 // A Tenant limits a token to one customer's webhook endpoints and their deliveries. A tenant's token has no
 // permissions, so an admin server of the first release refuses all its requests.
 type Tenant struct {
-	Name      string   `json:"name"`      // see [endpoints.Endpoint].Tenant
+	Name      string   `json:"name"`      // the value of Tenant in this customer's endpoints
 	Consumers []string `json:"consumers"` // consumers whose events the tenant's endpoints may receive; default "webhook"
 }
 
@@ -70,7 +70,7 @@ func (t *Tenant) Restrict(e, old *endpoints.Endpoint) error {
 	}
 	if len(e.Consumers) == 0 {
 		e.Consumers = t.Consumers
-		if len(t.Consumers) > 1 { // published events come only on request, because they need exact types
+		if len(t.Consumers) > 1 { // leave the topics consumer out of the default, because it needs exact event types
 			e.Consumers = slices.DeleteFunc(slices.Clone(t.Consumers), func(c string) bool { return c == endpoints.TopicsConsumer })
 		}
 	}

@@ -32,7 +32,7 @@ import (
 type Token struct {
 	ID          string    `json:"id"`
 	Name        string    `json:"name"`
-	Permissions []string  `json:"permissions"` // as in openapi.yaml; "*" grants all
+	Permissions []string  `json:"permissions"` // permission names from openapi.yaml; "*" grants all
 	CreatedAt   time.Time `json:"createdAt"`
 	ExpiresAt   time.Time `json:"expiresAt,omitzero"` // zero if the token never expires
 	RevokedAt   time.Time `json:"revokedAt,omitzero"`
@@ -66,7 +66,7 @@ type Tokens struct {
 	lastUse map[string]time.Time // when a use of each token was last recorded, by id
 	uses    chan tokenUse
 
-	watchedAt time.Time            // when the watch last confirmed that known is up to date
+	watchedAt time.Time            // when the NATS watch last confirmed that the token cache is up to date
 	copies    map[string]tokenCopy // tokens read from the backup in Postgres, by id
 
 	lookups failedLoginLimit // limits lookups of ids that are not cached
@@ -207,7 +207,7 @@ func (t *Tokens) Run(ctx context.Context) error {
 	var noting sync.WaitGroup
 	noting.Go(func() { t.storeUses(ctx) })
 	defer noting.Wait()
-	var reading map[string]*Token // collects a full reload, and then replaces t.known
+	var reading map[string]*Token // collects the tokens of a full reload, and then replaces the cache
 	t.bucket.Follow(ctx, tokenKey+"*", func(key string, data []byte) {
 		if reading != nil {
 			applyToken(reading, key, data)

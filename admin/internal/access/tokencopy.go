@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	watchCheckInterval = 2 * time.Second // how often the watch checks that it has missed no change
-	maxCacheAge        = 5 * time.Second // if the last check is older, the cache may lack a revocation
+	watchCheckInterval = 2 * time.Second // how often the NATS watch checks that it has missed no token change
+	maxCacheAge        = 5 * time.Second // if the watch's last check is older than this, the cache may lack a revocation
 	maxCopyAge         = time.Second     // during an outage, a token's Postgres copy is read again after this time
 )
 

@@ -82,7 +82,7 @@ type Filter struct {
 
 const (
 	firstBatch       = 256    // entries in a scan's first read; each further read is four times as large
-	MaxBatch         = 16_384 // entries in one read, at most
+	MaxBatch         = 16_384 // limit on the entries in one read
 	MaxScan          = 50_000 // entries scanned for one page; at this limit the page ends early, with a cursor
 	outcomeLookahead = 512    // newer entries that are searched for the outcomes of a page's actions
 	readTimeout      = 5 * time.Second
@@ -147,7 +147,7 @@ func (a *Log) Since(ctx context.Context, since time.Time, matches func(*client.A
 		return nil, false, fmt.Errorf("admin: open the audit log: %w", err)
 	}
 	state := s.CachedInfo().State
-	ended, places := map[string]bool{}, map[string]int{} // both are keyed by request id
+	ended, places := map[string]bool{}, map[string]int{} // by request id: whether an action has ended, and its index in the list
 	since = since.Add(-unfinishedAfter)                  // allows for clock skew between servers
 	before, scanned := state.LastSeq+1, uint64(0)
 	for window := uint64(firstBatch); before > state.FirstSeq && scanned < MaxScan; window = min(4*window, MaxBatch) {

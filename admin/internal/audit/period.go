@@ -11,8 +11,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// These bound how far the stream's timestamp of an entry can be from the entry's own time. Clocks differ, and logins
-// during an outage are stored after it.
+// These constants bound how far the time at which an audit entry was stored can be from the entry's own time. Clocks
+// differ, and logins during an outage are stored when it ends.
 const (
 	maxStoredEarly = time.Hour
 	maxStoredLate  = 24 * time.Hour

@@ -29,7 +29,7 @@ type unknownCaller struct {
 const (
 	refusalInterval = time.Minute
 	refusalBurst    = 100  // entries that may be written at once before the rate limit applies
-	maxAddresses    = 1000 // addresses that are counted separately
+	maxAddresses    = 1000 // limit on the client addresses that are counted separately
 )
 
 // NewRefusals returns a Refusals that writes to audit.
@@ -110,7 +110,7 @@ func (r *Refusals) Summarize(ctx context.Context) {
 			return
 		}
 		if err := r.flush(ctx, caller); err != nil {
-			return // the next call tries again
+			return // the next Summarize writes the remaining entries
 		}
 	}
 }

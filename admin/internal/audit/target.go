@@ -15,7 +15,7 @@ import (
 // A namedRecord has the fields that can identify a record of any kind to a person.
 type namedRecord struct {
 	Name, EventType, CommandType, AggregateType, AggregateID string
-	Kind, Selection                                          string // set for a job
+	Kind, Selection                                          string // set only if the record is a job
 	Total                                                    *int
 	Record, Endpoint                                         json.RawMessage
 }

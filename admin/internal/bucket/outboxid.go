@@ -27,18 +27,19 @@ func (o OutboxID) Current() string {
 	return cmp.Or(o.Source, o.location)
 }
 
-// All returns every id of this outbox, the current one first. After an adoption, the list includes the original's ids.
+// All returns every id of this outbox, the current one first. If the database is a copy that took its original's place,
+// the list includes the original's ids.
 func (o OutboxID) All() []string {
 	all := slices.Concat([]string{o.Source}, o.Former, []string{o.location})
 	return slices.DeleteFunc(all, func(id string) bool { return id == "" })
 }
 
-// Accepts reports whether a document with this mark belongs to the outbox. An unmarked document belongs to every
-// outbox.
+// Accepts reports whether a document marked with this outbox id belongs to the outbox. An unmarked document belongs to
+// every outbox.
 func (o OutboxID) Accepts(mark string) bool { return mark == "" || slices.Contains(o.All(), mark) }
 
-// Unadopted reports whether the database is a copy that was neither adopted nor detached. Its rows still belong to the
-// original.
+// Unadopted reports whether the database is a copy of another, and no operator has run `jetmesh outbox adopt` or
+// `detach` on it. Its rows still belong to the original.
 func (o OutboxID) Unadopted() bool { return o.Source == "" && len(o.Original) > 0 }
 
 // An OwnOutbox is the outbox that an admin server reads.

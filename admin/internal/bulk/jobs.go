@@ -122,7 +122,7 @@ func handleBatch[F any](ctx context.Context, s *Handlers, kind client.JobKind, l
 func (s *Handlers) JobOf(doc jobs.Job) client.Job {
 	state := doc.State
 	switch {
-	case doc.Canceled: // the worker stops after its current step
+	case doc.Canceled: // a cancelled job runs on until its current step ends
 		state = jobs.StateCanceled
 	case doc.Paused && !doc.Finished():
 		state = jobs.StatePaused

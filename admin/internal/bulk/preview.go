@@ -17,8 +17,8 @@ import (
 const (
 	maxExamined    = 10_000 // targets that a preview checks for refusals; the rest are only counted
 	examineBatch   = 1000
-	ExamineTimeout = 4 * time.Second // time that a preview spends on these checks
-	examineMargin  = 3 * time.Second // no batch starts this close to the request's deadline
+	ExamineTimeout = 4 * time.Second // time that a preview may spend checking targets for refusals
+	examineMargin  = 3 * time.Second // a preview checks no further targets this close to the request's deadline
 )
 
 // preview counts a job's targets, and reports which would be refused now.

@@ -12,12 +12,13 @@ import (
 )
 
 const (
-	maxNew      = 200  // new events that one sample picks
-	maxFollowed = 2000 // unsettled events that are read again in each sample
+	maxNew      = 200  // limit on the new events that one sample picks
+	maxFollowed = 2000 // limit on the unfinished events that each sample reads again
 )
 
-// A cohort is a random sample of the outbox's unsettled events. No index covers settled_at, so recently handled events
-// cannot be queried. Following each sampled event until it settles also counts the slow events, which matter most.
+// A cohort is a random sample of the outbox's unfinished events, for measuring latency. No index covers settled_at, so
+// recently handled events cannot be queried. Following each sampled event until it finishes also counts the slow
+// events, which matter most.
 type cohort struct {
 	started bool
 	lastSeq int64

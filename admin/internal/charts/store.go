@@ -39,7 +39,7 @@ func (p *Point) merge(other Point) (changed bool) {
 type Mark struct {
 	At           time.Time
 	Kind         string // replay, pause or resume
-	Subscription string // "" for a replay
+	Subscription string // the paused or resumed subscription; "" for a replay
 }
 
 // A Store reads and writes the tables chart_minute and chart_mark. Methods are safe for concurrent use.

@@ -50,7 +50,7 @@ type Report struct {
 type placeReport struct {
 	Name  string
 	Count int
-	Error string // set if the place was not erased completely
+	Error string // set if this table, stream or bucket was not erased completely
 }
 
 var neverReached = []string{
@@ -69,14 +69,15 @@ type erasure struct {
 
 	outbox   bucket.OutboxID
 	durables []mesh.Durable
-	// These are sets. ids has the aggregate's events and commands. recipients describes the subscriptions and executors
-	// that may have kept their data.
+	// These maps are sets. ids has the aggregate's events and commands. recipients describes the subscriptions and
+	// executors that may have kept their data.
 	ids, unfinished, otherOutboxes, recipients map[string]bool
 
 	hasPublished bool // the aggregate has published events, erased or not
 }
 
-// A finder searches one place, and returns a step for each entry that has content. Calling a step erases the entry.
+// A finder searches one table, stream or bucket, and returns a step for each entry that has content. Calling a step
+// erases the entry.
 type finder func(context.Context) (steps []func() error, err error)
 
 // Erase erases an aggregate. After an error, the report says which places are incomplete, and it is safe to call Erase
@@ -99,7 +100,7 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	if x.durables, err = e.Mesh.Durables(ctx); err != nil {
 		return report, err
 	}
-	// The log is searched and erased first, because the relay copies its events into the other places.
+	// Published events are erased first, because the relay copies them into the other tables and streams.
 	inLog, logSteps, err := search(ctx, []place{{"scheduled publishes", x.scheduledPublishes}, {"published events", x.published}})
 	if err != nil {
 		return Report{}, err
@@ -139,13 +140,14 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	return report, cmp.Or(err, log.Write(ctx, entry))
 }
 
-// A place is a table, stream or bucket.
+// A place is a table, stream or bucket that may hold the aggregate's data.
 type place struct {
 	name string
 	find finder
 }
 
-// places lists all places but the log. Each comes before the places that hold copies of its data.
+// places lists the tables, streams and buckets to erase, except those of published events. Each comes before the ones
+// that hold copies of its data.
 func (x *erasure) places() (byAggregate, byID []place) {
 	n := x.Mesh.Names
 	byAggregate = []place{
@@ -159,7 +161,8 @@ func (x *erasure) places() (byAggregate, byID []place) {
 	return byAggregate, byID
 }
 
-// search returns a report and the steps for each place.
+// search finds the aggregate's data in each table, stream or bucket, and returns a report and the erasing steps for
+// each.
 func search(ctx context.Context, places []place) (reports []placeReport, steps [][]func() error, err error) {
 	for _, place := range places {
 		found, err := place.find(ctx)

@@ -15,8 +15,8 @@ import (
 
 const hasContent = `content_type <> '` + mesh.ErasedContentType + `'`
 
-// uncopied is the condition for a published event e that a subscriber still waits for. An event without a position
-// always counts, because the relay may not have read the subscribers yet.
+// uncopied is the SQL condition for a published event e that a subscriber still waits for. An event without a position
+// in the log always counts, because the relay may not have read the subscribers yet.
 const uncopied = hasContent + ` and (position is null or exists (
 	select from {{schema}}.topic_subscriber s
 	where s.event_type = e.event_type and not s.removed and s.place < e.position and e.numbered_at >= coalesce(s.start_at, '-infinity')))`
@@ -56,8 +56,8 @@ func (x *erasure) findPublished(ctx context.Context, query string, statements ..
 	return steps, err
 }
 
-// awaitCopying waits for the transactions that may have read an event before it was erased. The relay moves a place in
-// the statement that makes its copies, so each such transaction holds a lock on the table of places.
+// awaitCopying waits for the transactions that may have read a published event before it was erased. The statement that
+// copies events for a subscriber also updates topic_subscriber, so each such transaction holds a lock on it.
 const awaitCopying = `lock table {{schema}}.topic_subscriber in share mode`
 
 const lateCopies = `select id::text from {{schema}}.outbox` + ofAggregate + `
@@ -80,8 +80,8 @@ func (x *erasure) copiedSinceSearch(ctx context.Context) (bool, error) {
 	return len(ids) > 0, err
 }
 
-// searchAgainIfCopied replaces the results of the search if they lack copies. Such copies are unfinished work, so it
-// fails unless that may be skipped.
+// searchAgainIfCopied repeats the search if the relay has copied a published event for a subscriber since. Such copies
+// are not handled yet, so it fails unless SkipUnfinished is set.
 func (x *erasure) searchAgainIfCopied(ctx context.Context, reports []placeReport, steps [][]func() error) error {
 	if copied, err := x.copiedSinceSearch(ctx); err != nil || !copied {
 		return err

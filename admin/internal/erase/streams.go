@@ -80,7 +80,7 @@ func (x *erasure) messages(stream string) finder {
 			if !x.belongsToAggregate(e.ID, e.Source, e.AggregateType, e.AggregateID) {
 				return nil
 			}
-			awaited := func(d mesh.Durable) bool { // no row shows whether a tap's message or a refill is still pending
+			awaited := func(d mesh.Durable) bool { // taps and refills have no outbox row, so ask the durable whether it still needs the message
 				rowless := d.Kind == mesh.KindTap || msg.Subject == x.Mesh.Names.ReplaySubject(d.Subscription, e.Consumer, e.Type)
 				return rowless && d.Lag() > 0 && d.AckFloor < msg.Seq && slices.Contains(d.Consumers, e.Consumer)
 			}

@@ -7,7 +7,8 @@ import (
 	"jetmesh/admin/client"
 )
 
-const OutboxKey = "outbox." // followed by an outbox's id, this is the key of its registration in the bucket
+// OutboxKey, followed by an outbox's id, is the bucket key under which an admin server registers that outbox.
+const OutboxKey = "outbox."
 
 // Outboxes lists the outboxes that have an admin server.
 func (s *Deps) Outboxes(ctx context.Context) ([]client.Outbox, error) {

@@ -12,14 +12,15 @@ import (
 	"jetmesh/mesh"
 )
 
-// A tap's gap does not say which outbox's events were lost, and the first refill closes it. So the admin server that
-// finds a gap first shares it with the other outboxes, under refill.<outbox>.<digest> in the bucket mesh-admin.
+// A gap is a period whose events a tap missed. It does not say which outbox wrote them, and the first refill closes it.
+// So the admin server that finds a gap first shares it with the other outboxes, under refill.<outbox>.<digest> in the
+// bucket mesh-admin.
 const (
 	SharedGapKey = "refill."
 	sharedGapTTL = 7 * 24 * time.Hour
 )
 
-// A sharedGap is a gap that one outbox has stored for another, under SharedGapKey.
+// A sharedGap is a period of missed events that one outbox has stored, under SharedGapKey, for another to resend.
 type sharedGap struct {
 	Subscription string        `json:"subscription"`
 	Gap          hookqueue.Gap `json:"gap"`
@@ -43,7 +44,8 @@ func (t *Reconciler) servedOutboxes(ctx context.Context) ([]string, error) {
 	return sources, err
 }
 
-// refillableSources returns the source ids whose gaps this server may close. It fails for an unadopted copy.
+// refillableSources returns the source ids of the outboxes whose missed events this server may resend. It fails if the
+// database is a copy that no operator has adopted.
 func (t *Reconciler) refillableSources(ctx context.Context) ([]string, error) {
 	id, err := t.deps.Outbox.Read(ctx)
 	if err != nil {
@@ -55,7 +57,7 @@ func (t *Reconciler) refillableSources(ctx context.Context) ([]string, error) {
 	return t.deps.OwnSources(ctx)
 }
 
-// addQueueGap adds a gap to a queue once for each outbox.
+// addQueueGap records a period of missed events on a queue, once for each outbox.
 func (t *Reconciler) addQueueGap(ctx context.Context, queue string, gap hookqueue.Gap) error {
 	sources, err := t.servedOutboxes(ctx)
 	for _, gap.Source = range sources {
@@ -64,7 +66,7 @@ func (t *Reconciler) addQueueGap(ctx context.Context, queue string, gap hookqueu
 	return err
 }
 
-// shareGap stores a tap's gap for each of the other outboxes to refill.
+// shareGap stores a period of events that a tap missed, so that each of the other outboxes resends its own.
 func (t *Reconciler) shareGap(ctx context.Context, tap string, gap hookqueue.Gap) error {
 	sources, err := t.servedOutboxes(ctx)
 	if err != nil {
@@ -76,14 +78,14 @@ func (t *Reconciler) shareGap(ctx context.Context, tap string, gap hookqueue.Gap
 			return err
 		}
 		_, err = t.deps.Bucket.Put(ctx, SharedGapKey+gap.Source+"."+bucket.Digest(string(data)), data, 0, sharedGapTTL)
-		if err != nil && !errors.Is(err, mesh.ErrConflict) { // a conflict means that the gap was already shared
+		if err != nil && !errors.Is(err, mesh.ErrConflict) { // a conflict means that another server has already shared this period
 			return err
 		}
 	}
 	return nil
 }
 
-// refillSharedGaps refills the gaps that other outboxes have left for this one.
+// refillSharedGaps resends this outbox's events from the missed periods that other outboxes have shared with it.
 func (t *Reconciler) refillSharedGaps(ctx context.Context, hasQueue func(string) bool) error {
 	type stored struct {
 		sharedGap

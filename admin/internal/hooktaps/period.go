@@ -21,7 +21,8 @@ type eventSelection struct {
 	Type    func(string) bool // reports whether an event type is wanted
 }
 
-// periodRows includes pending rows, because the relay marks a row as published only after it has published it.
+// periodRows selects the rows of a period. It includes pending rows, because the relay marks a row as published only
+// afterwards.
 const periodRows = `
 select id::text, seq, event_type from {{schema}}.outbox
 where consumer = $1 and seq > $2 and created_at < $4
@@ -77,13 +78,13 @@ func eachRowInPeriod(ctx context.Context, o outbox.Operator, p hookqueue.Gap, pu
 	}
 }
 
-// gapSkew is the assumed clock skew between Postgres and NATS. Events this close to a gap may be sent twice.
+// gapSkew is the assumed clock skew between Postgres and NATS. Events this close to a missed period may be sent twice.
 const gapSkew = 2 * time.Second
 
 var errQueueLimit = errors.New("the queue has no more room")
 
-// refillQueue adds up to limit selected events of a gap to their queue, and records its progress. It does nothing until
-// the gap's period has ended. The gap must belong to this outbox.
+// refillQueue enqueues up to limit selected events that a queue missed during a period (gap), and records its progress.
+// It does nothing until that period has ended. The gap must belong to this outbox.
 func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookqueue.Gap, s eventSelection, limit int) (done outbox.Refilled, err error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
 	wide := gap

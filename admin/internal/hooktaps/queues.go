@@ -33,7 +33,8 @@ func (t *Reconciler) movable(ctx context.Context, list []*endpoints.Endpoint) (f
 	return func(tap *mesh.SubscriptionState) bool { return tap.Kind == mesh.KindTap && !tap.Durable.Paused }, nil
 }
 
-// finishMove performs the next step of an endpoint's move from its tap to its queue. The queue inherits the tap's gaps.
+// finishMove performs the next step of an endpoint's move from its tap to its queue. Periods of events that the tap
+// missed pass to the queue.
 func (t *Reconciler) finishMove(ctx context.Context, e *endpoints.Endpoint, tap *mesh.SubscriptionState) error {
 	if tap == nil || tap.Name == "" {
 		return nil
@@ -55,7 +56,7 @@ func (t *Reconciler) finishMove(ctx context.Context, e *endpoints.Endpoint, tap 
 	return nil
 }
 
-// InheritGap moves a gap from an endpoint's tap to its queue.
+// InheritGap moves the record of a period of missed events from an endpoint's tap to its queue.
 func (t *Reconciler) InheritGap(ctx context.Context, e *endpoints.Endpoint, gap mesh.Gap) error {
 	name := endpoints.SubscriptionOf(e.ID)
 	for _, consumer := range gap.Open {
@@ -75,7 +76,7 @@ func (t *Reconciler) InheritGap(ctx context.Context, e *endpoints.Endpoint, gap 
 }
 
 // createQueue creates an endpoint's missing queue. An endpoint that is older than the events stream was restored after
-// JetStream lost its store. The router skipped it until the restore, so that period becomes a gap.
+// JetStream lost its store. It got no events until the restore, so that period is recorded as missed.
 func (t *Reconciler) createQueue(ctx context.Context, e *endpoints.Endpoint) error {
 	events, err := t.deps.Mesh.Events(ctx)
 	if err != nil {
@@ -119,12 +120,12 @@ func (t *Reconciler) RefillQueues(ctx context.Context) error {
 		case <-tick:
 		}
 		if err := t.refillGaps(ctx); err != nil && ctx.Err() == nil {
-			t.log.Debug().Err(err).Msg("refill the queues of webhook endpoints") // doctor reports gaps that persist
+			t.log.Debug().Err(err).Msg("refill the queues of webhook endpoints") // debug level, because doctor reports refills that keep failing
 		}
 	}
 }
 
-// refillGaps refills this outbox's oldest gap in each queue that is at least half empty.
+// refillGaps resends this outbox's oldest period of missed events to each queue that is at least half empty.
 func (t *Reconciler) refillGaps(ctx context.Context) error {
 	m := t.deps.Mesh
 	all, err := hookqueue.Of(m).Gaps(ctx)

@@ -30,7 +30,7 @@ func NewReconciler(d *handler.Deps, log zerolog.Logger) *Reconciler { return &Re
 // reconcileInterval bounds how long an enabled endpoint waits for a refill.
 const reconcileInterval = 15 * time.Second
 
-// ClockSkew is the assumed clock skew between Postgres and NATS. Events this close to a gap are sent again.
+// ClockSkew is the assumed clock skew between Postgres and NATS. Events this close to a missed period are sent again.
 const ClockSkew = 2 * time.Second
 
 // Run calls Reconcile every reconcileInterval until ctx ends.
@@ -150,7 +150,7 @@ func (t *Reconciler) remove(ctx context.Context, tap string, queued bool) error 
 	return t.deps.EndpointStates.Forget(ctx, tap, endpoints.StateKey)
 }
 
-// Refill republishes this outbox's events in a tap's open gaps, and shares the gaps with the other outboxes.
+// Refill republishes this outbox's events from the periods that a tap missed, and tells the other outboxes of them.
 func (t *Reconciler) Refill(ctx context.Context, s *mesh.SubscriptionState) error {
 	if s.Durable == nil || s.Floor == nil {
 		return nil

@@ -35,7 +35,7 @@ const (
 // A Response is the stored response to a request. Until Done is set, it is the request's claim on its key.
 type Response struct {
 	Fingerprint string            `json:"fingerprint"`
-	Outbox      string            `json:"outbox,omitempty"` // see bucket.OutboxID; "" if the operation uses no rows, or an older server responded
+	Outbox      string            `json:"outbox,omitempty"` // id of the outbox that responded; "" if the operation uses no rows, or an older server responded
 	Done        bool              `json:"done"`
 	TooLarge    bool              `json:"tooLarge,omitempty"` // the body was too large to store, or was erased
 	Status      int               `json:"status,omitempty"`
@@ -49,7 +49,7 @@ var errOtherOutbox = errors.New("admin: the answer belongs to another outbox")
 // claim. own is the zero value if the operation uses no rows.
 func (r Store) Begin(ctx context.Context, own bucket.OutboxID, tokenID, key, fingerprint string) (earlier *Response, name string, revision uint64, err error) {
 	nameAt := func(outbox string) string { return "idem." + bucket.Digest(tokenID, key, outbox) }
-	for _, outbox := range own.All() { // check these first, because the response under the plain key may have expired
+	for _, outbox := range own.All() { // check the per-outbox keys first, because the response under the plain key may have expired
 		_, _, found, err := r.bucket.Get(ctx, nameAt(outbox))
 		if err != nil {
 			return nil, "", 0, err

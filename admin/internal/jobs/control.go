@@ -20,7 +20,7 @@ func (e *StateError) Error() string {
 // Cancel ends a job after its current step.
 func (j *Runner) Cancel(ctx context.Context, id string) (Job, error) {
 	doc, err := j.change(ctx, "cancel", id, func(doc *Job) bool {
-		// If the job has no live holder, end it here: its outbox may have no other server that would do so.
+		// If no live process runs the job, end it here: its outbox may have no other server that would do so.
 		now := j.Bucket.Mesh.Now().UTC()
 		held := doc.Holder != "" && now.Sub(doc.UpdatedAt) < upkeep.JobStalledAfter
 		if doc.Canceled && held {

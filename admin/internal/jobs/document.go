@@ -14,18 +14,18 @@ type Job struct {
 	ID           string    `json:"id"`
 	Kind         string    `json:"kind"`
 	State        string    `json:"state"`
-	Outbox       string    `json:"outbox,omitempty"` // see bucket.OutboxID; "" if the job needs no database or is from an earlier release
+	Outbox       string    `json:"outbox,omitempty"` // id of the job's outbox; "" if the job needs no database or is from an earlier release
 	OutboxName   string    `json:"outboxName,omitempty"`
 	By           string    `json:"by,omitempty"`
 	TokenID      string    `json:"tokenId,omitempty"` // the token that started the job; revoking it cancels the job
-	Tenant       string    `json:"tenant,omitempty"`  // that token's tenant
+	Tenant       string    `json:"tenant,omitempty"`  // the tenant of the token that started the job
 	Reason       string    `json:"reason,omitempty"`
 	Selection    string    `json:"selection,omitempty"` // the job's filter, described in words
 	ResetRetries bool      `json:"resetRetries,omitempty"`
-	ErrorCode    string    `json:"errorCode,omitempty"` // for targets that the job marks failed
+	ErrorCode    string    `json:"errorCode,omitempty"` // the error code to record on targets that the job marks failed
 	ErrorMessage string    `json:"errorMessage,omitempty"`
 	PerSecond    int       `json:"perSecond,omitempty"`
-	Ready        bool      `json:"ready,omitempty"` // all targets are stored
+	Ready        bool      `json:"ready,omitempty"` // true once all of the job's targets are stored
 	Canceled     bool      `json:"cancelled,omitempty"`
 	Paused       bool      `json:"paused,omitempty"`
 	CanPause     bool      `json:"canPause,omitempty"` // false for jobs of the first release

@@ -30,16 +30,16 @@ type failureList struct {
 	usedAt time.Time // guarded by failureTracker.mu
 
 	mu   sync.Mutex
-	keys []string // identify the failed targets, in the form of mesh.Replays
+	keys []string // the failed targets, as keys in the form of mesh.Replays
 	has  map[string]bool
 }
 
 const (
-	failuresPerPart = 500 // keys in one message; all parts but the last are full
+	failuresPerPart = 500 // keys in one stored part of a list; all parts but the last are full
 	failureCacheTTL = 10 * time.Minute
 )
 
-// newFailureTracker must be called before the views run.
+// newFailureTracker returns a tracker that observes the failures in both views. Call it before the views run.
 func newFailureTracker(jobs *Runner, records *mesh.View, commands *command.View) *failureTracker {
 	f := &failureTracker{jobs: jobs, unstored: map[string]map[string]bool{}, lists: map[string]*failureList{}}
 	records.OnFailedAgain = func(job, key string) { f.add(job, key) }

@@ -16,7 +16,7 @@ import (
 type Preview struct {
 	Kind      string `json:"kind"`
 	TokenID   string `json:"tokenId,omitempty"`
-	Outbox    string `json:"outbox,omitempty"` // see bucket.OutboxID
+	Outbox    string `json:"outbox,omitempty"` // id of the outbox that the preview was made for
 	Selection string `json:"selection,omitempty"`
 	Chunks    int    `json:"chunks"`
 }
@@ -24,7 +24,7 @@ type Preview struct {
 const (
 	PreviewTTL  = 15 * time.Minute // how long a job can be started from a preview
 	previewsKey = "previews"       // key of the list of stored previews
-	maxPreviews = 20               // per outbox; a new preview replaces the oldest
+	maxPreviews = 20               // stored previews per outbox; a new preview replaces the oldest
 )
 
 func previewKey(id string) string { return "preview." + id }
@@ -34,7 +34,7 @@ func (j *Runner) StorePreview(ctx context.Context, id string, p Preview, selecte
 	var dropped []QueueEntry
 	err = j.ChangeQueue(ctx, previewsKey, func(list []QueueEntry) ([]QueueEntry, error) {
 		now := j.Bucket.Mesh.Now().UTC()
-		list = slices.DeleteFunc(slices.Clone(list), func(q QueueEntry) bool { return now.Sub(q.At) > PreviewTTL }) // these previews have expired in the bucket
+		list = slices.DeleteFunc(slices.Clone(list), func(q QueueEntry) bool { return now.Sub(q.At) > PreviewTTL }) // drop the entries of previews that have expired in the bucket
 		own := ofOutbox(list, p.Outbox)
 		dropped = own[:max(len(own)+1-maxPreviews, 0)]
 		list = slices.DeleteFunc(list, func(q QueueEntry) bool { return slices.Contains(dropped, q) })

@@ -19,7 +19,7 @@ type QueueEntry struct {
 	// Outbox decides which servers may claim the job. The same field in the job's document is unreliable, because an
 	// older server drops it when it pauses the job.
 	Outbox string `json:"outbox,omitempty"`
-	Tenant string `json:"tenant,omitempty"` // see [Runner.admitTenant]
+	Tenant string `json:"tenant,omitempty"` // the job's tenant; each tenant may have one unfinished job
 
 	legacy bool // the entry is from the list of an earlier release
 }

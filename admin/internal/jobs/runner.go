@@ -57,12 +57,12 @@ type heartbeat struct {
 }
 
 const (
-	maxUnfinished    = 100       // unfinished jobs per outbox
-	maxTargets       = 1_000_000 // targets per job
+	maxUnfinished    = 100       // limit on unfinished jobs per outbox
+	maxTargets       = 1_000_000 // limit on targets per job
 	ChunkSize        = 1000      // targets per stored message; each takes about 60 bytes
-	MaxRefusals      = 1000      // refused targets that a response lists
+	MaxRefusals      = 1000      // limit on the refused targets that a response lists
 	finishedTTL      = 7 * 24 * time.Hour
-	unfinishedTTL    = 30 * 24 * time.Hour // an unfinished job expires after this
+	unfinishedTTL    = 30 * 24 * time.Hour // how long an unfinished job is kept
 	maxDuration      = 20 * 24 * time.Hour // a rate limit may not make a job last longer than this
 	abandonedAfter   = 10 * time.Minute    // a queued job whose document is still missing after this time is dropped
 	pollInterval     = time.Second

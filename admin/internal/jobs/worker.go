@@ -60,7 +60,7 @@ func (j *Runner) ClaimJobs(ctx context.Context, workers *sync.WaitGroup) error {
 			return nil
 		}
 		foreign := q.Outbox != "" && !ours(q.Outbox)
-		if foreign && j.Bucket.Mesh.Now().Sub(q.At) < unfinishedTTL { // an expired entry is cleaned up here, because its outbox may no longer exist
+		if foreign && j.Bucket.Mesh.Now().Sub(q.At) < unfinishedTTL { // skip another outbox's job until it expires: that outbox may no longer exist
 			continue
 		}
 		doc, revision, err := j.Load(ctx, q.ID)
@@ -237,7 +237,7 @@ func (w *worker) canceled() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.doc.Canceled && w.tokens.Revoked(w.doc.TokenID) {
-		w.doc.Canceled = true // stored with the next heartbeat
+		w.doc.Canceled = true // the next heartbeat stores the cancellation
 		w.log.Warn().Str("job", w.doc.ID).Str("by", w.doc.By).Str("token", w.doc.TokenID).Msg("job cancelled: the token that started it was revoked")
 	}
 	return w.doc.Canceled

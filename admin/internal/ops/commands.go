@@ -167,7 +167,7 @@ func (s *Handlers) SkipCommand(ctx context.Context, r handler.In[client.SkipComm
 }
 
 func commandOf(c *command.Command) client.Command {
-	message, _ := render.SplitStack(c.ErrorMessage) // the stack is shown with the attempt
+	message, _ := render.SplitStack(c.ErrorMessage) // drop a panic's stack trace here: the attempt shows it
 	return client.Command{
 		Id: c.ID, Consumer: c.Consumer, CommandType: c.Type, AggregateType: c.AggregateType, AggregateId: c.AggregateID, IdempotencyKey: c.IdempotencyKey,
 		TraceId: c.TraceID, Status: client.CommandStatus(c.Status), RetryCount: c.RetryCount, MaxRetries: c.MaxRetries, NextRetryAt: c.NextRetryAt, NotBefore: c.NotBefore,

@@ -79,7 +79,7 @@ func (s *Handlers) DiscardDeadLetter(ctx context.Context, r handler.In[client.Di
 }
 
 func deadLetterOf(d *mesh.DeadLetter) client.DeadLetter {
-	message, _ := render.SplitStack(d.ErrorMessage) // the stack is shown with the attempt
+	message, _ := render.SplitStack(d.ErrorMessage) // drop a panic's stack trace here: the attempt shows it
 	to := client.DeadLetter{
 		Seq: int64(d.Seq), EventId: d.ID, Subscription: d.Subscription, Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType,
 		AggregateId: d.AggregateID, IdempotencyKey: d.IdempotencyKey, TraceId: d.TraceID, ErrorCode: d.ErrorCode, ErrorMessage: message,

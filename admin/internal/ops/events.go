@@ -67,7 +67,7 @@ func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.Enqueue
 		}
 		written, err = s.Schema.Write(ctx, tx, e)
 		if taken := (*outbox.TakenError)(nil); errors.As(err, &taken) {
-			return nil // the response reports this in its field differs
+			return nil // a taken idempotency key is no error: the response's field "differs" reports the mismatch
 		}
 		return err
 	})
@@ -212,7 +212,7 @@ func (s *Handlers) SkipEvent(ctx context.Context, r handler.In[client.SkipEventP
 }
 
 func eventOf(r *outbox.Row) client.Event {
-	message, _ := render.SplitStack(r.ErrorMessage) // the stack is shown with the attempt
+	message, _ := render.SplitStack(r.ErrorMessage) // drop a panic's stack trace here: the attempt shows it
 	e := client.Event{
 		Id: r.ID, Consumer: r.Consumer, EventType: r.Type, AggregateType: r.AggregateType, AggregateId: r.AggregateID, IdempotencyKey: r.IdempotencyKey,
 		TraceId: r.TraceID, Status: eventStatusOf(r), RetryCount: r.RetryCount, MaxRetries: mesh.MaxRetries(r.MaxRetries), NextRetryAt: render.OptionalTime(r.NextRetryAt),

@@ -82,7 +82,7 @@ func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.Li
 		view.ErrorFilter{Text: p.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch()}, own)
 	answer.Freshness = freshness
 	answer.Groups = append(answer.Groups, records...)
-	if p.EventType == "" && p.AggregateType == "" && p.ErrorText == "" { // held messages have neither types nor errors
+	if p.EventType == "" && p.AggregateType == "" && p.ErrorText == "" { // events that wait for a disabled endpoint have no type or error to filter by
 		answer.Groups = append(answer.Groups, s.heldGroups(p.Consumer, records)...)
 	}
 	s.nameHandlers(answer.Groups)

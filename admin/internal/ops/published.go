@@ -11,7 +11,8 @@ import (
 	"jetmesh/webhook"
 )
 
-// These bound the subscribers that a response lists for one event. Its counts cover all of them.
+// These constants bound the subscribers that a response lists for one event. The response's counts cover all
+// subscribers.
 const (
 	maxListedSubscribers = 20
 	maxShownSubscribers  = 2000

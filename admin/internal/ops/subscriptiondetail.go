@@ -40,11 +40,11 @@ func (s *Handlers) addDetails(ctx context.Context, sub *client.Subscription, sta
 	return err
 }
 
-// heldTimeout bounds the read of held aggregates.
+// heldTimeout bounds the query for aggregates whose events wait behind an exhausted event.
 const heldTimeout = 2 * time.Second
 
-// addHeld adds this outbox's held aggregates to the blocked ones. It leaves them out while Postgres is down, so that
-// the subscription can still be seen and paused.
+// addHeld adds to the blocked aggregates those whose events wait in this outbox behind an exhausted event. It leaves
+// them out while Postgres is down, so that the subscription can still be seen and paused.
 func (s *Handlers) addHeld(ctx context.Context, sub *client.Subscription) {
 	if !sub.HoldOnFailure || s.DB == nil {
 		return
@@ -54,8 +54,8 @@ func (s *Handlers) addHeld(ctx context.Context, sub *client.Subscription) {
 	held, _ := s.Schema.HeldAggregates(ctx, s.DB, maxBlockedInDetail-len(sub.BlockedKeys), sub.Consumers...)
 	for _, h := range held {
 		switch i := slices.IndexFunc(sub.BlockedAggregates, func(b client.BlockedAggregate) bool { return b.EventId == h.Head }); {
-		case h.Head == "": // about to be released
-		case i >= 0: // the head was replayed, and is retrying
+		case h.Head == "": // no event holds the aggregate any more, so it is about to be released
+		case i >= 0: // the blocking event was replayed and is retrying, so it is listed already
 			sub.BlockedAggregates[i].Blocked += int(h.Events)
 		default:
 			sub.BlockedKeys = append(sub.BlockedKeys, h.AggregateType+"/"+h.AggregateID)
@@ -81,10 +81,10 @@ func (s *Handlers) passedOverTypes(ctx context.Context, tap *mesh.SubscriptionSt
 	slices.SortFunc(list, func(a, b client.PassedOverType) int {
 		return cmp.Or(cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.EventType, b.EventType))
 	})
-	return slices.Compact(list), nil // a type occurs once for each outbox
+	return slices.Compact(list), nil // remove duplicates: an event type occurs once for each outbox
 }
 
-// These limit the blocked aggregates that a response lists for one subscription.
+// These constants limit the blocked aggregates that a response lists for one subscription.
 const (
 	maxBlockedInList   = 100
 	maxBlockedInDetail = 1000

@@ -31,7 +31,7 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 	answer := client.SubscriptionList{Items: []client.Subscription{}}
 	for i := range list {
 		if list[i].Floor != nil && list[i].Floor.RenamedTo != "" {
-			continue // it is listed under its new name
+			continue // a renamed subscription is listed under its new name
 		}
 		sub := withProcesses(subscriptionOf(&list[i], parked), runs)
 		sub.Counts, sub.BlockedKeys = new(t.Counts(sub.Name, sub.Lag, sub.AckPending)), blockedKeys(t.Blocked[sub.Name], maxBlockedInList)

@@ -88,7 +88,7 @@ func (s *Handlers) eventCauses(o *client.Overview, snap *snapshot.Snapshot) {
 func overdueCauses(groups []overdue.Group) (causes []client.Cause) {
 	for _, g := range groups {
 		command := "scheduled ls"
-		if g.Consumer != "" { // a scheduled publish has none
+		if g.Consumer != "" { // a scheduled publish has no consumer
 			command += " --consumer " + g.Consumer
 		}
 		causes = append(causes, client.Cause{Kind: "events", Code: client.EventsWaiting, NeedsPerson: true, Count: g.Count, Since: g.Due.UTC(),

@@ -60,7 +60,8 @@ func (s *Handlers) GetCharts(ctx context.Context, r handler.In[client.GetChartsP
 	return handler.Out{Body: answer}, nil
 }
 
-// A chartRecorder stores the figures of each snapshot for the charts, and turns audit entries into marks.
+// A chartRecorder stores the figures of each snapshot for the charts, and turns audit entries into marks on their time
+// axis.
 type chartRecorder struct {
 	s   *Handlers
 	log zerolog.Logger
@@ -129,8 +130,8 @@ func (s *Handlers) failureCounts(snap *snapshot.Snapshot) *charts.Failures {
 	return &charts.Failures{Retrying: all.Retrying, Exhausted: all.Exhausted}
 }
 
-// newMarks returns the marks for new audit entries. It reads the audit log, because that also has the actions of other
-// servers and older versions.
+// newMarks returns the chart marks (replays, pauses, resumes) for new audit entries. It reads the audit log, because
+// that also has the actions of other servers and older versions.
 func (c *chartRecorder) newMarks(ctx context.Context) (marks []charts.Mark, next uint64, err error) {
 	stream, err := c.s.Mesh.JetStream().Stream(ctx, c.s.Mesh.Names.AuditStream())
 	if err != nil {

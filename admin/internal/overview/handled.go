@@ -10,7 +10,7 @@ import (
 // that, because one retrying event holds it back. Only the snapshot cache's goroutine uses the meter.
 type handledMeter struct {
 	minute int64
-	peaks  map[string]handledPeak // by subscription
+	peaks  map[string]handledPeak // the highest value of each subscription's counter
 }
 
 // A handledPeak is a counter's highest value so far. Counting from the peak avoids counting events twice when the

@@ -140,7 +140,7 @@ func (r *rates) writtenIn(at int64, own *bucket.OutboxID) int {
 				return seq, true
 			}
 		}
-		return r.minutes[at].Written, own.Owns(r.minutes[at].Outbox) // older servers store only this field
+		return r.minutes[at].Written, own.Owns(r.minutes[at].Outbox) // older servers store the seq only in Written
 	}
 	from, knownFrom := lastSeq(at - 1)
 	to, knownTo := lastSeq(at)

@@ -53,7 +53,7 @@ const (
 type Problem struct {
 	client.Problem
 	Headers map[string]string
-	Cause   error // logged, but never sent to the caller
+	Cause   error // the underlying error; logged, but never sent to the caller
 }
 
 func (p *Problem) Error() string { return p.Code + ": " + p.Detail }
@@ -226,7 +226,7 @@ func Outage(err error) *Problem {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), pgconn.Timeout(err):
 		return timedOut(err)
 	case errors.As(err, &op), pgconn.SafeToRetry(err), errors.Is(err, pgx.ErrTxClosed), strings.Contains(err.Error(), "conn closed"), strings.Contains(err.Error(), "unexpected EOF"):
-		return unavailable("Postgres") // pgx returns raw network errors, while the NATS client has its own
+		return unavailable("Postgres") // a raw network error comes from pgx: the NATS client has its own error types
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func Unmask(edited, original []byte, fields []string) ([]byte, error) {
 
 type unmasker struct {
 	fields []string
-	masked bool // the original has hidden values
+	masked bool // the original payload has hidden values
 	edits  []edit
 }
 
@@ -98,7 +98,7 @@ func (u *unmasker) visit(n, before *node, path []string) error {
 	return nil
 }
 
-// aligned reports whether the items of an array are certainly in their original places.
+// aligned reports whether an edited array's items are certainly at the same indexes as in the original.
 func (u *unmasker) aligned(n, before *node) bool {
 	if len(n.children) != len(before.children) {
 		return false

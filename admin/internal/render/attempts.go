@@ -38,7 +38,7 @@ func attemptFromRow(a outbox.Attempt) client.Attempt {
 }
 
 // DeliveryLog returns an event's attempts. It adds the successful attempt from the row, because that attempt is logged
-// only if its handler left a note.
+// only if its handler attached a message to it.
 func DeliveryLog(r *outbox.Row, attempts []outbox.Attempt) []client.Attempt {
 	var log []client.Attempt
 	for _, a := range attempts {
@@ -76,7 +76,7 @@ func Attempts(list []mesh.Attempt) []client.Attempt {
 
 // FailureRecord converts a failure record with its attempts.
 func FailureRecord(r *mesh.Record) client.FailureRecord {
-	message, _ := SplitStack(r.ErrorMessage) // the stack is shown with the attempt
+	message, _ := SplitStack(r.ErrorMessage) // drop a panic's stack trace here: the attempt shows it
 	return client.FailureRecord{
 		Subscription: r.Subscription, Status: r.Status, Generation: r.Generation, RetryCount: r.RetryCount, MaxRetries: r.MaxRetries, Exhausted: r.Exhausted,
 		NextRetryAt: UTC(r.NextRetryAt), ErrorCode: r.ErrorCode, ErrorMessage: message, DecidedBy: r.DecidedBy, Reason: r.Reason, UpdatedAt: UTC(r.UpdatedAt),

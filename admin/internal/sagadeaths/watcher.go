@@ -46,7 +46,7 @@ const (
 	// overlap is how far each poll reaches back before the checkpoint, to catch transactions that commit late. It is
 	// shorter than every dedupe window.
 	overlap = 30 * time.Second
-	// maxAge limits how old a reported death can be, after a long time without an admin server.
+	// maxAge limits how long ago a saga may have died and still be reported, after a long time without an admin server.
 	maxAge   = 24 * time.Hour
 	pageSize = 1000
 )
@@ -75,7 +75,7 @@ func (d *Watcher) Poll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var now time.Time // by Postgres's clock, which also timestamps the deaths
+	var now time.Time // the time by Postgres's clock, which also records when a saga died
 	var home string
 	schema := cmp.Or(d.sagas.Schema, outbox.DefaultSchema)
 	query := schema.SQL(`select now(), {{schema}}.home()`)

@@ -39,7 +39,7 @@ func (x *exchange) runAction(ctx context.Context) error {
 		x.storeResponse(ctx, claim, revision, p.Status, p.Code)
 		return x.fail(p)
 	}
-	status, code, target, event := 500, problem.CodeInternal, "", "" // logged if the handler panics or the response cannot be written
+	status, code, target, event := 500, problem.CodeInternal, "", "" // the audit entry keeps these values if the handler panics or the response cannot be written
 	defer func() {
 		outcome := audit.OutcomeOK
 		switch {

@@ -65,7 +65,7 @@ func (s *Server) serve(c *fiber.Ctx) (err error) {
 
 func (x *exchange) run(ctx context.Context) error {
 	method, path := x.c.Method(), x.c.Path()
-	if method == fiber.MethodHead { // the HTTP server omits the body
+	if method == fiber.MethodHead { // treat HEAD as GET: the HTTP server omits the body
 		method = fiber.MethodGet
 	}
 	if path == "/openapi.json" && method == fiber.MethodGet {
@@ -84,7 +84,7 @@ func (x *exchange) run(ctx context.Context) error {
 		}
 		return x.fail(problem.New(404, problem.CodeNoPath, "there is no such path: GET /openapi.json lists them"))
 	}
-	x.body = bytes.TrimPrefix(x.c.Request().Body(), []byte(input.BOM)) // not Ctx.Body, which would decompress it
+	x.body = bytes.TrimPrefix(x.c.Request().Body(), []byte(input.BOM)) // read the raw body, because Ctx.Body would decompress it
 	x.canonicalPath()
 	if p := x.admit(ctx); p != nil {
 		if x.op.Method == fiber.MethodGet {

@@ -67,7 +67,7 @@ func (h Handlers) listEventDetails(ctx context.Context, r handler.In[client.List
 	details := eventDetailPage{NextCursor: page.NextCursor}
 	for _, e := range page.Items {
 		row, _, err := h.Ops.Schema.Get(ctx, h.Ops.DB, e.Id)
-		if errors.Is(err, outbox.ErrNotFound) { // purged since the page was read
+		if errors.Is(err, outbox.ErrNotFound) { // the event was purged since the page was read
 			continue
 		}
 		if err != nil {
@@ -123,7 +123,7 @@ func exportOf[P any](slots chan struct{}, name string, limit int, columns []stri
 			},
 		}
 		e.format.begin(&e.buffer, columns)
-		if err := e.readPage(ctx); err != nil { // read before the status is sent, so that a bad filter gets an error response
+		if err := e.readPage(ctx); err != nil { // read the first page before the status is sent, so that a bad filter gets an error response
 			e.Close()
 			return handler.Out{}, err
 		}
@@ -144,13 +144,13 @@ type export struct {
 	requestID string
 	conn      net.Conn
 	shutdown  <-chan struct{}
-	slots     chan struct{} // nil once closed
+	slots     chan struct{} // the semaphore of running exports; nil once this export is closed
 
 	name    string
 	format  exportFormat
 	columns []string
 	list    func(ctx context.Context, cursor string) (handler.Out, error)
-	cursor  string // "" after the last page
+	cursor  string // the next page's cursor; "" after the last page
 	buffer  bytes.Buffer
 }
 

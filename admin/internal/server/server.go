@@ -45,7 +45,7 @@ type Server struct {
 	Cfg        Config
 	deps       *handler.Deps
 	log        zerolog.Logger
-	Operations map[string]route // by operation id
+	Operations map[string]route // the route of each operation, by operation id
 	responses  idempotency.Store
 	metrics    *metrics
 	logins     *audit.Logins
@@ -54,7 +54,7 @@ type Server struct {
 
 	inFlight chan struct{} // one slot per request in progress
 	maxBody  int
-	bodies   *semaphore.Weighted // see bodyBudget
+	bodies   *semaphore.Weighted // the memory budget that large request bodies share
 }
 
 // New creates a Server. It returns an error if an operation in the spec has no handler.

@@ -40,7 +40,7 @@ type Cache struct {
 	mu        sync.Mutex
 	latest    Snapshot
 	lastRead  time.Time
-	refreshed chan struct{} // closed after the next refresh
+	refreshed chan struct{} // closed when the next refresh ends
 	wake      chan struct{}
 }
 

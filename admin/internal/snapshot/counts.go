@@ -14,7 +14,7 @@ import (
 // groups, an owner's failures of this outbox's events are counted from the rows, and all other failures from the
 // failure records.
 type Tally struct {
-	failures map[string]failureCounts // by subscription; "" for consumers without an owner
+	failures map[string]failureCounts // failure counts by subscription; "" for consumers without an owner
 	rows     failureCounts            // totals of this outbox's rows
 	ofType   map[typeKey]client.TypeFailures
 	Blocked  map[string][]mesh.BlockedKey

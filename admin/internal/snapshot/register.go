@@ -27,8 +27,8 @@ func (c *Cache) Register(ctx context.Context, snap *Snapshot) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	// An unadopted copy has no id of its own yet. It must not register its original's id, or an id that its first relay
-	// replaces.
+	// A database copy that no operator has adopted has no id of its own yet. It must not register its original's id, or
+	// an id that its first relay replaces.
 	if id, err := c.deps.Outbox.Read(ctx); err != nil || id.Source != snap.Relay.Source {
 		return
 	}

@@ -19,7 +19,7 @@ const TopicPatience = 30 * time.Second
 // topics is the state of the mesh's subscribers.
 type topics struct {
 	readAt time.Time
-	Mesh   *topicwatch.Mesh // nil until it was read
+	Mesh   *topicwatch.Mesh // nil until the subscribers have been read
 }
 
 func (c *Cache) readTopicLog(ctx context.Context) (log topicwatch.Log, err error) {

@@ -25,7 +25,7 @@ type Operation struct {
 	ID, Method, Path string
 	segments         []string // Path split at "/"; a {parameter} matches any segment
 	Permission       string
-	OpenToCreator    bool     // the token that started a job needs no permission for this operation on it
+	OpenToCreator    bool     // on its own job, a token may call this operation without the permission
 	SuccessStatuses  []string // the operation's 2xx statuses
 	parameters       []parameter
 	Body             *jsonschema.Schema // nil if the operation takes no body

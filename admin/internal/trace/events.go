@@ -100,7 +100,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	}
 	_, attempts, err := t.s.Schema.Get(ctx, t.s.DB, r.ID)
 	if errors.Is(err, outbox.ErrNotFound) {
-		return nil // purged since the search
+		return nil // the event was purged since the search
 	}
 	if fatal := t.ignoreOutage(err, "the delivery log"); fatal != nil {
 		return fatal
@@ -135,7 +135,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), inGeneration(rec.Generation), render.Count(rec.RetryCount, "failed attempt"), errorSuffix(rec.ErrorCode, rec.ErrorMessage))}
 		if rec.Status == mesh.RecordFailed && !rec.NextRetryAt.IsZero() {
 			if it.Details["nextRetryAt"] = rec.NextRetryAt.UTC(); chain == "" {
-				delete(details, "nextRetryAt") // the owner's record already shows this time
+				delete(details, "nextRetryAt") // the owner's failure record already shows the retry time
 			}
 		}
 		if rec.DecidedBy != "" || rec.Reason != "" {
@@ -173,7 +173,8 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	return t.ignoreOutage(err, "the events stream")
 }
 
-// chain returns the orderedItem.chain for a subscription: its name for a tap, and "" for an owner.
+// chain returns the key under which a subscription's trace items keep their causal order: its name for a tap, and ""
+// for an owner.
 func (t *tracer) chain(subscription string) string {
 	if t.s.Failures.IsTap(subscription) {
 		return subscription
@@ -190,7 +191,7 @@ func (t *tracer) message(ctx context.Context, r *outbox.Row) (*jetstream.RawStre
 	}
 	msg, err := stream.GetMsg(ctx, uint64(r.StreamSeq))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return nil, 0, nil // trimmed after its owner acked it
+		return nil, 0, nil // the message was removed from the stream after its owner acked it
 	}
 	if err != nil {
 		return nil, 0, fmt.Errorf("mesh: read message %d: %w", r.StreamSeq, err)
@@ -203,7 +204,7 @@ func (t *tracer) message(ctx context.Context, r *outbox.Row) (*jetstream.RawStre
 
 func errorSuffix(code, message string) string {
 	switch {
-	case code == "": // a successful attempt may have a note
+	case code == "": // a successful attempt may have a message without an error code
 		return reasonSuffix(message)
 	case message == "":
 		return ": " + code

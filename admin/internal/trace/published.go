@@ -26,7 +26,7 @@ func (t *tracer) published(ctx context.Context) (n int, copies []string, err err
 		t.withheld = append(t.withheld, "published events: the database user may not read them")
 		return 0, nil, nil
 	}
-	if errors.As(err, new(*outbox.SchemaError)) { // the schema has no log yet
+	if errors.As(err, new(*outbox.SchemaError)) { // the schema is not migrated for published events yet
 		return 0, nil, nil
 	}
 	for i := range events {

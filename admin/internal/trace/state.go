@@ -24,10 +24,10 @@ import (
 // be waiting there.
 type stalledTap struct {
 	subscription, name string
-	reason             string // a phrase such as "is paused"
+	reason             string // why the tap takes no events, such as "is paused"
 	wants              func(*outbox.Row) bool
 	endpointID         string
-	durable            *mesh.Durable // nil for a queue
+	durable            *mesh.Durable // the tap's durable; nil for a webhook queue
 }
 
 // states adds an item for each stalled tap at which an event is still waiting, and sets each event's state to its worst
@@ -190,7 +190,7 @@ const routingSlack = time.Minute
 func (t *tracer) backlogOf(ctx context.Context, tap *stalledTap) (func(*outbox.Row) bool, error) {
 	if d := tap.durable; d != nil {
 		last := d.Delivered
-		if tap.endpointID != "" { // an endpoint naks messages that it has fetched, so use the ack floor; its log shows the deliveries
+		if tap.endpointID != "" { // an endpoint naks messages that it has fetched, so only the ack floor shows its progress
 			last = d.AckFloor
 		}
 		return func(r *outbox.Row) bool { return uint64(r.StreamSeq) > last }, nil

@@ -19,8 +19,8 @@ import (
 	"jetmesh/outbox"
 )
 
-// These limit the size of one trace. It keeps the latest events, commands and sagas and the earliest items, and is
-// marked incomplete if it exceeds a limit.
+// These constants limit the size of one trace. A trace keeps the latest events, commands and sagas and the earliest
+// items, and is marked incomplete if it exceeds a limit.
 const (
 	maxEvents      = 200
 	maxCommands    = 200

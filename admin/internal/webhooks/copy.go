@@ -76,8 +76,8 @@ func (s *Handlers) copiedEndpoints(ctx context.Context) ([]client.WebhookEndpoin
 
 var errNoCopy = errors.New("admin: the copy has no such endpoint")
 
-// listCopiedEndpoints returns an error instead of an empty list, because only a list's items can say that they come
-// from the copy.
+// listCopiedEndpoints lists the endpoints from the backup in Postgres. It returns an error instead of an empty list,
+// because only a list's items can say that they come from the backup.
 func (s *Handlers) listCopiedEndpoints(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
 	list, err := s.copiedEndpoints(ctx)
 	list = slices.DeleteFunc(list, func(e client.WebhookEndpoint) bool { return r.Params.Tenant != "" && e.Tenant != r.Params.Tenant })

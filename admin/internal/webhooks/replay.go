@@ -37,7 +37,7 @@ func (s *Handlers) RedeliverToWebhookEndpoint(ctx context.Context, r handler.In[
 	}
 	if e.Tenant != "" {
 		row, _, err := s.Schema.Get(ctx, s.DB, r.Body.EventId)
-		if errors.Is(err, outbox.ErrNotFound) || err == nil && !e.Wants(&row.Event) { // the same error for both, because the event may be another tenant's
+		if errors.Is(err, outbox.ErrNotFound) || err == nil && !e.Wants(&row.Event) { // a missing and an unwanted event get the same error: the event may be another tenant's
 			err = fmt.Errorf("%w: event %s for this endpoint", problem.ErrNotFound, r.Body.EventId)
 		}
 		if err != nil {

@@ -30,8 +30,8 @@ func (s *Handlers) admitEndpoint(ctx context.Context, e, old *endpoints.Endpoint
 	return endpoints.CheckReach(ctx, e, s.WebhookClient(), t != nil)
 }
 
-// checkOffered limits the published types that a tenant adds to those of the catalog. A service publishes for other
-// services, so its events are private until an operator offers them.
+// checkOffered lets a tenant add only published event types that are in the catalog. A service publishes for other
+// services, so its events are private until an operator lists them there.
 func (s *Handlers) checkOffered(ctx context.Context, e, old *endpoints.Endpoint) error {
 	if !e.TakesTopics() {
 		return nil

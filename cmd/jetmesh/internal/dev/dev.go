@@ -90,7 +90,7 @@ kept for the next start. Interrupt to drain and stop everything that was started
 
 // dev holds the settings and running components of `jetmesh dev`.
 type dev struct {
-	settings.Settings // the URLs point to the servers that dev started
+	settings.Settings // its URLs point to the servers that dev started
 	dataDir           string
 	demo              bool
 	rate              float64

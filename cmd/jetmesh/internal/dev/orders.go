@@ -21,7 +21,7 @@ type example interface {
 	consumer() string                                               // a consumer whose durable must exist before the relay starts
 	runHandlers(ctx context.Context) error                          // runs its handlers until ctx ends
 	generateLoad(ctx context.Context) error                         // simulates customers until ctx ends
-	statusLine(ctx context.Context, f statusCounts) (string, error) // formats f and the example's own counts
+	statusLine(ctx context.Context, f statusCounts) (string, error) // formats the status line from f and the example's own counts
 	check(ctx context.Context, w io.Writer) error                   // verifies the results at shutdown
 }
 
@@ -49,7 +49,7 @@ func (o *ordersExample) runHandlers(ctx context.Context) error { return o.mesh.R
 func (o *ordersExample) statusLine(ctx context.Context, f statusCounts) (string, error) {
 	latency, known, err := o.Latency(ctx, time.Second)
 	p50 := "-"
-	if known { // something was booked in the last second
+	if known { // an order was booked in the last second
 		p50 = latency.Round(100 * time.Microsecond).String()
 	}
 	did := o.Stats()

@@ -22,7 +22,7 @@ type screen struct {
 	mu     sync.Mutex
 	line   string    // on a terminal: the status line now shown
 	last   string    // without a terminal: the last status line printed
-	lastAt time.Time // when last was printed
+	lastAt time.Time // when the last status line was printed
 }
 
 // plainLineInterval is the minimum time between status lines when the output is not a terminal.

@@ -144,7 +144,7 @@ func (d *dev) connect(ctx context.Context) (err error) {
 			return err
 		}
 		d.onStop(func() error {
-			(*nc).SetDisconnectErrHandler(nil) // the handler would log the close as a lost connection
+			(*nc).SetDisconnectErrHandler(nil) // the disconnect handler would log the close as a lost connection
 			(*nc).Close()
 			return nil
 		})

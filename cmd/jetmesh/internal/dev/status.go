@@ -57,8 +57,8 @@ func (d *dev) statusLine(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	f := statusCounts{published: d.relay.Stats().Published}
-	// An unsettled row is either tracked or at or above relay_low, which trails the relay by a few seconds. Each index
-	// scan has a limit, so the query stays cheap in an outbox of any size.
+	// An unfinished row either has a tracked_status, or is at or above relay_low, which trails the relay
+	// by a few seconds. Each index scan has a limit, so the query stays cheap in an outbox of any size.
 	query := strings.ReplaceAll(`
 		select
 			(select count(*) from (select from {{schema}}.outbox where tracked_status = 'failed' limit $1) failed),

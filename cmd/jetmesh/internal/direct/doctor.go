@@ -69,7 +69,7 @@ func doctorConfig(s *settings.Settings, timeout time.Duration) doctor.Config {
 	return cfg
 }
 
-// printReport wraps the findings on a terminal. Programs get one line for each.
+// printReport prints doctor's findings: wrapped on a terminal, and otherwise one line for each.
 func printReport(w io.Writer, r doctor.Report) error {
 	width := operate.Width(w)
 	if width == 0 {

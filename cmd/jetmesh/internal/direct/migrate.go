@@ -98,7 +98,7 @@ func newMigrate(s *settings.Settings) *cobra.Command {
 }
 
 // restoreMeta repairs an emptied meta table and finishes the migration. If no source id is given or found, it returns
-// the error passed as empty.
+// the given error, which reported the empty table.
 func restoreMeta(s *settings.Settings, cmd *cobra.Command, conn *pgx.Conn, source string, empty error) (err error) {
 	schema := outbox.Schema(s.Schema)
 	if source == "" && s.NATSURL != "" {

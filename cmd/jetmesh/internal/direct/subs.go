@@ -59,7 +59,7 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 	})
 }
 
-// oldestGap returns the first gap that has not been refilled, or nil.
+// oldestGap returns the first period of events that the subscription missed and that was not refilled, or nil.
 func oldestGap(f *mesh.Checkpoint) *mesh.Gap {
 	i := slices.IndexFunc(f.Gaps, func(g mesh.Gap) bool { return g.RefilledAt.IsZero() })
 	if i < 0 {
@@ -153,7 +153,7 @@ func showSubscription(w io.Writer, sub mesh.SubscriptionState) {
 			if !g.RefilledAt.IsZero() {
 				state = "refilled " + g.RefilledAt.UTC().Format(time.RFC3339)
 			}
-			// The times are rounded outwards, so that `subs refill` with them covers the whole gap.
+			// The times are rounded outwards, so that `subs refill` with them covers all missed events.
 			line("gap", "%d messages of %s, from %s to %s, %s", g.Count, strings.Join(g.Consumers, ", "),
 				g.Since.UTC().Truncate(time.Second).Format(time.RFC3339), g.Until.UTC().Add(time.Second).Format(time.RFC3339), state)
 		}

@@ -82,7 +82,7 @@ Without --before it also unsubscribes the consumer from published types, in the 
 // subscribedTypes returns the published types from which giving up would unsubscribe the consumer.
 func subscribedTypes(ctx context.Context, op outbox.Operator, u outbox.Unwanted) ([]string, error) {
 	types, err := topics.Operator{Mesh: op.Mesh}.TypesOf(ctx, u.Consumer)
-	if !u.Before.IsZero() || errors.As(err, new(*mesh.FieldError)) { // no consumer has an invalid name
+	if !u.Before.IsZero() || errors.As(err, new(*mesh.FieldError)) { // an invalid consumer name cannot have subscriptions
 		return nil, nil
 	}
 	return slices.DeleteFunc(types, func(t string) bool { return len(u.Types) > 0 && !slices.Contains(u.Types, t) }), err

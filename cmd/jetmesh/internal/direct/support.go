@@ -23,7 +23,7 @@ import (
 // A supportFile is the JSON document that `jetmesh support` writes.
 type supportFile struct {
 	CreatedAt    time.Time             `json:"createdAt"`
-	Version      string                `json:"version"` // this program's version; Doctor has the servers' versions
+	Version      string                `json:"version"` // this program's version; the field Doctor has the servers' versions
 	Platform     string                `json:"platform"`
 	NotCollected []string              `json:"notCollected"`
 	Doctor       doctor.Report         `json:"doctor"`
@@ -31,7 +31,7 @@ type supportFile struct {
 	LastErrors   []lastError           `json:"lastErrors"`
 	Log          []string              `json:"log,omitempty"`
 	Settings     []*settings.Effective `json:"settings"`
-	Metrics      map[string][]string   `json:"metrics"` // the scraped lines, keyed by URL
+	Metrics      map[string][]string   `json:"metrics"` // the scraped metrics lines, keyed by URL
 }
 
 func newSupport(s *settings.Settings) *cobra.Command {
@@ -60,7 +60,7 @@ hosts, users, consumers and event types: read it before you send it.
 			}
 			now := time.Now().UTC().Truncate(time.Second)
 			path = cmp.Or(path, now.Format("jetmesh-support-20060102-150405.json"))
-			c.Settings = *s // copy first: ListEffective overwrites the settings
+			c.Settings = *s // copy the settings first: ListEffective overwrites them
 			c.file = supportFile{CreatedAt: now, Version: version.Read().String(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
 				NotCollected: []string{}, LastErrors: []lastError{}, Metrics: map[string][]string{}}
 			if c.collect(cmd); cmd.Context().Err() != nil {

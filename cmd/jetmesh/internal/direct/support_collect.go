@@ -30,9 +30,9 @@ import (
 
 // Size limits for the support file.
 const (
-	maxSupportErrors       = 50 // each for events, dead letters and commands
+	maxSupportErrors       = 50 // errors listed for each of events, dead letters and commands
 	maxSupportLogLines     = 200
-	maxSupportLogBytes     = 32 << 20 // read from the end of the log
+	maxSupportLogBytes     = 32 << 20 // bytes read from the end of the log
 	maxSupportMetricsBytes = 8 << 20
 )
 
@@ -199,7 +199,7 @@ func (c *supportCollector) readLog(context.Context) error {
 		return err
 	}
 	defer f.Close()
-	_, _ = f.Seek(-maxSupportLogBytes, io.SeekEnd) // fails for a short file or a pipe, which are read from the start
+	_, _ = f.Seek(-maxSupportLogBytes, io.SeekEnd) // Seek fails for a short file or a pipe, which are then read from the start
 	var last []string
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, 1<<20)

@@ -31,7 +31,7 @@ var secretInText = []*regexp.Regexp{
 	regexp.MustCompile(`(://[^\s:/@]*:)((?:[^\s,"]|,[^\s,"@/]*)+?)(@[^\s,"@]*(?:[\s,"]|$))`),
 	regexp.MustCompile(`((?:nats|tls|wss?|https?)://)([^\s:/@]+)(@)`),
 	regexp.MustCompile(secretNamePattern + `(?:": ?|\s*=\s*|: )")((?:[^"\\]|\\.)+)`),
-	regexp.MustCompile(secretNamePattern + `(?:\\": ?|\s*=\s*|: )\\")([^"\\]+)`), // quoted within a JSON string
+	regexp.MustCompile(secretNamePattern + `(?:\\": ?|\s*=\s*|: )\\")([^"\\]+)`), // a secret in quotes within a JSON string
 	regexp.MustCompile(secretNamePattern + `\s*=\s*)('[^']*'|[^\s"&\\]+)`),
 	regexp.MustCompile(`(?i)(\b(?:password|api[-_]?key): ?)([^\s"\\]+)`),
 	regexp.MustCompile(`((?i:Bearer) |Basic |whsec_)([\w+/=.~-]{6,})`),

@@ -34,7 +34,7 @@ func withTopics(s *settings.Settings, cmd *cobra.Command, do func(context.Contex
 	return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error { return do(ctx, topics.Operator{Mesh: m}) })
 }
 
-// A topicChange holds the flags that all changing commands share.
+// A topicChange holds the flags shared by the commands that change topics.
 type topicChange struct {
 	output settings.OutputFormat
 	reason string
@@ -48,7 +48,7 @@ func (c *topicChange) register(cmd *cobra.Command) {
 	settings.CommandLineOnly(cmd, "reason", "yes")
 }
 
-// confirmOnTerminal asks only a person, so that a deploy script can run the command as the manual writes it.
+// confirmOnTerminal asks for confirmation only on a terminal, so that a deploy script can run the command unchanged.
 func (c *topicChange) confirmOnTerminal(cmd *cobra.Command, question string) error {
 	if stdin, ok := cmd.InOrStdin().(*os.File); c.yes || !ok || !operate.IsTerminal(stdin) {
 		return nil
@@ -93,7 +93,7 @@ func printLines(w io.Writer, lines ...string) error {
 func addFromFlag(cmd *cobra.Command, from *string) {
 	cmd.Flags().StringVar(from, "from", "", "first event: oldest, now, a time like 2026-01-31T08:00:00Z, or an age like 7d (required)")
 	settings.CommandLineOnly(cmd, "from")
-	_ = cmd.RegisterFlagCompletionFunc("from", cobra.FixedCompletions([]string{"oldest", "now"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	_ = cmd.RegisterFlagCompletionFunc("from", cobra.FixedCompletions([]string{"oldest", "now"}, cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
 }
 
 func parseFromFlag(text string) (mesh.From, error) {
@@ -208,7 +208,7 @@ On a terminal the command asks for confirmation.`,
 // an owner.
 func remainingSubscribers(ctx context.Context, m *mesh.Mesh, consumers []string) (lines []string) {
 	for _, consumer := range consumers {
-		types, _ := topics.Operator{Mesh: m}.TypesOf(ctx, consumer) // only advice; doctor reports the subscriber too
+		types, _ := topics.Operator{Mesh: m}.TypesOf(ctx, consumer) // ignore the error: these lines are only advice, and doctor reports the subscriber too
 		for _, eventType := range types {
 			lines = append(lines, fmt.Sprintf("%s still subscribes to %s, so the log is kept for it. To end that, run\n  jetmesh topics unsubscribe %[1]s %[2]s", consumer, eventType))
 		}

@@ -87,7 +87,7 @@ func printSubscribers(w io.Writer, list []topics.Topic) error {
 	return table.Flush()
 }
 
-// subscriberState names the first thing that an operator would have to change.
+// subscriberState describes a subscriber's state by the first problem that an operator would have to fix.
 func subscriberState(s topics.Subscriber) string {
 	switch {
 	case s.Stopped == topics.StoppedRebuilding:

@@ -45,7 +45,7 @@ rebuild. On a terminal it asks for confirmation.`,
 					done, err = op.Rebuild(ctx, args[0], from, opts)
 					return err
 				})
-				if from != mesh.FromNow && !done.Start.IsZero() { // an age would give another start each time
+				if from != mesh.FromNow && !done.Start.IsZero() { // suggest an absolute time: a relative --from would move with each run
 					fromText = done.Start.Format(time.RFC3339Nano)
 				}
 				again := "\nTo continue, run `jetmesh topics rebuild " + args[0] + " --from " + fromText + "`"

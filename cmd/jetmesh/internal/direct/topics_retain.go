@@ -48,8 +48,8 @@ If the change may purge events at once, the command asks for confirmation.`,
 	return cmd
 }
 
-// confirmPurge asks if a shorter retention has already expired for some events. The relay's own setting is unknown
-// here, so its default of 7 days stands in.
+// confirmPurge asks for confirmation if the new retention would purge existing events. The relay's own retention is
+// unknown here, so its default of 7 days is assumed.
 func confirmPurge(ctx context.Context, cmd *cobra.Command, op topics.Operator, eventType string, to topics.Retention) error {
 	if to == topics.Forever {
 		return nil

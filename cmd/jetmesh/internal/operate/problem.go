@@ -34,7 +34,7 @@ const (
 type Error struct {
 	client.Problem
 	Target string // the affected record: "event 0197…"
-	Exit   int    // the exit code
+	Exit   int
 	Advice string // what the user should do next
 }
 
@@ -64,7 +64,7 @@ func (e *Error) Error() string {
 	fmt.Fprintf(&b, " (%s)", Printable(e.Code))
 	for _, field := range e.Errors {
 		if len(e.Errors) == 1 && strings.Contains(text, field.Field) && strings.Contains(text, field.Detail) {
-			continue // the text already says this
+			continue // the message already includes this field's error
 		}
 		fmt.Fprintf(&b, "\n  %s: %s", Printable(field.Field), Printable(field.Detail))
 	}

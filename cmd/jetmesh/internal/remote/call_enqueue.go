@@ -45,7 +45,7 @@ func (n *recordFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&n.key, "key", "", "idempotency key; if the key exists, nothing is written")
 	flags.StringVar(&n.traceID, "trace-id", "", "trace id (default: a new id)")
 	flags.IntVar(&n.maxRetries, "max-retries", -1, "failed attempts before it is exhausted (default: the handler's setting, or 10)")
-	flags.Lookup("max-retries").DefValue = "0" // help hides a default of "0"
+	flags.Lookup("max-retries").DefValue = "0" // the help text omits a default of "0"
 	flags.StringArrayVar(&n.headerPairs, "header", nil, "a header, NAME=VALUE; may be repeated")
 	flags.StringVar(&n.payload, "payload", "", "payload: JSON, unless --content-type is given")
 	flags.StringVar(&n.payloadFile, "payload-file", "", "file with the payload, - for stdin")
@@ -105,7 +105,7 @@ func (n *recordFlags) setPayload(payload []byte) error {
 			return nil
 		case err == nil:
 			payload = text
-		case plainJSON || !json.Valid(payload): // otherwise pass it on as is: the content type may name another charset
+		case plainJSON || !json.Valid(payload): // other JSON passes unchanged: its content type may name another charset
 			return fmt.Errorf("the payload is not JSON: %w.\nFor another format, give its --content-type", err)
 		}
 	}

@@ -30,7 +30,7 @@ func (p *paging) register(cmd *cobra.Command) {
 // A listing describes how to fetch and print a paginated list.
 type listing[Row any] struct {
 	plural string                                           // the records' name in messages, such as "events"
-	fetch  func(ctx context.Context, p paging) (any, error) // the result is ignored: rows are decoded from the raw response body
+	fetch  func(ctx context.Context, p paging) (any, error) // requests one page; its result is ignored, because rows are decoded from the raw body
 	header []string
 	piped  []string // column order for piped output, if it differs from header
 	row    func(Row) []any

@@ -41,7 +41,7 @@ func newEventsList(s *settings.Settings) *cobra.Command {
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		q := f.query()
 		q.AggregateType = aggregateTypes.all
-		if sort != "created" { // omit the default: older servers do not know this parameter
+		if sort != "created" { // omit the default sort order: older servers do not know the parameter
 			q.Sort = client.ListEventsParamsSort(sort)
 		}
 		if file.isSet() {

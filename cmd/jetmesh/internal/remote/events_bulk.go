@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	replayableStatuses    = []string{"failed", "skipped"} // for both events and commands
+	replayableStatuses    = []string{"failed", "skipped"} // the statuses from which events and commands can be replayed
 	markableEventStatuses = []string{"failed", "pending", "dispatching"}
 )
 

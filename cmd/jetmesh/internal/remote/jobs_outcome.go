@@ -29,7 +29,7 @@ func (c *adminCall) awaitOutcomes(job operate.Answer[client.Job]) operate.Answer
 		b.Wait(ctx)
 		next, err := operate.Call(ctx, func(ctx context.Context) (client.Job, error) { return c.GetJob(ctx, job.Value.Id) })
 		if err != nil {
-			break // the job has finished, and its last known state shows what is pending
+			break // give up waiting: the job's last known state shows which outcomes are pending
 		}
 		if next.Value.Pending != job.Value.Pending {
 			changed = time.Now()

@@ -45,7 +45,7 @@ func traceLines(trace *client.Trace) (lines []traceLine) {
 // ends a run.
 func foldAttempts(lines []traceLine) (folded []traceLine) {
 	type chain struct{ record, subscription string }
-	runs := map[chain]int{} // the index in folded of each chain's last attempt
+	runs := map[chain]int{} // for each record and subscription, the index in folded of its last attempt
 	for _, l := range mergeDeliveries(lines) {
 		key := chain{l.record, l.subscription}
 		switch at, open := runs[key]; {

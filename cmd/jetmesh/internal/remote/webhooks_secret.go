@@ -35,7 +35,7 @@ func (f *secretFlag) read() (secret string, generated bool, err error) {
 		return secret, false, nil
 	}
 	key := make([]byte, 32)
-	_, _ = rand.Read(key) // never fails
+	_, _ = rand.Read(key) // crypto/rand.Read never fails
 	return "whsec_" + base64.StdEncoding.EncodeToString(key), true, nil
 }
 

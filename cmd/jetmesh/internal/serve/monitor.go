@@ -25,9 +25,9 @@ import (
 type Monitor struct {
 	log      zerolog.Logger
 	Registry *prometheus.Registry
-	mesh     atomic.Pointer[mesh.Mesh]    // nil while there is no connection
+	mesh     atomic.Pointer[mesh.Mesh]    // the monitored mesh; nil while there is no NATS connection
 	Relay    atomic.Pointer[outbox.Relay] // nil if the process runs no relay
-	listener net.Listener                 // nil if no address was given
+	listener net.Listener                 // nil if no listen address was given
 	health   *admin.Health
 
 	mu          sync.Mutex
@@ -65,7 +65,7 @@ func (m *Monitor) readinessProblems() (reasons []string) {
 	return reasons
 }
 
-// conn returns nil while there is no connection.
+// conn returns the monitored NATS connection, or nil while there is none.
 func (m *Monitor) conn() *nats.Conn {
 	if watched := m.mesh.Load(); watched != nil {
 		return watched.Conn()

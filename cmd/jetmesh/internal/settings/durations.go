@@ -16,7 +16,7 @@ func AcceptDays(cmd *cobra.Command) {
 		}
 		f.Value = daysValue{f.Value}
 		if f.DefValue == "0s" {
-			f.DefValue = "0" // help hides a default of "0", but not "0s"
+			f.DefValue = "0" // the help text omits a default of "0", but would show "0s"
 		}
 	}
 	cmd.Flags().VisitAll(wrap)

@@ -16,7 +16,7 @@ import (
 type Effective struct {
 	Name     string   `json:"name"`     // the flag's name, which is also the key in the file
 	Value    string   `json:"value"`    // the effective value; secrets are masked
-	From     string   `json:"from"`     // "default", "--name", the variable, or file:line
+	From     string   `json:"from"`     // the value's origin: "default", "--name", a variable, or file:line
 	Variable string   `json:"variable"` // the environment variable that sets it
 	Commands []string `json:"commands"` // the commands that use it; empty means all
 }

@@ -7,7 +7,8 @@ import (
 	"jetmesh/webhook"
 )
 
-const Masked = "xxxxx" // replaces a secret, as in url.URL.Redacted
+// Masked replaces a secret in output, as in url.URL.Redacted.
+const Masked = "xxxxx"
 
 var (
 	// SecretNames matches the names of settings and URL parameters whose values must be masked.
@@ -80,7 +81,7 @@ func maskURL(scheme, rest string) string {
 		case hasPassword:
 			user += ":" + Masked
 		case !strings.HasPrefix(scheme, "postgres"):
-			user = Masked // a user without a password is a token
+			user = Masked // a user name without a password is a NATS token
 		}
 		authority = user + authority[i:]
 	}

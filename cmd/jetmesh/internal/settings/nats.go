@@ -125,11 +125,11 @@ func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 	var lastDialErr atomic.Pointer[error] // why the latest attempt failed to reach a server
 	nc, err = mesh.Connect(s.NATSURL, append(opts,
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-			if !errors.Is(err, nats.ErrPermissionViolation) { // the mesh reports these at the call that fails
+			if !errors.Is(err, nats.ErrPermissionViolation) { // the mesh reports a permission violation at the call that fails
 				log.Warn().Err(err).Msg("NATS")
 			}
 		}),
-		nats.ReconnectErrHandler(func(nc *nats.Conn, err error) { // await reports the stored error
+		nats.ReconnectErrHandler(func(nc *nats.Conn, err error) { // store the dial error, for await to report
 			lastDialErr.Store(&err)
 			nc.Status() // synchronizes on the client's lock: the client overwrites the variable that it passed as err on its next attempt
 		}),

@@ -26,7 +26,7 @@ type Settings struct {
 	NATS        NATSSettings
 	Admin       adminFlags
 
-	command string // such as "jetmesh serve"
+	command string // the running command, such as "jetmesh serve"
 	level   zerolog.Level
 	Origins map[string]string // the origin of each non-default setting: "--name", a variable, or file:line
 }
@@ -47,7 +47,7 @@ func (s *Settings) Register(flags *pflag.FlagSet) {
 func (s *Settings) Complete(cmd *cobra.Command) error {
 	s.command = cmd.CommandPath()
 	var errs []error
-	if takesSettings(cmd) && cmd.HasParent() { // the root only prints its help
+	if takesSettings(cmd) && cmd.HasParent() { // the root command only prints its help
 		src, err := readSources(cmd.Root())
 		errs = append(errs, err)
 		s.Origins, err = src.apply(cmd)
@@ -80,7 +80,7 @@ func (s *Settings) Origin(name string) string {
 		return "--" + name
 	case from == VariableOf(name) || from == FallbackVariables[name]:
 		return from
-	default: // from is file:line
+	default: // the value came from the settings file, and from is file:line
 		return from + ": " + name
 	}
 }

@@ -38,7 +38,7 @@ func StartTracing(ctx context.Context, log zerolog.Logger) (stop func()) {
 	service, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithHost(),
 		resource.WithAttributes(semconv.ServiceName("jetmesh"), semconv.ServiceVersion(version.Read().Version)), resource.WithFromEnv())
 	if err != nil {
-		otel.Handle(err) // service still has the valid attributes
+		otel.Handle(err) // the resource still has its valid attributes, so only report the error
 	}
 	provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter), sdktrace.WithResource(service))
 	otel.SetTracerProvider(provider)
