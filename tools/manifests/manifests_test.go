@@ -1,4 +1,3 @@
-// Package manifests_test reads deploy/kubernetes and deploy/compose.yaml as their consumers do.
 package manifests_test
 
 import (
