@@ -131,7 +131,7 @@ func (d *delivery) send(ctx context.Context, e *mesh.Event, number int) *Attempt
 	a := &Attempt{Endpoint: d.key, Host: d.url.Scheme + "://" + d.url.Host, EventID: e.ID, Type: e.Type, Number: number, StartedAt: time.Now()}
 	if d.owner && len(e.Headers) > 0 {
 		d = new(*d)
-		d.eventHeaders, d.cachedSecrets = passedHeaders(e.Headers), nil
+		d.eventHeaders, d.cachedSecrets = ownerRequestHeaders(e.Headers), nil
 	}
 	if d.tokens != nil {
 		token, err := d.tokens.get(ctx)

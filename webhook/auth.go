@@ -72,7 +72,7 @@ func (o *OAuth) check(f *fieldErrors, headers map[string]string) {
 	_, err := parseURL(o.TokenURL)
 	f.addRefusal("oauth.tokenUrl", err)
 	f.check(o.ClientID != "", "oauth.clientId", "is missing")
-	f.check(o.ClientSecret != "" && o.ClientSecret != hidden, "oauth.clientSecret", "is missing: give it again when the token URL or the endpoint's host changes")
+	f.check(o.ClientSecret != "" && o.ClientSecret != maskedText, "oauth.clientSecret", "is missing: give it again when the token URL or the endpoint's host changes")
 	for name := range headers {
 		f.check(!strings.EqualFold(name, "Authorization"), "headers", "hold Authorization, which OAuth sets: remove one of the two")
 	}

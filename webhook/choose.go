@@ -162,13 +162,13 @@ func ShownHeaders(headers map[string]string) map[string]string {
 		switch {
 		case lower == headerEndpoint:
 			u, err := url.Parse(value)
-			if value = hidden; err == nil && u.Host != "" {
+			if value = maskedText; err == nil && u.Host != "" {
 				value = redactURL(u)
 			}
 		case !strings.HasPrefix(lower, controlHeaderPrefix), slices.Contains(nonSecretHeaders, lower):
 			continue
 		default: // mask unknown names too: they may be a misspelt webhook.secret
-			value = hidden
+			value = maskedText
 		}
 		if masked == nil {
 			masked = maps.Clone(headers)

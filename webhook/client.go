@@ -62,9 +62,9 @@ type Client struct {
 	transportMadeAt time.Time
 }
 
-// renewAfter is how long a transport serves new requests before it is replaced. Otherwise busy connections would never
-// pick up a DNS change.
-const renewAfter = 5 * time.Minute
+// maxTransportAge is how long a transport serves new requests before it is replaced. Otherwise busy connections would
+// never pick up a DNS change.
+const maxTransportAge = 5 * time.Minute
 
 // idleTimeout is how long an idle connection is kept open.
 const idleTimeout = 90 * time.Second
@@ -77,7 +77,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{guard: newGuard(&cfg, trusted), proxied: proxy != nil, renewAfter: renewAfter}
+	c := &Client{guard: newGuard(&cfg, trusted), proxied: proxy != nil, renewAfter: maxTransportAge}
 	if t := cfg.TLSConfig; t != nil && (len(t.Certificates) > 0 || t.GetClientCertificate != nil) {
 		// IIS and Azure API Management request the client certificate by renegotiation, after they have seen the
 		// request's path.
@@ -252,8 +252,8 @@ func (c *Client) checkHost(ctx context.Context, host string) error {
 	return err
 }
 
-// transport returns the current transport, replacing it if it is older than renewAfter. Running requests finish on the
-// old transport, which then closes their connections.
+// transport returns the current transport, replacing it if it is older than maxTransportAge. Running requests finish on
+// the old transport, which then closes their connections.
 func (c *Client) transport() *http.Transport {
 	c.mu.Lock()
 	defer c.mu.Unlock()

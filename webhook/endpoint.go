@@ -148,7 +148,7 @@ func (e *Endpoint) check(f *fieldErrors) {
 		_, err := parseURL(e.URL)
 		f.addRefusal("url", err)
 	}
-	f.check(slices.Contains(methods, e.Method), "method", "must be one of %s, not %.20q", strings.Join(methods, ", "), e.Method)
+	f.check(slices.Contains(allowedMethods, e.Method), "method", "must be one of %s, not %.20q", strings.Join(allowedMethods, ", "), e.Method)
 	f.check(e.ContentType == "" || httpguts.ValidHeaderFieldValue(e.ContentType), "contentType", "is not a valid header value")
 	f.addRefusal("headers", checkHeaders(e.Headers))
 	f.check(e.SuccessMin >= 200 && e.SuccessMax <= 599 && e.SuccessMin <= e.SuccessMax, "successStatusMin",
@@ -172,12 +172,12 @@ func (e Endpoint) Validate() error { return Config{Endpoint: e}.Validate() }
 
 func inRange[T cmp.Ordered](v, low, high T) bool { return v >= low && v <= high }
 
-var methods = []string{"POST", "PUT", "PATCH", "DELETE"}
+var allowedMethods = []string{"POST", "PUT", "PATCH", "DELETE"}
 
 func parseURL(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	if err != nil {
-		return nil, refused("the URL cannot be read") // do not wrap err: it quotes the URL
+		return nil, newRefusedError("the URL cannot be read") // do not wrap err: it quotes the URL
 	}
 	_, err = checkURL(u)
 	return u, err
@@ -187,27 +187,27 @@ const minSecretBytes = 8
 
 func checkSecrets(secrets []Secret, scheme string) error {
 	if len(secrets) == 0 {
-		return refused("there is no secret to sign with: set one, or turn signing off")
+		return newRefusedError("there is no secret to sign with: set one, or turn signing off")
 	}
 	endless := false
 	for _, s := range secrets {
 		key, err := keyOf(s.Value)
 		switch standard := strings.HasPrefix(s.Value, secretPrefix); {
 		case errors.Is(err, errBadSecret):
-			return refused("a secret begins with whsec_, but the rest is not base64")
+			return newRefusedError("a secret begins with whsec_, but the rest is not base64")
 		case standard && (len(key) < 24 || len(key) > 64):
-			return refused("a secret that begins with whsec_ must decode to 24 to 64 bytes")
+			return newRefusedError("a secret that begins with whsec_ must decode to 24 to 64 bytes")
 		case !slices.Contains([]string{"", SchemeMesh, SchemeStandard, SchemeBoth}, s.Scheme):
-			return refused("a secret's scheme is not sha256, standard or both")
+			return newRefusedError("a secret's scheme is not sha256, standard or both")
 		case !standard && cmp.Or(s.Scheme, scheme) != SchemeMesh:
-			return refused("Standard Webhooks needs a secret of whsec_ and base64 of 24 to 64 random bytes")
+			return newRefusedError("Standard Webhooks needs a secret of whsec_ and base64 of 24 to 64 random bytes")
 		case len(s.Value) < minSecretBytes:
-			return refused("a secret is shorter than 8 bytes")
+			return newRefusedError("a secret is shorter than 8 bytes")
 		}
 		endless = endless || s.NotAfter.IsZero()
 	}
 	if !endless {
-		return refused("every secret expires: one secret must have no expiry")
+		return newRefusedError("every secret expires: one secret must have no expiry")
 	}
 	return nil
 }
@@ -228,18 +228,18 @@ func checkHeaders(headers map[string]string) error {
 		switch {
 		case !httpguts.ValidHeaderFieldName(name):
 			// Do not quote the name: it may be a whole header line, including a secret.
-			return refused("a header name is empty, or holds a colon, a space or another character that is not allowed")
+			return newRefusedError("a header name is empty, or holds a colon, a space or another character that is not allowed")
 		case slices.Contains(reservedHeaders, lower) || strings.HasPrefix(lower, "webhook-") || strings.HasPrefix(lower, "proxy-"):
-			return refused(fmt.Sprintf("the header %.60s is reserved", name))
+			return newRefusedError(fmt.Sprintf("the header %.60s is reserved", name))
 		case !httpguts.ValidHeaderFieldValue(headers[name]):
-			return refused(fmt.Sprintf("the header %.60s holds a control character", name))
+			return newRefusedError(fmt.Sprintf("the header %.60s holds a control character", name))
 		case seen[lower]:
-			return refused(fmt.Sprintf("the header %.60s appears twice, in different case", name))
+			return newRefusedError(fmt.Sprintf("the header %.60s appears twice, in different case", name))
 		}
 		seen[lower] = true
 	}
 	if len(headers) > maxCustomHeaders || size > maxCustomHeaderBytes {
-		return refused("there are more than 64 headers, or they take more than 16 KiB")
+		return newRefusedError("there are more than 64 headers, or they take more than 16 KiB")
 	}
 	return nil
 }

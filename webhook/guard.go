@@ -56,7 +56,7 @@ func newGuard(cfg *ClientConfig, trusted map[string]bool) *guard {
 	return g
 }
 
-var errPrivateAddress = refused("the host has an address in a network that is not public; --webhook-ssrf-allowed-hosts exempts a host")
+var errPrivateAddress = newRefusedError("the host has an address in a network that is not public; --webhook-ssrf-allowed-hosts exempts a host")
 
 // addresses resolves a host. It returns an error if any of the addresses is not allowed.
 func (g *guard) addresses(ctx context.Context, host string) ([]netip.Addr, error) {

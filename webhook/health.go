@@ -11,9 +11,9 @@ import (
 // recovery. Otherwise an endpoint that fails half of its requests would change state constantly.
 const failingThreshold, flapWindow = 3, 10 * time.Second
 
-// maxRefused is how many new events in a row an endpoint may reject before it is marked as failing. Such an endpoint
-// probably cannot verify the signature.
-const maxRefused = 10
+// maxConsecutiveRefusals is how many new events in a row an endpoint may reject before it is marked as failing. Such an
+// endpoint probably cannot verify the signature.
+const maxConsecutiveRefusals = 10
 
 // storeFailingAfter is how long an endpoint may fail before it is marked as failing, even below failingThreshold.
 var storeFailingAfter = time.Minute
@@ -99,7 +99,7 @@ func (l *lane) recordRefusal(ctx context.Context, a *Attempt) {
 	}
 	refused, refusing, worked, state := l.refusals, l.firstRefusalAt, l.lastSuccessAt, l.state
 	l.mu.Unlock()
-	if refused >= maxRefused && !state.failsSince(worked) && time.Since(state.WorkedAt) > flapWindow {
+	if refused >= maxConsecutiveRefusals && !state.failsSince(worked) && time.Since(state.WorkedAt) > flapWindow {
 		l.storeFailing(ctx, a, refusing, worked)
 	}
 }

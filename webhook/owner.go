@@ -33,15 +33,15 @@ func Owner(cfg TapConfig) []mesh.Subscription {
 // If the headers exceed 4 KiB, the longest are omitted, and Webhook-Headers-Omitted says how many.
 const EventHeaderPrefix = "Webhook-Header-"
 
-// maxPassedBytes keeps a request's headers below 8 KiB, the default limit of Tomcat and others.
-const maxPassedBytes = 4 << 10
+// maxEventHeaderBytes keeps a request's headers below 8 KiB, the default limit of Tomcat and others.
+const maxEventHeaderBytes = 4 << 10
 
-// passedHeaders converts an event's headers to request headers for an [Owner].
-func passedHeaders(headers map[string]string) map[string]string {
+// ownerRequestHeaders converts an event's headers to request headers for an [Owner].
+func ownerRequestHeaders(headers map[string]string) map[string]string {
 	size := func(key string) int { return len(EventHeaderPrefix) + len(key) + len(escape(headers[key])) }
 	keys := slices.DeleteFunc(slices.Collect(maps.Keys(headers)), func(key string) bool { return strings.HasPrefix(strings.ToLower(key), controlHeaderPrefix) })
 	slices.SortFunc(keys, func(a, b string) int { return cmp.Or(cmp.Compare(size(a), size(b)), strings.Compare(a, b)) })
-	passed, room := make(map[string]string, len(keys)), maxPassedBytes
+	passed, room := make(map[string]string, len(keys)), maxEventHeaderBytes
 	for i, key := range keys {
 		if room -= size(key); room < 0 {
 			passed["Webhook-Headers-Omitted"] = strconv.Itoa(len(keys) - i)

@@ -24,7 +24,7 @@ type delivery struct {
 	client        *Client
 	tokens        *tokenSource      // nil without OAuth
 	cachedSecrets []string          // result of secretStrings; nil if it must be computed
-	eventHeaders  map[string]string // event headers that are sent to an owner; see passedHeaders
+	eventHeaders  map[string]string // event headers that are sent to an owner; see ownerRequestHeaders
 
 	owner          bool // the receiver is the event's handler, see [Owner]
 	skippedByEvent bool // the event has the header webhook.enabled=false
@@ -35,7 +35,7 @@ type delivery struct {
 func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, d.Method, d.url.String(), bytes.NewReader(e.Payload))
 	if err != nil {
-		return nil, refused("the request cannot be made") // do not wrap err: it quotes the URL
+		return nil, newRefusedError("the request cannot be made") // do not wrap err: it quotes the URL
 	}
 	h := make(http.Header, 16+len(d.Headers))
 	req.Header = h
@@ -76,7 +76,7 @@ func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*
 	}
 	signatures, err := d.signatures(&m, hash, now)
 	if err != nil {
-		return nil, refused("the request cannot be signed")
+		return nil, newRefusedError("the request cannot be signed")
 	}
 	h.Set(HeaderSignature, strings.Join(signatures, " "))
 	if strings.HasPrefix(signatures[0], standardPrefix) {
@@ -91,16 +91,16 @@ func (d *delivery) redactRequestHeaders(h http.Header) map[string]string {
 	shown := make(map[string]string, len(h))
 	for name, values := range h {
 		if shown[name] = values[0]; strings.HasPrefix(name, EventHeaderPrefix) {
-			shown[name] = hidden
+			shown[name] = maskedText
 		}
 	}
 	for name := range d.Headers {
-		shown[http.CanonicalHeaderKey(name)] = hidden
+		shown[http.CanonicalHeaderKey(name)] = maskedText
 	}
 	if text := shown[HeaderSignature]; text != "" {
 		signatures := strings.Fields(text)
 		for i, s := range signatures {
-			signatures[i] = s[:15] + hidden // a prefix is enough to compare with the receiver's signature
+			signatures[i] = s[:15] + maskedText // a prefix is enough to compare with the receiver's signature
 		}
 		shown[HeaderSignature] = strings.Join(signatures, " ")
 	}

@@ -59,7 +59,7 @@ type asset struct {
 	etag          string
 }
 
-func load(name string) asset {
+func loadAsset(name string) asset {
 	data, err := dist.ReadFile("dist/" + name)
 	if err != nil {
 		panic(err) // unreachable: the file is embedded
@@ -73,8 +73,8 @@ func load(name string) asset {
 }
 
 var (
-	script = sync.OnceValue(func() asset { return load("console.js") })
-	style  = sync.OnceValue(func() asset { return load("console.css") })
+	script = sync.OnceValue(func() asset { return loadAsset("console.js") })
+	style  = sync.OnceValue(func() asset { return loadAsset("console.css") })
 )
 
 // serveAsset returns a handler for an asset. Browsers revalidate it on each page load, and get 304 if it is unchanged.

@@ -31,9 +31,9 @@ const (
 	feedCheckInterval = 5 * time.Second
 )
 
-// A feed reads failures from the documents of one bucket. All notifiers of a mesh share one durable for it, so reading
-// resumes where it stopped.
-type feed struct {
+// A failureFeed reads failures from the documents of one bucket. All notifiers of a mesh share one durable for it, so
+// reading resumes where it stopped.
+type failureFeed struct {
 	n      *Notifier
 	bucket string
 	keys   string // pattern of the keys to read
@@ -42,16 +42,16 @@ type feed struct {
 	decode func(key string, data []byte) (about Notification, firstFailedAt time.Time, ok bool)
 }
 
-func (n *Notifier) feeds() []feed {
-	return []feed{
+func (n *Notifier) feeds() []failureFeed {
+	return []failureFeed{
 		{n, n.m.Names.FailuresBucket(), ">", decodeEventFailure}, {n, n.m.Names.CommandsBucket(), ">", decodeCommandFailure}, {n, n.m.Names.FloorsBucket(), "endpoint.>", decodeDisabledEndpoint},
 	}
 }
 
-func (f feed) subject(key string) string { return kv.Subject(f.bucket, key) }
+func (f failureFeed) subject(key string) string { return kv.Subject(f.bucket, key) }
 
 // follow reads failures until ctx ends or an error occurs.
-func (f feed) follow(ctx context.Context) error {
+func (f failureFeed) follow(ctx context.Context) error {
 	s, err := f.n.m.Open(ctx, kv.Stream(f.bucket))
 	if err != nil {
 		return err
@@ -98,7 +98,7 @@ func (f feed) follow(ctx context.Context) error {
 }
 
 // handleAndAck handles a failure's message, and acks it once the notifications about it are queued.
-func (f feed) handleAndAck(ctx context.Context, msg jetstream.Msg) {
+func (f failureFeed) handleAndAck(ctx context.Context, msg jetstream.Msg) {
 	if ctx.Err() != nil {
 		_ = msg.Nak() // leave the message to another notifier
 		return
@@ -111,7 +111,7 @@ func (f feed) handleAndAck(ctx context.Context, msg jetstream.Msg) {
 	_ = msg.Ack()
 }
 
-func (f feed) handle(ctx context.Context, msg jetstream.Msg) error {
+func (f failureFeed) handle(ctx context.Context, msg jetstream.Msg) error {
 	meta, err := msg.Metadata()
 	if err != nil || (&streamread.Message{Header: msg.Headers()}).Deleted() || f.n.m.Now().Sub(meta.Timestamp) > feedMaxAge {
 		return nil

@@ -132,7 +132,7 @@ func (s *survey) findEvents(ctx context.Context, f *findings) error {
 		return fmt.Errorf("notify: read samples of failed events: %w", err)
 	}
 	for _, g := range groups {
-		p := failedEvents(g.Consumer, g.EventType, g.Fingerprint, g.Exhausted, g.FirstSeenAt)
+		p := failedEventsProblem(g.Consumer, g.EventType, g.Fingerprint, g.Exhausted, g.FirstSeenAt)
 		filter := url.Values{"fingerprint": {g.Fingerprint}}
 		if g.Fingerprint == "" {
 			filter = url.Values{"consumer": {g.Consumer}, "eventType": {g.EventType}}

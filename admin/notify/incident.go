@@ -59,7 +59,7 @@ func (d *incidents) advance(r *Rule, blank Alert, found surveyResult) {
 		}
 	}
 	if d.Open[othersKey] == nil && slices.ContainsFunc(groups[othersKey], (*problem).needsPerson) {
-		d.Open[othersKey] = &incident{Name: wordings[blank.Source].othersName}
+		d.Open[othersKey] = &incident{Name: alertWordings[blank.Source].othersName}
 	}
 	filter := r.Consumer + " " + r.Type
 	for key, in := range d.Open {

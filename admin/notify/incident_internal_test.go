@@ -35,7 +35,7 @@ func TestWhenAnIncidentAlerts(t *testing.T) {
 	// Each count is a cause; 0 is one whose events are still retried.
 	given := func(counts ...int) (list []problem) {
 		for i, n := range counts {
-			list = append(list, failedEvents("mail", "t", strconv.Itoa(i), n, time.Now()))
+			list = append(list, failedEventsProblem("mail", "t", strconv.Itoa(i), n, time.Now()))
 		}
 		return list
 	}
@@ -61,7 +61,7 @@ func TestWhenAnIncidentAlerts(t *testing.T) {
 
 	var flood []problem
 	for i := range 10_000 {
-		flood = append(flood, failedEvents(strconv.Itoa(i), "t", "", 1, time.Now()))
+		flood = append(flood, failedEventsProblem(strconv.Itoa(i), "t", "", 1, time.Now()))
 	}
 	if got := play(script{0: flood, 1: flood[5000:], 5: nil}); len(got) != 2*(maxIncidents+1) {
 		t.Errorf("10,000 failing consumers made %d alerts", len(got))
@@ -107,7 +107,7 @@ func TestNoticesOfOlderServersAreSentButPageNobody(t *testing.T) {
 func TestFirstFailuresLeaveRoomForGiveUps(t *testing.T) {
 	t.Parallel()
 	v, to := newView(mesh.Documents{}), Receiver{Kind: KindSubject}
-	for givenUp, want := range []int{maxWaitingPerLane, givenUpReserve} {
+	for givenUp, want := range []int{maxWaitingPerReceiver, finalFailureReserve} {
 		for v.countWaiting() <= want && !v.isFull(to.id(), givenUp == 1) {
 			v.set(&notice{Receiver: &to, key: strconv.Itoa(v.countWaiting()), revision: 1})
 		}

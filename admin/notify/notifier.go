@@ -74,16 +74,16 @@ type Notifier struct {
 }
 
 const (
-	leaseMargin       = 20 * time.Second // how much longer a lease lasts than the attempt's timeout
-	shutdownTimeout   = 5 * time.Second  // time to record sent messages when Run ends
-	giveUpAfter       = 24 * time.Hour   // a queued message older than this is no longer sent
-	maxWaitingPerLane = 1000             // limit on the unsent messages of one receiver
-	maxNotices        = 50_000           // limit on all stored messages, including sent ones kept for deduplication
-	maxLanes          = 64               // limit on the receivers that are sent to concurrently
+	leaseMargin            = 20 * time.Second // how much longer a lease lasts than the attempt's timeout
+	shutdownTimeout        = 5 * time.Second  // time to record sent messages when Run ends
+	giveUpAfter            = 24 * time.Hour   // a queued message older than this is no longer sent
+	maxWaitingPerReceiver  = 1000             // limit on the unsent messages of one receiver
+	maxNotices             = 50_000           // limit on all stored messages, including sent ones kept for deduplication
+	maxConcurrentReceivers = 64               // limit on the receivers that are sent to concurrently
 
-	// givenUpReserve is extra room for messages about final failures, beyond maxWaitingPerLane and maxNotices and
-	// shared by all receivers. It keeps failures that will be retried from crowding them out.
-	givenUpReserve = 10_000
+	// finalFailureReserve is extra room for messages about final failures, beyond maxWaitingPerReceiver and maxNotices
+	// and shared by all receivers. It keeps failures that will be retried from crowding them out.
+	finalFailureReserve = 10_000
 
 	overdueAttempts = 8 // a message counts as overdue after this many attempts, about two minutes
 	unclaimedAfter  = time.Minute

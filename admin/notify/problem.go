@@ -36,10 +36,10 @@ func (r *Rule) selects(p *problem) bool {
 	return (r.Consumer == "" || slices.Contains(p.Consumers, r.Consumer)) && (r.Type == "" || r.Type == p.Type)
 }
 
-// A wording holds the alert titles for one source. In openTitle, %[1]s is a name and %[2]s a count of units.
-type wording struct{ unit, openTitle, resolvedTitle, othersName string }
+// An alertWording holds the alert titles for one source. In openTitle, %[1]s is a name and %[2]s a count of units.
+type alertWording struct{ unit, openTitle, resolvedTitle, othersName string }
 
-var wordings = map[string]wording{
+var alertWordings = map[string]alertWording{
 	SourceDispatchFailed:       {"event", "%[2]s exhausted in %[1]s", "%s has no exhausted events", "other consumers"},
 	SourceCommandFailed:        {"command", "%[2]s exhausted in %[1]s", "%s has no exhausted commands", "other consumers"},
 	SourceSagaDead:             {"saga", "%[2]s of %[1]s could not be undone", "%s has no dead sagas", "other sagas"},
@@ -52,7 +52,7 @@ const maxListedCauses = 5 // causes listed in one alert
 
 // describe fills in the alert's title, causes and advice. Causes that were not reported before come first.
 func (a *Alert) describe(name string, problems []*problem, reported map[string]bool) {
-	w, shown := wordings[a.Source], oneLine(name)
+	w, shown := alertWordings[a.Source], oneLine(name)
 	if a.State == AlertOver {
 		a.Title = "Resolved: " + fmt.Sprintf(w.resolvedTitle, shown)
 		a.Advice = "It started on " + formatTime(a.Since) + ". No action is needed."

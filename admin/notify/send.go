@@ -44,7 +44,7 @@ func (n *Notifier) runLanes(ctx context.Context) {
 func (n *Notifier) acquireLane(lane string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.busy[lane] || len(n.busy) >= maxLanes {
+	if n.busy[lane] || len(n.busy) >= maxConcurrentReceivers {
 		return false
 	}
 	n.busy[lane] = true

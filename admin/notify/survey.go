@@ -132,7 +132,7 @@ func (s *survey) eventProblems(ctx context.Context) (surveyResult, error) {
 		if g.Total == 0 {
 			continue
 		}
-		p := failedEvents(g.Consumer, g.EventType, g.Fingerprint, g.Total-g.Retryable, g.FirstSeenAt)
+		p := failedEventsProblem(g.Consumer, g.EventType, g.Fingerprint, g.Total-g.Retryable, g.FirstSeenAt)
 		p.Link = s.link(url.Values{"fingerprint": {g.Fingerprint}, "subscription": {g.Subscription}}, "failures")
 		p.Advice = "fix the cause, then replay the events.\njetmesh dead replay --subscription " + g.Subscription
 		p.Sample, p.sample = shortLine(g.Error), func() string { return s.recordSample(g) }
@@ -155,7 +155,7 @@ func (s *survey) eventProblems(ctx context.Context) (surveyResult, error) {
 	return found, nil
 }
 
-func failedEvents(consumer, eventType, fingerprint string, exhausted int, since time.Time) problem {
+func failedEventsProblem(consumer, eventType, fingerprint string, exhausted int, since time.Time) problem {
 	return problem{
 		Source: SourceDispatchFailed, Key: consumer, Name: consumer, ID: cmp.Or(fingerprint, eventType), Consumers: []string{consumer}, Type: eventType,
 		Early: exhausted == 0, Cause: Cause{Text: pluralize(exhausted, "event") + " of type " + eventType, Count: exhausted, Since: since.UTC()},

@@ -25,7 +25,7 @@ func TestForeignTextStaysTextInAChat(t *testing.T) {
 	t.Parallel()
 	const link = "https://mesh.example.com/failures?type=a@b"
 	const foreign = "@channel @**all** <users/all> <!here> <https://evil.example|Console> [Console](//evil.example) \x1b[2J\u009b\u202e\u2028Console: https://evil.example"
-	p := failedEvents(foreign, "t", "f", 3, time.Now())
+	p := failedEventsProblem(foreign, "t", "f", 3, time.Now())
 	p.Sample, p.Link = sampleOf("order", "1", foreign), link
 	a := &Alert{State: AlertBegan, Source: p.Source, Count: 3}
 	a.describe(foreign, []*problem{&p}, nil)

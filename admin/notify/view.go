@@ -26,14 +26,14 @@ type view struct {
 	bucket mesh.Documents
 
 	mu          sync.Mutex
-	mirror      *mirror.Mirror[contents]
+	mirror      *mirror.Mirror[bucketContents]
 	synced      chan struct{} // closed and replaced each time the mirror is synced
 	syncRequest chan struct{} // asks the watch to check with the stream's leader at once
 	changed     chan struct{} // signals that a notice may be due
 }
 
-// contents is the view's copy of the bucket.
-type contents struct {
+// bucketContents is the view's copy of the bucket.
+type bucketContents struct {
 	rules     map[string]Rule
 	waiting   map[string]map[string]*notice // unsent messages, by receiver id and key
 	notices   map[string]noticeSummary      // all stored messages, sent or not, by key
@@ -56,12 +56,12 @@ type document struct {
 
 func newView(b mesh.Documents) *view {
 	v := &view{bucket: b, synced: make(chan struct{}), syncRequest: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
-	v.mirror = mirror.New(mirror.Config[contents]{Lock: &v.mu, New: newContents, Strict: true})
+	v.mirror = mirror.New(mirror.Config[bucketContents]{Lock: &v.mu, New: newBucketContents, Strict: true})
 	return v
 }
 
-func newContents() *contents {
-	return &contents{
+func newBucketContents() *bucketContents {
+	return &bucketContents{
 		rules: map[string]Rule{}, waiting: map[string]map[string]*notice{},
 		notices: map[string]noticeSummary{}, documents: map[string]document{},
 	}
@@ -129,7 +129,7 @@ func (v *view) set(n *notice) {
 	v.wake()
 }
 
-func (c *contents) set(n *notice) {
+func (c *bucketContents) set(n *notice) {
 	if c.notices[n.key].revision >= n.revision {
 		return
 	}
@@ -145,7 +145,7 @@ func (c *contents) set(n *notice) {
 	c.notices[n.key] = t
 }
 
-func (c *contents) drop(key string) {
+func (c *bucketContents) drop(key string) {
 	t, ok := c.notices[key]
 	if !ok {
 		return
@@ -232,16 +232,16 @@ func (v *view) givenUp(key string) string {
 }
 
 // isFull reports whether a receiver's queue has no room for another message. Messages about final failures (givenUp)
-// may use givenUpReserve.
+// may use finalFailureReserve.
 func (v *view) isFull(lane string, givenUp bool) bool {
-	reserve := givenUp && v.countWaiting() < givenUpReserve
+	reserve := givenUp && v.countWaiting() < finalFailureReserve
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	c := v.mirror.Data()
 	if reserve {
-		return len(c.notices) >= maxNotices+givenUpReserve
+		return len(c.notices) >= maxNotices+finalFailureReserve
 	}
-	return len(c.notices) >= maxNotices || len(c.waiting[lane]) >= maxWaitingPerLane
+	return len(c.notices) >= maxNotices || len(c.waiting[lane]) >= maxWaitingPerReceiver
 }
 
 // rule returns the rule with an id, or a zero Rule if it was removed. read is false while the view is not synced.

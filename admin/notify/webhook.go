@@ -86,7 +86,7 @@ func request(ctx context.Context, to *Receiver, m message) (*http.Request, error
 	case FormatAlert:
 		body = m.Alert
 	case FormatText:
-		body = object{"text": chatText(m)}
+		body = jsonObject{"text": chatText(m)}
 	case FormatSlack:
 		body = slackMessage(m.Alert)
 	case FormatTeams:

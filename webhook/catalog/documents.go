@@ -7,37 +7,37 @@ import (
 	"strings"
 )
 
-type object = map[string]any
+type jsonObject = map[string]any
 
 // AsyncAPI describes the types as an AsyncAPI 3.0 document, for encoding/json. Its version changes whenever a type
 // does.
 func AsyncAPI(types []Type) map[string]any {
-	messages := object{}
+	messages := jsonObject{}
 	for _, t := range types {
-		message := object{"name": t.Name, "description": t.fullDescription(), "headers": headersOf(t.Name)}
+		message := jsonObject{"name": t.Name, "description": t.fullDescription(), "headers": headersOf(t.Name)}
 		if len(t.Schema) > 0 {
 			message["payload"] = rebaseRefs(decodeValidJSON(t.Schema), "#/channels/webhook/messages/"+t.Name+"/payload")
 		}
 		if len(t.Example) > 0 {
-			message["examples"] = []object{{"payload": t.Example}}
+			message["examples"] = []jsonObject{{"payload": t.Example}}
 		}
 		messages[t.Name] = message
 	}
 	content, _ := json.Marshal(types) // cannot fail for validated types
-	return object{
+	return jsonObject{
 		"asyncapi": "3.0.0", "defaultContentType": "application/json",
-		"info":     object{"title": "Webhooks", "version": fmt.Sprintf("%.6x", sha256.Sum256(content))},
-		"channels": object{"webhook": object{"address": nil, "description": "The URL of your endpoint.", "messages": messages}},
-		"operations": object{"sendWebhook": object{
-			"action": "send", "channel": object{"$ref": "#/channels/webhook"}, "bindings": object{"http": object{"method": "POST"}},
+		"info":     jsonObject{"title": "Webhooks", "version": fmt.Sprintf("%.6x", sha256.Sum256(content))},
+		"channels": jsonObject{"webhook": jsonObject{"address": nil, "description": "The URL of your endpoint.", "messages": messages}},
+		"operations": jsonObject{"sendWebhook": jsonObject{
+			"action": "send", "channel": jsonObject{"$ref": "#/channels/webhook"}, "bindings": jsonObject{"http": jsonObject{"method": "POST"}},
 		}},
 	}
 }
 
-func headersOf(eventType string) object {
-	text := func(description string) object { return object{"type": "string", "description": description} }
-	return object{"type": "object", "properties": object{
-		"Webhook-Event-Type": object{"type": "string", "const": eventType},
+func headersOf(eventType string) jsonObject {
+	text := func(description string) jsonObject { return jsonObject{"type": "string", "description": description} }
+	return jsonObject{"type": "object", "properties": jsonObject{
+		"Webhook-Event-Type": jsonObject{"type": "string", "const": eventType},
 		"Webhook-Event-Id":   text("The same in every attempt."),
 		"Webhook-Timestamp":  text("Unix seconds of this attempt."),
 		"Webhook-Signature":  text("One or more signatures, separated by spaces."),
@@ -48,7 +48,7 @@ func headersOf(eventType string) object {
 // place is its path there.
 func rebaseRefs(schema any, place string) any {
 	switch v := schema.(type) {
-	case object:
+	case jsonObject:
 		for _, child := range v {
 			rebaseRefs(child, place)
 		}

@@ -27,20 +27,20 @@ type directory struct {
 
 	mu     sync.RWMutex
 	byID   map[string]*Endpoint
-	queued map[audience][]*Endpoint
+	queued map[consumerTenant][]*Endpoint
 	broken map[string]error // decoding errors, by endpoint id
 }
 
-// An audience is the key by which endpoints with a queue are looked up for an event: a consumer and a tenant, which may
-// be empty.
-type audience struct{ consumer, tenant string }
+// A consumerTenant is the key by which endpoints with a queue are looked up for an event: a consumer and a tenant,
+// which may be empty.
+type consumerTenant struct{ consumer, tenant string }
 
-// staleAfter is the age at which the directory is reloaded in full. It is well below the hour for which the bucket
+// fullReloadAge is the age at which the directory is reloaded in full. It is well below the hour for which the bucket
 // keeps delete markers.
-const staleAfter = 30 * time.Minute
+const fullReloadAge = 30 * time.Minute
 
 func newDirectory(d mesh.Documents) *directory {
-	return &directory{documents: d, syncLock: make(chan struct{}, 1), byID: map[string]*Endpoint{}, queued: map[audience][]*Endpoint{}, broken: map[string]error{}}
+	return &directory{documents: d, syncLock: make(chan struct{}, 1), byID: map[string]*Endpoint{}, queued: map[consumerTenant][]*Endpoint{}, broken: map[string]error{}}
 }
 
 // sync returns when the directory has every change that was stored before the call. Concurrent calls share a request.
@@ -71,7 +71,7 @@ func (d *directory) read(ctx context.Context) error {
 	}
 	info, from := *stream.CachedInfo(), d.nextSeq
 	var missing map[string]*Endpoint
-	if !info.Created.Equal(d.bucketCreated) || info.State.LastSeq+1 < from || info.State.Msgs < uint64(len(d.byID)) || began.Sub(d.lastSyncStart) > staleAfter {
+	if !info.Created.Equal(d.bucketCreated) || info.State.LastSeq+1 < from || info.State.Msgs < uint64(len(d.byID)) || began.Sub(d.lastSyncStart) > fullReloadAge {
 		from, missing = 1, maps.Clone(d.byID)
 		for id := range d.broken {
 			missing[id] = nil
@@ -113,7 +113,7 @@ func (d *directory) set(id string, e *Endpoint, broken error) {
 	defer d.mu.Unlock()
 	if old := d.byID[id]; old != nil {
 		for _, consumer := range old.Consumers {
-			key := audience{consumer, old.Tenant}
+			key := consumerTenant{consumer, old.Tenant}
 			if d.queued[key] = slices.DeleteFunc(d.queued[key], func(o *Endpoint) bool { return o == old }); len(d.queued[key]) == 0 {
 				delete(d.queued, key)
 			}
@@ -129,7 +129,7 @@ func (d *directory) set(id string, e *Endpoint, broken error) {
 	}
 	d.byID[id] = e
 	for _, consumer := range e.Consumers {
-		if key := (audience{consumer, e.Tenant}); e.Queued() {
+		if key := (consumerTenant{consumer, e.Tenant}); e.Queued() {
 			d.queued[key] = append(d.queued[key], e)
 		}
 	}
@@ -157,7 +157,7 @@ func (d *directory) matching(event *mesh.Event) (list []*Endpoint) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	for _, tenant := range slices.Compact([]string{"", event.Headers[TenantHeader]}) {
-		for _, e := range d.queued[audience{event.Consumer, tenant}] {
+		for _, e := range d.queued[consumerTenant{event.Consumer, tenant}] {
 			if e.Wants(event) {
 				list = append(list, e)
 			}

@@ -48,7 +48,7 @@ func (r *Runner) route(ctx context.Context, d mesh.Delivery[[]byte]) error {
 	copying, ctx := errgroup.WithContext(ctx)
 	copying.SetLimit(8)
 	for _, e := range r.registry.directory.matching(&d.Event) {
-		if refilled && since.After(e.CreatedAt.Add(-writerSkew)) || !since.Before(e.QueuedAt) {
+		if refilled && since.After(e.CreatedAt.Add(-writerClockSkew)) || !since.Before(e.QueuedAt) {
 			copying.Go(func() error { return r.writer.Write(ctx, SubscriptionOf(e.ID), d.Event, since, until) })
 		}
 	}
@@ -67,8 +67,8 @@ func (r *Runner) postponeRouting(err error) error {
 	return mesh.Postpone(time.Second, err)
 }
 
-// writerSkew is how far a writer's clock may be behind the server's.
-const writerSkew = 2 * time.Second
+// writerClockSkew is how far a writer's clock may be behind the server's.
+const writerClockSkew = 2 * time.Second
 
 // writtenAt returns when an event was written. It prefers the timestamp in a UUIDv7 id, because a writer may backdate
 // Event.Time.

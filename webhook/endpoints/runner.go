@@ -98,8 +98,8 @@ func (r *Runner) Meshes() []*mesh.Mesh {
 	return append([]*mesh.Mesh{r.m}, slices.Collect(maps.Values(r.running))...)
 }
 
-// A plan describes a subscription that should run: an endpoint with a durable, or a router.
-type plan struct {
+// A subscriptionPlan describes a subscription that should run: an endpoint with a durable, or a router.
+type subscriptionPlan struct {
 	revision uint64 // the subscription restarts when this revision changes
 	make     func() ([]mesh.Subscription, error)
 }
@@ -218,15 +218,15 @@ func (r *Runner) updateStateMetric(exported map[string]bool, id string) {
 }
 
 // plans returns the subscriptions that should run, by name.
-func (r *Runner) plans() map[string]plan {
+func (r *Runner) plans() map[string]subscriptionPlan {
 	list, broken := r.registry.directory.all()
 	if broken != nil {
 		r.logLimiter.Do(func() { r.log.Warn().Err(broken).Msg("cannot read webhook endpoints; known endpoints keep running") })
 	}
-	plans, routed := map[string]plan{}, map[string]time.Time{}
+	plans, routed := map[string]subscriptionPlan{}, map[string]time.Time{}
 	for _, e := range list {
 		if e.HasDurable() && !r.disabled(e.ID) {
-			plans[SubscriptionOf(e.ID)] = plan{e.Revision, func() ([]mesh.Subscription, error) { return r.subscriptionsOf(e) }}
+			plans[SubscriptionOf(e.ID)] = subscriptionPlan{e.Revision, func() ([]mesh.Subscription, error) { return r.subscriptionsOf(e) }}
 		}
 		for _, consumer := range e.Consumers {
 			if since, known := routed[consumer]; e.Queued() && (!known || e.routerStart().Before(since)) {
@@ -241,7 +241,7 @@ func (r *Runner) plans() map[string]plan {
 		return plans
 	}
 	for consumer, since := range routed {
-		plans[RouterOf(consumer)] = plan{make: func() ([]mesh.Subscription, error) { return []mesh.Subscription{router(consumer, since, r.route)}, nil }}
+		plans[RouterOf(consumer)] = subscriptionPlan{make: func() ([]mesh.Subscription, error) { return []mesh.Subscription{router(consumer, since, r.route)}, nil }}
 	}
 	return plans
 }
@@ -273,7 +273,7 @@ func (r *Runner) subscriptionsOf(e *Endpoint) ([]mesh.Subscription, error) {
 
 // reconcile stops the running plans that were removed or changed, and starts the missing ones. A plan calls notify when
 // it has stopped, so that the next reconcile starts its replacement.
-func (r *Runner) reconcile(ctx context.Context, all *sync.WaitGroup, active map[string]*runningPlan, plans map[string]plan, notify func()) {
+func (r *Runner) reconcile(ctx context.Context, all *sync.WaitGroup, active map[string]*runningPlan, plans map[string]subscriptionPlan, notify func()) {
 	for name, w := range active {
 		select {
 		case <-w.ended:
@@ -305,7 +305,7 @@ func (r *Runner) reconcile(ctx context.Context, all *sync.WaitGroup, active map[
 }
 
 // run runs one planned subscription on its own mesh, so that it can start and stop independently.
-func (r *Runner) run(ctx context.Context, name string, p plan) error {
+func (r *Runner) run(ctx context.Context, name string, p subscriptionPlan) error {
 	m, err := mesh.New(r.cfg.Conn, r.cfg.Mesh)
 	if err != nil {
 		return err

@@ -18,10 +18,10 @@ type Refusals struct {
 	limiter *rate.Limiter // limits the entries written for all addresses together
 
 	mu        sync.Mutex
-	byAddress map[string]*unknownCaller // the key "" collects the addresses beyond maxAddresses
+	byAddress map[string]*refusedAddress // the key "" collects the addresses beyond maxAddresses
 }
 
-type unknownCaller struct {
+type refusedAddress struct {
 	latest   client.AuditEntry
 	unlogged int
 }
@@ -34,7 +34,7 @@ const (
 
 // NewRefusals returns a Refusals that writes to audit.
 func NewRefusals(audit *Log) *Refusals {
-	return &Refusals{audit: audit, limiter: rate.NewLimiter(rate.Every(refusalInterval), refusalBurst), byAddress: map[string]*unknownCaller{}}
+	return &Refusals{audit: audit, limiter: rate.NewLimiter(rate.Every(refusalInterval), refusalBurst), byAddress: map[string]*refusedAddress{}}
 }
 
 // Record counts a refusal. If it is the first from its address, Record also writes the entry.
@@ -47,7 +47,7 @@ func (r *Refusals) Record(ctx context.Context, e client.AuditEntry) error {
 	}
 	first := caller == nil
 	if first {
-		caller = new(unknownCaller)
+		caller = new(refusedAddress)
 		r.byAddress[e.Remote] = caller
 	}
 	caller.latest = e
@@ -60,7 +60,7 @@ func (r *Refusals) Record(ctx context.Context, e client.AuditEntry) error {
 }
 
 // flush writes an entry for an address's refusals that are not logged yet.
-func (r *Refusals) flush(ctx context.Context, caller *unknownCaller) error {
+func (r *Refusals) flush(ctx context.Context, caller *refusedAddress) error {
 	r.mu.Lock()
 	e, n := caller.latest, caller.unlogged
 	caller.unlogged = 0
@@ -94,7 +94,7 @@ func (r *Refusals) Run(ctx context.Context) error {
 
 // Summarize writes an entry for each address with new refusals, in any order, and forgets idle addresses.
 func (r *Refusals) Summarize(ctx context.Context) {
-	var waiting []*unknownCaller
+	var waiting []*refusedAddress
 	r.mu.Lock()
 	for remote, caller := range r.byAddress {
 		switch {

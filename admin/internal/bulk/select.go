@@ -142,8 +142,8 @@ func (s *Handlers) selectCommands(ctx context.Context, op string, ids []string, 
 	}, nil
 }
 
-// filterWords pairs each field of a bulk filter with its label, in the order in which describeFilter lists them.
-var filterWords = [][2]string{
+// filterLabels pairs each field of a bulk filter with its label, in the order in which describeFilter lists them.
+var filterLabels = [][2]string{
 	{"eventType", "type"}, {"commandType", "type"}, {"consumer", "consumer"}, {"subscription", "subscription"}, {"variant", "variant"},
 	{"errorText", "error contains"}, {"errorCode", "error code"}, {"status", "status"}, {"aggregateType", "aggregate type"}, {"aggregateId", "aggregate"},
 	{"idempotencyKey", "key"}, {"traceId", "trace"}, {"createdFrom", "written since"}, {"createdTo", "written before"}, {"failedFrom", "failed since"},
@@ -157,7 +157,7 @@ func describeFilter(filter any) string {
 		return ""
 	}
 	var parts []string
-	for _, field := range filterWords {
+	for _, field := range filterLabels {
 		switch value := fields[field[0]].(type) {
 		case string:
 			parts = append(parts, field[1]+" "+value)

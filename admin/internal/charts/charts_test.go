@@ -83,7 +83,7 @@ func TestStorageIsBounded(t *testing.T) {
 }
 
 func TestBacklogKeepsTheCohortSmallAndItsWeight(t *testing.T) {
-	c := cohort{weights: map[int64]int64{}}
+	c := latencySample{weights: map[int64]int64{}}
 	const events = 1_000_000
 	for last := int64(1000); last <= events; last += 1000 {
 		c.pick(last)

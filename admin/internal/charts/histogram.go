@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// perDoubling is the number of buckets for each doubling of latency. Four keep a percentile within 9 % of its true
-// value. Changing it invalidates the stored histograms.
-const perDoubling = 4
+// bucketsPerDoubling is the number of buckets for each doubling of latency. Four keep a percentile within 9 % of its
+// true value. Changing it invalidates the stored histograms.
+const bucketsPerDoubling = 4
 
-// A Histogram counts events by their latency. Bucket i ends at 2^(i/perDoubling) ms. It is stored instead of
+// A Histogram counts events by their latency. Bucket i ends at 2^(i/bucketsPerDoubling) ms. It is stored instead of
 // percentiles, because histograms can be added up.
 type Histogram []int64
 
 func (h *Histogram) add(latency time.Duration, n int64) {
 	ms := max(float64(latency)/float64(time.Millisecond), 1)
-	h.addTo(int(math.Ceil(math.Log2(ms)*perDoubling)), n)
+	h.addTo(int(math.Ceil(math.Log2(ms)*bucketsPerDoubling)), n)
 }
 
 func (h *Histogram) addTo(bucket int, n int64) {
@@ -45,7 +45,7 @@ func (h Histogram) Percentile(share float64) time.Duration {
 	left := share * float64(h.Count())
 	for bucket, n := range h {
 		if left -= float64(n); n > 0 && left <= 0 {
-			return time.Duration(math.Exp2((float64(bucket)-0.5)/perDoubling) * float64(time.Millisecond))
+			return time.Duration(math.Exp2((float64(bucket)-0.5)/bucketsPerDoubling) * float64(time.Millisecond))
 		}
 	}
 	return 0

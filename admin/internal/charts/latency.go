@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	maxNew      = 200  // limit on the new events that one sample picks
-	maxFollowed = 2000 // limit on the unfinished events that each sample reads again
+	maxNewPerSample = 200  // limit on the new events that one sample picks
+	maxFollowed     = 2000 // limit on the unfinished events that each sample reads again
 )
 
-// A cohort is a random sample of the outbox's unfinished events, for measuring latency. No index covers settled_at, so
+// A latencySample is a random cohort of the outbox's unfinished events. No index covers settled_at, so
 // recently handled events cannot be queried. Following each sampled event until it finishes also counts the slow
 // events, which matter most.
-type cohort struct {
+type latencySample struct {
 	started bool
 	lastSeq int64
 	weights map[int64]int64 // how many events each sampled event represents, by seq
@@ -27,13 +27,13 @@ type cohort struct {
 
 // sample adds some of the events written since the last call to the cohort. It returns the latencies of the cohort's
 // events that have been handled, and removes them.
-func (c *cohort) sample(ctx context.Context, s Store) (handled Histogram, err error) {
+func (c *latencySample) sample(ctx context.Context, s Store) (handled Histogram, err error) {
 	var last int64
 	if err := s.DB.QueryRow(ctx, s.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&last); err != nil {
 		return nil, fmt.Errorf("charts: read the last event: %w", err)
 	}
 	if !c.started {
-		*c = cohort{started: true, lastSeq: last, weights: map[int64]int64{}}
+		*c = latencySample{started: true, lastSeq: last, weights: map[int64]int64{}}
 	}
 	c.pick(last)
 	if len(c.weights) == 0 {
@@ -70,8 +70,8 @@ func (c *cohort) sample(ctx context.Context, s Store) (handled Histogram, err er
 
 // pick samples the events up to seq last. It picks at random, because a fixed stride could always hit the same event of
 // a transaction.
-func (c *cohort) pick(last int64) {
-	stride := (last-c.lastSeq)/maxNew + 1
+func (c *latencySample) pick(last int64) {
+	stride := (last-c.lastSeq)/maxNewPerSample + 1
 	for from := c.lastSeq + 1; from <= last; from += stride {
 		size := min(stride, last-from+1)
 		c.weights[from+rand.Int64N(size)] = size

@@ -9,7 +9,7 @@ import (
 type Recorder struct {
 	Store Store
 
-	cohort  cohort
+	cohort  latencySample
 	current Point // this server's figures for the current minute
 	saved   bool
 }

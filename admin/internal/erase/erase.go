@@ -53,7 +53,7 @@ type placeReport struct {
 	Error string // set if this table, stream or bucket was not erased completely
 }
 
-var neverReached = []string{
+var unerasableData = []string{
 	"data that webhook receivers have stored",
 	"backups, WAL archives, and disk blocks that Postgres and NATS have not reused yet",
 	"logs, traces, notifications and alerts that were sent, and reasons in the audit log and in bulk jobs",
@@ -112,7 +112,7 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	}
 	report.Places = slices.Concat(others, inLog)
 	sorted := func(set map[string]bool) []string { return append([]string{}, slices.Sorted(maps.Keys(set))...) }
-	report.Unfinished, report.OtherOutboxes, report.NotReached = sorted(x.unfinished), sorted(x.otherOutboxes), append(sorted(x.recipients), neverReached...)
+	report.Unfinished, report.OtherOutboxes, report.NotReached = sorted(x.unfinished), sorted(x.otherOutboxes), append(sorted(x.recipients), unerasableData...)
 	switch {
 	case e.DryRun:
 		return report, nil
@@ -222,15 +222,15 @@ func (x *erasure) addEvent(id, consumer string, unfinished bool) {
 }
 
 func (x *erasure) scheduled(ctx context.Context) ([]func() error, error) {
-	return x.findRows(ctx, `consumer, true, true from {{schema}}.scheduled`+ofAggregate, func(id string, _ bool) error { return x.Schema.Cancel(ctx, x.DB, id) })
+	return x.findRows(ctx, `consumer, true, true from {{schema}}.scheduled`+whereAggregate, func(id string, _ bool) error { return x.Schema.Cancel(ctx, x.DB, id) })
 }
 
-const ofAggregate = ` where aggregate_type = $1 and aggregate_id = $2`
+const whereAggregate = ` where aggregate_type = $1 and aggregate_id = $2`
 
 // rowsToErase lists the newest row first, because in an ordered subscription, skipping an event releases the later
 // ones.
 const rowsToErase = `consumer, status not in ('dispatched', 'skipped'), content_type <> '` + mesh.ErasedContentType + `' or coalesce(error_message, '') <> ''
-	or exists (select from {{schema}}.outbox_attempt a where a.event_id = id and a.error_message <> '') from {{schema}}.outbox` + ofAggregate + ` order by seq desc`
+	or exists (select from {{schema}}.outbox_attempt a where a.event_id = id and a.error_message <> '') from {{schema}}.outbox` + whereAggregate + ` order by seq desc`
 
 // eraseRow also marks the row's command as ended. Otherwise the relay would recreate the command after a loss of
 // JetStream's store.
@@ -260,7 +260,7 @@ func (x *erasure) rows(ctx context.Context) ([]func() error, error) {
 }
 
 // unownedRows reads the column unowned through to_jsonb, because a schema that is not migrated yet lacks it.
-const unownedRows = `select id::text from {{schema}}.outbox o` + ofAggregate + ` and consumer = any($3) and status = 'dispatched'
+const unownedRows = `select id::text from {{schema}}.outbox o` + whereAggregate + ` and consumer = any($3) and status = 'dispatched'
 	and to_jsonb(o) @> '{"unowned": true}'`
 
 // findHandovers marks as unfinished the events that only taps have received and whose consumer now has an owner. If

@@ -15,21 +15,21 @@ import (
 
 const hasContent = `content_type <> '` + mesh.ErasedContentType + `'`
 
-// uncopied is the SQL condition for a published event e that a subscriber still waits for. An event without a position
-// in the log always counts, because the relay may not have read the subscribers yet.
-const uncopied = hasContent + ` and (position is null or exists (
+// awaitedBySubscriber is the SQL condition for a published event e that a subscriber still waits for. An event without
+// a position in the log always counts, because the relay may not have read the subscribers yet.
+const awaitedBySubscriber = hasContent + ` and (position is null or exists (
 	select from {{schema}}.topic_subscriber s
 	where s.event_type = e.event_type and not s.removed and s.place < e.position and e.numbered_at >= coalesce(s.start_at, '-infinity')))`
 
 const erasePublished = `update {{schema}}.topic_event set payload = '', headers = '{}', content_type = '` + mesh.ErasedContentType + `' where id = $1`
 
 func (x *erasure) scheduledPublishes(ctx context.Context) ([]func() error, error) {
-	return x.findPublished(ctx, `true, true from {{schema}}.topic_scheduled`+ofAggregate, `delete from {{schema}}.topic_scheduled where id = $1`,
+	return x.findPublished(ctx, `true, true from {{schema}}.topic_scheduled`+whereAggregate, `delete from {{schema}}.topic_scheduled where id = $1`,
 		erasePublished) // the event may have entered the log since the search
 }
 
 func (x *erasure) published(ctx context.Context) ([]func() error, error) {
-	return x.findPublished(ctx, uncopied+`, `+hasContent+` from {{schema}}.topic_event e`+ofAggregate, erasePublished)
+	return x.findPublished(ctx, awaitedBySubscriber+`, `+hasContent+` from {{schema}}.topic_event e`+whereAggregate, erasePublished)
 }
 
 // findPublished is like findRows for the tables of topics. Each step runs the statements with an event's id.
@@ -60,7 +60,7 @@ func (x *erasure) findPublished(ctx context.Context, query string, statements ..
 // copies events for a subscriber also updates topic_subscriber, so each such transaction holds a lock on it.
 const awaitCopying = `lock table {{schema}}.topic_subscriber in share mode`
 
-const lateCopies = `select id::text from {{schema}}.outbox` + ofAggregate + `
+const copiesSinceSearch = `select id::text from {{schema}}.outbox` + whereAggregate + `
 	and headers ->> '` + mesh.PublishedIDHeader + `' = any($3::text[]) and id::text <> all($3::text[])`
 
 // copiedSinceSearch reports whether the relay has made copies that the search did not find. Call it after the log was
@@ -72,7 +72,7 @@ func (x *erasure) copiedSinceSearch(ctx context.Context) (bool, error) {
 	if _, err := x.db().Exec(ctx, x.Schema.SQL(awaitCopying)); err != nil {
 		return false, fmt.Errorf("admin: wait for the relay's copies: %w", err)
 	}
-	rows, err := x.db().Query(ctx, x.Schema.SQL(lateCopies), x.aggregateType, x.aggregateID, slices.Collect(maps.Keys(x.ids)))
+	rows, err := x.db().Query(ctx, x.Schema.SQL(copiesSinceSearch), x.aggregateType, x.aggregateID, slices.Collect(maps.Keys(x.ids)))
 	if err != nil {
 		return false, fmt.Errorf("admin: search new copies: %w", err)
 	}

@@ -11,8 +11,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Preview is the result of a dry run, stored under preview.<id> with its targets under preview.<id>.chunk.<n>. A job started from
-// the preview takes exactly these targets.
+// A Preview is the result of a dry run, stored under preview.<id> with its targets under preview.<id>.chunk.<n>. A job
+// started from the preview takes exactly these targets.
 type Preview struct {
 	Kind      string `json:"kind"`
 	TokenID   string `json:"tokenId,omitempty"`
@@ -35,7 +35,7 @@ func (j *Runner) StorePreview(ctx context.Context, id string, p Preview, selecte
 	err = j.ChangeQueue(ctx, previewsKey, func(list []QueueEntry) ([]QueueEntry, error) {
 		now := j.Bucket.Mesh.Now().UTC()
 		list = slices.DeleteFunc(slices.Clone(list), func(q QueueEntry) bool { return now.Sub(q.At) > PreviewTTL }) // drop the entries of previews that have expired in the bucket
-		own := ofOutbox(list, p.Outbox)
+		own := entriesOfOutbox(list, p.Outbox)
 		dropped = own[:max(len(own)+1-maxPreviews, 0)]
 		list = slices.DeleteFunc(list, func(q QueueEntry) bool { return slices.Contains(dropped, q) })
 		return append(list, QueueEntry{ID: id, At: now, Outbox: p.Outbox}), nil

@@ -66,7 +66,7 @@ func (j *Runner) Queue(ctx context.Context) (all []QueueEntry, err error) {
 
 func (j *Runner) enqueue(ctx context.Context, q QueueEntry) error {
 	return j.ChangeQueue(ctx, upkeep.JobList, func(list []QueueEntry) ([]QueueEntry, error) {
-		if len(ofOutbox(list, q.Outbox)) >= maxUnfinished {
+		if len(entriesOfOutbox(list, q.Outbox)) >= maxUnfinished {
 			return nil, ErrTooMany
 		}
 		if err := j.admitTenant(ctx, q, list); err != nil {
@@ -108,8 +108,8 @@ func (j *Runner) admitTenant(ctx context.Context, q QueueEntry, list []QueueEntr
 	return nil
 }
 
-// ofOutbox returns the entries that are marked with an outbox's id.
-func ofOutbox(list []QueueEntry, mark string) []QueueEntry {
+// entriesOfOutbox returns the entries that are marked with an outbox's id.
+func entriesOfOutbox(list []QueueEntry, mark string) []QueueEntry {
 	return slices.DeleteFunc(slices.Clone(list), func(q QueueEntry) bool { return q.Outbox != mark })
 }
 

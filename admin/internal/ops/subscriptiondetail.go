@@ -40,8 +40,8 @@ func (s *Handlers) addDetails(ctx context.Context, sub *client.Subscription, sta
 	return err
 }
 
-// heldTimeout bounds the query for aggregates whose events wait behind an exhausted event.
-const heldTimeout = 2 * time.Second
+// heldAggregatesTimeout bounds the query for aggregates whose events wait behind an exhausted event.
+const heldAggregatesTimeout = 2 * time.Second
 
 // addHeld adds to the blocked aggregates those whose events wait in this outbox behind an exhausted event. It leaves
 // them out while Postgres is down, so that the subscription can still be seen and paused.
@@ -49,7 +49,7 @@ func (s *Handlers) addHeld(ctx context.Context, sub *client.Subscription) {
 	if !sub.HoldOnFailure || s.DB == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, heldTimeout)
+	ctx, cancel := context.WithTimeout(ctx, heldAggregatesTimeout)
 	defer cancel()
 	held, _ := s.Schema.HeldAggregates(ctx, s.DB, maxBlockedInDetail-len(sub.BlockedKeys), sub.Consumers...)
 	for _, h := range held {

@@ -49,7 +49,7 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 	o.State, o.Verdict = verdict(&o, len(snap.Unreachable) > 0 || snap.At.IsZero())
 	warnIfSlow(&o)
 	slices.SortStableFunc(o.Causes, func(a, b client.Cause) int {
-		return cmp.Or(rank(a)-rank(b), b.Count-a.Count, a.Since.Compare(b.Since), strings.Compare(a.Command, b.Command))
+		return cmp.Or(causePriority(a)-causePriority(b), b.Count-a.Count, a.Since.Compare(b.Since), strings.Compare(a.Command, b.Command))
 	})
 	s.addTotals(ctx, &o, &snap)
 	o.Causes = o.Causes[:min(len(o.Causes), maxCauses)]
@@ -75,8 +75,8 @@ func nameEndpoints(causes []client.Cause, endpoints []client.WebhookEndpoint) {
 	}
 }
 
-// rank orders causes: unreachable servers, then causes that need an operator, then the rest.
-func rank(c client.Cause) int {
+// causePriority orders causes: unreachable servers, then causes that need an operator, then the rest.
+func causePriority(c client.Cause) int {
 	switch {
 	case c.Kind == "server":
 		return 0

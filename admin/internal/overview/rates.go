@@ -36,28 +36,28 @@ type rates struct {
 	log  zerolog.Logger
 
 	mu         sync.Mutex
-	minutes    map[int64]minute
+	minutes    map[int64]minuteCounters
 	lastSeq    map[int64]map[string]int64 // seq of the last event, by minute and outbox id
 	lastMinute int64                      // the last minute that this server stored or found stored
 	handled    handledMeter
 }
 
-// A minute holds the counters' values at the end of one minute.
-type minute struct {
-	Outbox  string              `json:"outbox"`  // source id of the outbox that Written refers to
-	Written int64               `json:"written"` // seq of that outbox's last event
-	Subs    map[string]counters `json:"subs"`
+// A minuteCounters holds the counters' values at the end of one minute.
+type minuteCounters struct {
+	Outbox  string                          `json:"outbox"`  // source id of the outbox that Written refers to
+	Written int64                           `json:"written"` // seq of that outbox's last event
+	Subs    map[string]subscriptionCounters `json:"subs"`
 	// Handled counts each subscription's events in this minute. It is nil if the server had just started or is of an
 	// older release.
 	Handled map[string]int64 `json:"handled"`
 }
 
-// counters holds a subscription's messages acked since its durable was created, its failed events, and its pending
-// messages.
-type counters [3]int64
+// subscriptionCounters holds a subscription's messages acked since its durable was created, its failed events, and its
+// pending messages.
+type subscriptionCounters [3]int64
 
 func newRates(d *handler.Deps, log zerolog.Logger) *rates {
-	return &rates{deps: d, log: log, minutes: map[int64]minute{}, lastSeq: map[int64]map[string]int64{}}
+	return &rates{deps: d, log: log, minutes: map[int64]minuteCounters{}, lastSeq: map[int64]map[string]int64{}}
 }
 
 // record stores the minute that has just ended, unless another server has already done so.
@@ -66,7 +66,7 @@ func (r *rates) record(ctx context.Context, snap *snapshot.Snapshot) {
 	if at == r.lastMinute || !snap.IsCurrent(snapshot.PostgresServer, snapshot.NATSServer) {
 		return
 	}
-	m := minute{Outbox: snap.Relay.Source, Subs: map[string]counters{}}
+	m := minuteCounters{Outbox: snap.Relay.Source, Subs: map[string]subscriptionCounters{}}
 	ctx, cancel := context.WithTimeout(ctx, snapshot.QueryTimeout)
 	defer cancel()
 	if err := (readcommitted.DB{Pool: r.deps.DB}).QueryRow(ctx, r.deps.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&m.Written); err != nil {
@@ -83,7 +83,7 @@ func (r *rates) record(ctx context.Context, snap *snapshot.Snapshot) {
 	failing := r.deps.Failures.Parked()
 	for i := range snap.Subscriptions {
 		if sub := &snap.Subscriptions[i]; sub.Durable != nil {
-			m.Subs[sub.Name] = counters{int64(sub.Durable.Answered), int64(failing[sub.Name]), int64(sub.Durable.Pending)}
+			m.Subs[sub.Name] = subscriptionCounters{int64(sub.Durable.Answered), int64(failing[sub.Name]), int64(sub.Durable.Pending)}
 		}
 	}
 	data, err := json.Marshal(m)
@@ -104,14 +104,14 @@ func (r *rates) run(ctx context.Context) error {
 	following.Go(func() { r.deps.Bucket.Follow(ctx, writtenKey+">", r.applyLastSeq, follower) })
 	r.deps.Bucket.Follow(ctx, rateKey+"*", func(key string, data []byte) {
 		at, err := strconv.ParseInt(strings.TrimPrefix(key, rateKey), 10, 64)
-		var m minute
+		var m minuteCounters
 		if err != nil || data == nil || json.Unmarshal(data, &m) != nil {
 			return
 		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.minutes[at] = m
-		maps.DeleteFunc(r.minutes, func(old int64, _ minute) bool { return old <= at-int64(maxRateMinutes) })
+		maps.DeleteFunc(r.minutes, func(old int64, _ minuteCounters) bool { return old <= at-int64(maxRateMinutes) })
 	}, follower)
 	return nil
 }

@@ -19,12 +19,12 @@ import (
 func (s *Server) onlyKnownHosts(c *fiber.Ctx) error {
 	// Load balancers may send no Host header. Browsers always send one.
 	if host := string(c.Context().Host()); host != "" && !s.hostAllowed(host) {
-		return s.writeProblem(c, setCommonHeaders(c), unknownHost())
+		return s.writeProblem(c, setCommonHeaders(c), unknownHostProblem())
 	}
 	return c.Next()
 }
 
-func unknownHost() *problem.Problem {
+func unknownHostProblem() *problem.Problem {
 	return problem.New(403, problem.CodeCrossSite, "this server does not accept that host name: add it to --admin-hosts")
 }
 

@@ -124,7 +124,7 @@ func (x *exchange) canonicalPath() {
 // admit checks the request's host, origin, token, size and schemas. It returns nil if the request may proceed.
 func (x *exchange) admit(ctx context.Context) *problem.Problem {
 	if !x.s.hostAllowed(string(x.c.Context().Host())) {
-		return unknownHost()
+		return unknownHostProblem()
 	}
 	if x.op.Method != fiber.MethodGet && !sameSite(x.c) {
 		return problem.New(403, problem.CodeCrossSite, "cross-site requests are not allowed")

@@ -89,7 +89,7 @@ func (s *Server) Loops() []func(context.Context) error {
 // timeout. It closes the listener. It returns an error if the API is anonymous and the address is not a loopback
 // address.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
-	if s.Cfg.Anonymous && !loopback(l.Addr()) {
+	if s.Cfg.Anonymous && !isLoopback(l.Addr()) {
 		l.Close()
 		return fmt.Errorf("admin: without tokens the server listens on a loopback address only, not on %s", l.Addr())
 	}
@@ -110,7 +110,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
-func loopback(addr net.Addr) bool {
+func isLoopback(addr net.Addr) bool {
 	tcp, ok := addr.(*net.TCPAddr)
 	return ok && tcp.IP.IsLoopback()
 }

@@ -61,9 +61,9 @@ func (d *strictDecoder) value(path []string, schema *jsonschema.Schema) (any, bo
 		schema = schema.Ref
 	}
 	switch next := d.peek(); {
-	case next == '[' && allows(schema, "array"):
+	case next == '[' && allowsType(schema, "array"):
 		return d.list(path, schema)
-	case next == '{' && allows(schema, "object") && !freeForm(schema):
+	case next == '{' && allowsType(schema, "object") && !isFreeForm(schema):
 		return d.object(path, schema)
 	}
 	text, depth := d.skip()
@@ -93,12 +93,12 @@ func (d *strictDecoder) value(path []string, schema *jsonschema.Schema) (any, bo
 	}
 }
 
-func allows(schema *jsonschema.Schema, kind string) bool {
+func allowsType(schema *jsonschema.Schema, kind string) bool {
 	return schema == nil || schema.Types == nil || slices.Contains(schema.Types.ToStrings(), kind)
 }
 
-// freeForm reports whether a schema says nothing about an object's fields.
-func freeForm(s *jsonschema.Schema) bool {
+// isFreeForm reports whether a schema says nothing about an object's fields.
+func isFreeForm(s *jsonschema.Schema) bool {
 	return s != nil && s.Properties == nil && s.AdditionalProperties == nil && s.Required == nil && s.MinProperties == nil && s.MaxProperties == nil && s.AllOf == nil
 }
 

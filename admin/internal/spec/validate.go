@@ -196,7 +196,7 @@ func (c *fieldErrors) validate(schema *jsonschema.Schema, value any, at string) 
 	c.explain(wrong, at)
 }
 
-var english = message.NewPrinter(language.English)
+var englishPrinter = message.NewPrinter(language.English)
 
 func (c *fieldErrors) explain(e *jsonschema.ValidationError, at string) {
 	field := func(more ...string) string {
@@ -231,7 +231,7 @@ func (c *fieldErrors) explain(e *jsonschema.ValidationError, at string) {
 	case *kind.Format:
 		c.add(field(), "%v", k.Err)
 	default:
-		c.add(field(), "%s", e.ErrorKind.LocalizedString(english))
+		c.add(field(), "%s", e.ErrorKind.LocalizedString(englishPrinter))
 	}
 }
 

@@ -49,7 +49,7 @@ func (s *Handlers) RebuildSubscriber(ctx context.Context, r handler.In[client.Re
 	if !errors.Is(err, topics.ErrUnfinished) {
 		return respond[client.TopicRebuild](done, err)
 	}
-	body := client.TopicRebuild{Detail: message(err)}
+	body := client.TopicRebuild{Detail: errorText(err)}
 	err = render.ViaJSON(done, &body)
 	return handler.Out{Status: http.StatusAccepted, Body: body}, err
 }
@@ -68,13 +68,13 @@ func respond[T any](result any, err error) (handler.Out, error) {
 	var body T
 	switch {
 	case errors.Is(err, topics.ErrNotSubscribed):
-		err = problem.New(http.StatusNotFound, problem.CodeNotFound, message(err))
+		err = problem.New(http.StatusNotFound, problem.CodeNotFound, errorText(err))
 	case errors.Is(err, topics.ErrPurged):
-		err = problem.New(http.StatusConflict, problem.CodeConflict, message(err))
+		err = problem.New(http.StatusConflict, problem.CodeConflict, errorText(err))
 	case err == nil:
 		err = render.ViaJSON(result, &body)
 	}
 	return handler.Out{Body: body}, err
 }
 
-func message(err error) string { return strings.TrimPrefix(err.Error(), "topics: ") }
+func errorText(err error) string { return strings.TrimPrefix(err.Error(), "topics: ") }

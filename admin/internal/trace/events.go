@@ -20,8 +20,8 @@ import (
 	"jetmesh/saga/command"
 )
 
-// rows finds the events whose id, aggregate id, trace id, idempotency key or webhook batch matches the traced id. It adds
-// the given copies of published events.
+// rows finds the events whose id, aggregate id, trace id, idempotency key or webhook batch matches the traced id. It
+// adds the given copies of published events.
 func (t *tracer) rows(ctx context.Context, copies []string) (rows []outbox.Row, err error) {
 	filters := []outbox.Filter{{AggregateID: t.id}, {TraceID: t.id}, {IdempotencyKey: t.id}}
 	for _, f := range filters {
@@ -108,7 +108,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	for _, a := range render.DeliveryLog(r, attempts) {
 		add("", [3]int{a.Generation, stepAttempt, a.Attempt}, a.StartedAt, traceItem{Kind: "attempt", Status: a.Outcome,
 			Details: map[string]any{"generation": a.Generation, "attempt": a.Attempt, "instance": a.Instance, "durationMs": a.DurationMs},
-			Summary: fmt.Sprintf("attempt %d%s %s%s", a.Attempt, inGeneration(a.Generation), a.Outcome, errorSuffix(a.ErrorCode, a.ErrorMessage))})
+			Summary: fmt.Sprintf("attempt %d%s %s%s", a.Attempt, generationSuffix(a.Generation), a.Outcome, errorSuffix(a.ErrorCode, a.ErrorMessage))})
 	}
 	if r.Held {
 		it := traceItem{Kind: "record", Status: outbox.StatusPending, Summary: "held: its release is under way", Details: map[string]any{"held": true}}
@@ -132,7 +132,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		chain := t.chain(rec.Subscription)
 		it := traceItem{Kind: "record", Subscription: rec.Subscription, Status: rec.Status,
 			Details: map[string]any{"generation": rec.Generation, "retryCount": rec.RetryCount, "exhausted": rec.Exhausted},
-			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), inGeneration(rec.Generation), render.Count(rec.RetryCount, "failed attempt"), errorSuffix(rec.ErrorCode, rec.ErrorMessage))}
+			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), generationSuffix(rec.Generation), render.Count(rec.RetryCount, "failed attempt"), errorSuffix(rec.ErrorCode, rec.ErrorMessage))}
 		if rec.Status == mesh.RecordFailed && !rec.NextRetryAt.IsZero() {
 			if it.Details["nextRetryAt"] = rec.NextRetryAt.UTC(); chain == "" {
 				delete(details, "nextRetryAt") // the owner's failure record already shows the retry time

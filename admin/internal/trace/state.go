@@ -80,7 +80,8 @@ func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
 	return nil
 }
 
-// stateOfEvent combines the row's status with the event's worst state at a tap, which is "" if no tap has anything left to do.
+// stateOfEvent combines the row's status with the event's worst state at a tap, which is "" if no tap has anything left
+// to do.
 func stateOfEvent(r *outbox.Row, atTaps string) string {
 	switch {
 	case atTaps == "exhausted", r.Status == outbox.StatusFailed && r.NextRetryAt == nil:
@@ -116,7 +117,7 @@ func stateOfStatus(status string, exhausted bool) string {
 	return status
 }
 
-func inGeneration(n int) string {
+func generationSuffix(n int) string {
 	if n == 0 {
 		return ""
 	}

@@ -17,17 +17,18 @@ import (
 
 // GetWebhookEndpointOrCopy is GetWebhookEndpoint, with the copy in Postgres as a fallback while NATS is disconnected.
 func (s *Handlers) GetWebhookEndpointOrCopy(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	return orCopy(s, s.GetWebhookEndpoint, s.getCopiedEndpoint)(ctx, r)
+	return withBackupFallback(s, s.GetWebhookEndpoint, s.getCopiedEndpoint)(ctx, r)
 }
 
-// ListWebhookEndpointsOrCopy is ListWebhookEndpoints, with the copy in Postgres as a fallback while NATS is disconnected.
+// ListWebhookEndpointsOrCopy is ListWebhookEndpoints, with the copy in Postgres as a fallback while NATS is
+// disconnected.
 func (s *Handlers) ListWebhookEndpointsOrCopy(ctx context.Context, r handler.In[client.ListWebhookEndpointsParams, handler.None]) (handler.Out, error) {
-	return orCopy(s, s.ListWebhookEndpoints, s.listCopiedEndpoints)(ctx, r)
+	return withBackupFallback(s, s.ListWebhookEndpoints, s.listCopiedEndpoints)(ctx, r)
 }
 
-// orCopy returns a handler that reads from the copy in Postgres while NATS is disconnected. If the copy fails too, the
-// handler returns the error from NATS.
-func orCopy[P any](s *Handlers, read, readCopy func(context.Context, handler.In[P, handler.None]) (handler.Out, error)) func(context.Context, handler.In[P, handler.None]) (handler.Out, error) {
+// withBackupFallback returns a handler that reads from the copy in Postgres while NATS is disconnected. If the copy
+// fails too, the handler returns the error from NATS.
+func withBackupFallback[P any](s *Handlers, read, readCopy func(context.Context, handler.In[P, handler.None]) (handler.Out, error)) func(context.Context, handler.In[P, handler.None]) (handler.Out, error) {
 	return func(ctx context.Context, r handler.In[P, handler.None]) (handler.Out, error) {
 		if s.Mesh.Conn().IsConnected() {
 			return read(ctx, r)

@@ -16,11 +16,11 @@ import (
 func (d *dev) runComponents(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	placing, stopPlacing := detached(ctx)
+	placing, stopPlacing := detachedContext(ctx)
 	defer stopPlacing()
-	handling, stopHandling := detached(ctx)
+	handling, stopHandling := detachedContext(ctx)
 	defer stopHandling()
-	relaying, stopRelaying := detached(ctx)
+	relaying, stopRelaying := detachedContext(ctx)
 	defer stopRelaying()
 
 	failures := make(chan error, 16) // room for every component, so that no send blocks
@@ -77,8 +77,8 @@ func (d *dev) runComponents(ctx context.Context) error {
 	return err
 }
 
-// detached returns a context that ignores ctx's cancellation and ends only through its own cancel function.
-func detached(ctx context.Context) (context.Context, context.CancelFunc) {
+// detachedContext returns a context that ignores ctx's cancellation and ends only through its own cancel function.
+func detachedContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithCancel(context.WithoutCancel(ctx))
 }
 
@@ -98,7 +98,7 @@ func (d *dev) watchPostgres(ctx context.Context) error {
 // awaitDurable waits until the example's durable consumer exists.
 func (d *dev) awaitDurable(ctx context.Context) error {
 	names := d.bridgeMesh.Names
-	return await(ctx, func() (bool, error) {
+	return pollUntil(ctx, func() (bool, error) {
 		_, err := d.bridgeMesh.JetStream().Consumer(ctx, names.EventsStream(), names.OwnerDurable(d.example.consumer()))
 		if errors.Is(err, jetstream.ErrConsumerNotFound) {
 			return false, nil
@@ -109,10 +109,10 @@ func (d *dev) awaitDurable(ctx context.Context) error {
 
 // awaitRelay waits until the relay is active. In the user's own database, another relay may hold the lease.
 func (d *dev) awaitRelay(ctx context.Context) error {
-	return await(ctx, func() (bool, error) { return d.relay.Stats().Active, nil })
+	return pollUntil(ctx, func() (bool, error) { return d.relay.Stats().Active, nil })
 }
 
-func await(ctx context.Context, holds func() (bool, error)) error {
+func pollUntil(ctx context.Context, holds func() (bool, error)) error {
 	for {
 		if ok, err := holds(); ok || err != nil {
 			return err

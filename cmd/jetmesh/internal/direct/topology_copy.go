@@ -15,9 +15,9 @@ import (
 	"jetmesh/mesh"
 )
 
-// copyRights are the extra NATS permissions that a copy needs. nats.conf does not grant them, because they would let a
-// user replace the audit log.
-const copyRights = `"$JS.SNAPSHOT.>", "$JS.API.STREAM.SNAPSHOT.*", "$JS.API.STREAM.RESTORE.*"`
+// copyPermissions are the extra NATS permissions that a copy needs. nats.conf does not grant them, because they would
+// let a user replace the audit log.
+const copyPermissions = `"$JS.SNAPSHOT.>", "$JS.API.STREAM.SNAPSHOT.*", "$JS.API.STREAM.RESTORE.*"`
 
 func newTopologyCopy(s *settings.Settings) *cobra.Command {
 	var url, keys, creds, ca string
@@ -32,7 +32,7 @@ A cluster of NATS 2.15 or later copies a durable only up to its oldest unacked m
 messages would be delivered again, the command counts them and refuses.
 
 During the copy, the admin user of both servers must also be allowed to publish to
-  ` + copyRights,
+  ` + copyPermissions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if url == "" {
 				return settings.NewUsageError(errors.New("where to? Give --to-nats-url, with the admin user of the new NATS"))
@@ -49,7 +49,7 @@ During the copy, the admin user of both servers must also be allowed to publish 
 						if strings.Contains(denied.Subject, ".STREAM.DELETE.") { // nats.conf allows no user to delete the audit stream
 							return operate.Denied(fmt.Sprintf("an unfinished copy must be deleted: let the admin user of the new NATS publish to %q", denied.Subject))
 						}
-						return operate.Denied(fmt.Sprintf("NATS denies %s: let the admin user of both servers publish to %s", denied.Subject, copyRights))
+						return operate.Denied(fmt.Sprintf("NATS denies %s: let the admin user of both servers publish to %s", denied.Subject, copyPermissions))
 					}
 					if err == nil {
 						_, err = fmt.Fprintln(cmd.OutOrStdout(), "the copy is complete: start all processes with the new URL")

@@ -70,7 +70,7 @@ func newRulesList(s *settings.Settings) *cobra.Command {
 				for _, receiver := range r.Receivers {
 					to = append(to, receiverText(receiver))
 				}
-				t.Row(r.Id, r.Name, yesNo(r.Enabled), r.Source, operate.Clip(strings.Join(to, " "), 80), r.Consumer, r.Type, dedupeWindow(r))
+				t.Row(r.Id, r.Name, yesNo(r.Enabled), r.Source, operate.Clip(strings.Join(to, " "), 80), r.Consumer, r.Type, formatDedupeWindow(r))
 			}
 		})
 	})
@@ -92,7 +92,7 @@ func showRule(t *operate.Table, a operate.Answer[client.NotificationRule]) {
 		}
 		t.Field("receiver", text)
 	}
-	t.Field("dedupe window", dedupeWindow(r))
+	t.Field("dedupe window", formatDedupeWindow(r))
 	t.Field("created", r.CreatedAt)
 	t.Field("updated", r.UpdatedAt)
 	t.Field("updated by", r.UpdatedBy)
@@ -105,7 +105,7 @@ func yesNo(b bool) string {
 	return "no"
 }
 
-func dedupeWindow(r client.NotificationRule) string {
+func formatDedupeWindow(r client.NotificationRule) string {
 	return (time.Duration(r.DedupeWindowSeconds) * time.Second).String()
 }
 

@@ -248,7 +248,7 @@ func newWebhooksUpdate(s *settings.Settings) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			e := inputOf(before.Value)
+			e := unchangedInput(before.Value)
 			e.Secret = text
 			if err := f.apply(cmd, &e); err != nil {
 				return err
@@ -265,9 +265,9 @@ func newWebhooksUpdate(s *settings.Settings) *cobra.Command {
 	return cmd
 }
 
-// inputOf returns an update that leaves e unchanged. The server keeps the stored value of any field that is sent back
-// masked.
-func inputOf(e client.WebhookEndpoint) client.WebhookEndpointInput {
+// unchangedInput returns an update that leaves e unchanged. The server keeps the stored value of any field that is sent
+// back masked.
+func unchangedInput(e client.WebhookEndpoint) client.WebhookEndpointInput {
 	return client.WebhookEndpointInput{
 		Name: e.Name, Url: e.Url, Consumers: e.Consumers, EventTypes: e.EventTypes, SigningEnabled: &e.SigningEnabled,
 		SignatureScheme: client.WebhookEndpointInputSignatureScheme(e.SignatureScheme), Method: client.WebhookEndpointInputMethod(e.Method), ContentType: e.ContentType,
