@@ -75,6 +75,10 @@ func (s *merged) add(other Subscription) error {
 	if !other.typed && !other.Payloads.isZero() {
 		errs = append(errs, check.Errorf("payloads", "of subscription %s are for handlers made with On or Once: a raw handler decodes by itself", s.Name))
 	}
+	if other.codec && (other.Payloads.RefuseUnknown || other.Payloads.RequireFields) {
+		errs = append(errs, check.Errorf("payloads", "of subscription %s set RefuseUnknown or RequireFields, which apply only to JSON: "+
+			"check the fields in the topic's codec", s.Name))
+	}
 	if other.Payloads.VersionHeader != "" && other.Payloads.Upcast == nil {
 		errs = append(errs, check.Errorf("payloads.versionHeader", "of subscription %s is for Upcast, which is not set", s.Name))
 	}

@@ -17,7 +17,7 @@ import (
 // lacks: then a field that the writer renames is lost silently.
 //
 // An event that is refused is dead-lettered at once, with the field in its error. Replay it when the handler knows the
-// new form.
+// new form. Only Upcast applies to a topic with a [Codec].
 type Payloads struct {
 	// RefuseUnknown refuses a payload with a field that the type lacks.
 	RefuseUnknown bool
@@ -40,11 +40,8 @@ func (p *Payloads) decode(e *Event, payload []byte, into any) (err error) {
 	if p == nil {
 		return json.Unmarshal(payload, into)
 	}
-	if p.Upcast != nil {
-		version := p.version(e)
-		if payload, err = p.Upcast(version, payload); err != nil {
-			return fmt.Errorf("upcast from version %q: %w", version, err)
-		}
+	if payload, err = p.upcast(e, payload); err != nil {
+		return err
 	}
 	decoder := json.NewDecoder(bytes.NewReader(payload))
 	if p.RefuseUnknown {
@@ -64,6 +61,19 @@ func (p *Payloads) decode(e *Event, payload []byte, into any) (err error) {
 		return fmt.Errorf("field %s is missing", field)
 	}
 	return err
+}
+
+// upcast returns payload in its current form. p may be nil.
+func (p *Payloads) upcast(e *Event, payload []byte) ([]byte, error) {
+	if p == nil || p.Upcast == nil {
+		return payload, nil
+	}
+	version := p.version(e)
+	payload, err := p.Upcast(version, payload)
+	if err != nil {
+		return nil, fmt.Errorf("upcast from version %q: %w", version, err)
+	}
+	return payload, nil
 }
 
 func (p *Payloads) version(e *Event) string {

@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -20,7 +21,8 @@ type Subscription struct {
 	Name string
 	// Title says in a few words what its handlers do, for operators; optional.
 	Title string
-	// MaxRetries applies to events that do not set their own, see [Event]; default 10.
+	// MaxRetries is the number of attempts, the first one included: 3 means three attempts. It applies to events that
+	// do not set their own, see [Event]; default 10.
 	MaxRetries int
 	// Concurrency is how many handlers run at once in this process; default 16, at most 10,000. The process also
 	// prefetches that many messages, or more while handlers are fast, and keeps them from being redelivered.
@@ -59,6 +61,7 @@ type Subscription struct {
 	until  time.Time
 	budget *sibling.Budget // memory limit for buffered messages; nil limits only their number
 	typed  bool            // the handler decodes its payload by the rules in Payloads
+	codec  bool            // the handler decodes its payload with a Codec
 	routes map[consume.Route]Handler
 	errs   []error
 	atEnd  []func()
@@ -69,14 +72,28 @@ type Subscription struct {
 
 // On makes a subscription with one handler for one event type of a consumer. The payload
 // is decoded from JSON into T; fields that T does not have are ignored, so that producers
-// may add some. A payload that does not decode is dead-lettered at once.
+// may add some. A payload that does not decode is dead-lettered at once. For other formats, see [OnTopic].
 func On[T any](consumer, eventType string, fn func(context.Context, Delivery[T]) error) Subscription {
+	return onDecoded(consumer, eventType, fn, func(raw Delivery[[]byte]) (data T, err error) {
+		// JSON is accepted under any content type, so the content type only explains a failure.
+		if err = raw.payloads.decode(&raw.Event, raw.Data, &data); err != nil {
+			if mismatch := (*Codec)(nil).checkContentType(raw.ContentType); mismatch != nil {
+				err = fmt.Errorf("%w; %w", err, mismatch)
+			}
+		}
+		return data, err
+	})
+}
+
+// onDecoded makes a subscription whose handler gets the payload as decode returns it.
+func onDecoded[T any](consumer, eventType string, fn func(context.Context, Delivery[T]) error, decode func(Delivery[[]byte]) (T, error)) Subscription {
 	if fn == nil {
 		return OnRaw(consumer, eventType, nil)
 	}
 	s := OnRaw(consumer, eventType, func(ctx context.Context, raw Delivery[[]byte]) error {
 		d := Delivery[T]{Event: raw.Event, Subscription: raw.Subscription, Attempt: raw.Attempt, Redelivered: raw.Redelivered, note: raw.note, stopping: raw.stopping, publishedAt: raw.publishedAt}
-		if err := raw.payloads.decode(&raw.Event, raw.Data, &d.Data); err != nil {
+		var err error
+		if d.Data, err = decode(raw); err != nil {
 			return Undecodable(d.Data, err)
 		}
 		return fn(ctx, d)

@@ -20,30 +20,81 @@ import (
 type Topic[T any] struct {
 	Type          string // the event type, as in [Event]
 	AggregateType string
+	Codec         *Codec // encodes and decodes the payload, see [NewCodec]; default JSON
 }
 
-// Event returns an event of this topic, with data as its JSON payload. Set its key, headers or NotBefore as needed, and
-// pass it to outbox.PublishEvents.
+// Event returns an event of this topic, with data as its payload. Set its key, headers or NotBefore as needed, and pass
+// it to outbox.PublishEvents.
 func (t Topic[T]) Event(aggregateID string, data T) (Event, error) {
 	return t.EventFor("", aggregateID, data)
 }
 
-// EventFor returns an event of this type for one consumer, to pass to outbox.Write. Subscribers do not get it.
+// EventFor returns an event of this type for one consumer, to pass to outbox.Write. Subscribers do not get it. Handle
+// it with [OnTopic] or outbox.OnceTopic.
 func (t Topic[T]) EventFor(consumer, aggregateID string, data T) (Event, error) {
-	payload, err := json.Marshal(&data) // by address, so that a MarshalJSON with a pointer receiver applies
+	err := t.checkCodec()
+	if err != nil {
+		return Event{}, fmt.Errorf("mesh: %w", err)
+	}
+	e := Event{Consumer: consumer, Type: t.Type, AggregateType: t.AggregateType, AggregateID: aggregateID}
+	if t.Codec == nil {
+		e.Payload, err = json.Marshal(&data) // by address, so that a MarshalJSON with a pointer receiver applies
+	} else {
+		e.ContentType = t.Codec.contentType
+		e.Payload, err = t.Codec.encode(&data)
+	}
 	if err != nil {
 		return Event{}, fmt.Errorf("mesh: encode the payload of %s: %w", t.Type, err)
 	}
-	return Event{Consumer: consumer, Type: t.Type, AggregateType: t.AggregateType, AggregateID: aggregateID, Payload: payload}, nil
+	return e, nil
 }
 
-// Subscribe is [On] for a published event type. [Mesh.Run] registers the consumer as a subscriber. From then on every
+// Decode returns the payload of an event of this topic, for a raw handler, a dead letter or a test. It fails if the
+// event's content type is not the codec's. If a handler returns that error, the event is not retried.
+func (t Topic[T]) Decode(e Event) (data T, err error) {
+	if err := t.checkCodec(); err != nil {
+		return data, fmt.Errorf("mesh: %w", err)
+	}
+	if err := t.decode(nil, &e, &data); err != nil {
+		var zero T
+		return zero, Undecodable(zero, err)
+	}
+	return data, nil
+}
+
+func (t Topic[T]) decode(rules *Payloads, e *Event, into *T) error {
+	if err := t.Codec.checkContentType(e.ContentType); err != nil {
+		return err
+	}
+	if t.Codec == nil {
+		return rules.decode(e, e.Payload, into)
+	}
+	payload, err := rules.upcast(e, e.Payload)
+	if err != nil {
+		return err
+	}
+	return t.Codec.decode(payload, into)
+}
+
+// OnTopic is [On] with a declaration, whose codec decodes the payload. It handles the events that are written for the
+// consumer with [Topic.EventFor], or a subscriber's copies in a [Tap]. Unlike [Subscribe], it registers no subscriber.
+// An event whose content type is not the codec's is dead-lettered at once.
+func OnTopic[T any](consumer string, topic Topic[T], fn func(context.Context, Delivery[T]) error) Subscription {
+	s := onDecoded(consumer, topic.Type, fn, func(raw Delivery[[]byte]) (data T, err error) {
+		err = topic.decode(raw.payloads, &raw.Event, &data)
+		return data, err
+	})
+	s.codec = topic.Codec != nil
+	return s.Invalid(topic.checkCodec())
+}
+
+// Subscribe is [OnTopic] for published events. [Mesh.Run] registers the consumer as a subscriber. From then on every
 // outbox of the mesh delivers the topic's events to it, also those published while no process runs. Only an operator
 // removes a subscriber. The handler also gets the events of this type that are written for the consumer.
 //
 // The handler runs at least once for each event; outbox.Subscribe has its effect in Postgres exactly once.
 func Subscribe[T any](consumer string, topic Topic[T], from From, fn func(context.Context, Delivery[T]) error) Subscription {
-	return On(consumer, topic.Type, fn).Subscribed(sibling.Only, from)
+	return OnTopic(consumer, topic, fn).Subscribed(sibling.Only, from)
 }
 
 // SubscribeRaw is the untyped form of [Subscribe]: the handler gets the payload's bytes, whatever their content type.

@@ -53,6 +53,23 @@ func OnceIn[T any](s Schema, db Beginner, consumer, eventType string, fn func(ct
 	}))
 }
 
+// OnceTopic is [Once] with a declaration, whose codec decodes the payload. It handles the events that are written for
+// the consumer with [mesh.Topic.EventFor]. Unlike [Subscribe], it registers no subscriber.
+func OnceTopic[T any](db Beginner, consumer string, topic mesh.Topic[T], fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+	return OnceTopicIn(DefaultSchema, db, consumer, topic, fn)
+}
+
+// OnceTopicIn is [OnceTopic] for another schema.
+func OnceTopicIn[T any](s Schema, db Beginner, consumer string, topic mesh.Topic[T], fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+	if fn == nil {
+		return mesh.OnTopic(consumer, topic, nil)
+	}
+	o := newOnceDB(s, db)
+	return o.attach(mesh.OnTopic(consumer, topic, func(ctx context.Context, d mesh.Delivery[T]) error {
+		return o.once(ctx, d.Subscription, &d.Event, func(tx pgx.Tx) error { return fn(ctx, tx, d) })
+	}))
+}
+
 // OnceRaw is the untyped form of [Once]: fn gets the payload's bytes, whatever their content type.
 // The event type may be [mesh.AnyType].
 func OnceRaw(db Beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error) mesh.Subscription {
@@ -79,7 +96,7 @@ func Subscribe[T any](db Beginner, consumer string, topic mesh.Topic[T], from me
 
 // SubscribeIn is [Subscribe] for another schema.
 func SubscribeIn[T any](s Schema, db Beginner, consumer string, topic mesh.Topic[T], from mesh.From, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
-	return OnceIn(s, db, consumer, topic.Type, fn).Subscribed(sibling.Only, from)
+	return OnceTopicIn(s, db, consumer, topic, fn).Subscribed(sibling.Only, from)
 }
 
 // SubscribeRaw is the untyped form of [Subscribe]: fn gets the payload's bytes, whatever their content type.

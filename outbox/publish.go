@@ -12,7 +12,7 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// Publish adds an event to the topic's log in the caller's transaction, with data as its JSON payload. If, and only if,
+// Publish adds an event to the topic's log in the caller's transaction, with data as its payload. If, and only if,
 // the transaction commits, the relay delivers a copy to each subscriber, including those that subscribe later; see
 // [Subscribe]. Publish takes one round trip and inserts one row, whatever the number of subscribers.
 //

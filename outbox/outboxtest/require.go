@@ -85,10 +85,18 @@ func (e *Env) RequireDeadLetters(n int, subscription string) (letters []mesh.Dea
 	return letters
 }
 
-// Payload decodes an event's JSON.
+// Payload decodes an event's JSON. For a topic with a codec, use [Decode].
 func Payload[T any](e *Env, row outbox.Row) (data T) {
 	e.tb.Helper()
 	e.check("decode the payload of "+row.Type, json.Unmarshal(row.Payload, &data))
+	return data
+}
+
+// Decode decodes an event's payload with the topic's codec.
+func Decode[T any](e *Env, topic mesh.Topic[T], row outbox.Row) T {
+	e.tb.Helper()
+	data, err := topic.Decode(row.Event)
+	e.check("decode the payload of "+row.Type, err)
 	return data
 }
 
