@@ -49,7 +49,7 @@ func New(cfg Config) (*Admin, error) {
 	proxies, errs := cfg.prepare()
 	apiSpec, err := spec.Load(openapiYAML)
 	errs = append(errs, err)
-	cfg.Notify.Mesh, cfg.Notify.Logger, cfg.Notify.ConsoleURL = cfg.Mesh, cfg.Logger, cfg.ConsoleURL
+	cfg.Notify.Mesh, cfg.Notify.Logger, cfg.Notify.Slog, cfg.Notify.ConsoleURL = cfg.Mesh, cfg.Logger, nil, cfg.ConsoleURL
 	var notifier *notify.Notifier
 	if cfg.Mesh != nil {
 		cfg.Notify.DB, cfg.Notify.Schema = cfg.DB, cfg.Schema

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/url"
 	"strings"
@@ -63,6 +64,7 @@ type Config struct {
 
 	Gatherer prometheus.Gatherer // source of GET /metrics; default: this API's metrics and the program's version
 	Logger   zerolog.Logger
+	Slog     *slog.Logger // receives the log in place of Logger; set only one
 }
 
 // prepare applies defaults, parses TrustedProxies, and returns an error for each invalid setting.
@@ -73,10 +75,14 @@ func (cfg *Config) prepare() (proxies []*net.IPNet, errs []error) {
 	if cfg.DB == nil {
 		wrong("db", "is missing")
 	}
+	log, err := logging.Choose(cfg.Logger, cfg.Slog)
+	if err != nil {
+		errs = append(errs, err)
+	}
 	if cfg.Mesh == nil {
 		wrong("mesh", "is missing")
 	} else {
-		cfg.Logger = logging.Or(cfg.Logger, *cfg.Mesh.Logger())
+		cfg.Logger, cfg.Slog = logging.Or(log, *cfg.Mesh.Logger()), nil
 	}
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, 10*time.Second)

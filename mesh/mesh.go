@@ -103,14 +103,12 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if cfg.MetricEventTypes = cmp.Or(cfg.MetricEventTypes, 100); cfg.MetricEventTypes < 0 {
 		return nil, check.Errorf("metricEventTypes", "must be positive, not %d", cfg.MetricEventTypes)
 	}
-	if cfg.Slog != nil {
-		if !logging.IsZero(cfg.Logger) {
-			return nil, check.Errorf("slog", "and Logger are both set: set only one")
-		}
-		cfg.Logger = logging.FromSlog(cfg.Slog)
+	log, err := logging.Choose(cfg.Logger, cfg.Slog)
+	if err != nil {
+		return nil, err
 	}
-	natsconn.LogOutages(nc, cfg.Logger)
-	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
+	natsconn.LogOutages(nc, log)
+	cfg.Logger = logging.Or(log, logging.Default())
 	b, err := bus.New(nc, names, bus.Config{Instance: cfg.Instance, Role: cfg.Role, Logger: cfg.Logger, TracerProvider: cfg.TracerProvider})
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -50,6 +51,7 @@ type RelayConfig struct {
 	// their event is failed, or unsettled in this outbox. Only a running relay purges.
 	InboxRetention time.Duration
 	Logger         zerolog.Logger
+	Slog           *slog.Logger // receives the log in place of Logger; set only one
 	// TopicRetention is how long the log keeps a published event, unless its type has a retention of its own; default 7
 	// days, 1 min to 10 years. An event stays until every subscriber has its copy.
 	TopicRetention time.Duration
@@ -95,7 +97,8 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 		return nil, errors.New("outbox: make a relay: the pool or the mesh is missing")
 	}
 	cfg.Schema = cmp.Or(cfg.Schema, DefaultSchema)
-	cfg.Logger = logging.Or(cfg.Logger, *m.Logger())
+	log, logErr := logging.Choose(cfg.Logger, cfg.Slog)
+	cfg.Logger = logging.Or(log, *m.Logger())
 	cfg.PollInterval = cmp.Or(cfg.PollInterval, time.Second)
 	growReads := cfg.BatchSize == 0
 	cfg.BatchSize = cmp.Or(cfg.BatchSize, 1000)
@@ -108,7 +111,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	cfg.Retention = cmp.Or(cfg.Retention, defaultRetention)
 	cfg.InboxRetention = cmp.Or(cfg.InboxRetention, defaultInboxRetention)
 	cfg.TopicRetention = cmp.Or(cfg.TopicRetention, defaultRetention)
-	errs := []error{cfg.Schema.Check()}
+	errs := []error{cfg.Schema.Check(), logErr}
 	check := func(ok bool, field, want string, got any) {
 		if !ok {
 			errs = append(errs, &mesh.FieldError{Field: field, Reason: fmt.Sprintf("must be %s, not %v", want, got)})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"sync/atomic"
 	"time"
@@ -61,8 +62,8 @@ type Config struct {
 	// Durable makes sagas survive crashes: steps are logged through Pool, and [Executor.Run] undoes unfinished sagas.
 	// By default, steps are kept only in memory.
 	Durable bool
-	// Relay tunes the relay of [Executor.Run]. Its Pool, Schema, Registry, Service and Logger are replaced by the
-	// executor's.
+	// Relay tunes the relay of [Executor.Run]. Its Pool, Schema, Registry, Service, Logger and Slog are replaced by
+	// the executor's.
 	Relay RelayConfig
 	// Deprecated: set Durable.
 	Log Log
@@ -83,6 +84,7 @@ type Config struct {
 	// SettleTimeout bounds how long the executor keeps asking Postgres whether a saga committed. Default 10 s.
 	SettleTimeout time.Duration
 	Logger        zerolog.Logger
+	Slog          *slog.Logger // receives the log in place of Logger; set only one
 }
 
 // An Executor runs sagas. Safe for concurrent use; there is nothing to close.
@@ -101,7 +103,8 @@ type Executor struct {
 
 // New returns an Executor. The error lists all invalid settings.
 func New(cfg Config) (*Executor, error) {
-	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
+	log, logErr := logging.Choose(cfg.Logger, cfg.Slog)
+	cfg.Logger = logging.Or(log, logging.Default())
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Name = cmp.Or(cfg.Name, "saga")
 	cfg.Instance = cmp.Or(cfg.Instance, defaultInstance())
@@ -113,7 +116,7 @@ func New(cfg Config) (*Executor, error) {
 	if x.tx == nil {
 		x.tx = poolTransactor{cfg.Pool, cfg.Schema}
 	}
-	var errs []error
+	errs := []error{logErr}
 	bad := func(is bool, text string) {
 		if is {
 			errs = append(errs, errors.New(text))
@@ -151,6 +154,7 @@ func New(cfg Config) (*Executor, error) {
 func (x *Executor) relayConfig() RelayConfig {
 	cfg := x.cfg.Relay
 	cfg.Pool, cfg.Schema, cfg.Registry, cfg.Service, cfg.Logger = x.store.db.Pool, x.store.schema, x.cfg.Registry, x.cfg.Service, x.cfg.Logger
+	cfg.Slog = nil // the executor's Logger already writes to its Slog
 	cfg.Instance, cfg.Lease = cmp.Or(cfg.Instance, x.cfg.Instance), cmp.Or(cfg.Lease, x.cfg.Lease)
 	return cfg
 }

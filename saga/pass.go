@@ -21,7 +21,7 @@ func (r *Relay) runNextPass(ctx context.Context) (Stats, error) {
 	working, done := r.drainContext(ctx)
 	defer done()
 	s := Stats{Claimed: 1}
-	log := r.cfg.Logger.With().Str("saga_id", c.ID).Str("name", c.name).Str("trace_id", c.traceID).Int("attempt", c.attempts).Logger()
+	log := r.cfg.Logger.With().Ctx(ctx).Str("saga_id", c.ID).Str("name", c.name).Str("trace_id", c.traceID).Int("attempt", c.attempts).Logger()
 	err = r.pass(working, c, log, &s)
 	if errors.Is(err, ErrFenced) {
 		log.Info().Msg("another process has taken a saga over")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -71,6 +72,7 @@ type RelayConfig struct {
 	// call or a replay. Default four times Retention; a negative value means forever.
 	BarrierRetention time.Duration
 	Logger           zerolog.Logger
+	Slog             *slog.Logger // receives the log in place of Logger; set only one
 }
 
 // A Relay compensates sagas whose process died or failed to undo them. Any number of relays may run: each saga is
@@ -89,7 +91,8 @@ type Relay struct {
 // NewRelay returns a relay for a process that has no executor. A process with an executor calls [Executor.Run] instead.
 // The error lists all invalid settings.
 func NewRelay(cfg RelayConfig) (*Relay, error) {
-	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
+	log, logErr := logging.Choose(cfg.Logger, cfg.Slog)
+	cfg.Logger = logging.Or(log, logging.Default())
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Instance = cmp.Or(cfg.Instance, defaultInstance())
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
@@ -102,7 +105,7 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 	cfg.DeadConsumer = cmp.Or(cfg.DeadConsumer, DefaultDeadConsumer)
 	cfg.Retention = cmp.Or(cfg.Retention, DefaultRetention)
 	cfg.BarrierRetention = cmp.Or(cfg.BarrierRetention, 4*cfg.Retention)
-	var errs []error
+	errs := []error{logErr}
 	bad := func(is bool, text string) {
 		if is {
 			errs = append(errs, errors.New(text))

@@ -150,11 +150,12 @@ func (r *run) begin(ctx context.Context) (context.Context, error) {
 		Ref: sagaRef{ID: id.String(), Epoch: 1}, Name: r.name(), Owner: r.x.cfg.Instance + "#" + id.String()[24:],
 		TraceID: traced.TraceID, Lease: r.x.cfg.Lease,
 	}
-	r.logger = r.x.cfg.Logger.With().Str("saga_id", r.header.ID).Str("name", r.header.Name).Str("trace_id", r.header.TraceID).Logger()
+	ctx = mesh.WithTraceID(ctx, traced.TraceID)
+	r.logger = r.x.cfg.Logger.With().Ctx(ctx).Str("saga_id", r.header.ID).Str("name", r.header.Name).Str("trace_id", r.header.TraceID).Logger()
 	if r.log = r.x.cfg.Log; r.log == nil {
 		r.log = new(memoryLog)
 	}
-	return mesh.WithTraceID(ctx, traced.TraceID), nil
+	return ctx, nil
 }
 
 // forward calls the actions and then checks the rules, renewing the lease throughout. An Apply may add further

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/url"
 	"regexp"
@@ -31,7 +32,7 @@ type Config struct {
 	RefuseOverrides bool
 
 	Client     ClientConfig // for all endpoints; each Endpoint overrides ConnectTimeout and AllowPrivateNetworks, and adds AllowedHosts
-	MaxRetries int          // attempt limit for events that set none; default 300, about a day with the default Backoff
+	MaxRetries int          // 3 means three attempts; for events that set none; default 300, about a day
 	Backoff    mesh.Backoff // see [mesh.Subscription]
 
 	// Mesh stores the endpoints' states, so that a disabled endpoint stays disabled in all processes and after a
@@ -41,6 +42,7 @@ type Config struct {
 	Observe func(*Attempt)
 	Metrics *Metrics // default: none
 	Logger  zerolog.Logger
+	Slog    *slog.Logger // receives the log in place of Logger; set only one
 
 	shared *Client // set for a [Sender]: the client that all senders share
 }
@@ -106,10 +108,11 @@ func (cfg Config) Validate() error {
 }
 
 func newHandler(cfg Config) (*handler, error) {
+	log, logErr := logging.Choose(cfg.Logger, cfg.Slog)
 	if cfg.Mesh != nil {
-		cfg.Logger = logging.Or(cfg.Logger, *cfg.Mesh.Logger())
+		log = logging.Or(log, *cfg.Mesh.Logger())
 	}
-	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
+	cfg.Logger = logging.Or(log, logging.Default())
 	h := &handler{cfg: cfg, endpoints: map[string]*route{}, adHocLanes: map[string]*lane{}, adHocSlots: make(chan struct{}, maxAdHocHandlers)}
 	if cfg.Metrics == nil {
 		h.cfg.Metrics = NewMetrics() // these metrics are never registered, and only spare nil checks
@@ -132,7 +135,7 @@ func newHandler(cfg Config) (*handler, error) {
 	if !cfg.RefuseOverrides {
 		meters{Metrics: h.cfg.Metrics, subscription: cfg.Name, endpoint: adHocLabel}.initCounters()
 	}
-	return h, errors.Join(f.errs...)
+	return h, errors.Join(append(f.errs, logErr)...)
 }
 
 func (h *handler) add(f *fieldErrors, key string, e Endpoint) {

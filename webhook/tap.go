@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -29,12 +30,13 @@ type TapConfig struct {
 	Transform func(context.Context, *mesh.Event) ([]byte, error)
 
 	Client     ClientConfig // see [Config]
-	MaxRetries int          // see [Config]
+	MaxRetries int          // 3 means three attempts; default 300
 	Backoff    mesh.Backoff // see [mesh.Subscription]
 	Mesh       *mesh.Mesh
 	Observe    func(*Attempt)
 	Metrics    *Metrics
 	Logger     zerolog.Logger
+	Slog       *slog.Logger // receives the log in place of Logger; set only one
 }
 
 // Tap delivers copies of events to an additional endpoint, independently of how their owner handles them:
@@ -61,7 +63,7 @@ func Tap(cfg TapConfig) []mesh.Subscription {
 func (cfg *TapConfig) handler(owner bool, shared *Client) (*handler, error) {
 	h, err := newHandler(Config{
 		Name: cfg.Name, Endpoint: cfg.Endpoint, Client: cfg.Client, Backoff: cfg.Backoff, Mesh: cfg.Mesh, Observe: cfg.Observe, Metrics: cfg.Metrics, Logger: cfg.Logger,
-		RefuseOverrides: true, shared: shared,
+		Slog: cfg.Slog, RefuseOverrides: true, shared: shared,
 	})
 	if err != nil {
 		return nil, err

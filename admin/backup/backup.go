@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +24,7 @@ type Config struct {
 	Mesh   *mesh.Mesh // the mesh's NATS connection needs the admin role
 	Key    string     // encrypts secrets: 32 random bytes in base64; if empty, secrets are not backed up
 	Logger zerolog.Logger
+	Slog   *slog.Logger // receives the log in place of Logger; set only one
 }
 
 // A Backup copies documents to Postgres and restores them. It is safe for concurrent use if the DB is. Save and Revoke
@@ -34,10 +36,13 @@ type Backup struct {
 	rekeyWarning sync.Once   // warns once about copies encrypted with another key
 }
 
-// New returns a Backup, or a [mesh.FieldError] if the key is invalid. It starts no goroutine.
+// New returns a Backup, or a [mesh.FieldError] if a setting is invalid. It starts no goroutine.
 func New(cfg Config) (*Backup, error) {
 	k, err := parseKey(cfg.Key)
 	if err != nil {
+		return nil, err
+	}
+	if cfg.Logger, err = logging.Choose(cfg.Logger, cfg.Slog); err != nil {
 		return nil, err
 	}
 	return &Backup{cfg: cfg, key: k}, nil

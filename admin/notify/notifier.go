@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/url"
 	"slices"
@@ -47,6 +48,7 @@ type Config struct {
 	ConsoleURL string // public URL of the console, for links in messages; without it, links are only paths
 
 	Logger zerolog.Logger
+	Slog   *slog.Logger // receives the log in place of Logger; set only one
 }
 
 // A Notifier reports failures to the receivers of rules. Several notifiers can serve one mesh. Start it with
@@ -99,7 +101,11 @@ func New(cfg Config) (*Notifier, error) {
 		wrong("mesh", "is missing")
 		return nil, errors.Join(errs...)
 	}
-	cfg.Logger = logging.Or(cfg.Logger, *cfg.Mesh.Logger())
+	log, logErr := logging.Choose(cfg.Logger, cfg.Slog)
+	if logErr != nil {
+		errs = append(errs, logErr)
+	}
+	cfg.Logger = logging.Or(log, *cfg.Mesh.Logger())
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	if cfg.Timeout == 0 {
 		cfg.Timeout = 10 * time.Second

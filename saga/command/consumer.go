@@ -187,7 +187,7 @@ func (s *consumerRunner) handleHint(handling context.Context, msg jetstream.Msg)
 		s.ackOrDelay(msg, &cmd)
 	default:
 		reachFaultPoint("claimed")
-		e := newExecution(s, msg, cmd, revision)
+		e := newExecution(handling, s, msg, cmd, revision)
 		slot = e.run(handling)
 	}
 }

@@ -35,10 +35,11 @@ type execution struct {
 	failure  *invoke.Failure
 }
 
-func newExecution(s *consumerRunner, msg jetstream.Msg, cmd Command, revision uint64) *execution {
+func newExecution(ctx context.Context, s *consumerRunner, msg jetstream.Msg, cmd Command, revision uint64) *execution {
+	event := cmd.event()
 	return &execution{
 		runner: s, msg: msg, cmd: cmd, revision: revision,
-		log: s.log.With().Str("command_id", cmd.ID).Str("type", cmd.Type).Str("trace_id", cmd.TraceID).Logger(),
+		log: s.log.With().Ctx(event.TraceContext(ctx)).Str("command_id", cmd.ID).Str("type", cmd.Type).Str("trace_id", cmd.TraceID).Logger(),
 	}
 }
 

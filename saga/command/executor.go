@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -37,6 +38,7 @@ type ExecutorConfig struct {
 	DrainTimeout  time.Duration  // how long Run waits for handlers at shutdown; default 30 s
 	Retention     time.Duration  // how long succeeded commands are kept, see [Commands]; default 30 d
 	Logger        zerolog.Logger // default: the mesh's logger
+	Slog          *slog.Logger   // receives the log in place of Logger; set only one
 }
 
 // An Executor executes the commands of the consumers for which it has handlers. Any number of processes may serve the
@@ -48,6 +50,7 @@ type Executor struct {
 	cfg       ExecutorConfig
 	lifetimes lifetimes
 	log       zerolog.Logger
+	logErr    error // Logger and Slog are both set; Run reports it
 	flood     logging.FailureLimiter
 	meters    meters
 
@@ -64,10 +67,11 @@ const abandonAfter = 2 * time.Second
 // running.
 func NewExecutor(m *mesh.Mesh, cfg ExecutorConfig) *Executor {
 	log := *m.Logger()
-	if !logging.IsZero(cfg.Logger) {
-		log = cfg.Logger.With().Str("instance", m.Instance()).Logger()
+	own, logErr := logging.Choose(cfg.Logger, cfg.Slog)
+	if !logging.IsZero(own) {
+		log = own.With().Str("instance", m.Instance()).Logger()
 	}
-	return &Executor{m: m, store: store{m}, cfg: cfg, log: log, flood: logging.FailureLimiter{Log: log}, meters: newMeters(), executions: map[string]*execution{}}
+	return &Executor{m: m, store: store{m}, cfg: cfg, log: log, logErr: logErr, flood: logging.FailureLimiter{Log: log}, meters: newMeters(), executions: map[string]*execution{}}
 }
 
 // Handle adds handlers. [Executor.Run] reports all invalid handlers at once. It panics when Run was
@@ -97,7 +101,7 @@ func (x *Executor) Run(ctx context.Context) error {
 	x.running = true
 	served, err := x.newRunners()
 	x.mu.Unlock()
-	if err != nil {
+	if err = errors.Join(err, x.logErr); err != nil {
 		return err
 	}
 	ctx, stop := natsconn.UntilClosed(ctx, x.m.Conn())

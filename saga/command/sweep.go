@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -33,6 +34,7 @@ type Sweeper struct {
 	Mesh     *mesh.Mesh
 	Interval time.Duration // time between sweeps; default 10s, at least 10ms
 	Logger   zerolog.Logger
+	Slog     *slog.Logger // receives the log in place of Logger; set only one
 }
 
 // Run sweeps until ctx ends. It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
@@ -41,9 +43,13 @@ func (s Sweeper) Run(ctx context.Context) error {
 	if s.Interval < 10*time.Millisecond {
 		return &mesh.FieldError{Field: "sweepInterval", Reason: fmt.Sprintf("must be at least 10ms, not %s", s.Interval)}
 	}
+	log, err := logging.Choose(s.Logger, s.Slog)
+	if err != nil {
+		return err
+	}
 	ctx, stop := natsconn.UntilClosed(ctx, s.Mesh.Conn())
 	defer stop()
-	w := newSweep(s.Mesh, s.Interval, logging.Or(s.Logger, *s.Mesh.Logger()), func(string) bool { return true })
+	w := newSweep(s.Mesh, s.Interval, logging.Or(log, *s.Mesh.Logger()), func(string) bool { return true })
 	var trimming sync.WaitGroup
 	trimming.Go(func() { (&trimmer{sweep: w}).run(ctx) })
 	w.run(ctx)

@@ -25,7 +25,10 @@ type Sagas struct {
 // New creates a durable executor from cfg, with the Pool and Schema of env. Its relay runs only during [Sagas.Settle].
 func New(tb testing.TB, env *outboxtest.Env, cfg saga.Config) *Sagas {
 	tb.Helper()
-	cfg.Pool, cfg.Schema, cfg.Durable, cfg.Logger = env.Pool, env.Schema, true, logging.Or(cfg.Logger, env.Logger)
+	cfg.Pool, cfg.Schema, cfg.Durable = env.Pool, env.Schema, true
+	if cfg.Slog == nil {
+		cfg.Logger = logging.Or(cfg.Logger, env.Logger)
+	}
 	x, err := saga.New(cfg)
 	if err != nil {
 		tb.Fatalf("sagatest: %v", err)

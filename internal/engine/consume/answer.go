@@ -110,7 +110,7 @@ func (d *delivery) bury(ctx context.Context, e *event.Event, rec *meshtype.Recor
 	}
 	reachFaultPoint("buried")
 	d.r.meters.dead.Inc()
-	d.logDeadLetter(rec)
+	d.logDeadLetter(ctx, rec)
 	s.answer = func(msg message) error { return msg.TermWithReason(rec.ErrorCode) }
 	d.finish(ctx, s)
 }

@@ -51,7 +51,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		if result == storeFull {
 			if f != nil && !tried.Exhausted {
 				d.count(attemptFailed)
-				d.logFailure(tried)
+				d.logFailure(handlers, tried)
 				o := d.outcomeOf(tried)
 				// Without a failure record, only the outcome carries the earlier attempts.
 				o.Earlier = wire.EarlierFailures(tried.Attempts)
@@ -97,7 +97,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	case d.record.Exhausted:
 		d.deadLetter(handlers)
 	default:
-		d.logFailure(d.record)
+		d.logFailure(handlers, d.record)
 		d.retry(handlers)
 	}
 }

@@ -1,7 +1,10 @@
 package consume
 
 import (
+	"context"
+
 	"github.com/rs/zerolog"
+	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/obs/logging"
@@ -10,24 +13,31 @@ import (
 
 // logFailure logs a failed attempt that will be retried. Repeats of the same failure are logged at debug level, and
 // summarised later.
-func (d *delivery) logFailure(rec *meshtype.Record) {
+func (d *delivery) logFailure(ctx context.Context, rec *meshtype.Record) {
 	level := zerolog.DebugLevel
 	if d.r.pool.flood.First(logging.Failure{
 		Subscription: d.r.sub.Name, Consumer: d.event.Consumer, Type: d.event.Type, ID: d.event.ID, Code: rec.ErrorCode, Text: rec.ErrorMessage,
 	}) {
 		level = zerolog.WarnLevel
 	}
-	d.withFailure(d.r.log.WithLevel(level), rec).Time("next_try", rec.NextRetryAt).Msg("handler failed, the event will be retried")
+	d.withFailure(ctx, d.r.log.WithLevel(level), rec).Time("next_try", rec.NextRetryAt).Msg("handler failed, the event will be retried")
 }
 
 // logDeadLetter logs every dead letter, even in a flood: each one needs an operator.
-func (d *delivery) logDeadLetter(rec *meshtype.Record) {
+func (d *delivery) logDeadLetter(ctx context.Context, rec *meshtype.Record) {
 	if rec.EventID != "" { // reject has already logged a message that is not an event
-		d.withFailure(d.r.log.Error(), rec).Msg("handler failed permanently, the event is a dead letter")
+		d.withFailure(ctx, d.r.log.Error(), rec).Msg("handler failed permanently, the event is a dead letter")
 	}
 }
 
-func (d *delivery) withFailure(entry *zerolog.Event, rec *meshtype.Record) *zerolog.Event {
-	return entry.Str("event_id", d.event.ID).Str("consumer", d.event.Consumer).Str("type", d.event.Type).Str("trace_id", d.event.TraceID).
+// withFailure adds the failure's fields and the handler's trace context, from which a slog handler may take more.
+func (d *delivery) withFailure(ctx context.Context, entry *zerolog.Event, rec *meshtype.Record) *zerolog.Event {
+	if !entry.Enabled() {
+		return entry
+	}
+	if ctx = d.event.TraceContext(ctx); d.span != nil {
+		ctx = trace.ContextWithSpan(ctx, d.span)
+	}
+	return entry.Ctx(ctx).Str("event_id", d.event.ID).Str("consumer", d.event.Consumer).Str("type", d.event.Type).Str("trace_id", d.event.TraceID).
 		Int("attempt", ledger.LastAttempt(rec)).Str("error_code", rec.ErrorCode).Str(zerolog.ErrorFieldName, rec.ErrorMessage)
 }
