@@ -92,7 +92,7 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpo
 		if err != nil {
 			return s.Explain(err)
 		}
-		export := func() (func(), error) { return monitor.addCollectors(a.Collector()) }
+		export := func() (func(), error) { return monitor.AddCollectors(a.Collector()) }
 		if !r.enabled[roleRelay] && !r.enabled[roleCommands] && !r.enabled[roleWebhook] {
 			export = func() (func(), error) { return monitor.Watch(m, a.Collector()) }
 		}

@@ -31,7 +31,7 @@ func runSaga(ctx context.Context, s *settings.Settings, c sagaSettings, pool *pg
 	if err != nil {
 		return s.Explain(err)
 	}
-	done, err := monitor.addCollectors(relay.Collector())
+	done, err := monitor.AddCollectors(relay.Collector())
 	if err != nil {
 		return err
 	}

@@ -78,9 +78,9 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 			}
 			ready := sync.OnceFunc(func() { fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: ready") })
 			monitor := NewMonitor(pool, s.Schema, log)
-			monitor.health.Roles = slices.Collect(maps.Keys(roles.enabled))
+			monitor.Checker.Roles = slices.Collect(maps.Keys(roles.enabled))
 			if !roles.needNATS() {
-				monitor.health.Conn = nil
+				monitor.Checker.Conn = nil
 			}
 			if err := monitor.Listen(listen); err != nil {
 				return err

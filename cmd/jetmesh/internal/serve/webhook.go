@@ -106,7 +106,7 @@ func runWebhook(ctx context.Context, s *settings.Settings, r *roleSet, topology 
 			return err
 		}
 		defer monitor.AddMeshes(senders.Meshes)()
-		export := func() (func(), error) { return monitor.addCollectors(r.webhook.Config.Metrics) }
+		export := func() (func(), error) { return monitor.AddCollectors(r.webhook.Config.Metrics) }
 		if !r.enabled[roleRelay] {
 			export = func() (func(), error) { return monitor.Watch(senders.runner.Meshes()[0], r.webhook.Config.Metrics) }
 		}

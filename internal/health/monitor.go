@@ -1,0 +1,145 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/rs/zerolog"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// A Monitor has the metrics and the readiness of a process whose meshes and relay come and go with their connections.
+// It is an [http.Handler].
+type Monitor struct {
+	Checker  Checker
+	Registry *prometheus.Registry
+	Relay    atomic.Pointer[outbox.Relay] // nil if the process runs no relay
+
+	mesh        atomic.Pointer[mesh.Mesh] // the monitored mesh; nil while there is no NATS connection
+	listener    net.Listener              // nil if no listen address was given
+	metrics     http.Handler
+	meshMetrics prometheus.Collector
+	added       sync.Map // its keys are the *[]prometheus.Collector that AddCollectors exports
+
+	mu          sync.Mutex
+	meshSources []*func() []*mesh.Mesh // each returns the meshes of a component that runs subscriptions
+}
+
+// NewMonitor returns a monitor for the outbox in schema. It does not listen until Listen is called.
+func NewMonitor(pool *pgxpool.Pool, schema outbox.Schema, log zerolog.Logger) *Monitor {
+	m := &Monitor{Registry: prometheus.NewRegistry()}
+	m.Checker = Checker{DB: pool, Schema: schema, Conn: m.conn, Mesh: m.mesh.Load, More: m.readinessProblems, Logger: log}
+	m.metrics, m.meshMetrics = Metrics(m.Registry), mesh.CollectorOf(m.meshes)
+	m.Registry.MustRegister(m.meshMetrics, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return m
+}
+
+// readinessProblems lists why the relay is not ready, and any permissions that the process's other NATS connections
+// lack.
+func (m *Monitor) readinessProblems() (reasons []string) {
+	if relay := m.Relay.Load(); relay != nil {
+		if err := relay.Ready(); err != nil {
+			reasons = append(reasons, err.Error())
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	checked := map[*nats.Conn]bool{m.conn(): true} // the Checker already checks this connection
+	for _, watched := range m.meshes() {
+		if checked[watched.Conn()] {
+			continue
+		}
+		checked[watched.Conn()] = true
+		if err := watched.CheckRights(ctx); err != nil {
+			reasons = append(reasons, err.Error())
+		}
+	}
+	return reasons
+}
+
+// conn returns the monitored NATS connection, or nil while there is none.
+func (m *Monitor) conn() *nats.Conn {
+	if watched := m.mesh.Load(); watched != nil {
+		return watched.Conn()
+	}
+	return nil
+}
+
+// AddMeshes includes the meshes that the function returns in metrics and readiness checks, until done is called.
+func (m *Monitor) AddMeshes(meshes func() []*mesh.Mesh) (done func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.meshSources = append(m.meshSources, &meshes)
+	return func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.meshSources = slices.DeleteFunc(m.meshSources, func(f *func() []*mesh.Mesh) bool { return f == &meshes })
+	}
+}
+
+func (m *Monitor) meshes() (list []*mesh.Mesh) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, source := range m.meshSources {
+		list = append(list, (*source)()...)
+	}
+	return list
+}
+
+// Watch monitors a mesh's connection and streams, and exports the collectors, until done is called.
+func (m *Monitor) Watch(watched *mesh.Mesh, metrics ...prometheus.Collector) (done func(), err error) {
+	m.mesh.Store(watched)
+	unregister, err := m.AddCollectors(metrics...)
+	if err != nil {
+		m.mesh.CompareAndSwap(watched, nil)
+		return nil, err
+	}
+	return func() { m.mesh.CompareAndSwap(watched, nil); unregister() }, nil
+}
+
+// AddCollectors exports the collectors' metrics until done is called.
+func (m *Monitor) AddCollectors(metrics ...prometheus.Collector) (done func(), err error) {
+	done = func() {
+		for _, c := range metrics {
+			m.Registry.Unregister(c)
+		}
+		m.added.Delete(&metrics)
+	}
+	for _, c := range metrics {
+		if err := m.Registry.Register(c); err != nil {
+			done()
+			return nil, fmt.Errorf("register metrics: %w", err)
+		}
+	}
+	m.added.Store(&metrics, nil)
+	return done, nil
+}
+
+// Collector returns the metrics of Registry for another registry, without those of Go and the process.
+func (m *Monitor) Collector() prometheus.Collector { return changingCollector{m} }
+
+type changingCollector struct{ monitor *Monitor }
+
+// Describe describes nothing, which tells a registry that the set of metrics changes.
+func (changingCollector) Describe(chan<- *prometheus.Desc) {}
+
+func (c changingCollector) Collect(out chan<- prometheus.Metric) {
+	c.monitor.meshMetrics.Collect(out)
+	for list := range c.monitor.added.Range {
+		for _, collector := range *list.(*[]prometheus.Collector) {
+			collector.Collect(out)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/engine/check"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// Config holds the settings of a [Service]. A zero field means the documented default.
+type Config struct {
+	// DB is the database with the migrated outbox. The relay needs it, with at least 4 connections. Without a relay it
+	// is only checked for readiness, and may be nil. The service never closes it.
+	DB     *pgxpool.Pool
+	Schema outbox.Schema // default "mesh"
+
+	NATSURL       string        // NATS as the handlers' user, see [mesh.Connect]
+	NATSOptions   []nats.Option // for NATSURL, such as the result of [mesh.KeyFrom]
+	Subscriptions []mesh.Subscription
+
+	// Relay runs the outbox's relay in this process, in place of `jetmesh serve`. Every instance may set it: one relay
+	// is active and the others stand by. Missing streams are then created, if the NATS user may create them.
+	Relay bool
+	// RelayNATSURL is NATS as the relay's user; default NATSURL. Setting it implies Relay.
+	RelayNATSURL     string
+	RelayNATSOptions []nats.Option // default NATSOptions, unless RelayNATSURL is set
+	RelayConfig      outbox.RelayConfig
+
+	// Commands submits the compensation commands that services wrote in their transactions, as the role commands of
+	// `jetmesh serve` does. Set it if you use package saga/command and run no `jetmesh serve`.
+	Commands bool
+	// Workers run beside the handlers, on their mesh: a command executor or a saga relay, for example. Each must run
+	// until its context ends, and is called again on a new connection. A worker's error stops the service.
+	Workers []func(context.Context, *mesh.Mesh) error
+
+	// Listen is the address of GET /metrics, /livez and /readyz, which need no authentication; default none.
+	Listen string
+	// Mesh holds further settings, such as Prefix and DrainTimeout. The service sets Role.
+	Mesh mesh.Config
+
+	// Logger receives the log. Left unset, warnings and errors go to stderr.
+	Logger zerolog.Logger
+	// Slog receives the log in place of Logger. Set only one of the two.
+	Slog *slog.Logger
+}
+
+// prepare applies the defaults, and reports all invalid settings.
+func (cfg *Config) prepare() error {
+	if logging.IsZero(cfg.Logger) && cfg.Slog == nil {
+		cfg.Logger, cfg.Slog = cfg.Mesh.Logger, cfg.Mesh.Slog
+	}
+	log, logErr := logging.Choose(cfg.Logger, cfg.Slog)
+	cfg.Logger = logging.Or(log, logging.Default())
+	cfg.Mesh.Logger, cfg.Mesh.Slog = cfg.Logger, nil
+
+	cfg.Schema = cmp.Or(cfg.Schema, cfg.RelayConfig.Schema, outbox.DefaultSchema)
+	cfg.RelayConfig.Schema = cmp.Or(cfg.RelayConfig.Schema, cfg.Schema)
+	cfg.Relay = cfg.Relay || cfg.RelayNATSURL != ""
+	cfg.Mesh.CreateStreams = cfg.Mesh.CreateStreams || cfg.Relay
+	if cfg.RelayNATSURL == "" {
+		cfg.RelayNATSURL = cfg.NATSURL
+		if cfg.RelayNATSOptions == nil {
+			cfg.RelayNATSOptions = cfg.NATSOptions
+		}
+	}
+
+	_, prefixErr := mesh.NewNames(cfg.Mesh.Prefix)
+	errs := []error{logErr, prefixErr, cfg.Schema.Check()}
+	if cfg.NATSURL == "" && (cfg.handles() || cfg.RelayNATSURL == "") {
+		errs = append(errs, check.Errorf("NATSURL", "is missing: it looks like nats://handler:password@host:4222"))
+	}
+	if cfg.Relay && cfg.DB == nil {
+		errs = append(errs, check.Errorf("DB", "is missing: the relay needs the pool of the outbox's database"))
+	}
+	if cfg.RelayConfig.Schema != cfg.Schema {
+		errs = append(errs, check.Errorf("RelayConfig.Schema", "differs from Schema: set only Schema"))
+	}
+	if !cfg.Relay && !cfg.handles() {
+		errs = append(errs, check.Errorf("Subscriptions", "is empty and Relay is false, so there is nothing to run"))
+	}
+	return errors.Join(errs...)
+}
+
+// handles reports whether the service needs a connection as the handlers' user.
+func (cfg *Config) handles() bool {
+	return len(cfg.Subscriptions) > 0 || len(cfg.Workers) > 0 || cfg.Commands
+}
