@@ -73,6 +73,8 @@ var packages = []string{
 	"webhook/fiberhook",
 
 	// Operations
+	"internal/health",
+	"outbox/service",
 	"internal/doctor",
 	"admin/notify",
 	"admin/backup",

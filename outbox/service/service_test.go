@@ -70,7 +70,7 @@ func TestRelayStopsLastAndSettlesTheLastEvent(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- s.Run(ctx) }()
-	id := env.Write(meshtest.Event("orders"))[0].ID
+	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	<-began
 	stop()
 	awaitAnswer(t, s, "/readyz", 503, "the service is stopping")
@@ -92,7 +92,7 @@ func TestHealthAndMetricsInYourOwnServer(t *testing.T) {
 	own.MustRegister(s.Collector())
 	awaitAnswer(t, s, "/ops/readyz", 503, "Run has not been called")
 	env.Run("service", s.Run)
-	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].ID, "dispatched")
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, "dispatched")
 	awaitAnswer(t, s, "/ops/readyz", 200, "ready")
 	awaitAnswer(t, s, "/ops/livez", 200, "alive")
 	awaitAnswer(t, s, "/ops/metrics", 200, `jetmesh_outbox_lease_held{schema="mesh"} 1`)
@@ -109,7 +109,7 @@ func TestOneURLIsEnoughOnAnEmptyServer(t *testing.T) {
 	cfg := service.Config{DB: env.Pool, NATSURL: server.URL(), Relay: true, Subscriptions: orders(succeed), Listen: "127.0.0.1:0",
 		Mesh: mesh.Config{Topology: meshtest.Topology}, Slog: slog.New(slog.NewTextHandler(log, nil))}
 	env.Run("service", func(ctx context.Context) error { return service.Run(ctx, cfg) })
-	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].ID, "dispatched")
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, "dispatched")
 	if !log.Has("relay works") || !log.Has("url=http://127.0.0.1:", "/metrics") {
 		t.Errorf("the log is\n%s\nwant the relay's start and the address of the metrics", log)
 	}
@@ -127,7 +127,7 @@ func TestHandlersGoOnAfterTheirConnectionIsClosed(t *testing.T) {
 	awaitAnswer(t, s, "/readyz", 200, "ready")
 	(<-meshes).Conn().Close()
 	<-meshes
-	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].ID, "dispatched")
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, "dispatched")
 }
 
 func TestRunEndsWithAnErrorThatNamesTheRemedy(t *testing.T) {
