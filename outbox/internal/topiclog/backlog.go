@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"jetmesh/internal/retry"
 )
 
@@ -82,7 +84,7 @@ func (l *Log) planBacklog() (toCount, toCopy []*subscriber, pause time.Duration)
 	return toCount[:min(len(toCount), maxCounts)], toCopy[:min(len(toCopy), maxConsumers)], pause
 }
 
-var copyBacklog = copyStatement(`select unnest($1::text[]) as consumer`)
+var copyBacklog = copyStatements(`select unnest($1::text[]) as consumer`)
 
 // copyBatch copies the next events for subscribers that lag. After a failure each of them continues alone with one
 // event, and doubles its batch with each success. So all copies before a blocked one are made.
@@ -99,9 +101,12 @@ func (l *Log) copyBatch(ctx context.Context, list []*subscriber) error {
 	l.mu.Unlock()
 
 	var moves []move
-	batch := l.begin(lockTimeout, backlogLock)
-	l.queueCopy(batch, copyBacklog, consumers, limit, &moves)
-	err := l.commit(ctx, batch)
+	err := l.commitCopies(ctx, func(check bool) *pgx.Batch {
+		moves = nil
+		batch := l.begin(lockTimeout, backlogLock)
+		l.queueCopy(batch, copyBacklog[check], consumers, limit, &moves)
+		return batch
+	})
 
 	l.mu.Lock()
 	defer l.mu.Unlock()

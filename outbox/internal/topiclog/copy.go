@@ -1,6 +1,7 @@
 package topiclog
 
 import (
+	"context"
 	"strings"
 	"time"
 
@@ -21,6 +22,12 @@ const (
 	copyLockTimeout = 100 * time.Millisecond
 )
 
+const (
+	// checkPeriod is how long copying looks up ids and keys after a collision. Postgres logs each collision as an error.
+	checkPeriod     = 10 * time.Minute
+	uniqueViolation = "23505"
+)
+
 // keyPrefix starts a copy's key. Consumers have no "." in their names, so no two consumers or runs share a prefix.
 const keyPrefix = `case e.run when 0 then e.consumer else e.consumer || '.' || e.run end`
 
@@ -36,6 +43,9 @@ func sameAction(key string) string {
 	return `(select (o.consumer, o.event_type) = (e.consumer, e.event_type) from {{schema}}.outbox o where o.idempotency_key = ` + key + `)`
 }
 
+// isWanted tells whether subscriber s gets a copy of event e.
+const isWanted = `e.content_type <> '` + mesh.ErasedContentType + `' and e.numbered_at >= coalesce(s.start_at, '-infinity')`
+
 // nextEvents selects the next c.events events of consumer c, across its types. A type whose events were deleted by hand
 // yields a row without an id, which moves the place to the head.
 const nextEvents = `
@@ -45,43 +55,51 @@ from (
 		coalesce(e.position, (select last_position from {{schema}}.topic t where t.event_type = s.event_type and last_position > s.place)) as position
 	from {{schema}}.topic_subscriber s left join lateral (
 		select id, ctid as tid, idempotency_key, position, octet_length(payload) as size,
-			content_type <> '` + mesh.ErasedContentType + `' and numbered_at >= coalesce(s.start_at, '-infinity') as wanted
+			` + isWanted + ` as wanted
 		from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > s.place order by e.position limit c.events) e on true
 	where s.consumer = c.consumer and not s.removed
 	order by position limit c.events
 ) e where position is not null`
 
-// copyStatement returns the statement that copies the next events for the consumers that a query selects. $1 belongs to
-// that query; $2 to $5 are the bounds. It returns one row for each place that it moved.
+// candidates selects the next events for the consumers that the query {{consumers}} selects, with the ids and keys of
+// their copies. $1 belongs to that query; $2 to $5 are the bounds.
+const candidates = `
+select e.*, {{schema}}.topic_copy_id(e.id, e.consumer, e.run) as copy_id, ` + wantedKey + ` as key
+from (
+	select consumer, greatest(least($2::int, $3::int / count(*) over ()), 1) as events, $4::bigint / count(*) over () as bytes
+	from ({{consumers}} limit $5::int) c
+) c, lateral (` + nextEvents + `) e
+where e.bytes_before < c.bytes`
+
+// uncheckedCopies assumes that the outbox has none of the ids and keys. Otherwise the insert fails.
+const uncheckedCopies = `
+select consumer, event_type, position, id, tid, size, copy_id, false as rekeyed, key, wanted is true as made from (` + candidates + `) e`
+
+// checkedCopies looks up each id and key. Each "offset 0" makes Postgres compute a column once.
+var checkedCopies = `
+select consumer, event_type, position, id, tid, size, copy_id, held is false as rekeyed,
+	case when held is null then key when digest_held is null then ` + digestKey + ` end as key,
+	(wanted and held is not true and digest_held is not true and (select true from {{schema}}.outbox o where o.id = e.copy_id) is null) is true as made
+from (
+	select e.*, case when not held then ` + sameAction(digestKey) + ` end as digest_held from (
+		select e.*, case when key is not null then ` + sameAction("e.key") + ` end as held from (` + candidates + ` offset 0) e offset 0
+	) e offset 0
+) e`
+
+// insertCopies begins the insert of copies c of events e. It has no "on conflict", which would drop a copy whose seq or
+// key collides unexpectedly. The transaction must fail then.
+const insertCopies = `
+insert into {{schema}}.outbox (` + store.WrittenColumns + `)
+select c.copy_id, c.consumer, e.event_type, e.aggregate_type, e.aggregate_id, c.key, e.payload, e.content_type,
+	e.headers || jsonb_build_object('` + mesh.PublishedIDHeader + `', e.id), e.trace_id, e.max_retries, coalesce(e.occurred_at, e.created_at)`
+
+// copyEvents makes the copies that the query {{copies}} selects. It returns one row for each place that it moved.
 //
-// Each "offset 0" makes Postgres compute a column once. Payloads are fetched last, so that no sort carries them.
-//
-// The insert has no "on conflict", which would drop a copy whose seq or key collides unexpectedly. The transaction must
-// fail then. It takes its id before any row takes a seq, as the relay's search for gaps requires.
-func copyStatement(consumers string) string {
-	return strings.Replace(`
-with copies as materialized (
-	select consumer, event_type, position, id, tid, size, copy_id, held is false as rekeyed,
-		case when held is null then key when digest_held is null then `+digestKey+` end as key,
-		(wanted and held is not true and digest_held is not true and (select true from {{schema}}.outbox o where o.id = e.copy_id) is null) is true as made
-	from (
-		select e.*, case when not held then `+sameAction(digestKey)+` end as digest_held from (
-			select e.*, case when key is not null then `+sameAction("e.key")+` end as held from (
-				select e.*, {{schema}}.topic_copy_id(e.id, e.consumer, e.run) as copy_id,
-					case when e.idempotency_key is not null then `+wantedKey+` end as key
-				from (
-					select consumer, greatest(least($2::int, $3::int / count(*) over ()), 1) as events, $4::bigint / count(*) over () as bytes
-					from ({{consumers}} limit $5::int) c
-				) c, lateral (`+nextEvents+`) e
-				where e.bytes_before < c.bytes offset 0
-			) e offset 0
-		) e offset 0
-	) e
-),
-inserted as (
-	insert into {{schema}}.outbox (`+store.WrittenColumns+`)
-	select c.copy_id, c.consumer, c.event_type, e.aggregate_type, e.aggregate_id, c.key, e.payload, e.content_type,
-		e.headers || jsonb_build_object('`+mesh.PublishedIDHeader+`', c.id), e.trace_id, e.max_retries, coalesce(e.occurred_at, e.created_at)
+// Payloads are fetched last, so that no sort carries them. The transaction takes its id before any row takes a seq, as
+// the relay's search for gaps requires.
+const copyEvents = `
+with copies as materialized ({{copies}}),
+inserted as (` + insertCopies + `
 	from (select * from copies where case when made then pg_current_xact_id() is not null end order by position) c,
 		lateral (select * from {{schema}}.topic_event where ctid = c.tid offset 0) e
 	order by c.position
@@ -95,7 +113,27 @@ moved as (
 	insert into {{schema}}.topic_subscriber (consumer, event_type, place) select consumer, event_type, place from moves
 	on conflict (consumer, event_type) do update set place = excluded.place
 )
-select * from moves`, "{{consumers}}", consumers, 1)
+select * from moves`
+
+// copyStatements returns both forms of copyEvents for the consumers that a query selects, by whether they check.
+func copyStatements(consumers string) map[bool]string {
+	statement := func(copies string) string {
+		return strings.Replace(strings.Replace(copyEvents, "{{copies}}", copies, 1), "{{consumers}}", consumers, 1)
+	}
+	return map[bool]string{false: statement(uncheckedCopies), true: statement(checkedCopies)}
+}
+
+// commitCopies commits the batch that build returns. Ids and keys are rarely taken, so the first attempt does not look
+// them up. After a collision it builds the batch again with checks, and so do all steps for checkPeriod.
+func (l *Log) commitCopies(ctx context.Context, build func(check bool) *pgx.Batch) error {
+	if at := l.collidedAt.Load(); at == nil || time.Since(*at) > checkPeriod {
+		err := l.commit(ctx, build(false))
+		if store.SQLState(err) != uniqueViolation {
+			return err
+		}
+		l.collidedAt.Store(new(time.Now()))
+	}
+	return l.commit(ctx, build(true))
 }
 
 // A move is the progress of one subscriber in one type.
@@ -108,7 +146,7 @@ type move struct {
 	example             string // the id of one such published event
 }
 
-// queueCopy adds a statement made by copyStatement to a batch. Each consumer gets at most limit copies.
+// queueCopy adds a statement made by copyStatements to a batch. Each consumer gets at most limit copies.
 func (l *Log) queueCopy(batch *pgx.Batch, statement string, consumers []string, limit int, moves *[]move) {
 	var m move
 	l.queue(batch, statement, []any{consumers, limit, maxStepRows, maxStepBytes, maxConsumers},

@@ -20,7 +20,10 @@
 //
 // The live loop numbers and copies in one transaction. It touches only the subscribers of the types that it numbered.
 // The backlog loop serves the others in turn, and counts their unsettled copies. A subscriber without room holds its
-// place, and so the log.
+// place, and so the log. While events arrive one at a time, a shorter statement numbers and copies each.
+//
+// Copies are inserted without looking up their ids and keys. If one is taken, the transaction fails and runs again with
+// the lookups.
 //
 // The places in the table decide what is copied. The state in memory only decides when, and is read again after an
 // error.

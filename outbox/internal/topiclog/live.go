@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"jetmesh/internal/retry"
 )
 
@@ -18,17 +20,23 @@ const (
 
 // liveLoop numbers new events, and copies them for the subscribers that are at the head.
 func (l *Log) liveLoop(ctx context.Context) {
-	pause, failures, expected := minPoll, 0, false
+	pause, failures, expected, several := minPoll, 0, false, true
 	for ctx.Err() == nil {
 		found, err := l.published.Swap(false) || expected, error(nil)
 		if !found {
 			err = l.read(ctx, anyUnnumbered, nil, []any{&found}, nil)
 		}
-		numbered := 0
+		numbered, more := 0, false
 		if found {
 			l.used.Store(true)
-			// One subscriber's copy can fail the step. The backlog loop finds that subscriber, so number without copying.
-			numbered, err = l.liveStep(ctx, failures == 0)
+			kind := numberAndCopy
+			if failures > 0 { // one subscriber's copy can fail the step; the backlog loop finds that subscriber
+				kind = numberOnly
+			} else if !several && l.notifies.Load() {
+				kind = numberAndCopyOne
+			}
+			numbered, more, err = l.liveStep(ctx, kind)
+			several = more || numbered > 1
 		}
 		if err != nil {
 			if failures++; failures > 1 {
@@ -38,9 +46,9 @@ func (l *Log) liveLoop(ctx context.Context) {
 			continue
 		}
 		notifies := l.notifies.Load()
-		failures, expected = 0, numbered >= maxNumbered || numbered > 0 && !notifies
+		failures, expected = 0, more || numbered > 0 && !notifies
 		switch {
-		case numbered >= maxNumbered:
+		case more:
 			continue
 		case notifies || !l.used.Load():
 			pause = retry.Next(pause, minPoll, l.PollInterval)
@@ -90,12 +98,90 @@ select distinct s.consumer from unnest(nullif(current_setting('jetmesh.numbered'
 	select consumer from {{schema}}.topic_subscriber where event_type = t.name and not removed offset 0) s
 where s.consumer <> all($1::text[])`
 
-var copyLive = copyStatement(liveConsumers)
+var copyLive = copyStatements(liveConsumers)
 
-// liveStep numbers one batch of events. With andCopy, it copies them for live subscribers in the same transaction.
-func (l *Log) liveStep(ctx context.Context, andCopy bool) (numbered int, err error) {
+// copyOne does the work of number and the unchecked copyLive for one event. It needs no sort, window or
+// aggregate to be set up (measured: 0.7 instead of 1.9 ms). It copies for at most $4 consumers that are not in $1, and
+// that the tables show at the head of all their types. It returns a row for each, or one row without a consumer.
+const copyOne = `
+with event as (
+	update {{schema}}.topic_event e set position = $2::bigint + 1, numbered_at = greatest(clock_timestamp(), $3::timestamptz),
+		ordinal = 1 + coalesce((select published from {{schema}}.topic t where t.event_type = e.event_type), 0)
+	where id = (select id from {{schema}}.topic_event where position is null order by seq limit 1)
+	returning *
+),
+types as (
+	insert into {{schema}}.topic (event_type, published, last_position, last_at) select event_type, ordinal, position, numbered_at from event
+	on conflict (event_type) do update set published = excluded.published, last_position = excluded.last_position, last_at = excluded.last_at
+),
+copies as materialized (
+	select s.consumer, e.event_type, e.position, s.run, e.id, e.idempotency_key, ` + isWanted + ` as made
+	from event e, lateral (select * from {{schema}}.topic_subscriber where event_type = e.event_type and not removed offset 0) s
+	where s.consumer <> all($1::text[]) and not exists (
+		select from {{schema}}.topic_subscriber o where o.consumer = s.consumer and not o.removed
+			and o.place < (select last_position from {{schema}}.topic t where t.event_type = o.event_type) offset 0)
+	limit $4::int
+),
+inserted as (` + insertCopies + `
+	from event e, (
+		select consumer, {{schema}}.topic_copy_id(id, consumer, run) as copy_id, ` + wantedKey + ` as key from copies e where made) c
+),
+moved as (
+	insert into {{schema}}.topic_subscriber (consumer, event_type, place) select consumer, event_type, position from copies
+	on conflict (consumer, event_type) do update set place = excluded.place
+)
+select e.event_type, e.position, e.numbered_at, octet_length(e.payload), coalesce(c.consumer, ''), c.made is true,
+	(select seq from {{schema}}.topic_event where position is null order by seq offset 1 limit 1) is not null
+from event e left join copies c on true`
+
+// A stepKind says what one transaction of the live loop does.
+type stepKind int
+
+const (
+	numberOnly       stepKind = iota
+	numberAndCopy             // for the live subscribers
+	numberAndCopyOne          // the same, if only one event is expected
+)
+
+// A liveResult is what one transaction of the live loop has done.
+type liveResult struct {
+	heads    map[string]int64 // of the numbered types
+	headTime time.Time
+	numbered int
+	more     bool // further events may wait
+	moves    []move
+}
+
+// queueNumber adds the statement number to a batch.
+func (l *Log) queueNumber(batch *pgx.Batch, head int64, headTime time.Time, r *liveResult) {
+	var eventType string
+	var position int64
+	l.queue(batch, number, []any{maxNumbered, head, headTime}, []any{&eventType, &position, &r.headTime, nil}, func() {
+		r.heads[eventType], r.numbered = position, max(r.numbered, int(position-head))
+		r.more = r.numbered >= maxNumbered
+	})
+}
+
+// queueCopyOne adds the statement copyOne to a batch.
+func (l *Log) queueCopyOne(batch *pgx.Batch, others []string, head int64, headTime time.Time, r *liveResult) {
+	var m move
+	var made bool
+	l.queue(batch, copyOne, []any{others, head, headTime, maxConsumers},
+		[]any{&m.eventType, &m.place, &r.headTime, &m.bytes, &m.consumer, &made, &r.more}, func() {
+			r.heads[m.eventType], r.numbered, m.copies = m.place, 1, 1
+			if !made {
+				m.copies, m.bytes = 0, 0
+			}
+			if m.consumer != "" {
+				r.moves = append(r.moves, m)
+			}
+		})
+}
+
+// liveStep runs one transaction of the live loop. It reports whether further events may wait.
+func (l *Log) liveStep(ctx context.Context, kind stepKind) (numbered int, more bool, err error) {
 	if err := l.ensureLoaded(ctx); err != nil {
-		return 0, err
+		return 0, false, err
 	}
 	l.steps.RLock()
 	defer l.steps.RUnlock()
@@ -104,36 +190,39 @@ func (l *Log) liveStep(ctx context.Context, andCopy bool) (numbered int, err err
 	for consumer := range l.backlog {
 		others = append(others, consumer)
 	}
-	andCopy = andCopy && len(l.byType) > 0
+	if len(l.byType) == 0 {
+		kind = numberOnly
+	}
 	l.mu.Unlock()
 
-	var (
-		heads     = map[string]int64{}
-		eventType string
-		position  int64
-		moves     []move
-	)
-	batch := l.begin(copyLockTimeout, liveLock)
-	l.queue(batch, number, []any{maxNumbered, head, headTime}, []any{&eventType, &position, &headTime, nil}, func() {
-		heads[eventType], numbered = position, max(numbered, int(position-head))
+	var r liveResult
+	err = l.commitCopies(ctx, func(check bool) *pgx.Batch {
+		r = liveResult{heads: map[string]int64{}}
+		batch := l.begin(copyLockTimeout, liveLock)
+		if kind == numberAndCopyOne && !check {
+			l.queueCopyOne(batch, others, head, headTime, &r)
+			return batch
+		}
+		l.queueNumber(batch, head, headTime, &r)
+		if kind != numberOnly {
+			l.queueCopy(batch, copyLive[check], others, maxBatch, &r.moves)
+		}
+		return batch
 	})
-	if andCopy {
-		l.queueCopy(batch, copyLive, others, maxBatch, &moves)
-	}
-	if err := l.commit(ctx, batch); err != nil {
+	if err != nil {
 		l.loaded.Store(false) // the transaction may have committed
-		return 0, fmt.Errorf("number published events: %w", err)
+		return 0, false, fmt.Errorf("number published events: %w", err)
 	}
-	if numbered == 0 {
-		return 0, nil
+	if r.numbered == 0 {
+		return 0, false, nil
 	}
-	l.Metrics.published.Add(int64(numbered))
+	l.Metrics.published.Add(int64(r.numbered))
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.session.Arrived(numbered, l.applyMoves(moves))
-	l.head, l.headTime = head+int64(numbered), headTime
-	for eventType, position := range heads {
+	l.session.Arrived(r.numbered, l.applyMoves(r.moves))
+	l.head, l.headTime = head+int64(r.numbered), r.headTime
+	for eventType, position := range r.heads {
 		l.heads[eventType] = position
 		for _, s := range l.byType[eventType] {
 			if s.places[eventType] < position {
@@ -144,5 +233,5 @@ func (l *Log) liveStep(ctx context.Context, andCopy bool) (numbered int, err err
 			}
 		}
 	}
-	return numbered, nil
+	return r.numbered, r.more, nil
 }

@@ -51,3 +51,39 @@ func TestManyPublishesStopTheNotifications(t *testing.T) {
 	await(e, true, `select exists (select from woken)`)
 	await(e, true, `select relay_asleep from mesh.meta`)
 }
+
+// While writers notify, a lone event has a statement of its own. It must copy as the general statement does.
+func TestLoneEventsAreCopiedLikeABatch(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.subscribe("c", oldest, "a", "b")
+	e.subscribe("future", time.Now().Add(time.Hour), "a")
+	j := e.handle("c", "a", "b")
+	e.relay()
+	e.awaitSynced()
+	await(e, true, `select relay_asleep from mesh.meta`)
+	publish := func(eventType string, n int) {
+		e.publish(eventType, n, n)
+		e.exec(e.Pool, `select pg_notify('mesh_outbox', $1)`, store.PublishedNotice)
+		j.expect(t, span(1, n))
+	}
+	publish("a", 1)
+	publish("b", 2)
+	publish("a", 3)
+
+	// The relay believes that c is at the head. The tables say that it lacks event 4, of its other type.
+	publish("b", 4)
+	e.AwaitCount("dispatched", 4)
+	e.exec(e.Pool, `delete from mesh.outbox where idempotency_key = 'c:b-4'; update mesh.topic_subscriber set place = 2 where event_type = 'b'`)
+	e.publish("a", 5, 5)
+	await(e, "c:a-1 c:b-2 c:a-3 c:b-4 c:a-5", `select string_agg(o.idempotency_key, ' ' order by o.seq)
+		from mesh.outbox o join mesh.topic_event e on e.id::text = o.headers ->> $1 and o.id = mesh.topic_copy_id(e.id, 'c', 0)`, mesh.PublishedIDHeader)
+
+	// A written event counts as the copy.
+	e.exec(e.Pool, `select mesh.write('c', 'a', 'order', 'O-1', '6', idempotency_key => 'c:a-6')`)
+	e.publish("a", 6, 6)
+	await(e, "6 6", `select string_agg(place::text, ' ') from mesh.topic_subscriber where event_type = 'a'`)
+	await(e, "1 1 2 2 3 4", `select string_agg(ordinal::text, ' ' order by position) from mesh.topic_event`)
+	await(e, 6, copiesOf, "c")
+	await(e, 0, copiesOf, "future")
+}

@@ -67,6 +67,8 @@ type Log struct {
 	used     atomic.Bool // this outbox has a published event, or the mesh has a subscriber
 	notifies atomic.Bool // writers notify, so the live loop need not poll
 
+	collidedAt atomic.Pointer[time.Time] // when the id or key of a copy was last found taken
+
 	wakeLive, wakeBacklog, wakeRuns, wakeSync signal
 	published                                 atomic.Bool // a notification has announced an event
 
@@ -107,7 +109,7 @@ func (l *Log) Recover(ctx context.Context) {
 	for more := err == nil; more; {
 		var numbered int
 		var worked bool
-		if numbered, err = l.liveStep(ctx, true); err == nil {
+		if numbered, _, err = l.liveStep(ctx, numberAndCopy); err == nil {
 			worked, _ = l.backlogStep(ctx)
 		}
 		more = err == nil && ctx.Err() == nil && (numbered >= maxNumbered || worked)
