@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"unicode/utf8"
 
 	"jetmesh/mesh"
 )
@@ -58,7 +59,9 @@ func SetHeaders(e *mesh.Event, column []byte) error {
 	if len(column) <= len("{}") {
 		return nil
 	}
-	if json.Unmarshal(column, &e.Headers) != nil {
+	if name, value, ok := onePlainHeader(string(column)); ok {
+		e.Headers = map[string]string{name: value}
+	} else if json.Unmarshal(column, &e.Headers) != nil {
 		// Another program wrote a value that is not a string: use its JSON text.
 		var values map[string]json.RawMessage
 		if err := json.Unmarshal(column, &values); err != nil {
@@ -80,6 +83,15 @@ func SetHeaders(e *mesh.Event, column []byte) error {
 		e.Headers = nil
 	}
 	return nil
+}
+
+// onePlainHeader parses the text of a jsonb object that has one string and no escapes, as most copies of published
+// events do. json.Unmarshal would take a tenth of the relay's CPU time for it.
+func onePlainHeader(text string) (name, value string, ok bool) {
+	text, opens := strings.CutPrefix(text, `{"`)
+	text, closes := strings.CutSuffix(text, `"}`)
+	name, value, found := strings.Cut(text, `": "`)
+	return name, value, opens && closes && found && strings.Count(text, `"`) == 2 && !strings.Contains(text, `\`) && utf8.ValidString(text)
 }
 
 // CleanText replaces NUL and invalid UTF-8, which a text column rejects. One such error message must not block a whole
