@@ -177,8 +177,9 @@ func (b *bench) awaitSubscribers(ctx context.Context, n int) error {
 	return b.awaitZero(ctx, "the relay to store the subscribers", `select $1::int - count(*) from {{schema}}.topic_subscriber`, n)
 }
 
+// awaitNumbered reads only the ends of an index. Counting a million rows at each poll would occupy a core.
 func (b *bench) awaitNumbered(ctx context.Context) error {
-	return b.awaitZero(ctx, "events to be numbered", `select count(*) from {{schema}}.topic_event where position is null`)
+	return b.awaitZero(ctx, "events to be numbered", `select coalesce(max(seq) - min(seq) + 1, 0) from {{schema}}.topic_event where position is null`)
 }
 
 // awaitZero waits until a query returns 0.
