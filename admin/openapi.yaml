@@ -2333,6 +2333,7 @@ components:
             withheld: {type: string, description: 'the permission without which payload, headers, errors and attempts are left out'}
             payload: {x-go-type: json.RawMessage, description: 'JSON as it was written, byte for byte'}
             payloadBase64: {type: string, description: a payload that is not JSON}
+            payloadHidden: {type: boolean, description: 'the payload is left out, because it is not JSON and cannot be searched for hidden fields'}
             contentType: {type: string}
             headers: {type: object, additionalProperties: {type: string}}
             attempts: {type: array, items: {$ref: '#/components/schemas/Attempt'}}
@@ -2363,6 +2364,7 @@ components:
         contentType: {type: string}
         payload: {x-go-type: json.RawMessage, description: 'JSON as it was published, byte for byte'}
         payloadBase64: {type: string, description: a payload that is not JSON}
+        payloadHidden: {type: boolean, description: 'the payload is left out, because it is not JSON and cannot be searched for hidden fields'}
         headers: {type: object, additionalProperties: {type: string}}
         subscriberCount: {type: integer, description: 0 for an event without subscribers}
         states: {type: array, description: 'all subscribers, counted by state', items: {$ref: '#/components/schemas/StateCount'}}
@@ -2408,7 +2410,7 @@ components:
         idempotencyKey: {type: string, minLength: 1, maxLength: 128}
         traceId: {type: string, minLength: 1, maxLength: 128}
         notBefore: {type: string, format: date-time, description: until then the event waits in /scheduled-events}
-        maxRetries: {type: integer, minimum: 0, maximum: 1000, x-go-type-skip-optional-pointer: false}
+        maxRetries: {type: integer, minimum: 0, maximum: 1000, x-go-type-skip-optional-pointer: false, description: 'attempts, the first one included: 3 means three attempts; 0 and 1 mean one'}
         contentType: {type: string, maxLength: 128}
         headers: {type: object, additionalProperties: {type: string, maxLength: 4096}, maxProperties: 64}
         payload: {x-go-type: json.RawMessage, description: 'any JSON, kept byte for byte; it or payloadBase64 is required unless contentType is another than JSON'}
@@ -2563,6 +2565,7 @@ components:
             withheld: {type: string, description: 'the permission without which payload, headers, errors and attempts are left out'}
             payload: {x-go-type: json.RawMessage, description: 'JSON as it was written, byte for byte'}
             payloadBase64: {type: string, description: a payload that is not JSON}
+            payloadHidden: {type: boolean, description: 'the payload is left out, because it is not JSON and cannot be searched for hidden fields'}
             contentType: {type: string}
             headers: {type: object, additionalProperties: {type: string}}
             attempts: {type: array, items: {$ref: '#/components/schemas/Attempt'}}
@@ -2590,7 +2593,7 @@ components:
         idempotencyKey: {type: string, minLength: 1, maxLength: 128}
         traceId: {type: string, minLength: 1, maxLength: 128}
         notBefore: {type: string, format: date-time, description: until then the command stays pending}
-        maxRetries: {type: integer, minimum: 0, maximum: 1000, x-go-type-skip-optional-pointer: false}
+        maxRetries: {type: integer, minimum: 0, maximum: 1000, x-go-type-skip-optional-pointer: false, description: 'attempts, the first one included: 3 means three attempts; 0 and 1 mean one'}
         contentType: {type: string, maxLength: 128}
         headers: {type: object, additionalProperties: {type: string, maxLength: 4096}, maxProperties: 64}
         payload: {x-go-type: json.RawMessage, description: 'any JSON, kept byte for byte; it or payloadBase64 is required unless contentType is another than JSON'}
@@ -2721,6 +2724,7 @@ components:
         withheld: {type: string, description: 'the permission without which payload, headers, errors and attempts are left out'}
         payload: {x-go-type: json.RawMessage, description: 'JSON as it was written, byte for byte'}
         payloadBase64: {type: string}
+        payloadHidden: {type: boolean, description: 'the payload is left out, because it is not JSON and cannot be searched for hidden fields'}
         contentType: {type: string}
         headers: {type: object, additionalProperties: {type: string}}
     DeadLetterPage:
@@ -3359,7 +3363,7 @@ components:
         requestTimeoutSeconds: {type: integer, minimum: 1, maximum: 300, description: 'default: 15'}
         concurrency: {type: integer, minimum: 1, maximum: 1000, description: 'requests at once, of each process (default: 16)'}
         ratePerSecond: {type: integer, minimum: 1, maximum: 1000000, description: 'of each process (default: no bound)'}
-        maxRetries: {type: integer, minimum: 1, maximum: 1000, description: 'default: 300'}
+        maxRetries: {type: integer, minimum: 1, maximum: 1000, description: 'attempts, the first one included: 3 means three attempts; default: 300'}
         disableAfterSeconds: {type: integer, minimum: -1, maximum: 31536000, description: 'of nothing but failures, at least 60; -1: never (default: 432000)'}
         tenant: {type: string, minLength: 1, maxLength: 128, description: 'it gets only events whose header tenant has this value; cannot be changed'}
         ordered: {type: boolean, description: 'the events of an aggregate are sent one at a time, and a failed one blocks its followers; cannot be changed'}

@@ -67,3 +67,46 @@ func TestExampleThatIsNotUTF8LeavesResponsesValid(t *testing.T) {
 		t.Errorf("got %q; want valid UTF-8 with a replacement character", r)
 	}
 }
+
+func TestPayloadsThatCannotBeSearchedStaySafe(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env, func(c *admin.Config) { c.HiddenFields = []string{"card", "application/cbor"} })
+	const payload = "\n\x044111"
+	encoded := base64.StdEncoding.EncodeToString([]byte(payload))
+	runStatements(t, env, logOneEvent, `update mesh.topic_event set content_type = 'application/protobuf', payload = decode('`+encoded+`', 'base64')`,
+		copyForLoyalty, `update mesh.outbox set status = 'failed', error_code = 'bad'`)
+	copyID := answer[client.PublishedEvent](t, s.ask("GET", base+"/published-events/"+publishedID, "")).Subscribers[0].CopyId
+	write := func(contentType string) string {
+		e := meshtest.Event("orders")
+		e.ContentType, e.Payload = contentType, []byte(payload)
+		return env.Write(e)[0].Row.ID
+	}
+	written := write("application/protobuf")
+	for path, hidden := range map[string]bool{
+		"/published-events/" + publishedID: true, "/events/" + copyID: true, "/events/" + write("application/CBOR; v=1"): true, "/events/" + written: false,
+		"/events?consumer=loyalty&format=jsonl&payloads=true": true,
+	} {
+		body := string(s.ask("GET", base+path, "").body)
+		if strings.Contains(body, encoded) == hidden || strings.Contains(body, `"payloadHidden":true`) != hidden {
+			t.Errorf("%s: got %s, want payloadHidden %t, and the payload only if it is not hidden", path, body, hidden)
+		}
+	}
+	for _, id := range []string{publishedID, written} {
+		if r := s.ask("GET", base+"/trace/"+id, ""); !strings.Contains(string(r.body), "(application/protobuf, not decoded)") {
+			t.Errorf("trace %s: got %s, want it to say that application/protobuf is not decoded", id, r)
+		}
+	}
+
+	replace := base + "/events/" + copyID + "/replace"
+	if r := s.ask("POST", replace, `{"reason":"r","payload":{"card":1}}`); r.status != 422 || !r.names("contentType") {
+		t.Errorf("JSON in place of protobuf: got %s, want status 422 and an error for contentType", r)
+	}
+	r := s.ask("POST", replace, `{"reason":"r","payloadBase64":"CAE="}`)
+	if r.status != 201 {
+		t.Fatalf("protobuf in place of protobuf: got %s, want status 201", r)
+	}
+	if row, _ := env.Row(decode[client.EventDetail](t, r.body).Id); string(row.Payload) != "\x08\x01" || row.ContentType != "application/protobuf" {
+		t.Errorf("the replacement is %q as %s, want 08 01 as application/protobuf", row.Payload, row.ContentType)
+	}
+}

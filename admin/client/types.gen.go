@@ -1068,7 +1068,10 @@ type CommandDetail struct {
 	Payload json.RawMessage `json:"payload,omitempty,omitzero"`
 
 	// PayloadBase64 a payload that is not JSON
-	PayloadBase64 string        `json:"payloadBase64,omitempty,omitzero"`
+	PayloadBase64 string `json:"payloadBase64,omitempty,omitzero"`
+
+	// PayloadHidden the payload is left out, because it is not JSON and cannot be searched for hidden fields
+	PayloadHidden bool          `json:"payloadHidden,omitempty,omitzero"`
 	Reason        string        `json:"reason,omitempty,omitzero"`
 	RetryCount    int           `json:"retryCount"`
 	SettledAt     time.Time     `json:"settledAt,omitempty,omitzero"`
@@ -1134,7 +1137,9 @@ type CommandNew struct {
 	ContentType    string            `json:"contentType,omitempty,omitzero"`
 	Headers        map[string]string `json:"headers,omitempty,omitzero"`
 	IdempotencyKey string            `json:"idempotencyKey,omitempty,omitzero"`
-	MaxRetries     *int              `json:"maxRetries,omitempty"`
+
+	// MaxRetries attempts, the first one included: 3 means three attempts; 0 and 1 mean one
+	MaxRetries *int `json:"maxRetries,omitempty"`
 
 	// NotBefore until then the command stays pending
 	NotBefore time.Time `json:"notBefore,omitempty,omitzero"`
@@ -1230,10 +1235,13 @@ type DeadLetter struct {
 	// Payload JSON as it was written, byte for byte
 	Payload       json.RawMessage `json:"payload,omitempty,omitzero"`
 	PayloadBase64 string          `json:"payloadBase64,omitempty,omitzero"`
-	RetryCount    int             `json:"retryCount"`
-	Seq           int64           `json:"seq"`
-	Subscription  string          `json:"subscription"`
-	TraceId       string          `json:"traceId,omitempty,omitzero"`
+
+	// PayloadHidden the payload is left out, because it is not JSON and cannot be searched for hidden fields
+	PayloadHidden bool   `json:"payloadHidden,omitempty,omitzero"`
+	RetryCount    int    `json:"retryCount"`
+	Seq           int64  `json:"seq"`
+	Subscription  string `json:"subscription"`
+	TraceId       string `json:"traceId,omitempty,omitzero"`
 
 	// Withheld the permission without which payload, headers, errors and attempts are left out
 	Withheld string `json:"withheld,omitempty,omitzero"`
@@ -1411,7 +1419,10 @@ type EventDetail struct {
 	Payload json.RawMessage `json:"payload,omitempty,omitzero"`
 
 	// PayloadBase64 a payload that is not JSON
-	PayloadBase64 string    `json:"payloadBase64,omitempty,omitzero"`
+	PayloadBase64 string `json:"payloadBase64,omitempty,omitzero"`
+
+	// PayloadHidden the payload is left out, because it is not JSON and cannot be searched for hidden fields
+	PayloadHidden bool      `json:"payloadHidden,omitempty,omitzero"`
 	PublishedAt   time.Time `json:"publishedAt,omitempty,omitzero"`
 
 	// PublishedId id of the published event that this event is a copy of
@@ -1549,7 +1560,9 @@ type EventNew struct {
 	EventType      string            `json:"eventType"`
 	Headers        map[string]string `json:"headers,omitempty,omitzero"`
 	IdempotencyKey string            `json:"idempotencyKey,omitempty,omitzero"`
-	MaxRetries     *int              `json:"maxRetries,omitempty"`
+
+	// MaxRetries attempts, the first one included: 3 means three attempts; 0 and 1 mean one
+	MaxRetries *int `json:"maxRetries,omitempty"`
 
 	// NotBefore until then the event waits in /scheduled-events
 	NotBefore time.Time `json:"notBefore,omitempty,omitzero"`
@@ -2035,7 +2048,10 @@ type PublishedEvent struct {
 
 	// PayloadBase64 a payload that is not JSON
 	PayloadBase64 string `json:"payloadBase64,omitempty,omitzero"`
-	Position      int64  `json:"position,omitempty,omitzero"`
+
+	// PayloadHidden the payload is left out, because it is not JSON and cannot be searched for hidden fields
+	PayloadHidden bool  `json:"payloadHidden,omitempty,omitzero"`
+	Position      int64 `json:"position,omitempty,omitzero"`
 
 	// States all subscribers, counted by state
 	States []StateCount `json:"states"`
@@ -2705,7 +2721,7 @@ type WebhookEndpointInput struct {
 	// Match headers that an event must have. An update without it keeps it; {} removes it
 	Match *map[string]string `json:"match,omitempty"`
 
-	// MaxRetries default: 300
+	// MaxRetries attempts, the first one included: 3 means three attempts; default: 300
 	MaxRetries int `json:"maxRetries,omitempty,omitzero"`
 
 	// Method default: POST

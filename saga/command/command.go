@@ -50,8 +50,8 @@ type Command struct {
 	// TraceParent and TraceState are the W3C trace context of the caller that enqueued the command.
 	TraceParent string `json:"traceParent,omitempty"`
 	TraceState  string `json:"traceState,omitempty"`
-	// MaxRetries is how many failures exhaust the command; default 10, at most 1000. [mesh.NoRetries] and 1 mean one
-	// attempt, and are stored as 1.
+	// MaxRetries is how many failures exhaust the command: 3 means three attempts. Default 10, at most 1000.
+	// [mesh.NoRetries] and 1 mean one attempt, and are stored as 1.
 	MaxRetries int `json:"maxRetries"`
 	// NotBefore delays the command: it stays pending until the first sweep after this time, by the NATS server's clock.
 	// An operator's decision ends the delay.

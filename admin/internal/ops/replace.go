@@ -1,7 +1,9 @@
 package ops
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"strings"
 
 	"jetmesh/admin/client"
@@ -38,6 +40,10 @@ func (s *Handlers) ReplaceEvent(ctx context.Context, r handler.In[client.Replace
 	if original.Consumer == command.BridgeConsumer {
 		return handler.Out{}, &outbox.StateError{Op: outbox.OpReplace, EventID: r.Id, Status: original.Status, Reason: "it carries a compensation command: skip it, and enqueue a new command"}
 	}
+	if b.ContentType == "" && isJSONDocument(payload) && !json.Valid(original.Payload) && !strings.HasPrefix(original.ContentType, "text/") {
+		return handler.Out{}, &mesh.FieldError{Field: "contentType", Reason: "is missing: the new payload is JSON, but the event is " +
+			original.ContentType + ". Send a payload in that format, or name the new content type"}
+	}
 	if payload, err = rawjson.Unmask(payload, original.Payload, s.Console.HiddenFields); err != nil {
 		return handler.Out{}, &mesh.FieldError{Field: "payload", Reason: err.Error()}
 	}
@@ -49,4 +55,9 @@ func (s *Handlers) ReplaceEvent(ctx context.Context, r handler.In[client.Replace
 	detail := EventDetailOf(&row)
 	detail.MaxRetries = s.Failures.Retries(row.Consumer, row.MaxRetries)
 	return handler.Out{Status: 201, ETag: handler.ETag(outbox.Version(row, nil)), Body: detail}, nil
+}
+
+// isJSONDocument reports whether payload is a JSON object or array. Other short values may be JSON by chance.
+func isJSONDocument(payload []byte) bool {
+	return json.Valid(payload) && bytes.ContainsAny(bytes.TrimSpace(payload)[:1], "{[")
 }

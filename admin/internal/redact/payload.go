@@ -3,9 +3,14 @@ package redact
 import (
 	"encoding/base64"
 	"encoding/json"
+	"mime"
 	"reflect"
+	"slices"
+	"strings"
 
+	"jetmesh/admin/client"
 	"jetmesh/admin/internal/rawjson"
+	"jetmesh/mesh"
 )
 
 // Payloads masks the values of the named fields, at any depth, in all payloads of a response.
@@ -27,8 +32,26 @@ func Payloads(v reflect.Value, fields []string) {
 		}
 		if f := v.FieldByName("PayloadBase64"); f.CanSet() {
 			f.SetString(hideInBase64(f.String(), fields))
+			if hidden := v.FieldByName("PayloadHidden"); hidden.CanSet() && hidesWhole(v, fields) {
+				f.SetString("")
+				hidden.SetBool(true)
+			}
 		}
 	}
+}
+
+// hidesWhole reports whether a record's payload is left out, because it is not JSON and so may contain a hidden field
+// unnoticed. That applies to published events and their copies. Clients rely on getting other such payloads, so those
+// are left out only if fields names their content type.
+func hidesWhole(record reflect.Value, fields []string) bool {
+	payload, _ := base64.StdEncoding.DecodeString(record.FieldByName("PayloadBase64").String())
+	if len(payload) == 0 || json.Valid(payload) {
+		return false
+	}
+	headers, _ := record.FieldByName("Headers").Interface().(map[string]string)
+	media, _, _ := mime.ParseMediaType(record.FieldByName("ContentType").String())
+	return record.Type() == reflect.TypeFor[client.PublishedEvent]() || headers[mesh.PublishedIDHeader] != "" ||
+		slices.ContainsFunc(fields, func(field string) bool { return strings.EqualFold(field, media) })
 }
 
 // hideInBase64 masks a payload that is JSON but is shown in base64, because it is not UTF-8 or has another content

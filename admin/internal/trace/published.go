@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"mime"
 	"slices"
 	"strings"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
 )
@@ -82,7 +84,7 @@ func (t *tracer) addPublished(e *published.Event) (copies []string) {
 		details["idempotencyKey"] = e.IdempotencyKey
 	}
 	items := []orderedItem{{traceItem: traceItem{At: e.CreatedAt.UTC(), Kind: "event", EventId: e.ID, Status: "published", Details: details,
-		Summary: fmt.Sprintf("published: %s of %s %s; %s", e.Type, e.AggregateType, e.AggregateID, summary)}}}
+		Summary: fmt.Sprintf("published: %s of %s %s%s; %s", e.Type, e.AggregateType, e.AggregateID, notDecoded(e.ContentType), summary)}}}
 	if len(e.Subscribers) > maxSubscribers {
 		t.markIncomplete(fmt.Sprintf("subscribers beyond %d for each published event", maxSubscribers))
 	}
@@ -107,9 +109,18 @@ func (t *tracer) writtenSummary(r *outbox.Row) string {
 	defer t.mu.Unlock()
 	switch {
 	case id == "":
-		return "written: " + what
+		return "written: " + what + notDecoded(r.ContentType)
 	case t.subjects[id] != "":
 		return "copied to " + r.Consumer
 	}
-	return "copied: " + what + ", from published event " + id
+	return "copied: " + what + notDecoded(r.ContentType) + ", from published event " + id
+}
+
+// notDecoded names a content type other than JSON, and returns "" otherwise.
+func notDecoded(contentType string) string {
+	media, _, _ := mime.ParseMediaType(contentType)
+	if media == "" || media == mesh.DefaultContentType || media == mesh.ErasedContentType || strings.HasSuffix(media, "+json") {
+		return ""
+	}
+	return " (" + media + ", not decoded)"
 }

@@ -55,7 +55,7 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 		return // the server redelivers the message to the next lease holder
 	}
 	if h.deliverySeq != o.lastDelivery+1 {
-		o.r.log.Info().Uint64("delivery", h.deliverySeq).Uint64("after_seq", o.lastDelivery).Msg("deliveries are missing, asking for them again")
+		o.r.log.Info().Uint64("delivery", h.deliverySeq).Uint64("last_delivery", o.lastDelivery).Msg("deliveries are missing, asking for them again")
 		switch t := o.takeover; {
 		case t == nil || !t.foreign:
 			o.takeover = &takeover{since: time.Now()}

@@ -135,3 +135,21 @@ func TestPayloadsStayByteForByte(t *testing.T) {
 	b.confirm("Write")
 	b.sees(`The value of "card" is hidden from you`)
 }
+
+func TestPayloadsThatCannotBeDecodedAreNamedAndNotEdited(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	rejecting(env)
+	message := "\n$0198f0a0-0000-7000-8000-000000000001" // a protobuf message that is also printable text
+	written := env.Write(withPayload("application/protobuf", message), withPayload("application/cbor", message))
+	env.AwaitCount("failed", 2)
+	s := serve(t, env, func(c *admin.Config) { c.HiddenFields = []string{"card", "application/cbor"} })
+	b := newTab(t, s.base, desk)
+	b.open("/events/" + written[0].Row.ID)
+	b.sees("The console cannot decode application/protobuf. Hidden fields are hidden only in JSON.")
+	if !eval[bool](b, `document.body.innerHTML.includes('The console cannot edit application/protobuf. Use jetmesh events replace.')`) {
+		t.Error("Edit and replay is offered, want it refused with the content type")
+	}
+	b.open("/events/" + written[1].Row.ID)
+	b.sees("The payload is hidden: application/cbor cannot be decoded")
+}

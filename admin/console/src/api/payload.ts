@@ -5,6 +5,7 @@ import { api } from './client';
 export interface Message {
   payloadText?: string;
   payloadBase64?: string;
+  payloadHidden?: boolean;
   contentType?: string;
   headers?: Record<string, string>;
   withheld?: string;
@@ -23,12 +24,15 @@ export function keepPayloads(): void {
   });
 }
 
-/** The payload as text that encodes to the same bytes; undefined if it is binary. */
+/**
+ * The payload as text that encodes to the same bytes; undefined if it is binary or hidden. The content type decides:
+ * a protobuf message may be valid UTF-8 by chance, and editing it as text would break its length prefixes.
+ */
 export function textOf(m: Message): string | undefined {
   if (m.payloadText !== undefined) return m.payloadText;
+  if (m.payloadHidden || !isTextType(m.contentType)) return undefined;
   try {
-    const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(Uint8Array.from(atob(m.payloadBase64 ?? ''), (c) => c.charCodeAt(0)));
-    return /^text\/|xml|json/i.test(m.contentType ?? '') || !/[^\P{Cc}\t\n\r]/u.test(text) ? text : undefined;
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(Uint8Array.from(atob(m.payloadBase64 ?? ''), (c) => c.charCodeAt(0)));
   } catch {
     return undefined;
   }
@@ -37,6 +41,10 @@ export function textOf(m: Message): string | undefined {
 /** A payload is sent in base64, since JSON would lose the white space around it. */
 export function base64Of(text: string): string {
   return btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(''));
+}
+
+function isTextType(contentType = 'application/json'): boolean {
+  return /^text\/|^[^;]*[/+-](json|ndjson|xml|yaml|toml|urlencoded|javascript|graphql|sql)\s*(;|$)|;\s*charset=/i.test(contentType);
 }
 
 export function isJsonType(contentType = 'application/json'): boolean {

@@ -3,7 +3,7 @@ import '../style/payload.css';
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 
-import { type Message, textOf } from '../api/payload';
+import { isJsonType, type Message, textOf } from '../api/payload';
 import { parse, type Value } from '../jsontext';
 import { me } from '../session';
 import { count } from '../words';
@@ -64,6 +64,11 @@ function Long({ text }: { text: string }): JSX.Element {
   return <><Marked text={head} />{' '}<button class="copy x" type="button" onClick={() => setOpen(true)}>{count(text.length - head.length, 'more character')}</button></>;
 }
 
+function whyNoPayload(m: Message): string {
+  if (m.payloadHidden) return `The payload is hidden: ${m.contentType ?? 'it'} cannot be decoded, so it cannot be searched for hidden fields.`;
+  return m.trimmed ? 'The payload, key, headers and attempts were dropped to make room for newer commands.' : 'No payload.';
+}
+
 /** The payload and headers of a record, as far as the token may see them. */
 export function Payload({ of }: { of: Message }): JSX.Element {
   const [raw, setRaw] = useState(false);
@@ -76,7 +81,7 @@ export function Payload({ of }: { of: Message }): JSX.Element {
     <>
       <section class="sec">
         <div class="sec-head">
-          <h2>Payload</h2><span class="faint">{of.contentType ?? 'application/json'}{plain === undefined && ', shown in base64'}</span>
+          <h2>Payload</h2><span class="faint">{of.contentType ?? 'application/json'}{plain === undefined && text && ', shown in base64'}</span>
           {text && (
             <span class="end btns">
               <button class="link" type="button" aria-label="Copy payload" onClick={() => void copy(text, plain === undefined ? 'the payload in base64' : 'the payload')}>Copy</button>
@@ -84,7 +89,10 @@ export function Payload({ of }: { of: Message }): JSX.Element {
             </span>
           )}
         </div>
-        {text ? <Code text={text} raw={raw || !json} /> : <p class="dim">{of.trimmed ? 'The payload, key, headers and attempts were dropped to make room for newer commands.' : 'No payload.'}</p>}
+        {text ? <Code text={text} raw={raw || !json} /> : <p class="dim">{whyNoPayload(of)}</p>}
+        {plain === undefined && text && (
+          <p class="dim">The console cannot decode {of.contentType}.{!isJsonType(of.contentType) && Boolean(me.value?.hiddenFields?.length) && ' Hidden fields are hidden only in JSON.'}</p>
+        )}
       </section>
       {headers.length > 0 && (
         <section class="sec">

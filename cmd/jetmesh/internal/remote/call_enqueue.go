@@ -44,7 +44,7 @@ func (n *recordFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&n.aggregateID, "aggregate-id", "", "aggregate id")
 	flags.StringVar(&n.key, "key", "", "idempotency key; if the key exists, nothing is written")
 	flags.StringVar(&n.traceID, "trace-id", "", "trace id (default: a new id)")
-	flags.IntVar(&n.maxRetries, "max-retries", -1, "failed attempts before it is exhausted (default: the handler's setting, or 10)")
+	flags.IntVar(&n.maxRetries, "max-retries", -1, "attempts in all: 3 means three attempts (default: the handler's setting, or 10)")
 	flags.Lookup("max-retries").DefValue = "0" // the help text omits a default of "0"
 	flags.StringArrayVar(&n.headerPairs, "header", nil, "a header, NAME=VALUE; may be repeated")
 	flags.StringVar(&n.payload, "payload", "", "payload: JSON, unless --content-type is given")

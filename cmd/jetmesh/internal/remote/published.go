@@ -73,7 +73,7 @@ func showPublished(t *operate.Table, a operate.Answer[client.PublishedEvent]) {
 	t.Field("key", e.IdempotencyKey)
 	t.Field("trace", e.TraceId)
 	t.Field("created", e.CreatedAt)
-	recordContent{e.ContentType, e.Headers, e.Payload, e.PayloadBase64}.show(t)
+	recordContent{e.ContentType, e.Headers, e.Payload, e.PayloadBase64, e.PayloadHidden}.show(t)
 	t.Field("subscribers", subscriberStates(&e))
 	for _, s := range e.Subscribers {
 		text := s.Consumer + ": " + s.State

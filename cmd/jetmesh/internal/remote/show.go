@@ -20,6 +20,7 @@ type recordContent struct {
 	headers     map[string]string
 	payload     json.RawMessage
 	base64      string
+	hidden      bool
 }
 
 func (p recordContent) show(t *operate.Table) {
@@ -28,11 +29,14 @@ func (p recordContent) show(t *operate.Table) {
 		t.Field("header", name+": "+p.headers[name])
 	}
 	switch {
+	case p.hidden:
+		t.Field("payload", "hidden: it is not JSON, so it cannot be searched for hidden fields")
 	case len(p.payload) > 0:
 		t.Field("payload", string(p.payload))
 	case p.base64 != "":
 		if raw, err := base64.StdEncoding.DecodeString(p.base64); err == nil {
 			t.Field("payload", fmt.Sprintf("%s, %q", operate.Count(len(raw), "byte", "bytes"), raw))
+			t.Field("not decoded", "jetmesh decodes only JSON in UTF-8; -o json has the bytes in payloadBase64")
 		}
 	}
 }
@@ -96,7 +100,7 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	t.Field("published", e.PublishedAt)
 	t.Field("settled", e.SettledAt)
 	showWithheld(t, e.Withheld)
-	recordContent{e.ContentType, e.Headers, e.Payload, e.PayloadBase64}.show(t)
+	recordContent{e.ContentType, e.Headers, e.Payload, e.PayloadBase64, e.PayloadHidden}.show(t)
 	showAttempts(t, "attempt", e.Attempts)
 	for _, r := range e.Records {
 		name, state := t.Subscription(r.Subscription), t.Text(stateCell(r.Status, r.NextRetryAt))
@@ -151,7 +155,7 @@ func showCommand(t *operate.Table, a operate.Answer[client.CommandDetail]) {
 	if e.Trimmed {
 		t.Field("dropped", "everything else, because the commands bucket was half full")
 	}
-	recordContent{e.ContentType, e.Headers, e.Payload, e.PayloadBase64}.show(t)
+	recordContent{e.ContentType, e.Headers, e.Payload, e.PayloadBase64, e.PayloadHidden}.show(t)
 	showAttempts(t, "attempt", e.Attempts)
 }
 
@@ -170,6 +174,6 @@ func showDeadLetter(t *operate.Table, a operate.Answer[client.DeadLetter]) {
 	t.Field("message", d.ErrorMessage)
 	t.Field(t.Text(operate.DualText{Terminal: "exhausted", Piped: "died"}), d.DiedAt)
 	showWithheld(t, d.Withheld)
-	recordContent{d.ContentType, d.Headers, d.Payload, d.PayloadBase64}.show(t)
+	recordContent{d.ContentType, d.Headers, d.Payload, d.PayloadBase64, d.PayloadHidden}.show(t)
 	showAttempts(t, "attempt", d.Attempts)
 }

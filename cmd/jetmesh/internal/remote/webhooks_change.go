@@ -49,7 +49,7 @@ func (f *endpointFlags) register(cmd *cobra.Command) {
 	flags.DurationVar(&f.requestTimeout, "request-timeout", 0, "request timeout, from connecting to the end of the response, 1s to 5m (default 15s)")
 	flags.IntVar(&in.Concurrency, "concurrency", 0, "concurrent requests (default 16)")
 	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests per second (default: no limit)")
-	flags.IntVar(&in.MaxRetries, "max-retries", 0, "failed attempts before an event is exhausted (default 300: about a day; 10 for an owner)")
+	flags.IntVar(&in.MaxRetries, "max-retries", 0, "attempts in all: 3 means three attempts (default 300: about a day; 10 for an owner)")
 	flags.DurationVar(&f.disableAfter, "disable-after", 0, "disable the endpoint after every request has failed for this long; negative: never (default 120h)")
 	settings.CommandLineOnly(cmd, "name", "url", "type", "topic", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
 		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-retries", "disable-after")

@@ -20,7 +20,7 @@ function whyNotReplace(r: Detail): string | undefined {
   if (!may('outbox:event:skip')) return 'Your token lacks outbox:event:skip.';
   if (r.withheld) return `Your token lacks ${r.withheld}.`;
   if (r.replacedBy) return 'It has already been replaced.';
-  return textOf(r) === undefined ? 'The payload is binary. Use jetmesh events replace.' : undefined;
+  return textOf(r) === undefined ? `The console cannot edit ${r.contentType ?? 'this payload'}. Use jetmesh events replace.` : undefined;
 }
 
 /** Offered for an event that could be replayed. */

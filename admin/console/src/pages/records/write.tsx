@@ -20,7 +20,7 @@ const erased = 'application/vnd.jetmesh.erased';
 export function whyNoCopy(r: Detail): string | undefined {
   if (r.withheld) return `Your token lacks ${r.withheld}, which is needed to read the payload.`;
   if (r.trimmed || r.contentType === erased) return 'The payload is no longer stored.';
-  if (textOf(r) === undefined) return 'The payload is binary. Use the command line.';
+  if (textOf(r) === undefined) return `The console cannot edit ${r.contentType ?? 'this payload'}. Use the command line.`;
   const secret = Object.entries(r.headers ?? {}).some(([name, value]) => value.includes(hidden) || name.toLowerCase() === 'webhook.endpoint');
   return secret ? 'The headers contain hidden secrets. Use the command line.' : undefined;
 }
