@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"log/slog"
 	"sync"
 
 	"github.com/gofiber/fiber/v2"
@@ -11,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/health"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -24,7 +26,8 @@ type Health struct {
 	Gatherer prometheus.Gatherer
 	More     func() []string // returns further reasons why the process is not ready; may be nil
 	Logger   zerolog.Logger
-	Roles    []string // roles whose grants the database user must have: "relay", "saga" or "admin"
+	Slog     *slog.Logger // receives the log in place of Logger
+	Roles    []string     // roles whose grants the database user must have: "relay", "saga" or "admin"
 
 	once    sync.Once
 	checker *health.Checker
@@ -36,7 +39,11 @@ func (h *Health) Mount(router fiber.Router) {
 	router.Get("/livez", func(c *fiber.Ctx) error { return c.SendString(health.Alive) })
 	router.Get("/readyz", func(c *fiber.Ctx) error {
 		h.once.Do(func() { // the fields may change until the first request
-			h.checker = &health.Checker{DB: h.DB, Schema: h.Schema, Roles: h.Roles, Conn: h.Conn, Mesh: h.Mesh, More: h.More, Logger: h.Logger}
+			log := h.Logger
+			if h.Slog != nil {
+				log = logging.FromSlog(h.Slog)
+			}
+			h.checker = &health.Checker{DB: h.DB, Schema: h.Schema, Roles: h.Roles, Conn: h.Conn, Mesh: h.Mesh, More: h.More, Logger: log}
 		})
 		status, body := h.checker.Readyz()
 		return c.Status(status).SendString(body)

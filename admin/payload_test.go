@@ -85,7 +85,7 @@ func TestPayloadsThatCannotBeSearchedStaySafe(t *testing.T) {
 	written := write("application/protobuf")
 	for path, hidden := range map[string]bool{
 		"/published-events/" + publishedID: true, "/events/" + copyID: true, "/events/" + write("application/CBOR; v=1"): true, "/events/" + written: false,
-		"/events?consumer=loyalty&format=jsonl&payloads=true": true,
+		"/events/export?consumer=loyalty&format=jsonl&payloads=true": true,
 	} {
 		body := string(s.ask("GET", base+path, "").body)
 		if strings.Contains(body, encoded) == hidden || strings.Contains(body, `"payloadHidden":true`) != hidden {
