@@ -55,6 +55,11 @@ func (engine) PassesOver(s Subscription) bool { return passesOver(s.tap, s.Await
 // Topics returns the consumers and published types that s subscribes to.
 func (engine) Topics(s Subscription) []consume.Route { return slices.Collect(maps.Keys(s.topics)) }
 
+// TimeOf checks a consumer's start, and returns the time of [FromTime]. The other starts have the zero time.
+func (engine) TimeOf(f From, consumer, eventType string) (time.Time, error) {
+	return f.at, f.check(consume.Route{Consumer: consumer, EventType: eventType})
+}
+
 // InDatabase is for package outbox: other modules cannot name its arguments' types.
 func (s Subscription) InDatabase(_ sibling.Key, db sibling.Database) Subscription {
 	s.databases = map[consume.Route]sibling.Database{}

@@ -3,8 +3,6 @@ package mesh
 import (
 	"context"
 	"time"
-
-	"jetmesh/internal/engine/consume"
 )
 
 // Subscriptions lists the subscriptions that have a durable or a checkpoint, by name.
@@ -111,9 +109,4 @@ func (m *Mesh) Place(ctx context.Context, subs ...Subscription) error {
 		return err
 	}
 	return m.pool.Place(ctx, merged)
-}
-
-// TimeOf checks a consumer's start, and returns the time of [FromTime]. The other starts have the zero time.
-func (engine) TimeOf(f From, consumer, eventType string) (time.Time, error) {
-	return f.at, f.check(consume.Route{Consumer: consumer, EventType: eventType})
 }
