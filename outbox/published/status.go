@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/store"
+	"jetmesh/outbox/internal/topiclog"
 )
 
 // A State says how far a published event has come at one subscriber. The values appear in the admin API.
@@ -71,7 +72,7 @@ func (e *Event) Counts() (counts []Count) {
 }
 
 // selectStatuses finds a copy by its id, or else by its key: an event that was written with that key, for the same
-// consumer and type, counts as the copy. The key is the one that package topiclog gives a copy.
+// consumer and type, counts as the copy.
 const selectStatuses = `
 select e.id::text, s.consumer, s.removed, coalesce(e.numbered_at < s.start_at, false), coalesce(e.position <= s.place, false),
 	coalesce(o.id::text, ''),
@@ -81,11 +82,8 @@ select e.id::text, s.consumer, s.removed, coalesce(e.numbered_at < s.start_at, f
 from {{schema}}.topic_event e join {{schema}}.topic_subscriber s using (event_type) left join lateral (
 	select * from {{schema}}.outbox o where o.id = {{schema}}.topic_copy_id(e.id, s.consumer, s.run)
 	union all
-	select o.* from (select case s.run when 0 then s.consumer else s.consumer || '.' || s.run end || ':' || e.idempotency_key offset 0) x (k),
-	lateral (
-		select * from {{schema}}.outbox o where o.idempotency_key =
-			case when length(k) > 128 then left(k, 95) || ':' || left(encode(sha256(convert_to(k, 'UTF8')), 'hex'), 32) else k end
-		offset 0) o
+	select o.* from (select s.consumer, s.run, e.idempotency_key) e,
+	lateral (select * from {{schema}}.outbox o where o.idempotency_key = ` + topiclog.CopyKey + ` offset 0) o
 	where o.consumer = s.consumer and o.event_type = s.event_type
 	limit 1
 ) o on true
