@@ -1,10 +1,13 @@
 package admin_test
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -12,6 +15,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 )
 
 const (
@@ -143,4 +147,70 @@ func TestEraseReachesACopyThatCommitsMeanwhile(t *testing.T) {
 		t.Fatal(err)
 	}
 	expectNoContent(t, env)
+}
+
+func TestEraseDoesNotWaitForEverForALockOnTheSubscribers(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	eraser := newEraser(t, env)
+	eraser.SkipUnfinished = true
+	runStatements(t, env, logOneEvent)
+	open, err := env.Pool.Begin(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer open.Rollback(t.Context())
+	if _, err := open.Exec(t.Context(), copyForLoyalty); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := eraser.Erase(ctx, "order", "O-1"); err == nil || !strings.Contains(err.Error(), "end it, and erase again") {
+		t.Fatalf("got error %v, want one that names the open transaction", err)
+	}
+	if err := open.Commit(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := eraser.Erase(t.Context(), "order", "O-1"); err != nil {
+		t.Fatal(err)
+	}
+	expectNoContent(t, env)
+}
+
+func TestEraseOfAHeldAggregateReleasesNoneOfItsEvents(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	eraser := newEraser(t, env)
+	var last, overtook atomic.Int64
+	sub := mesh.Subscribe("loyalty", mesh.Topic[int64]{Type: "order.placed", AggregateType: "order"}, mesh.FromOldest,
+		func(_ context.Context, d mesh.Delivery[int64]) error {
+			if d.Data == 1 {
+				return mesh.Permanent(errors.New("broken"))
+			}
+			if last.Store(d.Data); d.Data <= 20 {
+				overtook.Add(1)
+			}
+			return nil
+		})
+	sub.Ordered, sub.HoldOnFailure = true, true
+	env.Handle(sub)
+	env.Relay(outbox.RelayConfig{PollInterval: 100 * time.Millisecond})
+	runStatements(t, env, `select mesh.publish('order.placed', 'order', 'O-1', n::text::jsonb) from generate_series(1, 20) n`)
+	meshtest.Await(t, "19 held copies", func() bool {
+		held, err := outbox.DefaultSchema.HeldAggregates(t.Context(), env.Pool, 1)
+		return err == nil && len(held) == 1 && held[0].Events == 19
+	})
+	if report, err := eraser.Erase(t.Context(), "order", "O-1"); !errors.Is(err, admin.ErrUnfinished) || len(report.Unfinished) != 20 {
+		t.Fatalf("got %v and %d unfinished events, want ErrUnfinished and 20", err, len(report.Unfinished))
+	}
+	eraser.SkipUnfinished = true
+	if _, err := eraser.Erase(t.Context(), "order", "O-1"); err != nil {
+		t.Fatal(err)
+	}
+	expectNoContent(t, env)
+	runStatements(t, env, `select mesh.publish('order.placed', 'order', 'O-1', '21')`)
+	meshtest.Await(t, "the aggregate's next event", func() bool { return last.Load() == 21 })
+	if n := overtook.Load(); n > 0 {
+		t.Errorf("the handler got %d erased events, want none", n)
+	}
 }

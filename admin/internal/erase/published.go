@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -58,7 +61,24 @@ func (x *erasure) findPublished(ctx context.Context, query string, statements ..
 
 // awaitCopying waits for the transactions that may have read a published event before it was erased. The statement that
 // copies events for a subscriber also updates topic_subscriber, so each such transaction holds a lock on it.
-const awaitCopying = `lock table {{schema}}.topic_subscriber in share mode`
+//
+// A waiting lock stops all copying, so each wait is short, and the relay gets a turn after it.
+func (x *erasure) awaitCopying(ctx context.Context) error {
+	const tries, pause = 6, 200 * time.Millisecond
+	for range tries {
+		batch := readcommitted.NewBatch()
+		batch.Queue(`set local lock_timeout = '500ms'`)
+		batch.Queue(x.Schema.SQL(`lock table {{schema}}.topic_subscriber in share mode`))
+		err := x.db().Send(ctx, batch)
+		if pg, ok := errors.AsType[*pgconn.PgError](err); !ok || pg.Code != "55P03" { // lock_not_available
+			return err
+		}
+		if err := retry.Sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("an open transaction locks %s.topic_subscriber: end it, and erase again", x.Schema)
+}
 
 const copiesSinceSearch = `select id::text from {{schema}}.outbox` + whereAggregate + `
 	and headers ->> '` + mesh.PublishedIDHeader + `' = any($3::text[]) and id::text <> all($3::text[])`
@@ -69,7 +89,7 @@ func (x *erasure) copiedSinceSearch(ctx context.Context) (bool, error) {
 	if !x.hasPublished {
 		return false, nil
 	}
-	if _, err := x.db().Exec(ctx, x.Schema.SQL(awaitCopying)); err != nil {
+	if err := x.awaitCopying(ctx); err != nil {
 		return false, fmt.Errorf("admin: wait for the relay's copies: %w", err)
 	}
 	rows, err := x.db().Query(ctx, x.Schema.SQL(copiesSinceSearch), x.aggregateType, x.aggregateID, slices.Collect(maps.Keys(x.ids)))
