@@ -76,9 +76,10 @@ func (o Operator) WrittenTypes(ctx context.Context, u Unwanted) (list []WrittenT
 
 // skipUnpublished skips unpublished rows directly, and returns the ids of the others. The relay marks a row up to 5 s
 // after publishing it, so if the consumer has an owner ($6), recent rows count as published.
+// It returns the ids of failed rows only if $7 is set, and always the range of their seqs.
 const skipUnpublished = `
 with looked as materialized (
-	select seq, id, ` + whereUnwanted + ` as unwanted from {{schema}}.outbox
+	select seq, id, ` + whereUnwanted + ` as unwanted, status = 'failed' as failed from {{schema}}.outbox
 	where consumer between $1 and $1 and seq > $4 and seq <= $5 order by consumer, seq limit 5000 -- by the index outbox_consumer
 ), skipped as (
 	update {{schema}}.outbox set ` + setSkipped + ` where seq = any(array(
@@ -87,7 +88,10 @@ with looked as materialized (
 		for update skip locked))
 	returning id
 )
-select coalesce(max(seq), $5), (select count(*) from skipped), array(select id::text from looked where unwanted except select id::text from skipped) from looked`
+select coalesce(max(seq), $5), (select count(*) from skipped),
+	array(select id::text from looked where unwanted and ($7 or not failed) except select id::text from skipped),
+	coalesce(min(seq) filter (where unwanted and failed), 0), coalesce(max(seq) filter (where unwanted and failed), 0)
+from looked`
 
 // GiveUp skips a consumer's unsettled events and cancels its scheduled ones. It skips unpublished rows in Postgres
 // alone, and the others in batches, as [Operator.Skip] does. Events written during the call are not affected. After an
@@ -117,30 +121,52 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 		return done, fmt.Errorf("outbox: cancel the scheduled events of %s: %w", u.Consumer, d.Schema.explainMissing(err))
 	}
 	done.Cancelled = cancelled.RowsAffected()
-	var seq, last int64
+	var last int64
 	if err := d.db().QueryRow(ctx, d.Schema.SQL(selectHighestSeq)).Scan(&last); err != nil {
 		return done, fmt.Errorf("outbox: skip events of %s: %w", u.Consumer, err)
 	}
-	for seq < last && err == nil {
-		var skipped int64
+	// Failed events come last: skipping one lets the later events of its aggregate go to the handler.
+	sweep := skipSweep{Operator: o, unwanted: u, action: a, owned: owner != "", done: &done}
+	firstFailed, lastFailed, err := sweep.run(ctx, 1, last, false)
+	if err == nil && firstFailed > 0 {
+		_, _, err = sweep.run(ctx, firstFailed, lastFailed, true)
+	}
+	return done, err
+}
+
+// A skipSweep skips the events of one call to [Operator.GiveUp].
+type skipSweep struct {
+	Operator
+	unwanted Unwanted
+	action   Action
+	owned    bool
+	done     *GivenUp
+}
+
+// run skips the unwanted events in a range of seqs, and returns the range of the failed ones, or zeros.
+func (s skipSweep) run(ctx context.Context, first, last int64, withFailed bool) (firstFailed, lastFailed int64, err error) {
+	for seq := first - 1; seq < last && err == nil; {
+		var skipped, low, high int64
 		var published []string
-		if err := d.db().QueryRow(ctx, d.Schema.SQL(skipUnpublished), u.args(seq, last, owner != "")...).Scan(&seq, &skipped, &published); err != nil {
-			return done, fmt.Errorf("outbox: skip events of %s: %w", u.Consumer, err)
+		row := s.db().QueryRow(ctx, s.schema().SQL(skipUnpublished), s.unwanted.args(seq, last, s.owned, withFailed)...)
+		if err := row.Scan(&seq, &skipped, &published, &low, &high); err != nil {
+			return 0, 0, fmt.Errorf("outbox: skip events of %s: %w", s.unwanted.Consumer, err)
 		}
-		done.Unpublished += skipped
+		firstFailed, lastFailed = cmp.Or(firstFailed, low), max(lastFailed, high)
+		s.done.Unpublished += skipped
 		targets := make([]Target, len(published))
 		for i, id := range published {
 			targets[i] = Target{ID: id, Generation: AnyGeneration}
 		}
-		for _, r := range o.DecideMany(ctx, OpSkip, targets, a) {
+		for _, r := range s.DecideMany(ctx, OpSkip, targets, s.action) {
 			if r.Err == nil {
-				done.Published++
+				s.done.Published++
 			} else if !Refused(r.Err) { // a refusal means that the event was settled meanwhile
 				err = cmp.Or(err, r.Err)
 			}
 		}
 	}
-	return done, err
+	return firstFailed, lastFailed, err
 }
 
 // unsubscribe removes the consumer's subscriptions to published types. It gives this outbox's relay a moment to apply

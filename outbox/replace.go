@@ -36,6 +36,9 @@ type Edit struct {
 // consumer, type, aggregate, headers, time and trace. It is a new event: it follows all events written so far, and taps
 // get it too. An event is replaced at most once, and cannot be replayed afterwards.
 //
+// If the consumer's owner has HoldOnFailure, Replace refuses a failed event that later events of its aggregate wait
+// behind, because they would overtake the copy.
+//
 // Both rows change in one transaction, which commits after the skip is stored in NATS. If that commit is lost, the
 // relay marks the original exhausted with the error code replacement_lost: repeat the call, or skip the event. As with
 // [Operator.Skip], a handler that is running may finish.
@@ -80,7 +83,15 @@ func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action
 	if r.record == nil { // without an owner there is no failure record, so the error is in the row
 		r.next.ErrorCode, r.next.ErrorMessage = original.ErrorCode, original.ErrorMessage
 	}
-	return o.commitReplacement(ctx, r, edit.applyTo(&original))
+	holds := false
+	if r.owner != "" {
+		durable, _, err := o.Mesh.Durable(ctx, o.Mesh.Names.OwnerDurable(r.owner))
+		if err != nil {
+			return Row{}, err
+		}
+		holds = durable.HoldOnFailure
+	}
+	return o.commitReplacement(ctx, r, edit.applyTo(&original), holds)
 }
 
 // The column duplicate_of links the original to its replacement, so older programs show the link too.
@@ -92,7 +103,7 @@ where id = $1 and generation < $2 and status <> 'dispatched' and content_type <>
 // replaceTimeout bounds the transaction of a replacement.
 const replaceTimeout = time.Minute
 
-func (o Operator) commitReplacement(ctx context.Context, r *targetState, e mesh.Event) (Row, error) {
+func (o Operator) commitReplacement(ctx context.Context, r *targetState, e mesh.Event, holds bool) (Row, error) {
 	// Once the skip is stored in NATS, the caller's cancellation must not abort the commit.
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), replaceTimeout)
 	defer cancel()
@@ -114,7 +125,10 @@ func (o Operator) commitReplacement(ctx context.Context, r *targetState, e mesh.
 			return &StateError{Op: OpReplace, EventID: r.ID, Status: StatusSkipped, Reason: "it was replaced by event " + e.ID}
 		case written.Existed:
 			return &mesh.FieldError{Field: "idempotencyKey", Reason: "belongs to event " + written.Row.ID + ": give a new key, or none"}
-		case err != nil || r.owner == "":
+		case err != nil:
+			return err
+		}
+		if err := o.checkFollowers(ctx, tx, r.row, written.Row.Seq, holds); err != nil || r.owner == "" {
 			return err
 		}
 		return o.Mesh.Engine(sibling.Only).Ledger.Decide(ctx, r.next, r.revision)
@@ -123,6 +137,32 @@ func (o Operator) commitReplacement(ctx context.Context, r *targetState, e mesh.
 		return Row{}, err
 	}
 	return written.Row, nil
+}
+
+// hasFollowers looks for unsettled events of an aggregate between two seqs. Unless the owner is known to hold ($6),
+// only held events count.
+const hasFollowers = `
+select exists (select from {{schema}}.outbox where aggregate_id = $1 and seq > $2 and seq < $3 and aggregate_type = $4 and consumer = $5
+	and ` + whereUnsettled + ` and ($6 or tracked_status is not distinct from 'held'))`
+
+// checkFollowers refuses a replacement that the events behind its original would overtake. It runs after the insert,
+// so that it sees the events that have committed meanwhile.
+func (o Operator) checkFollowers(ctx context.Context, tx pgx.Tx, original Row, replacement int64, holds bool) error {
+	if original.Status == StatusSkipped { // an operator has already given up its place
+		return nil
+	}
+	var found bool
+	err := tx.QueryRow(ctx, o.schema().SQL(hasFollowers),
+		original.AggregateID, original.Seq, replacement, original.AggregateType, original.Consumer, holds).Scan(&found)
+	if err != nil {
+		return fmt.Errorf("outbox: replace event %s: %w", original.ID, err)
+	}
+	if !found {
+		return nil
+	}
+	return &StateError{Op: OpReplace, EventID: original.ID, Status: original.Status,
+		Reason: "it holds later events of its aggregate, which would overtake the edited copy. To keep the order, fix the handler and replay " +
+			"the event. To let them go first, skip it, then edit and replay it"}
 }
 
 // applyTo applies the edit to an event.

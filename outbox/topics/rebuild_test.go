@@ -1,15 +1,20 @@
 package topics_test
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
 )
 
@@ -132,4 +137,48 @@ func TestPurgedHistoryIsNeverSilent(t *testing.T) {
 	e.exec(`truncate seen`)
 	e.resume()
 	e.expectSeen([2]int{3, 5})
+}
+
+func TestRebuildOutlastsARelayThatDiesWhileSkipping(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	ctx := t.Context()
+	stop := e.relay()
+	var broken atomic.Bool
+	broken.Store(true)
+	sub := outbox.Subscribe(e.Pool, "loyalty", placed, mesh.FromOldest, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+		if d.Data == 10 && broken.Load() {
+			return mesh.Permanent(errors.New("broken"))
+		}
+		_, err := tx.Exec(ctx, `insert into seen (n) values ($1)`, d.Data)
+		return err
+	})
+	sub.Ordered, sub.HoldOnFailure = true, true
+	e.Handle(sub)
+	e.publish(1, 40)
+	meshtest.Await(t, "the held copies", func() bool { return e.count("mesh.outbox where tracked_status = 'held'") == 30 })
+	broken.Store(false)
+
+	// The locked copy stops the relay after it has skipped the others, the head among them.
+	lock, err := e.Pool.Begin(ctx)
+	e.check(err)
+	defer lock.Rollback(context.Background())
+	_, err = lock.Exec(ctx, `select from mesh.outbox where payload = '25' for update`)
+	e.check(err)
+	meshtest.Await(t, "a part of the copies to be skipped", func() bool {
+		if done, err := e.rebuild(topics.RebuildOptions{Wait: time.Millisecond}); !errors.Is(err, topics.ErrUnfinished) {
+			t.Fatalf("got %+v and error %v, want ErrUnfinished", done, err)
+		}
+		return e.count("mesh.outbox where status = 'skipped'") > 0
+	})
+	e.exec(`select pg_terminate_backend(pid) from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`)
+	stop()
+	e.check(lock.Rollback(ctx))
+
+	e.relay()
+	e.expectRebuilt(1)
+	e.exec(`truncate seen`)
+	e.resume()
+	e.publish(41, 45)
+	e.expectSeen([2]int{1, 45})
 }

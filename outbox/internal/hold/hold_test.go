@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/internal/testkit/meshtest"
@@ -142,13 +144,84 @@ func TestPassedDeadLetterHoldsOnceTheLaterRowsArePurged(t *testing.T) {
 	e.expectBooked("a", 2, 3)
 }
 
-func TestReplacementOfTheHeadFollowsTheHeldEvents(t *testing.T) {
+func TestHeadIsNotReplacedWhileItHoldsEvents(t *testing.T) {
 	e := newEnv(t)
 	ids, _ := e.start(3)
-	_, err := e.op.Replace(t.Context(), ids[0], outbox.Edit{Payload: []byte("10")}, outbox.Action{})
-	e.must(err)
+	replace := func(id string) error {
+		_, err := e.op.Replace(t.Context(), id, outbox.Edit{Payload: []byte("10")}, outbox.Action{})
+		return err
+	}
+	if err := replace(ids[0]); !errors.As(err, new(*outbox.StateError)) || !strings.Contains(err.Error(), "skip it, then edit") {
+		t.Fatalf("replacing the head: %v, want a StateError with the remedy", err)
+	}
+	if got := e.rows(unsettled); !slices.Equal(got, ids) {
+		t.Fatalf("unsettled after the refusal: %v, want %v", got, ids)
+	}
+	_, err := e.op.Skip(t.Context(), ids[0], outbox.Action{})
+	e.must(errors.Join(err, replace(ids[0])))
 	e.awaitRows(unsettled, 0)
 	e.expectBooked("a", 2, 3, 10)
+
+	e.failAt("b", 1)
+	alone := e.write("b", 1)[0]
+	e.awaitRows(exhausted, 1)
+	e.must(replace(alone))
+	e.write("b", 1)
+	e.awaitRows(unsettled, 0)
+	e.expectBooked("b", 10, 2)
+}
+
+func TestGiveUpSkipsTheHeadLast(t *testing.T) {
+	e := newEnv(t)
+	ids, _ := e.start(4)
+	lock, err := e.Pool.Begin(t.Context())
+	e.must(err)
+	defer lock.Rollback(context.Background())
+	_, err = lock.Exec(t.Context(), `select from mesh.outbox where id = $1 for update`, ids[3])
+	e.must(err)
+	result := make(chan error, 1)
+	var done outbox.GivenUp
+	go func() {
+		var err error
+		done, err = e.op.GiveUp(t.Context(), outbox.Unwanted{Consumer: "ledger"}, outbox.Action{})
+		result <- err
+	}()
+	e.awaitRows(`status = 'skipped' and seq > (select min(seq) from mesh.outbox)`, 2)
+	if got := e.rows(exhausted); !slices.Equal(got, ids[:1]) {
+		t.Errorf("exhausted while a follower is not skipped yet: %v, want the head %s", got, ids[0])
+	}
+	e.must(errors.Join(lock.Commit(t.Context()), <-result))
+	e.awaitRows(`status = 'skipped'`, 4)
+	if e.expectBooked("a"); done.Published+done.Unpublished != 4 {
+		t.Errorf("got %+v, want 4 skipped events", done)
+	}
+}
+
+func TestPublishedEventsFollowInOrderAfterAnOutage(t *testing.T) {
+	e := newEnv(t)
+	topic := mesh.Topic[int]{Type: "payment.booked", AggregateType: "account"}
+	publish := func(count int) {
+		e.must(pgx.BeginFunc(t.Context(), e.Pool, func(tx pgx.Tx) (err error) {
+			for i := 0; i < 10*count && err == nil; i++ {
+				aggregate := fmt.Sprint("a", i%10)
+				e.written[aggregate]++
+				err = outbox.Publish(t.Context(), tx, topic, aggregate, e.written[aggregate])
+			}
+			return err
+		}))
+	}
+	e.setFails(func(string, int) error { return errDown })
+	publish(5) // history
+	e.relay()
+	e.Handle(holding(mesh.Subscribe("ledger", topic, mesh.FromOldest, e.book)))
+	e.awaitRows(exhausted, 10)
+	publish(5)
+	e.awaitRows(held, 90)
+	e.setFails(nil)
+	e.replay(e.rows(exhausted)...)
+	publish(2) // these race with the release
+	e.awaitRows(`true`, 120)
+	e.expectAllInOrder()
 }
 
 func TestParkedEventHoldsItsAggregate(t *testing.T) {

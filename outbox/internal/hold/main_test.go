@@ -57,19 +57,24 @@ func (e *env) must(err error) {
 }
 
 func (e *env) subscription() mesh.Subscription {
-	s := mesh.On("ledger", mesh.AnyType, func(_ context.Context, d mesh.Delivery[int]) error {
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		if e.fails != nil {
-			if err := e.fails(d.AggregateID, d.Data); err != nil {
-				return err
-			}
+	return holding(mesh.On("ledger", mesh.AnyType, e.book))
+}
+
+func (e *env) book(_ context.Context, d mesh.Delivery[int]) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.fails != nil {
+		if err := e.fails(d.AggregateID, d.Data); err != nil {
+			return err
 		}
-		if !slices.Contains(e.booked[d.AggregateID], d.Data) { // the order is that of first successes
-			e.booked[d.AggregateID] = append(e.booked[d.AggregateID], d.Data)
-		}
-		return nil
-	})
+	}
+	if !slices.Contains(e.booked[d.AggregateID], d.Data) { // the order is that of first successes
+		e.booked[d.AggregateID] = append(e.booked[d.AggregateID], d.Data)
+	}
+	return nil
+}
+
+func holding(s mesh.Subscription) mesh.Subscription {
 	s.Ordered, s.HoldOnFailure, s.MaxRetries = true, true, 2
 	s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: 5 * time.Millisecond}
 	return s
