@@ -2965,7 +2965,7 @@ components:
         start: {type: string, format: date-time, description: 'absent: from the oldest event'}
         run: {type: integer, description: rises with each rebuild}
         lag: {type: integer, format: int64, description: 'events of this type that are not copied yet, in all outboxes'}
-        stopped: {type: string, description: 'why an outbox copies nothing at present: unsettled (earlier copies are not handled yet), exhausted (too many copies are exhausted or held), failing (the next copy cannot be inserted) or rebuilding'}
+        stopped: {type: string, description: 'why an outbox copies nothing at present: unsettled (earlier copies are not handled yet), exhausted (too many copies are exhausted or held), failing (copies cannot be counted or inserted) or rebuilding'}
         stoppedIn: {type: array, description: the names of those outboxes, items: {type: string}}
         subscription: {type: string, description: 'the owner of the consumer; absent if there is none'}
         waiting: {type: integer, format: int64, description: 'pending and unacked messages of that subscription, of all types'}
@@ -2978,6 +2978,7 @@ components:
         name: {type: string, description: database/schema}
         reportedAt: {type: string, format: date-time, description: 'a relay reports only changes, so an old report can be current'}
         stale: {type: boolean, description: 'its numbers may be out of date: it has no active relay, or one that does not serve topics'}
+        omittedTypes: {type: integer, description: 'types that the list lacks, because a report holds only about 5,000'}
     TopicPurge:
       type: object
       description: An outbox no longer has all events from the start on

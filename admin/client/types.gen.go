@@ -2405,6 +2405,9 @@ type TopicOutbox struct {
 	// Name database/schema
 	Name string `json:"name"`
 
+	// OmittedTypes types that the list lacks, because a report holds only about 5,000
+	OmittedTypes int `json:"omittedTypes,omitempty,omitzero"`
+
 	// ReportedAt a relay reports only changes, so an old report can be current
 	ReportedAt time.Time `json:"reportedAt"`
 	Source     string    `json:"source"`
@@ -2513,7 +2516,7 @@ type TopicSubscriber struct {
 	// Start absent: from the oldest event
 	Start time.Time `json:"start,omitempty,omitzero"`
 
-	// Stopped why an outbox copies nothing at present: unsettled (earlier copies are not handled yet), exhausted (too many copies are exhausted or held), failing (the next copy cannot be inserted) or rebuilding
+	// Stopped why an outbox copies nothing at present: unsettled (earlier copies are not handled yet), exhausted (too many copies are exhausted or held), failing (copies cannot be counted or inserted) or rebuilding
 	Stopped string `json:"stopped,omitempty,omitzero"`
 
 	// StoppedIn the names of those outboxes

@@ -17,7 +17,7 @@ func runbook(check string) string {
 		return "docs/runbook.md#a-handover-waits"
 	case "topics.waiting":
 		return "docs/runbook.md#published-events-wait"
-	case "topics.stopped", "topics.abandoned", "topics.retention", "topics.unsubscribed", "topics.rebuild":
+	case "topics.stopped", "topics.abandoned", "topics.retention", "topics.unsubscribed", "topics.rebuild", "topics.corrupt", "topics.types":
 		return "docs/runbook.md#a-subscriber-is-stuck"
 	case "outbox.failed", "dead_letters":
 		return "docs/runbook.md#failed-events"

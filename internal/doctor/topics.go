@@ -18,7 +18,7 @@ const maxListedSubscribers = 20
 var checkNameByReason = map[string]string{
 	topicwatch.Exhausted: "topics.stopped", topicwatch.Failing: "topics.stopped", topicwatch.TapsOnly: "topics.stopped",
 	topicwatch.Abandoned: "topics.abandoned", topicwatch.HoldsLog: "topics.retention",
-	topicwatch.Unsubscribed: "topics.unsubscribed", topicwatch.Rebuilding: "topics.rebuild",
+	topicwatch.Unsubscribed: "topics.unsubscribed", topicwatch.Rebuilding: "topics.rebuild", topicwatch.Corrupt: "topics.corrupt",
 }
 
 // checkSubscribers reports the subscribers that need an operator, and the types that have no subscriber.
@@ -30,6 +30,14 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 		f := ok("no subscriber takes %s; the events are kept for their retention", joinFirstFew(types, ", ")).fact("types", types)
 		f.Check = "topics.no_subscriber"
 		findings = append(findings, f)
+	}
+	for _, r := range e.topics.Reports {
+		if r.OmittedTypes > 0 {
+			f := ok("%d of its %d published types do not fit into its report; they are delivered, but not listed or watched", r.OmittedTypes, r.OmittedTypes+len(r.Types)).
+				fact("omittedTypes", r.OmittedTypes).level(Warning, "publish fewer types: put ids and other values into the payload")
+			f.Check, f.Subject = "topics.types", r.Name
+			findings = append(findings, f)
+		}
 	}
 	if len(e.topics.Subscribers) == 0 {
 		return findings, nil
@@ -47,7 +55,7 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 	listed, more := map[string]int{}, 0
 	for _, p := range e.topics.Problems(durables, processes, e.m.Now()) {
 		f := problemFinding(p)
-		if p.Reason == topicwatch.Exhausted {
+		if p.Reason == topicwatch.Exhausted || p.Reason == topicwatch.Corrupt {
 			f.Level = Error
 		}
 		f.Check, f.Subject = checkNameByReason[p.Reason], p.Consumer

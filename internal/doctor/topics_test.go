@@ -175,3 +175,27 @@ func TestRebuildIsNamedUntilItIsResumed(t *testing.T) {
 	_, by = examine(t, p.cfg)
 	expectTopicFindings(t, by, 0)
 }
+
+func TestCorruptRegistrationAndOmittedTypesAreNamed(t *testing.T) {
+	t.Parallel()
+	p := newPatient(t)
+	p.serve()()
+	p.register("broken", 0, subscribers.Topic{})
+	p.register("search", 1, subscribers.Topic{})
+	m, store := p.subscribers()
+	bucket, err := m.JetStream().KeyValue(t.Context(), m.Names.FloorsBucket())
+	if err == nil {
+		_, err = bucket.PutString(t.Context(), "topics=consumer=broken", "not JSON")
+	}
+	if err == nil {
+		err = store.PutReport(t.Context(), subscribers.Report{Source: "other", Name: "shop/mesh", OmittedTypes: 7})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, by := examine(t, p.cfg)
+	expect(t, by, "topics.corrupt broken", doctor.Error, "its registration in NATS is corrupt")
+	expect(t, by, "topics.types shop/mesh", doctor.Warning, "7 published types do not fit")
+	expect(t, by, "topics.rebuild search", doctor.Warning, "shop/mesh")
+	expectTopicFindings(t, by, 3)
+}

@@ -65,7 +65,7 @@ type Subscriber struct {
 const (
 	StoppedUnsettled  = subscribers.StoppedUnsettled // earlier copies are not handled yet
 	StoppedExhausted  = subscribers.StoppedExhausted // too many copies are exhausted or held
-	StoppedFailing    = subscribers.StoppedFailing   // the next copy cannot be inserted; the relay's log says why
+	StoppedFailing    = subscribers.StoppedFailing   // copies cannot be counted or inserted; the relay's log says why
 	StoppedRebuilding = "rebuilding"                 // the outbox has not applied the latest rebuild yet
 )
 
@@ -77,6 +77,8 @@ type Outbox struct {
 	// Stale means that the numbers may be out of date: the outbox has no active relay, or its relay does not apply
 	// changes of subscribers, like one of an older release.
 	Stale bool `json:"stale"`
+	// OmittedTypes counts the types that the listing lacks, because a report holds only about 5,000.
+	OmittedTypes int `json:"omittedTypes,omitempty"`
 }
 
 // List returns all topics with their outboxes and subscribers.
@@ -191,7 +193,7 @@ func (o Operator) outboxes(ctx context.Context, reports []subscribers.Report) ([
 	absent, err := o.absentRelays(ctx, reports)
 	for i, r := range reports {
 		behind := r.Index < revision && o.Mesh.Now().Sub(changedAt) > reportStaleAfter
-		list[i] = Outbox{Source: r.Source, Name: r.Name, ReportedAt: r.At, Stale: behind || absent[r.Source]}
+		list[i] = Outbox{Source: r.Source, Name: r.Name, ReportedAt: r.At, Stale: behind || absent[r.Source], OmittedTypes: r.OmittedTypes}
 	}
 	return list, err
 }

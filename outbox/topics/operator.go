@@ -86,8 +86,8 @@ func purgesSince(start time.Time, reports []subscribers.Report, types ...string)
 	list := []Purge{}
 	for _, eventType := range types {
 		for _, r := range reports {
-			if t := r.Types[eventType]; !t.PurgedUntil.IsZero() && !start.After(t.PurgedUntil) {
-				list = append(list, Purge{eventType, r.Name, t.PurgedUntil, t.Oldest})
+			if until := r.PurgedUntil(eventType); !until.IsZero() && !start.After(until) {
+				list = append(list, Purge{eventType, r.Name, until, r.Types[eventType].Oldest})
 			}
 		}
 	}

@@ -63,7 +63,9 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 		return done, err
 	}
 	done.Start = stored[0].Topics[eventType].Start
-	done.Known = slices.ContainsFunc(reports, func(r subscribers.Report) bool { return r.Types[eventType].Published > 0 })
+	done.Known = slices.ContainsFunc(reports, func(r subscribers.Report) bool {
+		return r.Types[eventType].Published > 0 || r.OmittedTypes > 0
+	})
 	if done.Changed {
 		done.Purged = purgesSince(start, reports, eventType)
 	}

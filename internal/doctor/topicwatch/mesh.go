@@ -22,6 +22,7 @@ const (
 type Mesh struct {
 	Subscribers []subscribers.Subscriber
 	Reports     []subscribers.Report
+	unreadable  *subscribers.UnreadableError // nil if no registration is corrupt
 	idle        map[string]subscribers.Idle
 	rebuilds    map[string]time.Time // by consumer: the end of the pause that its latest rebuild has set
 }
@@ -30,10 +31,11 @@ type Mesh struct {
 func ReadMesh(ctx context.Context, m *mesh.Mesh) (*Mesh, error) {
 	store := subscribers.Open(m.JetStream(), m.Names)
 	all, err := store.All(ctx)
+	unreadable, err := subscribers.SplitUnreadable(err)
 	if err != nil {
 		return nil, err
 	}
-	known := &Mesh{Subscribers: all, rebuilds: map[string]time.Time{}}
+	known := &Mesh{Subscribers: all, unreadable: unreadable, rebuilds: map[string]time.Time{}}
 	if known.Reports, err = store.Reports(ctx); err == nil && len(all) > 0 {
 		known.idle, err = store.Idle(ctx)
 	}
@@ -92,7 +94,7 @@ func (m *Mesh) Problems(durables []mesh.Durable, processes []roster.Process, now
 	for _, registered := range m.Subscribers {
 		s := subscriber{Subscriber: registered, mesh: m, now: now, owner: owners[registered.Consumer], tapped: tapped[registered.Consumer]}
 		s.running = running[s.owner.Subscription]
-		checks := []func() Problem{s.unsubscribed}
+		checks := []func() Problem{s.corrupt, s.unsubscribed}
 		if len(s.Active()) > 0 {
 			checks = append(checks, s.stopped, s.abandoned, s.holdsLog, s.rebuilding)
 		}
@@ -135,6 +137,17 @@ func (s subscriber) outboxes(match func(subscribers.Progress) bool) (names []str
 	return names
 }
 
+func (s subscriber) corrupt() Problem {
+	unreadable := s.mesh.unreadable
+	if !unreadable.Has(s.Consumer) {
+		return Problem{}
+	}
+	return Problem{
+		Reason: Corrupt, Events: s.lag(), Advice: unreadable.Remedy(s.Consumer),
+		Text: fmt.Sprintf("its registration in NATS is corrupt (%.200s), so its processes cannot start and no log is purged", unreadable.Causes[s.Consumer]),
+	}
+}
+
 func (s subscriber) stopped() Problem {
 	stoppedIn := func(why string) string {
 		return joinFirstFew(s.outboxes(func(p subscribers.Progress) bool { return p.Stopped == why }))
@@ -145,7 +158,7 @@ func (s subscriber) stopped() Problem {
 		p.Reason, p.Text = Exhausted, "copying has stopped in "+names+": too many copies are exhausted or held"+behind
 		p.Advice = "fix the handler, then replay or skip the events of `jetmesh events ls --status failed --consumer " + s.Consumer + "`"
 	} else if names := stoppedIn(subscribers.StoppedFailing); names != "" {
-		p.Reason, p.Text = Failing, "the next copy cannot be inserted in "+names+behind
+		p.Reason, p.Text = Failing, "copying fails in "+names+behind
 		p.Advice = "see the relay's log; an open transaction may have written the copy's key"
 	} else if s.tapped && s.owner.Name == "" && s.Consumer != subscribers.WebhookConsumer {
 		p.Reason, p.Text = TapsOnly, "it has taps and no owner, so nothing is copied"+behind

@@ -14,9 +14,10 @@ const (
 	RelayFailing = "topic_relay_failing" // the active relay supports topics, but does not process their events
 
 	Exhausted = "topic_exhausted"    // copying has stopped at the bound of exhausted and held copies
-	Failing   = "topic_copy_failing" // the next copy cannot be inserted
+	Failing   = "topic_copy_failing" // copies cannot be counted or inserted
 	TapsOnly  = "topic_taps_only"    // the consumer has taps and no owner
 
+	Corrupt      = "topic_corrupt"      // the registration in NATS cannot be read
 	Abandoned    = "topic_abandoned"    // no process has run the subscriber for a week
 	HoldsLog     = "topic_holds_log"    // the subscriber keeps events past their retention
 	Unsubscribed = "topic_unsubscribed" // a handler runs for a type from which an operator has unsubscribed

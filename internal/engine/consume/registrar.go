@@ -68,12 +68,19 @@ func (g *subscriberRegistrar) register(ctx context.Context, s *Subscription) err
 	if !slices.ContainsFunc(consumers, func(c string) bool { return batch[c] != nil }) {
 		return nil // another subscription's update has stored these topics
 	}
-	if err := g.update(ctx, batch); err != nil {
+	unreadable, err := g.update(ctx, batch)
+	if err == nil {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		// A corrupt registration keeps waiting, and fails only its own subscription.
+		maps.DeleteFunc(g.waiting, func(c string, _ map[string]subscribers.Topic) bool { return batch[c] != nil && !unreadable.Has(c) })
+		if slices.ContainsFunc(consumers, unreadable.Has) {
+			err = unreadable
+		}
+	}
+	if err != nil {
 		return fmt.Errorf("mesh: register the topics of subscription %s: %w", s.Name, err)
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	maps.DeleteFunc(g.waiting, func(consumer string, _ map[string]subscribers.Topic) bool { return batch[consumer] != nil })
 	return nil
 }
 
@@ -100,7 +107,7 @@ func (g *subscriberRegistrar) enqueue(s *Subscription, consumers []string) {
 
 // update stores the event types that each consumer newly subscribes to. It changes no stored start, and restores no
 // type that an operator has removed.
-func (g *subscriberRegistrar) update(ctx context.Context, batch map[string]map[string]subscribers.Topic) error {
+func (g *subscriberRegistrar) update(ctx context.Context, batch map[string]map[string]subscribers.Topic) (*subscribers.UnreadableError, error) {
 	var added sync.Map // []string by consumer: the types that the last try added
 	list, err := g.store.Update(ctx, slices.Sorted(maps.Keys(batch)), func(sub *subscribers.Subscriber) (changed bool) {
 		if known, ok := g.stored[sub.Consumer]; ok {
@@ -116,8 +123,9 @@ func (g *subscriberRegistrar) update(ctx context.Context, batch map[string]map[s
 		added.Store(sub.Consumer, types)
 		return changed || len(types) > 0
 	})
+	unreadable, err := subscribers.SplitUnreadable(err)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	reports := sync.OnceValue(func() []subscribers.Report {
 		reports, err := g.store.Reports(ctx)
@@ -127,6 +135,9 @@ func (g *subscriberRegistrar) update(ctx context.Context, batch map[string]map[s
 		return reports
 	})
 	for _, sub := range list {
+		if unreadable.Has(sub.Consumer) {
+			continue
+		}
 		g.logTombstones(sub, batch[sub.Consumer])
 		g.stored[sub.Consumer] = sub
 		types, _ := added.Load(sub.Consumer)
@@ -134,7 +145,7 @@ func (g *subscriberRegistrar) update(ctx context.Context, batch map[string]map[s
 			g.logSubscribed(sub.Consumer, eventType, sub.Topics[eventType].Start, reports())
 		}
 	}
-	return nil
+	return unreadable, nil
 }
 
 // logTombstones warns once about each wanted type from which an operator has unsubscribed the consumer.
@@ -153,7 +164,7 @@ func (g *subscriberRegistrar) logSubscribed(consumer, eventType string, start ti
 	log := g.bus.Log.With().Str("consumer", consumer).Str("type", eventType).Stringer("from", From{Time: start}).Logger()
 	log.Info().Msg("subscribed")
 	for _, report := range reports {
-		if purged := report.Types[eventType].PurgedUntil; !purged.IsZero() && !start.After(purged) {
+		if purged := report.PurgedUntil(eventType); !purged.IsZero() && !start.After(purged) {
 			log.Warn().Str("outbox", report.Name).Time("purged_until", purged).
 				Msg("the subscriber starts before the oldest kept event, and does not get the purged ones")
 		}

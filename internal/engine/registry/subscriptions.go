@@ -3,6 +3,7 @@ package registry
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -30,16 +31,20 @@ func livenessRank(s *meshtype.SubscriptionState) int {
 
 // Subscriptions lists the subscriptions that have a durable or a checkpoint, by name.
 func (reg *Registry) Subscriptions(ctx context.Context) ([]meshtype.SubscriptionState, error) {
-	checkpoints, err := kv.Under[meshtype.Checkpoint](ctx, reg.Checkpoints.Bucket, "")
-	if err != nil {
-		return nil, err
-	}
 	byDurable := map[string]*meshtype.SubscriptionState{}
-	for key, f := range checkpoints {
-		if strings.HasPrefix(key, subscribers.KeyPrefix) {
-			continue
+	var broken error
+	err := reg.Checkpoints.All(ctx, "*", func(key string, data []byte, _ uint64) {
+		if strings.HasPrefix(key, subscribers.KeyPrefix) { // not decoded, so that a corrupt one fails no listing
+			return
+		}
+		var f meshtype.Checkpoint
+		if err := json.Unmarshal(data, &f); err != nil {
+			broken = reg.Checkpoints.Explain("decode", key, err)
 		}
 		byDurable[key] = &meshtype.SubscriptionState{Name: f.Subscription, Kind: f.Kind, Consumers: f.Consumers, Floor: &f}
+	})
+	if err = cmp.Or(err, broken); err != nil {
+		return nil, err
 	}
 	durables, err := reg.Durables(ctx)
 	if err != nil {

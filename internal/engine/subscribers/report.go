@@ -1,6 +1,11 @@
 package subscribers
 
-import "time"
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"time"
+)
 
 // A Report is one outbox's account of its topics. Its relay stores it after a change, so that operators see the whole
 // mesh without access to every database. It is stored; keep its JSON.
@@ -16,6 +21,60 @@ type Report struct {
 	Types map[string]TypeReport `json:"types,omitempty"`
 	// Consumers lists only subscribers that are behind, are stopped, or have been rebuilt.
 	Consumers map[string]Progress `json:"consumers,omitempty"`
+
+	// OmittedTypes counts the types that did not fit into the report; see [Report.Fit]. OmittedPurgedUntil is the
+	// latest PurgedUntil among them.
+	OmittedTypes       int       `json:"omittedTypes,omitempty"`
+	OmittedPurgedUntil time.Time `json:"omittedPurgedUntil,omitzero"`
+}
+
+// PurgedUntil is [TypeReport.PurgedUntil]. For a type that may have been omitted, it returns an upper bound.
+func (r Report) PurgedUntil(eventType string) time.Time {
+	if t, listed := r.Types[eventType]; listed {
+		return t.PurgedUntil
+	}
+	return r.OmittedPurgedUntil
+}
+
+// Fit returns the report without as many types, and their lags, as exceed a size in bytes. Types that have no
+// subscriber go first. Runs and stops are always kept.
+func (r Report) Fit(maxBytes int, subscribed func(eventType string) bool) Report {
+	var types, unheard []string
+	for _, eventType := range slices.Sorted(maps.Keys(r.Types)) {
+		if subscribed(eventType) {
+			types = append(types, eventType)
+		} else {
+			unheard = append(unheard, eventType)
+		}
+	}
+	types = append(types, unheard...)
+	for kept := len(types); kept > 0; {
+		data, _ := json.Marshal(r) // storing the report fails on the same error
+		if len(data) <= maxBytes {
+			break
+		}
+		fitting := int(float64(kept) * 0.98 * float64(maxBytes) / float64(len(data)))
+		r, kept = r.without(types[fitting:kept]), fitting
+	}
+	return r
+}
+
+// without omits types. It does not change the maps of r.
+func (r Report) without(types []string) Report {
+	r.Types, r.Consumers = maps.Clone(r.Types), maps.Clone(r.Consumers)
+	for _, eventType := range types {
+		if purged := r.Types[eventType].PurgedUntil; purged.After(r.OmittedPurgedUntil) {
+			r.OmittedPurgedUntil = purged
+		}
+		delete(r.Types, eventType)
+	}
+	r.OmittedTypes += len(types)
+	for consumer, p := range r.Consumers {
+		p.Lag = maps.Clone(p.Lag)
+		maps.DeleteFunc(p.Lag, func(eventType string, _ int64) bool { _, listed := r.Types[eventType]; return !listed })
+		r.Consumers[consumer] = p
+	}
+	return r
 }
 
 // A TypeReport describes the log of one event type in one outbox.
@@ -43,5 +102,5 @@ type Progress struct {
 const (
 	StoppedUnsettled = "unsettled" // the subscriber's earlier copies are not handled yet
 	StoppedExhausted = "exhausted" // too many of its copies are exhausted or held
-	StoppedFailing   = "failing"   // its next copy cannot be inserted, as while an open transaction holds the key
+	StoppedFailing   = "failing"   // its copies cannot be counted or inserted, as while a transaction holds a key
 )

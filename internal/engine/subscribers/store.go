@@ -1,6 +1,7 @@
 package subscribers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -62,11 +63,14 @@ type Index struct {
 
 // A Store reads and writes the documents. Every role but the receiver may use all of its methods. It is safe for
 // concurrent use.
-type Store struct{ bucket *kv.Bucket }
+type Store struct {
+	bucket     *kv.Bucket
+	bucketName string
+}
 
 // Open returns the store of a mesh. It sends no request.
 func Open(js jetstream.JetStream, names meshtype.Names) Store {
-	return Store{kv.Open(js, names.FloorsBucket())}
+	return Store{kv.Open(js, names.FloorsBucket()), names.FloorsBucket()}
 }
 
 // Index returns the index and its revision, which is 0 if nothing was stored yet.
@@ -75,14 +79,15 @@ func (s Store) Index(ctx context.Context) (index Index, revision uint64, err err
 	return index, revision, err
 }
 
-// Get returns the subscribers in the given order. An unknown consumer has no topics.
+// Get returns the subscribers in the given order. An unknown consumer has no topics. After an [UnreadableError] the
+// list is valid, and the consumers that the error names have no topics.
 func (s Store) Get(ctx context.Context, consumers ...string) ([]Subscriber, error) {
-	list := make([]Subscriber, len(consumers))
-	return list, runConcurrently(len(list), func(i int) error {
-		list[i].Consumer = consumers[i]
-		_, err := loadDocument(ctx, s, consumerKey(consumers[i]), &list[i])
+	list, corrupt := make([]Subscriber, len(consumers)), make([]error, len(consumers))
+	err := runConcurrently(len(list), func(i int) (err error) {
+		list[i], _, corrupt[i], err = s.loadSubscriber(ctx, consumers[i])
 		return err
 	})
+	return list, cmp.Or(err, s.unreadable(consumers, corrupt))
 }
 
 // All returns every subscriber, sorted by consumer, including those that were unsubscribed from all their types.
@@ -101,16 +106,18 @@ func (s Store) All(ctx context.Context) ([]Subscriber, error) {
 
 // Update lets edit change each consumer's document by compare-and-set, and returns the results. edit may run
 // concurrently and more than once. Update also repairs the index, so it is safe to repeat after a crash.
+//
+// Update leaves corrupt documents unchanged, and reports them as [Store.Get] does.
 func (s Store) Update(ctx context.Context, consumers []string, edit func(*Subscriber) (changed bool)) ([]Subscriber, error) {
-	list, revisions := make([]Subscriber, len(consumers)), make([]uint64, len(consumers))
+	list, revisions, corrupt := make([]Subscriber, len(consumers)), make([]uint64, len(consumers)), make([]error, len(consumers))
 	err := runConcurrently(len(list), func(i int) error {
 		return retryOnConflict(ctx, func() (err error) {
+			list[i], revisions[i], corrupt[i], err = s.loadSubscriber(ctx, consumers[i])
+			if err != nil || corrupt[i] != nil || !edit(&list[i]) {
+				return err
+			}
 			key := consumerKey(consumers[i])
-			list[i], err = changeDocument(ctx, s, key, func(sub *Subscriber) bool {
-				sub.Consumer = consumers[i]
-				return edit(sub)
-			})
-			if err == nil {
+			if err = s.bucket.Save(ctx, key, newEnvelope(key, list[i]), revisions[i]); err == nil {
 				_, revisions[i], _, err = s.bucket.Get(ctx, key)
 			}
 			return err
@@ -119,7 +126,7 @@ func (s Store) Update(ctx context.Context, consumers []string, edit func(*Subscr
 	if err != nil {
 		return nil, err
 	}
-	return list, s.changeIndex(ctx, func(index *Index) (changed bool) {
+	err = s.changeIndex(ctx, func(index *Index) (changed bool) {
 		for i, consumer := range consumers {
 			if revisions[i] > index.Consumers[consumer] {
 				index.Consumers[consumer], changed = revisions[i], true
@@ -127,6 +134,7 @@ func (s Store) Update(ctx context.Context, consumers []string, edit func(*Subscr
 		}
 		return changed
 	})
+	return list, cmp.Or(err, s.unreadable(consumers, corrupt))
 }
 
 // PutReport stores an outbox's report, and lists it in the index.

@@ -46,6 +46,9 @@ func (p *purger) step(ctx context.Context) (more bool, err error) {
 	if err := p.sync(ctx); err != nil {
 		return false, err
 	}
+	if len(p.registrations.corrupt) > 0 { // a corrupt registration may ask for any event
+		return false, nil
+	}
 	bucket, err := p.Mesh.JetStream().Stream(ctx, kv.Stream(p.Mesh.Names.FloorsBucket()))
 	if err != nil {
 		return false, fmt.Errorf("look up bucket %s: %w", p.Mesh.Names.FloorsBucket(), err)

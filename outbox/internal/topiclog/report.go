@@ -54,7 +54,7 @@ func (l *Log) report(ctx context.Context) error {
 	if !missing && r.stored != nil && reflect.DeepEqual(*r.stored, s.report) {
 		return nil
 	}
-	report := s.report
+	report := s.report.Fit(l.maxReportBytes(), l.subscribed())
 	report.At = l.Mesh.Now()
 	if failure := l.store.PutReport(ctx, report); failure != nil {
 		return errors.Join(err, failure)
@@ -66,6 +66,20 @@ func (l *Log) report(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// maxReportBytes leaves room for the envelope and the headers of the report's message.
+func (l *Log) maxReportBytes() int {
+	const limit, room = 1 << 20, 2 << 10 // the default max_payload of NATS, which a reader's server may have
+	return int(max(min(l.Mesh.JetStream().Conn().MaxPayload(), limit), 2*room)) - room
+}
+
+// subscribed returns a test for the types that have a subscriber now.
+func (l *Log) subscribed() func(eventType string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	byType := l.byType // a load replaces the map, and nothing changes it
+	return func(eventType string) bool { return len(byType[eventType]) > 0 }
 }
 
 // retentionOf is the retention of the row t of table topic, given the default in seconds as $1. It is null for ever.
@@ -146,6 +160,8 @@ func (l *Log) progress() (progress map[string]subscribers.Progress, lagging []st
 		case s.stoppedAt.IsZero() || time.Since(s.stoppedAt) < reportInterval:
 		case s.unsettled.parked >= maxParked:
 			p.Stopped = subscribers.StoppedExhausted
+		case (!s.unsettled.counted || !s.unsettled.hasRoom()) && l.countsFail():
+			p.Stopped = subscribers.StoppedFailing
 		case !l.mayCopy(s):
 			p.Stopped = subscribers.StoppedUnsettled
 		case s.failures > 0:
@@ -156,4 +172,11 @@ func (l *Log) progress() (progress map[string]subscribers.Progress, lagging []st
 		}
 	}
 	return progress, lagging
+}
+
+// countsFail reports whether counting copies has failed lately. A failure that lasts is logged again after
+// faultInterval.
+func (l *Log) countsFail() bool {
+	at, failed := l.faults.Load("count")
+	return failed && time.Since(at.(time.Time)) < faultInterval+5*maxBacklogPause
 }

@@ -27,6 +27,7 @@ type registrations struct {
 	index     uint64            // the revision of the index that is applied
 	revisions map[string]uint64 // by consumer: the revision that is applied
 	listed    []string          // the outboxes in the index
+	corrupt   []string          // the consumers whose registrations cannot be read; each sync tries them again
 	fullAt    time.Time         // when all registrations were last read
 	stale     atomic.Bool       // the next sync must read all of them
 }
@@ -63,14 +64,14 @@ func (l *Log) sync(ctx context.Context) error {
 	lost := revision < r.index || !slices.Contains(index.Outboxes, l.Source)
 	if r.stale.Swap(false) || lost || time.Since(r.fullAt) >= fullSyncInterval {
 		r.revisions, r.fullAt = nil, time.Now()
-	} else if revision == r.index && r.revisions != nil {
+	} else if revision == r.index && r.revisions != nil && len(r.corrupt) == 0 {
 		return nil
 	}
 
 	local := l.registered()
 	var consumers []string
 	for consumer, revision := range index.Consumers {
-		if r.revisions[consumer] != revision {
+		if r.revisions[consumer] != revision || slices.Contains(r.corrupt, consumer) {
 			consumers = append(consumers, consumer)
 		}
 	}
@@ -80,12 +81,21 @@ func (l *Log) sync(ctx context.Context) error {
 		}
 	}
 	remote, err := l.store.Get(ctx, consumers...)
+	unreadable, err := subscribers.SplitUnreadable(err)
 	if err != nil {
 		return err
 	}
+	corrupt := unreadable.Consumers()
+	if len(corrupt) > 0 && !slices.Equal(corrupt, r.corrupt) {
+		l.Logger.Error().Err(unreadable).Msg("a subscriber's registration is corrupt: ignoring it, and not purging the log")
+	}
+	r.corrupt = corrupt
 	var changes []change
 	var lacking []string
 	for _, theirs := range remote {
+		if unreadable.Has(theirs.Consumer) { // the table's registration stays in force
+			continue
+		}
 		ours, known := local[theirs.Consumer]
 		changes = append(changes, changesOf(ours, theirs)...)
 		if _, listed := index.Consumers[theirs.Consumer]; known && (theirs.Merge(ours) || !listed) {

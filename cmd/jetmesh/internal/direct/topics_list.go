@@ -52,6 +52,9 @@ func printTopics(w io.Writer, list topics.Listing) error {
 			err = cmp.Or(err, printLines(w, "", fmt.Sprintf("Outbox %s has no active relay that serves topics.", operate.Printable(o.Name)),
 				fmt.Sprintf("Its last report is from %s. Run `jetmesh doctor` with its database.", operate.Time(o.ReportedAt))))
 		}
+		if o.OmittedTypes > 0 {
+			err = cmp.Or(err, printLines(w, "", fmt.Sprintf("Outbox %s has %d more types, which do not fit into its report.", operate.Printable(o.Name), o.OmittedTypes)))
+		}
 	}
 	return err
 }
