@@ -31,11 +31,12 @@ const (
 // keyPrefix starts a copy's key. Consumers have no "." in their names, so no two consumers or runs share a prefix.
 const keyPrefix = `case e.run when 0 then e.consumer else e.consumer || '.' || e.run end`
 
-// wantedKey is the key of the copy of event e. In run 0 it equals mesh.Keyf("%s:%s", consumer, key).
-const wantedKey = `(select case when length(k) > 128 then left(k, 95) || ':' || left(encode(sha256(convert_to(k, 'UTF8')), 'hex'), 32) else k end
+// CopyKey is the key of the copy of event e. In run 0 it equals mesh.Keyf("%s:%s", consumer, key).
+// It reads consumer, run and idempotency_key of a row named e.
+const CopyKey = `(select case when length(k) > 128 then left(k, 95) || ':' || left(encode(sha256(convert_to(k, 'UTF8')), 'hex'), 32) else k end
 	from (select ` + keyPrefix + ` || ':' || e.idempotency_key offset 0) x (k))`
 
-// digestKey replaces wantedKey if an event of another consumer or type holds that.
+// digestKey replaces CopyKey if an event of another consumer or type holds that.
 const digestKey = keyPrefix + ` || '.key:' || left(encode(sha256(convert_to(e.event_type || ' ' || e.idempotency_key, 'UTF8')), 'hex'), 32)`
 
 // sameAction is null if the key is free. Otherwise it tells whether the holder has the consumer and type of event e.
@@ -64,7 +65,7 @@ from (
 // candidates selects the next events for the consumers that the query {{consumers}} selects, with the ids and keys of
 // their copies. $1 belongs to that query; $2 to $5 are the bounds.
 const candidates = `
-select e.*, {{schema}}.topic_copy_id(e.id, e.consumer, e.run) as copy_id, ` + wantedKey + ` as key
+select e.*, {{schema}}.topic_copy_id(e.id, e.consumer, e.run) as copy_id, ` + CopyKey + ` as key
 from (
 	select consumer, greatest(least($2::int, $3::int / count(*) over ()), 1) as events, $4::bigint / count(*) over () as bytes
 	from ({{consumers}} limit $5::int) c

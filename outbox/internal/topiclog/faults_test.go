@@ -48,11 +48,12 @@ func TestCorruptRegistrationStopsNoOtherSubscriber(t *testing.T) {
 		e.overwrite(consumer, []byte(data))
 	}
 	e.publish("a", 1, 3)
-	e.exec(e.Pool, `insert into mesh.topic (event_type, retention) values ('a', '1 ms')`)
+	e.exec(e.Pool, `insert into mesh.topic (event_type, retention) values ('a', '1 minute')`)
 	e.relay()
 	e.Handle(mesh.SubscribeRaw("healthy", "a", mesh.FromOldest, succeed))
 	e.AwaitCount("dispatched", 3)
 	await(e, 3, copiesOf, "known")
+	e.exec(e.Pool, `update mesh.topic_event set numbered_at = numbered_at - interval '1 hour'`)
 	if _, err := e.mesh.Subscriptions(t.Context()); err != nil {
 		t.Errorf("listing the subscriptions: %v, want no error", err)
 	}
@@ -120,9 +121,11 @@ func TestFailingCountIsReported(t *testing.T) {
 	e.exec(e.Pool, breakCounts)
 	e.Write(meshtest.Event("c")) // a row to count
 	e.subscribe("c", oldest, "a")
-	e.publish("a", 1, 3)
+	e.publish("a", 1, 1)
 	pool := pgtest.Reopen(t, e.Pool, func(c *pgx.ConnConfig) { c.RuntimeParams["search_path"] = "broken, pg_catalog" })
 	meshtest.On(t, pool, e.NC).Relay(outbox.RelayConfig{PollInterval: 100 * time.Millisecond})
+	e.awaitNumbered() // the first copy needs no count
+	e.publish("a", 2, 3)
 	e.awaitReport("a failing subscriber", func(r subscribers.Report) bool { return r.Consumers["c"].Stopped == subscribers.StoppedFailing })
 	e.exec(e.Pool, `delete from broken.fault`)
 	await(e, 4, copiesOf, "c")

@@ -124,7 +124,7 @@ copies as materialized (
 ),
 inserted as (` + insertCopies + `
 	from event e, (
-		select consumer, {{schema}}.topic_copy_id(id, consumer, run) as copy_id, ` + wantedKey + ` as key from copies e where made) c
+		select consumer, {{schema}}.topic_copy_id(id, consumer, run) as copy_id, ` + CopyKey + ` as key from copies e where made) c
 ),
 moved as (
 	insert into {{schema}}.topic_subscriber (consumer, event_type, place) select consumer, event_type, position from copies

@@ -160,7 +160,7 @@ func (l *Log) progress() (progress map[string]subscribers.Progress, lagging []st
 		case s.stoppedAt.IsZero() || time.Since(s.stoppedAt) < reportInterval:
 		case s.unsettled.parked >= maxParked:
 			p.Stopped = subscribers.StoppedExhausted
-		case (!s.unsettled.counted || !s.unsettled.hasRoom()) && l.countsFail():
+		case s.unsettled.failed:
 			p.Stopped = subscribers.StoppedFailing
 		case !l.mayCopy(s):
 			p.Stopped = subscribers.StoppedUnsettled
@@ -172,11 +172,4 @@ func (l *Log) progress() (progress map[string]subscribers.Progress, lagging []st
 		}
 	}
 	return progress, lagging
-}
-
-// countsFail reports whether counting copies has failed lately. A failure that lasts is logged again after
-// faultInterval.
-func (l *Log) countsFail() bool {
-	at, failed := l.faults.Load("count")
-	return failed && time.Since(at.(time.Time)) < faultInterval+5*maxBacklogPause
 }

@@ -24,7 +24,8 @@ var maxParked = 100_000
 // unsettled is an upper estimate of a subscriber's unsettled copies: the latest count plus the copies made since.
 type unsettled struct {
 	counted bool
-	copies  int // without the parked ones
+	failed  bool // the latest count has failed
+	copies  int  // without the parked ones
 	bytes   int64
 	parked  int
 
@@ -78,7 +79,7 @@ func (l *Log) count(ctx context.Context, s *subscriber) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err != nil {
-		s.unsettled.nextCount = time.Now().Add(maxBacklogPause)
+		s.unsettled.failed, s.unsettled.nextCount = true, time.Now().Add(maxBacklogPause)
 		return fmt.Errorf("count the copies of %s: %w", consumer, err)
 	}
 	switch {
@@ -91,7 +92,7 @@ func (l *Log) count(ctx context.Context, s *subscriber) error {
 	if u.pause == maxCountPause && u.copies >= before { // all stalled subscribers together take a tenth of the time
 		pause = max(pause, 10*took*time.Duration(waiting))
 	}
-	u.counted, u.nextCount = true, time.Now().Add(min(pause, 30*time.Second))
+	u.counted, u.failed, u.nextCount = true, false, time.Now().Add(min(pause, 30*time.Second))
 	s.unsettled = u
 	return nil
 }
