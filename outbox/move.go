@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/setting"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/relay"
 	"jetmesh/outbox/internal/store"
@@ -98,8 +99,8 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 		return fmt.Errorf("outbox: read the inbox in %s: %w", s.Inbox.name(), err)
 	}
 	if !noted && from.Answered > 0 {
-		return refuseMove("%s has handled events, but %s has no inbox note of it: name its database by --inbox-url, or give --no-inbox if it does not use outbox.Once",
-			from.Subscription, s.Inbox.name())
+		return refuseMove("%s has handled events, but %s has no inbox note of it: name its database by %s if it does not use outbox.Once",
+			from.Subscription, s.Inbox.name(), setting.Name("MoveOptions.Inbox, or set NoInbox", "--inbox-url, or give --no-inbox"))
 	}
 	return s.copyNotes(ctx, consumers, time.Time{})
 }
@@ -146,7 +147,8 @@ func (s *moveStore) Unsettled(ctx context.Context, messages []sibling.Delivered)
 	for source, list := range bySource {
 		d, known := s.sources[source]
 		if !known {
-			return nil, refuseMove("event %s may be unsettled, and comes from another outbox (%s): nothing was changed; name that database by --outbox-url", list[0].EventID, source)
+			return nil, refuseMove("event %s may be unsettled, and comes from another outbox (%s): nothing was changed; name that database by %s",
+				list[0].EventID, source, setting.Name("MoveOptions.Outboxes", "--outbox-url"))
 		}
 		if err := s.awaitOutcomes(ctx, source, d); err != nil {
 			return nil, err

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"code.dny.dev/ssrf"
+
+	"jetmesh/internal/setting"
 )
 
 // Azure's metadata service has a public address that is in no list of special-purpose ranges, so it is denied
@@ -56,7 +58,10 @@ func newGuard(cfg *ClientConfig, trusted map[string]bool) *guard {
 	return g
 }
 
-var errPrivateAddress = newRefusedError("the host has an address in a network that is not public; --webhook-ssrf-allowed-hosts exempts a host")
+func privateAddressError() error {
+	return newRefusedError("the host has an address in a network that is not public; " +
+		setting.Name("ClientConfig.AllowedHosts", "--webhook-ssrf-allowed-hosts") + " exempts a host")
+}
 
 // addresses resolves a host. It returns an error if any of the addresses is not allowed.
 func (g *guard) addresses(ctx context.Context, host string) ([]netip.Addr, error) {
@@ -76,10 +81,10 @@ func (g *guard) addresses(ctx context.Context, host string) ([]netip.Addr, error
 		list[i] = list[i].Unmap()
 		switch {
 		case list[i].Zone() != "":
-			return nil, errPrivateAddress
+			return nil, privateAddressError()
 		case g.exempt(host):
 		case !g.allowed(ctx, list[i]):
-			return nil, errPrivateAddress
+			return nil, privateAddressError()
 		}
 	}
 	return list, nil
@@ -124,7 +129,7 @@ func (g *guard) dial(ctx context.Context, network, address string) (net.Conn, er
 	dialer := net.Dialer{KeepAlive: 30 * time.Second, Control: func(_, address string, _ syscall.RawConn) error {
 		// Check again, on the address that the socket is about to connect to.
 		if to, err := netip.ParseAddrPort(address); !g.exempt(canonical) && (err != nil || !g.allowed(ctx, to.Addr())) {
-			return errPrivateAddress
+			return privateAddressError()
 		}
 		if g.beforeConnect != nil {
 			return g.beforeConnect(address)

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"strings"
 
+	"jetmesh/internal/setting"
 	"jetmesh/mesh"
 )
 
@@ -46,19 +47,19 @@ func (k *key) seal(bucket, key string, data []byte) []byte {
 	return k.aead.Seal(nil, nil, data, associatedData(bucket, key))
 }
 
-var (
-	errNoKey    = errors.New("the copy is encrypted, and there is no key: give the admin server's key by --backup-key or JETMESH_BACKUP_KEY")
-	errOtherKey = errors.New("the copy is encrypted with another key: give the admin server's key by --backup-key or JETMESH_BACKUP_KEY")
-	errCorrupt  = errors.New("its encrypted copy was changed and cannot be read")
-)
+var errCorrupt = errors.New("its encrypted copy was changed and cannot be read")
+
+func keyError(problem string) error {
+	return errors.New(problem + ": give the admin server's key " + setting.Name("as admin.Config.BackupKey or backup.Config.Key", "by --backup-key or JETMESH_BACKUP_KEY"))
+}
 
 // open decrypts a row's document.
 func (k *key) open(r *row) ([]byte, error) {
 	switch {
 	case k == nil:
-		return nil, errNoKey
+		return nil, keyError("the copy is encrypted, and there is no key")
 	case *r.sealedBy != k.fingerprint:
-		return nil, errOtherKey
+		return nil, keyError("the copy is encrypted with another key")
 	}
 	data, err := k.aead.Open(nil, nil, r.sealed, associatedData(r.bucket, r.key))
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/internal/retry"
+	"jetmesh/internal/setting"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -96,8 +97,9 @@ func (n *Notifier) Warnings(ctx context.Context, r Rule) (warnings []string) {
 	warn(alertsOnly && has(func(to Receiver) bool { return !to.forPeople() }),
 		"Subjects and JSON webhooks get nothing from this source. Use the format alert.")
 	warn(n.missingSetting(KindEmail) != nil && has(func(to Receiver) bool { return to.Kind == KindEmail }),
-		"This admin server has no --smtp-address. Mail waits for one that has.")
-	warn(n.cfg.ConsoleURL == "" && has(Receiver.forPeople), "This admin server has no --console-url, so alerts cannot link to the console.")
+		"This admin server has no "+setting.Name("SMTP.Address", "--smtp-address")+". Mail waits for one that has.")
+	warn(n.cfg.ConsoleURL == "" && has(Receiver.forPeople),
+		"This admin server has no "+setting.Name("Config.ConsoleURL", "--console-url")+", so alerts cannot link to the console.")
 	all, _ := n.Rules.List(ctx) // an error only skips the warning about a duplicate name
 	warn(slices.ContainsFunc(all, func(o Rule) bool { return o.Name == r.Name && o.ID != r.ID }), "Another rule has this name. Rename one to tell them apart.")
 	return warnings

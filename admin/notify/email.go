@@ -13,6 +13,7 @@ import (
 
 	"github.com/wneessen/go-mail"
 
+	"jetmesh/internal/setting"
 	"jetmesh/mesh"
 )
 
@@ -67,7 +68,7 @@ type emailSink struct{ smtp SMTP }
 
 func (s emailSink) missingSetting() error {
 	if s.smtp.Address == "" {
-		return errors.New("this server has no --smtp-address")
+		return errors.New("this server has no " + setting.Name("SMTP.Address", "--smtp-address"))
 	}
 	return nil
 }
@@ -162,10 +163,11 @@ func (c *contextConn) Close() error {
 // sendError converts a send error: it removes the password from the text, and marks 5xx replies as permanent.
 func (s *SMTP) sendError(err error) error {
 	if errors.Is(err, mail.ErrNoSupportedAuthDiscovered) && !s.canSendPassword() {
-		return errors.New("mail: the password is not sent without TLS: set --smtp-tls to starttls or tls")
+		return errors.New("mail: the password is not sent without TLS: set " + setting.Name("SMTP.TLS", "--smtp-tls") + " to starttls or tls")
 	}
 	if errors.Is(err, mail.ErrNoSupportedAuthDiscovered) {
-		return errors.New("mail: the server offers no login with a password: use a relay that does, or one that needs no --smtp-username")
+		return errors.New("mail: the server offers no login with a password: use a relay that does, or one that needs no " +
+			setting.Name("SMTP.Username", "--smtp-username"))
 	}
 	encode := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
 	why := redactedReason(err.Error(), s.Password, encode(s.Password), encode("\x00"+s.Username+"\x00"+s.Password))

@@ -158,7 +158,7 @@ func TestMailLogin(t *testing.T) {
 	for reason, given := range map[string][3]string{
 		"mailbox is unknown": {"PLAIN", "s3cr3t", "nobody@example.com"},
 		"has expired":        {"PLAIN", "wr0ng", "ops@example.com"},
-		"--smtp-username":    {"XOAUTH2", "s3cr3t", "ops@example.com"},
+		"SMTP.Username":      {"XOAUTH2", "s3cr3t", "ops@example.com"},
 	} {
 		_, err := send(TLSStart, given[0], given[1], given[2])
 		if text := fmt.Sprint(err); !strings.Contains(text, reason) || strings.Contains(text, given[1]) || strings.Contains(text, "\x1b") {

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/setting"
 	"jetmesh/mesh"
 )
 
@@ -130,11 +131,11 @@ func errorFinding(name string, err error) Finding {
 		f.Advice = overloadAdvice(err)
 	case errors.As(err, &pg) && pg.Code == "42501": // SQLSTATE insufficient_privilege
 		f.Found = "could not be checked: " + pg.Message
-		f.Advice = "grant the user of --database-url usage on the outbox's schema, select on its tables, and pg_monitor"
+		f.Advice = "grant " + databaseUser() + " usage on the outbox's schema, select on its tables, and pg_monitor"
 	case errors.As(err, &pg) && pg.Code == "57014": // SQLSTATE query_canceled
-		f.Found, f.Advice = "could not be checked within the time limit: Postgres is busy", "try again, with a longer --timeout"
+		f.Found, f.Advice = "could not be checked within the time limit: Postgres is busy", "try again"+setting.Name("", ", with a longer --timeout")
 	case errors.Is(err, context.DeadlineExceeded):
-		f.Found, f.Advice = "no answer within the time limit: "+summarizeError(err), "look at the server's load and log, or try again with a longer --timeout"
+		f.Found, f.Advice = "no answer within the time limit: "+summarizeError(err), "look at the server's load and log, or try again"+setting.Name("", " with a longer --timeout")
 	case errors.As(err, new(*mesh.PermissionError)), errors.Is(err, nats.ErrPermissionViolation):
 		f.Level, f.Advice = Warning, "this NATS user lacks the permission: run doctor as the admin user"
 	}
@@ -173,3 +174,5 @@ func formatBytes(bytes int64) string {
 }
 
 func seconds(d time.Duration) float64 { return d.Round(time.Millisecond).Seconds() }
+
+func databaseUser() string { return setting.Name("the database user", "the user of --database-url") }

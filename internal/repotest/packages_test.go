@@ -8,6 +8,7 @@ var packages = []string{
 	"internal/retry",
 	"internal/input",
 	"internal/consoleurl",
+	"internal/setting",
 	"internal/jsonx/jsonfields",
 	"internal/jsonx/jsonscan",
 	"internal/obs/errorgroup",

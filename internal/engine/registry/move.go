@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/setting"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
@@ -67,7 +68,8 @@ func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store 
 	err = reg.runChange(ctx, moveCommand(mv), func(ctx context.Context, j *changeJournal) error {
 		if j.Plan == nil {
 			if j.Inbox = cmp.Or(j.Inbox, store.Target()); j.Inbox != store.Target() {
-				return refuseChange("the interrupted move copied notes to %s, this one to %s: nothing was moved; run it again with the right --to-inbox-url", j.Inbox, store.Target())
+				return refuseChange("the interrupted move copied notes to %s, this one to %s: nothing was moved; run it again with the right %s",
+					j.Inbox, store.Target(), setting.Name("MoveOptions.ToInbox", "--to-inbox-url"))
 			}
 			from, to, err := reg.checkMove(ctx, mv, &done)
 			if err != nil || done.Already {

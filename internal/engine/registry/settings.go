@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/setting"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -87,7 +88,8 @@ func (reg *Registry) checkHold(ctx context.Context, d *meshtype.Durable, ordered
 	case hold && d.Kind == meshtype.KindTap:
 		return check.Errorf("holdOnFailure", "is for owners: %s is a tap, and has no rows in which events could wait", name)
 	case hold && !ordered && d.HoldOnFailure:
-		return refuseChange("subscription %s holds aggregates on failure, which needs order: add --hold-on-failure=false", name)
+		return refuseChange("subscription %s holds aggregates on failure, which needs order: %s", name,
+			setting.Name("set HoldOnFailure to false", "add --hold-on-failure=false"))
 	case hold && !ordered:
 		return check.Errorf("holdOnFailure", "needs order, and subscription %s is unordered: add --ordered", name)
 	case hold == d.HoldOnFailure:

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"jetmesh/internal/setting"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -84,6 +85,9 @@ func (s *Settings) Origin(name string) string {
 		return from + ": " + name
 	}
 }
+
+// The messages of library packages name flags in this program, and config fields in others.
+func init() { setting.UseFlags() }
 
 // Explain turns a [mesh.FieldError] into a usage error that names the flag, variable or file line behind the invalid
 // value. Other errors are returned unchanged.
