@@ -30,7 +30,8 @@ import (
 	"jetmesh/saga/command"
 )
 
-// An Admin serves the admin API. [Admin.Run] keeps its state current, and [Admin.Serve] handles requests.
+// An Admin serves the admin API. [Admin.Run] keeps its state current, and [Admin.Serve] or [Admin.Handler] handles
+// requests.
 type Admin struct {
 	Service *Service
 
@@ -71,7 +72,7 @@ func New(cfg Config) (*Admin, error) {
 	a.server, err = server.New(server.Config{
 		Spec: apiSpec, Deps: a.deps, Handlers: a.newHandlers(), Hosts: cfg.Hosts, Anonymous: cfg.Anonymous,
 		RequestTimeout: cfg.RequestTimeout, MaxInFlight: cfg.MaxInFlight, MaxConns: cfg.MaxConns,
-		ProxyUserHeader: cfg.ProxyUserHeader, TrustedProxies: proxies, MountHealth: health.Mount, Logger: a.log,
+		ProxyUserHeader: cfg.ProxyUserHeader, TrustedProxies: proxies, Login: cfg.login(), MountHealth: health.Mount, Logger: a.log,
 	})
 	if err != nil {
 		return nil, err
@@ -107,6 +108,7 @@ func (a *Admin) currentDeps() *handler.Deps {
 	d.Bucket = bucket.New(cfg.Mesh)
 	d.Console = handler.ConsoleSettings{
 		URL: cfg.ConsoleURL, TraceURL: cfg.TraceURL, RunbookURL: cfg.RunbookURL, HiddenFields: cfg.HiddenFields, Environment: cfg.Environment,
+		LogoutURL: cfg.LogoutURL,
 	}
 	return d
 }

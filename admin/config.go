@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -31,8 +32,17 @@ type Config struct {
 	// which protects against DNS rebinding.
 	Hosts []string
 	// Anonymous turns authentication off, so every caller may do everything. [Admin.Serve] allows it only on a loopback
-	// address.
+	// address, and [Admin.Handler] refuses it.
 	Anonymous bool
+
+	// Login names the user of a request to [Admin.Handler] or [Admin.FiberHandler], from your own session. It returns
+	// nil if nobody is logged in. An error is logged, and the request gets 500. Login is called for each API request
+	// without a token, concurrently, and the request's body is already read. In a Fiber app, the request's context has
+	// the values of Locals and UserContext until Login returns. The console then shows no token form.
+	Login func(*http.Request) (*User, error)
+	// LoginURL and LogoutURL are your login's pages, which the console links to. LoginURL may contain {next}, the path
+	// to return to, as in "/login?next={next}". Without LogoutURL the console shows no "Log out".
+	LoginURL, LogoutURL string
 
 	RequestTimeout time.Duration // time allowed for handling a request; default 10s, at most 25s
 	MaxInFlight    int           // limit on concurrent requests; default 64. Further requests get 429
@@ -41,9 +51,10 @@ type Config struct {
 	Notify   notify.Config        // notification settings; New fills in the servers, views and Logger
 	Webhooks webhook.ClientConfig // limits the addresses that a webhook ping may reach
 
-	// ConsoleURL is this server's public address, such as https://mesh.example.com. Notifications and the consoles of
-	// other databases link to it. TraceURL and RunbookURL are URL templates for the console's links. TraceURL may
-	// contain {traceId}; RunbookURL may contain {consumer} and {eventType}.
+	// ConsoleURL is this server's public address, such as https://mesh.example.com, with the prefix of
+	// [Admin.Handler] if any. Notifications and the consoles of other databases link to it. TraceURL and RunbookURL are
+	// URL templates for the console's links. TraceURL may contain {traceId}; RunbookURL may contain {consumer} and
+	// {eventType}.
 	ConsoleURL, TraceURL, RunbookURL string
 	// Environment names this installation in the console's header, such as "production". At most 32 characters.
 	Environment string
@@ -115,6 +126,15 @@ func (cfg *Config) prepare() (proxies []*net.IPNet, errs []error) {
 	}
 	if u, err := url.Parse(cfg.ConsoleURL); cfg.ConsoleURL != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
 		wrong("consoleURL", "must look like https://mesh.example.com")
+	}
+	for _, link := range [][2]string{{"loginURL", cfg.LoginURL}, {"logoutURL", cfg.LogoutURL}} {
+		switch u, err := url.Parse(link[1]); {
+		case link[1] == "":
+		case cfg.Login == nil:
+			wrong(link[0], "needs Login")
+		case err != nil || !strings.HasPrefix(link[1], "/") && u.Scheme != "http" && u.Scheme != "https":
+			wrong(link[0], "must look like /account or https://example.com/account")
+		}
 	}
 	if utf8.RuneCountInString(cfg.Environment) > 32 {
 		wrong("consoleEnvironment", "must have at most 32 characters")

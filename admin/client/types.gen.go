@@ -1824,7 +1824,7 @@ type JobPage struct {
 type Me struct {
 	ConsoleUrl string `json:"consoleUrl,omitempty,omitzero"`
 
-	// Environment as --console-environment names it
+	// Environment the name of this installation, such as production
 	Environment string `json:"environment,omitempty,omitzero"`
 
 	// ExpiresAt absent: never
@@ -1833,10 +1833,16 @@ type Me struct {
 	// HiddenFields of payloads
 	HiddenFields []string `json:"hiddenFields,omitempty,omitzero"`
 
+	// LogoutUrl the page that logs a person out
+	LogoutUrl string `json:"logoutUrl,omitempty,omitzero"`
+
 	// Mesh its prefix
 	Mesh        string   `json:"mesh"`
 	Name        string   `json:"name"`
 	Permissions []string `json:"permissions"`
+
+	// Person the caller has no token: the login of the host program named them
+	Person bool `json:"person,omitempty,omitzero"`
 
 	// RunbookUrl for a failure, with {consumer} and {eventType} in their places
 	RunbookUrl string `json:"runbookUrl,omitempty,omitzero"`

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 
-import { loggedOut } from './api/client';
+import { hostLogin, loggedOut } from './api/client';
 import { useLive } from './api/live';
 import { Frame } from './frame/frame';
 import { Audit } from './pages/audit';
@@ -14,7 +14,7 @@ import { Events } from './pages/events';
 import { Failures } from './pages/failures';
 import { Find } from './pages/find';
 import { Jobs } from './pages/jobs';
-import { Login } from './pages/login';
+import { HostLogin, Login } from './pages/login';
 import { Notifications } from './pages/notifications';
 import { Overview } from './pages/overview';
 import { PublishedList } from './pages/published/list';
@@ -72,7 +72,7 @@ function Begin(): JSX.Element | null {
 
 export function App(): JSX.Element {
   const out = loggedOut.value;
-  if (out) return <Login />;
+  if (out) return hostLogin.value ? <HostLogin url={hostLogin.value} /> : <Login />;
   if (!me.value) return <Begin />;
   const page = pages[place.value.path[0] ?? ''];
   return <Frame>{page ? page(place.value.path[1]) : <NoPage />}</Frame>;

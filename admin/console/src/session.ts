@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals';
 
-import { api, ask, loggedOut, type Schemas } from './api/client';
+import { api, ask, hostLogin, loggedOut, type Schemas } from './api/client';
 
 /** Who uses this console; undefined until the server has said it. */
 export const me = signal<Schemas['Me'] | undefined>(undefined);
@@ -10,8 +10,14 @@ export function may(permission: string): boolean {
   return all.includes('*') || all.includes(permission);
 }
 
+/** The subject of a sentence about permissions. */
+export function caller(): string {
+  return me.value?.person ? 'Your account' : 'Your token';
+}
+
 export async function load(signal: AbortSignal): Promise<void> {
   me.value = await ask(api.GET('/api/v1/admin/outbox/me', { signal }));
+  if (me.value.person) hostLogin.value ??= 'none';
   loggedOut.value = false;
 }
 
@@ -21,7 +27,13 @@ export async function logIn(token: string): Promise<void> {
   loggedOut.value = false;
 }
 
+/** A person can log out only on the host's page. */
+export function canLogOut(): boolean {
+  return me.value?.person ? me.value.logoutUrl !== undefined : me.value?.name !== 'anonymous';
+}
+
 export async function logOut(): Promise<void> {
+  if (me.value?.logoutUrl) return location.assign(me.value.logoutUrl);
   await ask(api.DELETE('/api/v1/admin/outbox/session'));
   me.value = undefined;
   loggedOut.value = true;

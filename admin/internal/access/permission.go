@@ -177,7 +177,7 @@ func CheckSearch(ctx context.Context, text, view string) error {
 
 // redactEndpoint hides UpdatedBy from a tenant unless it is the tenant's own name, because it could name an operator.
 func (a Actor) redactEndpoint(e *client.WebhookEndpoint) {
-	if a.Token != nil && a.Token.Tenant != nil && e.UpdatedBy != a.Name {
+	if a.Tenant() != nil && e.UpdatedBy != a.Name {
 		e.UpdatedBy = ""
 	}
 }

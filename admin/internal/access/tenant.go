@@ -24,27 +24,32 @@ var consumerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
 // CreateForTenant is like [Tokens.Create], but limits the token to a tenant's webhook endpoints.
 func (t *Tokens) CreateForTenant(ctx context.Context, name string, tenant Tenant, lifetime time.Duration) (Token, string, error) {
-	if err := endpoints.CheckTenant(tenant.Name); err != nil {
+	tenant, err := tenant.checked()
+	if err != nil {
 		return Token{}, "", err
+	}
+	return t.Create(ctx, Token{Name: name, Permissions: []string{}, Tenant: &tenant}, lifetime)
+}
+
+// checked validates the tenant, and returns a copy with its defaults.
+func (t *Tenant) checked() (Tenant, error) {
+	tenant := *t
+	if err := endpoints.CheckTenant(tenant.Name); err != nil {
+		return Tenant{}, err
 	}
 	if len(tenant.Consumers) == 0 {
 		tenant.Consumers = []string{"webhook"}
 	}
 	for _, consumer := range tenant.Consumers {
 		if !consumerName.MatchString(consumer) || consumer == command.BridgeConsumer {
-			return Token{}, "", &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be a consumer of yours, not %.80q", consumer)}
+			return Tenant{}, &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be a consumer of yours, not %.80q", consumer)}
 		}
 	}
-	return t.Create(ctx, Token{Name: name, Permissions: []string{}, Tenant: &tenant}, lifetime)
+	return tenant, nil
 }
 
 // TenantOf returns the caller's tenant, or nil if the caller is an operator.
-func TenantOf(ctx context.Context) *Tenant {
-	if token := ActorOf(ctx).Token; token != nil {
-		return token.Tenant
-	}
-	return nil
-}
+func TenantOf(ctx context.Context) *Tenant { return ActorOf(ctx).Tenant() }
 
 // CanSee reports whether an endpoint belongs to the tenant. A nil tenant is an operator, and sees all endpoints.
 func (t *Tenant) CanSee(e *endpoints.Endpoint) bool {

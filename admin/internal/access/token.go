@@ -42,9 +42,14 @@ type Token struct {
 }
 
 // May reports whether the token has a permission.
-func (t *Token) May(permission string) bool {
-	return permission == spec.AnyToken || slices.Contains(t.Permissions, permission) || slices.Contains(t.Permissions, "*")
+func (t *Token) May(permission string) bool { return grants(t.Permissions, permission) }
+
+func grants(permissions []string, permission string) bool {
+	return permission == spec.AnyToken || slices.Contains(permissions, permission) || slices.Contains(permissions, "*")
 }
+
+// LooksLikeToken reports whether a bearer text is meant as a token of this API, and not for a host's own login.
+func LooksLikeToken(text string) bool { return strings.HasPrefix(text, tokenPrefix) }
 
 // Valid reports whether the token is neither revoked nor expired at now.
 func (t *Token) Valid(now time.Time) bool {

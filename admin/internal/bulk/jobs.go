@@ -240,7 +240,7 @@ func checkOneSelector(list string, given int, filter bool, preview string) error
 // Start returns a preview for a dry run. Otherwise it creates the job, and returns it with status 202 and its location.
 // selected is ignored if the request names a preview.
 func (s *Handlers) Start(ctx context.Context, doc jobs.Job, opts Options, selected jobs.Selection) (handler.Out, error) {
-	doc.By, doc.TokenID = access.ActorOf(ctx).Name, access.ActorOf(ctx).TokenID
+	doc.By, doc.TokenID = access.ActorOf(ctx).Name, access.ActorOf(ctx).OwnerID()
 	var own bucket.OutboxID
 	if jobs.NeedsOutbox(doc.Kind) {
 		var err error

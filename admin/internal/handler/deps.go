@@ -48,6 +48,7 @@ type Deps struct {
 
 // ConsoleSettings are the server's settings that the console needs.
 type ConsoleSettings struct {
+	LogoutURL                 string
 	URL, TraceURL, RunbookURL string
 	HiddenFields              []string
 	Environment               string

@@ -55,13 +55,13 @@ func (j *Runner) Pause(ctx context.Context, id string, paused bool) (Job, error)
 	return doc, err
 }
 
-// StartedBy reports whether a token started a job.
-func (j *Runner) StartedBy(ctx context.Context, id, tokenID string) (bool, error) {
+// StartedBy reports whether a token or a person started a job.
+func (j *Runner) StartedBy(ctx context.Context, id, ownerID string) (bool, error) {
 	doc, _, err := j.Load(ctx, id)
 	if errors.Is(err, problem.ErrNotFound) {
 		return false, nil
 	}
-	return doc.TokenID == tokenID, err
+	return doc.TokenID == ownerID, err
 }
 
 // change applies fn to an unfinished job and stores it, unless fn returns false.

@@ -17,7 +17,7 @@ type Job struct {
 	Outbox       string    `json:"outbox,omitempty"` // id of the job's outbox; "" if the job needs no database or is from an earlier release
 	OutboxName   string    `json:"outboxName,omitempty"`
 	By           string    `json:"by,omitempty"`
-	TokenID      string    `json:"tokenId,omitempty"` // the token that started the job; revoking it cancels the job
+	TokenID      string    `json:"tokenId,omitempty"` // the creator's OwnerID; revoking a token cancels its jobs
 	Tenant       string    `json:"tenant,omitempty"`  // the tenant of the token that started the job
 	Reason       string    `json:"reason,omitempty"`
 	Selection    string    `json:"selection,omitempty"` // the job's filter, described in words

@@ -12,13 +12,16 @@ import (
 // GetMe returns the caller's name and permissions, and the settings that the console needs.
 func (s *Handlers) GetMe(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	actor := access.ActorOf(ctx)
-	me := client.Me{Name: actor.Name, Permissions: []string{"*"}, Mesh: s.Mesh.Names.Prefix(), Version: version.Read().Version, Environment: s.Console.Environment,
+	me := client.Me{Name: actor.Name, Permissions: append([]string{}, actor.Permissions()...), Mesh: s.Mesh.Names.Prefix(), Version: version.Read().Version, Environment: s.Console.Environment,
 		ConsoleUrl: s.Console.URL, HiddenFields: s.Console.HiddenFields, TraceUrl: s.Console.TraceURL, RunbookUrl: s.Console.RunbookURL}
 	if actor.Token != nil {
-		me.Permissions, me.ExpiresAt = actor.Token.Permissions, actor.Token.ExpiresAt
+		me.ExpiresAt = actor.Token.ExpiresAt
 	}
 	if t := access.TenantOf(ctx); t != nil {
 		me = client.Me{Name: me.Name, Permissions: me.Permissions, ExpiresAt: me.ExpiresAt, Tenant: t.Name}
+	}
+	if actor.Person != nil {
+		me.Person, me.LogoutUrl = true, s.Console.LogoutURL
 	}
 	return handler.Out{Body: me}, nil
 }

@@ -69,7 +69,7 @@ func (x *exchange) claimKey(ctx context.Context, key string) (earlier *idempoten
 			return nil, "", 0, err
 		}
 	}
-	return x.s.responses.Begin(ctx, x.outbox, x.actor.TokenID, key, x.fingerprint())
+	return x.s.responses.Begin(ctx, x.outbox, x.actor.OwnerID(), key, x.fingerprint())
 }
 
 // usesOutboxTables reports whether an operation acts on the tables of the server's outbox.

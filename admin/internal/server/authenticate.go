@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clip"
+	"jetmesh/internal/setting"
 )
 
 // onlyKnownHosts checks the host name on routes that need no token.
@@ -25,7 +26,7 @@ func (s *Server) onlyKnownHosts(c *fiber.Ctx) error {
 }
 
 func unknownHostProblem() *problem.Problem {
-	return problem.New(403, problem.CodeCrossSite, "this server does not accept that host name: add it to --admin-hosts")
+	return problem.New(403, problem.CodeCrossSite, "this server does not accept that host name: add it to "+setting.Name("admin.Config.Hosts", "--admin-hosts"))
 }
 
 // hostAllowed protects against DNS rebinding, in which a web page reaches this server under the page's own host name.
@@ -56,13 +57,26 @@ func sameSite(c *fiber.Ctx) bool {
 	return err == nil && u.Host != "" && strings.EqualFold(u.Host, string(c.Context().Host()))
 }
 
+// authenticate identifies the caller, and checks that the caller may perform the operation.
 func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
+	if p := x.identify(ctx); p != nil {
+		return p
+	}
+	x.authenticated = true
+	return x.authorize(ctx)
+}
+
+// identify sets the actor.
+func (x *exchange) identify(ctx context.Context) *problem.Problem {
 	if x.s.Cfg.Anonymous {
-		x.actor, x.authenticated = access.Actor{Name: "anonymous", Permission: x.op.Permission}, true
+		x.actor = access.Actor{Name: "anonymous", Permission: x.op.Permission}
 		return nil
 	}
 	header := x.c.Get(fiber.HeaderAuthorization)
 	scheme, text, _ := strings.Cut(header, " ")
+	if h := hostedOf(x.c); h != nil && x.s.Cfg.Login != nil && !access.LooksLikeToken(strings.TrimSpace(text)) {
+		return x.identifyPerson(ctx, h.Request)
+	}
 	if cookie := x.c.Cookies(sessionCookie); header == "" && cookie != "" && sameSite(x.c) {
 		scheme, text = "Bearer", cookie
 	}
@@ -77,18 +91,22 @@ func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 	if err != nil {
 		return problem.Of(err)
 	}
-	x.actor, x.authenticated = access.Actor{Name: token.Name, TokenID: token.ID, Token: token, Secret: strings.TrimSpace(text), Permission: x.op.Permission}, true
+	x.actor = access.Actor{Name: token.Name, TokenID: token.ID, Token: token, Secret: strings.TrimSpace(text), Permission: x.op.Permission}
 	if user := x.c.Get(x.s.Cfg.ProxyUserHeader); x.s.Cfg.ProxyUserHeader != "" && user != "" && x.fromProxy() {
 		x.actor.Name = clip.Text(user, 128)
 	}
-	if token.Tenant != nil {
+	return nil
+}
+
+func (x *exchange) authorize(ctx context.Context) *problem.Problem {
+	if x.actor.Tenant() != nil {
 		return x.authorizeTenant(ctx)
 	}
-	if token.May(x.op.Permission) {
+	if x.actor.May(x.op.Permission) {
 		return nil
 	}
-	if x.op.OpenToCreator { // the token that started a job may control it
-		own, err := x.s.deps.Jobs.StartedBy(ctx, x.pathValues["id"], token.ID)
+	if x.op.OpenToCreator { // the caller who started a job may control it
+		own, err := x.s.deps.Jobs.StartedBy(ctx, x.pathValues["id"], x.actor.OwnerID())
 		if err != nil {
 			return problem.Of(err)
 		}
@@ -99,7 +117,7 @@ func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 	return access.Denied(x.op.Permission)
 }
 
-// A tenant's token may call only tenantOperations, and tenantJobOperations on jobs that it started. The handlers in
+// A tenant may call only tenantOperations, and tenantJobOperations on jobs that it started. The handlers in
 // package webhooks hide other tenants' endpoints.
 var (
 	tenantOperations = []string{
@@ -114,7 +132,7 @@ func (x *exchange) authorizeTenant(ctx context.Context) *problem.Problem {
 	allowed := slices.Contains(tenantOperations, x.op.ID)
 	if slices.Contains(tenantJobOperations, x.op.ID) {
 		var err error
-		if allowed, err = x.s.deps.Jobs.StartedBy(ctx, x.pathValues["id"], x.actor.TokenID); err != nil {
+		if allowed, err = x.s.deps.Jobs.StartedBy(ctx, x.pathValues["id"], x.actor.OwnerID()); err != nil {
 			return problem.Of(err)
 		}
 	}

@@ -55,12 +55,16 @@ func (s *Server) serve(c *fiber.Ctx) (err error) {
 	case s.inFlight <- struct{}{}:
 		defer func() { <-s.inFlight }()
 	default:
-		return x.fail(problem.New(429, problem.CodeTooMany, fmt.Sprintf("%d requests are in progress: wait, and try again", cap(s.inFlight))).WithHeader(fiber.HeaderRetryAfter, "1"))
+		return x.fail(tooManyRequests(cap(s.inFlight)))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.Cfg.RequestTimeout)
 	defer cancel()
 	defer x.release()
 	return x.run(ctx)
+}
+
+func tooManyRequests(limit int) *problem.Problem {
+	return problem.New(429, problem.CodeTooMany, fmt.Sprintf("%d requests are in progress: wait, and try again", limit)).WithHeader(fiber.HeaderRetryAfter, "1")
 }
 
 func (x *exchange) run(ctx context.Context) error {

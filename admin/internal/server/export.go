@@ -30,8 +30,6 @@ const (
 	maxExports = 4
 	// Pages with payloads are smaller, since each may be as large as NATS allows.
 	exportPage, exportPageWithPayloads = 200, 10
-	// exportWriteTimeout is the time that a client has to receive one page.
-	exportWriteTimeout = 30 * time.Second
 )
 
 // exports returns the routes of the export operations. At most maxExports of them run at once.
@@ -122,6 +120,9 @@ func exportOf[P any](slots chan struct{}, name string, limit int, columns []stri
 				return list(ctx, r)
 			},
 		}
+		if h := hostedOf(x.c); h != nil {
+			e.conn, e.shutdown = nil, h.stopped
+		}
 		e.format.begin(&e.buffer, columns)
 		if err := e.readPage(ctx); err != nil { // read the first page before the status is sent, so that a bad filter gets an error response
 			e.Close()
@@ -142,7 +143,7 @@ type export struct {
 	s         *Server
 	actor     access.Actor
 	requestID string
-	conn      net.Conn
+	conn      net.Conn // nil in a Mount, which sets its own deadlines
 	shutdown  <-chan struct{}
 	slots     chan struct{} // the semaphore of running exports; nil once this export is closed
 
@@ -189,10 +190,10 @@ func (e *export) advance() error {
 			return err
 		}
 	}
-	if err := e.readPage(ctx); err != nil {
+	if err := e.readPage(ctx); err != nil || e.conn == nil {
 		return err
 	}
-	return e.conn.SetWriteDeadline(time.Now().Add(exportWriteTimeout))
+	return e.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 }
 
 func (e *export) readPage(ctx context.Context) error {

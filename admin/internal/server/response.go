@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"reflect"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/gofiber/fiber/v2"
@@ -66,7 +67,12 @@ func (x *exchange) write(o handler.Out) error {
 }
 
 // fail sends an error response.
-func (x *exchange) fail(p *problem.Problem) error { return x.s.writeProblem(x.c, x.requestID, p) }
+func (x *exchange) fail(p *problem.Problem) error {
+	if rest, ok := strings.CutPrefix(p.Detail, "the token "); ok && x.actor.Person != nil && p.Code == problem.CodeDenied {
+		p.Detail = "your account " + rest
+	}
+	return x.s.writeProblem(x.c, x.requestID, p)
+}
 
 func (s *Server) writeProblem(c *fiber.Ctx, requestID string, p *problem.Problem) error {
 	switch {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/gofiber/fiber/v2"
@@ -22,6 +23,11 @@ import (
 	"jetmesh/internal/engine/hookqueue"
 )
 
+const (
+	readTimeout  = 15 * time.Second // the time that a client has to send a request
+	writeTimeout = 30 * time.Second // the time that a client has to receive a response, or one page of an export
+)
+
 // Config holds a server's settings, with defaults applied. Package admin documents the fields that its Config has too.
 type Config struct {
 	Spec     *spec.Spec
@@ -35,6 +41,7 @@ type Config struct {
 	MaxConns        int
 	ProxyUserHeader string
 	TrustedProxies  []*net.IPNet
+	Login           *Login // nil if the host has no login
 
 	MountHealth func(fiber.Router) // adds /metrics, /livez and /readyz
 	Logger      zerolog.Logger
@@ -55,6 +62,8 @@ type Server struct {
 	inFlight chan struct{} // one slot per request in progress
 	maxBody  int
 	bodies   *semaphore.Weighted // the memory budget that large request bodies share
+
+	running atomic.Pointer[context.Context] // the context of the background work; nil until it starts
 }
 
 // New creates a Server. It returns an error if an operation in the spec has no handler.
@@ -82,7 +91,7 @@ func (s *Server) Collector() prometheus.Collector { return s.metrics }
 
 // Loops returns the background work that the server depends on. Each function runs until its context ends.
 func (s *Server) Loops() []func(context.Context) error {
-	return []func(context.Context) error{s.Refusals.Run, s.logins.Run}
+	return []func(context.Context) error{s.markRunning, s.Refusals.Run, s.logins.Run}
 }
 
 // Serve handles requests on a listener until ctx ends, and then lets the requests in progress finish within their
@@ -118,14 +127,24 @@ func isLoopback(addr net.Addr) bool {
 // App builds the Fiber app with all routes. It limits connections, headers and bodies, and disconnects clients that are
 // slow to send or to read.
 func (s *Server) App() *fiber.App {
-	app := fiber.New(fiber.Config{
+	app := s.newApp()
+	app.Use([]string{"/metrics", "/livez", "/readyz", "/openapi.json"}, s.onlyKnownHosts)
+	s.Cfg.MountHealth(app)
+	s.addRoutes(app, s.Cfg.Spec.JSON)
+	return app
+}
+
+func (s *Server) newApp() *fiber.App {
+	return fiber.New(fiber.Config{
 		Immutable: true, CaseSensitive: true, StrictRouting: true, DisableStartupMessage: true,
-		ReadTimeout: 15 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute,
+		ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: time.Minute,
 		BodyLimit: s.maxBody, ReadBufferSize: 16 << 10, Concurrency: s.Cfg.MaxConns,
 		ErrorHandler: s.handleError, JSONEncoder: encodeResponse,
 	})
-	app.Use([]string{"/metrics", "/livez", "/readyz", "/openapi.json"}, s.onlyKnownHosts)
-	s.Cfg.MountHealth(app)
+}
+
+// addRoutes adds the console, the API and its specification.
+func (s *Server) addRoutes(app *fiber.App, specJSON []byte) {
 	console.Mount(app, func(c *fiber.Ctx) error {
 		setCommonHeaders(c)
 		return s.onlyKnownHosts(c)
@@ -133,7 +152,6 @@ func (s *Server) App() *fiber.App {
 	app.Use(s.serve)
 	app.Get("/openapi.json", func(c *fiber.Ctx) error {
 		c.Set(fiber.HeaderContentType, render.MediaTypeJSON)
-		return c.Send(s.Cfg.Spec.JSON)
+		return c.Send(specJSON)
 	})
-	return app
 }

@@ -10,7 +10,7 @@ import { sentenceOf } from '../pages/audit-words';
 import { Icon, type IconName } from '../parts/icon';
 import { Bar } from '../parts/states';
 import { Ago } from '../parts/when';
-import { may } from '../session';
+import { caller, may } from '../session';
 import { doing, stateWord } from '../words';
 
 /** What a person is about to do to one record. */
@@ -120,7 +120,7 @@ interface ButtonProps {
 
 /** A button that stays visible when it cannot work, and says why. */
 export function ActButton({ icon, main, danger, permission, not, onClick, children }: ButtonProps): JSX.Element {
-  const why = may(permission) ? not || refusal() : `Your token lacks ${permission}.`;
+  const why = may(permission) ? not || refusal() : `${caller()} lacks ${permission}.`;
   return (
     <button
       class={`btn ${main ? 'btn-main' : ''} ${danger ? 'btn-danger' : ''}`} type="button" title={why} aria-disabled={why !== '' || undefined}

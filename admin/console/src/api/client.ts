@@ -29,6 +29,9 @@ export class Problem extends Error {
 /** Nobody is logged in: the login page asks. */
 export const loggedOut = signal(false);
 
+/** The login page of the program that hosts the console, or 'none' if it names no page. Unset where tokens log in. */
+export const hostLogin = signal<string | undefined>(undefined);
+
 const patience = 60_000;
 
 /** Repeats an action while the server is busy or another one is away. Its Idempotency-Key lets it happen once. */
@@ -37,6 +40,10 @@ async function send(request: Request): Promise<Response> {
   const begun = Date.now();
   for (let wait = 1000; ; wait = Math.min(wait * 2, 30_000)) {
     const response = await fetch(request.clone());
+    // The API never redirects, so a page at the end of a redirect is the host's login form.
+    if (response.redirected && response.headers.get('Content-Type')?.startsWith('text/html')) {
+      return new Response('{}', { status: 401, headers: { 'Jetmesh-Login': 'none' } });
+    }
     noteServerTime(response.headers.get('Date'));
     const refused = response.headers.get('Jetmesh-Audit') === 'missing'; // it must not happen a minute later
     const busy = (response.status === 429 || response.status === 503) && !refused;
@@ -87,7 +94,10 @@ export async function askRecord<T>(call: Promise<Answer<T>>): Promise<{ value: T
     if (e instanceof DOMException && e.name === 'AbortError') throw e;
     throw new Problem(0, 'no_answer', 'The admin server is not responding.');
   }
-  if (answer.response.status === 401) loggedOut.value = true;
+  if (answer.response.status === 401) {
+    hostLogin.value = answer.response.headers.get('Jetmesh-Login') ?? hostLogin.value;
+    loggedOut.value = true;
+  }
   if (!answer.response.ok) {
     const said = (answer.error ?? {}) as Partial<Schemas['Problem']>;
     throw new Problem(

@@ -6,7 +6,7 @@ import { useKeys } from '../keys';
 import { Icon, Sign } from '../parts/icon';
 import { Bar } from '../parts/states';
 import { go, link, place } from '../router';
-import { logOut, me } from '../session';
+import { canLogOut, logOut, me } from '../session';
 import { changeTheme } from '../theme';
 import { now, span } from '../time';
 import { number } from '../words';
@@ -50,14 +50,14 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
             {more && (
               <div class="mine only-small">
                 <button type="button" onClick={changeTheme}><Icon name="theme" />Toggle theme</button>
-                {me.value?.name !== 'anonymous' && <button type="button" onClick={() => void logOut()}><Icon name="person" />Log out</button>}
+                {canLogOut() && <button type="button" onClick={() => void logOut()}><Icon name="person" />Log out</button>}
               </div>
             )}
           </nav>
           <Parts />
           <div class="me">
-            <span title="Token name">{me.value?.name || 'Local access'}</span>
-            {me.value?.name !== 'anonymous' && <button class="btn btn-quiet" type="button" onClick={() => void logOut()}>Log out</button>}
+            <span title={me.value?.person ? 'Your account' : 'Token name'}>{me.value?.name || 'Local access'}</span>
+            {canLogOut() && <button class="btn btn-quiet" type="button" onClick={() => void logOut()}>Log out</button>}
             <button class="btn btn-quiet btn-icon" type="button" onClick={keys} aria-label="Keyboard shortcuts">?</button>
             <button class="btn btn-quiet btn-icon" type="button" onClick={changeTheme} aria-label="Toggle theme"><Icon name="theme" /></button>
           </div>

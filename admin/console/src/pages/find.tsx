@@ -45,7 +45,7 @@ function All({ id }: { id: string }): JSX.Element {
         <h2 class="vh">Help</h2>
         <State icon="search" title="What you can search for">
           <p>The id of an event, command, saga, aggregate or trace, an idempotency key, a traceparent, or a dead letter number. Handled and skipped records are purged after the retention period.</p>
-          {live.error.message.includes('token') && <p>{live.error.message}</p>}
+          {/token|account/.test(live.error.message) && <p>{live.error.message}</p>}
           <button class="btn" type="button" onClick={() => show(<Palette start={id} />)}>Search again</button>
         </State>
       </>

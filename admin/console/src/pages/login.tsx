@@ -5,6 +5,24 @@ import { Problem } from '../api/client';
 import { Icon } from '../parts/icon';
 import { logIn } from '../session';
 
+/** Leads to the login of the program that hosts the console. Without a URL, a reload lets the host ask. */
+export function HostLogin({ url }: { url: string }): JSX.Element {
+  useEffect(() => {
+    document.title = 'Log in · jetmesh';
+  }, []);
+  const known = url !== 'none';
+  const go = () => (known ? location.assign(url.replace('{next}', encodeURIComponent(location.pathname + location.search))) : location.reload());
+  return (
+    <main class="door">
+      <form class="stack" onSubmit={(e) => { e.preventDefault(); go(); }}>
+        <h1 class="brand"><Icon name="mesh" />jetmesh</h1>
+        <p>You are not logged in.{!known && ' Log in to this site, then reload the page.'}</p>
+        <button class="btn btn-main" autoFocus>{known ? 'Log in' : 'Reload'}</button>
+      </form>
+    </main>
+  );
+}
+
 /** Asks for a token, and leaves the address as it is: the page behind it opens then. */
 export function Login(): JSX.Element {
   const [token, setToken] = useState('');

@@ -13,7 +13,7 @@ import { endpointOf, useSubscriptions } from '../parts/subscriptions';
 import { Failed, Loading, Part } from '../parts/states';
 import { At } from '../parts/when';
 import { go, link } from '../router';
-import { may } from '../session';
+import { caller, may } from '../session';
 import { clock, minute, now, second } from '../time';
 import { capital, count, number } from '../words';
 import { Flow } from './overview/flow';
@@ -41,7 +41,7 @@ export function Overview(): JSX.Element {
       <Needs needs={causes} subscriptions={subs.value ?? []} again={() => { live.again(); subs.again(); }} />
       <OutageEffects />
       <Outboxes all={o.outboxes} />
-      {!seen && <p class="dim">Your token cannot view subscriptions, so the pipeline and throughput are hidden.</p>}
+      {!seen && <p class="dim">{caller()} cannot view subscriptions, so the pipeline and throughput are hidden.</p>}
       {seen && (away().some((s) => s.name === 'NATS') ? flow(subs.value) : <Part live={subs} what="the subscriptions">{flow}</Part>)}
       {may('outbox:event:view') && <History />}
       {seen && <Rates live={rates} />}

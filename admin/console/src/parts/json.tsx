@@ -5,7 +5,7 @@ import { useMemo, useState } from 'preact/hooks';
 
 import { isJsonType, type Message, textOf } from '../api/payload';
 import { parse, type Value } from '../jsontext';
-import { me } from '../session';
+import { caller, me } from '../session';
 import { count } from '../words';
 import { copy } from './copy';
 import { Marked } from './unseen';
@@ -73,7 +73,7 @@ function whyNoPayload(m: Message): string {
 export function Payload({ of }: { of: Message }): JSX.Element {
   const [raw, setRaw] = useState(false);
   const plain = useMemo(() => textOf(of), [of]);
-  if (of.withheld) return <section class="sec"><h2>Payload</h2><p class="dim">Your token lacks <code>{of.withheld}</code>.</p></section>;
+  if (of.withheld) return <section class="sec"><h2>Payload</h2><p class="dim">{caller()} lacks <code>{of.withheld}</code>.</p></section>;
   const text = plain ?? of.payloadBase64 ?? '';
   const json = of.payloadText !== undefined;
   const headers = Object.entries(of.headers ?? {});

@@ -40,7 +40,7 @@ export function Loading({ rows = 5 }: { rows?: number }): JSX.Element | null {
 /** Why a part could not be read, and what helps. */
 export function Failed({ what, error, again }: { what: string; error: Problem; again: () => void }): JSX.Element {
   if (error.status === 403) {
-    return <State icon="key" title={`You do not have permission to view ${what}`}><p>{error.message} Ask an administrator for a token with this permission.</p></State>;
+    return <State icon="key" title={`You do not have permission to view ${what}`}><p>{error.message} Ask an administrator for this permission.</p></State>;
   }
   if (error.status === 404) {
     return <State icon="clock" title="Not found"><p>It may have been purged after its retention period. Operator actions remain in the audit log.</p></State>;

@@ -13,7 +13,7 @@ import type { Shape } from '../../parts/icon';
 import { Bar } from '../../parts/states';
 import { useSubscriptions } from '../../parts/subscriptions';
 import { link } from '../../router';
-import { may } from '../../session';
+import { caller, may } from '../../session';
 import { clock, minute, now, second, span } from '../../time';
 import { count, list, number } from '../../words';
 import { eventsOf, filterOf, type Group, isMixed, variantOf, whichOf, withMix } from './groups';
@@ -69,7 +69,7 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
         {fails && stop && <ActButton icon="pause" main={best === 'pause'} permission="outbox:subscription:update" not={not} onClick={stop}>Pause {sub?.name}…</ActButton>}
         <a class="btn btn-quiet" href={eventsOf(g)}>View events</a>
       </div>
-      {!may('outbox:event:replay') && !may('outbox:event:skip') && <p class="faint">Your token cannot replay or skip events.</p>}
+      {!may('outbox:event:replay') && !may('outbox:event:skip') && <p class="faint">{caller()} cannot replay or skip events.</p>}
     </>
   );
 }

@@ -4,7 +4,7 @@ import { api, ask, type Schemas } from '../../api/client';
 import { useLive } from '../../api/live';
 import { Part } from '../../parts/states';
 import { link } from '../../router';
-import { me } from '../../session';
+import { caller, me } from '../../session';
 import { clock, minute } from '../../time';
 import { count, stateWord } from '../../words';
 import { isMixed, mixOf } from '../failures/groups';
@@ -28,7 +28,7 @@ function Events({ of }: { of: Detail }): JSX.Element {
   const live = useLive(`group of ${of.id}`, (signal) => ask(api.GET('/api/v1/admin/outbox/failure-groups', { params: { query }, signal })), { every: minute / 4 });
   return (
     <Part live={live} what="similar failures" rows={1}>{({ groups }) => {
-      if (of.withheld) return <p class="dim">Your token cannot view this error. <a class="link" href={link('failures', { consumer: of.consumer, eventType: of.type })}>View failures of this type</a></p>;
+      if (of.withheld) return <p class="dim">{caller()} cannot view this error. <a class="link" href={link('failures', { consumer: of.consumer, eventType: of.type })}>View failures of this type</a></p>;
       const group = groupOf(of, groups);
       if (!group || group.total < 2) return <p class="dim">No other event {of.status === 'skipped' ? 'was skipped after' : 'is failing with'} this error.</p>;
       return (

@@ -16,7 +16,7 @@ import { Bar, Failed, Part } from '../../parts/states';
 import { shapeOf, wordOf } from '../../parts/status';
 import { useSubscriptions } from '../../parts/subscriptions';
 import { go, link } from '../../router';
-import { may } from '../../session';
+import { caller, may } from '../../session';
 import { now, second, span } from '../../time';
 import { list } from '../../words';
 import { SimilarFailures } from './alone';
@@ -102,7 +102,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
   const noCopy = whyNoCopy(r);
   if (noCopy) reasons.add(noCopy);
   if (refusal()) reasons.add(refusal());
-  if (lacking.size > 0) reasons.add(`Your token lacks ${list([...lacking])}.`);
+  if (lacking.size > 0) reasons.add(`${caller()} lacks ${list([...lacking])}.`);
 
   return (
     <>

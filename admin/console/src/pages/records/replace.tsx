@@ -10,15 +10,15 @@ import { newKey } from '../../key';
 import { maskedField, PayloadEditor, payloadFault } from '../../parts/editor';
 import { Bar } from '../../parts/states';
 import { go, link } from '../../router';
-import { may } from '../../session';
+import { caller, may } from '../../session';
 import { nameOf } from './deeds';
 import type { Detail } from './kind';
 
 interface Props { event: Detail; etag: string | undefined; after: (refused?: Problem) => void }
 
 function whyNotReplace(r: Detail): string | undefined {
-  if (!may('outbox:event:skip')) return 'Your token lacks outbox:event:skip.';
-  if (r.withheld) return `Your token lacks ${r.withheld}.`;
+  if (!may('outbox:event:skip')) return `${caller()} lacks outbox:event:skip.`;
+  if (r.withheld) return `${caller()} lacks ${r.withheld}.`;
   if (r.replacedBy) return 'It has already been replaced.';
   return textOf(r) === undefined ? `The console cannot edit ${r.contentType ?? 'this payload'}. Use jetmesh events replace.` : undefined;
 }

@@ -12,13 +12,14 @@ import { go, link } from '../../router';
 import { capital } from '../../words';
 import type { Detail, Kind } from './kind';
 import { useKnown } from './known';
+import { caller } from '../../session';
 
 const hidden = '…'; // as the server puts it in place of what nobody may see
 const erased = 'application/vnd.jetmesh.erased';
 
 /** Why something cannot be written again from what is known here. */
 export function whyNoCopy(r: Detail): string | undefined {
-  if (r.withheld) return `Your token lacks ${r.withheld}, which is needed to read the payload.`;
+  if (r.withheld) return `${caller()} lacks ${r.withheld}, which is needed to read the payload.`;
   if (r.trimmed || r.contentType === erased) return 'The payload is no longer stored.';
   if (textOf(r) === undefined) return `The console cannot edit ${r.contentType ?? 'this payload'}. Use the command line.`;
   const secret = Object.entries(r.headers ?? {}).some(([name, value]) => value.includes(hidden) || name.toLowerCase() === 'webhook.endpoint');
