@@ -2,10 +2,12 @@ package mesh
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/sibling"
 )
 
 // A Delivery is one attempt to handle one event.
@@ -16,7 +18,8 @@ type Delivery[T any] struct {
 	Attempt      int    // starts at 1; interrupted runs do not count
 	Redelivered  bool   // an earlier run may have done part of the work: check before repeating a side effect
 
-	note     *string // receives the text given to Note
+	note     *string                 // receives the text given to Note
+	inbox    *atomic.Pointer[string] // receives the name given to NotedIn
 	stopping <-chan struct{}
 	payloads *Payloads // decoding rules of a typed handler; nil means plain encoding/json
 
@@ -33,6 +36,13 @@ func (d Delivery[T]) Stopping() <-chan struct{} { return d.stopping }
 func (d Delivery[T]) Note(text string) {
 	if d.note != nil {
 		*d.note = text
+	}
+}
+
+// NotedIn is for package outbox: other modules cannot name its first argument's type.
+func (d Delivery[T]) NotedIn(_ sibling.Key, inbox string) {
+	if d.inbox != nil {
+		d.inbox.Store(&inbox)
 	}
 }
 
@@ -54,7 +64,7 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 	return func(ctx context.Context, c consume.Call) error {
 		return h(ctx, Delivery[[]byte]{
 			Event: *c.Event, Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, Redelivered: c.Redelivered,
-			note: c.Note, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt,
+			note: c.Note, inbox: c.Inbox, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt,
 		})
 	}
 }

@@ -91,7 +91,7 @@ func onDecoded[T any](consumer, eventType string, fn func(context.Context, Deliv
 		return OnRaw(consumer, eventType, nil)
 	}
 	s := OnRaw(consumer, eventType, func(ctx context.Context, raw Delivery[[]byte]) error {
-		d := Delivery[T]{Event: raw.Event, Subscription: raw.Subscription, Attempt: raw.Attempt, Redelivered: raw.Redelivered, note: raw.note, stopping: raw.stopping, publishedAt: raw.publishedAt}
+		d := Delivery[T]{Event: raw.Event, Subscription: raw.Subscription, Attempt: raw.Attempt, Redelivered: raw.Redelivered, note: raw.note, inbox: raw.inbox, stopping: raw.stopping, publishedAt: raw.publishedAt}
 		var err error
 		if d.Data, err = decode(raw); err != nil {
 			return Undecodable(d.Data, err)

@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/jackc/pgx/v5"
-
-	"jetmesh/outbox/internal/store"
+	"jetmesh/internal/pg/anydriver"
 )
 
 // A SchemaError says how the schema in the database differs from the program's.
@@ -84,9 +82,9 @@ const (
 )
 
 // applied reads the applied migrations. Table schema_addition is missing until a program that knows it has migrated.
-func (s Schema) applied(ctx context.Context, conn *pgx.Conn) ([]Migration, error) {
+func (s Schema) applied(ctx context.Context, conn anydriver.Conn) ([]Migration, error) {
 	var versions, additions bool
-	err := conn.QueryRow(ctx, `select to_regclass($1) is not null, to_regclass($2) is not null`, string(s)+".schema_version", string(s)+".schema_addition").Scan(&versions, &additions)
+	err := anydriver.QueryRow(ctx, conn, `select to_regclass($1) is not null, to_regclass($2) is not null`, []any{string(s) + ".schema_version", string(s) + ".schema_addition"}, &versions, &additions)
 	if err != nil {
 		return nil, fmt.Errorf("outbox: look for schema %s: %w", string(s), err)
 	}
@@ -97,11 +95,14 @@ func (s Schema) applied(ctx context.Context, conn *pgx.Conn) ([]Migration, error
 	if additions {
 		query = additionsQuery
 	}
-	scan := func(row pgx.CollectableRow) (m Migration, err error) {
-		err = withHexTimes(row.Scan)(&m.Version, &m.Name, &m.Checksum, &m.AppliedAt, &m.OldestProgram)
-		return m, err
-	}
-	list, err := store.QueryAll(ctx, conn, scan, s.SQL(`select version, name, checksum, `+hexTimes("applied_at")+`, oldest_program from (`+query+`) m order by version`))
+	var list []Migration
+	query = `select version, name, checksum, ` + hexTimes("applied_at") + `, oldest_program from (` + query + `) m order by version`
+	err = conn.Query(ctx, s.SQL(query), nil, func(scan scanner) error {
+		var m Migration
+		err := withHexTimes(scan)(&m.Version, &m.Name, &m.Checksum, &m.AppliedAt, &m.OldestProgram)
+		list = append(list, m)
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("outbox: read applied migrations: %w", err)
 	}
@@ -109,7 +110,7 @@ func (s Schema) applied(ctx context.Context, conn *pgx.Conn) ([]Migration, error
 }
 
 // status merges the program's migrations with the applied ones. It returns a [SchemaError] if they do not match.
-func (s Schema) status(ctx context.Context, conn *pgx.Conn) ([]Migration, error) {
+func (s Schema) status(ctx context.Context, conn anydriver.Conn) ([]Migration, error) {
 	all, err := migrations()
 	if err != nil {
 		return nil, err

@@ -10,6 +10,8 @@
 //   - [Once] makes a handler whose effect in Postgres happens exactly once.
 //   - [Publish] adds an event for whoever subscribes, now or later. [Subscribe] is Once for such events. The relay
 //     gives each subscriber a copy, which is an ordinary row of the outbox.
+//   - Functions that end in SQL, such as [OnceSQL] and [PublishSQL], are for database/sql and the libraries built on
+//     it; see [SQLTx]. [FirstDelivery] replaces Once if such a library opens the handler's transaction.
 //   - [NewRelay] makes the [Relay] that publishes committed events. `jetmesh serve` can run the relay instead.
 //
 // For example:

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -121,7 +122,7 @@ func (d Database) forgetNotes(ctx context.Context, subscription string, rows []R
 	for _, r := range rows {
 		if !r.Purged() {
 			subscriptions, consumers = append(subscriptions, subscription), append(consumers, r.Consumer)
-			types, keys = append(types, r.Type), append(keys, inboxKey(&r.Event))
+			types, keys = append(types, r.Type), append(keys, inbox.Key(&r.Event))
 		}
 	}
 	if err := d.db().QueryRow(ctx, d.Schema.SQL(store.DeleteInboxNotes), subscriptions, consumers, types, keys).Scan(&n); err != nil {

@@ -11,8 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -116,33 +115,17 @@ var selectExisting = `select ` + hexColumns + ` from {{schema}}.outbox o where o
 
 // A driver runs statements in the caller's transaction.
 type driver interface {
-	// query runs a statement and calls fn with each row's Scan.
-	query(ctx context.Context, statement string, args []any, fn func(scan scanner) error) error
+	anydriver.Querier
 	// input returns a select of the events' columns and ordinal, with parameters from $2 on.
 	input(in *writeInput) (query string, args []any, err error)
 	// payload returns the SQL expression for a single event's payload, and the value of its parameter $8.
 	payload(data []byte) (expression string, arg any)
 }
 
-// A scanner copies a row's columns as Scan does.
-type scanner func(dest ...any) error
+type scanner = anydriver.Scanner
 
 // pgxTx implements driver for pgx.
-type pgxTx struct{ tx pgx.Tx }
-
-func (d pgxTx) query(ctx context.Context, statement string, args []any, fn func(scan scanner) error) error {
-	rows, err := d.tx.Query(ctx, statement, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		if err := fn(rows.Scan); err != nil {
-			return err
-		}
-	}
-	return rows.Err()
-}
+type pgxTx struct{ anydriver.PgxQuerier }
 
 // input avoids nulls in arrays: with array_nulls = off, the text protocols would turn a null key into "NULL". The
 // subquery hides the number of events from the planner, which would otherwise plan each short list again.
@@ -246,7 +229,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *writeInput, notify boo
 		return nil, err
 	}
 	written := slices.Repeat([]Written{{Existed: true}}, len(in.events))
-	err = d.query(ctx, statement, args, func(scan scanner) error {
+	err = d.Query(ctx, statement, args, func(scan scanner) error {
 		var id, at string
 		var seq int64
 		if err := scan(&id, &seq, &at); err != nil {
@@ -282,7 +265,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *writeInput, notify boo
 // checkFit refuses events that exceed the server's max_payload.
 func (s Schema) checkFit(ctx context.Context, d driver, in *writeInput) error {
 	maxPayload := -1
-	err := d.query(ctx, s.SQL(`select max_payload from {{schema}}.meta`), nil, func(scan scanner) error { return scan(&maxPayload) })
+	err := d.Query(ctx, s.SQL(`select max_payload from {{schema}}.meta`), nil, func(scan scanner) error { return scan(&maxPayload) })
 	if err == nil && maxPayload < 0 {
 		err = fmt.Errorf("schema %s has no row in its table meta: run `jetmesh migrate up`", string(s))
 	}
@@ -312,7 +295,7 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 		statement += " union all " + strings.ReplaceAll(selectExisting, "{{schema}}.outbox", in.to.scheduledRows)
 	}
 	var found []Row
-	err := d.query(ctx, s.SQL(statement), []any{jsonText(keys), jsonText(ids)}, func(scan scanner) error {
+	err := d.Query(ctx, s.SQL(statement), []any{jsonText(keys), jsonText(ids)}, func(scan scanner) error {
 		r, err := scanHexColumns(scan)
 		found = append(found, r)
 		return err
@@ -362,7 +345,7 @@ const (
 // whyNotWritten explains why an event was neither inserted nor found.
 func (s Schema) whyNotWritten(ctx context.Context, d driver, e *mesh.Event) error {
 	run := func(statement string) error {
-		return d.query(ctx, s.SQL(statement), nil, func(scanner) error { return nil })
+		return d.Query(ctx, s.SQL(statement), nil, func(scanner) error { return nil })
 	}
 	if err := run(beginSeqProbe); err != nil {
 		return fmt.Errorf("outbox: write events: %w", s.explainMissing(err))

@@ -7,10 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/retry"
-	"jetmesh/outbox/internal/store"
 )
 
 // A lateIndex is built concurrently after the migrations. On a large outbox the build takes minutes, and inside a
@@ -41,37 +39,44 @@ func (s Schema) MissingIndexes(ctx context.Context, db Querier) ([]string, error
 	if err := s.Check(); err != nil {
 		return nil, err
 	}
-	var names []string
+	return s.missingIndexes(ctx, anydriver.PgxQuerier{DB: db}, lateIndexNames()...)
+}
+
+func lateIndexNames() (names []string) {
 	for _, i := range lateIndexes {
 		names = append(names, i.name)
 	}
-	return s.missingIndexes(ctx, db, names...)
+	return names
 }
 
-func (s Schema) missingIndexes(ctx context.Context, db Querier, names ...string) ([]string, error) {
-	names, err := store.QueryAll(ctx, db, pgx.RowTo[string], `
-		select name from unnest($2::text[]) with ordinality t (name, n) where not exists (
+func (s Schema) missingIndexes(ctx context.Context, db anydriver.Querier, names ...string) ([]string, error) {
+	missing := []string{}
+	err := db.Query(ctx, `
+		select name from json_array_elements_text($2::json) with ordinality t (name, n) where not exists (
 			select from pg_class c join pg_index i on i.indexrelid = c.oid join pg_namespace n on n.oid = c.relnamespace
 			where n.nspname = $1 and c.relname = name and i.indisvalid)
-		order by n`, string(s), names)
+		order by n`, []any{string(s), jsonText(names)}, func(scan scanner) error {
+		missing = append(missing, "")
+		return scan(&missing[len(missing)-1])
+	})
 	if err != nil {
 		return nil, fmt.Errorf("outbox: look for indexes: %w", err)
 	}
-	return names, nil
+	return missing, nil
 }
 
 // buildIndexes builds the missing indexes. An index left by an interrupted build is rebuilt.
 //
 // The build waits for all older transactions, including those that wait for a lock. So other processes poll for the
 // index lock, and the builder does not hold the migration lock, on which older programs block.
-func (s Schema) buildIndexes(ctx context.Context, conn *pgx.Conn) (err error) {
+func (s Schema) buildIndexes(ctx context.Context, conn anydriver.Conn) (err error) {
 	const lock, unlock = `select pg_try_advisory_lock(hashtextextended('jetmesh.index.' || $1, 0))`, `select pg_advisory_unlock(hashtextextended('jetmesh.index.' || $1, 0))`
 	for {
-		if missing, err := s.MissingIndexes(ctx, conn); err != nil || len(missing) == 0 {
+		if missing, err := s.missingIndexes(ctx, conn, lateIndexNames()...); err != nil || len(missing) == 0 {
 			return err
 		}
 		var ours bool
-		if err := conn.QueryRow(ctx, lock, string(s)).Scan(&ours); err != nil {
+		if err := anydriver.QueryRow(ctx, conn, lock, []any{string(s)}, &ours); err != nil {
 			return fmt.Errorf("outbox: build indexes: %w", err)
 		}
 		if ours {
@@ -87,7 +92,7 @@ func (s Schema) buildIndexes(ctx context.Context, conn *pgx.Conn) (err error) {
 	}()
 	for _, i := range lateIndexes {
 		var broken bool
-		err := conn.QueryRow(ctx, `select exists (select from pg_index where indexrelid = to_regclass($1) and not indisvalid)`, string(s)+"."+i.name).Scan(&broken)
+		err := anydriver.QueryRow(ctx, conn, `select exists (select from pg_index where indexrelid = to_regclass($1) and not indisvalid)`, []any{string(s) + "." + i.name}, &broken)
 		if err == nil && broken {
 			_, err = conn.Exec(ctx, s.SQL("drop index concurrently if exists {{schema}}."+i.name))
 		}

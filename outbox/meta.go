@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/relay"
@@ -23,16 +24,12 @@ func (s Schema) metaEmpty(remedy string) error {
 	return fmt.Errorf("%w; %w", &SchemaError{fmt.Sprintf("table %s.meta is empty: %s", string(s), remedy)}, ErrMetaEmpty)
 }
 
-// checkMeta returns [ErrMetaEmpty] if table meta is empty. It passes if the user may not read the table, because
-// validation must not need that privilege.
+// checkMeta returns [ErrMetaEmpty] if table meta is empty.
 func (s Schema) checkMeta(ctx context.Context, conn *pgx.Conn) error {
-	filled := true
-	look := func(pgx.Tx) error {
-		var may bool
-		if err := conn.QueryRow(ctx, s.SQL(`select has_table_privilege('{{schema}}.meta', 'select')`)).Scan(&may); err != nil || !may {
-			return err
-		}
-		return conn.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.meta)`)).Scan(&filled)
+	var empty bool
+	look := func(pgx.Tx) (err error) {
+		empty, err = s.isMetaEmpty(ctx, anydriver.Pgx{DB: conn})
+		return err
 	}
 	var err error
 	if conn.PgConn().TxStatus() == 'I' {
@@ -40,29 +37,39 @@ func (s Schema) checkMeta(ctx context.Context, conn *pgx.Conn) error {
 	} else { // the caller's transaction must stay open
 		err = look(nil)
 	}
-	if err != nil {
-		return fmt.Errorf("outbox: read table meta: %w", err)
-	}
-	if !filled {
+	if err == nil && empty {
 		return s.metaEmpty("run `jetmesh migrate up`")
 	}
-	return nil
+	return err
+}
+
+// isMetaEmpty reports false if the user may not read table meta, because validation must not need that privilege.
+func (s Schema) isMetaEmpty(ctx context.Context, conn anydriver.Querier) (empty bool, err error) {
+	var may bool
+	err = anydriver.QueryRow(ctx, conn, s.SQL(`select has_table_privilege('{{schema}}.meta', 'select')`), nil, &may)
+	if err == nil && may {
+		err = anydriver.QueryRow(ctx, conn, s.SQL(`select not exists (select from {{schema}}.meta)`), nil, &empty)
+	}
+	if err != nil {
+		return false, fmt.Errorf("outbox: read table meta: %w", err)
+	}
+	return empty, nil
 }
 
 // repairMeta restores an empty table meta if the outbox has no events. An outbox with events needs its former source
 // id, which the operator must supply.
-func (s Schema) repairMeta(ctx context.Context, conn *pgx.Conn) error {
-	if err := s.checkMeta(ctx, conn); !errors.Is(err, ErrMetaEmpty) {
+func (s Schema) repairMeta(ctx context.Context, conn anydriver.Conn) error {
+	if empty, err := s.isMetaEmpty(ctx, conn); !empty {
 		return err
 	}
 	var events bool
-	if err := conn.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.outbox)`)).Scan(&events); err != nil {
+	if err := anydriver.QueryRow(ctx, conn, s.SQL(`select exists (select from {{schema}}.outbox)`), nil, &events); err != nil {
 		return fmt.Errorf("outbox: look for events: %w", err)
 	}
 	if events {
 		return s.metaEmpty("run `jetmesh migrate up --source ID` with the source of the log line \"relay works\", or with --source new if that is lost")
 	}
-	return s.RestoreMeta(ctx, conn, "")
+	return s.restoreMeta(ctx, conn, "")
 }
 
 // restoreMeta inserts the row of table meta. Its lease epoch is the time in milliseconds, which exceeds every earlier
@@ -87,8 +94,12 @@ func (s Schema) RestoreMeta(ctx context.Context, conn *pgx.Conn, source string) 
 	if err := store.CheckUUID("source", source); err != nil && source != "" {
 		return err
 	}
+	return s.restoreMeta(ctx, anydriver.Pgx{DB: conn}, source)
+}
+
+func (s Schema) restoreMeta(ctx context.Context, conn anydriver.Conn, source string) error {
 	var hasUnowned bool // the schema may predate column unowned_from
-	err := conn.QueryRow(ctx, s.SQL(`select exists (select from pg_attribute where attrelid = '{{schema}}.meta'::regclass and attname = 'unowned_from')`)).Scan(&hasUnowned)
+	err := anydriver.QueryRow(ctx, conn, s.SQL(`select exists (select from pg_attribute where attrelid = '{{schema}}.meta'::regclass and attname = 'unowned_from')`), nil, &hasUnowned)
 	if err == nil {
 		statement := strings.NewReplacer("{{column}}", "", "{{value}}", "").Replace(restoreMeta)
 		if hasUnowned {

@@ -2,12 +2,15 @@ package outbox
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/pg/anydriver"
 )
 
 // MinPostgresVersion is the oldest supported major version of Postgres, the first with gen_random_uuid and
@@ -25,6 +28,23 @@ func Migrate(ctx context.Context, conn *pgx.Conn) error { return DefaultSchema.M
 // It then builds missing indexes without blocking writers. That takes a minute or two per million events, and waits for
 // older transactions. After an interruption, the next Migrate continues.
 func (s Schema) Migrate(ctx context.Context, conn *pgx.Conn) error {
+	return s.migrate(ctx, anydriver.Pgx{DB: conn})
+}
+
+// MigrateSQL is [Migrate] for database/sql. It takes one connection of db, and closes that afterwards.
+func MigrateSQL(ctx context.Context, db *sql.DB) error { return DefaultSchema.MigrateSQL(ctx, db) }
+
+// MigrateSQL is [MigrateSQL] for this schema.
+func (s Schema) MigrateSQL(ctx context.Context, db *sql.DB) error {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return fmt.Errorf("outbox: connect for migrations: %w", err)
+	}
+	defer anydriver.Discard(conn) // after an interruption the session may still hold a lock or settings
+	return s.migrate(ctx, anydriver.SQL{DB: conn})
+}
+
+func (s Schema) migrate(ctx context.Context, conn anydriver.Conn) error {
 	err := s.runMigration(ctx, conn, func(all []Migration) error {
 		for _, m := range all {
 			if !m.AppliedAt.IsZero() {
@@ -47,7 +67,8 @@ func (s Schema) Migrate(ctx context.Context, conn *pgx.Conn) error {
 // migration of a newer program. Going back to an older program does not need MigrateDown; see
 // [Migration].OldestProgram.
 func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, force bool) error {
-	return s.runMigration(ctx, conn, func(all []Migration) error {
+	session := anydriver.Pgx{DB: conn}
+	return s.runMigration(ctx, session, func(all []Migration) error {
 		if !force && version < 1 && len(all) > 0 && !all[0].AppliedAt.IsZero() {
 			var unsettled bool
 			if err := conn.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.outbox where status in ('pending', 'dispatching', 'failed'))`)).Scan(&unsettled); err != nil {
@@ -73,7 +94,7 @@ func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, fo
 			if m.Newer {
 				return &SchemaError{fmt.Sprintf("migration %d (%s) of schema %s is newer than this program: revert it with a program that knows it", m.Version, m.Name, string(s))}
 			}
-			if err := s.applyFile(ctx, conn, m, m.down, m.deleteRecordSQL()); err != nil {
+			if err := s.applyFile(ctx, session, m, m.down, m.deleteRecordSQL()); err != nil {
 				return err
 			}
 		}
@@ -87,7 +108,7 @@ func (s Schema) MigrationStatus(ctx context.Context, conn *pgx.Conn) ([]Migratio
 	if err := s.Check(); err != nil {
 		return nil, err
 	}
-	return s.status(ctx, conn)
+	return s.status(ctx, anydriver.Pgx{DB: conn})
 }
 
 // ValidateMigrations returns an error unless this program can use the schema: all its migrations are applied, table
@@ -130,12 +151,12 @@ func (s Schema) MigrationSQL(version int) (string, error) {
 const sagaMigration = 3
 
 // runMigration runs do while no other process migrates this schema.
-func (s Schema) runMigration(ctx context.Context, conn *pgx.Conn, do func([]Migration) error) error {
+func (s Schema) runMigration(ctx context.Context, conn anydriver.Conn, do func([]Migration) error) error {
 	if err := s.Check(); err != nil {
 		return err
 	}
 	var server int
-	if err := conn.QueryRow(ctx, `select current_setting('server_version_num')::int`).Scan(&server); err != nil {
+	if err := anydriver.QueryRow(ctx, conn, `select current_setting('server_version_num')::int`, nil, &server); err != nil {
 		return fmt.Errorf("outbox: ask for the server's version: %w", err)
 	}
 	if server/10000 < MinPostgresVersion {
@@ -144,7 +165,7 @@ func (s Schema) runMigration(ctx context.Context, conn *pgx.Conn, do func([]Migr
 	return withMigrationSettings(ctx, conn, func() error { return s.withMigrationLock(ctx, conn, do) })
 }
 
-func (s Schema) withMigrationLock(ctx context.Context, conn *pgx.Conn, do func([]Migration) error) (err error) {
+func (s Schema) withMigrationLock(ctx context.Context, conn anydriver.Conn, do func([]Migration) error) (err error) {
 	const lock, unlock = `select pg_advisory_lock(hashtextextended('jetmesh.migrate.' || $1, 0))`, `select pg_advisory_unlock(hashtextextended('jetmesh.migrate.' || $1, 0))`
 	if _, err := conn.Exec(ctx, lock, string(s)); err != nil {
 		return fmt.Errorf("outbox: wait for other migrations: %w", err)
@@ -165,17 +186,14 @@ func (s Schema) withMigrationLock(ctx context.Context, conn *pgx.Conn, do func([
 
 // applyFile runs one migration file and its bookkeeping in a transaction. It waits at most 10 s for a lock, because all
 // writers would queue behind a waiting migration.
-func (s Schema) applyFile(ctx context.Context, conn *pgx.Conn, m Migration, file, note string) error {
-	err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, `set local lock_timeout = '10s'`); err != nil {
-			return err
+func (s Schema) applyFile(ctx context.Context, conn anydriver.Conn, m Migration, file, note string) error {
+	var err error
+	for _, statement := range []string{`begin`, `set local lock_timeout = '10s'`, s.SQL(file), s.SQL(note), `commit`} {
+		if _, err = conn.Exec(ctx, statement); err != nil {
+			_, _ = conn.Exec(context.WithoutCancel(ctx), `rollback`) // fails only on a broken connection
+			break
 		}
-		if _, err := tx.Exec(ctx, s.SQL(file)); err != nil {
-			return err
-		}
-		_, err := tx.Exec(ctx, s.SQL(note))
-		return err
-	})
+	}
 	if err != nil {
 		return fmt.Errorf("outbox: migration %d (%s): %w", m.Version, m.Name, err)
 	}

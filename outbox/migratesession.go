@@ -2,10 +2,9 @@ package outbox
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
-	"github.com/jackc/pgx/v5"
+	"jetmesh/internal/pg/anydriver"
 )
 
 // migrationSettings are the session settings for migrating. They disable timeouts, because waiting for another
@@ -19,17 +18,15 @@ with former as materialized (select key, value, current_setting(key, true) as wa
 select json_object_agg(key, was)::text, count(set_config(key, value, false)) from former where was is not null`
 
 // withMigrationSettings runs do with migrationSettings, then restores the connection's settings.
-func withMigrationSettings(ctx context.Context, conn *pgx.Conn, do func() error) error {
+func withMigrationSettings(ctx context.Context, conn anydriver.Conn, do func() error) error {
 	var former string
-	if err := conn.QueryRow(ctx, swapSettings, migrationSettings).Scan(&former, nil); err != nil {
+	if err := anydriver.QueryRow(ctx, conn, swapSettings, []any{migrationSettings}, &former, new(int)); err != nil {
 		return fmt.Errorf("outbox: set up the session for migrations: %w", err)
 	}
 	err := do()
-	if conn.IsClosed() {
-		return err
-	}
-	if _, restoreErr := conn.Exec(context.WithoutCancel(ctx), swapSettings, former); restoreErr != nil {
-		return errors.Join(err, fmt.Errorf("outbox: restore the session's settings: %w", restoreErr))
+	// If do has failed, a failure here only repeats that the connection is broken.
+	if _, restoreErr := conn.Exec(context.WithoutCancel(ctx), swapSettings, former); restoreErr != nil && err == nil {
+		return fmt.Errorf("outbox: restore the session's settings: %w", restoreErr)
 	}
 	return err
 }

@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
@@ -11,7 +10,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
+	"jetmesh/outbox/internal/inbox"
 )
 
 // Once makes a subscription whose handler has its effect in Postgres exactly once. fn's work in tx, including events
@@ -38,19 +37,16 @@ import (
 // Handlers that share a *pgx.Conn, *pgxpool.Conn or pgx.Tx take turns, across subscriptions, and a warning is logged.
 // Nothing else may use that connection meanwhile. Once it breaks, as it does when a statement times out, every attempt
 // fails.
+//
+// [OnceSQL] is Once for database/sql, and [FirstDelivery] serves a handler that opens its own transaction.
 func Once[T any](db Beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
 	return OnceIn(DefaultSchema, db, consumer, eventType, fn)
 }
 
 // OnceIn is [Once] for another schema.
 func OnceIn[T any](s Schema, db Beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
-	if fn == nil {
-		return mesh.On[T](consumer, eventType, nil)
-	}
-	o := newOnceDB(s, db)
-	return o.attach(mesh.On(consumer, eventType, func(ctx context.Context, d mesh.Delivery[T]) error {
-		return o.once(ctx, d.Subscription, &d.Event, func(tx pgx.Tx) error { return fn(ctx, tx, d) })
-	}))
+	o := s.onceDB(db)
+	return o.Bind(mesh.On(consumer, eventType, inbox.Handler(o, fn)))
 }
 
 // OnceTopic is [Once] with a declaration, whose codec decodes the payload. It handles the events that are written for
@@ -61,13 +57,8 @@ func OnceTopic[T any](db Beginner, consumer string, topic mesh.Topic[T], fn func
 
 // OnceTopicIn is [OnceTopic] for another schema.
 func OnceTopicIn[T any](s Schema, db Beginner, consumer string, topic mesh.Topic[T], fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
-	if fn == nil {
-		return mesh.OnTopic(consumer, topic, nil)
-	}
-	o := newOnceDB(s, db)
-	return o.attach(mesh.OnTopic(consumer, topic, func(ctx context.Context, d mesh.Delivery[T]) error {
-		return o.once(ctx, d.Subscription, &d.Event, func(tx pgx.Tx) error { return fn(ctx, tx, d) })
-	}))
+	o := s.onceDB(db)
+	return o.Bind(mesh.OnTopic(consumer, topic, inbox.Handler(o, fn)))
 }
 
 // OnceRaw is the untyped form of [Once]: fn gets the payload's bytes, whatever their content type.
@@ -78,13 +69,8 @@ func OnceRaw(db Beginner, consumer, eventType string, fn func(ctx context.Contex
 
 // OnceRaw is [OnceRaw] for this schema.
 func (s Schema) OnceRaw(db Beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error) mesh.Subscription {
-	if fn == nil {
-		return mesh.OnRaw(consumer, eventType, nil)
-	}
-	o := newOnceDB(s, db)
-	return o.attach(mesh.OnRaw(consumer, eventType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
-		return o.once(ctx, d.Subscription, &d.Event, func(tx pgx.Tx) error { return fn(ctx, tx, d) })
-	}))
+	o := s.onceDB(db)
+	return o.Bind(mesh.OnRaw(consumer, eventType, inbox.Handler(o, fn)))
 }
 
 // Subscribe is [Once] for a published event type: the consumer gets each event of the topic from its start on, from
@@ -109,33 +95,6 @@ func (s Schema) SubscribeRaw(db Beginner, consumer, eventType string, from mesh.
 	return s.OnceRaw(db, consumer, eventType, fn).Subscribed(sibling.Only, from)
 }
 
-// attach gives the subscription its database. Invalid arguments are reported at start, beside the subscription's other
-// settings.
-func (o *onceDB) attach(sub mesh.Subscription) mesh.Subscription {
-	if err := o.schema.Check(); err != nil {
-		sub = sub.Invalid(err)
-	}
-	if isNil(o.db) {
-		sub = sub.Invalid(&mesh.FieldError{Field: "db", Reason: "of a handler made with Once is nil: give it a pool"})
-	}
-	return sub.InDatabase(sibling.Only, o)
-}
-
-// insertInboxRow records an action in the inbox. It blocks while another open transaction has recorded the same action.
-const insertInboxRow = `
-with me as materialized (select ` + durableCommit + `)
-insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id) select $1, $2, $3, $4, $5::uuid from me
-on conflict do nothing`
-
-// inboxKey returns the idempotency key, or else the event's id prefixed with "#", which no key contains. The prefix is
-// needed because one event's key is often the id of the event that caused it.
-func inboxKey(e *mesh.Event) string {
-	if e.IdempotencyKey != "" {
-		return e.IdempotencyKey
-	}
-	return "#" + e.ID
-}
-
 // RenameInbox moves a renamed subscription's inbox notes to the new name, and returns how many it moved. It is safe to
 // run again.
 func RenameInbox(ctx context.Context, db Beginner, from, to string) (int64, error) {
@@ -158,43 +117,4 @@ func (s Schema) RenameInbox(ctx context.Context, db Beginner, from, to string) (
 		return 0, fmt.Errorf("outbox: carry the inbox of %s over to %s: %w", from, to, err)
 	}
 	return tag.RowsAffected(), nil
-}
-
-// maxInboxInsertTries bounds the tries of a transaction whose insert into the inbox has a serialization failure.
-const maxInboxInsertTries = 3
-
-func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, fn func(pgx.Tx) error) error {
-	s := o.schema
-	for try := 1; ; try++ {
-		tx, err := o.begin(ctx)
-		if err != nil {
-			return fmt.Errorf("outbox: begin transaction: %w", err)
-		}
-		noted, done := false, false
-		err = runTx(ctx, o.db, tx, func(tx pgx.Tx) error {
-			tag, err := tx.Exec(ctx, s.SQL(insertInboxRow), subscription, e.Consumer, e.Type, inboxKey(e), e.ID)
-			if err != nil {
-				return fmt.Errorf("outbox: note event %s in the inbox: %w", e.ID, s.explainMissing(err))
-			}
-			noted = true
-			o.identify(ctx, tx)
-			if tag.RowsAffected() > 0 {
-				err = fn(tx)
-			}
-			done = err == nil
-			return err
-		})
-		switch {
-		case err == nil:
-			return nil
-		case !noted && try < maxInboxInsertTries && store.SQLState(err) == "40001": // serialization failure
-			// Above read committed, a concurrent transaction's inbox row is invisible. The next try sees it.
-		case errors.Is(err, pgx.ErrTxCommitRollback):
-			return fmt.Errorf("outbox: the handler of event %s succeeded although a statement of its transaction had failed: return that error: %w", e.ID, err)
-		case done:
-			return fmt.Errorf("outbox: commit the handler's transaction for event %s: %w", e.ID, err)
-		default:
-			return err
-		}
-	}
 }

@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"context"
-	"database/sql"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -31,8 +30,8 @@ func PublishIn[T any](ctx context.Context, s Schema, tx pgx.Tx, topic mesh.Topic
 	return err
 }
 
-// PublishSQL is [Publish] for a database/sql transaction; see [WriteSQL].
-func PublishSQL[T any](ctx context.Context, tx *sql.Tx, topic mesh.Topic[T], aggregateID string, data T) error {
+// PublishSQL is [Publish] for a database/sql transaction; see [SQLTx].
+func PublishSQL[T any](ctx context.Context, tx SQLTx, topic mesh.Topic[T], aggregateID string, data T) error {
 	e, err := topic.Event(aggregateID, data)
 	if err == nil {
 		_, err = PublishEventsSQL(ctx, tx, e)
@@ -51,7 +50,7 @@ func PublishEvents(ctx context.Context, tx pgx.Tx, events ...mesh.Event) ([]Writ
 }
 
 // PublishEventsSQL is [PublishEvents] for a database/sql transaction.
-func PublishEventsSQL(ctx context.Context, tx *sql.Tx, events ...mesh.Event) ([]Written, error) {
+func PublishEventsSQL(ctx context.Context, tx SQLTx, events ...mesh.Event) ([]Written, error) {
 	return DefaultSchema.PublishEventsSQL(ctx, tx, events...)
 }
 
@@ -61,7 +60,7 @@ func (s Schema) PublishEvents(ctx context.Context, tx pgx.Tx, events ...mesh.Eve
 }
 
 // PublishEventsSQL is [PublishEventsSQL] for this schema.
-func (s Schema) PublishEventsSQL(ctx context.Context, tx *sql.Tx, events ...mesh.Event) ([]Written, error) {
+func (s Schema) PublishEventsSQL(ctx context.Context, tx SQLTx, events ...mesh.Event) ([]Written, error) {
 	return s.writeSQL(ctx, tx, topicLogTarget, events)
 }
 

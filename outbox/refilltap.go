@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -116,7 +117,7 @@ where i.subscription = $1 and i.consumer = $2`
 func (d Database) countNotes(ctx context.Context, subscription, consumer string, events []mesh.Event) (n int, err error) {
 	types, keys := make([]string, len(events)), make([]string, len(events))
 	for i := range events {
-		types[i], keys[i] = events[i].Type, inboxKey(&events[i])
+		types[i], keys[i] = events[i].Type, inbox.Key(&events[i])
 	}
 	err = d.db().QueryRow(ctx, d.Schema.SQL(countInboxRows), subscription, consumer, types, keys).Scan(&n)
 	if err != nil && store.SQLState(err) != "42501" { // ignore insufficient_privilege: a refill must work without access to the inbox

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -56,6 +56,16 @@ func Cancel(ctx context.Context, db Querier, idOrKey string) error {
 	return DefaultSchema.Cancel(ctx, db, idOrKey)
 }
 
+// RescheduleSQL is [Reschedule] in a database/sql transaction; see [SQLTx].
+func RescheduleSQL(ctx context.Context, tx SQLTx, idOrKey string, notBefore time.Time) error {
+	return DefaultSchema.RescheduleSQL(ctx, tx, idOrKey, notBefore)
+}
+
+// CancelSQL is [Cancel] in a database/sql transaction; see [SQLTx].
+func CancelSQL(ctx context.Context, tx SQLTx, idOrKey string) error {
+	return DefaultSchema.CancelSQL(ctx, tx, idOrKey)
+}
+
 // ListScheduled is [ListScheduled] for this schema.
 func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter, limit int, cursor string) (page Page, err error) {
 	if limit = cmp.Or(limit, DefaultLimit); limit < 1 || limit > MaxLimit {
@@ -77,15 +87,23 @@ func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter
 			where += fmt.Sprintf(" and %s = $%d", c[0], len(args))
 		}
 	}
-	list := func(rows string) ([]Row, error) {
-		return s.queryScheduled(ctx, db, `select `+strings.Replace(hexColumns, "o.payload", "''", 1)+` from `+rows+
-			` o where `+where+` order by not_before, id limit $1`, args, scanHexRow)
+	conn := anydriver.PgxQuerier{DB: withOwnSettings(db)}
+	list := func(rows string) error {
+		_, err := s.queryScheduled(ctx, conn, `select `+strings.Replace(hexColumns, "o.payload", "''", 1)+` from `+rows+
+			` o where `+where+` order by not_before, id limit $1`, args, func(scan scanner) error {
+			r, err := scanHexColumns(scan)
+			page.Items = append(page.Items, r)
+			return err
+		})
+		return err
 	}
-	if page.Items, err = list(scheduledRows); err == nil && f.Consumer == "" {
-		var published []Row
-		published, err = s.ifScheduledPublishes(ctx, db, "select", func() ([]Row, error) { return list(scheduledPublishedRows) })
-		page.Items = append(page.Items, published...)
+	page.Items = []Row{}
+	if err = list(scheduledRows); err == nil && f.Consumer == "" {
+		err = s.ifScheduledPublishes(ctx, conn, "select", func() error { return list(scheduledPublishedRows) })
 		slices.SortFunc(page.Items, func(a, b Row) int { return cmp.Or(a.NotBefore.Compare(b.NotBefore), cmp.Compare(a.ID, b.ID)) })
+	}
+	if err != nil {
+		return Page{}, err
 	}
 	if len(page.Items) > limit {
 		last := page.Items[limit-1]
@@ -96,33 +114,61 @@ func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter
 
 // Reschedule is [Reschedule] for this schema.
 func (s Schema) Reschedule(ctx context.Context, db Querier, idOrKey string, notBefore time.Time) error {
+	return s.reschedule(ctx, anydriver.PgxQuerier{DB: withOwnSettings(db)}, idOrKey, notBefore)
+}
+
+// RescheduleSQL is [RescheduleSQL] for this schema.
+func (s Schema) RescheduleSQL(ctx context.Context, tx SQLTx, idOrKey string, notBefore time.Time) error {
+	conn, err := checkSQLTx(tx)
+	if err != nil {
+		return err
+	}
+	return s.reschedule(ctx, conn, idOrKey, notBefore)
+}
+
+func (s Schema) reschedule(ctx context.Context, db anydriver.Querier, idOrKey string, notBefore time.Time) error {
 	if year := notBefore.UTC().Year(); year < 1970 || year > 2199 {
 		return &mesh.FieldError{Field: "notBefore", Reason: fmt.Sprintf("is in the year %d, outside 1970 to 2199", year)}
 	}
-	return s.changeScheduled(ctx, db, "update", `update {{table}} set not_before = $3`, idOrKey, notBefore)
+	return s.changeScheduled(ctx, db, "update", `update {{table}} set not_before = $3`, idOrKey, timeText(notBefore))
 }
 
 // Cancel is [Cancel] for this schema.
 func (s Schema) Cancel(ctx context.Context, db Querier, idOrKey string) error {
+	return s.cancel(ctx, anydriver.PgxQuerier{DB: withOwnSettings(db)}, idOrKey)
+}
+
+// CancelSQL is [CancelSQL] for this schema.
+func (s Schema) CancelSQL(ctx context.Context, tx SQLTx, idOrKey string) error {
+	conn, err := checkSQLTx(tx)
+	if err != nil {
+		return err
+	}
+	return s.cancel(ctx, conn, idOrKey)
+}
+
+func (s Schema) cancel(ctx context.Context, db anydriver.Querier, idOrKey string) error {
 	return s.changeScheduled(ctx, db, "delete", `delete from {{table}}`, idOrKey)
 }
 
 // changeScheduled runs a statement on one scheduled event. If idOrKey matches one event's id and another's key, the id
 // wins.
-func (s Schema) changeScheduled(ctx context.Context, db Querier, privilege, statement, idOrKey string, args ...any) error {
+func (s Schema) changeScheduled(ctx context.Context, db anydriver.Querier, privilege, statement, idOrKey string, args ...any) error {
 	var id *string
 	if store.CheckUUID("", idOrKey) == nil {
 		id = &idOrKey
 	}
 	statement += ` where id = coalesce((select id from {{table}} where id = $1), (select id from {{table}} where idempotency_key = $2)) returning 1`
-	change := func(table string) ([]Row, error) {
-		return s.queryScheduled(ctx, db, strings.ReplaceAll(statement, "{{table}}", table), append([]any{id, store.CleanText(idOrKey)}, args...), scanNothing)
+	changed := false
+	change := func(table string) (err error) {
+		changed, err = s.queryScheduled(ctx, db, strings.ReplaceAll(statement, "{{table}}", table), append([]any{id, store.CleanText(idOrKey)}, args...), scanNothing)
+		return err
 	}
-	changed, err := change("{{schema}}.scheduled")
-	if err == nil && len(changed) == 0 {
-		changed, err = s.ifScheduledPublishes(ctx, db, privilege, func() ([]Row, error) { return change("{{schema}}.topic_scheduled") })
+	err := change("{{schema}}.scheduled")
+	if err == nil && !changed {
+		err = s.ifScheduledPublishes(ctx, db, privilege, func() error { return change("{{schema}}.topic_scheduled") })
 	}
-	if err == nil && len(changed) == 0 {
+	if err == nil && !changed {
 		return fmt.Errorf("%w: %.130q", ErrNotScheduled, idOrKey)
 	}
 	return err
@@ -130,24 +176,28 @@ func (s Schema) changeScheduled(ctx context.Context, db Querier, privilege, stat
 
 // ifScheduledPublishes calls query if table topic_scheduled exists and the role has the privilege on it. It asks first,
 // because a service that uses no topics may lack the table or the grant, and an error would abort its transaction.
-func (s Schema) ifScheduledPublishes(ctx context.Context, db Querier, privilege string, query func() ([]Row, error)) ([]Row, error) {
+func (s Schema) ifScheduledPublishes(ctx context.Context, db anydriver.Querier, privilege string, query func() error) error {
 	allowed, err := s.queryScheduled(ctx, db, `select 1 from to_regclass('{{schema}}.topic_scheduled') t
 		where has_table_privilege(t, 'select') and has_table_privilege(t, $1::text)`, []any{privilege}, scanNothing)
-	if len(allowed) == 0 {
-		return nil, err
+	if !allowed {
+		return err
 	}
 	return query()
 }
 
-func scanNothing(pgx.CollectableRow) (Row, error) { return Row{}, nil }
+func scanNothing(scanner) error { return nil }
 
-func (s Schema) queryScheduled(ctx context.Context, db Querier, statement string, args []any, scan pgx.RowToFunc[Row]) ([]Row, error) {
+// queryScheduled calls fn for each row of a statement, and reports whether there was any.
+func (s Schema) queryScheduled(ctx context.Context, db anydriver.Querier, statement string, args []any, fn func(scanner) error) (found bool, err error) {
 	if err := s.Check(); err != nil {
-		return nil, err
+		return false, err
 	}
-	list, err := store.QueryAll(ctx, withOwnSettings(db), scan, s.SQL(statement), args...)
+	err = db.Query(ctx, s.SQL(statement), args, func(scan scanner) error {
+		found = true
+		return fn(scan)
+	})
 	if err != nil {
-		return nil, fmt.Errorf("outbox: scheduled events: %w", s.explainMissing(err))
+		return false, fmt.Errorf("outbox: scheduled events: %w", s.explainMissing(err))
 	}
-	return list, nil
+	return found, nil
 }

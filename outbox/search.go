@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -135,7 +136,7 @@ func (q search) indexScans(ctx context.Context) (list []indexScan, err error) {
 	}
 	byTracked := within
 	if n := len(f.Types); n > 0 && n <= maxIndexValues { // only the type index finds a rare type in a large backlog
-		missing, err := q.schema.missingIndexes(ctx, q.tx, indexTrackedType)
+		missing, err := q.schema.missingIndexes(ctx, anydriver.PgxQuerier{DB: q.tx}, indexTrackedType)
 		if err != nil {
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/base64"
@@ -9,9 +10,112 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
 )
+
+// A SQLTx is an open transaction of database/sql, or of a library that is built on it:
+//
+//	database/sql, sqlc, sqlx   the transaction
+//	GORM                       tx.Statement.ConnPool
+//	bun                        the bun.Tx
+//	ent                        the *ent.Tx of a client generated with feature sql/execquery
+//
+// The value must also have the methods Commit() error and Rollback() error, which this package never calls. Other
+// values, such as a *sql.DB or a *sql.Conn, are refused with a [mesh.FieldError]. If the value embeds a *sql.Tx,
+// statements go directly to that.
+type SQLTx interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+func checkSQLTx(tx SQLTx) (anydriver.SQL, error) {
+	conn, err := anydriver.SQLTx(tx)
+	if err != nil {
+		return conn, fmt.Errorf("outbox: %w", &mesh.FieldError{Field: "tx", Reason: err.Error()})
+	}
+	return conn, nil
+}
+
+// OnceSQL is [Once] for database/sql, with the same guarantees. The driver may be github.com/jackc/pgx/v5/stdlib or
+// github.com/lib/pq. OnceSQL adds three round trips per event: BEGIN, the note, and COMMIT.
+//
+// Each running handler holds one of db's connections. database/sql keeps only two idle connections by default, so call
+// SetMaxIdleConns with the subscription's Concurrency.
+func OnceSQL[T any](db *sql.DB, consumer, eventType string, fn func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+	return OnceSQLIn(DefaultSchema, db, consumer, eventType, fn)
+}
+
+// OnceSQLIn is [OnceSQL] for another schema.
+func OnceSQLIn[T any](s Schema, db *sql.DB, consumer, eventType string, fn func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+	o := s.onceSQLDB(db)
+	return o.Bind(mesh.On(consumer, eventType, inbox.Handler(o, fn)))
+}
+
+// OnceTopicSQL is [OnceTopic] for database/sql; see [OnceSQL].
+func OnceTopicSQL[T any](db *sql.DB, consumer string, topic mesh.Topic[T], fn func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+	return OnceTopicSQLIn(DefaultSchema, db, consumer, topic, fn)
+}
+
+// OnceTopicSQLIn is [OnceTopicSQL] for another schema.
+func OnceTopicSQLIn[T any](s Schema, db *sql.DB, consumer string, topic mesh.Topic[T], fn func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+	o := s.onceSQLDB(db)
+	return o.Bind(mesh.OnTopic(consumer, topic, inbox.Handler(o, fn)))
+}
+
+// OnceRawSQL is [OnceRaw] for database/sql; see [OnceSQL].
+func OnceRawSQL(db *sql.DB, consumer, eventType string, fn func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[[]byte]) error) mesh.Subscription {
+	return DefaultSchema.OnceRawSQL(db, consumer, eventType, fn)
+}
+
+// OnceRawSQL is [OnceRawSQL] for this schema.
+func (s Schema) OnceRawSQL(db *sql.DB, consumer, eventType string, fn func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[[]byte]) error) mesh.Subscription {
+	o := s.onceSQLDB(db)
+	return o.Bind(mesh.OnRaw(consumer, eventType, inbox.Handler(o, fn)))
+}
+
+// SubscribeSQL is [Subscribe] for database/sql; see [OnceSQL].
+func SubscribeSQL[T any](db *sql.DB, consumer string, topic mesh.Topic[T], from mesh.From, fn func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+	return SubscribeSQLIn(DefaultSchema, db, consumer, topic, from, fn)
+}
+
+// SubscribeSQLIn is [SubscribeSQL] for another schema.
+func SubscribeSQLIn[T any](s Schema, db *sql.DB, consumer string, topic mesh.Topic[T], from mesh.From, fn func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+	return OnceTopicSQLIn(s, db, consumer, topic, fn).Subscribed(sibling.Only, from)
+}
+
+// FirstDelivery notes a delivery in the caller's transaction, and reports whether the event is still to be handled. It
+// gives the guarantee of [Once] to a handler made with [mesh.On] or [mesh.Subscribe] whose library opens the
+// transaction. It takes one round trip.
+//
+// Call it once, before the transaction's other work, with the delivery that the handler received. If first is false,
+// change nothing and return nil. If any statement or the commit fails, return that error: the next attempt finds the
+// note if the transaction did commit. If the event is running elsewhere, FirstDelivery waits for that transaction.
+//
+// Its notes are those of Once, so a handler can change between the two. Moves, rebuilds and restored backups treat them
+// alike. Unlike with Once, the wait for a connection counts against the subscription's Timeout, and above read
+// committed, meeting a concurrent run costs an attempt.
+func FirstDelivery[T any](ctx context.Context, tx SQLTx, d mesh.Delivery[T]) (first bool, err error) {
+	return FirstDeliveryIn(ctx, DefaultSchema, tx, d)
+}
+
+// FirstDeliveryIn is [FirstDelivery] for another schema.
+func FirstDeliveryIn[T any](ctx context.Context, s Schema, tx SQLTx, d mesh.Delivery[T]) (first bool, err error) {
+	conn, err := checkSQLTx(tx)
+	if err := cmp.Or(err, s.Check(), store.CheckUUID("id", d.ID)); err != nil {
+		return false, err
+	}
+	note := inbox.Note{Schema: store.Schema(s), Subscription: d.Subscription, Event: &d.Event}
+	first, name, err := note.InsertSQL(ctx, conn)
+	if err != nil {
+		return false, note.Failed(s.explainMissing(err))
+	}
+	d.NotedIn(sibling.Only, name)
+	return first, nil
+}
 
 // WriteSQL is [Write] for a database/sql transaction, with the same guarantees. It takes one statement, and one more if
 // the event existed. The driver needs only parameters $1, $2, … and the types of database/sql; github.com/lib/pq and
@@ -28,6 +132,11 @@ func WriteManySQL(ctx context.Context, tx *sql.Tx, events []mesh.Event) ([]Writt
 	return DefaultSchema.WriteManySQL(ctx, tx, events)
 }
 
+// WriteEventsSQL is [WriteManySQL] for any [SQLTx], such as a transaction of GORM, bun or ent.
+func WriteEventsSQL(ctx context.Context, tx SQLTx, events ...mesh.Event) ([]Written, error) {
+	return DefaultSchema.WriteEventsSQL(ctx, tx, events...)
+}
+
 // WriteSQL is [WriteSQL] for this schema.
 func (s Schema) WriteSQL(ctx context.Context, tx *sql.Tx, event mesh.Event) (Written, error) {
 	written, err := s.WriteManySQL(ctx, tx, []mesh.Event{event})
@@ -39,30 +148,25 @@ func (s Schema) WriteManySQL(ctx context.Context, tx *sql.Tx, events []mesh.Even
 	return s.writeSQL(ctx, tx, outboxTarget, events)
 }
 
-func (s Schema) writeSQL(ctx context.Context, tx *sql.Tx, to *insertTarget, events []mesh.Event) ([]Written, error) {
+// WriteEventsSQL is [WriteEventsSQL] for this schema.
+func (s Schema) WriteEventsSQL(ctx context.Context, tx SQLTx, events ...mesh.Event) ([]Written, error) {
+	return s.writeSQL(ctx, tx, outboxTarget, events)
+}
+
+func (s Schema) writeSQL(ctx context.Context, tx SQLTx, to *insertTarget, events []mesh.Event) ([]Written, error) {
+	conn, err := checkSQLTx(tx)
+	if err != nil && len(events) > 0 {
+		return nil, err
+	}
 	in, err := s.prepare(ctx, to, events)
 	if in == nil {
 		return nil, err
 	}
-	return s.write(ctx, sqlTx{tx}, in, true)
+	return s.write(ctx, sqlTx{conn}, in, true)
 }
 
 // sqlTx implements driver for database/sql. It sends arrays and bytes as text, the only form that all drivers agree on.
-type sqlTx struct{ tx *sql.Tx }
-
-func (d sqlTx) query(ctx context.Context, statement string, args []any, fn func(scan scanner) error) error {
-	rows, err := d.tx.QueryContext(ctx, statement, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		if err := fn(rows.Scan); err != nil {
-			return err
-		}
-	}
-	return rows.Err()
-}
+type sqlTx struct{ anydriver.SQL }
 
 func (sqlTx) payload(data []byte) (string, any) {
 	return `decode($8::text, 'base64')`, base64.StdEncoding.EncodeToString(data)

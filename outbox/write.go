@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -45,7 +46,7 @@ type Written struct {
 // Write wakes a sleeping relay with NOTIFY, after which Postgres refuses PREPARE TRANSACTION. In such a transaction run
 // `set local jetmesh.notify = off` first: the relay then finds the event within its poll interval.
 //
-// [WriteSQL] is Write for a database/sql transaction.
+// [WriteSQL] is Write for a *sql.Tx, and [WriteEventsSQL] for the transactions of GORM, bun and ent.
 func Write(ctx context.Context, tx pgx.Tx, event mesh.Event) (Written, error) {
 	return DefaultSchema.Write(ctx, tx, event)
 }
@@ -88,7 +89,7 @@ func (s Schema) writePgx(ctx context.Context, tx pgx.Tx, to *insertTarget, event
 	if w := (wakeUp{s, to.notice}); quiet && !slices.Contains(*owned.wrote, w) {
 		*owned.wrote = append(*owned.wrote, w)
 	}
-	return s.write(ctx, pgxTx{tx}, in, !quiet)
+	return s.write(ctx, pgxTx{anydriver.PgxQuerier{DB: tx}}, in, !quiet)
 }
 
 // writeInput holds the events of one call, completed and checked.

@@ -2,11 +2,14 @@ package saga
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -36,6 +39,24 @@ func Barrier(ctx context.Context, tx pgx.Tx, key string, op Op) (bool, error) {
 
 // BarrierIn is [Barrier] with its table in another schema.
 func BarrierIn(ctx context.Context, tx pgx.Tx, schema outbox.Schema, key string, op Op) (bool, error) {
+	return barrier(ctx, anydriver.Pgx{DB: tx}, schema, key, op)
+}
+
+// BarrierSQL is [Barrier] for a database/sql transaction; see [outbox.SQLTx].
+func BarrierSQL(ctx context.Context, tx outbox.SQLTx, key string, op Op) (bool, error) {
+	return BarrierSQLIn(ctx, tx, outbox.DefaultSchema, key, op)
+}
+
+// BarrierSQLIn is [BarrierSQL] with its table in another schema.
+func BarrierSQLIn(ctx context.Context, tx outbox.SQLTx, schema outbox.Schema, key string, op Op) (bool, error) {
+	conn, err := anydriver.SQLTx(tx)
+	if err != nil {
+		return false, fmt.Errorf("saga: barrier: %w", &mesh.FieldError{Field: "tx", Reason: err.Error()})
+	}
+	return barrier(ctx, conn, schema, key, op)
+}
+
+func barrier(ctx context.Context, tx anydriver.Conn, schema outbox.Schema, key string, op Op) (bool, error) {
 	if err := schema.Check(); err != nil {
 		return false, err
 	}
@@ -51,16 +72,16 @@ func BarrierIn(ctx context.Context, tx pgx.Tx, schema outbox.Schema, key string,
 	return false, fmt.Errorf("saga: barrier: unknown operation %.40q", string(op))
 }
 
-func barrierForward(ctx context.Context, tx pgx.Tx, schema outbox.Schema, key string) (bool, error) {
-	tag, err := tx.Exec(ctx, schema.SQL(`insert into {{schema}}.barrier (key, op, by) values ($1, 'forward', 'forward') on conflict do nothing`), key)
+func barrierForward(ctx context.Context, tx anydriver.Conn, schema outbox.Schema, key string) (bool, error) {
+	inserted, err := tx.Exec(ctx, schema.SQL(`insert into {{schema}}.barrier (key, op, by) values ($1, 'forward', 'forward') on conflict do nothing`), key)
 	if err != nil {
 		return false, fmt.Errorf("saga: barrier: %w", err)
 	}
-	if tag.RowsAffected() == 1 {
+	if inserted == 1 {
 		return true, nil
 	}
 	var undone bool
-	err = tx.QueryRow(ctx, schema.SQL(`select exists (select from {{schema}}.barrier where key = $1 and op = 'compensate')`), key).Scan(&undone)
+	err = anydriver.QueryRow(ctx, tx, schema.SQL(`select exists (select from {{schema}}.barrier where key = $1 and op = 'compensate')`), []any{key}, &undone)
 	if err != nil {
 		return false, fmt.Errorf("saga: barrier: %w", err)
 	}
@@ -70,7 +91,7 @@ func barrierForward(ctx context.Context, tx pgx.Tx, schema outbox.Schema, key st
 	return false, nil
 }
 
-func barrierCompensate(ctx context.Context, tx pgx.Tx, schema outbox.Schema, key string) (bool, error) {
+func barrierCompensate(ctx context.Context, tx anydriver.Conn, schema outbox.Schema, key string) (bool, error) {
 	const insert = `
 		with forward as (
 			insert into {{schema}}.barrier (key, op, by) values ($1, 'forward', 'compensate') on conflict do nothing returning 1
@@ -79,7 +100,7 @@ func barrierCompensate(ctx context.Context, tx pgx.Tx, schema outbox.Schema, key
 		)
 		select exists (select from forward), exists (select from compensate)`
 	var empty, first bool
-	if err := tx.QueryRow(ctx, schema.SQL(insert), key).Scan(&empty, &first); err != nil {
+	if err := anydriver.QueryRow(ctx, tx, schema.SQL(insert), []any{key}, &empty, &first); err != nil {
 		return false, fmt.Errorf("saga: barrier: %w", err)
 	}
 	return first && !empty, nil
@@ -102,10 +123,19 @@ create index if not exists barrier_created_at on {{schema}}.barrier (created_at)
 func CreateBarrier(ctx context.Context, db interface {
 	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
 }, schema outbox.Schema) error {
+	return createBarrierWith(ctx, db.Exec, schema)
+}
+
+// CreateBarrierSQL is [CreateBarrier] for database/sql.
+func CreateBarrierSQL(ctx context.Context, db *sql.DB, schema outbox.Schema) error {
+	return createBarrierWith(ctx, db.ExecContext, schema)
+}
+
+func createBarrierWith[R any](ctx context.Context, exec func(context.Context, string, ...any) (R, error), schema outbox.Schema) error {
 	if err := schema.Check(); err != nil {
 		return err
 	}
-	if _, err := db.Exec(ctx, schema.SQL(createBarrier)); err != nil {
+	if _, err := exec(ctx, schema.SQL(createBarrier)); err != nil {
 		return fmt.Errorf("saga: create the barrier's table: %w", err)
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 )
@@ -48,7 +49,7 @@ func (p Participant) Forward(ctx context.Context, key string, do func(tx pgx.Tx)
 		}
 		_, err := tx.Exec(ctx, `rollback to savepoint saga_forward`)
 		if err == nil {
-			_, err = barrierCompensate(ctx, tx, p.schema(), key)
+			_, err = barrierCompensate(ctx, anydriver.Pgx{DB: tx}, p.schema(), key)
 		}
 		if err != nil {
 			// Do not wrap the refusal: it was not stored, so the caller must not report it as final.

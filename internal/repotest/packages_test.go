@@ -20,6 +20,7 @@ var packages = []string{
 	"docs",
 
 	// Postgres and JetStream
+	"internal/pg/anydriver",
 	"internal/pg/lazytx",
 	"internal/pg/pgrights",
 	"internal/pg/readcommitted",
@@ -56,6 +57,7 @@ var packages = []string{
 
 	// The outbox
 	"outbox/internal/store",
+	"outbox/internal/inbox",
 	"outbox/internal/topiclog",
 	"outbox/internal/hold",
 	"outbox/internal/relay",

@@ -45,6 +45,7 @@ type Record struct {
 	Reason         string    `json:"reason,omitempty"`
 	DecisionID     string    `json:"decisionId,omitempty"` // id of the operator's job or request, if any
 	Marked         bool      `json:"marked,omitempty"`     // an operator marked the event failed; no attempt did
+	Inbox          string    `json:"inbox,omitempty"`      // where outbox.FirstDelivery noted the success, if it did
 	CreatedAt      time.Time `json:"createdAt"`
 	UpdatedAt      time.Time `json:"updatedAt"`
 }

@@ -3,12 +3,14 @@ package outboxtest
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
@@ -39,6 +41,7 @@ type Env struct {
 
 	tb        testing.TB
 	cfg       Config
+	db        *sql.DB
 	unstarted []mesh.Subscription
 	relaying  bool
 	failed    chan error // the first error of a function given to Go
@@ -80,9 +83,10 @@ func (e *Env) openDatabase() {
 	cfg.MaxConns = poolSize
 	e.Pool, err = pgxpool.NewWithConfig(context.Background(), cfg)
 	e.check("open a pool", err)
+	e.db = stdlib.OpenDBFromPool(e.Pool)
 	e.tb.Cleanup(func() {
 		closed := make(chan struct{})
-		go func() { e.Pool.Close(); close(closed) }()
+		go func() { _ = e.db.Close(); e.Pool.Close(); close(closed) }()
 		select {
 		case <-closed:
 		case <-time.After(20 * time.Second):
@@ -90,6 +94,10 @@ func (e *Env) openDatabase() {
 		}
 	})
 }
+
+// DB returns a database/sql pool on the test's database, for [outbox.OnceSQL] or a library such as GORM. It shares the
+// connections of Pool, and ends with the test.
+func (e *Env) DB() *sql.DB { return e.db }
 
 func (e *Env) newMesh(nc *nats.Conn) *mesh.Mesh {
 	e.tb.Helper()

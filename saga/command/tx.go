@@ -37,6 +37,20 @@ func EnqueueTx(ctx context.Context, tx pgx.Tx, cmd Command) (Enqueued, error) {
 
 // EnqueueTxIn is [EnqueueTx] for an outbox in another schema.
 func EnqueueTxIn(ctx context.Context, tx pgx.Tx, schema outbox.Schema, cmd Command) (Enqueued, error) {
+	return enqueueWith(ctx, cmd, func(e mesh.Event) ([]outbox.Written, error) { return schema.WriteMany(ctx, tx, []mesh.Event{e}) })
+}
+
+// EnqueueSQL is [EnqueueTx] for a database/sql transaction; see [outbox.SQLTx].
+func EnqueueSQL(ctx context.Context, tx outbox.SQLTx, cmd Command) (Enqueued, error) {
+	return EnqueueSQLIn(ctx, tx, outbox.DefaultSchema, cmd)
+}
+
+// EnqueueSQLIn is [EnqueueSQL] for an outbox in another schema.
+func EnqueueSQLIn(ctx context.Context, tx outbox.SQLTx, schema outbox.Schema, cmd Command) (Enqueued, error) {
+	return enqueueWith(ctx, cmd, func(e mesh.Event) ([]outbox.Written, error) { return schema.WriteEventsSQL(ctx, tx, e) })
+}
+
+func enqueueWith(ctx context.Context, cmd Command, write func(mesh.Event) ([]outbox.Written, error)) (Enqueued, error) {
 	cmd, err := prepare(ctx, cmd)
 	if err != nil {
 		return Enqueued{}, err
@@ -46,7 +60,7 @@ func EnqueueTxIn(ctx context.Context, tx pgx.Tx, schema outbox.Schema, cmd Comma
 	if err != nil {
 		return Enqueued{}, fmt.Errorf("command: encode: %w", err)
 	}
-	written, err := schema.Write(ctx, tx, mesh.Event{
+	results, err := write(mesh.Event{
 		// Deduplicate by id only: an ordinary event for the same action may use the same idempotency key.
 		ID: cmd.ID, Consumer: BridgeConsumer, Type: BridgeType, AggregateType: cmd.AggregateType, AggregateID: cmd.AggregateID,
 		Payload: data, TraceID: cmd.TraceID, TraceParent: cmd.TraceParent, TraceState: cmd.TraceState, MaxRetries: bridgeRetries,
@@ -54,6 +68,7 @@ func EnqueueTxIn(ctx context.Context, tx pgx.Tx, schema outbox.Schema, cmd Comma
 	if err != nil {
 		return Enqueued{}, fmt.Errorf("command: write: %w", err)
 	}
+	written := results[0]
 	e := Enqueued{Command: cmd, Existed: written.Existed}
 	if written.Existed {
 		var before Command

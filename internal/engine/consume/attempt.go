@@ -141,8 +141,11 @@ func (d *delivery) currentRecord() *meshtype.Record {
 func (d *delivery) recordAfter(f *invoke.Failure, took time.Duration) *meshtype.Record {
 	rec := d.currentRecord()
 	attempt := meshtype.Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
-	if f == nil {
+	if rec.Inbox = ""; f == nil {
 		attempt.ErrorMessage = bounds.Clip(d.note, bounds.MaxErrorText)
+		if inbox := d.inbox.Load(); inbox != nil {
+			rec.Inbox = *inbox
+		}
 	}
 	ledger.Conclude(rec, attempt, f, d.r.sub.Backoff)
 	return rec

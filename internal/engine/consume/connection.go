@@ -127,5 +127,11 @@ func (d *delivery) onceInboxName() string {
 	if db := d.r.sub.database(&d.event); db != nil {
 		return db.Inbox()
 	}
+	if inbox := d.inbox.Load(); inbox != nil {
+		return *inbox
+	}
+	if d.record != nil { // the record may report a success again, without a run of the handler
+		return d.record.Inbox
+	}
 	return ""
 }

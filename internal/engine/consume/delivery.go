@@ -36,8 +36,9 @@ type delivery struct {
 	note          string          // the text that the handler gave to mesh.Delivery.Note
 	span          trace.Span      // the handler's span; nil without tracing
 
-	connection connection // set while a Once handler holds a database connection
-	passedOver bool       // no handler ran, so the aggregate's next event need not wait for the ack
+	connection connection             // set while a Once handler holds a database connection
+	inbox      atomic.Pointer[string] // set by outbox.FirstDelivery; atomic because an abandoned handler runs on
+	passedOver bool                   // no handler ran, so the aggregate's next event need not wait for the ack
 
 	mu              sync.Mutex
 	settling        bool // settling has begun, after the handler returned or was abandoned
@@ -156,7 +157,7 @@ func (d *delivery) call(handlers context.Context) {
 	defer d.finishRun()
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		return h(ctx, Call{
-			Event: &d.event, Subscription: d.r.sub.Name,
+			Event: &d.event, Subscription: d.r.sub.Name, Inbox: &d.inbox,
 			Attempt: d.attempt, Redelivered: d.meta.NumDelivered > 1, Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(),
 		})
 	})

@@ -2,6 +2,7 @@ package consume
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"jetmesh/internal/engine/registry"
@@ -49,7 +50,8 @@ type Call struct {
 	Subscription string
 	Attempt      int
 	Redelivered  bool
-	Note         *string // receives the text given to mesh.Delivery.Note
+	Note         *string                 // receives the text given to mesh.Delivery.Note
+	Inbox        *atomic.Pointer[string] // receives the inbox's name from outbox.FirstDelivery; may be nil
 	Stopping     <-chan struct{}
 	PublishedAt  time.Time // zero for a replay or a refill
 }

@@ -26,5 +26,5 @@ type Connection interface {
 // not send this header.
 const InboxHeader = "Mesh-Inbox"
 
-// NoInbox is the value of [InboxHeader] for handlers that were not made with outbox.Once.
+// NoInbox is the value of [InboxHeader] for handlers that use neither outbox.Once nor outbox.FirstDelivery.
 const NoInbox = "none"

@@ -143,7 +143,7 @@ var mutants = []mutant{
 		{"relay.go", "!cfg.PrefixedOnly", "false"},
 	}},
 	{"barrier: a refusal is not stored", "TestParticipantsRefusalIsFinal", []edit{
-		{"participant.go", "_, err = barrierCompensate(ctx, tx, p.schema(), key)", ""},
+		{"participant.go", "_, err = barrierCompensate(ctx, anydriver.Pgx{DB: tx}, p.schema(), key)", "_ = anydriver.Pgx{}"},
 	}},
 	{"barrier: a refused call keeps its changes", "TestParticipantsRefusalIsFinal", []edit{
 		{"participant.go", "rollback to savepoint", "release savepoint"},

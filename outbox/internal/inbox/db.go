@@ -1,0 +1,174 @@
+package inbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// A Transaction is an open transaction of one driver. A handler sees it as a Tx.
+type Transaction[Tx any] interface {
+	// Insert is [Note.InsertPgx] or [Note.InsertSQL].
+	Insert(ctx context.Context, n Note) (first bool, inbox string, err error)
+	// Run calls fn and commits, or rolls back if fn fails or panics. If a statement had failed and fn returns nil, the
+	// error is [pgx.ErrTxCommitRollback].
+	Run(ctx context.Context, fn func(Tx) error) error
+	// Rollback ends a transaction that was not run.
+	Rollback(ctx context.Context) error
+}
+
+// A DB is the database of a handler made with outbox.Once or outbox.OnceSQL. It implements [sibling.Database].
+type DB[Tx any] struct {
+	Schema  store.Schema
+	Begin   func(context.Context) (Transaction[Tx], error) // nil if the user gave no database
+	Turn    chan struct{}                                  // semaphore of a single connection; nil for a pool
+	Explain func(error) error                              // adds the remedy to an error of Postgres
+
+	inbox atomic.Pointer[string]
+}
+
+// Bind gives the subscription its database. Invalid arguments are reported at start, beside the subscription's other
+// settings.
+func (db *DB[Tx]) Bind(sub mesh.Subscription) mesh.Subscription {
+	if err := db.Schema.Check(); err != nil {
+		sub = sub.Invalid(err)
+	}
+	if db.Begin == nil {
+		sub = sub.Invalid(&mesh.FieldError{Field: "db", Reason: "of a handler made with Once is nil: give it a pool"})
+	}
+	db.inbox.Store(new(db.Schema.InboxName("")))
+	return sub.InDatabase(sibling.Only, db)
+}
+
+func (db *DB[Tx]) Shared() bool  { return db.Turn != nil }
+func (db *DB[Tx]) Inbox() string { return *db.inbox.Load() }
+
+// Handler returns a handler that calls fn once for each action. It returns nil for a nil fn, which the mesh reports.
+func Handler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Delivery[T]) error) func(context.Context, mesh.Delivery[T]) error {
+	if fn == nil {
+		return nil
+	}
+	return func(ctx context.Context, d mesh.Delivery[T]) error {
+		return db.once(ctx, Note{db.Schema, d.Subscription, &d.Event}, func(tx Tx) error { return fn(ctx, tx, d) })
+	}
+}
+
+// maxInsertTries bounds the tries of a transaction whose insert into the inbox has a serialization failure.
+const maxInsertTries = 3
+
+func (db *DB[Tx]) once(ctx context.Context, n Note, fn func(Tx) error) error {
+	for try := 1; ; try++ {
+		t, err := db.take(ctx)
+		if err != nil {
+			return fmt.Errorf("outbox: begin transaction: %w", err)
+		}
+		noted, done := false, false
+		err = t.Run(ctx, func(tx Tx) error {
+			first, inbox, err := t.Insert(ctx, n)
+			if err != nil {
+				return n.Failed(db.Explain(err))
+			}
+			noted = true
+			if inbox != "" && inbox != db.Inbox() {
+				db.inbox.Store(new(inbox))
+			}
+			if first {
+				err = fn(tx)
+			}
+			done = err == nil
+			return err
+		})
+		switch {
+		case err == nil:
+			return nil
+		case !noted && try < maxInsertTries && store.SQLState(err) == "40001": // serialization failure
+			// Above read committed, a concurrent transaction's inbox row is invisible. The next try sees it.
+		case errors.Is(err, pgx.ErrTxCommitRollback):
+			return fmt.Errorf("outbox: the handler of event %s succeeded although a statement of its transaction had failed: return that error: %w", n.Event.ID, err)
+		case done:
+			return fmt.Errorf("outbox: commit the handler's transaction for event %s: %w", n.Event.ID, err)
+		default:
+			return err
+		}
+	}
+}
+
+// Failed wraps the error of inserting the note.
+func (n Note) Failed(err error) error {
+	return fmt.Errorf("outbox: note event %s in the inbox: %w", n.Event.ID, err)
+}
+
+// Acquire reserves a connection for one handler run. On a pool it begins a transaction, because a wrapper has no other
+// way to hand out a connection. On a single connection it only takes the semaphore, because pgx closes a connection
+// whose statement is cancelled.
+func (db *DB[Tx]) Acquire(ctx context.Context) sibling.Connection {
+	c := new(connection[Tx])
+	if db.Turn == nil {
+		c.begin(ctx, db)
+		return c
+	}
+	select {
+	case db.Turn <- struct{}{}:
+		c.turn = db.Turn
+	case <-ctx.Done():
+		c.err = ctx.Err()
+	}
+	return c
+}
+
+// take returns the transaction that was acquired for this run, or begins one.
+func (db *DB[Tx]) take(ctx context.Context) (Transaction[Tx], error) {
+	c, _ := ctx.Value(connectionKey{}).(*connection[Tx])
+	if c == nil || c.tx == nil && c.err == nil {
+		return db.Begin(ctx)
+	}
+	tx, err := c.tx, c.err
+	c.tx, c.err = nil, nil
+	return tx, err
+}
+
+// A connection is the result of [DB.Acquire].
+type connection[Tx any] struct {
+	tx   Transaction[Tx] // the open transaction; nil once the handler has taken it
+	err  error
+	turn chan struct{}
+}
+
+// begin turns a panic in a wrapper's Begin into an error, so that it fails the attempt instead of the process.
+func (c *connection[Tx]) begin(ctx context.Context, db *DB[Tx]) {
+	defer func() {
+		if p := recover(); p != nil {
+			c.err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+		}
+	}()
+	c.tx, c.err = db.Begin(ctx)
+}
+
+type connectionKey struct{}
+
+func (c *connection[Tx]) Attach(ctx context.Context) context.Context {
+	return context.WithValue(ctx, connectionKey{}, c)
+}
+
+// rollbackTimeout bounds the rollback of a transaction that no handler took. After a timeout the connection is closed.
+const rollbackTimeout = 5 * time.Second
+
+func (c *connection[Tx]) Release() {
+	if c.tx != nil && c.err == nil {
+		ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
+		defer cancel()
+		_ = c.tx.Rollback(ctx)
+	}
+	if c.turn != nil {
+		<-c.turn
+	}
+}

@@ -1,0 +1,14 @@
+// Package inbox gives a handler its effect in Postgres exactly once, with pgx or database/sql.
+//
+// The handler's transaction first inserts a note of the event. If the note exists, the event was handled, and the
+// handler does not run. So a COMMIT whose answer is lost needs no care beyond a retry.
+//
+//	acquire a transaction ─▶ insert the note ─▶ run the handler, if the note is new ─▶ COMMIT
+//	(before the attempt)     (again after a serialization failure)
+//
+// [DB] runs these steps on a [Transaction] of either driver. A handler that opens its own transaction takes only the
+// second step, with [Note.InsertSQL].
+//
+// Inserting a note also yields the inbox's name. Outcomes carry it, so that the relay can tell which successes a
+// restored backup has lost.
+package inbox

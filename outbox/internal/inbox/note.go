@@ -1,0 +1,104 @@
+package inbox
+
+import (
+	"context"
+	"sync"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// A Note records that a subscription has handled an event.
+type Note struct {
+	Schema       store.Schema
+	Subscription string
+	Event        *mesh.Event
+}
+
+// Key returns the idempotency key, or else the event's id prefixed with "#", which no key contains. The prefix is
+// needed because one event's key is often the id of the event that caused it.
+func Key(e *mesh.Event) string {
+	if e.IdempotencyKey != "" {
+		return e.IdempotencyKey
+	}
+	return "#" + e.ID
+}
+
+func (n Note) args() []any {
+	return []any{n.Subscription, n.Event.Consumer, n.Event.Type, Key(n.Event), n.Event.ID}
+}
+
+const (
+	withDurableCommit = `
+with me as materialized (select ` + readcommitted.DurableCommitSQL + `)`
+	// insertNote blocks while another open transaction has recorded the same action.
+	insertNote = `
+insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id) select $1, $2, $3, $4, $5::uuid from me
+on conflict do nothing`
+	selectHome = `select {{schema}}.home()`
+)
+
+// InsertPgx inserts the note unless it exists, and returns the inbox's name, or "" if tx hides its connection. It asks
+// for the name once per connection, because a pool may outlive a move of its database.
+func (n Note) InsertPgx(ctx context.Context, tx pgx.Tx) (first bool, inbox string, err error) {
+	tag, err := tx.Exec(ctx, n.Schema.SQL(withDurableCommit+insertNote), n.args()...)
+	if err != nil {
+		return false, "", err
+	}
+	if conn := tx.Conn(); conn != nil {
+		const key = "jetmesh.home"
+		data := conn.PgConn().CustomData()
+		home, known := data[key].(string)
+		if !known {
+			if home, err = n.askHome(ctx, anydriver.Pgx{DB: tx}); err != nil {
+				return false, "", err
+			}
+			data[key] = home
+		}
+		inbox = n.Schema.InboxName(home)
+	}
+	return tag.RowsAffected() > 0, inbox, nil
+}
+
+// insertNoteAndFingerprint also returns a text that changes whenever the result of home() may. database/sql has no
+// place for a connection's data, and calling home() here would read a file for each event and need a privilege.
+const insertNoteAndFingerprint = withDurableCommit + `, noted as (` + insertNote + ` returning 1)
+select exists (select from noted), concat_ws(' ', extract(epoch from pg_postmaster_start_time()), current_user,
+	(select oid from pg_database where datname = current_database()))`
+
+// homes maps a fingerprint to its database's identity. It gains an entry at each restart of Postgres.
+var homes sync.Map
+
+// InsertSQL is [Note.InsertPgx] for database/sql.
+func (n Note) InsertSQL(ctx context.Context, tx anydriver.SQL) (first bool, inbox string, err error) {
+	var fingerprint string
+	if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(), &first, &fingerprint); err != nil {
+		return false, "", err
+	}
+	home, known := homes.Load(fingerprint)
+	if !known {
+		if home, err = n.askHome(ctx, tx); err != nil {
+			return false, "", err
+		}
+		homes.Store(fingerprint, home)
+	}
+	return first, n.Schema.InboxName(home.(string)), nil
+}
+
+// askHome returns the database's identity, or "" if Postgres refuses to tell. It uses a savepoint, so that a user who
+// may not call the function can still handle events.
+func (n Note) askHome(ctx context.Context, tx anydriver.Conn) (home string, err error) {
+	if _, err := tx.Exec(ctx, `savepoint jetmesh_home`); err != nil {
+		return "", err
+	}
+	end := `release savepoint jetmesh_home`
+	if anydriver.QueryRow(ctx, tx, n.Schema.SQL(selectHome), nil, &home) != nil {
+		end = `rollback to savepoint jetmesh_home`
+	}
+	_, err = tx.Exec(ctx, end)
+	return home, err
+}

@@ -1,0 +1,94 @@
+package inbox
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/lazytx"
+	"jetmesh/outbox/internal/store"
+)
+
+// BeginSQL returns [DB].Begin for a pool of database/sql, or nil for a nil pool.
+func BeginSQL(db *sql.DB) func(context.Context) (Transaction[*sql.Tx], error) {
+	if db == nil {
+		return nil
+	}
+	return func(ctx context.Context) (Transaction[*sql.Tx], error) {
+		// After a restart of Postgres every idle connection is broken, and only BEGIN finds that out.
+		for spare := db.Stats().Idle; ; spare-- {
+			conn, err := db.Conn(ctx)
+			if err != nil {
+				return nil, err
+			}
+			t, err := beginOn(ctx, conn)
+			if err == nil || spare == 0 || ctx.Err() != nil {
+				return t, err
+			}
+		}
+	}
+}
+
+// A sqlTransaction has a context of its own. database/sql rolls back when a transaction's context ends, and drivers
+// then interrupt a COMMIT, which would leave its result unknown.
+type sqlTransaction struct {
+	conn      *sql.Conn
+	tx        *sql.Tx
+	interrupt context.CancelFunc
+}
+
+func beginOn(ctx context.Context, conn *sql.Conn) (Transaction[*sql.Tx], error) {
+	own, interrupt := context.WithCancel(context.WithoutCancel(ctx))
+	defer context.AfterFunc(ctx, interrupt)()
+	tx, err := conn.BeginTx(own, nil)
+	if err != nil {
+		interrupt()
+		anydriver.Discard(conn)
+		return nil, err
+	}
+	return &sqlTransaction{conn, tx, interrupt}, nil
+}
+
+func (t *sqlTransaction) Insert(ctx context.Context, n Note) (bool, string, error) {
+	return n.InsertSQL(ctx, anydriver.SQL{DB: t.tx})
+}
+
+func (t *sqlTransaction) Run(ctx context.Context, fn func(*sql.Tx) error) error {
+	defer t.release()
+	err := lazytx.Func(ctx, sqlEnder{t}, func() error { return fn(t.tx) })
+	if store.SQLState(err) == "25006" { // read_only_sql_transaction: only a new session finds the new primary
+		anydriver.Discard(t.conn)
+	}
+	return err
+}
+
+func (t *sqlTransaction) Rollback(ctx context.Context) error {
+	defer t.release()
+	return sqlEnder{t}.Rollback(ctx)
+}
+
+func (t *sqlTransaction) release() {
+	t.interrupt()
+	_ = t.conn.Close() // fails only if the connection was discarded
+}
+
+// A sqlEnder ends a transaction within a context's time, and keeps its connection.
+type sqlEnder struct{ t *sqlTransaction }
+
+func (e sqlEnder) Commit(ctx context.Context) error {
+	defer context.AfterFunc(ctx, e.t.interrupt)()
+	err := e.t.tx.Commit()
+	// Compare the text of pq.ErrInFailedTransaction, because importing lib/pq would register its driver.
+	if err != nil && strings.HasSuffix(err.Error(), "operation in a failed transaction") {
+		return pgx.ErrTxCommitRollback
+	}
+	return err
+}
+
+func (e sqlEnder) Rollback(ctx context.Context) error {
+	defer context.AfterFunc(ctx, e.t.interrupt)()
+	return e.t.tx.Rollback()
+}
