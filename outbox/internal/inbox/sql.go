@@ -19,7 +19,7 @@ func BeginSQL(db *sql.DB) func(context.Context) (Transaction[*sql.Tx], error) {
 	}
 	return func(ctx context.Context) (Transaction[*sql.Tx], error) {
 		// After a restart of Postgres every idle connection is broken, and only BEGIN finds that out.
-		for spare := db.Stats().Idle; ; spare-- {
+		for spare := db.Stats().OpenConnections; ; spare-- {
 			conn, err := db.Conn(ctx)
 			if err != nil {
 				return nil, err

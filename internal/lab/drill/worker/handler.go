@@ -4,10 +4,10 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
@@ -22,6 +22,7 @@ type handler struct {
 	ownerFile   string
 	subscribers string // the folder in which the drill names the subscribers that have joined
 	pool        *pgxpool.Pool
+	db          *sql.DB // pool, through database/sql
 	journal     *workload.Journal
 	log         zerolog.Logger
 }
@@ -91,9 +92,9 @@ func (h *handler) handleReplayed(ctx context.Context, d mesh.Delivery[[]byte]) e
 }
 
 // handleOnce handles an event by inserting a row in tx. A failed attempt must leave no row.
-func (h *handler) handleOnce(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+func (h *handler) handleOnce(ctx context.Context, tx *sql.Tx, d mesh.Delivery[[]byte]) error {
 	return h.runWithJournal(ctx, d, func(fate workload.Fate) error {
-		if _, err := tx.Exec(ctx, workload.InsertEffect, d.ID, d.Attempt, h.name); err != nil {
+		if _, err := tx.ExecContext(ctx, workload.InsertEffect, d.ID, d.Attempt, h.name); err != nil {
 			return err
 		}
 		return fate.Result(d.Attempt)

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
@@ -57,7 +58,9 @@ func run() error {
 		w := &writer{name: *name, pool: pool, journal: journal, late: *late}
 		return w.run(ctx, *rate, os.Stdin)
 	case "handler":
-		h := &handler{name: *name, pool: pool, journal: journal, ownerFile: *ownerFile, subscribers: *subscribers, log: log}
+		db := stdlib.OpenDBFromPool(pool)
+		defer db.Close()
+		h := &handler{name: *name, pool: pool, db: db, journal: journal, ownerFile: *ownerFile, subscribers: *subscribers, log: log}
 		return h.run(ctx)
 	case "platform", "customers":
 		p := &platform{name: *name, pool: pool, log: log}

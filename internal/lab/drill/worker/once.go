@@ -10,5 +10,5 @@ import (
 
 // once returns the subscription whose effects happen exactly once.
 func (h *handler) once() mesh.Subscription {
-	return outbox.OnceRaw(h.pool, workload.Once, workload.EventType, h.handleOnce)
+	return outbox.OnceRawSQL(h.db, workload.Once, workload.EventType, h.handleOnce)
 }

@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -101,7 +102,10 @@ func (h *handler) runSubscriber(ctx context.Context, nc *nats.Conn, s workload.S
 	}
 	for _, topic := range []mesh.Topic[workload.Posting]{workload.Credited, workload.Debited} {
 		if s.Takes(topic.Type) {
-			sub := outbox.Subscribe(h.pool, string(s), topic, from, h.post)
+			sub := outbox.Subscribe(h.pool, string(s), topic, from, h.postOnce)
+			if s.Is(workload.Now) {
+				sub = mesh.Subscribe(string(s), topic, from, h.postIfFirst)
+			}
 			sub.Ordered, sub.HoldOnFailure = true, s.Is(workload.Holding)
 			m.Handle(withShortWaits(sub)...)
 		}
@@ -125,8 +129,28 @@ func (h *handler) noteSubscribed(ctx context.Context, m *mesh.Mesh, s workload.S
 	}
 }
 
+func (h *handler) postOnce(ctx context.Context, tx pgx.Tx, d mesh.Delivery[workload.Posting]) error {
+	return h.post(ctx, anydriver.Pgx{DB: tx}, d)
+}
+
+// postIfFirst opens its own transaction, as a handler that uses GORM or ent does.
+func (h *handler) postIfFirst(ctx context.Context, d mesh.Delivery[workload.Posting]) error {
+	tx, err := h.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if first, err := outbox.FirstDelivery(ctx, tx, d); !first {
+		return err
+	}
+	if err := h.post(ctx, anydriver.SQL{DB: tx}, d); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
 // post handles a published event by inserting a ledger entry in tx. A failed attempt must leave no entry.
-func (h *handler) post(ctx context.Context, tx pgx.Tx, d mesh.Delivery[workload.Posting]) error {
+func (h *handler) post(ctx context.Context, tx anydriver.Conn, d mesh.Delivery[workload.Posting]) error {
 	if _, err := tx.Exec(ctx, workload.InsertLedgerEntry, d.Consumer, d.PublishedID(), d.Generation, h.name); err != nil {
 		return err
 	}
