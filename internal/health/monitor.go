@@ -27,11 +27,10 @@ type Monitor struct {
 	Registry *prometheus.Registry
 	Relay    atomic.Pointer[outbox.Relay] // nil if the process runs no relay
 
-	mesh        atomic.Pointer[mesh.Mesh] // the monitored mesh; nil while there is no NATS connection
-	listener    net.Listener              // nil if no listen address was given
-	metrics     http.Handler
-	meshMetrics prometheus.Collector
-	added       sync.Map // its keys are the *[]prometheus.Collector that AddCollectors exports
+	mesh     atomic.Pointer[mesh.Mesh] // the monitored mesh; nil while there is no NATS connection
+	listener net.Listener              // nil if no listen address was given
+	metrics  http.Handler
+	exported sync.Map // its keys are the *[]prometheus.Collector whose metrics Collector has
 
 	mu          sync.Mutex
 	meshSources []*func() []*mesh.Mesh // each returns the meshes of a component that runs subscriptions
@@ -39,10 +38,18 @@ type Monitor struct {
 
 // NewMonitor returns a monitor for the outbox in schema. It does not listen until Listen is called.
 func NewMonitor(pool *pgxpool.Pool, schema outbox.Schema, log zerolog.Logger) *Monitor {
-	m := &Monitor{Registry: prometheus.NewRegistry()}
+	m := NewEmptyMonitor(log)
 	m.Checker = Checker{DB: pool, Schema: schema, Conn: m.conn, Mesh: m.mesh.Load, More: m.readinessProblems, Logger: log}
-	m.metrics, m.meshMetrics = Metrics(m.Registry), mesh.CollectorOf(m.meshes)
-	m.Registry.MustRegister(m.meshMetrics, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	meshMetrics := []prometheus.Collector{mesh.CollectorOf(m.meshes)}
+	m.exported.Store(&meshMetrics, nil)
+	return m
+}
+
+// NewEmptyMonitor returns a monitor that checks nothing, and has only the metrics of Go and the process.
+func NewEmptyMonitor(log zerolog.Logger) *Monitor {
+	m := &Monitor{Registry: prometheus.NewRegistry(), Checker: Checker{Logger: log}}
+	m.metrics = Metrics(m.Registry)
+	m.Registry.MustRegister(m.Collector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
 
@@ -111,20 +118,14 @@ func (m *Monitor) Watch(watched *mesh.Mesh, metrics ...prometheus.Collector) (do
 
 // AddCollectors exports the collectors' metrics until done is called.
 func (m *Monitor) AddCollectors(metrics ...prometheus.Collector) (done func(), err error) {
-	done = func() {
-		for _, c := range metrics {
-			m.Registry.Unregister(c)
-		}
-		m.added.Delete(&metrics)
-	}
+	all := prometheus.NewRegistry() // only validates the descriptions: a registry never forgets an unchecked collector
 	for _, c := range metrics {
-		if err := m.Registry.Register(c); err != nil {
-			done()
+		if err := all.Register(c); err != nil {
 			return nil, fmt.Errorf("register metrics: %w", err)
 		}
 	}
-	m.added.Store(&metrics, nil)
-	return done, nil
+	m.exported.Store(&metrics, nil)
+	return func() { m.exported.Delete(&metrics) }, nil
 }
 
 // Collector returns the metrics of Registry for another registry, without those of Go and the process.
@@ -136,10 +137,11 @@ type changingCollector struct{ monitor *Monitor }
 func (changingCollector) Describe(chan<- *prometheus.Desc) {}
 
 func (c changingCollector) Collect(out chan<- prometheus.Metric) {
-	c.monitor.meshMetrics.Collect(out)
-	for list := range c.monitor.added.Range {
+	var collecting sync.WaitGroup // each collector may wait for a server that is down
+	for list := range c.monitor.exported.Range {
 		for _, collector := range *list.(*[]prometheus.Collector) {
-			collector.Collect(out)
+			collecting.Go(func() { collector.Collect(out) })
 		}
 	}
+	collecting.Wait()
 }

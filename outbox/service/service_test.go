@@ -19,7 +19,6 @@ import (
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 	"jetmesh/outbox/service"
 )
 
@@ -118,7 +117,7 @@ func TestOneURLIsEnoughOnAnEmptyServer(t *testing.T) {
 func TestHandlersGoOnAfterTheirConnectionIsClosed(t *testing.T) {
 	t.Parallel()
 	env, cfg := withRoles(t)
-	env.Relay(outbox.RelayConfig{})
+	env.Run("relay", newService(t, service.Config{DB: cfg.DB, RelayNATSURL: cfg.RelayNATSURL, Logger: env.Log}).Run)
 	meshes := make(chan *mesh.Mesh, 2)
 	cfg.RelayNATSURL, cfg.Subscriptions = "", orders(succeed)
 	cfg.Workers = append(cfg.Workers, func(ctx context.Context, m *mesh.Mesh) error { meshes <- m; <-ctx.Done(); return nil })

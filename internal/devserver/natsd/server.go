@@ -25,6 +25,8 @@ type Config struct {
 	ConfigFile string
 	// Open removes the configured users, so that any client may do anything. It is for benchmarks and tests.
 	Open bool
+	// RandomPasswords says that the program generated the passwords. The server then does not warn that they are plain.
+	RandomPasswords bool
 	// StoreDir is JetStream's folder. It is created if it is missing.
 	StoreDir string
 	// Host is the address to listen on. Default: from ConfigText, else 127.0.0.1.
@@ -90,7 +92,7 @@ func start(cfg Config) (*Server, error) {
 	if !locked {
 		return nil, fmt.Errorf("store folder %s is in use: another process runs a NATS server on it", opts.StoreDir)
 	}
-	srv, err := run(opts, &logger{to: cfg.Logger})
+	srv, err := run(opts, &logger{to: cfg.Logger, randomPasswords: cfg.RandomPasswords})
 	if err != nil {
 		return nil, errors.Join(err, lock.Unlock())
 	}

@@ -1,0 +1,90 @@
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/rs/zerolog"
+
+	"jetmesh/admin"
+	"jetmesh/internal/engine/check"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/service"
+)
+
+// Config holds the settings of a [Server]. DB and Dir are required; any other zero field means the documented default.
+type Config struct {
+	// DB needs at least 4 connections, and a user that owns the schema or may create it. The server never closes it.
+	DB     *pgxpool.Pool
+	Schema outbox.Schema // default "mesh"
+	// MigrateURL is a direct connection to DB's database. It is needed only if DB goes through a pooler such as
+	// pgbouncer, and a migration is due.
+	MigrateURL string
+	// Dir is the folder of the NATS store, the console's first token and the file env. It is created if it is missing.
+	Dir string
+
+	Subscriptions []mesh.Subscription
+	Workers       []func(context.Context, *mesh.Mesh) error // see [service.Config]
+	Commands      bool                                      // see [service.Config]
+
+	// ConsoleListen is the address of the console and the admin API, or "none"; default 127.0.0.1:8090. Only the active
+	// instance listens on it.
+	ConsoleListen string
+	// Listen is the address of GET /metrics, /livez and /readyz, which need no authentication; default none. A waiting
+	// instance listens on it too.
+	Listen   string
+	NATSPort int // the port of NATS on 127.0.0.1, for the command line; default: a free port, which the file env names
+
+	// Mesh holds further settings, such as DrainTimeout. Streams get the sizes in its Topology. A new store's default
+	// sizes are 256 MiB for events, 64 MiB for dead letters and 32 MiB for MaxLedger.
+	Mesh        mesh.Config
+	RelayConfig outbox.RelayConfig
+	// Admin holds further settings of the console, such as Hosts and BackupKey. The server sets DB, Schema and Mesh,
+	// and refuses Anonymous.
+	Admin admin.Config
+
+	// Logger receives the log. Left unset, the log goes to stderr, from the level info on.
+	Logger zerolog.Logger
+	// Slog receives the log in place of Logger. Set only one of the two.
+	Slog *slog.Logger
+}
+
+// prepare applies the defaults, and reports all invalid settings.
+func (cfg *Config) prepare() error {
+	if logging.IsZero(cfg.Logger) && cfg.Slog == nil {
+		cfg.Logger, cfg.Slog = cfg.Mesh.Logger, cfg.Mesh.Slog
+	}
+	log, err := logging.Choose(cfg.Logger, cfg.Slog)
+	cfg.Logger = logging.Or(log, logging.Default().Level(zerolog.InfoLevel))
+	cfg.Schema = cmp.Or(cfg.Schema, cfg.RelayConfig.Schema, outbox.DefaultSchema)
+	cfg.ConsoleListen = cmp.Or(cfg.ConsoleListen, "127.0.0.1:8090")
+	_, serviceErr := service.New(cfg.service("nats://127.0.0.1", "nats://127.0.0.1")) // only checks the settings
+	errs := []error{err, serviceErr}
+	if cfg.Dir == "" {
+		errs = append(errs, check.Errorf("Dir", "is missing: name a folder that outlives the process"))
+	}
+	if cfg.DB != nil && cfg.DB.Config().MaxConns < 4 {
+		errs = append(errs, check.Errorf("DB", "needs at least 4 connections: set pool_max_conns"))
+	}
+	if cfg.NATSPort < 0 || cfg.NATSPort > 65535 {
+		errs = append(errs, check.Errorf("NATSPort", "must be between 0 and 65535, not %d", cfg.NATSPort))
+	}
+	if cfg.Admin.Anonymous {
+		errs = append(errs, check.Errorf("Admin.Anonymous", "is refused, since a proxy can expose even a loopback address: use the token in Dir"))
+	}
+	return errors.Join(errs...)
+}
+
+// service returns the settings of the handlers and the relay.
+func (cfg *Config) service(handlerURL, relayURL string) service.Config {
+	return service.Config{
+		DB: cfg.DB, Schema: cfg.Schema, NATSURL: handlerURL, RelayNATSURL: relayURL, NATSOptions: noReconnect, RelayNATSOptions: noReconnect,
+		Subscriptions: cfg.Subscriptions, Workers: cfg.Workers, Commands: cfg.Commands,
+		RelayConfig: cfg.RelayConfig, Mesh: cfg.Mesh, Logger: cfg.Logger,
+	}
+}

@@ -1,0 +1,171 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/internal/health"
+	"jetmesh/internal/retry"
+	"jetmesh/outbox/service"
+)
+
+// Run runs the mesh until ctx ends. It is [New] followed by [Server.Run].
+func Run(ctx context.Context, cfg Config) error {
+	s, err := New(cfg)
+	if err != nil {
+		return err
+	}
+	return s.Run(ctx)
+}
+
+// A Server is one instance of a service with an embedded mesh. Its methods are safe for concurrent use.
+type Server struct {
+	cfg     Config
+	times   leaseTimes
+	monitor *health.Monitor
+	started atomic.Bool
+	state   atomic.Pointer[state]
+}
+
+// A state is what a server is doing, as readiness reports it.
+type state struct {
+	text    string
+	ready   bool             // applies while service is nil
+	service *service.Service // nil unless the instance is active
+}
+
+// New checks the settings and returns a server. It connects to nothing and starts no goroutine.
+func New(cfg Config) (*Server, error) {
+	if err := cfg.prepare(); err != nil {
+		return nil, err
+	}
+	s := &Server{cfg: cfg, times: defaultTimes, monitor: health.NewEmptyMonitor(cfg.Logger)}
+	s.state.Store(&state{text: "Run has not been called"})
+	s.monitor.Checker.Note = func() string { return s.state.Load().text }
+	s.monitor.Checker.More = func() []string {
+		now := s.state.Load()
+		if now.service != nil {
+			if err := now.service.Ready(); err != nil {
+				return []string{err.Error()}
+			}
+		} else if !now.ready {
+			return []string{now.text}
+		}
+		return nil
+	}
+	return s, nil
+}
+
+// Handler serves GET /metrics, /livez and /readyz without authentication, below any prefix. An instance that waits for
+// another is ready, and /readyz says what it waits for: a rolling deploy stops the old instance only after the new one
+// is ready.
+func (s *Server) Handler() http.Handler { return s.monitor }
+
+// Collector returns the metrics of the handlers, the relay and the console, for your own Prometheus registry. A
+// waiting instance has none.
+func (s *Server) Collector() prometheus.Collector { return s.monitor.Collector() }
+
+// Ready returns the reasons why /readyz answers 503, or nil. Its answer is up to two seconds old.
+func (s *Server) Ready() error {
+	if reasons := s.monitor.Checker.NotReady(); len(reasons) > 0 {
+		return errors.New(strings.Join(reasons, "\n"))
+	}
+	return nil
+}
+
+// Run migrates the outbox, waits until no other instance is active, and runs NATS, the relay, the handlers and the
+// console until ctx ends. It then stops as [service.Service.Run] does, stops NATS, and returns nil. It continues
+// through outages of Postgres. It may be called once.
+func (s *Server) Run(ctx context.Context) error {
+	if s.started.Swap(true) {
+		return errors.New("embedded: Run called twice")
+	}
+	defer s.state.Store(&state{text: "the service has stopped"})
+	if err := s.monitor.Listen(s.cfg.Listen); err != nil {
+		return fmt.Errorf("embedded: Config.Listen: %w", err)
+	}
+	err := s.monitor.ServeDuring(ctx, s.run)
+	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
+		return nil // interrupted while starting or waiting
+	}
+	return err
+}
+
+func (s *Server) run(ctx context.Context) error {
+	s.state.Store(&state{text: "migrating the outbox"})
+	if err := s.Migrate(ctx); err != nil {
+		return err
+	}
+	dir, err := openFolder(ctx, s.cfg.Dir, func() { s.waitFor("the process that uses the folder " + s.cfg.Dir) })
+	if err != nil {
+		return err
+	}
+	defer dir.close()
+	l, err := newLease(s.cfg.DB, s.cfg.Schema, dir, s.times)
+	if err != nil {
+		return err
+	}
+	defer l.close()
+	for {
+		if err := s.awaitLease(ctx, l); err != nil {
+			return err
+		}
+		s.state.Store(&state{text: "starting NATS"})
+		lost, err := l.hold(ctx, func(held context.Context) error { return s.serve(ctx, held, dir, l) }, func(cause error) {
+			s.state.Store(&state{text: "stopping NATS: the lease in Postgres was not renewed"})
+			s.cfg.Logger.Error().Err(cause).Msg("cannot renew the lease of the embedded NATS; stopping it, so that no two run")
+		})
+		if !lost {
+			return err
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+	}
+}
+
+// polls is how often an instance must have reached Postgres before it takes an expired lease. After an outage, that
+// lets the former holder come first, whose folder has the failure records.
+const polls = 6
+
+// awaitLease returns once this instance has the lease.
+func (s *Server) awaitLease(ctx context.Context, l *lease) error {
+	reached := 0
+	for range retry.NowAndEvery(ctx, 500*time.Millisecond) {
+		holder, err := l.take(ctx, reached >= polls)
+		switch {
+		case err == nil && holder == "":
+			return nil
+		case err == nil:
+			reached++
+			s.waitFor("the instance at " + holder)
+		case needsOperator(err):
+			return fmt.Errorf("embedded: take the lease as the owner of schema %s: %w", s.cfg.Schema, err)
+		case ctx.Err() == nil:
+			reached = 0
+			s.waitForPostgres(err)
+		}
+	}
+	return ctx.Err()
+}
+
+func (s *Server) waitFor(other string) {
+	now := &state{text: "waiting until " + other + " has stopped", ready: true}
+	if s.state.Swap(now).text != now.text {
+		s.cfg.Logger.Info().Str("active", other).Msg("waiting until the active instance has stopped")
+	}
+}
+
+func (s *Server) waitForPostgres(err error) {
+	now := &state{text: "waiting until the database answers"}
+	if s.state.Swap(now).text != now.text {
+		s.cfg.Logger.Warn().Err(err).Msg("the embedded NATS waits until Postgres answers")
+	}
+}

@@ -1,0 +1,8 @@
+package embedded
+
+import "time"
+
+// ShortenLease divides the times of the server's lease by four.
+func (s *Server) ShortenLease() {
+	s.times = leaseTimes{renew: 250 * time.Millisecond, trust: defaultTimes.trust / 4, expiry: defaultTimes.expiry / 4}
+}

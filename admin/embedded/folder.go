@@ -1,0 +1,85 @@
+package embedded
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/gofrs/flock"
+)
+
+// A folder is Config.Dir, locked for this process. The operating system frees the lock when the process dies.
+type folder struct {
+	path string
+	id   string // tells this folder from another at the same path
+	lock *flock.Flock
+}
+
+// openFolder creates and locks a folder. If another process has it, openFolder calls waiting and waits.
+func openFolder(ctx context.Context, path string, waiting func()) (_ *folder, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("embedded: Config.Dir: %w", err)
+		}
+	}()
+	if path, err = filepath.Abs(path); err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(path, 0o700); err != nil {
+		return nil, err
+	}
+	f := &folder{path: path, lock: flock.New(filepath.Join(path, "lock"))}
+	locked, err := f.lock.TryLock()
+	if err == nil && !locked {
+		waiting()
+		_, err = f.lock.TryLockContext(ctx, 100*time.Millisecond)
+	}
+	if err != nil {
+		return nil, err
+	}
+	id, err := os.ReadFile(f.file("id"))
+	if f.id = string(id); errors.Is(err, fs.ErrNotExist) {
+		f.id = rand.Text()
+		err = f.write("id", f.id)
+	}
+	if err != nil {
+		f.close()
+		return nil, err
+	}
+	return f, nil
+}
+
+func (f *folder) close() { _ = f.lock.Unlock() } // the lock ends with the process at the latest
+
+func (f *folder) file(name string) string { return filepath.Join(f.path, name) }
+
+func (f *folder) store() string { return f.file("nats") }
+
+func (f *folder) hasStore() bool {
+	_, err := os.Stat(f.store())
+	return err == nil
+}
+
+// write replaces a file, which only the process's user may read. A crash leaves the old text or the new one.
+func (f *folder) write(name, text string) error {
+	file, err := os.OpenFile(f.file(name+".new"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteString(text)
+	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
+		return err
+	}
+	return os.Rename(file.Name(), f.file(name))
+}
+
+// setStoreAside renames the NATS store, and returns its new path.
+func (f *folder) setStoreAside() (string, error) {
+	aside := f.store() + ".outdated-" + time.Now().UTC().Format("20060102-150405.000")
+	return aside, os.Rename(f.store(), aside)
+}

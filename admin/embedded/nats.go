@@ -1,0 +1,73 @@
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/mesh"
+)
+
+// noReconnect closes a connection when the server stops, which ends the work on it without waiting for timeouts.
+var noReconnect = []nats.Option{nats.NoReconnect(), nats.RetryOnFailedConnect(false), nats.NoCallbacksAfterClientClose()}
+
+// checkStore warns if the folder lacks the latest store. It sets an older store aside, which would deliver events again
+// that have since been handled or skipped.
+func (s *Server) checkStore(dir *folder, l *lease) (lost bool, err error) {
+	if l.store.folder == "" || l.store.folder == dir.id && dir.hasStore() {
+		return false, nil
+	}
+	log := s.cfg.Logger.With().Str("dir", dir.path).Str("latest", l.store.holder)
+	if dir.hasStore() {
+		aside, err := dir.setStoreAside()
+		if err != nil {
+			return true, fmt.Errorf("embedded: set the outdated NATS store aside: %w", err)
+		}
+		log = log.Str("set_aside", aside)
+	}
+	logger := log.Logger()
+	logger.Warn().Msg("this folder lacks the latest NATS store; starting without its failure records and dead letters")
+	return true, nil
+}
+
+// startNATS starts the server with the users of nats.conf and new passwords, and returns each role's URL.
+func (s *Server) startNATS(dir *folder) (*natsd.Server, map[mesh.Role]string, error) {
+	names, err := mesh.NewNames(s.cfg.Mesh.Prefix)
+	if err != nil {
+		return nil, nil, err
+	}
+	passwords := natsroles.NewPasswords(names)
+	server, err := natsd.Start(natsd.Config{
+		ConfigText: natsd.Define([]byte(natsroles.Authorization(names)), passwords), RandomPasswords: true,
+		ServerName: "jetmesh", StoreDir: dir.store(), Host: "127.0.0.1", Port: cmp.Or(s.cfg.NATSPort, -1), Logger: s.cfg.Logger,
+	})
+	if err != nil {
+		return nil, nil, fmt.Errorf("embedded: start NATS with Config.Dir and Config.NATSPort: %w", err)
+	}
+	urls := map[mesh.Role]string{}
+	for _, role := range mesh.Roles() {
+		if urls[role], err = natsroles.URL(server.URL(), names, role, passwords); err != nil {
+			return nil, nil, errors.Join(err, server.Stop())
+		}
+	}
+	return server, urls, nil
+}
+
+// applyTopology creates missing streams in sizes for one service. Existing streams keep their sizes, except those that
+// want sets.
+func applyTopology(ctx context.Context, m *mesh.Mesh, want mesh.Topology) error {
+	sizes := want
+	sizes.MaxBytes = cmp.Or(want.MaxBytes, 256<<20)
+	sizes.MaxDeadBytes = cmp.Or(want.MaxDeadBytes, 64<<20)
+	sizes.MaxLedger = cmp.Or(want.MaxLedger, 32<<20)
+	err := m.ApplyTopology(ctx, sizes)
+	if _, differs := errors.AsType[*mesh.TopologyError](err); differs {
+		_, err = m.ChangeStreams(ctx, want, nil)
+	}
+	return err
+}

@@ -1,0 +1,162 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"jetmesh/admin"
+	"jetmesh/admin/backup"
+	"jetmesh/mesh"
+	"jetmesh/outbox/service"
+)
+
+// serve is one period as the active instance. When ctx ends it drains; when held ends it stops NATS at once.
+func (s *Server) serve(ctx, held context.Context, dir *folder, l *lease) (err error) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	var console net.Listener
+	if s.cfg.ConsoleListen != "none" {
+		if console, err = net.Listen("tcp", s.cfg.ConsoleListen); err != nil {
+			return fmt.Errorf("embedded: Config.ConsoleListen: %w", err)
+		}
+		defer console.Close()
+	}
+	storeLost, err := s.checkStore(dir, l)
+	if err != nil {
+		return err
+	}
+	server, urls, err := s.startNATS(dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, server.Stop()) }()
+	defer context.AfterFunc(held, func() { stop(); _ = server.Stop() })() // the deferred Stop returns the error
+
+	nc, err := mesh.Connect(urls[mesh.RoleAdmin])
+	if err != nil {
+		return err
+	}
+	defer func() {
+		nc.SetDisconnectErrHandler(nil) // it would log the close as a lost connection
+		nc.Close()
+	}()
+	defer context.AfterFunc(held, nc.Close)()
+	m, err := mesh.New(nc, mesh.Config{Prefix: s.cfg.Mesh.Prefix, Role: mesh.RoleAdmin, TracerProvider: s.cfg.Mesh.TracerProvider, Logger: s.cfg.Logger})
+	if err != nil {
+		return err
+	}
+	if err := applyTopology(ctx, m, s.cfg.Mesh.Topology); err != nil {
+		return err
+	}
+	a, err := s.newAdmin(ctx, m, dir, storeLost)
+	if err != nil {
+		return err
+	}
+	svc, err := service.New(s.cfg.service(urls[mesh.RoleHandler], urls[mesh.RoleRelay]))
+	if err != nil {
+		return err
+	}
+	// With their durables in place, the relay does not take the first events for those of an unknown consumer.
+	if err := m.Place(ctx, s.cfg.Subscriptions...); err != nil {
+		return err
+	}
+	if err := s.writeEnv(dir, urls[mesh.RoleAdmin], console); err != nil {
+		return err
+	}
+	defer os.Remove(dir.file("env"))
+	// An instance that has failed up to here has handled nothing, so the former store is still the latest.
+	if err := l.recordStore(ctx); err != nil {
+		return err
+	}
+	done, err := s.monitor.AddCollectors(svc.Collector(), a.Collector())
+	if err != nil {
+		return err
+	}
+	defer done()
+	s.state.Store(&state{text: "active", service: svc})
+	entry := s.cfg.Logger.Info().Str("env", dir.file("env"))
+	if console != nil {
+		entry = entry.Str("console", "http://"+console.Addr().String())
+	}
+	entry.Msg("this instance is active")
+	return runWithConsole(ctx, held, svc, a, console)
+}
+
+// runWithConsole stops the console after the service, so that operators can watch the drain.
+func runWithConsole(ctx, held context.Context, svc *service.Service, a *admin.Admin, console net.Listener) error {
+	parts, ctx := errgroup.WithContext(ctx)
+	administering, stopAdmin := context.WithCancel(held)
+	defer stopAdmin()
+	parts.Go(func() error { defer stopAdmin(); return svc.Run(ctx) })
+	parts.Go(func() error { return a.Run(administering) })
+	if console != nil {
+		parts.Go(func() error { return a.Serve(administering, console) })
+	}
+	return parts.Wait()
+}
+
+// newAdmin builds the admin API, and makes sure that a token opens it. In a new store it first restores the tokens,
+// rules and endpoints of the former one.
+func (s *Server) newAdmin(ctx context.Context, m *mesh.Mesh, dir *folder, restore bool) (*admin.Admin, error) {
+	cfg := s.cfg.Admin
+	cfg.DB, cfg.Schema, cfg.Mesh = s.cfg.DB, s.cfg.Schema, m
+	if cfg.Gatherer == nil {
+		cfg.Gatherer = s.monitor.Registry
+	}
+	a, err := admin.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if restore {
+		// The admin API's backup warns about whatever is still missing afterwards.
+		if err := a.Service.Backup.Restore(ctx, false, func(backup.Restored) {}); err != nil {
+			return nil, fmt.Errorf("embedded: restore tokens, rules and endpoints: %w", err)
+		}
+	}
+	tokens, err := a.Service.Tokens.List(ctx) // includes revoked tokens, so a revocation is never undone
+	if err != nil || len(tokens) > 0 {
+		return a, err
+	}
+	_, text, err := a.Service.Tokens.Create(ctx, "first", []string{"*"}, 0)
+	if err == nil {
+		err = dir.write("token", text+"\n")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("embedded: create the first token: %w", err)
+	}
+	s.cfg.Logger.Info().Str("file", dir.file("token")).Msg("created the first token for the console")
+	return a, nil
+}
+
+// writeEnv writes the variables that the command line needs, for a shell to source.
+func (s *Server) writeEnv(dir *folder, natsURL string, console net.Listener) error {
+	var text strings.Builder
+	export := func(name, value string) {
+		fmt.Fprintf(&text, "export JETMESH_%s='%s'\n", name, strings.ReplaceAll(value, `'`, `'\''`))
+	}
+	export("NATS_URL", natsURL)
+	export("SCHEMA", string(s.cfg.Schema))
+	if s.cfg.Mesh.Prefix != "" {
+		export("PREFIX", s.cfg.Mesh.Prefix)
+	}
+	if console != nil {
+		address := *console.Addr().(*net.TCPAddr)
+		if address.IP.IsUnspecified() {
+			address.IP = net.IPv4(127, 0, 0, 1)
+		}
+		export("ADMIN_URL", "http://"+address.String())
+	}
+	if _, err := os.Stat(dir.file("token")); err == nil {
+		export("TOKEN_FILE", dir.file("token"))
+	}
+	if err := dir.write("env", text.String()); err != nil {
+		return fmt.Errorf("embedded: Config.Dir: %w", err)
+	}
+	return nil
+}
