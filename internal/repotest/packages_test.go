@@ -116,6 +116,9 @@ var packages = []string{
 	"internal/devserver/natsroles",
 	"internal/devserver/postgres",
 
+	// Everything in one binary
+	"admin/embedded",
+
 	// Test kits
 	"internal/testkit/doctest",
 	"internal/testkit/fataltest",
