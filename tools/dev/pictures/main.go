@@ -11,10 +11,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"time"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+
+	"jetmesh/internal/devserver/freeport"
 )
 
 type picture struct {
@@ -47,7 +50,8 @@ func take(jetmesh, folder string) error {
 	defer os.RemoveAll(data)
 	ctx, stop := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer stop()
-	demo := exec.CommandContext(ctx, jetmesh, "dev", "--demo", "--data", data, "--nats-port", "0", "--admin-listen", "127.0.0.1:0")
+	natsPort := strconv.Itoa(freeport.Take()) // 0 would mean the default port
+	demo := exec.CommandContext(ctx, jetmesh, "dev", "--demo", "--data", data, "--nats-port", natsPort, "--admin-listen", "127.0.0.1:0")
 	demo.Cancel = func() error { return demo.Process.Signal(os.Interrupt) }
 	said, err := demo.StdoutPipe()
 	if err != nil {
