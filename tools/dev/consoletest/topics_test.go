@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
@@ -14,6 +16,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/webhook/endpoints"
 )
 
 type placed struct{ Cents int }
@@ -73,6 +76,64 @@ func TestPublishedEventShowsEachSubscriber(t *testing.T) {
 	b.open("/find?id=O-1")
 	b.sees("published for order O-1: 1 exhausted, 1 handled")
 	b.sees("published for order O-1: no subscribers")
+
+	b.keys("/")
+	b.run(chromedp.WaitVisible(chromedp.CSS("dialog[open] input")))
+	b.keys("viewed")
+	b.press("order.viewed topic")
+	b.sees("Nobody subscribes")
+}
+
+func TestScheduledPublishIsSentEarly(t *testing.T) {
+	t.Parallel()
+	s := serveTopics(t)
+	err := pgx.BeginFunc(t.Context(), s.env.Pool, func(tx pgx.Tx) error {
+		e, err := orderPlaced.Event("O-2", placed{})
+		if err == nil {
+			e.NotBefore = time.Now().Add(time.Hour)
+			_, err = outbox.PublishEvents(t.Context(), tx, e)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := newTab(t, s.base, desk)
+	b.open("/scheduled")
+	b.sees("O-2 (published)")
+	b.press("order.placed")
+	b.press("Send now…")
+	b.confirm("Send now")
+	b.press("in the outbox")
+	b.sees("2 subscribers: 1 exhausted, 1 handled")
+}
+
+func TestEndpointFormOffersTopics(t *testing.T) {
+	t.Parallel()
+	s := serveTopics(t)
+	b := newTab(t, s.base, desk)
+	b.open("/topics")
+	b.sees("order.viewed") // the form reads the topics once
+	b.open("/webhooks")
+	b.press("New endpoint")
+	b.run(chromedp.WaitVisible(chromedp.CSS("dialog[open] select")))
+	b.keys("acme\thttp://127.0.0.1:1/in\tP")
+	b.confirm("Create endpoint")
+	b.sees("Must name each published type")
+	b.keys("view")
+	b.press("order.viewed")
+	b.press("order.placed")
+	b.confirm("Create endpoint")
+	b.sees("from topics")
+	list, err := s.admin.Service.Endpoints.List(t.Context())
+	if err != nil || len(list) != 1 {
+		t.Fatalf("got %d endpoints, want 1: %v", len(list), err)
+	}
+	if e := list[0]; !slices.Equal(e.Consumers, []string{endpoints.TopicsConsumer}) || len(e.Types) != 2 {
+		t.Errorf("got the types %v of %v, want both topics", e.Types, e.Consumers)
+	}
+	b.open("/topics/order.viewed")
+	b.sees("webhook-topics live")
 }
 
 func TestOperatorSubscribesRebuildsAndUnsubscribes(t *testing.T) {

@@ -30,7 +30,7 @@ export function moveScheduled(e: Event, after: () => void): void {
 export function sendScheduled(e: Event, after: () => void): void {
   const due = new Date(exactNow()); // the same in a repeated request
   act({
-    title: `Send ${eventName(e)} now?`, button: 'Send now', text: 'The event enters the outbox at once. This cannot be undone.',
+    title: `Send ${eventName(e)} now?`, button: 'Send now', text: `The event ${e.consumer ? 'enters the outbox' : 'is published'} at once. This cannot be undone.`,
     run: (how) => move(e, due, how), done: { text: `${eventName(e)} is due now` }, after,
   });
 }

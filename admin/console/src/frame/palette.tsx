@@ -2,11 +2,10 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 
 import { pause, resume } from '../actions/pause';
-import { api, ask, Problem, type Schemas } from '../api/client';
-import { useLive } from '../api/live';
+import { Problem, type Schemas } from '../api/client';
 import { lookUp, recordsOf } from '../parts/found';
 import { Icon } from '../parts/icon';
-import { called, useSubscriptions } from '../parts/subscriptions';
+import { called, useSubscriptions, useTopicNames } from '../parts/subscriptions';
 import { go, link, type Query } from '../router';
 import { may } from '../session';
 import { changeTheme } from '../theme';
@@ -58,9 +57,9 @@ export function Palette({ start = '' }: { start?: string }): JSX.Element {
   const [at, setAt] = useState(0);
   const id = cleaned(text);
   const subscriptions = useSubscriptions(0);
-  const topics = useLive('topic names', async (signal) => (may('outbox:subscription:view') ? (await ask(api.GET('/api/v1/admin/outbox/topics', { signal }))).items.map((t) => t.eventType) : []), { every: 0 });
+  const topics = useTopicNames();
   const trace = useTrace(idLike(id) ? id : '');
-  const hits = [...(id ? found(id, trace) : recent().map((r): Hit => ({ icon: 'clock', word: r, to: link('find', { id: r }) }))), ...named(id, subscriptions.value ?? []), ...inTopics(id, topics.value ?? []), ...inErrors(text.trim())];
+  const hits = [...(id ? found(id, trace) : recent().map((r): Hit => ({ icon: 'clock', word: r, to: link('find', { id: r }) }))), ...named(id, subscriptions.value ?? []), ...inTopics(id, topics), ...inErrors(text.trim())];
   const current = Math.min(at, hits.length - 1);
   const open = (hit: Hit | undefined) => {
     if (!hit) return;

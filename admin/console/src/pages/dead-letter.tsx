@@ -9,10 +9,12 @@ import { useLive } from '../api/live';
 import { useKeys } from '../keys';
 import { copy, Copy } from '../parts/copy';
 import { Head } from '../parts/head';
+import { Holds } from '../parts/held';
 import { Icon, Sign } from '../parts/icon';
 import { Payload } from '../parts/json';
 import { displayName } from '../parts/names';
 import { Failed, Loading } from '../parts/states';
+import { useSubscriptions } from '../parts/subscriptions';
 import { go, link } from '../router';
 import { me } from '../session';
 import { clock, exactClock, span } from '../time';
@@ -40,6 +42,7 @@ export function DeadLetterPage({ id }: { id: string }): JSX.Element {
 
 function Whole({ letter: d }: { letter: Letter }): JSX.Element {
   const leave = () => go(link('dead-letters'), 'replace');
+  const sub = useSubscriptions(0).value?.find((s) => s.name === d.subscription);
   useKeys({ r: () => replayLetter(d, leave), s: () => discardLetter(d, leave), y: () => void copy(d.eventId, 'the event id') });
   return (
     <>
@@ -47,6 +50,7 @@ function Whole({ letter: d }: { letter: Letter }): JSX.Element {
         tab={`${d.eventType}, dead letter`} shape="dead" title={<>{d.eventType} <span class="faint">in {displayName(d.subscription)}</span></>}
         text={`Exhausted in ${displayName(d.subscription)} at ${clock(d.diedAt)}, after ${count(d.retryCount, 'attempt')}.`}
       />
+      <Holds sub={sub} eventId={d.eventId} />
       <div class="cols cols-side">
         <div class="stack">
           <pre class="error-text" tabIndex={0}>{d.errorMessage ?? d.errorCode}</pre>

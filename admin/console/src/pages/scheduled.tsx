@@ -28,10 +28,13 @@ const filters: readonly Filter[] = [
 
 const linkTo = (...path: string[]) => link('scheduled', ...path, Object.fromEntries(place.value.query));
 
+/** A scheduled publish has no consumer. */
+const consumerOf = (e: Event) => e.consumer || '(published)';
+
 const columns: readonly Column<Event>[] = [
   { head: 'Event', class: 'main-cell c1', cell: (e) => <OpenLink href={linkTo(e.id)}>{e.eventType}</OpenLink> },
   { head: 'Aggregate', class: 'dim c5', cell: (e) => e.aggregateId },
-  { head: 'Consumer', class: 'dim c3', cell: (e) => e.consumer || 'all subscribers' },
+  { head: 'Consumer', class: 'dim c3', cell: consumerOf },
   { head: 'Due', class: 'c2', width: 'w-cond', cell: (e) => <Due event={e} /> },
 ];
 
@@ -43,7 +46,7 @@ export function Scheduled({ id }: { id: string | undefined }): JSX.Element {
   if (narrow.value && pane) return pane;
   return (
     <>
-      <Head tab="Scheduled events" title="Scheduled events" text="Each event enters the outbox when it is due. The earliest is listed first." live={live} />
+      <Head tab="Scheduled events" title="Scheduled events" text="Each event is written or published when it is due. The earliest is listed first." live={live} />
       {overview.value?.value?.causes.filter(isOverdue).map((c) => (
         <Bar key={c.errorCode} kind="is-bad" shape="dead" end={<a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a>}>{c.text}</Bar>
       ))}
@@ -76,7 +79,7 @@ function Due({ event }: { event: Event }): JSX.Element {
 }
 
 function Empty(): JSX.Element {
-  if (!filters.some((f) => place.value.query.has(f.name))) return <State icon="clock" title="No scheduled events"><p>Events written with a NotBefore time are listed here until they are due.</p></State>;
+  if (!filters.some((f) => place.value.query.has(f.name))) return <State icon="clock" title="No scheduled events"><p>Events written or published with a NotBefore time are listed here until they are due.</p></State>;
   return <State icon="search" title="No scheduled events match these filters"><a class="btn" href={link('scheduled')}>Clear filters</a></State>;
 }
 
@@ -98,8 +101,9 @@ function Details({ id, changed }: { id: string; changed: () => void }): JSX.Elem
           </div>
           <dl class="kv">
             <dt>Due</dt><dd>{full(e.notBefore ?? e.createdAt)}</dd>
-            <dt>Written</dt><dd><At at={e.createdAt} /></dd>
-            <dt>Consumer</dt><dd>{e.consumer || 'all subscribers'}</dd>
+            <dt>Created</dt><dd><At at={e.createdAt} /></dd>
+            <dt>Consumer</dt><dd>{consumerOf(e)}</dd>
+            {!e.consumer && <><dt>Topic</dt><dd><a class="link" href={link('topics', e.eventType)}>{e.eventType}</a></dd></>}
             <dt>Id</dt><dd class="mono">{e.id}</dd>
             {e.idempotencyKey && <><dt>Key</dt><dd class="mono">{e.idempotencyKey}</dd></>}
             {e.traceId && <><dt>Trace</dt><dd class="mono"><a class="link" href={link('find', { id: e.traceId })}>{e.traceId}</a></dd></>}

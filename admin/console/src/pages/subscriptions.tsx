@@ -10,6 +10,7 @@ import { copy } from '../parts/copy';
 import { Failing } from '../parts/counts';
 import { Segments } from '../parts/filters';
 import { Head } from '../parts/head';
+import { keyOf, namesOf, useHeld } from '../parts/held';
 import { Icon } from '../parts/icon';
 import { displayName } from '../parts/names';
 import { narrow } from '../parts/narrow';
@@ -108,9 +109,15 @@ function columns(hrefOf: (r: Row) => string): Column<Row>[] {
   ];
 }
 
-function BlockedNames({ row: { sub, counts } }: { row: Row }): JSX.Element | null {
+function BlockedNames({ row: { sub, counts } }: { row: Row }): JSX.Element {
   const first = sub.blockedKeys?.[0];
-  return first ? <small class="blocked-names dim">{first}{counts.blockedAggregates > 1 && ` and ${number(counts.blockedAggregates - 1)} more`} blocked</small> : null;
+  const held = useHeld(sub);
+  return (
+    <>
+      {held[0] && <small class="blocked-names dim">{namesOf(keyOf(held[0]), held.length)} held</small>}
+      {first && <small class="blocked-names dim">{namesOf(first, counts.blockedAggregates)} blocked</small>}
+    </>
+  );
 }
 
 /** An endpoint takes what its settings say; its process asks for all and leaves out the rest. */

@@ -10,6 +10,12 @@ export function useSubscriptions(every?: number): Live<readonly Subscription[]> 
   return useLive('subscriptions', async (signal) => (allowed ? (await ask(api.GET('/api/v1/admin/outbox/subscriptions', { signal }))).items : []), every === undefined ? {} : { every });
 }
 
+/** The published event types; none if the token may not see them. */
+export function useTopicNames(): readonly string[] {
+  const allowed = may('outbox:subscription:view');
+  return useLive('topic names', async (signal) => (allowed ? (await ask(api.GET('/api/v1/admin/outbox/topics', { signal }))).items.map((t) => t.eventType) : []), { every: 0 }).value ?? [];
+}
+
 /** The id of the webhook endpoint that a subscription feeds. */
 export function endpointOf(subscription: string | undefined): string | undefined {
   return subscription?.startsWith('hook_') ? subscription.slice('hook_'.length) : undefined;

@@ -9,6 +9,7 @@ import { api, ask, type Schemas } from '../../api/client';
 import { useLive } from '../../api/live';
 import { away } from '../../frame/status';
 import { useKeys } from '../../keys';
+import { HeldAggregates } from '../../parts/held';
 import type { Shape } from '../../parts/icon';
 import { Bar } from '../../parts/states';
 import { useSubscriptions } from '../../parts/subscriptions';
@@ -60,6 +61,7 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
   return (
     <>
       {sub?.blockedKeys?.length ? <Bar shape="failed" end={<a class="link" href={link('subscriptions', sub.name)}>View</a>}>{sub.name} is ordered: {count(sub.counts?.blockedAggregates ?? 0, 'aggregate')} {sub.blockedKeys.length === 1 ? 'is' : 'are'} blocked.</Bar> : null}
+      {g.exhausted > 0 && <HeldAggregates sub={sub} />}
       {advice && <Bar kind={shape === 'failed' ? '' : 'is-info'} shape={shape}>{advice}</Bar>}
       <div class="btns">
         {sub?.paused && <ActButton main={best === 'resume'} permission="outbox:subscription:update" not={not} onClick={() => resume(sub.name, refresh)}>Resume {sub.name}</ActButton>}

@@ -19,6 +19,7 @@ import { Ago, At } from '../../parts/when';
 import { link } from '../../router';
 import { now, span } from '../../time';
 import { capital, count, number } from '../../words';
+import { topicsConsumer } from '../webhooks/endpoints';
 import { type Published, shapeOfEvent, shapeOfState, statesOf } from './states';
 
 type Status = Schemas['SubscriberStatus'];
@@ -65,10 +66,15 @@ const reasons: Record<string, string> = {
   erased: 'Erased events are not copied.', held: 'Behind an exhausted event of this aggregate.', 'taps only': 'It has taps, but no owner.',
 };
 
+function detailsOf(s: Status): string | undefined {
+  if (s.consumer === topicsConsumer && s.state === 'taps only') return 'For webhook endpoints. Its copy shows their deliveries.';
+  return reasons[s.state] ?? (s.state === 'handled' ? '' : s.errorMessage ?? s.errorCode);
+}
+
 const columns: readonly Column<Status>[] = [
   { head: 'Subscriber', class: 'main-cell c1', width: 'w-name', cell: (s) => <>{s.copyId ? <a href={link('events', s.copyId)}>{s.consumer}</a> : s.consumer}{s.removed && <span class="faint"> (unsubscribed)</span>}</> },
   { head: 'State', class: 'c2', width: 'w-of', cell: (s) => <Mark shape={shapeOfState(s.state)}>{s.state}</Mark> },
-  { head: 'Details', class: 'dim c4', cell: (s) => reasons[s.state] ?? (s.state === 'handled' ? '' : s.errorMessage ?? s.errorCode) },
+  { head: 'Details', class: 'dim c4', cell: detailsOf },
   { head: 'Changed', class: 'num dim', width: 'w-ago', cell: (s) => <Ago at={s.updatedAt} /> },
 ];
 

@@ -60,6 +60,7 @@ export function ColumnsMenu(): JSX.Element {
 /** What is the matter with a record, in a line. */
 function matter(r: Row): ComponentChildren {
   if (r.status === 'failed' || r.status === 'skipped') return <span title={r.errorMessage}>{r.errorMessage || r.errorCode}</span>;
+  if (r.heldBy) return <>behind an <a class="link" href={link('events', r.heldBy)}>earlier event</a></>;
   const waits = r.status === 'pending' && now.value - Date.parse(r.createdAt) > minute / 2;
   return waits && overview.value?.value?.causes.some((c) => c.consumer === r.consumer && !c.needsPerson && !c.eventType) ? 'waiting for a handler' : '';
 }

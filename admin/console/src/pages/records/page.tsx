@@ -10,6 +10,7 @@ import { useKeys } from '../../keys';
 import { copy } from '../../parts/copy';
 import { recordsOf } from '../../parts/found';
 import { Head } from '../../parts/head';
+import { Holds } from '../../parts/held';
 import { Icon, type Shape } from '../../parts/icon';
 import { Payload } from '../../parts/json';
 import { Bar, Failed, Part } from '../../parts/states';
@@ -114,6 +115,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
         {beside.below && <a class="btn btn-quiet btn-icon" href={beside.below} aria-label="Next in list" title="Next (j)"><Icon name="right" /></a>}
       </Head>
       <Replacement of={r} />
+      {state === 'waits' && <Holds sub={owner} eventId={r.id} />}
       {before && <Changed before={before} now={r} close={() => setBefore(undefined)} />}
       {moments.length > 1 && <Strip moments={moments} until={state === 'ended' ? undefined : now.value} />}
       <div class="cols cols-side">

@@ -18,12 +18,15 @@ const step = 5;
 
 type Aggregate = Schemas['BlockedAggregate'];
 
+interface Props { title: string; sub: Subscription; aggregates: readonly Aggregate[]; total?: number; again: () => void }
+
 /** Aggregates whose events wait behind one that is retrying, or are held behind an exhausted one. */
-export function Blocked({ sub, aggregates, total, again }: { sub: Subscription; aggregates: readonly Aggregate[]; total: number; again: () => void }): JSX.Element {
+export function Blocked({ title, sub, aggregates, total = 0, again }: Props): JSX.Element | null {
   const [most, setMost] = useState(step);
+  if (aggregates.length === 0) return null;
   return (
-    <section class="sec" aria-label="Blocked aggregates">
-      <div class="sec-head"><h3>Blocked aggregates</h3><span class="faint">{number(Math.max(total, aggregates.length))}</span></div>
+    <section class="sec" aria-label={title}>
+      <div class="sec-head"><h3>{title}</h3><span class="faint">{number(Math.max(total, aggregates.length))}</span></div>
       <ul class="stack-s">{aggregates.slice(0, most).map((a) => <Item key={a.eventId} sub={sub} aggregate={a} again={again} />)}</ul>
       {aggregates.length > most && <p class="pager"><button class="link" type="button" onClick={() => setMost(most + 4 * step)}>Show more</button></p>}
     </section>
@@ -64,7 +67,7 @@ function Head({ sub, event, etag, again }: { sub: Subscription; event: Schemas['
       {sub.kind === 'owner' && (
         <div class="btns">
           <ActButton icon="replay" permission="outbox:event:replay" onClick={() => replayEvent(target)}>{next ? 'Retry now…' : 'Replay…'}</ActButton>
-          <ActButton icon="skip" permission="outbox:event:skip" onClick={() => skipEvent(target)}>Skip and unblock…</ActButton>
+          <ActButton icon="skip" permission="outbox:event:skip" onClick={() => skipEvent(target)}>{next ? 'Skip and unblock…' : 'Skip…'}</ActButton>
         </div>
       )}
     </>

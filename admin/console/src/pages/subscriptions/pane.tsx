@@ -8,6 +8,7 @@ import { Pane } from '../../parts/beside';
 import { Chart } from '../../parts/chart';
 import { staleSince } from '../../parts/freshness';
 import { CountList, failingText } from '../../parts/counts';
+import { eventsIn, heldOf } from '../../parts/held';
 import { displayName } from '../../parts/names';
 import { Part } from '../../parts/states';
 import { Mark } from '../../parts/status';
@@ -64,7 +65,8 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
         {sub.kind === 'owner' && <a class="btn btn-quiet" href={link('events', { consumer: sub.consumers })}>View events</a>}
         <a class="btn btn-quiet" href={link('dead-letters', { subscription: sub.name })}>View dead letters</a>
       </div>
-      {sub.blockedAggregates && <Blocked sub={sub} aggregates={sub.blockedAggregates} total={row.counts.blockedAggregates} again={again} />}
+      <Blocked title="Held aggregates" sub={sub} aggregates={heldOf(sub)} again={again} />
+      <Blocked title="Blocked aggregates" sub={sub} aggregates={sub.blockedAggregates?.filter((a) => !a.held) ?? []} total={row.counts.blockedAggregates} again={again} />
       {may('outbox:event:view') && <Fails sub={sub} />}
       <CountList sub={sub} />
       <LastHour subscription={sub.name} />
@@ -87,13 +89,15 @@ function Matter({ row }: { row: Row }): JSX.Element {
 function matter({ sub, endpoint, counts }: Row): string {
   const { waiting, blockedAggregates } = counts;
   const failing = failingText(counts) && `${failingText(counts)}. `;
-  const wait = failing + (waiting > 0 ? `${count(waiting, 'event')} ${waiting === 1 ? 'is' : 'are'} waiting.` : 'No events are waiting.');
+  const are = (n: number, state: string) => n > 0 && `${count(n, 'event')} ${n === 1 ? 'is' : 'are'} ${state}.`;
+  const rest = [are(eventsIn(heldOf(sub)), 'held'), are(waiting, 'waiting')].filter(Boolean).join(' ');
+  const wait = failing + (rest || 'No events are waiting.');
   if (!sub.exists) return 'This subscription was removed and receives no events.';
   if (sub.paused) return `Paused${sub.pausedUntil ? ` until ${clock(sub.pausedUntil)}, when it resumes automatically` : ''}. ${wait}`;
   if (endpoint && !endpoint.enabled) return `Its webhook endpoint is disabled. ${wait}`;
   if (!sub.processes && sub.lag > 0) return `No process is running this subscription. ${wait}`;
   if (blockedAggregates > 0) return `${count(blockedAggregates, 'aggregate')} ${blockedAggregates === 1 ? 'is' : 'are'} blocked. ${wait}`;
-  return failing || waiting > 0 ? wait : 'All events are handled.';
+  return failing || rest ? wait : 'All events are handled.';
 }
 
 type Audit = Schemas['AuditPage'];
@@ -132,6 +136,7 @@ function Facts({ row: { sub, endpoint } }: { row: Row }): JSX.Element {
     ['Consumers', sub.consumers.join(', ')],
     ['Event types', (endpoint ? endpoint.eventTypes : (sub.eventTypes ?? [])).map((t) => (t === '*' ? 'all types' : t)).join(', ')],
     ['Kind', sub.kind === 'owner' ? 'Owner: its result sets the event status' : 'Tap: its result does not affect the event status'],
+    ['Order', sub.holdOnFailure && 'An exhausted event holds its aggregate'],
     ['Processes', number(sub.processes ?? 0)],
     ['Version', sub.versions && `jetmesh ${sub.versions.join(', ')}`],
     ['Acknowledged up to', sub.floor ? `message ${number(sub.floor)}` : ''],

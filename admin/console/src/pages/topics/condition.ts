@@ -1,5 +1,6 @@
 import type { Schemas } from '../../api/client';
 import type { Shape } from '../../parts/icon';
+import { topicsConsumer } from '../webhooks/endpoints';
 
 export type Topic = Schemas['Topic'];
 export type Subscriber = Schemas['TopicSubscriber'];
@@ -22,7 +23,7 @@ const stopped: Record<string, Condition> = {
 export function conditionOf(s: Subscriber): Condition {
   const stop = stopped[s.stopped ?? ''];
   if (stop && s.stopped !== 'unsettled') return stop;
-  if (!s.subscription) return { shape: 'failed', word: 'no handler', rank: 2, why: 'No subscription owns this consumer. Its events wait until one starts.' };
+  if (!s.subscription && s.consumer !== topicsConsumer) return { shape: 'failed', word: 'no handler', rank: 2, why: 'No subscription owns this consumer. Its events wait until one starts.' };
   if (s.paused) return { shape: 'skipped', word: 'paused', rank: 2 };
   return stop ?? (s.lag > 0 ? { shape: 'running', word: 'catching up', rank: 1 } : { shape: 'done', word: 'live', rank: 0 });
 }

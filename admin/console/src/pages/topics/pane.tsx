@@ -10,6 +10,7 @@ import { link } from '../../router';
 import { may } from '../../session';
 import { clock } from '../../time';
 import { count, list, number } from '../../words';
+import { topicsConsumer } from '../webhooks/endpoints';
 import { conditionOf, type Subscriber, type Topic } from './condition';
 
 const update = 'outbox:topic:update';
@@ -74,8 +75,12 @@ function One({ of: s, eventType, changed }: { of: Subscriber; eventType: string;
         {s.run > 0 && ` Rebuilt ${s.run === 1 ? 'once' : `${s.run} times`}.`} {c.why}
       </small>
       <div class="btns" role="group" aria-label={s.consumer}>
-        <ActButton permission={update} not={!s.subscription && 'No subscription owns this consumer, so none can be paused.'} onClick={() => rebuild(s.consumer, changed)}>Rebuild…</ActButton>
-        <ActButton permission={update} onClick={() => unsubscribe(s.consumer, eventType, changed)}>Unsubscribe…</ActButton>
+        {s.consumer === topicsConsumer ? <a class="btn" href={link('webhooks', { q: eventType })}>View endpoints</a> : ( // its types follow those of the endpoints
+          <>
+            <ActButton permission={update} not={!s.subscription && 'No subscription owns this consumer, so none can be paused.'} onClick={() => rebuild(s.consumer, changed)}>Rebuild…</ActButton>
+            <ActButton permission={update} onClick={() => unsubscribe(s.consumer, eventType, changed)}>Unsubscribe…</ActButton>
+          </>
+        )}
       </div>
     </li>
   );

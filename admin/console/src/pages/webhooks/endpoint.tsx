@@ -20,7 +20,7 @@ import { LastHour } from '../subscriptions/pane';
 import { disable, enable, remove, replay, rotate } from './acts';
 import { type Attempt, Deliveries } from './deliveries';
 import { Answer, Delivery } from './delivery';
-import { conditionOf, type Endpoint, gaveUp } from './endpoints';
+import { conditionOf, type Endpoint, gaveUp, topicsConsumer } from './endpoints';
 import { edit } from './form';
 
 const right = 'outbox:webhook-endpoint:update';
@@ -140,7 +140,7 @@ function Facts({ endpoint: e }: { endpoint: Endpoint }): JSX.Element {
   const ends = e.secrets?.map((s) => s.endsAt).find(Boolean);
   const facts: [string, ComponentChildren][] = [
     ['URL', e.url],
-    ['Event types', `${e.eventTypes.length ? e.eventTypes.join(', ') : 'all'} from ${e.consumers.join(', ')}`],
+    ['Event types', `${e.eventTypes.length ? e.eventTypes.join(', ') : 'all'} from ${e.consumers.map((c) => (c === topicsConsumer ? 'topics' : c)).join(', ')}`],
     ['Owner of', e.owner],
     ['Tenant', e.tenant],
     ['Header filter', Object.entries(e.match ?? {}).map(([name, value]) => `${name}=${value}`).join(', ')],

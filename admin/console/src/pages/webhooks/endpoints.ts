@@ -6,6 +6,9 @@ import { second } from '../../time';
 
 export type Endpoint = Schemas['WebhookEndpoint'];
 
+/** The consumer through which endpoints take published events. */
+export const topicsConsumer = 'webhook-topics';
+
 export function useEndpoints(): Live<readonly Endpoint[]> {
   return useLive('endpoints', async (signal) => (await ask(api.GET('/api/v1/admin/outbox/webhook-endpoints', { signal }))).items);
 }

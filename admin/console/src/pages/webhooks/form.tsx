@@ -7,10 +7,12 @@ import { useLive } from '../../api/live';
 import { show } from '../../frame/dialog';
 import { say } from '../../frame/toast';
 import { Check, FormDialog, Pick, Text } from '../../parts/form';
+import { Icon } from '../../parts/icon';
+import { useTopicNames } from '../../parts/subscriptions';
 import { go, link } from '../../router';
 import { may } from '../../session';
-import { list } from '../../words';
-import type { Endpoint } from './endpoints';
+import { list, number } from '../../words';
+import { type Endpoint, topicsConsumer } from './endpoints';
 import { newSecret, SecretField } from './secret';
 
 type Input = Schemas['WebhookEndpointInput'];
@@ -19,7 +21,7 @@ const base = '/api/v1/admin/outbox/webhook-endpoints';
 
 /** Fields that are typed; they become what the API takes when the form is sent. */
 const start = {
-  name: '', url: '', secret: '', eventTypes: '', consumers: '', tenant: '', signingEnabled: true, signatureScheme: '', method: '', contentType: '', headers: '', successStatusMin: '', successStatusMax: '',
+  name: '', url: '', secret: '', source: 'written', eventTypes: '', consumers: '', tenant: '', signingEnabled: true, signatureScheme: '', method: '', contentType: '', headers: '', successStatusMin: '', successStatusMax: '',
   retryClientErrors: true, requestTimeoutSeconds: '', concurrency: '', ratePerSecond: '', maxRetries: '', disableAfterSeconds: '',
 };
 
@@ -30,14 +32,21 @@ const numbers = ['successStatusMin', 'successStatusMax', 'requestTimeoutSeconds'
 function valuesOf(e: Endpoint): Values {
   const text = (n: number | undefined) => (n ? String(n) : '');
   return {
-    ...start, name: e.name, url: e.url, eventTypes: e.eventTypes.join(', '), consumers: e.consumers.join(', '), tenant: e.tenant ?? '', signingEnabled: e.signingEnabled, signatureScheme: e.signatureScheme ?? '',
+    ...start, name: e.name, url: e.url, source: e.consumers.join() === topicsConsumer ? 'published' : 'written', eventTypes: e.eventTypes.join(', '), consumers: e.consumers.join(', '), tenant: e.tenant ?? '', signingEnabled: e.signingEnabled, signatureScheme: e.signatureScheme ?? '',
     method: e.method ?? '', contentType: e.contentType ?? '', headers: Object.entries(e.headers ?? {}).map(([k, v]) => `${k}: ${v}`).join('\n'), retryClientErrors: e.retryClientErrors ?? true,
     ...Object.fromEntries(numbers.map((n) => [n, text(e[n])])),
   };
 }
 
+function words(text: string): string[] {
+  return text.split(/[,\s]+/).filter(Boolean);
+}
+
+function consumersOf(v: Values): string[] {
+  return v.source === 'published' ? [topicsConsumer] : words(v.consumers);
+}
+
 function inputOf(v: Values): Input {
-  const words = (text: string) => text.split(/[,\s]+/).filter(Boolean);
   const pairs = v.headers.split('\n').filter((line) => line.trim()).map((line) => {
     const at = line.indexOf(':');
     return at < 0 ? [line.trim(), ''] : [line.slice(0, at).trim(), line.slice(at + 1).trim()];
@@ -46,7 +55,7 @@ function inputOf(v: Values): Input {
   const given = numbers.filter((n) => v[n].trim()).map((n) => [n, Number.isNaN(Number(v[n])) ? v[n] : Number(v[n])]);
   return {
     name: v.name.trim(), url: v.url.trim(), signingEnabled: v.signingEnabled, retryClientErrors: v.retryClientErrors,
-    ...(v.secret && v.signingEnabled ? { secret: v.secret } : {}), ...(words(v.consumers).length ? { consumers: words(v.consumers) } : {}), ...(words(v.eventTypes).length ? { eventTypes: words(v.eventTypes) } : {}),
+    ...(v.secret && v.signingEnabled ? { secret: v.secret } : {}), ...(consumersOf(v).length ? { consumers: consumersOf(v) } : {}), ...(words(v.eventTypes).length ? { eventTypes: words(v.eventTypes) } : {}),
     ...(v.signatureScheme ? { signatureScheme: v.signatureScheme as NonNullable<Input['signatureScheme']> } : {}), ...(v.method ? { method: v.method as NonNullable<Input['method']> } : {}),
     ...(v.contentType.trim() ? { contentType: v.contentType.trim() } : {}), ...(pairs.length ? { headers: Object.fromEntries(pairs) as Record<string, string> } : {}),
     ...(v.tenant.trim() ? { tenant: v.tenant.trim() } : {}), ...(Object.fromEntries(given) as Partial<Input>),
@@ -65,8 +74,32 @@ export function edit(endpoint: Endpoint, etag: string | undefined, again: () => 
 function useConsumers(wanted: boolean): string[] {
   const asks = wanted && may('outbox:subscription:view');
   const live = useLive(`consumers ${String(asks)}`, async (signal) => (asks ? (await ask(api.GET('/api/v1/admin/outbox/subscriptions', { signal }))).items : []), { every: 0 });
-  const names = [...new Set(live.value?.flatMap((s) => s.consumers))].sort();
+  const names = [...new Set(live.value?.flatMap((s) => s.consumers))].filter((c) => c !== topicsConsumer).sort();
   return names.length > 20 ? [] : names;
+}
+
+const sources = [['written', 'Written for consumers'], ['published', 'Published to topics']] as const;
+
+const mostOffered = 12;
+
+/** The published types of an endpoint. It offers the topics that match the word being typed. */
+function TopicsField({ value, change }: { value: string; change: (value: string) => void }): JSX.Element {
+  const topics = useTopicNames();
+  const last = /[^,\s]*$/.exec(value)?.[0] ?? '';
+  const begun = topics.includes(last) || !topics.some((t) => t.includes(last)) ? '' : last;
+  const chosen = words(value.slice(0, value.length - begun.length));
+  const offered = topics.filter((t) => t.includes(begun) && !chosen.includes(t));
+  return (
+    <>
+      <Text name="eventTypes" label="Topics" value={value} change={change} hint="Comma-separated event types, without *. Earlier events are not sent." />
+      {offered.length > 0 && (
+        <div class="btns" role="group" aria-label="Add a topic">
+          {offered.slice(0, mostOffered).map((t) => <button key={t} class="btn" type="button" onClick={() => change([...chosen, t].join(', '))}><Icon name="plus" />{t}</button>)}
+          {offered.length > mostOffered && <span class="faint">Type to find {number(offered.length - mostOffered)} more.</span>}
+        </div>
+      )}
+    </>
+  );
 }
 
 function EndpointForm({ endpoint, etag, again }: { endpoint?: Endpoint; etag?: string | undefined; again: () => void }): JSX.Element {
@@ -89,11 +122,14 @@ function EndpointForm({ endpoint, etag, again }: { endpoint?: Endpoint; etag?: s
     <FormDialog title={endpoint ? `Edit ${endpoint.name}` : 'New endpoint'} text={!endpoint && 'The endpoint receives events as HTTP requests. Failed deliveries are retried.'} button={endpoint ? 'Save changes' : 'Create endpoint'} send={send}>
       <Text name="name" label="Name" first value={v.name} change={put('name')} placeholder="Fulfilment partner" />
       <Text name="url" label="URL" keyboard="url" value={v.url} change={put('url')} placeholder="https://hooks.example.com/orders" hint={endpoint && 'Only the host is shown. Leave it as is to keep the current URL.'} />
-      <Text
+      {!endpoint && <Pick name="source" label="Events" value={v.source} change={put('source')} choices={sources} hint="Cannot be changed later." />}
+      {v.source === 'written' && <Text
         name="consumers" label="Consumers" value={v.consumers} change={put('consumers')} placeholder="webhook" readOnly={endpoint !== undefined}
         hint={endpoint ? 'Cannot be changed. Create another endpoint for other consumers.' : `Comma-separated. Cannot be changed later.${known.length ? ` Available: ${list(known)}.` : ''}`}
-      />
-      <Text name="eventTypes" label="Event types" value={v.eventTypes} change={put('eventTypes')} placeholder="All" hint="Comma-separated, such as order.created or order.*" />
+      />}
+      {consumersOf(v).includes(topicsConsumer)
+        ? <TopicsField value={v.eventTypes} change={put('eventTypes')} />
+        : <Text name="eventTypes" label="Event types" value={v.eventTypes} change={put('eventTypes')} placeholder="All" hint="Comma-separated, such as order.created or order.*" />}
       {!endpoint && v.signingEnabled && <SecretField value={v.secret} change={put('secret')} />}
       <details class="more-settings">
         <summary>Advanced settings</summary>

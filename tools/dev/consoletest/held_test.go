@@ -1,0 +1,53 @@
+package consoletest
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestHeldAggregateLeadsToItsExhaustedEvent(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	var repaired atomic.Bool
+	sub := mesh.OnRaw("ledger", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+		if repaired.Load() {
+			return nil
+		}
+		return mesh.Permanent(errors.New("the bank is down"))
+	})
+	sub.Ordered, sub.HoldOnFailure = true, true
+	env.Handle(sub)
+	env.Relay(outbox.RelayConfig{})
+	e := meshtest.Event("ledger")
+	e.Type, e.AggregateType, e.AggregateID = "payment.booked", "account", "A-1"
+	written := env.Write(e, e)
+	head, follower := written[0].Row.ID, written[1].Row.ID
+	meshtest.Await(t, "a held event", func() bool { row, _ := env.Row(follower); return row.HeldBy == head })
+
+	b := newTab(t, serve(t, env).base, desk)
+	b.open("/subscriptions")
+	b.sees("account/A-1 held")
+	b.open("/failures")
+	b.press("payment.booked")
+	b.sees("hold 1 later event of account/A-1")
+	b.open("/dead-letters/1")
+	b.sees("This event holds 1 later event of account/A-1")
+	b.open("/events?status=pending")
+	b.press("earlier event")
+	b.sees("This event holds 1 later event of account/A-1")
+
+	b.open("/subscriptions/ledger")
+	b.sees("1 exhausted. 1 event is held.")
+	b.sees("payment.booked is exhausted: the bank is down")
+	repaired.Store(true)
+	b.press("Replay…")
+	b.confirm("Replay")
+	env.AwaitStatus(follower, outbox.StatusDispatched)
+	b.gone("Held aggregates")
+}
