@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/setting"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
@@ -104,7 +105,8 @@ func (d Database) requireNotes(ctx context.Context, tap string) error {
 	}
 	if !found {
 		return &mesh.FieldError{Field: "forgetNotes", Reason: fmt.Sprintf(
-			"finds no inbox note of %s in %s: name the database of its Once handlers (--inbox-url), or refill without --forget-notes", tap, d.name())}
+			"finds no inbox note of %s in %s: name the database of its Once handlers (%s), or refill without %s",
+			tap, d.name(), setting.Name("RefillOptions.Inbox", "--inbox-url"), setting.Name("ForgetNotes", "--forget-notes"))}
 	}
 	return nil
 }

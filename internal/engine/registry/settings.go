@@ -91,7 +91,7 @@ func (reg *Registry) checkHold(ctx context.Context, d *meshtype.Durable, ordered
 		return refuseChange("subscription %s holds aggregates on failure, which needs order: %s", name,
 			setting.Name("set HoldOnFailure to false", "add --hold-on-failure=false"))
 	case hold && !ordered:
-		return check.Errorf("holdOnFailure", "needs order, and subscription %s is unordered: add --ordered", name)
+		return check.Errorf("holdOnFailure", "needs order, and subscription %s is unordered: %s", name, setting.Name("set Ordered", "add --ordered"))
 	case hold == d.HoldOnFailure:
 		return nil
 	}

@@ -361,7 +361,7 @@ func TestOptionIsRefusedWhereItCannotHold(t *testing.T) {
 
 	e.must(e.mesh.Place(t.Context(), ordered, mesh.Tap("stats", ordered), mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })))
 	refused(set("stats"), "is a tap")
-	refused(set("mail"), "add --ordered")
+	refused(set("mail"), "set Ordered")
 	refused(run(e.subscription()), "jetmesh subs set ledger --ordered --hold-on-failure")
 	released := roster.Process{Instance: "old-1", SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{{Name: "ledger"}}}
 	e.must(kv.Open(e.mesh.JetStream(), e.mesh.Names.FloorsBucket()).Set(t.Context(), roster.KeyPrefix+"old-1", released))
