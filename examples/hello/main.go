@@ -1,40 +1,60 @@
-// Command hello writes one event in a transaction, handles it and ends. It needs the
+// Command hello publishes one event in a transaction, handles it and ends. It needs the
 // two variables that `jetmesh dev` prints, and a relay: `jetmesh dev` or `jetmesh serve`.
 package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log"
 	"os"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/service"
 )
 
-type greeting struct{ Name string }
+type Person struct{ Name string }
+
+var PersonMet = mesh.Topic[Person]{Type: "person.met", AggregateType: "person"}
 
 func main() {
-	ctx, done := context.WithCancel(context.Background())
-	db := must(pgx.Connect(ctx, os.Getenv("JETMESH_DATABASE_URL")))
-	m := must(mesh.New(must(mesh.Connect(os.Getenv("JETMESH_NATS_URL"))), mesh.Config{}))
-	must(0, pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
-		_, err := outbox.Write(ctx, tx, mesh.Event{Consumer: "hello", Type: "person.met",
-			AggregateType: "person", AggregateID: "42", Payload: []byte(`{"name":"world"}`)})
-		return err
-	}))
-	m.Handle(mesh.On("hello", "person.met", func(_ context.Context, d mesh.Delivery[greeting]) error {
-		fmt.Println("hello,", d.Data.Name)
-		done() // Run acks this event, then returns
-		return nil
-	}))
-	must(0, m.Run(ctx))
+	if err := run(); err != nil {
+		log.Fatal(err)
+	}
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
+func run() error {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	databaseURL, natsURL := os.Getenv("JETMESH_DATABASE_URL"), os.Getenv("JETMESH_NATS_URL")
+	if databaseURL == "" || natsURL == "" {
+		return errors.New("set JETMESH_DATABASE_URL and JETMESH_NATS_URL, as `jetmesh dev` prints them")
 	}
-	return v
+	db, err := pgxpool.New(ctx, databaseURL)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+
+	// The event is published if, and only if, the transaction commits. Your own writes go into tx too.
+	err = pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
+		return outbox.Publish(ctx, tx, PersonMet, "42", Person{Name: "world"})
+	})
+	if err != nil {
+		return err
+	}
+
+	// A handler's writes in tx commit once for each event. If it returns an error, it is retried.
+	greet := func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Person]) error {
+		fmt.Println("hello,", d.Data.Name)
+		stop() // Run finishes this event, then returns
+		return nil
+	}
+	return service.Run(ctx, service.Config{DB: db, NATSURL: natsURL, Subscriptions: []mesh.Subscription{
+		outbox.Subscribe(db, "hello", PersonMet, mesh.FromOldest, greet),
+	}})
 }

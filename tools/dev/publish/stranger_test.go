@@ -93,33 +93,46 @@ func TestStrangerFollowsTheReadme(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, block := range shellBlocks(string(here)) {
-		if strings.HasPrefix(block, "go run ./examples/hello") {
-			s.dir, s.env = root, append(s.env, "GOFLAGS="+s.flags)
-			if got := s.sh(block); !strings.HasSuffix(got, "hello, world\n") {
-				t.Errorf("in the checkout the first program prints %s", got)
-			}
-		}
-		if strings.Contains(block, "/path/to/jetmesh") {
-			// As a dependency, the checkout is compiled again. That is faster without inlining and debug information.
-			s.dir, s.env = t.TempDir(), append(s.env, "GOFLAGS="+s.flags+" '-gcflags="+version.Module+"/...=-l -dwarf=false'")
-			write(t, s.dir, map[string]string{"main.go": string(local)})
-			if got := s.sh(strings.ReplaceAll(block, "/path/to/jetmesh", root)); !strings.HasSuffix(got, "hello, world\n") {
-				t.Errorf("with the checkout the first program prints %s", got)
-			}
-			return
+	if strings.Contains(string(here), "go get "+version.Module+"@") {
+		return // this checkout is a release itself
+	}
+	s.dir, s.env = root, append(s.env, "GOFLAGS="+s.flags)
+	if got := s.sh(blockWith(t, string(here), "go run ./examples/hello")); !strings.HasSuffix(got, "hello, world\n") {
+		t.Errorf("in the checkout the first program prints %s", got)
+	}
+
+	page, err := os.ReadFile(filepath.Join(root, "docs", "development.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	block := blockWith(t, string(page), "/path/to/jetmesh")
+	// As a dependency, the checkout is compiled again. That is faster without inlining and debug information.
+	s.dir, s.env = t.TempDir(), append(s.env, "GOFLAGS="+s.flags+" '-gcflags="+version.Module+"/...=-l -dwarf=false'")
+	write(t, s.dir, map[string]string{"main.go": string(local)})
+	if got := s.sh(strings.ReplaceAll(block, "/path/to/jetmesh", root)); !strings.HasSuffix(got, "hello, world\n") {
+		t.Errorf("with the checkout the first program prints %s", got)
+	}
+}
+
+var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
+
+// blockWith returns the page's first block of commands that contains text.
+func blockWith(t *testing.T, page, text string) string {
+	t.Helper()
+	for _, found := range shellBlock.FindAllStringSubmatch(page, -1) {
+		if strings.Contains(found[1], text) {
+			return found[1]
 		}
 	}
-	if !strings.Contains(string(here), "go get "+version.Module+"@") { // else this checkout is a release itself
-		t.Error("README.md does not tell how to import the checkout")
-	}
+	t.Fatalf("no block of commands contains %q", text)
+	return ""
 }
 
 // shellBlocks are the commands of the part of README.md that differs between a checkout and a release.
 func shellBlocks(readme string) (blocks []string) {
 	_, part, _ := strings.Cut(readme, startBegins)
 	part, _, _ = strings.Cut(part, startEnds)
-	for _, found := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(part, -1) {
+	for _, found := range shellBlock.FindAllStringSubmatch(part, -1) {
 		blocks = append(blocks, found[1])
 	}
 	return blocks
