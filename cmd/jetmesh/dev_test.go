@@ -26,6 +26,12 @@ func TestDevBooksOrdersAndKeepsThemOverARestart(t *testing.T) {
 	if u, err := url.Parse(first.natsURL); err != nil || u.Host != "127.0.0.1:"+port || u.User.Username() != "handler" {
 		t.Errorf("NATS is at %s", first.natsURL)
 	}
+	if u, err := url.Parse(first.operatorURL); err != nil || u.User.Username() != "admin" {
+		t.Errorf("operators get %s; want the user admin", first.operatorURL)
+	}
+	if got := first.stderr.String(); strings.Contains(got, "Plaintext") || strings.Contains(got, "jetmesh starts") {
+		t.Errorf("a first start logs %s; want no info lines and no warning about passwords", got)
+	}
 	meshtest.Await(t, "orders to be booked", func() bool { return first.ask(`select count(*) from orders.bookings`) >= 20 })
 	meshtest.Await(t, "a line of figures", func() bool { return strings.Contains(first.stdout.String(), "\nplaced ") })
 	first.interrupt()
@@ -41,7 +47,7 @@ func TestDevBooksOrdersAndKeepsThemOverARestart(t *testing.T) {
 		t.Errorf("it ended with %q", last[0])
 	}
 
-	second := startDev(t, nil, "--data", data, "--nats-port", port, "--rate", "0")
+	second := startDev(t, nil, "--data", data, "--nats-port", port, "--rate", "0", "--log-level", "info")
 	if second.databaseURL != first.databaseURL {
 		t.Errorf("the database is at another URL after a restart")
 	}
@@ -59,6 +65,9 @@ func TestDevBooksOrdersAndKeepsThemOverARestart(t *testing.T) {
 		t.Errorf("%d messages in the events stream, want %d: each order's, once", n, placed)
 	}
 	second.interrupt()
+	if got := second.stderr.String(); !strings.Contains(got, " INF jetmesh starts ") {
+		t.Errorf("with --log-level info it logs %s; want the start in plain text", got)
+	}
 	checkSecrets(t, first)
 	checkSecrets(t, second)
 }

@@ -36,7 +36,9 @@ relay, and an example service that places orders and books them.
 
 It prints the addresses and variables that your program needs to connect. Postgres is a private one, made from the
 binaries that are installed, unless --database-url or JETMESH_DATABASE_URL names another (DATABASE_URL is ignored). Data is
-kept for the next start. Interrupt to drain and stop everything that was started; interrupt again to kill it.`,
+kept for the next start. Interrupt to drain and stop everything that was started; interrupt again to kill it.
+
+It logs plain text, and only warnings and errors unless you set --log-level.`,
 		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			flags := cmd.Flags()
@@ -147,9 +149,9 @@ func (d *dev) run(ctx context.Context) error {
 func (d *dev) onStop(stop func() error) { d.stops = append(d.stops, stop) }
 
 // printReady prints the addresses and variables that users need to connect. It shows only passwords that dev generated.
-// A user's program connects to NATS as the handler user.
+// Programs and operators need different NATS users in one variable, so each block names its user and its terminal.
 func (d *dev) printReady(w io.Writer) {
-	fmt.Fprintf(w, "jetmesh dev: ready\n\nFor a program of yours, in another terminal:\n\n")
+	fmt.Fprintf(w, "jetmesh dev: ready\n\nFor YOUR PROGRAM (NATS user handler), paste these two lines into its terminal:\n\n")
 	if d.postgres != nil {
 		fmt.Fprintf(w, "  export JETMESH_DATABASE_URL='%s'\n", d.DatabaseURL)
 	} else {
@@ -157,7 +159,8 @@ func (d *dev) printReady(w io.Writer) {
 	}
 	fmt.Fprintf(w, "  export JETMESH_NATS_URL='%s'\n\n", d.roleURL(mesh.RoleHandler))
 	export := func(name, value string) { fmt.Fprintf(w, "  export %s='%s'\n", settings.VariableOf(name), value) }
-	fmt.Fprintf(w, "To operate, for example with `jetmesh subs ls`, add these:\n\n")
+	fmt.Fprintf(w, "To operate, as with `jetmesh subs ls` (NATS user admin), use a SEPARATE terminal. Paste the\n"+
+		"database's line and these there. Your program cannot run its handlers as this user:\n\n")
 	export("nats-url", d.roleURL(mesh.RoleAdmin))
 	if d.adminListener != nil {
 		export(settings.AdminURLFlag, "http://"+d.adminListener.Addr().String())

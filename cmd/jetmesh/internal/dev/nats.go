@@ -37,7 +37,9 @@ func (d *dev) startNATS(context.Context) error {
 	if names != byDefault { // a custom prefix needs other users and permissions than nats.conf has
 		config = append(config, natsroles.Authorization(names)...)
 	}
-	server, err := natsd.Start(natsd.Config{ConfigText: config, StoreDir: filepath.Join(d.dataDir, "nats"), Port: d.natsPort, Logger: d.log})
+	server, err := natsd.Start(natsd.Config{
+		ConfigText: config, RandomPasswords: true, StoreDir: filepath.Join(d.dataDir, "nats"), Port: d.natsPort, Logger: d.log,
+	})
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%w: give one with --nats-port", err)
 	}

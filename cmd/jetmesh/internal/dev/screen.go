@@ -74,14 +74,18 @@ func (s *screen) writeAbove(w io.Writer, p []byte) (int, error) {
 	return n, err
 }
 
-// logger returns the settings' logger, adjusted to print above the status line.
+// logger returns a logger that prints plain lines above the status line. Unless the user chose a level, it prints only
+// warnings and errors: the lines of a normal start would bury the greeting.
 func (s *screen) logger(set *settings.Settings, stderr io.Writer) zerolog.Logger {
-	if !operate.IsTerminal(stderr) {
-		return set.Logger(stderr)
+	console := zerolog.ConsoleWriter{Out: stderr, TimeFormat: time.TimeOnly, NoColor: true}
+	if operate.IsTerminal(stderr) {
+		console.Out, console.NoColor = aboveLineWriter{s, operate.Unescaped(stderr)}, os.Getenv("NO_COLOR") != ""
 	}
-	return set.Logger(stderr).Output(zerolog.ConsoleWriter{
-		Out: aboveLineWriter{s, operate.Unescaped(stderr)}, TimeFormat: time.TimeOnly, NoColor: os.Getenv("NO_COLOR") != "",
-	})
+	log := set.Logger(stderr).Output(console)
+	if set.Origins["log-level"] == "" {
+		return log.Level(zerolog.WarnLevel)
+	}
+	return log
 }
 
 type aboveLineWriter struct {
