@@ -48,7 +48,7 @@ func TestInTxWithWriteTakesTwoRoundTrips(t *testing.T) {
 		}, 1, 3, 5},
 	}
 	written := 0
-	check := func(url string, mode pgx.QueryExecMode) {
+	check := func(t *testing.T, url string, mode pgx.QueryExecMode) {
 		pool, trips := pgtest.CountTrips(t, url, mode)
 		for _, c := range cases {
 			for range 2 { // the first run prepares the statements
@@ -66,12 +66,15 @@ func TestInTxWithWriteTakesTwoRoundTrips(t *testing.T) {
 			}
 		}
 	}
-	bouncer := pgtest.Bouncer(t, direct.Config().ConnString(), 2)
 	for mode := pgx.QueryExecModeCacheStatement; mode <= pgx.QueryExecModeSimpleProtocol; mode++ {
-		if check(direct.Config().ConnString(), mode); mode != pgx.QueryExecModeCacheStatement {
-			check(bouncer, mode)
-		}
+		check(t, direct.Config().ConnString(), mode)
 	}
+	t.Run("pgbouncer", func(t *testing.T) {
+		bouncer := pgtest.Bouncer(t, direct.Config().ConnString(), 2)
+		for mode := pgx.QueryExecModeCacheDescribe; mode <= pgx.QueryExecModeSimpleProtocol; mode++ {
+			check(t, bouncer, mode)
+		}
+	})
 	var n int
 	if err := direct.QueryRow(ctx, `select count(*) from mesh.outbox`).Scan(&n); err != nil || n != written {
 		t.Errorf("%d events, want %d; error %v", n, written, err)

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs Java and PHP, in which a test runs the code of docs/receiving-webhooks.md. Where Debian's
-# packages cannot be installed, that test skips the language.
+# Installs Java and PHP, in which a test runs the code of docs/receiving-webhooks.md. Needs Debian or Ubuntu, and root
+# or sudo; on other systems it says what to do.
 set -eu
 
 missing=
@@ -14,4 +14,5 @@ install() { $as_root env DEBIAN_FRONTEND=noninteractive apt-get install -qy --no
 if command -v apt-get >/dev/null && { install || { $as_root apt-get update -q >&2 && install; }; }; then
 	exit 0
 fi
-echo "not installed, so their examples are not tested:$missing" >&2
+echo "Install a JDK and PHP with your system's package manager. Missing, by Debian's names:$missing" >&2
+exit 1

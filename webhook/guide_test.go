@@ -15,6 +15,7 @@ import (
 
 	"jetmesh"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/webhook"
 )
 
@@ -72,9 +73,11 @@ var wrongSecret = "whsec_" + strings.Repeat("A", 32)
 // runVerifier gives a program one case on each line, with tabs between the arguments. It must print 1 or 0 for each, and nothing else.
 func runVerifier(t *testing.T, cases []verifyCase, file, source string, command ...string) {
 	t.Helper()
-	if _, err := exec.LookPath(command[0]); err != nil {
-		t.Skipf("%s is not installed: make setup", command[0])
+	program := command[0]
+	if program == "java" {
+		program = "javac" // running a source file takes a JDK
 	}
+	tooltest.Need(t, program, program, "--version")
 	file = filepath.Join(t.TempDir(), file)
 	if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
 		t.Fatal(err)

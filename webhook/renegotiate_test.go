@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
@@ -17,9 +18,7 @@ import (
 // The receiver runs in Node, since Go's server cannot renegotiate.
 func TestClientCertificateIsShownInARenegotiation(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("node"); err != nil {
-		t.Skip("node is not installed")
-	}
+	tooltest.Need(t, "Node", "node", "--version")
 	s := httptest.NewTLSServer(nil) // for its certificate
 	s.Close()
 	der, err := x509.MarshalPKCS8PrivateKey(s.TLS.Certificates[0].PrivateKey)

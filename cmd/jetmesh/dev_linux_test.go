@@ -146,7 +146,7 @@ func TestDevWithoutPostgresSaysTheFix(t *testing.T) {
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()
 	text := stderr.String()
-	if strings.HasPrefix(text, "unshare:") || cmd.ProcessState != nil && cmd.ProcessState.ExitCode() == 99 {
+	if strings.HasPrefix(text, "unshare:") || cmd.ProcessState == nil || cmd.ProcessState.ExitCode() == 99 {
 		t.Skipf("this system allows no mount namespace: %v: %s", err, text)
 	}
 	lines := strings.Split(strings.TrimSpace(text), "\n")

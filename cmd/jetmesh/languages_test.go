@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -25,8 +26,14 @@ func TestExamplesInOtherLanguagesWriteAndHandleEvents(t *testing.T) {
 	if exec.Command(python, "-c", "import psycopg").Run() != nil {
 		python = "python3"
 	}
-	t.Run("python", func(t *testing.T) { testExampleShop(t, python, "../../examples/python/shop.py") })
-	t.Run("node", func(t *testing.T) { testExampleShop(t, "node", "../../examples/node/shop.mjs") })
+	t.Run("python", func(t *testing.T) {
+		tooltest.Need(t, "Python with psycopg", python, "-c", "import psycopg")
+		testExampleShop(t, python, "../../examples/python/shop.py")
+	})
+	t.Run("node", func(t *testing.T) {
+		tooltest.Need(t, "Node with the package pg", "node", "-e", "require.resolve('pg', {paths: ['../../examples/node']})")
+		testExampleShop(t, "node", "../../examples/node/shop.mjs")
+	})
 }
 
 func testExampleShop(t *testing.T, interpreter, script string) {

@@ -45,7 +45,9 @@ func machines(t *testing.T) (a, b machine) {
 	id := strings.ToLower(rand.Text()[:8])
 	a, b = machine{t, "jetmesh-" + id + "-a", "10.213.0.1"}, machine{t, "jetmesh-" + id + "-b", "10.213.0.2"}
 	for _, m := range []machine{a, b} {
-		ip("netns", "add", m.name)
+		if out, err := exec.Command("ip", "netns", "add", m.name).CombinedOutput(); err != nil {
+			t.Skipf("this system allows no network namespace: %v: %s", err, out) // as for root in a container
+		}
 		t.Cleanup(func() { exec.Command("ip", "netns", "delete", m.name).Run() }) // its end of the cable goes with it
 	}
 	ip("-n", a.name, "link", "add", "cable", "type", "veth", "peer", "name", "cable", "netns", b.name)
@@ -131,12 +133,12 @@ func (m machine) start(env []string, until string, args ...string) {
 // NATS on one machine, jetmesh on the other, which has a copy of the keys it needs: the steps of `jetmesh topology server --help`.
 func TestNATSOnAMachineOfItsOwn(t *testing.T) {
 	inProcesses(t)
+	a, b := machines(t)
 	jetmesh := program(t)
 	server := filepath.Join(t.TempDir(), "nats-server")
 	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", server, "github.com/nats-io/nats-server/v2").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v: %s", err, out)
 	}
-	a, b := machines(t)
 	dir := filepath.Join(t.TempDir(), "nats")
 	printed := a.run(nil, jetmesh, "topology", "server", "--host", a.address, dir)
 	if !strings.Contains(printed, "nats-server -c "+dir+"/nats.conf") {

@@ -124,6 +124,7 @@ var packages = []string{
 	"internal/testkit/fataltest",
 	"internal/testkit/leaktest",
 	"internal/testkit/logtest",
+	"internal/testkit/tooltest",
 	"internal/testkit/natscluster",
 	"internal/testkit/natstest",
 	"internal/testkit/pgtest",

@@ -2,16 +2,19 @@ package pgtest
 
 import (
 	"context"
+	"errors"
 	"net/url"
 	"os"
 	"strings"
 	"testing"
 
 	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/testkit/tooltest"
 )
 
 // Bouncer puts a pgbouncer in transaction pooling mode in front of a database from [URL], and returns the database's
 // URL through it. size is the number of server connections. pgbouncer stops when the test ends.
+// Without pgbouncer, see [tooltest.Missing].
 func Bouncer(tb testing.TB, database string, size int) string {
 	tb.Helper()
 	u, err := url.Parse(database)
@@ -30,6 +33,9 @@ func Bouncer(tb testing.TB, database string, size int) string {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	b, err := postgres.StartBouncer(ctx, postgres.BouncerConfig{Dir: dir, Server: database, PoolSize: size})
+	if errors.Is(err, postgres.ErrNoBouncer) {
+		tooltest.Missing(tb, "pgbouncer", err)
+	}
 	if err != nil {
 		tb.Fatalf("pgtest: %v", err)
 	}

@@ -4,6 +4,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"jetmesh/internal/testkit/tooltest"
 )
 
 // Program returns the path of prometheus or promtool, from PATH or from where scripts/prometheus.sh unpacks them. root
@@ -22,7 +24,7 @@ func Program(tb testing.TB, root, name string) string {
 		_, err = exec.LookPath(path)
 	}
 	if err != nil {
-		tb.Fatalf("%s is not on this machine: run `make setup` (%v)", name, err)
+		tooltest.Missing(tb, name, err)
 	}
 	return path
 }

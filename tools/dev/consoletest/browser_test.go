@@ -3,6 +3,7 @@ package consoletest
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -20,6 +21,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/tooltest"
 )
 
 // browser is one chromium for all tests of the package.
@@ -83,8 +85,11 @@ var (
 func newTab(t *testing.T, base string, s screen) *tab {
 	t.Helper()
 	whole, err := browser.start()
+	if errors.Is(err, exec.ErrNotFound) {
+		tooltest.Missing(t, "Chromium", err)
+	}
 	if err != nil {
-		t.Fatalf("chromium: %v: make setup installs it", err)
+		t.Fatalf("chromium: %v", err)
 	}
 	b := &tab{t: t, base: base}
 	ctx, cancel := chromedp.NewContext(whole, chromedp.WithNewBrowserContext(), chromedp.WithListener(b.listen))

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/tooltest"
 )
 
 func TestLoginLeadsBackToTheAddress(t *testing.T) {
@@ -42,7 +43,7 @@ func TestEverybodyCanUseEachPage(t *testing.T) {
 	t.Parallel()
 	script, err := os.ReadFile(consoleDir + "/node_modules/axe-core/axe.min.js")
 	if err != nil {
-		t.Fatalf("%v: make setup installs it", err)
+		tooltest.Missing(t, "axe-core", err)
 	}
 	s := serve(t, meshtest.New(t))
 	for name, screen := range map[string]screen{"light": desk, "dark": {width: 1440, height: 1000, dark: true}, "phone": phone} {

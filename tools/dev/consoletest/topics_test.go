@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -47,7 +48,7 @@ func TestPublishedEventShowsEachSubscriber(t *testing.T) {
 	t.Parallel()
 	script, err := os.ReadFile(consoleDir + "/node_modules/axe-core/axe.min.js")
 	if err != nil {
-		t.Fatalf("%v: make setup installs it", err)
+		tooltest.Missing(t, "axe-core", err)
 	}
 	b := newTab(t, serveTopics(t).base, desk)
 	call(b, page.SetBypassCSP, page.SetBypassCSPParams{Enabled: true}) // for axe
