@@ -12,6 +12,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/outbox/topics"
+	"jetmesh/webhook/endpoints"
 )
 
 func newTopicsList(s *settings.Settings) *cobra.Command {
@@ -95,7 +96,7 @@ func subscriberState(s topics.Subscriber) string {
 	switch {
 	case s.Stopped == topics.StoppedRebuilding:
 		return "rebuilding"
-	case s.Subscription == "":
+	case s.Subscription == "" && s.Consumer != endpoints.TopicsConsumer: // endpoints are taps
 		return "no owner"
 	case s.Paused:
 		return "paused"
