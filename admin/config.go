@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -86,7 +87,7 @@ func (cfg *Config) prepare() (proxies []*net.IPNet, errs []error) {
 	if cfg.DB == nil {
 		wrong("db", "is missing")
 	}
-	log, err := logging.Choose(cfg.Logger, cfg.Slog)
+	log, err := check.Logger(cfg.Logger, cfg.Slog)
 	if err != nil {
 		errs = append(errs, err)
 	}

@@ -103,7 +103,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if cfg.MetricEventTypes = cmp.Or(cfg.MetricEventTypes, 100); cfg.MetricEventTypes < 0 {
 		return nil, check.Errorf("metricEventTypes", "must be positive, not %d", cfg.MetricEventTypes)
 	}
-	log, err := logging.Choose(cfg.Logger, cfg.Slog)
+	log, err := check.Logger(cfg.Logger, cfg.Slog)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/relay"
@@ -97,7 +98,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 		return nil, errors.New("outbox: make a relay: the pool or the mesh is missing")
 	}
 	cfg.Schema = cmp.Or(cfg.Schema, DefaultSchema)
-	log, logErr := logging.Choose(cfg.Logger, cfg.Slog)
+	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	cfg.Logger = logging.Or(log, *m.Logger())
 	cfg.PollInterval = cmp.Or(cfg.PollInterval, time.Second)
 	growReads := cfg.BatchSize == 0

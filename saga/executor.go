@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
@@ -103,7 +104,7 @@ type Executor struct {
 
 // New returns an Executor. The error lists all invalid settings.
 func New(cfg Config) (*Executor, error) {
-	log, logErr := logging.Choose(cfg.Logger, cfg.Slog)
+	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	cfg.Logger = logging.Or(log, logging.Default())
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Name = cmp.Or(cfg.Name, "saga")

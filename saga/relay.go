@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
@@ -91,7 +92,7 @@ type Relay struct {
 // NewRelay returns a relay for a process that has no executor. A process with an executor calls [Executor.Run] instead.
 // The error lists all invalid settings.
 func NewRelay(cfg RelayConfig) (*Relay, error) {
-	log, logErr := logging.Choose(cfg.Logger, cfg.Slog)
+	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	cfg.Logger = logging.Or(log, logging.Default())
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Instance = cmp.Or(cfg.Instance, defaultInstance())

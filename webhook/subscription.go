@@ -15,6 +15,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 )
@@ -108,7 +109,7 @@ func (cfg Config) Validate() error {
 }
 
 func newHandler(cfg Config) (*handler, error) {
-	log, logErr := logging.Choose(cfg.Logger, cfg.Slog)
+	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	if cfg.Mesh != nil {
 		log = logging.Or(log, *cfg.Mesh.Logger())
 	}

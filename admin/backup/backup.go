@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/obs/logging"
@@ -42,7 +43,7 @@ func New(cfg Config) (*Backup, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cfg.Logger, err = logging.Choose(cfg.Logger, cfg.Slog); err != nil {
+	if cfg.Logger, err = check.Logger(cfg.Logger, cfg.Slog); err != nil {
 		return nil, err
 	}
 	return &Backup{cfg: cfg, key: k}, nil

@@ -59,7 +59,7 @@ func (cfg *Config) prepare() error {
 	if logging.IsZero(cfg.Logger) && cfg.Slog == nil {
 		cfg.Logger, cfg.Slog = cfg.Mesh.Logger, cfg.Mesh.Slog
 	}
-	log, err := logging.Choose(cfg.Logger, cfg.Slog)
+	log, err := check.Logger(cfg.Logger, cfg.Slog)
 	cfg.Logger = logging.Or(log, logging.Default().Level(zerolog.InfoLevel))
 	cfg.Schema = cmp.Or(cfg.Schema, cfg.RelayConfig.Schema, outbox.DefaultSchema)
 	cfg.ConsoleListen = cmp.Or(cfg.ConsoleListen, "127.0.0.1:8090")

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -101,7 +102,7 @@ func New(cfg Config) (*Notifier, error) {
 		wrong("mesh", "is missing")
 		return nil, errors.Join(errs...)
 	}
-	log, logErr := logging.Choose(cfg.Logger, cfg.Slog)
+	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	if logErr != nil {
 		errs = append(errs, logErr)
 	}

@@ -58,7 +58,7 @@ func (cfg *Config) prepare() error {
 	if logging.IsZero(cfg.Logger) && cfg.Slog == nil {
 		cfg.Logger, cfg.Slog = cfg.Mesh.Logger, cfg.Mesh.Slog
 	}
-	log, logErr := logging.Choose(cfg.Logger, cfg.Slog)
+	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	cfg.Logger = logging.Or(log, logging.Default())
 	cfg.Mesh.Logger, cfg.Mesh.Slog = cfg.Logger, nil
 

@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
@@ -67,7 +68,7 @@ const abandonAfter = 2 * time.Second
 // running.
 func NewExecutor(m *mesh.Mesh, cfg ExecutorConfig) *Executor {
 	log := *m.Logger()
-	own, logErr := logging.Choose(cfg.Logger, cfg.Slog)
+	own, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	if !logging.IsZero(own) {
 		log = own.With().Str("instance", m.Instance()).Logger()
 	}

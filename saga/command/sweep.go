@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/mirror"
 	"jetmesh/internal/jsx/natsconn"
@@ -43,7 +44,7 @@ func (s Sweeper) Run(ctx context.Context) error {
 	if s.Interval < 10*time.Millisecond {
 		return &mesh.FieldError{Field: "sweepInterval", Reason: fmt.Sprintf("must be at least 10ms, not %s", s.Interval)}
 	}
-	log, err := logging.Choose(s.Logger, s.Slog)
+	log, err := check.Logger(s.Logger, s.Slog)
 	if err != nil {
 		return err
 	}

@@ -2,8 +2,12 @@ package check
 
 import (
 	"fmt"
+	"log/slog"
+
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh/event"
 )
 
@@ -26,4 +30,15 @@ func fieldError(field, reason string) error {
 		return nil
 	}
 	return &event.FieldError{Field: field, Reason: reason}
+}
+
+// Logger returns the logger of a config with the fields Logger and Slog. It is unset if both are.
+func Logger(log zerolog.Logger, to *slog.Logger) (zerolog.Logger, error) {
+	switch {
+	case to == nil:
+		return log, nil
+	case !logging.IsZero(log):
+		return log, Errorf("slog", "and Logger are both set: set only one")
+	}
+	return logging.FromSlog(to), nil
 }

@@ -3,7 +3,6 @@ package logging
 import (
 	"errors"
 	"io"
-	"log/slog"
 	"os"
 	"reflect"
 	"time"
@@ -11,8 +10,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
-
-	"jetmesh/mesh/event"
 )
 
 // IsZero reports whether a logger was left unset. zerolog.Nop() counts as set.
@@ -24,17 +21,6 @@ func Or(log, fallback zerolog.Logger) zerolog.Logger {
 		return fallback
 	}
 	return log
-}
-
-// Choose returns the logger of a config with the fields Logger and Slog. It is unset if both are.
-func Choose(log zerolog.Logger, to *slog.Logger) (zerolog.Logger, error) {
-	switch {
-	case to == nil:
-		return log, nil
-	case !IsZero(log):
-		return log, &event.FieldError{Field: "slog", Reason: "and Logger are both set: set only one"}
-	}
-	return FromSlog(to), nil
 }
 
 // Default writes warnings and errors to stderr: as text on a terminal, as JSON elsewhere.

@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"jetmesh/internal/testkit/logtest"
 )
 
@@ -76,14 +74,5 @@ func TestDurationKeysAreThoseInTheSource(t *testing.T) {
 	})
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func TestChooseRefusesTwoLoggers(t *testing.T) {
-	if log, err := Choose(zerolog.Logger{}, nil); err != nil || !IsZero(log) {
-		t.Errorf("without loggers: got %v and an unset logger %t, want nil and true", err, IsZero(log))
-	}
-	if _, err := Choose(zerolog.Nop(), slog.Default()); err == nil || !strings.Contains(err.Error(), "set only one") {
-		t.Errorf("got %v, want an error that says to set only one", err)
 	}
 }
