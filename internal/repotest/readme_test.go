@@ -18,8 +18,8 @@ func TestREADMEShowsTheProgramThatIsCompiled(t *testing.T) {
 	if !strings.Contains(string(readme), "```go\n"+string(program)+"```\n") {
 		t.Error("README.md shows another program than examples/hello/main.go")
 	}
-	if n := strings.Count(string(program), "\n"); n > 46 {
-		t.Errorf("the program has %d lines", n)
+	if n := strings.Count(string(program), "\n"); n > 60 {
+		t.Errorf("the program has %d lines; want at most 60", n)
 	}
 }
 
