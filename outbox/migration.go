@@ -10,7 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/pg/migrationfile"
 )
 
 //go:embed migrations/*.sql
@@ -88,4 +90,28 @@ func migrations() ([]Migration, error) {
 		all = append(all, m)
 	}
 	return all, nil
+}
+
+// lateIndexesSince is the schema version of the first release that builds all lateIndexes. A new index raises it.
+const lateIndexesSince = 13
+
+// MigrationSource is for this module's own packages. It returns the SQL from which `jetmesh migrate sql` writes files
+// for goose and golang-migrate.
+func (s Schema) MigrationSource(sibling.Key) (migrationfile.Source, error) {
+	if err := s.Check(); err != nil {
+		return migrationfile.Source{}, err
+	}
+	all, err := migrations()
+	source := migrationfile.Source{Schema: string(s), Setup: s.SQL(createMigrationTables)}
+	for _, m := range all {
+		source.Migrations = append(source.Migrations, migrationfile.Migration{
+			Version: m.Version, Name: m.Name,
+			Up: s.SQL(m.up + "\n" + m.insertRecordSQL()), Down: s.SQL(m.down + "\n" + m.deleteRecordSQL() + ";"),
+		})
+	}
+	for _, i := range lateIndexes {
+		on := s.SQL("{{schema}}.outbox " + i.columns)
+		source.Indexes = append(source.Indexes, migrationfile.Index{Name: i.name, On: on, Since: lateIndexesSince})
+	}
+	return source, err
 }

@@ -22,6 +22,7 @@ var packages = []string{
 	// Postgres and JetStream
 	"internal/pg/anydriver",
 	"internal/pg/lazytx",
+	"internal/pg/migrationfile",
 	"internal/pg/pgrights",
 	"internal/pg/readcommitted",
 	"internal/jsx/natsrights",

@@ -81,19 +81,7 @@ func newMigrate(s *settings.Settings) *cobra.Command {
 			return nil
 		})}
 
-	var from int
-	sql := &cobra.Command{Use: "sql", Short: "Print the SQL of the migrations, for your own migration tool", Args: settings.CheckArgs(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			text, err := outbox.Schema(s.Schema).MigrationSQL(from)
-			if err != nil {
-				return err
-			}
-			fmt.Fprint(cmd.OutOrStdout(), text)
-			return nil
-		}}
-	sql.Flags().IntVar(&from, "above", 0, "only migrations above this version")
-	settings.CommandLineOnly(sql, "above")
-	cmd.AddCommand(up, down, status, validate, sql)
+	cmd.AddCommand(up, down, status, validate, newMigrateSQL(s))
 	return cmd
 }
 
