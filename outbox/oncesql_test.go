@@ -230,34 +230,22 @@ func TestSQLEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	}
 	subs := func() (all []mesh.Subscription) {
 		for _, driver := range []*sqlDriver{{name: "pgx"}, {name: "pq"}} {
-			db := driver.on(t, r.Env)
+			db := driver.open(t, r.server.URL("postgres"))
 			all = append(all, sqlForms["OnceSQL"](db, "once-"+driver.name, sqlEffect), sqlForms["FirstDelivery"](db, "first-"+driver.name, sqlEffect))
 		}
 		pq := &sqlDriver{name: "pq"}
-		return append(all, sqlForms["FirstDelivery"](pq.on(t, r.Env), "retried", retried), sqlForms["FirstDelivery"](pq.on(t, elsewhere), "stock", sqlEffect))
+		return append(all, sqlForms["FirstDelivery"](pq.open(t, r.server.URL("postgres")), "retried", retried), sqlForms["FirstDelivery"](pq.on(t, elsewhere), "stock", sqlEffect))
 	}
 	ids := r.publishAndStop(subs()...)
 	r.backUp()
-	r.handleAll(subs()...)
-	r.restore()
+	r.handleAll(subs()[4])
 	// Only the second report of the retried events reaches the relay.
-	js := relayJetStream(t, r.NC)
-	info, err := js.StreamInfo("MESH_OUTCOMES")
-	if err != nil {
+	if err := relayJetStream(t, r.NC).PurgeStream("MESH_OUTCOMES"); err != nil {
 		t.Fatal(err)
 	}
+	r.handleAll(subs()...)
+	r.restore()
 	retriedIDs := ids[12:15]
-	for seq := info.State.FirstSeq; seq <= info.State.LastSeq; seq++ {
-		msg, err := js.GetMsg("MESH_OUTCOMES", seq)
-		for _, id := range retriedIDs {
-			if err == nil && bytes.Contains(msg.Data, []byte(id)) {
-				if err := js.DeleteMsg("MESH_OUTCOMES", seq); err != nil {
-					t.Fatal(err)
-				}
-				break
-			}
-		}
-	}
 	m, stop := r.Handle(subs()...)
 	for _, id := range retriedIDs {
 		row, _ := r.Row(id)
