@@ -22,9 +22,7 @@ func exampleServers() (db *pgxpool.Pool, nc *nats.Conn, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	natsURL, stopNATS := natstest.ForExample()
 	nc = must(mesh.Connect(natsURL))
-	url, drop, err := pgtest.Clone(meshtest.Migrate)
-	check(err)
-	db = must(pgxpool.New(ctx, url))
+	db, drop := exampleOutbox()
 	m := must(mesh.New(nc, mesh.Config{}))
 	check(m.ApplyTopology(ctx, meshtest.Topology))
 	relay := must(outbox.NewRelay(db, m, outbox.RelayConfig{}))
@@ -33,9 +31,19 @@ func exampleServers() (db *pgxpool.Pool, nc *nats.Conn, stop func()) {
 	return db, nc, func() {
 		cancel()
 		running.Wait()
-		db.Close()
+		drop()
 		nc.Close()
 		stopNATS()
+	}
+}
+
+// exampleOutbox is a migrated database without a relay.
+func exampleOutbox() (db *pgxpool.Pool, stop func()) {
+	url, drop, err := pgtest.Clone(meshtest.Migrate)
+	check(err)
+	db = must(pgxpool.New(context.Background(), url))
+	return db, func() {
+		db.Close()
 		check(drop())
 	}
 }

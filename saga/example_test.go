@@ -63,6 +63,63 @@ func ExampleParticipant() {
 	// saga: the call was compensated already
 }
 
+// If the save fails, the calls that the saga made are undone.
+func ExampleExecute() {
+	db, drop := exampleDatabase()
+	defer drop()
+	charge := saga.Action[*Purchase, Charge, string]{
+		Code: "charge-card",
+		Forward: func(_ context.Context, _ saga.Key, _ *Purchase, c Charge) (string, error) {
+			fmt.Println("charged", c.Cents)
+			return "R-1", nil
+		},
+		Compensate: func(_ context.Context, _ saga.Key, c Charge, _ *string) error {
+			fmt.Println("refunded", c.Cents)
+			return nil
+		},
+	}
+	x, err := saga.New(saga.Config{Pool: db, Service: "shop", Durable: true, Actions: saga.Actions{charge}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	go x.Run(ctx) // undoes the sagas of crashed processes
+
+	soldOut := errors.New("sold out")
+	p := NewPurchase("P-1", 1290)
+	p.Require(Charge{Cents: p.Total})
+	err = saga.Execute(ctx, x, saga.Work[*Purchase]{ID: p.ID, Aggregate: p,
+		Save: func(context.Context, pgx.Tx, *Purchase) error { return soldOut }})
+	fmt.Println(errors.Is(err, soldOut))
+	// Output:
+	// charged 1290
+	// refunded 1290
+	// true
+}
+
+// A participant that owns its transaction carries out each operation once.
+func ExampleBarrier() {
+	db, drop := exampleDatabase()
+	defer drop()
+	ctx := context.Background()
+	const key = "0198f0c4-5b1e-7c3a-9d2e-3f4a5b6c7d8e/1" // sent by the saga
+	for _, op := range []saga.Op{saga.Forward, saga.Forward, saga.Compensate} {
+		err := pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
+			now, err := saga.Barrier(ctx, tx, key, op)
+			fmt.Println(op, now) // if true, make the change in tx
+			return err
+		})
+		if err != nil {
+			log.Fatal(err)
+		}
+	}
+	// Output:
+	// forward true
+	// forward false
+	// compensate true
+}
+
 // A dry-run tells which rules a change would break.
 func ExampleDryRun() {
 	verdict, err := saga.DryRun(context.Background(), func(context.Context) (saga.Work[*Purchase], error) {

@@ -56,3 +56,49 @@ func Example() {
 	// job succeeded 1 of 1
 	// 404 not_found
 }
+
+// A refused request returns an *Error with the HTTP status and a stable code.
+func ExampleError() {
+	url, _, stop := adminServer()
+	defer stop()
+	c, err := client.New(client.Config{URL: url}) // without a token
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+	_, err = c.GetOverview(context.Background())
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		fmt.Println(e.Status)
+	}
+	// Output: 401
+}
+
+// Events fetches page after page while the loop runs.
+func ExampleClient_Events() {
+	url, token, stop := adminServer()
+	defer stop()
+	c, err := client.New(client.Config{URL: url, Token: token})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+	ctx := context.Background()
+	for _, order := range []string{"O-1", "O-2", "O-3"} {
+		_, err := c.EnqueueEvent(ctx, client.EventNew{Consumer: "mail", EventType: "order.placed", AggregateType: "order",
+			AggregateId: order, Payload: json.RawMessage(`{}`)})
+		if err != nil {
+			log.Fatal(err)
+		}
+	}
+
+	for event, err := range c.Events(ctx, client.ListEventsParams{Consumer: []string{"mail"}, Limit: 2}) {
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(event.AggregateId)
+	}
+	// Output:
+	// O-3
+	// O-2
+	// O-1
+}

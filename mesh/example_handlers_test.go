@@ -1,0 +1,148 @@
+package mesh_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/google/uuid"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+)
+
+func ExampleOn() {
+	m, stop := meshtest.MeshForExample() // a service calls mesh.Connect and mesh.New
+	defer stop()
+	ctx, done := context.WithCancel(context.Background())
+	defer done()
+
+	type Order struct{ Cents int }
+	m.Handle(mesh.On("mail", "order.placed", func(_ context.Context, d mesh.Delivery[Order]) error {
+		fmt.Println("receipt for", d.AggregateID, "over", d.Data.Cents)
+		done() // Run acks this event, then returns
+		return nil
+	}))
+	relayOrder(m, `{"cents": 1200}`)
+	if err := m.Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+	// Output: receipt for O-1 over 1200
+}
+
+// A subscriber without a database. The example of outbox.Publish shows the publisher's side.
+func ExampleSubscribe() {
+	m, stop := meshtest.MeshForExample()
+	defer stop()
+	ctx, done := context.WithCancel(context.Background())
+	defer done()
+
+	type Order struct{ Cents int }
+	orderPlaced := mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
+	m.Handle(mesh.Subscribe("mail", orderPlaced, mesh.FromOldest, func(_ context.Context, d mesh.Delivery[Order]) error {
+		fmt.Println("receipt for", d.AggregateID, "over", d.Data.Cents)
+		done()
+		return nil
+	}))
+	relayOrder(m, `{"cents": 1200}`) // the subscriber's copy
+	if err := m.Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+	// Output: receipt for O-1 over 1200
+}
+
+// A tap listens to a consumer's events without owning them.
+func ExampleTap() {
+	m, stop := meshtest.MeshForExample()
+	defer stop()
+	ctx, done := context.WithCancel(context.Background())
+	defer done()
+
+	tap := mesh.Tap("analytics", mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		fmt.Println("analytics saw", d.Type)
+		done()
+		return nil
+	}))
+	if err := m.Place(ctx, tap); err != nil { // the tap must exist before the event
+		log.Fatal(err)
+	}
+	m.Handle(tap)
+	relayOrder(m, `{}`)
+	if err := m.Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+	// Output: analytics saw order.placed
+}
+
+// An error that no retry can mend makes a dead letter at the first attempt.
+func ExamplePermanent() {
+	m, stop := meshtest.MeshForExample()
+	defer stop()
+	ctx, done := context.WithCancel(context.Background())
+	defer done()
+
+	m.Handle(mesh.OnRaw("mail", "order.placed", func(context.Context, mesh.Delivery[[]byte]) error {
+		done()
+		return mesh.Permanent(errors.New("the order has no address"))
+	}))
+	relayOrder(m, `{}`)
+	if err := m.Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(m.DeadLetterDepths(context.Background()))
+	// Output: map[mail:1] <nil>
+}
+
+// The handler chooses the time of the next attempt, as from a Retry-After header.
+func ExampleRetryAfter() {
+	m, stop := meshtest.MeshForExample()
+	defer stop()
+	ctx, done := context.WithCancel(context.Background())
+	defer done()
+
+	m.Handle(mesh.OnRaw("mail", "order.placed", func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if d.Attempt == 1 {
+			return mesh.RetryAfter(10*time.Millisecond, errors.New("429 Too Many Requests"))
+		}
+		fmt.Println("sent at attempt", d.Attempt)
+		done()
+		return nil
+	}))
+	relayOrder(m, `{}`)
+	if err := m.Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+	// Output: sent at attempt 2
+}
+
+func ExampleKeyf() {
+	fmt.Println(mesh.Keyf("order-shipped:%s:v%d", "O-1", 3))
+	fmt.Println(mesh.ValidateKey(mesh.Keyf("signed-up:%s", "any text, with spaces")))
+	// Output:
+	// order-shipped:O-1:v3
+	// <nil>
+}
+
+// One declaration makes the event for all subscribers, or for one consumer.
+func ExampleTopic() {
+	type Order struct{ Cents int }
+	orderPlaced := mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
+
+	published, err := orderPlaced.Event("O-1", Order{Cents: 1200}) // for outbox.PublishEvents
+	fmt.Println(published.Type, string(published.Payload), err)
+	written, err := orderPlaced.EventFor("billing", "O-1", Order{Cents: 1200}) // for outbox.Write
+	fmt.Println(written.Consumer, err)
+	// Output:
+	// order.placed {"Cents":1200} <nil>
+	// billing <nil>
+}
+
+// relayOrder sends an event to the consumer mail, as a relay does.
+func relayOrder(m *mesh.Mesh, payload string) {
+	e := mesh.Event{ID: uuid.NewString(), Consumer: "mail", Type: "order.placed", AggregateType: "order", AggregateID: "O-1", Payload: []byte(payload)}
+	if _, err := m.JetStream().PublishMsg(context.Background(), e.Message(m.Names.EventSubject(e.Consumer, e.Type), e.MsgID())); err != nil {
+		log.Fatal(err)
+	}
+}
