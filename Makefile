@@ -2,7 +2,10 @@
 
 .PHONY: dev demo build console reference pictures publish check test race unmarked soak soak-tests saga-gate peers lint postgres setup tools dist release-test dist-test
 
-# -trimpath lets all clones share the build cache.
+# build keeps the caller's flags, so that a plain `go run` after `make dev` finds its packages in the build cache.
+build: export GOFLAGS := $(GOFLAGS)
+
+# Elsewhere, -trimpath lets all clones share the build cache.
 export GOFLAGS := $(strip $(GOFLAGS) -trimpath)
 
 dev: postgres build ## everything on this machine: NATS, Postgres, relay, an example service
@@ -38,7 +41,8 @@ check: lint setup
 # tools/dev is a module of its own, so that users of jetmesh do not depend on chromedp or staticcheck. Its workspace lets one go
 # command run on both modules. Tests do not inherit GOWORK, because some of them run the go command in other modules.
 WORKSPACE := GOWORK='$(CURDIR)/tools/dev/go.work'
-WORKSPACE_TEST := go test -exec 'env -u GOWORK'
+# setup has installed the programs that tests need, so a test that misses one fails instead of skipping.
+WORKSPACE_TEST := go test -exec 'env -u GOWORK JETMESH_TEST_NO_SKIP=1'
 ALL := ./... ./tools/dev/...
 
 PKG ?= $(ALL)
