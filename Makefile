@@ -1,6 +1,6 @@
 # Development targets. They need Go; the tests need Node as well.
 
-.PHONY: dev demo build console reference pictures publish check test race unmarked soak soak-tests saga-gate peers lint postgres setup tools dist release-test dist-test
+.PHONY: dev demo build console reference recipes pictures publish check test race unmarked soak soak-tests saga-gate peers lint postgres setup tools dist release-test dist-test
 
 # build keeps the caller's flags, so that a plain `go run` after `make dev` finds its packages in the build cache.
 build: export GOFLAGS := $(GOFLAGS)
@@ -23,6 +23,9 @@ console: ## the bundle of the web console, from its source
 reference: postgres ## docs/settings.md and docs/metrics.md, from the help of flags and metrics
 	UPDATE_REFERENCE=1 go test -count 1 -run ^TestReferenceOf ./cmd/jetmesh ./internal/repotest
 
+recipes: ## the code in examples/recipes that ent, sqlc and protobuf generate
+	go -C examples/recipes generate ./...
+
 pictures: postgres build ## those of the console in docs/pictures, of a demo that runs for some minutes
 	@scripts/chromium.sh
 	mkdir -p docs/pictures
@@ -38,12 +41,12 @@ check: lint setup
 	@$(MAKE) --no-print-directory -j 2 unmarked tools
 	@$(MAKE) --no-print-directory -j 2 race release-test
 
-# tools/dev is a module of its own, so that users of jetmesh do not depend on chromedp or staticcheck. Its workspace lets one go
-# command run on both modules. Tests do not inherit GOWORK, because some of them run the go command in other modules.
+# tools/dev and examples/recipes are modules of their own, so that users of jetmesh do not depend on chromedp or GORM. A workspace lets
+# one go command run on all three modules. Tests do not inherit GOWORK, because some of them run the go command in other modules.
 WORKSPACE := GOWORK='$(CURDIR)/tools/dev/go.work'
 # setup has installed the programs that tests need, so a test that misses one fails instead of skipping.
 WORKSPACE_TEST := go test -exec 'env -u GOWORK JETMESH_TEST_NO_SKIP=1'
-ALL := ./... ./tools/dev/...
+ALL := ./... ./tools/dev/... ./examples/recipes/...
 
 PKG ?= $(ALL)
 
@@ -98,7 +101,8 @@ lint:
 	$(WORKSPACE) go vet -tags soak $(ALL)
 	go mod tidy -diff
 	go -C tools/dev mod tidy -diff
-	@test "$$($(VERSIONS))" = "$$($(WORKSPACE) $(VERSIONS))" || { echo "tools/dev/go.mod raises a version that go.mod requires: use the same in both" >&2; exit 1; }
+	go -C examples/recipes mod tidy -diff
+	@test "$$($(VERSIONS))" = "$$($(WORKSPACE) $(VERSIONS))" || { echo "tools/dev or examples/recipes raises a version that go.mod requires: use the same in all" >&2; exit 1; }
 	$(WORKSPACE) go tool staticcheck -tags soak $(ALL)
 	go -C tools vet ./...
 	go -C tools mod tidy -diff
