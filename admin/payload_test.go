@@ -87,7 +87,7 @@ func TestPayloadsThatCannotBeSearchedStaySafe(t *testing.T) {
 		"/published-events/" + publishedID: true, "/events/" + copyID: true, "/events/" + write("application/CBOR; v=1"): true, "/events/" + written: false,
 		"/events/export?consumer=loyalty&format=jsonl&payloads=true": true,
 	} {
-		body := string(s.ask("GET", base+path, "").body)
+		body := string(s.raw("GET", base+path, "", []string{"Authorization: Bearer " + s.token}).body) // ask cannot check an export
 		if strings.Contains(body, encoded) == hidden || strings.Contains(body, `"payloadHidden":true`) != hidden {
 			t.Errorf("%s: got %s, want payloadHidden %t, and the payload only if it is not hidden", path, body, hidden)
 		}
