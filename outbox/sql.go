@@ -93,7 +93,8 @@ func SubscribeSQLIn[T any](s Schema, db *sql.DB, consumer string, topic mesh.Top
 //
 // Call it once, before the transaction's other work, with the delivery that the handler received. If first is false,
 // change nothing and return nil. If any statement or the commit fails, return that error: the next attempt finds the
-// note if the transaction did commit. If the event is running elsewhere, FirstDelivery waits for that transaction.
+// note if the transaction did commit. If the event is running elsewhere, FirstDelivery waits for that transaction. It
+// refuses the transaction of an [OnceSQL] handler, which already has the note.
 //
 // Its notes are those of Once, so a handler can change between the two. Moves, rebuilds and restored backups treat them
 // alike. Unlike with Once, the wait for a connection counts against the subscription's Timeout, and above read
@@ -107,6 +108,9 @@ func FirstDeliveryIn[T any](ctx context.Context, s Schema, tx SQLTx, d mesh.Deli
 	conn, err := checkSQLTx(tx)
 	if err := cmp.Or(err, s.Check(), store.CheckUUID("id", d.ID)); err != nil {
 		return false, err
+	}
+	if inbox.IsNoted(ctx, conn) { // the note would be found, and the handler would skip every event
+		return false, fmt.Errorf("outbox: %w", &mesh.FieldError{Field: "tx", Reason: "was begun by OnceSQL, which has noted the event: remove the call of FirstDelivery"})
 	}
 	note := inbox.Note{Schema: store.Schema(s), Subscription: d.Subscription, Event: &d.Event}
 	first, name, err := note.InsertSQL(ctx, conn)

@@ -82,6 +82,9 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, fn func(Tx) error) error {
 				db.inbox.Store(new(inbox))
 			}
 			if first {
+				if c := acquired[Tx](ctx); c != nil {
+					c.running = tx
+				}
 				err = fn(tx)
 			}
 			done = err == nil
@@ -127,7 +130,7 @@ func (db *DB[Tx]) Acquire(ctx context.Context) sibling.Connection {
 
 // take returns the transaction that was acquired for this run, or begins one.
 func (db *DB[Tx]) take(ctx context.Context) (Transaction[Tx], error) {
-	c, _ := ctx.Value(connectionKey{}).(*connection[Tx])
+	c := acquired[Tx](ctx)
 	if c == nil || c.tx == nil && c.err == nil {
 		return db.Begin(ctx)
 	}
@@ -138,9 +141,16 @@ func (db *DB[Tx]) take(ctx context.Context) (Transaction[Tx], error) {
 
 // A connection is the result of [DB.Acquire].
 type connection[Tx any] struct {
-	tx   Transaction[Tx] // the open transaction; nil once the handler has taken it
-	err  error
-	turn chan struct{}
+	tx      Transaction[Tx] // the open transaction; nil once the handler has taken it
+	running Tx              // the transaction that the handler got
+	err     error
+	turn    chan struct{}
+}
+
+// acquired returns the connection of the handler that got ctx, or nil.
+func acquired[Tx any](ctx context.Context) *connection[Tx] {
+	c, _ := ctx.Value(connectionKey{}).(*connection[Tx])
+	return c
 }
 
 // begin turns a panic in a wrapper's Begin into an error, so that it fails the attempt instead of the process.

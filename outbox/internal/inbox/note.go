@@ -54,7 +54,7 @@ func (n Note) InsertPgx(ctx context.Context, tx pgx.Tx) (first bool, inbox strin
 		data := conn.PgConn().CustomData()
 		home, known := data[key].(string)
 		if !known {
-			if home, err = n.askHome(ctx, anydriver.Pgx{DB: tx}); err != nil {
+			if home, _, err = n.askHome(ctx, anydriver.Pgx{DB: tx}); err != nil {
 				return false, "", err
 			}
 			data[key] = home
@@ -70,7 +70,7 @@ const insertNoteAndFingerprint = withDurableCommit + `, noted as (` + insertNote
 select exists (select from noted), concat_ws(' ', extract(epoch from pg_postmaster_start_time()), current_user,
 	(select oid from pg_database where datname = current_database()))`
 
-// homes maps a fingerprint to its database's identity. It gains an entry at each restart of Postgres.
+// homes maps a schema and a fingerprint to the database's identity. It gains an entry at each restart of Postgres.
 var homes sync.Map
 
 // InsertSQL is [Note.InsertPgx] for database/sql.
@@ -79,26 +79,31 @@ func (n Note) InsertSQL(ctx context.Context, tx anydriver.SQL) (first bool, inbo
 	if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(), &first, &fingerprint); err != nil {
 		return false, "", err
 	}
-	home, known := homes.Load(fingerprint)
+	key := [2]string{string(n.Schema), fingerprint}
+	home, known := homes.Load(key)
 	if !known {
-		if home, err = n.askHome(ctx, tx); err != nil {
+		var lasting bool
+		if home, lasting, err = n.askHome(ctx, tx); err != nil {
 			return false, "", err
 		}
-		homes.Store(fingerprint, home)
+		if lasting { // unlike a connection's data, the entry stays until Postgres restarts
+			homes.Store(key, home)
+		}
 	}
 	return first, n.Schema.InboxName(home.(string)), nil
 }
 
 // askHome returns the database's identity, or "" if Postgres refuses to tell. It uses a savepoint, so that a user who
-// may not call the function can still handle events.
-func (n Note) askHome(ctx context.Context, tx anydriver.Conn) (home string, err error) {
+// may not call the function can still handle events. lasting is false after any other failure, such as a timeout.
+func (n Note) askHome(ctx context.Context, tx anydriver.Conn) (home string, lasting bool, err error) {
 	if _, err := tx.Exec(ctx, `savepoint jetmesh_home`); err != nil {
-		return "", err
+		return "", false, err
 	}
 	end := `release savepoint jetmesh_home`
-	if anydriver.QueryRow(ctx, tx, n.Schema.SQL(selectHome), nil, &home) != nil {
+	failure := anydriver.QueryRow(ctx, tx, n.Schema.SQL(selectHome), nil, &home)
+	if failure != nil {
 		end = `rollback to savepoint jetmesh_home`
 	}
 	_, err = tx.Exec(ctx, end)
-	return home, err
+	return home, failure == nil || store.SQLState(failure) == "42501", err // insufficient_privilege
 }

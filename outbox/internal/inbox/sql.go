@@ -32,6 +32,12 @@ func BeginSQL(db *sql.DB) func(context.Context) (Transaction[*sql.Tx], error) {
 	}
 }
 
+// IsNoted reports whether tx is the transaction of the outbox.OnceSQL handler that got ctx, and so has its note.
+func IsNoted(ctx context.Context, tx anydriver.SQL) bool {
+	c := acquired[*sql.Tx](ctx)
+	return c != nil && tx.DB == c.running
+}
+
 // A sqlTransaction has a context of its own. database/sql rolls back when a transaction's context ends, and drivers
 // then interrupt a COMMIT, which would leave its result unknown.
 type sqlTransaction struct {
