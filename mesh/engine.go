@@ -49,6 +49,27 @@ func (engine) Until(s Subscription, t time.Time) Subscription {
 	return s
 }
 
+// CheckSubscriptions reports the invalid settings that [Mesh.Run] would report for subs.
+func (engine) CheckSubscriptions(subs []Subscription) error {
+	_, err := merge(subs)
+	return err
+}
+
+// Reusable returns subs without their [Subscription.AtEnd] functions, so that one Run after another can use them. end
+// calls those functions.
+func (engine) Reusable(subs []Subscription) (reusable []Subscription, end func()) {
+	var ends []func()
+	for _, s := range subs {
+		ends, s.atEnd = append(ends, s.atEnd...), nil
+		reusable = append(reusable, s)
+	}
+	return reusable, func() {
+		for _, fn := range ends {
+			fn()
+		}
+	}
+}
+
 // PassesOver reports whether s skips the event types that it has never handled.
 func (engine) PassesOver(s Subscription) bool { return passesOver(s.tap, s.AwaitHandler) }
 

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin"
@@ -45,7 +46,7 @@ type Config struct {
 	Mesh        mesh.Config
 	RelayConfig outbox.RelayConfig
 	// Admin holds further settings of the console, such as Hosts and BackupKey. The server sets DB, Schema and Mesh,
-	// and refuses Anonymous.
+	// and refuses Anonymous and Login.
 	Admin admin.Config
 
 	// Logger receives the log. Left unset, the log goes to stderr, from the level info on.
@@ -68,8 +69,8 @@ func (cfg *Config) prepare() error {
 	if cfg.Dir == "" {
 		errs = append(errs, check.Errorf("Dir", "is missing: name a folder that outlives the process"))
 	}
-	if cfg.DB != nil && cfg.DB.Config().MaxConns < 4 {
-		errs = append(errs, check.Errorf("DB", "needs at least 4 connections: set pool_max_conns"))
+	if serviceErr == nil {
+		errs = append(errs, cfg.checkAdmin())
 	}
 	if cfg.NATSPort < 0 || cfg.NATSPort > 65535 {
 		errs = append(errs, check.Errorf("NATSPort", "must be between 0 and 65535, not %d", cfg.NATSPort))
@@ -77,7 +78,27 @@ func (cfg *Config) prepare() error {
 	if cfg.Admin.Anonymous {
 		errs = append(errs, check.Errorf("Admin.Anonymous", "is refused, since a proxy can expose even a loopback address: use the token in Dir"))
 	}
+	if cfg.Admin.Login != nil {
+		errs = append(errs, check.Errorf("Admin.Login", "works only in your own server: this console needs a token"))
+	}
 	return errors.Join(errs...)
+}
+
+// checkAdmin builds the admin API on a connection that leads nowhere. A waiting instance counts as ready, so it must
+// find invalid settings before a deploy stops the active one.
+func (cfg *Config) checkAdmin() error {
+	m, err := mesh.New(new(nats.Conn), mesh.Config{Prefix: cfg.Mesh.Prefix, Logger: cfg.Logger})
+	if err == nil {
+		_, err = admin.New(cfg.admin(m))
+	}
+	return err
+}
+
+// admin returns the settings of the admin API.
+func (cfg *Config) admin(m *mesh.Mesh) admin.Config {
+	settings := cfg.Admin
+	settings.DB, settings.Schema, settings.Mesh = cfg.DB, cfg.Schema, m
+	return settings
 }
 
 // service returns the settings of the handlers and the relay.

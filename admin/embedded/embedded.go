@@ -11,8 +11,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/health"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh"
 	"jetmesh/outbox/service"
 )
 
@@ -30,6 +32,7 @@ type Server struct {
 	cfg     Config
 	times   leaseTimes
 	monitor *health.Monitor
+	atEnd   func() // the subscriptions' AtEnd functions, which must not run when only the lease ends
 	started atomic.Bool
 	state   atomic.Pointer[state]
 }
@@ -47,6 +50,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{cfg: cfg, times: defaultTimes, monitor: health.NewEmptyMonitor(cfg.Logger)}
+	s.cfg.Subscriptions, s.atEnd = new(mesh.Mesh).Engine(sibling.Only).Reusable(cfg.Subscriptions)
 	s.state.Store(&state{text: "Run has not been called"})
 	s.monitor.Checker.Note = func() string { return s.state.Load().text }
 	s.monitor.Checker.More = func() []string {
@@ -87,6 +91,7 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.started.Swap(true) {
 		return errors.New("embedded: Run called twice")
 	}
+	defer s.atEnd()
 	defer s.state.Store(&state{text: "the service has stopped"})
 	if err := s.monitor.Listen(s.cfg.Listen); err != nil {
 		return fmt.Errorf("embedded: Config.Listen: %w", err)

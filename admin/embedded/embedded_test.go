@@ -3,6 +3,7 @@ package embedded_test
 import (
 	"context"
 	"errors"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -85,6 +86,25 @@ func TestWrongSettingsAreNamedAtOnce(t *testing.T) {
 	_, err := embedded.New(embedded.Config{NATSPort: -1, Admin: admin.Config{Anonymous: true}})
 	for _, want := range []string{"DB is missing", "Dir is missing", "NATSPort must", "Admin.Anonymous is refused"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("New returned %v, want %q", err, want)
+		}
+	}
+}
+
+// A waiting instance is ready, so a later error would come after the deploy has stopped the active instance.
+func TestWrongSettingsOfThePartsAreFoundBeforeWaiting(t *testing.T) {
+	t.Parallel()
+	pool, invalid := pgtest.Pool(t, nil), orders(nil)
+	invalid[0].Concurrency = -1
+	for want, cfg := range map[string]embedded.Config{
+		"concurrency":        {Subscriptions: invalid},
+		"relay.retention":    {RelayConfig: outbox.RelayConfig{Retention: time.Second}},
+		"checkpointInterval": {Mesh: mesh.Config{CheckpointInterval: -1}},
+		"hosts":              {Admin: admin.Config{Hosts: []string{"shop:8090"}}},
+		"Admin.Login":        {Admin: admin.Config{Login: func(*http.Request) (*admin.User, error) { return nil, nil }}},
+	} {
+		cfg.DB, cfg.Dir = pool, t.TempDir()
+		if _, err := embedded.New(cfg); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("New returned %v, want %q", err, want)
 		}
 	}

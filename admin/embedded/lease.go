@@ -43,6 +43,7 @@ type lease struct {
 
 	tenure   int64
 	deadline expiry.Deadline
+	ousted   bool                            // another instance took the last tenure
 	store    struct{ folder, holder string } // whose store was used last; empty before the first start
 }
 
@@ -62,14 +63,15 @@ func newLease(pool *pgxpool.Pool, schema outbox.Schema, dir *folder, times lease
 
 func (l *lease) close() { l.db.Pool.Close() }
 
-// takeLease succeeds at once for the holder's host and folder: the folder's lock proves that the holder has died. A
-// restart of Postgres counts as a renewal, because a failover can lose the last ones.
+// takeLease succeeds at once for the holder's host and folder: the folder's lock proves that the holder has died. That
+// does not hold for an ousted instance, since a cloned machine has the same host and folder. A restart of Postgres
+// counts as a renewal, because a failover can lose the last ones.
 const takeLease = `
 insert into {{schema}}.admin_backup as b (bucket, key, document, store, revision, saved_at)
 values ('embedded', 'lease', json_build_object('holder', $1::text, 'folder', $2::text), 0, $3::bigint, clock_timestamp())
 on conflict (bucket, key) do update
 set document = (b.document::jsonb || excluded.document::jsonb)::json, revision = excluded.revision, saved_at = clock_timestamp()
-where b.revision = 0 or b.document::jsonb @> excluded.document::jsonb
+where b.revision = 0 or not $6::bool and b.document::jsonb @> excluded.document::jsonb
 	or $4::bool and greatest(b.saved_at, pg_postmaster_start_time()) + $5::bigint * interval '1 ms' < clock_timestamp()
 returning coalesce(document->>'storeFolder', ''), coalesce(document->>'storeHolder', ''), ` + readcommitted.DurableCommitSQL
 
@@ -81,7 +83,7 @@ func (l *lease) take(ctx context.Context, takeExpired bool) (holder string, err 
 	defer cancel()
 	asked := time.Now()
 	l.tenure = rand.Int64N(math.MaxInt64) + 1
-	err = l.db.QueryRow(ctx, l.schema.SQL(takeLease), l.holder, l.folder, l.tenure, takeExpired, l.times.expiry.Milliseconds()).
+	err = l.db.QueryRow(ctx, l.schema.SQL(takeLease), l.holder, l.folder, l.tenure, takeExpired, l.times.expiry.Milliseconds(), l.ousted).
 		Scan(&l.store.folder, &l.store.holder, nil)
 	if errors.Is(err, pgx.ErrNoRows) {
 		err = l.db.QueryRow(ctx, l.schema.SQL(selectHolder)).Scan(&holder)
@@ -141,7 +143,8 @@ func (l *lease) hold(ctx context.Context, work func(held context.Context) error,
 			mu.Lock()
 			passed, cause := l.deadline.Passed(), failure
 			mu.Unlock()
-			if lost = passed || errors.Is(cause, errLeaseTaken); lost {
+			l.ousted = errors.Is(cause, errLeaseTaken)
+			if lost = passed || l.ousted; lost {
 				losing(cause)
 				end()
 				return

@@ -87,10 +87,9 @@ func TestFailedDeployLeavesTheStoreTheLatest(t *testing.T) {
 	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
 	old := s.start("old", embedded.Config{}).awaitActive()
 	old.stop()
-	invalid := orders(nil)
-	invalid[0].Concurrency = -1
-	if err := s.prepare("broken", embedded.Config{Subscriptions: invalid}).Run(t.Context()); err == nil {
-		t.Fatal("Run accepted an invalid subscription")
+	invalid := mesh.Config{Topology: mesh.Topology{MaxBytes: 1 << 60}}
+	if err := s.prepare("broken", embedded.Config{Mesh: invalid}).Run(t.Context()); err == nil {
+		t.Fatal("Run accepted a stream that is larger than the disk")
 	}
 	if s.start("back", embedded.Config{Dir: old.dir}).awaitActive().logged(lostStore) {
 		t.Error("the rollback lost its store")
@@ -153,6 +152,26 @@ func TestInstanceThatIsCutOffStopsBeforeAnotherStarts(t *testing.T) {
 		t.Error("the first instance did not say why it stopped")
 	}
 	s.checkOneServerAtATime()
+}
+
+func TestOustedInstanceWaitsAndKeepsItsHandlersResources(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
+	var ends atomic.Int32
+	first := s.start("first", embedded.Config{Subscriptions: []mesh.Subscription{orders(nil)[0].AtEnd(func() { ends.Add(1) })}}).awaitActive()
+	setLease := func(assignments string) {
+		if _, err := s.Pool.Exec(t.Context(), `update mesh.admin_backup set `+assignments+` where bucket = 'embedded'`); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setLease(`revision = 1, saved_at = now() + '1 hour'`) // as a clone with the same host and folder takes it
+	first.awaitReadyz(200, "waiting until the instance at")
+	setLease(`revision = 0`)
+	s.AwaitStatus(s.write(), "dispatched")
+	early := ends.Load()
+	if first.stop(); early != 0 || ends.Load() != 1 {
+		t.Errorf("AtEnd ran %d times before the stop and %d in all, want 0 and 1", early, ends.Load())
+	}
 }
 
 func TestRestartAfterAKillDoesNotWaitForTheLease(t *testing.T) {

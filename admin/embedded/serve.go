@@ -104,8 +104,7 @@ func runWithConsole(ctx, held context.Context, svc *service.Service, a *admin.Ad
 // newAdmin builds the admin API, and makes sure that a token opens it. In a new store it first restores the tokens,
 // rules and endpoints of the former one.
 func (s *Server) newAdmin(ctx context.Context, m *mesh.Mesh, dir *folder, restore bool) (*admin.Admin, error) {
-	cfg := s.cfg.Admin
-	cfg.DB, cfg.Schema, cfg.Mesh = s.cfg.DB, s.cfg.Schema, m
+	cfg := s.cfg.admin(m)
 	if cfg.Gatherer == nil {
 		cfg.Gatherer = s.monitor.Registry
 	}

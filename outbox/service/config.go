@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -73,8 +74,7 @@ func (cfg *Config) prepare() error {
 		}
 	}
 
-	_, prefixErr := mesh.NewNames(cfg.Mesh.Prefix)
-	errs := []error{logErr, prefixErr, cfg.Schema.Check()}
+	errs := []error{logErr, cfg.checkParts()}
 	if cfg.NATSURL == "" && (cfg.handles() || cfg.RelayNATSURL == "") {
 		errs = append(errs, check.Errorf("NATSURL", "is missing: it looks like nats://handler:password@host:4222"))
 	}
@@ -88,6 +88,22 @@ func (cfg *Config) prepare() error {
 		errs = append(errs, check.Errorf("Subscriptions", "is empty and Relay is false, so there is nothing to run"))
 	}
 	return errors.Join(errs...)
+}
+
+// checkParts builds the mesh and the relay on a connection that leads nowhere, to find their invalid settings early.
+func (cfg *Config) checkParts() error {
+	settings := cfg.Mesh
+	settings.Role = ""
+	m, err := mesh.New(new(nats.Conn), settings)
+	if err != nil {
+		return errors.Join(err, cfg.Schema.Check())
+	}
+	if cfg.Relay && cfg.DB != nil {
+		_, err = outbox.NewRelay(cfg.DB, m, cfg.RelayConfig)
+	} else {
+		err = cfg.Schema.Check()
+	}
+	return errors.Join(err, m.Engine(sibling.Only).CheckSubscriptions(cfg.Subscriptions))
 }
 
 // handles reports whether the service needs a connection as the handlers' user.

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/health"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -34,6 +35,7 @@ func Run(ctx context.Context, cfg Config) error {
 type Service struct {
 	cfg     Config
 	monitor *health.Monitor
+	atEnd   func() // the subscriptions' AtEnd functions, which must not run when only a connection ends
 
 	started, stopping atomic.Bool
 	handlers, relay   atomic.Pointer[mesh.Mesh] // each is nil while it has no connection
@@ -45,6 +47,7 @@ func New(cfg Config) (*Service, error) {
 		return nil, err
 	}
 	s := &Service{cfg: cfg, monitor: health.NewMonitor(cfg.DB, cfg.Schema, cfg.Logger)}
+	s.cfg.Subscriptions, s.atEnd = new(mesh.Mesh).Engine(sibling.Only).Reusable(cfg.Subscriptions)
 	s.monitor.AddMeshes(func() []*mesh.Mesh {
 		if m := s.handlers.Load(); m != nil {
 			return []*mesh.Mesh{m}
@@ -107,6 +110,7 @@ func (s *Service) Run(ctx context.Context) error {
 	if s.started.Swap(true) {
 		return errors.New("service: Run called twice")
 	}
+	defer s.atEnd()
 	defer s.stopping.Store(true)
 	if err := s.monitor.Listen(s.cfg.Listen); err != nil {
 		return fmt.Errorf("service: Config.Listen: %w", err)

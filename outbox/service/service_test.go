@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -121,12 +122,18 @@ func TestHandlersGoOnAfterTheirConnectionIsClosed(t *testing.T) {
 	meshes := make(chan *mesh.Mesh, 2)
 	cfg.RelayNATSURL, cfg.Subscriptions = "", orders(succeed)
 	cfg.Workers = append(cfg.Workers, func(ctx context.Context, m *mesh.Mesh) error { meshes <- m; <-ctx.Done(); return nil })
+	var ends atomic.Int32
+	cfg.Subscriptions[0] = cfg.Subscriptions[0].AtEnd(func() { ends.Add(1) })
 	s := newService(t, cfg)
-	env.Run("service", s.Run)
+	stop := env.Run("service", s.Run)
 	awaitAnswer(t, s, "/readyz", 200, "ready")
 	(<-meshes).Conn().Close()
 	<-meshes
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, "dispatched")
+	early := ends.Load()
+	if stop(); early != 0 || ends.Load() != 1 {
+		t.Errorf("AtEnd ran %d times before the stop and %d in all, want 0 and 1", early, ends.Load())
+	}
 }
 
 func TestRunEndsWithAnErrorThatNamesTheRemedy(t *testing.T) {
