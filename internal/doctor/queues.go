@@ -29,7 +29,8 @@ func queueBacklogs(ctx context.Context, e *examination, paused func(queue string
 		case len(b.Gaps) > 0:
 			g := b.Gaps[0]
 			f.Found += fmt.Sprintf("; its queue was full, and events since %s wait in outbox %s", g.Since.UTC().Format(time.RFC3339), g.Source)
-			f = f.fact("since", g.Since).level(Warning, "fix the endpoint before the relay's "+setting.Name("Retention", "--retention")+" purges the events; an admin server on that outbox refills the queue")
+			f = f.fact("since", g.Since).level(Warning, "fix the endpoint before the relay's %s purges the events; an admin server on that outbox refills the queue",
+				setting.Name("Retention", "--retention"))
 		case waited >= queueLateAfter && !e.disabledTaps[b.Queue] && !paused(b.Queue): // disabled and paused endpoints have their own finding
 			f = f.level(Warning, "`jetmesh webhooks deliveries %s` shows whether requests fail or are slow; if they are slow, raise its %s", id,
 				setting.Name("concurrency", "--concurrency"))

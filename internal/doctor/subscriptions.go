@@ -229,7 +229,7 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 	f := ok("this outbox is %s; relays of %d other outboxes use this mesh", own, others).fact("source", own).fact("others", others).fact("known", known)
 	if !known {
 		f.Found = fmt.Sprintf("this outbox, %s, has had no relay on this mesh", own)
-		f = f.level(Warning, "check that "+setting.Name("the database, the NATS connection and Prefix", "--database-url, --nats-url and --prefix")+" name the same mesh")
+		f = f.level(Warning, "check that %s name the same mesh", setting.Name("the database, the NATS connection and Prefix", "--database-url, --nats-url and --prefix"))
 	}
 	return append([]Finding{f}, findings...), nil
 }}

@@ -54,7 +54,7 @@ var checkTransactions = check{"postgres.oldest_transaction", func(ctx context.Co
 		f = f.level(Warning, "find out why it stays open, or end it with pg_terminate_backend(%d): %s", pid, bloatConsequence)
 	case !seesAll:
 		f.Found += "; this user cannot see the transactions of other users"
-		f = f.level(Warning, "grant pg_read_all_stats (or pg_monitor) to "+databaseUser())
+		f = f.level(Warning, "grant pg_read_all_stats (or pg_monitor) to %s", databaseUser())
 	}
 	return []Finding{f}, nil
 }}

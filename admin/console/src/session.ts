@@ -33,7 +33,10 @@ export function canLogOut(): boolean {
 }
 
 export async function logOut(): Promise<void> {
-  if (me.value?.logoutUrl) return location.assign(me.value.logoutUrl);
+  if (me.value?.logoutUrl) {
+    location.assign(me.value.logoutUrl);
+    return;
+  }
   await ask(api.DELETE('/api/v1/admin/outbox/session'));
   me.value = undefined;
   loggedOut.value = true;
