@@ -23,7 +23,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// A Checker decides whether a process is ready. Its fields must not change after the first check.
+// A Checker decides whether a process is ready. After the first check, only SetDB may change a field.
 type Checker struct {
 	DB     *pgxpool.Pool // nil if Postgres is not needed
 	Schema outbox.Schema
@@ -38,6 +38,13 @@ type Checker struct {
 	checkedAt   time.Time
 	reasons     []string  // why the process was not ready at checkedAt
 	streamsOKAt time.Time // when all streams were last found usable
+}
+
+// SetDB replaces DB, for a process that opens its pool while it may be probed.
+func (h *Checker) SetDB(db *pgxpool.Pool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.DB = db
 }
 
 // Alive is the body of /livez.

@@ -21,8 +21,11 @@ import (
 type Config struct {
 	// DB is the database with the migrated outbox. The relay needs it, with at least 4 connections. Without a relay it
 	// is only checked for readiness, and may be nil. The service never closes it.
-	DB     *pgxpool.Pool
-	Schema outbox.Schema // default "mesh"
+	DB *pgxpool.Pool
+	// DatabaseURL replaces DB in a program that has no pgx pool, such as one built on GORM. The service opens a pool of
+	// its own when it runs, and closes it at the end.
+	DatabaseURL string
+	Schema      outbox.Schema // default "mesh"
 
 	NATSURL       string        // NATS as the handlers' user, see [mesh.Connect]
 	NATSOptions   []nats.Option // for NATSURL, such as the result of [mesh.KeyFrom]
@@ -74,12 +77,17 @@ func (cfg *Config) prepare() error {
 		}
 	}
 
-	errs := []error{logErr, cfg.checkParts()}
+	db, closeDB, dbErr := cfg.openDB(false)
+	defer closeDB()
+	errs := []error{logErr, dbErr, cfg.checkParts(db)}
 	if cfg.NATSURL == "" && (cfg.handles() || cfg.RelayNATSURL == "") {
 		errs = append(errs, check.Errorf("NATSURL", "is missing: it looks like nats://handler:password@host:4222"))
 	}
-	if cfg.Relay && cfg.DB == nil {
-		errs = append(errs, check.Errorf("DB", "is missing: the relay needs the pool of the outbox's database"))
+	if cfg.Relay && cfg.DB == nil && cfg.DatabaseURL == "" {
+		errs = append(errs, check.Errorf("DB", "is missing: the relay needs the outbox's database, as DB or DatabaseURL"))
+	}
+	if cfg.DB != nil && cfg.DatabaseURL != "" {
+		errs = append(errs, check.Errorf("DatabaseURL", "is set together with DB: set only one"))
 	}
 	if cfg.RelayConfig.Schema != cfg.Schema {
 		errs = append(errs, check.Errorf("RelayConfig.Schema", "differs from Schema: set only Schema"))
@@ -90,16 +98,36 @@ func (cfg *Config) prepare() error {
 	return errors.Join(errs...)
 }
 
+// openDB returns DB, or a new pool for DatabaseURL, and a function that closes a new pool. Unless warm is true, a new
+// pool opens no connection before it is used.
+func (cfg *Config) openDB(warm bool) (db *pgxpool.Pool, closeDB func(), err error) {
+	if cfg.DatabaseURL == "" {
+		return cfg.DB, func() {}, nil
+	}
+	settings, err := pgxpool.ParseConfig(cfg.DatabaseURL)
+	if err == nil {
+		if !warm {
+			settings.MinConns, settings.MinIdleConns = 0, 0
+		}
+		db, err = pgxpool.NewWithConfig(context.Background(), settings)
+	}
+	if err != nil { // the error of pgx may show the password
+		return nil, func() {}, check.Errorf("DatabaseURL", "cannot be parsed, or names a file that cannot be read: "+
+			"it must look like postgres://user:password@host:5432/database")
+	}
+	return db, db.Close, nil
+}
+
 // checkParts builds the mesh and the relay on a connection that leads nowhere, to find their invalid settings early.
-func (cfg *Config) checkParts() error {
+func (cfg *Config) checkParts(db *pgxpool.Pool) error {
 	settings := cfg.Mesh
 	settings.Role = ""
 	m, err := mesh.New(new(nats.Conn), settings)
 	if err != nil {
 		return errors.Join(err, cfg.Schema.Check())
 	}
-	if cfg.Relay && cfg.DB != nil {
-		_, err = outbox.NewRelay(cfg.DB, m, cfg.RelayConfig)
+	if cfg.Relay && db != nil {
+		_, err = outbox.NewRelay(db, m, cfg.RelayConfig)
 	} else {
 		err = cfg.Schema.Check()
 	}

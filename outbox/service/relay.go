@@ -19,7 +19,7 @@ func (s *Service) runRelay(ctx context.Context, nc *nats.Conn) error {
 	if err != nil {
 		return err
 	}
-	relay, err := outbox.NewRelay(s.cfg.DB, m, s.cfg.RelayConfig)
+	relay, err := outbox.NewRelay(s.db.Load(), m, s.cfg.RelayConfig)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (s *Service) awaitSettled(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	var source string
-	err := readcommitted.DB{Pool: s.cfg.DB}.QueryRow(ctx, s.cfg.Schema.SQL(`select source_id::text from {{schema}}.meta`)).Scan(&source)
+	err := readcommitted.DB{Pool: s.db.Load()}.QueryRow(ctx, s.cfg.Schema.SQL(`select source_id::text from {{schema}}.meta`)).Scan(&source)
 	if err != nil {
 		return
 	}

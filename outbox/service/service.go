@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
@@ -38,7 +39,8 @@ type Service struct {
 	atEnd   func() // the subscriptions' AtEnd functions, which must not run when only a connection ends
 
 	started, stopping atomic.Bool
-	handlers, relay   atomic.Pointer[mesh.Mesh] // each is nil while it has no connection
+	db                atomic.Pointer[pgxpool.Pool] // set by Run, unless the service has no database
+	handlers, relay   atomic.Pointer[mesh.Mesh]    // each is nil while it has no connection
 }
 
 // New checks the settings and returns a service. It connects to nothing and starts no goroutine.
@@ -90,10 +92,10 @@ func (s *Service) notReady() []string {
 		return []string{"the service is stopping"}
 	case s.cfg.Relay && s.cfg.handles() && (m == nil || !m.Conn().IsConnected()):
 		return []string{"the handlers are not connected to NATS"}
-	case !s.cfg.Relay && s.cfg.DB != nil:
+	case !s.cfg.Relay && s.db.Load() != nil:
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
-		if s.cfg.DB.Ping(ctx) != nil {
+		if s.db.Load().Ping(ctx) != nil {
 			return []string{"the database does not answer"}
 		}
 	}
@@ -112,6 +114,15 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 	defer s.atEnd()
 	defer s.stopping.Store(true)
+	db, closeDB, err := s.cfg.openDB(true)
+	if err != nil {
+		return err
+	}
+	defer closeDB()
+	s.db.Store(db)
+	if s.cfg.Relay {
+		s.monitor.Checker.SetDB(db)
+	}
 	if err := s.monitor.Listen(s.cfg.Listen); err != nil {
 		return fmt.Errorf("service: Config.Listen: %w", err)
 	}

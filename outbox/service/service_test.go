@@ -102,6 +102,22 @@ func TestHealthAndMetricsInYourOwnServer(t *testing.T) {
 	}
 }
 
+// The package's check for leaked goroutines fails if a pool is left open.
+func TestDatabaseURLReplacesThePool(t *testing.T) {
+	t.Parallel()
+	env, cfg := withRoles(t)
+	cfg.DB, cfg.DatabaseURL, cfg.Subscriptions = nil, env.Pool.Config().ConnString(), orders(succeed)
+	newService(t, cfg) // never runs
+	s := newService(t, cfg)
+	env.Run("service", s.Run)
+	awaitAnswer(t, s, "/readyz", 200, "ready")
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, "dispatched")
+	if _, err := env.Pool.Exec(t.Context(), `delete from mesh.schema_version`); err != nil {
+		t.Fatal(err)
+	}
+	awaitAnswer(t, s, "/readyz", 503, "migrate")
+}
+
 func TestOneURLIsEnoughOnAnEmptyServer(t *testing.T) {
 	t.Parallel()
 	server, _ := natstest.Start(t)
@@ -141,14 +157,16 @@ func TestRunEndsWithAnErrorThatNamesTheRemedy(t *testing.T) {
 	_, good := withRoles(t)
 	good.Subscriptions = orders(succeed)
 	for want, change := range map[string]func(*service.Config){
-		"NATSURL is missing":       func(c *service.Config) { c.NATSURL = "" },
-		"NATSURL cannot be parsed": func(c *service.Config) { c.NATSURL = "nats://handler:secret@127.0.0.1:port" },
-		"DB is missing":            func(c *service.Config) { c.DB = nil },
-		"nothing to run":           func(c *service.Config) { c.RelayNATSURL, c.Subscriptions = "", nil },
-		"set only one":             func(c *service.Config) { c.Slog = slog.Default() },
-		"set RelayNATSURL":         func(c *service.Config) { c.RelayNATSURL, c.Relay = "", true },
-		"jetmesh migrate up":       func(c *service.Config) { c.Schema = "other" },
-		"Config.Listen":            func(c *service.Config) { c.Listen = "127.0.0.1" },
+		"NATSURL is missing":           func(c *service.Config) { c.NATSURL = "" },
+		"NATSURL cannot be parsed":     func(c *service.Config) { c.NATSURL = "nats://handler:secret@127.0.0.1:port" },
+		"DB is missing":                func(c *service.Config) { c.DB = nil },
+		"DatabaseURL cannot be parsed": func(c *service.Config) { c.DB, c.DatabaseURL = nil, "postgres://shop:secret@127.0.0.1:port" },
+		"together with DB":             func(c *service.Config) { c.DatabaseURL = c.DB.Config().ConnString() },
+		"nothing to run":               func(c *service.Config) { c.RelayNATSURL, c.Subscriptions = "", nil },
+		"set only one":                 func(c *service.Config) { c.Slog = slog.Default() },
+		"set RelayNATSURL":             func(c *service.Config) { c.RelayNATSURL, c.Relay = "", true },
+		"jetmesh migrate up":           func(c *service.Config) { c.Schema = "other" },
+		"Config.Listen":                func(c *service.Config) { c.Listen = "127.0.0.1" },
 		"the worker failed": func(c *service.Config) {
 			c.Workers = append(c.Workers, func(context.Context, *mesh.Mesh) error { return errors.New("the worker failed") })
 		},
