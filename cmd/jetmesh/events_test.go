@@ -77,7 +77,7 @@ func TestEventsAreOperated(t *testing.T) {
 	if shown := answers[eventDocument](o, exitOK, "events show "+id); len(shown) != 1 || shown[0].ETag == "" || shown[0].Status != "failed" || shown[0].RetryCount == 0 {
 		t.Errorf("want one failed event with an ETag and retries, got %+v", shown)
 	}
-	o.expect(operate.ExitNotFound, "", "not_found", "events show 00000000-0000-7000-8000-000000000000")
+	o.expect(operate.ExitNotFound, "", "(not_found)\n  If another database wrote", "events show 00000000-0000-7000-8000-000000000000")
 	o.expect(operate.ExitConflict, "", "precondition_failed", "events replay "+id+" --if-match other")
 
 	mended.Store(true)
@@ -92,7 +92,7 @@ func TestEventsAreOperated(t *testing.T) {
 	if told := answers[client.Trace](o, exitOK, "trace "+id); len(told) != 1 || len(told[0].Items) < 2 {
 		t.Errorf("want a trace with at least 2 items, got %+v", told)
 	}
-	o.expect(operate.ExitNotFound, "", "nobody", "trace nobody")
+	o.expect(operate.ExitNotFound, "", "\"nobody\" (not_found)\n  If another database wrote", "trace nobody")
 	if relays := answers[client.RelayList](o, exitOK, "relays"); len(relays) != 1 || len(relays[0].Items) != 1 || relays[0].Items[0].LeaseHolder == "" {
 		t.Errorf("want one relay that holds the lease, got %+v", relays)
 	}

@@ -158,6 +158,17 @@ func (a *actionFlags) idempotencyKey(id string) string {
 	return a.key + "/" + hex.EncodeToString(sum[:8])
 }
 
+// adviseOtherOutbox adds to the error for an unknown event that another outbox may have it. The overview and the dead
+// letters show the ids of all outboxes.
+func adviseOtherOutbox(err error) error {
+	if e := (*operate.Error)(nil); errors.As(err, &e) && e.Exit == operate.ExitNotFound && e.Advice == "" {
+		advised := *e
+		advised.Advice = "If another database wrote the event, give that database's admin server as --admin-url."
+		return &advised
+	}
+	return err
+}
+
 // forEach calls do for each id in turn. With several ids it prints each failure as it occurs, and returns an error that
 // summarizes them.
 func (c *adminCall) forEach(noun string, ids []string, key string, do func(id string) error) error {
@@ -166,6 +177,9 @@ func (c *adminCall) forEach(noun string, ids []string, key string, do func(id st
 		err := do(id)
 		if err == nil {
 			continue
+		}
+		if noun == "event" && len(ids) == 1 {
+			err = adviseOtherOutbox(err)
 		}
 		e := (*operate.Error)(nil)
 		if !errors.As(operate.WithTarget(noun+" "+id, err), &e) {

@@ -49,7 +49,7 @@ Webhook-Id of a batch. A published event is shown with each subscriber's status 
 		if len(incomplete) > 0 {
 			c.printHint("The trace is incomplete. Missing: %s.", operate.Printable(strings.Join(incomplete, ", ")))
 		}
-		return operate.WithTarget(ids[0], err)
+		return operate.WithTarget(ids[0], adviseOtherOutbox(err))
 	})
 	return AddAPIFlags(s, cmd)
 }
