@@ -35,6 +35,9 @@ type Config struct {
 	Prefix       string        // prefix of stream, subject and bucket names; default "mesh"
 	Instance     string        // names this process in the delivery log; default host-pid-random
 	DrainTimeout time.Duration // how long Run waits for running handlers at shutdown; default 30s
+	// Domain is the JetStream domain that holds the mesh's streams. Set it in a process that connects to a leaf node, whose
+	// NATS user then needs [Permissions.InDomain]. The default is the JetStream of the connected server.
+	Domain string
 	// CheckpointInterval is how often a durable's position is saved (see [Checkpoint]) and the durable is checked for
 	// still delivering; default 10s. An idle durable is checked only every sixth interval.
 	CheckpointInterval time.Duration
@@ -97,6 +100,9 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if cfg.Role != "" && !slices.Contains(Roles(), cfg.Role) {
 		return nil, check.Errorf("role", "must be one of %v, not %q", Roles(), bounds.Clip(string(cfg.Role), 40))
 	}
+	if err := check.Domain(cfg.Domain); err != nil {
+		return nil, err
+	}
 	if err := check.Text("instance", cfg.Instance, bounds.MaxAggregate); err != nil {
 		return nil, err
 	}
@@ -109,7 +115,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	}
 	natsconn.LogOutages(nc, log)
 	cfg.Logger = logging.Or(log, logging.Default())
-	b, err := bus.New(nc, names, bus.Config{Instance: cfg.Instance, Role: cfg.Role, Logger: cfg.Logger, TracerProvider: cfg.TracerProvider})
+	b, err := bus.New(nc, names, bus.Config{Domain: cfg.Domain, Instance: cfg.Instance, Role: cfg.Role, Logger: cfg.Logger, TracerProvider: cfg.TracerProvider})
 	if err != nil {
 		return nil, err
 	}

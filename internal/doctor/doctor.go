@@ -32,6 +32,7 @@ type Config struct {
 
 	Schema outbox.Schema // default "mesh"
 	Prefix string        // default "mesh"
+	Domain string        // the JetStream domain; default: that of the connected server
 	// Timeout bounds each check; default 5s.
 	Timeout time.Duration
 
@@ -182,6 +183,6 @@ func (e *examination) read(ctx context.Context, do func(tx pgx.Tx) error) error 
 	})
 }
 
-func newMesh(nc *nats.Conn, prefix string) (*mesh.Mesh, error) {
-	return mesh.New(nc, mesh.Config{Prefix: prefix, Logger: zerolog.Nop()})
+func newMesh(nc *nats.Conn, prefix, domain string) (*mesh.Mesh, error) {
+	return mesh.New(nc, mesh.Config{Prefix: prefix, Domain: domain, Logger: zerolog.Nop()})
 }

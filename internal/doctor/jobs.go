@@ -14,7 +14,7 @@ const maxListedJobs = 20
 var checkJobs = check{"jobs.stalled", func(ctx context.Context, e *examination) ([]Finding, error) {
 	asking, cancel := context.WithTimeout(ctx, min(permissionsTimeout, e.Timeout/2))
 	defer cancel()
-	info, unknown := askUserInfo(asking, e.m.Conn())
+	info, unknown := askUserInfo(asking, e.m)
 	if rights := info.Data.Permissions; unknown != nil || rights != nil && !rights.Publish.AllowsAll("$JS.API.STREAM.MSG.GET.KV_"+e.m.Names.AdminBucket()) {
 		return nil, nil
 	}

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -12,6 +11,7 @@ import (
 
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/natsrights"
+	"jetmesh/mesh"
 )
 
 // slowPing is the round-trip time at which requests begin to time out.
@@ -49,7 +49,7 @@ var checkNATS = check{"nats.connection", func(ctx context.Context, e *examinatio
 		f.Advice = "is the server running, and reachable from here? Check host, port and credentials in JETMESH_NATS_URL"
 		return []Finding{f}, nil
 	}
-	m, err := newMesh(nc, e.Prefix)
+	m, err := newMesh(nc, e.Prefix, e.Domain)
 	if err != nil {
 		release()
 		return nil, err
@@ -90,7 +90,7 @@ var checkNATSClock = check{"clock.nats", func(ctx context.Context, e *examinatio
 		return []Finding{e.clockFinding("NATS", stream.CachedInfo().TimeStamp, began, time.Now())}, nil
 	}
 	began = time.Now()
-	info, err := askUserInfo(ctx, e.m.Conn())
+	info, err := askUserInfo(ctx, e.m)
 	if err != nil {
 		return nil, err
 	}
@@ -100,15 +100,10 @@ var checkNATSClock = check{"clock.nats", func(ctx context.Context, e *examinatio
 // userInfo is the NATS server's description of the connected user.
 type userInfo natsrights.Info
 
-func askUserInfo(ctx context.Context, nc *nats.Conn) (info userInfo, err error) {
-	ctx, cancel := context.WithTimeout(ctx, natsconn.RequestTimeout)
-	defer cancel()
-	msg, err := nc.RequestWithContext(ctx, natsrights.Subject, nil)
+func askUserInfo(ctx context.Context, m *mesh.Mesh) (userInfo, error) {
+	info, err := natsconn.Of(m.JetStream()).UserInfo(ctx)
 	if err != nil {
-		return info, fmt.Errorf("read this user's permissions ($SYS.REQ.USER.INFO): %w", err)
+		return userInfo{}, fmt.Errorf("read this user's permissions ($SYS.REQ.USER.INFO): %w", err)
 	}
-	if err := json.Unmarshal(msg.Data, &info); err != nil {
-		return info, fmt.Errorf("read this user's permissions: %w", err)
-	}
-	return info, nil
+	return userInfo(info), nil
 }

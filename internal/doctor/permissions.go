@@ -2,12 +2,14 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh"
 )
 
@@ -17,10 +19,13 @@ const permissionsTimeout = 2 * time.Second
 var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *examination) ([]Finding, error) {
 	asking, cancel := context.WithTimeout(ctx, min(permissionsTimeout, e.Timeout/2))
 	defer cancel()
-	info, err := askUserInfo(asking, e.m.Conn())
+	info, err := askUserInfo(asking, e.m)
 	if err != nil {
 		f := errorFinding("", err)
 		f.Found = "this user's permissions are unknown: " + err.Error()
+		if errors.Is(err, natsconn.ErrOtherServer) {
+			return []Finding{f.level(Warning, "remove no_sys_acc from the leaf node's configuration")}, nil
+		}
 		return []Finding{f.level(Warning, "let it publish to $SYS.REQ.USER.INFO, and subscribe to its inbox")}, nil
 	}
 	f := ok("user %s of account %s", orDash(info.Data.User), orDash(info.Data.Account)).fact("user", info.Data.User).fact("account", info.Data.Account)
@@ -46,7 +51,11 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 	}
 	f.Found += fmt.Sprintf(" has too few permissions for any role; for the role %s it lacks %s", closestRole, joinFirstFew(lacks[closestRole], ", "))
 	f = f.fact("role", string(closestRole)).fact("lacks", lacks[closestRole])
-	return []Finding{f.level(Error, "grant the missing permissions: `jetmesh topology permissions` prints them")}, nil
+	command := "jetmesh topology permissions"
+	if e.Domain != "" {
+		command += " --nats-domain " + e.Domain
+	}
+	return []Finding{f.level(Error, "grant the missing permissions: `%s` prints them", command)}, nil
 }}
 
 // missingPermissions returns the publish permissions in p that the user lacks. Subscribe permissions are not compared,

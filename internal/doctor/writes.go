@@ -17,7 +17,7 @@ const codePurgeFailed = 10051
 var checkStreamWrites = check{"streams.writes", func(ctx context.Context, e *examination) ([]Finding, error) {
 	asking, cancel := context.WithTimeout(ctx, e.Timeout/2)
 	defer cancel()
-	user, err := askUserInfo(asking, e.m.Conn())
+	user, err := askUserInfo(asking, e.m)
 	if err != nil {
 		return nil, nil // the check nats.permissions reports the missing permission
 	}

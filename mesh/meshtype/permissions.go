@@ -1,6 +1,8 @@
 package meshtype
 
 import (
+	"slices"
+
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/natsrights"
 )
@@ -26,6 +28,18 @@ func Roles() []Role { return []Role{RoleRelay, RoleHandler, RoleWebhook, RoleAdm
 // Permissions are the subjects that a user of the server may publish to and subscribe to. Everything
 // else is denied to it.
 type Permissions struct{ Publish, Subscribe []string }
+
+// InDomain adds the subjects that a user of a leaf node needs to reach a JetStream domain. The plain subjects stay,
+// because the domain's own servers check those. An empty domain adds nothing.
+func (p Permissions) InDomain(domain string) Permissions {
+	publish := slices.Clone(p.Publish)
+	for _, subject := range p.Publish {
+		if routed := natsrights.InDomain(domain, subject); routed != subject {
+			publish = append(publish, routed)
+		}
+	}
+	return Permissions{Publish: publish, Subscribe: p.Subscribe}
+}
 
 // User returns the name of a role's NATS user: <role> with the default prefix, otherwise <prefix>-<role>, because user
 // names are unique on a server.

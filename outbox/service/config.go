@@ -48,7 +48,7 @@ type Config struct {
 
 	// Listen is the address of GET /metrics, /livez and /readyz, which need no authentication; default none.
 	Listen string
-	// Mesh holds further settings, such as Prefix and DrainTimeout. The service sets Role.
+	// Mesh holds further settings, such as Prefix, Domain and DrainTimeout. The service sets Role.
 	Mesh mesh.Config
 
 	// Logger receives the log. Left unset, warnings and errors go to stderr.

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/natsrights"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -139,10 +140,11 @@ func (s *consumerRunner) pull(ctx, handling context.Context) error {
 	names := s.executor.m.Names
 	subject := jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + names.CommandsStream() + "." + names.ExecutorDurable(s.consumer)
 	defer s.executor.m.Engine(sibling.Only).Bus.OnDenied(func(e *mesh.PermissionError) bool {
-		if e.Subject == subject {
+		ours := natsrights.Plain(e.Subject) == subject
+		if ours {
 			deny(e)
 		}
-		return e.Subject == subject
+		return ours
 	})()
 	batch, err := s.durable.Fetch(streamread.BatchSize(s.durable, free), jetstream.FetchContext(pulling))
 	if err != nil {

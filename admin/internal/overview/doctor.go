@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/internal/doctor"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // maxReportAge is how long a report is reused for further requests.
@@ -26,7 +27,7 @@ type doctorRunner struct {
 
 func newDoctorRunner(s *handler.Deps) *doctorRunner {
 	return &doctorRunner{
-		cfg:    doctor.Config{Pool: s.DB.Config(), Conn: s.Mesh.Conn(), Schema: s.Schema, Prefix: s.Mesh.Names.Prefix()},
+		cfg:    doctor.Config{Pool: s.DB.Config(), Conn: s.Mesh.Conn(), Schema: s.Schema, Prefix: s.Mesh.Names.Prefix(), Domain: natsconn.Of(s.Mesh.JetStream()).Domain()},
 		wake:   make(chan struct{}, 1),
 		report: client.DoctorReport{Findings: []client.DoctorFinding{}},
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // probeTimeout is how long a server must stay silent to count as down rather than slow.
@@ -32,7 +33,8 @@ func (c *Cache) newProbes() map[string]*probe {
 
 // pingJetStream sends a raw request, because the JetStream client's requests time out before probeTimeout.
 func (c *Cache) pingJetStream(ctx context.Context) error {
-	msg, err := c.deps.Mesh.Conn().RequestWithContext(ctx, jetstream.DefaultAPIPrefix+"INFO", nil)
+	js := natsconn.Of(c.deps.Mesh.JetStream())
+	msg, err := js.Conn().RequestWithContext(ctx, js.Route(jetstream.DefaultAPIPrefix+"INFO"), nil)
 	if err != nil {
 		return err
 	}

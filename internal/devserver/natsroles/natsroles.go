@@ -26,23 +26,24 @@ func NewPasswords(names mesh.Names) map[string]string {
 
 // Authorization returns a NATS authorization block with one user per role, whose password comes from a variable.
 // Appended to a configuration, it replaces any earlier authorization block.
-func Authorization(names mesh.Names) string { return Shared([]mesh.Names{names}, mesh.Roles()) }
+func Authorization(names mesh.Names) string { return Shared([]mesh.Names{names}, mesh.Roles(), "") }
 
-// Shared is [Authorization] for several meshes on one server, with a user for each of the given roles.
-func Shared(meshes []mesh.Names, roles []mesh.Role) string {
-	return authorization(meshes, roles, func(names mesh.Names, role mesh.Role) string {
+// Shared is [Authorization] for several meshes on one server, with a user for each of the given roles. The users
+// may also reach the JetStream domain, unless that is "".
+func Shared(meshes []mesh.Names, roles []mesh.Role, domain string) string {
+	return authorization(meshes, roles, domain, func(names mesh.Names, role mesh.Role) string {
 		return fmt.Sprintf("user: %q\n      password: $%s", names.User(role), PasswordVariable(names, role))
 	})
 }
 
 // KeyAuthorization is [Authorization] for users who log in with NKEYs, given their public keys.
 func KeyAuthorization(names mesh.Names, public map[mesh.Role]string) string {
-	return authorization([]mesh.Names{names}, mesh.Roles(), func(_ mesh.Names, role mesh.Role) string {
+	return authorization([]mesh.Names{names}, mesh.Roles(), "", func(_ mesh.Names, role mesh.Role) string {
 		return fmt.Sprintf("nkey: %s # %s", public[role], names.User(role))
 	})
 }
 
-func authorization(meshes []mesh.Names, roles []mesh.Role, user func(mesh.Names, mesh.Role) string) string {
+func authorization(meshes []mesh.Names, roles []mesh.Role, domain string, user func(mesh.Names, mesh.Role) string) string {
 	var b strings.Builder
 	list := func(what string, subjects []string) {
 		fmt.Fprintf(&b, "        %s: [\n", what)
@@ -54,7 +55,7 @@ func authorization(meshes []mesh.Names, roles []mesh.Role, user func(mesh.Names,
 	fmt.Fprint(&b, "authorization {\n  users: [\n")
 	for _, names := range meshes {
 		for _, role := range roles {
-			p := names.Permissions(role)
+			p := names.Permissions(role).InDomain(domain)
 			fmt.Fprintf(&b, "    {\n      %s\n      permissions: {\n", user(names, role))
 			list("publish", p.Publish)
 			list("subscribe", p.Subscribe)

@@ -29,6 +29,7 @@ type Bus struct {
 
 // Config is the part of mesh.Config that a [Bus] needs, with the defaults filled in.
 type Config struct {
+	Domain         string
 	Instance       string
 	Role           meshtype.Role
 	Logger         zerolog.Logger
@@ -37,7 +38,7 @@ type Config struct {
 
 // New makes a bus on a connection, which it never closes.
 func New(nc *nats.Conn, names meshtype.Names, cfg Config) (*Bus, error) {
-	js, err := natsconn.New(nc, func(d *natsconn.Denial) error { return (*meshtype.PermissionError)(d) })
+	js, err := natsconn.New(nc, cfg.Domain, func(d *natsconn.Denial) error { return (*meshtype.PermissionError)(d) })
 	if err != nil {
 		return nil, fmt.Errorf("mesh: open JetStream: %w", err)
 	}

@@ -83,9 +83,19 @@ func ExplainPlacement(err error) error {
 	return err
 }
 
+// MayBeClustered reports false if JetStream is known to run on one server. A leaf node does not tell how many servers
+// another domain has.
+func (b *Bus) MayBeClustered() bool { return b.Conn.ConnectedClusterName() != "" || b.AcrossLink() }
+
+// AcrossLink reports whether the configured JetStream domain lies across a leaf node's link.
+func (b *Bus) AcrossLink() bool {
+	domain := b.JS.Domain()
+	return domain != "" && domain != b.Conn.ConnectedDomain()
+}
+
 // AwaitCluster repeats do while a cluster has no leader or lacks servers, for up to clusterTimeout.
 func (b *Bus) AwaitCluster(ctx context.Context, do func() error) error {
-	clustered := b.Conn.ConnectedClusterName() != ""
+	clustered := b.MayBeClustered()
 	var last error // the last real error, reported in place of a cancellation
 	for began := time.Now(); ; {
 		err := do()

@@ -3,6 +3,7 @@ package check
 import (
 	"fmt"
 	"log/slog"
+	"strings"
 
 	"github.com/rs/zerolog"
 
@@ -41,4 +42,12 @@ func Logger(log zerolog.Logger, to *slog.Logger) (zerolog.Logger, error) {
 		return log, Errorf("slog", "and Logger are both set: set only one")
 	}
 	return logging.FromSlog(to), nil
+}
+
+// Domain checks the name of a JetStream domain, which becomes one token of a subject. It may be empty.
+func Domain(name string) error {
+	if strings.ContainsAny(name, ".*> ") || bounds.HasControl(name) || len(name) > 255 {
+		return Errorf("domain", "must be one word without dots or wildcards, like `domain` in the hub's jetstream block, not %q", bounds.Clip(name, 40))
+	}
+	return nil
 }

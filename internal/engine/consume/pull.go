@@ -82,11 +82,12 @@ func (r *runner) pull(ctx, handlers, tenure context.Context) error {
 
 func newPuller(r *runner, handlers context.Context) (*puller, error) {
 	p := &puller{
-		r: r, subject: jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + r.bus.Names.EventsStream() + "." + r.durableName(), inbox: r.bus.Conn.NewInbox(),
-		closed: make(chan struct{}), statuses: make(chan *nats.Msg, 16), filled: make(chan struct{}, 1),
+		r: r, inbox: r.bus.Conn.NewInbox(),
+		subject: r.bus.JS.Route(jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + r.bus.Names.EventsStream() + "." + r.durableName()),
+		closed:  make(chan struct{}), statuses: make(chan *nats.Msg, 16), filled: make(chan struct{}, 1),
 	}
 	switch {
-	case p.clustered(): // the durable's leader may die while the connection stays up
+	case p.clustered(), r.bus.AcrossLink(): // the durable's server may die while the connection stays up
 		p.expiry, p.heartbeat = pullExpiry, time.Second
 	case r.order != nil: // the request of a stopped process must expire before its lease does
 		p.expiry, p.heartbeat = pullExpiry, pullExpiry/2

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -31,7 +32,7 @@ func (l *Ledger) readMany(ctx context.Context, subscription string, eventIDs []s
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	nc := l.JS.Conn()
-	inbox := nc.NewInbox()
+	subject, inbox := natsconn.Of(l.JS).Route(jetstream.DefaultAPIPrefix+"STREAM.MSG.GET."+l.Stream), nc.NewInbox()
 	answers := make(chan *nats.Msg, len(list))
 	sub, err := nc.ChanSubscribe(inbox+".*", answers)
 	if err != nil {
@@ -43,7 +44,7 @@ func (l *Ledger) readMany(ctx context.Context, subscription string, eventIDs []s
 			Last string `json:"last_by_subj"`
 		}{l.RecordSubject(subscription, eventIDs[i])})
 		if err == nil {
-			err = nc.PublishRequest(jetstream.DefaultAPIPrefix+"STREAM.MSG.GET."+l.Stream, inbox+"."+strconv.Itoa(i), asked)
+			err = nc.PublishRequest(subject, inbox+"."+strconv.Itoa(i), asked)
 		}
 		if err != nil {
 			return fmt.Errorf("mesh: read failure records: %w", err)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -14,6 +15,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/jsx/natsrights"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -73,9 +75,17 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 	}
 	var states []meshtype.StreamState
 	var errs []error
+	var refusal error
+	mayCreate := sync.OnceValue(func() bool {
+		refusal = m.checkNotElsewhere(ctx)
+		return refusal == nil
+	})
 	for _, want := range requiredStreams(t, m.bus.Names) {
 		st := meshtype.StreamState{Stream: want.Name, State: meshtype.StreamExists}
-		st.Note, st.Err = m.applyStream(ctx, t, r, want, full[want.Name], created)
+		st.Note, st.Err = m.applyStream(ctx, t, r, want, full[want.Name], created, mayCreate)
+		if refusal != nil {
+			return nil, refusal
+		}
 		switch differs, ok := errors.AsType[*meshtype.TopologyError](st.Err); {
 		case ok && !differs.Missing:
 			st.State = meshtype.StreamDiffers
@@ -89,17 +99,19 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 	return states, joinMissing(errs)
 }
 
-// applyStream creates a missing stream from full, which includes the defaults, and compares the stream with want.
-func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshtype.Role, want, full jetstream.StreamConfig, created map[string]bool) (note string, err error) {
+// applyStream creates a missing stream from full, which includes the defaults, if mayCreate agrees. It compares the
+// stream with want.
+func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshtype.Role, want, full jetstream.StreamConfig,
+	created map[string]bool, mayCreate func() bool) (note string, err error) {
 	s, err := m.bus.JS.Stream(ctx, want.Name)
-	if errors.Is(err, jetstream.ErrStreamNotFound) {
+	if errors.Is(err, jetstream.ErrStreamNotFound) && mayCreate() {
 		s, err = m.createStream(ctx, t, want, full)
 		created[want.Name] = err == nil
 		if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
 			s, err = m.bus.JS.Stream(ctx, want.Name)
 		}
 	}
-	if denied := (*meshtype.PermissionError)(nil); errors.As(err, &denied) && denied.Subject == jetstream.DefaultAPIPrefix+"STREAM.CREATE."+want.Name {
+	if denied := (*meshtype.PermissionError)(nil); errors.As(err, &denied) && natsrights.Plain(denied.Subject) == jetstream.DefaultAPIPrefix+"STREAM.CREATE."+want.Name {
 		return "", &meshtype.TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}, Denied: denied}
 	}
 	if err != nil {
@@ -134,7 +146,7 @@ func (m *Manager) VerifyTopology(ctx context.Context, t meshtype.Topology) error
 		}
 		return nil
 	})
-	return joinMissing(errs)
+	return m.explainMissing(ctx, errs)
 }
 
 // CheckStreams returns an error unless the mesh's streams can store messages now: a [*meshtype.TopologyError] that
@@ -158,7 +170,7 @@ func (m *Manager) CheckStreams(ctx context.Context) error {
 		})
 	}
 	cluster := func() error { // single-replica streams answer without a cluster leader, but relays cannot list durables
-		if m.bus.Conn.ConnectedClusterName() == "" {
+		if !m.bus.MayBeClustered() {
 			return nil
 		}
 		if _, err := m.bus.JS.AccountInfo(ctx); bus.Unreachable(err) {
@@ -167,7 +179,7 @@ func (m *Manager) CheckStreams(ctx context.Context) error {
 		return nil
 	}
 	err := bus.Together(cluster, streams)
-	return cmp.Or(joinMissing(missing), err)
+	return cmp.Or(m.explainMissing(ctx, missing), err)
 }
 
 // checkTopology checks the server and the settings, before any stream is looked up.

@@ -42,7 +42,7 @@ func ConsumeSubjects(stream, durable string) []string {
 func (m *Manager) RequireRights(rights natsrights.Rights, role meshtype.Role, subjects ...string) error {
 	for _, subject := range subjects {
 		if !rights.AllowsSome(subject) && !m.allowsLongAck(rights, subject) {
-			denied := &meshtype.PermissionError{Subject: subject, User: natsconn.UserOf(m.bus.Conn.ConnectedUrl())}
+			denied := &meshtype.PermissionError{Subject: natsrights.InDomain(rights.Domain, subject), User: natsconn.UserOf(m.bus.Conn.ConnectedUrl())}
 			return fmt.Errorf("%w; connect with the permissions of the user %s", denied, m.bus.Names.User(role))
 		}
 	}

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/jsx/natsrights"
+	"jetmesh/mesh/meshtype"
 )
 
 // minServerVersion is the oldest server with no known authorization hole in the JetStream API and no known message loss
@@ -33,11 +36,20 @@ func (m *Manager) CheckServer(ctx context.Context) error {
 		return fmt.Errorf("mesh: the server's max_payload is %d bytes, at least %d are needed", limit, minMaxPayload)
 	}
 	if _, err := m.bus.JS.AccountInfo(ctx); err != nil {
+		domain := m.bus.JS.Domain()
+		if denied, ok := errors.AsType[*meshtype.PermissionError](err); ok && natsrights.Plain(denied.Subject) != denied.Subject {
+			return fmt.Errorf("%w; a leaf node's users need those of `jetmesh topology permissions --nats-domain %s`", err, strings.Split(denied.Subject, ".")[1])
+		}
 		if m.bus.Conn.ConnectedClusterName() != "" && (errors.Is(err, nats.ErrNoResponders) || bus.Unreachable(err)) {
 			return fmt.Errorf("mesh: ask for JetStream's limits: %w: %w", bus.ErrNoLeader, err)
 		}
 		if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, jetstream.ErrJetStreamNotEnabled) || errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount) {
-			return fmt.Errorf("mesh: the server has no JetStream for this account, enable it in its configuration: %w", err)
+			if domain != "" {
+				return fmt.Errorf("mesh: JetStream domain %q does not answer: compare %s with `domain` in the hub's jetstream block, "+
+					"and check the leaf node's link: %w", domain, domainSetting(), err)
+			}
+			return fmt.Errorf("mesh: the server has no JetStream for this account, enable it in its configuration; "+
+				"on a leaf node, set `domain` in the hub's jetstream block, and %s to the same: %w", domainSetting(), err)
 		}
 		return fmt.Errorf("mesh: ask for JetStream's limits: %w", err)
 	}

@@ -2,7 +2,6 @@ package natsconn
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"regexp"
 	"strings"
@@ -28,8 +27,9 @@ type Denial struct {
 // Affects reports whether the denial makes a request to subject fail. A subject that ends in ".>" stands for all
 // subjects below it. A denied inbox makes every request fail.
 func (e *Denial) Affects(subject string) bool {
+	denied, subject := natsrights.Plain(e.Subject), natsrights.Plain(subject)
 	below, many := strings.CutSuffix(subject, ">")
-	return !e.Subscribe && (e.Subject == subject || many && strings.HasPrefix(e.Subject, below)) || e.Inbox
+	return !e.Subscribe && (denied == subject || many && strings.HasPrefix(denied, below)) || e.Inbox
 }
 
 // The server never replies to a denied request. It sends a separate error that names the subject.
@@ -165,11 +165,7 @@ func (g *JS) Rights(ctx context.Context, log zerolog.Logger) natsrights.Rights {
 	}
 	ctx, cancel := context.WithTimeout(ctx, rightsTimeout)
 	defer cancel()
-	var info natsrights.Info
-	msg, err := g.Request(ctx, natsrights.Subject, nil)
-	if err == nil {
-		err = json.Unmarshal(msg.Data, &info)
-	}
+	info, err := g.UserInfo(ctx)
 	if err != nil {
 		g.denials.noUserInfo.Store(errors.Is(err, nats.ErrPermissionViolation))
 		log.Debug().Err(err).Msg("the NATS user's rights are unknown")
@@ -200,7 +196,7 @@ func (g *JS) MayPublish(ctx context.Context, subject string) bool {
 // in the server's log.
 func (g *JS) StreamIfAllowed(ctx context.Context, name string) (jetstream.Stream, error) {
 	if subject := jetstream.DefaultAPIPrefix + "STREAM.INFO." + name; !g.Rights(ctx, zerolog.Nop()).AllowsAll(subject) {
-		return nil, g.asError(&Denial{Subject: subject})
+		return nil, g.asError(&Denial{Subject: g.Route(subject)})
 	}
 	return g.Stream(ctx, name)
 }

@@ -17,14 +17,22 @@ const jsAPI = jetstream.DefaultAPIPrefix
 // timeouts.
 type JS struct {
 	jetstream.JetStream
+	domain  string
 	denials *denials
 	asError func(*Denial) error
 }
 
-// New returns a JS for nc. asError converts a denial to an error, which must wrap [nats.ErrPermissionViolation].
-func New(nc *nats.Conn, asError func(*Denial) error) (*JS, error) {
-	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(RequestTimeout), jetstream.WithPublishAsyncTimeout(batchTimeout))
-	return &JS{js, denialsOf(nc), asError}, err
+// New returns a JS for nc and a JetStream domain, which may be "". asError converts a denial to an error, which must
+// wrap [nats.ErrPermissionViolation].
+func New(nc *nats.Conn, domain string, asError func(*Denial) error) (_ *JS, err error) {
+	g := &JS{domain: domain, denials: denialsOf(nc), asError: asError}
+	opts := []jetstream.JetStreamOpt{jetstream.WithDefaultTimeout(RequestTimeout), jetstream.WithPublishAsyncTimeout(batchTimeout)}
+	if domain == "" {
+		g.JetStream, err = jetstream.New(nc, opts...)
+	} else {
+		g.JetStream, err = jetstream.NewWithDomain(nc, domain, opts...)
+	}
+	return g, err
 }
 
 // Of returns the *JS behind the interface that mesh.Mesh.JetStream returns.
@@ -50,7 +58,7 @@ func (g *JS) AccountInfo(ctx context.Context) (*jetstream.AccountInfo, error) {
 
 func (g *JS) PublishMsg(ctx context.Context, msg *nats.Msg, opts ...jetstream.PublishOpt) (*jetstream.PubAck, error) {
 	return callUntilDenied(ctx, g, msg.Subject, func(ctx context.Context) (*jetstream.PubAck, error) {
-		return g.JetStream.PublishMsg(ctx, msg, opts...)
+		return g.JetStream.PublishMsg(ctx, g.routed(msg), opts...)
 	})
 }
 

@@ -38,7 +38,7 @@ func (g *JS) Request(ctx context.Context, subject string, data []byte) (*nats.Ms
 // RequestWithTimeout is like Request with a custom timeout, for slow operations such as a snapshot.
 func (g *JS) RequestWithTimeout(ctx context.Context, limit time.Duration, subject string, data []byte) (*nats.Msg, error) {
 	return callUntilDeniedOrTimeout(ctx, g, subject, limit, func(ctx context.Context) (*nats.Msg, error) {
-		return g.Conn().RequestWithContext(ctx, subject, data)
+		return g.Conn().RequestWithContext(ctx, g.Route(subject), data)
 	})
 }
 

@@ -29,7 +29,7 @@ func TestRequestsEndBeforeALongContextWhenTheServerIsSilent(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	js, err := natsconn.New(nc, func(*natsconn.Denial) error { return nats.ErrPermissionViolation })
+	js, err := natsconn.New(nc, "", func(*natsconn.Denial) error { return nats.ErrPermissionViolation })
 	if err != nil {
 		t.Fatal(err)
 	}

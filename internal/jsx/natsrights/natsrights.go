@@ -12,6 +12,7 @@ const Subject = "$SYS.REQ.USER.INFO"
 // Info is the server's response to a request on [Subject].
 type Info struct {
 	Server struct {
+		ID   string    `json:"id"`
 		Time time.Time `json:"time"`
 	} `json:"server"`
 	Data struct {
@@ -28,15 +29,19 @@ type Info struct {
 type Rights struct {
 	Allow []string `json:"allow"` // empty allows all subjects
 	Deny  []string `json:"deny"`
+	// Domain is added to a subject before the rules are applied to it. See [InDomain].
+	Domain string `json:"-"`
 }
 
 // AllowsAll reports whether every subject that matches a pattern is allowed.
 func (r Rights) AllowsAll(pattern string) bool {
+	pattern = InDomain(r.Domain, pattern)
 	return !anyRuleMatches(r.Deny, overlaps, pattern) && (len(r.Allow) == 0 || anyRuleMatches(r.Allow, covers, pattern))
 }
 
 // AllowsSome reports whether at least one subject that matches pattern may be allowed.
 func (r Rights) AllowsSome(pattern string) bool {
+	pattern = InDomain(r.Domain, pattern)
 	return !anyRuleMatches(r.Deny, covers, pattern) && (len(r.Allow) == 0 || anyRuleMatches(r.Allow, overlaps, pattern))
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/jsx/natsrights"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -125,7 +126,7 @@ func (p *publisher) denied(e *mesh.PermissionError, end chan<- error) bool {
 	case p.failSubject(e.Subject):
 	case slices.ContainsFunc(p.s.sourceIDs(), func(source string) bool {
 		durable := names.OutcomesStream() + "." + names.OutcomesDurable(source)
-		return e.Subject == "$JS.API.CONSUMER.MSG.NEXT."+durable || strings.HasPrefix(e.Subject, "$JS.ACK."+durable+".")
+		return natsrights.Plain(e.Subject) == "$JS.API.CONSUMER.MSG.NEXT."+durable || strings.HasPrefix(e.Subject, "$JS.ACK."+durable+".")
 	}):
 	default:
 		return false

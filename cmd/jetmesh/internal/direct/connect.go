@@ -28,7 +28,7 @@ func withMesh(s *settings.Settings, cmd *cobra.Command, do func(ctx context.Cont
 		return err
 	}
 	defer nc.Close()
-	m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Logger: log})
+	m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Domain: s.NATS.Domain, Logger: log})
 	if err != nil {
 		return err
 	}

@@ -62,7 +62,7 @@ or a setting is wrong.`,
 }
 
 func doctorConfig(s *settings.Settings, timeout time.Duration) doctor.Config {
-	cfg := doctor.Config{DatabaseURL: s.DatabaseURL, Schema: outbox.Schema(s.Schema), Prefix: s.Prefix, Timeout: timeout}
+	cfg := doctor.Config{DatabaseURL: s.DatabaseURL, Schema: outbox.Schema(s.Schema), Prefix: s.Prefix, Domain: s.NATS.Domain, Timeout: timeout}
 	if s.NATSURL != "" {
 		cfg.ConnectNATS = func(ctx context.Context) (*nats.Conn, error) { return s.ConnectNATS(ctx, zerolog.Nop()) }
 	}

@@ -120,7 +120,7 @@ func (c *supportCollector) fromNATS(ctx context.Context) error {
 		return err
 	}
 	defer nc.Close()
-	m, err := mesh.New(nc, mesh.Config{Prefix: c.Prefix, Logger: zerolog.Nop()})
+	m, err := mesh.New(nc, mesh.Config{Prefix: c.Prefix, Domain: c.NATS.Domain, Logger: zerolog.Nop()})
 	if err != nil {
 		return err
 	}

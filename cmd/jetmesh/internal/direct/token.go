@@ -86,7 +86,7 @@ func revokeTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Cont
 	if err := await(connecting); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Logger: log})
+	m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Domain: s.NATS.Domain, Logger: log})
 	if err != nil {
 		return err
 	}

@@ -128,7 +128,9 @@ func newTopologyPermissions(s *settings.Settings) *cobra.Command {
 nats.conf holds the same for the prefix mesh. With --prefix, users and passwords get their own names.
 A server reads only its last authorization block, so name every other mesh on it:
 
-  jetmesh topology permissions --prefix shop --with mesh >> nats.conf`,
+  jetmesh topology permissions --prefix shop --with mesh >> nats.conf
+
+For the users of a leaf node, give the hub's JetStream domain in --nats-domain.`,
 		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var meshes []mesh.Names
@@ -148,7 +150,7 @@ A server reads only its last authorization block, so name every other mesh on it
 			if len(with) == 0 && s.Prefix != "mesh" {
 				fmt.Fprintln(cmd.ErrOrStderr(), "# This block replaces all users of the server. To keep those of another mesh, add --with mesh.")
 			}
-			_, err := fmt.Fprint(cmd.OutOrStdout(), natsroles.Shared(meshes, roles))
+			_, err := fmt.Fprint(cmd.OutOrStdout(), natsroles.Shared(meshes, roles, s.NATS.Domain))
 			return err
 		},
 	}

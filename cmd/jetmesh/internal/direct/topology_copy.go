@@ -20,7 +20,7 @@ import (
 const copyPermissions = `"$JS.SNAPSHOT.>", "$JS.API.STREAM.SNAPSHOT.*", "$JS.API.STREAM.RESTORE.*"`
 
 func newTopologyCopy(s *settings.Settings) *cobra.Command {
-	var url, keys, creds, ca string
+	var url, keys, creds, ca, domain string
 	var opts upkeep.CopyOptions
 	cmd := &cobra.Command{Use: "copy --to-nats-url URL", Short: "Copy all streams, buckets and durables to another NATS", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `Copy all streams, buckets and durables to another NATS, which has none of them yet.
@@ -38,7 +38,7 @@ During the copy, the admin user of both servers must also be allowed to publish 
 				return settings.NewUsageError(errors.New("where to? Give --to-nats-url, with the admin user of the new NATS"))
 			}
 			target := s.ForRole(mesh.RoleAdmin, url)
-			target.NATS.Keys, target.NATS.Creds, target.NATS.Ca = keys, creds, ca
+			target.NATS.Keys, target.NATS.Creds, target.NATS.Ca, target.NATS.Domain = keys, creds, ca, domain
 			return withMeshAndExitCodes(s, cmd, func(_ context.Context, from *mesh.Mesh) error {
 				return withMesh(target, cmd, func(ctx context.Context, to *mesh.Mesh) error {
 					opts.Copied = func(info *jetstream.StreamInfo) {
@@ -62,8 +62,9 @@ During the copy, the admin user of both servers must also be allowed to publish 
 	cmd.Flags().StringVar(&keys, "to-nats-keys", "", "as --nats-keys, for the new NATS")
 	cmd.Flags().StringVar(&creds, "to-nats-creds", "", "as --nats-creds, for the new NATS")
 	cmd.Flags().StringVar(&ca, "to-nats-ca", "", "as --nats-ca, for the new NATS")
+	cmd.Flags().StringVar(&domain, "to-nats-domain", "", "as --nats-domain, for the new NATS")
 	cmd.Flags().IntVar(&opts.Replicas, "to-replicas", 0, "replicas of the copies: 1 or 3 (default: as now)")
 	cmd.Flags().BoolVar(&opts.AllowRedelivery, "allow-redelivery", false, "copy from a cluster even if acked messages will be delivered again")
-	settings.CommandLineOnly(cmd, "to-nats-url", "to-nats-keys", "to-nats-creds", "to-nats-ca", "to-replicas", "allow-redelivery")
+	settings.CommandLineOnly(cmd, "to-nats-url", "to-nats-keys", "to-nats-creds", "to-nats-ca", "to-nats-domain", "to-replicas", "allow-redelivery")
 	return cmd
 }

@@ -17,7 +17,7 @@ func runCommands(ctx context.Context, s *settings.Settings, r *roleSet, topology
 	own := s.ForRole(mesh.RoleHandler, r.commandsURL)
 	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
-		m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleHandler, Logger: log})
+		m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Domain: s.NATS.Domain, Topology: topology, CreateStreams: true, Role: mesh.RoleHandler, Logger: log})
 		if err != nil {
 			return s.Explain(err)
 		}

@@ -34,7 +34,7 @@ func runRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, top
 
 // NewRelay creates any missing streams, and returns a relay that is ready to run together with its mesh.
 func NewRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, nc *nats.Conn, topology mesh.Topology, cfg outbox.RelayConfig, log zerolog.Logger) (*outbox.Relay, *mesh.Mesh, error) {
-	m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleRelay, Logger: log})
+	m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Domain: s.NATS.Domain, Topology: topology, CreateStreams: true, Role: mesh.RoleRelay, Logger: log})
 	if err != nil {
 		return nil, nil, s.Explain(err)
 	}

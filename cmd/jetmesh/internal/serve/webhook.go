@@ -101,7 +101,7 @@ func runWebhook(ctx context.Context, s *settings.Settings, r *roleSet, topology 
 	}
 	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
-		senders, err := NewWebhooks(s, &r.webhook, nc, mesh.Config{Prefix: s.Prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleWebhook, Logger: log})
+		senders, err := NewWebhooks(s, &r.webhook, nc, mesh.Config{Prefix: s.Prefix, Domain: s.NATS.Domain, Topology: topology, CreateStreams: true, Role: mesh.RoleWebhook, Logger: log})
 		if err != nil {
 			return err
 		}

@@ -24,6 +24,8 @@ import (
 type NATSSettings struct {
 	Keys, Ca, cert, key, nkey, Creds, inbox string
 
+	Domain string // the JetStream domain
+
 	user       string                 // the user whose key is read from the Keys folder; "" means admin
 	roles      map[mesh.Role]*roleKey // separate keys for the roles of `jetmesh serve`
 	flagPrefix string                 // prefix of the flags that set nkey and Creds, for error messages
@@ -37,6 +39,7 @@ func (n *NATSSettings) register(flags *pflag.FlagSet) {
 	flags.StringVar(&n.nkey, "nats-nkey", "", "NKEY seed file for logging in to NATS (JETMESH_NATS_NKEY)")
 	flags.StringVar(&n.Creds, "nats-creds", "", "NATS credentials file, with a JWT and its seed (JETMESH_NATS_CREDS)")
 	flags.StringVar(&n.inbox, "nats-inbox", "", "inbox prefix, such as _INBOX_relay, if the URL has no user (JETMESH_NATS_INBOX)")
+	flags.StringVar(&n.Domain, "nats-domain", "", "JetStream domain of the mesh, if NATS is a leaf node (JETMESH_NATS_DOMAIN)")
 }
 
 func (n *NATSSettings) check() error {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/setting"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -59,6 +60,9 @@ func (s *Settings) Complete(cmd *cobra.Command) error {
 		s.NATS.user = names.User(mesh.RoleAdmin)
 	} else if errors.As(err, &fieldErr) {
 		errs = append(errs, fmt.Errorf("%s %s", s.Origin("prefix"), fieldErr.Reason))
+	}
+	if errors.As(check.Domain(s.NATS.Domain), &fieldErr) {
+		errs = append(errs, fmt.Errorf("%s %s", s.Origin("nats-domain"), fieldErr.Reason))
 	}
 	if err := outbox.Schema(s.Schema).Check(); err != nil {
 		errs = append(errs, fmt.Errorf("%s %s", s.Origin("schema"), strings.TrimPrefix(err.Error(), "outbox: schema ")))
