@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -131,6 +134,25 @@ var checkAccountSpace = check{"nats.storage", func(ctx context.Context, e *exami
 	if err != nil {
 		return nil, fmt.Errorf("ask for JetStream's limits: %w", err)
 	}
+	if len(info.Tiers) == 0 {
+		return []Finding{accountSpaceFinding(info.Tier, "max_file")}, nil
+	}
+	var findings []Finding
+	for _, name := range slices.Sorted(maps.Keys(info.Tiers)) {
+		if tier := info.Tiers[name]; tier.Limits.MaxStore != 0 {
+			if replicas, _ := strconv.ParseUint(strings.TrimPrefix(name, "R"), 10, 8); replicas > 1 {
+				tier.Store /= replicas // the usage counts every replica, and the limit one
+			}
+			f := accountSpaceFinding(tier, "disk storage in tier "+name)
+			f.Subject = name
+			findings = append(findings, f)
+		}
+	}
+	return findings, nil
+}}
+
+// accountSpaceFinding reports how full an account, or one of its tiers, is. setting names the limit.
+func accountSpaceFinding(info jetstream.Tier, setting string) Finding {
 	used, limit := int64(info.Store), info.Limits.MaxStore
 	f := ok("%s stored, the account has no limit. NATS does not report free disk space to clients", formatBytes(used)).
 		fact("bytes", used).fact("maxBytes", limit).fact("reservedBytes", info.ReservedStore)
@@ -139,10 +161,10 @@ var checkAccountSpace = check{"nats.storage", func(ctx context.Context, e *exami
 		f.Found = fmt.Sprintf("%s stored of the account's %s (%.0f %%), %s reserved", formatBytes(used), formatBytes(limit), 100*share, formatBytes(int64(info.ReservedStore)))
 		switch {
 		case share > streamFullErrorRatio:
-			f = f.level(Error, "raise the account's max_file: when it is full, nothing is published")
+			f = f.level(Error, "raise the account's %s: when it is full, nothing is published", setting)
 		case share > streamFullWarningRatio:
-			f = f.level(Warning, "raise the account's max_file before it is full")
+			f = f.level(Warning, "raise the account's %s before it is full", setting)
 		}
 	}
-	return []Finding{f}, nil
-}}
+	return f
+}

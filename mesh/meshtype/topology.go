@@ -8,7 +8,7 @@ import (
 
 // Topology is the size of a mesh's streams. Zero values mean the defaults.
 type Topology struct {
-	Replicas     int   // 1, or 3 on a cluster; default: same as the existing streams, else 1
+	Replicas     int   // 1, or 3 on a cluster; default: same as the existing streams, else the fewest that the account allows
 	MaxBytes     int64 // size of the events stream; default 4 GiB. A full stream pauses the relays
 	MaxDeadBytes int64 // size of the dead-letter stream; default 1 GiB
 	MaxLedger    int64 // bytes each for failure records, outcomes, the admin bucket and the audit log; default 512 MiB

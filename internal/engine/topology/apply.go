@@ -77,7 +77,9 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 	var errs []error
 	var refusal error
 	mayCreate := sync.OnceValue(func() bool {
-		refusal = m.checkNotElsewhere(ctx)
+		if refusal = m.checkNotElsewhere(ctx); refusal == nil {
+			refusal = m.checkRoom(ctx, t)
+		}
 		return refusal == nil
 	})
 	for _, want := range requiredStreams(t, m.bus.Names) {

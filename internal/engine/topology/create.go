@@ -33,7 +33,7 @@ const fallbackMaxBytes = 128 << 20
 // settings in asked.
 func (m *Manager) createStream(ctx context.Context, t meshtype.Topology, asked, cfg jetstream.StreamConfig) (_ jetstream.Stream, err error) {
 	if t.Replicas == 0 {
-		if cfg.Replicas, err = m.existingReplicas(ctx); err != nil {
+		if cfg.Replicas, err = m.defaultReplicas(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -65,8 +65,9 @@ func (m *Manager) createStream(ctx context.Context, t meshtype.Topology, asked, 
 	}
 }
 
-// existingReplicas is the number of replicas of the mesh's first stream that exists, or 1.
-func (m *Manager) existingReplicas(ctx context.Context) (int, error) {
+// defaultReplicas is the number of replicas of the mesh's first stream that exists. Without one it is 1, or 3 if the
+// account has a tier only for that.
+func (m *Manager) defaultReplicas(ctx context.Context) (int, error) {
 	for _, cfg := range requiredStreams(meshtype.Topology{}, m.bus.Names) {
 		s, err := m.bus.JS.Stream(ctx, cfg.Name)
 		if err == nil {
@@ -75,6 +76,14 @@ func (m *Manager) existingReplicas(ctx context.Context) (int, error) {
 		if !errors.Is(err, jetstream.ErrStreamNotFound) {
 			return 0, err
 		}
+	}
+	account, err := m.bus.JS.AccountInfo(ctx)
+	if err != nil {
+		return 0, err
+	}
+	_, _, one := natsconn.TierOf(account, 1)
+	if _, _, three := natsconn.TierOf(account, 3); three && !one {
+		return 3, nil
 	}
 	return 1, nil
 }

@@ -34,10 +34,14 @@ func RefusedWith(err error, code jetstream.ErrorCode) (limit string, is bool) {
 }
 
 // PutWithinAckLimit calls put to create or update a consumer. If the server, account or stream limits max_ack_pending,
-// it retries with that limit.
+// it retries with that limit. If the account has no tier for one replica, it retries with three.
 func PutWithinAckLimit(ctx context.Context, cfg jetstream.ConsumerConfig, put func(context.Context, jetstream.ConsumerConfig) (jetstream.Consumer, error)) (jetstream.Consumer, error) {
 	for {
 		c, err := put(ctx, cfg)
+		if _, noTier := RefusedWith(err, codeNoTier); noTier && cfg.Replicas <= 1 {
+			cfg.Replicas = 3
+			continue
+		}
 		text, _ := RefusedWith(err, codeMaxAckPendingExceeded)
 		limit, _ := strconv.Atoi(text)
 		if limit <= 0 || limit >= cfg.MaxAckPending {

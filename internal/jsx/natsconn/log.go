@@ -168,10 +168,22 @@ func (f *connectWatcher) warn() *nats.Conn {
 	case !f.warnedAuth && errors.Is(f.cause, nats.ErrAuthorization):
 		f.warnedAuth = true
 		f.log.logger().Warn().Fields(f.server).Err(f.cause).Msg("NATS does not accept the user or its password, trying again")
+	case !f.warnedAuth && ExplainLongLogin(f.cause) != nil:
+		f.warnedAuth = true
+		f.log.logger().Warn().Fields(f.server).Err(ExplainLongLogin(f.cause)).Msg("NATS does not accept so long a login, trying again")
 	case !f.warned:
 		f.log.logger().Warn().Fields(f.server).Err(f.cause).Msg("cannot connect to NATS, trying again: check the address and port")
 	}
 	f.warned = true
 	f.timer.Reset(connectGrace)
 	return f.nc
+}
+
+// ExplainLongLogin adds the remedy to the error of a login that exceeds the server's max_control_line, as a JWT with
+// the admin role's permissions does. It returns nil for any other error.
+func ExplainLongLogin(err error) error {
+	if err == nil || !strings.Contains(strings.ToLower(err.Error()), "maximum control line exceeded") {
+		return nil
+	}
+	return errors.New("the user's JWT is longer than the server accepts: set `max_control_line: 32768` in the configuration of each NATS server")
 }

@@ -15,7 +15,9 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh"
 )
 
@@ -31,11 +33,15 @@ func newTopologyApply(s *settings.Settings) *cobra.Command {
 	var hooks mesh.WebhookStreams
 	var change, queues bool
 	var sizes map[string]int64
+	var total int64
 	cmd := &cobra.Command{
 		Use:   "apply",
 		Short: "Create missing streams and buckets, and check existing ones",
 		Long: `Create missing streams and buckets, and check existing ones, one line for each.
 A stream that differs is named, and the exit code is 1.
+
+Nothing is created unless the account has room for all streams. --total-bytes divides one size
+among them.
 
 With --change, existing streams get the replicas and sizes that are given. No message is deleted:
 
@@ -49,10 +55,18 @@ Relays and handlers only check that the streams exist.`,
 			if len(sizes) > 0 && !change {
 				return settings.NewUsageError(errors.New("--size needs --change"))
 			}
+			if total != 0 && (len(sizes) > 0 || t.MaxBytes != 0 || t.MaxCommandBytes != 0 || hooks.QueueBytes != 0 || hooks.FailureBytes != 0) {
+				return settings.NewUsageError(errors.New("--total-bytes sets the size of every stream: leave out the other sizes"))
+			}
 			return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) (err error) {
 				if !queues && (hooks.QueueBytes != 0 || hooks.QueueDepth != 0) {
 					if has, err := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues()); err == nil && !has {
 						return settings.NewUsageError(errors.New("there are no webhook queues to size: add --webhook-queues"))
+					}
+				}
+				if total != 0 {
+					if err := divide(ctx, m, total, &t, &hooks); err != nil {
+						return err
 					}
 				}
 				var states []mesh.StreamState
@@ -85,14 +99,33 @@ Relays and handlers only check that the streams exist.`,
 		},
 	}
 	settings.RegisterTopology(cmd.Flags(), &t)
+	cmd.Flags().Int64Var(&total, "total-bytes", 0, "size of all streams together, on one replica (default: each has its default size)")
 	cmd.Flags().BoolVar(&change, "change", false, "alter the replicas and sizes of streams that exist")
 	cmd.Flags().StringToInt64Var(&sizes, "size", nil, "with --change: the size of a stream, as `STREAM=BYTES`")
 	cmd.Flags().BoolVar(&queues, "webhook-queues", false, "move webhook endpoints to queues, to have more than 200; cannot be undone, so upgrade all processes first")
 	cmd.Flags().Int64Var(&hooks.QueueBytes, "webhook-queue-bytes", 0, "set the size of all webhook queues together (default 512 MiB)")
 	cmd.Flags().Int64Var(&hooks.QueueDepth, "webhook-queue-depth", 0, "set how many events one endpoint's queue holds (default 10000)")
 	cmd.Flags().Int64Var(&hooks.FailureBytes, "webhook-failure-bytes", 0, "set the size of the log of failed webhook requests (default 128 MiB)")
-	settings.CommandLineOnly(cmd, "change", "size")
+	settings.CommandLineOnly(cmd, "change", "size", "total-bytes")
 	return cmd
+}
+
+// divide sets the sizes in t and hooks to shares of total.
+func divide(ctx context.Context, m *mesh.Mesh, total int64, t *mesh.Topology, hooks *mesh.WebhookStreams) error {
+	if err := m.CheckServer(ctx); err != nil {
+		return err
+	}
+	limits, err := natsconn.Of(m.JetStream()).AccountLimits(ctx)
+	if err != nil {
+		return err
+	}
+	sizes, hookSizes, err := topology.Divide(total, limits.MaxStreamBytes)
+	if field, wrong := errors.AsType[*mesh.FieldError](err); wrong {
+		return settings.NewUsageError(errors.New("--total-bytes " + field.Reason))
+	}
+	t.MaxBytes, t.MaxDeadBytes, t.MaxLedger = sizes.MaxBytes, sizes.MaxDeadBytes, sizes.MaxLedger
+	hooks.QueueBytes, hooks.FailureBytes = hookSizes.QueueBytes, hookSizes.FailureBytes
+	return err
 }
 
 // streamsError replaces err's text with a count of the misconfigured streams, whose details were already printed.

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"jetmesh/internal/input"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh"
 )
 
@@ -184,7 +185,7 @@ func isRefusal(err error) bool {
 	var remote *net.OpError // a TLS alert from the server
 	return errors.Is(err, nats.ErrAuthorization) || errors.Is(err, nats.ErrAuthExpired) || errors.Is(err, nats.ErrSecureConnRequired) ||
 		errors.Is(err, nats.ErrSecureConnWanted) || closedAfterHandshake(err) || errors.As(err, &verify) || errors.As(err, &alert) ||
-		errors.As(err, &remote) && remote.Op == "remote error"
+		errors.As(err, &remote) && remote.Op == "remote error" || natsconn.ExplainLongLogin(err) != nil
 }
 
 // closedAfterHandshake reports whether the server closed the connection right after the TLS handshake. A rejected
@@ -201,6 +202,8 @@ func explainConnectError(err error) error {
 		return nil
 	case errors.Is(err, nats.ErrAuthorization):
 		return fmt.Errorf("connect to NATS: the server does not accept the user, its password or its NKEY (JETMESH_NATS_URL, --nats-nkey, --nats-creds): %w", err)
+	case natsconn.ExplainLongLogin(err) != nil:
+		return fmt.Errorf("connect to NATS: %w", natsconn.ExplainLongLogin(err))
 	case errors.As(err, &verify):
 		return fmt.Errorf("connect to NATS: the server's certificate is not signed by a trusted CA (--nats-ca): %w", err)
 	case errors.Is(err, nats.ErrSecureConnRequired), closedAfterHandshake(err), strings.Contains(err.Error(), "certificate required"), strings.Contains(err.Error(), "bad certificate"):

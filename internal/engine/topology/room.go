@@ -1,0 +1,93 @@
+package topology
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/engine/check"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/setting"
+	"jetmesh/mesh/meshtype"
+)
+
+// minTotalBytes is the smallest total size whose smallest stream still holds a few messages of 1 MiB.
+const minTotalBytes = 128 << 20
+
+// Divide returns the sizes at which all streams of a mesh, the optional ones included, reserve at most total bytes on
+// one replica. The proportions are about those of the defaults. No size exceeds maxStream, unless that is 0.
+func Divide(total, maxStream int64) (t meshtype.Topology, hooks meshtype.WebhookStreams, err error) {
+	if total < minTotalBytes {
+		return t, hooks, check.Errorf("totalBytes", "must be at least %d, not %d", minTotalBytes, total)
+	}
+	capped := func(size int64) int64 { return min(size, cmp.Or(maxStream, size)) }
+	t.MaxLedger, t.MaxDeadBytes = capped(total/24), capped(total/12)
+	hooks.QueueBytes, hooks.FailureBytes = t.MaxLedger, min(t.MaxLedger, 128<<20)
+	rest := total - hooks.QueueBytes - hooks.FailureBytes
+	for _, cfg := range requiredStreams(t, meshtype.Names{})[1:] { // all but the events stream
+		rest -= cmp.Or(cfg.MaxBytes, min(t.MaxLedger, fallbackMaxBytes))
+	}
+	t.MaxBytes = capped(rest)
+	return t, hooks, nil
+}
+
+// checkRoom returns an error if the account's limits leave no room for the missing streams, so that none is created.
+// A server does not report its own max_file_store, nor what the replicas of streams reserve in an account without
+// tiers, so a creation can still fail.
+func (m *Manager) checkRoom(ctx context.Context, t meshtype.Topology) error {
+	if !m.bus.JS.Rights(ctx, m.bus.Log).AllowsAll(jetstream.DefaultAPIPrefix + "STREAM.CREATE." + m.bus.Names.EventsStream()) {
+		return nil // the refused creation says more
+	}
+	// Ask before the lookups, so that a stream that another process creates meanwhile is not counted twice.
+	account, err := m.bus.JS.AccountInfo(ctx)
+	if err != nil {
+		return fmt.Errorf("mesh: ask for JetStream's limits: %w", err)
+	}
+	replicas := t.Replicas
+	if replicas == 0 {
+		if replicas, err = m.defaultReplicas(ctx); err != nil {
+			return fmt.Errorf("mesh: look up streams: %w", err)
+		}
+	}
+	tier, name, ok := natsconn.TierOf(account, replicas)
+	if !ok {
+		return fmt.Errorf("mesh: the NATS account has no tier %s with file storage: have it added, or set %s to a tier that the account has",
+			name, setting.Name("Topology.Replicas", "--replicas"))
+	}
+	limits, of, copies := tier.Limits, "the NATS account", int64(replicas)
+	if name != "" {
+		of, copies = "tier "+name+" of the NATS account", 1 // a tier's limit is for one replica
+	}
+	var streams int
+	var needed int64
+	asked := requiredStreams(t, m.bus.Names)
+	for i, cfg := range requiredStreams(withDefaults(t), m.bus.Names) {
+		if _, err := m.bus.JS.Stream(ctx, cfg.Name); !errors.Is(err, jetstream.ErrStreamNotFound) {
+			continue
+		}
+		if limits.MaxBytesRequired && cfg.MaxBytes == 0 {
+			cfg.MaxBytes = min(withDefaults(t).MaxLedger, fallbackMaxBytes)
+		}
+		if limit := limits.StoreMaxStreamBytes; limit > 0 && cfg.MaxBytes > limit {
+			if asked[i].MaxBytes > 0 {
+				return fmt.Errorf("mesh: %s allows a stream %d bytes (disk_max_stream_bytes), and %s is to have %d: give a smaller size", of, limit, cfg.Name, cfg.MaxBytes)
+			}
+			cfg.MaxBytes = limit
+		}
+		streams, needed = streams+1, needed+cfg.MaxBytes
+	}
+	if limits.MaxStreams > 0 && tier.Streams+streams > limits.MaxStreams {
+		return fmt.Errorf("mesh: %s allows %d streams and has %d, and the mesh needs %d more: have max_streams raised", of, limits.MaxStreams, tier.Streams, streams)
+	}
+	if free := max(limits.MaxStore-int64(tier.ReservedStore), 0) / copies; limits.MaxStore > 0 && needed > free {
+		remedy := "have its storage limit raised"
+		if streams == len(asked) && free >= minTotalBytes {
+			remedy += fmt.Sprintf(", or run `jetmesh topology apply --total-bytes %d`", free)
+		}
+		return fmt.Errorf("mesh: the missing streams need %d bytes, and %s has room for %d: %s", needed, of, free, remedy)
+	}
+	return nil
+}
