@@ -75,6 +75,9 @@ func (cfg *Config) prepare() error {
 	if cfg.NATSPort < 0 || cfg.NATSPort > 65535 {
 		errs = append(errs, check.Errorf("NATSPort", "must be between 0 and 65535, not %d", cfg.NATSPort))
 	}
+	if cfg.Mesh.Domain != "" {
+		errs = append(errs, check.Errorf("Mesh.Domain", "is for leaf nodes, and the embedded NATS is none: leave it empty"))
+	}
 	if cfg.Admin.Anonymous {
 		errs = append(errs, check.Errorf("Admin.Anonymous", "is refused, since a proxy can expose even a loopback address: use the token in Dir"))
 	}

@@ -100,6 +100,7 @@ func TestWrongSettingsOfThePartsAreFoundBeforeWaiting(t *testing.T) {
 		"concurrency":        {Subscriptions: invalid},
 		"relay.retention":    {RelayConfig: outbox.RelayConfig{Retention: time.Second}},
 		"checkpointInterval": {Mesh: mesh.Config{CheckpointInterval: -1}},
+		"Mesh.Domain":        {Mesh: mesh.Config{Domain: "hub"}},
 		"hosts":              {Admin: admin.Config{Hosts: []string{"shop:8090"}}},
 		"Admin.Login":        {Admin: admin.Config{Login: func(*http.Request) (*admin.User, error) { return nil, nil }}},
 	} {

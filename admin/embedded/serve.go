@@ -47,7 +47,7 @@ func (s *Server) serve(ctx, held context.Context, dir *folder, l *lease) (err er
 		nc.Close()
 	}()
 	defer context.AfterFunc(held, nc.Close)()
-	m, err := mesh.New(nc, mesh.Config{Prefix: s.cfg.Mesh.Prefix, Domain: s.cfg.Mesh.Domain, Role: mesh.RoleAdmin, TracerProvider: s.cfg.Mesh.TracerProvider, Logger: s.cfg.Logger})
+	m, err := mesh.New(nc, mesh.Config{Prefix: s.cfg.Mesh.Prefix, Role: mesh.RoleAdmin, TracerProvider: s.cfg.Mesh.TracerProvider, Logger: s.cfg.Logger})
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,9 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,10 +18,12 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -295,5 +300,84 @@ func TestDomainIsOneToken(t *testing.T) {
 	var out output
 	if run(t.Context(), []string{"topology", "permissions", "--nats-domain", "a.b"}, &out, &out); !out.Has("--nats-domain must be one word") {
 		t.Errorf("got %s, want the flag to be refused", &out)
+	}
+}
+
+func TestAdminServerWorksBehindALeafNode(t *testing.T) {
+	t.Parallel()
+	_, leaf, _ := startLeaf(t, hubDomain, ownJetStream, "hub")
+	leaf.domain = "hub"
+	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
+	url, _ := leaf.login(mesh.RoleAdmin)
+	address := fmt.Sprintf("127.0.0.1:%d", freeport.Take())
+	serveHere(t, env, "--roles=admin", "--admin-listen", address, "--nats-url", url, "--nats-domain=hub",
+		"--database-url", env.Pool.Config().ConnString()).await("/readyz", http.StatusOK)
+	token := regexp.MustCompile(`mesh_\S+`).FindString(leaf.expect(t, exitOK, "mesh_", "token", "create", "--name=ann", "--permission=*"))
+	file := filepath.Join(t.TempDir(), "token")
+	write(t, file, []byte(token))
+	for _, args := range [][]string{{"overview"}, {"audit"}} {
+		var out output
+		meshtest.Await(t, args[0]+" to succeed", func() bool {
+			code := run(t.Context(), append(args, "--admin-url", "http://"+address, "--token-file", file), &out, &out)
+			if code == exitUsage {
+				t.Fatal(&out)
+			}
+			return code == exitOK
+		})
+	}
+}
+
+// The subscriber stands in for a cluster's stream that is being deleted: it still answers, but no lookup finds it.
+func TestVanishingStreamIsNotTakenForAnotherDomain(t *testing.T) {
+	t.Parallel()
+	s := startNATS(t, "jetstream { max_file_store: 4GB }")
+	c := companyNATS{login: func(mesh.Role) (string, string) { return s.ClientURL(), "" }}
+	m := c.mesh(t, mesh.RoleHandler, mesh.Config{})
+	last := must(m.Conn().Subscribe("mesh.outcomes.*", func(msg *nats.Msg) { _ = msg.Respond([]byte(`{"stream":"MESH_OUTCOMES"}`)) }))(t)
+	if err := last.AutoUnsubscribe(1); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
+		t.Errorf("got %v, want the streams to be created", err)
+	}
+}
+
+// This user may not ask for its rights, so only its role tells what it may publish.
+func TestRelayThatMissesItsStreamsIsDeniedNothing(t *testing.T) {
+	t.Parallel()
+	s := startNATS(t, `jetstream { max_file_store: 4GB }
+		authorization { users: [{user: a, password: a, permissions: {publish: {deny: ["mesh.outcomes.*", "$SYS.>"]}}}] }`)
+	nc := must(nats.Connect(s.ClientURL(), nats.UserInfo("a", "a"), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})))(t)
+	defer nc.Close()
+	err := must(mesh.New(nc, mesh.Config{Role: mesh.RoleRelay, Logger: meshtest.Logger(t)}))(t).EnsureTopology(t.Context())
+	if missing, ok := errors.AsType[*mesh.TopologyError](err); !ok || !missing.Missing {
+		t.Errorf("got %v, want missing streams", err)
+	}
+	if err := nc.LastError(); err != nil && strings.Contains(err.Error(), "probe") {
+		t.Errorf("got %v, want no denied probe", err)
+	}
+}
+
+func TestDevIgnoresTheDomainOfAnotherServer(t *testing.T) {
+	inProcesses(t)
+	startDev(t, []string{"JETMESH_NATS_DOMAIN=hub"}, "--data", preparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--rate", "0", "--admin-listen", "127.0.0.1:0")
+}
+
+// A leaf node always reports a cluster name, so only the durable tells `topology copy` whether the hub is a cluster.
+func TestCopyThroughALeafNodeCountsWhatAClusterWouldRepeat(t *testing.T) {
+	t.Parallel()
+	_, leaf, _ := startLeaf(t, hubDomain, "", "hub")
+	leaf.domain = "hub"
+	m := leaf.mesh(t, mesh.RoleAdmin, mesh.Config{})
+	for range 3 {
+		must(m.JetStream().Publish(t.Context(), "mesh.replay.a", nil))(t)
+	}
+	durable := &jetstream.ConsumerInfo{Stream: m.Names.EventsStream(), NumAckPending: 1}
+	durable.Config.FilterSubject, durable.Delivered.Stream = "mesh.replay.a", 3
+	for cluster, want := range map[string]uint64{"": 0, "hub": 2} {
+		durable.Cluster = &jetstream.ClusterInfo{Name: cluster}
+		if got := must(m.Engine(sibling.Only).Registry.RepeatedAfterSnapshot(t.Context(), durable))(t); got != want {
+			t.Errorf("cluster %q: got %d repeated messages, want %d", cluster, got, want)
+		}
 	}
 }

@@ -33,7 +33,8 @@ const snapshotResetVersion = "2.15.0"
 // RepeatedAfterSnapshot counts the acked messages that a durable would deliver again if its stream were restored from a
 // snapshot.
 func (reg *Registry) RepeatedAfterSnapshot(ctx context.Context, d *jetstream.ConsumerInfo) (uint64, error) {
-	if d.NumAckPending == 0 || reg.bus.Conn.ConnectedClusterName() == "" || !bus.VersionAtLeast(reg.bus.Conn.ConnectedServerVersion(), snapshotResetVersion) {
+	clustered := d.Cluster != nil && d.Cluster.Name != "" // the connected server may be a leaf node
+	if d.NumAckPending == 0 || !clustered || !bus.VersionAtLeast(reg.bus.Conn.ConnectedServerVersion(), snapshotResetVersion) {
 		return 0, nil
 	}
 	stream, err := reg.bus.JS.Stream(ctx, d.Stream)

@@ -77,8 +77,8 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 	var errs []error
 	var refusal error
 	mayCreate := sync.OnceValue(func() bool {
-		if refusal = m.checkNotElsewhere(ctx); refusal == nil {
-			refusal = m.checkRoom(ctx, t)
+		if refusal = confirmed(ctx, m.checkNotElsewhere); refusal == nil {
+			refusal = confirmed(ctx, func(ctx context.Context) error { return m.checkRoom(ctx, t) })
 		}
 		return refusal == nil
 	})

@@ -22,6 +22,7 @@ import (
 
 // startNATS starts a NATS server with nats.conf. Passwords persist across starts, so that saved URLs stay valid.
 func (d *dev) startNATS(context.Context) error {
+	d.NATS.Domain = "" // like the other NATS settings in the environment, it is meant for another server
 	names, err := mesh.NewNames(d.Prefix)
 	if err != nil {
 		return settings.NewUsageError(err)
