@@ -11,10 +11,12 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/backup"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/hooktaps"
+	"jetmesh/admin/internal/oidclogin"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/overview"
 	"jetmesh/admin/internal/sagadeaths"
@@ -38,6 +40,7 @@ type Admin struct {
 	cfg    Config
 	log    zerolog.Logger
 	server *server.Server
+	oidc   *oidclogin.Login              // nil without a provider
 	loops  []func(context.Context) error // the background loops that Run starts
 
 	deps    *handler.Deps // the dependencies that all handlers share
@@ -64,6 +67,10 @@ func New(cfg Config) (*Admin, error) {
 		return nil, err
 	}
 	a := &Admin{Service: newService(cfg, notifier, copies), cfg: cfg, log: cfg.Logger}
+	groups := access.NewGroups(cfg.Groups)
+	if a.oidc, err = cfg.oidcLogin(groups); err != nil {
+		return nil, err
+	}
 	a.deps = a.currentDeps()
 	health := &Health{
 		DB: cfg.DB, Roles: []string{"admin"}, Schema: cfg.Schema, Conn: cfg.Mesh.Conn, Mesh: func() *mesh.Mesh { return cfg.Mesh },
@@ -73,6 +80,7 @@ func New(cfg Config) (*Admin, error) {
 		Spec: apiSpec, Deps: a.deps, Handlers: a.newHandlers(), Hosts: cfg.Hosts, Anonymous: cfg.Anonymous,
 		RequestTimeout: cfg.RequestTimeout, MaxInFlight: cfg.MaxInFlight, MaxConns: cfg.MaxConns,
 		ProxyUserHeader: cfg.ProxyUserHeader, TrustedProxies: proxies, Login: cfg.login(), MountHealth: health.Mount, Logger: a.log,
+		OIDC: a.oidc, Groups: groups, ProxyGroupsHeader: cfg.ProxyGroupsHeader,
 	})
 	if err != nil {
 		return nil, err
@@ -109,6 +117,9 @@ func (a *Admin) currentDeps() *handler.Deps {
 	d.Console = handler.ConsoleSettings{
 		URL: cfg.ConsoleURL, TraceURL: cfg.TraceURL, RunbookURL: cfg.RunbookURL, HiddenFields: cfg.HiddenFields, Environment: cfg.Environment,
 		LogoutURL: cfg.LogoutURL,
+	}
+	if a.oidc != nil {
+		d.LoginProviderError = a.oidc.ProviderError
 	}
 	return d
 }

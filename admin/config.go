@@ -45,6 +45,12 @@ type Config struct {
 	// to return to, as in "/login?next={next}". Without LogoutURL the console shows no "Log out".
 	LoginURL, LogoutURL string
 
+	// OIDC lets people log in at your company's OpenID Connect provider. It needs ConsoleURL and Groups.
+	OIDC OIDC
+	// Groups gives permissions to the groups that OIDC or ProxyGroupsHeader names: the sets "viewer", "operator" and
+	// "admin", or names from [Permissions]. A person has the permissions of all their groups, and is refused without any.
+	Groups map[string][]string
+
 	RequestTimeout time.Duration // time allowed for handling a request; default 10s, at most 25s
 	MaxInFlight    int           // limit on concurrent requests; default 64. Further requests get 429
 	MaxConns       int           // limit on concurrent connections; default 256
@@ -62,9 +68,12 @@ type Config struct {
 	// HiddenFields names the JSON fields whose values are hidden in all payloads.
 	HiddenFields []string
 	// ProxyUserHeader is the header that names the user for the audit log, in requests from TrustedProxies. Such requests still need a
-	// token.
+	// token, unless ProxyGroupsHeader is set.
 	ProxyUserHeader string
 	TrustedProxies  []string // networks such as 10.0.0.0/8
+	// ProxyGroupsHeader is the header that lists the user's groups, separated by commas, in requests from TrustedProxies.
+	// The user then needs no token. The proxy must remove both headers from its clients' requests.
+	ProxyGroupsHeader string
 
 	// CommandRetention is how long a compensation command is kept after an operator has skipped it or marked it as
 	// succeeded; default 30 days. Use the same value for executors.
@@ -141,5 +150,5 @@ func (cfg *Config) prepare() (proxies []*net.IPNet, errs []error) {
 		wrong("consoleEnvironment", "must have at most 32 characters")
 	}
 	cfg.ConsoleURL = strings.TrimSuffix(cfg.ConsoleURL, "/")
-	return proxies, errs
+	return proxies, append(errs, cfg.prepareLogin()...)
 }

@@ -38,7 +38,7 @@ type User struct {
 	ID string
 	// Name appears in the console and the audit log. It is required.
 	Name string
-	// Permissions holds names from [Permissions], or "*" for all.
+	// Permissions holds names from [Permissions], the sets "viewer", "operator" and "admin", or "*" for all.
 	Permissions []string
 	// Tenant limits the user to one customer's webhook endpoints. Permissions is then ignored.
 	Tenant *Tenant
@@ -55,6 +55,6 @@ func (cfg *Config) login() *server.Login {
 		if u == nil || err != nil {
 			return nil, err
 		}
-		return &access.Person{ID: u.ID, Name: u.Name, Permissions: u.Permissions, Tenant: (*access.Tenant)(u.Tenant)}, nil
+		return &access.Person{ID: u.ID, Name: u.Name, Permissions: access.Expand(u.Permissions), Tenant: (*access.Tenant)(u.Tenant)}, nil
 	}}
 }

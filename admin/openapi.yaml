@@ -3263,7 +3263,7 @@ components:
         permissions: {type: array, items: {type: string}}
         expiresAt: {type: string, format: date-time, description: 'absent: never'}
         tenant: {type: string, description: 'of a token that manages this tenant''s webhook endpoints and nothing else'}
-        person: {type: boolean, description: 'the caller has no token: the login of the host program named them'}
+        person: {type: boolean, description: 'the caller has no token: a login provider, a proxy or the host program named them'}
         logoutUrl: {type: string, description: 'the page that logs a person out'}
         mesh: {type: string, description: its prefix}
         environment: {type: string, description: 'the name of this installation, such as production'}

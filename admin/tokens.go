@@ -2,8 +2,6 @@ package admin
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -69,21 +67,20 @@ func NewTokens(m *mesh.Mesh, log zerolog.Logger) *Tokens {
 }
 
 // Create stores a new token and returns its text, which is not stored and cannot be read again. name has 1 to 128
-// bytes. permissions has at least one of [Permissions], or "*". A token with a lifetime of 0 never expires.
+// bytes. permissions has at least one of [Permissions], of the sets "viewer", "operator" and "admin", or "*". The token
+// stores a set's permissions, not its name. A token with a lifetime of 0 never expires.
 func (t *Tokens) Create(ctx context.Context, name string, permissions []string, lifetime time.Duration) (Token, string, error) {
 	all, err := Permissions()
 	if err != nil {
 		return Token{}, "", err
 	}
 	if len(permissions) == 0 {
-		return Token{}, "", &mesh.FieldError{Field: "permission", Reason: "is missing: give one or more of " + strings.Join(all, ", ") + ", or *"}
+		return Token{}, "", &mesh.FieldError{Field: "permission", Reason: "is missing: give one or more of viewer, operator, admin, " + strings.Join(all, ", ") + ", or *"}
 	}
-	for _, p := range permissions {
-		if p != "*" && !slices.Contains(all, p) {
-			return Token{}, "", &mesh.FieldError{Field: "permission", Reason: fmt.Sprintf("%.80q is not a permission: choose from %s, and *", p, strings.Join(all, ", "))}
-		}
+	if err := access.CheckNames(permissions, all); err != nil {
+		return Token{}, "", &mesh.FieldError{Field: "permission", Reason: err.Error()}
 	}
-	token, text, err := t.store.Create(ctx, access.Token{Name: name, Permissions: slices.Compact(slices.Sorted(slices.Values(permissions)))}, lifetime)
+	token, text, err := t.store.Create(ctx, access.Token{Name: name, Permissions: access.Expand(permissions)}, lifetime)
 	return publicToken(token), text, err
 }
 

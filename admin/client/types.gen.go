@@ -1841,7 +1841,7 @@ type Me struct {
 	Name        string   `json:"name"`
 	Permissions []string `json:"permissions"`
 
-	// Person the caller has no token: the login of the host program named them
+	// Person the caller has no token: a login provider, a proxy or the host program named them
 	Person bool `json:"person,omitempty,omitzero"`
 
 	// RunbookUrl for a failure, with {consumer} and {eventType} in their places

@@ -33,12 +33,14 @@ func TestSupportFileHasEveryPartAndNoSecret(t *testing.T) {
 	t.Setenv("JETMESH_NATS_URL", strings.Replace(server.URL(), "://", "://ann:hush-nats@", 1))
 	t.Setenv("JETMESH_CONFIG", settingsFile(t, "smtp-password: hush-smtp", "max-lag: 4711"))
 	t.Setenv("JETMESH_SMTP_PASSWORD_FILE", settingsFile(t, `hush"file`))
+	t.Setenv("JETMESH_ADMIN_OIDC_CLIENT_SECRET", "hush-oidc")
+	t.Setenv("JETMESH_ADMIN_OIDC_CLIENT_SECRET_FILE", settingsFile(t, "hush-client"))
 	t.Setenv("JETMESH_CONSOLE_RUNBOOK_URL", "https://wiki.example.com/?api_key=hush-d&sig=hush-e")
 	log := settingsFile(t, `{"level":"info","message":"hush, all is well"}`,
 		`{"level":"error","event_id":"e-42","error":"no mailbox ann@example.com"}`, `WRN failed error="no mailbox ann@example.com" command_id=c-42`,
 		`{"level":"warn","error":"Post \"https://chat.example.com/services/hush?k=hush\": EOF, hush\"file, {\"secret\":\"a hush\"}","password":"a hush"}`,
 		`WRN password = hush, Password:hush redis://:hush,hush@hush@h eyJhush.hush.hush mesh_abc_hush`+strings.Repeat("x", 30),
-		`{"level":"warn","message":"slow disk","token":"hush-a","error":"hush-nats amqp://u:hush-b@h password=hush-c Bearer hush-token"}`)
+		`{"level":"warn","message":"slow disk","token":"hush-a","error":"hush-nats hush-oidc hush-client amqp://u:hush-b@h password=hush-c Bearer hush-token"}`)
 	path := filepath.Join(t.TempDir(), "support.json")
 	o.expect(exitOK, "Wrote "+path, "", "support --timeout 1m", "--file", path, "--log", log)
 	data, err := os.ReadFile(path)

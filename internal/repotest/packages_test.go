@@ -93,6 +93,7 @@ var packages = []string{
 	"admin/internal/idempotency",
 	"admin/internal/spec",
 	"admin/internal/access",
+	"admin/internal/oidclogin",
 	"admin/internal/audit",
 	"admin/internal/erase",
 	"admin/internal/jobs",

@@ -17,7 +17,8 @@ export function caller(): string {
 
 export async function load(signal: AbortSignal): Promise<void> {
   me.value = await ask(api.GET('/api/v1/admin/outbox/me', { signal }));
-  if (me.value.person) hostLogin.value ??= 'none';
+  if (hostOwnsSession()) hostLogin.value ??= 'none';
+  if (location.hash.startsWith('#login=')) history.replaceState(history.state, '', location.pathname + location.search);
   loggedOut.value = false;
 }
 
@@ -27,9 +28,14 @@ export async function logIn(token: string): Promise<void> {
   loggedOut.value = false;
 }
 
-/** A person can log out only on the host's page. */
+/** The server knows when its own sessions expire, but not when a host's or a proxy's do. */
+function hostOwnsSession(): boolean {
+  return me.value?.person === true && me.value.expiresAt === undefined;
+}
+
+/** A host's user can log out only on the host's page. */
 export function canLogOut(): boolean {
-  return me.value?.person ? me.value.logoutUrl !== undefined : me.value?.name !== 'anonymous';
+  return hostOwnsSession() ? me.value?.logoutUrl !== undefined : me.value?.name !== 'anonymous';
 }
 
 export async function logOut(): Promise<void> {

@@ -5,19 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 	"unicode"
 
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/clip"
 )
 
-// A Person is a caller without a token, whom a login outside jetmesh has authenticated. The login is asked on each
-// request, so nothing about a person is stored.
+// A Person is a caller without a token, whom a login outside jetmesh has authenticated. The server stores nothing
+// about a person.
 type Person struct {
 	ID          string // stays the same when the name changes; default Name
 	Name        string
-	Permissions []string // permission names from openapi.yaml; "*" grants all
-	Tenant      *Tenant  // nil for an operator; a tenant has no permissions
+	Permissions []string  // permission names from openapi.yaml; "*" grants all
+	Tenant      *Tenant   // nil for an operator; a tenant has no permissions
+	ExpiresAt   time.Time // when the session ends; zero if another program owns the session
 }
 
 // Actor checks the person, and returns them as the caller of an operation that requires permission.

@@ -44,6 +44,8 @@ type Deps struct {
 	// The following fields are unset when an operation is called without HTTP.
 	Console ConsoleSettings
 	Bucket  bucket.Bucket
+	// LoginProviderError returns why the OpenID Connect provider is unavailable. It is nil without a provider.
+	LoginProviderError func() error
 }
 
 // ConsoleSettings are the server's settings that the console needs.

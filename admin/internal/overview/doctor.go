@@ -2,6 +2,7 @@ package overview
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -84,5 +85,22 @@ func (c *doctorRunner) latest(ctx context.Context) client.DoctorReport {
 func (s *Handlers) GetDoctorReport(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	ctx, cancel := context.WithTimeout(ctx, handler.TimeLeft(ctx)/2)
 	defer cancel()
-	return handler.Out{Body: s.doctor.latest(ctx)}, nil
+	report := s.doctor.latest(ctx)
+	s.addLoginFinding(&report)
+	return handler.Out{Body: report}, nil
+}
+
+// addLoginFinding warns of an unavailable login provider. Only the admin server knows the provider, so package doctor
+// cannot check it.
+func (s *Handlers) addLoginFinding(report *client.DoctorReport) {
+	if s.LoginProviderError == nil {
+		return
+	}
+	if err := s.LoginProviderError(); err != nil {
+		report.Warnings++
+		report.Findings = append(slices.Clip(report.Findings), client.DoctorFinding{
+			Check: "admin.login", Level: client.DoctorFindingLevel(doctor.Warning), Found: "The login provider is unavailable: " + err.Error(),
+			Advice: "Check the provider, and the issuer's spelling. Until then nobody can log in there; sessions and tokens still work.",
+		})
+	}
 }

@@ -60,6 +60,7 @@ func sameSite(c *fiber.Ctx) bool {
 // authenticate identifies the caller, and checks that the caller may perform the operation.
 func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 	if p := x.identify(ctx); p != nil {
+		x.offerProvider()
 		return p
 	}
 	x.authenticated = true
@@ -76,6 +77,14 @@ func (x *exchange) identify(ctx context.Context) *problem.Problem {
 	scheme, text, _ := strings.Cut(header, " ")
 	if h := hostedOf(x.c); h != nil && x.s.Cfg.Login != nil && !access.LooksLikeToken(strings.TrimSpace(text)) {
 		return x.identifyPerson(ctx, h.Request)
+	}
+	if !access.LooksLikeToken(strings.TrimSpace(text)) { // a proxy may pass on its own bearer token
+		// A person without permissions may still log in with a token.
+		if person := x.companyPerson(); person != nil && (len(person.Permissions) > 0 || x.c.Cookies(sessionCookie) == "") {
+			return x.admitPerson(person)
+		} else if person != nil {
+			header = ""
+		}
 	}
 	if cookie := x.c.Cookies(sessionCookie); header == "" && cookie != "" && sameSite(x.c) {
 		scheme, text = "Bearer", cookie

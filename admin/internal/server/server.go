@@ -14,9 +14,11 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"jetmesh/admin/console"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/idempotency"
+	"jetmesh/admin/internal/oidclogin"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/spec"
@@ -42,6 +44,10 @@ type Config struct {
 	ProxyUserHeader string
 	TrustedProxies  []*net.IPNet
 	Login           *Login // nil if the host has no login
+
+	OIDC              *oidclogin.Login // nil without a provider
+	Groups            access.Groups
+	ProxyGroupsHeader string
 
 	MountHealth func(fiber.Router) // adds /metrics, /livez and /readyz
 	Logger      zerolog.Logger
@@ -91,7 +97,11 @@ func (s *Server) Collector() prometheus.Collector { return s.metrics }
 
 // Loops returns the background work that the server depends on. Each function runs until its context ends.
 func (s *Server) Loops() []func(context.Context) error {
-	return []func(context.Context) error{s.markRunning, s.Refusals.Run, s.logins.Run}
+	loops := []func(context.Context) error{s.markRunning, s.Refusals.Run, s.logins.Run}
+	if s.Cfg.OIDC != nil {
+		loops = append(loops, s.Cfg.OIDC.Run)
+	}
+	return loops
 }
 
 // Serve handles requests on a listener until ctx ends, and then lets the requests in progress finish within their
@@ -149,6 +159,7 @@ func (s *Server) addRoutes(app *fiber.App, specJSON []byte) {
 		setCommonHeaders(c)
 		return s.onlyKnownHosts(c)
 	})
+	s.addLoginRoutes(app)
 	app.Use(s.serve)
 	app.Get("/openapi.json", func(c *fiber.Ctx) error {
 		c.Set(fiber.HeaderContentType, render.MediaTypeJSON)

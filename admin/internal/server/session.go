@@ -57,6 +57,10 @@ func (x *exchange) session(ctx context.Context) error {
 	if err := x.perform(ctx); err != nil {
 		return err
 	}
+	if x.op.ID == "deleteSession" {
+		x.endPersonSession(ctx)
+		x.offerProvider()
+	}
 	if state := x.s.logins.Record(ctx, x.auditEntry(audit.OutcomeOK, x.c.Response().StatusCode(), "")); state != "" {
 		x.c.Set(headerAudit, state)
 	}

@@ -32,6 +32,12 @@ export const loggedOut = signal(false);
 /** The login page of the program that hosts the console, or 'none' if it names no page. Unset where tokens log in. */
 export const hostLogin = signal<string | undefined>(undefined);
 
+/** The address that begins a login at the company's provider, if the server has one. */
+export const providerLogin = signal<string | undefined>(undefined);
+
+/** Why the server refuses a person who is logged in. */
+export const loginFailure = signal<string | undefined>(undefined);
+
 const patience = 60_000;
 
 /** Repeats an action while the server is busy or another one is away. Its Idempotency-Key lets it happen once. */
@@ -94,7 +100,9 @@ export async function askRecord<T>(call: Promise<Answer<T>>): Promise<{ value: T
     if (e instanceof DOMException && e.name === 'AbortError') throw e;
     throw new Problem(0, 'no_answer', 'The admin server is not responding.');
   }
+  providerLogin.value = answer.response.headers.get('Jetmesh-Login-Provider') ?? providerLogin.value;
   if (answer.response.status === 401) {
+    loginFailure.value = answer.response.headers.get('Jetmesh-Login-Failure') ?? undefined;
     hostLogin.value = answer.response.headers.get('Jetmesh-Login') ?? hostLogin.value;
     loggedOut.value = true;
   }

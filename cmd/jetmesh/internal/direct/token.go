@@ -106,7 +106,11 @@ func newTokenCreate(s *settings.Settings) *cobra.Command {
 		Long: `Create a token and print it once: only its SHA-256 is kept. Give it to jetmesh as JETMESH_TOKEN.
 
 The name is recorded in the audit log with every action of the token. A permission is one of the admin API's,
-such as outbox:event:view, or * for all of them.
+such as outbox:event:view, or * for all of them. It may also be a set:
+
+  viewer    views everything except the audit log and doctor's findings
+  operator  views everything, and replays, skips, edits and pauses
+  admin     may do everything, like *
 
 Some permissions allow more than their names suggest:
 
@@ -155,7 +159,7 @@ deliveries, and nothing else. It takes no --permission.`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&name, "name", "", "name of the token's user, for the audit log")
-	flags.StringArrayVar(&permissions, "permission", nil, "permission to grant, or * for all; may be repeated")
+	flags.StringArrayVar(&permissions, "permission", nil, "permission to grant, the set viewer, operator or admin, or * for all; may be repeated")
 	flags.DurationVar(&lifetime, "expires-in", 0, "lifetime of the token (default: until it is revoked)")
 	o.Register(cmd)
 	cmd.Flags().StringVar(&tenant.Name, "tenant", "", "limit it to the webhook endpoints of this tenant")

@@ -72,6 +72,10 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpo
 	if err != nil {
 		return err
 	}
+	base := r.admin.Config()
+	if err := r.login.apply(&base); err != nil {
+		return err
+	}
 	if r.admin.backupKey == "" {
 		log.Warn().Msg("secrets of webhook endpoints and rules are not copied to Postgres: there is no backup key")
 	}
@@ -86,7 +90,7 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpo
 		if err != nil {
 			return s.Explain(err)
 		}
-		cfg := r.admin.Config()
+		cfg := base
 		cfg.DB, cfg.Schema, cfg.Mesh, cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = pool, outbox.Schema(s.Schema), m, notifyConfig, r.webhook.ClientConfig(), monitor.Registry, log
 		a, err := admin.New(cfg)
 		if err != nil {

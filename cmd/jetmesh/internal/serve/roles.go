@@ -20,6 +20,7 @@ type roleSet struct {
 	webhookURL  string
 	adminURL    string
 	admin       AdminSettings
+	login       loginSettings
 	saga        sagaSettings
 	webhook     WebhookSettings
 
@@ -41,6 +42,7 @@ func (r *roleSet) register(flags *pflag.FlagSet) {
 	flags.StringVar(&r.webhookURL, "webhook-nats-url", "", "NATS to use for the role webhook, as the webhook user (default: --nats-url)")
 	flags.StringVar(&r.adminURL, "admin-nats-url", "", "NATS to use for the role admin, as the admin user (default: --nats-url)")
 	r.admin.Register(flags)
+	r.login.register(flags)
 	r.saga.register(flags)
 	r.webhook.Register(flags)
 }

@@ -1,0 +1,48 @@
+package access
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// The sets name each permission, so that a new one reaches nobody by accident.
+var (
+	viewer = []string{
+		ViewEvents, ViewCommands, ViewDeadLetters, ViewSagas, ViewEndpoints, ViewRules,
+		"outbox:job:view", "outbox:relay:view", "outbox:subscription:view",
+	}
+	// An operator repairs failures, but cannot create events or send data to new receivers.
+	operator = slices.Concat(viewer, []string{
+		ViewAudit, "outbox:doctor:view", "outbox:job:update", "outbox:subscription:update",
+		"outbox:event:replay", "outbox:event:skip", "outbox:event:update",
+		"outbox:compensation-command:replay", "outbox:compensation-command:skip", "outbox:compensation-command:update",
+		"outbox:dead-letter:replay", "outbox:dead-letter:discard", "outbox:saga:replay", "outbox:saga:skip",
+	})
+	sets = map[string][]string{"viewer": viewer, "operator": operator, "admin": {"*"}}
+)
+
+// Expand replaces the sets viewer, operator and admin with their permissions. The result is sorted, without repeats.
+func Expand(names []string) []string {
+	var permissions []string
+	for _, name := range names {
+		if set, ok := sets[name]; ok {
+			permissions = append(permissions, set...)
+		} else {
+			permissions = append(permissions, name)
+		}
+	}
+	slices.Sort(permissions)
+	return slices.Compact(permissions)
+}
+
+// CheckNames returns an error if a name is neither a set, nor "*", nor one of the known permissions.
+func CheckNames(names, known []string) error {
+	for _, name := range names {
+		if name != "*" && sets[name] == nil && !slices.Contains(known, name) {
+			return fmt.Errorf("%.80q is not a permission: choose from the sets viewer, operator and admin, from %s, and *",
+				name, strings.Join(known, ", "))
+		}
+	}
+	return nil
+}
