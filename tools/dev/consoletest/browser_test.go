@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/chromedp/cdproto/cdp"
@@ -67,6 +68,8 @@ type tab struct {
 	t    *testing.T
 	ctx  context.Context
 	base string
+
+	provider atomic.Pointer[string] // the login provider's address, which requests may go to as well
 
 	mu     sync.Mutex
 	faults []string
@@ -134,6 +137,9 @@ func (b *tab) listen(event any) {
 			fault = fmt.Sprintf("a script complained: %s", e.Args[0].Value)
 		}
 	case *network.EventRequestWillBeSent:
+		if provider := b.provider.Load(); provider != nil && strings.HasPrefix(e.Request.URL, *provider+"/") {
+			return
+		}
 		if url := e.Request.URL; !strings.HasPrefix(url, b.base+"/") && !strings.HasPrefix(url, "data:") && url != "about:blank" {
 			fault = "a request left the server: " + url
 		}
