@@ -109,7 +109,7 @@ The name is recorded in the audit log with every action of the token. A permissi
 such as outbox:event:view, or * for all of them. It may also be a set:
 
   viewer    views everything except the audit log and doctor's findings
-  operator  views everything, and replays, skips, edits and pauses
+  operator  views everything, and replays, skips and pauses
   admin     may do everything, like *
 
 Some permissions allow more than their names suggest:
