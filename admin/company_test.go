@@ -1,9 +1,13 @@
 package admin_test
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/gofiber/fiber/v2"
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
@@ -49,6 +53,43 @@ func TestProxysGroupsCountOnlyWithTheHeaderAndItsAddress(t *testing.T) {
 	}
 }
 
+func TestAClientCannotAddToTheProxysHeaders(t *testing.T) {
+	t.Parallel()
+	s := serve(t, meshtest.New(t), func(c *admin.Config) {
+		c.ProxyUserHeader, c.ProxyGroupsHeader, c.TrustedProxies = "X-User", "X-Groups", []string{"10.0.7.0/28"}
+		c.Groups = map[string][]string{"sre": {"admin"}, "dev": {"viewer"}}
+	})
+	request := func(users, groups []string) *http.Request {
+		r := httptest.NewRequest("GET", "/mesh"+base+"/me", nil)
+		r.Host, r.RemoteAddr = "localhost", "10.0.7.1:1"
+		r.Header = http.Header{"X-User": users, "X-Groups": groups, "X-Real-Ip": {"10.0.7.1"}}
+		return r
+	}
+	handler := s.admin.Handler("/mesh")
+	for _, c := range []struct {
+		users, groups []string
+		want          int
+	}{
+		{[]string{"ann"}, []string{"dev"}, 200}, {[]string{"ann"}, []string{"sre", "dev"}, 401}, {[]string{"boss", "ann"}, []string{"dev"}, 401},
+	} {
+		w := httptest.NewRecorder()
+		if handler.ServeHTTP(w, request(c.users, c.groups)); w.Code != c.want {
+			t.Errorf("the users %v and groups %v give %d, want %d", c.users, c.groups, w.Code, c.want)
+		}
+	}
+
+	app := fiber.New(fiber.Config{ProxyHeader: "X-Real-Ip"})
+	app.Use("/mesh", s.admin.FiberHandler("/mesh"))
+	got, err := app.Test(request([]string{"eve"}, []string{"sre"}), -1) // its connection does not come from the proxy
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer got.Body.Close()
+	if got.StatusCode != 401 {
+		t.Errorf("the proxy's address in Fiber's ProxyHeader gives %d, want 401", got.StatusCode)
+	}
+}
+
 func TestTokensTakeSetsOfPermissions(t *testing.T) {
 	t.Parallel()
 	s := serve(t, meshtest.New(t))
@@ -74,6 +115,12 @@ func TestWrongLoginSettingsAreNamed(t *testing.T) {
 		OIDC:   admin.OIDC{Issuer: "http://id.example.com", ClientSecret: "hush", SessionLifetime: -1},
 		Groups: map[string][]string{"sre": {"boss"}}, ProxyGroupsHeader: "X-Groups",
 	})
+	_, open := admin.New(admin.Config{ProxyGroupsHeader: "X-Groups", TrustedProxies: []string{"0.0.0.0/0"}, Groups: map[string][]string{"sre": {"admin"}}, Anonymous: true})
+	for _, want := range []string{"anybody could claim any group", "cannot be combined"} {
+		if open == nil || !strings.Contains(open.Error(), want) {
+			t.Errorf("got %v, want %s", open, want)
+		}
+	}
 	for _, want := range []string{"oidc.issuer", "oidc.clientID", "oidc.clientSecret", "oidc.sessionLifetime", "consoleURL", `"boss"`, "TrustedProxies"} {
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hush") {
 			t.Errorf("got %v, want %s and no secret", err, want)

@@ -150,5 +150,5 @@ func (cfg *Config) prepare() (proxies []*net.IPNet, errs []error) {
 		wrong("consoleEnvironment", "must have at most 32 characters")
 	}
 	cfg.ConsoleURL = strings.TrimSuffix(cfg.ConsoleURL, "/")
-	return proxies, append(errs, cfg.prepareLogin()...)
+	return proxies, append(errs, cfg.prepareLogin(proxies)...)
 }

@@ -18,8 +18,8 @@ import (
 // OIDC holds the settings of a login at an OpenID Connect provider. Register [Config].ConsoleURL + "/auth/callback"
 // there as the redirect URI.
 //
-// Admin servers share sessions if they have the same Issuer, ClientID, ClientSecret, ConsoleURL and BackupKey. Changing
-// one of these logs everybody out.
+// Admin servers share sessions if they have the same Issuer, ClientID, ClientSecret, GroupsClaim, ConsoleURL, BackupKey
+// and mesh prefix. Changing one of these logs everybody out.
 type OIDC struct {
 	Issuer       string // such as https://id.example.com, exactly as the provider spells it; empty turns the login off
 	ClientID     string
@@ -35,7 +35,7 @@ type OIDC struct {
 const minClientSecret = 16
 
 // prepareLogin applies the defaults of the company's login, and returns an error for each invalid setting.
-func (cfg *Config) prepareLogin() (errs []error) {
+func (cfg *Config) prepareLogin(proxies []*net.IPNet) (errs []error) {
 	wrong := func(field, flag, format string, args ...any) {
 		errs = append(errs, &mesh.FieldError{Field: setting.Name(field, flag), Reason: fmt.Sprintf(format, args...)})
 	}
@@ -60,6 +60,11 @@ func (cfg *Config) prepareLogin() (errs []error) {
 	if cfg.ProxyGroupsHeader != "" && (cfg.ProxyUserHeader == "" || len(cfg.TrustedProxies) == 0) {
 		wrong("proxyGroupsHeader", "admin-proxy-groups-header", "needs %s",
 			setting.Name("ProxyUserHeader and TrustedProxies", "--admin-proxy-user-header and --admin-trusted-proxies"))
+	}
+	for _, network := range proxies {
+		if bits, _ := network.Mask.Size(); bits == 0 && cfg.ProxyGroupsHeader != "" {
+			wrong("trustedProxies", "admin-trusted-proxies", "has %s, so anybody could claim any group: list only the proxy", network)
+		}
 	}
 	if o.Issuer == "" {
 		if o.ClientID != "" || o.ClientSecret != "" {
@@ -100,8 +105,12 @@ func (cfg *Config) oidcLogin(groups access.Groups) (*oidclogin.Login, error) {
 	if o.Issuer == "" {
 		return nil, nil
 	}
+	if cfg.BackupKey == "" {
+		cfg.Logger.Warn().Msg("whoever knows the client secret can forge a session: there is no backup key")
+	}
 	return oidclogin.New(oidclogin.Config{
 		Issuer: o.Issuer, ClientID: o.ClientID, ClientSecret: o.ClientSecret, Scopes: o.Scopes, GroupsClaim: o.GroupsClaim,
-		Lifetime: o.SessionLifetime, Groups: groups, ConsoleURL: cfg.ConsoleURL, BackupKey: cfg.BackupKey, Mesh: cfg.Mesh, Logger: cfg.Logger,
+		Lifetime: o.SessionLifetime, Groups: groups, ConsoleURL: cfg.ConsoleURL, BackupKey: cfg.BackupKey,
+		Prefix: cfg.Mesh.Names.Prefix(), Mesh: cfg.Mesh, Logger: cfg.Logger,
 	})
 }

@@ -38,14 +38,20 @@ func (c claims) identity(subject, groupsClaim string) (identity, error) {
 	return identity{subject: subject, name: clip.Text(name, 128), groups: groups}, nil
 }
 
-// name returns the person's name for the audit log, or "". It skips an unverified address, which anybody could claim.
+// name returns the person's name for the audit log, or "". It skips an address that is not marked as verified,
+// because anybody could claim it.
 func (c claims) name() string {
 	text := func(claim string) string { s, _ := c[claim].(string); return s }
-	email := text("email")
-	if verified := c["email_verified"]; verified == false || verified == "false" {
-		email = ""
+	email, user := text("email"), text("preferred_username")
+	switch c["email_verified"] {
+	case true, "true":
+		return cmp.Or(email, user)
+	case false, "false":
+		if strings.EqualFold(user, email) { // some providers use the address as the user name
+			return ""
+		}
 	}
-	return cmp.Or(email, text("preferred_username"))
+	return user
 }
 
 // groups reads a claim by its whole name, which may be a URL, or else by a path such as realm_access.roles. The claim
@@ -87,10 +93,18 @@ func (c claims) addUserInfo(ctx context.Context, d *discovery, tokens *oauth2.To
 	if err := info.Claims(&more); err != nil {
 		return err
 	}
+	c.merge(more)
+	return nil
+}
+
+// merge adds the claims that c lacks. An address and its email_verified always come from the same source.
+func (c claims) merge(more claims) {
+	if more["email"] != nil && (c["email"] == nil || c["email_verified"] == nil) {
+		c["email"], c["email_verified"] = more["email"], more["email_verified"]
+	}
 	for name, value := range more {
-		if c[name] == nil {
+		if c[name] == nil && name != "email_verified" {
 			c[name] = value
 		}
 	}
-	return nil
 }

@@ -97,7 +97,8 @@ func (l *Login) Finish(ctx context.Context, query url.Values, cookie func(name s
 	}
 	who, err := l.identify(oidc.ClientContext(ctx, l.provider.client), d, a, query)
 	if err != nil {
-		l.cfg.Logger.Warn().Err(l.provider.safe(err)).Str("issuer", l.cfg.Issuer).Msg("a login at the provider failed")
+		err = l.provider.safe(err, query.Get("code"), a.Verifier)
+		l.cfg.Logger.Warn().Err(err).Str("issuer", l.cfg.Issuer).Msg("a login at the provider failed")
 		return r.failed(Failed)
 	}
 	s := session{
@@ -141,6 +142,7 @@ func (l *Login) identify(ctx context.Context, d *discovery, a attempt, query url
 	_, hasGroups := c.groups(l.cfg.GroupsClaim)
 	if (!hasGroups || c.name() == "") && d.UserInfoEndpoint() != "" {
 		if err := c.addUserInfo(ctx, d, tokens, token.Subject); err != nil && !hasGroups {
+			err = l.provider.safe(err, tokens.AccessToken)
 			return identity{}, fmt.Errorf("the ID token has no claim %q, and userinfo failed: %w", l.cfg.GroupsClaim, err)
 		}
 	}

@@ -31,6 +31,7 @@ type Config struct {
 	Groups     access.Groups
 	ConsoleURL string // without a final slash
 	BackupKey  string // if set, the client secret alone cannot forge a session
+	Prefix     string // of the mesh; another mesh would not learn of logouts, so it must not accept the sessions
 	Mesh       *mesh.Mesh
 	Logger     zerolog.Logger
 }

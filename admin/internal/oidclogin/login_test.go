@@ -4,11 +4,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rs/zerolog"
 
 	"jetmesh/admin/internal/access"
 )
@@ -60,7 +64,8 @@ func TestSessionNeedsTheSameSettingsAndExpires(t *testing.T) {
 	}
 	for what, change := range map[string]func(*Config){
 		"secret": func(c *Config) { c.ClientSecret += "2" }, "backup key": func(c *Config) { c.BackupKey = "2" },
-		"console": func(c *Config) { c.ConsoleURL += "2" },
+		"console": func(c *Config) { c.ConsoleURL += "2" }, "mesh": func(c *Config) { c.Prefix = "2" },
+		"groups claim": func(c *Config) { c.GroupsClaim = "2" },
 	} {
 		if p := offline(t, change).Person(cookie); p != nil {
 			t.Errorf("a server with another %s accepts %+v", what, p)
@@ -82,7 +87,10 @@ func TestSessionNeedsTheSameSettingsAndExpires(t *testing.T) {
 
 func TestClaimsOfCommonProviders(t *testing.T) {
 	for _, c := range []struct{ claim, token, want string }{
-		{"groups", `{"email":"ann@example.com","groups":["a",1,"b"]}`, "ann@example.com [a b]"},
+		{"groups", `{"email":"ann@example.com","email_verified":true,"groups":["a",1,"b"]}`, "ann@example.com [a b]"},
+		{"groups", `{"email":"boss@example.com","preferred_username":"eve"}`, "eve []"},
+		{"groups", `{"email":"boss@example.com","email_verified":[]}`, "17 []"},
+		{"groups", `{"email":"Boss@example.com","email_verified":false,"preferred_username":"boss@example.com"}`, "17 []"},
 		{"groups", `{"email":"boss@example.com","email_verified":false,"preferred_username":"a\nn","groups":"a"}`, "a n [a]"},
 		{"realm_access.roles", `{"realm_access":{"roles":["a"]}}`, "17 [a]"},
 		{"https://example.com/groups", `{"https://example.com/groups":["a"]}`, "17 [a]"},
@@ -98,6 +106,40 @@ func TestClaimsOfCommonProviders(t *testing.T) {
 		if got := fmt.Sprint(who.name, " ", who.groups, err); !strings.Contains(got, c.want) {
 			t.Errorf("%s in %s gives %q, want %q", c.claim, c.token, got, c.want)
 		}
+	}
+}
+
+func TestAnAddressKeepsItsOwnVerification(t *testing.T) {
+	for _, c := range []struct {
+		token, userinfo claims
+		want            string
+	}{
+		{claims{"email_verified": true}, claims{"email": "boss"}, ""},
+		{claims{"email": "boss"}, claims{"email_verified": true}, ""},
+		{claims{"email": "boss"}, claims{"email": "eve", "email_verified": true}, "eve"},
+	} {
+		if c.token.merge(c.userinfo); c.token.name() != c.want {
+			t.Errorf("with userinfo %v the name is %q, want %q", c.userinfo, c.token.name(), c.want)
+		}
+	}
+}
+
+func TestAFailedExchangeLogsNeitherCodeNorVerifier(t *testing.T) {
+	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			fmt.Fprintf(w, `{"issuer":"http://%s","token_endpoint":"http://%[1]s/token"}`, r.Host)
+			return
+		}
+		http.Error(w, "bad "+r.FormValue("code")+" "+r.FormValue("code_verifier"), http.StatusBadRequest)
+	}))
+	defer echo.Close()
+	var log strings.Builder
+	l := offline(t, func(c *Config) { c.Issuer, c.Logger = echo.URL, zerolog.New(&log) })
+	cookie := l.Begin(t.Context(), nil).Cookies[0]
+	query := url.Values{"state": {strings.TrimPrefix(cookie.Name, attemptCookie)}, "code": {"hush"}}
+	r := l.Finish(t.Context(), query, func(string) string { return cookie.Value })
+	if r.Failure != Failed || !strings.Contains(log.String(), "bad xxxxx xxxxx") {
+		t.Errorf("got %q and the log %s, want a failure without secrets", r.Failure, &log)
 	}
 }
 

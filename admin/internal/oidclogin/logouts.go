@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/internal/bucket"
@@ -47,24 +48,26 @@ func (l *logouts) add(ctx context.Context, id string, expires time.Time) {
 	l.mu.Lock()
 	l.ended[id], l.unstored[id] = expires, expires
 	l.mu.Unlock()
-	l.store(ctx, id, expires)
+	if err := l.store(ctx, id, expires); err != nil {
+		l.log.Warn().Err(err).Msg("a logout waits for NATS; other servers still accept its session")
+	}
 }
 
-func (l *logouts) store(ctx context.Context, id string, expires time.Time) {
+func (l *logouts) store(ctx context.Context, id string, expires time.Time) error {
 	if !l.bucket.Mesh.Conn().IsConnected() {
-		return
+		return nats.ErrDisconnected
 	}
 	ctx, cancel := context.WithTimeout(ctx, bucket.Timeout)
 	defer cancel()
 	ttl := max(time.Until(expires), 0) + time.Minute // allows for clock differences between servers
 	_, err := l.bucket.Put(ctx, logoutKey+id, []byte(expires.Format(time.RFC3339)), 0, ttl)
 	if err != nil && !errors.Is(err, mesh.ErrConflict) {
-		l.log.Debug().Err(err).Msg("cannot store a logout; retrying")
-		return
+		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.unstored, id)
+	return nil
 }
 
 // retry stores the logouts that NATS has missed, and forgets expired sessions.
@@ -77,7 +80,9 @@ func (l *logouts) retry(ctx context.Context) {
 		waiting := maps.Clone(l.unstored)
 		l.mu.Unlock()
 		for id, expires := range waiting {
-			l.store(ctx, id, expires)
+			if err := l.store(ctx, id, expires); err != nil {
+				l.log.Debug().Err(err).Msg("cannot store a logout; retrying")
+			}
 		}
 	}
 }

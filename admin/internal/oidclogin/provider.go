@@ -108,11 +108,16 @@ func (p *provider) watch(ctx context.Context) {
 	}
 }
 
-// safe shortens an error and removes the client secret, because errors quote the provider's response, which may quote
-// the request.
-func (p *provider) safe(err error) error {
+// safe shortens an error and removes the client secret and the given secrets, because errors quote the provider's
+// response, which may quote the request.
+func (p *provider) safe(err error, secrets ...string) error {
 	escaped := url.QueryEscape(p.cfg.ClientSecret)
 	basic := base64.StdEncoding.EncodeToString([]byte(url.QueryEscape(p.cfg.ClientID) + ":" + escaped))
 	text := strings.NewReplacer(p.cfg.ClientSecret, "xxxxx", escaped, "xxxxx", basic, "xxxxx").Replace(err.Error())
+	for _, secret := range secrets {
+		if secret != "" {
+			text = strings.NewReplacer(secret, "xxxxx", url.QueryEscape(secret), "xxxxx").Replace(text)
+		}
+	}
 	return errors.New(clip.Text(text, 500))
 }

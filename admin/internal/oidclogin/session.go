@@ -53,7 +53,7 @@ func (l *Login) End(ctx context.Context, cookie string) *http.Cookie {
 
 // newCipher derives the cookies' key. Changing the derivation logs everybody out.
 func newCipher(cfg Config) (cipher.AEAD, error) {
-	purpose := "jetmesh login " + bucket.Digest(cfg.Issuer, cfg.ClientID, cfg.ConsoleURL)
+	purpose := "jetmesh login " + bucket.Digest(cfg.Issuer, cfg.ClientID, cfg.GroupsClaim, cfg.ConsoleURL, cfg.Prefix)
 	key, err := hkdf.Key(sha256.New, []byte(cfg.ClientSecret), []byte(cfg.BackupKey), purpose, 32)
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -35,22 +36,31 @@ func (x *exchange) companyPerson() *access.Person {
 			return person
 		}
 	}
-	if cfg.ProxyGroupsHeader == "" || !x.fromProxy() {
+	if cfg.ProxyGroupsHeader == "" || !x.s.trusts(x.peer()) {
 		return nil
 	}
-	// Two names mean that the proxy passed on its client's headers.
-	users := x.c.Request().Header.PeekAll(cfg.ProxyUserHeader)
-	if len(users) != 1 || len(users[0]) == 0 {
+	// A repeated header means that the proxy passed on its client's.
+	header := &x.c.Request().Header
+	user := x.c.Get(cfg.ProxyUserHeader)
+	if user == "" || len(header.PeekAll(cfg.ProxyUserHeader)) > 1 || len(header.PeekAll(cfg.ProxyGroupsHeader)) > 1 {
 		return nil
 	}
-	user := string(users[0])
 	var groups []string
-	for _, line := range x.c.Request().Header.PeekAll(cfg.ProxyGroupsHeader) {
-		for name := range strings.SplitSeq(string(line), ",") {
-			groups = append(groups, strings.TrimSpace(name))
-		}
+	for name := range strings.SplitSeq(x.c.Get(cfg.ProxyGroupsHeader), ",") {
+		groups = append(groups, strings.TrimSpace(name))
 	}
 	return &access.Person{ID: "proxy:" + user, Name: user, Permissions: cfg.Groups.Permissions(cfg.Groups.Keys(groups))}
+}
+
+// peer returns the address of the connection. It ignores a Fiber host's ProxyHeader, in which any client could name the
+// proxy's address.
+func (x *exchange) peer() net.IP {
+	if h := hostedOf(x.c); h != nil {
+		if host, ok := h.Context().(localsContext); ok {
+			return host.c.Context().RemoteIP()
+		}
+	}
+	return x.c.Context().RemoteIP()
 }
 
 // admitPerson sets the actor to a person of the company's login.

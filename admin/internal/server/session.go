@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"net"
 	"strings"
 	"time"
 
@@ -42,9 +43,10 @@ func (x *exchange) setCookie(c *fiber.Cookie) {
 }
 
 // fromProxy reports whether the request comes from a trusted proxy.
-func (x *exchange) fromProxy() bool {
-	remote := x.c.Context().RemoteIP()
-	for _, network := range x.s.Cfg.TrustedProxies {
+func (x *exchange) fromProxy() bool { return x.s.trusts(x.c.Context().RemoteIP()) }
+
+func (s *Server) trusts(remote net.IP) bool {
+	for _, network := range s.Cfg.TrustedProxies {
 		if network.Contains(remote) {
 			return true
 		}

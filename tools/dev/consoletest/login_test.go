@@ -8,8 +8,11 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/rs/zerolog"
 
 	"jetmesh/admin"
 	"jetmesh/internal/testkit/meshtest"
@@ -25,6 +28,7 @@ type company struct {
 	front    string
 	console  string
 	backend  atomic.Pointer[http.Handler]
+	logged   sync.Map // the servers' log messages, as keys
 }
 
 func newCompany(t *testing.T, env *meshtest.Env) *company {
@@ -39,6 +43,7 @@ func newCompany(t *testing.T, env *meshtest.Env) *company {
 func (c *company) serve() *server {
 	return serve(c.t, c.env, func(cfg *admin.Config) {
 		cfg.Anonymous, cfg.ConsoleURL = false, c.console
+		cfg.Logger = c.env.Log.Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, message string) { c.logged.Store(message, nil) }))
 		cfg.OIDC = admin.OIDC{Issuer: c.provider.issuer, ClientID: "jetmesh", ClientSecret: clientSecret, GroupsClaim: "company.teams"}
 		cfg.Groups = map[string][]string{"sre": {"operator"}, "dev": {"viewer"}}
 	})
@@ -220,6 +225,14 @@ func TestCompanySessionWorksOnEveryServerAndThroughOutages(t *testing.T) {
 	copied = bob.sessionCookie()
 	bob.api("DELETE", "/session")
 	thief.expect("/me", 401, "", copied...)
+	for _, warning := range []string{
+		"a logout waits for NATS; other servers still accept its session",
+		"whoever knows the client secret can forge a session: there is no backup key",
+	} {
+		if _, ok := c.logged.Load(warning); !ok {
+			t.Errorf("the log lacks %q", warning)
+		}
+	}
 }
 
 func TestCompanyLoginInTheBrowser(t *testing.T) {
