@@ -92,7 +92,7 @@ var mutants = []mutant{
 		{"call.go", "if late != nil {", "if false {"},
 	}},
 	{"timeout: hanging calls are not bounded", "TestHangingCallsAreBounded", []edit{
-		{"call.go", "cb.hanging.Load() >= maxHanging", "false"},
+		{"call.go", "cb.hanging.Load() >= maxAbandonedCalls", "false"},
 	}},
 	{"timeout: Lookup has none of its own", "TestLookupAndCompensateHaveTimeoutsOfTheirOwn", []edit{
 		{"call.go", "&c.act.lookupCall", "&c.act.compensateCall"},
