@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/health"
+	"jetmesh/internal/obs/health"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/service"

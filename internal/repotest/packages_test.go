@@ -77,7 +77,7 @@ var packages = []string{
 	"webhook/fiberhook",
 
 	// Operations
-	"internal/health",
+	"internal/obs/health",
 	"outbox/service",
 	"internal/doctor",
 	"admin/notify",

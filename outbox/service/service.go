@@ -18,7 +18,7 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/health"
+	"jetmesh/internal/obs/health"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
