@@ -307,6 +307,16 @@ func (b *tab) keys(text string) {
 	b.run(chromedp.KeyEvent(text))
 }
 
+// openPalette presses "/" until the palette's field has the focus; the page may not listen for keys yet. The key is
+// synthetic, because chromedp sends a key's character apart from its keydown, and it could land in the field.
+func (b *tab) openPalette() {
+	b.t.Helper()
+	b.await("the palette", func() bool {
+		return eval[bool](b, `!!document.activeElement?.matches('dialog.palette[open] input') ||
+			(document.body.dispatchEvent(new KeyboardEvent('keydown', { key: '/', bubbles: true })), false)`)
+	})
+}
+
 func (b *tab) address() string {
 	b.t.Helper()
 	return strings.TrimPrefix(eval[string](b, `location.href`), b.base)

@@ -63,11 +63,7 @@ func TestMenuHasOnlyPagesThatTheTokenMaySee(t *testing.T) {
 	b.open("/jobs")
 	b.await("the audit log in place of the jobs", func() bool { return b.address() == "/audit" })
 	menu := eval[[]string](b, `[...document.querySelectorAll('.nav a')].map((a) => a.pathname)`)
-	b.await("the palette", func() bool {
-		// The page may not listen for keys yet. A synthetic key can be repeated, because it types nothing into an open palette.
-		return eval[bool](b, `!!document.querySelector('#hits a') ||
-			(document.body.dispatchEvent(new KeyboardEvent('keydown', { key: '/', bubbles: true })), false)`)
-	})
+	b.openPalette()
 	for _, paths := range [][]string{menu, eval[[]string](b, `[...document.querySelectorAll('#hits a')].map((a) => a.pathname)`)} {
 		for path, want := range map[string]bool{"/": true, "/sagas": true, "/jobs": true, "/events": false, "/failures": false, "/webhooks": false, "/commands": false} {
 			if slices.Contains(paths, path) != want {

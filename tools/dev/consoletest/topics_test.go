@@ -78,8 +78,7 @@ func TestPublishedEventShowsEachSubscriber(t *testing.T) {
 	b.sees("published for order O-1: 1 exhausted, 1 handled")
 	b.sees("published for order O-1: no subscribers")
 
-	b.keys("/")
-	b.run(chromedp.WaitVisible(chromedp.CSS("dialog[open] input")))
+	b.openPalette()
 	b.keys("viewed")
 	b.press("order.viewed topic")
 	b.sees("Nobody subscribes")
