@@ -321,10 +321,14 @@ func TestUnownedRowsOutliveTheRetentionOnceTheyHaveAnOwner(t *testing.T) {
 	_, stop := l.Relay(outbox.RelayConfig{})
 	ids := l.writeUnowned(2)
 	stop()
-	own(t, l.Env, "orders")
+	if err := l.Admin.Place(t.Context(), l.owner(false)); err != nil {
+		t.Fatal(err)
+	}
 	l.exec(`update mesh.outbox set created_at = now() - interval '1 year', settled_at = now() - interval '1 year', unowned = nullif(id <> $1, false)`, ids[0])
 	l.Relay(outbox.RelayConfig{})
-	l.AwaitCount(outbox.StatusDispatched, 1)
+	meshtest.Await(t, "the purge of the other row", func() bool {
+		return scan[int](t, l.Env, `select count(*) from mesh.outbox where id = $1`, ids[0]) == 0
+	})
 	l.Handle(l.owner(false))
 	l.requireHandled(false, ids[1])
 }
