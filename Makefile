@@ -68,7 +68,7 @@ race: setup ## the marked tests, with the race detector
 	@$(GOTEST) -p 1 -race -run '$(MARKED)' $(FLAGS) $(shell scripts/marked.sh -d test:race)
 
 unmarked: setup ## all other tests
-	@$(GOTEST) -p 3 -skip '$(MARKED)' $(FLAGS) ./outbox ./tools/dev/publish ./cmd/jetmesh ./mesh ./admin ./internal/lab/drill ./tools/dev/consoletest ./saga/... ./webhook/... $(ALL) # the slowest first
+	@$(GOTEST) -p 3 -skip '$(MARKED)' $(FLAGS) ./outbox ./cmd/jetmesh ./tools/dev/consoletest ./admin ./mesh ./internal/lab/drill ./saga/... ./webhook/... $(ALL) # the slowest first
 
 # A module of its own, so that what it is built of is no dependency of jetmesh.
 tools: ## the tests of the program that builds releases, and of the manifests

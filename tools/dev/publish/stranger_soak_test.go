@@ -1,3 +1,5 @@
+//go:build soak
+
 package main
 
 import (
@@ -37,11 +39,8 @@ type stranger struct {
 	flags string // GOFLAGS under which this checkout's packages are in the build cache
 }
 
-// TestStrangerFollowsTheReadme publishes this checkout to a repository, then installs, imports and runs it from there.
-func TestStrangerFollowsTheReadme(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds everything under another path")
-	}
+// TestSoakStrangerFollowsTheReadme publishes this checkout to a repository, then installs, imports and runs it from there.
+func TestSoakStrangerFollowsTheReadme(t *testing.T) {
 	root, err := command(t.Context(), "", "git", "rev-parse", "--show-toplevel")
 	if err != nil {
 		t.Skipf("a release can be made in a git checkout only: %v", err)
