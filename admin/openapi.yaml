@@ -7,6 +7,7 @@ info:
     subscriptions, relays. Times are RFC 3339 in UTC. Lists are newest first and go on with nextCursor. Errors are problem+json (RFC 9457)
     with a stable code. x-permission names the permission that an operation needs; with x-own the token that began the job needs none.
     A record in an answer lacks what the token may not view, and names the permission in withheld.
+    Every operation but those of the session takes the query parameter outbox (see components), which runs it in another outbox of the mesh.
 servers:
   - url: /
 security:
@@ -1415,6 +1416,21 @@ paths:
         '403': {$ref: '#/components/responses/Problem'}
         '422': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/outboxes:
+    get:
+      operationId: listOutboxes
+      tags: [relays]
+      summary: "The outboxes of the mesh by name, with the state of their admin servers and relays"
+      description: The server answers from its directory and asks no outbox. States are up to 30 seconds old.
+      x-permission: any
+      responses:
+        '200':
+          description: "The outboxes, this server's among them"
+          content: {application/json: {schema: {$ref: '#/components/schemas/OutboxList'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/relays:
     get:
       operationId: listRelays
@@ -2150,6 +2166,7 @@ components:
       description: What went wrong and what to do
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
   parameters:
+    InOutbox: {name: outbox, in: query, description: 'the name or id of the outbox that runs the operation; default: this server''s. 404 no_such_outbox if the mesh has none of that name, 503 if it does not answer. * means all outboxes, where an operation says so', schema: {type: string, minLength: 1, maxLength: 200}}
     Tenant: {name: tenant, in: query, description: 'only the endpoints of this tenant', schema: {type: string, minLength: 1, maxLength: 128}}
     DeliveryEndpoint: {name: endpointId, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
     DeliveryOutcome: {name: outcome, in: query, description: 'failed searches the log of failures, which reaches further back', schema: {type: string, pattern: '^(succeeded|failed)$'}}
@@ -2217,7 +2234,7 @@ components:
           type: string
           description: >-
             Stable: invalid_request, unknown_field, body_too_large, unsupported_media_type, invalid_cursor, unauthenticated,
-            permission_denied, cross_site, not_found, no_such_path, method_not_allowed, illegal_transition, conflict, precondition_failed,
+            permission_denied, cross_site, not_found, no_such_path, no_such_outbox, method_not_allowed, illegal_transition, conflict, precondition_failed,
             idempotency_key_reused, idempotency_key_in_use, unavailable, timeout, too_many_requests, internal
         currentStatus: {type: string, description: 'with illegal_transition: the status that was found'}
         lastAction:
@@ -3197,6 +3214,50 @@ components:
         consoleUrl: {type: string, description: of the admin server that opens its events}
         own: {type: boolean, description: this server's}
         seenAt: {type: string, format: date-time}
+    OutboxList:
+      type: object
+      required: [items]
+      properties: {items: {type: array, items: {$ref: '#/components/schemas/OutboxInfo'}}}
+    OutboxInfo:
+      type: object
+      required: [name, source, own, admin, relay]
+      properties:
+        name: {type: string, description: 'unique in the mesh: the name that people chose, by default the database''s. The value for the parameter outbox'}
+        source: {type: string, description: 'the outbox''s id; empty for this server''s outbox until it has one'}
+        database: {type: string, description: 'database.schema; absent if unknown'}
+        own: {type: boolean, description: this server's}
+        admin:
+          type: string
+          enum: [running, stopped, outdated, denied, none]
+          x-enum-varnames: [OutboxAdminRunning, OutboxAdminStopped, OutboxAdminOutdated, OutboxAdminDenied, OutboxAdminNone]
+          description: >-
+            running: an admin server answers for it. stopped: it had one. outdated: its admin server is of a release that answers no other.
+            denied: its admin server's NATS user lacks the permission to answer. none: it never had one
+        relay:
+          type: string
+          enum: [active, silent, unknown]
+          x-enum-varnames: [OutboxRelayActive, OutboxRelaySilent, OutboxRelayUnknown]
+          description: 'silent: no relay has read the outbox''s outcomes for 30 seconds. unknown: no relay has started yet, or NATS does not answer'
+        relaySeenAt: {type: string, format: date-time, description: 'of a silent relay: when it was last known to be active'}
+        adminSeenAt: {type: string, format: date-time, description: 'when an admin server last announced itself'}
+        version: {type: string, description: of its admin server}
+        consoleUrl: {type: string, description: of its admin server}
+    OutboxAnswer:
+      type: object
+      description: Whether one outbox contributed to an answer for all outboxes
+      required: [name, answered]
+      properties:
+        name: {type: string}
+        source: {type: string, description: the outbox's id}
+        answered: {type: boolean}
+        reason:
+          type: string
+          enum: [timeout, outdated, no_admin, refused, failed]
+          x-enum-varnames: [OutboxTimeout, OutboxOutdated, OutboxNoAdmin, OutboxRefused, OutboxFailed]
+          description: >-
+            timeout: no answer within two seconds. outdated: its admin server is of an earlier release. no_admin: none runs.
+            refused: NATS or its admin server denied the request. failed: it answered with an error
+        detail: {type: string, description: 'the reason for people, with the remedy'}
     Charts:
       type: object
       required: [from, to, stepSeconds, points, marks]

@@ -16,11 +16,13 @@ type Config struct {
 	Token     string            // as printed by `jetmesh token create`; empty if the server needs none
 	Timeout   time.Duration     // time limit for one call, including its retries; default 30s
 	Transport http.RoundTripper // default: a transport that uses the proxy environment variables
+	Outbox    string            // name or id of the outbox that calls run in; default: the admin server's own
 }
 
 // A Client calls the admin API. It is safe for concurrent use.
 type Client struct {
 	url, token string
+	outbox     string
 	timeout    time.Duration
 	http       http.Client
 }
@@ -38,7 +40,7 @@ func New(cfg Config) (*Client, error) {
 	case cfg.Timeout < 0:
 		return nil, invalidArgument("Timeout", "must not be negative")
 	}
-	c := &Client{url: base.String(), token: cfg.Token, timeout: cmp.Or(cfg.Timeout, 30*time.Second)}
+	c := &Client{url: base.String(), token: cfg.Token, outbox: cfg.Outbox, timeout: cmp.Or(cfg.Timeout, 30*time.Second)}
 	if c.http.Transport = cfg.Transport; cfg.Transport == nil {
 		c.http.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute}
 	}
@@ -80,7 +82,7 @@ func post[T any](ctx context.Context, c *Client, body, params any, path ...strin
 // call performs one API operation. path holds the segments after the API's base path. params is a parameter struct, or
 // a slice of them.
 func call[T any](ctx context.Context, c *Client, method string, body, params any, path []string) (value T, err error) {
-	r, err := c.request(method, body, params, path)
+	r, err := c.request(ctx, method, body, params, path)
 	if err != nil {
 		return value, err
 	}

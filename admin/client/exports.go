@@ -30,7 +30,7 @@ func (c *Client) ExportAudit(ctx context.Context, p ...ExportAuditParams) (io.Re
 }
 
 func (c *Client) stream(ctx context.Context, params any, path ...string) (_ io.ReadCloser, err error) {
-	r, err := c.request(http.MethodGet, nil, params, path)
+	r, err := c.request(ctx, http.MethodGet, nil, params, path)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
 	"net/http"
@@ -21,7 +22,7 @@ type request struct {
 	body        []byte
 }
 
-func (c *Client) request(method string, body, params any, path []string) (r request, err error) {
+func (c *Client) request(ctx context.Context, method string, body, params any, path []string) (r request, err error) {
 	r = request{method: method, url: strings.TrimSuffix(c.url, "/") + basePath, header: http.Header{}}
 	for _, part := range path {
 		if part == "" || part == "." || part == ".." { // such a segment would change the request's path
@@ -30,6 +31,9 @@ func (c *Client) request(method string, body, params any, path []string) (r requ
 		r.url += "/" + url.PathEscape(part)
 	}
 	query := url.Values{}
+	if outbox := c.outboxOf(ctx); outbox != "" {
+		query.Set("outbox", outbox)
+	}
 	if encodeParams(params, query, r.header); len(query) > 0 {
 		r.url += "?" + query.Encode()
 	}

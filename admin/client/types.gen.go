@@ -386,6 +386,81 @@ func (e NotificationReceiverKind) Valid() bool {
 	}
 }
 
+// Defines values for OutboxAnswerReason.
+const (
+	OutboxFailed   OutboxAnswerReason = "failed"
+	OutboxNoAdmin  OutboxAnswerReason = "no_admin"
+	OutboxOutdated OutboxAnswerReason = "outdated"
+	OutboxRefused  OutboxAnswerReason = "refused"
+	OutboxTimeout  OutboxAnswerReason = "timeout"
+)
+
+// Valid indicates whether the value is a known member of the OutboxAnswerReason enum.
+func (e OutboxAnswerReason) Valid() bool {
+	switch e {
+	case OutboxFailed:
+		return true
+	case OutboxNoAdmin:
+		return true
+	case OutboxOutdated:
+		return true
+	case OutboxRefused:
+		return true
+	case OutboxTimeout:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for OutboxInfoAdmin.
+const (
+	OutboxAdminDenied   OutboxInfoAdmin = "denied"
+	OutboxAdminNone     OutboxInfoAdmin = "none"
+	OutboxAdminOutdated OutboxInfoAdmin = "outdated"
+	OutboxAdminRunning  OutboxInfoAdmin = "running"
+	OutboxAdminStopped  OutboxInfoAdmin = "stopped"
+)
+
+// Valid indicates whether the value is a known member of the OutboxInfoAdmin enum.
+func (e OutboxInfoAdmin) Valid() bool {
+	switch e {
+	case OutboxAdminDenied:
+		return true
+	case OutboxAdminNone:
+		return true
+	case OutboxAdminOutdated:
+		return true
+	case OutboxAdminRunning:
+		return true
+	case OutboxAdminStopped:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for OutboxInfoRelay.
+const (
+	OutboxRelayActive  OutboxInfoRelay = "active"
+	OutboxRelaySilent  OutboxInfoRelay = "silent"
+	OutboxRelayUnknown OutboxInfoRelay = "unknown"
+)
+
+// Valid indicates whether the value is a known member of the OutboxInfoRelay enum.
+func (e OutboxInfoRelay) Valid() bool {
+	switch e {
+	case OutboxRelayActive:
+		return true
+	case OutboxRelaySilent:
+		return true
+	case OutboxRelayUnknown:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for OverviewState.
 const (
 	OverviewStateAttention OverviewState = "attention"
@@ -1959,6 +2034,68 @@ type Outbox struct {
 	Source string `json:"source"`
 }
 
+// OutboxAnswer Whether one outbox contributed to an answer for all outboxes
+type OutboxAnswer struct {
+	Answered bool `json:"answered"`
+
+	// Detail the reason for people, with the remedy
+	Detail string `json:"detail,omitempty,omitzero"`
+	Name   string `json:"name"`
+
+	// Reason timeout: no answer within two seconds. outdated: its admin server is of an earlier release. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
+	Reason OutboxAnswerReason `json:"reason,omitempty,omitzero"`
+
+	// Source the outbox's id
+	Source string `json:"source,omitempty,omitzero"`
+}
+
+// OutboxAnswerReason timeout: no answer within two seconds. outdated: its admin server is of an earlier release. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
+type OutboxAnswerReason string
+
+// OutboxInfo defines model for OutboxInfo.
+type OutboxInfo struct {
+	// Admin running: an admin server answers for it. stopped: it had one. outdated: its admin server is of a release that answers no other. denied: its admin server's NATS user lacks the permission to answer. none: it never had one
+	Admin OutboxInfoAdmin `json:"admin"`
+
+	// AdminSeenAt when an admin server last announced itself
+	AdminSeenAt time.Time `json:"adminSeenAt,omitempty,omitzero"`
+
+	// ConsoleUrl of its admin server
+	ConsoleUrl string `json:"consoleUrl,omitempty,omitzero"`
+
+	// Database database.schema; absent if unknown
+	Database string `json:"database,omitempty,omitzero"`
+
+	// Name unique in the mesh: the name that people chose, by default the database's. The value for the parameter outbox
+	Name string `json:"name"`
+
+	// Own this server's
+	Own bool `json:"own"`
+
+	// Relay silent: no relay has read the outbox's outcomes for 30 seconds. unknown: no relay has started yet, or NATS does not answer
+	Relay OutboxInfoRelay `json:"relay"`
+
+	// RelaySeenAt of a silent relay: when it was last known to be active
+	RelaySeenAt time.Time `json:"relaySeenAt,omitempty,omitzero"`
+
+	// Source the outbox's id; empty for this server's outbox until it has one
+	Source string `json:"source"`
+
+	// Version of its admin server
+	Version string `json:"version,omitempty,omitzero"`
+}
+
+// OutboxInfoAdmin running: an admin server answers for it. stopped: it had one. outdated: its admin server is of a release that answers no other. denied: its admin server's NATS user lacks the permission to answer. none: it never had one
+type OutboxInfoAdmin string
+
+// OutboxInfoRelay silent: no relay has read the outbox's outcomes for 30 seconds. unknown: no relay has started yet, or NATS does not answer
+type OutboxInfoRelay string
+
+// OutboxList defines model for OutboxList.
+type OutboxList struct {
+	Items []OutboxInfo `json:"items"`
+}
+
 // Overview defines model for Overview.
 type Overview struct {
 	AsOf time.Time `json:"asOf"`
@@ -2016,7 +2153,7 @@ type PauseAction struct {
 
 // Problem defines model for Problem.
 type Problem struct {
-	// Code Stable: invalid_request, unknown_field, body_too_large, unsupported_media_type, invalid_cursor, unauthenticated, permission_denied, cross_site, not_found, no_such_path, method_not_allowed, illegal_transition, conflict, precondition_failed, idempotency_key_reused, idempotency_key_in_use, unavailable, timeout, too_many_requests, internal
+	// Code Stable: invalid_request, unknown_field, body_too_large, unsupported_media_type, invalid_cursor, unauthenticated, permission_denied, cross_site, not_found, no_such_path, no_such_outbox, method_not_allowed, illegal_transition, conflict, precondition_failed, idempotency_key_reused, idempotency_key_in_use, unavailable, timeout, too_many_requests, internal
 	Code string `json:"code"`
 
 	// CurrentStatus with illegal_transition: the status that was found
@@ -3001,6 +3138,9 @@ type IdempotencyKeyHeader = string
 
 // IfMatch defines model for IfMatch.
 type IfMatch = string
+
+// InOutbox defines model for InOutbox.
+type InOutbox = string
 
 // LetterFingerprints defines model for LetterFingerprints.
 type LetterFingerprints = []string

@@ -95,6 +95,7 @@ var packages = []string{
 	"admin/internal/access",
 	"admin/internal/oidclogin",
 	"admin/internal/audit",
+	"admin/internal/peers",
 	"admin/internal/erase",
 	"admin/internal/jobs",
 	"admin/internal/charts",

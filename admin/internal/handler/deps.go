@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/jobs"
+	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/notify"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -44,6 +45,7 @@ type Deps struct {
 	// The following fields are unset when an operation is called without HTTP.
 	Console ConsoleSettings
 	Bucket  bucket.Bucket
+	Peers   *peers.Peers
 	// LoginProviderError returns why the OpenID Connect provider is unavailable. It is nil without a provider.
 	LoginProviderError func() error
 }

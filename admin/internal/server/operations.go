@@ -98,6 +98,7 @@ func (h Handlers) operations() map[string]route {
 		"listFailureGroups":          routeTo(h.Ops.ListFailureGroups),
 		"listJobs":                   routeTo(h.Bulk.ListJobs),
 		"listNotificationRules":      routeTo(h.Ops.ListNotificationRules),
+		"listOutboxes":               routeTo(h.Ops.ListOutboxes),
 		"listPublishedEvents":        routeTo(h.Ops.ListPublishedEvents),
 		"listRates":                  routeTo(h.Overview.ListRates),
 		"listRelays":                 routeTo(h.Ops.ListRelays),
