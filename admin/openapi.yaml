@@ -2342,6 +2342,7 @@ components:
         heldBy: {type: string, description: 'id of that event; absent if it has just been settled'}
         unowned: {type: boolean, description: 'dispatched to taps alone: no owner has handled it. An owner that starts within its retention gets it'}
         settledAt: {type: string, format: date-time}
+        outbox: {type: string, description: 'with outbox=*: the name of its outbox'}
     EventDetail:
       allOf:
         - {$ref: '#/components/schemas/Event'}
@@ -2365,6 +2366,7 @@ components:
         items: {type: array, items: {$ref: '#/components/schemas/Event'}}
         nextCursor: {type: string, description: 'absent: the last page'}
         freshness: {$ref: '#/components/schemas/Freshness'}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}
     PublishedEvent:
       type: object
       required: [id, eventType, aggregateType, aggregateId, createdAt, subscriberCount, states, subscribers]
@@ -2386,12 +2388,14 @@ components:
         subscriberCount: {type: integer, description: 0 for an event without subscribers}
         states: {type: array, description: 'all subscribers, counted by state', items: {$ref: '#/components/schemas/StateCount'}}
         subscribers: {type: array, description: those that need attention come first, items: {$ref: '#/components/schemas/SubscriberStatus'}}
+        outbox: {type: string, description: 'with outbox=*: the name of its outbox'}
     PublishedEventPage:
       type: object
       required: [items]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/PublishedEvent'}}
         nextCursor: {type: string, description: 'absent: the last page'}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}
     StateCount:
       type: object
       required: [state, count]
@@ -2686,6 +2690,7 @@ components:
         updatedAt: {type: string, format: date-time}
         settledAt: {type: string, format: date-time}
         dueAt: {type: string, format: date-time, description: 'from when on a relay may take it: the end of its owner''s lease, or its next pass'}
+        outbox: {type: string, description: 'with outbox=*: the name of its outbox'}
     SagaStep:
       type: object
       required: [step, code, state, attempts, answered, createdAt, updatedAt]
@@ -2744,6 +2749,7 @@ components:
         payloadHidden: {type: boolean, description: 'the payload is left out, because it is not JSON and cannot be searched for hidden fields'}
         contentType: {type: string}
         headers: {type: object, additionalProperties: {type: string}}
+        outbox: {type: string, description: 'the name of the outbox that has its event; absent if that is unknown'}
     DeadLetterPage:
       type: object
       required: [items]
@@ -2887,7 +2893,7 @@ components:
       required: [id, kind, state, total, done, replayed, refusedCount, createdAt, updatedAt]
       properties:
         id: {type: string}
-        kind: {type: string, enum: [replay-events, replay-commands, replay-dead-letters, skip-events, fail-events, dispatch-events, skip-commands, fail-commands, succeed-commands, discard-dead-letters, replay-webhooks]}
+        kind: {type: string, enum: [replay-events, replay-commands, replay-dead-letters, skip-events, fail-events, dispatch-events, skip-commands, fail-commands, succeed-commands, discard-dead-letters, replay-webhooks, erase-aggregate]}
         state: {type: string, enum: [running, succeeded, cancelled, paused], description: 'succeeded only means that the job ran to its end: see result'}
         result:
           type: string
@@ -2910,6 +2916,7 @@ components:
         createdAt: {type: string, format: date-time}
         updatedAt: {type: string, format: date-time}
         finishedAt: {type: string, format: date-time}
+        erasure: {$ref: '#/components/schemas/Erasure', x-go-type-skip-optional-pointer: false}
     JobPage:
       type: object
       required: [items]
@@ -3087,6 +3094,7 @@ components:
         counts: {$ref: '#/components/schemas/MeshCounts', x-go-type-skip-optional-pointer: false}
         causeTotals: {type: array, description: 'of all causes, including those beyond the first 100', items: {$ref: '#/components/schemas/CauseTotal'}}
         withheld: {type: array, description: permissions that the token lacks for the rest, items: {type: string}}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}
     Counts:
       type: object
       description: 'Events by their state at a subscription. Each event is in one of pending, inFlight, blocked, retrying, exhausted and skipped. In a sum over subscriptions it counts once for each.'
@@ -3171,11 +3179,14 @@ components:
             - subscription-unattended
             - endpoint-disabled
             - endpoint-failing
+            - relay-silent
+            - outbox-unanswered
           description: >-
             What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET
             failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it.
             events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates.
             endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails.
+            relay-silent and outbox-unanswered occur only with outbox=*.
         text: {type: string, description: in a sentence}
         needsPerson: {type: boolean, description: 'false: it is retried, or ends by itself'}
         count: {type: integer, description: 'of events, commands, sagas or messages'}
@@ -3196,6 +3207,7 @@ components:
         consoleUrl: {type: string, description: 'of another outbox: its console, which opens the events'}
         command: {type: string, description: 'of jetmesh, which shows it'}
         ofType: {$ref: '#/components/schemas/TypeFailures'}
+        outbox: {type: string, description: 'with outbox=*: the name of its outbox; absent if it concerns the whole mesh'}
     ServerState:
       type: object
       required: [name, answers]
@@ -3258,6 +3270,61 @@ components:
             timeout: no answer within two seconds. outdated: its admin server is of an earlier release. no_admin: none runs.
             refused: NATS or its admin server denied the request. failed: it answered with an error
         detail: {type: string, description: 'the reason for people, with the remedy'}
+    AskedOutbox:
+      type: object
+      description: 'One outbox''s part in an answer for all outboxes. The answer is partial if any outbox has not answered.'
+      required: [name, source, answered]
+      properties:
+        name: {type: string}
+        source: {type: string, description: the outbox's id}
+        own: {type: boolean, description: this server's}
+        answered: {type: boolean}
+        reason: {type: string, description: 'why it has not answered'}
+        state: {type: string, description: 'in an overview: the state of this outbox alone'}
+        problems: {type: integer, description: 'in an overview: this outbox''s causes that need a person'}
+    EraseAction:
+      type: object
+      additionalProperties: false
+      required: [aggregateType, aggregateId]
+      properties:
+        aggregateType: {type: string, minLength: 1, maxLength: 1024}
+        aggregateId: {type: string, minLength: 1, maxLength: 1024}
+        skipUnfinished: {type: boolean, description: 'skip events and commands that are not handled yet; otherwise they stop the erasure of their outbox'}
+        dryRun: {type: boolean, description: only report what would be erased}
+        reason: {type: string, maxLength: 1024}
+    Erasure:
+      type: object
+      description: 'What a job of the kind erase-aggregate erases and, once it has finished, what it found.'
+      required: [aggregateType, aggregateId]
+      properties:
+        aggregateType: {type: string}
+        aggregateId: {type: string}
+        skipUnfinished: {type: boolean}
+        dryRun: {type: boolean}
+        places: {type: array, items: {$ref: '#/components/schemas/ErasedPlace'}}
+        unfinished: {type: array, description: 'ids of the first 1,000 events and commands that were not handled yet', items: {type: string}}
+        otherOutboxes: {type: array, description: ids of other outboxes with events of the aggregate in NATS, items: {type: string}}
+        notReached: {type: array, description: data that jetmesh cannot erase, items: {type: string}}
+    ErasedPlace:
+      type: object
+      required: [name, count]
+      properties:
+        name: {type: string, description: 'of a table, stream or bucket'}
+        count: {type: integer, description: entries that had content to erase}
+        error: {type: string, description: why it was not erased completely}
+    ErasureJobs:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, description: one job for each outbox, items: {$ref: '#/components/schemas/Job'}}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}
+    RetiredOutbox:
+      type: object
+      required: [name, source, purged]
+      properties:
+        name: {type: string}
+        source: {type: string, description: the outbox's id}
+        purged: {type: integer, format: int64, description: messages with outcomes that its relay had not read}
     Charts:
       type: object
       required: [from, to, stepSeconds, points, marks]
@@ -3292,6 +3359,7 @@ components:
         findings: {type: array, items: {$ref: '#/components/schemas/DoctorFinding'}}
         errors: {type: integer}
         warnings: {type: integer}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}
     DoctorFinding:
       type: object
       required: [check, level, found]
@@ -3303,6 +3371,7 @@ components:
         advice: {type: string}
         facts: {type: object, additionalProperties: true}
         runbook: {type: string, description: 'a path of the manual on this server'}
+        outbox: {type: string, description: 'with outbox=*: the name of its outbox; absent if it concerns the whole mesh'}
     RateList:
       type: object
       required: [items]
@@ -3346,10 +3415,13 @@ components:
         pendingIsEstimated: {type: boolean}
         oldestUnpublishedSeconds: {type: number}
         oldestUnsettledSeconds: {type: number}
+        outbox: {type: string, description: 'with outbox=*: the name of its outbox'}
     RelayList:
       type: object
       required: [items]
-      properties: {items: {type: array, items: {$ref: '#/components/schemas/Relay'}}}
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Relay'}}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}
     NotificationReceiver:
       type: object
       additionalProperties: false
@@ -3650,4 +3722,5 @@ components:
               subscription: {type: string}
               status: {type: string}
               summary: {type: string}
-              details: {type: object, additionalProperties: true}
+              details: {type: object, description: 'with outbox=*, details.outbox is the name of the item''s outbox', additionalProperties: true}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}

@@ -36,7 +36,9 @@ const (
 	EndpointFailing        CauseCode = "endpoint-failing"
 	EventsFailing          CauseCode = "events-failing"
 	EventsWaiting          CauseCode = "events-waiting"
+	OutboxUnanswered       CauseCode = "outbox-unanswered"
 	RelayMissing           CauseCode = "relay-missing"
+	RelaySilent            CauseCode = "relay-silent"
 	SagasDead              CauseCode = "sagas-dead"
 	ServerAway             CauseCode = "server-away"
 	SubscriptionPaused     CauseCode = "subscription-paused"
@@ -56,7 +58,11 @@ func (e CauseCode) Valid() bool {
 		return true
 	case EventsWaiting:
 		return true
+	case OutboxUnanswered:
+		return true
 	case RelayMissing:
+		return true
+	case RelaySilent:
 		return true
 	case SagasDead:
 		return true
@@ -246,6 +252,7 @@ func (e FailureGroupStatus) Valid() bool {
 const (
 	DiscardDeadLetters JobKind = "discard-dead-letters"
 	DispatchEvents     JobKind = "dispatch-events"
+	EraseAggregate     JobKind = "erase-aggregate"
 	FailCommands       JobKind = "fail-commands"
 	FailEvents         JobKind = "fail-events"
 	ReplayCommands     JobKind = "replay-commands"
@@ -263,6 +270,8 @@ func (e JobKind) Valid() bool {
 	case DiscardDeadLetters:
 		return true
 	case DispatchEvents:
+		return true
+	case EraseAggregate:
 		return true
 	case FailCommands:
 		return true
@@ -850,6 +859,27 @@ type Action struct {
 	Reason string `json:"reason,omitempty,omitzero"`
 }
 
+// AskedOutbox One outbox's part in an answer for all outboxes. The answer is partial if any outbox has not answered.
+type AskedOutbox struct {
+	Answered bool   `json:"answered"`
+	Name     string `json:"name"`
+
+	// Own this server's
+	Own bool `json:"own,omitempty,omitzero"`
+
+	// Problems in an overview: this outbox's causes that need a person
+	Problems int `json:"problems,omitempty,omitzero"`
+
+	// Reason why it has not answered
+	Reason string `json:"reason,omitempty,omitzero"`
+
+	// Source the outbox's id
+	Source string `json:"source"`
+
+	// State in an overview: the state of this outbox alone
+	State string `json:"state,omitempty,omitzero"`
+}
+
 // AsyncAPI defines model for AsyncAPI.
 type AsyncAPI = map[string]interface{}
 
@@ -956,7 +986,7 @@ type BlockedAggregate struct {
 
 // Cause defines model for Cause.
 type Cause struct {
-	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails.
+	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails. relay-silent and outbox-unanswered occur only with outbox=*.
 	Code CauseCode `json:"code"`
 
 	// Command of jetmesh, which shows it
@@ -990,6 +1020,9 @@ type Cause struct {
 	// OfType All failure groups of one event type at one subscription, from one outbox. Absent if there is only one group.
 	OfType TypeFailures `json:"ofType,omitempty,omitzero"`
 
+	// Outbox with outbox=*: the name of its outbox; absent if it concerns the whole mesh
+	Outbox string `json:"outbox,omitempty,omitzero"`
+
 	// SagaId the saga that waits longest
 	SagaId string `json:"sagaId,omitempty,omitzero"`
 
@@ -1013,7 +1046,7 @@ type Cause struct {
 	VariantCount int `json:"variantCount,omitempty,omitzero"`
 }
 
-// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails.
+// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails. relay-silent and outbox-unanswered occur only with outbox=*.
 type CauseCode string
 
 // CauseKind defines model for Cause.Kind.
@@ -1307,6 +1340,9 @@ type DeadLetter struct {
 	Headers        map[string]string `json:"headers,omitempty,omitzero"`
 	IdempotencyKey string            `json:"idempotencyKey,omitempty,omitzero"`
 
+	// Outbox the name of the outbox that has its event; absent if that is unknown
+	Outbox string `json:"outbox,omitempty,omitzero"`
+
 	// Payload JSON as it was written, byte for byte
 	Payload       json.RawMessage `json:"payload,omitempty,omitzero"`
 	PayloadBase64 string          `json:"payloadBase64,omitempty,omitzero"`
@@ -1377,6 +1413,9 @@ type DoctorFinding struct {
 	Found  string                 `json:"found"`
 	Level  DoctorFindingLevel     `json:"level"`
 
+	// Outbox with outbox=*: the name of its outbox; absent if it concerns the whole mesh
+	Outbox string `json:"outbox,omitempty,omitzero"`
+
 	// Runbook a path of the manual on this server
 	Runbook string `json:"runbook,omitempty,omitzero"`
 
@@ -1390,13 +1429,68 @@ type DoctorFindingLevel string
 // DoctorReport defines model for DoctorReport.
 type DoctorReport struct {
 	// AsOf when the checks ended; absent: the first run has not ended
-	AsOf     time.Time       `json:"asOf,omitempty,omitzero"`
+	AsOf time.Time `json:"asOf,omitempty,omitzero"`
+
+	// Asked with outbox=*: each outbox, and whether it answered
+	Asked    []AskedOutbox   `json:"asked,omitempty,omitzero"`
 	Errors   int             `json:"errors"`
 	Findings []DoctorFinding `json:"findings"`
 
 	// Running a newer report is being made: ask again
 	Running  bool `json:"running,omitempty,omitzero"`
 	Warnings int  `json:"warnings"`
+}
+
+// EraseAction defines model for EraseAction.
+type EraseAction struct {
+	AggregateId   string `json:"aggregateId"`
+	AggregateType string `json:"aggregateType"`
+
+	// DryRun only report what would be erased
+	DryRun bool   `json:"dryRun,omitempty,omitzero"`
+	Reason string `json:"reason,omitempty,omitzero"`
+
+	// SkipUnfinished skip events and commands that are not handled yet; otherwise they stop the erasure of their outbox
+	SkipUnfinished bool `json:"skipUnfinished,omitempty,omitzero"`
+}
+
+// ErasedPlace defines model for ErasedPlace.
+type ErasedPlace struct {
+	// Count entries that had content to erase
+	Count int `json:"count"`
+
+	// Error why it was not erased completely
+	Error string `json:"error,omitempty,omitzero"`
+
+	// Name of a table, stream or bucket
+	Name string `json:"name"`
+}
+
+// Erasure What a job of the kind erase-aggregate erases and, once it has finished, what it found.
+type Erasure struct {
+	AggregateId   string `json:"aggregateId"`
+	AggregateType string `json:"aggregateType"`
+	DryRun        bool   `json:"dryRun,omitempty,omitzero"`
+
+	// NotReached data that jetmesh cannot erase
+	NotReached []string `json:"notReached,omitempty,omitzero"`
+
+	// OtherOutboxes ids of other outboxes with events of the aggregate in NATS
+	OtherOutboxes  []string      `json:"otherOutboxes,omitempty,omitzero"`
+	Places         []ErasedPlace `json:"places,omitempty,omitzero"`
+	SkipUnfinished bool          `json:"skipUnfinished,omitempty,omitzero"`
+
+	// Unfinished ids of the first 1,000 events and commands that were not handled yet
+	Unfinished []string `json:"unfinished,omitempty,omitzero"`
+}
+
+// ErasureJobs defines model for ErasureJobs.
+type ErasureJobs struct {
+	// Asked with outbox=*: each outbox, and whether it answered
+	Asked []AskedOutbox `json:"asked,omitempty,omitzero"`
+
+	// Items one job for each outbox
+	Items []Job `json:"items"`
 }
 
 // Event defines model for Event.
@@ -1423,7 +1517,10 @@ type Event struct {
 	NextRetryAt    time.Time `json:"nextRetryAt,omitempty,omitzero"`
 
 	// NotBefore only of an event that waits in /scheduled-events
-	NotBefore   time.Time `json:"notBefore,omitempty,omitzero"`
+	NotBefore time.Time `json:"notBefore,omitempty,omitzero"`
+
+	// Outbox with outbox=*: the name of its outbox
+	Outbox      string    `json:"outbox,omitempty,omitzero"`
 	PublishedAt time.Time `json:"publishedAt,omitempty,omitzero"`
 
 	// ReplacedBy id of the edited copy that was written in its place
@@ -1489,6 +1586,9 @@ type EventDetail struct {
 
 	// NotBefore only of an event that waits in /scheduled-events
 	NotBefore time.Time `json:"notBefore,omitempty,omitzero"`
+
+	// Outbox with outbox=*: the name of its outbox
+	Outbox string `json:"outbox,omitempty,omitzero"`
 
 	// Payload JSON as it was written, byte for byte
 	Payload json.RawMessage `json:"payload,omitempty,omitzero"`
@@ -1652,6 +1752,9 @@ type EventNew struct {
 
 // EventPage defines model for EventPage.
 type EventPage struct {
+	// Asked with outbox=*: each outbox, and whether it answered
+	Asked []AskedOutbox `json:"asked,omitempty,omitzero"`
+
 	// Freshness How old the failure ledger's view is that answered
 	Freshness Freshness `json:"freshness,omitempty,omitzero"`
 	Items     []Event   `json:"items"`
@@ -1843,6 +1946,9 @@ type Job struct {
 	By        string    `json:"by,omitempty,omitzero"`
 	CreatedAt time.Time `json:"createdAt"`
 	Done      int       `json:"done"`
+
+	// Erasure What a job of the kind erase-aggregate erases and, once it has finished, what it found.
+	Erasure *Erasure `json:"erasure,omitempty"`
 
 	// FailedAgain of those replayed: how many have failed since, and nobody has decided about them yet
 	FailedAgain int `json:"failedAgain,omitempty,omitzero"`
@@ -2100,6 +2206,9 @@ type OutboxList struct {
 type Overview struct {
 	AsOf time.Time `json:"asOf"`
 
+	// Asked with outbox=*: each outbox, and whether it answered
+	Asked []AskedOutbox `json:"asked,omitempty,omitzero"`
+
 	// CauseTotals of all causes, including those beyond the first 100
 	CauseTotals []CauseTotal `json:"causeTotals,omitempty,omitzero"`
 
@@ -2186,6 +2295,9 @@ type PublishedEvent struct {
 	// NumberedAt when the relay gave the event its position; absent while it waits for the relay
 	NumberedAt time.Time `json:"numberedAt,omitempty,omitzero"`
 
+	// Outbox with outbox=*: the name of its outbox
+	Outbox string `json:"outbox,omitempty,omitzero"`
+
 	// Payload JSON as it was published, byte for byte
 	Payload json.RawMessage `json:"payload,omitempty,omitzero"`
 
@@ -2209,6 +2321,8 @@ type PublishedEvent struct {
 
 // PublishedEventPage defines model for PublishedEventPage.
 type PublishedEventPage struct {
+	// Asked with outbox=*: each outbox, and whether it answered
+	Asked []AskedOutbox    `json:"asked,omitempty,omitzero"`
 	Items []PublishedEvent `json:"items"`
 
 	// NextCursor absent: the last page
@@ -2256,8 +2370,11 @@ type Relay struct {
 	LeaseLeftSeconds         float32 `json:"leaseLeftSeconds,omitempty,omitzero"`
 	OldestUnpublishedSeconds float32 `json:"oldestUnpublishedSeconds"`
 	OldestUnsettledSeconds   float32 `json:"oldestUnsettledSeconds"`
-	Pending                  int     `json:"pending"`
-	PendingIsEstimated       bool    `json:"pendingIsEstimated,omitempty,omitzero"`
+
+	// Outbox with outbox=*: the name of its outbox
+	Outbox             string `json:"outbox,omitempty,omitzero"`
+	Pending            int    `json:"pending"`
+	PendingIsEstimated bool   `json:"pendingIsEstimated,omitempty,omitzero"`
 
 	// Source the outbox's id
 	Source string `json:"source"`
@@ -2265,7 +2382,9 @@ type Relay struct {
 
 // RelayList defines model for RelayList.
 type RelayList struct {
-	Items []Relay `json:"items"`
+	// Asked with outbox=*: each outbox, and whether it answered
+	Asked []AskedOutbox `json:"asked,omitempty,omitzero"`
+	Items []Relay       `json:"items"`
 }
 
 // ReplayAction defines model for ReplayAction.
@@ -2283,6 +2402,17 @@ type Replayed struct {
 	Subscription string `json:"subscription"`
 }
 
+// RetiredOutbox defines model for RetiredOutbox.
+type RetiredOutbox struct {
+	Name string `json:"name"`
+
+	// Purged messages with outcomes that its relay had not read
+	Purged int64 `json:"purged"`
+
+	// Source the outbox's id
+	Source string `json:"source"`
+}
+
 // Saga defines model for Saga.
 type Saga struct {
 	// Attempts passes of relays since it began or was replayed
@@ -2297,7 +2427,10 @@ type Saga struct {
 	Id    string    `json:"id"`
 
 	// Name of what is executed
-	Name    string      `json:"name"`
+	Name string `json:"name"`
+
+	// Outbox with outbox=*: the name of its outbox
+	Outbox  string      `json:"outbox,omitempty,omitzero"`
 	Outcome SagaOutcome `json:"outcome"`
 
 	// Owner who works on it
@@ -2328,7 +2461,10 @@ type SagaDetail struct {
 	Id    string `json:"id"`
 
 	// Name of what is executed
-	Name    string      `json:"name"`
+	Name string `json:"name"`
+
+	// Outbox with outbox=*: the name of its outbox
+	Outbox  string      `json:"outbox,omitempty,omitzero"`
 	Outcome SagaOutcome `json:"outcome"`
 
 	// Owner who works on it
@@ -2688,13 +2824,17 @@ type TopicUnsubscribed struct {
 
 // Trace defines model for Trace.
 type Trace struct {
-	Id string `json:"id"`
+	// Asked with outbox=*: each outbox, and whether it answered
+	Asked []AskedOutbox `json:"asked,omitempty,omitzero"`
+	Id    string        `json:"id"`
 
 	// Incomplete what could not be asked
 	Incomplete []string `json:"incomplete,omitempty,omitzero"`
 	Items      []struct {
-		At           time.Time              `json:"at"`
-		CommandId    string                 `json:"commandId,omitempty,omitzero"`
+		At        time.Time `json:"at"`
+		CommandId string    `json:"commandId,omitempty,omitzero"`
+
+		// Details with outbox=*, details.outbox is the name of the item's outbox
 		Details      map[string]interface{} `json:"details,omitempty,omitzero"`
 		EventId      string                 `json:"eventId,omitempty,omitzero"`
 		Kind         TraceItemsKind         `json:"kind"`
