@@ -2366,7 +2366,7 @@ components:
         items: {type: array, items: {$ref: '#/components/schemas/Event'}}
         nextCursor: {type: string, description: 'absent: the last page'}
         freshness: {$ref: '#/components/schemas/Freshness'}
-        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     PublishedEvent:
       type: object
       required: [id, eventType, aggregateType, aggregateId, createdAt, subscriberCount, states, subscribers]
@@ -2395,7 +2395,7 @@ components:
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/PublishedEvent'}}
         nextCursor: {type: string, description: 'absent: the last page'}
-        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     StateCount:
       type: object
       required: [state, count]
@@ -3094,7 +3094,7 @@ components:
         counts: {$ref: '#/components/schemas/MeshCounts', x-go-type-skip-optional-pointer: false}
         causeTotals: {type: array, description: 'of all causes, including those beyond the first 100', items: {$ref: '#/components/schemas/CauseTotal'}}
         withheld: {type: array, description: permissions that the token lacks for the rest, items: {type: string}}
-        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     Counts:
       type: object
       description: 'Events by their state at a subscription. Each event is in one of pending, inFlight, blocked, retrying, exhausted and skipped. In a sum over subscriptions it counts once for each.'
@@ -3270,16 +3270,7 @@ components:
             timeout: no answer within two seconds. outdated: its admin server is of an earlier release. no_admin: none runs.
             refused: NATS or its admin server denied the request. failed: it answered with an error
         detail: {type: string, description: 'the reason for people, with the remedy'}
-    AskedOutbox:
-      type: object
-      description: 'One outbox''s part in an answer for all outboxes. The answer is partial if any outbox has not answered.'
-      required: [name, source, answered]
-      properties:
-        name: {type: string}
-        source: {type: string, description: the outbox's id}
         own: {type: boolean, description: this server's}
-        answered: {type: boolean}
-        reason: {type: string, description: 'why it has not answered'}
         state: {type: string, description: 'in an overview: the state of this outbox alone'}
         problems: {type: integer, description: 'in an overview: this outbox''s causes that need a person'}
     EraseAction:
@@ -3317,7 +3308,7 @@ components:
       required: [items]
       properties:
         items: {type: array, description: one job for each outbox, items: {$ref: '#/components/schemas/Job'}}
-        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     RetiredOutbox:
       type: object
       required: [name, source, purged]
@@ -3359,7 +3350,7 @@ components:
         findings: {type: array, items: {$ref: '#/components/schemas/DoctorFinding'}}
         errors: {type: integer}
         warnings: {type: integer}
-        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     DoctorFinding:
       type: object
       required: [check, level, found]
@@ -3421,7 +3412,7 @@ components:
       required: [items]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Relay'}}
-        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     NotificationReceiver:
       type: object
       additionalProperties: false
@@ -3723,4 +3714,4 @@ components:
               status: {type: string}
               summary: {type: string}
               details: {type: object, description: 'with outbox=*, details.outbox is the name of the item''s outbox', additionalProperties: true}
-        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/AskedOutbox'}}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}

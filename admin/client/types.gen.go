@@ -859,27 +859,6 @@ type Action struct {
 	Reason string `json:"reason,omitempty,omitzero"`
 }
 
-// AskedOutbox One outbox's part in an answer for all outboxes. The answer is partial if any outbox has not answered.
-type AskedOutbox struct {
-	Answered bool   `json:"answered"`
-	Name     string `json:"name"`
-
-	// Own this server's
-	Own bool `json:"own,omitempty,omitzero"`
-
-	// Problems in an overview: this outbox's causes that need a person
-	Problems int `json:"problems,omitempty,omitzero"`
-
-	// Reason why it has not answered
-	Reason string `json:"reason,omitempty,omitzero"`
-
-	// Source the outbox's id
-	Source string `json:"source"`
-
-	// State in an overview: the state of this outbox alone
-	State string `json:"state,omitempty,omitzero"`
-}
-
 // AsyncAPI defines model for AsyncAPI.
 type AsyncAPI = map[string]interface{}
 
@@ -1432,7 +1411,7 @@ type DoctorReport struct {
 	AsOf time.Time `json:"asOf,omitempty,omitzero"`
 
 	// Asked with outbox=*: each outbox, and whether it answered
-	Asked    []AskedOutbox   `json:"asked,omitempty,omitzero"`
+	Asked    []OutboxAnswer  `json:"asked,omitempty,omitzero"`
 	Errors   int             `json:"errors"`
 	Findings []DoctorFinding `json:"findings"`
 
@@ -1487,7 +1466,7 @@ type Erasure struct {
 // ErasureJobs defines model for ErasureJobs.
 type ErasureJobs struct {
 	// Asked with outbox=*: each outbox, and whether it answered
-	Asked []AskedOutbox `json:"asked,omitempty,omitzero"`
+	Asked []OutboxAnswer `json:"asked,omitempty,omitzero"`
 
 	// Items one job for each outbox
 	Items []Job `json:"items"`
@@ -1753,7 +1732,7 @@ type EventNew struct {
 // EventPage defines model for EventPage.
 type EventPage struct {
 	// Asked with outbox=*: each outbox, and whether it answered
-	Asked []AskedOutbox `json:"asked,omitempty,omitzero"`
+	Asked []OutboxAnswer `json:"asked,omitempty,omitzero"`
 
 	// Freshness How old the failure ledger's view is that answered
 	Freshness Freshness `json:"freshness,omitempty,omitzero"`
@@ -2148,11 +2127,20 @@ type OutboxAnswer struct {
 	Detail string `json:"detail,omitempty,omitzero"`
 	Name   string `json:"name"`
 
+	// Own this server's
+	Own bool `json:"own,omitempty,omitzero"`
+
+	// Problems in an overview: this outbox's causes that need a person
+	Problems int `json:"problems,omitempty,omitzero"`
+
 	// Reason timeout: no answer within two seconds. outdated: its admin server is of an earlier release. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
 	Reason OutboxAnswerReason `json:"reason,omitempty,omitzero"`
 
 	// Source the outbox's id
 	Source string `json:"source,omitempty,omitzero"`
+
+	// State in an overview: the state of this outbox alone
+	State string `json:"state,omitempty,omitzero"`
 }
 
 // OutboxAnswerReason timeout: no answer within two seconds. outdated: its admin server is of an earlier release. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
@@ -2207,7 +2195,7 @@ type Overview struct {
 	AsOf time.Time `json:"asOf"`
 
 	// Asked with outbox=*: each outbox, and whether it answered
-	Asked []AskedOutbox `json:"asked,omitempty,omitzero"`
+	Asked []OutboxAnswer `json:"asked,omitempty,omitzero"`
 
 	// CauseTotals of all causes, including those beyond the first 100
 	CauseTotals []CauseTotal `json:"causeTotals,omitempty,omitzero"`
@@ -2322,7 +2310,7 @@ type PublishedEvent struct {
 // PublishedEventPage defines model for PublishedEventPage.
 type PublishedEventPage struct {
 	// Asked with outbox=*: each outbox, and whether it answered
-	Asked []AskedOutbox    `json:"asked,omitempty,omitzero"`
+	Asked []OutboxAnswer   `json:"asked,omitempty,omitzero"`
 	Items []PublishedEvent `json:"items"`
 
 	// NextCursor absent: the last page
@@ -2383,8 +2371,8 @@ type Relay struct {
 // RelayList defines model for RelayList.
 type RelayList struct {
 	// Asked with outbox=*: each outbox, and whether it answered
-	Asked []AskedOutbox `json:"asked,omitempty,omitzero"`
-	Items []Relay       `json:"items"`
+	Asked []OutboxAnswer `json:"asked,omitempty,omitzero"`
+	Items []Relay        `json:"items"`
 }
 
 // ReplayAction defines model for ReplayAction.
@@ -2825,8 +2813,8 @@ type TopicUnsubscribed struct {
 // Trace defines model for Trace.
 type Trace struct {
 	// Asked with outbox=*: each outbox, and whether it answered
-	Asked []AskedOutbox `json:"asked,omitempty,omitzero"`
-	Id    string        `json:"id"`
+	Asked []OutboxAnswer `json:"asked,omitempty,omitzero"`
+	Id    string         `json:"id"`
 
 	// Incomplete what could not be asked
 	Incomplete []string `json:"incomplete,omitempty,omitzero"`
