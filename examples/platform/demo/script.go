@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"jetmesh/examples/checkout/shop"
+	"jetmesh/examples/platform/backoffice"
 	"jetmesh/examples/platform/cashier"
 	"jetmesh/examples/platform/mall"
 )
@@ -34,6 +35,7 @@ var States = []State{
 	state("events are retrying", "events ls --status failed", `451 try again`),
 	state("events are postponed, without an attempt", "events ls --consumer mail --status failed", `failed +0/`),
 	state("events are exhausted, with dead letters", "dead ls", `550 no such mailbox`),
+	state("an event of another outbox is exhausted", "dead ls --consumer carrier", `knows no address`),
 	state("an operator skipped an event", "events ls --status skipped", `mail`),
 	state("a subscription is paused", "subs ls", `paused`),
 	state("an ordered subscription is blocked by a retrying event", "subs show bookkeeping", `blocked`),
@@ -89,6 +91,7 @@ func (d *Demo) script() []scene {
 		{0, "Partners receive order events as webhooks. One of them has closed.", "webhooks ls", d.partners},
 		{1, "The partner Tea Times is down for a while. Its webhooks wait.", "webhooks ls", set(&w.partnerAway, true)},
 		{1, "A customer cancels an order. The mailbox no longer exists, so the mail event is exhausted.", "dead ls", d.deserted},
+		{0, "A paid order goes through billing and logistics. The carrier refuses its parcel.", "dead ls --consumer carrier", d.movedAway},
 		{1, "The mail server is down. Mail is retried.", "events ls --consumer mail --status failed", set(&w.mailAway, true)},
 		{1, "", "", d.operate("subs", "pause", "search-index", "--until", "30s", "--reason", "the index moves to a larger machine")},
 		{1, "The stock service is slow. Sagas wait for it.", "sagas ls --outcome running", set(&w.stockSlow, true)},
@@ -193,6 +196,19 @@ func (d *Demo) deserted(ctx context.Context) error {
 		return err
 	}
 	return d.Mall.Cancel(ctx, o.ID, "customer")
+}
+
+// movedAway is a paid order whose story ends in a dead letter, two outboxes further on.
+func (d *Demo) movedAway(ctx context.Context) error {
+	o, err := d.Mall.Place(ctx, d.number("W"), backoffice.MovedAway[0], "kettle", 1)
+	if err != nil {
+		return err
+	}
+	p, err := d.Cashier.Open(ctx, cashier.Order{OutTradeNo: "T-" + o.OrderNo, BusinessID: o.ID, UserID: o.UserID, Provider: "card-house", Amount: o.Cents, Currency: "EUR"})
+	if err != nil {
+		return err
+	}
+	return d.payAndTell(ctx, p)
 }
 
 // unanswered is an order whose payment nobody has heard of. The cashier asks the provider, in vain.

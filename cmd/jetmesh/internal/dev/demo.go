@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/examples/platform/backoffice"
 	"jetmesh/examples/platform/demo"
 )
 
@@ -35,6 +36,12 @@ func newPlatformDemo(ctx context.Context, d *dev) (example, error) {
 		return nil, err
 	}
 	d.onStop(world.Close)
+	if err := d.addBranch(ctx, "billing", backoffice.Billing); err != nil {
+		return nil, err
+	}
+	if err := d.addBranch(ctx, "logistics", backoffice.Logistics); err != nil {
+		return nil, err
+	}
 	return platformDemo{world, d.pool}, nil
 }
 
@@ -78,7 +85,8 @@ func (p platformDemo) check(ctx context.Context, w io.Writer) error {
 
 // printDemo lists the demo's states, and the command that shows each.
 func printDemo(w io.Writer) {
-	fmt.Fprintf(w, "A shop and a community platform run on this mesh. Within two minutes it shows:\n\n")
+	fmt.Fprintf(w, "A shop and a community platform run on this mesh. Billing and logistics have outboxes of their own.\n"+
+		"Within two minutes it shows:\n\n")
 	const column, width = 44, 100
 	for _, s := range demo.States {
 		line := fmt.Sprintf("  %-*s  jetmesh %s", column, s.What, s.Command)

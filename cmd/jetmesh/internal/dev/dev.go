@@ -112,6 +112,7 @@ type dev struct {
 	bridgeMesh   *mesh.Mesh // runs the built-in command bridge
 	exampleMesh  *mesh.Mesh // runs the example's handlers
 	example      example
+	branches     []*branch // the demo's further outboxes
 	monitor      *serve.Monitor
 
 	adminAddressGiven bool // --admin-listen was set, so failing to bind it is an error

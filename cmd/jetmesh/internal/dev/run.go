@@ -23,7 +23,7 @@ func (d *dev) runComponents(ctx context.Context) error {
 	relaying, stopRelaying := detachedContext(ctx)
 	defer stopRelaying()
 
-	failures := make(chan error, 16) // room for every component, so that no send blocks
+	failures := make(chan error, 16+3*len(d.branches)) // room for every component, so that no send blocks
 	part := func(wg *sync.WaitGroup, ctx context.Context, run func(context.Context) error) {
 		wg.Go(func() {
 			if err := run(ctx); err != nil {
@@ -40,10 +40,17 @@ func (d *dev) runComponents(ctx context.Context) error {
 	part(&handlers, handling, d.example.runHandlers)
 	part(&handlers, handling, d.webhooks.Run)
 	part(&handlers, handling, command.Sweeper{Mesh: d.bridgeMesh, Logger: d.log}.Run)
+	for _, b := range d.branches {
+		part(&servers, ctx, b.admin.Run)
+		part(&handlers, handling, b.handlers.Run)
+	}
 	err := d.awaitDurable(ctx)
 	if err == nil {
 		part(&relay, relaying, d.relay.Run)
 		part(&relay, relaying, d.sagaRelay.Run)
+		for _, b := range d.branches {
+			part(&relay, relaying, b.relay.Run)
+		}
 		err = d.awaitRelay(ctx)
 	}
 	ready := err == nil

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/gofrs/flock"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin"
@@ -153,12 +154,16 @@ func (d *dev) connect(ctx context.Context) (err error) {
 }
 
 func (d *dev) migrate(ctx context.Context) error {
-	conn, err := d.pool.Acquire(ctx)
+	return migrate(ctx, d.pool, outbox.Schema(d.Schema))
+}
+
+func migrate(ctx context.Context, pool *pgxpool.Pool, schema outbox.Schema) error {
+	conn, err := pool.Acquire(ctx)
 	if err != nil {
 		return fmt.Errorf("connect to Postgres: %w", err)
 	}
 	defer conn.Release()
-	return outbox.Schema(d.Schema).Migrate(ctx, conn.Conn())
+	return schema.Migrate(ctx, conn.Conn())
 }
 
 // assemble builds the components without starting them.
@@ -212,6 +217,9 @@ func (d *dev) setUpAdminAndMetrics(context.Context) (err error) {
 	d.admin, err = admin.New(cfg)
 	if err != nil {
 		return d.Explain(err)
+	}
+	if err := d.addBranchAdmins(cfg); err != nil {
+		return err
 	}
 	if d.Listen != "" && d.Listen != "none" {
 		l, err := net.Listen("tcp", d.Listen)
