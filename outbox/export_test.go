@@ -82,7 +82,7 @@ const MaxBacklogScan = maxTrackedCount
 // TraceAllocations is what writing an event costs in memory for its trace, if it has a trace id.
 func TraceAllocations(ctx context.Context, runs int) float64 {
 	in, e := new(writeInput), &mesh.Event{TraceID: "request-7"}
-	return testing.AllocsPerRun(runs, func() { in.trace(ctx, e) })
+	return testing.AllocsPerRun(runs, func() { in.trace(ctx, nil, e) })
 }
 
 // SetScan bounds the rows that a page looks at, and returns what puts it back.

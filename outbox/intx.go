@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/pg/lazytx"
 	"jetmesh/internal/pg/readcommitted"
 )
@@ -50,7 +51,7 @@ func runTx(ctx context.Context, db Beginner, tx pgx.Tx, fn func(tx pgx.Tx) error
 	var wrote []wakeUp
 	own, wakesWithCommit := tx.(*lazytx.Tx)
 	err := lazytx.Func(ctx, tx, func() error {
-		err := fn(&ownedTx{Tx: tx, wrote: &wrote})
+		err := fn(&ownedTx{Tx: tx, TxTrace: new(lineage.TxTrace), wrote: &wrote})
 		if len(wrote) > 0 && wakesWithCommit {
 			own.AfterCommit(wakeAfterCommit(wrote))
 		}
@@ -109,6 +110,7 @@ func wakeAfterCommit(wrote []wakeUp) string {
 // ownedTx is a transaction that [InTx] opened.
 type ownedTx struct {
 	pgx.Tx
+	*lineage.TxTrace
 	wrote *[]wakeUp
 }
 
@@ -118,5 +120,5 @@ func (tx *ownedTx) Begin(ctx context.Context) (pgx.Tx, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &ownedTx{Tx: nested, wrote: tx.wrote}, nil
+	return &ownedTx{Tx: nested, TxTrace: tx.TxTrace, wrote: tx.wrote}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/mesh"
 )
@@ -24,13 +25,32 @@ func writeTracer(ctx context.Context) trace.Tracer {
 
 // trace fills in the event's trace fields. If tracing is on, the event gets its own span. The span's context is stored
 // with the event, so every delivery refers to it, even a replay weeks later.
-func (in *writeInput) trace(ctx context.Context, e *mesh.Event) {
+func (in *writeInput) trace(ctx context.Context, tx any, e *mesh.Event) {
+	if e.TraceID == "" && mesh.TraceID(ctx) == "" {
+		if in.shared == nil {
+			in.shared = lineage.OfTx(tx)
+		}
+		if id := in.shared.ID(); id != "" {
+			ctx = inTrace(ctx, id)
+		} else {
+			defer func() { in.shared.Offer(e.TraceID) }()
+		}
+	}
 	if e.TraceParent == "" {
 		if tracer := writeTracer(ctx); tracer != nil {
 			ctx = in.startSpan(ctx, tracer, e)
 		}
 	}
 	e.Trace(ctx)
+}
+
+// inTrace returns a context whose events and root spans get a trace id. It names no parent span, whose sampled flag
+// would overrule the provider's sampler.
+func inTrace(ctx context.Context, id string) context.Context {
+	if traceID, err := trace.TraceIDFromHex(id); err == nil {
+		ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{}.WithTraceID(traceID))
+	}
+	return mesh.WithTraceID(ctx, id)
 }
 
 func (in *writeInput) startSpan(ctx context.Context, tracer trace.Tracer, e *mesh.Event) context.Context {

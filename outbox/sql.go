@@ -162,7 +162,7 @@ func (s Schema) writeSQL(ctx context.Context, tx SQLTx, to *insertTarget, events
 	if err != nil && len(events) > 0 {
 		return nil, err
 	}
-	in, err := s.prepare(ctx, to, events)
+	in, err := s.prepare(ctx, conn.DB, to, events)
 	if in == nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -41,7 +42,8 @@ type Written struct {
 //
 // An event with a NotBefore waits outside the outbox until that time; see [ListScheduled], [Reschedule] and [Cancel].
 //
-// An event without a trace id gets the context's, or else a new one; see [mesh.Event.Trace].
+// An event without a trace id gets the context's, or else a new one that the transaction's events share. With a
+// handler's context, the event records the handled event as its cause; see [mesh.Event.Trace].
 //
 // Write wakes a sleeping relay with NOTIFY, after which Postgres refuses PREPARE TRANSACTION. In such a transaction run
 // `set local jetmesh.notify = off` first: the relay then finds the event within its poll interval.
@@ -81,7 +83,7 @@ func (s Schema) WriteMany(ctx context.Context, tx pgx.Tx, events []mesh.Event) (
 }
 
 func (s Schema) writePgx(ctx context.Context, tx pgx.Tx, to *insertTarget, events []mesh.Event) ([]Written, error) {
-	in, err := s.prepare(ctx, to, events)
+	in, err := s.prepare(ctx, tx, to, events)
 	if in == nil {
 		return nil, err
 	}
@@ -96,10 +98,11 @@ func (s Schema) writePgx(ctx context.Context, tx pgx.Tx, to *insertTarget, event
 type writeInput struct {
 	to        *insertTarget
 	events    []mesh.Event
-	headers   []string       // each event's value for column headers
-	largest   int            // the max_payload that the largest event needs
-	indexByID map[string]int // index into events; nil for a single event
-	spans     []trace.Span   // the events' spans; empty without tracing
+	headers   []string         // each event's value for column headers
+	largest   int              // the max_payload that the largest event needs
+	indexByID map[string]int   // index into events; nil for a single event
+	spans     []trace.Span     // the events' spans; empty without tracing
+	shared    *lineage.TxTrace // nil until an event needs it
 }
 
 // indexOf finds an event by its id.
@@ -109,7 +112,7 @@ func (in *writeInput) indexOf(id string) (i int, found bool) {
 }
 
 // prepare completes and checks the events. It returns no input if there are no events.
-func (s Schema) prepare(ctx context.Context, to *insertTarget, events []mesh.Event) (*writeInput, error) {
+func (s Schema) prepare(ctx context.Context, tx any, to *insertTarget, events []mesh.Event) (*writeInput, error) {
 	if err := s.Check(); err != nil || len(events) == 0 {
 		return nil, err
 	}
@@ -127,7 +130,7 @@ func (s Schema) prepare(ctx context.Context, to *insertTarget, events []mesh.Eve
 			}
 			e.ID = id.String()
 		}
-		in.trace(ctx, e)
+		in.trace(ctx, tx, e)
 		e.Time = e.Time.Truncate(time.Microsecond) // Postgres stores microseconds
 		sent, err := to.delivered(e)
 		if err == nil {

@@ -35,6 +35,7 @@ var packages = []string{
 
 	// The mesh and its engine
 	"internal/engine/bounds",
+	"internal/engine/lineage",
 	"internal/engine/cloudevent",
 	"internal/engine/expiry",
 	"internal/engine/sibling",

@@ -58,7 +58,7 @@ type Event struct {
 	// A-Z a-z 0-9 . _ @ : / -. When empty, Write takes it from the context, else makes one.
 	TraceID string
 	// TraceParent and TraceState are the W3C trace context of the writer's span;
-	// filled from the context.
+	// filled from the context. The member jetmesh of a stored TraceState names the event's cause; handlers do not see it.
 	TraceParent, TraceState string
 	// MaxRetries is how many failures exhaust the event: 3 means three attempts.
 	// 0 means the subscription's setting (default 10), [NoRetries] and 1 mean one attempt.

@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/internal/engine/lineage"
 )
 
 // Header returns e's NATS headers, without the message id.
@@ -33,10 +34,13 @@ func (e *Event) headerSize() int {
 	line := func(key, value int) int { return key + len(": \r\n") + value }
 	size := len("NATS/1.0\r\n\r\n") + line(len(nats.MsgIdHdr), len(e.msgIDForSize()))
 	(*cloudevent.Event)(e).Each(func(key, value string) {
-		if key != cloudevent.HdrSequence {
+		if key != cloudevent.HdrSequence && key != cloudevent.HdrTraceState {
 			size += line(len(key), len(value))
 		}
 	})
+	if e.TraceState != "" { // with the cause, which a released relay sends
+		size += line(len(cloudevent.HdrTraceState), len(e.TraceState))
+	}
 	if e.ID == "" {
 		size += line(len(cloudevent.HdrID), uuidLen)
 	}
@@ -126,7 +130,7 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 		case cloudevent.HdrTraceParent:
 			e.TraceParent = value
 		case cloudevent.HdrTraceState:
-			e.TraceState = value
+			e.TraceState = lineage.Without(value) // a released relay sends the cause
 		case cloudevent.HdrMaxRetries:
 			number(&e.MaxRetries, lower, value)
 			if e.MaxRetries == 0 {

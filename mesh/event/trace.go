@@ -10,6 +10,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
+
+	"jetmesh/internal/engine/lineage"
 )
 
 type traceKey struct{}
@@ -34,6 +36,7 @@ func TraceID(ctx context.Context) string {
 
 // Trace fills in the event's empty trace fields. TraceID comes from ctx, or is 32 random hex digits if ctx has no id
 // that is safe in a header, so tracing never blocks a write. TraceParent and TraceState come from the span in ctx.
+// In a handler's context, TraceState also gets the member jetmesh, which names the event being handled as the cause.
 func (e *Event) Trace(ctx context.Context) {
 	if e.TraceID == "" {
 		e.TraceID = TraceID(ctx)
@@ -41,10 +44,16 @@ func (e *Event) Trace(ctx context.Context) {
 			e.TraceID = newTraceID()
 		}
 	}
+	cause, state := lineage.Split(e.TraceState)
 	if sc := trace.SpanContextFromContext(ctx); sc.IsValid() && e.TraceParent == "" {
 		e.TraceParent = fmt.Sprintf("00-%s-%s-%s", sc.TraceID(), sc.SpanID(), sc.TraceFlags())
-		e.TraceState = sc.TraceState().String()
+		state = lineage.Without(sc.TraceState().String())
 	}
+	// A command has the id of the event that carries it out of a transaction, and is not its own cause.
+	if handled := lineage.FromContext(ctx); cause.ID == "" && handled.ID != e.ID {
+		cause = handled
+	}
+	e.TraceState = lineage.Join(cause, state)
 }
 
 func newTraceID() string {
@@ -76,7 +85,7 @@ func parseTraceParent(parent, state string) (trace.SpanContext, bool) {
 	if err1 != nil || err2 != nil || err3 != nil {
 		return trace.SpanContext{}, false
 	}
-	ts, _ := trace.ParseTraceState(state)
+	ts, _ := trace.ParseTraceState(lineage.Without(state))
 	sc := trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: traceID, SpanID: spanID, TraceFlags: trace.TraceFlags(flags[0]), TraceState: ts, Remote: true,
 	})

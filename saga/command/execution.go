@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -85,7 +86,7 @@ func (e *execution) run(handling context.Context) (slot bool) {
 
 func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 	event := cmd.event()
-	ctx = event.TraceContext(ctx)
+	ctx = event.TraceContext(lineage.Handling(ctx, lineage.Cause{ID: cmd.ID}))
 	if tracer := e.runner.executor.m.Tracer(); tracer != nil {
 		options := []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(
 			semconv.MessagingSystemKey.String("nats"), semconv.MessagingDestinationName(cmd.Consumer), semconv.MessagingMessageID(cmd.ID),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
@@ -37,7 +38,7 @@ func EnqueueTx(ctx context.Context, tx pgx.Tx, cmd Command) (Enqueued, error) {
 
 // EnqueueTxIn is [EnqueueTx] for an outbox in another schema.
 func EnqueueTxIn(ctx context.Context, tx pgx.Tx, schema outbox.Schema, cmd Command) (Enqueued, error) {
-	return enqueueWith(ctx, cmd, func(e mesh.Event) ([]outbox.Written, error) { return schema.WriteMany(ctx, tx, []mesh.Event{e}) })
+	return enqueueWith(ctx, tx, cmd, func(e mesh.Event) ([]outbox.Written, error) { return schema.WriteMany(ctx, tx, []mesh.Event{e}) })
 }
 
 // EnqueueSQL is [EnqueueTx] for a database/sql transaction; see [outbox.SQLTx].
@@ -47,10 +48,17 @@ func EnqueueSQL(ctx context.Context, tx outbox.SQLTx, cmd Command) (Enqueued, er
 
 // EnqueueSQLIn is [EnqueueSQL] for an outbox in another schema.
 func EnqueueSQLIn(ctx context.Context, tx outbox.SQLTx, schema outbox.Schema, cmd Command) (Enqueued, error) {
-	return enqueueWith(ctx, cmd, func(e mesh.Event) ([]outbox.Written, error) { return schema.WriteEventsSQL(ctx, tx, e) })
+	return enqueueWith(ctx, tx, cmd, func(e mesh.Event) ([]outbox.Written, error) { return schema.WriteEventsSQL(ctx, tx, e) })
 }
 
-func enqueueWith(ctx context.Context, cmd Command, write func(mesh.Event) ([]outbox.Written, error)) (Enqueued, error) {
+func enqueueWith(ctx context.Context, tx any, cmd Command, write func(mesh.Event) ([]outbox.Written, error)) (Enqueued, error) {
+	if cmd.TraceID == "" && mesh.TraceID(ctx) == "" { // join the trace of the transaction's events
+		var first mesh.Event
+		first.Trace(ctx)
+		shared := lineage.OfTx(tx)
+		shared.Offer(first.TraceID)
+		cmd.TraceID = shared.ID()
+	}
 	cmd, err := prepare(ctx, cmd)
 	if err != nil {
 		return Enqueued{}, err

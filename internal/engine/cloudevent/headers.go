@@ -3,6 +3,8 @@ package cloudevent
 import (
 	"strconv"
 	"time"
+
+	"jetmesh/internal/engine/lineage"
 )
 
 // The wire form is a CloudEvents 1.0 message in binary mode. These names are read by
@@ -90,8 +92,8 @@ func (e *Event) Each(fn func(key, value string)) {
 	if e.TraceParent != "" {
 		fn(HdrTraceParent, e.TraceParent)
 	}
-	if e.TraceState != "" {
-		fn(HdrTraceState, e.TraceState)
+	if state := lineage.Without(e.TraceState); state != "" {
+		fn(HdrTraceState, state)
 	}
 	if e.Sequence > 0 {
 		fn(HdrSequence, strconv.FormatInt(e.Sequence, 10))

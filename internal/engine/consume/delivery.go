@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/lineage"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
@@ -153,7 +154,11 @@ func (d *delivery) call(handlers context.Context) {
 	if d.permit != nil {
 		d.r.limiter.use(d.permit)
 	}
-	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(handlers)))
+	cause := lineage.Cause{ID: d.event.ID}
+	if d.r.sub.Tap {
+		cause.Tap = d.r.sub.Name
+	}
+	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(lineage.Handling(handlers, cause))))
 	defer d.finishRun()
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		return h(ctx, Call{

@@ -36,7 +36,12 @@ const traceParentKey, traceStateKey = "traceparent", "tracestate"
 
 func HeadersColumn(e *mesh.Event) (string, error) {
 	if len(e.Headers) == 0 && e.TraceParent == "" {
-		return "{}", nil
+		if e.TraceState == "" {
+			return "{}", nil
+		}
+		if !strings.ContainsAny(e.TraceState, `"\`) { // a valid TraceState is printable ASCII
+			return `{"` + traceStateKey + `":"` + e.TraceState + `"}`, nil
+		}
 	}
 	all := make(map[string]string, len(e.Headers)+2)
 	for k, v := range e.Headers {
@@ -59,9 +64,10 @@ func SetHeaders(e *mesh.Event, column []byte) error {
 	if len(column) <= len("{}") {
 		return nil
 	}
-	if name, value, ok := onePlainHeader(string(column)); ok {
-		e.Headers = map[string]string{name: value}
-	} else if json.Unmarshal(column, &e.Headers) != nil {
+	if setPlainHeaders(e, string(column)) {
+		return nil
+	}
+	if json.Unmarshal(column, &e.Headers) != nil {
 		// Another program wrote a value that is not a string: use its JSON text.
 		var values map[string]json.RawMessage
 		if err := json.Unmarshal(column, &values); err != nil {
@@ -85,13 +91,35 @@ func SetHeaders(e *mesh.Event, column []byte) error {
 	return nil
 }
 
-// onePlainHeader parses the text of a jsonb object that has one string and no escapes, as most copies of published
-// events do. json.Unmarshal would take a tenth of the relay's CPU time for it.
-func onePlainHeader(text string) (name, value string, ok bool) {
-	text, opens := strings.CutPrefix(text, `{"`)
-	text, closes := strings.CutSuffix(text, `"}`)
-	name, value, found := strings.Cut(text, `": "`)
-	return name, value, opens && closes && found && strings.Count(text, `"`) == 2 && !strings.Contains(text, `\`) && utf8.ValidString(text)
+// setPlainHeaders parses the text of a jsonb object that has only strings and no escapes, as most copies of published
+// events and most events with a cause do. json.Unmarshal would take a tenth of the relay's CPU time for it.
+func setPlainHeaders(e *mesh.Event, text string) bool {
+	text, more := strings.CutPrefix(text, `{"`)
+	if !more || strings.Contains(text, `\`) || !utf8.ValidString(text) {
+		return false
+	}
+	var headers map[string]string
+	var parent, state string
+	for more {
+		name, rest, _ := strings.Cut(text, `"`)
+		rest, isString := strings.CutPrefix(rest, `: "`)
+		value, rest, _ := strings.Cut(rest, `"`)
+		if text, more = strings.CutPrefix(rest, `, "`); !isString || !more && rest != "}" {
+			return false
+		}
+		switch {
+		case name == traceParentKey:
+			parent = value
+		case name == traceStateKey:
+			state = value
+		case headers == nil:
+			headers = map[string]string{name: value}
+		default:
+			headers[name] = value
+		}
+	}
+	e.Headers, e.TraceParent, e.TraceState = headers, parent, state
+	return true
 }
 
 // CleanText replaces NUL and invalid UTF-8, which a text column rejects. One such error message must not block a whole

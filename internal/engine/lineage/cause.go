@@ -1,0 +1,78 @@
+package lineage
+
+import (
+	"context"
+	"strings"
+)
+
+// A Cause is the event or command whose handler wrote another.
+type Cause struct {
+	ID  string
+	Tap string // the handler's subscription if that is a tap; "" for the owner
+}
+
+// memberPrefix starts the tracestate member of a cause. It is stored in rows, and other languages write it.
+const memberPrefix = "jetmesh="
+
+// handlerContext takes one allocation for each delivery, where context.WithValue takes two.
+type handlerContext struct {
+	context.Context
+	cause Cause
+}
+
+type causeKey struct{}
+
+func (c *handlerContext) Value(key any) any {
+	if key == (causeKey{}) {
+		return &c.cause
+	}
+	return c.Context.Value(key)
+}
+
+// Handling returns the context for a handler of the given cause.
+func Handling(ctx context.Context, c Cause) context.Context { return &handlerContext{ctx, c} }
+
+// FromContext returns the cause of events that are written with ctx. It is zero outside a handler.
+func FromContext(ctx context.Context) Cause {
+	if c, ok := ctx.Value(causeKey{}).(*Cause); ok {
+		return *c
+	}
+	return Cause{}
+}
+
+// Split separates a tracestate into its cause, which is zero if it has none, and its other members.
+func Split(state string) (c Cause, rest string) {
+	if !strings.Contains(state, memberPrefix) {
+		return c, state
+	}
+	var others []string
+	for member := range strings.SplitSeq(state, ",") {
+		if value, ok := strings.CutPrefix(strings.TrimSpace(member), memberPrefix); !ok {
+			others = append(others, member)
+		} else if c.ID == "" {
+			c.ID, c.Tap, _ = strings.Cut(value, ":")
+		}
+	}
+	return c, strings.TrimSpace(strings.Join(others, ","))
+}
+
+// Without returns a tracestate without its cause.
+func Without(state string) string {
+	_, rest := Split(state)
+	return rest
+}
+
+// Join is the reverse of [Split].
+func Join(c Cause, rest string) string {
+	if c.ID == "" {
+		return rest
+	}
+	state := memberPrefix + c.ID
+	if c.Tap != "" {
+		state += ":" + c.Tap
+	}
+	if rest != "" {
+		state += "," + rest
+	}
+	return state
+}
