@@ -3,7 +3,6 @@ package lineage
 import (
 	"runtime"
 	"testing"
-	"time"
 )
 
 func TestSplitFindsTheCauseAmongOtherMembers(t *testing.T) {
@@ -38,20 +37,19 @@ func TestTraceOfATransactionIsFreedWithIt(t *testing.T) {
 	if same, other := OfTx(tx).ID(), OfTx(new(transaction)).ID(); same != "first" || other != "" {
 		t.Fatalf("got %q, and %q for another transaction; want \"first\" and none", same, other)
 	}
-	for deadline := time.Now().Add(time.Minute); ; runtime.GC() {
-		left := 0
-		txTraces.Range(func(any, any) bool { left++; return true })
-		if left == 0 {
-			return
+	for range 10 {
+		for range minSweep / 2 {
+			OfTx(new(transaction))
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%d traces outlive their transactions; want none", left)
-		}
+		runtime.GC()
+	}
+	if n, id := len(txTraces.of), OfTx(tx).ID(); n > 2*minSweep || id != "first" {
+		t.Errorf("%d traces are kept, and the open transaction's is %q; want at most %d, and \"first\"", n, id, 2*minSweep)
 	}
 }
 
 func BenchmarkOfTx(b *testing.B) {
 	for b.Loop() {
-		OfTx(new(struct{ conn *int })).Offer("id")
+		OfTx(new([3]*int)).Offer("id")
 	}
 }

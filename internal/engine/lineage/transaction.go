@@ -1,8 +1,8 @@
 package lineage
 
 import (
+	"maps"
 	"reflect"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"weak"
@@ -26,8 +26,15 @@ func (t *TxTrace) Offer(id string) { t.id.CompareAndSwap(nil, &id) }
 // SharedTrace returns t. A transaction that embeds a *TxTrace spares [OfTx] its lookup.
 func (t *TxTrace) SharedTrace() *TxTrace { return t }
 
-// txTraces holds a *TxTrace for each transaction that callers have begun themselves, until it is garbage.
-var txTraces sync.Map
+// txTraces holds a *TxTrace for each transaction that callers have begun themselves. It drops those of
+// collected transactions whenever it has doubled, which is cheaper than a runtime cleanup for each.
+var txTraces = struct {
+	sync.Mutex
+	of      map[weak.Pointer[byte]]*TxTrace
+	sweepAt int
+}{of: map[weak.Pointer[byte]]*TxTrace{}}
+
+const minSweep = 1024
 
 // OfTx returns the trace of a transaction of any driver. A transaction that is not a pointer has no identity, and gets
 // a new trace in each call.
@@ -39,11 +46,17 @@ func OfTx(tx any) *TxTrace {
 	if v.Kind() != reflect.Pointer || v.IsNil() || v.Type().Elem().Size() == 0 {
 		return new(TxTrace)
 	}
-	object := (*byte)(v.UnsafePointer())
-	key := weak.Make(object)
-	trace, known := txTraces.LoadOrStore(key, new(TxTrace))
-	if !known {
-		runtime.AddCleanup(object, txTraces.Delete, any(key))
+	key := weak.Make((*byte)(v.UnsafePointer()))
+	txTraces.Lock()
+	defer txTraces.Unlock()
+	if len(txTraces.of) >= txTraces.sweepAt {
+		maps.DeleteFunc(txTraces.of, func(tx weak.Pointer[byte], _ *TxTrace) bool { return tx.Value() == nil })
+		txTraces.sweepAt = max(2*len(txTraces.of), minSweep)
 	}
-	return trace.(*TxTrace)
+	trace := txTraces.of[key]
+	if trace == nil {
+		trace = new(TxTrace)
+		txTraces.of[key] = trace
+	}
+	return trace
 }
