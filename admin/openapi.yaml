@@ -2136,6 +2136,27 @@ paths:
         '422': {$ref: '#/components/responses/Problem'}
         '429': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/trace/{id}/tree:
+    get:
+      operationId: traceTree
+      tags: [trace]
+      summary: "The requests in which an id occurs, each as a tree of events, their handlers, and the events that those wrote"
+      description: >-
+        Shows the latest 10 traces, and of each up to 200 written, 200 published and 200 scheduled events for each outbox.
+        With outbox=* the tree crosses all outboxes.
+      x-permission: outbox:event:view
+      parameters:
+        - {$ref: '#/components/parameters/TraceKey'}
+        - {name: traceId, in: query, description: 'also show this trace; may be repeated. With outbox=*, naming the id''s traces saves a round of requests', schema: {type: array, minItems: 1, maxItems: 10, items: {type: string, minLength: 1, maxLength: 128}}}
+      responses:
+        '200':
+          description: "The steps, depth first"
+          content: {application/json: {schema: {$ref: '#/components/schemas/TraceTree'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/trace/{id}:
     get:
       operationId: trace
@@ -3693,6 +3714,45 @@ components:
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/AuditEntry'}}
         nextCursor: {type: string}
+    TraceTree:
+      type: object
+      required: [id, nodes]
+      properties:
+        id: {type: string}
+        nodes: {type: array, description: 'depth first; the earliest sibling first', items: {$ref: '#/components/schemas/TraceNode'}}
+        incomplete: {type: array, description: what could not be asked or was left out, items: {type: string}}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
+    TraceNode:
+      type: object
+      required: [id, kind, depth, traceId]
+      properties:
+        id: {type: string, description: unique in the tree}
+        parent: {type: string, description: 'the id of the step that led to this one; absent for a request'}
+        depth: {type: integer, description: 0 for a request}
+        kind:
+          type: string
+          enum: [request, event, command, handler, missing]
+          x-enum-varnames: [TraceNodeRequest, TraceNodeEvent, TraceNodeCommand, TraceNodeHandler, TraceNodeMissing]
+          description: >-
+            request: whatever wrote the trace's events that have no cause. missing: a cause that was not found, because it is purged,
+            belongs to another trace, or is in an outbox that was not asked
+        name: {type: string, description: 'the trace id of a request, the type of an event or command, the consumer or tap of a handler'}
+        traceId: {type: string}
+        recordId: {type: string, description: 'the id of the event or command. A subscriber has that of its copy, if the copy exists'}
+        outbox: {type: string, description: 'with outbox=*: the outbox that has the event'}
+        aggregateType: {type: string}
+        aggregateId: {type: string}
+        published: {type: boolean, description: 'a published event, whose handlers are its subscribers'}
+        ofCommand: {type: boolean, description: a command or its handler}
+        tap: {type: boolean, description: 'a tap. It is listed only if it failed or wrote an event'}
+        matches: {type: boolean, description: 'the record has the id or key that was asked for'}
+        state: {type: string, description: 'such as pending, handled, retrying or exhausted. A request has the most urgent state of its steps'}
+        at: {type: string, format: date-time, description: 'when an event was written or fell due, or a handler''s last attempt started'}
+        notBefore: {type: string, format: date-time, description: when a scheduled event falls due}
+        waitedMs: {type: number, description: 'of a handler: from the event''s write to the last attempt, or to now before the first'}
+        tookMs: {type: number, description: 'of a handler: its last attempt. Of a request: from its first write to the end of its last step so far'}
+        failures: {type: integer, description: 'of a handler: its failed attempts'}
+        errorCode: {type: string, description: of a handler that is retrying or exhausted}
     Trace:
       type: object
       required: [id, items]

@@ -22,3 +22,9 @@ func (c *Client) Audit(ctx context.Context, p ...ListAuditParams) iter.Seq2[Audi
 func (c *Client) Trace(ctx context.Context, id string) (Trace, error) {
 	return get[Trace](ctx, c, nil, "trace", id)
 }
+
+// TraceTree returns the requests in which an id occurs, each as a tree of events, their handlers, and the events that
+// those wrote. For the tree across services, pass a context from [WithOutbox] with [AllOutboxes].
+func (c *Client) TraceTree(ctx context.Context, id string, p ...TraceTreeParams) (TraceTree, error) {
+	return get[TraceTree](ctx, c, p, "trace", id, "tree")
+}

@@ -650,6 +650,33 @@ func (e TraceItemsKind) Valid() bool {
 	}
 }
 
+// Defines values for TraceNodeKind.
+const (
+	TraceNodeCommand TraceNodeKind = "command"
+	TraceNodeEvent   TraceNodeKind = "event"
+	TraceNodeHandler TraceNodeKind = "handler"
+	TraceNodeMissing TraceNodeKind = "missing"
+	TraceNodeRequest TraceNodeKind = "request"
+)
+
+// Valid indicates whether the value is a known member of the TraceNodeKind enum.
+func (e TraceNodeKind) Valid() bool {
+	switch e {
+	case TraceNodeCommand:
+		return true
+	case TraceNodeEvent:
+		return true
+	case TraceNodeHandler:
+		return true
+	case TraceNodeMissing:
+		return true
+	case TraceNodeRequest:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for WebhookEndpointInputMethod.
 const (
 	DELETE WebhookEndpointInputMethod = "DELETE"
@@ -2836,6 +2863,83 @@ type Trace struct {
 // TraceItemsKind defines model for Trace.Items.Kind.
 type TraceItemsKind string
 
+// TraceNode defines model for TraceNode.
+type TraceNode struct {
+	AggregateId   string `json:"aggregateId,omitempty,omitzero"`
+	AggregateType string `json:"aggregateType,omitempty,omitzero"`
+
+	// At when an event was written or fell due, or a handler's last attempt started
+	At time.Time `json:"at,omitempty,omitzero"`
+
+	// Depth 0 for a request
+	Depth int `json:"depth"`
+
+	// ErrorCode of a handler that is retrying or exhausted
+	ErrorCode string `json:"errorCode,omitempty,omitzero"`
+
+	// Failures of a handler: its failed attempts
+	Failures int `json:"failures,omitempty,omitzero"`
+
+	// Id unique in the tree
+	Id string `json:"id"`
+
+	// Kind request: whatever wrote the trace's events that have no cause. missing: a cause that was not found, because it is purged, belongs to another trace, or is in an outbox that was not asked
+	Kind TraceNodeKind `json:"kind"`
+
+	// Matches the record has the id or key that was asked for
+	Matches bool `json:"matches,omitempty,omitzero"`
+
+	// Name the trace id of a request, the type of an event or command, the consumer or tap of a handler
+	Name string `json:"name,omitempty,omitzero"`
+
+	// NotBefore when a scheduled event falls due
+	NotBefore time.Time `json:"notBefore,omitempty,omitzero"`
+
+	// OfCommand a command or its handler
+	OfCommand bool `json:"ofCommand,omitempty,omitzero"`
+
+	// Outbox with outbox=*: the outbox that has the event
+	Outbox string `json:"outbox,omitempty,omitzero"`
+
+	// Parent the id of the step that led to this one; absent for a request
+	Parent string `json:"parent,omitempty,omitzero"`
+
+	// Published a published event, whose handlers are its subscribers
+	Published bool `json:"published,omitempty,omitzero"`
+
+	// RecordId the id of the event or command. A subscriber has that of its copy, if the copy exists
+	RecordId string `json:"recordId,omitempty,omitzero"`
+
+	// State such as pending, handled, retrying or exhausted. A request has the most urgent state of its steps
+	State string `json:"state,omitempty,omitzero"`
+
+	// Tap a tap. It is listed only if it failed or wrote an event
+	Tap bool `json:"tap,omitempty,omitzero"`
+
+	// TookMs of a handler: its last attempt. Of a request: from its first write to the end of its last step so far
+	TookMs  float32 `json:"tookMs,omitempty,omitzero"`
+	TraceId string  `json:"traceId"`
+
+	// WaitedMs of a handler: from the event's write to the last attempt, or to now before the first
+	WaitedMs float32 `json:"waitedMs,omitempty,omitzero"`
+}
+
+// TraceNodeKind request: whatever wrote the trace's events that have no cause. missing: a cause that was not found, because it is purged, belongs to another trace, or is in an outbox that was not asked
+type TraceNodeKind string
+
+// TraceTree defines model for TraceTree.
+type TraceTree struct {
+	// Asked with outbox=*: each outbox, and whether it answered
+	Asked []OutboxAnswer `json:"asked,omitempty,omitzero"`
+	Id    string         `json:"id"`
+
+	// Incomplete what could not be asked or was left out
+	Incomplete []string `json:"incomplete,omitempty,omitzero"`
+
+	// Nodes depth first; the earliest sibling first
+	Nodes []TraceNode `json:"nodes"`
+}
+
 // TypeFailures All failure groups of one event type at one subscription, from one outbox. Absent if there is only one group.
 type TypeFailures struct {
 	Count     int `json:"count"`
@@ -3948,6 +4052,12 @@ type ResumeSubscriptionParams struct {
 type SetTopicRetentionParams struct {
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// TraceTreeParams defines parameters for TraceTree.
+type TraceTreeParams struct {
+	// TraceId also show this trace; may be repeated. With outbox=*, naming the id's traces saves a round of requests
+	TraceId []string `form:"traceId,omitempty" json:"traceId,omitempty,omitzero"`
 }
 
 // SearchWebhookDeliveriesParams defines parameters for SearchWebhookDeliveries.

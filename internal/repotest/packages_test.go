@@ -108,6 +108,7 @@ var packages = []string{
 	"admin/internal/topicops",
 	"admin/internal/bulk",
 	"admin/internal/webhooks",
+	"admin/internal/trace/tree",
 	"admin/internal/trace",
 	"admin/internal/overview",
 	"admin/internal/server",

@@ -143,6 +143,7 @@ func (h Handlers) operations() map[string]route {
 		"summarizeEvents":            routeTo(h.Ops.SummarizeEvents),
 		"testNotificationRule":       routeTo(h.Ops.TestNotificationRule),
 		"trace":                      routeTo(h.Trace.TraceAnyForm),
+		"traceTree":                  routeTo(h.Trace.Tree),
 		"unsubscribeFromTopic":       routeTo(h.Topics.UnsubscribeFromTopic),
 		"updateNotificationRule":     routeTo(h.Ops.UpdateNotificationRule),
 		"updateWebhookEndpoint":      routeTo(h.Webhooks.UpdateWebhookEndpoint),

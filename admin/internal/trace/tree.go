@@ -1,0 +1,190 @@
+package trace
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/peers"
+	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/trace/tree"
+	"jetmesh/internal/input"
+)
+
+// A tree shows the latest maxTraces traces of an id. An outbox adds no further trace once it has found maxRecords.
+const (
+	maxTraces  = 10
+	maxRecords = 1_000
+)
+
+var moreTraces = fmt.Sprintf("requests beyond the latest %d", maxTraces)
+
+type treeRequest = handler.In[client.TraceTreeParams, handler.None]
+
+// Tree returns the traces in which an id occurs, as far as this outbox knows them.
+func (s *Handlers) Tree(ctx context.Context, r treeRequest) (handler.Out, error) {
+	c := newCollector(ctx, s)
+	var cancel context.CancelFunc
+	c.natsCtx, cancel = s.Snapshots.OptionalNATS(ctx, s.Mesh)
+	defer cancel()
+	err := c.findAnyField(ctx, r.Id)
+	if id := input.ID(r.Id); err == nil && id != r.Id && len(c.traces) == 0 {
+		err = c.findAnyField(ctx, id)
+	}
+	if err != nil {
+		return handler.Out{}, err
+	}
+	traces := latest(c.traces)
+	if len(traces) > maxTraces {
+		traces = traces[:maxTraces]
+		c.markIncomplete(moreTraces)
+	}
+	for _, id := range r.Params.TraceId {
+		if !slices.Contains(traces, id) {
+			traces = append(traces, id)
+		}
+	}
+	for i, id := range traces {
+		if i > 0 && c.size() >= maxRecords {
+			traces = traces[:i]
+			c.markIncomplete(fmt.Sprintf("earlier requests, after %d records", maxRecords))
+			break
+		}
+		if id == r.Id {
+			continue // findAnyField has read it
+		}
+		if err := c.find(ctx, selector{traceID: id}); err != nil {
+			return handler.Out{}, err
+		}
+	}
+	steps := slices.DeleteFunc(c.nodes(), func(n client.TraceNode) bool { return !slices.Contains(traces, n.TraceId) })
+	if len(steps) == 0 {
+		return handler.Out{}, nothingFound(r.Id, c.incomplete)
+	}
+	incomplete := slices.Compact(slices.Sorted(slices.Values(append(c.incomplete, c.withheld...))))
+	return handler.Out{Body: client.TraceTree{Id: r.Id, Nodes: tree.Arrange(steps), Incomplete: incomplete}}, nil
+}
+
+// latest returns the ids of traces, the latest first.
+func latest(traces map[string]time.Time) (ids []string) {
+	for id := range traces {
+		ids = append(ids, id)
+	}
+	slices.Sort(ids)
+	slices.SortStableFunc(ids, func(a, b string) int { return traces[b].Compare(traces[a]) })
+	return ids
+}
+
+func nothingFound(id string, unsearched []string) error {
+	if len(unsearched) > 0 {
+		return fmt.Errorf("%w: nothing was found, and these could not be searched: %s", problem.ErrUnavailable, strings.Join(unsearched, ", "))
+	}
+	return fmt.Errorf("%w: no event or command that the token may see has the id, key, aggregate id or trace id %.300q", problem.ErrNotFound, id)
+}
+
+// secondRoundTimeout equals the time that [peers.Peers.CallAll] gives each outbox.
+const secondRoundTimeout = 2 * time.Second
+
+// TreeInAllOutboxes joins the trees of all outboxes. An outbox may have events of a trace and none with the id, so a
+// second round asks it for the traces that only others have found. A caller that names the traces needs only one round.
+func (s *Handlers) TreeInAllOutboxes(ctx context.Context, r treeRequest) (handler.Out, error) {
+	request := func(traces []string) peers.Request {
+		return peers.Request{Path: "/trace/" + url.PathEscape(r.Id) + "/tree", Query: url.Values{"traceId": traces}}
+	}
+	answers, err := s.Peers.CallAll(ctx, request(r.Params.TraceId))
+	if err != nil {
+		return handler.Out{}, err
+	}
+	parts, found := make([]part, len(answers)), map[string]time.Time{}
+	for i, a := range answers {
+		parts[i].read(a)
+		for _, n := range parts[i].tree.Nodes {
+			if n.At.After(found[n.TraceId]) {
+				found[n.TraceId] = n.At
+			}
+		}
+	}
+	whole, traces := client.TraceTree{Id: r.Id}, latest(found)
+	if len(traces) > maxTraces {
+		traces, whole.Incomplete = traces[:maxTraces], []string{moreTraces}
+	}
+	var wg sync.WaitGroup
+	for i := range parts {
+		p := &parts[i]
+		lacks := func(id string) bool {
+			return id != r.Id && !slices.Contains(r.Params.TraceId, id) &&
+				!slices.ContainsFunc(p.tree.Nodes, func(n client.TraceNode) bool { return n.TraceId == id })
+		}
+		if p.asked.Answered && slices.ContainsFunc(traces, lacks) {
+			wg.Go(func() { p.askAgain(ctx, s.Peers, request(traces)) })
+		}
+	}
+	wg.Wait()
+	var steps []client.TraceNode
+	var unanswered []string
+	for i := range parts {
+		p := &parts[i]
+		if whole.Asked = append(whole.Asked, p.asked); !p.asked.Answered {
+			unanswered = append(unanswered, "outbox "+p.asked.Name)
+		}
+		whole.Incomplete = append(whole.Incomplete, p.tree.Incomplete...)
+		for _, n := range p.tree.Nodes {
+			if !n.OfCommand { // commands belong to the mesh
+				n.Outbox = p.asked.Name
+			}
+			if slices.Contains(traces, n.TraceId) {
+				steps = append(steps, n)
+			}
+		}
+	}
+	if len(steps) == 0 {
+		return handler.Out{}, nothingFound(r.Id, unanswered)
+	}
+	whole.Nodes, whole.Incomplete = tree.Arrange(steps), slices.Compact(slices.Sorted(slices.Values(append(whole.Incomplete, unanswered...))))
+	return handler.Out{Body: whole}, nil
+}
+
+// A part is one outbox's contribution to a tree.
+type part struct {
+	asked client.OutboxAnswer
+	tree  client.TraceTree
+}
+
+// read takes an outbox's answer. If the answer has no tree, the part keeps its earlier one.
+func (p *part) read(a peers.Answer) {
+	if p.asked = a.Summary(); !p.asked.Answered || a.Status == http.StatusNotFound {
+		return
+	}
+	var answer client.TraceTree
+	if err := a.Decode(&answer); err != nil {
+		p.fail(client.OutboxFailed, err.Error())
+		return
+	}
+	p.tree = answer
+}
+
+func (p *part) askAgain(ctx context.Context, others *peers.Peers, r peers.Request) {
+	ctx, cancel := context.WithTimeout(ctx, secondRoundTimeout)
+	defer cancel()
+	a, err := others.Call(ctx, p.asked.Name, r)
+	switch {
+	case err == nil:
+		p.read(a)
+	case errors.Is(err, context.DeadlineExceeded):
+		p.fail(client.OutboxTimeout, "its admin server did not answer within "+secondRoundTimeout.String())
+	default:
+		p.fail(client.OutboxFailed, err.Error())
+	}
+}
+
+func (p *part) fail(reason client.OutboxAnswerReason, detail string) {
+	p.asked.Answered, p.asked.Reason, p.asked.Detail = false, reason, detail
+}

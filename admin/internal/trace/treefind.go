@@ -1,0 +1,193 @@
+package trace
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"jetmesh/admin/internal/access"
+	"jetmesh/outbox"
+	"jetmesh/outbox/published"
+	"jetmesh/saga"
+	"jetmesh/saga/command"
+)
+
+// A collector reads the records of a tree. It runs a few indexed queries for each trace, and none for each event.
+type collector struct {
+	*tracer
+	mayCommands bool
+
+	written  map[string]outbox.Row // with copies and scheduled events
+	log      map[string]published.Event
+	commands map[string]command.Command
+	traces   map[string]time.Time // the time of the latest record of each trace
+	matches  map[string]bool      // records whose id or key is the id asked for
+}
+
+func newCollector(ctx context.Context, s *Handlers) *collector {
+	c := &collector{tracer: &tracer{s: s}, written: map[string]outbox.Row{}, log: map[string]published.Event{},
+		commands: map[string]command.Command{}, traces: map[string]time.Time{}, matches: map[string]bool{}}
+	c.mayCommands = c.may(ctx, access.ViewCommands, "commands")
+	return c
+}
+
+// A selector has one field set.
+type selector struct{ id, key, aggregateID, traceID string }
+
+func (c *collector) size() int { return len(c.written) + len(c.log) + len(c.commands) }
+
+// findAnyField finds the records that the timeline of an id starts from.
+func (c *collector) findAnyField(ctx context.Context, id string) error {
+	c.id = id
+	batch, err := c.eventsOfBatch(c.natsCtx)
+	if err != nil {
+		return err
+	}
+	selectors := []selector{{key: id}, {aggregateID: id}, {traceID: id}}
+	for _, id := range batch {
+		selectors = append(selectors, selector{id: id})
+	}
+	parsed, err := uuid.Parse(id)
+	isUUID := err == nil && parsed.String() == id
+	if isUUID {
+		selectors = append(selectors, selector{id: id})
+	}
+	for _, by := range selectors {
+		if err := c.find(ctx, by); err != nil {
+			return err
+		}
+	}
+	if !isUUID || len(c.traces) > 0 || !c.may(ctx, access.ViewSagas, "sagas") {
+		return nil
+	}
+	d, err := c.s.Sagas.Get(ctx, id)
+	if err == nil {
+		c.traces[d.TraceID] = d.CreatedAt
+	} else if !errors.Is(err, saga.ErrNotFound) {
+		return c.ignoreOutage(err, "the sagas")
+	}
+	return nil
+}
+
+// find adds the selected records. It reads scheduled events first, so that one which falls due meanwhile is not missed.
+func (c *collector) find(ctx context.Context, by selector) error {
+	for _, source := range []struct {
+		name string
+		find func(context.Context, selector) (more bool, err error)
+	}{{"scheduled events", c.findScheduled}, {"published events", c.findInLog}, {"events", c.findWritten}, {"commands", c.findCommands}} {
+		more, err := source.find(ctx, by)
+		pg, _ := errors.AsType[*pgconn.PgError](err)
+		switch {
+		case more && by.traceID != "":
+			c.markIncomplete(fmt.Sprintf("%s beyond %d of one request", source.name, maxEvents))
+		case more:
+			c.markIncomplete("earlier requests")
+		case pg != nil && pg.Code == "42501": // insufficient_privilege
+			c.withheld = append(c.withheld, source.name+": the database user may not read them")
+		case errors.Is(err, outbox.ErrNotFound), errors.Is(err, command.ErrNotFound):
+		case errors.As(err, new(*outbox.SchemaError)) && source.name != "events": // the schema is not migrated for them yet
+		case c.ignoreOutage(err, source.name) != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *collector) note(by selector, id, traceID string, at time.Time) {
+	if at.After(c.traces[traceID]) {
+		c.traces[traceID] = at
+	}
+	if by.id != "" || by.key != "" {
+		c.matches[id] = true
+	}
+}
+
+func (c *collector) addRows(by selector, rows ...outbox.Row) {
+	for _, r := range rows {
+		if r.Consumer != command.BridgeConsumer || c.mayCommands {
+			r.Payload = nil
+			c.written[r.ID] = r
+			c.note(by, r.ID, r.TraceID, r.CreatedAt)
+		}
+	}
+}
+
+func (c *collector) findScheduled(ctx context.Context, by selector) (bool, error) {
+	f := outbox.ScheduledFilter{ID: by.id, IdempotencyKey: by.key, AggregateID: by.aggregateID, TraceID: by.traceID}
+	page, err := c.s.Schema.ListScheduled(ctx, c.s.DB, f, maxEvents, "")
+	c.addRows(by, page.Items...)
+	return page.NextCursor != "", err
+}
+
+func (c *collector) findWritten(ctx context.Context, by selector) (bool, error) {
+	if by.id == "" {
+		f := outbox.Filter{IdempotencyKey: by.key, AggregateID: by.aggregateID, TraceID: by.traceID}
+		page, err := c.s.Schema.List(ctx, c.s.DB, f, maxEvents, "")
+		c.addRows(by, page.Items...)
+		return page.NextCursor != "", err
+	}
+	row, _, err := c.s.Schema.Get(ctx, c.s.DB, by.id)
+	if err == nil {
+		c.addRows(by, row)
+	}
+	return false, err
+}
+
+func (c *collector) findInLog(ctx context.Context, by selector) (_ bool, err error) {
+	log, page := published.Log{DB: c.s.DB, Schema: c.s.Schema}, published.Page{Items: make([]published.Event, 1)}
+	if by.id == "" {
+		page, err = log.Find(ctx, published.Query{IdempotencyKey: by.key, AggregateID: by.aggregateID, TraceID: by.traceID}, maxEvents, "")
+	} else {
+		page.Items[0], err = log.Get(ctx, by.id)
+	}
+	if err != nil {
+		return false, err
+	}
+	for _, e := range page.Items {
+		delete(c.written, e.ID) // it was still scheduled a moment ago
+		c.log[e.ID] = e
+		c.note(by, e.ID, e.TraceID, e.CreatedAt)
+	}
+	return page.NextCursor != "", nil
+}
+
+func (c *collector) findCommands(_ context.Context, by selector) (bool, error) {
+	if !c.mayCommands || c.s.CommandView == nil {
+		return false, nil
+	}
+	list, more, err := c.listCommands(by)
+	if err != nil {
+		return false, err
+	}
+	found := map[string]command.Command{}
+	for _, cmd := range list {
+		if cmd.TraceID == "" { // a trimmed command has lost it
+			continue
+		}
+		c.note(by, cmd.ID, cmd.TraceID, cmd.CreatedAt)
+		if _, known := c.commands[cmd.ID]; !known {
+			found[cmd.ID] = cmd
+		}
+	}
+	list, err = c.withAttempts(c.natsCtx, found)
+	for _, cmd := range list {
+		c.commands[cmd.ID] = cmd
+	}
+	return more, err
+}
+
+func (c *collector) listCommands(by selector) (_ []command.Command, more bool, _ error) {
+	if by.id != "" {
+		cmd, _, err := c.s.Commands.Get(c.natsCtx, by.id)
+		return []command.Command{cmd}, false, err
+	}
+	list, next, fresh, err := c.s.CommandView.List(command.Filter{IdempotencyKey: by.key, AggregateID: by.aggregateID, TraceID: by.traceID}, maxCommands, "")
+	if fresh.Stale {
+		c.markIncomplete("the latest commands")
+	}
+	return list, next != "", err
+}

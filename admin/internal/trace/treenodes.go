@@ -1,0 +1,173 @@
+package trace
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/render"
+	"jetmesh/admin/internal/trace/tree"
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/lineage"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/published"
+	"jetmesh/saga/command"
+)
+
+// nodes converts the records to steps. A published event's copies become its handlers.
+func (c *collector) nodes() (nodes []client.TraceNode) {
+	if _, fresh := c.s.Failures.Of(""); len(c.written) > 0 && fresh.Stale {
+		c.markIncomplete("the latest failures of taps")
+	}
+	for _, r := range c.written {
+		if _, made := c.commands[r.ID]; !made { // a command replaces the event that carried it
+			nodes = append(nodes, c.rowNodes(&r)...)
+		}
+	}
+	for _, e := range c.log {
+		nodes = append(nodes, c.publishedNodes(&e)...)
+	}
+	for _, cmd := range c.commands {
+		nodes = append(nodes, c.commandNodes(&cmd)...)
+	}
+	return nodes
+}
+
+func (c *collector) eventNode(e *mesh.Event, at time.Time) client.TraceNode {
+	n := client.TraceNode{Id: e.ID, RecordId: e.ID, Kind: client.TraceNodeEvent, Name: e.Type, TraceId: e.TraceID, At: at.UTC(),
+		AggregateType: e.AggregateType, AggregateId: e.AggregateID, Published: e.Consumer == "", Matches: c.matches[e.ID]}
+	// A writer in SQL can store any text as the cause.
+	cause, _ := lineage.Split(e.TraceState)
+	if id, err := uuid.Parse(cause.ID); err == nil {
+		if cause.ID = id.String(); !bounds.ValidName(cause.Tap, 128) {
+			cause.Tap = ""
+		}
+		n.Parent = tree.HandlerID(cause)
+	}
+	return n
+}
+
+// handlerNode returns a step below an event. id is the event's or that of its copy.
+func handlerNode(event *client.TraceNode, id, name, state string) client.TraceNode {
+	return client.TraceNode{Id: tree.HandlerID(lineage.Cause{ID: id}), RecordId: id, Parent: event.Id, Kind: client.TraceNodeHandler, Name: name,
+		TraceId: event.TraceId, State: state, OfCommand: event.OfCommand}
+}
+
+// ran sets a handler's times from its last attempt. The clocks of two hosts may put the start before the write.
+func ran(handler *client.TraceNode, written, started time.Time, took time.Duration) {
+	handler.At, handler.WaitedMs, handler.TookMs = started.UTC(), render.Millis(max(started.Sub(written), 0)), render.Millis(took)
+}
+
+func (c *collector) waits(handler *client.TraceNode, written time.Time) {
+	handler.WaitedMs = render.Millis(max(c.s.Now().Sub(written), 0))
+}
+
+func (c *collector) rowNodes(r *outbox.Row) (nodes []client.TraceNode) {
+	event := c.eventNode(&r.Event, r.CreatedAt)
+	if r.Status == outbox.StatusScheduled {
+		event.State, event.NotBefore = outbox.StatusScheduled, r.NotBefore.UTC()
+		if event.Published {
+			return []client.TraceNode{event}
+		}
+		return []client.TraceNode{event, handlerNode(&event, r.ID, r.Consumer, outbox.StatusScheduled)}
+	}
+	original, isCopy := c.log[published.IDOf(&r.Event)]
+	if isCopy {
+		event = c.eventNode(&original.Event, original.CreatedAt)
+	} else {
+		nodes = append(nodes, event)
+	}
+	owner := handlerNode(&event, r.ID, r.Consumer, stateOfEvent(r, ""))
+	owner.Failures, owner.Matches = r.RetryCount, isCopy && c.matches[r.ID]
+	switch {
+	case r.StartedAt != nil && r.Attempt > 0:
+		ran(&owner, event.At, *r.StartedAt, r.Duration)
+	case r.SettledAt == nil:
+		c.waits(&owner, event.At)
+	}
+	if r.Status == outbox.StatusFailed {
+		owner.ErrorCode = r.ErrorCode
+	}
+	nodes = append(nodes, owner)
+	records, _ := c.s.Failures.Of(r.ID)
+	for i := range records {
+		if rec := &records[i]; c.s.Failures.IsTap(rec.Subscription) {
+			tap := handlerNode(&event, r.ID, rec.Subscription, stateOfStatus(rec.Status, rec.Exhausted))
+			tap.Id, tap.Tap, tap.Failures = tree.HandlerID(lineage.Cause{ID: r.ID, Tap: rec.Subscription}), true, rec.RetryCount
+			if rec.Status == mesh.RecordFailed {
+				tap.ErrorCode = rec.ErrorCode
+			}
+			if n := len(rec.Attempts); n > 0 {
+				ran(&tap, event.At, rec.Attempts[n-1].StartedAt, rec.Attempts[n-1].Duration)
+			}
+			nodes = append(nodes, tap)
+		}
+	}
+	return nodes
+}
+
+// publishedNodes returns a published event, and those of its subscribers whose copies were not found.
+func (c *collector) publishedNodes(e *published.Event) []client.TraceNode {
+	event := c.eventNode(&e.Event, e.CreatedAt)
+	subscribers := slices.DeleteFunc(slices.Clone(e.Subscribers), func(s published.Status) bool { return s.State == published.BeforeStart })
+	if len(subscribers) == 0 {
+		event.State = "no subscribers"
+	}
+	if e.Position == 0 {
+		event.State = string(published.NotCopied)
+	}
+	nodes := []client.TraceNode{event}
+	for _, s := range subscribers {
+		if _, found := c.written[s.CopyID]; found {
+			continue
+		}
+		if len(nodes) > maxSubscribers {
+			c.markIncomplete(fmt.Sprintf("subscribers beyond %d for each published event", maxSubscribers))
+			break
+		}
+		handler := handlerNode(&event, cmp.Or(s.CopyID, firstCopyID(e.ID, s.Consumer)), s.Consumer, string(s.State))
+		handler.RecordId, handler.Failures = s.CopyID, s.RetryCount
+		if s.State == published.NotCopied {
+			c.waits(&handler, event.At)
+		}
+		nodes = append(nodes, handler)
+	}
+	return nodes
+}
+
+// firstCopyID is the SQL function topic_copy_id for a subscriber that was never rebuilt. The log outlives the copies,
+// and the events that a purged copy caused still name it.
+func firstCopyID(publishedID, consumer string) string {
+	id := uuid.MustParse(publishedID) // read from a column of type uuid
+	sum := sha256.Sum256(slices.Concat(id[:], []byte{0, 0, 0, 0}, []byte(consumer)))
+	copy(id[9:], sum[:])
+	return id.String()
+}
+
+func (c *collector) commandNodes(cmd *command.Command) []client.TraceNode {
+	event := c.eventNode(&mesh.Event{ID: cmd.ID, Consumer: cmd.Consumer, Type: cmd.Type, AggregateType: cmd.AggregateType,
+		AggregateID: cmd.AggregateID, TraceID: cmd.TraceID, TraceState: cmd.TraceState}, cmd.CreatedAt)
+	event.Kind, event.OfCommand = client.TraceNodeCommand, true
+	handler := handlerNode(&event, cmd.ID, cmd.Consumer, stateOfStatus(cmd.Status, cmd.Exhausted))
+	handler.Failures = cmd.RetryCount
+	switch cmd.Status {
+	case command.StatusSucceeded:
+		handler.State = "handled"
+	case command.StatusRunning:
+		handler.State = "in flight"
+	case command.StatusFailed:
+		handler.ErrorCode = cmd.ErrorCode
+	}
+	if n := len(cmd.Attempts); n > 0 {
+		ran(&handler, event.At, cmd.Attempts[n-1].StartedAt, cmd.Attempts[n-1].Duration)
+	} else if cmd.SettledAt.IsZero() {
+		c.waits(&handler, event.At)
+	}
+	return []client.TraceNode{event, handler}
+}
