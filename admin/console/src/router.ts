@@ -1,4 +1,4 @@
-import { signal } from '@preact/signals';
+import { computed, signal } from '@preact/signals';
 
 import { followHistory, navigate } from './history';
 
@@ -8,14 +8,20 @@ export const root = new URL('.', import.meta.url).pathname;
 export interface Place {
   /** Segments below the root, decoded: ['events', '0192…']; none on the overview. */
   path: string[];
+  /** All parameters but the outbox. */
   query: URLSearchParams;
+  /** The name or id of the chosen outbox; '' if the address names none. */
+  outbox: string;
 }
 
 export type Query = Record<string, string | number | boolean | readonly string[] | undefined>;
 
 function read(): Place {
   const path = location.pathname.slice(root.length).split('/').filter(Boolean);
-  return { path: path.map(decode), query: new URLSearchParams(location.search) };
+  const query = new URLSearchParams(location.search);
+  const outbox = query.get('outbox') ?? '';
+  query.delete('outbox');
+  return { path: path.map(decode), query, outbox: outbox === '*' ? '' : outbox };
 }
 
 function decode(segment: string): string {
@@ -28,10 +34,16 @@ function decode(segment: string): string {
 
 export const place = signal(read());
 
-/** The address of a page: link('events', id) or link('events', { status: 'failed' }). */
+export const chosenOutbox = computed(() => place.value.outbox);
+
+/**
+ * The address of a page: link('events', id) or link('events', { status: 'failed' }). It keeps the chosen outbox, unless
+ * a query names another, or '' for none.
+ */
 export function link(...parts: (string | number | Query)[]): string {
   const path: string[] = [];
   const query = new URLSearchParams();
+  put(query, 'outbox', chosenOutbox.value);
   for (const part of parts) {
     if (typeof part !== 'object') path.push(encodeURIComponent(part));
     else for (const [name, value] of Object.entries(part)) put(query, name, value);
@@ -41,6 +53,7 @@ export function link(...parts: (string | number | Query)[]): string {
 }
 
 function put(query: URLSearchParams, name: string, value: Query[string]): void {
+  if (name === 'outbox' && value === undefined) return;
   query.delete(name);
   if (value === undefined || value === '') return;
   for (const one of typeof value === 'object' ? value : [value]) query.append(name, String(one));
@@ -53,7 +66,7 @@ export function go(to: string, how: 'push' | 'replace' = 'push'): void {
 
 /** Changes what the address asks for and keeps the rest. A page of an older list is left, unless the change is a cursor. */
 export function refine(changes: Query, how: 'push' | 'replace' = 'push'): void {
-  const query = new URLSearchParams(place.value.query);
+  const query = new URLSearchParams(location.search);
   if (!('cursor' in changes)) query.delete('cursor');
   for (const [name, value] of Object.entries(changes)) put(query, name, value);
   const text = query.toString();

@@ -1,9 +1,11 @@
 import type { Cause } from './frame/status';
-import { link } from './router';
+import { root } from './router';
 
 const sections: Record<Cause['code'], string> = {
   'server-away': 'docs/runbook.md#a-server-is-down',
   'relay-missing': 'docs/runbook.md#no-active-relay',
+  'relay-silent': 'docs/runbook.md#no-active-relay',
+  'outbox-unanswered': 'docs/runbook.md#an-outbox-does-not-answer',
   'events-waiting': 'docs/runbook.md#stuck-events',
   'events-failing': 'docs/runbook.md#failed-events',
   'commands-exhausted': 'docs/runbook.md#exhausted-commands',
@@ -26,5 +28,5 @@ export function isBlocked(c: Cause): boolean {
 
 /** The address of the runbook's section about a cause. The admin server serves the manual. */
 export function runbookOf(c: Cause): string {
-  return link() + (isOverdue(c) ? 'docs/scheduling.md#overdue-events' : sections[isBlocked(c) ? 'events-failing' : c.code]);
+  return root + (isOverdue(c) ? 'docs/scheduling.md#overdue-events' : sections[isBlocked(c) ? 'events-failing' : c.code]);
 }

@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals';
 
-import { api, ask, hostLogin, loggedOut, type Schemas } from './api/client';
+import { api, ask, hostLogin, inOutbox, loggedOut, type Schemas } from './api/client';
 
 /** Who uses this console; undefined until the server has said it. */
 export const me = signal<Schemas['Me'] | undefined>(undefined);
@@ -16,7 +16,7 @@ export function caller(): string {
 }
 
 export async function load(signal: AbortSignal): Promise<void> {
-  me.value = await ask(api.GET('/api/v1/admin/outbox/me', { signal }));
+  me.value = await ask(api.GET('/api/v1/admin/outbox/me', { signal, ...inOutbox('') }));
   if (hostOwnsSession()) hostLogin.value ??= 'none';
   if (location.hash.startsWith('#login=')) history.replaceState(history.state, '', location.pathname + location.search);
   loggedOut.value = false;
@@ -24,7 +24,7 @@ export async function load(signal: AbortSignal): Promise<void> {
 
 /** Changes the token for a cookie that scripts cannot read. */
 export async function logIn(token: string): Promise<void> {
-  me.value = await ask(api.POST('/api/v1/admin/outbox/session', { headers: { Authorization: `Bearer ${token.trim()}` } }));
+  me.value = await ask(api.POST('/api/v1/admin/outbox/session', { headers: { Authorization: `Bearer ${token.trim()}` }, ...inOutbox('') }));
   loggedOut.value = false;
 }
 
@@ -43,7 +43,7 @@ export async function logOut(): Promise<void> {
     location.assign(me.value.logoutUrl);
     return;
   }
-  await ask(api.DELETE('/api/v1/admin/outbox/session'));
+  await ask(api.DELETE('/api/v1/admin/outbox/session', inOutbox('')));
   me.value = undefined;
   loggedOut.value = true;
 }

@@ -1,25 +1,26 @@
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 
-import { api, ask, type Schemas } from '../api/client';
+import { api, ask, inOutbox, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
+import { findOutbox, other } from '../api/outboxes';
 import { say } from '../frame/toast';
 import { newKey } from '../key';
 import { Icon } from '../parts/icon';
 import { displayName } from '../parts/names';
 import { At } from '../parts/when';
-import { link } from '../router';
+import { chosenOutbox, link } from '../router';
 import { may } from '../session';
 import { now, second, span } from '../time';
 import { capital, count, number } from '../words';
 
 export type Job = Schemas['Job'];
 
-/** Jobs that were begun in this tab and are still shown where one works. */
-const begun = signal<readonly Job[]>([]);
+/** Jobs that were begun in this tab and are still shown where one works, each with the outbox that was chosen then. */
+const begun = signal<readonly { job: Job; outbox: string }[]>([]);
 
 export function follow(job: Job): void {
-  begun.value = [...begun.value, job];
+  begun.value = [...begun.value, { job, outbox: chosenOutbox.value }];
 }
 
 const deeds: Record<Job['kind'], [doing: string, did: string, noun: string]> = {
@@ -27,7 +28,7 @@ const deeds: Record<Job['kind'], [doing: string, did: string, noun: string]> = {
   'fail-events': ['marking as failed', 'marked as failed', 'event'], 'dispatch-events': ['marking as handled', 'marked as handled', 'event'],
   'replay-commands': ['replaying', 'replayed', 'command'], 'skip-commands': ['skipping', 'skipped', 'command'],
   'fail-commands': ['marking as failed', 'marked as failed', 'command'], 'succeed-commands': ['marking as handled', 'marked as handled', 'command'],
-  'replay-webhooks': ['replaying', 'replayed', 'webhook'],
+  'erase-aggregate': ['erasing', 'erased', 'aggregate'], 'replay-webhooks': ['replaying', 'replayed', 'webhook'],
   'replay-dead-letters': ['replaying', 'replayed', 'dead letter'], 'discard-dead-letters': ['discarding', 'discarded', 'dead letter'],
 };
 
@@ -45,6 +46,7 @@ export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () =
   const [, did] = deeds[job.kind];
   const running = job.state === 'running';
   const replayed = job.finishedAt ? job.replayed : job.done - job.refusedCount; // the server counts them at the end
+  const page = link('jobs', job.id, { outbox: other(job.outbox) });
   const again = job.failedAgainTotal ?? job.failedAgain ?? 0;
   const elapsed = now.value - Date.parse(job.createdAt);
   const left = running && job.done > 0 && elapsed > second ? (elapsed / job.done) * (job.total - job.done) : 0;
@@ -59,7 +61,7 @@ export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () =
   return (
     <div class="job">
       <div class="job-top">
-        <a href={link('jobs', job.id)}><b class={job.result === 'refused' ? 'is-dead' : ''}>{titleOf(job)}</b></a>
+        <a href={page}><b class={job.result === 'refused' ? 'is-dead' : ''}>{titleOf(job)}</b></a>
         <span class="end">
           {number(job.result === 'refused' || job.result === 'partial' ? job.replayed : job.done)} of {number(job.total)}{left > 0 && `, ${span(left)} left`}{job.state === 'paused' && ', paused'}
         </span>
@@ -76,22 +78,22 @@ export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () =
       <progress class={job.finishedAt && again === 0 ? 'done' : ''} max={Math.max(job.total, 1)} value={job.finishedAt ? job.replayed : job.done} aria-label={titleOf(job)} />
       <p class="faint">
         {number(replayed)} {did}
-        {again > 0 && <>, of which <a class="link" href={link('jobs', job.id)}><b class="is-failed">{number(again)} failed again</b></a></>}
+        {again > 0 && <>, of which <a class="link" href={page}><b class="is-failed">{number(again)} failed again</b></a></>}
         {job.pending ? `; ${number(job.pending)} pending` : null}
-        {job.refusedCount > 0 && <>; <a class="link" href={link('jobs', job.id)}>{number(job.refusedCount)} refused</a></>}.
-        {namesOutbox && job.outbox && ` Outbox ${job.outbox}.`}
+        {job.refusedCount > 0 && <>; <a class="link" href={page}>{number(job.refusedCount)} refused</a></>}.
+        {namesOutbox && job.outbox && ` Outbox ${findOutbox(job.outbox)?.name ?? job.outbox}.`}
       </p>
     </div>
   );
 }
 
-function Followed({ job }: { job: Job }): JSX.Element {
-  const live = useLive(job.id, (signal) => ask(api.GET('/api/v1/admin/outbox/jobs/{id}', { params: { path: { id: job.id } }, signal })), { every: second, always: true });
+function Followed({ job, outbox }: { job: Job; outbox: string }): JSX.Element {
+  const live = useLive(job.id, (signal) => ask(api.GET('/api/v1/admin/outbox/jobs/{id}', { params: { path: { id: job.id } }, signal, ...inOutbox(outbox) })), { every: second, always: true });
   const latest = live.value ?? job;
   return (
     <li class="followed">
-      <JobView job={latest} changed={live.again} />
-      <button class="btn btn-quiet btn-icon" type="button" aria-label="Hide this job" onClick={() => (begun.value = begun.value.filter((j) => j.id !== job.id))}><Icon name="x" /></button>
+      <JobView job={latest} changed={live.again} namesOutbox={outbox !== chosenOutbox.value} />
+      <button class="btn btn-quiet btn-icon" type="button" aria-label="Hide this job" onClick={() => (begun.value = begun.value.filter((b) => b.job.id !== job.id))}><Icon name="x" /></button>
     </li>
   );
 }
@@ -99,5 +101,5 @@ function Followed({ job }: { job: Job }): JSX.Element {
 /** The jobs that were begun here. Leaving the page leaves them alone. */
 export function Followeds(): JSX.Element | null {
   if (begun.value.length === 0) return null;
-  return <ul class="jobs" aria-label="Jobs you started">{begun.value.map((job) => <Followed key={job.id} job={job} />)}</ul>;
+  return <ul class="jobs" aria-label="Jobs you started">{begun.value.map((b) => <Followed key={b.job.id} {...b} />)}</ul>;
 }

@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 
 import { api, ask, Problem, type Schemas } from '../api/client';
+import { several, shownOutbox } from '../api/outboxes';
 import { close, closer, Dialog, show } from '../frame/dialog';
 import { newKey } from '../key';
 import { Loading } from '../parts/states';
@@ -118,7 +119,7 @@ function ManyDialog({ kind, choice, which = '', note, after }: Many): JSX.Elemen
   return (
     <Dialog
       title={preview && n === 0 ? `Nothing to ${verb}` : `${whole}${which && ` ${which}`}?`}
-      text={preview && `Counted at ${clock(at)}. Later matches are not included.`}
+      text={preview && `Counted${noun === 'event' && several.value ? ` in the outbox ${shownOutbox.value?.name ?? ''}` : ''} at ${clock(at)}. Later matches are not included.`}
       onSubmit={() => void run()}
       foot={<>
         <span class="hint">{n > 0 && 'Runs as a background job. You can pause or cancel it.'}</span>

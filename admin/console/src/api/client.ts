@@ -1,9 +1,10 @@
 import { signal } from '@preact/signals';
-import createClient from 'openapi-fetch';
+import createClient, { createQuerySerializer } from 'openapi-fetch';
 
-import { root } from '../router';
+import { chosenOutbox, root } from '../router';
 import { noteServerTime } from '../time';
 import { capital } from '../words';
+import { spend } from './budget';
 import type { components, paths } from './schema';
 
 export type Schemas = components['schemas'];
@@ -45,6 +46,7 @@ async function send(request: Request): Promise<Response> {
   const repeatable = request.headers.has('Idempotency-Key');
   const begun = Date.now();
   for (let wait = 1000; ; wait = Math.min(wait * 2, 30_000)) {
+    spend();
     const response = await fetch(request.clone());
     // The API never redirects, so a page at the end of a redirect is the host's login form.
     if (response.redirected && response.headers.get('Content-Type')?.startsWith('text/html')) {
@@ -72,8 +74,17 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
-/** Calls by path and method, typed by the server's own description. */
-export const api = createClient<paths>({ baseUrl: location.origin + root.slice(0, -1), fetch: send });
+const serialize = createQuerySerializer<object>();
+
+/** Options of a call that run it in this outbox, whichever the address names. '' is the server's own, '*' is all. */
+export function inOutbox(name: string): { querySerializer: (query: object | undefined) => string } {
+  return { querySerializer: (query) => serialize({ ...query, outbox: name || undefined }) };
+}
+
+/** Calls by path and method, typed by the server's own description. Calls run in the outbox that the address names. */
+export const api = createClient<paths>({
+  baseUrl: location.origin + root.slice(0, -1), fetch: send, querySerializer: (query) => inOutbox(chosenOutbox.peek()).querySerializer(query),
+});
 
 /** As the server says it, to be followed by others. */
 function sentence(text: string): string {

@@ -2,7 +2,9 @@ import { computed, signal } from '@preact/signals';
 import { useEffect, useRef, useState } from 'preact/hooks';
 
 import { exactNow, second } from '../time';
+import { turn } from './budget';
 import { Problem, loggedOut, sleep } from './client';
+import { several } from './outboxes';
 
 /** The user stopped all lists with p or the button. */
 export const paused = signal(false);
@@ -43,6 +45,8 @@ interface Options<T> {
   newer?: (shown: T, fresh: T) => number;
   /** Goes on while the page is held: nothing on it moves but itself. */
   always?: boolean;
+  /** Whether an error is the answer, so that asking again is of no use. */
+  final?: (error: Problem) => boolean;
 }
 
 /** Counts the presses on "Try again". */
@@ -69,8 +73,8 @@ export function useLive<T>(key: string, question: (signal: AbortSignal) => Promi
       let shown: T | undefined;
       let last: T | undefined;
       let misses = 0;
+      await visible(stop.signal);
       for (;;) {
-        await visible(stop.signal);
         const late = setTimeout(() => {
           const error = new Problem(0, 'late', `No response after ${patience / second} s. Still waiting.`);
           setState((s) => (s.key === key ? { ...s, error, misses: missed } : { key, error, at: 0, misses: missed, newer: 0 }));
@@ -92,6 +96,7 @@ export function useLive<T>(key: string, question: (signal: AbortSignal) => Promi
           const error = e;
           setState((s) => (s.key === key ? { ...s, error, misses } : { key, error, at: 0, misses, newer: 0 }));
           if (e.status === 403) return; // the same token gets the same answer
+          if (latest.current.options.final?.(e)) return;
         } finally {
           clearTimeout(late);
         }
@@ -99,6 +104,8 @@ export function useLive<T>(key: string, question: (signal: AbortSignal) => Promi
         const every = typeof wish === 'number' ? wish : last === undefined ? 1000 : wish(last);
         if (every === 0 && misses === 0) return;
         await sleep(Math.min((every || 1000) * 2 ** Math.min(Math.max(misses - missed + 1, 0), 4), 30_000), stop.signal);
+        await visible(stop.signal);
+        if (several.peek()) await turn(every || 1000, stop.signal);
       }
     };
     run().catch((e: unknown) => {

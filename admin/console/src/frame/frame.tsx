@@ -1,11 +1,12 @@
-import type { ComponentChildren, JSX } from 'preact';
+import { type ComponentChildren, Fragment, type JSX } from 'preact';
 import { useState } from 'preact/hooks';
 
 import { Followeds } from '../actions/jobs';
+import { several, shownOutbox } from '../api/outboxes';
 import { useKeys } from '../keys';
 import { Icon, Sign } from '../parts/icon';
 import { Bar } from '../parts/states';
-import { go, link, place } from '../router';
+import { chosenOutbox, go, link, place } from '../router';
 import { canLogOut, logOut, me } from '../session';
 import { changeTheme } from '../theme';
 import { now, span } from '../time';
@@ -18,6 +19,7 @@ import { pages } from './pages';
 import { Palette } from './palette';
 import { share } from './share';
 import { type Cause, isSilent, overview, trouble, useOverview } from './status';
+import { OutboxSwitch, Unreachable, useOutboxes } from './switch';
 import { Toasts } from './toast';
 
 /** Pages that belong to another one in the navigation. */
@@ -26,6 +28,7 @@ const within: Record<string, string> = { audit: 'jobs', 'dead-letters': 'failure
 export function Frame({ children }: { children: ComponentChildren }): JSX.Element {
   const here = place.value.path[0] ?? '';
   useOverview(here === '');
+  const listed = useOutboxes();
   const find = () => show(<Palette />);
   const keys = () => show(<Keys />);
   const [more, setMore] = useState(false);
@@ -39,6 +42,7 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
       <div class="app">
         <header class="side">
           <a class="brand" href={link()}><Icon name="mesh" />jetmesh{me.value?.environment ? <span class="environment" title={`${me.value.environment}, mesh ${me.value.mesh}`}>{me.value.environment}</span> : <span>{me.value?.mesh}</span>}</a>
+          <OutboxSwitch />
           <button class="find" type="button" onClick={find}><Icon name="search" /><span class="clip">Search</span><kbd>/</kbd></button>
           <nav class={`nav ${more ? 'open' : ''}`} aria-label="Console">
             {allowed(pages).map((p) => (
@@ -64,8 +68,9 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
         </header>
         <main class="main" id="main" tabIndex={-1}>
           <Away />
+          <Unreachable />
           <Followeds />
-          {children}
+          {listed && <Fragment key={chosenOutbox.value}>{children}</Fragment>}
         </main>
       </div>
       <Dialogs />
@@ -86,6 +91,7 @@ function Parts(): JSX.Element {
   const holder = o?.relay?.leaseHolder;
   return (
     <ul class="parts" aria-label="System status">
+      {o && several.value && <li><span>Outbox</span><span class="clip">{shownOutbox.value?.name}</span></li>}
       {o?.relay && <li><Sign shape={holder ? 'done' : 'failed'} /><span>{holder ? 'Relay' : 'No active relay'}</span><span class="clip" title={holder}>{holder?.split('/')[0]}</span></li>}
       {o?.servers.map((s) => <ServerStatus key={s.name} server={s} />)}
     </ul>

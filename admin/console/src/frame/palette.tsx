@@ -3,8 +3,10 @@ import { useEffect, useState } from 'preact/hooks';
 
 import { pause, resume } from '../actions/pause';
 import { Problem, type Schemas } from '../api/client';
+import { several, unanswered } from '../api/outboxes';
 import { lookUp, recordsOf } from '../parts/found';
 import { Icon } from '../parts/icon';
+import { namesOf } from '../parts/outboxes';
 import { called, useSubscriptions, useTopicNames } from '../parts/subscriptions';
 import { go, link, type Query } from '../router';
 import { may } from '../session';
@@ -126,12 +128,14 @@ function found(id: string, trace: Trace | Problem | undefined): Hit[] {
   if (trace === undefined || trace instanceof Problem) return idLike(id) ? [{ icon: 'search', word: id, more: !trace ? 'searching…' : trace.status === 404 ? 'not found' : trace.message, to: link('find', { id }) }] : [];
   const letter: Hit[] = trace.letter === undefined ? [] : [{ icon: 'failures', word: `Dead letter ${trace.letter}`, to: link('dead-letters', trace.letter) }];
   const records = recordsOf(trace);
-  if (records.length === 0) return letter;
+  const missing = unanswered(trace.asked);
+  const partial = missing.length > 0 ? `incomplete: ${namesOf(missing)} did not answer` : '';
+  if (records.length === 0) return partial ? [...letter, { icon: 'search', word: id, more: partial, to: link('find', { id }) }] : letter;
   const exact = records.filter((r) => r.id === id);
   return [
     ...letter,
-    ...[...exact, ...records.filter((r) => r.id !== id)].slice(0, 8).map((r): Hit => ({ icon: r.page, word: r.name, more: `${r.text}, ${r.status}`, to: r.to })),
-    { icon: 'overview', word: `Everything related to ${id}`, to: link('find', { id }) },
+    ...[...exact, ...records.filter((r) => r.id !== id)].slice(0, 8).map((r): Hit => ({ icon: r.page, word: r.name, more: `${several.value && r.outbox ? `in ${r.outbox}, ` : ''}${r.text}, ${r.status}`, to: r.to })),
+    { icon: 'overview', word: `Everything related to ${id}`, more: partial, to: link('find', { id }) },
   ];
 }
 

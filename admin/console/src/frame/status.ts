@@ -2,16 +2,18 @@ import { signal } from '@preact/signals';
 
 import { api, ask, type Schemas } from '../api/client';
 import { type Live, useLive } from '../api/live';
+import { wholeMesh } from '../api/outboxes';
+import { chosenOutbox } from '../router';
 import { second } from '../time';
 
 export type Overview = Schemas['Overview'];
 export type Cause = Schemas['Cause'];
 
-/** What the frame knows on every page: the overview, read every two seconds where it is the page, every five elsewhere. */
+/** What the frame knows on every page: the shown outbox's overview, read every two seconds where it is the page, else every five. */
 export const overview = signal<Live<Overview> | undefined>(undefined);
 
 export function useOverview(isPage: boolean): void {
-  const live = useLive('overview', (signal) => ask(api.GET('/api/v1/admin/outbox/overview', { signal })), { every: (isPage ? 2 : 5) * second });
+  const live = useLive(`overview ${chosenOutbox.value}`, (signal) => ask(api.GET('/api/v1/admin/outbox/overview', { signal })), { every: (isPage && !wholeMesh.value ? 2 : 5) * second });
   overview.value = live;
 }
 

@@ -6,6 +6,7 @@ import { ActButton } from '../actions/act';
 import { discardLetter, replayLetter } from '../actions/letters';
 import { api, ask, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
+import { other, several } from '../api/outboxes';
 import { useKeys } from '../keys';
 import { copy, Copy } from '../parts/copy';
 import { Head } from '../parts/head';
@@ -93,9 +94,11 @@ function Attempts({ letter: d }: { letter: Letter }): JSX.Element | null {
 
 function Facts({ letter: d }: { letter: Letter }): JSX.Element {
   const trace = d.traceId && me.value?.traceUrl?.replace('{traceId}', encodeURIComponent(d.traceId));
+  const outbox = other(d.outbox);
   const facts: [string, ComponentChildren][] = [
-    ['Event', <><a class="link" href={link('events', d.eventId)}>{d.eventId}</a> <Copy text={d.eventId} what="the event id" /></>],
-    [d.aggregateType ?? 'Aggregate', d.aggregateId && <a class="link" href={link('events', { aggregateType: d.aggregateType, aggregateId: d.aggregateId })}>{d.aggregateId}</a>],
+    ['Event', <><a class="link" href={link('events', d.eventId, { outbox })}>{d.eventId}</a> <Copy text={d.eventId} what="the event id" /></>],
+    [d.aggregateType ?? 'Aggregate', d.aggregateId && <a class="link" href={link('events', { outbox, aggregateType: d.aggregateType, aggregateId: d.aggregateId })}>{d.aggregateId}</a>],
+    ['Outbox', several.value && d.outbox],
     ['Consumer', d.consumer],
     ['Subscription', <a class="link" href={link('subscriptions', d.subscription)}>{displayName(d.subscription)}</a>],
     ['Error code', d.errorCode],

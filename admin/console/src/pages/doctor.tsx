@@ -2,10 +2,12 @@ import type { JSX } from 'preact';
 
 import { api, ask, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
+import { everywhere, unanswered, wholeMesh } from '../api/outboxes';
 import { Head } from '../parts/head';
 import { type Shape, Sign } from '../parts/icon';
+import { namesOf, OnlyOne, OutboxTag, Unanswered } from '../parts/outboxes';
 import { Part } from '../parts/states';
-import { link } from '../router';
+import { root } from '../router';
 import { now, second, span } from '../time';
 import { capital, count, list } from '../words';
 import '../style/doctor.css';
@@ -19,14 +21,17 @@ const levels: readonly { level: Finding['level']; title: string; shape: Shape }[
 
 /** The findings of jetmesh doctor, the worst first. */
 export function Doctor(): JSX.Element {
-  const live = useLive('doctor', (signal) => ask(api.GET('/api/v1/admin/outbox/doctor', { signal })), { every: (r) => (r.running ? 1 : 30) * second });
+  const all = wholeMesh.value;
+  const live = useLive(`doctor ${String(all)}`, (signal) => ask(api.GET('/api/v1/admin/outbox/doctor', { signal, ...(all && everywhere()) })), { every: (r) => (r.running ? 1 : unanswered(r.asked).length > 0 ? 10 : 30) * second });
   const report = live.value;
   const title = report?.asOf ? verdict(report) : live.error ? 'Doctor' : 'Running checks…';
-  const worst = levels.find(({ level }) => report?.findings.some((f) => f.level === level));
-  const text = report?.asOf && `Checked ${span(now.value - Date.parse(report.asOf))} ago, with this server's Postgres and NATS users.${report.running ? ' Checking again…' : ''}`;
+  const worst = levels.find(({ level }) => report?.findings.some((f) => f.level === level) || (level === 'warning' && unanswered(report?.asked).length > 0));
+  const text = report?.asOf && `Checked ${span(now.value - Date.parse(report.asOf))} ago, with ${all ? "each admin server's" : "the admin server's"} Postgres and NATS users.${report.running ? ' Checking again…' : ''}`;
   return (
     <>
       <Head tab="Doctor" title={<span role="status">{title}</span>} text={text} shape={worst?.shape} live={live} />
+      <OnlyOne />
+      <Unanswered of={report?.asked} />
       <Part live={live} what="the findings" rows={8}>{({ findings }) => levels.map(({ level, title, shape }) => {
         const found = findings.filter((f) => f.level === level);
         return found.length > 0 && (
@@ -40,19 +45,20 @@ export function Doctor(): JSX.Element {
   );
 }
 
-function verdict({ errors, warnings }: Report): string {
+function verdict({ errors, warnings, asked }: Report): string {
   const found = [errors > 0 && count(errors, 'error'), warnings > 0 && count(warnings, 'warning')].filter((text) => text !== false);
-  return found.length > 0 ? `Doctor found ${list(found)}.` : 'All checks passed.';
+  if (found.length > 0) return `Doctor found ${list(found)}.`;
+  return unanswered(asked).length > 0 ? `Doctor could not check ${namesOf(unanswered(asked))}.` : 'All checks passed.';
 }
 
 function Row({ finding: f, shape }: { finding: Finding; shape: Shape }): JSX.Element {
   return (
     <li>
       <Sign shape={shape} />
-      <h3 class="mono">{f.check}{f.subject && <span>{f.subject}</span>}</h3>
+      <h3 class="mono">{f.check}{f.subject && <span>{f.subject}</span>}<OutboxTag name={f.outbox} /></h3>
       <div>
         <p>{withCode(f.found)}</p>
-        {(f.advice ?? f.runbook) && <p>{withCode(capital(f.advice ?? ''))} {f.runbook && <a class="link" href={link() + f.runbook} target="_blank" rel="noreferrer">Runbook</a>}</p>}
+        {(f.advice ?? f.runbook) && <p>{withCode(capital(f.advice ?? ''))} {f.runbook && <a class="link" href={root + f.runbook} target="_blank" rel="noreferrer">Runbook</a>}</p>}
       </div>
     </li>
   );

@@ -2,11 +2,13 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 
 import { useLive } from '../api/live';
+import { unanswered } from '../api/outboxes';
 import { show } from '../frame/dialog';
 import { cleaned, Palette } from '../frame/palette';
 import { Head } from '../parts/head';
 import { type Found, lookUp, recordsOf } from '../parts/found';
 import { Sign } from '../parts/icon';
+import { OutboxTag, Unanswered } from '../parts/outboxes';
 import { Part, State } from '../parts/states';
 import { Ago } from '../parts/when';
 import { go, link, place } from '../router';
@@ -30,9 +32,10 @@ function All({ id }: { id: string }): JSX.Element {
   const live = useLive(`trace ${id}`, (signal) => lookUp(id, signal));
   const found = live.value && recordsOf(live.value);
   const first = found?.[0];
-  const only = found?.find((r) => r.id === id) ?? (found?.every((r) => r === first || r.publishedId === first?.id) ? first : undefined);
+  const whole = unanswered(live.value?.asked).length === 0; // a missing outbox may have more
+  const only = found?.find((r) => r.id === id) ?? (whole && found?.every((r) => r === first || r.publishedId === first?.id) ? first : undefined);
   const letter = live.value?.letter;
-  const to = letter === undefined ? only?.to : found?.length === 0 ? link('dead-letters', letter) : undefined;
+  const to = letter === undefined ? only?.to : whole && found?.length === 0 ? link('dead-letters', letter) : undefined;
   useEffect(() => {
     if (to) go(to, 'replace');
   }, [to]);
@@ -57,7 +60,9 @@ function All({ id }: { id: string }): JSX.Element {
         tab={`Related to ${id}`} title={<>Everything related to <span class="mono">{id}</span></>} live={live}
         text={found && summary(found)}
       />
+      <Unanswered of={live.value?.asked} />
       <Part live={live} what="the results">{(trace) => {
+        if (trace.items.length === 0 && letter === undefined) return null;
         const moments = momentsOf(trace);
         return (
           <>
@@ -78,6 +83,7 @@ function All({ id }: { id: string }): JSX.Element {
 
 /** "3 records: 1 exhausted, 2 handled." */
 function summary(found: readonly Found[]): string {
+  if (found.length === 0) return 'No records in the outboxes that answered.';
   const states = [...Map.groupBy(found, (r) => r.status)].map(([state, all]) => `${all.length} ${state}`);
   return `${count(found.length, 'record')}: ${states.join(', ')}.`;
 }
@@ -90,7 +96,7 @@ function Records({ all }: { all: readonly Found[] }): JSX.Element {
     <section class="sec" aria-label="Records">
       <ul class="found">
         {(whole ? all : all.slice(0, mostAtFirst)).map((r) => (
-          <li key={r.id} class={all.some((p) => p.id === r.publishedId) ? 'is-copy' : ''}><Sign shape={r.shape} label={r.status} /><a href={r.to}><b>{r.name}</b></a><span class="dim clip">{r.text}</span><span class="dim">{r.status}</span><span class="faint num"><Ago at={r.at} /></span></li>
+          <li key={r.id} class={all.some((p) => p.id === r.publishedId) ? 'is-copy' : ''}><Sign shape={r.shape} label={r.status} /><a href={r.to}><b>{r.name}</b> <OutboxTag name={r.outbox} /></a><span class="dim clip">{r.text}</span><span class="dim">{r.status}</span><span class="faint num"><Ago at={r.at} /></span></li>
         ))}
       </ul>
       {!whole && all.length > mostAtFirst && <p class="pager"><button class="link" type="button" onClick={() => setWhole(true)}>Show all {all.length}</button></p>}

@@ -3,12 +3,14 @@ import type { JSX } from 'preact';
 import { JobView } from '../actions/jobs';
 import { api, ask, type Problem, type Schemas } from '../api/client';
 import { type Live, useLive } from '../api/live';
+import { everywhere, wholeMesh } from '../api/outboxes';
 import { OutageEffects } from '../frame/outage';
 import { away, overview, type Overview as Answer } from '../frame/status';
 import { Chart } from '../parts/chart';
 import { staleSince } from '../parts/freshness';
 import type { Shape } from '../parts/icon';
 import { Head } from '../parts/head';
+import { OnlyOne, Unanswered } from '../parts/outboxes';
 import { endpointOf, useSubscriptions } from '../parts/subscriptions';
 import { Failed, Loading, Part } from '../parts/states';
 import { At } from '../parts/when';
@@ -19,6 +21,7 @@ import { capital, count, number } from '../words';
 import { Flow } from './overview/flow';
 import { History } from './overview/history';
 import { headline, type Need, Needs, needsOf } from './overview/needs';
+import { Outboxes } from './overview/outboxes';
 import { useEndpointNames } from './webhooks/endpoints';
 import { sentenceOf } from './audit-words';
 
@@ -26,10 +29,18 @@ const shapes: Record<Answer['state'], Shape> = { ok: 'done', retrying: 'failed',
 
 /** Is anything wrong, since when, where, and what do I press? */
 export function Overview(): JSX.Element {
-  const live = overview.value;
+  return wholeMesh.value ? <OfAll /> : <Page live={overview.value} />;
+}
+
+function OfAll(): JSX.Element {
+  const live = useLive('overview of all', (signal) => ask(api.GET('/api/v1/admin/outbox/overview', { signal, ...everywhere() })), { every: 2 * second });
+  return <Page live={live} />;
+}
+
+function Page({ live }: { live: Live<Answer> | undefined }): JSX.Element {
   const seen = may('outbox:subscription:view');
   const rates = useLive('rates', async (signal) => (seen ? ask(api.GET('/api/v1/admin/outbox/rates', { signal })) : { items: [] }), { every: 15 * second });
-  const subs = useSubscriptions(2 * second);
+  const subs = useSubscriptions((wholeMesh.value ? 5 : 2) * second);
   const endpoints = useEndpointNames(live?.value?.causes.some((c) => endpointOf(c.subscription)) ?? false);
   const o = live?.value;
   if (!live || !o) return <Nothing error={live?.error} again={live?.again} />;
@@ -38,9 +49,11 @@ export function Overview(): JSX.Element {
   return (
     <>
       <Head tab={verdict(o, causes).replace(/\.$/, '')} shape={shapes[o.state]} title={<span role="status">{verdict(o, causes)}</span>} text={explain(o)} live={live} />
+      <OnlyOne />
+      <Unanswered of={o.asked} />
       <Needs needs={causes} subscriptions={subs.value ?? []} again={() => { live.again(); subs.again(); }} />
       <OutageEffects />
-      <Outboxes all={o.outboxes} />
+      <Outboxes asked={o.asked} />
       {!seen && <p class="dim">{caller()} cannot view subscriptions, so the pipeline and throughput are hidden.</p>}
       {seen && (away().some((s) => s.name === 'NATS') ? flow(subs.value) : <Part live={subs} what="the subscriptions">{flow}</Part>)}
       {may('outbox:event:view') && <History />}
@@ -73,17 +86,6 @@ function explain(o: Answer): string {
   const more = needed > 0 ? `${capital(count(needed, o.state === 'attention' ? 'other problem' : 'problem'))} ${needed === 1 ? 'needs' : 'need'} attention. ` : '';
   if (o.state === 'ok') return 'Nothing needs attention.';
   return more + (others > 0 && o.state !== 'retrying' ? `${count(others, 'problem')} may resolve automatically.` : '');
-}
-
-/** Services with databases of their own have consoles of their own. */
-function Outboxes({ all }: { all: Answer['outboxes'] }): JSX.Element | null {
-  const others = all.filter((o) => !o.own);
-  if (others.length === 0) return null;
-  return (
-    <p class="dim">
-      This console shows one of {all.length} outboxes. Others: {others.map((o, i) => <span key={o.source}>{i > 0 && ', '}{o.consoleUrl ? <a class="link" href={o.consoleUrl}>{o.name ?? o.source}</a> : (o.name ?? o.source)}</span>)}.
-    </p>
-  );
 }
 
 /** What subscriptions did in the last hour, minute by minute. */

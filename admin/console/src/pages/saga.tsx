@@ -5,6 +5,7 @@ import { api, askRecord, ask, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
 import { Pane } from '../parts/beside';
 import { Copy } from '../parts/copy';
+import { Elsewhere } from '../parts/outboxes';
 import { Part } from '../parts/states';
 import { Mark } from '../parts/status';
 import { At } from '../parts/when';
@@ -29,7 +30,9 @@ export function SagaView({ id, changed }: { id: string; changed: () => void }): 
       name={saga ? `${saga.name}, started ${clock(saga.createdAt)}` : 'Saga'} title={saga && <>{saga.name} <span class="faint">started {clock(saga.createdAt)}</span></>}
       text={saga && <p class="dim">{sentence(saga)}</p>} back={{ href: link('sagas', query), word: 'Sagas' }} live={live}
     >
-      <Part live={live} what="this saga">{({ value, etag }) => <Detail saga={value} etag={etag} after={after} />}</Part>
+      <Elsewhere id={id} missing={!saga && live.error?.status === 404}>
+        <Part live={live} what="this saga">{({ value, etag }) => <Detail saga={value} etag={etag} after={after} />}</Part>
+      </Elsewhere>
     </Pane>
   );
 }

@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 
 import { close, Dialog, show } from '../frame/dialog';
-import { type Query, root } from '../router';
+import { chosenOutbox, type Query, root } from '../router';
 import { me } from '../session';
 import { copy } from './copy';
 import { Code } from './json';
@@ -49,6 +49,7 @@ function commandOf({ path, filters }: Listing, ...more: string[]): string {
     const values = valuesOf(value);
     return (joined.has(name) && values.length > 1 ? [values.join()] : values).map((v) => `${flag}${name === 'exhausted' ? '=' : ' '}${quoted(v)}`);
   });
+  if (chosenOutbox.value) words.push('--outbox', quoted(chosenOutbox.value));
   return ['jetmesh', commands[path], ...words, ...more, '--admin-url', quoted(me.value?.consoleUrl ?? location.origin + root.slice(0, -1))].join(' ');
 }
 
@@ -82,7 +83,7 @@ function Export({ listings }: { listings: readonly [Listing, ...Listing[]] }): J
   const [wanted, setWanted] = useState(false);
   const payloads = wanted && listing.path === 'events';
   const download = (format: string, word: string, main = false) => {
-    const query = new URLSearchParams(Object.entries({ ...listing.filters, format, payloads: payloads || undefined }).flatMap(([name, value]) => valuesOf(value).map((v) => [name, v])));
+    const query = new URLSearchParams(Object.entries({ ...listing.filters, outbox: chosenOutbox.value || undefined, format, payloads: payloads || undefined }).flatMap(([name, value]) => valuesOf(value).map((v) => [name, v])));
     return <a class={`btn ${main ? 'btn-main' : ''}`} href={`${root}api/v1/admin/outbox/${listing.path}/export?${query.toString()}`} download onClick={() => setTimeout(close)}>{word}</a>;
   };
   return (

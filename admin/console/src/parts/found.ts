@@ -1,4 +1,5 @@
-import { api, ask, Problem, type Schemas } from '../api/client';
+import { api, ask, inOutbox, Problem, type Schemas } from '../api/client';
+import { everywhere } from '../api/outboxes';
 import { link } from '../router';
 import { sagaWord, stateWord } from '../words';
 import type { Shape } from './icon';
@@ -10,6 +11,8 @@ export interface Found {
   id: string;
   page: 'events' | 'commands' | 'sagas';
   to: string;
+  /** The name of its outbox, if all were asked. */
+  outbox: string | undefined;
   name: string;
   text: string;
   status: string;
@@ -40,12 +43,13 @@ export function recordsOf(trace: Trace): Found[] {
     const status = said('state') || said('status') || said('outcome') || (i.status ?? '');
     const [shape, rank] = looks[status] ?? ['done', 2];
     const of = /^(?:written|scheduled for \S+): (?:command )?\S+ of (.*) to \S+$/.exec(i.summary)?.[1] ?? `${said('aggregateType')} ${said('aggregateId')}`;
+    const outbox = said('outbox') || undefined;
     if (i.details?.['published']) {
-      found.push({ id, page, to: link('published', id), name: said('eventType'), text: `published for ${of}: ${said('subscribers')}`, status, shape, at: i.at, rank, publishedId: '' });
+      found.push({ id, page, outbox, to: link('published', id, { outbox }), name: said('eventType'), text: `published for ${of}: ${said('subscribers')}`, status, shape, at: i.at, rank, publishedId: '' });
       continue;
     }
     found.push({
-      id, page, to: link(status === 'scheduled' ? 'scheduled' : page, id), name: said('eventType') || said('commandType') || said('name'), text: i.kind === 'saga' ? 'saga' : `${i.kind === 'command' ? 'command ' : ''}for ${of}, to ${said('consumer') || 'subscribers'}`,
+      id, page, outbox, to: link(status === 'scheduled' ? 'scheduled' : page, id, { outbox }), name: said('eventType') || said('commandType') || said('name'), text: i.kind === 'saga' ? 'saga' : `${i.kind === 'command' ? 'command ' : ''}for ${of}, to ${said('consumer') || 'subscribers'}`,
       status: i.kind === 'saga' ? sagaWord(status) : status === 'held' && i.kind === 'event' ? status : stateWord(status), shape, at: i.at, rank, publishedId: said('publishedId'),
     });
   }
@@ -55,11 +59,11 @@ export function recordsOf(trace: Trace): Found[] {
   return found.filter((r) => !ids.has(r.publishedId)).flatMap((r) => [r, ...(copies.get(r.id) ?? [])]);
 }
 
-/** All that has to do with an id. A number may be that of a dead letter, too. */
+/** All that has to do with an id, in all outboxes. A number may be that of a dead letter, too. */
 export async function lookUp(id: string, signal: AbortSignal): Promise<Trace & { letter?: number }> {
-  const letter = /^\d{1,15}$/.test(id) && await ask(api.GET('/api/v1/admin/outbox/dead-letters/{seq}', { params: { path: { seq: Number(id) } }, signal })).catch(() => undefined);
+  const letter = /^\d{1,15}$/.test(id) && await ask(api.GET('/api/v1/admin/outbox/dead-letters/{seq}', { params: { path: { seq: Number(id) } }, signal, ...inOutbox('') })).catch(() => undefined);
   try {
-    const trace = await ask(api.GET('/api/v1/admin/outbox/trace/{id}', { params: { path: { id } }, signal }));
+    const trace = await ask(api.GET('/api/v1/admin/outbox/trace/{id}', { params: { path: { id } }, signal, ...everywhere() }));
     return letter ? { ...trace, letter: letter.seq } : trace;
   } catch (e) {
     if (letter && e instanceof Problem && e.status === 404) return { id, items: [], letter: letter.seq };

@@ -3,6 +3,7 @@ import { useEffect } from 'preact/hooks';
 
 import { held, type Live, paused } from '../api/live';
 import { useKeys } from '../keys';
+import { chosenOutbox } from '../router';
 import { me } from '../session';
 import { changeZone, clock, zone } from '../time';
 import { number } from '../words';
@@ -21,9 +22,10 @@ interface Props {
 
 /** The beginning of each page: a sentence before any number. */
 export function Head({ tab, title, text, shape, live, children }: Props): JSX.Element {
+  const outbox = chosenOutbox.value;
   useEffect(() => {
-    document.title = [me.value?.environment, tab, 'jetmesh'].filter(Boolean).join(' · ');
-  }, [tab]);
+    document.title = [me.value?.environment, outbox, tab, 'jetmesh'].filter(Boolean).join(' · ');
+  }, [outbox, tab]);
   const old = live?.stale ?? false;
   useEffect(() => void document.getElementById('main')?.toggleAttribute('data-old', old), [old]);
   return (

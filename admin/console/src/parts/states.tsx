@@ -42,7 +42,7 @@ export function Failed({ what, error, again }: { what: string; error: Problem; a
   if (error.status === 403) {
     return <State icon="key" title={`You do not have permission to view ${what}`}><p>{error.message} Ask an administrator for this permission.</p></State>;
   }
-  if (error.status === 404) {
+  if (error.status === 404 && error.code !== 'no_such_outbox') {
     return <State icon="clock" title="Not found"><p>It may have been purged after its retention period. Operator actions remain in the audit log.</p></State>;
   }
   return (

@@ -2,6 +2,7 @@ import type { ComponentChildren, JSX } from 'preact';
 
 import { ActButton } from '../../actions/act';
 import { many } from '../../actions/many';
+import { other } from '../../api/outboxes';
 import { displayName } from '../../parts/names';
 import { endpointOf } from '../../parts/subscriptions';
 import { Bar } from '../../parts/states';
@@ -23,7 +24,7 @@ export function TapRemedies({ group: g, subscription, endpoints, again }: Props)
   const id = endpointOf(subscription);
   const endpoint = endpoints.get(subscription);
   const deleted = isDeleted(g, endpoints);
-  const console = consoleOf(g);
+  const home = id ? undefined : homeOf(g);
   const dead = g.exhausted > 0 && <a class="btn" href={lettersOf(g)}>View {count(g.exhausted, 'dead letter')}</a>;
   const filter = { subscription, fingerprint: g.fingerprint, errorText: g.errorText };
   const off = endpoint && !endpoint.enabled;
@@ -33,9 +34,9 @@ export function TapRemedies({ group: g, subscription, endpoints, again }: Props)
     <>
       <Bar kind={news ? '' : 'is-info'} shape={news ? 'failed' : g.status === 'held' ? 'skipped' : 'running'}>{deleted ? 'This endpoint was deleted and no longer receives events.' : advice(g, id, endpoint)}</Bar>
       <div class="btns">
-        {console && <a class="btn btn-main" href={console}>Open its console</a>}
+        {home && <a class="btn btn-main" href={home.href}>{home.word}</a>}
         {id && !deleted && <a class="btn btn-main" href={link('webhooks', id)}>View {endpoint?.name ?? 'endpoint'}</a>}
-        {g.exhausted > 0 && !deleted && <ActButton icon="replay" main={!id && !console} permission="outbox:dead-letter:replay" onClick={replay}>{g.exhausted > 1 ? 'Replay all…' : 'Replay…'}</ActButton>}
+        {g.exhausted > 0 && !deleted && <ActButton icon="replay" main={!id && !home} permission="outbox:dead-letter:replay" onClick={replay}>{g.exhausted > 1 ? 'Replay all…' : 'Replay…'}</ActButton>}
         {dead}
         {!id && <a class="btn btn-quiet" href={link('subscriptions', subscription)}>View {subscription}</a>}
       </div>
@@ -48,11 +49,14 @@ function advice(g: Group, id: string | undefined, endpoint: ReturnType<Endpoints
   const ago = `${span(now.value - Date.parse(g.lastSeenAt))} ago`;
   if (endpoint && !endpoint.enabled) return `${endpoint.name} is disabled${endpoint.enabledChangedAt ? ` (since ${clock(endpoint.enabledChangedAt)})` : ''}${endpoint.enabledReason ? `: ${endpoint.enabledReason}` : ''}.`;
   if (id) return `Last seen ${ago}. Open the endpoint to see its responses or send a ping.`;
-  if (consoleOf(g)) return `Last seen ${ago}. These events belong to another outbox. Replay them from its console.`;
+  if (homeOf(g)) return `Last seen ${ago}. These events belong to ${other(g.source) ? `the outbox ${other(g.source) ?? ''}` : 'another outbox'}. Open them there to try one, or to skip them.`;
   return `Last seen ${ago}. ${g.exhausted > 0 ? 'Exhausted events can be replayed from their dead letters.' : 'Retries continue automatically.'}`;
 }
 
 /** Where the events of another outbox are opened. */
-function consoleOf(g: Group): string | undefined {
-  return g.consoleUrl && `${g.consoleUrl.replace(/\/$/, '')}/failures?${new URLSearchParams({ consumer: g.consumer, eventType: g.eventType }).toString()}`;
+function homeOf(g: Group): { href: string; word: string } | undefined {
+  const outbox = other(g.source);
+  const query = { consumer: g.consumer, eventType: g.eventType };
+  if (outbox) return { href: link('failures', { outbox }, query), word: `Open in ${outbox}` };
+  return g.consoleUrl ? { href: `${g.consoleUrl.replace(/\/$/, '')}/failures?${new URLSearchParams(query).toString()}`, word: 'Open its console' } : undefined;
 }

@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 
 import { api, ask, type Schemas } from '../../api/client';
 import { useLive } from '../../api/live';
+import { several, shownOutbox } from '../../api/outboxes';
 import { Chart } from '../../parts/chart';
 import { displayName } from '../../parts/names';
 import { Part } from '../../parts/states';
@@ -30,7 +31,7 @@ export function History(): JSX.Element {
   return (
     <section class="sec history" aria-labelledby="history">
       <div class="sec-head">
-        <h2 id="history">Failures and latency</h2><span class="faint not-small">grey: no data</span>
+        <h2 id="history">Failures and latency{several.value && ` in ${shownOutbox.value?.name ?? ''}`}</h2><span class="faint not-small">grey: no data</span>
         <div class="seg end" role="group" aria-label="Period">
           {ranges.map((r) => <button key={r.range} type="button" aria-pressed={r.range === range} onClick={() => refine({ range: r.range })}>{r.word}</button>)}
         </div>

@@ -4,12 +4,14 @@ import { ActButton } from '../../actions/act';
 import { pause, resume } from '../../actions/pause';
 import { ping } from '../../actions/ping';
 import type { Schemas } from '../../api/client';
+import { isReachable, other } from '../../api/outboxes';
 import type { Cause } from '../../frame/status';
 import { failingText } from '../../parts/counts';
 import { Sign } from '../../parts/icon';
 import { displayName } from '../../parts/names';
+import { OutboxTag } from '../../parts/outboxes';
 import { called, endpointOf } from '../../parts/subscriptions';
-import { link } from '../../router';
+import { link, root } from '../../router';
 import { isBlocked, isOverdue, runbookOf } from '../../runbook';
 import { may } from '../../session';
 import { clock, now, span } from '../../time';
@@ -33,7 +35,7 @@ export function needsOf(causes: readonly Cause[], endpoints: ReadonlyMap<string,
 }
 
 function keyOf(c: Cause): string {
-  return [c.code, c.source, c.consumer, c.eventType, c.subscription, c.endpointId, c.code === 'events-waiting' && c.errorCode, c.kind === 'server' && c.text].join(' ');
+  return [c.code, c.outbox, c.source, c.consumer, c.eventType, c.subscription, c.endpointId, c.code === 'events-waiting' && c.errorCode, c.kind === 'server' && c.text].join(' ');
 }
 
 const mostShown = 8;
@@ -70,7 +72,7 @@ function Row({ need: c, subscriptions, again }: { need: Need; subscriptions: rea
   return (
     <li class="need">
       <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs attention' : 'retrying or waiting'} />
-      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) ? undefined : 'clip'} title={c.sampleError ?? c.error}>{detail(c)}</p></div>
+      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <OutboxTag name={c.outbox} /> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) ? undefined : 'clip'} title={c.sampleError ?? c.error}>{detail(c)}</p></div>
       <p class="fact">{c.since && <><b>{span(now.value - Date.parse(c.since))}</b><span>since {clock(c.since)}</span></>}</p>
       <p class="fact count">{n > 0 && <><b>{count(n, noun)}</b><span>{stateOf(c)}</span></>}</p>
       <div class="btns">{remedy(c, subscriptions.find((s) => s.name === c.subscription), again)}</div>
@@ -81,6 +83,7 @@ function Row({ need: c, subscriptions, again }: { need: Need; subscriptions: rea
 function detail(c: Need): string {
   if (isOverdue(c)) return c.text;
   if (isBlocked(c)) return 'Later events of an aggregate wait while an earlier one is retrying.';
+  if (c.code === 'outbox-unanswered') return 'Its problems are missing from this overview.';
   if (c.code === 'endpoint-disabled' || !c.error) return 'No events are lost while they wait.';
   const errors = c.ofType ? c.ofType.groups - 1 + (c.variantCount ?? 1) : (c.variantCount ?? 1);
   return [c.consumer, errors > 1 && `${c.ofType ? 'at least ' : ''}${errors} different errors`, c.sampleError ?? c.error.replaceAll('*', '…')].filter(Boolean).join(' · ');
@@ -95,19 +98,21 @@ function stateOf(c: Need): string {
   return exhausted === 0 ? 'retrying' : exhausted === n ? 'exhausted' : failingText({ exhausted, retrying: n - exhausted });
 }
 
-/** Where a cause is shown whole; events of another outbox in its own console. */
+/** Where a cause is shown whole. An outbox that this console cannot reach may have a console of its own. */
 function pageOf(c: Cause): string {
-  if (isOverdue(c)) return link('scheduled', c.sampleId ?? '');
-  const there = (address: string) => (c.consoleUrl ? c.consoleUrl.replace(/\/$/, '') + '/' + address.slice(link().length) : address);
+  const outbox = other(c.outbox ?? c.source);
+  if (isOverdue(c)) return link('scheduled', c.sampleId ?? '', { outbox });
+  const failures = { consumer: c.consumer, eventType: c.eventType, handler: c.subscription };
   switch (c.kind) {
     case 'events':
-      if (c.code === 'events-waiting') return link('events', { status: 'pending', consumer: c.consumer });
-      return there(link('failures', { consumer: c.consumer, eventType: c.eventType, handler: c.subscription }));
+      if (c.code === 'events-waiting') return link('events', { outbox, status: 'pending', consumer: c.consumer });
+      if (c.consoleUrl && !isReachable(c.source)) return `${c.consoleUrl.replace(/\/$/, '')}/${link('failures', failures, { outbox: '' }).slice(root.length)}`;
+      return link('failures', { outbox }, failures);
     case 'commands': return link('commands', { status: 'failed', consumer: c.consumer, commandType: c.eventType });
-    case 'saga': return c.sagaId ? link('sagas', c.sagaId) : link('sagas', { outcome: 'dead' });
+    case 'saga': return c.sagaId ? link('sagas', c.sagaId, { outbox }) : link('sagas', { outbox, outcome: 'dead' });
     case 'subscription': return link('subscriptions', c.subscription ?? '');
     case 'webhook': return link('webhooks', c.endpointId ?? '');
-    default: return link('events', { status: 'pending' });
+    default: return link('events', { outbox, status: 'pending' });
   }
 }
 
@@ -118,7 +123,8 @@ function remedy(c: Need, sub: Subscription | undefined, again: () => void): Comp
   const pausable = sub?.exists && !sub.paused && retrying;
   const main = exhausted > 0 && !sub?.paused && !pausable;
   const look = <a class={`btn ${main ? 'btn-main' : ''}`} href={pageOf(c)}>{c.kind === 'saga' ? 'Review' : main ? 'Review and replay' : 'View'}</a>;
-  if (c.kind === 'server' && may('outbox:doctor:view')) return <a class="btn btn-main" href={link('doctor')}>Run checks</a>;
+  if (c.code === 'outbox-unanswered') return null;
+  if (c.kind === 'server' && may('outbox:doctor:view')) return <a class="btn btn-main" href={link('doctor', { outbox: other(c.outbox) })}>Run checks</a>;
   if (c.kind === 'webhook') return <>{look}<ActButton icon="ping" permission="outbox:webhook-endpoint:update" onClick={() => void ping(c.endpointId ?? '', c.who || 'the endpoint').then(again)}>Send ping</ActButton></>;
   if (sub?.paused) return <>{look}<ActButton main permission="outbox:subscription:update" onClick={() => resume(sub.name, again, called(sub))}>Resume {called(sub)}</ActButton></>;
   return <>{look}{pausable && <ActButton icon="pause" main={c.needsPerson} permission="outbox:subscription:update" onClick={() => pause(sub.name, again, called(sub))}>Pause {called(sub)}</ActButton>}</>;

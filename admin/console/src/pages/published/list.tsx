@@ -4,6 +4,7 @@ import type { JSX } from 'preact';
 
 import { api, ask } from '../../api/client';
 import { useLive } from '../../api/live';
+import { several } from '../../api/outboxes';
 import { copy } from '../../parts/copy';
 import { asked, type Filter, Filters } from '../../parts/filters';
 import { Head } from '../../parts/head';
@@ -66,7 +67,7 @@ function Empty(): JSX.Element {
   if (!filters.some((f) => place.value.query.has(f.name))) return <State icon="stream" title="No published events"><p>Published events are listed here until their retention ends.</p></State>;
   return (
     <State icon="search" title="No published events match these filters">
-      <p>Events of other outboxes are in the consoles of their own admin servers.</p><a class="btn" href={link('published')}>Clear filters</a>
+      {several.value && <p>Each outbox has a log of its own. Choose another outbox to see its events.</p>}<a class="btn" href={link('published')}>Clear filters</a>
     </State>
   );
 }

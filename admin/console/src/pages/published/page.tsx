@@ -11,6 +11,7 @@ import { copy, Copy } from '../../parts/copy';
 import { Head } from '../../parts/head';
 import { Icon } from '../../parts/icon';
 import { Payload } from '../../parts/json';
+import { Elsewhere } from '../../parts/outboxes';
 import { Search, searched } from '../../parts/search';
 import { Part } from '../../parts/states';
 import { Mark } from '../../parts/status';
@@ -40,15 +41,17 @@ export function PublishedPage({ id }: { id: string }): JSX.Element {
           />
         ) : <Head tab="Published event" title={<span class="mono">{id}</span>} />}
       </div>
-      <Part live={live} what="this published event">{(event) => (
-        <div class="cols cols-side">
-          <div class="stack">
-            {event.subscribers.length > 0 && <Subscribers of={event} />}
-            <Payload of={event} />
+      <Elsewhere id={id} missing={!e && live.error?.status === 404}>
+        <Part live={live} what="this published event">{(event) => (
+          <div class="cols cols-side">
+            <div class="stack">
+              {event.subscribers.length > 0 && <Subscribers of={event} />}
+              <Payload of={event} />
+            </div>
+            <Facts of={event} />
           </div>
-          <Facts of={event} />
-        </div>
-      )}</Part>
+        )}</Part>
+      </Elsewhere>
     </>
   );
 }

@@ -13,6 +13,7 @@ import { Head } from '../../parts/head';
 import { Holds } from '../../parts/held';
 import { Icon, type Shape } from '../../parts/icon';
 import { Payload } from '../../parts/json';
+import { Elsewhere } from '../../parts/outboxes';
 import { Bar, Failed, Part } from '../../parts/states';
 import { shapeOf, wordOf } from '../../parts/status';
 import { useSubscriptions } from '../../parts/subscriptions';
@@ -55,10 +56,11 @@ export function RecordPage({ kind, id }: { kind: Kind; id: string }): JSX.Elemen
   const beside = around(kind, id);
   useKeys({ ...(beside.below ? { j: () => go(beside.below ?? '', 'replace') } : {}), ...(beside.above ? { k: () => go(beside.above ?? '', 'replace') } : {}) });
   if (!live.value) {
+    const failed = <Part live={live} what={`this ${kind.noun}`}>{() => null}</Part>;
     return (
       <>
         <Head tab={kind.noun === 'event' ? 'Event' : 'Command'} title={<span class="mono">{id}</span>} />
-        <section class="sec"><h2 class="vh">Details</h2><Part live={live} what={`this ${kind.noun}`}>{() => null}</Part></section>
+        <section class="sec"><h2 class="vh">Details</h2><Elsewhere id={id} missing={missing}>{failed}</Elsewhere></section>
       </>
     );
   }

@@ -45,6 +45,7 @@ function Item({ sub, aggregate: a, again }: { sub: Subscription; aggregate: Aggr
         <p class="dim">
           <a class="link" href={link('events', { aggregateType: a.aggregateType, aggregateId: a.aggregateId, consumer: sub.consumers })}>{a.blocked ? count(a.blocked, 'event') : 'Later events'}</a> {a.held ? 'held' : 'blocked'}
         </p>
+        {elsewhere && <p><a class="link" href={link('events', a.eventId)}>Open the blocking event in its outbox</a></p>}
         {allowed && !elsewhere && <Part live={live} what="the blocking event" rows={1}>{(head) => head && <Head sub={sub} event={head.value} etag={head.etag} again={() => { live.again(); again(); }} />}</Part>}
       </div>
     </li>

@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 
 import { ActButton } from '../../actions/act';
 import { rebuild, subscribe, unsubscribe } from '../../actions/topics';
+import { findOutbox, isReachable, other } from '../../api/outboxes';
 import { Pane } from '../../parts/beside';
 import { Mark } from '../../parts/status';
 import { Ago } from '../../parts/when';
@@ -32,7 +33,7 @@ export function TopicPane({ topic: t, back, changed }: { topic: Topic; back: str
           <ul class="topic-list">
             {t.logs.map((log) => (
               <li key={log.source}>
-                <b class="clip">{log.outbox}</b><span class="dim">{number(log.kept)} of {number(log.published)} kept</span>
+                <b class="clip"><LogName log={log} eventType={t.eventType} /></b><span class="dim">{number(log.kept)} of {number(log.published)} kept</span>
                 <small class="dim">
                   Retention: {log.retention}.{log.oldest && <> Oldest event: <Ago at={log.oldest} /> old.</>}{log.purgedUntil && ` Purged up to ${clock(log.purgedUntil)}.`}
                 </small>
@@ -84,4 +85,10 @@ function One({ of: s, eventType, changed }: { of: Subscriber; eventType: string;
       </div>
     </li>
   );
+}
+
+/** The name of a log's outbox, which leads to its events. */
+function LogName({ log, eventType }: { log: Topic['logs'][number]; eventType: string }): JSX.Element {
+  const name = findOutbox(log.source)?.name ?? log.outbox;
+  return may('outbox:event:view') && isReachable(log.source) ? <a href={link('published', { outbox: other(log.source), eventType })}>{name}</a> : <>{name}</>;
 }

@@ -1,0 +1,63 @@
+import type { JSX } from 'preact';
+
+import { useLive } from '../api/live';
+import { isReachable, loadOutboxes, type Outbox, outboxes, several, shownOutbox } from '../api/outboxes';
+import { Icon } from '../parts/icon';
+import { Bar } from '../parts/states';
+import { chosenOutbox, go, link, place } from '../router';
+import { second } from '../time';
+import { overview } from './status';
+import '../style/outboxes.css';
+
+/** Keeps the list of outboxes fresh, and reports whether the first request for it has ended. */
+export function useOutboxes(): boolean {
+  const live = useLive('outboxes', loadOutboxes, { every: 30 * second });
+  return outboxes.value !== undefined || live.error !== undefined;
+}
+
+/** Pages that cover all outboxes unless the address names one. A search always covers all. */
+const forAll = ['', 'doctor'];
+const searches = ['find', 'outbox'];
+
+/** Pages whose second segment names something of the whole mesh, so it stays open in another outbox. */
+const shared = ['topics', 'subscriptions', 'webhooks', 'notifications', 'dead-letters'];
+
+/** Chooses the outbox that pages show and actions change. */
+export function OutboxSwitch(): JSX.Element | null {
+  if (!several.value) return null;
+  const { path, query } = place.value;
+  const page = path[0] ?? '';
+  const searching = searches.includes(page);
+  const offersAll = searching || forAll.includes(page);
+  const value = searching || (offersAll && !chosenOutbox.value) ? '' : (shownOutbox.value?.name ?? chosenOutbox.value);
+  const choose = (outbox: string) => {
+    const filters = Object.fromEntries([...query.keys()].map((name) => [name, query.getAll(name)]));
+    go(searching ? link({ outbox }) : link(...path.slice(0, shared.includes(page) ? 2 : 1), filters, { cursor: undefined, outbox }));
+  };
+  return (
+    <label class="switch">
+      <Icon name="db" />
+      <select aria-label="Outbox" value={value} onChange={(e) => choose(e.currentTarget.value)}>
+        {offersAll && <option value="">All outboxes</option>}
+        {!shownOutbox.value && <option value={chosenOutbox.value} disabled>{chosenOutbox.value}</option>}
+        {outboxes.value?.map((o) => <option key={o.name} value={o.name}>{o.name}{note(o)}</option>)}
+      </select>
+    </label>
+  );
+}
+
+function note(o: Outbox): string {
+  if (o.relay === 'silent') return ' (no active relay)';
+  return isReachable(o.name) ? '' : ' (unreachable)';
+}
+
+/** Says on every page that the chosen outbox cannot be shown, and offers the way out. */
+export function Unreachable(): JSX.Element | null {
+  const error = overview.value?.error;
+  const o = shownOutbox.value;
+  if (!chosenOutbox.value || o?.own || !error || (error.code !== 'no_such_outbox' && error.status !== 503)) return null;
+  const end = o?.admin === 'outdated' && o.consoleUrl
+    ? <a class="link" href={o.consoleUrl}>Open its console</a>
+    : <a class="link" href={link({ outbox: '' })}>Go to the overview</a>;
+  return <div class="unanswered"><Bar kind="is-bad" shape="dead" end={end}>{error.message}</Bar></div>;
+}
