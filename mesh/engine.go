@@ -89,3 +89,26 @@ func (s Subscription) InDatabase(_ sibling.Key, db sibling.Database) Subscriptio
 	}
 	return s
 }
+
+// Around is for package flow: other modules cannot name its first argument's type. It wraps each handler of s.
+func (s Subscription) Around(_ sibling.Key, wrap func(Handler) Handler) Subscription {
+	s.routes = maps.Clone(s.routes)
+	for r, h := range s.routes {
+		s.routes[r] = wrap(h)
+	}
+	return s
+}
+
+// AlsoSubscribed is for package flow: other modules cannot name its first argument's type. It subscribes the consumer's
+// handler of [AnyType] to a published type.
+func (s Subscription) AlsoSubscribed(_ sibling.Key, consumer, eventType string, from From) Subscription {
+	all, r := consume.Route{Consumer: consumer, EventType: AnyType}, consume.Route{Consumer: consumer, EventType: eventType}
+	topics := map[consume.Route]consume.From{r: {Now: from.kind == fromNow, Time: from.at}}
+	maps.Copy(topics, s.topics)
+	s.routes, s.databases, s.topics = maps.Clone(s.routes), maps.Clone(s.databases), topics
+	s.routes[r] = s.routes[all]
+	if db := s.databases[all]; db != nil {
+		s.databases[r] = db
+	}
+	return s
+}

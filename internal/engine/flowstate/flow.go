@@ -1,0 +1,181 @@
+package flowstate
+
+import (
+	"encoding/json"
+	"strconv"
+	"time"
+)
+
+// A State is where a flow stands. The values of this file's constants and its JSON names are stored.
+type State string
+
+// The states of a flow.
+const (
+	Running  State = "running"
+	Undoing  State = "undoing"
+	Done     State = "done"
+	Undone   State = "undone"
+	Dead     State = "dead"
+	Resolved State = "resolved" // an operator has closed a dead flow
+)
+
+// States lists all states.
+func States() []State { return []State{Running, Undoing, Done, Undone, Dead, Resolved} }
+
+// Finished reports whether only the purge is left.
+func (s State) Finished() bool { return s == Done || s == Undone || s == Resolved }
+
+// Problems say why a flow is stalled or dead. A flow with one of the first two stalls before it is dead.
+const (
+	UnknownStep  = "unknown_step"   // no process knows the step
+	CodeFailed   = "code_failed"    // Done, Undone, Apply or the function that makes a request fails
+	UndoTimedOut = "undo_timed_out" // an undo got no reply
+	UndoRefused  = "undo_refused"
+	UndoTooOld   = "undo_too_old" // the participant's barrier may have forgotten the request
+	Erased       = "erased"       // the data of an unfinished flow was erased
+)
+
+// A Flow is one row of the table flow.
+type Flow struct {
+	ID          string          `json:"-"` // a UUID
+	Definition  string          `json:"-"`
+	AggregateID string          `json:"-"` // the id that the application gave to Start
+	TraceID     string          `json:"-"`
+	Data        json.RawMessage `json:"-"` // the application's state
+	History     []Entry         `json:"-"` // oldest first
+
+	AggregateType string `json:"aggregateType"`
+	Version       int    `json:"version"` // rises with each change
+	State         State  `json:"state"`
+	Steps         []Step `json:"steps"`
+	Cause         *Cause `json:"cause,omitempty"` // set once the flow has begun to undo
+	Problem       string `json:"problem,omitempty"`
+	Error         string `json:"error,omitempty"`    // explains Problem
+	Attempts      int    `json:"attempts,omitempty"` // failed attempts of a stalled flow
+	Omitted       int    `json:"omitted,omitempty"`  // entries that History lacks
+	Erased        bool   `json:"erased,omitempty"`
+
+	Timer     int       `json:"timer"`          // the number of the timer that counts
+	DueAt     time.Time `json:"dueAt,omitzero"` // when that timer fires; zero for a dead flow
+	StartedAt time.Time `json:"startedAt"`
+	Since     time.Time `json:"since"` // when the flow began to wait for its step or undo, died, or finished
+
+	Retention        time.Duration `json:"retention"`
+	BarrierRetention time.Duration `json:"barrierRetention"`
+}
+
+// A Cause says why a flow is undone.
+type Cause struct {
+	Kind   string `json:"kind"` // EntryRefused, EntryTimedOut, or ActionUndo
+	Step   string `json:"step,omitempty"`
+	Reason string `json:"reason,omitempty"`
+}
+
+// A Status is where a step stands.
+type Status string
+
+// The statuses of a step.
+const (
+	StepPending  Status = "pending"
+	StepWaiting  Status = "waiting"
+	StepAnswered Status = "answered" // its answer is stored, but not applied to the data yet
+	StepDone     Status = "done"
+	StepRefused  Status = "refused"
+	StepUnknown  Status = "unknown" // it timed out, or an operator undid the flow while it waited
+	StepUndoing  Status = "undoing"
+	StepUndone   Status = "undone"
+	StepSkipped  Status = "skipped" // an operator has skipped its undo
+)
+
+// A Step is a step of one flow. The fields from StartedAt on are set when it begins.
+type Step struct {
+	Name   string  `json:"name"`
+	Awaits string  `json:"awaits,omitempty"` // the awaited event type; empty for a request
+	Status Status  `json:"status"`
+	Answer *Answer `json:"answer,omitempty"` // kept until it is applied
+
+	StartedAt time.Time       `json:"startedAt,omitzero"`
+	Within    time.Duration   `json:"within,omitempty"`
+	Key       string          `json:"key,omitempty"` // a saga.Key
+	To        Address         `json:"to,omitzero"`
+	Request   json.RawMessage `json:"request,omitempty"` // the payload of the request and of its undo
+	Undo      Undo            `json:"undo,omitzero"`
+}
+
+// An Answer is the payload of a reply or of an awaited event.
+type Answer struct {
+	ContentType string `json:"contentType,omitempty"`
+	Payload     []byte `json:"payload,omitempty"`
+}
+
+// An Address names a participant's handler.
+type Address struct {
+	Consumer string `json:"consumer"`
+	Type     string `json:"type"`
+}
+
+// An Undo says how a request is undone. The zero value means that there is nothing to undo.
+type Undo struct {
+	To     Address       `json:"to"`
+	Within time.Duration `json:"within"`
+}
+
+// Current returns the index of the step that the flow is at, or -1 if only Done or Undone is left, or nothing.
+func (f *Flow) Current() int {
+	if f.Cause == nil {
+		for i, s := range f.Steps {
+			if s.Status != StepDone {
+				return i
+			}
+		}
+		return -1
+	}
+	for i := len(f.Steps) - 1; i >= 0; i-- {
+		switch s := f.Steps[i]; s.Status {
+		case StepAnswered, StepDone, StepUnknown, StepUndoing:
+			if s.Undo != (Undo{}) {
+				return i
+			}
+		}
+	}
+	return -1
+}
+
+// Step returns the name of the step at [Flow.Current], or "".
+func (f *Flow) Step() string {
+	if i := f.Current(); i >= 0 {
+		return f.Steps[i].Name
+	}
+	return ""
+}
+
+func (f *Flow) key(i int) string { return f.ID + "/" + strconv.Itoa(i+1) }
+
+// An Entry is a line of a flow's history.
+type Entry struct {
+	At      time.Time `json:"at"`
+	Kind    string    `json:"kind"` // an Entry constant, an operator's action, or the State in which the flow ended
+	Step    string    `json:"step,omitempty"`
+	Text    string    `json:"text,omitempty"`    // a reason or an error
+	EventID string    `json:"eventId,omitempty"` // the reply or awaited event
+	Actor   string    `json:"actor,omitempty"`   // the operator
+}
+
+// The kinds of entries. The last three record messages that changed nothing.
+const (
+	EntryStarted   = "started"
+	EntryAsked     = "asked"
+	EntryAwaiting  = "awaiting"
+	EntryReplied   = "replied"
+	EntryArrived   = "arrived"
+	EntryKept      = "kept" // an awaited event arrived before its step
+	EntryRefused   = "refused"
+	EntryTimedOut  = "timed_out"
+	EntryUndoAsked = "undo_asked"
+	EntryUndoDone  = "undo_replied"
+	EntryStalled   = "stalled"
+	EntryErased    = "erased"
+	EntryDuplicate = "duplicate"
+	EntryLate      = "late"
+	EntryForeign   = "foreign"
+)

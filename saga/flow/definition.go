@@ -1,0 +1,118 @@
+package flow
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/flowstate"
+	"jetmesh/outbox"
+	"jetmesh/saga"
+)
+
+// A Definition describes a kind of flow, whose data has the type S and is stored as JSON.
+type Definition[S any] struct {
+	// Name is 1 to 59 of A-Z a-z 0-9 _ -, and unique in the mesh. The flows' consumer is "flow-" and the name. Flows
+	// store it, so keep the old definition running after a rename, until its flows are purged.
+	Name string
+	// Steps run in order; at most 100. A flow keeps the steps with which it started.
+	Steps []Step[S]
+	// Done runs after the last step, and Undone after the last undo, in the transaction that finishes the flow. Both are
+	// optional, and have a minute. After an error the transaction rolls back, and is tried again; see MaxAttempts.
+	Done, Undone func(ctx context.Context, tx pgx.Tx, f Flow[S]) error
+	// DoneSQL and UndoneSQL take their place with [Definition.SubscriptionSQL].
+	DoneSQL, UndoneSQL func(ctx context.Context, tx *sql.Tx, f Flow[S]) error
+
+	// MaxAttempts is how often a flow tries a function of the definition that fails, or looks for a process that knows
+	// its step, before it is dead. The pauses double from 1 s to 5 min. Default 20, which takes about an hour.
+	MaxAttempts int
+	// Retention is how long a finished flow is kept, and its id stays taken; default 7 days. A dead flow is kept.
+	Retention time.Duration
+	// BarrierRetention is the least time that the participants keep their barrier's rows; default 28 days, as theirs. A
+	// flow that must undo an older request is dead.
+	BarrierRetention time.Duration
+	// AggregateType is the aggregate type of the requests; default Name.
+	AggregateType string
+	// Schema holds the flows and their outbox; default "mesh".
+	Schema outbox.Schema
+}
+
+const (
+	maxName     = bounds.MaxConsumer - len("flow-")
+	maxSteps    = 100
+	maxDuration = 10 * 365 * 24 * time.Hour
+)
+
+func (d Definition[S]) schema() outbox.Schema { return cmp.Or(d.Schema, outbox.DefaultSchema) }
+
+// compile fills in the defaults, and reports all mistakes at once.
+func (d Definition[S]) compile() (*flowstate.Definition, error) {
+	def := &flowstate.Definition{
+		Name: d.Name, AggregateType: cmp.Or(d.AggregateType, d.Name), MaxAttempts: cmp.Or(d.MaxAttempts, 20),
+		Retention: cmp.Or(d.Retention, saga.DefaultRetention), BarrierRetention: cmp.Or(d.BarrierRetention, 4*saga.DefaultRetention),
+	}
+	errs := []error{d.schema().Check(), checkDuration("Retention", def.Retention), checkDuration("BarrierRetention", def.BarrierRetention)}
+	require := func(ok bool, format string, args ...any) {
+		if !ok {
+			errs = append(errs, fmt.Errorf(format, args...))
+		}
+	}
+	require(bounds.ValidName(d.Name, maxName), "Name must be 1 to %d of A-Z a-z 0-9 _ -", maxName)
+	require(len(d.AggregateType) <= 255 && !bounds.HasControl(d.AggregateType), "AggregateType must be a line of at most 255 bytes")
+	require(len(d.Steps) >= 1 && len(d.Steps) <= maxSteps, "Steps must have 1 to %d steps, not %d", maxSteps, len(d.Steps))
+	require(def.MaxAttempts >= 1, "MaxAttempts must be positive, not %d", d.MaxAttempts)
+	names := map[string]bool{}
+	var undoable string   // the first step with an undo
+	var age time.Duration // how old its request can be when the last deadline passes
+	for i, step := range d.Steps {
+		if step == nil {
+			require(false, "step %d is nil", i+1)
+			continue
+		}
+		s, err := step.define(nil)
+		s.Within = cmp.Or(s.Within, DefaultWithin)
+		err = errors.Join(err, checkDuration("Within", s.Within))
+		require(err == nil, "step %d: %w", i+1, err)
+		require(s.Name != "" && len(s.Name) <= 128 && !bounds.HasControl(s.Name), "step %d: its name must be a line of 1 to 128 bytes", i+1)
+		require(!names[s.Name], "step %d: another step is called %s: give it a name with Named", i+1, s.Name)
+		require(s.Awaits != "" || s.Within < def.BarrierRetention, "step %d: Within must be shorter than BarrierRetention, %s", i+1, def.BarrierRetention)
+		if undoable == "" && s.Undo.To.Type != "" {
+			undoable = s.Name
+		}
+		if undoable != "" && err == nil {
+			age = min(age+s.Within, maxDuration)
+		}
+		names[s.Name], def.Steps = true, append(def.Steps, s)
+	}
+	require(undoable == "" || age < def.BarrierRetention, "step %s may have to be undone after %s, but BarrierRetention is %s: "+
+		"shorten the deadlines, or raise it here and in the participants", undoable, age, def.BarrierRetention)
+	if err := errors.Join(errs...); err != nil {
+		return nil, fmt.Errorf("flow: definition %.80q: %w", d.Name, err)
+	}
+	return def, nil
+}
+
+func checkDuration(field string, d time.Duration) error {
+	if d <= 0 || d > maxDuration {
+		return fmt.Errorf("%s must be positive and at most 10 years, not %s", field, d)
+	}
+	return nil
+}
+
+func checkAddress(what string, a flowstate.Address) error {
+	if err := errors.Join(check.Consumer(a.Consumer), check.Type("eventType", a.Type)); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	if strings.HasPrefix(a.Type, "flow.") {
+		return fmt.Errorf("%s: types that begin with \"flow.\" are reserved: rename %s", what, a.Type)
+	}
+	return nil
+}

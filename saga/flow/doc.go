@@ -1,0 +1,16 @@
+// Package flow runs sagas that wait: steps by message, with replies and deadlines. For calls within one request, see
+// package saga.
+//
+// A flow is a row in the service's own database. Its requests and replies are events, and its deadlines are scheduled
+// events. [Start] begins one in the caller's transaction, and [Definition.Subscription] moves it on. A participant
+// answers with [Request.Handle] and [Undo.Handle].
+//
+//   - A flow starts if, and only if, its transaction commits, and once for each id until it is purged.
+//   - Every flow ends as done, undone or dead. Each step and each undo has a deadline.
+//   - A refusal undoes the earlier steps in reverse order. A step that timed out is undone too, and its request has no
+//     effect if it arrives after the undo.
+//   - Duplicate, late and foreign replies change nothing but the flow's history.
+//   - A flow keeps the steps with which it started, by name.
+//
+// A dead flow waits for an operator: see `jetmesh sagas`.
+package flow

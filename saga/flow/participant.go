@@ -1,0 +1,148 @@
+package flow
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/engine/flowstore"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// A Request declares a request with a payload of type Q and a reply of type R, both JSON, for the flow that asks and
+// the participant that answers:
+//
+//	var CollectPayment = flow.Request[Payment, Receipt]{Consumer: "payments", Type: "payment.collect"}
+type Request[Q, R any] struct {
+	Consumer, Type string
+	Schema         outbox.Schema // of the participant's outbox; default "mesh"
+}
+
+// An Undo declares the event that undoes a request with a payload of type Q. Its handler must use the same database and
+// schema as the request's, because the two share the barrier.
+type Undo[Q any] struct {
+	Consumer, Type string
+	Schema         outbox.Schema // of the participant's outbox; default "mesh"
+}
+
+// None is the type of a reply without data.
+type None struct{}
+
+// A Refusal is the error with which a participant's handler says no.
+type Refusal struct {
+	Reason string `json:"reason"`
+}
+
+func (r *Refusal) Error() string { return "flow: refused: " + r.Reason }
+
+// Refused returns a [*Refusal].
+func Refused(reason string) error { return &Refusal{Reason: reason} }
+
+// ErrReplyLater, returned by the handler of a request, commits its work without a reply. Store the [Caller], and answer
+// from a later transaction.
+var ErrReplyLater = errors.New("flow: the reply follows later")
+
+// Handle makes the participant's subscription for the request. It runs the barrier, fn and the reply in one transaction
+// of db, as [outbox.Once] does. fn does not run for a duplicate, or after the request's undo.
+//
+// If fn returns a [Refusal], its changes are rolled back, and the flow undoes its earlier steps. Any other error is
+// retried as usual, while the flow waits for its deadline. See also [ErrReplyLater].
+func (r Request[Q, R]) Handle(db outbox.Beginner, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Q]) (R, error)) mesh.Subscription {
+	s := cmp.Or(r.Schema, outbox.DefaultSchema)
+	return outbox.OnceIn(s, db, r.Consumer, r.Type, participate(s, false, flowstore.Pgx, fn))
+}
+
+// HandleSQL is [Request.Handle] for database/sql.
+func (r Request[Q, R]) HandleSQL(db *sql.DB, fn func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[Q]) (R, error)) mesh.Subscription {
+	s := cmp.Or(r.Schema, outbox.DefaultSchema)
+	return outbox.OnceSQLIn(s, db, r.Consumer, r.Type, participate(s, false, openSQL, fn))
+}
+
+// Handle makes the participant's subscription for the undo. fn runs once, and only if the request had its effect; the
+// flow gets its reply in any case. If fn returns a [Refusal], its changes are rolled back, and the flow is dead.
+func (u Undo[Q]) Handle(db outbox.Beginner, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Q]) error) mesh.Subscription {
+	s := cmp.Or(u.Schema, outbox.DefaultSchema)
+	return outbox.OnceIn(s, db, u.Consumer, u.Type, participate(s, true, flowstore.Pgx, withoutData(fn)))
+}
+
+// HandleSQL is [Undo.Handle] for database/sql.
+func (u Undo[Q]) HandleSQL(db *sql.DB, fn func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[Q]) error) mesh.Subscription {
+	s := cmp.Or(u.Schema, outbox.DefaultSchema)
+	return outbox.OnceSQLIn(s, db, u.Consumer, u.Type, participate(s, true, openSQL, withoutData(fn)))
+}
+
+func openSQL(s outbox.Schema, tx *sql.Tx) (flowstore.Tx, error) { return flowstore.SQL(s, tx) }
+
+func withoutData[Q, Tx any](fn func(context.Context, Tx, mesh.Delivery[Q]) error) func(context.Context, Tx, mesh.Delivery[Q]) (None, error) {
+	if fn == nil {
+		return nil
+	}
+	return func(ctx context.Context, tx Tx, d mesh.Delivery[Q]) (None, error) { return None{}, fn(ctx, tx, d) }
+}
+
+// participate returns nil for a nil fn, which the mesh reports.
+func participate[Q, R, Tx any](s outbox.Schema, undo bool, open func(outbox.Schema, Tx) (flowstore.Tx, error),
+	fn func(context.Context, Tx, mesh.Delivery[Q]) (R, error)) func(context.Context, Tx, mesh.Delivery[Q]) error {
+	if fn == nil {
+		return nil
+	}
+	return func(ctx context.Context, own Tx, d mesh.Delivery[Q]) error {
+		c, err := CallerOf(d)
+		if err != nil {
+			return err
+		}
+		if c.Undo != undo {
+			return mesh.Permanent(errors.New("flow: the flow and the participant disagree whether " + d.Type + " is a request or an undo"))
+		}
+		tx, err := open(s, own)
+		if err != nil {
+			return err
+		}
+		exec := func(statement string) error {
+			_, err := tx.Exec(ctx, statement)
+			return flowstore.Explain(statement, err)
+		}
+		// A refused undo must leave no row in the barrier, so that it can be retried. A refused request must keep its
+		// row locked, or a duplicate could take effect before the refusal is stored.
+		if undo {
+			if err := exec(`savepoint jetmesh_flow`); err != nil {
+				return err
+			}
+		}
+		first, err := c.pass(ctx, tx, undo, d.Headers[flowstate.HeaderExpires])
+		switch {
+		case err != nil:
+			return err
+		case !first && undo:
+			return c.reply(ctx, tx, None{})
+		case !first: // any answer was committed with the first delivery
+			d.Note("no effect: the request is a duplicate, was undone, or has expired")
+			return nil
+		case !undo:
+			if err := exec(`savepoint jetmesh_flow`); err != nil {
+				return err
+			}
+		}
+		reply, err := fn(ctx, own, d)
+		if refusal, ok := errors.AsType[*Refusal](err); ok {
+			if err := exec(`rollback to savepoint jetmesh_flow`); err != nil {
+				return err
+			}
+			return c.refuse(ctx, tx, refusal.Reason)
+		}
+		switch {
+		case errors.Is(err, ErrReplyLater) && undo: // a repeated undo is answered at once, although this one is unfinished
+			return mesh.Permanent(errors.New("flow: an undo cannot reply later: return mesh.Postpone until it is complete"))
+		case errors.Is(err, ErrReplyLater):
+			return nil
+		case err != nil:
+			return err
+		}
+		return c.reply(ctx, tx, &reply)
+	}
+}

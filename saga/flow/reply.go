@@ -1,0 +1,145 @@
+package flow
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/engine/flowstore"
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga"
+)
+
+// A Caller is the step of a flow that waits for an answer. To answer later, store it as JSON.
+type Caller struct {
+	// Key is a [saga.Key], the same in a request, its repeats and its undo. Use it as the idempotency key of calls to
+	// other systems.
+	Key           string `json:"key"`
+	Undo          bool   `json:"undo,omitempty"`
+	Consumer      string `json:"consumer"`
+	AggregateType string `json:"aggregateType"`
+	AggregateID   string `json:"aggregateId"`
+	TraceID       string `json:"traceId"`
+	// Schema is the schema of the participant's outbox; default "mesh". CallerOf leaves it empty.
+	Schema outbox.Schema `json:"schema,omitempty"`
+}
+
+// CallerOf returns the step that sent a request or an undo. For any other event it returns a [mesh.Permanent] error.
+func CallerOf[Q any](d mesh.Delivery[Q]) (Caller, error) {
+	op := saga.Op(d.Headers[flowstate.HeaderOp])
+	c := Caller{Key: d.Headers[flowstate.HeaderKey], Undo: op == saga.Compensate, Consumer: d.Headers[flowstate.HeaderReplyTo],
+		AggregateType: d.AggregateType, AggregateID: d.AggregateID, TraceID: d.TraceID}
+	if _, err := saga.ParseKey(c.Key); err != nil || c.Consumer == "" || op != saga.Forward && op != saga.Compensate {
+		return Caller{}, mesh.Permanent(fmt.Errorf("flow: event %s was not sent by a flow: it needs the headers %s, %s and %s",
+			d.ID, flowstate.HeaderKey, flowstate.HeaderOp, flowstate.HeaderReplyTo))
+	}
+	return c, nil
+}
+
+// Reply answers a request or an undo in the participant's transaction, with data as JSON. It is for handlers that are
+// not made with [Request.Handle]. They must first pass [saga.Barrier] with the [Caller]'s Key, or an undo can overtake
+// its request.
+func Reply[Q any](ctx context.Context, tx pgx.Tx, d mesh.Delivery[Q], data any) error {
+	c, err := CallerOf(d)
+	if err != nil {
+		return err
+	}
+	return c.Reply(ctx, tx, data)
+}
+
+// Refuse is [Reply] with a no. The request must have left no effect: Refuse marks it as undone in the barrier, and its
+// undo never runs. Refusing an undo makes the flow dead; do so in a transaction that has not passed the barrier.
+func Refuse[Q any](ctx context.Context, tx pgx.Tx, d mesh.Delivery[Q], reason string) error {
+	c, err := CallerOf(d)
+	if err != nil {
+		return err
+	}
+	return c.Refuse(ctx, tx, reason)
+}
+
+// Reply is [Reply] for a stored caller, or another schema.
+func (c Caller) Reply(ctx context.Context, tx pgx.Tx, data any) error {
+	t, err := flowstore.Pgx(c.schema(), tx)
+	if err != nil {
+		return fmt.Errorf("flow: %w", err)
+	}
+	return c.reply(ctx, t, data)
+}
+
+// Refuse is [Refuse] for a stored caller, or another schema.
+func (c Caller) Refuse(ctx context.Context, tx pgx.Tx, reason string) error {
+	t, err := flowstore.Pgx(c.schema(), tx)
+	if err != nil {
+		return fmt.Errorf("flow: %w", err)
+	}
+	return c.refuse(ctx, t, reason)
+}
+
+// ReplySQL is [Caller.Reply] for a database/sql transaction; see [outbox.SQLTx].
+func (c Caller) ReplySQL(ctx context.Context, tx outbox.SQLTx, data any) error {
+	t, err := flowstore.SQL(c.schema(), tx)
+	if err != nil {
+		return fmt.Errorf("flow: %w", err)
+	}
+	return c.reply(ctx, t, data)
+}
+
+// RefuseSQL is [Caller.Refuse] for a database/sql transaction.
+func (c Caller) RefuseSQL(ctx context.Context, tx outbox.SQLTx, reason string) error {
+	t, err := flowstore.SQL(c.schema(), tx)
+	if err != nil {
+		return fmt.Errorf("flow: %w", err)
+	}
+	return c.refuse(ctx, t, reason)
+}
+
+func (c Caller) schema() outbox.Schema { return cmp.Or(c.Schema, outbox.DefaultSchema) }
+
+func (c Caller) reply(ctx context.Context, tx flowstore.Tx, data any) error {
+	if c.Undo {
+		return c.write(ctx, tx, flowstate.TypeUndone, data)
+	}
+	return c.write(ctx, tx, flowstate.TypeReplied, data)
+}
+
+func (c Caller) refuse(ctx context.Context, tx flowstore.Tx, reason string) error {
+	if c.Undo {
+		return c.write(ctx, tx, flowstate.TypeUndoRefused, Refusal{reason})
+	}
+	// If the step times out before the refusal arrives, its undo must find nothing to do.
+	if _, err := c.pass(ctx, tx, true, ""); err != nil {
+		return err
+	}
+	return c.write(ctx, tx, flowstate.TypeRefused, Refusal{reason})
+}
+
+func (c Caller) write(ctx context.Context, tx flowstore.Tx, eventType string, data any) error {
+	if c.Key == "" {
+		return errors.New("flow: the Caller is empty: make it with CallerOf")
+	}
+	payload, err := json.Marshal(data)
+	if err != nil {
+		return fmt.Errorf("flow: encode the reply: %w", err)
+	}
+	return tx.Write(ctx, mesh.Event{Consumer: c.Consumer, Type: eventType, AggregateType: c.AggregateType, AggregateID: c.AggregateID,
+		TraceID: c.TraceID, Payload: payload, Headers: map[string]string{flowstate.HeaderKey: c.Key}})
+}
+
+const passBarrier = `select {{schema}}.flow_barrier($1, $2, nullif($3, '')::timestamptz)`
+
+// pass reports whether the request or its undo is to be carried out now.
+func (c Caller) pass(ctx context.Context, tx flowstore.Tx, undo bool, expires string) (first bool, err error) {
+	op := saga.Forward
+	if undo {
+		op = saga.Compensate
+	}
+	err = anydriver.QueryRow(ctx, tx, tx.Schema.SQL(passBarrier), []any{c.Key, string(op), expires}, &first)
+	return first, flowstore.Explain("pass the barrier", err)
+}
