@@ -72,6 +72,9 @@ var packages = []string{
 	// Sagas and webhooks
 	"saga",
 	"saga/command",
+	"internal/engine/flowstate",
+	"internal/engine/flowstore",
+	"saga/flow",
 	"webhook",
 	"webhook/catalog",
 	"webhook/endpoints",
