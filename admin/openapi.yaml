@@ -1431,6 +1431,57 @@ paths:
         '403': {$ref: '#/components/responses/Problem'}
         '422': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/outboxes/{id}/retire:
+    post:
+      operationId: retireOutbox
+      tags: [relays]
+      summary: "Remove an outbox that is permanently gone, by its name or id"
+      description: Purges its unread outcomes and ends its alerts. 409 while its relay or its admin server runs. If it starts again, it is listed again.
+      x-permission: outbox:relay:retire
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: false
+        content: {application/json: {schema: {$ref: '#/components/schemas/Action'}}}
+      responses:
+        '200':
+          description: "It was retired"
+          content: {application/json: {schema: {$ref: '#/components/schemas/RetiredOutbox'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/erasures:
+    post:
+      operationId: eraseAggregate
+      tags: [jobs]
+      summary: "Erase the payloads, headers and error texts of one aggregate; a job does it"
+      description: >-
+        With outbox=* each outbox starts a job, and asked names those that did not. 409 if the database user lacks a grant.
+        A dry run is a job too. The finished job's erasure is the report.
+      x-permission: outbox:aggregate:erase
+      parameters:
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/EraseAction'}}}
+      responses:
+        '202':
+          description: "The jobs are at work"
+          content: {application/json: {schema: {$ref: '#/components/schemas/ErasureJobs'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/relays:
     get:
       operationId: listRelays
@@ -2187,7 +2238,7 @@ components:
       description: What went wrong and what to do
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
   parameters:
-    InOutbox: {name: outbox, in: query, description: 'the name or id of the outbox that runs the operation; default: this server''s. 404 no_such_outbox if the mesh has none of that name, 503 if it does not answer. * means all outboxes, where an operation says so', schema: {type: string, minLength: 1, maxLength: 200}}
+    InOutbox: {name: outbox, in: query, description: 'the name or id of the outbox that runs the operation; default: this server''s. 404 no_such_outbox if the mesh has none of that name, 503 if it does not answer. * means all outboxes, for listEvents, listPublishedEvents, getEvent, getPublishedEvent, getSaga, getOverview, listRelays, getDoctorReport, eraseAggregate, trace, and where an operation says so', schema: {type: string, minLength: 1, maxLength: 200}}
     Tenant: {name: tenant, in: query, description: 'only the endpoints of this tenant', schema: {type: string, minLength: 1, maxLength: 128}}
     DeliveryEndpoint: {name: endpointId, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
     DeliveryOutcome: {name: outcome, in: query, description: 'failed searches the log of failures, which reaches further back', schema: {type: string, pattern: '^(succeeded|failed)$'}}
@@ -2204,7 +2255,7 @@ components:
     IfMatch: {name: If-Match, in: header, description: 'Do it only if the record still has this ETag', schema: {type: string, maxLength: 128}}
     IdempotencyKeyHeader: {name: Idempotency-Key, in: header, description: 'A repeated request with the same key gets the first one''s answer. Quotes around it are no part of it', schema: {type: string, minLength: 1, maxLength: 128, pattern: '^[A-Za-z0-9._@:/-]+$'}}
     Limit: {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 200, default: 50}}
-    Cursor: {name: cursor, in: query, description: nextCursor of the page before, schema: {type: string, maxLength: 1024}}
+    Cursor: {name: cursor, in: query, description: nextCursor of the page before, schema: {type: string, maxLength: 8192}}
     Status: {name: status, in: query, schema: {$ref: '#/components/schemas/EventStatus'}}
     Statuses: {name: status, in: query, description: may be repeated, schema: {type: array, minItems: 1, maxItems: 5, items: {$ref: '#/components/schemas/EventStatus'}}}
     Consumers: {name: consumer, in: query, description: may be repeated, schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 64}}}

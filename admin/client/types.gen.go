@@ -3655,6 +3655,12 @@ type ReplayDeadLetterParams struct {
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
 
+// EraseAggregateParams defines parameters for EraseAggregate.
+type EraseAggregateParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
 // ListEventsParams defines parameters for ListEvents.
 type ListEventsParams struct {
 	Limit Limit `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
@@ -3924,6 +3930,12 @@ type UpdateNotificationRuleParams struct {
 
 // TestNotificationRuleParams defines parameters for TestNotificationRule.
 type TestNotificationRuleParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// RetireOutboxParams defines parameters for RetireOutbox.
+type RetireOutboxParams struct {
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
@@ -4220,6 +4232,9 @@ type DiscardDeadLetterJSONRequestBody = Action
 // ReplayDeadLetterJSONRequestBody defines body for ReplayDeadLetter for application/json ContentType.
 type ReplayDeadLetterJSONRequestBody = ReplayAction
 
+// EraseAggregateJSONRequestBody defines body for EraseAggregate for application/json ContentType.
+type EraseAggregateJSONRequestBody = EraseAction
+
 // EnqueueEventJSONRequestBody defines body for EnqueueEvent for application/json ContentType.
 type EnqueueEventJSONRequestBody = EventNew
 
@@ -4267,6 +4282,9 @@ type UpdateNotificationRuleJSONRequestBody = NotificationRuleInput
 
 // TestNotificationRuleJSONRequestBody defines body for TestNotificationRule for application/json ContentType.
 type TestNotificationRuleJSONRequestBody = Action
+
+// RetireOutboxJSONRequestBody defines body for RetireOutbox for application/json ContentType.
+type RetireOutboxJSONRequestBody = Action
 
 // ReplaySagaJSONRequestBody defines body for ReplaySaga for application/json ContentType.
 type ReplaySagaJSONRequestBody = Action

@@ -195,9 +195,9 @@ func (s *survey) sagaProblems(context.Context) (surveyResult, error) {
 	return s.outboxProblems(SourceSagaDead), nil
 }
 
-// relayProblems finds stalled relays. It also reports outboxes that no notifier can read, which means that Postgres or
+// relayProblems finds stalled and silent relays. It also reports outboxes that no notifier can read, which means that Postgres or
 // the servers that run the relay are down.
-func (s *survey) relayProblems(context.Context) (surveyResult, error) {
+func (s *survey) relayProblems(ctx context.Context) (surveyResult, error) {
 	found := s.outboxProblems(SourceRelayStalled)
 	for _, o := range s.outboxes {
 		if o.stale(s.now) {
@@ -208,7 +208,8 @@ func (s *survey) relayProblems(context.Context) (surveyResult, error) {
 			})
 		}
 	}
-	return found, nil
+	err := s.addSilentRelays(ctx, &found)
+	return found, err
 }
 
 // webhookProblems finds endpoints that are failing or were disabled automatically. It ignores those that a person

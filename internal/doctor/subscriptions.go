@@ -214,10 +214,12 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 		}
 	}
 	var findings []Finding
-	others := 0
+	others, silent := 0, 0
 	for source, r := range readers {
 		if !e.sources.Owns(source) && read[source] {
 			others++
+		} else if !e.sources.Owns(source) {
+			silent++
 		}
 		if waits := r.Pending + uint64(r.AckPending); !read[source] && waits > 0 {
 			f := ok("%d outcomes are unread: no relay of this outbox is running", waits).fact("waiting", waits)
@@ -226,7 +228,7 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 			findings = append(findings, f)
 		}
 	}
-	f := ok("this outbox is %s; relays of %d other outboxes use this mesh", own, others).fact("source", own).fact("others", others).fact("known", known)
+	f := ok("this outbox is %s; relays of %d other outboxes use this mesh", own, others).fact("source", own).fact("others", others).fact("silent", silent).fact("known", known)
 	if !known {
 		f.Found = fmt.Sprintf("this outbox, %s, has had no relay on this mesh", own)
 		f = f.level(Warning, "check that %s name the same mesh", setting.Name("the database, the NATS connection and Prefix", "--database-url, --nats-url and --prefix"))

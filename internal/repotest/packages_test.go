@@ -114,6 +114,7 @@ var packages = []string{
 	"admin/internal/trace/tree",
 	"admin/internal/trace",
 	"admin/internal/overview",
+	"admin/internal/across",
 	"admin/internal/server",
 	"admin",
 

@@ -14,7 +14,7 @@ var (
 	}
 	// An operator repairs failures, but cannot create events or send data to new receivers.
 	operator = slices.Concat(viewer, []string{
-		ViewAudit, "outbox:doctor:view", "outbox:job:update", "outbox:subscription:update",
+		ViewAudit, "outbox:doctor:view", "outbox:job:update", "outbox:relay:retire", "outbox:subscription:update",
 		"outbox:event:replay", "outbox:event:skip", "outbox:event:update",
 		"outbox:compensation-command:replay", "outbox:compensation-command:skip", "outbox:compensation-command:update",
 		"outbox:dead-letter:replay", "outbox:dead-letter:discard", "outbox:saga:replay", "outbox:saga:skip",

@@ -135,7 +135,7 @@ func (s *Handlers) JobOf(doc jobs.Job) client.Job {
 		Id: doc.ID, Kind: client.JobKind(doc.Kind), State: client.JobState(state), By: doc.By, Reason: doc.Reason, PerSecond: doc.PerSecond,
 		Total: doc.Total, Done: doc.Done + doc.Partly, Replayed: doc.Replayed, RefusedCount: doc.Refused,
 		FailedAgain: again, CreatedAt: doc.CreatedAt, UpdatedAt: doc.UpdatedAt, FinishedAt: doc.FinishedAt,
-		Result: doc.Result(), Outbox: doc.OutboxName, Selection: doc.Selection,
+		Result: doc.Result(), Outbox: doc.OutboxName, Selection: doc.Selection, Erasure: doc.Erasure,
 	}
 }
 

@@ -42,6 +42,8 @@ type Job struct {
 	UpdatedAt    time.Time `json:"updatedAt"`
 	FinishedAt   time.Time `json:"finishedAt,omitzero"`
 	FailingSince time.Time `json:"failingSince,omitzero"` // since when the current step has been failing
+
+	Erasure *client.Erasure `json:"erasure,omitempty"` // what an erasure erases, and in the end its report
 }
 
 // Finished reports whether the job has ended, by running to its end or by being cancelled.
@@ -49,6 +51,8 @@ func (j *Job) Finished() bool { return !j.FinishedAt.IsZero() }
 
 // IsReplay reports whether the job delivers its targets again.
 func (j *Job) IsReplay() bool { return strings.HasPrefix(j.Kind, "replay-") }
+
+func (j *Job) isErasure() bool { return j.Kind == string(client.EraseAggregate) }
 
 // Result says whether a finished job's targets succeeded or were refused. State only says that the job ran to its end.
 func (j *Job) Result() client.JobResult {

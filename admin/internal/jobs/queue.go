@@ -57,15 +57,19 @@ func (j *Runner) Queue(ctx context.Context) (all []QueueEntry, err error) {
 			return nil, err
 		}
 		for _, q := range list {
-			q.legacy = key != upkeep.JobList
+			q.legacy = key == upkeep.FirstJobList || key == upkeep.SecondJobList
 			all = append(all, q)
 		}
 	}
 	return all, nil
 }
 
-func (j *Runner) enqueue(ctx context.Context, q QueueEntry) error {
-	return j.ChangeQueue(ctx, upkeep.JobList, func(list []QueueEntry) ([]QueueEntry, error) {
+func (j *Runner) enqueue(ctx context.Context, doc Job) error {
+	key, q := upkeep.JobList, QueueEntry{ID: doc.ID, At: doc.CreatedAt, Outbox: doc.Outbox, Tenant: doc.Tenant}
+	if doc.isErasure() {
+		key = upkeep.EraseJobList
+	}
+	return j.ChangeQueue(ctx, key, func(list []QueueEntry) ([]QueueEntry, error) {
 		if len(entriesOfOutbox(list, q.Outbox)) >= maxUnfinished {
 			return nil, ErrTooMany
 		}

@@ -30,7 +30,8 @@ import (
 //
 // In the bucket mesh-admin, outbox-jobs lists the unfinished jobs in order, job.<id> holds a job and its progress, and
 // job.<id>.chunk.<n> holds targets and later their results. Earlier releases run every job in their own lists against
-// their own database. So a Runner processes those lists too, but never adds to them.
+// their own database. So a Runner processes those lists too, but never adds to them. Erasures are
+// listed under erase-jobs, which no earlier release reads.
 type Runner struct {
 	Bucket   bucket.Bucket
 	Outbox   *bucket.OwnOutbox
@@ -90,7 +91,7 @@ func NewRunner(m *mesh.Mesh, operator outbox.Operator, commands command.Commands
 func (j *Runner) Create(ctx context.Context, doc Job, selected Selection) (Job, error) {
 	now := j.Bucket.Mesh.Now().UTC()
 	doc.ID, doc.State, doc.CreatedAt, doc.UpdatedAt, doc.CanPause = uuid.NewString(), stateRunning, now, now, true
-	if err := j.enqueue(ctx, QueueEntry{ID: doc.ID, At: now, Outbox: doc.Outbox, Tenant: doc.Tenant}); err != nil {
+	if err := j.enqueue(ctx, doc); err != nil {
 		return doc, err
 	}
 	ok := false

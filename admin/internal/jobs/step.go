@@ -13,6 +13,9 @@ const maxStepAttempts = 5
 // step processes a batch of targets, and retries the ones that hit an error other than a refusal. It returns the
 // remaining targets if the job was cancelled or paused.
 func (w *worker) step(ctx context.Context, todo []Target, ended *Chunk) (rest []Target, err error) {
+	if w.doc.isErasure() {
+		return w.erase(ctx, todo[0], ended)
+	}
 	tries, attempted := 0, false
 	err = w.retryUntilDone(ctx, "work on targets", func() error {
 		if attempted && (w.canceled() || w.paused()) {

@@ -24,8 +24,10 @@ func (s *Handlers) ListDeadLetters(ctx context.Context, r handler.In[client.List
 		return handler.Out{}, err
 	}
 	answer := client.DeadLetterPage{Items: make([]client.DeadLetter, len(page)), NextCursor: next}
+	names := s.outboxNames(ctx)
 	for i := range page {
 		answer.Items[i] = deadLetterOf(&page[i])
+		answer.Items[i].Outbox = names[page[i].Source]
 	}
 	return handler.Out{Body: answer}, nil
 }
@@ -36,7 +38,24 @@ func (s *Handlers) GetDeadLetter(ctx context.Context, r handler.In[handler.None,
 	if err != nil {
 		return handler.Out{}, err
 	}
-	return handler.Out{Body: deadLetterOf(&d)}, nil
+	letter := deadLetterOf(&d)
+	letter.Outbox = s.outboxNames(ctx)[d.Source]
+	return handler.Out{Body: letter}, nil
+}
+
+// outboxNames returns the outboxes' names by id. It returns none if the directory is unavailable, because a dead letter
+// is useful without its outbox.
+func (s *Handlers) outboxNames(ctx context.Context) map[string]string {
+	names := map[string]string{}
+	if s.Peers == nil { // the operation was called without HTTP
+		return names
+	}
+	outboxes, _ := s.Peers.List(ctx)
+	for _, o := range outboxes {
+		names[o.Source] = o.Name
+	}
+	delete(names, "")
+	return names
 }
 
 // ReplayDeadLetter delivers a dead letter's event again to the subscription that gave up on it.

@@ -48,9 +48,7 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 	}
 	o.State, o.Verdict = verdict(&o, len(snap.Unreachable) > 0 || snap.At.IsZero())
 	warnIfSlow(&o)
-	slices.SortStableFunc(o.Causes, func(a, b client.Cause) int {
-		return cmp.Or(causePriority(a)-causePriority(b), b.Count-a.Count, a.Since.Compare(b.Since), strings.Compare(a.Command, b.Command))
-	})
+	sortCauses(o.Causes)
 	s.addTotals(ctx, &o, &snap)
 	o.Causes = o.Causes[:min(len(o.Causes), maxCauses)]
 	if o.Outboxes == nil {
@@ -73,6 +71,12 @@ func nameEndpoints(causes []client.Cause, endpoints []client.WebhookEndpoint) {
 			c.Text = strings.Replace(c.Text, c.Subscription, names[c.Subscription], 1)
 		}
 	}
+}
+
+func sortCauses(causes []client.Cause) {
+	slices.SortStableFunc(causes, func(a, b client.Cause) int {
+		return cmp.Or(causePriority(a)-causePriority(b), b.Count-a.Count, a.Since.Compare(b.Since), strings.Compare(a.Command, b.Command))
+	})
 }
 
 // causePriority orders causes: unreachable servers, then causes that need an operator, then the rest.
@@ -135,21 +139,29 @@ func (s *Handlers) addTotals(ctx context.Context, o *client.Overview, snap *snap
 	if a := access.ActorOf(ctx); a.May("outbox:event:view") || a.May("outbox:subscription:view") {
 		o.Counts = new(t.Totals(snap))
 	}
-	places := map[client.CauseKind]int{}
 	for i := range o.Causes {
 		c := &o.Causes[i]
 		if sum := t.FailuresOfType(c); c.Code == client.EventsFailing && sum.Groups > 1 {
 			c.OfType = sum
 		}
+	}
+	o.CauseTotals = causeTotals(o.Causes)
+}
+
+func causeTotals(causes []client.Cause) (totals []client.CauseTotal) {
+	places := map[client.CauseKind]int{}
+	for i := range causes {
+		c := &causes[i]
 		if _, known := places[c.Kind]; !known {
-			places[c.Kind] = len(o.CauseTotals)
-			o.CauseTotals = append(o.CauseTotals, client.CauseTotal{Kind: string(c.Kind)})
+			places[c.Kind] = len(totals)
+			totals = append(totals, client.CauseTotal{Kind: string(c.Kind)})
 		}
-		total := &o.CauseTotals[places[c.Kind]]
+		total := &totals[places[c.Kind]]
 		if total.Exhausted += c.Exhausted; c.NeedsPerson {
 			total.NeedsPerson++
 		} else {
 			total.Ongoing++
 		}
 	}
+	return totals
 }

@@ -33,7 +33,7 @@ func topicCauses(o *client.Overview, snap *snapshot.Snapshot) {
 	}
 	for _, p := range known.Problems(durables, snap.Processes, snap.At) {
 		if p.Reason != topicwatch.Unsubscribed { // an unsubscribed consumer has no waiting events to report
-			add(p, "Subscriber "+p.Consumer+": "+p.Text)
+			add(p, subscriberPrefix+p.Consumer+": "+p.Text)
 		}
 	}
 }

@@ -1,6 +1,49 @@
 package server
 
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/gofiber/fiber/v2"
+
+	"jetmesh/admin/internal/across"
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/peers"
+	"jetmesh/admin/internal/render"
+)
+
 // inAllOutboxes maps each operationId that accepts outbox=* to the route that answers for all outboxes.
 func (h Handlers) inAllOutboxes() map[string]route {
-	return map[string]route{}
+	all := &across.Handlers{Deps: h.Ops.Deps}
+	return map[string]route{
+		"eraseAggregate":      routeToAll(all.EraseAggregate),
+		"getDoctorReport":     routeToAll(all.GetDoctorReport),
+		"getEvent":            routeToAll(all.GetEvent),
+		"getOverview":         routeToAll(all.GetOverview),
+		"getPublishedEvent":   routeToAll(all.GetPublishedEvent),
+		"getSaga":             routeToAll(all.GetSaga),
+		"listEvents":          routeToAll(all.ListEvents),
+		"listPublishedEvents": routeToAll(all.ListPublishedEvents),
+		"listRelays":          routeToAll(all.ListRelays),
+		"trace":               routeToAll(all.Trace),
+		"traceTree":           routeTo(h.Trace.TreeInAllOutboxes),
+	}
+}
+
+// routeToAll returns the route for a handler that passes the request on to each outbox.
+func routeToAll(do func(context.Context, peers.Request) (handler.Out, error)) route {
+	return func(ctx context.Context, x *exchange) (handler.Out, error) {
+		query, err := url.ParseQuery(string(x.c.Request().URI().QueryString()))
+		if err != nil {
+			return handler.Out{}, err
+		}
+		query.Del("outbox")
+		r := peers.Request{Method: x.op.Method, Path: strings.TrimPrefix(x.c.Path(), peers.BasePath), Query: query}
+		if x.op.Body != nil {
+			r.Header, r.Body = http.Header{fiber.HeaderContentType: {render.MediaTypeJSON}}, x.body
+		}
+		return do(ctx, r)
+	}
 }

@@ -15,6 +15,7 @@ const (
 	FirstJobList  = "jobs"
 	SecondJobList = "batches"
 	JobList       = "outbox-jobs"
+	EraseJobList  = "erase-jobs"
 )
 
 // MaxRunningJobs is the maximum number of running jobs per outbox.
@@ -25,7 +26,7 @@ const MaxRunningJobs = 2
 const JobStalledAfter = 30 * time.Second
 
 // JobLists returns the keys of all job lists, in the order in which their jobs run.
-func JobLists() []string { return []string{FirstJobList, SecondJobList, JobList} }
+func JobLists() []string { return []string{FirstJobList, SecondJobList, JobList, EraseJobList} }
 
 // JobKey returns the key of a job's document.
 func JobKey(id string) string { return "job." + id }

@@ -16,6 +16,9 @@ var requiredGrants = map[string][]string{
 		"select outbox_attempt", "insert outbox_attempt", "delete outbox_attempt", "select inbox", "delete inbox"},
 	"saga":  {"select meta", "select outbox", "insert outbox", "select saga", "update saga", "delete saga", "select saga_step", "update saga_step"},
 	"admin": {"select meta", "select outbox", "update outbox", "select outbox_attempt", "select saga", "select saga_step"},
+	// erase is no role of serve: an admin server checks these grants before each erasure.
+	"erase": {"select outbox", "update outbox", "select outbox_attempt", "update outbox_attempt", "select scheduled", "delete scheduled",
+		"select topic_event", "update topic_event", "select topic_scheduled", "delete topic_scheduled", "select topic_subscriber", "update topic_subscriber"},
 }
 
 const missingGrantsSQL = `

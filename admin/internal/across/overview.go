@@ -1,0 +1,140 @@
+package across
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/overview"
+	"jetmesh/admin/internal/peers"
+)
+
+const viewRelays = "outbox:relay:view"
+
+// GetOverview returns the problems of all outboxes. The first answer, usually this server's, supplies the servers, the
+// counts and the problems of the whole mesh.
+func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Out, error) {
+	all, err := askAll[client.Overview](ctx, s, r)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	found := all.found()
+	if len(found) == 0 {
+		return handler.Out{}, all.notFound()
+	}
+	merged := *found[0].body
+	merged.Asked, merged.Causes = all.asked(), meshCauses(all, found[0])
+	for i, p := range all {
+		causes := outboxCauses(p, access.ActorOf(ctx).May(viewRelays))
+		for _, c := range causes {
+			if c.NeedsPerson {
+				merged.Asked[i].Problems++
+			}
+		}
+		merged.Asked[i].State = stateOf(p, causes)
+		merged.Causes = append(merged.Causes, causes...)
+	}
+	overview.ConcludeMerged(&merged)
+	if missing := all.unanswered(); len(missing) > 0 {
+		if merged.State == "ok" || merged.State == "retrying" {
+			merged.State, merged.Verdict = "retrying", "No problem needs attention in the outboxes that answered."
+		}
+		merged.Verdict += fmt.Sprintf(" %d of %d outboxes did not answer: %s.", len(missing), len(all), firstFew(missing))
+	}
+	return handler.Out{Body: merged}, nil
+}
+
+// meshCauses returns the causes in one outbox's overview that no outbox reports as its own. Among them are the failing
+// events of outboxes that did not answer, which the failure records in NATS show.
+func meshCauses(all parts[client.Overview], from part[client.Overview]) []client.Cause {
+	causes := []client.Cause{}
+	for _, c := range from.body.Causes {
+		if belongsTo(&c, from) {
+			continue
+		}
+		if i := slices.IndexFunc(all, func(p part[client.Overview]) bool { return c.Source != "" && p.Outbox.Source == c.Source }); i >= 0 {
+			if all[i].body != nil {
+				continue
+			}
+			c.Outbox = all[i].Outbox.Name
+		}
+		causes = append(causes, c)
+	}
+	return causes
+}
+
+// belongsTo reports whether a cause in an outbox's overview is about that outbox, rather than the whole mesh.
+func belongsTo(c *client.Cause, p part[client.Overview]) bool {
+	if c.Code == client.EventsFailing {
+		return c.Source == p.Outbox.Source
+	}
+	return overview.IsOfOutbox(c)
+}
+
+// outboxCauses returns the causes of one outbox, including that it did not answer and that its relay is silent.
+func outboxCauses(p part[client.Overview], mayViewRelays bool) (causes []client.Cause) {
+	o := p.Outbox
+	if p.body != nil {
+		for _, c := range p.body.Causes {
+			if !belongsTo(&c, p) {
+				continue
+			}
+			if c.Kind == "server" && !o.Own { // the kind server would turn the verdict into an outage of the whole mesh
+				c.Kind, c.Text = "relay", "Outbox "+o.Name+": "+c.Text
+			}
+			c.Command += outboxFlag(o)
+			causes = append(causes, c)
+		}
+	} else {
+		// An outbox may run without an admin server, and a deploy may last days. Neither needs the operator on call.
+		expected := o.Admin == client.OutboxAdminNone || o.Admin == client.OutboxAdminOutdated || p.Reason == client.OutboxRefused
+		causes = append(causes, client.Cause{Kind: "relay", Code: client.OutboxUnanswered, NeedsPerson: !expected, Source: o.Source,
+			ErrorCode: string(p.Reason), Text: sentence("Outbox " + o.Name + " did not answer: " + p.Detail), Command: "relays"})
+	}
+	explained := slices.ContainsFunc(causes, func(c client.Cause) bool { return c.Code == client.RelayMissing || c.Code == client.ServerAway })
+	if mayViewRelays && isSilent(p) && !explained {
+		causes = append(causes, client.Cause{Kind: "relay", Code: client.RelaySilent, NeedsPerson: true, Source: o.Source, Since: o.RelaySeenAt,
+			Text: "The relay of outbox " + o.Name + " is silent. Its new events are not published.", Command: "relays"})
+	}
+	for i := range causes {
+		causes[i].Outbox = o.Name
+	}
+	return causes
+}
+
+// isSilent reports whether an outbox's relay is silent. The outbox's own answer is newer than the directory.
+func isSilent(p part[client.Overview]) bool {
+	return p.Outbox.Relay == client.OutboxRelaySilent && (p.body == nil || p.body.Relay.LeaseHolder == "")
+}
+
+// stateOf returns the state of one outbox, by its own causes. It returns "" if the outbox did not answer.
+func stateOf(p part[client.Overview], causes []client.Cause) string {
+	switch {
+	case p.body == nil:
+		return ""
+	case p.body.State == "away":
+		return "away"
+	case slices.ContainsFunc(causes, func(c client.Cause) bool { return c.NeedsPerson }):
+		return "attention"
+	case len(causes) > 0:
+		return "retrying"
+	}
+	return "ok"
+}
+
+var shellSafe = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
+
+// outboxFlag returns the flag that makes a suggested command run in an outbox.
+func outboxFlag(o client.OutboxInfo) string {
+	switch {
+	case o.Own:
+		return ""
+	case shellSafe.MatchString(o.Name):
+		return " --outbox " + o.Name
+	}
+	return " --outbox " + o.Source
+}

@@ -1,0 +1,68 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/erase"
+	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/pg/pgrights"
+)
+
+// maxUnfinishedListed keeps a job's document within one NATS message.
+const maxUnfinishedListed = 1000
+
+// erase runs a job of the kind erase-aggregate, whose only target is the aggregate. It retries through outages. It has
+// no time limit, because it reads every stream; a process that takes the job over starts again.
+func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest []Target, err error) {
+	w.mu.Lock()
+	doc := w.doc
+	w.mu.Unlock()
+	if doc.Erasure == nil { // an older server that pauses a job drops this field
+		ended.Done++
+		ended.refuse(target, problem.New(409, problem.CodeConflict, "an admin server of an earlier release has changed the job: erase again"))
+		return nil, nil
+	}
+	e := *doc.Erasure
+	request := erase.Request{DB: w.operator.DB, Mesh: w.Bucket.Mesh, Schema: w.operator.Schema,
+		By: doc.By, Reason: doc.Reason, SkipUnfinished: e.SkipUnfinished, DryRun: e.DryRun}
+	var report erase.Report
+	var failure error
+	tries := 0
+	err = w.retryUntilDone(ctx, "erase", func() error {
+		if w.canceled() || w.paused() {
+			rest = []Target{target}
+			return nil
+		}
+		if report, failure = request.Erase(ctx, e.AggregateType, e.AggregateId); failure == nil {
+			report.NotReached, failure = request.AppendKeptSamples(ctx, report.NotReached)
+		}
+		if failure == nil || errors.Is(failure, erase.ErrUnfinished) || pgrights.DescribeDenial(failure) != "" {
+			return nil
+		}
+		if isPermanent(failure) {
+			if tries++; tries == maxStepAttempts {
+				return nil
+			}
+		}
+		return failure
+	})
+	if err != nil || rest != nil {
+		return rest, err
+	}
+	e.Places, e.OtherOutboxes, e.NotReached = nil, report.OtherOutboxes, report.NotReached
+	e.Unfinished = report.Unfinished[:min(len(report.Unfinished), maxUnfinishedListed)]
+	for _, place := range report.Places {
+		e.Places = append(e.Places, client.ErasedPlace{Name: place.Name, Count: place.Count, Error: place.Error})
+	}
+	ended.Done++
+	switch {
+	case errors.Is(failure, erase.ErrUnfinished):
+		ended.refuse(target, problem.New(409, problem.CodeTransition, fmt.Sprintf("nothing was erased, because %d of its events or commands are not handled yet", len(report.Unfinished))))
+	case failure != nil:
+		ended.refuse(target, problem.New(409, problem.CodeConflict, "not erased completely: "+problem.Message(failure)))
+	}
+	return nil, w.retryUntilDone(ctx, "store the report", func() error { return w.save(ctx, func(doc *Job) { doc.Erasure = &e }) })
+}

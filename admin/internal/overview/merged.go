@@ -1,0 +1,41 @@
+package overview
+
+import (
+	"slices"
+	"strings"
+
+	"jetmesh/admin/client"
+)
+
+// subscriberPrefix starts the text of a cause about a subscriber, which every outbox reports alike.
+const subscriberPrefix = "Subscriber "
+
+// IsOfOutbox reports whether a cause comes from the tables or connections of the reporting server, rather than from
+// what all outboxes share. Failing events may be of any outbox: their Source tells.
+func IsOfOutbox(c *client.Cause) bool {
+	switch c.Kind {
+	case "commands", "subscription", "webhook":
+		return false
+	}
+	return !strings.HasPrefix(c.Text, subscriberPrefix)
+}
+
+// ConcludeMerged updates the verdict, order and totals of an overview whose causes were replaced with those of all
+// outboxes. Each outbox lists at most maxCauses, so no total falls below the one that the overview had.
+func ConcludeMerged(o *client.Overview) {
+	if o.State != "away" {
+		o.State, o.Verdict = verdict(o, false)
+		warnIfSlow(o)
+	}
+	sortCauses(o.Causes)
+	before := o.CauseTotals
+	o.CauseTotals = causeTotals(o.Causes)
+	for _, old := range before {
+		if i := slices.IndexFunc(o.CauseTotals, func(t client.CauseTotal) bool { return t.Kind == old.Kind }); i < 0 {
+			o.CauseTotals = append(o.CauseTotals, old)
+		} else if t := &o.CauseTotals[i]; t.NeedsPerson+t.Ongoing < old.NeedsPerson+old.Ongoing {
+			*t = old
+		}
+	}
+	o.Causes = o.Causes[:min(len(o.Causes), maxCauses)]
+}
