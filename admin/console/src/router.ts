@@ -12,6 +12,8 @@ export interface Place {
   query: URLSearchParams;
   /** The name or id of the chosen outbox; '' if the address names none. */
   outbox: string;
+  /** The address says outbox=*: a list of events covers all outboxes. Links do not keep this. */
+  all: boolean;
 }
 
 export type Query = Record<string, string | number | boolean | readonly string[] | undefined>;
@@ -21,7 +23,7 @@ function read(): Place {
   const query = new URLSearchParams(location.search);
   const outbox = query.get('outbox') ?? '';
   query.delete('outbox');
-  return { path: path.map(decode), query, outbox: outbox === '*' ? '' : outbox };
+  return { path: path.map(decode), query, outbox: outbox === '*' ? '' : outbox, all: outbox === '*' };
 }
 
 function decode(segment: string): string {

@@ -4,8 +4,8 @@ import { root } from './router';
 const sections: Record<Cause['code'], string> = {
   'server-away': 'docs/runbook.md#a-server-is-down',
   'relay-missing': 'docs/runbook.md#no-active-relay',
-  'relay-silent': 'docs/runbook.md#no-active-relay',
-  'outbox-unanswered': 'docs/runbook.md#an-outbox-does-not-answer',
+  'relay-silent': 'docs/runbook.md#silent-outbox',
+  'outbox-unanswered': 'docs/runbook.md#silent-outbox',
   'events-waiting': 'docs/runbook.md#stuck-events',
   'events-failing': 'docs/runbook.md#failed-events',
   'commands-exhausted': 'docs/runbook.md#exhausted-commands',

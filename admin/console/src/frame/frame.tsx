@@ -70,7 +70,7 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
           <Away />
           <Unreachable />
           <Followeds />
-          {listed && <Fragment key={chosenOutbox.value}>{children}</Fragment>}
+          {listed && <Fragment key={place.value.all ? '*' : chosenOutbox.value}>{children}</Fragment>}
         </main>
       </div>
       <Dialogs />

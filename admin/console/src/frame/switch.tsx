@@ -19,27 +19,32 @@ export function useOutboxes(): boolean {
 const forAll = ['', 'doctor'];
 const searches = ['find', 'outbox'];
 
+/** Lists that cover all outboxes if the address says so. */
+const lists = ['events', 'published'];
+
 /** Pages whose second segment names something of the whole mesh, so it stays open in another outbox. */
 const shared = ['topics', 'subscriptions', 'webhooks', 'notifications', 'dead-letters'];
 
 /** Chooses the outbox that pages show and actions change. */
 export function OutboxSwitch(): JSX.Element | null {
   if (!several.value) return null;
-  const { path, query } = place.value;
+  const { path, query, all } = place.value;
   const page = path[0] ?? '';
   const searching = searches.includes(page);
-  const offersAll = searching || forAll.includes(page);
-  const value = searching || (offersAll && !chosenOutbox.value) ? '' : (shownOutbox.value?.name ?? chosenOutbox.value);
-  const choose = (outbox: string) => {
-    const filters = Object.fromEntries([...query.keys()].map((name) => [name, query.getAll(name)]));
+  const listing = lists.includes(page) && path.length === 1;
+  const offersAll = searching || listing || forAll.includes(page);
+  const value = searching || (listing ? all : offersAll && !chosenOutbox.value) ? '*' : (shownOutbox.value?.name ?? chosenOutbox.value);
+  const choose = (name: string) => {
+    const outbox = name === '*' && !listing ? '' : name;
+    const filters = Object.fromEntries([...query.keys()].map((key) => [key, query.getAll(key)]));
     go(searching ? link({ outbox }) : link(...path.slice(0, shared.includes(page) ? 2 : 1), filters, { cursor: undefined, outbox }));
   };
   return (
     <label class="switch">
       <Icon name="db" />
       <select aria-label="Outbox" value={value} onChange={(e) => choose(e.currentTarget.value)}>
-        {offersAll && <option value="">All outboxes</option>}
-        {!shownOutbox.value && <option value={chosenOutbox.value} disabled>{chosenOutbox.value}</option>}
+        {offersAll && <option value="*">All outboxes</option>}
+        {!shownOutbox.value && chosenOutbox.value && <option value={chosenOutbox.value} disabled>{chosenOutbox.value}</option>}
         {outboxes.value?.map((o) => <option key={o.name} value={o.name}>{o.name}{note(o)}</option>)}
       </select>
     </label>

@@ -31,7 +31,7 @@ export function Doctor(): JSX.Element {
     <>
       <Head tab="Doctor" title={<span role="status">{title}</span>} text={text} shape={worst?.shape} live={live} />
       <OnlyOne />
-      <Unanswered of={report?.asked} />
+      <Unanswered of={report?.asked} brief />
       <Part live={live} what="the findings" rows={8}>{({ findings }) => levels.map(({ level, title, shape }) => {
         const found = findings.filter((f) => f.level === level);
         return found.length > 0 && (

@@ -50,7 +50,7 @@ function Page({ live }: { live: Live<Answer> | undefined }): JSX.Element {
     <>
       <Head tab={verdict(o, causes).replace(/\.$/, '')} shape={shapes[o.state]} title={<span role="status">{verdict(o, causes)}</span>} text={explain(o)} live={live} />
       <OnlyOne />
-      <Unanswered of={o.asked} />
+      <Unanswered of={o.asked} brief />
       <Needs needs={causes} subscriptions={subs.value ?? []} again={() => { live.again(); subs.again(); }} />
       <OutageEffects />
       <Outboxes asked={o.asked} />

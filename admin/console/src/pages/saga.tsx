@@ -30,7 +30,7 @@ export function SagaView({ id, changed }: { id: string; changed: () => void }): 
       name={saga ? `${saga.name}, started ${clock(saga.createdAt)}` : 'Saga'} title={saga && <>{saga.name} <span class="faint">started {clock(saga.createdAt)}</span></>}
       text={saga && <p class="dim">{sentence(saga)}</p>} back={{ href: link('sagas', query), word: 'Sagas' }} live={live}
     >
-      <Elsewhere id={id} missing={!saga && live.error?.status === 404}>
+      <Elsewhere of="sagas" id={id} missing={!saga && live.error?.status === 404}>
         <Part live={live} what="this saga">{({ value, etag }) => <Detail saga={value} etag={etag} after={after} />}</Part>
       </Elsewhere>
     </Pane>

@@ -12,7 +12,6 @@ import { Takeaway } from '../parts/export';
 import { asked, type Filter, Filters } from '../parts/filters';
 import { Head } from '../parts/head';
 import { narrow } from '../parts/narrow';
-import { Elsewhere } from '../parts/outboxes';
 import { Bar, Part, State } from '../parts/states';
 import { Mark } from '../parts/status';
 import { type Column, Table } from '../parts/table';
@@ -110,7 +109,7 @@ function Details({ id, changed }: { id: string; changed: () => void }): JSX.Elem
             {e.traceId && <><dt>Trace</dt><dd class="mono"><a class="link" href={link('find', { id: e.traceId })}>{e.traceId}</a></dd></>}
           </dl>
         </>
-      ) : <Elsewhere id={id} missing><p class="dim">This event is not scheduled. It was cancelled, or it was due and is <a class="link" href={link('find', { id })}>in the outbox</a>.</p></Elsewhere>)}</Part>
+      ) : <p class="dim">This event is not scheduled. It was cancelled, or it was due and is <a class="link" href={link('find', { id })}>in the outbox</a>.</p>)}</Part>
     </Pane>
   );
 }

@@ -66,7 +66,7 @@ export async function lookUp(id: string, signal: AbortSignal): Promise<Trace & {
     const trace = await ask(api.GET('/api/v1/admin/outbox/trace/{id}', { params: { path: { id } }, signal, ...everywhere() }));
     return letter ? { ...trace, letter: letter.seq } : trace;
   } catch (e) {
-    if (letter && e instanceof Problem && e.status === 404) return { id, items: [], letter: letter.seq };
+    if (letter && e instanceof Problem && (e.status === 404 || e.status === 503)) return { id, items: [], letter: letter.seq };
     throw e;
   }
 }

@@ -1,12 +1,12 @@
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 
-import { api, ask, type Problem } from '../api/client';
+import { api, ask } from '../api/client';
 import { useLive } from '../api/live';
-import { type Asked, everywhere, findOutbox, other, outboxes, several, shownOutbox, unanswered } from '../api/outboxes';
+import { type Asked, everywhere, findOutbox, outboxes, several, shownOutbox, unanswered } from '../api/outboxes';
 import { chosenOutbox, link, place, refine } from '../router';
 import { count, list } from '../words';
-import { Bar } from './states';
+import { Bar, Failed } from './states';
 import '../style/outboxes.css';
 
 const reasons: Record<NonNullable<Asked['reason']>, string> = {
@@ -22,8 +22,8 @@ export function namesOf(all: readonly { name: string }[]): string {
   return all.length > 3 ? count(all.length, 'outbox', 'outboxes') : list(all.map((o) => o.name));
 }
 
-/** Says that an answer for all outboxes is partial, and names the missing ones. */
-export function Unanswered({ of }: { of: readonly Asked[] | undefined }): JSX.Element | null {
+/** Says that an answer for all outboxes is partial, and names the missing ones. brief leaves the reasons to the page. */
+export function Unanswered({ of, brief }: { of: readonly Asked[] | undefined; brief?: boolean }): JSX.Element | null {
   const missing = unanswered(of);
   if (missing.length === 0) return null;
   const why = missing.map((o) => {
@@ -34,7 +34,7 @@ export function Unanswered({ of }: { of: readonly Asked[] | undefined }): JSX.El
     <div class="unanswered" role="status">
       <Bar shape="failed">
         <b>Incomplete: {namesOf(missing)} did not answer.</b>
-        {missing.length > 3 ? <details><summary class="link">Show why</summary>{why}</details> : why}
+        {!brief && (missing.length > 3 ? <details><summary class="link">Show why</summary>{why}</details> : why)}
       </Bar>
     </div>
   );
@@ -56,24 +56,32 @@ export function OutboxTag({ name }: { name: string | undefined }): JSX.Element |
   return name && several.value ? <span class="outbox-tag" title={`Outbox ${name}`}>{name}</span> : null;
 }
 
-/** Wraps a record's page. If this outbox lacks the record, it looks in all others, and moves to the one that has it. */
-export function Elsewhere({ id, missing, children }: { id: string; missing: boolean; children: JSX.Element | null }): JSX.Element | null {
-  return missing && several.value ? <Locate id={id}>{children}</Locate> : children;
+/** Above a list of events: says which outboxes it covers. */
+export function Scope({ asked }: { asked: readonly Asked[] | undefined }): JSX.Element | null {
+  if (place.value.all) return <Unanswered of={asked} />;
+  if (!several.value) return null;
+  return <p class="dim">This list shows the outbox {shownOutbox.value?.name}. <button class="link" type="button" onClick={() => refine({ outbox: '*' })}>Search all outboxes</button></p>;
 }
 
-function Locate({ id, children }: { id: string; children: JSX.Element | null }): JSX.Element | null {
-  const { value, error } = useLive(`locate ${id}`, (signal) => ask(api.GET('/api/v1/admin/outbox/trace/{id}', { params: { path: { id } }, signal, ...everywhere() })), {
-    every: (trace) => (unanswered(trace.asked).length > 0 ? 5000 : 0), final: (e) => e.status === 404,
-  });
-  const home = value?.items.find((i) => (i.kind === 'event' && i.eventId === id) || (i.kind === 'saga' && i.sagaId === id))?.details?.['outbox'];
-  const outbox = typeof home === 'string' ? other(home) : undefined;
+interface Missing {
+  of: 'events' | 'published-events' | 'sagas';
+  id: string;
+  children: JSX.Element | null;
+}
+
+/** Wraps a record's page. If this outbox lacks the record, it looks in all others, and moves to the one that has it. */
+export function Elsewhere({ missing, ...record }: Missing & { missing: boolean }): JSX.Element | null {
+  return missing && several.value ? <Locate {...record} /> : record.children;
+}
+
+function Locate({ of, id, children }: Missing): JSX.Element | null {
+  // The three paths answer alike, as far as the outbox goes.
+  const path = `/api/v1/admin/outbox/${of}/{id}` as '/api/v1/admin/outbox/events/{id}';
+  const { value, error, again } = useLive(`locate ${of} ${id}`, (signal) => ask(api.GET(path, { params: { path: { id } }, signal, ...everywhere() })), { final: (e) => e.status === 404 });
+  const outbox = findOutbox(value?.outbox) === shownOutbox.value ? undefined : value?.outbox;
   useEffect(() => {
     if (outbox) refine({ outbox }, 'replace');
   }, [outbox]);
-  if (outbox || (!value && !error)) return <p class="dim" role="status">Looking in other outboxes…</p>;
-  return <><Unanswered of={value?.asked} /><NotSearched error={error} />{children}</>;
-}
-
-function NotSearched({ error }: { error: Problem | undefined }): JSX.Element | null {
-  return error && error.status !== 404 ? <Bar shape="failed"><b>Other outboxes could not be searched.</b> {error.message}</Bar> : null;
+  if (error?.status === 404) return children;
+  return error ? <Failed what="this record" error={error} again={again} /> : <p class="dim" role="status">Looking in other outboxes…</p>;
 }

@@ -1,6 +1,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 
 import type { Schemas } from '../../api/client';
+import { several, shownOutbox } from '../../api/outboxes';
 import type { Cause, Overview } from '../../frame/status';
 import { type Counts, Failing, noCounts } from '../../parts/counts';
 import { staleSince } from '../../parts/freshness';
@@ -37,7 +38,7 @@ export function Flow({ overview: { relay, causes, counts, servers }, subscriptio
       <div class="sec-head"><h2 id="flow">Pipeline</h2>{nats?.since && nats.asOf && <span class="faint">stream and subscriptions as of {clock(nats.asOf)}</span>}</div>
       <div class="flow">
         <a class="stage" href={link('events', { status: 'pending' })}>
-          <h3>Outbox</h3><b>{relay ? `${relay.pendingIsEstimated ? 'about ' : ''}${number(relay.pending)}` : '?'}</b><span>pending</span>
+          <h3>Outbox</h3><b>{relay ? `${relay.pendingIsEstimated ? 'about ' : ''}${number(relay.pending)}` : '?'}</b><span>pending{several.value && ` in ${shownOutbox.value?.name ?? ''}`}</span>
           {relay && relay.pending > 0 && <span>oldest {span(relay.oldestUnpublishedSeconds * second)}</span>}
         </a>
         <svg class="pipe" viewBox="0 0 56 48" aria-hidden="true"><path d="M2 24H54" stroke-width="4" class={relay?.leaseHolder || !relay?.pending ? '' : 'off bad'} />{rate && !old && <text x="28" y="14">{number(rate.written)}/min</text>}</svg>

@@ -61,6 +61,7 @@ export function headline(c: Need): string {
   if (isOverdue(c)) return `Scheduled events for ${c.who} are overdue`;
   if (isBlocked(c)) return c.text.replace(/ in (endpoint .+|\S+)\.$/, () => ` in ${c.who}`);
   if (c.code === 'events-waiting') return `Events for ${c.who} are waiting for a handler`;
+  if (c.code === 'outbox-unanswered') return `Outbox ${c.outbox ?? ''} did not answer`;
   if (c.code === 'subscription-paused') return `${c.who} is paused`;
   if (c.code === 'commands-exhausted') return `${c.eventType ?? ''} commands are exhausted`;
   return capital(displayName(c.text).replace(/\.$/, ''));
@@ -72,7 +73,7 @@ function Row({ need: c, subscriptions, again }: { need: Need; subscriptions: rea
   return (
     <li class="need">
       <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs attention' : 'retrying or waiting'} />
-      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <OutboxTag name={c.outbox} /> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) ? undefined : 'clip'} title={c.sampleError ?? c.error}>{detail(c)}</p></div>
+      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <OutboxTag name={c.outbox} /> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) || c.code === 'outbox-unanswered' ? undefined : 'clip'} title={c.sampleError ?? c.error}>{detail(c)}</p></div>
       <p class="fact">{c.since && <><b>{span(now.value - Date.parse(c.since))}</b><span>since {clock(c.since)}</span></>}</p>
       <p class="fact count">{n > 0 && <><b>{count(n, noun)}</b><span>{stateOf(c)}</span></>}</p>
       <div class="btns">{remedy(c, subscriptions.find((s) => s.name === c.subscription), again)}</div>
@@ -83,7 +84,7 @@ function Row({ need: c, subscriptions, again }: { need: Need; subscriptions: rea
 function detail(c: Need): string {
   if (isOverdue(c)) return c.text;
   if (isBlocked(c)) return 'Later events of an aggregate wait while an earlier one is retrying.';
-  if (c.code === 'outbox-unanswered') return 'Its problems are missing from this overview.';
+  if (c.code === 'outbox-unanswered') return capital(c.text.replace(/^.*? did not answer: /, ''));
   if (c.code === 'endpoint-disabled' || !c.error) return 'No events are lost while they wait.';
   const errors = c.ofType ? c.ofType.groups - 1 + (c.variantCount ?? 1) : (c.variantCount ?? 1);
   return [c.consumer, errors > 1 && `${c.ofType ? 'at least ' : ''}${errors} different errors`, c.sampleError ?? c.error.replaceAll('*', '…')].filter(Boolean).join(' · ');
@@ -102,6 +103,7 @@ function stateOf(c: Need): string {
 function pageOf(c: Cause): string {
   const outbox = other(c.outbox ?? c.source);
   if (isOverdue(c)) return link('scheduled', c.sampleId ?? '', { outbox });
+  if (c.code === 'outbox-unanswered') return link({ outbox: c.outbox });
   const failures = { consumer: c.consumer, eventType: c.eventType, handler: c.subscription };
   switch (c.kind) {
     case 'events':
@@ -124,7 +126,7 @@ function remedy(c: Need, sub: Subscription | undefined, again: () => void): Comp
   const main = exhausted > 0 && !sub?.paused && !pausable;
   const look = <a class={`btn ${main ? 'btn-main' : ''}`} href={pageOf(c)}>{c.kind === 'saga' ? 'Review' : main ? 'Review and replay' : 'View'}</a>;
   if (c.code === 'outbox-unanswered') return null;
-  if (c.kind === 'server' && may('outbox:doctor:view')) return <a class="btn btn-main" href={link('doctor', { outbox: other(c.outbox) })}>Run checks</a>;
+  if ((c.kind === 'server' || c.code === 'server-away') && may('outbox:doctor:view')) return <a class="btn btn-main" href={link('doctor', { outbox: other(c.outbox) })}>Run checks</a>;
   if (c.kind === 'webhook') return <>{look}<ActButton icon="ping" permission="outbox:webhook-endpoint:update" onClick={() => void ping(c.endpointId ?? '', c.who || 'the endpoint').then(again)}>Send ping</ActButton></>;
   if (sub?.paused) return <>{look}<ActButton main permission="outbox:subscription:update" onClick={() => resume(sub.name, again, called(sub))}>Resume {called(sub)}</ActButton></>;
   return <>{look}{pausable && <ActButton icon="pause" main={c.needsPerson} permission="outbox:subscription:update" onClick={() => pause(sub.name, again, called(sub))}>Pause {called(sub)}</ActButton>}</>;

@@ -2,13 +2,13 @@ import '../../style/records.css';
 
 import type { JSX } from 'preact';
 
-import { api, ask } from '../../api/client';
+import { api, ask, inOutbox } from '../../api/client';
 import { useLive } from '../../api/live';
-import { several } from '../../api/outboxes';
 import { copy } from '../../parts/copy';
 import { asked, type Filter, Filters } from '../../parts/filters';
 import { Head } from '../../parts/head';
 import { Icon } from '../../parts/icon';
+import { OutboxTag, Scope } from '../../parts/outboxes';
 import { Part, State } from '../../parts/states';
 import { type Column, Table } from '../../parts/table';
 import { Ago } from '../../parts/when';
@@ -21,35 +21,36 @@ const filters: readonly Filter[] = [
 ];
 
 const columns: readonly Column<Published>[] = [
-  { head: 'Event', class: 'main-cell c1', cell: (e) => <a href={link('published', e.id)}>{e.eventType}</a> },
+  { head: 'Event', class: 'main-cell c1', cell: (e) => <><a href={link('published', e.id, { outbox: e.outbox })}>{e.eventType}</a> <OutboxTag name={e.outbox} /></> },
   { head: 'Aggregate', class: 'dim c3', cell: (e) => `${e.aggregateType} ${e.aggregateId}` },
   { head: 'Subscribers', class: 'c4', cell: (e) => <States of={e} /> },
   { head: 'Age', class: 'num dim c2', width: 'w-ago', cell: (e) => <Ago at={e.createdAt} /> },
 ];
 
-/** The log of this server's outbox, newest first. */
+/** The log of one outbox or of all, newest first. */
 export function PublishedList(): JSX.Element {
-  const address = place.value.query;
+  const { query: address, all } = place.value;
   const cursor = address.get('cursor') ?? undefined;
   const type = address.get('eventType');
   const live = useLive(`published ${address.toString()}`, (signal) => (
-    ask(api.GET('/api/v1/admin/outbox/published-events', { params: { query: { ...asked(filters), cursor, limit: 50 } }, signal }))
+    ask(api.GET('/api/v1/admin/outbox/published-events', { params: { query: { ...asked(filters), cursor, limit: 50 } }, signal, ...(all && inOutbox('*')) }))
   ));
   return (
     <>
       <div>
         <nav aria-label="Back"><a class="link back" href={type ? link('topics', type) : link('topics')}><Icon name="left" />Topics</a></nav>
-        <Head tab="Published events" title="Published events" text="The log of this outbox, newest first. Each subscriber gets its own copy of an event." live={live} />
+        <Head tab="Published events" title="Published events" text={`${all ? 'The logs of all outboxes' : 'The log of this outbox'}, newest first. Each subscriber gets its own copy of an event.`} live={live} />
       </div>
       <section class="sec" aria-labelledby="published">
         <h2 class="vh" id="published">All published events</h2>
         <Filters filters={filters} />
+        <Scope asked={live.value?.asked} />
         <Part live={live} what="the published events" rows={8}>{({ items, nextCursor }) => (
           <>
             {items.length === 0 ? <Empty /> : (
               <Table
                 label="Published events" rows={items} columns={columns} id={(e) => e.id} name={(e) => `${e.eventType} of ${e.aggregateId}`}
-                href={(e) => link('published', e.id)} keys={{ y: (e) => void copy(e.id, 'the event id') }}
+                href={(e) => link('published', e.id, { outbox: e.outbox })} keys={{ y: (e) => void copy(e.id, 'the event id') }}
               />
             )}
             <p class="pager">
@@ -67,7 +68,7 @@ function Empty(): JSX.Element {
   if (!filters.some((f) => place.value.query.has(f.name))) return <State icon="stream" title="No published events"><p>Published events are listed here until their retention ends.</p></State>;
   return (
     <State icon="search" title="No published events match these filters">
-      {several.value && <p>Each outbox has a log of its own. Choose another outbox to see its events.</p>}<a class="btn" href={link('published')}>Clear filters</a>
+      <a class="btn" href={link('published')}>Clear filters</a>
     </State>
   );
 }

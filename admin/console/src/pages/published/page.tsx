@@ -41,7 +41,7 @@ export function PublishedPage({ id }: { id: string }): JSX.Element {
           />
         ) : <Head tab="Published event" title={<span class="mono">{id}</span>} />}
       </div>
-      <Elsewhere id={id} missing={!e && live.error?.status === 404}>
+      <Elsewhere of="published-events" id={id} missing={!e && live.error?.status === 404}>
         <Part live={live} what="this published event">{(event) => (
           <div class="cols cols-side">
             <div class="stack">

@@ -4,6 +4,7 @@ import { overview } from '../../frame/status';
 import { Icon } from '../../parts/icon';
 import { Menu } from '../../parts/menu';
 import { narrow } from '../../parts/narrow';
+import { OutboxTag } from '../../parts/outboxes';
 import { Status, tries } from '../../parts/status';
 import type { Column } from '../../parts/table';
 import { Ago } from '../../parts/when';
@@ -34,9 +35,10 @@ export function columns(kind: Kind): readonly Column<Row>[] {
   const names = chosen();
   return [
     { head: 'Status', width: 'w-st', class: 'c3', cell: (r) => <Status of={r} brief /> },
-    { head: kind.noun === 'event' ? 'Type' : 'Command', width: 'w-name', class: 'main-cell c1', cell: (r) => <a href={link(kind.path, r.id)} tabIndex={-1} title={r.type}>{r.type}</a> },
+    { head: kind.noun === 'event' ? 'Type' : 'Command', width: 'w-name', class: 'main-cell c1', cell: (r) => <a href={link(kind.path, r.id, { outbox: r.outbox })} tabIndex={-1} title={r.type}>{r.type}</a> },
     { head: 'Aggregate', width: 'w-what', class: 'c5', cell: (r) => <span class="agg" title={`${r.aggregateType ?? ''} ${r.aggregateId ?? ''}`}><span class="clip dim">{r.aggregateType}</span><span class="clip">{r.aggregateId}</span></span> },
     ...(narrow.value ? [] : [{ head: 'Consumer', width: 'w-of', class: 'dim', cell: (r: Row) => <span title={r.consumer}>{r.consumer}</span> }]),
+    ...(kind.noun === 'event' && place.value.all ? [{ head: 'Outbox', width: 'w-of', class: 'dim c4', cell: (r: Row) => <OutboxTag name={r.outbox} /> }] : []),
     ...choosable.filter((c) => names.includes(c.name)),
     ...(names.includes('error') ? [] : [{ head: '', cell: () => '' }]), // takes what is left
     { head: 'Written', width: 'w-ago', class: 'num dim c2', cell: (r) => <Ago at={r.createdAt} /> },
@@ -60,7 +62,7 @@ export function ColumnsMenu(): JSX.Element {
 /** What is the matter with a record, in a line. */
 function matter(r: Row): ComponentChildren {
   if (r.status === 'failed' || r.status === 'skipped') return <span title={r.errorMessage}>{r.errorMessage || r.errorCode}</span>;
-  if (r.heldBy) return <>behind an <a class="link" href={link('events', r.heldBy)}>earlier event</a></>;
+  if (r.heldBy) return <>behind an <a class="link" href={link('events', r.heldBy, { outbox: r.outbox })}>earlier event</a></>;
   const waits = r.status === 'pending' && now.value - Date.parse(r.createdAt) > minute / 2;
   return waits && overview.value?.value?.causes.some((c) => c.consumer === r.consumer && !c.needsPerson && !c.eventType) ? 'waiting for a handler' : '';
 }

@@ -1,4 +1,4 @@
-import { api, ask, askRecord, type Schemas } from '../../api/client';
+import { api, ask, askRecord, inOutbox, type Schemas } from '../../api/client';
 import type { Message } from '../../api/payload';
 import { noCounts } from '../../parts/counts';
 import { errorTextFilter, type Filter, variantFilter } from '../../parts/filters';
@@ -7,6 +7,8 @@ import { stateWord } from '../../words';
 /** An event or a command: both are written, tried, and settled or given up. */
 export interface Row {
   id: string;
+  /** In a list of all outboxes: the name of its own. */
+  outbox?: string;
   type: string;
   consumer: string;
   status: string;
@@ -44,7 +46,7 @@ export interface Detail extends Row, Message {
   reason?: string;
 }
 
-export interface Page { items: Row[]; nextCursor?: string; freshness?: Schemas['Freshness'] }
+export interface Page { items: Row[]; nextCursor?: string; freshness?: Schemas['Freshness']; asked?: Schemas['OutboxAnswer'][] }
 export type Query = Record<string, string | string[] | number>;
 
 /** How many failed, of all that there are. */
@@ -67,7 +69,8 @@ export interface Kind {
   /** Statuses that nothing follows. */
   done: string;
   busy: string;
-  list: (query: Query, signal: AbortSignal) => Promise<Page>;
+  /** With all, it lists the events of all outboxes. */
+  list: (query: Query, signal: AbortSignal, all?: boolean) => Promise<Page>;
   get: (id: string, signal: AbortSignal) => Promise<{ value: Detail; etag: string | undefined }>;
   troubles: (signal: AbortSignal) => Promise<Troubles>;
 }
@@ -98,8 +101,8 @@ export const events: Kind = {
     { name: 'fingerprint', word: 'Failure group', several: true, rare: true, show: (v) => v.slice(0, 6) },
     variantFilter,
   ],
-  list: async (query, signal) => {
-    const page = await ask(api.GET('/api/v1/admin/outbox/events', { params: { query }, signal }));
+  list: async (query, signal, all) => {
+    const page = await ask(api.GET('/api/v1/admin/outbox/events', { params: { query }, signal, ...(all && inOutbox('*')) }));
     return { ...page, items: page.items.map(ofEvent) };
   },
   get: async (id, signal) => {

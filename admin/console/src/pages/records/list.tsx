@@ -11,6 +11,7 @@ import { asked, Filters, Pager, Segments } from '../../parts/filters';
 import { Freshness } from '../../parts/freshness';
 import { Head } from '../../parts/head';
 import { Icon, Sign } from '../../parts/icon';
+import { Scope } from '../../parts/outboxes';
 import { Part, State } from '../../parts/states';
 import { Table, useSelection } from '../../parts/table';
 import { link, place, refine } from '../../router';
@@ -38,21 +39,22 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
   const exhausted = exhaustedAsked(), sort = address.get('sort'), cursor = address.get('cursor');
   const query = { ...asked(filters), limit: 50, ...(exhausted ? { exhausted } : {}), ...(sort ? { sort } : {}), ...(cursor ? { cursor } : {}) };
   const key = [...address].filter(([name]) => name !== 'columns').join('&');
-  const live = useLive<Page>(`${kind.path} ${key}`, (signal) => kind.list(query, signal), { newer: newerOnes });
+  const all = kind.noun === 'event' && place.value.all; // only for reading, because an action runs in one outbox
+  const live = useLive<Page>(`${kind.path} ${key}`, (signal) => kind.list(query, signal, all), { newer: newerOnes });
   const troubles = useLive<Troubles>(`troubles of ${kind.path}`, kind.troubles);
   const selection = useSelection();
-  const takeaway = <Takeaway listings={[{ word: capital(kind.path), path: kind.noun === 'event' ? 'events' : 'compensation-commands', filters: { ...query, limit: undefined, cursor: undefined } }]} />;
+  const takeaway = !all && <Takeaway listings={[{ word: capital(kind.path), path: kind.noun === 'event' ? 'events' : 'compensation-commands', filters: { ...query, limit: undefined, cursor: undefined } }]} />;
   const noun = `${kind.noun}s`;
   const alone = (what: What) => (row: Row) => {
-    const why = whyNot(kind, what, row);
+    const why = all ? 'Open the event, or choose its outbox first.' : whyNot(kind, what, row);
     if (why) say({ text: why, bad: true });
     else decide(kind, what, row, { after: live.again });
   };
 
   return (
     <>
-      <Head tab={kind.noun === 'event' ? 'Events' : 'Commands'} title={kind.noun === 'event' ? 'Events' : 'Commands'} text={<Sentence kind={kind} live={troubles} />} live={live}>
-        <ActButton icon="plus" permission={`${kind.permission}:create`} onClick={() => show(<Write kind={kind} />)}>Write {kind.noun === 'event' ? 'an event' : 'a command'}</ActButton>
+      <Head tab={kind.noun === 'event' ? 'Events' : 'Commands'} title={kind.noun === 'event' ? 'Events' : 'Commands'} text={all ? 'The events of all outboxes. To act on several at once, choose their outbox.' : <Sentence kind={kind} live={troubles} />} live={live}>
+        <ActButton icon="plus" permission={`${kind.permission}:create`} not={all && 'Choose an outbox first.'} onClick={() => show(<Write kind={kind} />)}>Write {kind.noun === 'event' ? 'an event' : 'a command'}</ActButton>
         <ColumnsMenu />
       </Head>
       <section class="sec" aria-label="Filters">
@@ -62,6 +64,7 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
       </section>
       <section class="sec" aria-labelledby="rows">
         <h2 class="vh" id="rows">Results</h2>
+        {kind.noun === 'event' && <Scope asked={live.value?.asked} />}
         <Freshness of={live.value?.freshness} what={`These ${noun}`} />
         <Part live={live} what={`the ${noun}`} rows={12}>{(page) => {
           listed(kind, page.items.map((r) => r.id));
@@ -69,14 +72,14 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
           return (
             <>
               <Table
-                label={noun} rows={page.items} columns={columns(kind)} id={(r) => r.id} name={nameOf} href={(r) => link(kind.path, r.id)} selection={selection}
+                label={noun} rows={page.items} columns={columns(kind)} id={(r) => r.id} name={nameOf} href={(r) => link(kind.path, r.id, { outbox: r.outbox })} {...(!all && { selection })}
                 keys={selection.size > 0 ? {} : { r: alone('replay'), s: alone('skip'), y: (r) => void copy(r.id, `the ${kind.noun} id`) }}
               />
               <Pager next={page.nextCursor}>{kind.noun === 'event' ? <Order /> : 'Newest first'}</Pager>
             </>
           );
         }}</Part>
-        {selection.size > 0 && <Bulk kind={kind} selection={selection} after={live.again} />}
+        {selection.size > 0 && !all && <Bulk kind={kind} selection={selection} after={live.again} />}
       </section>
     </>
   );

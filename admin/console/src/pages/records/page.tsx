@@ -60,7 +60,7 @@ export function RecordPage({ kind, id }: { kind: Kind; id: string }): JSX.Elemen
     return (
       <>
         <Head tab={kind.noun === 'event' ? 'Event' : 'Command'} title={<span class="mono">{id}</span>} />
-        <section class="sec"><h2 class="vh">Details</h2><Elsewhere id={id} missing={missing}>{failed}</Elsewhere></section>
+        <section class="sec"><h2 class="vh">Details</h2><Elsewhere of="events" id={id} missing={missing}>{failed}</Elsewhere></section>
       </>
     );
   }
