@@ -19,6 +19,7 @@ import (
 	"jetmesh/admin/internal/oidclogin"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/overview"
+	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/sagadeaths"
 	"jetmesh/admin/internal/server"
 	"jetmesh/admin/internal/snapshot"
@@ -40,7 +41,8 @@ type Admin struct {
 	cfg    Config
 	log    zerolog.Logger
 	server *server.Server
-	oidc   *oidclogin.Login              // nil without a provider
+	oidc   *oidclogin.Login // nil without a provider
+	peers  *peers.Peers
 	loops  []func(context.Context) error // the background loops that Run starts
 
 	deps    *handler.Deps // the dependencies that all handlers share
@@ -71,6 +73,9 @@ func New(cfg Config) (*Admin, error) {
 	if a.oidc, err = cfg.oidcLogin(groups); err != nil {
 		return nil, err
 	}
+	a.peers = peers.New(peers.Config{
+		Mesh: cfg.Mesh, Outbox: a.Service.deps().Outbox, Name: cfg.OutboxName, ConsoleURL: cfg.ConsoleURL, HiddenFields: cfg.HiddenFields, Logger: a.log,
+	})
 	a.deps = a.currentDeps()
 	health := &Health{
 		DB: cfg.DB, Roles: []string{"admin"}, Schema: cfg.Schema, Conn: cfg.Mesh.Conn, Mesh: func() *mesh.Mesh { return cfg.Mesh },
@@ -113,7 +118,7 @@ func (a *Admin) newHandlers() server.Handlers {
 
 func (a *Admin) currentDeps() *handler.Deps {
 	d, cfg := a.Service.deps(), &a.cfg
-	d.Bucket = bucket.New(cfg.Mesh)
+	d.Bucket, d.Peers = bucket.New(cfg.Mesh), a.peers
 	d.Console = handler.ConsoleSettings{
 		URL: cfg.ConsoleURL, TraceURL: cfg.TraceURL, RunbookURL: cfg.RunbookURL, HiddenFields: cfg.HiddenFields, Environment: cfg.Environment,
 		LogoutURL: cfg.LogoutURL,

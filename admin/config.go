@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
+	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/obs/logging"
@@ -28,6 +29,10 @@ type Config struct {
 	DB     *pgxpool.Pool
 	Schema outbox.Schema // default "mesh"
 	Mesh   *mesh.Mesh    // connected as the NATS user admin
+
+	// OutboxName is the name by which people choose this outbox, at any admin server of the mesh: up to 63 letters,
+	// digits, dots, dashes and underscores. Default: the database's name. Give all servers of an outbox the same.
+	OutboxName string
 
 	// Hosts lists the host names that the API accepts, besides localhost and IP addresses. Other names are refused,
 	// which protects against DNS rebinding.
@@ -114,6 +119,9 @@ func (cfg *Config) prepare() (proxies []*net.IPNet, errs []error) {
 	}
 	if cfg.MaxInFlight < 0 || cfg.MaxConns < 0 {
 		wrong("maxInFlight, maxConns", "must be positive")
+	}
+	if cfg.OutboxName != "" && !peers.NamePattern.MatchString(cfg.OutboxName) {
+		wrong("outboxName", "must be up to 63 letters, digits, dots, dashes and underscores, such as shop, not %.80q", cfg.OutboxName)
 	}
 	for _, host := range cfg.Hosts {
 		if host == "" || strings.ContainsAny(host, ":/ *") {

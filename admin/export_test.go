@@ -9,6 +9,7 @@ import (
 	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/hooktaps"
 	"jetmesh/admin/internal/idempotency"
+	"jetmesh/admin/internal/peers"
 )
 
 // Routes are those of the server, as "GET /path".
@@ -80,3 +81,6 @@ func (j *Jobs) HoldPaced() (release func()) {
 
 // PreviewLookFor is how long a preview examines its targets.
 const PreviewLookFor = bulk.ExamineTimeout
+
+// Peers returns the server's link to other outboxes.
+func (a *Admin) Peers() *peers.Peers { return a.peers }

@@ -35,8 +35,10 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 	}
 	may, lacks := []string{}, map[mesh.Role][]string{}
 	var closestRole mesh.Role // the role with the fewest missing permissions
+	peers := e.m.Names.AdminSubject(">")
+	optional := func(subject string) bool { return subject == peers || hookstream.Of(e.m.Names).IsRight(subject) }
 	for _, role := range mesh.Roles() {
-		lacks[role] = slices.DeleteFunc(info.missingPermissions(e.m.Names.Permissions(role)), hookstream.Of(e.m.Names).IsRight)
+		lacks[role] = slices.DeleteFunc(info.missingPermissions(e.m.Names.Permissions(role)), optional)
 		if len(lacks[role]) == 0 {
 			may = append(may, string(role))
 		}
@@ -47,6 +49,10 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 	f = f.fact("roles", may)
 	if len(may) > 0 {
 		f.Found += " has all permissions for " + strings.Join(may, ", ")
+		// This is no warning, because a mesh with one outbox does not need the subject.
+		if slices.Contains(may, string(mesh.RoleAdmin)) && !info.Data.Permissions.Publish.AllowsAll(peers) {
+			f.Found += "; to reach other outboxes, let it publish and subscribe to " + peers
+		}
 		return []Finding{f}, nil
 	}
 	f.Found += fmt.Sprintf(" has too few permissions for any role; for the role %s it lacks %s", closestRole, joinFirstFew(lacks[closestRole], ", "))

@@ -69,6 +69,9 @@ func (n Names) AdminBucket() string { return n.prefix + "-admin" }
 // AuditStream holds the audit log of the admin API.
 func (n Names) AuditStream() string { return n.stream("AUDIT") }
 
+// AdminSubject is a subject on which admin servers ask and answer each other.
+func (n Names) AdminSubject(rest string) string { return n.prefix + ".admin." + rest }
+
 // AuditSubject is the subject of audit entries for an actor and an outcome; both are single tokens.
 func (n Names) AuditSubject(actor, outcome string) string {
 	return n.prefix + ".audit." + actor + "." + outcome

@@ -178,6 +178,9 @@ func (n Names) Permissions(r Role) Permissions {
 		add(hookstream.Of(n).SenderRights()...)
 	case RoleAdmin:
 		add(hookstream.Of(n).AdminRights()...)
+		// Ask and answer the admin servers of other outboxes.
+		add(n.AdminSubject(">"))
+		return Permissions{Publish: publish, Subscribe: []string{n.InboxPrefix(r) + ".>", n.AdminSubject(">")}}
 	}
 	return Permissions{Publish: publish, Subscribe: []string{n.InboxPrefix(r) + ".>"}}
 }

@@ -11,6 +11,9 @@ type Actor struct {
 	Person     *Person // an actor with neither Token nor Person may do everything
 	Secret     string  // the token's full text, as the caller sent it
 	Permission string  // the permission that the current operation requires
+
+	Address      string   // the caller's IP address
+	HiddenFields []string // fields that the admin server which asks for this actor hides, and this server does not
 }
 
 // May reports whether the actor has a permission.

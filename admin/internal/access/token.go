@@ -281,6 +281,15 @@ func (t *Tokens) Authenticate(ctx context.Context, text string) (*Token, error) 
 	return token, nil
 }
 
+// Confirm returns the token with an id if it is still valid. It is for callers whose secret was checked before.
+func (t *Tokens) Confirm(ctx context.Context, id string) (*Token, error) {
+	token, err := t.find(ctx, id)
+	if err == nil && (token == nil || !token.Valid(t.Now())) {
+		return nil, ErrInvalidToken
+	}
+	return token, err
+}
+
 var errTokensNotLoaded = fmt.Errorf("%w: tokens were not read from NATS yet, and the copy in Postgres cannot confirm this one", problem.ErrUnavailable)
 
 // Revoked reports whether a token is known to be revoked.

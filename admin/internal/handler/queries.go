@@ -3,8 +3,10 @@ package handler
 import (
 	"context"
 	"regexp"
+	"slices"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/internal/engine/hookqueue"
 )
@@ -30,13 +32,19 @@ func (s *Deps) QueueBacklog(ctx context.Context, queue string) map[string]int {
 	return waiting
 }
 
+// HiddenFrom returns the names of the fields whose values an actor must not see.
+func (s *Deps) HiddenFrom(actor access.Actor) []string {
+	return slices.Concat(s.Console.HiddenFields, actor.HiddenFields)
+}
+
 // HiddenFromSearch returns a pattern for the start of a hidden value in an error text, or nil if no fields are hidden.
 // A search ignores the text from there on, because its results would reveal the value letter by letter.
-func (s *Deps) HiddenFromSearch() *regexp.Regexp {
-	if len(s.Console.HiddenFields) == 0 {
+func (s *Deps) HiddenFromSearch(ctx context.Context) *regexp.Regexp {
+	fields := s.HiddenFrom(access.ActorOf(ctx))
+	if len(fields) == 0 {
 		return nil
 	}
-	return regexp.MustCompile(`(?s)` + redact.NamePattern(s.Console.HiddenFields) + redact.Separator + `.`)
+	return regexp.MustCompile(`(?s)` + redact.NamePattern(fields) + redact.Separator + `.`)
 }
 
 // Relay reads the state of this outbox's relay and its backlog.

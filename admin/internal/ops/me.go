@@ -13,7 +13,7 @@ import (
 func (s *Handlers) GetMe(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	actor := access.ActorOf(ctx)
 	me := client.Me{Name: actor.Name, Permissions: append([]string{}, actor.Permissions()...), Mesh: s.Mesh.Names.Prefix(), Version: version.Read().Version, Environment: s.Console.Environment,
-		ConsoleUrl: s.Console.URL, HiddenFields: s.Console.HiddenFields, TraceUrl: s.Console.TraceURL, RunbookUrl: s.Console.RunbookURL}
+		ConsoleUrl: s.Console.URL, HiddenFields: s.HiddenFrom(access.ActorOf(ctx)), TraceUrl: s.Console.TraceURL, RunbookUrl: s.Console.RunbookURL}
 	if actor.Token != nil {
 		me.ExpiresAt = actor.Token.ExpiresAt
 	}

@@ -44,7 +44,7 @@ func (s *Handlers) ReplaceEvent(ctx context.Context, r handler.In[client.Replace
 		return handler.Out{}, &mesh.FieldError{Field: "contentType", Reason: "is missing: the new payload is JSON, but the event is " +
 			original.ContentType + ". Send a payload in that format, or name the new content type"}
 	}
-	if payload, err = rawjson.Unmask(payload, original.Payload, s.Console.HiddenFields); err != nil {
+	if payload, err = rawjson.Unmask(payload, original.Payload, s.HiddenFrom(access.ActorOf(ctx))); err != nil {
 		return handler.Out{}, &mesh.FieldError{Field: "payload", Reason: err.Error()}
 	}
 	a := outbox.Action{By: actor.Name, Reason: b.Reason, Match: func(version string) error { return handler.CheckMatch(r.Params.IfMatch, version) }}

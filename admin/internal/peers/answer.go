@@ -15,11 +15,11 @@ const BasePath = "/api/v1/admin/outbox"
 
 // A Request is a request to the API of one outbox.
 type Request struct {
-	Method string     // default GET
-	Path   string     // below BasePath and percent-encoded, such as "/trace/O-2"
-	Query  url.Values // without the parameter outbox
-	Header http.Header
-	Body   []byte // JSON
+	Method string      `json:"method"`          // default GET
+	Path   string      `json:"path"`            // below BasePath and percent-encoded, such as "/trace/O-2"
+	Query  url.Values  `json:"query,omitempty"` // the parameter outbox is left out
+	Header http.Header `json:"header,omitempty"`
+	Body   []byte      `json:"-"` // JSON
 }
 
 // An Answer is an outbox's response to a [Request], or the reason why there is none.
@@ -32,6 +32,8 @@ type Answer struct {
 	// Reason and Detail are empty if the status is 2xx or 404: an outbox that lacks a record has answered.
 	Reason client.OutboxAnswerReason
 	Detail string // for people, with the remedy
+	// MayHaveRun is true if there is no response, but a server may have received the request.
+	MayHaveRun bool
 }
 
 // Summary returns the answer's entry in the list of outboxes that a merged response carries.

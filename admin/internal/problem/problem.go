@@ -36,6 +36,7 @@ const (
 	CodeCrossSite    = "cross_site"
 	CodeNotFound     = "not_found"
 	CodeNoPath       = "no_such_path"
+	CodeNoOutbox     = "no_such_outbox"
 	CodeMethod       = "method_not_allowed"
 	CodeTransition   = "illegal_transition"
 	CodeConflict     = "conflict"

@@ -69,6 +69,9 @@ func (x *exchange) authenticate(ctx context.Context) *problem.Problem {
 
 // identify sets the actor.
 func (x *exchange) identify(ctx context.Context) *problem.Problem {
+	if caller := callerOf(x.c); caller != nil {
+		return x.identifyCaller(ctx, caller)
+	}
 	if x.s.Cfg.Anonymous {
 		x.actor = access.Actor{Name: "anonymous", Permission: x.op.Permission}
 		return nil

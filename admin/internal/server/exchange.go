@@ -12,6 +12,7 @@ import (
 
 	"github.com/gofiber/fiber/v2"
 
+	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/bucket"
@@ -30,6 +31,7 @@ type exchange struct {
 	s             *Server
 	c             *fiber.Ctx
 	op            *spec.Operation // nil if the request matches no API operation
+	route         route           // set if it is not the operation's usual route
 	pathValues    map[string]string
 	requestID     string
 	actor         access.Actor
@@ -57,7 +59,11 @@ func (s *Server) serve(c *fiber.Ctx) (err error) {
 	default:
 		return x.fail(tooManyRequests(cap(s.inFlight)))
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), s.Cfg.RequestTimeout)
+	timeout := s.Cfg.RequestTimeout
+	if caller := callerOf(c); caller != nil && caller.Timeout > 0 {
+		timeout = min(timeout, caller.Timeout)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	defer x.release()
 	return x.run(ctx)
@@ -90,7 +96,12 @@ func (x *exchange) run(ctx context.Context) error {
 	}
 	x.body = bytes.TrimPrefix(x.c.Request().Body(), []byte(input.BOM)) // read the raw body, because Ctx.Body would decompress it
 	x.canonicalPath()
-	if p := x.admit(ctx); p != nil {
+	var other *client.OutboxInfo
+	p := x.admit(ctx)
+	if p == nil {
+		other, p = x.chooseOutbox(ctx)
+	}
+	if p != nil {
 		if x.op.Method == fiber.MethodGet {
 			return x.fail(p)
 		}
@@ -104,7 +115,11 @@ func (x *exchange) run(ctx context.Context) error {
 		}
 		return x.fail(p)
 	}
+	x.actor.Address = x.c.Context().RemoteIP().String()
 	ctx = withTraceContext(access.WithActor(ctx, x.actor), x.c.Get("traceparent"), x.c.Get("tracestate"))
+	if other != nil {
+		return x.forward(ctx, *other)
+	}
 	if x.op.Method == fiber.MethodGet {
 		return x.perform(ctx)
 	}
@@ -159,7 +174,10 @@ func (x *exchange) admit(ctx context.Context) *problem.Problem {
 
 // perform calls the operation's handler and writes the response.
 func (x *exchange) perform(ctx context.Context) error {
-	done, err := x.s.Operations[x.op.ID](ctx, x)
+	if x.route == nil {
+		x.route = x.s.Operations[x.op.ID]
+	}
+	done, err := x.route(ctx, x)
 	if err != nil {
 		return x.fail(problem.Of(err))
 	}

@@ -19,7 +19,6 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/admin/internal/redact"
 	"jetmesh/outbox"
 )
 
@@ -186,7 +185,7 @@ func (e *export) advance() error {
 	ctx, cancel := context.WithTimeout(access.WithActor(context.Background(), e.actor), e.s.Cfg.RequestTimeout)
 	defer cancel()
 	if e.actor.Token != nil { // check the token for each page, so that revoking it ends the export
-		if _, err := e.s.deps.Tokens.Authenticate(ctx, e.actor.Secret); err != nil {
+		if _, err := e.s.deps.Tokens.Confirm(ctx, e.actor.TokenID); err != nil {
 			return err
 		}
 	}
@@ -203,10 +202,7 @@ func (e *export) readPage(ctx context.Context) error {
 	}
 	page := reflect.ValueOf(e.actor.Redact(listed.Body))
 	items := page.FieldByName("Items")
-	if fields := e.s.deps.Console.HiddenFields; len(fields) > 0 {
-		redact.Payloads(items, fields)
-		e.s.hider.Response(items)
-	}
+	e.s.hide(e.actor, items)
 	for i := range items.Len() {
 		if err := e.format.write(&e.buffer, e.columns, items.Index(i)); err != nil {
 			return fmt.Errorf("admin: export %s: %w", e.name, err)

@@ -16,6 +16,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 	"github.com/valyala/fasthttp"
 
+	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/problem"
 )
 
@@ -61,6 +62,7 @@ func (m *Mount) below(path string) (rest string, ok bool) {
 type hostedRequest struct {
 	*http.Request
 	mount   *Mount
+	caller  *peers.Caller    // set, in place of Request, if an admin server asks
 	stopped <-chan struct{}  // closed when the background work ends
 	refusal *problem.Problem // set if the request must not reach a route
 }
@@ -79,17 +81,8 @@ func hostedOf(c *fiber.Ctx) *hostedRequest {
 // The request's context does not cancel an operation, so a client that disconnects cannot leave an action half done or
 // without its audit entry. RequestTimeout bounds the operation.
 func (m *Mount) Do(r *http.Request) *http.Response {
-	var c fasthttp.RequestCtx
-	c.Init(new(fasthttp.Request), remoteAddr(r.RemoteAddr), nil)
-	for name, values := range r.Header {
-		for _, value := range values {
-			c.Request.Header.Add(name, value)
-		}
-	}
-	c.Request.Header.SetMethod(r.Method)
-	c.Request.Header.SetHost(r.Host)
 	h := &hostedRequest{Request: r, mount: m}
-	c.SetUserValue(hostedKey{}, h)
+	c := newRequestContext(h, r.Method, r.Host, r.RemoteAddr, r.Header)
 	// The parts are set one by one, because parsing would take a path such as //example.com for the host.
 	path, _ := m.below(r.URL.EscapedPath())
 	c.URI().SetPath("/" + strings.TrimPrefix(path, "/"))
@@ -104,8 +97,23 @@ func (m *Mount) Do(r *http.Request) *http.Response {
 			h.refusal = tooManyRequests(cap(m.slots))
 		}
 	}
-	m.handle(&c)
+	m.handle(c)
 	return m.response(&c.Response)
+}
+
+// newRequestContext returns a request without a path, query or body.
+func newRequestContext(h *hostedRequest, method, host, remote string, header http.Header) *fasthttp.RequestCtx {
+	c := new(fasthttp.RequestCtx)
+	c.Init(new(fasthttp.Request), remoteAddr(remote), nil)
+	for name, values := range header {
+		for _, value := range values {
+			c.Request.Header.Add(name, value)
+		}
+	}
+	c.Request.Header.SetMethod(method)
+	c.Request.Header.SetHost(host)
+	c.SetUserValue(hostedKey{}, h)
+	return c
 }
 
 // check returns a problem if the mount cannot serve a request.
@@ -169,7 +177,7 @@ func (m *Mount) response(from *fasthttp.Response) *http.Response {
 	if location := to.Header.Get(fiber.HeaderLocation); strings.HasPrefix(location, "/") {
 		to.Header.Set(fiber.HeaderLocation, m.prefix+location)
 	}
-	if e, ok := from.BodyStream().(*export); ok {
+	if e, ok := from.BodyStream().(io.ReadCloser); ok {
 		to.Body, to.ContentLength = e, -1
 	} else {
 		to.Body, to.ContentLength = io.NopCloser(bytes.NewReader(from.Body())), int64(len(from.Body()))

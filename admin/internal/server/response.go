@@ -11,6 +11,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 	"github.com/google/uuid"
 
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/rawjson"
@@ -56,14 +57,26 @@ func (x *exchange) write(o handler.Out) error {
 	if o.Status != 0 {
 		c.Status(o.Status)
 	}
-	if len(x.s.deps.Console.HiddenFields) == 0 {
+	if len(x.s.deps.HiddenFrom(x.actor)) == 0 {
 		return c.JSON(o.Body)
 	}
 	body := reflect.New(reflect.TypeOf(o.Body)) // an addressable copy, so that its fields can be changed
 	body.Elem().Set(reflect.ValueOf(o.Body))
-	redact.Payloads(body, x.s.deps.Console.HiddenFields)
-	x.s.hider.Response(body)
+	x.s.hide(x.actor, body)
 	return c.JSON(body.Interface())
+}
+
+// hide masks the fields that are hidden from an actor, in payloads and in texts that quote them.
+func (s *Server) hide(actor access.Actor, v reflect.Value) {
+	fields, hider := s.deps.HiddenFrom(actor), s.hider
+	if len(fields) == 0 {
+		return
+	}
+	if len(actor.HiddenFields) > 0 {
+		hider = redact.NewTextHider(fields)
+	}
+	redact.Payloads(v, fields)
+	hider.Response(v)
 }
 
 // fail sends an error response.

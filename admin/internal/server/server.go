@@ -65,6 +65,8 @@ type Server struct {
 	Refusals   *audit.Refusals // logs the refused requests of unauthenticated callers
 	hider      redact.TextHider
 
+	inAllOutboxes map[string]route // the routes for outbox=*
+
 	inFlight chan struct{} // one slot per request in progress
 	maxBody  int
 	bodies   *semaphore.Weighted // the memory budget that large request bodies share
@@ -89,6 +91,8 @@ func New(cfg Config) (*Server, error) {
 	maxPayload := cmp.Or(d.Mesh.Conn().MaxPayload(), 8<<20) // while NATS is unreachable, assume the largest recommended limit
 	// A body has room for a payload in base64, and 256 KiB for the other fields.
 	s.maxBody = max(maxActionBody, int(maxPayload)*4/3+256<<10)
+	s.inAllOutboxes = cfg.Handlers.inAllOutboxes()
+	d.Peers.Handle, d.Peers.MaxBody = s.peerHandler(), s.maxBody
 	return s, nil
 }
 
@@ -97,7 +101,7 @@ func (s *Server) Collector() prometheus.Collector { return s.metrics }
 
 // Loops returns the background work that the server depends on. Each function runs until its context ends.
 func (s *Server) Loops() []func(context.Context) error {
-	loops := []func(context.Context) error{s.markRunning, s.Refusals.Run, s.logins.Run}
+	loops := []func(context.Context) error{s.markRunning, s.Refusals.Run, s.logins.Run, s.deps.Peers.Run}
 	if s.Cfg.OIDC != nil {
 		loops = append(loops, s.Cfg.OIDC.Run)
 	}

@@ -7,12 +7,10 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/peers"
 )
 
-const (
-	registerInterval = time.Minute
-	registrationTTL  = 10 * time.Minute
-)
+const registerInterval = time.Minute
 
 // Register stores this outbox's id and console URL in the bucket about once a minute, for the admin servers of other
 // databases.
@@ -33,12 +31,12 @@ func (c *Cache) Register(ctx context.Context, snap *Snapshot) {
 		return
 	}
 	own := client.Outbox{Source: snap.Relay.Source, ConsoleUrl: c.deps.Console.URL, SeenAt: time.Now().UTC(), Name: c.deps.Outbox.Name}
-	data, err := json.Marshal(own)
+	data, err := json.Marshal(peers.Registration{Outbox: own, Answers: true})
 	if err == nil {
 		key := handler.OutboxKey + own.Source
 		var revision uint64
 		if _, revision, _, err = c.deps.Bucket.Get(ctx, key); err == nil {
-			_, err = c.deps.Bucket.Put(ctx, key, data, revision, registrationTTL) // if two servers write at once, either write is enough
+			_, err = c.deps.Bucket.Put(ctx, key, data, revision, peers.RegistrationTTL) // if two servers write at once, either write is enough
 		}
 	}
 	if err != nil {

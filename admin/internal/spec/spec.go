@@ -76,6 +76,7 @@ func Load(document []byte) (*Spec, error) {
 	if err := yaml.Unmarshal(document, &tree); err != nil {
 		return nil, fmt.Errorf("admin: read openapi.yaml: %w", err)
 	}
+	addOutboxParameter(tree)
 	text, err := json.Marshal(tree)
 	if err != nil {
 		return nil, fmt.Errorf("admin: read openapi.yaml: %w", err)
@@ -134,6 +135,25 @@ func Load(document []byte) (*Spec, error) {
 		return strings.Compare(a.Path+a.Method, b.Path+b.Method)
 	})
 	return s, nil
+}
+
+// OutboxParameter names the outbox that runs an operation.
+const OutboxParameter = "outbox"
+
+// addOutboxParameter gives every operation the parameter outbox, except those of the session, whose cookie belongs to
+// one server. The file does not repeat it, so that the generated parameter types do not have it.
+func addOutboxParameter(tree any) {
+	root, _ := tree.(map[string]any)
+	paths, _ := root["paths"].(map[string]any)
+	for path, item := range paths {
+		methods, _ := item.(map[string]any)
+		for _, method := range methods {
+			if op, ok := method.(map[string]any); ok && !strings.HasSuffix(path, "/session") {
+				parameters, _ := op["parameters"].([]any)
+				op["parameters"] = append(parameters, map[string]any{"$ref": "#/components/parameters/InOutbox"})
+			}
+		}
+	}
 }
 
 // newCompiler returns a schema compiler that validates formats and loads no external schemas.

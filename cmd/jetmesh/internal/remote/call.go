@@ -100,7 +100,7 @@ func NewClient(s *settings.Settings, transport http.RoundTripper) (*client.Clien
 	if s.Admin.Timeout < 0 {
 		return nil, settings.NewUsageError(fmt.Errorf("%s must not be negative", s.Origin("admin-timeout")))
 	}
-	c, err := client.New(client.Config{URL: s.Admin.URL, Token: token, Timeout: s.Admin.Timeout, Transport: transport})
+	c, err := client.New(client.Config{URL: s.Admin.URL, Token: token, Timeout: s.Admin.Timeout, Transport: transport, Outbox: s.Admin.Outbox})
 	if invalid, ok := errors.AsType[*client.Error](err); ok {
 		field := invalid.Errors[0]
 		return nil, settings.NewUsageError(fmt.Errorf("%s %s", map[string]string{"URL": "--admin-url", "Token": "the token"}[field.Field], field.Detail))

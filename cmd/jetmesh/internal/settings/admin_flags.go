@@ -9,6 +9,7 @@ import (
 // adminFlags holds the flags of commands that call the admin API.
 type adminFlags struct {
 	URL, Token, TokenFile string
+	Outbox                string
 	Timeout               time.Duration
 	Output                OutputFormat
 }
@@ -20,6 +21,7 @@ func (a *adminFlags) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.URL, AdminURLFlag, "http://127.0.0.1:8080", "the admin server (JETMESH_ADMIN_URL)")
 	flags.StringVar(&a.Token, "token", "", "admin API token; prefer JETMESH_TOKEN, since other users can see command lines")
 	flags.StringVar(&a.TokenFile, "token-file", "", "file that holds the token (JETMESH_TOKEN_FILE)")
+	flags.StringVar(&a.Outbox, "outbox", "", "name of the outbox to work in (default: the admin server's own)")
 	flags.DurationVar(&a.Timeout, "admin-timeout", 0, "timeout of a request, including retries (default 30s)")
 	a.Output.registerFlag(flags)
 }

@@ -1,0 +1,334 @@
+package peers
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/clip"
+	"jetmesh/internal/jsx/streamread"
+)
+
+// Keys in the bucket mesh-admin. Earlier releases read outbox.*, which matches only registrations.
+const (
+	registrationKey = "outbox."
+	entryKey        = "outbox.entry."
+	secretKey       = "outbox.peers.key"
+)
+
+const (
+	// RegistrationTTL is how long a [Registration] counts.
+	RegistrationTTL = 10 * time.Minute
+	contactLifetime = 10 * time.Second // how long the result of a request or ping stands for a server's state
+	pingTimeout     = 300 * time.Millisecond
+	startPatience   = 2 * time.Second // how long a request waits for a server that has just started
+	noDirectory     = "the directory of outboxes was not read yet, because NATS does not answer: try again"
+)
+
+// An entry is an outbox's announcement. It stays until the outbox is retired. It is stored; keep its JSON.
+type entry struct {
+	Source     string    `json:"source"`
+	Former     []string  `json:"former,omitempty"` // other ids of this outbox
+	Name       string    `json:"name,omitempty"`   // the name that people chose
+	Database   string    `json:"database"`         // "database.schema"
+	ConsoleURL string    `json:"consoleUrl,omitempty"`
+	Version    string    `json:"version"`
+	Denied     bool      `json:"denied,omitempty"`
+	Since      time.Time `json:"since"` // when the outbox first claimed its name
+	At         time.Time `json:"at"`
+}
+
+// A Registration is the document that admin servers of every release renew once a minute.
+type Registration struct {
+	client.Outbox
+	Answers bool `json:"answers,omitempty"` // false in releases that answer no other admin server
+}
+
+// The directory is a server's copy of the announcements.
+type directory struct {
+	loaded chan struct{} // closed when the bucket has been read once
+
+	mu       sync.Mutex
+	docs     documents
+	contacts map[string]contact
+}
+
+type documents struct {
+	entries       map[string]entry
+	registrations map[string]Registration
+	hasKey        bool
+}
+
+// A contact is the last result of asking an outbox.
+type contact struct {
+	at       time.Time
+	answered bool
+}
+
+func (d *documents) apply(name string, data []byte) {
+	if name == secretKey {
+		d.hasKey = parseKey(data) != nil
+	} else if source, ok := strings.CutPrefix(name, entryKey); ok {
+		applyJSON(d.entries, source, data)
+	} else if source := strings.TrimPrefix(name, registrationKey); !strings.Contains(source, ".") {
+		applyJSON(d.registrations, source, data)
+	}
+}
+
+func applyJSON[T any](to map[string]T, source string, data []byte) {
+	var v T
+	if json.Unmarshal(data, &v) != nil {
+		delete(to, source)
+		return
+	}
+	to[source] = v
+}
+
+func (p *Peers) followDirectory(ctx context.Context) {
+	d := &p.directory
+	var reading *documents // collects a full reload, and then replaces the copy
+	p.bucket.Follow(ctx, registrationKey+">", func(name string, data []byte) {
+		if name == secretKey {
+			if k := parseKey(data); k != nil {
+				p.key.Store(k)
+			}
+		}
+		if reading != nil {
+			reading.apply(name, data)
+			return
+		}
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.docs.apply(name, data)
+		if strings.HasPrefix(name, entryKey) { // a server has started, so an earlier failure says nothing
+			delete(d.contacts, strings.TrimPrefix(name, entryKey))
+		}
+	}, streamread.Follower{
+		PollInterval: 10 * time.Second,
+		OnBegin: func() {
+			reading = &documents{entries: map[string]entry{}, registrations: map[string]Registration{}}
+		},
+		OnCaughtUp: func(streamread.Moment) {
+			if reading == nil {
+				return
+			}
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.docs, reading = *reading, nil
+			closeOnce(d.loaded)
+			wake(p.changed)
+			wake(p.relays.wake)
+		},
+		OnError: func(err error) { p.log.Debug().Err(err).Msg("cannot watch the directory of outboxes") },
+	})
+}
+
+// awaitDirectory waits briefly for a server that has just started. It reports whether the directory is known.
+func (p *Peers) awaitDirectory(ctx context.Context) bool {
+	if p.cfg.Mesh.Conn().IsConnected() {
+		ctx, cancel := context.WithTimeout(ctx, startPatience)
+		defer cancel()
+		for _, step := range []chan struct{}{p.directory.loaded, p.relays.sampled, p.listening} {
+			select {
+			case <-step:
+			case <-ctx.Done():
+			}
+		}
+	}
+	return isClosed(p.directory.loaded)
+}
+
+func (d *directory) entry(source string) (e entry, found bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e, found = d.docs.entries[source]
+	return e, found
+}
+
+func (d *directory) announced(source string) bool {
+	_, found := d.entry(source)
+	return found
+}
+
+func (d *directory) noteContact(source string, answered bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.contacts == nil {
+		d.contacts = map[string]contact{}
+	}
+	d.contacts[source] = contact{time.Now(), answered}
+}
+
+func (d *directory) adminState(source string) client.OutboxInfoAdmin {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e, announced := d.docs.entries[source]
+	last, asked := d.contacts[source]
+	r, registered := d.docs.registrations[source]
+	switch {
+	case announced && (last.answered || !asked && !e.Denied):
+		return client.OutboxAdminRunning
+	case registered && !r.Answers && time.Since(r.SeenAt) < RegistrationTTL && r.SeenAt.After(e.At):
+		return client.OutboxAdminOutdated
+	case e.Denied:
+		return client.OutboxAdminDenied
+	case announced || registered:
+		return client.OutboxAdminStopped
+	}
+	return client.OutboxAdminNone
+}
+
+// known returns the outboxes that the server knows of, sorted by name. It sends no request.
+func (p *Peers) known() []client.OutboxInfo {
+	p.directory.mu.Lock()
+	entries, registrations := maps.Clone(p.directory.docs.entries), maps.Clone(p.directory.docs.registrations)
+	p.directory.mu.Unlock()
+	if entries == nil {
+		entries = map[string]entry{}
+	}
+	own := p.ownEntry(entries)
+	entries[own.Source] = own
+	for source, r := range registrations {
+		if _, has := entries[source]; !has && time.Since(r.SeenAt) < RegistrationTTL {
+			entries[source] = entry{Source: source, Database: r.Name, ConsoleURL: r.ConsoleUrl}
+		}
+	}
+	relays := p.relays.states()
+	for source, relay := range relays {
+		if _, has := entries[source]; !has {
+			entries[source] = entry{Source: source, Database: relay.database}
+		}
+	}
+	for _, e := range slices.Collect(maps.Values(entries)) {
+		for _, former := range e.Former {
+			if former != own.Source {
+				delete(entries, former)
+			}
+		}
+	}
+	list := make([]client.OutboxInfo, 0, len(entries))
+	for source, name := range uniqueNames(entries) {
+		e, relay := entries[source], relays[source]
+		o := client.OutboxInfo{
+			Name: name, Source: source, Database: e.Database, Own: source == own.Source, Version: e.Version, ConsoleUrl: e.ConsoleURL,
+			Admin: p.directory.adminState(source), AdminSeenAt: e.At, Relay: cmp.Or(relay.state, client.OutboxRelayUnknown),
+		}
+		if seen := registrations[source].SeenAt; seen.After(e.At) {
+			o.AdminSeenAt = seen
+		}
+		if o.Relay == client.OutboxRelaySilent {
+			o.RelaySeenAt = relay.activeAt
+		}
+		if o.Own {
+			o.Admin = client.OutboxAdminRunning
+		}
+		list = append(list, o)
+	}
+	slices.SortFunc(list, func(a, b client.OutboxInfo) int { return strings.Compare(a.Name, b.Name) })
+	return list
+}
+
+// Name returns the name of this server's outbox.
+func (p *Peers) Name() string {
+	list := p.known()
+	return list[slices.IndexFunc(list, func(o client.OutboxInfo) bool { return o.Own })].Name
+}
+
+// Names returns the name of each known outbox by its source id. It sends no request.
+func (p *Peers) Names() map[string]string {
+	names := map[string]string{}
+	for _, o := range p.known() {
+		names[o.Source] = o.Name
+	}
+	return names
+}
+
+// List returns the mesh's outboxes by name, this server's among them. It pings the admin servers whose state is not
+// known. While NATS is unreachable, it returns the last known list.
+func (p *Peers) List(ctx context.Context) ([]client.OutboxInfo, error) {
+	if !p.awaitDirectory(ctx) {
+		return nil, problem.New(503, problem.CodeUnavailable, noDirectory).WithHeader("Retry-After", "1")
+	}
+	p.relays.hurry()
+	var wg sync.WaitGroup
+	for _, o := range p.known() {
+		p.directory.mu.Lock()
+		last := p.directory.contacts[o.Source]
+		p.directory.mu.Unlock()
+		// A ping that nobody receives costs next to nothing, so a server that is back shows at once.
+		if !o.Own && p.directory.announced(o.Source) && !p.denied.Load() && (!last.answered || time.Since(last.at) > contactLifetime) {
+			wg.Go(func() { p.ping(ctx, o.Source) })
+		}
+	}
+	wg.Wait()
+	return p.known(), nil
+}
+
+// ping notes whether an admin server listens for an outbox. One that is slow to respond does.
+func (p *Peers) ping(ctx context.Context, source string) {
+	c := p.converse(nil, p.askSubject(source))
+	defer c.close()
+	if p.cfg.Mesh.Conn().PublishRequest(c.other, c.own, nil) != nil {
+		return
+	}
+	select {
+	case msg := <-c.mail:
+		p.directory.noteContact(source, !noResponders(msg))
+	case <-time.After(pingTimeout):
+		if p.directory.adminState(source) == client.OutboxAdminRunning {
+			p.directory.noteContact(source, true)
+		}
+	case <-ctx.Done():
+	}
+}
+
+// Find returns the outbox with a name or id, or a 404 problem that lists the names.
+func (p *Peers) Find(ctx context.Context, outbox string) (client.OutboxInfo, error) {
+	loaded := p.awaitDirectory(ctx)
+	var names []string
+	for _, o := range p.known() {
+		e, _ := p.directory.entry(o.Source)
+		if o.Name == outbox || outbox != "" && o.Source == outbox || slices.Contains(e.Former, outbox) {
+			return o, nil
+		}
+		names = append(names, o.Name)
+	}
+	if !loaded {
+		return client.OutboxInfo{}, problem.New(503, problem.CodeUnavailable, noDirectory).WithHeader("Retry-After", "1")
+	}
+	detail := fmt.Sprintf("the mesh has no outbox %.80q; it has %s", outbox, clip.Text(strings.Join(names, ", "), 500))
+	return client.OutboxInfo{}, problem.New(404, problem.CodeNoOutbox, detail).WithField("outbox", "is not the name of an outbox")
+}
+
+// Forget removes an outbox's announcements. A running admin server announces it again, and it stays listed while its
+// durable exists.
+func (p *Peers) Forget(ctx context.Context, source string) error {
+	for _, name := range []string{entryKey + source, registrationKey + source} {
+		if err := p.remove(ctx, name); err != nil {
+			return err
+		}
+	}
+	p.relays.sample(ctx, p)
+	return nil
+}
+
+func (p *Peers) remove(ctx context.Context, name string) error {
+	_, revision, found, err := p.bucket.Get(ctx, name)
+	if err == nil && found {
+		err = p.bucket.Remove(ctx, name, revision)
+	}
+	if err == nil {
+		p.directory.mu.Lock()
+		defer p.directory.mu.Unlock()
+		p.directory.docs.apply(name, nil)
+	}
+	return err
+}

@@ -1,0 +1,54 @@
+package peers
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// NamePattern matches the names that people may choose for an outbox.
+var NamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
+
+// uniqueNames returns each outbox's name by its source id. Of two outboxes that want one name, a chosen name beats a
+// database's, and an earlier claim a later one. The other outbox adds its schema, or else the end of its id. All
+// servers come to the same result.
+func uniqueNames(entries map[string]entry) map[string]string {
+	rank := func(e entry) int {
+		switch {
+		case e.Name != "":
+			return 0
+		case !e.Since.IsZero():
+			return 1
+		}
+		return 2
+	}
+	names, holders := map[string]string{}, map[string]entry{}
+	for _, e := range slices.SortedFunc(maps.Values(entries), func(a, b entry) int {
+		return cmp.Or(rank(a)-rank(b), a.Since.Compare(b.Since), strings.Compare(a.Source, b.Source))
+	}) {
+		wanted := e.wantedName()
+		short := e.Source[max(len(e.Source)-6, 0):] // the start of an id may be a timestamp
+		candidates := []string{wanted, wanted + "-" + short, wanted + "-" + e.Source}
+		if wanted == "" {
+			candidates = []string{"outbox-" + short, "outbox-" + e.Source}
+		} else if e.Name == "" && holders[wanted].Database != e.Database {
+			candidates = slices.Insert(candidates, 1, e.Database)
+		}
+		for _, name := range candidates {
+			if _, taken := holders[name]; !taken {
+				holders[name] = e
+				names[e.Source] = name
+				break
+			}
+			names[e.Source] = e.Source
+		}
+	}
+	return names
+}
+
+// wantedName returns the chosen name or the database's, or "" if neither is known.
+func (e entry) wantedName() string {
+	return cmp.Or(e.Name, e.Database[:max(strings.LastIndex(e.Database, "."), 0)])
+}

@@ -1,0 +1,25 @@
+package peers
+
+import (
+	"maps"
+	"testing"
+	"time"
+)
+
+func TestOutboxesGetUniqueNames(t *testing.T) {
+	entries, want := map[string]entry{}, map[string]string{}
+	for name, e := range map[string]entry{
+		"app":           {Source: "id-000002", Database: "app.mesh", Since: time.Unix(1, 0)},
+		"app-000001":    {Source: "id-000001", Database: "app.mesh", Since: time.Unix(2, 0)},
+		"app-000000":    {Source: "id-000000", Database: "app.mesh"}, // of an earlier release
+		"app.jobs":      {Source: "id-000003", Database: "app.jobs", Since: time.Unix(3, 0)},
+		"shop":          {Source: "id-000004", Database: "postgres.mesh", Name: "shop", Since: time.Unix(9, 0)},
+		"shop.mesh":     {Source: "id-000005", Database: "shop.mesh", Since: time.Unix(1, 0)},
+		"outbox-000006": {Source: "id-000006"},
+	} {
+		entries[e.Source], want[e.Source] = e, name
+	}
+	if got := uniqueNames(entries); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
