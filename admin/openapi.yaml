@@ -2198,7 +2198,7 @@ paths:
       x-permission: outbox:event:view
       parameters:
         - {$ref: '#/components/parameters/TraceKey'}
-        - {name: traceId, in: query, description: 'also show this trace; may be repeated. With outbox=*, naming the id''s traces saves a round of requests', schema: {type: array, minItems: 1, maxItems: 10, items: {type: string, minLength: 1, maxLength: 128}}}
+        - {$ref: '#/components/parameters/TraceIds'}
       responses:
         '200':
           description: "The steps, depth first"
@@ -2284,6 +2284,7 @@ components:
     AggregateType: {name: aggregateType, in: query, schema: {type: string, minLength: 1, maxLength: 256}}
     AggregateId: {name: aggregateId, in: query, schema: {type: string, minLength: 1, maxLength: 256}}
     IdempotencyKey: {name: idempotencyKey, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
+    TraceIds: {name: traceId, in: query, description: 'also show this trace; may be repeated. With outbox=*, naming the id''s traces saves a round of requests', schema: {type: array, minItems: 1, maxItems: 10, items: {type: string, minLength: 1, maxLength: 128}}}
     TraceId: {name: traceId, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
     CreatedFrom: {name: createdFrom, in: query, description: inclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     CreatedTo: {name: createdTo, in: query, description: exclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}

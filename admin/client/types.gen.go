@@ -3428,6 +3428,9 @@ type Tenant = string
 // TraceId defines model for TraceId.
 type TraceId = string
 
+// TraceIds defines model for TraceIds.
+type TraceIds = []string
+
 // TraceKey defines model for TraceKey.
 type TraceKey = string
 
@@ -4069,7 +4072,7 @@ type SetTopicRetentionParams struct {
 // TraceTreeParams defines parameters for TraceTree.
 type TraceTreeParams struct {
 	// TraceId also show this trace; may be repeated. With outbox=*, naming the id's traces saves a round of requests
-	TraceId []string `form:"traceId,omitempty" json:"traceId,omitempty,omitzero"`
+	TraceId TraceIds `form:"traceId,omitempty" json:"traceId,omitempty,omitzero"`
 }
 
 // SearchWebhookDeliveriesParams defines parameters for SearchWebhookDeliveries.
