@@ -1,0 +1,153 @@
+package flow_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/engine/flowstore"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/saga"
+	"jetmesh/saga/flow"
+)
+
+func TestBarrierFunctionInEachOrder(t *testing.T) {
+	w := databaseOnly(t)
+	for ops, want := range map[string]string{
+		"forward forward compensate compensate forward": "[true false true false false]",
+		"compensate forward compensate":                 "[false false false]",
+	} {
+		key := saga.Key{Saga: uuid.NewString(), Seq: 1}.String()
+		var got []bool
+		for op := range strings.FieldsSeq(ops) {
+			got = append(got, query[bool](w, `select mesh.flow_barrier($1, $2)`, key, op))
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("%s: got %v, want %s", ops, got, want)
+		}
+	}
+	if _, err := w.Pool.Exec(t.Context(), `select mesh.flow_barrier('order-1/1', 'forward')`); err == nil || !strings.Contains(err.Error(), "flow-key") {
+		t.Errorf("a malformed key: got %v, want an error that names the header", err)
+	}
+	w.exec(`update mesh.barrier set created_at = now() - interval '29 days'`)
+	if n, err := (saga.Participant{DB: w.Pool}).Purge(t.Context(), 0); n != 4 || err != nil {
+		t.Errorf("purged %d rows, %v, want 4", n, err)
+	}
+}
+
+// as returns the world as a new role sees it, after the statements have run with the role in place of ROLE.
+func (w *world) as(statements string) *world {
+	role := "r" + strings.ReplaceAll(uuid.NewString(), "-", "")
+	w.exec(strings.ReplaceAll(`create role ROLE login password 'x'; grant all on effect, effect_n_seq to ROLE;`+statements, "ROLE", role))
+	w.t.Cleanup(func() {
+		if _, err := w.Pool.Exec(context.Background(), `drop owned by `+role+`; drop role `+role); err != nil {
+			w.t.Error(err)
+		}
+	})
+	env := *w.Env
+	env.Pool = pgtest.Reopen(w.t, w.Pool, func(c *pgx.ConnConfig) { c.User, c.Password = role, "x" })
+	return &world{&env, w.t, flowstore.Store{DB: env.Pool}}
+}
+
+func TestGrantsSufficeAsDocumentedAndAsMigrated(t *testing.T) {
+	page, err := os.ReadFile("../../docs/security.md")
+	migration, err2 := os.ReadFile("../../outbox/migrations/0024_flow.up.sql")
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	for name, then := range map[string]string{
+		"documented": "",
+		"migrated":   `revoke all on mesh.flow, mesh.flow_dropped from ROLE;` + strings.ReplaceAll(string(migration), "{{schema}}", "mesh"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, def := newWorld(t), define(chargeStep, shippedStep)
+			grants := func(user string) (all string) {
+				for line := range strings.Lines(string(page)) {
+					if grant, _, found := strings.Cut(line, " to "+user+";"); found && strings.HasPrefix(grant, "grant ") {
+						all += grant + " to ROLE;"
+					}
+				}
+				return all + then
+			}
+			app, operator := w.as(grants("app")), w.as(grants("operator"))
+			w.Handle(append(app.participants(), def.Subscription(app.Pool))...)
+			app.start(def, "A", "book")
+			w.deliver(answer("B", flowstate.TypeReplied, "", `{}`))
+			operator.await("A", "running shipped")
+			operator.act("A", flowstate.ActionUndo)
+			w.await("A", "undone")
+			w.fire("A")
+			w.await("A", "")
+		})
+	}
+}
+
+func TestStartOnAnOlderSchemaSaysToMigrate(t *testing.T) {
+	w := databaseOnly(t)
+	w.exec(`drop table mesh.flow`)
+	err := w.inTx(func(tx pgx.Tx) error { return flow.Start(t.Context(), tx, define(chargeStep), "A", order{}) })
+	if err == nil || !strings.Contains(err.Error(), "jetmesh migrate up") {
+		t.Errorf("got %v, want the advice to migrate", err)
+	}
+	if ok, err := w.store.Readable(t.Context()); ok || err != nil {
+		t.Errorf("Readable: got %v, %v, want false", ok, err)
+	}
+}
+
+func TestFlowsAreListedAndCounted(t *testing.T) {
+	w, def := databaseOnly(t), define(chargeStep)
+	other := def
+	other.Name = "return"
+	for _, id := range []string{"A", "B", "C"} {
+		w.start(def, id, "book")
+		w.start(other, id, "book")
+	}
+	w.act("B", flowstate.ActionErase)
+	w.exec(`update mesh.flow set due_at = now() - interval '1 hour' where aggregate_id = 'C'`)
+	for want, f := range map[string]flowstore.Filter{
+		"rC oC rB oB rA oA": {},
+		"rC rB rA":          {Definition: "return"},
+		"oC oA":             {Definition: "order", States: []flowstate.State{flowstate.Running}},
+		"rA oA":             {AggregateID: "A"},
+		"oA":                {TraceID: w.row("A").TraceID},
+		"oB":                {HasProblem: true},
+		"rC oC":             {OverdueBy: time.Minute},
+		"":                  {AggregateID: "\x00\xff"},
+	} {
+		var got []string
+		for cursor, more := "", true; more; more = cursor != "" {
+			page, next, err := w.store.List(t.Context(), f, 2, cursor)
+			w.check(err)
+			for _, r := range page {
+				got = append(got, r.Definition[:1]+r.AggregateID)
+			}
+			cursor = next
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%+v: got %v, want %s", f, got, want)
+		}
+	}
+	counts, err := w.store.Counts(t.Context(), 2)
+	w.check(err)
+	got := ""
+	for _, c := range counts {
+		if c.Flows > 0 {
+			got += fmt.Sprint(c)
+		}
+	}
+	if want := "{order dead 1}{order running 2}{return running 2}"; got != want {
+		t.Errorf("got the counts %s, want %s", got, want)
+	}
+	stale := flowstore.Action{Name: flowstate.ActionResolve, IfVersion: 1}
+	if _, err := w.store.Act(t.Context(), w.row("B").ID, stale); !errors.Is(err, flowstore.ErrChanged) {
+		t.Errorf("an action on an older version: got %v, want ErrChanged", err)
+	}
+}
