@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/bulk"
+	"jetmesh/admin/internal/flowops"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/hooktaps"
 	"jetmesh/admin/internal/oidclogin"
@@ -109,9 +110,11 @@ func (a *Admin) newHandlers() server.Handlers {
 		Bulk:     &bulk.Handlers{Deps: a.deps},
 		Webhooks: hooks,
 		Topics:   &topicops.Handlers{Deps: a.deps},
+		Flows:    &flowops.Handlers{Deps: a.deps},
 		Trace:    &trace.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Overview: overview.New(a.deps, snapshots, a.log),
 	}
+	snapshots.OnRefresh(h.Flows.Observe)
 	a.loops = append(h.Overview.Loops(), snapshots.Run)
 	return h
 }

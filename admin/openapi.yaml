@@ -955,6 +955,153 @@ paths:
         '412': {$ref: '#/components/responses/Problem'}
         '413': {$ref: '#/components/responses/Problem'}
         '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/flows:
+    get:
+      operationId: listFlows
+      tags: [sagas]
+      summary: "A page of flows, newest first. A flow is a saga that sends requests and waits for replies"
+      x-permission: outbox:saga:view
+      parameters:
+        - {$ref: '#/components/parameters/Limit'}
+        - {$ref: '#/components/parameters/Cursor'}
+        - {$ref: '#/components/parameters/StateOfFlow'}
+        - {$ref: '#/components/parameters/FlowName'}
+        - {$ref: '#/components/parameters/AggregateId'}
+        - {$ref: '#/components/parameters/TraceId'}
+      responses:
+        '200':
+          description: "The page"
+          content: {application/json: {schema: {$ref: '#/components/schemas/FlowPage'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/flows/{id}:
+    get:
+      operationId: getFlow
+      tags: [sagas]
+      summary: "A flow with its steps and history. Its data also needs the permission outbox:event:view"
+      x-permission: outbox:saga:view
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+      responses:
+        '200':
+          description: "The flow"
+          headers: {ETag: {$ref: '#/components/headers/ETag'}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/FlowDetail'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/flows/{id}/retry:
+    post:
+      operationId: retryFlow
+      tags: [sagas]
+      summary: "Send a flow's current request or undo again with a new deadline, or repeat the function that failed"
+      x-permission: outbox:saga:replay
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IfMatch'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: false
+        content: {application/json: {schema: {$ref: '#/components/schemas/Action'}}}
+      responses:
+        '200':
+          description: "The flow afterwards"
+          headers: {ETag: {$ref: '#/components/headers/ETag'}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/FlowDetail'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '412': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/flows/{id}/undo:
+    post:
+      operationId: undoFlow
+      tags: [sagas]
+      summary: "Undo the steps of an unfinished flow, the current one included"
+      x-permission: outbox:saga:undo
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IfMatch'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/FlowDecision'}}}
+      responses:
+        '200':
+          description: "The flow afterwards"
+          headers: {ETag: {$ref: '#/components/headers/ETag'}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/FlowDetail'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '412': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/flows/{id}/skip-undo:
+    post:
+      operationId: skipFlowUndo
+      tags: [sagas]
+      summary: "Skip the undo of which a flow died, and undo the earlier steps"
+      x-permission: outbox:saga:skip
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IfMatch'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/FlowDecision'}}}
+      responses:
+        '200':
+          description: "The flow afterwards"
+          headers: {ETag: {$ref: '#/components/headers/ETag'}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/FlowDetail'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '412': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/flows/{id}/resolve:
+    post:
+      operationId: resolveFlow
+      tags: [sagas]
+      summary: "Close a dead flow. Nothing more is sent, and neither Done nor Undone runs"
+      x-permission: outbox:saga:skip
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IfMatch'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/FlowDecision'}}}
+      responses:
+        '200':
+          description: "The flow afterwards"
+          headers: {ETag: {$ref: '#/components/headers/ETag'}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/FlowDetail'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '412': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/dead-letters:
     get:
       operationId: listDeadLetters
@@ -2277,6 +2424,8 @@ components:
     SortOfEvents: {name: sort, in: query, description: 'created: the newest event first; failed: the latest failure first', schema: {type: string, enum: [created, failed], default: created}}
     StatusOfCommand: {name: status, in: query, schema: {$ref: '#/components/schemas/CommandStatus'}}
     OutcomeOfSaga: {name: outcome, in: query, schema: {$ref: '#/components/schemas/SagaOutcome'}}
+    StateOfFlow: {name: state, in: query, schema: {$ref: '#/components/schemas/FlowFilter'}}
+    FlowName: {name: name, in: query, description: of the definition, schema: {type: string, minLength: 1, maxLength: 64}}
     SagaName: {name: name, in: query, description: of what is executed, schema: {type: string, minLength: 1, maxLength: 256}}
     Consumer: {name: consumer, in: query, schema: {type: string, minLength: 1, maxLength: 64}}
     EventType: {name: eventType, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
@@ -2798,6 +2947,82 @@ components:
       properties:
         step: {type: integer, minimum: 1, maximum: 1000, description: 1 is the first}
         reason: {type: string, maxLength: 1024}
+    FlowState:
+      type: string
+      enum: [running, undoing, done, undone, dead, resolved]
+      x-enum-varnames: [FlowRunning, FlowUndoing, FlowDone, FlowUndone, FlowDead, FlowResolved]
+    FlowFilter:
+      type: string
+      description: 'A state; or stalled, for running or undoing flows with a problem; or overdue'
+      enum: [running, undoing, done, undone, dead, resolved, stalled, overdue]
+      x-enum-varnames: [FlowsRunning, FlowsUndoing, FlowsDone, FlowsUndone, FlowsDead, FlowsResolved, FlowsStalled, FlowsOverdue]
+    Flow:
+      type: object
+      required: [id, name, aggregateType, aggregateId, state, createdAt, since]
+      properties:
+        id: {type: string}
+        name: {type: string, description: of its definition}
+        aggregateType: {type: string}
+        aggregateId: {type: string, description: the id with which it was started}
+        traceId: {type: string}
+        state: {$ref: '#/components/schemas/FlowState'}
+        step: {type: string, description: 'the step that it waits for, undoes, or died of'}
+        since: {type: string, format: date-time, description: 'when it began to wait for its step or undo, died, or finished'}
+        dueAt: {type: string, format: date-time, description: 'its deadline, or the next attempt of a stalled flow'}
+        overdue: {type: boolean, description: dueAt passed more than 5 minutes ago}
+        cause: {type: string, description: why it began to undo}
+        problem: {type: string, description: 'why it is stalled or dead: unknown_step, code_failed, undo_timed_out, undo_refused, undo_too_old or erased'}
+        error: {type: string, description: explains the problem}
+        createdAt: {type: string, format: date-time}
+    FlowStep:
+      type: object
+      required: [name, status]
+      properties:
+        name: {type: string}
+        status: {type: string, description: 'pending, waiting, answered, done, refused, unknown (no answer came), undoing, undone or skipped'}
+        awaits: {type: string, description: 'the awaited event type; absent for a request'}
+        consumer: {type: string, description: of a request that was sent}
+        undoType: {type: string, description: 'the event type that undoes a request that was sent'}
+        startedAt: {type: string, format: date-time}
+    FlowEntry:
+      type: object
+      required: [at, kind, summary]
+      properties:
+        at: {type: string, format: date-time}
+        kind:
+          type: string
+          description: >-
+            Progress: started, asked, awaiting, replied, arrived, kept, refused, timed_out, undo_asked, undo_replied, stalled.
+            Ignored messages: duplicate, late, foreign. Operators: retry, undo, skip, resolve, erased. Ends: done, undone, dead, resolved
+        step: {type: string}
+        summary: {type: string}
+        eventId: {type: string, description: the reply or awaited event}
+        actor: {type: string, description: the operator}
+    FlowDetail:
+      allOf:
+        - {$ref: '#/components/schemas/Flow'}
+        - type: object
+          required: [steps, history, actions]
+          properties:
+            steps: {type: array, items: {$ref: '#/components/schemas/FlowStep'}}
+            history: {type: array, description: oldest first, items: {$ref: '#/components/schemas/FlowEntry'}}
+            omitted: {type: integer, description: entries that the history did not keep}
+            actions: {type: array, description: 'those of retry, undo, skip and resolve that its state allows', items: {type: string}}
+            payload: {x-go-type: json.RawMessage, description: 'the flow''s data'}
+            erased: {type: boolean}
+            withheld: {type: string, description: 'the missing permission. Without outbox:event:view the data is left out; without outbox:saga:view also cause, error and history'}
+    FlowPage:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Flow'}}
+        nextCursor: {type: string, description: 'absent: the last page'}
+    FlowDecision:
+      type: object
+      additionalProperties: false
+      required: [reason]
+      properties:
+        reason: {type: string, minLength: 1, maxLength: 1024}
     DeadLetter:
       type: object
       required: [seq, eventId, subscription, consumer, eventType, errorCode, retryCount, diedAt]
@@ -3274,6 +3499,8 @@ components:
         variantCount: {type: integer, description: of a failure group}
         sampleId: {type: string, description: 'id of one of the events or commands'}
         sagaId: {type: string, description: the saga that waits longest}
+        flowId: {type: string, description: 'the oldest flow of a cause whose errorCode is flow_dead, flow_stalled or flow_overdue'}
+        flowName: {type: string, description: its definition}
         subscription: {type: string, description: 'the one that fails or waits; of events, the one that handles them'}
         endpointId: {type: string}
         source: {type: string, description: id of the outbox that failing events belong to}
@@ -3821,7 +4048,7 @@ components:
               kind: {type: string, enum: [event, published, message, attempt, record, dead-letter, command, command-attempt, saga, saga-step, audit, settled, webhook-delivery, notification]}
               eventId: {type: string}
               commandId: {type: string}
-              sagaId: {type: string}
+              sagaId: {type: string, description: 'of a saga or a flow. The history of a flow has details.flow'}
               subscription: {type: string}
               status: {type: string}
               summary: {type: string}

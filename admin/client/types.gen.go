@@ -248,6 +248,72 @@ func (e FailureGroupStatus) Valid() bool {
 	}
 }
 
+// Defines values for FlowFilter.
+const (
+	FlowsDead     FlowFilter = "dead"
+	FlowsDone     FlowFilter = "done"
+	FlowsOverdue  FlowFilter = "overdue"
+	FlowsResolved FlowFilter = "resolved"
+	FlowsRunning  FlowFilter = "running"
+	FlowsStalled  FlowFilter = "stalled"
+	FlowsUndoing  FlowFilter = "undoing"
+	FlowsUndone   FlowFilter = "undone"
+)
+
+// Valid indicates whether the value is a known member of the FlowFilter enum.
+func (e FlowFilter) Valid() bool {
+	switch e {
+	case FlowsDead:
+		return true
+	case FlowsDone:
+		return true
+	case FlowsOverdue:
+		return true
+	case FlowsResolved:
+		return true
+	case FlowsRunning:
+		return true
+	case FlowsStalled:
+		return true
+	case FlowsUndoing:
+		return true
+	case FlowsUndone:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for FlowState.
+const (
+	FlowDead     FlowState = "dead"
+	FlowDone     FlowState = "done"
+	FlowResolved FlowState = "resolved"
+	FlowRunning  FlowState = "running"
+	FlowUndoing  FlowState = "undoing"
+	FlowUndone   FlowState = "undone"
+)
+
+// Valid indicates whether the value is a known member of the FlowState enum.
+func (e FlowState) Valid() bool {
+	switch e {
+	case FlowDead:
+		return true
+	case FlowDone:
+		return true
+	case FlowResolved:
+		return true
+	case FlowRunning:
+		return true
+	case FlowUndoing:
+		return true
+	case FlowUndone:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for JobKind.
 const (
 	DiscardDeadLetters JobKind = "discard-dead-letters"
@@ -1017,8 +1083,14 @@ type Cause struct {
 	Exhausted int `json:"exhausted,omitempty,omitzero"`
 
 	// Fingerprint of the failure group
-	Fingerprint string    `json:"fingerprint,omitempty,omitzero"`
-	Kind        CauseKind `json:"kind"`
+	Fingerprint string `json:"fingerprint,omitempty,omitzero"`
+
+	// FlowId the oldest flow of a cause whose errorCode is flow_dead, flow_stalled or flow_overdue
+	FlowId string `json:"flowId,omitempty,omitzero"`
+
+	// FlowName its definition
+	FlowName string    `json:"flowName,omitempty,omitzero"`
+	Kind     CauseKind `json:"kind"`
 
 	// NeedsPerson false: it is retried, or ends by itself
 	NeedsPerson bool `json:"needsPerson"`
@@ -1928,6 +2000,144 @@ type FailureVariant struct {
 	SampleError string `json:"sampleError,omitempty,omitzero"`
 	SampleId    string `json:"sampleId"`
 	Total       int    `json:"total"`
+}
+
+// Flow defines model for Flow.
+type Flow struct {
+	// AggregateId the id with which it was started
+	AggregateId   string `json:"aggregateId"`
+	AggregateType string `json:"aggregateType"`
+
+	// Cause why it began to undo
+	Cause     string    `json:"cause,omitempty,omitzero"`
+	CreatedAt time.Time `json:"createdAt"`
+
+	// DueAt its deadline, or the next attempt of a stalled flow
+	DueAt time.Time `json:"dueAt,omitempty,omitzero"`
+
+	// Error explains the problem
+	Error string `json:"error,omitempty,omitzero"`
+	Id    string `json:"id"`
+
+	// Name of its definition
+	Name string `json:"name"`
+
+	// Overdue dueAt passed more than 5 minutes ago
+	Overdue bool `json:"overdue,omitempty,omitzero"`
+
+	// Problem why it is stalled or dead: unknown_step, code_failed, undo_timed_out, undo_refused, undo_too_old or erased
+	Problem string `json:"problem,omitempty,omitzero"`
+
+	// Since when it began to wait for its step or undo, died, or finished
+	Since time.Time `json:"since"`
+	State FlowState `json:"state"`
+
+	// Step the step that it waits for, undoes, or died of
+	Step    string `json:"step,omitempty,omitzero"`
+	TraceId string `json:"traceId,omitempty,omitzero"`
+}
+
+// FlowDecision defines model for FlowDecision.
+type FlowDecision struct {
+	Reason string `json:"reason"`
+}
+
+// FlowDetail defines model for FlowDetail.
+type FlowDetail struct {
+	// Actions those of retry, undo, skip and resolve that its state allows
+	Actions []string `json:"actions"`
+
+	// AggregateId the id with which it was started
+	AggregateId   string `json:"aggregateId"`
+	AggregateType string `json:"aggregateType"`
+
+	// Cause why it began to undo
+	Cause     string    `json:"cause,omitempty,omitzero"`
+	CreatedAt time.Time `json:"createdAt"`
+
+	// DueAt its deadline, or the next attempt of a stalled flow
+	DueAt  time.Time `json:"dueAt,omitempty,omitzero"`
+	Erased bool      `json:"erased,omitempty,omitzero"`
+
+	// Error explains the problem
+	Error string `json:"error,omitempty,omitzero"`
+
+	// History oldest first
+	History []FlowEntry `json:"history"`
+	Id      string      `json:"id"`
+
+	// Name of its definition
+	Name string `json:"name"`
+
+	// Omitted entries that the history did not keep
+	Omitted int `json:"omitted,omitempty,omitzero"`
+
+	// Overdue dueAt passed more than 5 minutes ago
+	Overdue bool `json:"overdue,omitempty,omitzero"`
+
+	// Payload the flow's data
+	Payload json.RawMessage `json:"payload,omitempty,omitzero"`
+
+	// Problem why it is stalled or dead: unknown_step, code_failed, undo_timed_out, undo_refused, undo_too_old or erased
+	Problem string `json:"problem,omitempty,omitzero"`
+
+	// Since when it began to wait for its step or undo, died, or finished
+	Since time.Time `json:"since"`
+	State FlowState `json:"state"`
+
+	// Step the step that it waits for, undoes, or died of
+	Step    string     `json:"step,omitempty,omitzero"`
+	Steps   []FlowStep `json:"steps"`
+	TraceId string     `json:"traceId,omitempty,omitzero"`
+
+	// Withheld the missing permission. Without outbox:event:view the data is left out; without outbox:saga:view also cause, error and history
+	Withheld string `json:"withheld,omitempty,omitzero"`
+}
+
+// FlowEntry defines model for FlowEntry.
+type FlowEntry struct {
+	// Actor the operator
+	Actor string    `json:"actor,omitempty,omitzero"`
+	At    time.Time `json:"at"`
+
+	// EventId the reply or awaited event
+	EventId string `json:"eventId,omitempty,omitzero"`
+
+	// Kind Progress: started, asked, awaiting, replied, arrived, kept, refused, timed_out, undo_asked, undo_replied, stalled. Ignored messages: duplicate, late, foreign. Operators: retry, undo, skip, resolve, erased. Ends: done, undone, dead, resolved
+	Kind    string `json:"kind"`
+	Step    string `json:"step,omitempty,omitzero"`
+	Summary string `json:"summary"`
+}
+
+// FlowFilter A state; or stalled, for running or undoing flows with a problem; or overdue
+type FlowFilter string
+
+// FlowPage defines model for FlowPage.
+type FlowPage struct {
+	Items []Flow `json:"items"`
+
+	// NextCursor absent: the last page
+	NextCursor string `json:"nextCursor,omitempty,omitzero"`
+}
+
+// FlowState defines model for FlowState.
+type FlowState string
+
+// FlowStep defines model for FlowStep.
+type FlowStep struct {
+	// Awaits the awaited event type; absent for a request
+	Awaits string `json:"awaits,omitempty,omitzero"`
+
+	// Consumer of a request that was sent
+	Consumer  string    `json:"consumer,omitempty,omitzero"`
+	Name      string    `json:"name"`
+	StartedAt time.Time `json:"startedAt,omitempty,omitzero"`
+
+	// Status pending, waiting, answered, done, refused, unknown (no answer came), undoing, undone or skipped
+	Status string `json:"status"`
+
+	// UndoType the event type that undoes a request that was sent
+	UndoType string `json:"undoType,omitempty,omitzero"`
 }
 
 // Freshness How old the failure ledger's view is that answered
@@ -2850,13 +3060,15 @@ type Trace struct {
 		CommandId string    `json:"commandId,omitempty,omitzero"`
 
 		// Details with outbox=*, details.outbox is the name of the item's outbox
-		Details      map[string]interface{} `json:"details,omitempty,omitzero"`
-		EventId      string                 `json:"eventId,omitempty,omitzero"`
-		Kind         TraceItemsKind         `json:"kind"`
-		SagaId       string                 `json:"sagaId,omitempty,omitzero"`
-		Status       string                 `json:"status,omitempty,omitzero"`
-		Subscription string                 `json:"subscription,omitempty,omitzero"`
-		Summary      string                 `json:"summary"`
+		Details map[string]interface{} `json:"details,omitempty,omitzero"`
+		EventId string                 `json:"eventId,omitempty,omitzero"`
+		Kind    TraceItemsKind         `json:"kind"`
+
+		// SagaId of a saga or a flow. The history of a flow has details.flow
+		SagaId       string `json:"sagaId,omitempty,omitzero"`
+		Status       string `json:"status,omitempty,omitzero"`
+		Subscription string `json:"subscription,omitempty,omitzero"`
+		Summary      string `json:"summary"`
 	} `json:"items"`
 }
 
@@ -3356,6 +3568,9 @@ type FailedFrom = time.Time
 // Fingerprints defines model for Fingerprints.
 type Fingerprints = []string
 
+// FlowName defines model for FlowName.
+type FlowName = string
+
 // FormatOfExport defines model for FormatOfExport.
 type FormatOfExport = ExportFormat
 
@@ -3406,6 +3621,9 @@ type Seq = int64
 
 // SortOfEvents defines model for SortOfEvents.
 type SortOfEvents string
+
+// StateOfFlow A state; or stalled, for running or undoing flows with a problem; or overdue
+type StateOfFlow = FlowFilter
 
 // Status defines model for Status.
 type Status = EventStatus
@@ -3873,6 +4091,56 @@ type ExportFailureGroupsParams struct {
 	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
 }
 
+// ListFlowsParams defines parameters for ListFlows.
+type ListFlowsParams struct {
+	Limit Limit `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
+
+	// Cursor nextCursor of the page before
+	Cursor Cursor      `form:"cursor,omitempty" json:"cursor,omitempty,omitzero"`
+	State  StateOfFlow `form:"state,omitempty" json:"state,omitempty,omitzero"`
+
+	// Name of the definition
+	Name        FlowName    `form:"name,omitempty" json:"name,omitempty,omitzero"`
+	AggregateId AggregateId `form:"aggregateId,omitempty" json:"aggregateId,omitempty,omitzero"`
+	TraceId     TraceId     `form:"traceId,omitempty" json:"traceId,omitempty,omitzero"`
+}
+
+// ResolveFlowParams defines parameters for ResolveFlow.
+type ResolveFlowParams struct {
+	// IfMatch Do it only if the record still has this ETag
+	IfMatch IfMatch `json:"If-Match,omitempty,omitzero"`
+
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// RetryFlowParams defines parameters for RetryFlow.
+type RetryFlowParams struct {
+	// IfMatch Do it only if the record still has this ETag
+	IfMatch IfMatch `json:"If-Match,omitempty,omitzero"`
+
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// SkipFlowUndoParams defines parameters for SkipFlowUndo.
+type SkipFlowUndoParams struct {
+	// IfMatch Do it only if the record still has this ETag
+	IfMatch IfMatch `json:"If-Match,omitempty,omitzero"`
+
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// UndoFlowParams defines parameters for UndoFlow.
+type UndoFlowParams struct {
+	// IfMatch Do it only if the record still has this ETag
+	IfMatch IfMatch `json:"If-Match,omitempty,omitzero"`
+
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
 // ListJobsParams defines parameters for ListJobs.
 type ListJobsParams struct {
 	Limit Limit `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
@@ -4267,6 +4535,18 @@ type ReplayEventJSONRequestBody = ReplayAction
 
 // SkipEventJSONRequestBody defines body for SkipEvent for application/json ContentType.
 type SkipEventJSONRequestBody = Action
+
+// ResolveFlowJSONRequestBody defines body for ResolveFlow for application/json ContentType.
+type ResolveFlowJSONRequestBody = FlowDecision
+
+// RetryFlowJSONRequestBody defines body for RetryFlow for application/json ContentType.
+type RetryFlowJSONRequestBody = Action
+
+// SkipFlowUndoJSONRequestBody defines body for SkipFlowUndo for application/json ContentType.
+type SkipFlowUndoJSONRequestBody = FlowDecision
+
+// UndoFlowJSONRequestBody defines body for UndoFlow for application/json ContentType.
+type UndoFlowJSONRequestBody = FlowDecision
 
 // CancelJobJSONRequestBody defines body for CancelJob for application/json ContentType.
 type CancelJobJSONRequestBody = Action

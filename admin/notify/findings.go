@@ -10,6 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/doctor/flowwatch"
+	"jetmesh/internal/engine/flowstore"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -110,7 +112,7 @@ func (s *survey) shareFindings(ctx context.Context) error {
 		f.Sources = append([]string{sources.Source}, sources.Former...)
 	}
 	revision := s.view.document(findingsKey + f.Key).revision // read first, so that our findings cannot overwrite newer ones
-	for _, find := range []func(context.Context, *findings) error{s.findEvents, s.findSagas, s.findWaiting, s.findRelay} {
+	for _, find := range []func(context.Context, *findings) error{s.findEvents, s.findSagas, s.findFlows, s.findWaiting, s.findRelay} {
 		if err := find(ctx, f); err != nil {
 			return err
 		}
@@ -219,6 +221,27 @@ func (s *survey) findSagas(ctx context.Context, f *findings) error {
 		return fmt.Errorf("notify: count dead sagas: %w", err)
 	}
 	return nil
+}
+
+// findFlows reports dead flows under the source of dead sagas. A stalled flow is dead in the end, and an overdue one
+// has the alert of its relay or its subscription.
+func (s *survey) findFlows(ctx context.Context, f *findings) error {
+	sum, err := flowwatch.Read(ctx, flowstore.Store{DB: s.cfg.DB, Schema: s.cfg.Schema})
+	for _, g := range sum.Groups {
+		if g.Condition != flowwatch.Dead {
+			continue
+		}
+		name := g.Sample.Definition
+		f.Problems = append(f.Problems, problem{
+			Source: SourceSagaDead, Key: flowPrefix + name, Name: flowPrefix + name, Type: name,
+			Advice: "fix the cause and retry the flows, or finish their work by hand and resolve them.\njetmesh " + g.Command(),
+			Cause: Cause{
+				Text: pluralize(g.Count, "dead flow"), Count: g.Count, Since: g.Since().UTC(), Sample: sampleOf(g.Sample.AggregateType, g.Sample.AggregateID, g.Why()),
+				Link: s.link(url.Values{"state": {flowwatch.Dead}, "name": {name}}, "flows"),
+			},
+		})
+	}
+	return err
 }
 
 // findWaiting lists consumers whose events wait in the table. subscriptionProblems later drops the consumers that have

@@ -48,11 +48,19 @@ var alertWordings = map[string]alertWording{
 	SourceRelayStalled:         {"", "Events in %[1]s are not being published", "events in %s no longer wait for a relay", "other outboxes"},
 }
 
+// flowPrefix begins the name of an incident about flows, which share their source with sagas.
+const flowPrefix = "flow "
+
+var flowWording = alertWording{unit: "dead flow", openTitle: "%[1]s has %[2]s", resolvedTitle: "%s has no dead flows"}
+
 const maxListedCauses = 5 // causes listed in one alert
 
 // describe fills in the alert's title, causes and advice. Causes that were not reported before come first.
 func (a *Alert) describe(name string, problems []*problem, reported map[string]bool) {
 	w, shown := alertWordings[a.Source], oneLine(name)
+	if definition, ok := strings.CutPrefix(shown, flowPrefix); ok && a.Source == SourceSagaDead {
+		w, shown = flowWording, definition
+	}
 	if a.State == AlertOver {
 		a.Title = "Resolved: " + fmt.Sprintf(w.resolvedTitle, shown)
 		a.Advice = "It started on " + formatTime(a.Since) + ". No action is needed."

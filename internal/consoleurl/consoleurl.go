@@ -26,7 +26,7 @@ func Page(console string, filter url.Values, path ...string) string {
 var pageByAPIList = map[string]string{
 	"events": "events", "failure-groups": "failures", "compensation-commands": "commands", "sagas": "sagas", "subscriptions": "subscriptions", "webhook-endpoints": "webhooks",
 	"dead-letters": "dead-letters", "jobs": "jobs", "audit": "audit", "notification-rules": "notifications", "trace": "find", "overview": "", "relays": "",
-	"scheduled-events": "scheduled",
+	"scheduled-events": "scheduled", "flows": "flows",
 }
 
 // ForAPIRequest returns the URL of the console page that shows the result of an admin API GET request, or "" if there

@@ -25,6 +25,8 @@ func runbook(check string) string {
 		return "docs/runbook.md#held-events"
 	case "sagas":
 		return "docs/runbook.md#dead-sagas"
+	case "flows.dead", "flows.stalled", "flows.overdue":
+		return "docs/runbook.md#stuck-flows"
 	case "streams.state":
 		return "docs/runbook.md#a-full-stream"
 	case "webhooks":

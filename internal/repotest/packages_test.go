@@ -83,6 +83,7 @@ var packages = []string{
 	// Operations
 	"internal/obs/health",
 	"outbox/service",
+	"internal/doctor/flowwatch",
 	"internal/doctor",
 	"admin/notify",
 	"admin/backup",
@@ -109,6 +110,7 @@ var packages = []string{
 	"admin/internal/hooktaps",
 	"admin/internal/ops",
 	"admin/internal/topicops",
+	"admin/internal/flowops",
 	"admin/internal/bulk",
 	"admin/internal/webhooks",
 	"admin/internal/trace/tree",

@@ -17,7 +17,7 @@ var (
 		ViewAudit, "outbox:doctor:view", "outbox:job:update", "outbox:relay:retire", "outbox:subscription:update",
 		"outbox:event:replay", "outbox:event:skip", "outbox:event:update",
 		"outbox:compensation-command:replay", "outbox:compensation-command:skip", "outbox:compensation-command:update",
-		"outbox:dead-letter:replay", "outbox:dead-letter:discard", "outbox:saga:replay", "outbox:saga:skip",
+		"outbox:dead-letter:replay", "outbox:dead-letter:discard", "outbox:saga:replay", "outbox:saga:skip", "outbox:saga:undo",
 	})
 	sets = map[string][]string{"viewer": viewer, "operator": operator, "admin": {"*"}}
 )

@@ -100,8 +100,9 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	if x.durables, err = e.Mesh.Durables(ctx); err != nil {
 		return report, err
 	}
-	// Published events are erased first, because the relay copies them into the other tables and streams.
-	inLog, logSteps, err := search(ctx, []place{{"scheduled publishes", x.scheduledPublishes}, {"published events", x.published}})
+	// Published events are erased first, because the relay copies them into the other tables and streams. So are
+	// flows, because they write requests.
+	inLog, logSteps, err := search(ctx, []place{{"scheduled publishes", x.scheduledPublishes}, {"published events", x.published}, {"flows", x.flows}})
 	if err != nil {
 		return Report{}, err
 	}

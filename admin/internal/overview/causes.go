@@ -108,6 +108,7 @@ func (s *Handlers) commandCauses(o *client.Overview, _ *snapshot.Snapshot) {
 }
 
 func (s *Handlers) sagaCauses(o *client.Overview, snap *snapshot.Snapshot) {
+	o.Causes = append(o.Causes, flowCauses(snap.Flows.Groups)...)
 	if n := len(snap.DeadSagas.Items); n > 0 {
 		more := ""
 		if snap.DeadSagas.NextCursor != "" {

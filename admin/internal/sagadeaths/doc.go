@@ -1,2 +1,2 @@
-// Package sagadeaths polls the saga table and reports each dead saga to the notifier.
+// Package sagadeaths polls the tables of sagas and flows, and reports each dead one to the notifier.
 package sagadeaths

@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/flowstore"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
@@ -22,10 +23,11 @@ import (
 	"jetmesh/saga"
 )
 
-// A Watcher reports dead sagas to the notifier. It polls the table, so it sees the sagas of every process. The admin
+// A Watcher reports dead sagas and flows to the notifier. It polls tables, so it sees the sagas of every process. The admin
 // servers of an outbox share a checkpoint, and the dedupe key merges concurrent reports.
 type Watcher struct {
 	sagas    saga.Operator
+	flows    flowstore.Store
 	notifier *notify.Notifier
 	Bucket   bucket.Bucket
 	own      *bucket.OwnOutbox
@@ -34,7 +36,7 @@ type Watcher struct {
 
 // NewWatcher returns a Watcher for this server's outbox.
 func NewWatcher(d *handler.Deps, log zerolog.Logger) *Watcher {
-	return &Watcher{d.Sagas, d.Notifier, bucket.New(d.Mesh), d.Outbox, log}
+	return &Watcher{d.Sagas, d.Flows(), d.Notifier, bucket.New(d.Mesh), d.Outbox, log}
 }
 
 const (
@@ -67,8 +69,15 @@ func (d *Watcher) Run(ctx context.Context) error {
 	return nil
 }
 
-// Poll reports the sagas that died since the checkpoint. Deaths before the very first poll are not reported.
+// Poll reports the sagas and flows that died since the last poll.
 func (d *Watcher) Poll(ctx context.Context) error {
+	return errors.Join(d.pollSagas(ctx), d.pollFlows(ctx))
+}
+
+func (d *Watcher) db() readcommitted.DB { return readcommitted.DB{Pool: d.sagas.DB} }
+
+// pollSagas reports the sagas that died since the checkpoint. Deaths before the very first poll are not reported.
+func (d *Watcher) pollSagas(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*pollInterval)
 	defer cancel()
 	shared, sharedRevision, err := d.Load(ctx, CheckpointKey)
@@ -79,7 +88,7 @@ func (d *Watcher) Poll(ctx context.Context) error {
 	var home string
 	schema := cmp.Or(d.sagas.Schema, outbox.DefaultSchema)
 	query := schema.SQL(`select now(), {{schema}}.home()`)
-	if err := (readcommitted.DB{Pool: d.sagas.DB}).QueryRow(ctx, query).Scan(&now, &home); err != nil {
+	if err := d.db().QueryRow(ctx, query).Scan(&now, &home); err != nil {
 		return fmt.Errorf("saga: ask Postgres for the time: %w", err)
 	}
 	own, err := d.own.Read(ctx)

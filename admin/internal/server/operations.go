@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"jetmesh/admin/internal/bulk"
+	"jetmesh/admin/internal/flowops"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/overview"
@@ -21,6 +22,7 @@ type Handlers struct {
 	Bulk     *bulk.Handlers
 	Webhooks *webhooks.Handlers
 	Topics   *topicops.Handlers
+	Flows    *flowops.Handlers
 	Trace    *trace.Handlers
 	Overview *overview.Handlers
 }
@@ -81,6 +83,7 @@ func (h Handlers) operations() map[string]route {
 		"getDeadLetter":              routeTo(h.Ops.GetDeadLetter),
 		"getDoctorReport":            routeTo(h.Overview.GetDoctorReport),
 		"getEvent":                   routeTo(h.Ops.GetEvent),
+		"getFlow":                    routeTo(h.Flows.GetFlow),
 		"getJob":                     routeTo(h.Bulk.GetJob),
 		"getMe":                      routeTo(h.Ops.GetMe),
 		"getNotificationRule":        routeTo(h.Ops.GetNotificationRule),
@@ -97,6 +100,7 @@ func (h Handlers) operations() map[string]route {
 		"listEvents":                 routeTo(h.Ops.ListEvents),
 		"listFailedAgain":            routeTo(h.Bulk.ListFailedAgain),
 		"listFailureGroups":          routeTo(h.Ops.ListFailureGroups),
+		"listFlows":                  routeTo(h.Flows.ListFlows),
 		"listJobs":                   routeTo(h.Bulk.ListJobs),
 		"listNotificationRules":      routeTo(h.Ops.ListNotificationRules),
 		"listOutboxes":               routeTo(h.Ops.ListOutboxes),
@@ -126,9 +130,11 @@ func (h Handlers) operations() map[string]route {
 		"replayEvents":               routeTo(h.Bulk.ReplayEvents),
 		"replaySaga":                 routeTo(h.Ops.ReplaySaga),
 		"replayToWebhookEndpoint":    routeTo(h.Webhooks.ReplayToWebhookEndpoint),
+		"resolveFlow":                routeTo(h.Flows.ResolveFlow),
 		"resumeJob":                  routeTo(h.Bulk.ResumeJob),
 		"resumeSubscription":         routeTo(h.Ops.ResumeSubscription),
 		"retireOutbox":               routeTo(h.Ops.RetireOutbox),
+		"retryFlow":                  routeTo(h.Flows.RetryFlow),
 		"rotateWebhookSecret":        routeTo(h.Webhooks.RotateWebhookSecret),
 		"runCommand":                 routeTo(h.Ops.RunCommand),
 		"searchWebhookDeliveries":    routeTo(h.Webhooks.SearchWebhookDeliveries),
@@ -137,6 +143,7 @@ func (h Handlers) operations() map[string]route {
 		"skipCommands":               routeTo(h.Bulk.SkipCommands),
 		"skipEvent":                  routeTo(h.Ops.SkipEvent),
 		"skipEvents":                 routeTo(h.Bulk.SkipEvents),
+		"skipFlowUndo":               routeTo(h.Flows.SkipFlowUndo),
 		"skipSagaStep":               routeTo(h.Ops.SkipSagaStep),
 		"subscribeToTopic":           routeTo(h.Topics.SubscribeToTopic),
 		"succeedCommand":             routeTo(h.Ops.SucceedCommand),
@@ -146,6 +153,7 @@ func (h Handlers) operations() map[string]route {
 		"testNotificationRule":       routeTo(h.Ops.TestNotificationRule),
 		"trace":                      routeTo(h.Trace.TraceAnyForm),
 		"traceTree":                  routeTo(h.Trace.Tree),
+		"undoFlow":                   routeTo(h.Flows.UndoFlow),
 		"unsubscribeFromTopic":       routeTo(h.Topics.UnsubscribeFromTopic),
 		"updateNotificationRule":     routeTo(h.Ops.UpdateNotificationRule),
 		"updateWebhookEndpoint":      routeTo(h.Webhooks.UpdateWebhookEndpoint),

@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/doctor/flowwatch"
 	"jetmesh/internal/doctor/overdue"
 	"jetmesh/internal/doctor/topicwatch"
 	"jetmesh/internal/engine/upkeep"
@@ -55,6 +56,7 @@ type Snapshot struct {
 	OwnSources       []string                 // source ids of this outbox
 	WaitingConsumers []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
 	DeadSagas        saga.Page
+	Flows            flowwatch.Summary
 	Failures         []outbox.FailureGroup // failure groups of this outbox
 	unlistedFailures []outbox.FailureGroup // sums of the groups that do not fit in Failures
 	Overdue          []overdue.Group       // scheduled events that are past their time
@@ -216,6 +218,9 @@ func (c *Cache) postgresQueries(snap *Snapshot) []query {
 		func(ctx context.Context) error { return storeOnSuccess(&snap.TopicLog)(c.readTopicLog(ctx)) },
 		func(ctx context.Context) error {
 			return storeOnSuccess(&snap.DeadSagas)(c.deps.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))
+		},
+		func(ctx context.Context) error {
+			return storeOnSuccess(&snap.Flows)(flowwatch.Read(ctx, c.deps.Flows()))
 		},
 	}
 }

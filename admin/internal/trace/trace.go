@@ -113,7 +113,7 @@ func (s *Handlers) Trace(ctx context.Context, r handler.In[handler.None, handler
 	if err != nil {
 		return handler.Out{}, err
 	}
-	commands, sagas := 0, 0
+	commands, sagas, flows := 0, 0, 0
 	if t.may(ctx, access.ViewCommands, "commands") {
 		if commands, err = t.commands(t.natsCtx); err != nil {
 			return handler.Out{}, err
@@ -123,8 +123,11 @@ func (s *Handlers) Trace(ctx context.Context, r handler.In[handler.None, handler
 		if sagas, err = t.sagas(ctx); err != nil {
 			return handler.Out{}, err
 		}
+		if flows, err = t.flows(ctx, rows); err != nil {
+			return handler.Out{}, err
+		}
 	}
-	if len(rows) == 0 && published == 0 && scheduled == 0 && commands == 0 && sagas == 0 {
+	if len(rows) == 0 && published == 0 && scheduled == 0 && commands == 0 && sagas == 0 && flows == 0 {
 		if len(t.incomplete) > 0 {
 			return handler.Out{}, fmt.Errorf("%w: nothing was found, and these could not be searched: %s", problem.ErrUnavailable, strings.Join(t.incomplete, ", "))
 		}

@@ -65,12 +65,13 @@ func (c *collector) findAnyField(ctx context.Context, id string) error {
 		return nil
 	}
 	d, err := c.s.Sagas.Get(ctx, id)
+	if errors.Is(err, saga.ErrNotFound) {
+		return c.findFlow(ctx, id)
+	}
 	if err == nil {
 		c.traces[d.TraceID] = d.CreatedAt
-	} else if !errors.Is(err, saga.ErrNotFound) {
-		return c.ignoreOutage(err, "the sagas")
 	}
-	return nil
+	return c.ignoreOutage(err, "the sagas")
 }
 
 // find adds the selected records. It reads scheduled events first, so that one which falls due meanwhile is not missed.

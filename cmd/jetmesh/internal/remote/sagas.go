@@ -17,11 +17,11 @@ var sagaResource = resource{noun: "saga", command: "sagas", id: "ID"}
 var sagaOutcomes = []string{"running", "committed", "aborting", "compensated", "dead"}
 
 func newSagas(s *settings.Settings) *cobra.Command {
-	get := (*client.Client).GetSaga
 	replay := action{name: "replay", short: "Retry the compensation of dead or waiting sagas now", flags: actionFlags{hasIfMatch: true},
 		do: recordAction((*client.Client).ReplaySaga, (*actionFlags).plainBody), describe: describeSaga}
-	return newGroup(s, "sagas", "Inspect sagas and resolve failed compensations",
-		newSagasList(s), newShow(s, sagaResource, "Show sagas in full, with their steps", get, showSaga), newAction(s, sagaResource, replay), newSagasSkipStep(s))
+	show := newShow(s, sagaResource, "Show sagas or flows in full, with their steps", getSagaOrFlow, showSagaOrFlow)
+	commands := []*cobra.Command{newSagasList(s), show, newAction(s, sagaResource, replay), newSagasSkipStep(s), newFlowsList(s)}
+	return newGroup(s, "sagas", "Inspect sagas and flows, and repair the dead ones", append(commands, newFlowActions(s)...)...)
 }
 
 func newSagasList(s *settings.Settings) *cobra.Command {
@@ -30,7 +30,7 @@ func newSagasList(s *settings.Settings) *cobra.Command {
 	var since, until operate.TimeFlag
 	cmd := &cobra.Command{Use: "ls", Short: "List sagas, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		return listing[client.Saga]{
+		err := listing[client.Saga]{
 			plural: "sagas",
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				return c.ListSagas(ctx, client.ListSagasParams{Limit: p.limit, Cursor: p.cursor, Outcome: client.SagaOutcome(outcome), Name: name, TraceId: traceID,
@@ -42,6 +42,10 @@ func newSagasList(s *settings.Settings) *cobra.Command {
 				return []any{e.Id, e.Outcome, e.CreatedAt, e.Name, e.StepCount, e.Attempts, e.DueAt, operate.Clip(e.Cause, 60), e.Owner}
 			},
 		}.run(c, p)
+		if err == nil {
+			c.hintAtFlows()
+		}
+		return err
 	})
 	p.register(cmd)
 	flags := cmd.Flags()
@@ -55,10 +59,9 @@ func newSagasList(s *settings.Settings) *cobra.Command {
 	return cmd
 }
 
-func showSaga(t *operate.Table, a operate.Answer[client.SagaDetail]) {
-	d := a.Value
+func showSaga(t *operate.Table, d client.SagaDetail, etag string) {
 	t.Field("id", d.Id)
-	t.Field("etag", a.ETag)
+	t.Field("etag", etag)
 	t.Field("name", d.Name)
 	t.Field("outcome", d.Outcome)
 	t.Field("cause", d.Cause)

@@ -1,0 +1,57 @@
+package erase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/engine/flowstore"
+)
+
+// flows finds the aggregate's flows. A flow with the same id and another aggregate type may be somebody else's, so the
+// report only names it.
+func (x *erasure) flows(ctx context.Context) (steps []func() error, err error) {
+	store := flowstore.Store{DB: x.DB, Schema: x.Schema}
+	if ok, err := store.Readable(ctx); !ok {
+		return nil, errors.Join(err, x.noteUnreadableFlows(ctx))
+	}
+	for cursor := ""; ; {
+		var page []flowstore.Row
+		if page, cursor, err = store.List(ctx, flowstore.Filter{AggregateID: x.aggregateID}, 1000, cursor); err != nil {
+			return nil, err
+		}
+		for _, f := range page {
+			if f.AggregateType != x.aggregateType {
+				if !f.Erased {
+					x.recipients[fmt.Sprintf("flow %s with the same id, whose aggregate type is %s", f.Definition, f.AggregateType)] = true
+				}
+				continue
+			}
+			if x.addEvent(f.ID, "", !f.Erased && !f.State.Finished()); !f.Erased {
+				steps = append(steps, func() error { return x.eraseFlow(ctx, store, f.ID) })
+			}
+		}
+		if cursor == "" {
+			return steps, nil
+		}
+	}
+}
+
+func (x *erasure) eraseFlow(ctx context.Context, store flowstore.Store, id string) error {
+	_, err := store.Act(ctx, id, flowstore.Action{Name: flowstate.ActionErase, Actor: x.By})
+	if errors.Is(err, flowstore.ErrNotFound) { // it was purged since the search
+		return nil
+	}
+	return err
+}
+
+// noteUnreadableFlows tells a missing grant from a schema that has no table of flows yet.
+func (x *erasure) noteUnreadableFlows(ctx context.Context) error {
+	var exists bool
+	err := x.db().QueryRow(ctx, x.Schema.SQL(`select to_regclass('{{schema}}.flow') is not null`)).Scan(&exists)
+	if exists {
+		x.recipients["flows: the database user may not read them; erase again as the schema's owner"] = true
+	}
+	return err
+}

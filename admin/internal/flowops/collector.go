@@ -1,0 +1,62 @@
+package flowops
+
+import (
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/doctor/flowwatch"
+)
+
+var (
+	openFlows = prometheus.NewDesc("jetmesh_flows_open",
+		"Flows that have not finished, by state: running, undoing, dead; at most 10,000 of each.", []string{"schema", "flow", "state"}, nil)
+	stuckFlows = prometheus.NewDesc("jetmesh_flows_stuck",
+		"Running or undoing flows that do not move, by reason: stalled (an unknown step or a failing function), overdue (a deadline passed 5 minutes ago); at most 10,000.",
+		[]string{"schema", "flow", "reason"}, nil)
+	droppedEvents = prometheus.NewDesc("jetmesh_flows_dropped_events_total",
+		"Replies and awaited events that found no flow. All admin servers of an outbox report the same count.", []string{"schema", "flow", "type"}, nil)
+)
+
+// Observe keeps the flows of a new snapshot, so that a scrape queries no server. While Postgres is unreachable, there
+// are no metrics.
+func (s *Handlers) Observe(_ context.Context, snap *snapshot.Snapshot) {
+	sum := snap.Flows
+	if _, away := snap.Unreachable[snapshot.PostgresServer]; away {
+		sum = flowwatch.Summary{}
+	}
+	s.latest.Store(&sum)
+}
+
+// Describe implements [prometheus.Collector].
+func (s *Handlers) Describe(to chan<- *prometheus.Desc) {
+	to <- openFlows
+	to <- stuckFlows
+	to <- droppedEvents
+}
+
+// Collect implements [prometheus.Collector].
+func (s *Handlers) Collect(to chan<- prometheus.Metric) {
+	sum := s.latest.Load()
+	if sum == nil {
+		return
+	}
+	schema := string(s.Flows().Schema)
+	stuck := map[[2]string]int{}
+	for _, n := range sum.Counts {
+		to <- prometheus.MustNewConstMetric(openFlows, prometheus.GaugeValue, float64(n.Flows), schema, n.Definition, string(n.State))
+		stuck[[2]string{n.Definition, flowwatch.Stalled}], stuck[[2]string{n.Definition, flowwatch.Overdue}] = 0, 0
+	}
+	for _, g := range sum.Groups {
+		if g.Condition != flowwatch.Dead {
+			stuck[[2]string{g.Sample.Definition, g.Condition}] = g.Count
+		}
+	}
+	for labels, n := range stuck {
+		to <- prometheus.MustNewConstMetric(stuckFlows, prometheus.GaugeValue, float64(n), schema, labels[0], labels[1])
+	}
+	for _, d := range sum.Dropped {
+		to <- prometheus.MustNewConstMetric(droppedEvents, prometheus.CounterValue, float64(d.Events), schema, d.Definition, d.EventType)
+	}
+}

@@ -1,0 +1,121 @@
+package flowops
+
+import (
+	"cmp"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/render"
+	"jetmesh/internal/doctor/flowwatch"
+	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/engine/flowstore"
+)
+
+func flowOf(r *flowstore.Row) client.Flow {
+	f := client.Flow{
+		Id: r.ID, Name: r.Definition, AggregateType: r.AggregateType, AggregateId: r.AggregateID, TraceId: r.TraceID,
+		State: client.FlowState(r.State), Cause: causeOf(r.Cause), Problem: r.Problem, Error: r.Error,
+		CreatedAt: render.UTC(r.StartedAt), Since: render.UTC(r.Since),
+	}
+	if !r.State.Finished() {
+		f.Step, f.DueAt = r.Step(), render.UTC(r.DueAt)
+		f.Overdue = !r.DueAt.IsZero() && r.Now.Sub(r.DueAt) > flowwatch.OverdueAfter
+	}
+	return f
+}
+
+func detailOf(r *flowstore.Row) client.FlowDetail {
+	f := flowOf(r)
+	d := client.FlowDetail{
+		Id: f.Id, Name: f.Name, AggregateType: f.AggregateType, AggregateId: f.AggregateId, TraceId: f.TraceId, State: f.State,
+		Step: f.Step, Cause: f.Cause, Problem: f.Problem, Error: f.Error, CreatedAt: f.CreatedAt, Since: f.Since, DueAt: f.DueAt,
+		Overdue: f.Overdue, Erased: r.Erased, Omitted: r.Omitted, Actions: []string{}, History: []client.FlowEntry{},
+	}
+	if !r.Erased {
+		d.Payload = r.Data
+	}
+	for _, action := range []string{flowstate.ActionRetry, flowstate.ActionUndo, flowstate.ActionSkip, flowstate.ActionResolve} {
+		if r.Allows(action) == nil {
+			d.Actions = append(d.Actions, action)
+		}
+	}
+	for _, s := range r.Steps {
+		d.Steps = append(d.Steps, client.FlowStep{
+			Name: s.Name, Status: string(s.Status), Awaits: s.Awaits, Consumer: s.To.Consumer, UndoType: s.Undo.To.Type, StartedAt: render.UTC(s.StartedAt),
+		})
+	}
+	for _, e := range r.History {
+		d.History = append(d.History, client.FlowEntry{At: e.At.UTC(), Kind: e.Kind, Step: e.Step, Summary: Describe(e), EventId: e.EventID, Actor: e.Actor})
+	}
+	return d
+}
+
+func causeOf(c *flowstate.Cause) string {
+	switch {
+	case c == nil:
+		return ""
+	case c.Kind == flowstate.ActionUndo:
+		return withText("an operator undid the flow", c.Reason)
+	}
+	return Describe(flowstate.Entry{Kind: c.Kind, Step: c.Step, Text: c.Reason})
+}
+
+// Describe returns an entry of a flow's history as a phrase.
+func Describe(e flowstate.Entry) string {
+	actor := cmp.Or(e.Actor, "an operator")
+	phrase := e.Kind // a state, or a kind of a later release
+	switch e.Kind {
+	case flowstate.EntryAsked:
+		phrase = e.Step + " was requested"
+	case flowstate.EntryAwaiting:
+		phrase = "began to wait for " + e.Step
+	case flowstate.EntryReplied:
+		phrase = e.Step + " succeeded"
+	case flowstate.EntryArrived:
+		phrase = e.Step + " arrived"
+	case flowstate.EntryKept:
+		phrase = e.Step + " arrived early, and was kept"
+	case flowstate.EntryRefused:
+		phrase = e.Step + " was refused"
+	case flowstate.EntryTimedOut:
+		phrase = e.Step + " timed out"
+	case flowstate.EntryUndoAsked:
+		phrase = "the undo of " + e.Step + " was requested"
+	case flowstate.EntryUndoDone:
+		phrase = e.Step + " was undone"
+	case flowstate.EntryErased:
+		phrase = actor + " erased the flow's data"
+	case flowstate.EntryDuplicate, flowstate.EntryLate:
+		return "ignored a " + e.Kind + " " + messageName(e.Text) + " for " + e.Step
+	case flowstate.EntryForeign:
+		return "ignored a foreign " + messageName(e.Text)
+	case flowstate.ActionRetry:
+		phrase = actor + " retried " + cmp.Or(e.Step, "the flow")
+	case flowstate.ActionUndo:
+		phrase = actor + " undid the flow"
+	case flowstate.ActionSkip:
+		phrase = actor + " skipped the undo of " + e.Step
+	case flowstate.ActionResolve:
+		phrase = actor + " resolved the flow"
+	}
+	return withText(phrase, e.Text)
+}
+
+// messageName names an ignored event by its type, which an erasure may have removed.
+func messageName(eventType string) string {
+	switch eventType {
+	case flowstate.TypeReplied:
+		return "reply"
+	case flowstate.TypeRefused:
+		return "refusal"
+	case flowstate.TypeUndone, flowstate.TypeUndoRefused:
+		return "answer to the undo"
+	}
+	return "event"
+}
+
+func withText(phrase, text string) string {
+	if text == "" {
+		return phrase
+	}
+	return phrase + ": " + text
+}

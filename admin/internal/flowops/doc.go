@@ -1,0 +1,2 @@
+// Package flowops has the admin API's handlers for flows, the sentences of their history, and their metrics.
+package flowops

@@ -1,0 +1,13 @@
+package handler
+
+import (
+	"cmp"
+
+	"jetmesh/internal/engine/flowstore"
+	"jetmesh/outbox"
+)
+
+// Flows returns the store of this outbox's flows.
+func (d *Deps) Flows() flowstore.Store {
+	return flowstore.Store{DB: d.DB, Schema: cmp.Or(d.Schema, outbox.DefaultSchema)}
+}

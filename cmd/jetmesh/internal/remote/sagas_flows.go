@@ -1,0 +1,150 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+var flowResource = resource{noun: "flow", command: "sagas", id: "ID"}
+
+var flowStates = []string{"running", "undoing", "done", "undone", "dead", "resolved", "stalled", "overdue"}
+
+func newFlowsList(s *settings.Settings) *cobra.Command {
+	var p paging
+	var state, name, aggregateID, traceID string
+	cmd := &cobra.Command{Use: "flows", Short: "List flows, the sagas that wait for replies, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		return listing[client.Flow]{
+			plural: "flows",
+			fetch: func(ctx context.Context, p paging) (any, error) {
+				return c.ListFlows(ctx, client.ListFlowsParams{Limit: p.limit, Cursor: p.cursor, State: client.FlowFilter(state), Name: name,
+					AggregateId: aggregateID, TraceId: traceID})
+			},
+			header: []string{"ID", "STATE", "SINCE", "STEP", "FOR", "NAME", "DUE", "CAUSE"},
+			row: func(f client.Flow) []any {
+				return []any{f.Id, flowCondition(string(f.State), f.Problem, f.Overdue), f.Since, f.Step, f.AggregateId, f.Name, f.DueAt,
+					operate.Clip(cmp.Or(f.Error, f.Cause), 60)}
+			},
+		}.run(c, p)
+	})
+	p.register(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&state, "state", "", "only this state: "+joinWithOr(flowStates))
+	flags.StringVar(&name, "name", "", "only flows of this definition")
+	flags.StringVar(&aggregateID, "aggregate-id", "", "only flows that were started with this id")
+	flags.StringVar(&traceID, "trace-id", "", "only this trace id")
+	settings.CommandLineOnly(cmd, "state", "name", "aggregate-id", "trace-id")
+	completeValues(cmd, "state", flowStates...)
+	return cmd
+}
+
+// flowCondition returns a flow's state, or the reason why a running or undoing flow does not move.
+func flowCondition(state, problem string, overdue bool) string {
+	switch {
+	case overdue:
+		return "overdue"
+	case problem != "" && state != "dead":
+		return "stalled"
+	}
+	return state
+}
+
+// hintAtFlows tells a person who lists sagas that there are flows too. An older server has none.
+func (c *adminCall) hintAtFlows() {
+	if c.json || !c.terminal() {
+		return
+	}
+	if page, err := c.ListFlows(c.ctx, client.ListFlowsParams{Limit: 1}); err == nil && len(page.Items) > 0 {
+		c.printHint("There are flows too: jetmesh sagas flows lists them.")
+	}
+}
+
+// getSagaOrFlow returns a [client.SagaDetail] or a [client.FlowDetail]. If neither can be read, the error is the saga's.
+func getSagaOrFlow(c *client.Client, ctx context.Context, id string) (any, error) {
+	saga, err := c.GetSaga(ctx, id)
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == client.CodeNotFound {
+		if flow, err := c.GetFlow(ctx, id); err == nil {
+			return flow, nil
+		}
+	}
+	return saga, err
+}
+
+func showSagaOrFlow(t *operate.Table, a operate.Answer[any]) {
+	switch d := a.Value.(type) {
+	case client.SagaDetail:
+		showSaga(t, d, a.ETag)
+	case client.FlowDetail:
+		showFlow(t, d, a.ETag)
+	}
+}
+
+func showFlow(t *operate.Table, d client.FlowDetail, etag string) {
+	t.Field("id", d.Id)
+	t.Field("etag", etag)
+	t.Field("flow", d.Name)
+	t.Field("aggregate", aggregateName(d.AggregateType, d.AggregateId))
+	t.Field("state", flowStatus(&d)+", for "+max(time.Since(d.Since), 0).Round(time.Second).String())
+	t.Field("due", d.DueAt)
+	t.Field("cause", d.Cause)
+	t.Field("error", d.Error)
+	t.Field("trace", d.TraceId)
+	t.Field("data", string(d.Payload))
+	if d.Withheld != "" {
+		t.Field("withheld", "data: the token lacks "+d.Withheld)
+	}
+	for i, s := range d.Steps {
+		t.Field("step", fmt.Sprintf("%d, %s, %s", i+1, s.Name, s.Status))
+	}
+	for _, e := range d.History {
+		t.Field("history", operate.PreciseTime(e.At)+"  "+e.Summary)
+	}
+	if d.Omitted > 0 {
+		t.Field("omitted", operate.Count(d.Omitted, "entry", "entries")+" of the history")
+	}
+	t.Field("actions", strings.ReplaceAll(strings.Join(d.Actions, ", "), "skip", "skip-undo"))
+}
+
+func flowStatus(d *client.FlowDetail) string {
+	text := flowCondition(string(d.State), d.Problem, d.Overdue)
+	if d.Step != "" {
+		text += " at " + d.Step
+	}
+	return text
+}
+
+func newFlowActions(s *settings.Settings) []*cobra.Command {
+	describe := func(answer any) string { return "is " + flowStatus(new(answer.(client.FlowDetail))) }
+	decision := func(a *actionFlags) client.FlowDecision { return client.FlowDecision{Reason: a.reason} }
+	var commands []*cobra.Command
+	for _, a := range []action{
+		{name: "retry", short: "Send a flow's request or undo again, or repeat what failed", do: recordAction((*client.Client).RetryFlow, (*actionFlags).plainBody)},
+		{name: "undo", short: "Undo the steps of an unfinished flow", do: recordAction((*client.Client).UndoFlow, decision)},
+		{name: "skip-undo", short: "Skip the undo of which a flow died, and undo the earlier steps", do: recordAction((*client.Client).SkipFlowUndo, decision)},
+		{name: "resolve", short: "Close a dead flow whose work you finished by hand", do: recordAction((*client.Client).ResolveFlow, decision)},
+	} {
+		a.flags, a.describe = actionFlags{hasIfMatch: true}, describe
+		cmd := newAction(s, flowResource, a)
+		if run := cmd.RunE; a.name != "retry" {
+			cmd.Long += " --reason is required."
+			cmd.RunE = func(cmd *cobra.Command, args []string) error {
+				if reason, _ := cmd.Flags().GetString("reason"); strings.TrimSpace(reason) == "" {
+					return settings.NewUsageError(errors.New("--reason is required: it is kept in the flow's history and in the audit log"))
+				}
+				return run(cmd, args)
+			}
+		}
+		commands = append(commands, cmd)
+	}
+	return commands
+}

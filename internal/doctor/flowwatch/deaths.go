@@ -1,0 +1,36 @@
+package flowwatch
+
+import (
+	"context"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/engine/flowstore"
+)
+
+const deathsPerPage = 500
+
+// The time of death is stored as RFC 3339 in UTC, whose text sorts by the second.
+const selectDeaths = `
+select f.progress ->> 'since', ` + flowColumns + ` from {{schema}}.flow f
+where state = 'dead' and ((progress ->> 'since') collate "C", id) > ($1, $2::uuid)
+order by (progress ->> 'since') collate "C", id limit $3`
+
+// Deaths calls do for each dead flow that died at or after a time, rounded down to the second. It stops at the first
+// error. s must be readable.
+func Deaths(ctx context.Context, s flowstore.Store, from time.Time, do func(*flowstate.Flow) error) error {
+	since, id := from.UTC().Format("2006-01-02T15:04:05"), uuid.Nil.String()
+	for {
+		page, err := query(ctx, s, func(row pgx.CollectableRow) (flowstate.Flow, error) { return scanFlow(row, &since) },
+			selectDeaths, since, id, deathsPerPage)
+		for i := 0; err == nil && i < len(page); i++ {
+			id, err = page[i].ID, do(&page[i])
+		}
+		if err != nil || len(page) < deathsPerPage {
+			return err
+		}
+	}
+}
