@@ -23,8 +23,8 @@ type Request[Q, R any] struct {
 	Schema         outbox.Schema // of the participant's outbox; default "mesh"
 }
 
-// An Undo declares the event that undoes a request with a payload of type Q. Its handler must use the same database and
-// schema as the request's, because the two share the barrier.
+// An Undo declares the event that undoes a request with a payload of type Q. It has the request's consumer, and its
+// handler must use the same database and schema, because the two share the barrier.
 type Undo[Q any] struct {
 	Consumer, Type string
 	Schema         outbox.Schema // of the participant's outbox; default "mesh"

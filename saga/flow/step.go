@@ -84,8 +84,9 @@ func (s AskStep[S, Q, R]) define(*S) (flowstate.StepDefinition, error) {
 	if s.hasUndo {
 		def.Undo.Within = cmp.Or(def.Undo.Within, DefaultUndoWithin)
 		errs = append(errs, checkAddress("undo", def.Undo.To), checkDuration("UndoWithin", def.Undo.Within))
-		if def.Undo.To == def.To {
-			errs = append(errs, errors.New("the undo needs another type than the request"))
+		// Behind another barrier, the undo would find no request, and succeed without undoing anything.
+		if def.Undo.To.Consumer != def.To.Consumer || def.Undo.To.Type == def.To.Type {
+			errs = append(errs, errors.New("the undo needs the request's consumer, and another type"))
 		}
 	}
 	return def, errors.Join(errs...)
