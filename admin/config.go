@@ -15,9 +15,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -120,7 +120,7 @@ func (cfg *Config) prepare() (proxies []*net.IPNet, errs []error) {
 	if cfg.MaxInFlight < 0 || cfg.MaxConns < 0 {
 		wrong("maxInFlight, maxConns", "must be positive")
 	}
-	if cfg.OutboxName != "" && !peers.NamePattern.MatchString(cfg.OutboxName) {
+	if cfg.OutboxName != "" && !outboxname.Pattern.MatchString(cfg.OutboxName) {
 		wrong("outboxName", "must be up to 63 letters, digits, dots, dashes and underscores, such as shop, not %.80q", cfg.OutboxName)
 	}
 	for _, host := range cfg.Hosts {

@@ -3198,7 +3198,7 @@ components:
           enum: [complete, partial, refused, cancelled]
           x-enum-varnames: [JobResultComplete, JobResultPartial, JobResultRefused, JobResultCancelled]
           description: 'of a finished job. complete: no record was refused; partial: some were; refused: all were, and nothing has changed'
-        outbox: {type: string, description: 'database and schema whose admin servers run the job; absent if any admin server may'}
+        outbox: {type: string, description: 'name of the outbox whose admin servers run the job; absent if any admin server may'}
         total: {type: integer}
         done: {type: integer}
         replayed: {type: integer, description: 'to how many it was done, whatever the job does'}
@@ -3297,7 +3297,7 @@ components:
       required: [source, name, reportedAt, stale]
       properties:
         source: {type: string}
-        name: {type: string, description: database/schema}
+        name: {type: string}
         reportedAt: {type: string, format: date-time, description: 'a relay reports only changes, so an old report can be current'}
         stale: {type: boolean, description: 'its numbers may be out of date: it has no active relay, or one that does not serve topics'}
         omittedTypes: {type: integer, description: 'types that the list lacks, because a report holds only about 5,000'}
@@ -3979,7 +3979,7 @@ components:
         targetName: {type: string, description: 'the target in words, such as an event''s type and aggregate; absent if unknown, or if the token may not view the target'}
         dryRun: {type: boolean, description: 'the request was a preview: one that was refused, or that an earlier release recorded'}
         eventId: {type: string, description: 'of the event that was replayed or sent again, where target is another thing'}
-        outbox: {type: string, description: database and schema of the admin server or command that acted}
+        outbox: {type: string, description: name of the outbox in which an admin server or command acted}
         outcome: {type: string, enum: [ok, refused, failed]}
         status: {type: integer, description: of the HTTP answer}
         code: {type: string}

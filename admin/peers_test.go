@@ -18,6 +18,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/peers"
+	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -91,8 +92,8 @@ func TestRequestRunsInTheNamedOutbox(t *testing.T) {
 	var audit client.AuditPage
 	_ = json.Unmarshal(shop.ask("GET", base+"/audit", "").body, &audit)
 	for _, e := range audit.Items {
-		if e.Action == "enqueueEvent" && (e.Actor != "root" || e.TokenId == "" || e.Remote != "127.0.0.1" || !strings.HasPrefix(e.Outbox, billing.env.Pool.Config().ConnConfig.Database+".")) {
-			t.Errorf("got the audit entry %+v, want root at 127.0.0.1 in billing's database", e)
+		if e.Action == "enqueueEvent" && (e.Actor != "root" || e.TokenId == "" || e.Remote != "127.0.0.1" || e.Outbox != "billing") {
+			t.Errorf("got the audit entry %+v, want root at 127.0.0.1 in billing", e)
 		}
 	}
 
@@ -288,7 +289,32 @@ func TestDirectoryFollowsAnOutboxsRelay(t *testing.T) {
 	}
 	stop()
 	shop.awaitOutbox(name, func(o client.OutboxInfo) bool { return o.Relay == client.OutboxRelaySilent && !o.RelaySeenAt.IsZero() })
+	m := shop.admin.Service.Mesh
+	source := shop.awaitOutbox("shop", adminIs(client.OutboxAdminRunning)).Source
+	if got := outboxname.Lookup(t.Context(), m.JetStream(), m.Names, map[string]string{source: "postgres.mesh"})[source]; got != "shop" {
+		t.Errorf("got the name %q without an admin server's help, want shop", got)
+	}
 	if got := shop.admin.Peers().Names(); len(got) != 2 {
 		t.Errorf("got the outboxes %v, want 2", got)
 	}
+}
+
+func TestAdminServersReplaceALostKeyAndDirectory(t *testing.T) {
+	t.Parallel()
+	shop := serve(t, meshtest.New(t), outboxNamed("shop"))
+	shop.beside(outboxNamed("billing"))
+	source := shop.awaitOutbox("billing", adminIs(client.OutboxAdminRunning)).Source
+	b := bucket.New(shop.admin.Service.Mesh)
+	for _, key := range []string{"outbox.peers.key", outboxname.EntryKey + source} {
+		before, revision, _, err := b.Get(t.Context(), key)
+		if err != nil || b.Remove(t.Context(), key, revision) != nil {
+			t.Fatalf("cannot remove %s: %v", key, err)
+		}
+		meshtest.Await(t, key+" to be replaced", func() bool {
+			after, _, found, _ := b.Get(t.Context(), key)
+			return found && string(after) != string(before)
+		})
+	}
+	ctx := access.WithActor(t.Context(), access.Actor{Name: "ada", Person: &access.Person{}})
+	meshtest.Await(t, "both outboxes to answer", func() bool { return reasonsOf(ctx, shop) == "billing: shop: " })
 }

@@ -18,6 +18,7 @@ const (
 	CodeUnauthenticated = "unauthenticated"
 	CodeDenied          = "permission_denied"
 	CodeNotFound        = "not_found"
+	CodeNoOutbox        = "no_such_outbox"
 	CodeTransition      = "illegal_transition" // Problem.CurrentStatus holds the record's status
 	CodeConflict        = "conflict"
 	CodePrecondition    = "precondition_failed" // the record's ETag does not match IfMatch

@@ -992,7 +992,7 @@ type AuditEntry struct {
 	// Late a login or logout that was stored after an outage: at is out of order
 	Late bool `json:"late,omitempty,omitzero"`
 
-	// Outbox database and schema of the admin server or command that acted
+	// Outbox name of the outbox in which an admin server or command acted
 	Outbox     string            `json:"outbox,omitempty,omitzero"`
 	Outcome    AuditEntryOutcome `json:"outcome"`
 	Permission string            `json:"permission,omitempty,omitzero"`
@@ -2175,7 +2175,7 @@ type Job struct {
 	Id               string    `json:"id"`
 	Kind             JobKind   `json:"kind"`
 
-	// Outbox database and schema whose admin servers run the job; absent if any admin server may
+	// Outbox name of the outbox whose admin servers run the job; absent if any admin server may
 	Outbox string `json:"outbox,omitempty,omitzero"`
 
 	// Pending of those replayed: how many have no outcome yet
@@ -2906,7 +2906,6 @@ type TopicLog struct {
 
 // TopicOutbox defines model for TopicOutbox.
 type TopicOutbox struct {
-	// Name database/schema
 	Name string `json:"name"`
 
 	// OmittedTypes types that the list lacks, because a report holds only about 5,000

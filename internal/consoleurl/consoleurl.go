@@ -42,6 +42,10 @@ func ForAPIRequest(console string, asked *url.URL) string {
 	}
 	filter := maps.Clone(asked.Query())
 	maps.DeleteFunc(filter, func(name string, _ []string) bool { return slices.Contains([]string{"limit", "cursor"}, name) })
+	chosen := url.Values{} // the outbox that a single page belongs to
+	if outbox := filter.Get("outbox"); outbox != "" && outbox != "*" {
+		chosen.Set("outbox", outbox)
+	}
 	if id == "failure-summary" {
 		if one = false; page == "events" {
 			page = "failures"
@@ -49,7 +53,7 @@ func ForAPIRequest(console string, asked *url.URL) string {
 	}
 	switch {
 	case page == "":
-		return Page(console, nil)
+		return Page(console, chosen)
 	case page == "find":
 		return Page(console, url.Values{"id": {id}}, page)
 	case page == "notifications": // one page shows all rules
@@ -60,7 +64,7 @@ func ForAPIRequest(console string, asked *url.URL) string {
 		filter["type"] = filter["eventType"]
 		filter.Del("eventType")
 	case one:
-		return Page(console, nil, page, id)
+		return Page(console, chosen, page, id)
 	}
 	return Page(console, filter, page)
 }

@@ -13,6 +13,8 @@ func TestAPIRequestMapsToItsConsolePage(t *testing.T) {
 		"relays":   "https://mesh.example.com",
 		"events?status=failed&status=skipped&consumer=mail&limit=50&cursor=x": "https://mesh.example.com/events?consumer=mail&status=failed&status=skipped",
 		"events/0197a3c2":                          "https://mesh.example.com/events/0197a3c2",
+		"events/0197a3c2?outbox=shop":              "https://mesh.example.com/events/0197a3c2?outbox=shop",
+		"overview?outbox=*":                        "https://mesh.example.com",
 		"events/failure-summary":                   "https://mesh.example.com/failures",
 		"failure-groups?eventType=a.b":             "https://mesh.example.com/failures?type=a.b",
 		"compensation-commands/a%2Fb":              "https://mesh.example.com/commands/a%2Fb",

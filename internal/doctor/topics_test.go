@@ -150,7 +150,7 @@ func TestStuckSubscribersAreNamed(t *testing.T) {
 	expect(t, by, "topics.stopped tapped", doctor.Warning, "taps and no owner")
 	expect(t, by, "topics.retention slow", doctor.Warning, "order.placed past its retention: 50 events")
 	expect(t, by, "topics.unsubscribed removed", doctor.Warning, "a handler runs for order.placed")
-	expect(t, by, "topics.rebuild search", doctor.Warning, "shop/mesh")
+	expect(t, by, "topics.rebuild search", doctor.Warning, "shop")
 	expectTopicFindings(t, by, 5)
 }
 

@@ -44,6 +44,7 @@ var packages = []string{
 	"internal/engine/check",
 	"internal/engine/invoke",
 	"mesh/meshtype",
+	"internal/engine/outboxname",
 	"internal/engine/subscribers",
 	"internal/engine/wire",
 	"internal/engine/bus",

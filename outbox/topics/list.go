@@ -72,7 +72,7 @@ const (
 // An Outbox is an outbox whose relay has reported on topics.
 type Outbox struct {
 	Source     string    `json:"source"`
-	Name       string    `json:"name"`       // "database/schema"
+	Name       string    `json:"name"`       // as in the console; by default the database's
 	ReportedAt time.Time `json:"reportedAt"` // a relay reports only changes, so an old report can be current
 	// Stale means that the numbers may be out of date: the outbox has no active relay, or its relay does not apply
 	// changes of subscribers, like one of an older release.
@@ -90,7 +90,7 @@ func (o Operator) List(ctx context.Context) (Listing, error) {
 	if err != nil {
 		return Listing{}, err
 	}
-	reports, err := o.store().Reports(ctx)
+	reports, err := o.store().NamedReports(ctx)
 	if err != nil {
 		return Listing{}, err
 	}

@@ -160,7 +160,7 @@ func (o Operator) ownerToPause(ctx context.Context, consumer string) (mesh.Durab
 }
 
 func (o Operator) checkHistory(ctx context.Context, done *Rebuilt, force bool) error {
-	reports, err := o.store().Reports(ctx)
+	reports, err := o.store().NamedReports(ctx)
 	if err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (o Operator) nextRun(ctx context.Context, consumer string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	reports, err := o.store().Reports(ctx)
+	reports, err := o.store().NamedReports(ctx)
 	run := stored[0].Run
 	for _, r := range reports {
 		run = max(run, r.Consumers[consumer].Run)
@@ -210,7 +210,7 @@ func (o Operator) raiseRun(ctx context.Context, consumer string, note rebuildRec
 // awaitOutboxes waits until every outbox reports that it has applied the rebuild.
 func (o Operator) awaitOutboxes(ctx context.Context, done *Rebuilt, deadline time.Time) error {
 	for {
-		reports, err := o.store().Reports(ctx)
+		reports, err := o.store().NamedReports(ctx)
 		if err != nil {
 			return err
 		}

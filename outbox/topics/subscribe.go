@@ -43,7 +43,7 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 	if done.Subscription, err = o.ownerUnlessTap(ctx, consumer); err != nil {
 		return done, err
 	}
-	reports, err := o.store().Reports(ctx)
+	reports, err := o.store().NamedReports(ctx)
 	if err != nil {
 		return done, err
 	}

@@ -46,13 +46,22 @@ func (o OutboxID) Unadopted() bool { return o.Source == "" && len(o.Original) > 
 type OwnOutbox struct {
 	db     *pgxpool.Pool
 	schema outbox.Schema
-	Name   string // "database.schema", for display
+	Name   string        // "database.schema"
+	Named  func() string // returns the outbox's name in the mesh; nil outside an admin server
 	Last   atomic.Pointer[OutboxID]
 }
 
 // NewOwnOutbox returns the outbox in a schema. It does not query Postgres.
 func NewOwnOutbox(db *pgxpool.Pool, schema outbox.Schema) *OwnOutbox {
 	return &OwnOutbox{db: db, schema: schema, Name: db.Config().ConnConfig.Database + "." + string(schema)}
+}
+
+// DisplayName returns the name by which people know the outbox.
+func (o *OwnOutbox) DisplayName() string {
+	if o.Named == nil {
+		return o.Name
+	}
+	return o.Named()
 }
 
 // Read returns the outbox's ids. It queries Postgres each time, because a relay's first start and an adoption change

@@ -247,7 +247,7 @@ func (s *Handlers) Start(ctx context.Context, doc jobs.Job, opts Options, select
 		if own, err = s.Outbox.ReadOrLast(ctx); err != nil {
 			return handler.Out{}, err
 		}
-		doc.Outbox, doc.OutboxName = own.Current(), s.Outbox.Name
+		doc.Outbox, doc.OutboxName = own.Current(), s.Outbox.DisplayName()
 	}
 	if opts.Preview != "" {
 		var err error

@@ -97,7 +97,7 @@ func (j *Runner) ClaimJobs(ctx context.Context, workers *sync.WaitGroup) error {
 			if !takes {
 				continue
 			}
-			doc.Outbox, doc.OutboxName = own.Current(), j.Outbox.Name
+			doc.Outbox, doc.OutboxName = own.Current(), j.Outbox.DisplayName()
 		}
 		first++
 		doc.Holder, doc.UpdatedAt, doc.FailingSince = j.holder, j.Bucket.Mesh.Now().UTC(), time.Time{}

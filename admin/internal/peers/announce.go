@@ -42,7 +42,7 @@ func (p *Peers) describe() entry {
 func claimedSince(e entry, entries map[string]entry) time.Time {
 	since := time.Now().UTC()
 	for _, source := range append([]string{e.Source}, e.Former...) {
-		if earlier, found := entries[source]; found && earlier.wantedName() == e.wantedName() && earlier.Since.Before(since) {
+		if earlier, found := entries[source]; found && earlier.WantedName() == e.WantedName() && earlier.Since.Before(since) {
 			since = earlier.Since
 		}
 	}
@@ -123,9 +123,9 @@ func (a *announcer) announce(ctx context.Context, e entry) error {
 			}
 		}
 	}
-	if name := p.Name(); name != e.wantedName() && !a.warned {
+	if name := p.Name(); name != e.WantedName() && !a.warned {
 		a.warned = true
-		p.log.Warn().Str("wanted", e.wantedName()).Str("name", name).Msg("another outbox has this outbox's name")
+		p.log.Warn().Str("wanted", e.WantedName()).Str("name", name).Msg("another outbox has this outbox's name")
 	}
 	return nil
 }

@@ -14,13 +14,14 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clip"
+	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/jsx/streamread"
 )
 
 // Keys in the bucket mesh-admin. Earlier releases read outbox.*, which matches only registrations.
 const (
 	registrationKey = "outbox."
-	entryKey        = "outbox.entry."
+	entryKey        = outboxname.EntryKey
 	secretKey       = "outbox.peers.key"
 )
 
@@ -33,18 +34,7 @@ const (
 	noDirectory     = "the directory of outboxes was not read yet, because NATS does not answer: try again"
 )
 
-// An entry is an outbox's announcement. It stays until the outbox is retired. It is stored; keep its JSON.
-type entry struct {
-	Source     string    `json:"source"`
-	Former     []string  `json:"former,omitempty"` // other ids of this outbox
-	Name       string    `json:"name,omitempty"`   // the name that people chose
-	Database   string    `json:"database"`         // "database.schema"
-	ConsoleURL string    `json:"consoleUrl,omitempty"`
-	Version    string    `json:"version"`
-	Denied     bool      `json:"denied,omitempty"`
-	Since      time.Time `json:"since"` // when the outbox first claimed its name
-	At         time.Time `json:"at"`
-}
+type entry = outboxname.Entry
 
 // A Registration is the document that admin servers of every release renew once a minute.
 type Registration struct {
@@ -215,7 +205,7 @@ func (p *Peers) known() []client.OutboxInfo {
 		}
 	}
 	list := make([]client.OutboxInfo, 0, len(entries))
-	for source, name := range uniqueNames(entries) {
+	for source, name := range outboxname.Unique(entries) {
 		e, relay := entries[source], relays[source]
 		o := client.OutboxInfo{
 			Name: name, Source: source, Database: e.Database, Own: source == own.Source, Version: e.Version, ConsoleUrl: e.ConsoleURL,

@@ -59,6 +59,7 @@ func New(cfg Config) *Peers {
 	}
 	p.directory.loaded = make(chan struct{})
 	p.relays.sampled, p.relays.wake, p.relays.silentAfter = make(chan struct{}), make(chan struct{}, 1), silentAfter
+	cfg.Outbox.Named = p.Name
 	return p
 }
 

@@ -109,7 +109,7 @@ func (w *relayWatch) sample(ctx context.Context, p *Peers) {
 		r, seen := before[source]
 		if r = r.after(info, seen, now, limit); r.database == "" && !p.directory.announced(source) {
 			if report, err := subscribers.Open(p.cfg.Mesh.JetStream(), names).Report(ctx, source); err == nil {
-				r.database = strings.Replace(report.Name, "/", ".", 1)
+				r.database = report.Database()
 			}
 		}
 		relays[source] = r

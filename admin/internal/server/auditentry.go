@@ -31,7 +31,7 @@ func (x *exchange) auditEntry(outcome string, status int, code string) client.Au
 	e := client.AuditEntry{
 		At: time.Now().UTC(), Actor: x.actor.Name, TokenId: x.actor.TokenID, Remote: x.c.Context().RemoteIP().String(), Action: x.op.ID,
 		Permission: x.op.Permission, Outcome: client.AuditEntryOutcome(outcome), Status: status, Code: code, RequestId: x.requestID,
-		Outbox: x.s.deps.Outbox.Name,
+		Outbox: x.s.deps.Outbox.DisplayName(),
 	}
 	for _, value := range x.pathValues { // a path has at most one parameter
 		if text, err := url.PathUnescape(value); err == nil {

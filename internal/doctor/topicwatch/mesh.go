@@ -36,7 +36,7 @@ func ReadMesh(ctx context.Context, m *mesh.Mesh) (*Mesh, error) {
 		return nil, err
 	}
 	known := &Mesh{Subscribers: all, unreadable: unreadable, rebuilds: map[string]time.Time{}}
-	if known.Reports, err = store.Reports(ctx); err == nil && len(all) > 0 {
+	if known.Reports, err = store.NamedReports(ctx); err == nil && len(all) > 0 {
 		known.idle, err = store.Idle(ctx)
 	}
 	if err != nil {

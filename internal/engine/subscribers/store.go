@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
@@ -66,11 +67,13 @@ type Index struct {
 type Store struct {
 	bucket     *kv.Bucket
 	bucketName string
+	js         jetstream.JetStream
+	names      meshtype.Names
 }
 
 // Open returns the store of a mesh. It sends no request.
 func Open(js jetstream.JetStream, names meshtype.Names) Store {
-	return Store{kv.Open(js, names.FloorsBucket()), names.FloorsBucket()}
+	return Store{kv.Open(js, names.FloorsBucket()), names.FloorsBucket(), js, names}
 }
 
 // Index returns the index and its revision, which is 0 if nothing was stored yet.
@@ -165,6 +168,32 @@ func (s Store) Reports(ctx context.Context) ([]Report, error) {
 	list = slices.DeleteFunc(list, func(r Report) bool { return r.Source == "" })
 	slices.SortFunc(list, func(a, b Report) int { return strings.Compare(a.Name+a.Source, b.Name+b.Source) })
 	return list, err
+}
+
+// NamedReports is like [Store.Reports], but each report has the name that its outbox has in the console.
+func (s Store) NamedReports(ctx context.Context) ([]Report, error) {
+	list, err := s.Reports(ctx)
+	if err != nil {
+		return list, err
+	}
+	databases := map[string]string{}
+	for _, r := range list {
+		databases[r.Source] = r.Database()
+	}
+	names := outboxname.Lookup(ctx, s.js, s.names, databases)
+	for i := range list {
+		list[i].Name = names[list[i].Source]
+	}
+	slices.SortFunc(list, func(a, b Report) int { return strings.Compare(a.Name, b.Name) })
+	return list, nil
+}
+
+// Database returns a stored report's "database.schema".
+func (r Report) Database() string {
+	if database, schema, ok := strings.Cut(r.Name, "/"); ok {
+		return database + "." + schema
+	}
+	return r.Name
 }
 
 // ForgetReport removes the report of an outbox that has left the mesh.

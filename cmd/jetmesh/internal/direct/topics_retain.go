@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine/outboxname"
 	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
 )
@@ -35,13 +36,18 @@ If the change may purge events at once, the command asks for confirmation.`,
 						return err
 					}
 				}
-				database := own.DB.Config().ConnConfig.Database
-				entry := client.AuditEntry{Action: "setTopicRetention", Target: eventType, Outbox: database + "." + s.Schema}
+				ids, err := outbox.Schema(s.Schema).Sources(ctx, own.DB)
+				if err != nil {
+					return err
+				}
+				database := map[string]string{ids.Source: own.DB.Config().ConnConfig.Database + "." + s.Schema}
+				name := outboxname.Lookup(ctx, own.Mesh.JetStream(), own.Mesh.Names, database)[ids.Source]
+				entry := client.AuditEntry{Action: "setTopicRetention", Target: eventType, Outbox: name}
 				if err := c.audited(ctx, op.Mesh, entry, func() error { return op.SetRetention(ctx, eventType, retention) }); err != nil {
 					return err
 				}
 				return c.print(cmd, client.TopicRetention{EventType: eventType, Retention: retention.String()},
-					fmt.Sprintf("the retention of %s in outbox %s/%s is now %s", eventType, database, s.Schema, retention))
+					fmt.Sprintf("the retention of %s in outbox %s is now %s", eventType, name, retention))
 			})
 		}}
 	c.register(cmd)

@@ -76,6 +76,7 @@ func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, arg
 func AddAPIFlags(s *settings.Settings, cmd *cobra.Command) *cobra.Command {
 	s.Admin.Register(cmd.Flags())
 	completeOutput(cmd)
+	completeWith(cmd, "outbox", completeOutboxes(s))
 	return cmd
 }
 
@@ -85,6 +86,7 @@ func newGroup(s *settings.Settings, use, short string, commands ...*cobra.Comman
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	s.Admin.Register(cmd.PersistentFlags())
 	completeOutput(cmd)
+	completeWith(cmd, "outbox", completeOutboxes(s))
 	cmd.AddCommand(commands...)
 	return cmd
 }

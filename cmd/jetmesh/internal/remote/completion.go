@@ -63,6 +63,16 @@ func completeFromSubscriptions(s *settings.Settings, names func(client.Subscript
 	})
 }
 
+func completeOutboxes(s *settings.Settings) cobra.CompletionFunc {
+	return completeFrom(s, func(ctx context.Context, c *client.Client) (names []string, err error) {
+		list, err := c.ListOutboxes(client.WithOutbox(ctx, ""))
+		for _, o := range list.Items {
+			names = append(names, o.Name)
+		}
+		return names, err
+	})
+}
+
 func completeJobs(s *settings.Settings) cobra.CompletionFunc {
 	return completeFrom(s, func(ctx context.Context, c *client.Client) (ids []string, err error) {
 		page, err := c.ListJobs(ctx, client.ListJobsParams{Limit: 50})

@@ -1,4 +1,4 @@
-package peers
+package outboxname
 
 import (
 	"maps"
@@ -7,8 +7,8 @@ import (
 )
 
 func TestOutboxesGetUniqueNames(t *testing.T) {
-	entries, want := map[string]entry{}, map[string]string{}
-	for name, e := range map[string]entry{
+	entries, want := map[string]Entry{}, map[string]string{}
+	for name, e := range map[string]Entry{
 		"app":           {Source: "id-000002", Database: "app.mesh", Since: time.Unix(1, 0)},
 		"app-000001":    {Source: "id-000001", Database: "app.mesh", Since: time.Unix(2, 0)},
 		"app-000000":    {Source: "id-000000", Database: "app.mesh"}, // of an earlier release
@@ -19,7 +19,7 @@ func TestOutboxesGetUniqueNames(t *testing.T) {
 	} {
 		entries[e.Source], want[e.Source] = e, name
 	}
-	if got := uniqueNames(entries); !maps.Equal(got, want) {
+	if got := Unique(entries); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

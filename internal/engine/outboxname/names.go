@@ -1,21 +1,22 @@
-package peers
+package outboxname
 
 import (
 	"cmp"
 	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 )
 
-// NamePattern matches the names that people may choose for an outbox.
-var NamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
+// Pattern matches the names that people may choose for an outbox.
+var Pattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
 
-// uniqueNames returns each outbox's name by its source id. Of two outboxes that want one name, a chosen name beats a
+// Unique returns each outbox's name by its source id. Of two outboxes that want one name, a chosen name beats a
 // database's, and an earlier claim a later one. The other outbox adds its schema, or else the end of its id. All
 // servers come to the same result.
-func uniqueNames(entries map[string]entry) map[string]string {
-	rank := func(e entry) int {
+func Unique(entries map[string]Entry) map[string]string {
+	rank := func(e Entry) int {
 		switch {
 		case e.Name != "":
 			return 0
@@ -24,11 +25,11 @@ func uniqueNames(entries map[string]entry) map[string]string {
 		}
 		return 2
 	}
-	names, holders := map[string]string{}, map[string]entry{}
-	for _, e := range slices.SortedFunc(maps.Values(entries), func(a, b entry) int {
+	names, holders := map[string]string{}, map[string]Entry{}
+	for _, e := range slices.SortedFunc(maps.Values(entries), func(a, b Entry) int {
 		return cmp.Or(rank(a)-rank(b), a.Since.Compare(b.Since), strings.Compare(a.Source, b.Source))
 	}) {
-		wanted := e.wantedName()
+		wanted := e.WantedName()
 		short := e.Source[max(len(e.Source)-6, 0):] // the start of an id may be a timestamp
 		candidates := []string{wanted, wanted + "-" + short, wanted + "-" + e.Source}
 		if wanted == "" {
@@ -48,7 +49,7 @@ func uniqueNames(entries map[string]entry) map[string]string {
 	return names
 }
 
-// wantedName returns the chosen name or the database's, or "" if neither is known.
-func (e entry) wantedName() string {
-	return cmp.Or(e.Name, e.Database[:max(strings.LastIndex(e.Database, "."), 0)])
+// WantedName returns the chosen name or the database's, or "" if neither is known.
+func (e Entry) WantedName() string {
+	return cmp.Or(e.Name, strings.TrimSuffix(e.Database, path.Ext(e.Database)))
 }

@@ -1,0 +1,51 @@
+package outboxname
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/meshtype"
+)
+
+// EntryKey, followed by a source id, is the key of an [Entry]. Earlier releases read outbox.*, which does not match it.
+const EntryKey = "outbox.entry."
+
+const lookupTimeout = 2 * time.Second
+
+// An Entry is an admin server's announcement of its outbox. It stays until the outbox is retired. It is stored; keep
+// its JSON.
+type Entry struct {
+	Source     string    `json:"source"`
+	Former     []string  `json:"former,omitempty"` // other ids of this outbox
+	Name       string    `json:"name,omitempty"`   // the name that people chose
+	Database   string    `json:"database"`         // "database.schema"
+	ConsoleURL string    `json:"consoleUrl,omitempty"`
+	Version    string    `json:"version"`
+	Denied     bool      `json:"denied,omitempty"` // the server's NATS user may not answer other servers
+	Since      time.Time `json:"since"`            // when the outbox first claimed its name
+	At         time.Time `json:"at"`
+}
+
+// Lookup returns the names of outboxes by source id. databases has the "database.schema" of each wanted id. If the NATS
+// user may not read the entries, or NATS fails, the names are those of the databases.
+func Lookup(ctx context.Context, js jetstream.JetStream, names meshtype.Names, databases map[string]string) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	entries := map[string]Entry{}
+	for source, database := range databases {
+		entries[source] = Entry{Source: source, Database: database}
+	}
+	if len(databases) > 0 && natsconn.Of(js).MayPublish(ctx, "$JS.API.CONSUMER.CREATE."+kv.Stream(names.AdminBucket())+".>") {
+		_ = kv.Open(js, names.AdminBucket()).All(ctx, EntryKey+"*", func(_ string, data []byte, _ uint64) {
+			if e := (Entry{}); json.Unmarshal(data, &e) == nil {
+				entries[e.Source] = e
+			}
+		})
+	}
+	return Unique(entries)
+}
