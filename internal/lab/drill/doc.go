@@ -16,6 +16,10 @@
 // Both databases also publish events of two types. Subscribers with ordered Once handlers join at seeded times, and in
 // the middle of failovers and wipes. Each writes its effects to a ledger. See subscribers.go and ledger.go.
 //
+// Both databases start flows of three requests and an awaited event. The participants are in both databases, and one
+// is a function in SQL. Some refuse, stay silent, or let the undo overtake the request. See flows.go. One admin server
+// traces these flows in all outboxes throughout. See traces.go.
+//
 // Two processes send webhooks from queues to ordered and unordered endpoints, and the receiver records them. After a
 // wipe, the drill recreates the endpoints and replays the missed events, as an operator would.
 //

@@ -75,6 +75,7 @@ type drill struct {
 	injected         []injectedFault
 	pauses           []pause
 	jobs             JobCounts
+	traces           TraceCounts
 	joined           []Joined
 }
 
@@ -155,14 +156,16 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	d.begun = time.Now()
 	stopSaying := d.logProgress(ctx)
 	stopJobs := d.runJobs(ctx)
+	stopTraces := d.runTraces(ctx)
 	err = d.injectAll(ctx, Plan(d.cfg.Seed, d.cfg.Duration, d.cfg.Cluster, d.cfg.Kinds...))
+	stopTraces()
 	if err == nil {
 		d.terminate(slices.Concat(writers, customers))
 		report.Stalls, err = d.watchStalls(ctx, d.settle)
 	}
 	stopJobs()
 	if err == nil {
-		err = errors.Join(d.checkJobs(ctx), d.checkBooks(ctx))
+		err = errors.Join(d.checkJobs(ctx), d.checkTraces(ctx), d.checkBooks(ctx))
 	}
 	stopSaying()
 	if err != nil {
@@ -179,7 +182,7 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	report.Repeats = evidence.repeats(workload.Succeeded)
 	report.Commands = len(evidence.Commands)
 	report.CommandRepeats = evidence.repeats(workload.Executed)
-	report.Jobs = d.jobs
+	report.Jobs, report.Traces = d.jobs, d.traces
 	report.countFeatures(evidence)
 	report.Findings = slices.DeleteFunc(append(d.findings(), Judge(evidence)...), func(f Finding) bool {
 		return slices.Contains(d.cfg.Ignore, f.Rule)

@@ -45,6 +45,9 @@ func TestMeshWithstandsFaults(t *testing.T) {
 	if report.Published < 10 || len(report.Subscribers) != 4 {
 		t.Errorf("got %d published events and %d subscribers, want at least 10, and 4", report.Published, len(report.Subscribers))
 	}
+	if report.Flows.Done+report.Flows.Undone == 0 {
+		t.Error("no flow ended, want some")
+	}
 	if report.Webhooks.Accepted < 100 {
 		t.Errorf("got %d webhooks, want at least 100", report.Webhooks.Accepted)
 	}

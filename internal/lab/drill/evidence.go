@@ -19,7 +19,7 @@ import (
 // Evidence is the oracle's only input.
 type Evidence struct {
 	Orders  []Order          // events that the business committed
-	Rows    []Row            // rows of both outboxes, without commands and copies of published events
+	Rows    []Row            // rows of both outboxes, without commands, copies of published events and events of flows
 	Effects map[string]int   // number of effects of Once handlers, by event id
 	Journal []workload.Entry // entries of writers and handlers; each process's entries are in time order
 	Wipes   []span           // when the stream store was lost
@@ -35,6 +35,8 @@ type Evidence struct {
 	Publications []Publication // published events that the business committed, sorted by aggregate and number
 	Ledger       []LedgerEntry // effects of subscribers, in the order in which they were written
 	Joined       []Joined
+
+	Flows FlowEvidence
 
 	Webhooks    map[Webhook]Receipt // every webhook that the receiver saw
 	HookOutages []span              // from a wipe until the webhooks were restored
@@ -73,7 +75,7 @@ const selectRows = `
 		coalesce(error_code, '') as error_code, coalesce(duplicate_of, '') as duplicate_of,
 		(select count(*) from mesh.outbox_attempt a where a.event_id = o.id and a.error_code <> '') as attempts, created_at, updated_at
 	from mesh.outbox o where consumer <> 'jetmesh-commands' and consumer not like '` + workload.StallPrefix + `%'
-		and consumer not like '` + workload.SubscriberPrefix + `%'`
+		and consumer not like '` + workload.SubscriberPrefix + `%' and consumer not like '` + workload.FlowPrefix + `%'`
 
 // collect reads the tables and journals. All processes must have stopped.
 func (d *drill) collect(ctx context.Context) (Evidence, error) {
@@ -113,6 +115,9 @@ func (d *drill) collect(ctx context.Context) (Evidence, error) {
 		if err := e.read(d.journal(name), name); err != nil {
 			return e, fmt.Errorf("drill: %w", err)
 		}
+	}
+	if e.Flows, err = d.collectFlows(ctx); err != nil {
+		return e, err
 	}
 	err = d.collectTopics(ctx, &e)
 	return e, err

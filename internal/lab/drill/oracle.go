@@ -55,11 +55,19 @@ func (f Finding) String() string {
 //	             ledger's database lost an effect that had been made in order.
 //	topic-start  A subscriber from now got no event from more than a few seconds before it joined.
 //
+// These rules apply to flows. See [oracle.checkFlows].
+//
+//	flow-start    No uncommitted flow had an effect or ended.
+//	flow-end      Every committed flow ended once, as done or undone, and was purged. A done flow applied each answer once.
+//	flow-effects  A done flow has each effect once. An undone flow has none left, and undid them in reverse order. Flows
+//	              that were open in a failover are only counted: NATS may keep requests whose commits Postgres has lost.
+//
 // Events that wait for a replay or a late owner follow the same rules: they must be handled in the end.
 //
 // The drill adds its own findings: a fault that could not be ended (fault), a process that panicked (crash) or did not
 // exit in time (shutdown), a listing that lacked entries while a replica caught up (list), a bulk job that missed its
-// events or did not end (job), and stalled work that doctor did not report (stall).
+// events or did not end (job), stalled work that doctor did not report (stall), and a trace that lacked the events of an
+// outbox without naming it (trace).
 //
 // The count rule has exactly three exceptions:
 //
@@ -109,6 +117,7 @@ func Judge(e Evidence) []Finding {
 	o.checkLimit()
 	o.checkWebhooks()
 	o.checkLedger()
+	o.checkFlows()
 	return o.findings
 }
 

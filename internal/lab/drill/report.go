@@ -27,6 +27,8 @@ type Report struct {
 	Webhooks       WebhookCounts
 	Published      int // committed published events; they are not among Events
 	Subscribers    []SubscriberCounts
+	Flows          FlowCounts
+	Traces         TraceCounts
 	Stalls         []string // work that made no progress for a minute, with the check of doctor that named it
 	Faults         map[Kind]int
 	Exits          []string  // processes that exited unexpectedly and were restarted
@@ -48,6 +50,7 @@ func (r *Report) countFeatures(e Evidence) {
 	r.Features = FeatureCounts{Cancelled: len(e.Cancelled), PeakRunning: o.checkLimit(), Pauses: len(e.Pauses)}
 	r.Webhooks = o.checkWebhooks()
 	r.Published, r.Subscribers = len(e.Publications), o.checkLedger()
+	r.Flows = o.checkFlows()
 	ownerBegan := time.Duration(math.MaxInt64)
 	for _, order := range e.Orders {
 		if order.Due != nil {
@@ -96,6 +99,8 @@ func (r Report) Write(w io.Writer) {
 	for _, s := range r.Subscribers {
 		fmt.Fprintf(w, "soak:   %s\n", s)
 	}
+	fmt.Fprintf(w, "soak: %s\n", r.Flows)
+	fmt.Fprintf(w, "soak: %d traces found the events of both databases, and %d said what they lacked\n", r.Traces.Complete, r.Traces.Partial)
 	for _, stall := range r.Stalls {
 		fmt.Fprintf(w, "soak: %s\n", stall)
 	}

@@ -134,8 +134,8 @@ func (s *servers) awaitCaughtUp(ctx context.Context) error {
 
 // The databases. Each has an outbox.
 const (
-	eventsDB   = "postgres" // also has the inbox and the effects of Once handlers; the only one that is truncated
-	secondDB   = "second"   // writes to the same consumers, and to workload.Late
+	eventsDB   = "postgres"              // also has the inbox and the effects of Once handlers; the only one that is truncated
+	secondDB   = workload.SecondDatabase // writes to the same consumers, and to workload.Late
 	platformDB = "platform"
 )
 

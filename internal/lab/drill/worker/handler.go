@@ -37,7 +37,13 @@ func (h *handler) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	second, err := h.secondPool(ctx)
+	if err != nil {
+		return err
+	}
+	defer second.Close()
 	m.Handle(h.subscriptions()...)
+	m.Handle(h.flowSubscriptions(second)...)
 	m.Handle(stalledSubscriptions()...)
 	x := h.executor(m)
 	g, ctx := errgroup.WithContext(ctx)

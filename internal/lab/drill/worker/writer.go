@@ -26,6 +26,9 @@ import (
 // lanes is the number of concurrent transactions of a writer, not counting the transactions of Hold faults.
 const lanes = 4
 
+// One in flowOneIn transactions starts a flow, and so does each one that stays open.
+const flowOneIn = 15
+
 type writer struct {
 	name    string
 	pool    *pgxpool.Pool
@@ -193,6 +196,11 @@ func (w *writer) transact(ctx context.Context, actions []action, hold time.Durat
 			}
 			if id != "" {
 				*list = append(*list, id)
+			}
+		}
+		if hold > 0 || rand.IntN(flowOneIn) == 0 {
+			if err := w.startFlow(work, tx); err != nil {
+				return err
 			}
 		}
 		if hold > 0 {

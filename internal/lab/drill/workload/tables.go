@@ -31,7 +31,7 @@ create table drill_effect (
 create table drill_command (
 	command_id uuid primary key,
 	writer     text not null
-);` + topicTables
+);` + topicTables + flowTables
 
 // WritersLock is an advisory lock that each transaction of a writer shares. Taking it exclusively pauses the writers.
 const WritersLock = 7_261_946
