@@ -6,5 +6,14 @@
 //	s := sagas.Require("place-order", saga.OutcomeCompensated)
 //	sagas.RequireStep(s, "reserve-stock", saga.StepCompensated)
 //
+// [Flows] does the same for package flow. Deadlines pass with [outboxtest.Env.Advance]:
+//
+//	flows := sagatest.NewFlows(t, env, CreateOrder)
+//	flows.Start("O-1", order)
+//	env.Advance(15 * time.Minute)
+//	flows.Settle()
+//	sagatest.ReplyToUndo(flows, "O-1", Refund)
+//	flows.Require("O-1", flow.Undone)
+//
 // Methods fail the test instead of returning errors: call them from the test's goroutine.
 package sagatest

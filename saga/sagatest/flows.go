@@ -1,0 +1,187 @@
+package sagatest
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/engine/flowstore"
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/outbox"
+	"jetmesh/outbox/outboxtest"
+	"jetmesh/saga/flow"
+)
+
+// Flows runs and inspects the flows of one definition. Each call that changes a flow also settles.
+type Flows[S any] struct {
+	tb  testing.TB
+	env *outboxtest.Env
+	def flow.Definition[S]
+}
+
+// NewFlows runs the definition's subscription in env. Give real participants to [outboxtest.Env.Handle], and answer
+// for the others with [Reply], [Refuse] and [ReplyToUndo].
+func NewFlows[S any](tb testing.TB, env *outboxtest.Env, def flow.Definition[S]) *Flows[S] {
+	tb.Helper()
+	if schema := cmp.Or(def.Schema, outbox.DefaultSchema); schema != env.Schema {
+		tb.Fatalf("sagatest: definition %s has the schema %s, and the Env %s: set outboxtest.Config.Schema", def.Name, schema, env.Schema)
+	}
+	if def.DoneSQL != nil || def.UndoneSQL != nil {
+		env.Handle(def.SubscriptionSQL(env.DB()))
+	} else {
+		env.Handle(def.Subscription(env.Pool))
+	}
+	return &Flows[S]{tb: tb, env: env, def: def}
+}
+
+// Start starts a flow in a transaction of its own. If the code under test starts the flow, call [Flows.Settle] instead.
+func (f *Flows[S]) Start(id string, data S) {
+	f.tb.Helper()
+	f.commit(func(tx pgx.Tx) error { return flow.Start(f.tb.Context(), tx, f.def, id, data) })
+}
+
+const (
+	stalledFlows = `from {{schema}}.flow where definition = $1 and problem is not null and state <> 'dead'`
+	skipPauses   = `with skipped as (update {{schema}}.scheduled set not_before = now() where id in (select timer_id ` + stalledFlows + `))
+		select count(*) ` + stalledFlows
+)
+
+// Settle settles the events, until each flow waits for an answer, has finished or is dead. A flow whose code fails is
+// tried again without a pause. To let deadlines pass, call [outboxtest.Env.Advance] first.
+func (f *Flows[S]) Settle() {
+	f.tb.Helper()
+	// One clear round is not enough: a pause may end by itself just before the count.
+	for began, stalled, clear := time.Now(), 0, 0; clear < 2; {
+		if stalled > 0 && time.Since(began) > f.env.Timeout {
+			f.tb.Fatalf("sagatest: after %s, %d flows still fail: lower the definition's MaxAttempts", f.env.Timeout, stalled)
+		}
+		f.env.Settle()
+		f.check(f.env.Pool.QueryRow(f.tb.Context(), f.env.Schema.SQL(skipPauses), f.def.Name).Scan(&stalled))
+		if clear++; stalled > 0 {
+			clear = 0
+		}
+	}
+}
+
+// Require fails the test unless the flow is in this state, and returns it.
+func (f *Flows[S]) Require(id string, state flow.State) flow.Flow[S] {
+	f.tb.Helper()
+	if row := f.find(id); flow.State(row.State) != state {
+		f.tb.Fatalf("sagatest: want the flow to be %s, but %s", state, describeFlow(row))
+	}
+	found, err := flow.Get(f.tb.Context(), f.env.Pool, f.def, id)
+	f.check(err)
+	return found
+}
+
+// RequireWaiting fails the test unless the flow is running and waits at the named step, and returns it.
+func (f *Flows[S]) RequireWaiting(id, step string) flow.Flow[S] {
+	f.tb.Helper()
+	if row := f.find(id); row.State != flowstate.Running || row.Step() != step {
+		f.tb.Fatalf("sagatest: want the flow to wait at %s, but %s", step, describeFlow(row))
+	}
+	return f.Require(id, flow.Running)
+}
+
+// Retry repeats the flow's request, its undo or the code that failed, as an operator would.
+func (f *Flows[S]) Retry(id string) {
+	f.tb.Helper()
+	f.act(id, flowstate.ActionRetry)
+}
+
+// Undo undoes the flow, as an operator would.
+func (f *Flows[S]) Undo(id string) {
+	f.tb.Helper()
+	f.act(id, flowstate.ActionUndo)
+}
+
+// Reply answers in place of a participant, and returns the request's payload. It fails the test unless the flow waits
+// for this request.
+func Reply[S, Q, R any](f *Flows[S], id string, request flow.Request[Q, R], reply R) (payload Q) {
+	f.tb.Helper()
+	c := f.caller(id, flowstate.Address{Consumer: request.Consumer, Type: request.Type}, &payload)
+	f.commit(func(tx pgx.Tx) error { return c.Reply(f.tb.Context(), tx, &reply) })
+	return payload
+}
+
+// Refuse is [Reply] with a no.
+func Refuse[S, Q, R any](f *Flows[S], id string, request flow.Request[Q, R], reason string) (payload Q) {
+	f.tb.Helper()
+	c := f.caller(id, flowstate.Address{Consumer: request.Consumer, Type: request.Type}, &payload)
+	f.commit(func(tx pgx.Tx) error { return c.Refuse(f.tb.Context(), tx, reason) })
+	return payload
+}
+
+// ReplyToUndo is [Reply] for an undo.
+func ReplyToUndo[S, Q any](f *Flows[S], id string, undo flow.Undo[Q]) (payload Q) {
+	f.tb.Helper()
+	c := f.caller(id, flowstate.Address{Consumer: undo.Consumer, Type: undo.Type}, &payload)
+	f.commit(func(tx pgx.Tx) error { return c.Reply(f.tb.Context(), tx, flow.None{}) })
+	return payload
+}
+
+// caller returns the step that waits for an answer from to, and decodes its request into payload.
+func (f *Flows[S]) caller(id string, to flowstate.Address, payload any) flow.Caller {
+	f.tb.Helper()
+	row := f.find(id)
+	var s flowstate.Step
+	if i := row.Current(); i >= 0 {
+		s = row.Steps[i]
+	}
+	undo := row.State == flowstate.Undoing && s.Status == flowstate.StepUndoing && s.Undo.To == to
+	if !undo && (row.State != flowstate.Running || s.Status != flowstate.StepWaiting || s.To != to) {
+		f.tb.Fatalf("sagatest: want the flow to wait for %s of %s, but %s", to.Type, to.Consumer, describeFlow(row))
+	}
+	f.check(json.Unmarshal(s.Request, payload))
+	return flow.Caller{Key: s.Key, Undo: undo, Consumer: flowstate.Consumer(f.def.Name), AggregateType: row.AggregateType, AggregateID: id,
+		TraceID: row.TraceID, Schema: f.env.Schema}
+}
+
+func (f *Flows[S]) act(id, action string) {
+	f.tb.Helper()
+	store := flowstore.Store{DB: f.env.Pool, Schema: f.env.Schema}
+	_, err := store.Act(f.tb.Context(), f.find(id).ID, flowstore.Action{Name: action, Actor: "test"})
+	f.check(err)
+	f.Settle()
+}
+
+func (f *Flows[S]) commit(do func(pgx.Tx) error) {
+	f.tb.Helper()
+	f.check(f.env.Schema.InTx(f.tb.Context(), f.env.Pool, do))
+	f.Settle()
+}
+
+func (f *Flows[S]) find(id string) flowstore.Row {
+	f.tb.Helper()
+	row, err := flowstore.Find(f.tb.Context(), anydriver.PgxQuerier{DB: f.env.Pool}, f.env.Schema, f.def.Name, id)
+	if errors.Is(err, flowstore.ErrNotFound) {
+		f.tb.Fatalf("sagatest: %s has no flow %q: it never started, or Advance has passed its Retention", f.def.Name, id)
+	}
+	f.check(err)
+	return row
+}
+
+func describeFlow(row flowstore.Row) string {
+	text := fmt.Sprintf("%s %s is %s", row.Definition, row.AggregateID, row.State)
+	if step := row.Step(); step != "" {
+		text += " at " + step
+	}
+	for _, e := range row.History {
+		text += "\n  " + strings.TrimSuffix(strings.TrimSpace(e.Kind+" "+e.Step)+": "+e.Text, ": ")
+	}
+	return text
+}
+
+func (f *Flows[S]) check(err error) {
+	f.tb.Helper()
+	if err != nil {
+		f.tb.Fatalf("sagatest: %v", err)
+	}
+}

@@ -1,0 +1,102 @@
+package sagatest_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/testkit/fataltest"
+	"jetmesh/mesh"
+	"jetmesh/outbox/outboxtest"
+	"jetmesh/saga/flow"
+	"jetmesh/saga/sagatest"
+)
+
+type order struct {
+	Cents   int
+	Receipt string
+}
+
+var (
+	collect = flow.Request[int, string]{Consumer: "payments", Type: "payment.collect"}
+	refund  = flow.Undo[int]{Consumer: "payments", Type: "payment.refund"}
+	shipped = mesh.Topic[string]{Type: "parcel.shipped", AggregateType: "order"}
+
+	createOrder = flow.Definition[order]{Name: "create-order", Steps: []flow.Step[order]{
+		flow.Ask(collect, func(o order) int { return o.Cents }).Within(15 * time.Minute).Undo(refund).
+			Apply(func(o *order, receipt string) { o.Receipt = receipt }),
+		flow.Await[order](shipped).Within(72 * time.Hour),
+	}}
+)
+
+func TestFlowRunsWithAnswersOfTheTest(t *testing.T) {
+	t.Parallel()
+	env, failing := outboxtest.New(t, outboxtest.Config{}), &fataltest.T{TB: t}
+	flows := sagatest.NewFlows(failing, env, createOrder)
+	flows.Start("O-1", order{Cents: 500})
+	if cents := sagatest.Reply(flows, "O-1", collect, "R-1"); cents != 500 {
+		t.Errorf("the request asks for %d cents, want 500", cents)
+	}
+	flows.RequireWaiting("O-1", "parcel.shipped")
+	failing.Fails("is running at parcel.shipped\n  started\n  asked payment.collect", func() { flows.Require("O-1", flow.Done) })
+	failing.Fails("want the flow to wait at payment.collect", func() { flows.RequireWaiting("O-1", "payment.collect") })
+	failing.Fails("want the flow to wait for payment.refund", func() { sagatest.ReplyToUndo(flows, "O-1", refund) })
+	failing.Fails(`no flow "O-2"`, func() { flows.Require("O-2", flow.Done) })
+	outboxtest.Publish(env, shipped, "O-1", "P-1")
+	flows.Settle()
+	if got := flows.Require("O-1", flow.Done).Data.Receipt; got != "R-1" {
+		t.Errorf("the flow has the receipt %q, want R-1", got)
+	}
+
+	flows.Start("O-2", order{})
+	sagatest.Refuse(flows, "O-2", collect, "no funds")
+	if cause := flows.Require("O-2", flow.Undone).Cause; cause.Reason != "no funds" {
+		t.Errorf("the cause is %+v, want the refusal", cause)
+	}
+}
+
+func TestAdvancePassesTheDeadlinesOfAFlow(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	flows := sagatest.NewFlows(t, env, createOrder)
+	flows.Start("O-1", order{Cents: 500})
+	env.Advance(10 * time.Minute)
+	flows.Settle()
+	flows.RequireWaiting("O-1", "payment.collect")
+	env.Advance(5 * time.Minute)
+	flows.Settle()
+	flows.Require("O-1", flow.Undoing)
+	env.Advance(flow.DefaultUndoWithin)
+	flows.Settle()
+	flows.Require("O-1", flow.Dead)
+	flows.Retry("O-1")
+	sagatest.ReplyToUndo(flows, "O-1", refund)
+	if cause := flows.Require("O-1", flow.Undone).Cause; !cause.TimedOut {
+		t.Errorf("the cause is %+v, want a deadline", cause)
+	}
+}
+
+func TestSettleSkipsThePausesOfAFlowThatFails(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	var calls, refunds atomic.Int64
+	def := createOrder
+	def.Steps, def.MaxAttempts = def.Steps[:1], 8 // the pauses would take two minutes
+	def.DoneSQL = func(context.Context, *sql.Tx, flow.Flow[order]) error { calls.Add(1); return errors.New("no") }
+	flows := sagatest.NewFlows(t, env, def)
+	env.Handle(
+		collect.Handle(env.Pool, func(context.Context, pgx.Tx, mesh.Delivery[int]) (string, error) { return "R-1", nil }),
+		refund.Handle(env.Pool, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { refunds.Add(1); return nil }),
+	)
+	flows.Start("O-1", order{})
+	flows.Require("O-1", flow.Dead)
+	flows.Undo("O-1")
+	if flows.Require("O-1", flow.Undone); calls.Load() != 8 || refunds.Load() != 1 {
+		t.Errorf("got %d calls of Done and %d refunds, want 8 and 1", calls.Load(), refunds.Load())
+	}
+}
