@@ -92,6 +92,15 @@ var benchSubcommands = map[string]benchSubcommand{
 			"rounds": 1.0, "seconds": 1.0, "connections": 2.0, "nats_sync_interval": "2m0s"},
 		long: "--connections 3 --seconds 1 --rounds 100", begun: "phase sagas_1",
 	},
+	"flows": {
+		slow:    true,
+		args:    "--flows 50 --waiting 100 --seconds 1",
+		costs:   []string{"flows", "waiting"},
+		figures: []string{"flows_per_s", "once_per_s", "flows_ratio", "beside_waiting_per_s"},
+		free:    []string{"idle"},
+		want:    map[string]any{"flows": 50.0, "seconds": 1.0, "nats_sync_interval": "2m0s"},
+		long:    "--flows 10 --waiting 100 --seconds 600", begun: "phase waiting",
+	},
 	"webhook": {
 		args:    "--events 1000 --connections 4 --rounds 1",
 		figures: []string{"webhook_ratio", "kept_percent", "webhook_per_s", "bare_client_per_s", "nine_per_s", "others_per_s"},

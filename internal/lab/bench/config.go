@@ -33,7 +33,7 @@ type Config struct {
 	Ordered       int           // how many of the Subscriptions are ordered
 	Processes     int           // simulated processes that run the Subscriptions
 	Databases     int           // databases in RunSize, each with an outbox and a relay
-	Waiting       int           // rows whose consumers have no subscription
+	Waiting       int           // rows whose consumers have no subscription; waiting flows in RunFlows
 	Phases        []string      // phases that Run or RunTopics measures; default for Run: DefaultPhases
 	Concurrency   int           // handlers that run at once; default DefaultConcurrency
 	SharedBuffers int           // shared_buffers of the private Postgres in MiB; default: Postgres's own

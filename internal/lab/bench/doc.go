@@ -59,6 +59,8 @@
 //     Both use the same processes, connections, headers, message ids, windows and clocks.
 //   - [RunSaga]: sagas of two empty actions, with and without a log, compared with their
 //     required commits. It also counts a saga's round trips and commits.
+//   - [RunFlows]: a backlog of started flows, from the first request's handler to the last Done,
+//     compared with once_per_s. Its cpu is that of one flow, without its Start.
 //   - [RunWebhook]: HTTP delivery of a backlog, compared with a loop around Go's client, and nine
 //     endpoints while a tenth hangs. The receiver times it from the first request to the last.
 //   - [RunSize]: the idle CPU use of many subscriptions, processes and databases, and the time

@@ -93,6 +93,15 @@ func (t *tally) read() (calls int, firstToLast time.Duration) {
 	return t.calls, t.last.Sub(t.first)
 }
 
+// since returns the time from the first call of an earlier handler to the last call of t.
+func (t *tally) since(earlier *tally) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	earlier.mu.Lock()
+	defer earlier.mu.Unlock()
+	return t.last.Sub(earlier.first)
+}
+
 // startSubscriptions measures the first start of a process with several subscriptions.
 func (b *bench) startSubscriptions(ctx context.Context, p *phase) error {
 	began := time.Now()
