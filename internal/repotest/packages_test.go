@@ -155,6 +155,7 @@ var packages = []string{
 	"internal/lab/drill/cmd",
 	"internal/lab/sagagate",
 	"internal/lab/topicmodel",
+	"internal/lab/flowmodel",
 	"internal/repotest",
 	"deploy",
 
