@@ -3,6 +3,7 @@ package flow_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -263,4 +264,14 @@ func TestErasedFlowKeepsNoData(t *testing.T) {
 	w.refusesAction("running", flowstate.ActionUndo, "erased")
 	w.fire("finished")
 	w.await("finished", "")
+}
+
+// After a failover that loses commits, NATS may still hold a timer whose number the flow has since used again.
+func TestTimerThatAFailoverLostChangesNothing(t *testing.T) {
+	w, def := newWorld(t), define(chargeStep)
+	w.start(def, "A", "book")
+	w.Handle(def.Subscription(w.Pool))
+	row := w.row("A")
+	w.deliver(answer(row.ID, flowstate.TypeTimer, "", fmt.Sprintf(`{"timer":%d}`, row.Timer)))
+	w.wantHistory("A", "started asked")
 }

@@ -116,6 +116,9 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	if err != nil {
 		return err
 	}
+	if d.Type == flowstate.TypeTimer && d.ID != row.TimerID { // a failover that loses commits reuses timers' numbers
+		return nil
+	}
 	a := ctx.Value(attemptKey{}).(*attempt)
 	m := message(d)
 	m.Now, m.Failure = row.Now, a.failure
