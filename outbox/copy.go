@@ -72,8 +72,8 @@ var ErrRelayWorks = errors.New("outbox: a relay works in this database, so it ma
 
 // Detach makes a clone independent of its original, in one transaction. It also works on a physical clone. It skips
 // unsettled events and ends compensation commands. It deletes scheduled events, the log of published events and its
-// subscribers, unfinished sagas, and the backup of tokens, rules and endpoints. The outbox gets a new source id, and
-// unowned events are never handed over to an owner. Never call it on the original.
+// subscribers, unfinished sagas, all flows, and the backup of tokens, rules and endpoints. The outbox gets a new
+// source id, and unowned events are never handed over to an owner. Never call it on the original.
 func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, err error) {
 	if err := pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return s.ValidateMigrations(ctx, conn.Conn()) }); err != nil {
 		return done, err

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/doctor/flowwatch"
-	"jetmesh/internal/engine/flowstore"
+	"jetmesh/internal/pg/flowstore"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 	"jetmesh/saga"

@@ -7,7 +7,7 @@ import (
 
 	"jetmesh/internal/doctor/flowwatch"
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/engine/flowstore"
+	"jetmesh/internal/pg/flowstore"
 )
 
 // checkFlows reports dead, stalled and overdue flows by definition. An outbox without flows has no finding.

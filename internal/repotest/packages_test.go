@@ -74,7 +74,7 @@ var packages = []string{
 	"saga",
 	"saga/command",
 	"internal/engine/flowstate",
-	"internal/engine/flowstore",
+	"internal/pg/flowstore",
 	"saga/flow",
 	"webhook",
 	"webhook/catalog",

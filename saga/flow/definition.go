@@ -36,8 +36,8 @@ type Definition[S any] struct {
 	MaxAttempts int
 	// Retention is how long a finished flow is kept, and its id stays taken; default 7 days. A dead flow is kept.
 	Retention time.Duration
-	// BarrierRetention is the least time that the participants keep their barrier's rows; default 28 days, as theirs. A
-	// flow that must undo an older request is dead.
+	// BarrierRetention is how long the participants' barriers keep a request; default 28 days. A flow that must undo an
+	// older request is dead. A participant that also runs saga.Relay or Participant.Purge must not purge sooner.
 	BarrierRetention time.Duration
 	// AggregateType is the aggregate type of the requests; default Name.
 	AggregateType string
@@ -93,7 +93,7 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 		names[s.Name], def.Steps = true, append(def.Steps, s)
 	}
 	require(undoable == "" || age < def.BarrierRetention, "step %s may have to be undone after %s, but BarrierRetention is %s: "+
-		"shorten the deadlines, or raise it here and in the participants", undoable, age, def.BarrierRetention)
+		"shorten the deadlines, or raise it", undoable, age, def.BarrierRetention)
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("flow: definition %.80q: %w", d.Name, err)
 	}

@@ -245,6 +245,7 @@ func TestDuplicateLateAndForeignRepliesChangeNothing(t *testing.T) {
 	w.answer("A", 1, flowstate.TypeReplied, `{}`)
 	w.answer("A", 1, flowstate.TypeRefused, `{}`)
 	w.answer("A", 0, flowstate.TypeUndone, `{}`)
+	w.deliver(answer(before.ID, flowstate.TypeTimer, "", fmt.Sprintf(`{"timer": %d}`, before.Timer))) // of a commit that a failover lost
 	w.wantHistory("A", "started asked foreign foreign replied asked duplicate timed_out undo_asked late late late")
 	if r := w.await("A", "undoing reserve"); r.TimerID != before.TimerID || !strings.Contains(string(r.Data), "first") {
 		t.Errorf("got timer %s and data %s, want timer %s and the first receipt", r.TimerID, r.Data, before.TimerID)

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/engine/flowstore"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/flowstore"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"

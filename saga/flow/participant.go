@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/engine/flowstore"
+	"jetmesh/internal/pg/flowstore"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -13,8 +13,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/engine/flowstore"
+	"jetmesh/internal/pg/flowstore"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/outbox"
 	"jetmesh/saga"
 	"jetmesh/saga/flow"
 )
@@ -41,6 +42,29 @@ func TestBarrierFunctionInEachOrder(t *testing.T) {
 	if n, err := (saga.Participant{DB: w.Pool}).Purge(t.Context(), 0); n != 4 || err != nil {
 		t.Errorf("purged %d rows, %v, want 4", n, err)
 	}
+}
+
+func TestBarrierPurgesItsExpiredKeys(t *testing.T) {
+	w := databaseOnly(t)
+	pass := func(flow, op, expires string) {
+		w.exec(`select mesh.flow_barrier('00000000-0000-7000-8000-00000000' || $1 || '/1', $2, now() + nullif($3, '')::interval)`, flow, op, expires)
+	}
+	pass("0001", "compensate", "-2 days")
+	pass("0002", "compensate", "-1 hour")
+	pass("0003", "forward", "")
+	pass("0100", "forward", "28 days")
+	if got := query[string](w, `select string_agg(substr(key, 33, 4), ' ' order by key) from mesh.barrier`); got != "0002 0002 0003 0100" {
+		t.Errorf("the barrier keeps the rows of %s, want all but those of 0001", got)
+	}
+}
+
+func TestDetachedCloneHasNoFlows(t *testing.T) {
+	w := databaseOnly(t)
+	w.start(define(chargeStep), "A", "book")
+	if done, err := outbox.DefaultSchema.Detach(t.Context(), w.Pool); err != nil || done.Sagas != 1 {
+		t.Errorf("Detach: got %+v, %v, want one saga", done, err)
+	}
+	w.wantCount("mesh.flow", 0)
 }
 
 // as returns the world as a new role sees it, after the statements have run with the role in place of ROLE.

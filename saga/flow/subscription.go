@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/engine/flowstore"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/pg/flowstore"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/engine/flowstore"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/flowstore"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga/flow"

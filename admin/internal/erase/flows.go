@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/engine/flowstore"
+	"jetmesh/internal/pg/flowstore"
 )
 
 // flows finds the aggregate's flows. A flow with the same id and another aggregate type may be somebody else's, so the

@@ -7,7 +7,7 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/doctor/flowwatch"
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/engine/flowstore"
+	"jetmesh/internal/pg/flowstore"
 )
 
 func flowOf(r *flowstore.Row) client.Flow {

@@ -14,7 +14,7 @@ import (
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/doctor/flowwatch"
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/engine/flowstore"
+	"jetmesh/internal/pg/flowstore"
 	"jetmesh/mesh"
 )
 

@@ -3,7 +3,7 @@ package handler
 import (
 	"cmp"
 
-	"jetmesh/internal/engine/flowstore"
+	"jetmesh/internal/pg/flowstore"
 	"jetmesh/outbox"
 )
 

@@ -11,7 +11,7 @@ import (
 	"jetmesh/admin/internal/flowops"
 	"jetmesh/internal/clip"
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/engine/flowstore"
+	"jetmesh/internal/pg/flowstore"
 	"jetmesh/outbox"
 )
 

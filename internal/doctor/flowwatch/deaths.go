@@ -8,21 +8,20 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/engine/flowstore"
+	"jetmesh/internal/pg/flowstore"
 )
 
 const deathsPerPage = 500
 
-// The time of death is stored as RFC 3339 in UTC, whose text sorts by the second.
 const selectDeaths = `
-select f.progress ->> 'since', ` + flowColumns + ` from {{schema}}.flow f
-where state = 'dead' and ((progress ->> 'since') collate "C", id) > ($1, $2::uuid)
-order by (progress ->> 'since') collate "C", id limit $3`
+select died_at, ` + flowColumns + ` from {{schema}}.flow f
+where state = 'dead' and (died_at, id) > ($1::timestamptz, $2::uuid)
+order by died_at, f.id limit $3`
 
 // Deaths calls do for each dead flow that died at or after a time, rounded down to the second. It stops at the first
 // error. s must be readable.
 func Deaths(ctx context.Context, s flowstore.Store, from time.Time, do func(*flowstate.Flow) error) error {
-	since, id := from.UTC().Format("2006-01-02T15:04:05"), uuid.Nil.String()
+	since, id := from.Truncate(time.Second), uuid.Nil.String()
 	for {
 		page, err := query(ctx, s, func(row pgx.CollectableRow) (flowstate.Flow, error) { return scanFlow(row, &since) },
 			selectDeaths, since, id, deathsPerPage)

@@ -97,5 +97,5 @@ type Send struct {
 	Key     string
 	Undo    bool
 	Payload json.RawMessage
-	Expires time.Time // a participant must ignore the request after this time
+	Expires time.Time // after this time a participant must ignore the request, and may forget its key
 }

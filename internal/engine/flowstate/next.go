@@ -240,7 +240,7 @@ func (t *transition) askUndo(s *Step) {
 	if t.dieIfTooOld(s) {
 		return
 	}
-	s.Status, t.send = StepUndoing, &Send{To: s.Undo.To, Key: s.Key, Undo: true, Payload: s.Request}
+	s.Status, t.send = StepUndoing, &Send{To: s.Undo.To, Key: s.Key, Undo: true, Payload: s.Request, Expires: s.StartedAt.Add(t.BarrierRetention)}
 	t.log(Entry{Kind: EntryUndoAsked, Step: s.Name})
 	t.wait(s.Undo.Within)
 }

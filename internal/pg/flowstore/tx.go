@@ -115,8 +115,9 @@ func (tx Tx) Now(ctx context.Context) (time.Time, error) {
 }
 
 const insertFlow = `
-insert into {{schema}}.flow (id, state, step, problem, due_at, timer_id, data, progress, history, definition, aggregate_id, trace_id)
-values ($1::uuid, $2, $3, nullif($4, ''), nullif($5, '')::timestamptz, nullif($6, '')::uuid, $7::text::json, $8::text::json, $9::text::json, $10, $11, $12)
+insert into {{schema}}.flow (id, state, step, problem, due_at, timer_id, data, progress, history, died_at, definition, aggregate_id, trace_id)
+values ($1::uuid, $2, $3, nullif($4, ''), nullif($5, '')::timestamptz, nullif($6, '')::uuid, $7::text::json, $8::text::json, $9::text::json,
+	nullif($10, '')::timestamptz, $11, $12, $13)
 on conflict (aggregate_id, definition) do nothing`
 
 const deleteFlow = `delete from {{schema}}.flow where id = $1::uuid`
@@ -140,9 +141,9 @@ func (tx Tx) Insert(ctx context.Context, r flowstate.Result) (inserted bool, err
 }
 
 const updateFlow = `
-with cancelled as (delete from {{schema}}.scheduled where id = nullif($10, '')::uuid and id is distinct from nullif($6, '')::uuid)
+with cancelled as (delete from {{schema}}.scheduled where id = nullif($11, '')::uuid and id is distinct from nullif($6, '')::uuid)
 update {{schema}}.flow set state = $2, step = $3, problem = nullif($4, ''), due_at = nullif($5, '')::timestamptz, timer_id = nullif($6, '')::uuid,
-	data = $7::text::json, progress = $8::text::json, history = $9::text::json
+	data = $7::text::json, progress = $8::text::json, history = $9::text::json, died_at = nullif($10, '')::timestamptz
 where id = $1::uuid`
 
 // Save stores the result of flowstate.Next for a locked row.
@@ -169,19 +170,23 @@ type Timer struct {
 	Number int `json:"timer"`
 }
 
-// encode returns the events of a result, and the first nine arguments of insertFlow and updateFlow.
+// encode returns the events of a result, and the first ten arguments of insertFlow and updateFlow.
 func encode(old Row, r flowstate.Result) (events []mesh.Event, args []any, err error) {
 	f := &r.Flow
 	consumer := flowstate.Consumer(f.Definition)
 	if s := r.Send; s != nil {
-		headers := map[string]string{flowstate.HeaderKey: s.Key, flowstate.HeaderReplyTo: consumer, flowstate.HeaderOp: "compensate"}
-		if !s.Undo {
-			headers[flowstate.HeaderOp], headers[flowstate.HeaderExpires] = "forward", s.Expires.UTC().Format(time.RFC3339)
+		headers := map[string]string{flowstate.HeaderKey: s.Key, flowstate.HeaderReplyTo: consumer, flowstate.HeaderOp: "forward",
+			flowstate.HeaderExpires: s.Expires.UTC().Format(time.RFC3339)}
+		if s.Undo {
+			headers[flowstate.HeaderOp] = "compensate"
 		}
 		events = append(events, mesh.Event{Consumer: s.To.Consumer, Type: s.To.Type, AggregateType: f.AggregateType, AggregateID: f.AggregateID,
 			Payload: s.Payload, Headers: headers, TraceID: f.TraceID})
 	}
-	var dueAt, timerID string
+	var dueAt, timerID, diedAt string
+	if f.State == flowstate.Dead {
+		diedAt = f.Since.UTC().Format(time.RFC3339Nano)
+	}
 	if !f.DueAt.IsZero() {
 		dueAt, timerID = f.DueAt.UTC().Format(time.RFC3339Nano), old.TimerID
 		if f.Timer != old.Timer {
@@ -196,7 +201,7 @@ func encode(old Row, r flowstate.Result) (events []mesh.Event, args []any, err e
 	if err := errors.Join(err, err2); err != nil {
 		return nil, nil, fmt.Errorf("flow: encode flow %s: %w", f.ID, err)
 	}
-	return events, []any{f.ID, string(f.State), f.Step(), f.Problem, dueAt, timerID, string(f.Data), string(progress), string(history)}, nil
+	return events, []any{f.ID, string(f.State), f.Step(), f.Problem, dueAt, timerID, string(f.Data), string(progress), string(history), diedAt}, nil
 }
 
 const countDropped = `
