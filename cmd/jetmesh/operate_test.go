@@ -26,7 +26,8 @@ func adminCommands(t *testing.T) (list []*cobra.Command) {
 	t.Helper()
 	var walk func(cmd *cobra.Command)
 	walk = func(cmd *cobra.Command) {
-		if cmd.Flag(settings.AdminURLFlag) != nil && !cmd.HasSubCommands() {
+		optional := cmd.Name() == "doctor" || cmd.Name() == "erase" // these ask only about other outboxes
+		if cmd.Flag(settings.AdminURLFlag) != nil && !cmd.HasSubCommands() && !optional {
 			list = append(list, cmd)
 		}
 		for _, c := range cmd.Commands() {

@@ -70,7 +70,7 @@ func meshCauses(all parts[client.Overview], from part[client.Overview]) []client
 // belongsTo reports whether a cause in an outbox's overview is about that outbox, rather than the whole mesh.
 func belongsTo(c *client.Cause, p part[client.Overview]) bool {
 	if c.Code == client.EventsFailing {
-		return c.Source == p.Outbox.Source
+		return c.Source == p.Outbox.Source || overview.IsOfRows(c)
 	}
 	return overview.IsOfOutbox(c)
 }
@@ -96,7 +96,7 @@ func outboxCauses(p part[client.Overview], mayViewRelays bool) (causes []client.
 			ErrorCode: string(p.Reason), Text: sentence("Outbox " + o.Name + " did not answer: " + p.Detail), Command: "relays"})
 	}
 	explained := slices.ContainsFunc(causes, func(c client.Cause) bool { return c.Code == client.RelayMissing || c.Code == client.ServerAway })
-	if mayViewRelays && isSilent(p) && !explained {
+	if mayViewRelays && o.Relay == client.OutboxRelaySilent && !explained {
 		causes = append(causes, client.Cause{Kind: "relay", Code: client.RelaySilent, NeedsPerson: true, Source: o.Source, Since: o.RelaySeenAt,
 			Text: "The relay of outbox " + o.Name + " is silent. Its new events are not published.", Command: "relays"})
 	}
@@ -104,11 +104,6 @@ func outboxCauses(p part[client.Overview], mayViewRelays bool) (causes []client.
 		causes[i].Outbox = o.Name
 	}
 	return causes
-}
-
-// isSilent reports whether an outbox's relay is silent. The outbox's own answer is newer than the directory.
-func isSilent(p part[client.Overview]) bool {
-	return p.Outbox.Relay == client.OutboxRelaySilent && (p.body == nil || p.body.Relay.LeaseHolder == "")
 }
 
 // stateOf returns the state of one outbox, by its own causes. It returns "" if the outbox did not answer.

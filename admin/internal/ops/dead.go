@@ -24,7 +24,7 @@ func (s *Handlers) ListDeadLetters(ctx context.Context, r handler.In[client.List
 		return handler.Out{}, err
 	}
 	answer := client.DeadLetterPage{Items: make([]client.DeadLetter, len(page)), NextCursor: next}
-	names := s.outboxNames(ctx)
+	names := s.outboxNames()
 	for i := range page {
 		answer.Items[i] = deadLetterOf(&page[i])
 		answer.Items[i].Outbox = names[page[i].Source]
@@ -39,21 +39,16 @@ func (s *Handlers) GetDeadLetter(ctx context.Context, r handler.In[handler.None,
 		return handler.Out{}, err
 	}
 	letter := deadLetterOf(&d)
-	letter.Outbox = s.outboxNames(ctx)[d.Source]
+	letter.Outbox = s.outboxNames()[d.Source]
 	return handler.Out{Body: letter}, nil
 }
 
-// outboxNames returns the outboxes' names by id. It returns none if the directory is unavailable, because a dead letter
-// is useful without its outbox.
-func (s *Handlers) outboxNames(ctx context.Context) map[string]string {
-	names := map[string]string{}
+// outboxNames returns the outboxes' names by id.
+func (s *Handlers) outboxNames() map[string]string {
 	if s.Peers == nil { // the operation was called without HTTP
-		return names
+		return nil
 	}
-	outboxes, _ := s.Peers.List(ctx)
-	for _, o := range outboxes {
-		names[o.Source] = o.Name
-	}
+	names := s.Peers.Names()
 	delete(names, "")
 	return names
 }

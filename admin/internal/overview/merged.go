@@ -20,6 +20,9 @@ func IsOfOutbox(c *client.Cause) bool {
 	return !strings.HasPrefix(c.Text, subscriberPrefix)
 }
 
+// IsOfRows reports whether a cause's failing events are rows of the reporting server's outbox, which lists them.
+func IsOfRows(c *client.Cause) bool { return strings.HasPrefix(c.Command, "events ls ") }
+
 // ConcludeMerged updates the verdict, order and totals of an overview whose causes were replaced with those of all
 // outboxes. Each outbox lists at most maxCauses, so no total falls below the one that the overview had.
 func ConcludeMerged(o *client.Overview) {

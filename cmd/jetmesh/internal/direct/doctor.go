@@ -13,13 +13,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/doctor"
 	"jetmesh/outbox"
 )
 
 func newDoctor(s *settings.Settings) *cobra.Command {
-	var o settings.OutputFormat
 	var strict bool
 	var timeout time.Duration
 	cmd := &cobra.Command{
@@ -31,10 +31,16 @@ Each check prints ok, warning or error, the finding, and the remedy. If one serv
 the other is still checked. A read-only Postgres user suffices (usage on the schema, select on its
 tables, pg_monitor). Some NATS checks need the admin user.
 
+With --admin-url or a token, the warnings and errors of the mesh's other outboxes follow. The exit
+code and -o json cover them only with --outbox '*', which leaves all checks to the admin servers.
+
 Exit codes: 0 no errors, 1 an error was found (with --strict, also a warning), 2 the command line
 or a setting is wrong.`,
 		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if s.Origins["outbox"] == "--outbox" {
+				return doctorInOutbox(cmd.Context(), cmd.OutOrStdout(), s, strict)
+			}
 			if s.DatabaseURL == "" && s.NATSURL == "" {
 				return settings.NewUsageError(errors.New("which mesh? Give --database-url and --nats-url, or set JETMESH_DATABASE_URL and JETMESH_NATS_URL"))
 			}
@@ -46,15 +52,15 @@ or a setting is wrong.`,
 			}
 			report := doctor.Run(cmd.Context(), doctorConfig(s, timeout))
 			var err error
-			if o == "json" {
+			if s.Admin.Output == "json" {
 				err = settings.PrintJSON(cmd.OutOrStdout(), report)
-			} else {
-				err = printReport(cmd.OutOrStdout(), report)
+			} else if err = printReport(cmd.OutOrStdout(), report); err == nil {
+				printOtherOutboxes(cmd.Context(), cmd.OutOrStdout(), s, report)
 			}
 			return errors.Join(err, findingsError(report, strict))
 		},
 	}
-	o.Register(cmd)
+	remote.AddAPIFlags(s, cmd).PreRunE = func(*cobra.Command, []string) error { return s.Admin.Output.Check() }
 	cmd.Flags().BoolVar(&strict, "strict", false, "exit with 1 for warnings too")
 	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Second, "timeout of each check")
 	settings.CommandLineOnly(cmd, "strict", "timeout")

@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin"
+	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -19,15 +21,26 @@ import (
 
 func newErase(s *settings.Settings) *cobra.Command {
 	var e admin.Eraser
-	var yes bool
-	var output settings.OutputFormat
+	var yes, everywhere bool
 	cmd := &cobra.Command{Use: "erase AGGREGATE_TYPE AGGREGATE_ID", Short: "Forget a person: erase the payloads and headers of one aggregate", Args: settings.CheckArgs(cobra.ExactArgs(2)),
 		Long: `Erase the payloads, headers and error texts of one aggregate from the outbox and from NATS. Ids,
 keys, types, times and statuses stay. The report names the places that jetmesh cannot reach.
 
 It needs the URLs of Postgres, as the schema's owner, and of NATS, as admin. It cannot be undone,
-and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6: partly erased.`,
+and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6: partly erased.
+
+With --all-outboxes or --outbox NAME, the admin servers erase, each in a job. That needs no URLs
+but the admin server's, and a token with the permission outbox:aggregate:erase.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			action := client.EraseAction{AggregateType: args[0], AggregateId: args[1], SkipUnfinished: e.SkipUnfinished, DryRun: e.DryRun, Reason: e.Reason}
+			switch chosen := s.Origins["outbox"] == "--outbox"; { // a variable must not redirect an erasure
+			case chosen && (everywhere || s.Admin.Outbox == client.AllOutboxes):
+				return settings.NewUsageError(errors.New("give either --all-outboxes, or --outbox with one name"))
+			case everywhere:
+				return eraseInOutboxes(s, cmd, client.AllOutboxes, action, yes)
+			case chosen:
+				return eraseInOutboxes(s, cmd, s.Admin.Outbox, action, yes)
+			}
 			if e.DB, err = s.Pool(cmd.Context(), 2); err != nil {
 				return err
 			}
@@ -49,18 +62,20 @@ and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6:
 				case err != nil:
 					err = operate.Partial("partly erased, run the command again: " + err.Error())
 				}
-				if output == "json" {
+				if s.Admin.Output == "json" {
 					return cmp.Or(err, settings.PrintJSON(cmd.OutOrStdout(), report))
 				}
+				defer mentionOtherOutboxes(ctx, cmd.OutOrStdout(), e)
 				return cmp.Or(err, printErasure(cmd.OutOrStdout(), report, e.DryRun))
 			})
 		}}
-	output.Register(cmd)
+	remote.AddAPIFlags(s, cmd).PreRunE = func(*cobra.Command, []string) error { return s.Admin.Output.Check() }
+	cmd.Flags().BoolVar(&everywhere, "all-outboxes", false, "erase in every outbox of the mesh, through the admin API")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&e.DryRun, "dry-run", false, "only report what would be erased")
 	cmd.Flags().BoolVar(&e.SkipUnfinished, "skip-unfinished", false, "skip events and commands that are not handled yet")
 	cmd.Flags().StringVar(&e.Reason, "reason", "", "reason, for the audit log")
-	settings.CommandLineOnly(cmd, "yes", "dry-run", "skip-unfinished", "reason")
+	settings.CommandLineOnly(cmd, "all-outboxes", "yes", "dry-run", "skip-unfinished", "reason")
 	return cmd
 }
 
@@ -78,16 +93,8 @@ func printErasure(w io.Writer, report admin.Erasure, dryRun bool) error {
 		}
 	}
 	err := table.Flush()
-	list := func(title string, lines []string) {
-		for i, line := range lines {
-			if i == 0 {
-				fmt.Fprintf(w, "\n%s:\n", title)
-			}
-			fmt.Fprintln(w, " ", operate.Printable(line))
-		}
-	}
-	list(unfinished, report.Unfinished)
-	list("Other outboxes have events of this aggregate; run the command on their databases too", report.OtherOutboxes)
-	list("Not reached", report.NotReached)
+	printList(w, unfinished, report.Unfinished)
+	printList(w, "Other outboxes have events of this aggregate; run the command on their databases too", report.OtherOutboxes)
+	printList(w, "Not reached", report.NotReached)
 	return err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/outbox"
 )
@@ -15,7 +16,7 @@ import (
 func newOutbox(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "outbox", Short: "Manage an outbox whose database was moved, cloned or deleted", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	cmd.AddCommand(newOutboxAdopt(s), newOutboxDetach(s), newOutboxForget(s))
+	cmd.AddCommand(newOutboxAdopt(s), newOutboxDetach(s), newOutboxForget(s), remote.NewOutboxRetire(s))
 	return cmd
 }
 

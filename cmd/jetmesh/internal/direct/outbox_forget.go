@@ -22,7 +22,8 @@ topics. Unread outcomes fill a stream that all outboxes share, and a rebuild wai
 that has a report. jetmesh doctor shows their SOURCE as outboxes.unread.
 
 It needs the NATS user admin, and refuses an outbox whose relay runs. If the outbox comes back after
-all, its unsettled events are delivered again. If its database has moved, use jetmesh outbox adopt.`,
+all, its unsettled events are delivered again. If its database has moved, use jetmesh outbox adopt.
+If it had an admin server, use jetmesh outbox retire, which also takes it off the overviews.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id := input.ID(args[0])
 			ask := func(messages uint64) error {

@@ -9,7 +9,7 @@ import (
 // JobVerb returns the past participle for a kind of job, such as "replayed", "skipped" or "marked failed".
 func JobVerb(kind client.JobKind) string {
 	verb, _, _ := strings.Cut(string(kind), "-")
-	if done := map[string]string{"skip": "skipped", "fail": "marked failed", "dispatch": "marked dispatched", "succeed": "marked succeeded", "discard": "removed"}[verb]; done != "" {
+	if done := map[string]string{"skip": "skipped", "fail": "marked failed", "dispatch": "marked dispatched", "succeed": "marked succeeded", "discard": "removed", "erase": "erased"}[verb]; done != "" {
 		return done
 	}
 	return "replayed"
@@ -41,7 +41,11 @@ func FailedAgain(job client.Job) int { return max(job.FailedAgainTotal, job.Fail
 
 // JobCounts formats a job's results, such as "300 replayed, 0 refused, 20 failed again".
 func JobCounts(job client.Job) string {
-	text := Number(job.Replayed) + " " + JobVerb(job.Kind) + ", " + Number(job.RefusedCount) + " refused"
+	verb := JobVerb(job.Kind)
+	if job.Erasure != nil && job.Erasure.DryRun {
+		verb = "searched"
+	}
+	text := Number(job.Replayed) + " " + verb + ", " + Number(job.RefusedCount) + " refused"
 	if n := FailedAgain(job); n > 0 {
 		text += ", " + Number(n) + " failed again"
 	}

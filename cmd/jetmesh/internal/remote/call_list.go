@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -38,9 +39,10 @@ type listing[Row any] struct {
 
 // page holds the fields common to all pages of the API.
 type page[Row any] struct {
-	Items      []Row             `json:"items"`
-	NextCursor string            `json:"nextCursor"`
-	Freshness  *client.Freshness `json:"freshness"`
+	Items      []Row                 `json:"items"`
+	NextCursor string                `json:"nextCursor"`
+	Freshness  *client.Freshness     `json:"freshness"`
+	Asked      []client.OutboxAnswer `json:"asked"`
 }
 
 // fetchPage fetches one page, and returns both the raw body and the decoded rows.
@@ -60,7 +62,7 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 	if c.json {
 		return l.printJSON(c, p)
 	}
-	table, rows := c.table(l.header...), 0
+	table, rows, warned := c.table(l.header...), 0, map[string]bool{}
 	if l.piped != nil {
 		table.Piped(l.piped...)
 	}
@@ -79,6 +81,12 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 		next := page.NextCursor
 		if f := page.Freshness; f != nil && !f.Complete && (next == "" || !p.all) {
 			c.printHint("The latest failure records could not be read; this is as of %s.", operate.Time(f.AsOf))
+		}
+		for _, o := range page.Asked {
+			if !o.Answered && !warned[o.Name] {
+				warned[o.Name] = true
+				c.warnOfUnanswered([]client.OutboxAnswer{o})
+			}
 		}
 		switch {
 		case next == "":
@@ -101,7 +109,10 @@ func (l listing[Row]) printJSON(c *adminCall, p paging) error {
 			return err
 		}
 		next := page.NextCursor
+		missing := slices.IndexFunc(page.Asked, func(o client.OutboxAnswer) bool { return !o.Answered })
 		switch {
+		case missing >= 0 && p.all && !(first && next == ""): // the merged pages would not show it
+			return operate.Unreachable("outbox " + page.Asked[missing].Name + " did not answer: " + page.Asked[missing].Detail)
 		case first && (next == "" || !p.all):
 			return operate.PrintJSON(c.out, body)
 		case next != "" && next == p.cursor:

@@ -107,7 +107,11 @@ func (c *adminCall) runAction(k resource, ids []string, a action) error {
 	}
 	return c.forEach(k.noun, ids, flags.key, func(id string) error {
 		name := c.displayName(k, id) // look the name up first, because the action may remove the record
-		answer, err := operate.Call(c.ctx, func(ctx context.Context) (any, error) { return a.do(ctx, c.Client, id, flags) })
+		var answer operate.Answer[any]
+		err := c.inItsOutbox(k, id, func() (err error) {
+			answer, err = operate.Call(c.ctx, func(ctx context.Context) (any, error) { return a.do(ctx, c.Client, id, flags) })
+			return err
+		})
 		if err != nil {
 			if refused := (*operate.Error)(nil); errors.As(err, &refused) && refused.Exit == operate.ExitConflict {
 				err = operate.WithAdvice(k.advice(id), err)
@@ -145,7 +149,9 @@ func newShow[T any](s *settings.Settings, k resource, short string, get func(c *
 				fmt.Fprintln(c.out)
 			}
 			first = false
-			return printOne(c, func(ctx context.Context) (T, error) { return get(c.Client, ctx, id) }, show)
+			return c.inItsOutbox(k, id, func() error {
+				return printOne(c, func(ctx context.Context) (T, error) { return get(c.Client, ctx, id) }, show)
+			})
 		})
 	})
 }

@@ -37,7 +37,9 @@ func newEventsList(s *settings.Settings) *cobra.Command {
 	var file exportFlags
 	cmd := &cobra.Command{Use: "ls", Short: "List events, newest first", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `List events, newest first. --status, --consumer and --type take comma-separated values.
---aggregate-type may be repeated.`}
+--aggregate-type may be repeated.
+
+On a terminal, the list covers all outboxes. A pipe and -o json need --outbox '*' for that.`}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		q := f.query()
 		q.AggregateType = aggregateTypes.all
@@ -58,7 +60,7 @@ func newEventsList(s *settings.Settings) *cobra.Command {
 			row: func(e client.Event) []any {
 				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.EventType, aggregateName(e.AggregateType, e.AggregateId), e.Consumer, retriesCell(e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage)}
 			},
-		}.run(c, p)
+		}.search(c, p, func(e client.Event) string { return e.Outbox })
 	})
 	f.register(cmd, eventStatuses)
 	aggregateTypes.wrap(cmd.Flags().Lookup("aggregate-type"))

@@ -24,11 +24,14 @@ const (
 func newOverview(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "overview", Short: "List current problems, and the command that shows each cause", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `List current problems, and the command that shows each cause. Problems marked ! need attention.
-The others are being retried or will resolve on their own.`}
+The others are being retried or will resolve on their own.
+
+The text covers all outboxes. -o json needs --outbox '*' for that.`}
 	all := cmd.Flags().Bool("all", false, fmt.Sprintf("list up to 100 problems instead of %d", maxCausesShown))
 	settings.CommandLineOnly(cmd, "all")
 	AddAPIFlags(s, cmd)
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		c.askAllOutboxes()
 		answer, err := operate.Call(c.ctx, func(ctx context.Context) (client.Overview, error) { return c.GetOverview(ctx) })
 		if err != nil {
 			return err
@@ -60,6 +63,9 @@ func overviewText(o *client.Overview, all bool) string {
 		}
 		fmt.Fprintf(&b, "Figures from %s are as of %s, because it is %s.\n", server.Name, operate.Time(server.AsOf), state)
 	}
+	if len(o.Asked) > 1 && !slices.ContainsFunc(o.Asked, func(a client.OutboxAnswer) bool { return !a.Answered }) {
+		fmt.Fprintf(&b, "All %d outboxes answered.\n", len(o.Asked))
+	}
 	if c := o.Counts; c != nil && c.All != (client.Counts{}) {
 		fmt.Fprintf(&b, "Events: %s.\n", countsText(&c.All))
 	}
@@ -72,10 +78,17 @@ func overviewText(o *client.Overview, all bool) string {
 		if cause.NeedsPerson {
 			mark = "!"
 		}
-		fmt.Fprintf(&b, "\n%s %s\n    jetmesh %s\n", mark, operate.Printable(cause.Text), operate.Printable(cause.Command))
+		text := cause.Text
+		if cause.Outbox != "" && !strings.Contains(strings.ToLower(text), "outbox "+strings.ToLower(cause.Outbox)) {
+			text = "[" + cause.Outbox + "] " + text
+		}
+		fmt.Fprintf(&b, "\n%s %s\n    jetmesh %s\n", mark, operate.Printable(text), operate.Printable(cause.Command))
 	}
 	b.WriteString(omittedCauses(o, shown))
-	others := slices.DeleteFunc(slices.Clone(o.Outboxes), func(outbox client.Outbox) bool { return outbox.Own || outbox.ConsoleUrl == "" })
+	others := slices.DeleteFunc(slices.Clone(o.Outboxes), func(outbox client.Outbox) bool {
+		answered := slices.ContainsFunc(o.Asked, func(a client.OutboxAnswer) bool { return a.Source == outbox.Source && a.Answered })
+		return outbox.Own || outbox.ConsoleUrl == "" || answered
+	})
 	for i, outbox := range others {
 		if i == maxOutboxesShown && !all {
 			fmt.Fprintf(&b, "\n--all lists the consoles of %s.\n", operate.Count(len(others)-i, "more outbox", "more outboxes"))
@@ -88,7 +101,7 @@ func overviewText(o *client.Overview, all bool) string {
 
 // listCommandByKind maps a kind of problem to the command that lists all problems of that kind.
 var listCommandByKind = map[string]string{
-	"events": "events summary --errors", "commands": "commands summary", "saga": "sagas ls --outcome dead", "subscription": "subs ls", "webhook": "webhooks ls",
+	"relay": "relays", "events": "events summary --errors", "commands": "commands summary", "saga": "sagas ls --outcome dead", "subscription": "subs ls", "webhook": "webhooks ls",
 }
 
 // omittedCauses summarizes the problems that are not shown, with one count per kind, so that many problems of one kind

@@ -35,7 +35,7 @@ func newPublishedList(s *settings.Settings) *cobra.Command {
 			row: func(e client.PublishedEvent) []any {
 				return []any{e.Id, e.EventType, subscriberStates(&e), aggregateName(e.AggregateType, e.AggregateId), e.CreatedAt}
 			},
-		}.run(c, p)
+		}.search(c, p, func(e client.PublishedEvent) string { return e.Outbox })
 	})
 	p.register(cmd)
 	flags := cmd.Flags()

@@ -1,6 +1,9 @@
 package remote
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,25 +14,82 @@ import (
 )
 
 func newRelays(s *settings.Settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "relays", Short: "Show the outbox's relay, its lease and the backlog", Args: settings.CheckArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "relays", Short: "Show each outbox's relay, its lease and the backlog", Args: settings.CheckArgs(cobra.NoArgs)}
 	AddAPIFlags(s, cmd)
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		return printOne(c, c.ListRelays, func(t *operate.Table, a operate.Answer[client.RelayList]) {
-			t.Header("OUTBOX", "STATE", "PENDING", "OLDEST UNPUBLISHED", "OLDEST UNSETTLED", "RELAY", "EPOCH", "LEASE LEFT")
-			t.Piped("OUTBOX", "RELAY", "EPOCH", "LEASE LEFT", "STATE", "PENDING", "OLDEST UNPUBLISHED", "OLDEST UNSETTLED")
-			for _, r := range a.Value.Items {
-				state, pending := "works", operate.Number(r.Pending)
-				switch {
-				case r.LeaseHolder == "":
-					state = "no active relay"
-				case r.Asleep:
-					state = "asleep"
-				}
-				if r.PendingIsEstimated {
-					pending = "about " + pending
-				}
-				t.Row(r.Source, state, pending, formatSeconds(r.OldestUnpublishedSeconds), formatSeconds(r.OldestUnsettledSeconds), r.LeaseHolder, r.LeaseEpoch, formatSeconds(r.LeaseLeftSeconds))
+		c.askAllOutboxes()
+		var asked []client.OutboxAnswer
+		err := printOne(c, c.ListRelays, func(t *operate.Table, a operate.Answer[client.RelayList]) {
+			asked = a.Value.Asked
+			c.showRelays(t, &a.Value)
+		})
+		c.warnOfUnanswered(asked)
+		return err
+	})
+}
+
+// showRelays prints a row for each outbox. A pipe keeps the outbox's id in the first column, and gets its name last.
+func (c *adminCall) showRelays(t *operate.Table, list *client.RelayList) {
+	header := []string{"OUTBOX", "STATE", "PENDING", "OLDEST UNPUBLISHED", "OLDEST UNSETTLED", "RELAY", "EPOCH", "LEASE LEFT", "NAME"}
+	piped := []string{"OUTBOX", "RELAY", "EPOCH", "LEASE LEFT", "STATE", "PENDING", "OLDEST UNPUBLISHED", "OLDEST UNSETTLED", "NAME"}
+	columns := len(header)
+	if len(list.Asked) == 0 || c.terminal() {
+		columns--
+	}
+	t.Header(header[:columns]...)
+	t.Piped(piped[:columns]...)
+	row := func(source, name string, cells ...any) {
+		if name != "" && c.terminal() {
+			source = name
+		}
+		t.Row(append(append([]any{source}, cells...), name)[:columns]...)
+	}
+	for _, r := range list.Items {
+		state, pending := "works", operate.Number(r.Pending)
+		switch {
+		case r.LeaseHolder == "":
+			state = "no active relay"
+		case r.Asleep:
+			state = "asleep"
+		}
+		if r.PendingIsEstimated {
+			pending = "about " + pending
+		}
+		row(r.Source, r.Outbox, state, pending, formatSeconds(r.OldestUnpublishedSeconds), formatSeconds(r.OldestUnsettledSeconds), r.LeaseHolder, r.LeaseEpoch, formatSeconds(r.LeaseLeftSeconds))
+	}
+	for _, o := range list.Asked {
+		if !o.Answered {
+			row(o.Source, o.Name, "no answer", "", "", "", "", "", "")
+		}
+	}
+}
+
+// NewOutboxRetire returns `jetmesh outbox retire`.
+func NewOutboxRetire(s *settings.Settings) *cobra.Command {
+	var flags actionFlags
+	cmd := &cobra.Command{Use: "retire NAME", Short: "Remove an outbox that is permanently gone from overviews and alerts", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Remove an outbox that is permanently gone from overviews, searches and alerts, and purge the
+outcomes that it has not read. NAME is its name or id. Stop its relay and its admin server first.
+
+Its database is not touched. If the outbox starts again, it is listed again, and its unsettled
+events are delivered again.`}
+	yes := cmd.Flags().Bool("yes", false, "do not ask for confirmation")
+	settings.CommandLineOnly(cmd, "yes")
+	flags.register(cmd)
+	AddAPIFlags(s, cmd)
+	return withAPI(s, cmd, func(c *adminCall, args []string) error {
+		if !*yes && !c.canPrompt() {
+			return settings.NewUsageError(errors.New("no terminal to confirm retiring: give --yes"))
+		}
+		if !*yes {
+			if err := c.confirm(fmt.Sprintf("Is the database of outbox %s permanently gone?", operate.Printable(args[0]))); err != nil {
+				return err
 			}
+		}
+		return printOne(c, func(ctx context.Context) (client.RetiredOutbox, error) {
+			return c.RetireOutbox(ctx, args[0], flags.plainBody(), client.RetireOutboxParams{IdempotencyKey: flags.key})
+		}, func(t *operate.Table, a operate.Answer[client.RetiredOutbox]) {
+			t.Row(fmt.Sprintf("outbox %s was retired: %d messages with outcomes purged", a.Value.Name, a.Value.Purged))
 		})
 	})
 }

@@ -73,6 +73,7 @@ func showWithheld(t *operate.Table, permission string) {
 func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	e := a.Value
 	t.Field("id", e.Id)
+	t.Field("outbox", e.Outbox)
 	t.Field("etag", a.ETag)
 	t.Field("consumer", e.Consumer)
 	t.Field("type", e.EventType)
@@ -163,6 +164,7 @@ func showDeadLetter(t *operate.Table, a operate.Answer[client.DeadLetter]) {
 	d := a.Value
 	t.Field("seq", d.Seq)
 	t.Field("event", d.EventId)
+	t.Field("outbox", d.Outbox)
 	t.Field("subscription", operate.Subscription(d.Subscription))
 	t.Field("consumer", d.Consumer)
 	t.Field("type", d.EventType)

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -28,35 +29,57 @@ Webhook-Id of a batch. A published event is shown with each subscriber's status 
 		if err != nil {
 			return err
 		}
+		everywhere := c.askAllOutboxes()
 		var incomplete []string
+		var asked []client.OutboxAnswer
 		err = printOne(c, func(ctx context.Context) (client.Trace, error) { return c.Trace(ctx, ids[0]) },
 			func(t *operate.Table, a operate.Answer[client.Trace]) {
-				incomplete = a.Value.Incomplete
+				incomplete, asked = a.Value.Incomplete, a.Value.Asked
+				outboxes := outboxesOfRecords(&a.Value)
 				lines := traceLines(&a.Value)
 				if !*all {
 					lines = foldAttempts(lines)
 				}
 				lines = append(lines, nextAttempts(&a.Value, time.Now())...)
 				if c.terminal() {
-					showTimeline(t, lines)
+					showTimeline(t, lines, outboxes)
 					return
 				}
-				t.Header("TIME", "WHAT", "OF", "SUBSCRIPTION", "STATUS", "SUMMARY")
+				header := []string{"TIME", "WHAT", "OF", "SUBSCRIPTION", "STATUS", "SUMMARY"}
+				if len(asked) > 0 {
+					header = append(header, "OUTBOX")
+				}
+				t.Header(header...)
 				for _, l := range lines {
-					t.Row(operate.PreciseTime(l.at), l.kind, l.record, l.subscription, l.status, l.summary)
+					t.Row([]any{operate.PreciseTime(l.at), l.kind, l.record, l.subscription, l.status, l.summary, outboxes[l.record]}[:len(header)]...)
 				}
 			})
 		if len(incomplete) > 0 {
 			c.printHint("The trace is incomplete. Missing: %s.", operate.Printable(strings.Join(incomplete, ", ")))
 		}
-		return operate.WithTarget(ids[0], adviseOtherOutbox(err))
+		c.warnOfUnanswered(asked)
+		if !everywhere {
+			err = adviseOtherOutbox(err)
+		}
+		return operate.WithTarget(ids[0], err)
 	})
 	return AddAPIFlags(s, cmd)
 }
 
+// outboxesOfRecords returns the outbox of each event and saga in a trace of all outboxes.
+func outboxesOfRecords(trace *client.Trace) map[string]string {
+	outboxes := map[string]string{}
+	for _, item := range trace.Items {
+		if name, ok := item.Details["outbox"].(string); ok {
+			outboxes[cmp.Or(item.EventId, item.CommandId, item.SagaId)] = name
+		}
+	}
+	return outboxes
+}
+
 // showTimeline prints each trace line as a time and a sentence. If the trace has several records, the last characters
 // of their ids tell them apart.
-func showTimeline(t *operate.Table, lines []traceLine) {
+func showTimeline(t *operate.Table, lines []traceLine, outboxes map[string]string) {
 	several := slices.ContainsFunc(lines, func(l traceLine) bool { return l.record != "" && l.record != lines[0].record })
 	seen := map[string]bool{"": true}
 	for _, l := range lines {
@@ -69,6 +92,9 @@ func showTimeline(t *operate.Table, lines []traceLine) {
 		}
 		if !seen[l.record] {
 			seen[l.record], text = true, text+" ("+l.record+")"
+			if outbox := outboxes[l.record]; outbox != "" {
+				text = "[" + outbox + "] " + text
+			}
 		}
 		t.Row(when, text)
 	}

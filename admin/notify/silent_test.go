@@ -1,0 +1,53 @@
+package notify_test
+
+import (
+	"testing"
+	"time"
+
+	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/outbox"
+)
+
+func TestSilentRelayAlertsUntilItsOutboxIsRetired(t *testing.T) {
+	t.Parallel()
+	for name, hasNotifier := range map[string]bool{"without an admin server": false, "with one that stops": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			env, ctx := meshtest.New(t), t.Context()
+			m, hook, c := meshOn(t, env.NC), newReceiver(t, nil), new(clock)
+			_, stopRelay := env.Relay(outbox.RelayConfig{})
+			var source string
+			meshtest.Await(t, "the relay's durable", func() bool {
+				readers, _ := m.Engine(sibling.Only).Registry.OutcomeReaders(ctx)
+				for _, r := range readers {
+					source = r.Source
+				}
+				return source != ""
+			})
+			n, _ := start(t, notify.Config{Mesh: m, HTTP: httpClient(t), Logger: env.Log}, c.drive)
+			create(t, n, notify.Rule{Source: notify.SourceRelayStalled, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
+			want := "Its relay is silent"
+			if hasNotifier {
+				own, stop := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}, c.drive)
+				again(t, own.Survey)
+				stop()
+				want = "jetmesh"
+			}
+			stopRelay()
+			contains(t, awaitAlert(t, n, c, hook, "are not being published"), want)
+
+			meshtest.Await(t, "the durable to be deleted", func() bool {
+				_, err := upkeep.ForgetOutbox(ctx, m, source, nil)
+				return err == nil
+			})
+			c.skip(10 * time.Minute) // the outbox's findings are stale by now
+			if err := n.ForgetOutbox(ctx, sibling.Only, source); err != nil {
+				t.Fatal(err)
+			}
+			awaitAlert(t, n, c, hook, "no longer wait for a relay")
+		})
+	}
+}

@@ -1,0 +1,173 @@
+package direct
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin"
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/remote"
+	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine/sibling"
+)
+
+// eraseInOutboxes starts an erasure through the admin API, in one outbox or in all, and waits for the jobs.
+func eraseInOutboxes(s *settings.Settings, cmd *cobra.Command, outbox string, action client.EraseAction, yes bool) error {
+	api, err := remote.NewClient(s, nil)
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	if !yes && !action.DryRun {
+		where := "outbox " + outbox
+		if outbox == client.AllOutboxes {
+			where = "all outboxes"
+		}
+		if err := confirm(cmd, fmt.Sprintf("Erase the payloads and headers of %q %q in %s permanently?", action.AggregateType, action.AggregateId, where)); err != nil {
+			return err
+		}
+	}
+	started, err := operate.Call(client.WithOutbox(cmd.Context(), outbox), func(ctx context.Context) (client.ErasureJobs, error) {
+		return api.EraseAggregate(ctx, action)
+	})
+	if err != nil {
+		return err
+	}
+	result := started.Value
+	for i, job := range result.Items {
+		// Jobs are kept in NATS, so the admin server knows those of every outbox.
+		ended, err := operate.Call(client.WithOutbox(cmd.Context(), ""), func(ctx context.Context) (client.Job, error) { return api.Wait(ctx, job.Id, nil) })
+		if err != nil {
+			return operate.WithAdvice("The erasures go on; jetmesh jobs ls shows them.", err)
+		}
+		if result.Items[i] = ended.Value; outbox == client.AllOutboxes {
+			result.Items[i].Outbox = job.Outbox
+		}
+	}
+	if s.Admin.Output == "json" {
+		err = settings.PrintJSON(cmd.OutOrStdout(), result)
+	} else {
+		err = printErasures(cmd.OutOrStdout(), result, action.DryRun)
+	}
+	if err != nil {
+		return err
+	}
+	return erasuresError(result, action.DryRun)
+}
+
+// printErasures prints a row for each outbox, and then what the jobs could not erase.
+func printErasures(w io.Writer, result client.ErasureJobs, dryRun bool) error {
+	count, done := "ERASED", "done"
+	if dryRun {
+		count, done = "FOUND", "searched"
+	}
+	table := operate.NewTable(w, "OUTBOX", count, "UNFINISHED", "RESULT")
+	var reasons, notReached []string
+	for _, job := range result.Items {
+		var e client.Erasure
+		if job.Erasure != nil {
+			e = *job.Erasure
+		}
+		n, state := 0, done
+		for _, place := range e.Places {
+			n += place.Count
+		}
+		var entries any = n
+		if job.Result != client.JobResultComplete {
+			entries, state = "", string(job.Result)
+		}
+		table.Row(job.Outbox, entries, len(e.Unfinished), state)
+		for _, refusal := range job.Refused {
+			reasons = append(reasons, job.Outbox+": "+refusal.Detail)
+		}
+		for _, text := range e.NotReached {
+			if !slices.Contains(notReached, text) {
+				notReached = append(notReached, text)
+			}
+		}
+	}
+	for _, o := range result.Asked {
+		if !o.Answered {
+			state := "not started"
+			if o.Reason == client.OutboxTimeout { // its job may have started
+				state = "no answer"
+			}
+			table.Row(o.Name, "", "", state)
+			reasons = append(reasons, o.Name+": "+o.Detail)
+		}
+	}
+	err := table.Flush()
+	printList(w, "Not erased", reasons)
+	printList(w, "Outboxes that are no longer listed have events of this aggregate in NATS", unlistedOutboxes(result))
+	printList(w, "Not reached", notReached)
+	return err
+}
+
+// unlistedOutboxes returns the ids of outboxes that have events of the aggregate and were not asked, as after retiring.
+func unlistedOutboxes(result client.ErasureJobs) (sources []string) {
+	for _, job := range result.Items {
+		if job.Erasure == nil || len(result.Asked) == 0 {
+			continue
+		}
+		for _, source := range job.Erasure.OtherOutboxes {
+			asked := slices.ContainsFunc(result.Asked, func(o client.OutboxAnswer) bool { return o.Source == source })
+			if !asked && !slices.Contains(sources, source) {
+				sources = append(sources, source)
+			}
+		}
+	}
+	return sources
+}
+
+func erasuresError(result client.ErasureJobs, dryRun bool) error {
+	total, complete, unfinished := max(len(result.Asked), len(result.Items)), 0, 0
+	for _, job := range result.Items {
+		if job.Result == client.JobResultComplete {
+			complete++
+		} else if len(job.Refused) > 0 && job.Refused[0].Code == "illegal_transition" {
+			unfinished++
+		}
+	}
+	switch {
+	case complete == total:
+		return nil
+	case dryRun:
+		return operate.Partial(fmt.Sprintf("only %d of %d outboxes were searched", complete, total))
+	case unfinished == total:
+		return operate.Conflict("nothing was erased: work is not handled yet. Wait, or skip it with --skip-unfinished")
+	}
+	return operate.Partial(fmt.Sprintf("erased in %d of %d outboxes: fix the causes, and run the command again", complete, total))
+}
+
+// mentionOtherOutboxes says that an erasure in one database has left the mesh's other outboxes as they were.
+func mentionOtherOutboxes(ctx context.Context, w io.Writer, e admin.Eraser) {
+	readers, listErr := e.Mesh.Engine(sibling.Only).Registry.OutcomeReaders(ctx)
+	own, err := e.Schema.Sources(ctx, e.DB)
+	others := 0
+	for _, r := range readers {
+		if !own.Owns(r.Source) {
+			others++
+		}
+	}
+	const remedy = "--all-outboxes erases the aggregate in all of them."
+	if errors.Join(listErr, err) != nil {
+		fmt.Fprintf(w, "\nOnly this outbox was searched, and the mesh may have others. %s\n", remedy)
+	} else if others > 0 {
+		fmt.Fprintf(w, "\n%s not searched. %s\n", operate.Count(others, "other outbox was", "other outboxes were"), remedy)
+	}
+}
+
+func printList(w io.Writer, title string, lines []string) {
+	for i, line := range lines {
+		if i == 0 {
+			fmt.Fprintf(w, "\n%s:\n", title)
+		}
+		fmt.Fprintln(w, operate.Wrap("  "+operate.Printable(line), 4, operate.Width(w)))
+	}
+}

@@ -1,0 +1,128 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+)
+
+// outboxFlag returns the value of --outbox.
+func (c *adminCall) outboxFlag() string { return c.cmd.Flag("outbox").Value.String() }
+
+// otherOutboxes returns the outboxes that a command would leave out, unless the user has chosen with --outbox or asks
+// for JSON. An admin server of an earlier release lists none.
+func (c *adminCall) otherOutboxes() []client.OutboxInfo {
+	if c.json || c.outboxFlag() != "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(withoutLink(c.ctx), consoleLookupTimeout)
+	defer cancel()
+	list, err := c.ListOutboxes(ctx)
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Status >= 500 {
+		c.printHint("Other outboxes are not covered: %s.", operate.Printable(e.Detail))
+	}
+	return slices.DeleteFunc(list.Items, func(o client.OutboxInfo) bool { return o.Own })
+}
+
+// askAllOutboxes makes the command's further requests cover all outboxes, if it prints text and the mesh has several.
+// It reports whether they do.
+func (c *adminCall) askAllOutboxes() bool {
+	if len(c.otherOutboxes()) == 0 {
+		return c.outboxFlag() == client.AllOutboxes
+	}
+	c.ctx = client.WithOutbox(c.ctx, client.AllOutboxes)
+	return true
+}
+
+// warnOfUnanswered names the outboxes that an answer lacks.
+func (c *adminCall) warnOfUnanswered(asked []client.OutboxAnswer) {
+	for _, o := range asked {
+		if !o.Answered {
+			text := fmt.Sprintf("Outbox %s did not answer: %s.", o.Name, strings.TrimSuffix(o.Detail, "."))
+			c.printHint("%s", operate.Wrap(operate.Printable(text), 2, operate.Width(c.out)))
+		}
+	}
+}
+
+// search prints a list of all outboxes on a terminal. A pipe may feed an action in one outbox, so it gets this outbox's
+// records, and stderr tells of the others. outboxOf returns a record's outbox.
+func (l listing[Row]) search(c *adminCall, p paging, outboxOf func(Row) string) error {
+	if c.outboxFlag() == client.AllOutboxes || c.terminal() && c.askAllOutboxes() {
+		row := l.row
+		l.header = slices.Insert(slices.Clone(l.header), 1, "OUTBOX")
+		l.row = func(r Row) []any { return slices.Insert(row(r), 1, any(outboxOf(r))) }
+		if l.piped != nil {
+			l.piped = append(slices.Clone(l.piped), "OUTBOX")
+		}
+		return l.run(c, p)
+	}
+	row, listed := l.row, false
+	l.row = func(r Row) []any {
+		listed = true
+		return row(r)
+	}
+	if err := l.run(c, p); err != nil || c.terminal() || len(c.otherOutboxes()) == 0 {
+		return err
+	}
+	hint := "Other outboxes are not listed"
+	if !listed && p.cursor == "" {
+		everywhere := func(ctx context.Context, p paging) (any, error) {
+			return l.fetch(client.WithOutbox(withoutLink(ctx), client.AllOutboxes), p)
+		}
+		_, page, err := fetchPage[Row](c, everywhere, p)
+		if len(page.Items) > 0 {
+			hint = "Outbox " + operate.Printable(outboxOf(page.Items[0])) + " has matching " + l.plural
+		} else if err == nil {
+			c.warnOfUnanswered(page.Asked)
+			return nil
+		}
+	}
+	c.printHint("%s. --outbox '*' lists the %s of all outboxes.", hint, l.plural)
+	return nil
+}
+
+// outboxFinders maps the command of each record that lives in one outbox to a request that names this outbox.
+var outboxFinders = map[string]func(context.Context, *client.Client, string) (string, error){
+	"events": func(ctx context.Context, c *client.Client, id string) (string, error) {
+		e, err := c.GetEvent(ctx, id)
+		return e.Outbox, err
+	},
+	"published": func(ctx context.Context, c *client.Client, id string) (string, error) {
+		e, err := c.GetPublishedEvent(ctx, id)
+		return e.Outbox, err
+	},
+	"sagas": func(ctx context.Context, c *client.Client, id string) (string, error) {
+		saga, err := c.GetSaga(ctx, id)
+		return saga.Outbox, err
+	},
+}
+
+// inItsOutbox calls do for a record. If this outbox lacks the record and another has it, do runs again in that outbox.
+func (c *adminCall) inItsOutbox(k resource, id string, do func() error) error {
+	err := do()
+	missing, ok := errors.AsType[*operate.Error](err)
+	find := outboxFinders[k.command]
+	if !ok || missing.Exit != operate.ExitNotFound || find == nil || len(c.otherOutboxes()) == 0 {
+		return err
+	}
+	outbox, failed := find(client.WithOutbox(withoutLink(c.ctx), client.AllOutboxes), c.Client, id)
+	if failed != nil {
+		advised := *missing
+		advised.Advice = "No other outbox has it."
+		if e, ok := errors.AsType[*client.Error](failed); !ok {
+			return err
+		} else if e.Code != client.CodeNotFound {
+			advised.Advice = "Another outbox may have it: " + strings.TrimSuffix(e.Detail, ".") + "."
+		}
+		return &advised
+	}
+	c.printHint("The %s is in outbox %s.", k.noun, operate.Printable(outbox))
+	defer func(ctx context.Context) { c.ctx = ctx }(c.ctx)
+	c.ctx = client.WithOutbox(c.ctx, outbox)
+	return do()
+}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"jetmesh/admin"
+	"jetmesh/admin/client"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
+	roles := meshtest.StartRoles(t)
+	billing := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin)), func(cfg *admin.Config) { cfg.OutboxName = "billing" })
+	shop := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), billing.NC), func(cfg *admin.Config) { cfg.OutboxName = "shop" })
+	roles.As(shop.Env, mesh.RoleRelay).Relay(outbox.RelayConfig{})
+	_, stopRelay := roles.As(billing.Env, mesh.RoleRelay).Relay(outbox.RelayConfig{})
+	event := meshtest.Event("nobody")
+	event.AggregateType, event.AggregateID = "order", "O-2"
+	id := billing.Write(event)[0].Row.ID
+	// says repeats a command, because an outbox may miss its two seconds on a loaded machine.
+	says := func(line string, wantCode int, words ...string) {
+		t.Helper()
+		var last string
+		defer func() { t.Logf("jetmesh %s\n%s", line, last) }()
+		meshtest.Await(t, line+" to say "+strings.Join(words, ", "), func() bool {
+			code, out, errs := runCommand(t, strings.Fields(line)...)
+			last = out + errs
+			for _, word := range words {
+				if !strings.Contains(last, word) {
+					return false
+				}
+			}
+			return code == wantCode || wantCode < 0
+		})
+	}
+	meshtest.Await(t, "two outboxes with relays", func() bool {
+		_, out, _ := runCommand(t, "relays")
+		return strings.Count(out, "\n") == 3 && !strings.Contains(out, "no a") && strings.Contains(out, "billing")
+	})
+	says("relays", 0, "shop", "billing")
+	if relays := answers[client.RelayList](shop, 0, "relays")[0]; len(relays.Items) != 1 || relays.Asked != nil {
+		t.Errorf("relays -o json: got %+v, want shop's relay alone", relays)
+	}
+	says("trace O-2", 0, "billing")
+	shop.problems(3, "trace O-2")
+	says("events ls --status pending", 0, "Outbox billing has matching events")
+	says("events ls --outbox *", 0, id, "billing")
+	says("events show "+id, 0, "The event is in outbox billing.", "O-2")
+	shop.problems(3, "events show "+id)
+	says("overview", 0, "2 outboxes")
+
+	direct := " --database-url " + shop.Pool.Config().ConnString() + " --nats-url " + roles.URL(mesh.RoleAdmin)
+	says("erase order O-2 --yes"+direct, 0, "1 other outbox was not searched", "--all-outboxes")
+	says("erase order O-2 --yes --outbox *", 2, "--all-outboxes")
+	says("erase order O-2 --yes --all-outboxes", 6, "billing: nothing was erased", "erased in 1 of 2 outboxes")
+	says("events skip "+id, 0, "The event is in outbox billing.", "skipped")
+	says("erase order O-2 --yes --all-outboxes", 0, "billing", "done")
+
+	stopRelay()
+	billing.Write(meshtest.Event("nobody"))
+	says("doctor"+direct, -1, "Warnings and errors of 1 other outbox", "relay.lease billing")
+	says("doctor --outbox billing", -1, "relay.lease")
+	says("outbox retire billing --yes", 5, "running admin server")
+}
