@@ -132,7 +132,7 @@ func (x *exchange) run(ctx context.Context) error {
 // canonicalPath normalizes the id in the path, so that authorization, the audit log and the handler all see the same
 // id.
 func (x *exchange) canonicalPath() {
-	if x.op.ID == "trace" || strings.Contains(x.op.Path, "/webhook-event-types/") { // these ids are the user's text, not UUIDs
+	if strings.Contains(x.op.Path, "/trace/") || strings.Contains(x.op.Path, "/webhook-event-types/") { // these ids are the user's text, not UUIDs
 		return
 	}
 	if text, err := url.PathUnescape(x.pathValues["id"]); err == nil && input.ID(text) != text {

@@ -2,7 +2,6 @@ package trace
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -90,9 +89,6 @@ func nothingFound(id string, unsearched []string) error {
 	return fmt.Errorf("%w: no event or command that the token may see has the id, key, aggregate id or trace id %.300q", problem.ErrNotFound, id)
 }
 
-// secondRoundTimeout equals the time that [peers.Peers.CallAll] gives each outbox.
-const secondRoundTimeout = 2 * time.Second
-
 // TreeInAllOutboxes joins the trees of all outboxes. An outbox may have events of a trace and none with the id, so a
 // second round asks it for the traces that only others have found. A caller that names the traces needs only one round.
 func (s *Handlers) TreeInAllOutboxes(ctx context.Context, r treeRequest) (handler.Out, error) {
@@ -165,26 +161,22 @@ func (p *part) read(a peers.Answer) {
 	}
 	var answer client.TraceTree
 	if err := a.Decode(&answer); err != nil {
-		p.fail(client.OutboxFailed, err.Error())
+		p.fail(err)
 		return
 	}
 	p.tree = answer
 }
 
 func (p *part) askAgain(ctx context.Context, others *peers.Peers, r peers.Request) {
-	ctx, cancel := context.WithTimeout(ctx, secondRoundTimeout)
+	ctx, cancel := context.WithTimeout(ctx, peers.Patience)
 	defer cancel()
-	a, err := others.Call(ctx, p.asked.Name, r)
-	switch {
-	case err == nil:
+	if a, err := others.Call(ctx, p.asked.Name, r); err != nil {
+		p.fail(err)
+	} else {
 		p.read(a)
-	case errors.Is(err, context.DeadlineExceeded):
-		p.fail(client.OutboxTimeout, "its admin server did not answer within "+secondRoundTimeout.String())
-	default:
-		p.fail(client.OutboxFailed, err.Error())
 	}
 }
 
-func (p *part) fail(reason client.OutboxAnswerReason, detail string) {
-	p.asked.Answered, p.asked.Reason, p.asked.Detail = false, reason, detail
+func (p *part) fail(err error) {
+	p.asked.Answered, p.asked.Reason, p.asked.Detail = false, client.OutboxFailed, err.Error()
 }

@@ -46,7 +46,9 @@ func Split(state string) (c Cause, rest string) {
 		return c, state
 	}
 	var others []string
-	for member := range strings.SplitSeq(state, ",") {
+	for more := true; more; {
+		var member string
+		member, state, more = strings.Cut(state, ",")
 		if value, ok := strings.CutPrefix(strings.TrimSpace(member), memberPrefix); !ok {
 			others = append(others, member)
 		} else if c.ID == "" {

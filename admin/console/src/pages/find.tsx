@@ -10,6 +10,7 @@ import { type Found, lookUp, recordsOf } from '../parts/found';
 import { Sign } from '../parts/icon';
 import { OutboxTag, Unanswered } from '../parts/outboxes';
 import { Part, State } from '../parts/states';
+import { Tree } from '../parts/tree';
 import { Ago } from '../parts/when';
 import { go, link, place } from '../router';
 import { count } from '../words';
@@ -68,6 +69,7 @@ function All({ id }: { id: string }): JSX.Element {
           <>
             {letter !== undefined && <p>See also <a class="link" href={link('dead-letters', letter)}>dead letter {letter}</a>.</p>}
             <Records all={recordsOf(trace)} />
+            <Tree id={id} />
             <Strip moments={moments} />
             <section class="sec" aria-labelledby="life">
               <div class="sec-head"><h2 id="life">Timeline</h2></div>

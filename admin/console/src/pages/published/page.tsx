@@ -16,6 +16,7 @@ import { Search, searched } from '../../parts/search';
 import { Part } from '../../parts/states';
 import { Mark } from '../../parts/status';
 import { type Column, Table } from '../../parts/table';
+import { Tree } from '../../parts/tree';
 import { Ago, At } from '../../parts/when';
 import { link } from '../../router';
 import { now, span } from '../../time';
@@ -46,7 +47,8 @@ export function PublishedPage({ id }: { id: string }): JSX.Element {
           <div class="cols cols-side">
             <div class="stack">
               {event.subscribers.length > 0 && <Subscribers of={event} />}
-              <Payload of={event} />
+              <Tree id={event.id} traceId={event.traceId} />
+            <Payload of={event} />
             </div>
             <Facts of={event} />
           </div>

@@ -17,6 +17,7 @@ import { Elsewhere } from '../../parts/outboxes';
 import { Bar, Failed, Part } from '../../parts/states';
 import { shapeOf, wordOf } from '../../parts/status';
 import { useSubscriptions } from '../../parts/subscriptions';
+import { Tree } from '../../parts/tree';
 import { go, link } from '../../router';
 import { caller, may } from '../../session';
 import { now, second, span } from '../../time';
@@ -128,6 +129,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
               ? <Failed what="the timeline" error={trace} again={live.again} />
               : <><Life moments={moments} end={endOf(state, r)} /><Incomplete what={trace.incomplete} /></>}
           </section>
+          <Tree id={r.id} traceId={r.traceId} />
           <Payload of={r} />
         </div>
         <aside class="stack">

@@ -1,0 +1,140 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+
+import { spend } from '../api/budget';
+import { api, ask, type Schemas } from '../api/client';
+import { useLive } from '../api/live';
+import { everywhere, other, several, unanswered } from '../api/outboxes';
+import { shapeOfState } from '../pages/published/states';
+import { link } from '../router';
+import { now, second, span } from '../time';
+import { count } from '../words';
+import { OutboxTag } from './outboxes';
+import { Failed } from './states';
+import { Mark } from './status';
+import { At } from './when';
+import '../style/tree.css';
+
+type Step = Schemas['TraceNode'];
+
+const mostAtFirst = 40, mostIndents = 12;
+
+const startOf = (step: Step) => Date.parse(step.at ?? '');
+const shapeOf = (state: string) => (state === 'scheduled' ? 'pending' : shapeOfState(state));
+
+/**
+ * The requests in which an id occurs: their events, the handlers, and the events that those wrote, in all outboxes.
+ * A record's page gives its traceId. The tree then appears only if it has more than that record.
+ */
+export function Tree({ id, traceId }: { id: string; traceId?: string | undefined }): JSX.Element | null {
+  const live = useLive(`tree ${id}`, (signal) => {
+    if (!traceId && several.peek()) spend(); // the server asks the outboxes a second time, for the traces that it found
+    return ask(api.GET('/api/v1/admin/outbox/trace/{id}/tree', { params: { path: { id }, query: traceId ? { traceId: [traceId] } : {} }, signal, ...everywhere() }));
+  }, { every: pace, final: (e) => e.status === 404 });
+  const tree = live.value;
+  if (!tree) return live.error && live.error.status !== 404 ? <Failed what="the tree" error={live.error} again={live.again} /> : null;
+  const records = tree.nodes.filter((n) => n.kind !== 'request' && n.kind !== 'handler');
+  if (traceId && records.length < 2 && unanswered(tree.asked).length === 0) return null;
+  const requests: [Step, ...Step[]][] = [];
+  for (const step of tree.nodes) {
+    if (step.depth === 0) requests.push([step]);
+    else requests.at(-1)?.push(step);
+  }
+  return (
+    <section class="sec tree" aria-labelledby="tree">
+      <div class="sec-head"><h2 id="tree">Causes and effects</h2></div>
+      {requests.map(([request, ...steps]) => <Request key={request.id} request={request} steps={steps} />)}
+      {!!tree.incomplete?.length && <p class="faint">This tree is incomplete. Missing: {tree.incomplete.join('; ')}.</p>}
+    </section>
+  );
+}
+
+/** A tree is read often while a step is under way, and seldom after that, because a replay can still extend it. */
+function pace(tree: Schemas['TraceTree']): number {
+  const moves = (n: Step) => ['pending', 'in flight', 'retrying', 'not copied'].includes(n.state ?? '') || now.peek() - startOf(n) < 30 * second;
+  return (tree.nodes.some(moves) ? 5 : 30) * second;
+}
+
+function Request({ request, steps }: { request: Step; steps: readonly Step[] }): JSX.Element {
+  const [whole, setWhole] = useState(false);
+  const most = whole ? steps.length : Math.max(mostAtFirst, steps.findIndex((s) => s.matches) + 2);
+  const lastChild = new Map(steps.map((s) => [s.parent, s.id]));
+  const goesOn: boolean[] = []; // for each ancestor of the step being drawn, and the step: whether a sibling follows
+  return (
+    <>
+      <table aria-label={`Request ${request.traceId}`}>
+        <caption>
+          <span>Request <a class="link mono" href={link('find', { id: request.traceId })}>{request.traceId}</a></span>
+          {request.state && <Mark shape={shapeOf(request.state)}>{request.state}</Mark>}
+          <span class="dim">{request.at && <At at={request.at} />}{!!request.tookMs && `, ${span(request.tookMs)} from first to last step`}</span>
+        </caption>
+        <thead>
+          <tr><th scope="col">Step</th><th scope="col" class="state-of">State</th><th scope="col" class="num">Waited</th><th scope="col" class="num">Took</th><th scope="col" class="when not-small"><span class="vh">Start</span></th></tr>
+        </thead>
+        <tbody>
+          {steps.slice(0, most).map((step) => {
+            goesOn.splice(step.depth - 1, Infinity, lastChild.get(step.parent) !== step.id);
+            return <Row key={step.id} step={step} request={request} lines={goesOn.slice(-mostIndents)} />;
+          })}
+        </tbody>
+      </table>
+      {steps.length > most && <p class="pager"><button class="link" type="button" onClick={() => setWhole(true)}>Show all {steps.length} steps</button></p>}
+    </>
+  );
+}
+
+function Row({ step, request, lines }: { step: Step; request: Step; lines: readonly boolean[] }): JSX.Element {
+  const note = noteOf(step);
+  return (
+    <tr class={step.matches ? 'is-asked' : ''} aria-current={step.matches ? 'true' : undefined}>
+      <th scope="row">
+        <div class="step">
+          {lines.map((on, i) => <i key={i} class={`${on ? 'on' : ''} ${i === lines.length - 1 ? 'branch' : ''}`} />)}
+          <span><span class="vh">Level {step.depth}: </span><Name of={step} />{note && <small>{note}</small>}</span>
+        </div>
+      </th>
+      <td>{step.state && <Mark shape={shapeOf(step.state)}>{step.state}</Mark>}</td>
+      <td class="num dim">{!!step.waitedMs && span(step.waitedMs)}</td>
+      <td class="num">{!!step.tookMs && span(step.tookMs)}</td>
+      <td class="not-small"><Bar step={step} request={request} /></td>
+    </tr>
+  );
+}
+
+function Name({ of: step }: { of: Step }): JSX.Element {
+  const to = linkOf(step);
+  if (step.kind === 'missing') return <a class="dim" href={to}>Cause not found</a>;
+  if (step.kind === 'handler') return <><span class="faint">{step.tap ? 'tap' : 'handler'}</span> {to ? <a href={to}>{step.name}</a> : step.name}</>;
+  return <>{step.ofCommand && <span class="faint">command </span>}<a href={to}><b>{step.name}</b></a> <span class="dim">for {step.aggregateType} {step.aggregateId}</span> <OutboxTag name={step.outbox} /></>;
+}
+
+function linkOf(step: Step): string | undefined {
+  if (!step.recordId) return undefined;
+  if (step.kind === 'missing') return link('find', { id: step.recordId });
+  const page = step.ofCommand ? 'commands' : step.state === 'scheduled' ? 'scheduled' : step.published ? 'published' : 'events';
+  return link(page, step.recordId, { outbox: other(step.outbox) });
+}
+
+function noteOf(step: Step): string {
+  if (step.kind === 'missing') return 'It was purged, or belongs to another trace or outbox.';
+  if (step.notBefore) return `Due in ${span(Date.parse(step.notBefore) - now.value)}`;
+  if (!step.failures) return '';
+  return step.errorCode ? `${count(step.failures, 'failed attempt')}: ${step.errorCode}` : `After ${count(step.failures, 'failed attempt')}`;
+}
+
+/** A step on its request's time scale: a line while it waited, a bar while it ran. */
+function Bar({ step, request }: { step: Step; request: Step }): JSX.Element | null {
+  if (!step.at || step.kind === 'missing') return null;
+  const start = Math.max(startOf(step) - startOf(request), 0);
+  const x = (ms: number) => 1 + 97 * Math.min(Math.max(ms / Math.max(request.tookMs ?? 0, 1), 0), 1);
+  const from = x(start);
+  return (
+    <svg class={`scale is-${step.state ? shapeOf(step.state) : 'pending'}`} role="img" aria-label={`${span(start)} after the first event`}>
+      <title>{`${span(start)} after the first event`}</title>
+      {!!step.waitedMs && <line x1={`${x(start - step.waitedMs)}%`} x2={`${from}%`} y1="7" y2="7" />}
+      {step.kind === 'handler'
+        ? <rect x={`${from}%`} y="3" width={`${Math.max(x(start + (step.tookMs ?? 0)) - from, 1)}%`} height="8" rx="1.5" />
+        : <circle cx={`${from}%`} cy="7" r="2.5" />}
+    </svg>
+  );
+}

@@ -1,0 +1,226 @@
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
+)
+
+func stepEvent(consumer, eventType, aggregateID string) mesh.Event {
+	return mesh.Event{Consumer: consumer, Type: eventType, AggregateType: "thing", AggregateID: aggregateID, Payload: []byte("1")}
+}
+
+// writes returns a handler that writes the events, and publishes those without a consumer.
+func writes(events ...mesh.Event) func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error {
+	return func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[[]byte]) (err error) {
+		for _, e := range events {
+			if e.Consumer == "" {
+				_, err = outbox.PublishEvents(ctx, tx, e)
+			} else {
+				_, err = outbox.Write(ctx, tx, e)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// awaitTree waits until a tree has the given outline, in which a dot stands for one level. Siblings are sorted by name.
+func (s *server) awaitTree(path string, want ...string) (tree client.TraceTree) {
+	s.t.Helper()
+	var got []string
+	var outline func(parent string) []string
+	outline = func(parent string) []string {
+		var children [][]string
+		for _, n := range tree.Nodes {
+			if n.Parent == parent {
+				name := n.Name
+				if n.Depth == 0 || name == "" {
+					name = string(n.Kind)
+				}
+				children = append(children, append([]string{strings.TrimSpace(strings.Repeat(".", n.Depth) + name + " " + n.State)}, outline(n.Id)...))
+			}
+		}
+		slices.SortFunc(children, slices.Compare)
+		return slices.Concat(children...)
+	}
+	defer func() {
+		if !slices.Equal(got, want) {
+			s.t.Logf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+		}
+	}()
+	meshtest.Await(s.t, "the tree at "+path, func() bool {
+		if r := s.ask("GET", base+path, ""); r.status == 200 {
+			tree = decode[client.TraceTree](s.t, r.body)
+		}
+		got = outline("")
+		return slices.Equal(got, want)
+	})
+	return tree
+}
+
+func TestTreeShowsEveryKindOfStep(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	later := stepEvent("mail", "reminder.due", "R-1")
+	later.NotBefore = time.Now().Add(time.Hour)
+	tap := mesh.Tap("audit", outbox.OnceRaw(env.Pool, "billing", mesh.AnyType, writes(stepEvent("nobody", "order.noted", "N-1"))))
+	env.Handle(tap, command.Bridge(command.Commands{Mesh: s.mesh(t)}),
+		outbox.OnceRaw(env.Pool, "billing", mesh.AnyType, writes(stepEvent("", "invoice.issued", "I-1"), later)),
+		outbox.SubscribeRaw(env.Pool, "ledger", "invoice.issued", mesh.FromOldest, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[[]byte]) error {
+			_, err := command.EnqueueTx(ctx, tx, command.Command{Consumer: "bank", Type: "charge", AggregateType: "card", AggregateID: "C-1", Payload: []byte("1")})
+			return err
+		}),
+		mesh.SubscribeRaw("mail", "invoice.issued", mesh.FromOldest, func(context.Context, mesh.Delivery[[]byte]) error {
+			return mesh.Permanent(errors.New("secret text"))
+		}))
+	executor := command.NewExecutor(s.mesh(t), command.ExecutorConfig{})
+	executor.Handle(command.On("bank", "charge", func(ctx context.Context, _ command.Delivery[int]) error {
+		return outbox.InTx(ctx, env.Pool, func(tx pgx.Tx) error {
+			return writes(stepEvent("", "card.charged", "C-1"))(ctx, tx, mesh.Delivery[[]byte]{})
+		})
+	}))
+	env.Run("executor", executor.Run)
+	env.Relay(outbox.RelayConfig{})
+	first := env.Write(stepEvent("billing", "order.placed", "O-1"))[0].Row
+	want := []string{
+		"request exhausted",
+		".order.placed",
+		"..audit",
+		"...order.noted",
+		"....nobody pending",
+		"..billing handled",
+		"...invoice.issued",
+		"....ledger handled",
+		".....charge",
+		"......bank handled",
+		".......card.charged no subscribers",
+		"....mail exhausted",
+		"...reminder.due scheduled",
+		"....mail scheduled",
+	}
+	tree := s.awaitTree("/trace/O-1/tree", want...)
+	for _, n := range tree.Nodes {
+		if n.Kind == client.TraceNodeHandler && (n.State == "handled" || n.State == "exhausted") && (n.At.IsZero() || n.TookMs <= 0) || n.State == "pending" && n.WaitedMs <= 0 {
+			t.Errorf("got %+v, want the times of the step", n)
+		}
+	}
+	for _, n := range append(tree.Nodes, client.TraceNode{RecordId: first.TraceID}, client.TraceNode{RecordId: strings.ToUpper(first.ID)}) {
+		if n.RecordId != "" {
+			s.awaitTree("/trace/"+n.RecordId+"/tree", want...)
+		}
+	}
+
+	viewer := "Authorization: Bearer " + s.newToken("viewer", "outbox:event:view")
+	if r := s.ask("GET", base+"/trace/O-1/tree", "", viewer); r.status != 200 || strings.Contains(string(r.body), "bank") ||
+		strings.Contains(string(r.body), "secret") || !strings.Contains(string(r.body), "commands: the token lacks") {
+		t.Errorf("with a token for events: got %s; want 200 without the command and error texts, naming the permission", r)
+	}
+	if r := s.ask("GET", base+"/trace/unknown/tree", ""); !r.is(404, "not_found") {
+		t.Errorf("got %s; want 404 not_found", r)
+	}
+
+	// The log outlives the copies, and the events that a copy caused stay below its subscriber.
+	if _, err := env.Pool.Exec(t.Context(), `delete from mesh.outbox where consumer = 'ledger'`); err != nil {
+		t.Fatal(err)
+	}
+	want[slices.Index(want, "....ledger handled")] = "....ledger purged"
+	s.awaitTree("/trace/O-1/tree", want...)
+}
+
+func (s *server) mesh(t *testing.T) *mesh.Mesh {
+	m, err := mesh.New(s.env.NC, mesh.Config{Logger: s.env.Log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+func TestTreeTakesTheCauseFromAWriterInSQL(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	first := env.Write(stepEvent("python", "order.placed", "O-1"))[0].Row
+	for i, cause := range []string{first.ID, "no id", "019b7c9e-0000-7000-8000-000000000001"} {
+		const write = `select mesh.write('mail', $1, 'thing', 'T-1', '1'::text, trace_id => $2, tracestate => 'jetmesh=' || $3)`
+		if _, err := env.Pool.Exec(t.Context(), write, fmt.Sprint("step", i), first.TraceID, cause); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.awaitTree("/trace/O-1/tree", "request pending", ".missing", "..step2", "...mail pending",
+		".order.placed", "..python pending", "...step0", "....mail pending", ".step1", "..mail pending")
+}
+
+func TestTreeNamesWhatItLeavesOut(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	for range 11 {
+		env.Write(stepEvent("mail", "order.changed", "O-1"))
+	}
+	tree := as[client.TraceTree](s, s.token, "GET", "/trace/O-1/tree", "", 200)
+	if len(tree.Nodes) != 10*3 || !slices.Contains(tree.Incomplete, "requests beyond the latest 10") {
+		t.Errorf("got %d steps, incomplete %q; want 10 requests of 3 steps, and a note", len(tree.Nodes), tree.Incomplete)
+	}
+	oldest := env.Write(slices.Repeat([]mesh.Event{stepEvent("mail", "order.imported", "O-2")}, 250)...)[0].Row.ID
+	tree = as[client.TraceTree](s, s.token, "GET", "/trace/"+oldest+"/tree", "", 200)
+	if !slices.ContainsFunc(tree.Nodes, func(n client.TraceNode) bool { return n.Matches && n.RecordId == oldest }) ||
+		!slices.Contains(tree.Incomplete, "events beyond 200 of one request") {
+		t.Errorf("got %d steps, incomplete %q; want the event that was asked for, and a note", len(tree.Nodes), tree.Incomplete)
+	}
+}
+
+// The outboxes share no aggregate id, so only the trace id leads from one to the next.
+func TestTreeCrossesOutboxes(t *testing.T) {
+	t.Parallel()
+	shop, billing := twoOutboxes(t)
+	mail := serve(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), shop.env.NC))
+	mail.awaitToken(shop.rootID())
+	mail.token = shop.token
+	billing.env.Handle(outbox.SubscribeRaw(billing.env.Pool, "billing", "order.placed", mesh.FromOldest, writes(stepEvent("mail", "invoice.issued", "I-1"))))
+	mail.env.Handle(outbox.OnceRaw(mail.env.Pool, "mail", mesh.AnyType, writes(stepEvent("", "mail.sent", "M-1"))))
+	for _, s := range []*server{shop, billing, mail} {
+		s.env.Relay(outbox.RelayConfig{})
+	}
+	err := outbox.InTx(t.Context(), shop.env.Pool, func(tx pgx.Tx) error {
+		return writes(stepEvent("", "order.placed", "O-1"), stepEvent("", "cart.emptied", "C-1"))(t.Context(), tx, mesh.Delivery[[]byte]{})
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	whole := []string{"request handled", ".cart.emptied no subscribers", ".order.placed", "..billing handled", "...invoice.issued", "....mail handled",
+		".....mail.sent no subscribers"}
+	shop.awaitTree("/trace/M-1/tree?outbox=*", whole...)
+	outboxes := map[string]bool{}
+	for _, n := range mail.awaitTree("/trace/O-1/tree?outbox=*", whole...).Nodes[1:] {
+		outboxes[n.Outbox] = true
+	}
+	if len(outboxes) != 3 || outboxes[""] {
+		t.Errorf("the steps are in the outboxes %v, want three names", outboxes)
+	}
+	billing.awaitTree("/trace/I-1/tree", "request handled", ".missing", "..invoice.issued", "...mail handled")
+
+	billing.stop()
+	partial := shop.awaitTree("/trace/O-1/tree?outbox=*",
+		"request handled", ".cart.emptied no subscribers", ".missing", "..mail.sent no subscribers", ".order.placed", "..billing handled")
+	silent := slices.IndexFunc(partial.Asked, func(o client.OutboxAnswer) bool { return !o.Answered })
+	if silent < 0 || !slices.Contains(partial.Incomplete, "outbox "+partial.Asked[silent].Name) {
+		t.Errorf("got asked %+v, incomplete %q; want both to name the stopped outbox", partial.Asked, partial.Incomplete)
+	}
+}
