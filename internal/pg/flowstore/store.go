@@ -126,10 +126,10 @@ type Count struct {
 	Flows      int64
 }
 
-// The order makes each count read the index flow_state, whatever share of the table it has.
+// As in List, the range and the order make each count read the index flow_state, instead of scanning for a rare state.
 const countFlows = definitions + `
 select name, wanted, (select count(*) from (
-	select from {{schema}}.flow where definition = name and state = wanted order by definition, state limit $2) f)
+	select from {{schema}}.flow where definition = name and state >= wanted and state <= wanted order by state, id limit $2) f)
 from definitions, unnest($1::text[]) s (wanted) where name is not null order by name, wanted`
 
 // Counts returns a count for each state of each definition that has flows. It stops each count at atMost.
