@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -135,6 +136,15 @@ func TestTreeShowsEveryKindOfStep(t *testing.T) {
 	if r := s.ask("GET", base+"/trace/unknown/tree", ""); !r.is(404, "not_found") {
 		t.Errorf("got %s; want 404 not_found", r)
 	}
+
+	for _, id := range []string{"I-1", "N-1"} { // an erased event keeps its cause
+		if _, err := (admin.Eraser{DB: env.Pool, Mesh: s.mesh(t), By: "ann", Reason: "asked", SkipUnfinished: true}).Erase(t.Context(), "thing", id); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want[slices.Index(want, "....nobody pending")], want[slices.Index(want, "....mail exhausted")] = "....nobody skipped", "....mail skipped"
+	want[0] = "request pending"
+	s.awaitTree("/trace/O-1/tree", want...)
 
 	// The log outlives the copies, and the events that a copy caused stay below its subscriber.
 	if _, err := env.Pool.Exec(t.Context(), `delete from mesh.outbox where consumer = 'ledger'`); err != nil {

@@ -28,7 +28,7 @@ func TestTablesFitATerminalOf100Columns(t *testing.T) {
 	ids := o.writeFailed(2)
 	o.expect(exitOK, "", "", "events skip "+ids[1], "--reason", long)
 	for _, line := range []string{"doctor", "config", "overview", "migrate status", "events ls", "events summary", "events summary --errors", "events show " + ids[0],
-		"dead ls", "trace " + ids[0], "subs ls", "subs show mail", "audit ls", "token ls", "commands ls", "sagas ls", "webhooks ls", "rules ls", "jobs ls"} {
+		"dead ls", "trace " + ids[0], "trace --tree " + ids[0], "subs ls", "subs show mail", "audit ls", "token ls", "commands ls", "sagas ls", "webhooks ls", "rules ls", "jobs ls"} {
 		ours, theirs := terminal(t)
 		if err := unix.IoctlSetWinsize(int(theirs.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 100}); err != nil {
 			t.Fatal(err)

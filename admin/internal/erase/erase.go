@@ -233,11 +233,14 @@ const whereAggregate = ` where aggregate_type = $1 and aggregate_id = $2`
 const rowsToErase = `consumer, status not in ('dispatched', 'skipped'), content_type <> '` + mesh.ErasedContentType + `' or coalesce(error_message, '') <> ''
 	or exists (select from {{schema}}.outbox_attempt a where a.event_id = id and a.error_message <> '') from {{schema}}.outbox` + whereAggregate + ` order by seq desc`
 
+// onlyTheCause is an event's headers without all but its cause, which is an id and keeps the event's place in a trace.
+const onlyTheCause = `jsonb_strip_nulls(jsonb_build_object('tracestate', substring(headers ->> 'tracestate' from '^jetmesh=[0-9a-f-]{36}(?::[A-Za-z0-9_-]+)?')))`
+
 // eraseRow also marks the row's command as ended. Otherwise the relay would recreate the command after a loss of
 // JetStream's store.
 const eraseRow = `
 with attempts as (update {{schema}}.outbox_attempt set error_message = '' where event_id = $1)
-update {{schema}}.outbox set payload = '', headers = '{}', content_type = '` + mesh.ErasedContentType + `', error_message = null,
+update {{schema}}.outbox set payload = '', headers = ` + onlyTheCause + `, content_type = '` + mesh.ErasedContentType + `', error_message = null,
 	command_ended = case when command_ended is not null then true end, updated_at = now()
 where id = $1 and status in ('dispatched', 'skipped')`
 

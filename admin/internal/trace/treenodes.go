@@ -25,9 +25,15 @@ func (c *collector) nodes() (nodes []client.TraceNode) {
 	if _, fresh := c.s.Failures.Of(""); len(c.written) > 0 && fresh.Stale {
 		c.markIncomplete("the latest failures of taps")
 	}
+	originals := map[string]string{} // by copy; an erased copy has lost the header that names its published event
+	for _, e := range c.log {
+		for _, s := range e.Subscribers {
+			originals[s.CopyID] = e.ID
+		}
+	}
 	for _, r := range c.written {
 		if _, made := c.commands[r.ID]; !made { // a command replaces the event that carried it
-			nodes = append(nodes, c.rowNodes(&r)...)
+			nodes = append(nodes, c.rowNodes(&r, cmp.Or(published.IDOf(&r.Event), originals[r.ID]))...)
 		}
 	}
 	for _, e := range c.log {
@@ -68,7 +74,8 @@ func (c *collector) waits(handler *client.TraceNode, written time.Time) {
 	handler.WaitedMs = render.Millis(max(c.s.Now().Sub(written), 0))
 }
 
-func (c *collector) rowNodes(r *outbox.Row) (nodes []client.TraceNode) {
+// rowNodes returns an event and its handlers. Of a copy whose published event was found, it returns only the handlers.
+func (c *collector) rowNodes(r *outbox.Row, publishedID string) (nodes []client.TraceNode) {
 	event := c.eventNode(&r.Event, r.CreatedAt)
 	if r.Status == outbox.StatusScheduled {
 		event.State, event.NotBefore = outbox.StatusScheduled, r.NotBefore.UTC()
@@ -77,7 +84,7 @@ func (c *collector) rowNodes(r *outbox.Row) (nodes []client.TraceNode) {
 		}
 		return []client.TraceNode{event, handlerNode(&event, r.ID, r.Consumer, outbox.StatusScheduled)}
 	}
-	original, isCopy := c.log[published.IDOf(&r.Event)]
+	original, isCopy := c.log[publishedID]
 	if isCopy {
 		event = c.eventNode(&original.Event, original.CreatedAt)
 	} else {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,24 +14,46 @@ import (
 )
 
 func newTrace(s *settings.Settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "trace ID", Short: "Show the timeline of an event, command, saga, key or aggregate", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "trace ID", Short: "Show the tree and the timeline of an event, command, saga, key or aggregate", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Show the timeline of an id: writes, publishes, attempts, outcomes, webhook deliveries,
 notifications, operators' actions, and the saga that wrote an event. Attempts that failed the same
 way share a line. Planned retries come last.
 
+On a terminal a tree comes first: each request in which the id occurs, its events, their handlers,
+and the events that those wrote, with the time that each step waited and took.
+
 ID is an event, command or saga id, an idempotency key, an aggregate id, a trace id, or the
 Webhook-Id of a batch. A published event is shown with each subscriber's status and its copies.`}
 	all := cmd.Flags().Bool("all", false, "show each attempt on its own line")
-	settings.CommandLineOnly(cmd, "all")
+	onlyTree := cmd.Flags().Bool("tree", false, "show only the tree, also in a pipe or as JSON")
+	settings.CommandLineOnly(cmd, "all", "tree")
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := resource{}.ids(cmd, args)
 		if err != nil {
 			return err
 		}
 		everywhere := c.askAllOutboxes()
+		explain := func(err error) error {
+			if !everywhere {
+				err = adviseOtherOutbox(err)
+			}
+			return operate.WithTarget(ids[0], err)
+		}
+		if *onlyTree {
+			return explain(c.printTree(ids[0]))
+		}
+		showTree := func(bool) {}
+		if c.terminal() {
+			showTree = c.fetchTree(ids[0])
+		}
 		var incomplete []string
 		var asked []client.OutboxAnswer
-		err = printOne(c, func(ctx context.Context) (client.Trace, error) { return c.Trace(ctx, ids[0]) },
+		timeline := func(ctx context.Context) (client.Trace, error) {
+			trace, err := c.Trace(ctx, ids[0])
+			showTree(err == nil)
+			return trace, err
+		}
+		err = printOne(c, timeline,
 			func(t *operate.Table, a operate.Answer[client.Trace]) {
 				incomplete, asked = a.Value.Incomplete, a.Value.Asked
 				outboxes := outboxesOfRecords(&a.Value)
@@ -54,14 +75,9 @@ Webhook-Id of a batch. A published event is shown with each subscriber's status 
 					t.Row([]any{operate.PreciseTime(l.at), l.kind, l.record, l.subscription, l.status, l.summary, outboxes[l.record]}[:len(header)]...)
 				}
 			})
-		if len(incomplete) > 0 {
-			c.printHint("The trace is incomplete. Missing: %s.", operate.Printable(strings.Join(incomplete, ", ")))
-		}
+		c.warnOfMissing("trace", incomplete)
 		c.warnOfUnanswered(asked)
-		if !everywhere {
-			err = adviseOtherOutbox(err)
-		}
-		return operate.WithTarget(ids[0], err)
+		return explain(err)
 	})
 	return AddAPIFlags(s, cmd)
 }

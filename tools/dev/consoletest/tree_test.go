@@ -1,0 +1,43 @@
+package consoletest
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestTreeLeadsFromAnEventToItsEffects(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	invoice := mesh.Event{Type: "invoice.issued", AggregateType: "invoice", AggregateID: "<b>I-1</b>", Payload: []byte("1")}
+	reminder := invoice
+	reminder.Consumer, reminder.Type, reminder.NotBefore = "mail", "reminder.due", time.Now().Add(time.Hour)
+	env.Handle(outbox.OnceRaw(env.Pool, "billing", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[[]byte]) error {
+		_, err1 := outbox.PublishEvents(ctx, tx, invoice)
+		_, err2 := outbox.Write(ctx, tx, reminder)
+		return errors.Join(err1, err2)
+	}), mesh.SubscribeRaw("mail", invoice.Type, mesh.FromOldest, func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.Permanent(errors.New("the mail server is down"))
+	}))
+	env.Relay(outbox.RelayConfig{})
+	first := env.Write(meshtest.Event("billing"))[0].Row
+	env.AwaitCount(outbox.StatusFailed, 1)
+	s := serve(t, env)
+	ann := newTab(t, s.base, phone)
+	ann.open("/events/" + first.ID)
+	ann.sees("for invoice <b>I-1</b>")
+	ann.sees("1 failed attempt")
+	if eval[bool](ann, `document.documentElement.scrollWidth > innerWidth`) {
+		t.Error("the page is wider than the phone")
+	}
+	ann.press("invoice.issued")
+	ann.sees("1 subscriber: 1 exhausted")
+	ann.sees("Causes and effects")
+}
