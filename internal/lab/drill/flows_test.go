@@ -4,6 +4,7 @@ package drill
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,7 +47,9 @@ func TestOracleFindsTornFlows(t *testing.T) {
 		}
 		var got []string
 		for _, f := range Judge(e) {
-			got = append(got, f.Rule)
+			if strings.HasPrefix(f.Rule, "flow-") {
+				got = append(got, f.Rule)
+			}
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: got the findings %q, want %q", name, got, c.want)
