@@ -43,7 +43,7 @@ func adminCommands(t *testing.T) (list []*cobra.Command) {
 
 func TestCommandsOfTheAdminAPIAreAlike(t *testing.T) {
 	for _, cmd := range adminCommands(t) {
-		for _, name := range []string{settings.AdminURLFlag, "token", "token-file", "admin-timeout", "output"} {
+		for _, name := range []string{settings.AdminURLFlag, "token", "token-file", "admin-timeout", "outbox", "output"} {
 			if cmd.Flag(name) == nil {
 				t.Errorf("%s has no --%s", cmd.CommandPath(), name)
 			}
@@ -52,7 +52,7 @@ func TestCommandsOfTheAdminAPIAreAlike(t *testing.T) {
 			t.Errorf("%s does not tell its exit codes", cmd.CommandPath())
 		}
 		for name := range settings.FlagsOf(cmd) {
-			if cmd.LocalNonPersistentFlags().Lookup(name) != nil && !slices.Contains([]string{settings.AdminURLFlag, "token", "token-file", "admin-timeout", "output"}, name) {
+			if cmd.LocalNonPersistentFlags().Lookup(name) != nil && !slices.Contains([]string{settings.AdminURLFlag, "token", "token-file", "admin-timeout", "outbox", "output"}, name) {
 				t.Errorf("%s takes --%s from variables and files", cmd.CommandPath(), name)
 			}
 		}

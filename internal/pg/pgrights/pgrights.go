@@ -18,7 +18,8 @@ var requiredGrants = map[string][]string{
 	"admin": {"select meta", "select outbox", "update outbox", "select outbox_attempt", "select saga", "select saga_step"},
 	// erase is no role of serve: an admin server checks these grants before each erasure.
 	"erase": {"select outbox", "update outbox", "select outbox_attempt", "update outbox_attempt", "select scheduled", "delete scheduled",
-		"select topic_event", "update topic_event", "select topic_scheduled", "delete topic_scheduled", "select topic_subscriber", "update topic_subscriber"},
+		"select topic_event", "update topic_event", "select topic_scheduled", "delete topic_scheduled", "select topic_subscriber", "update topic_subscriber",
+		"select flow", "update flow"},
 }
 
 const missingGrantsSQL = `
