@@ -7,8 +7,10 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/testkit/flowshop"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/outbox"
 )
 
 // What show prints as JSON.
@@ -89,5 +91,31 @@ func TestServeTakesSagasThatNobodyEnds(t *testing.T) {
 	end()
 	if code := <-ended; code != exitOK || !strings.Contains(stdout.String(), "ready") {
 		t.Errorf("want exit code 0 after ready, got exit code %d: %s%s", code, stdout.String(), stderr.String())
+	}
+}
+
+func TestFlowsAreOperated(t *testing.T) {
+	o := operated(t)
+	o.Relay(outbox.RelayConfig{})
+	shop := flowshop.Open(t, o.Env)
+	retried, skipped, resolved, waiting := shop.Dead("O-1"), shop.Dead("O-2"), shop.Dead("O-3"), shop.Waiting("O-4")
+	if table := o.expect(exitOK, retried, "", "sagas flows --state dead --aggregate-id O-1"); strings.Contains(table, skipped) || !strings.Contains(table, "stock.reserve") {
+		t.Errorf("want only flow %s, with its step, got %s", retried, table)
+	}
+	o.expect(exitOK, "running at payment.collect, for ", "", "sagas show "+waiting)
+	o.expect(exitOK, "payment.collect was refused: no funds", "", "sagas show "+retried)
+	if shown := answers[client.FlowDetail](o, exitOK, "sagas show "+retried); len(shown) != 1 || shown[0].State != client.FlowDead {
+		t.Errorf("want the dead flow as JSON, got %+v", shown)
+	}
+	o.expect(exitOK, "flow ship-order: stock.reserve succeeded", "", "trace O-1")
+	o.expect(exitUsage, "", "--reason is required", "sagas resolve "+resolved)
+	o.expect(operate.ExitConflict, "", "it is running, not dead", "sagas resolve "+waiting+" --reason late")
+	o.expect(exitOK, "flow "+resolved+" is resolved", "", "sagas resolve "+resolved+" --reason by-hand")
+	o.expect(exitOK, "flow "+skipped+" is undoing", "", "sagas skip-undo "+skipped+" --reason by-hand")
+	shop.Mend()
+	o.expect(exitOK, "is undoing at stock.reserve", "", "sagas retry "+retried)
+	o.expect(exitOK, "is undoing at payment.collect", "", "sagas undo "+waiting+" --reason cancelled")
+	for _, id := range []string{retried, skipped, waiting} {
+		shop.Await(id, "undone")
 	}
 }

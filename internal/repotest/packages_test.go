@@ -143,6 +143,7 @@ var packages = []string{
 	"internal/testkit/promtest",
 	"internal/testkit/meshtest",
 	"outbox/outboxtest",
+	"internal/testkit/flowshop",
 	"saga/sagatest",
 
 	// Measurements and drills

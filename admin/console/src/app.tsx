@@ -13,6 +13,7 @@ import { EventPage } from './pages/event';
 import { Events } from './pages/events';
 import { Failures } from './pages/failures';
 import { Find } from './pages/find';
+import { Flows } from './pages/flows/list';
 import { Jobs } from './pages/jobs';
 import { HostLogin, Login } from './pages/login';
 import { Notifications } from './pages/notifications';
@@ -41,6 +42,7 @@ const pages: Record<string, (id: string | undefined) => JSX.Element> = {
   subscriptions: (id) => <Subscriptions name={id} />,
   commands: (id) => (id ? <CommandPage key={id} id={id} /> : <Commands />),
   sagas: (id) => <Sagas id={id} />,
+  flows: (id) => <Flows id={id} />,
   webhooks: (id) => <Webhooks id={id} />,
   jobs: (id) => <Jobs id={id} />,
   audit: () => <Audit />,

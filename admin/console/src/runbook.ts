@@ -28,5 +28,6 @@ export function isBlocked(c: Cause): boolean {
 
 /** The address of the runbook's section about a cause. The admin server serves the manual. */
 export function runbookOf(c: Cause): string {
+  if (c.flowId) return root + 'docs/runbook.md#stuck-flows';
   return root + (isOverdue(c) ? 'docs/scheduling.md#overdue-events' : sections[isBlocked(c) ? 'events-failing' : c.code]);
 }

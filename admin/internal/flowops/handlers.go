@@ -1,6 +1,7 @@
 package flowops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,8 @@ import (
 	"jetmesh/internal/pg/flowstore"
 	"jetmesh/mesh"
 )
+
+const defaultLimit = 50 // flows in a page
 
 // Handlers has the operations on flows. It is also the collector of their metrics.
 type Handlers struct {
@@ -38,7 +41,7 @@ func (s *Handlers) ListFlows(ctx context.Context, r handler.In[client.ListFlowsP
 	default:
 		f.States = []flowstate.State{flowstate.State(p.State)}
 	}
-	rows, next, err := s.Flows().List(ctx, f, p.Limit, p.Cursor)
+	rows, next, err := s.Flows().List(ctx, f, cmp.Or(p.Limit, defaultLimit), p.Cursor)
 	if err != nil {
 		return handler.Out{}, err
 	}

@@ -3,7 +3,9 @@ package consoletest
 import (
 	"testing"
 
+	"jetmesh/internal/testkit/flowshop"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/outbox"
 )
 
 func TestDeadSagaSaysWhyItsUndoFailed(t *testing.T) {
@@ -21,4 +23,29 @@ func TestDeadSagaSaysWhyItsUndoFailed(t *testing.T) {
 		b.sees("the register is closed")
 		b.gone("card declined")
 	}
+}
+
+func TestFlowsAreShownAndRepaired(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	env.Relay(outbox.RelayConfig{})
+	shop := flowshop.Open(t, env)
+	dead, waiting := shop.Dead("O-1"), shop.Waiting("O-2")
+	b := newTab(t, serve(t, env).base, phone)
+	b.open("/")
+	b.sees("1 flow of ship-order is dead")
+	b.open("/sagas") // it has no other sagas, and so opens the flows
+	b.sees("for payment.collect")
+	b.open("/flows/" + dead)
+	b.sees("payment.collect was refused: no funds")
+	shop.Mend()
+	b.press("Retry")
+	b.confirm("Retry")
+	b.sees("stock.reserve was undone")
+	b.open("/flows/" + waiting)
+	b.press("Undo flow…")
+	b.keys("the customer called")
+	b.confirm("Undo flow")
+	b.sees("undid the flow: the customer called")
+	shop.Await(waiting, "undone")
 }

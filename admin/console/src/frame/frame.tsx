@@ -23,7 +23,7 @@ import { OutboxSwitch, Unreachable, useOutboxes } from './switch';
 import { Toasts } from './toast';
 
 /** Pages that belong to another one in the navigation. */
-const within: Record<string, string> = { audit: 'jobs', 'dead-letters': 'failures', published: 'topics' };
+const within: Record<string, string> = { audit: 'jobs', 'dead-letters': 'failures', flows: 'sagas', published: 'topics' };
 
 export function Frame({ children }: { children: ComponentChildren }): JSX.Element {
   const here = place.value.path[0] ?? '';

@@ -12,6 +12,7 @@ const verbs: Record<string, string> = {
   replayCommand: 'replayed command', skipCommand: 'skipped command', failCommand: 'marked as failed command', succeedCommand: 'marked as handled command', runCommand: 'started command', enqueueCommand: 'wrote command',
   replayCommands: 'asked to replay commands', skipCommands: 'asked to skip commands', failCommands: 'asked to mark commands as failed', succeedCommands: 'asked to mark commands as handled',
   replaySaga: 'replayed saga', skipSagaStep: 'skipped a step of saga',
+  retryFlow: 'retried flow', undoFlow: 'undid flow', skipFlowUndo: 'skipped an undo of flow', resolveFlow: 'resolved flow',
   replayDeadLetter: 'replayed dead letter', discardDeadLetter: 'discarded dead letter', replayDeadLetters: 'asked to replay dead letters', discardDeadLetters: 'asked to discard dead letters',
   pauseSubscription: 'paused', resumeSubscription: 'resumed', cancelJob: 'cancelled job', pauseJob: 'paused job', resumeJob: 'resumed job',
   createNotificationRule: 'created notification rule', updateNotificationRule: 'updated notification rule', deleteNotificationRule: 'deleted notification rule', testNotificationRule: 'tested notification rule',
@@ -24,7 +25,7 @@ const verbs: Record<string, string> = {
 };
 
 const targets: [RegExp, string][] = [
-  [/(?<!Scheduled)Event$/, 'events'], [/Command$/, 'commands'], [/Saga|SagaStep$/, 'sagas'], [/DeadLetter$/, 'dead-letters'], [/Subscription$/, 'subscriptions'], [/Job$/, 'jobs'],
+  [/(?<!Scheduled)Event$/, 'events'], [/Command$/, 'commands'], [/Saga|SagaStep$/, 'sagas'], [/Flow/, 'flows'], [/DeadLetter$/, 'dead-letters'], [/Subscription$/, 'subscriptions'], [/Job$/, 'jobs'],
   [/Webhook(?!EventType)/, 'webhooks'], [/Events$|Commands$|DeadLetters$/, 'jobs'], [/NotificationRule$/, 'notifications'], [/TopicRetention$/, 'topics'],
 ];
 
@@ -32,6 +33,7 @@ const infinitives: Record<string, string> = {
   replayed: 'replay', skipped: 'skip', marked: 'mark', wrote: 'write', started: 'start', discarded: 'discard', paused: 'pause', resumed: 'resume', cancelled: 'cancel',
   created: 'create', updated: 'update', deleted: 'delete', tested: 'test', enabled: 'enable', disabled: 'disable', rotated: 'rotate', pinged: 'ping', sent: 'send',
   subscribed: 'subscribe', unsubscribed: 'unsubscribe', rebuilt: 'rebuild', set: 'set', described: 'describe', removed: 'remove', rescheduled: 'reschedule', erased: 'erase', logged: 'log', edited: 'edit',
+  retried: 'retry', undid: 'undo', resolved: 'resolve',
 };
 
 /** Only what happened is told in the past tense. */

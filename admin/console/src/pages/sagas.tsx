@@ -14,6 +14,7 @@ import { Ago } from '../parts/when';
 import { link, place, refine } from '../router';
 import { now, second, span } from '../time';
 import { sagaWord } from '../words';
+import { Kinds, StuckFlows, ToFlows } from './flows/kinds';
 import { SagaView } from './saga';
 
 type Saga = Schemas['Saga'];
@@ -52,7 +53,8 @@ export function Sagas({ id }: { id: string | undefined }): JSX.Element {
 
   return (
     <>
-      <Head tab="Sagas" title="Sagas" text={sentence(live.value)} live={live} />
+      <Head tab="Sagas" title="Sagas" text={<>{sentence(live.value)} <StuckFlows /></>} live={live}><Kinds current="sagas" /></Head>
+      {!address && !id && live.value?.items.length === 0 && <ToFlows />}
       <Filters filters={filters} end={<Takeaway listings={[{ word: 'Sagas', path: 'sagas', filters: { ...query, cursor: undefined } }]} />}><Segments label="Outcome" choices={segments} /></Filters>
       <div class="cols cols-pane">
         <section class="sec" aria-label="Sagas">

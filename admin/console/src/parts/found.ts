@@ -26,7 +26,7 @@ export interface Found {
 
 const looks: Record<string, [Shape, number]> = {
   exhausted: ['dead', 0], retrying: ['failed', 0], scheduled: ['pending', 1], 'not copied': ['pending', 1], held: ['pending', 1], 'no subscribers': ['skipped', 2], 'before start': ['skipped', 2], erased: ['skipped', 2], 'in flight': ['running', 1],
-  failed: ['dead', 0], dead: ['dead', 0], pending: ['pending', 1], dispatching: ['running', 1], running: ['running', 1], aborting: ['running', 1], skipped: ['skipped', 2], compensated: ['skipped', 2],
+  failed: ['dead', 0], dead: ['dead', 0], pending: ['pending', 1], dispatching: ['running', 1], running: ['running', 1], aborting: ['running', 1], undoing: ['running', 1], undone: ['skipped', 2], resolved: ['skipped', 2], skipped: ['skipped', 2], compensated: ['skipped', 2],
 };
 
 /** The records of a trace, each once, those in trouble first. Copies follow their published event. */
@@ -44,6 +44,10 @@ export function recordsOf(trace: Trace): Found[] {
     const [shape, rank] = looks[status] ?? ['done', 2];
     const of = /^(?:written|scheduled for \S+): (?:command )?\S+ of (.*) to \S+$/.exec(i.summary)?.[1] ?? `${said('aggregateType')} ${said('aggregateId')}`;
     const outbox = said('outbox') || undefined;
+    if (i.details?.['flow']) {
+      found.push({ id, page, outbox, to: link('flows', id, { outbox }), name: said('name'), text: `flow for ${of}${said('step') && `, at ${said('step')}`}`, status, shape, at: i.at, rank, publishedId: '' });
+      continue;
+    }
     if (i.details?.['published']) {
       found.push({ id, page, outbox, to: link('published', id, { outbox }), name: said('eventType'), text: `published for ${of}: ${said('subscribers')}`, status, shape, at: i.at, rank, publishedId: '' });
       continue;

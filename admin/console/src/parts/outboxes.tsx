@@ -64,7 +64,7 @@ export function Scope({ asked }: { asked: readonly Asked[] | undefined }): JSX.E
 }
 
 interface Missing {
-  of: 'events' | 'published-events' | 'sagas';
+  of: 'events' | 'published-events' | 'sagas' | 'flows';
   id: string;
   children: JSX.Element | null;
 }

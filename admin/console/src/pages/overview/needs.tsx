@@ -35,7 +35,7 @@ export function needsOf(causes: readonly Cause[], endpoints: ReadonlyMap<string,
 }
 
 function keyOf(c: Cause): string {
-  return [c.code, c.outbox, c.source, c.consumer, c.eventType, c.subscription, c.endpointId, c.code === 'events-waiting' && c.errorCode, c.kind === 'server' && c.text].join(' ');
+  return [c.code, c.outbox, c.source, c.consumer, c.eventType, c.subscription, c.endpointId, c.flowId, c.code === 'events-waiting' && c.errorCode, c.kind === 'server' && c.text].join(' ');
 }
 
 const mostShown = 8;
@@ -60,7 +60,7 @@ export function headline(c: Need): string {
   if (c.code === 'events-failing') return `${c.eventType ?? ''} is failing in ${c.who}`;
   if (isOverdue(c)) return `Scheduled events for ${c.who} are overdue`;
   if (isBlocked(c)) return c.text.replace(/ in (endpoint .+|\S+)\.$/, () => ` in ${c.who}`);
-  if (c.code === 'events-waiting') return `Events for ${c.who} are waiting for a handler`;
+  if (c.code === 'events-waiting' && !c.flowId) return `Events for ${c.who} are waiting for a handler`;
   if (c.code === 'outbox-unanswered') return `Outbox ${c.outbox ?? ''} did not answer`;
   if (c.code === 'subscription-paused') return `${c.who} is paused`;
   if (c.code === 'commands-exhausted') return `${c.eventType ?? ''} commands are exhausted`;
@@ -69,7 +69,7 @@ export function headline(c: Need): string {
 
 function Row({ need: c, subscriptions, again }: { need: Need; subscriptions: readonly Subscription[]; again: () => void }): JSX.Element {
   const n = c.count ?? 0;
-  const noun = { events: 'event', commands: 'command', saga: 'saga', subscription: 'event', webhook: 'event', relay: 'event', server: '' }[c.kind];
+  const noun = c.flowId ? 'flow' : { events: 'event', commands: 'command', saga: 'saga', subscription: 'event', webhook: 'event', relay: 'event', server: '' }[c.kind];
   return (
     <li class="need">
       <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs attention' : 'retrying or waiting'} />
@@ -94,6 +94,7 @@ function stateOf(c: Need): string {
   const { count: n = 0, exhausted = 0 } = c;
   if (isBlocked(c)) return 'blocked';
   if (isOverdue(c)) return 'overdue';
+  if (c.flowId && !c.needsPerson) return 'retrying';
   if (c.kind === 'saga') return n === 1 ? 'needs attention' : 'need attention';
   if (c.code !== 'events-failing' && c.code !== 'commands-exhausted') return 'pending';
   return exhausted === 0 ? 'retrying' : exhausted === n ? 'exhausted' : failingText({ exhausted, retrying: n - exhausted });
@@ -103,6 +104,7 @@ function stateOf(c: Need): string {
 function pageOf(c: Cause): string {
   const outbox = other(c.outbox ?? c.source);
   if (isOverdue(c)) return link('scheduled', c.sampleId ?? '', { outbox });
+  if (c.flowId) return link('flows', c.flowId, { outbox, name: c.flowName, state: c.errorCode?.replace('flow_', '') });
   if (c.code === 'outbox-unanswered') return link({ outbox: c.outbox });
   const failures = { consumer: c.consumer, eventType: c.eventType, handler: c.subscription };
   switch (c.kind) {

@@ -2,6 +2,7 @@ import type { Schemas } from '../../api/client';
 import type { IconName, Shape } from '../../parts/icon';
 import { displayName } from '../../parts/names';
 import { sagaWord } from '../../words';
+import { entryLook } from '../flows/states';
 
 type Trace = Schemas['Trace'];
 type Item = Trace['items'][number];
@@ -46,6 +47,7 @@ const byPeople: Record<string, string> = {
   replayEvents: 'replayed it in bulk', skipEvents: 'skipped it in bulk', failEvents: 'marked it as failed in bulk', dispatchEvents: 'marked it as handled in bulk',
   replayCommand: 'replayed it', skipCommand: 'skipped it', failCommand: 'marked it as failed', succeedCommand: 'marked it as handled', runCommand: 'took it over', enqueueCommand: 'wrote it manually',
   replayCommands: 'replayed it in bulk', skipCommands: 'skipped it in bulk', failCommands: 'marked it as failed in bulk', succeedCommands: 'marked it as handled in bulk',
+  retryFlow: 'retried the flow', undoFlow: 'undid the flow', skipFlowUndo: 'skipped an undo of the flow', resolveFlow: 'resolved the flow',
   replaySaga: 'replayed the saga', skipSagaStep: 'skipped a step of the saga', replayDeadLetter: 'replayed its dead letter', discardDeadLetter: 'discarded its dead letter',
   replayDeadLetters: 'replayed its dead letter in bulk', discardDeadLetters: 'discarded its dead letter in bulk', redeliverToWebhookEndpoint: 'resent it to a webhook endpoint',
 };
@@ -71,6 +73,11 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
     const owner = owners.get(idOf(i)) ?? '';
     const ofIt = (m: Moment) => records.size < 2 || m.about?.id === idOf(i);
     const error = errorOf(i.summary);
+    if (i.details?.['flow']) {
+      const flow = `Flow ${said(i, 'name')}`;
+      add(i, { ...entryLook(i.kind === 'saga' ? 'started' : (i.status ?? '')), title: flow, to: ['flows', i.sagaId ?? ''], text: i.summary.slice(flow.length + 1).trim(), row: flow });
+      continue;
+    }
     switch (i.kind) {
       case 'event':
       case 'command':

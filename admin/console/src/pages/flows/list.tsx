@@ -1,0 +1,88 @@
+import type { JSX } from 'preact';
+import { useRef } from 'preact/hooks';
+
+import { api, ask } from '../../api/client';
+import { useLive } from '../../api/live';
+import { useSteps } from '../../parts/beside';
+import { asked, type Filter, Filters, Pager, Segments } from '../../parts/filters';
+import { Head } from '../../parts/head';
+import { Sign } from '../../parts/icon';
+import { narrow } from '../../parts/narrow';
+import { Part, State } from '../../parts/states';
+import { Ago } from '../../parts/when';
+import { link, place, refine } from '../../router';
+import { Kinds } from './kinds';
+import { FlowView } from './pane';
+import { shapeOf, summary } from './states';
+
+const filters: readonly Filter[] = [{ name: 'name', word: 'Name' }, { name: 'aggregateId', word: 'Aggregate id' }, { name: 'traceId', word: 'Trace' }];
+
+const segments = [
+  { word: 'All', query: { state: undefined } },
+  { word: <><Sign shape="dead" />Dead</>, query: { state: 'dead' } },
+  { word: <><Sign shape="running" />Running</>, query: { state: 'running' } },
+  { word: <><Sign shape="failed" />Undoing</>, query: { state: 'undoing' } },
+  { word: <><Sign shape="skipped" />Undone</>, query: { state: 'undone' } },
+  { word: <><Sign shape="done" />Done</>, query: { state: 'done' } },
+];
+
+const mostDead = 10;
+
+/** Lists flows, dead ones first, and shows one beside the list. */
+export function Flows({ id }: { id: string | undefined }): JSX.Element {
+  const list = useRef<HTMLDivElement>(null);
+  useSteps(list);
+  const address = place.value.query.toString();
+  const given = Object.fromEntries(place.value.query);
+  const query = { ...asked([...filters, { name: 'state', word: '' }]), cursor: place.value.query.get('cursor') ?? undefined };
+  const live = useLive(`flows?${address}`, async (signal) => {
+    const get = (extra: object) => ask(api.GET('/api/v1/admin/outbox/flows', { params: { query: { limit: 30, ...query, ...extra } }, signal }));
+    const [page, dead] = await Promise.all([get({}), address ? undefined : get({ state: 'dead', limit: mostDead })]);
+    const first = dead?.items ?? [];
+    return { ...page, items: [...first, ...page.items.filter((f) => !first.some((d) => d.id === f.id))], dead: first.length };
+  }, { newer: (shown, fresh) => fresh.items.filter((f) => !shown.items.some((o) => o.id === f.id)).length });
+  // The pane keeps its flow while newer ones arrive, so that it can be read and acted on.
+  const opened = useRef<{ address: string; id: string | undefined }>({ address, id: undefined });
+  if (opened.current.address !== address || !opened.current.id) opened.current = { address, id: live.value?.items[0]?.id };
+  const chosen = id ?? (narrow.value ? undefined : opened.current.id);
+  const pane = chosen && <FlowView key={chosen} id={chosen} changed={live.again} />;
+  if (narrow.value && pane) return pane;
+
+  return (
+    <>
+      <Head tab="Flows" title="Sagas" text={sentence(live.value?.dead ?? 0)} live={live}><Kinds current="flows" /></Head>
+      <Filters filters={filters}><Segments label="State" choices={segments} /></Filters>
+      <div class="cols cols-pane">
+        <section class="sec" aria-label="Flows">
+          <h2 class="vh">All flows</h2>
+          <Part live={live} what="the flows">{({ items, nextCursor }) => items.length === 0 ? <Empty names={Object.keys(given)} /> : (
+            <>
+              <div class="groups" ref={list}>
+                {items.map((f) => (
+                  <a key={f.id} class="group group-plain" href={link('flows', f.id, given)} aria-current={f.id === chosen || undefined}>
+                    <Sign shape={shapeOf(f)} label={f.state} />
+                    <span class="clip"><b>{f.name}</b> {f.aggregateId} <span class="dim clip">{summary(f)}</span></span>
+                    <span class="n"><span><Ago at={f.createdAt} /></span></span>
+                  </a>
+                ))}
+              </div>
+              <Pager next={nextCursor}>{address ? 'Newest first' : 'Dead flows first, then newest'}</Pager>
+            </>
+          )}
+          </Part>
+        </section>
+        {pane}
+      </div>
+    </>
+  );
+}
+
+function Empty({ names }: { names: readonly string[] }): JSX.Element {
+  if (names.length === 0) return <State icon="sagas" title="No flows"><p>A flow is a saga that sends requests and waits for replies. Services start flows with <code>flow.Start</code>.</p></State>;
+  return <State icon="search" title="No matching flows"><button class="btn" type="button" onClick={() => refine(Object.fromEntries(names.map((k) => [k, undefined])))}>Clear filters</button></State>;
+}
+
+function sentence(dead: number): string {
+  if (dead === 0) return '';
+  return dead === 1 ? '1 flow is dead and needs attention.' : `${dead === mostDead ? `${mostDead} or more` : dead} flows are dead and need attention.`;
+}

@@ -1,0 +1,41 @@
+import type { Schemas } from '../../api/client';
+import type { IconName, Shape } from '../../parts/icon';
+import { now, second, span } from '../../time';
+
+export type Flow = Schemas['Flow'];
+
+const shapes: Record<string, Shape> = { running: 'running', undoing: 'failed', done: 'done', undone: 'skipped', dead: 'dead', resolved: 'skipped' };
+
+export function shapeOf(flow: Flow): Shape {
+  return flow.overdue === true || (flow.problem && flow.state !== 'dead') ? 'failed' : (shapes[flow.state] ?? 'pending');
+}
+
+/** How long the current step or undo has waited, or the flow has been dead. */
+export function waited(flow: Flow): string {
+  return span(Math.max(now.value - Date.parse(flow.since), second / 10));
+}
+
+/** A flow's state in a few words, for a list. */
+export function summary(flow: Flow): string {
+  const stuck = flow.overdue ? 'overdue, ' : flow.problem ? 'stalled, ' : '';
+  switch (flow.state) {
+    case 'running': return `${stuck}waiting ${waited(flow)} for ${flow.step ?? 'its last transaction'}`;
+    case 'undoing': return `${stuck}undoing ${flow.step ?? ''} for ${waited(flow)}`;
+    case 'undone': return `undone: ${flow.cause ?? ''}`;
+    case 'dead': return `dead: ${flow.error ?? ''}`;
+    default: return flow.state;
+  }
+}
+
+const entryShapes: Record<string, Shape> = {
+  replied: 'done', arrived: 'done', kept: 'done', undo_replied: 'done', done: 'done', refused: 'failed', timed_out: 'failed', stalled: 'failed', dead: 'dead',
+  duplicate: 'skipped', late: 'skipped', foreign: 'skipped', undone: 'skipped', resolved: 'skipped', awaiting: 'pending',
+};
+
+/** The sign of an entry in a flow's history. */
+export function entryLook(kind: string): { shape: Shape } | { icon: IconName } {
+  const shape = entryShapes[kind];
+  if (shape) return { shape };
+  if (['retry', 'undo', 'skip', 'resolve', 'erased'].includes(kind)) return { icon: 'person' };
+  return { icon: kind === 'started' ? 'sagas' : 'right' };
+}

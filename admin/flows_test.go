@@ -1,0 +1,240 @@
+package admin_test
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/admin"
+	"jetmesh/admin/client"
+	"jetmesh/admin/notify"
+	"jetmesh/internal/testkit/flowshop"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/outbox"
+)
+
+const flowsPath = base + "/flows"
+
+func openFlowShop(t *testing.T) (*meshtest.Env, *flowshop.Shop) {
+	env := meshtest.New(t)
+	env.Relay(outbox.RelayConfig{})
+	return env, flowshop.Open(t, env)
+}
+
+func TestFlowsAreListedShownAndTraced(t *testing.T) {
+	t.Parallel()
+	env, shop := openFlowShop(t)
+	s := serve(t, env)
+	done, dead, waiting := shop.Done("O-1"), shop.Dead("O-2"), shop.Waiting("O-3")
+	for query, want := range map[string][]string{
+		"": {waiting, dead, done}, "?state=dead": {dead}, "?state=overdue": nil, "?state=stalled": nil, "?aggregateId=O-1": {done},
+		"?name=other": nil, "?name=ship-order&limit=1&cursor=" + waiting: {dead},
+	} {
+		var got []string
+		for _, f := range answer[client.FlowPage](t, s.ask("GET", flowsPath+query, "")).Items {
+			got = append(got, f.Id)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%q: got %v; want %v", query, got, want)
+		}
+	}
+	for query, field := range map[string]string{"?state=lost": "state", "?cursor=x": "cursor"} {
+		if r := s.ask("GET", flowsPath+query, ""); r.status != 422 || !r.names(field) {
+			t.Errorf("%q: got %s; want 422 for %s", query, r, field)
+		}
+	}
+	if r := s.ask("GET", flowsPath+"/O-1", ""); !r.is(404, "not_found") {
+		t.Errorf("got %s; want 404 for an id that is no UUID", r)
+	}
+	w := answer[client.FlowDetail](t, s.ask("GET", flowsPath+"/"+waiting, ""))
+	if w.Step != "payment.collect" || !w.DueAt.After(w.Since) || w.Steps[0].Status != "done" || !slices.Equal(w.Actions, []string{"retry", "undo"}) {
+		t.Errorf("got %+v; want a flow that waits for payment.collect, and can be retried or undone", w)
+	}
+	d := answer[client.FlowDetail](t, s.ask("GET", flowsPath+"/"+dead, ""))
+	if d.Cause != "payment.collect was refused: no funds" || d.Problem != "undo_refused" || !strings.Contains(string(d.Payload), flowshop.Card) {
+		t.Errorf("got %+v; want the cause, the problem and the data", d)
+	}
+
+	const story = "running asked replied asked refused undo_asked dead"
+	request := answer[client.EventPage](t, s.ask("GET", base+"/events?aggregateId=O-2&consumer=payments", "")).Items[0].Id
+	for _, id := range []string{dead, "O-2", d.TraceId, request} {
+		var got []string
+		for _, it := range answer[client.Trace](t, s.ask("GET", base+"/trace/"+id, "")).Items {
+			if it.SagaId == dead && it.Details["flow"] == true {
+				got = append(got, it.Status)
+			}
+		}
+		if strings.Join(got, " ") != story {
+			t.Errorf("trace %s: got %v; want %s", id, got, story)
+		}
+	}
+	if r := s.ask("GET", base+"/trace/"+dead+"/tree", ""); !strings.Contains(string(r.body), "stock.release") {
+		t.Errorf("got %s; want the flow's requests in the tree of its id", r)
+	}
+}
+
+func TestOperatorsActOnFlows(t *testing.T) {
+	t.Parallel()
+	env, shop := openFlowShop(t)
+	s := serve(t, env)
+	retried, skipped, resolved, undone := shop.Dead("O-1"), shop.Dead("O-2"), shop.Dead("O-3"), shop.Waiting("O-4")
+	const why = `{"reason":"ticket 7"}`
+	for _, body := range []string{`{}`, `{"reason":" "}`} {
+		if r := s.ask("POST", flowsPath+"/"+resolved+"/resolve", body); r.status != 422 || !r.names("reason") {
+			t.Errorf("%s: got %s; want 422 for reason", body, r)
+		}
+	}
+	if r := s.ask("POST", flowsPath+"/"+undone+"/resolve", why); !r.is(409, "illegal_transition") || r.problem.CurrentStatus != "running" {
+		t.Errorf("got %s; want 409 for a running flow", r)
+	}
+	if r := s.ask("POST", flowsPath+"/"+undone+"/undo", why, `If-Match: "1"`); !r.is(412, "precondition_failed") {
+		t.Errorf("got %s; want 412 for an old version", r)
+	}
+	for _, c := range []struct{ id, path, action, entry, state string }{
+		{skipped, "skip-undo", "skipFlowUndo", "root skipped the undo of stock.reserve", "undone"},
+		{resolved, "resolve", "resolveFlow", "root resolved the flow", "resolved"},
+		{retried, "retry", "retryFlow", "root retried stock.reserve", "undone"},
+		{undone, "undo", "undoFlow", "root undid the flow", "undone"},
+	} {
+		if c.path == "retry" {
+			shop.Mend()
+		}
+		path := flowsPath + "/" + c.id
+		r := s.ask("POST", path+"/"+c.path, why, "If-Match: "+s.ask("GET", path, "").header.Get("ETag"))
+		if r.status != 200 || !strings.Contains(string(r.body), c.entry+": ticket 7") {
+			t.Fatalf("%s: got %s; want 200 with %q and the reason", c.path, r, c.entry)
+		}
+		shop.Await(c.id, c.state)
+		if !slices.ContainsFunc(s.audit("").Items, func(e client.AuditEntry) bool {
+			return e.Action == c.action && e.Target == c.id && e.Outcome == "ok" && e.Reason == "ticket 7" && strings.HasPrefix(e.TargetName, "ship-order of order O-")
+		}) {
+			t.Errorf("the audit log lacks %s", c.action)
+		}
+	}
+}
+
+func TestFlowsHideTheirData(t *testing.T) {
+	t.Parallel()
+	env, shop := openFlowShop(t)
+	dead := shop.Dead("O-1")
+	s := serve(t, env, func(cfg *admin.Config) { cfg.HiddenFields = []string{"card"} })
+	for _, path := range []string{"/flows", "/flows/" + dead, "/trace/" + dead, "/overview"} {
+		if body := string(s.ask("GET", base+path, "").body); strings.Contains(body, flowshop.Card) || !strings.Contains(body, "the depot is closed") {
+			t.Errorf("%s: got %s; want the error without the card", path, body)
+		}
+	}
+	viewer := "Authorization: Bearer " + s.newToken("viewer", "outbox:saga:view")
+	if d := answer[client.FlowDetail](t, s.ask("GET", flowsPath+"/"+dead, "", viewer)); d.Payload != nil || d.Withheld != "outbox:event:view" || len(d.History) == 0 {
+		t.Errorf("got %+v; want the history without the data", d)
+	}
+	blind := "Authorization: Bearer " + s.newToken("blind", "outbox:saga:skip")
+	r := s.ask("POST", flowsPath+"/"+dead+"/resolve", `{"reason":"by hand"}`, blind)
+	if body := string(r.body); r.status != 200 || strings.Contains(body, "declined") || strings.Contains(body, "depot is") || strings.Contains(body, "no funds") {
+		t.Errorf("got %s; want 200 without data and texts", r)
+	}
+}
+
+func TestStuckFlowsAreReported(t *testing.T) {
+	t.Parallel()
+	env, shop := openFlowShop(t)
+	dead, stalled, overdue := shop.Dead("O-1"), shop.Waiting("O-2"), shop.Waiting("O-3")
+	shop.Dead("O-4")
+	shop.Waiting("O-5")
+	shop.Stall(stalled)
+	shop.Delay(overdue)
+	s := serve(t, env)
+	causes := answer[client.Overview](t, s.ask("GET", base+"/overview", "")).Causes
+	findings := answer[client.DoctorReport](t, s.ask("GET", base+"/doctor", "")).Findings
+	for _, want := range []struct{ condition, id, text, finding string }{
+		{"dead", dead, "2 flows of ship-order are dead.", "undo_refused"},
+		{"stalled", stalled, "1 flow of ship-order is stalled.", "no process knows step payment.collect"},
+		{"overdue", overdue, "1 flow of ship-order is overdue.", "consumer flow-ship-order has not handled a deadline"},
+	} {
+		if !slices.ContainsFunc(causes, func(c client.Cause) bool {
+			return c.ErrorCode == "flow_"+want.condition && c.FlowId == want.id && c.Text == want.text && c.NeedsPerson
+		}) {
+			t.Errorf("got causes %+v; want %q", causes, want.text)
+		}
+		if !slices.ContainsFunc(findings, func(f client.DoctorFinding) bool {
+			return f.Check == "flows."+want.condition && f.Level == "warning" && strings.Contains(f.Found, want.finding)
+		}) {
+			t.Errorf("got findings %+v; want %q", findings, want.finding)
+		}
+		if page := answer[client.FlowPage](t, s.ask("GET", flowsPath+"?state="+want.condition, "")); page.Items[len(page.Items)-1].Id != want.id {
+			t.Errorf("%s: got %+v; want %s last", want.condition, page.Items, want.id)
+		}
+	}
+	metrics := string(s.raw("GET", "/metrics", "", nil).body)
+	for _, want := range []string{
+		`jetmesh_flows_open{flow="ship-order",schema="mesh",state="dead"} 2`, `jetmesh_flows_open{flow="ship-order",schema="mesh",state="running"} 3`,
+		`jetmesh_flows_stuck{flow="ship-order",reason="overdue",schema="mesh"} 1`, `jetmesh_flows_stuck{flow="ship-order",reason="stalled",schema="mesh"} 1`,
+	} {
+		if !strings.Contains(metrics, want) {
+			t.Errorf("the metrics lack %s", want)
+		}
+	}
+}
+
+func TestEachDeathOfAFlowIsNotified(t *testing.T) {
+	t.Parallel()
+	env, shop := openFlowShop(t)
+	s := serve(t, env)
+	serve(t, env)
+	if r := s.ask("POST", base+"/notification-rules", `{"name":"sagas","enabled":true,"source":"saga.dead","receivers":[{"kind":"subject"}]}`); r.status != 201 {
+		t.Fatalf("got %v; want status 201", r)
+	}
+	notifications := make(chan *nats.Msg, 100)
+	sub, err := env.NC.ChanSubscribe(s.admin.Service.Mesh.Names.NotificationSubject("saga.dead"), notifications)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = sub.Unsubscribe() }()
+	id := shop.Dead("O-1")
+	next := func() (n notify.Notification) {
+		if err := json.Unmarshal(receive(t, "notification", notifications).Data, &n); err != nil || n.BusinessID != id || n.ErrorCode != "flow_dead" || n.AggregateID != "O-1" {
+			t.Errorf("got %+v, %v; want flow_dead for %s", n, err, id)
+		}
+		return n
+	}
+	first := next()
+	s.ask("POST", flowsPath+"/"+id+"/retry", "")
+	if second := next(); !second.At.After(first.At) {
+		t.Errorf("got a notification of %v again; want one of the second death", second.At)
+	}
+}
+
+func TestEraseReachesFlows(t *testing.T) {
+	t.Parallel()
+	env, shop := openFlowShop(t)
+	s := serve(t, env)
+	done, dead, other := shop.Done("O-1"), shop.Dead("O-2"), shop.Done("O-3")
+	meshtest.Await(t, "all events to be handled", func() bool { return env.Count(outbox.StatusPending)+env.Count(outbox.StatusDispatching) == 0 })
+	hasCard := func(id string) (has bool) {
+		if err := env.Pool.QueryRow(t.Context(), `select strpos(f::text, $2) > 0 from mesh.flow f where id = $1`, id, flowshop.Card).Scan(&has); err != nil {
+			t.Fatal(err)
+		}
+		return has
+	}
+	eraser := admin.Eraser{DB: env.Pool, Mesh: s.admin.Service.Mesh, By: "privacy"}
+	report, err := eraser.Erase(t.Context(), "customer", "O-3")
+	if err != nil || !hasCard(other) || !slices.Contains(report.NotReached, "flow ship-order with the same id, whose aggregate type is order") {
+		t.Errorf("got %+v, %v; want the flow of another aggregate type kept and named", report, err)
+	}
+	if _, err := eraser.Erase(t.Context(), "order", "O-1"); err != nil || hasCard(done) {
+		t.Errorf("got %v; want the finished flow erased", err)
+	}
+	if report, err := eraser.Erase(t.Context(), "order", "O-2"); !errors.Is(err, admin.ErrUnfinished) || !slices.Contains(report.Unfinished, dead) || !hasCard(dead) {
+		t.Errorf("got %+v, %v; want a refusal that names the unfinished flow", report, err)
+	}
+	eraser.SkipUnfinished = true
+	if _, err := eraser.Erase(t.Context(), "order", "O-2"); err != nil || hasCard(dead) || !hasCard(other) {
+		t.Errorf("got %v; want only the dead flow erased", err)
+	}
+	if d := answer[client.FlowDetail](t, s.ask("GET", flowsPath+"/"+dead, "")); !d.Erased || !slices.Equal(d.Actions, []string{"resolve"}) {
+		t.Errorf("got %+v; want an erased flow that can only be resolved", d)
+	}
+}
