@@ -25,8 +25,8 @@ type Definition[S any] struct {
 	Name string
 	// Steps run in order; at most 100. A flow keeps the steps with which it started.
 	Steps []Step[S]
-	// Done runs after the last step, and Undone after the last undo, in the transaction that finishes the flow. Both are
-	// optional, and have a minute. After an error the transaction rolls back, and is tried again; see MaxAttempts.
+	// Done runs after the last step, and Undone after the last undo, in the transaction that finishes the flow. Both
+	// are optional, and have a minute. After an error the transaction is rolled back and retried; see MaxAttempts.
 	Done, Undone func(ctx context.Context, tx pgx.Tx, f Flow[S]) error
 	// DoneSQL and UndoneSQL take their place with [Definition.SubscriptionSQL].
 	DoneSQL, UndoneSQL func(ctx context.Context, tx *sql.Tx, f Flow[S]) error

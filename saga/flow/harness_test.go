@@ -78,7 +78,7 @@ func newWorld(t *testing.T) *world {
 }
 
 func worldOn(t *testing.T, env *meshtest.Env) *world {
-	w := &world{env, t, flowstore.Store{DB: env.Pool}}
+	w := &world{env, t, flowstore.Store{DB: env.Pool, Schema: outbox.DefaultSchema}}
 	w.exec(`create table effect (n serial, flow text, what text)`)
 	if env.NC != nil {
 		w.Relay(outbox.RelayConfig{})

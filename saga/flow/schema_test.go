@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/doctor/flowwatch"
 	"jetmesh/internal/engine/flowstate"
 	"jetmesh/internal/pg/flowstore"
 	"jetmesh/internal/testkit/pgtest"
@@ -78,7 +79,7 @@ func (w *world) as(statements string) *world {
 	})
 	env := *w.Env
 	env.Pool = pgtest.Reopen(w.t, w.Pool, func(c *pgx.ConnConfig) { c.User, c.Password = role, "x" })
-	return &world{&env, w.t, flowstore.Store{DB: env.Pool}}
+	return &world{&env, w.t, flowstore.Store{DB: env.Pool, Schema: outbox.DefaultSchema}}
 }
 
 func TestGrantsSufficeAsDocumentedAndAsMigrated(t *testing.T) {
@@ -131,7 +132,7 @@ func TestFlowsAreListedAndCounted(t *testing.T) {
 	other := def
 	other.Name = "return"
 	for _, id := range []string{"A", "B", "C"} {
-		w.start(def, id, "book")
+		w.start(def, id, "\x00")
 		w.start(other, id, "book")
 	}
 	w.act("B", flowstate.ActionErase)
@@ -169,6 +170,11 @@ func TestFlowsAreListedAndCounted(t *testing.T) {
 	}
 	if want := "{order dead 1}{order running 2}{return running 2}"; got != want {
 		t.Errorf("got the counts %s, want %s", got, want)
+	}
+	var dead []string
+	w.check(flowwatch.Deaths(t.Context(), w.store, w.row("B").Since, func(f *flowstate.Flow) error { dead = append(dead, f.AggregateID); return nil }))
+	if fmt.Sprint(dead) != "[B]" {
+		t.Errorf("got the deaths %v, want B", dead)
 	}
 	stale := flowstore.Action{Name: flowstate.ActionResolve, IfVersion: 1}
 	if _, err := w.store.Act(t.Context(), w.row("B").ID, stale); !errors.Is(err, flowstore.ErrChanged) {

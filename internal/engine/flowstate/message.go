@@ -76,8 +76,8 @@ type Message struct {
 	Actor  string
 	Reason string // of an action or a refusal
 
-	// Failure is why the result of this same message could not be committed. The flow then takes the message, but stalls
-	// before it sends or calls anything.
+	// Failure is why the result of this same message could not be committed. The flow then takes the message, but
+	// stalls before it sends or calls anything.
 	Failure string
 }
 

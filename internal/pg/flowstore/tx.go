@@ -214,7 +214,7 @@ func (tx Tx) Drop(ctx context.Context, definition, eventType string) error {
 	return Explain("count an event without a flow", err)
 }
 
-// Explain wraps an error of Postgres, and adds the remedy for a missing table, function or grant. It returns nil for nil.
+// Explain wraps an error of Postgres, and adds the remedy for a missing table, function or grant. nil stays nil.
 func Explain(doing string, err error) error {
 	if err == nil {
 		return nil
