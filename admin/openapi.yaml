@@ -2385,7 +2385,7 @@ components:
       description: What went wrong and what to do
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
   parameters:
-    InOutbox: {name: outbox, in: query, description: 'the name or id of the outbox that runs the operation; default: this server''s. 404 no_such_outbox if the mesh has none of that name, 503 if it does not answer. * means all outboxes, for listEvents, listPublishedEvents, getEvent, getPublishedEvent, getSaga, getOverview, listRelays, getDoctorReport, eraseAggregate, trace, and where an operation says so', schema: {type: string, minLength: 1, maxLength: 200}}
+    InOutbox: {name: outbox, in: query, description: 'the name or id of the outbox that runs the operation; default: this server''s. 404 no_such_outbox if the mesh has none of that name, 503 if it does not answer. * means all outboxes, for listEvents, listPublishedEvents, getEvent, getPublishedEvent, getSaga, getFlow, getOverview, listRelays, getDoctorReport, eraseAggregate, trace, and where an operation says so', schema: {type: string, minLength: 1, maxLength: 200}}
     Tenant: {name: tenant, in: query, description: 'only the endpoints of this tenant', schema: {type: string, minLength: 1, maxLength: 128}}
     DeliveryEndpoint: {name: endpointId, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
     DeliveryOutcome: {name: outcome, in: query, description: 'failed searches the log of failures, which reaches further back', schema: {type: string, pattern: '^(succeeded|failed)$'}}
@@ -2962,6 +2962,7 @@ components:
       properties:
         id: {type: string}
         name: {type: string, description: of its definition}
+        outbox: {type: string, description: 'with outbox=*: the name of its outbox'}
         aggregateType: {type: string}
         aggregateId: {type: string, description: the id with which it was started}
         traceId: {type: string}

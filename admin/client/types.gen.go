@@ -2022,6 +2022,9 @@ type Flow struct {
 	// Name of its definition
 	Name string `json:"name"`
 
+	// Outbox with outbox=*: the name of its outbox
+	Outbox string `json:"outbox,omitempty,omitzero"`
+
 	// Overdue dueAt passed more than 5 minutes ago
 	Overdue bool `json:"overdue,omitempty,omitzero"`
 
@@ -2071,6 +2074,9 @@ type FlowDetail struct {
 
 	// Omitted entries that the history did not keep
 	Omitted int `json:"omitted,omitempty,omitzero"`
+
+	// Outbox with outbox=*: the name of its outbox
+	Outbox string `json:"outbox,omitempty,omitzero"`
 
 	// Overdue dueAt passed more than 5 minutes ago
 	Overdue bool `json:"overdue,omitempty,omitzero"`

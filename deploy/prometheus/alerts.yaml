@@ -171,6 +171,24 @@ groups:
           summary: 'A saga of {{ $labels.job }} has waited for {{ $value | humanizeDuration }} to be undone. Run the saga.Relay of the service that has its actions.'
           runbook_url: docs/runbook.md#dead-sagas
 
+      - alert: JetmeshFlowsDead
+        expr: max by (cluster, namespace, flow) (jetmesh_flows_open{state="dead"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Dead flows of {{ $labels.flow }}: {{ $value }}. See why with `jetmesh sagas flows --state dead`, then retry or resolve them.'
+          runbook_url: docs/runbook.md#stuck-flows
+
+      - alert: JetmeshFlowsStuck
+        expr: max by (cluster, namespace, flow, reason) (jetmesh_flows_stuck) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Flows of {{ $labels.flow }} that are {{ $labels.reason }}: {{ $value }}. `jetmesh doctor` says why.'
+          runbook_url: docs/runbook.md#stuck-flows
+
       - alert: JetmeshWebhookEndpointDisabled
         expr: max by (cluster, namespace, subscription, endpoint) (jetmesh_webhook_endpoint_disabled) == 1
         for: 5m

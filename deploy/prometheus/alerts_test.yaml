@@ -39,6 +39,9 @@ tests:
       - {series: 'jetmesh_exhausted_commands{job="admin"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_saga_open{job="checkout", outcome="dead"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_saga_open{job="checkout", outcome="running"}', values: '5x240'}
+      - {series: 'jetmesh_flows_open{job="admin", flow="create-order", state="dead"}', values: '0x59 1x59 0x120'}
+      - {series: 'jetmesh_flows_open{job="admin", flow="create-order", state="running"}', values: '5x240'}
+      - {series: 'jetmesh_flows_stuck{job="admin", flow="create-order", reason="overdue"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_saga_overdue_seconds{job="checkout"}', values: '600x59 601x59 0x120'}
       - {series: 'jetmesh_outbox_oldest_transaction_age_seconds{job="orders", schema="mesh"}', values: '3600x59 3601x59 0x120'}
       - {series: 'jetmesh_notifications_total{job="admin", sink="email", outcome="failed"}', values: '0x59 1x59 1x120'}
@@ -61,6 +64,8 @@ tests:
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshCommandsExhausted"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshSagasDead", job="checkout"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshSagasOverdue", job="checkout"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshFlowsDead", flow="create-order"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshFlowsStuck", flow="create-order", reason="overdue"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshWebhookEndpointDisabled", subscription="hook_1", endpoint="default"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshWebhookEndpointDisabled", subscription="slow", endpoint="billing"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshWebhookQueueLate", subscription="hook_2"}'}

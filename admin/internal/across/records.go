@@ -23,6 +23,11 @@ func (s *Handlers) GetSaga(ctx context.Context, r peers.Request) (handler.Out, e
 	return find(ctx, s, r, func(saga *client.SagaDetail) *string { return &saga.Outbox })
 }
 
+// GetFlow returns a flow from the outbox that has it.
+func (s *Handlers) GetFlow(ctx context.Context, r peers.Request) (handler.Out, error) {
+	return find(ctx, s, r, func(flow *client.FlowDetail) *string { return &flow.Outbox })
+}
+
 // find returns a record with the name of its outbox. A copied database has the same ids as its original, so this
 // server's outbox wins.
 func find[T any](ctx context.Context, s *Handlers, r peers.Request, outboxOf func(*T) *string) (handler.Out, error) {

@@ -21,6 +21,7 @@ func (h Handlers) inAllOutboxes() map[string]route {
 		"eraseAggregate":      routeToAll(all.EraseAggregate),
 		"getDoctorReport":     routeToAll(all.GetDoctorReport),
 		"getEvent":            routeToAll(all.GetEvent),
+		"getFlow":             routeToAll(all.GetFlow),
 		"getOverview":         routeToAll(all.GetOverview),
 		"getPublishedEvent":   routeToAll(all.GetPublishedEvent),
 		"getSaga":             routeToAll(all.GetSaga),

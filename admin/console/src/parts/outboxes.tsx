@@ -75,7 +75,7 @@ export function Elsewhere({ missing, ...record }: Missing & { missing: boolean }
 }
 
 function Locate({ of, id, children }: Missing): JSX.Element | null {
-  // The three paths answer alike, as far as the outbox goes.
+  // These paths answer alike, as far as the outbox goes.
   const path = `/api/v1/admin/outbox/${of}/{id}` as '/api/v1/admin/outbox/events/{id}';
   const { value, error, again } = useLive(`locate ${of} ${id}`, (signal) => ask(api.GET(path, { params: { path: { id } }, signal, ...everywhere() })), { final: (e) => e.status === 404 });
   const outbox = findOutbox(value?.outbox) === shownOutbox.value ? undefined : value?.outbox;

@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/examples/platform/backoffice"
 	"jetmesh/examples/platform/demo"
+	"jetmesh/examples/platform/gifts"
 )
 
 // platformDemo is the example of --demo: a shop and a community platform with simulated customers, partners and an
@@ -36,6 +37,9 @@ func newPlatformDemo(ctx context.Context, d *dev) (example, error) {
 		return nil, err
 	}
 	d.onStop(world.Close)
+	for _, sub := range gifts.Subscriptions(d.pool) {
+		d.exampleMesh.Handle(sub)
+	}
 	if err := d.addBranch(ctx, "billing", backoffice.Billing); err != nil {
 		return nil, err
 	}

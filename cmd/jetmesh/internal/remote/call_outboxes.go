@@ -97,8 +97,11 @@ var outboxFinders = map[string]func(context.Context, *client.Client, string) (st
 		return e.Outbox, err
 	},
 	"sagas": func(ctx context.Context, c *client.Client, id string) (string, error) {
-		saga, err := c.GetSaga(ctx, id)
-		return saga.Outbox, err
+		found, err := getSagaOrFlow(c, ctx, id)
+		if flow, ok := found.(client.FlowDetail); ok {
+			return flow.Outbox, nil
+		}
+		return found.(client.SagaDetail).Outbox, err
 	},
 }
 

@@ -72,7 +72,8 @@ func (c *adminCall) hintAtFlows() {
 // getSagaOrFlow returns a [client.SagaDetail] or a [client.FlowDetail]. If neither can be read, the error is the saga's.
 func getSagaOrFlow(c *client.Client, ctx context.Context, id string) (any, error) {
 	saga, err := c.GetSaga(ctx, id)
-	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == client.CodeNotFound {
+	// A search of all outboxes is unavailable if one of them does not answer. Another may still have the flow.
+	if e, ok := errors.AsType[*client.Error](err); ok && (e.Code == client.CodeNotFound || e.Code == client.CodeUnavailable) {
 		if flow, err := c.GetFlow(ctx, id); err == nil {
 			return flow, nil
 		}
