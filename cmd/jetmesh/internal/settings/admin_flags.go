@@ -22,6 +22,8 @@ func (a *adminFlags) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.Token, "token", "", "admin API token; prefer JETMESH_TOKEN, since other users can see command lines")
 	flags.StringVar(&a.TokenFile, "token-file", "", "file that holds the token (JETMESH_TOKEN_FILE)")
 	flags.StringVar(&a.Outbox, "outbox", "", "name of the outbox to work in (default: the admin server's own)")
+	// A forgotten variable would narrow every trace to one outbox, and commands that connect to Postgres would ignore it.
+	flags.Lookup("outbox").Annotations = map[string][]string{commandLineOnlyAnnotation: {"true"}}
 	flags.DurationVar(&a.Timeout, "admin-timeout", 0, "timeout of a request, including retries (default 30s)")
 	a.Output.registerFlag(flags)
 }
