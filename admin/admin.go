@@ -17,6 +17,7 @@ import (
 	"jetmesh/admin/internal/flowops"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/hooktaps"
+	"jetmesh/admin/internal/meshmap"
 	"jetmesh/admin/internal/oidclogin"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/overview"
@@ -112,6 +113,7 @@ func (a *Admin) newHandlers() server.Handlers {
 		Topics:   &topicops.Handlers{Deps: a.deps},
 		Flows:    &flowops.Handlers{Deps: a.deps},
 		Trace:    &trace.Handlers{Deps: a.deps, Snapshots: snapshots},
+		Map:      meshmap.New(a.deps, snapshots),
 		Overview: overview.New(a.deps, snapshots, a.log),
 	}
 	snapshots.OnRefresh(h.Flows.Observe)

@@ -1339,6 +1339,42 @@ paths:
         '409': {$ref: '#/components/responses/Problem'}
         '413': {$ref: '#/components/responses/Problem'}
         '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/map:
+    get:
+      operationId: getMap
+      tags: [topics]
+      summary: "Which service writes or publishes which event type, and which handles it, over all outboxes"
+      description: >-
+        The server asks each outbox for its traffic. The parameters select types, which must match all of them; the services' figures
+        stay those of the whole map.
+      x-permission: outbox:subscription:view
+      parameters:
+        - {$ref: '#/components/parameters/MapFocus'}
+        - {$ref: '#/components/parameters/MapSearch'}
+        - {$ref: '#/components/parameters/MapFlagged'}
+      responses:
+        '200':
+          description: "The map"
+          content: {application/json: {schema: {$ref: '#/components/schemas/MeshMap'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/traffic:
+    get:
+      operationId: getTraffic
+      tags: [topics]
+      summary: "The event types that one outbox keeps, with their rates"
+      description: "The numbers are up to five seconds old."
+      x-permission: outbox:subscription:view
+      responses:
+        '200':
+          description: "The traffic"
+          content: {application/json: {schema: {$ref: '#/components/schemas/Traffic'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/topics:
     get:
       operationId: listTopics
@@ -2387,6 +2423,9 @@ components:
   parameters:
     InOutbox: {name: outbox, in: query, description: 'the name or id of the outbox that runs the operation; default: this server''s. 404 no_such_outbox if the mesh has none of that name, 503 if it does not answer. * means all outboxes, for listEvents, listPublishedEvents, getEvent, getPublishedEvent, getSaga, getFlow, getOverview, listRelays, getDoctorReport, eraseAggregate, trace, and where an operation says so', schema: {type: string, minLength: 1, maxLength: 200}}
     Tenant: {name: tenant, in: query, description: 'only the endpoints of this tenant', schema: {type: string, minLength: 1, maxLength: 128}}
+    MapFocus: {name: focus, in: query, description: 'the exact name of a service, event type, subscription or consumer', schema: {type: string, minLength: 1, maxLength: 200}}
+    MapSearch: {name: search, in: query, description: 'a part of such a name, in any letter case', schema: {type: string, minLength: 1, maxLength: 200}}
+    MapFlagged: {name: flagged, in: query, description: 'only types that are unhandled, or that have an idle handler', schema: {type: boolean}}
     DeliveryEndpoint: {name: endpointId, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
     DeliveryOutcome: {name: outcome, in: query, description: 'failed searches the log of failures, which reaches further back', schema: {type: string, pattern: '^(succeeded|failed)$'}}
     DeliveryStatus: {name: status, in: query, description: 'of the answer', schema: {type: integer, minimum: 100, maximum: 999}}
@@ -3250,6 +3289,121 @@ components:
       type: object
       required: [items]
       properties: {items: {type: array, items: {$ref: '#/components/schemas/Subscription'}}}
+    MeshMap:
+      type: object
+      required: [at, windowSeconds, complete, outboxes, services, types]
+      properties:
+        at: {type: string, format: date-time}
+        windowSeconds: {type: integer, description: the period that rates cover}
+        complete: {type: boolean, description: 'false: an outbox did not answer. Its written types and its rates are missing, and their handlers look idle'}
+        outboxes: {type: array, items: {$ref: '#/components/schemas/OutboxAnswer'}}
+        services: {type: array, description: 'by name', items: {$ref: '#/components/schemas/MapService'}}
+        types: {type: array, description: 'by name', items: {$ref: '#/components/schemas/MapType'}}
+    MapService:
+      type: object
+      description: >-
+        An outbox with the subscriptions that are named after it, such as billing and billing-refunds; any other subscription;
+        or all webhook endpoints
+      required: [name, subscriptions, sendsTo, writes, handles, outPerMinute, inPerMinute, retrying, exhausted, unhandled, idle]
+      properties:
+        name: {type: string}
+        subscriptions: {type: array, items: {type: string}}
+        sendsTo: {type: array, description: the services that handle its events, items: {type: string}}
+        writes: {type: integer, description: the types that it writes or publishes}
+        handles: {type: integer, description: the types that it handles}
+        outPerMinute: {type: number, format: double}
+        inPerMinute: {type: number, format: double}
+        retrying: {type: integer, description: at its handlers}
+        exhausted: {type: integer, description: at its handlers}
+        unhandled: {type: integer, description: the types that it writes or publishes and that lack a handler}
+        idle: {type: integer, description: its handlers that get no events}
+    MapType:
+      type: object
+      required: [eventType, perMinute, retrying, exhausted, writers, handlers, unhandled]
+      properties:
+        eventType: {type: string, description: 'ends with * if it stands for idle handlers of several types'}
+        perMinute: {type: number, format: double, description: 'written and published events, without copies'}
+        lastAt: {type: string, format: date-time}
+        retrying: {type: integer}
+        exhausted: {type: integer}
+        writers: {type: array, items: {$ref: '#/components/schemas/MapWriter'}}
+        handlers: {type: array, items: {$ref: '#/components/schemas/MapHandler'}}
+        unhandled: {type: array, items: {$ref: '#/components/schemas/MapUnhandled'}}
+    MapWriter:
+      type: object
+      required: [service, perMinute]
+      properties:
+        service: {type: string, description: the name of the outbox}
+        consumer: {type: string, description: absent if the service publishes the type}
+        perMinute: {type: number, format: double}
+        lastAt: {type: string, format: date-time}
+    MapHandler:
+      type: object
+      required: [service, consumer, kind, state, idle, perMinute, retrying, exhausted, from]
+      properties:
+        service: {type: string}
+        subscription: {type: string, description: absent for webhook endpoints}
+        consumer: {type: string}
+        kind: {type: string, enum: [owner, tap, endpoints], x-enum-varnames: [MapOwner, MapTap, MapEndpoints]}
+        state:
+          type: string
+          enum: [running, paused, stopped, missing]
+          x-enum-varnames: [MapRunning, MapPaused, MapStopped, MapMissing]
+          description: >-
+            stopped: no process runs the subscription, so an owner counts as handling all types of its consumer.
+            missing: the subscription has failures of the type, and no handler for it
+        idle: {type: boolean, description: no outbox that answered keeps an event for it}
+        perMinute: {type: number, format: double, description: the events that outboxes took in for it}
+        lastAt: {type: string, format: date-time}
+        retrying: {type: integer}
+        exhausted: {type: integer}
+        from: {type: array, description: 'the same figures for each outbox', items: {$ref: '#/components/schemas/MapInput'}}
+    MapInput:
+      type: object
+      required: [service, perMinute, retrying, exhausted]
+      properties:
+        service: {type: string, description: the name of the outbox}
+        perMinute: {type: number, format: double}
+        retrying: {type: integer}
+        exhausted: {type: integer}
+    MapUnhandled:
+      type: object
+      required: [reason]
+      properties:
+        reason:
+          type: string
+          enum: [no_subscriber, no_subscription, no_handler]
+          x-enum-varnames: [MapNoSubscriber, MapNoSubscription, MapNoHandler]
+          description: >-
+            no_subscriber: nobody subscribes to the published type. no_subscription: no subscription takes the consumer's events.
+            no_handler: the consumer's owner has no handler for the type, or it has no owner and no tap has one
+        consumer: {type: string}
+        subscription: {type: string, description: the owner that lacks the handler}
+        service: {type: string, description: of that owner}
+    Traffic:
+      type: object
+      required: [windowSeconds, routes, topics]
+      properties:
+        windowSeconds: {type: integer, description: 'the period that rates cover; shorter for the busiest types of a very busy outbox'}
+        routes: {type: array, description: 'written events and copies', items: {$ref: '#/components/schemas/TrafficRoute'}}
+        topics: {type: array, description: 'published events', items: {$ref: '#/components/schemas/TrafficTopic'}}
+        truncated: {type: boolean, description: 'the outbox has 10,000 or more kinds of events, and the lists may lack some'}
+    TrafficRoute:
+      type: object
+      required: [eventType, consumer, perMinute, lastAt]
+      properties:
+        eventType: {type: string}
+        consumer: {type: string}
+        copies: {type: boolean, description: the newest event is a copy of a published event}
+        perMinute: {type: number, format: double}
+        lastAt: {type: string, format: date-time}
+    TrafficTopic:
+      type: object
+      required: [eventType, perMinute, lastAt]
+      properties:
+        eventType: {type: string}
+        perMinute: {type: number, format: double}
+        lastAt: {type: string, format: date-time}
     TopicList:
       type: object
       required: [items, outboxes]

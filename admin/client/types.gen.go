@@ -410,6 +410,72 @@ func (e JobState) Valid() bool {
 	}
 }
 
+// Defines values for MapHandlerKind.
+const (
+	MapEndpoints MapHandlerKind = "endpoints"
+	MapOwner     MapHandlerKind = "owner"
+	MapTap       MapHandlerKind = "tap"
+)
+
+// Valid indicates whether the value is a known member of the MapHandlerKind enum.
+func (e MapHandlerKind) Valid() bool {
+	switch e {
+	case MapEndpoints:
+		return true
+	case MapOwner:
+		return true
+	case MapTap:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for MapHandlerState.
+const (
+	MapMissing MapHandlerState = "missing"
+	MapPaused  MapHandlerState = "paused"
+	MapRunning MapHandlerState = "running"
+	MapStopped MapHandlerState = "stopped"
+)
+
+// Valid indicates whether the value is a known member of the MapHandlerState enum.
+func (e MapHandlerState) Valid() bool {
+	switch e {
+	case MapMissing:
+		return true
+	case MapPaused:
+		return true
+	case MapRunning:
+		return true
+	case MapStopped:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for MapUnhandledReason.
+const (
+	MapNoHandler      MapUnhandledReason = "no_handler"
+	MapNoSubscriber   MapUnhandledReason = "no_subscriber"
+	MapNoSubscription MapUnhandledReason = "no_subscription"
+)
+
+// Valid indicates whether the value is a known member of the MapUnhandledReason enum.
+func (e MapUnhandledReason) Valid() bool {
+	switch e {
+	case MapNoHandler:
+		return true
+	case MapNoSubscriber:
+		return true
+	case MapNoSubscription:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for NotificationReceiverFormat.
 const (
 	Alert     NotificationReceiverFormat = "alert"
@@ -2223,6 +2289,118 @@ type JobPage struct {
 	NextCursor string `json:"nextCursor,omitempty,omitzero"`
 }
 
+// MapHandler defines model for MapHandler.
+type MapHandler struct {
+	Consumer  string `json:"consumer"`
+	Exhausted int    `json:"exhausted"`
+
+	// From the same figures for each outbox
+	From []MapInput `json:"from"`
+
+	// Idle no outbox that answered keeps an event for it
+	Idle   bool           `json:"idle"`
+	Kind   MapHandlerKind `json:"kind"`
+	LastAt time.Time      `json:"lastAt,omitempty,omitzero"`
+
+	// PerMinute the events that outboxes took in for it
+	PerMinute float64 `json:"perMinute"`
+	Retrying  int     `json:"retrying"`
+	Service   string  `json:"service"`
+
+	// State stopped: no process runs the subscription, so an owner counts as handling all types of its consumer. missing: the subscription has failures of the type, and no handler for it
+	State MapHandlerState `json:"state"`
+
+	// Subscription absent for webhook endpoints
+	Subscription string `json:"subscription,omitempty,omitzero"`
+}
+
+// MapHandlerKind defines model for MapHandler.Kind.
+type MapHandlerKind string
+
+// MapHandlerState stopped: no process runs the subscription, so an owner counts as handling all types of its consumer. missing: the subscription has failures of the type, and no handler for it
+type MapHandlerState string
+
+// MapInput defines model for MapInput.
+type MapInput struct {
+	Exhausted int     `json:"exhausted"`
+	PerMinute float64 `json:"perMinute"`
+	Retrying  int     `json:"retrying"`
+
+	// Service the name of the outbox
+	Service string `json:"service"`
+}
+
+// MapService An outbox with the subscriptions that are named after it, such as billing and billing-refunds; any other subscription; or all webhook endpoints
+type MapService struct {
+	// Exhausted at its handlers
+	Exhausted int `json:"exhausted"`
+
+	// Handles the types that it handles
+	Handles int `json:"handles"`
+
+	// Idle its handlers that get no events
+	Idle         int     `json:"idle"`
+	InPerMinute  float64 `json:"inPerMinute"`
+	Name         string  `json:"name"`
+	OutPerMinute float64 `json:"outPerMinute"`
+
+	// Retrying at its handlers
+	Retrying int `json:"retrying"`
+
+	// SendsTo the services that handle its events
+	SendsTo       []string `json:"sendsTo"`
+	Subscriptions []string `json:"subscriptions"`
+
+	// Unhandled the types that it writes or publishes and that lack a handler
+	Unhandled int `json:"unhandled"`
+
+	// Writes the types that it writes or publishes
+	Writes int `json:"writes"`
+}
+
+// MapType defines model for MapType.
+type MapType struct {
+	// EventType ends with * if it stands for idle handlers of several types
+	EventType string       `json:"eventType"`
+	Exhausted int          `json:"exhausted"`
+	Handlers  []MapHandler `json:"handlers"`
+	LastAt    time.Time    `json:"lastAt,omitempty,omitzero"`
+
+	// PerMinute written and published events, without copies
+	PerMinute float64        `json:"perMinute"`
+	Retrying  int            `json:"retrying"`
+	Unhandled []MapUnhandled `json:"unhandled"`
+	Writers   []MapWriter    `json:"writers"`
+}
+
+// MapUnhandled defines model for MapUnhandled.
+type MapUnhandled struct {
+	Consumer string `json:"consumer,omitempty,omitzero"`
+
+	// Reason no_subscriber: nobody subscribes to the published type. no_subscription: no subscription takes the consumer's events. no_handler: the consumer's owner has no handler for the type, or it has no owner and no tap has one
+	Reason MapUnhandledReason `json:"reason"`
+
+	// Service of that owner
+	Service string `json:"service,omitempty,omitzero"`
+
+	// Subscription the owner that lacks the handler
+	Subscription string `json:"subscription,omitempty,omitzero"`
+}
+
+// MapUnhandledReason no_subscriber: nobody subscribes to the published type. no_subscription: no subscription takes the consumer's events. no_handler: the consumer's owner has no handler for the type, or it has no owner and no tap has one
+type MapUnhandledReason string
+
+// MapWriter defines model for MapWriter.
+type MapWriter struct {
+	// Consumer absent if the service publishes the type
+	Consumer  string    `json:"consumer,omitempty,omitzero"`
+	LastAt    time.Time `json:"lastAt,omitempty,omitzero"`
+	PerMinute float64   `json:"perMinute"`
+
+	// Service the name of the outbox
+	Service string `json:"service"`
+}
+
 // Me defines model for Me.
 type Me struct {
 	ConsoleUrl string `json:"consoleUrl,omitempty,omitzero"`
@@ -2268,6 +2446,24 @@ type MeshCounts struct {
 
 	// Queues Events by their state at a subscription. Each event is in one of pending, inFlight, blocked, retrying, exhausted and skipped. In a sum over subscriptions it counts once for each.
 	Queues Counts `json:"queues"`
+}
+
+// MeshMap defines model for MeshMap.
+type MeshMap struct {
+	At time.Time `json:"at"`
+
+	// Complete false: an outbox did not answer. Its written types and its rates are missing, and their handlers look idle
+	Complete bool           `json:"complete"`
+	Outboxes []OutboxAnswer `json:"outboxes"`
+
+	// Services by name
+	Services []MapService `json:"services"`
+
+	// Types by name
+	Types []MapType `json:"types"`
+
+	// WindowSeconds the period that rates cover
+	WindowSeconds int `json:"windowSeconds"`
 }
 
 // MoveAction defines model for MoveAction.
@@ -3157,6 +3353,39 @@ type TraceTree struct {
 	Nodes []TraceNode `json:"nodes"`
 }
 
+// Traffic defines model for Traffic.
+type Traffic struct {
+	// Routes written events and copies
+	Routes []TrafficRoute `json:"routes"`
+
+	// Topics published events
+	Topics []TrafficTopic `json:"topics"`
+
+	// Truncated the outbox has 10,000 or more kinds of events, and the lists may lack some
+	Truncated bool `json:"truncated,omitempty,omitzero"`
+
+	// WindowSeconds the period that rates cover; shorter for the busiest types of a very busy outbox
+	WindowSeconds int `json:"windowSeconds"`
+}
+
+// TrafficRoute defines model for TrafficRoute.
+type TrafficRoute struct {
+	Consumer string `json:"consumer"`
+
+	// Copies the newest event is a copy of a published event
+	Copies    bool      `json:"copies,omitempty,omitzero"`
+	EventType string    `json:"eventType"`
+	LastAt    time.Time `json:"lastAt"`
+	PerMinute float64   `json:"perMinute"`
+}
+
+// TrafficTopic defines model for TrafficTopic.
+type TrafficTopic struct {
+	EventType string    `json:"eventType"`
+	LastAt    time.Time `json:"lastAt"`
+	PerMinute float64   `json:"perMinute"`
+}
+
 // TypeFailures All failure groups of one event type at one subscription, from one outbox. Absent if there is only one group.
 type TypeFailures struct {
 	Count     int `json:"count"`
@@ -3602,6 +3831,15 @@ type LetterVariants = []string
 
 // Limit defines model for Limit.
 type Limit = int
+
+// MapFlagged defines model for MapFlagged.
+type MapFlagged = bool
+
+// MapFocus defines model for MapFocus.
+type MapFocus = string
+
+// MapSearch defines model for MapSearch.
+type MapSearch = string
 
 // Minutes defines model for Minutes.
 type Minutes = int
@@ -4178,6 +4416,18 @@ type PauseJobParams struct {
 type ResumeJobParams struct {
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// GetMapParams defines parameters for GetMap.
+type GetMapParams struct {
+	// Focus the exact name of a service, event type, subscription or consumer
+	Focus MapFocus `form:"focus,omitempty" json:"focus,omitempty,omitzero"`
+
+	// Search a part of such a name, in any letter case
+	Search MapSearch `form:"search,omitempty" json:"search,omitempty,omitzero"`
+
+	// Flagged only types that are unhandled, or that have an idle handler
+	Flagged MapFlagged `form:"flagged,omitempty" json:"flagged,omitempty,omitzero"`
 }
 
 // CreateNotificationRuleParams defines parameters for CreateNotificationRule.

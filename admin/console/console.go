@@ -20,7 +20,7 @@ var dist embed.FS
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 // pages lists the first path segment of each page. The script does the routing. Notifications link to /outbox.
-var pages = []string{"failures", "events", "topics", "published", "scheduled", "dead-letters", "commands", "sagas", "flows", "subscriptions", "webhooks", "jobs", "audit", "notifications", "doctor", "find", "outbox"}
+var pages = []string{"failures", "events", "map", "topics", "published", "scheduled", "dead-letters", "commands", "sagas", "flows", "subscriptions", "webhooks", "jobs", "audit", "notifications", "doctor", "find", "outbox"}
 
 // pageHTML is the HTML of every page. Its asset URLs are relative, so that a proxy can serve the console under any
 // prefix.

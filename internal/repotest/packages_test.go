@@ -112,6 +112,7 @@ var packages = []string{
 	"admin/internal/ops",
 	"admin/internal/topicops",
 	"admin/internal/flowops",
+	"admin/internal/meshmap",
 	"admin/internal/bulk",
 	"admin/internal/webhooks",
 	"admin/internal/trace/tree",

@@ -16,6 +16,7 @@ import { Find } from './pages/find';
 import { Flows } from './pages/flows/list';
 import { Jobs } from './pages/jobs';
 import { HostLogin, Login } from './pages/login';
+import { MapPage } from './pages/map';
 import { Notifications } from './pages/notifications';
 import { Overview } from './pages/overview';
 import { PublishedList } from './pages/published/list';
@@ -36,6 +37,7 @@ const pages: Record<string, (id: string | undefined) => JSX.Element> = {
   failures: () => <Failures />,
   'dead-letters': (id) => (id ? <DeadLetterPage key={id} id={id} /> : <DeadLetters />),
   events: (id) => (id ? <EventPage key={id} id={id} /> : <Events />),
+  map: () => <MapPage />,
   topics: (id) => <Topics type={id} />,
   published: (id) => (id ? <PublishedPage key={id} id={id} /> : <PublishedList />),
   scheduled: (id) => <Scheduled id={id} />,

@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/flowops"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/meshmap"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/overview"
 	"jetmesh/admin/internal/spec"
@@ -25,6 +26,7 @@ type Handlers struct {
 	Flows    *flowops.Handlers
 	Trace    *trace.Handlers
 	Overview *overview.Handlers
+	Map      *meshmap.Handlers
 }
 
 // A route decodes a validated request and calls its operation's handler.
@@ -85,12 +87,14 @@ func (h Handlers) operations() map[string]route {
 		"getEvent":                   routeTo(h.Ops.GetEvent),
 		"getFlow":                    routeTo(h.Flows.GetFlow),
 		"getJob":                     routeTo(h.Bulk.GetJob),
+		"getMap":                     routeTo(h.Map.GetMap),
 		"getMe":                      routeTo(h.Ops.GetMe),
 		"getNotificationRule":        routeTo(h.Ops.GetNotificationRule),
 		"getOverview":                routeTo(h.Overview.GetOverview),
 		"getPublishedEvent":          routeTo(h.Ops.GetPublishedEvent),
 		"getSaga":                    routeTo(h.Ops.GetSaga),
 		"getSubscription":            routeTo(h.Ops.GetSubscription),
+		"getTraffic":                 routeTo(h.Map.GetTraffic),
 		"getWebhookAsyncAPI":         routeTo(h.Webhooks.GetWebhookAsyncAPI),
 		"getWebhookEndpoint":         routeTo(h.Webhooks.GetWebhookEndpointOrCopy),
 		"getWebhookStats":            routeTo(h.Webhooks.GetWebhookStats),

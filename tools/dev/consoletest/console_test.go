@@ -51,7 +51,7 @@ func TestEverybodyCanUseEachPage(t *testing.T) {
 			t.Parallel()
 			b := newTab(t, s.base, screen)
 			call(b, page.SetBypassCSP, page.SetBypassCSPParams{Enabled: true}) // for axe, which is no part of the page
-			for _, path := range []string{"/", "/failures", "/events", "/topics", "/published", "/scheduled", "/dead-letters", "/commands", "/sagas", "/subscriptions", "/webhooks", "/jobs", "/audit", "/notifications"} {
+			for _, path := range []string{"/", "/failures", "/events", "/map", "/topics", "/published", "/scheduled", "/dead-letters", "/commands", "/sagas", "/subscriptions", "/webhooks", "/jobs", "/audit", "/notifications"} {
 				b.open(path)
 				b.sees("Overview")
 				b.run(chromedp.WaitVisible(chromedp.CSS("h1")), chromedp.Evaluate[chromedp.Void](string(script)))

@@ -30,6 +30,7 @@ var pictures = []picture{
 	{name: "overview", path: "/", width: 1440, height: 1000},
 	{name: "failures", path: "/failures", width: 1440, height: 900},
 	{name: "event-dark", path: "/events/%s", width: 1440, height: 1000, dark: true},
+	{name: "map", path: "/map", width: 1440, height: 1000},
 	{name: "phone", path: "/", width: 390, height: 844},
 }
 

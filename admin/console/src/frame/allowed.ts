@@ -5,6 +5,7 @@ const needs: Record<string, readonly string[]> = {
   failures: ['outbox:event:view'],
   events: ['outbox:event:view'],
   scheduled: ['outbox:event:view'],
+  map: ['outbox:subscription:view'],
   topics: ['outbox:subscription:view'],
   subscriptions: ['outbox:subscription:view'],
   commands: ['outbox:compensation-command:view'],

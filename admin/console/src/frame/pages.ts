@@ -17,6 +17,7 @@ export const pages: readonly PageLink[] = [
   { path: '', word: 'Overview', icon: 'overview', key: 'o', kinds: [] },
   { path: 'failures', word: 'Failures', icon: 'failures', key: 'f', kinds: ['events'] },
   { path: 'events', word: 'Events', icon: 'events', key: 'e', kinds: [] },
+  { path: 'map', word: 'Map', icon: 'mesh', key: 'm', kinds: [], more: true },
   { path: 'topics', word: 'Topics', icon: 'stream', key: 't', kinds: [], more: true },
   { path: 'scheduled', word: 'Scheduled', icon: 'clock', key: 'l', kinds: [], more: true },
   { path: 'subscriptions', word: 'Subscriptions', icon: 'subs', key: 's', kinds: ['subscription'] },

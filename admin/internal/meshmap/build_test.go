@@ -1,0 +1,87 @@
+package meshmap
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/doctor/topicwatch"
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/engine/taptypes"
+	"jetmesh/mesh"
+)
+
+// describe has a line for each handler and each unhandled consumer.
+func describe(m client.MeshMap) string {
+	var b strings.Builder
+	for _, t := range m.Types {
+		for _, h := range t.Handlers {
+			fmt.Fprintf(&b, "%s: %s %s idle=%t exhausted=%d\n", t.EventType, h.Service, h.State, h.Idle, h.Exhausted)
+		}
+		for _, u := range t.Unhandled {
+			fmt.Fprintf(&b, "%s: %s\n", t.EventType, u.Reason)
+		}
+	}
+	return b.String()
+}
+
+func shopWriting(consumer string, eventTypes ...string) facts {
+	shop := outboxTraffic{OutboxAnswer: client.OutboxAnswer{Name: "shop", Source: "1", Answered: true}}
+	for _, eventType := range eventTypes {
+		shop.Routes = append(shop.Routes, client.TrafficRoute{EventType: eventType, Consumer: consumer})
+	}
+	f := facts{snap: &snapshot.Snapshot{}, outboxes: []outboxTraffic{shop}}
+	f.snap.Topics.Mesh = &topicwatch.Mesh{}
+	return f
+}
+
+func expect(t *testing.T, f facts, want string) client.MeshMap {
+	t.Helper()
+	m := build(f)
+	if got := describe(m); got != want {
+		t.Errorf("got:\n%swant:\n%s", got, want)
+	}
+	return m
+}
+
+func TestSubscriptionWithoutProcessStaysOnTheMap(t *testing.T) {
+	f := shopWriting("mail", "order.paid", "order.sent")
+	f.snap.Subscriptions = []mesh.SubscriptionState{
+		{Name: "mail", Kind: mesh.KindOwner, Consumers: []string{"mail"}, Durable: &mesh.Durable{}},
+		{Name: "shop-stats", Kind: mesh.KindTap, Consumers: []string{"mail"}, Durable: &mesh.Durable{}},
+		{Name: "shopping", Kind: mesh.KindOwner, Consumers: []string{"lists"}, Durable: &mesh.Durable{}},
+		{Name: "removed", Kind: mesh.KindOwner, Consumers: []string{"mail"}},
+	}
+	f.tapTypes = map[string]taptypes.Types{"shop-stats": {Handled: taptypes.Routes{"mail": {"order.sent"}}}}
+	expect(t, f, `*: shopping stopped idle=true exhausted=0
+order.paid: mail stopped idle=false exhausted=0
+order.sent: mail stopped idle=false exhausted=0
+order.sent: shop stopped idle=false exhausted=0
+`)
+}
+
+func TestWebhookEndpointsAreOneService(t *testing.T) {
+	f := shopWriting("hooks", "order.paid", "user.created")
+	for i, pattern := range []string{"order.*", "order.paid", "refund.*"} {
+		name := fmt.Sprint("hook_", i)
+		f.snap.Endpoints = append(f.snap.Endpoints, client.WebhookEndpoint{Subscription: name, Enabled: true, Consumers: []string{"hooks"}, EventTypes: []string{pattern}})
+	}
+	for _, name := range []string{"hook_0", "hook_1"} {
+		f.failures = append(f.failures, snapshot.TypeFailures{Subscription: name, Source: "1", Consumer: "hooks", EventType: "order.paid", Exhausted: 2})
+	}
+	expect(t, f, `order.paid: webhook endpoints running idle=false exhausted=4
+refund.*: webhook endpoints running idle=true exhausted=0
+user.created: no_handler
+`)
+}
+
+func TestSilentOutboxMakesTheMapIncomplete(t *testing.T) {
+	f := shopWriting("mail")
+	f.outboxes[0].Answered = false
+	f.snap.Topics.Mesh.Reports = []subscribers.Report{{Source: "1", Types: map[string]subscribers.TypeReport{"order.placed": {Kept: 1}}}}
+	if m := expect(t, f, "order.placed: no_subscriber\n"); m.Complete {
+		t.Error("got a complete map, want an incomplete one")
+	}
+}

@@ -1,0 +1,8 @@
+// Package meshmap derives the map of a mesh: which service writes or publishes which event type, and which handles it.
+//
+// Each outbox reports its traffic from its own tables, on request. The subscriptions, their processes' handlers, the
+// subscribers and the failures come from the snapshot. Nothing is stored, and nothing runs while nobody looks.
+//
+// A service is a name: that of an outbox, of a subscription, or of both. A process cannot name it, because one program
+// may run the subscriptions of many services, and a service may be scaled to zero.
+package meshmap

@@ -1,0 +1,94 @@
+package meshmap
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/peers"
+	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/taptypes"
+	"jetmesh/mesh"
+)
+
+// trafficTTL is how long a reading is reused, so that more viewers add no load to Postgres.
+const trafficTTL = 5 * time.Second
+
+// Handlers has the operations of the map.
+type Handlers struct {
+	*handler.Deps
+	snapshots *snapshot.Cache
+
+	reading chan struct{} // a lock that a request can stop waiting for; it guards the fields below
+	traffic client.Traffic
+	readAt  time.Time
+}
+
+// New creates the handlers.
+func New(d *handler.Deps, snapshots *snapshot.Cache) *Handlers {
+	return &Handlers{Deps: d, snapshots: snapshots, reading: make(chan struct{}, 1)}
+}
+
+// GetTraffic returns the event types that this outbox keeps, with their rates.
+func (s *Handlers) GetTraffic(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+	select {
+	case s.reading <- struct{}{}:
+		defer func() { <-s.reading }()
+	case <-ctx.Done():
+		return handler.Out{}, ctx.Err()
+	}
+	if time.Since(s.readAt) > trafficTTL {
+		traffic, err := readTraffic(ctx, s.DB, s.Schema, defaultLimits)
+		if err != nil {
+			return handler.Out{}, err
+		}
+		s.traffic, s.readAt = traffic, time.Now()
+	}
+	return handler.Out{Body: s.traffic}, nil
+}
+
+// GetMap returns the map of the whole mesh, or the part that the parameters select.
+func (s *Handlers) GetMap(ctx context.Context, r handler.In[client.GetMapParams, handler.None]) (handler.Out, error) {
+	snap := s.snapshots.Latest(ctx)
+	if snap.Topics.Mesh == nil { // without the subscriptions, every type would look unhandled
+		return handler.Out{}, problem.New(http.StatusServiceUnavailable, problem.CodeUnavailable, "the subscriptions could not be read from NATS yet")
+	}
+	answers, err := s.Peers.CallAll(ctx, peers.Request{Path: "/traffic"})
+	if err != nil {
+		return handler.Out{}, err
+	}
+	f := facts{snap: &snap, failures: snap.Tally(s.Failures).ByType()}
+	if f.tapTypes, err = s.typesOfStoppedTaps(ctx, &snap); err != nil {
+		return handler.Out{}, err
+	}
+	for _, a := range answers {
+		f.outboxes = append(f.outboxes, trafficOf(a))
+	}
+	return handler.Out{Body: narrow(build(f), r.Params)}, nil
+}
+
+func trafficOf(a peers.Answer) outboxTraffic {
+	o := outboxTraffic{OutboxAnswer: a.Summary()}
+	if o.Answered && (a.Status != http.StatusOK || json.Unmarshal(a.Body, &o.Traffic) != nil) {
+		o.Answered, o.Reason, o.Detail = false, client.OutboxOutdated, "its admin server does not report its traffic: upgrade it"
+	}
+	return o
+}
+
+// typesOfStoppedTaps reads the types that taps have ever handled, if a tap has no process to name its handlers.
+func (s *Handlers) typesOfStoppedTaps(ctx context.Context, snap *snapshot.Snapshot) (map[string]taptypes.Types, error) {
+	running := snapshot.ProcessesBySubscription(snap.Processes)
+	stopped := func(sub mesh.SubscriptionState) bool {
+		return sub.Kind == mesh.KindTap && sub.Durable != nil && running[sub.Name] == nil
+	}
+	if !slices.ContainsFunc(snap.Subscriptions, stopped) || !snap.IsCurrent(snapshot.NATSServer) {
+		return nil, nil
+	}
+	return taptypes.All(ctx, s.Mesh.Engine(sibling.Only).Registry.Checkpoints.Bucket)
+}

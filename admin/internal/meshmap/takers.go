@@ -1,0 +1,126 @@
+package meshmap
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/jsx/roster"
+	"jetmesh/mesh"
+	"jetmesh/webhook/endpoints"
+)
+
+// endpointsService stands for all webhook endpoints, of which there can be thousands. No subscription has this name.
+const endpointsService = "webhook endpoints"
+
+// A taker is a subscription's handlers for one consumer, or all webhook endpoints of that consumer.
+type taker struct {
+	service, subscription string
+	kind                  client.MapHandlerKind
+	state                 client.MapHandlerState
+	owner                 bool
+	types                 []string // event types; one that ends with * is a prefix
+}
+
+// takers returns the takers by consumer.
+func (f *facts) takers() map[string][]*taker {
+	processes := map[string][]*roster.SubscriptionInfo{}
+	for _, p := range f.snap.Processes {
+		for i := range p.Subscriptions {
+			processes[p.Subscriptions[i].Name] = append(processes[p.Subscriptions[i].Name], &p.Subscriptions[i])
+		}
+	}
+	all, ofEndpoints := f.endpointTakers(), f.endpointSubscriptions()
+	for i := range f.snap.Subscriptions {
+		sub := &f.snap.Subscriptions[i]
+		if sub.Durable == nil || ofEndpoints[sub.Name] || endpoints.IsRouter(sub) {
+			continue
+		}
+		for _, consumer := range sub.Consumers {
+			all[consumer] = append(all[consumer], f.takerOf(sub, consumer, processes[sub.Name]))
+		}
+	}
+	for _, list := range all {
+		for _, t := range list {
+			slices.Sort(t.types)
+			t.types = slices.Compact(t.types)
+		}
+	}
+	return all
+}
+
+func (f *facts) takerOf(sub *mesh.SubscriptionState, consumer string, processes []*roster.SubscriptionInfo) *taker {
+	t := &taker{
+		service: f.serviceOf(sub.Name), subscription: sub.Name, kind: client.MapHandlerKind(sub.Kind),
+		state: client.MapRunning, owner: sub.Kind == mesh.KindOwner,
+	}
+	for _, p := range processes {
+		if p.Routes == nil {
+			t.types = append(t.types, p.Types...)
+		}
+		t.types = append(t.types, p.Routes[consumer]...)
+	}
+	if len(processes) == 0 {
+		if !t.owner {
+			t.types = slices.Clone(f.tapTypes[sub.Name].Handled[consumer])
+		}
+		if len(t.types) == 0 { // only processes know the handlers, so no type may be called unhandled
+			t.types = []string{mesh.AnyType}
+		}
+		if sub.Durable.Waiting == 0 {
+			t.state = client.MapStopped
+		}
+	}
+	if sub.Durable.Paused {
+		t.state = client.MapPaused
+	}
+	return t
+}
+
+// endpointTakers joins the endpoints of each consumer in one taker. It is paused if all of them are disabled.
+func (f *facts) endpointTakers() map[string][]*taker {
+	all := map[string][]*taker{}
+	for i := range f.snap.Endpoints {
+		e := &f.snap.Endpoints[i]
+		consumers := e.Consumers
+		if e.Owner != "" {
+			consumers = []string{e.Owner}
+		}
+		for _, consumer := range consumers {
+			if all[consumer] == nil {
+				all[consumer] = []*taker{{service: endpointsService, kind: client.MapEndpoints, state: client.MapPaused}}
+			}
+			t := all[consumer][0]
+			t.owner, t.types = t.owner || e.Owner != "", append(t.types, e.EventTypes...)
+			if len(e.EventTypes) == 0 {
+				t.types = append(t.types, mesh.AnyType)
+			}
+			if e.Enabled {
+				t.state = client.MapRunning
+			}
+		}
+	}
+	return all
+}
+
+func (f *facts) endpointSubscriptions() map[string]bool {
+	names := map[string]bool{}
+	for i := range f.snap.Endpoints {
+		names[f.snap.Endpoints[i].Subscription] = true
+	}
+	return names
+}
+
+// serviceOf returns the longest name of an outbox that a subscription's name starts with, as billing-refunds does with
+// billing. Without such an outbox, the subscription is a service of its own.
+func (f *facts) serviceOf(subscription string) (service string) {
+	for i := range f.outboxes {
+		name := f.outboxes[i].Name
+		rest, found := strings.CutPrefix(subscription, name)
+		if found && len(name) > len(service) && (rest == "" || rest[0] == '-' || rest[0] == '_') {
+			service = name
+		}
+	}
+	return cmp.Or(service, subscription)
+}

@@ -1,0 +1,190 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+func newMap(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "map [NAME]", Short: "Show which services write and handle which event types", Args: settings.CheckArgs(cobra.MaximumNArgs(1)),
+		Long: `Show which service writes or publishes which event type, and which handles it, over all outboxes.
+Rates are events per minute, over the last five minutes.
+
+Without NAME or a flag, the map has one line for each service. Otherwise it has one for each type
+and handler. NAME is a service, event type, subscription or consumer.`,
+		Example: "  jetmesh map\n  jetmesh map billing\n  jetmesh map order.placed\n  jetmesh map --flagged"}
+	var p client.GetMapParams
+	cmd.Flags().StringVar(&p.Search, "search", "", "only types with this `text` in their name, or in that of a service or consumer")
+	cmd.Flags().BoolVar(&p.Flagged, "flagged", false, "only types that nobody handles, and handlers that get no events")
+	types := cmd.Flags().Bool("types", false, "list all types instead of the services")
+	settings.CommandLineOnly(cmd, "search", "flagged", "types")
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
+		p.Focus = strings.Join(args, "")
+		var m client.MeshMap
+		get := func(ctx context.Context) (_ client.MeshMap, err error) {
+			if m, err = c.GetMap(ctx, p); err == nil && m.Complete && len(m.Types)+len(m.Services) == 0 && p.Focus != "" && p == (client.GetMapParams{Focus: p.Focus}) {
+				err = operate.NotFound(fmt.Sprintf("the map has no service, type, subscription or consumer named %q: try --search", p.Focus))
+			}
+			return m, err
+		}
+		byService := !*types && p == client.GetMapParams{}
+		err := printOne(c, get, func(t *operate.Table, _ operate.Answer[client.MeshMap]) {
+			if byService {
+				showServices(t, m.Services)
+			} else {
+				showTypes(t, m.Types, p)
+			}
+		})
+		if err == nil {
+			printMapHints(c, &m, byService)
+		}
+		return err
+	})
+	return AddAPIFlags(s, cmd)
+}
+
+func showServices(t *operate.Table, services []client.MapService) {
+	t.Header("SERVICE", "TYPES OUT", "OUT/MIN", "TYPES IN", "IN/MIN", "FAILING", "FLAGS", "SENDS TO")
+	for _, s := range services {
+		var flags []string
+		if s.Unhandled > 0 {
+			flags = append(flags, fmt.Sprint(s.Unhandled, " unhandled"))
+		}
+		if s.Idle > 0 {
+			flags = append(flags, fmt.Sprint(s.Idle, " idle"))
+		}
+		t.Row(s.Name, unlessZero(s.Writes), mapRate(s.OutPerMinute), unlessZero(s.Handles), mapRate(s.InPerMinute),
+			unlessZero(s.Retrying+s.Exhausted), strings.Join(flags, ", "), fewServices(s.SendsTo))
+	}
+}
+
+// showTypes prints a line for each handler of a type, and for each consumer that lacks one. The server selects whole
+// types, so the lines that the parameters do not concern are left out here.
+func showTypes(t *operate.Table, types []client.MapType, p client.GetMapParams) {
+	t.Header("TYPE", "FROM", "TO", "PER MIN", "FAILING", "NOTE")
+	for i := range types {
+		ty := &types[i]
+		row := func(from []string, names []string, flagged bool, cells ...any) {
+			if (flagged || !p.Flagged) && (p.Focus == "" || p.Focus == ty.EventType || slices.Contains(slices.Concat(from, names), p.Focus)) {
+				t.Row(append([]any{ty.EventType, fewServices(from)}, cells...)...)
+			}
+		}
+		for _, h := range ty.Handlers {
+			if h.State == client.MapMissing && slices.ContainsFunc(ty.Unhandled, func(u client.MapUnhandled) bool { return lacks(u, &h) }) {
+				continue // the line of the unhandled consumer has its failures
+			}
+			var from []string
+			for _, in := range h.From {
+				from = append(from, in.Service)
+			}
+			row(from, []string{h.Service, h.Subscription, h.Consumer}, h.Idle,
+				cmp.Or(h.Subscription, h.Service), mapRate(h.PerMinute), unlessZero(h.Retrying+h.Exhausted), handlerNote(&h))
+		}
+		for _, u := range ty.Unhandled {
+			from, rate, failing := unhandledLoad(ty, u)
+			row(from, []string{u.Service, u.Subscription, u.Consumer}, true, u.Consumer, mapRate(rate), unlessZero(failing), unhandledNotes[u.Reason])
+		}
+	}
+}
+
+func lacks(u client.MapUnhandled, h *client.MapHandler) bool {
+	return u.Consumer == h.Consumer && u.Subscription == h.Subscription
+}
+
+// unhandledLoad returns the services that send a type to a consumer without a handler, their rate, and the failures.
+func unhandledLoad(t *client.MapType, u client.MapUnhandled) (from []string, perMinute float64, failing int) {
+	direct := slices.ContainsFunc(t.Writers, func(w client.MapWriter) bool { return w.Consumer == u.Consumer })
+	for _, w := range t.Writers {
+		if w.Consumer == u.Consumer || !direct && w.Consumer == "" {
+			from, perMinute = append(from, w.Service), perMinute+w.PerMinute
+		}
+	}
+	for i := range t.Handlers {
+		if h := &t.Handlers[i]; h.State == client.MapMissing && lacks(u, h) {
+			failing += h.Retrying + h.Exhausted
+		}
+	}
+	return from, perMinute, failing
+}
+
+var unhandledNotes = map[client.MapUnhandledReason]string{
+	client.MapNoSubscriber: "unhandled: no subscriber", client.MapNoSubscription: "unhandled: no subscription", client.MapNoHandler: "unhandled: no handler",
+}
+
+var stateNotes = map[client.MapHandlerState]string{client.MapPaused: "paused", client.MapStopped: "no process", client.MapMissing: "no handler"}
+
+func handlerNote(h *client.MapHandler) string {
+	var notes []string
+	if h.Idle {
+		notes = append(notes, "idle: no events")
+	}
+	if h.Kind == client.MapTap {
+		notes = append(notes, "tap")
+	}
+	if note := stateNotes[h.State]; note != "" {
+		notes = append(notes, note)
+	}
+	return strings.Join(notes, ", ")
+}
+
+func printMapHints(c *adminCall, m *client.MeshMap, byService bool) {
+	hint := func(format string, args ...any) {
+		c.printHint("%s", operate.Wrap(operate.Printable(fmt.Sprintf(format, args...)), 2, operate.Width(c.errs)))
+	}
+	unhandled, idle := 0, 0
+	for i := range m.Types {
+		unhandled += min(len(m.Types[i].Unhandled), 1)
+	}
+	for _, s := range m.Services {
+		idle += s.Idle
+	}
+	switch {
+	case byService && unhandled+idle > 0:
+		hint("%s and %s: see `jetmesh map --flagged`.", operate.Count(unhandled, "unhandled type", "unhandled types"), operate.Count(idle, "idle handler", "idle handlers"))
+	case !byService && len(m.Types) == 0:
+		hint("No type matches.")
+	}
+	if !m.Complete {
+		hint("The map is incomplete. Types and rates of these outboxes are missing, so their handlers can look idle:")
+	}
+	for _, o := range m.Outboxes {
+		if !o.Answered {
+			hint("  %s: %s", o.Name, cmp.Or(o.Detail, string(o.Reason)))
+		}
+	}
+}
+
+// fewServices shortens a list of services on a terminal.
+func fewServices(names []string) operate.DualText {
+	text := operate.DualText{Terminal: strings.Join(names, ", "), Piped: strings.Join(names, ",")}
+	if len(names) > 1 && len(text.Terminal) > 22 {
+		text.Terminal = operate.Count(len(names), "service", "services")
+	}
+	return text
+}
+
+func mapRate(perMinute float64) string {
+	switch {
+	case perMinute == 0:
+		return ""
+	case perMinute < 10:
+		return fmt.Sprintf("%.1f", perMinute)
+	}
+	return fmt.Sprintf("%.0f", perMinute)
+}
+
+func unlessZero(n int) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprint(n)
+}
