@@ -143,7 +143,7 @@ func TestTreeShowsEveryKindOfStep(t *testing.T) {
 		}
 	}
 	want[slices.Index(want, "....nobody pending")], want[slices.Index(want, "....mail exhausted")] = "....nobody skipped", "....mail skipped"
-	want[0] = "request pending"
+	want[0] = "request scheduled"
 	s.awaitTree("/trace/O-1/tree", want...)
 
 	// The log outlives the copies, and the events that a copy caused stay below its subscriber.
