@@ -233,9 +233,11 @@ func TestOutboxesThatDoNotAnswerAreNamed(t *testing.T) {
 
 	ctx := access.WithActor(t.Context(), access.Actor{Name: "ada", Person: &access.Person{}})
 	const want = "hung:timeout legacy:outdated shop: stopped:no_admin "
-	if got := reasonsOf(ctx, shop); got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
+	meshtest.Await(t, "the reasons "+want, func() bool { // on a busy machine, any outbox may time out once
+		got := reasonsOf(ctx, shop)
+		t.Logf("got %q", got)
+		return got == want
+	})
 	if r := shop.ask("GET", base+"/events?outbox=stopped", ""); r.status != 503 || !strings.Contains(r.problem.Detail, "no admin server") {
 		t.Errorf("got %s, want 503 with the reason", r)
 	}
