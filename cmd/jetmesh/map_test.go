@@ -20,8 +20,8 @@ func TestMapFlagsTypesAndHandlers(t *testing.T) {
 	o.Write(paid)
 	meshtest.Await(t, "the handler on the map", func() bool { return len(answers[client.MeshMap](o, exitOK, "map")[0].Types) == 2 })
 	o.expect(exitOK, "1 idle", "1 unhandled type and 1 idle handler", "map")
-	o.expect(exitOK, "unhandled: no handler", "", "map order.paid")
-	if out := o.expect(exitOK, "idle: no events", "", "map --flagged --search USER"); strings.Contains(out, "order.paid") {
+	o.expect(exitOK, "no handler", "", "map order.paid")
+	if out := o.expect(exitOK, "no events", "", "map --flagged --search USER"); strings.Contains(out, "order.paid") {
 		t.Errorf("got %s, want only user.created", out)
 	}
 	o.expect(3, "", "try --search", "map nobody")

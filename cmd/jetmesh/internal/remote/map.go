@@ -117,7 +117,7 @@ func unhandledLoad(t *client.MapType, u client.MapUnhandled) (from []string, per
 }
 
 var unhandledNotes = map[client.MapUnhandledReason]string{
-	client.MapNoSubscriber: "unhandled: no subscriber", client.MapNoSubscription: "unhandled: no subscription", client.MapNoHandler: "unhandled: no handler",
+	client.MapNoSubscriber: "no subscriber", client.MapNoSubscription: "no subscription", client.MapNoHandler: "no handler",
 }
 
 var stateNotes = map[client.MapHandlerState]string{client.MapPaused: "paused", client.MapStopped: "no process", client.MapMissing: "no handler"}
@@ -125,7 +125,7 @@ var stateNotes = map[client.MapHandlerState]string{client.MapPaused: "paused", c
 func handlerNote(h *client.MapHandler) string {
 	var notes []string
 	if h.Idle {
-		notes = append(notes, "idle: no events")
+		notes = append(notes, "no events")
 	}
 	if h.Kind == client.MapTap {
 		notes = append(notes, "tap")
