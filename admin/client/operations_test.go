@@ -84,6 +84,8 @@ func arguments(t *testing.T, call reflect.Type) []reflect.Value {
 				switch field.Kind() {
 				case reflect.String:
 					field.SetString("a&b")
+				case reflect.Bool:
+					field.SetBool(true)
 				case reflect.Int:
 					field.SetInt(7)
 				case reflect.Slice:

@@ -15,9 +15,9 @@ export function useOutboxes(): boolean {
   return outboxes.value !== undefined || live.error !== undefined;
 }
 
-/** Pages that cover all outboxes unless the address names one. A search always covers all. */
+/** Pages that cover all outboxes unless the address names one. A search and the map always cover all. */
 const forAll = ['', 'doctor'];
-const searches = ['find', 'outbox'];
+const searches = ['find', 'outbox', 'map'];
 
 /** Lists that cover all outboxes if the address says so. */
 const lists = ['events', 'published'];
