@@ -100,10 +100,10 @@ func (s Subscription) Around(_ sibling.Key, wrap func(Handler) Handler) Subscrip
 }
 
 // AlsoSubscribed is for package flow: other modules cannot name its first argument's type. It subscribes the consumer's
-// handler of [AnyType] to a published type.
-func (s Subscription) AlsoSubscribed(_ sibling.Key, consumer, eventType string, from From) Subscription {
+// handler of [AnyType] to a published type. find returns the start; the zero time means the oldest event.
+func (s Subscription) AlsoSubscribed(_ sibling.Key, consumer, eventType string, find func(context.Context) time.Time) Subscription {
 	all, r := consume.Route{Consumer: consumer, EventType: AnyType}, consume.Route{Consumer: consumer, EventType: eventType}
-	topics := map[consume.Route]consume.From{r: {Now: from.kind == fromNow, Time: from.at}}
+	topics := map[consume.Route]consume.From{r: {Find: &find}}
 	maps.Copy(topics, s.topics)
 	s.routes, s.databases, s.topics = maps.Clone(s.routes), maps.Clone(s.databases), topics
 	s.routes[r] = s.routes[all]

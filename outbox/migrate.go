@@ -63,8 +63,8 @@ func (s Schema) migrate(ctx context.Context, conn anydriver.Conn) error {
 }
 
 // MigrateDown reverts the migrations above version, newest first. Version 0 reverts all of them and deletes the events.
-// Unless force is set, it refuses to delete unsettled events or unfinished sagas. It always refuses to revert a
-// migration of a newer program. Going back to an older program does not need MigrateDown; see
+// Unless force is set, it refuses to delete unsettled events, or unfinished sagas or flows. It always refuses to revert
+// a migration of a newer program. Going back to an older program does not need MigrateDown; see
 // [Migration].OldestProgram.
 func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, force bool) error {
 	session := anydriver.Pgx{DB: conn}
@@ -78,13 +78,16 @@ func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, fo
 				return errors.New("outbox: the outbox holds unsettled events, which migrating down would delete; settle them, or force it")
 			}
 		}
-		if !force && version < sagaMigration && len(all) >= sagaMigration && !all[sagaMigration-1].AppliedAt.IsZero() {
+		for _, t := range sagaTables {
+			if force || version >= t.version || len(all) < t.version || all[t.version-1].AppliedAt.IsZero() {
+				continue
+			}
 			var open bool
-			if err := conn.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.saga where outcome in ('running', 'aborting', 'dead'))`)).Scan(&open); err != nil {
-				return fmt.Errorf("outbox: look for open sagas: %w", err)
+			if err := conn.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.`+t.unfinished+`)`)).Scan(&open); err != nil {
+				return fmt.Errorf("outbox: look for open %s: %w", t.holds, err)
 			}
 			if open {
-				return errors.New("outbox: there are unfinished sagas, which migrating down would delete; let them finish, or force it")
+				return fmt.Errorf("outbox: there are unfinished %s, which migrating down would delete; let them finish, or force it", t.holds)
 			}
 		}
 		for _, m := range slices.Backward(all) {
@@ -147,8 +150,14 @@ func (s Schema) MigrationSQL(version int) (string, error) {
 	return b.String(), nil
 }
 
-// sagaMigration is the version that creates the saga tables.
-const sagaMigration = 3
+// sagaTables lists the tables of both kinds of saga, with the versions that create them.
+var sagaTables = []struct {
+	version           int
+	holds, unfinished string
+}{
+	{3, "sagas", `saga where outcome in ('running', 'aborting', 'dead')`},
+	{24, "flows", `flow where state in ('running', 'undoing', 'dead')`},
+}
 
 // runMigration runs do while no other process migrates this schema.
 func (s Schema) runMigration(ctx context.Context, conn anydriver.Conn, do func([]Migration) error) error {

@@ -51,7 +51,8 @@ begin
     elsif op = 'forward' and expires < clock_timestamp() then
         return false;
     end if;
-    insert into {{schema}}.barrier (key, op, by, expires_at) values ($1, 'forward', $2, $3) on conflict do nothing;
+    -- The purge of sagas goes by created_at alone, with a retention of its own. Dating the row at its expiry keeps it from that purge.
+    insert into {{schema}}.barrier (key, op, by, created_at, expires_at) values ($1, 'forward', $2, greatest(now(), $3), $3) on conflict do nothing;
     inserted := found;
     -- One new key in 256 purges up to 1,000 old ones, a day late in case the clocks differ. Above read committed, the delete could
     -- fail the caller's transaction.

@@ -37,7 +37,7 @@ type Definition[S any] struct {
 	// Retention is how long a finished flow is kept, and its id stays taken; default 7 days. A dead flow is kept.
 	Retention time.Duration
 	// BarrierRetention is how long the participants' barriers keep a request; default 28 days. A flow that must undo an
-	// older request is dead. A participant that also runs saga.Relay or Participant.Purge must not purge sooner.
+	// older request is dead. A participant that passes [saga.Barrier] itself must not purge sooner.
 	BarrierRetention time.Duration
 	// AggregateType is the aggregate type of the requests; default Name.
 	AggregateType string

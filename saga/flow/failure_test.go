@@ -248,6 +248,45 @@ func TestOlderProcessKeepsTheFieldsOfANewerOne(t *testing.T) {
 	}
 }
 
+func TestReplyChangesAFieldThatAnotherVersionSpellsDifferently(t *testing.T) {
+	w, def := newWorld(t), define(chargeStep)
+	w.start(def, "A", "book")
+	w.exec(`update mesh.flow set data = '{"item": "book", "receipt": ""}'`) // by a version with JSON tags
+	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	w.await("A", "done")
+	w.wantEffects("A", "charge done(R)")
+}
+
+func TestHeldUndoFollowsItsReplayedRequest(t *testing.T) {
+	w, def := newWorld(t), define(chargeStep)
+	var mended atomic.Bool
+	subs := w.participants()
+	subs[3] = charge.Handle(w.Pool, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) (string, error) {
+		if !mended.Load() {
+			return "", mesh.Permanent(errors.New("broken"))
+		}
+		return "R", effect(ctx, tx, d.AggregateID, d.Type)
+	})
+	subs[3].Ordered, subs[3].HoldOnFailure = true, true
+	m, _ := w.Handle(append(subs, def.Subscription(w.Pool))...)
+	w.start(def, "A", "book")
+	request := query[string](w, `select id::text from mesh.outbox where event_type = 'charge'`)
+	w.AwaitStatus(request, outbox.StatusFailed)
+	w.fire("A")
+	w.await("A", "undoing charge")
+	undo := query[string](w, `select id::text from mesh.outbox where event_type = 'refund'`)
+	meshtest.Await(t, "the undo to be held", func() bool { row, _ := w.Row(undo); return row.Held })
+	w.fire("A")
+	w.await("A", "dead charge undo_timed_out")
+	mended.Store(true)
+	_, err := outbox.Operator{DB: w.Pool, Mesh: m}.Replay(t.Context(), request, outbox.Action{By: "ada"})
+	w.check(err)
+	w.AwaitStatus(undo, outbox.StatusDispatched)
+	w.act("A", flowstate.ActionRetry)
+	w.await("A", "undone")
+	w.wantEffects("A", "charge refund undone(charge: no answer within 1h0m0s)")
+}
+
 func TestErasedFlowKeepsNoData(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep, shippedStep)
 	w.Handle(def.Subscription(w.Pool))

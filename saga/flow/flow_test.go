@@ -258,8 +258,8 @@ func TestEarlyEventIsKeptOnlyIfItsFlowHasStarted(t *testing.T) {
 	w.start(def, "A", "book")
 	w.ship("A")
 	w.ship("B")
-	meshtest.Await(t, "the events to be numbered", func() bool { return query[int](w, `select count(position) from mesh.topic_event`) == 2 })
-	w.exec(`update mesh.topic_event set numbered_at = numbered_at - interval '1 hour'`)
+	w.ageLog(2, time.Hour)
+	w.exec(`update mesh.flow set progress = jsonb_set(progress::jsonb, '{startedAt}', to_jsonb(now() - interval '2 hours'))`)
 	w.Handle(def.Subscription(w.Pool))
 	w.AwaitCount(outbox.StatusDispatched, 2)
 	w.start(def, "B", "book")
@@ -270,6 +270,32 @@ func TestEarlyEventIsKeptOnlyIfItsFlowHasStarted(t *testing.T) {
 	w.await("B", "running shipped")
 	if dropped, err := w.store.Dropped(t.Context()); err != nil || len(dropped) != 1 || dropped[0].Events != 1 || dropped[0].EventType != "shipped" {
 		t.Errorf("got the dropped events %+v, %v, want one of type shipped", dropped, err)
+	}
+}
+
+// ageLog waits until the log has n events, and makes them older.
+func (w *world) ageLog(n int, by time.Duration) {
+	w.t.Helper()
+	meshtest.Await(w.t, "the events to be numbered", func() bool { return query[int](w, `select count(position) from mesh.topic_event`) == n })
+	w.exec(`update mesh.topic_event set numbered_at = numbered_at - $1::interval`, by)
+}
+
+func TestFirstSubscriptionLeavesOutEventsFromBeforeTheFlows(t *testing.T) {
+	for _, first := range []string{"flow", "handler"} {
+		t.Run(first, func(t *testing.T) {
+			w, def := newWorld(t), define(shippedStep)
+			w.ship("A")
+			w.ageLog(1, 24*time.Hour)
+			if first == "flow" {
+				w.start(def, "A", "book")
+			}
+			w.Handle(def.Subscription(w.Pool))
+			meshtest.Await(t, "the subscriber", func() bool { return query[int](w, `select count(*) from mesh.topic_subscriber`) == 1 })
+			w.start(def, "B", "book")
+			w.ship("B")
+			w.await("B", "done")
+			w.wantCount("mesh.outbox where aggregate_id = 'A'", 0)
+		})
 	}
 }
 

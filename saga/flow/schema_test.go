@@ -59,6 +59,39 @@ func TestBarrierPurgesItsExpiredKeys(t *testing.T) {
 	}
 }
 
+func TestPurgeOfSagasKeepsAKeyUntilItExpires(t *testing.T) {
+	w, key := databaseOnly(t), saga.Key{Saga: uuid.NewString(), Seq: 1}.String()
+	w.exec(`select mesh.flow_barrier($1, 'forward', now() + interval '90 days')`, key)
+	w.exec(`update mesh.barrier set created_at = created_at - interval '60 days', expires_at = expires_at - interval '60 days'`)
+	_, err := saga.Participant{DB: w.Pool}.Purge(t.Context(), 0)
+	w.check(err)
+	if !query[bool](w, `select mesh.flow_barrier($1, 'compensate', now() + interval '30 days')`, key) {
+		t.Error("the barrier has forgotten the request, so its undo succeeds without effect")
+	}
+}
+
+func TestMigrationKeepsTheBarrierAndUnfinishedFlows(t *testing.T) {
+	w, key := databaseOnly(t), saga.Key{Saga: uuid.NewString(), Seq: 1}.String()
+	conn, err := w.Pool.Acquire(t.Context())
+	w.check(err)
+	defer conn.Release()
+	w.start(define(chargeStep), "A", "book")
+	if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn.Conn(), 23, false); err == nil || !strings.Contains(err.Error(), "unfinished flows") {
+		t.Errorf("migrating down with a running flow: got %v, want a refusal", err)
+	}
+	w.check(outbox.DefaultSchema.MigrateDown(t.Context(), conn.Conn(), 23, true))
+	participant, effects := saga.Participant{DB: w.Pool}, 0
+	count := func(pgx.Tx) error { effects++; return nil }
+	w.check(participant.Forward(t.Context(), key, count))
+	w.check(outbox.Migrate(t.Context(), conn.Conn()))
+	w.exec(`update mesh.barrier set created_at = now() - interval '1 year'`)
+	w.exec(`select mesh.flow_barrier('00000000-0000-7000-8000-000000000100/1', 'forward')`) // purges expired keys
+	w.check(errors.Join(participant.Forward(t.Context(), key, count), participant.Compensate(t.Context(), key, count)))
+	if effects != 2 {
+		t.Errorf("a saga's call, its duplicate and its undo had %d effects, want 2", effects)
+	}
+}
+
 func TestDetachedCloneHasNoFlows(t *testing.T) {
 	w := databaseOnly(t)
 	w.start(define(chargeStep), "A", "book")

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"jetmesh/internal/engine/flowstate"
@@ -168,7 +169,7 @@ func keepUnknown(stored, known, changed json.RawMessage) json.RawMessage {
 		return changed
 	}
 	for name, value := range was {
-		switch {
+		switch name := spelling(name, kept, now); {
 		case kept[name] == nil && now[name] == nil:
 			now[name] = value
 		case kept[name] != nil && now[name] != nil:
@@ -177,6 +178,22 @@ func keepUnknown(stored, known, changed json.RawMessage) json.RawMessage {
 	}
 	merged, _ := json.Marshal(now) // every value has just been parsed
 	return merged
+}
+
+// spelling returns the name that a stored field has in the objects. Decoding ignores case, so the old value under the
+// other version's spelling could replace the new one.
+func spelling(name string, objects ...map[string]json.RawMessage) string {
+	for _, object := range objects {
+		if object[name] != nil {
+			return name
+		}
+		for other := range object {
+			if strings.EqualFold(name, other) {
+				return other
+			}
+		}
+	}
+	return name
 }
 
 // catch turns a panic of the application's code into an error, so that it counts as a failed attempt of the flow.

@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/engine/flowstate"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/flowstore"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -20,11 +22,14 @@ import (
 // Subscription returns the handler of the definition's replies, deadlines and awaited events. Give it to
 // [mesh.Mesh.Handle] in at least one process. db is the database in which the flows start, as for [outbox.Once].
 //
-// It subscribes to the awaited topics from their oldest events, so a flow may start before the handler first runs.
-// While the database fails, it postpones its events. Mistakes in the definition are reported by [mesh.Mesh.Run].
+// It subscribes to the awaited topics from the start of its oldest open flow, so a flow may start before the handler
+// first runs. While the database fails, it postpones its events. [mesh.Mesh.Run] reports mistakes in the definition.
 func (d Definition[S]) Subscription(db outbox.Beginner) mesh.Subscription {
 	h := &handler[S, pgx.Tx]{done: d.Done, undone: d.Undone}
 	h.open = func(tx pgx.Tx) (flowstore.Tx, error) { return flowstore.Pgx(d.schema(), tx) }
+	if pool, ok := db.(*pgxpool.Pool); ok { // any other db may be one connection, which a handler is using
+		h.pool = anydriver.PgxQuerier{DB: pool}
+	}
 	sub := h.bind(d, d.schema().OnceRaw(db, flowstate.Consumer(d.Name), mesh.AnyType, h.handle))
 	if d.DoneSQL != nil && d.Done == nil || d.UndoneSQL != nil && d.Undone == nil {
 		return sub.Invalid(fmt.Errorf("flow: definition %q has DoneSQL or UndoneSQL: use SubscriptionSQL, or set Done and Undone", d.Name))
@@ -34,7 +39,7 @@ func (d Definition[S]) Subscription(db outbox.Beginner) mesh.Subscription {
 
 // SubscriptionSQL is [Definition.Subscription] for database/sql. It calls DoneSQL and UndoneSQL.
 func (d Definition[S]) SubscriptionSQL(db *sql.DB) mesh.Subscription {
-	h := &handler[S, *sql.Tx]{done: d.DoneSQL, undone: d.UndoneSQL}
+	h := &handler[S, *sql.Tx]{done: d.DoneSQL, undone: d.UndoneSQL, pool: anydriver.SQL{DB: db}}
 	h.open = func(tx *sql.Tx) (flowstore.Tx, error) { return flowstore.SQL(d.schema(), tx) }
 	sub := h.bind(d, d.schema().OnceRawSQL(db, flowstate.Consumer(d.Name), mesh.AnyType, h.handle))
 	if d.Done != nil && d.DoneSQL == nil || d.Undone != nil && d.UndoneSQL == nil {
@@ -46,6 +51,7 @@ func (d Definition[S]) SubscriptionSQL(db *sql.DB) mesh.Subscription {
 // A handler takes events of any type, so that it also keeps those for a step that only another process knows.
 type handler[S, Tx any] struct {
 	def          *flowstate.Definition
+	pool         anydriver.Querier // optional
 	open         func(Tx) (flowstore.Tx, error)
 	done, undone func(context.Context, Tx, Flow[S]) error
 }
@@ -57,12 +63,34 @@ func (h *handler[S, Tx]) bind(d Definition[S], sub mesh.Subscription) mesh.Subsc
 	}
 	sub = sub.Around(sibling.Only, neverFail)
 	sub.Title = "Runs the flows of " + d.Name
+	start := func(ctx context.Context) time.Time { return h.topicStart(ctx, d.schema()) }
 	for _, s := range h.def.Steps {
 		if s.Awaits != "" {
-			sub = sub.AlsoSubscribed(sibling.Only, flowstate.Consumer(d.Name), s.Awaits, mesh.FromOldest)
+			sub = sub.AlsoSubscribed(sibling.Only, flowstate.Consumer(d.Name), s.Awaits, start)
 		}
 	}
 	return sub
+}
+
+// clockSlack allows for differences between the clocks of the flows' database, the publishers' and this process.
+const clockSlack = 5 * time.Minute
+
+// topicStart returns where a first subscription begins. Earlier events would delay the awaited ones, and could be taken
+// for them. If the flows cannot be read, it returns the zero time: the oldest event.
+func (h *handler[S, Tx]) topicStart(ctx context.Context, schema outbox.Schema) time.Time {
+	if h.pool == nil {
+		return time.Time{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	switch oldest, err := flowstore.FindOldest(ctx, h.pool, schema, h.def.Name); {
+	case errors.Is(err, flowstore.ErrNotFound):
+		return time.Now().Add(-clockSlack)
+	case err != nil:
+		return time.Time{}
+	default:
+		return oldest.StartedAt.Add(-clockSlack)
+	}
 }
 
 // An attempt passes facts between neverFail and the handler, across outbox.Once.

@@ -16,6 +16,8 @@ import (
 type From struct {
 	Now  bool
 	Time time.Time
+	// Find, if set, supplies Time when the subscription binds. It is a pointer so that From stays comparable.
+	Find *func(context.Context) time.Time
 }
 
 func (f From) String() string {
@@ -55,7 +57,7 @@ func (g *subscriberRegistrar) register(ctx context.Context, s *Subscription) err
 		return nil
 	}
 	consumers := s.Consumers()
-	g.enqueue(s, consumers)
+	g.enqueue(findStarts(ctx, s.Topics), consumers)
 	select {
 	case g.turn <- struct{}{}:
 		defer func() { <-g.turn }()
@@ -84,11 +86,21 @@ func (g *subscriberRegistrar) register(ctx context.Context, s *Subscription) err
 	return nil
 }
 
-func (g *subscriberRegistrar) enqueue(s *Subscription, consumers []string) {
+func findStarts(ctx context.Context, topics map[Route]From) map[Route]From {
+	topics = maps.Clone(topics)
+	for r, from := range topics {
+		if from.Find != nil {
+			topics[r] = From{Time: (*from.Find)(ctx)}
+		}
+	}
+	return topics
+}
+
+func (g *subscriberRegistrar) enqueue(topics map[Route]From, consumers []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	wanted := map[string]map[string]subscribers.Topic{}
-	for r, from := range s.Topics {
+	for r, from := range topics {
 		if !slices.Contains(consumers, r.Consumer) {
 			continue
 		}

@@ -92,6 +92,14 @@ func Find(ctx context.Context, db anydriver.Querier, s outbox.Schema, definition
 	return readOne(ctx, db, s, `aggregate_id = $1 and definition = $2`, aggregateID, definition)
 }
 
+// FindOldest reads the oldest flow that may still need an event. As in [Store.List], the range on state selects the
+// index flow_state.
+func FindOldest(ctx context.Context, db anydriver.Querier, s outbox.Schema, definition string) (Row, error) {
+	return readOne(ctx, db, s, `id = (select id from (values ('running'), ('dead')) s (wanted), lateral (
+		select id from {{schema}}.flow where definition = $1 and state >= wanted and state <= wanted order by state, id limit 1) f
+		order by id limit 1)`, definition)
+}
+
 // Lock is [Find], and locks the row.
 func (tx Tx) Lock(ctx context.Context, definition, aggregateID string) (Row, error) {
 	return readOne(ctx, tx, tx.Schema, `aggregate_id = $1 and definition = $2 for update`, aggregateID, definition)

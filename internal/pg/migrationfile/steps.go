@@ -94,8 +94,9 @@ func (s Source) index(i Index, version int) step {
 
 // unfinished names, by version, the work that reverting the version would delete. outbox.MigrateDown refuses the same.
 var unfinished = map[int]struct{ table, condition, what string }{
-	1: {"outbox", "status in ('pending', 'dispatching', 'failed')", "unsettled events"},
-	3: {"saga", "outcome in ('running', 'aborting', 'dead')", "unfinished sagas"},
+	1:  {"outbox", "status in ('pending', 'dispatching', 'failed')", "unsettled events"},
+	3:  {"saga", "outcome in ('running', 'aborting', 'dead')", "unfinished sagas"},
+	24: {"flow", "state in ('running', 'undoing', 'dead')", "unfinished flows"},
 }
 
 // revert returns the SQL that reverts consecutive migrations, newest first.
