@@ -59,8 +59,8 @@ func TestSoakTraceOverThreeLargeOutboxes(t *testing.T) {
 	}
 	for _, path := range []string{"/trace/O-42", "/trace/O-42/tree"} {
 		var slowest time.Duration
-		for _, name := range names {
-			median, _ := timeRequests(servers[0], path+"?outbox="+name, 51, 0)
+		for i, name := range names {
+			median, _ := timeRequests(servers[i], path, 51, 0)
 			t.Logf("%s in %s: median %s", path, name, median)
 			slowest = max(slowest, median)
 		}
@@ -82,14 +82,14 @@ func TestSoakOverviewOfFiftyOutboxes(t *testing.T) {
 	for i := 1; i < outboxes; i++ {
 		database := pgtest.Pool(t, meshtest.Migrate)
 		cfg := database.Config()
-		cfg.MaxConns = 3 // all databases share one Postgres
+		cfg.MaxConns = 4 // all databases share one Postgres, whose connections leave none for their relays
 		database.Reset()
 		pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(pool.Close)
-		serve(t, meshtest.On(t, pool, first.env.NC), outboxNamed(fmt.Sprint("outbox-", i))).env.Relay(outbox.RelayConfig{})
+		serve(t, meshtest.On(t, pool, first.env.NC), outboxNamed(fmt.Sprint("outbox-", i)))
 	}
 	meshtest.Await(t, "all outboxes to answer", func() bool {
 		asked := decoded[client.Overview](first, "GET", "/overview?outbox=*", "").Asked
