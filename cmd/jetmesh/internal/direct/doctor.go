@@ -38,7 +38,7 @@ Exit codes: 0 no errors, 1 an error was found (with --strict, also a warning), 2
 or a setting is wrong.`,
 		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if s.Origins["outbox"] == "--outbox" {
+			if cmd.Flags().Changed("outbox") {
 				return doctorInOutbox(cmd.Context(), cmd.OutOrStdout(), s, strict)
 			}
 			if s.DatabaseURL == "" && s.NATSURL == "" {

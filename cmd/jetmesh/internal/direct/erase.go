@@ -33,8 +33,8 @@ With --all-outboxes or --outbox NAME, the admin servers erase, each in a job. Th
 but the admin server's, and a token with the permission outbox:aggregate:erase.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			action := client.EraseAction{AggregateType: args[0], AggregateId: args[1], SkipUnfinished: e.SkipUnfinished, DryRun: e.DryRun, Reason: e.Reason}
-			switch chosen := s.Origins["outbox"] == "--outbox"; { // a variable must not redirect an erasure
-			case chosen && (everywhere || s.Admin.Outbox == client.AllOutboxes):
+			switch chosen := cmd.Flags().Changed("outbox"); {
+			case chosen && (everywhere || s.Admin.Outbox == "" || s.Admin.Outbox == client.AllOutboxes):
 				return settings.NewUsageError(errors.New("give either --all-outboxes, or --outbox with one name"))
 			case everywhere:
 				return eraseInOutboxes(s, cmd, client.AllOutboxes, action, yes)
