@@ -32,7 +32,7 @@ var (
 )
 
 // SendGift has one flow for each order.
-var SendGift = flow.Definition[Gift]{Name: "send-gift", AggregateType: "order", Retention: time.Hour, Steps: []flow.Step[Gift]{
+var SendGift = flow.Definition[Gift]{Name: "send-gift", AggregateType: mall.OrderTopic.AggregateType, Retention: time.Hour, Steps: []flow.Step[Gift]{
 	flow.Ask(reserveSample, whole).Undo(returnSample),
 	flow.Ask(printCard, whole).Within(20 * time.Second).Undo(cancelCard).Apply(func(g *Gift, card string) { g.Card = card }),
 }}
