@@ -25,6 +25,16 @@ func openFlowShop(t *testing.T) (*meshtest.Env, *flowshop.Shop) {
 	return env, flowshop.Open(t, env)
 }
 
+// awaitText returns the first response of a path that contains text.
+func (s *server) awaitText(path, text string) (body []byte) {
+	s.t.Helper()
+	meshtest.Await(s.t, path+" to contain "+text, func() bool {
+		body = s.raw("GET", path, "", []string{"Authorization: Bearer " + s.token}).body
+		return strings.Contains(string(body), text)
+	})
+	return body
+}
+
 func TestFlowsAreListedShownAndTraced(t *testing.T) {
 	t.Parallel()
 	env, shop := openFlowShop(t)
@@ -123,7 +133,7 @@ func TestFlowsHideTheirData(t *testing.T) {
 	dead := shop.Dead("O-1")
 	s := serve(t, env, func(cfg *admin.Config) { cfg.HiddenFields = []string{"card"} })
 	for _, path := range []string{"/flows", "/flows/" + dead, "/trace/" + dead, "/overview"} {
-		if body := string(s.ask("GET", base+path, "").body); strings.Contains(body, flowshop.Card) || !strings.Contains(body, "the depot is closed") {
+		if body := string(s.awaitText(base+path, "the depot is closed")); strings.Contains(body, flowshop.Card) {
 			t.Errorf("%s: got %s; want the error without the card", path, body)
 		}
 	}
@@ -147,8 +157,10 @@ func TestStuckFlowsAreReported(t *testing.T) {
 	shop.Stall(stalled)
 	shop.Delay(overdue)
 	s := serve(t, env)
-	causes := answer[client.Overview](t, s.ask("GET", base+"/overview", "")).Causes
-	findings := answer[client.DoctorReport](t, s.ask("GET", base+"/doctor", "")).Findings
+	// All three give up on a Postgres that is slow for a moment.
+	causes := decode[client.Overview](t, s.awaitText(base+"/overview", "flow_dead")).Causes
+	findings := decode[client.DoctorReport](t, s.awaitText(base+"/doctor", "flows.dead")).Findings
+	metrics := string(s.awaitText("/metrics", "jetmesh_flows_open{"))
 	for _, want := range []struct{ condition, id, text, finding string }{
 		{"dead", dead, "2 flows of ship-order are dead.", "undo_refused"},
 		{"stalled", stalled, "1 flow of ship-order is stalled.", "no process knows step payment.collect"},
@@ -168,7 +180,6 @@ func TestStuckFlowsAreReported(t *testing.T) {
 			t.Errorf("%s: got %+v; want %s last", want.condition, page.Items, want.id)
 		}
 	}
-	metrics := string(s.raw("GET", "/metrics", "", nil).body)
 	for _, want := range []string{
 		`jetmesh_flows_open{flow="ship-order",schema="mesh",state="dead"} 2`, `jetmesh_flows_open{flow="ship-order",schema="mesh",state="running"} 3`,
 		`jetmesh_flows_stuck{flow="ship-order",reason="overdue",schema="mesh"} 1`, `jetmesh_flows_stuck{flow="ship-order",reason="stalled",schema="mesh"} 1`,

@@ -104,7 +104,11 @@ func TestFlowsAreOperated(t *testing.T) {
 	}
 	o.expect(exitOK, "running at payment.collect, for ", "", "sagas show "+waiting)
 	o.expect(exitOK, "payment.collect was refused: no funds", "", "sagas show "+retried)
-	if shown := answers[client.FlowDetail](o, exitOK, "sagas show "+retried); len(shown) != 1 || shown[0].State != client.FlowDead {
+	type flowDocument struct {
+		client.FlowDetail
+		ETag string `json:"etag"`
+	}
+	if shown := answers[flowDocument](o, exitOK, "sagas show "+retried); len(shown) != 1 || shown[0].State != client.FlowDead {
 		t.Errorf("want the dead flow as JSON, got %+v", shown)
 	}
 	o.expect(exitOK, "flow ship-order: stock.reserve succeeded", "", "trace O-1")

@@ -20,7 +20,6 @@ var retiredWords = map[string]string{
 	`common life|its (whole )?life\b`:                      "Timeline",
 	`not alone\?`:                                          "Similar failures",
 	`way of an event`:                                      "Pipeline",
-	`[\d})] flows?\b`:                                      "8 healthy",
 	`none works`:                                           "No active relay",
 	`all like these`:                                       "Select all matching",
 	`\} fails: `:                                           "TYPE is failing in CONSUMER",
