@@ -150,7 +150,7 @@ func TestTreeShowsEveryKindOfStep(t *testing.T) {
 	if _, err := env.Pool.Exec(t.Context(), `delete from mesh.outbox where consumer = 'ledger'`); err != nil {
 		t.Fatal(err)
 	}
-	want[slices.Index(want, "....ledger handled")] = "....ledger purged"
+	want[slices.Index(want, "....ledger handled")] = "....ledger erased"
 	s.awaitTree("/trace/O-1/tree", want...)
 }
 
