@@ -16,6 +16,7 @@ type server struct {
 	env   *meshtest.Env
 	admin *admin.Admin
 	base  string
+	stop  func() // ends its background work, and its answers to other admin servers
 }
 
 func serve(t *testing.T, env *meshtest.Env, change ...func(*admin.Config)) *server {
@@ -37,9 +38,9 @@ func serve(t *testing.T, env *meshtest.Env, change ...func(*admin.Config)) *serv
 	if err != nil {
 		t.Fatal(err)
 	}
-	env.Run("admin", a.Run)
+	stop := env.Run("admin", a.Run)
 	env.Run("admin's socket", func(ctx context.Context) error { return a.Serve(ctx, l) })
-	return &server{env: env, admin: a, base: "http://" + l.Addr().String()}
+	return &server{env: env, admin: a, base: "http://" + l.Addr().String(), stop: stop}
 }
 
 // token makes one with these permissions.

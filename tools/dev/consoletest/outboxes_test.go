@@ -1,0 +1,129 @@
+package consoletest
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+
+	"jetmesh/admin"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// twoOutboxes starts the outboxes shop and billing on one NATS. Tests open only the console of shop.
+func twoOutboxes(t *testing.T) (shop, billing *server) {
+	t.Helper()
+	start := func(name string, env *meshtest.Env) *server {
+		env.Relay(outbox.RelayConfig{})
+		return serve(t, env, func(c *admin.Config) { c.OutboxName = name })
+	}
+	shop = start("shop", meshtest.New(t))
+	return shop, start("billing", meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), shop.env.NC))
+}
+
+// openWithSwitch opens a page once its server lists both outboxes. A console reads that list only twice a minute.
+func (b *tab) openWithSwitch(path string) {
+	b.t.Helper()
+	b.open("/console.css")
+	b.await("two running outboxes", func() bool {
+		return eval[bool](b, `fetch('/api/v1/admin/outbox/outboxes').then((r) => r.json()).
+			then((list) => list.items?.filter((o) => o.admin === 'running').length === 2)`)
+	})
+	b.open(path)
+	b.run(chromedp.WaitVisible(chromedp.CSS(".switch select")))
+}
+
+func (b *tab) chooseOutbox(name string) {
+	b.t.Helper()
+	eval[bool](b, `(() => { const s = document.querySelector('.switch select'); s.value = %s
+		return s.dispatchEvent(new Event('change', { bubbles: true })) })()`, name)
+}
+
+func (b *tab) awaitAddress(want string) {
+	b.t.Helper()
+	b.await("the address "+want, func() bool { return b.address() == want })
+}
+
+func TestConsoleOperatesAnotherOutbox(t *testing.T) {
+	t.Parallel()
+	shop, billing := twoOutboxes(t)
+	var mail mailServer
+	shop.env.Handle(mesh.OnRaw("mail", "receipt.requested", mail.send))
+	shop.env.Write(meshtest.Event("archive"))
+	var id string
+	for _, w := range billing.env.Write(receipt(1, 1), receipt(2, 1)) {
+		id = w.Row.ID
+	}
+	billing.env.AwaitCount(outbox.StatusFailed, 2)
+
+	b := newTab(t, shop.base, desk)
+	b.openWithSwitch("/events?consumer=mail")
+	b.sees("No events match this filter")
+	b.press("Search all outboxes")
+	b.sees("O-70001")
+	b.chooseOutbox("billing")
+	b.awaitAddress("/events?outbox=billing&consumer=mail")
+	b.sees("This list shows the outbox billing")
+	b.sees("O-70002")
+
+	b.open("/events/" + id)
+	b.awaitAddress("/events/" + id + "?outbox=billing")
+	b.sees("smtp: 451")
+	b.open("/find?id=O-70002")
+	b.awaitAddress("/events/" + id + "?outbox=billing")
+
+	b.open("/?outbox=typo")
+	b.sees("Go to the overview")
+	b.open("/")
+	b.sees("2 of 2 answered")
+	b.press("Review and replay")
+	b.press("Replay all…")
+	b.sees("Counted in the outbox billing")
+	mail.back.Store(true)
+	b.confirm("Replay 2")
+	b.sees("Replayed 2 events")
+	billing.env.AwaitCount(outbox.StatusDispatched, 2)
+}
+
+func TestPartialAnswersNameTheMissingOutbox(t *testing.T) {
+	t.Parallel()
+	shop, billing := twoOutboxes(t)
+	shop.env.Write(receipt(1, 1))
+	id := billing.env.Write(receipt(1, 1))[0].Row.ID
+	b := newTab(t, shop.base, phone)
+	b.openWithSwitch("/find?id=O-70001")
+	b.sees("2 records")
+
+	billing.stop()
+	for _, path := range []string{"/find?id=O-70001", "/", "/doctor", "/events?outbox=*"} {
+		b.open(path)
+		b.sees("Incomplete: billing did not answer")
+	}
+	b.open("/events/" + id)
+	b.sees("billing did not answer")
+	b.open("/events?outbox=billing")
+	b.sees("Go to the overview")
+}
+
+// A slow machine only spreads the requests further.
+func TestConsoleRefreshesOnceASecond(t *testing.T) {
+	t.Parallel()
+	shop, _ := twoOutboxes(t)
+	b := newTab(t, shop.base, desk)
+	b.openWithSwitch("/")
+	var starts []float64 // of repeated requests, in milliseconds
+	b.await("five refreshes", func() bool {
+		starts = eval[[]float64](b, `performance.getEntriesByType('resource').
+			filter((r, i, all) => all.findIndex((first) => first.name === r.name) < i).map((r) => r.startTime)`)
+		return len(starts) >= 5
+	})
+	slices.Sort(starts)
+	for i := range starts[2:] {
+		if starts[i+2]-starts[i] < 1000 {
+			t.Fatalf("refreshes began at %.0f ms, want no three within a second", starts)
+		}
+	}
+}
