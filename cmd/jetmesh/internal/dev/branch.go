@@ -16,6 +16,7 @@ import (
 // A branch is a further service of the demo, with its own outbox, relay and admin server. That server has no address:
 // dev's own admin server reaches it over NATS.
 type branch struct {
+	name     string
 	store    backoffice.Store
 	handlers *mesh.Mesh
 	relay    *outbox.Relay
@@ -39,7 +40,7 @@ func (d *dev) addBranch(ctx context.Context, name string, handlers func(backoffi
 		return err
 	}
 	d.onStop(func() error { pool.Close(); return nil })
-	b := &branch{store: backoffice.Store{DB: pool, Schema: outbox.Schema(s.Schema)}}
+	b := &branch{name: name, store: backoffice.Store{DB: pool, Schema: outbox.Schema(s.Schema)}}
 	if err := migrate(ctx, pool, b.store.Schema); err != nil {
 		return err
 	}
@@ -70,7 +71,7 @@ func (d *dev) createDatabase(ctx context.Context, name string) error {
 // addBranchAdmins gives each branch an admin server with the settings of dev's own.
 func (d *dev) addBranchAdmins(cfg admin.Config) (err error) {
 	for _, b := range d.branches {
-		cfg.DB, cfg.Schema, cfg.Gatherer, cfg.ConsoleURL = b.store.DB, b.store.Schema, nil, ""
+		cfg.OutboxName, cfg.DB, cfg.Schema, cfg.Gatherer, cfg.ConsoleURL = b.name, b.store.DB, b.store.Schema, nil, ""
 		if cfg.Mesh, err = mesh.New(d.adminConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 			return err
 		}
