@@ -27,7 +27,7 @@ func twoOutboxes(t *testing.T) (shop, billing *server) {
 // openWithSwitch opens a page once its server lists both outboxes. A console reads that list only twice a minute.
 func (b *tab) openWithSwitch(path string) {
 	b.t.Helper()
-	b.open("/console.css")
+	b.open(path)
 	b.await("two running outboxes", func() bool {
 		return eval[bool](b, `fetch('/api/v1/admin/outbox/outboxes').then((r) => r.json()).
 			then((list) => list.items?.filter((o) => o.admin === 'running').length === 2)`)
@@ -65,7 +65,7 @@ func TestConsoleOperatesAnotherOutbox(t *testing.T) {
 	b.press("Search all outboxes")
 	b.sees("O-70001")
 	b.chooseOutbox("billing")
-	b.awaitAddress("/events?outbox=billing&consumer=mail")
+	b.awaitAddress("/events?consumer=mail&outbox=billing")
 	b.sees("This list shows the outbox billing")
 	b.sees("O-70002")
 

@@ -23,7 +23,8 @@ const levels: readonly { level: Finding['level']; title: string; shape: Shape }[
 export function Doctor(): JSX.Element {
   const all = wholeMesh.value;
   const live = useLive(`doctor ${String(all)}`, (signal) => ask(api.GET('/api/v1/admin/outbox/doctor', { signal, ...(all && everywhere()) })), { every: (r) => (r.running ? 1 : unanswered(r.asked).length > 0 ? 10 : 30) * second });
-  const report = live.value;
+  const starting = live.value?.running && !live.value.asOf; // no outbox has finished its first checks, so none is missing yet
+  const report = starting ? undefined : live.value;
   const title = report?.asOf ? verdict(report) : live.error ? 'Doctor' : 'Running checks…';
   const worst = levels.find(({ level }) => report?.findings.some((f) => f.level === level) || (level === 'warning' && unanswered(report?.asked).length > 0));
   const text = report?.asOf && `Checked ${span(now.value - Date.parse(report.asOf))} ago, with ${all ? "each admin server's" : "the admin server's"} Postgres and NATS users.${report.running ? ' Checking again…' : ''}`;
@@ -32,7 +33,7 @@ export function Doctor(): JSX.Element {
       <Head tab="Doctor" title={<span role="status">{title}</span>} text={text} shape={worst?.shape} live={live} />
       <OnlyOne />
       <Unanswered of={report?.asked} brief />
-      <Part live={live} what="the findings" rows={8}>{({ findings }) => levels.map(({ level, title, shape }) => {
+      <Part live={live} what="the findings" rows={8}>{({ findings }) => !starting && levels.map(({ level, title, shape }) => {
         const found = findings.filter((f) => f.level === level);
         return found.length > 0 && (
           <section key={level} class="sec" aria-labelledby={level}>

@@ -4,7 +4,6 @@ import { type Asked, findOutbox } from '../../api/outboxes';
 import { type Shape, Sign } from '../../parts/icon';
 import { whyUnanswered } from '../../parts/outboxes';
 import { link } from '../../router';
-import { count } from '../../words';
 
 interface Look { shape: Shape; text: string; rank: number }
 
@@ -14,7 +13,7 @@ function lookOf(o: Asked): Look {
   if (!o.answered) return { shape: 'pending', text: whyUnanswered(o), rank: 0 };
   if (o.state === 'away') return { shape: 'dead', text: 'a server is down', rank: 1 };
   if (findOutbox(o.name)?.relay === 'silent') return { shape: 'dead', text: 'no active relay', rank: 1 };
-  if (o.problems) return { shape: 'dead', text: count(o.problems, 'problem'), rank: 2 };
+  if (o.problems) return { shape: 'dead', text: 'needs attention', rank: 2 };
   return o.state === 'retrying' ? { shape: 'failed', text: 'retrying', rank: 3 } : { shape: 'done', text: 'ok', rank: 4 };
 }
 
