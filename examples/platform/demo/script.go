@@ -50,6 +50,7 @@ var States = []State{
 	state("a saga is being undone", "sagas ls --outcome aborting", `place-order`),
 	state("sagas were undone", "sagas ls --outcome compensated", `place-order`),
 	state("a saga could not be undone", "sagas ls --outcome dead", `place-order`),
+	state("a flow timed out, and was undone", "sagas flows --state undone", `send-gift .*timed out`),
 	state("a partner receives webhooks", "webhooks ls", `Tea Times +yes .*-$`),
 	state("a partner is down", "webhooks ls", `Tea Times +yes .*Z$`),
 	state("an endpoint is disabled since its partner has closed", "webhooks ls", `Closed Shop +no`),
