@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/overview"
 	"jetmesh/admin/internal/peers"
+	"jetmesh/admin/internal/snapshot"
 )
 
 const viewRelays = "outbox:relay:view"
@@ -39,6 +40,18 @@ func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Ou
 		merged.Causes = append(merged.Causes, causes...)
 	}
 	overview.ConcludeMerged(&merged)
+	var slow []string // the first answer's servers are in the verdict already
+	for _, p := range found[1:] {
+		if hasSlowPostgres(p.body) {
+			slow = append(slow, p.Outbox.Name)
+		}
+	}
+	if len(slow) > 0 {
+		if merged.State == "ok" {
+			merged.State, merged.Verdict = "retrying", "No problem was found."
+		}
+		merged.Verdict += " Postgres is slow in " + firstFew(slow) + ", so figures may be out of date."
+	}
 	if missing := all.unanswered(); len(missing) > 0 {
 		if merged.State == "ok" || merged.State == "retrying" {
 			merged.State, merged.Verdict = "retrying", "No problem needs attention in the outboxes that answered."
@@ -115,10 +128,15 @@ func stateOf(p part[client.Overview], causes []client.Cause) string {
 		return "away"
 	case slices.ContainsFunc(causes, func(c client.Cause) bool { return c.NeedsPerson }):
 		return "attention"
-	case len(causes) > 0:
+	case len(causes) > 0, hasSlowPostgres(p.body):
 		return "retrying"
 	}
 	return "ok"
+}
+
+// hasSlowPostgres reports whether an overview has old figures, which no cause shows.
+func hasSlowPostgres(o *client.Overview) bool {
+	return slices.ContainsFunc(o.Servers, func(s client.ServerState) bool { return s.Slow && s.Name == snapshot.PostgresServer })
 }
 
 var shellSafe = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)

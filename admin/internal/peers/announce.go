@@ -3,6 +3,8 @@ package peers
 import (
 	"context"
 	"encoding/json"
+	"maps"
+	"slices"
 	"time"
 
 	"jetmesh/admin/internal/bucket"
@@ -25,6 +27,12 @@ func (p *Peers) ownEntry(entries map[string]entry) entry {
 	stored, found := entries[e.Source]
 	if found {
 		return stored
+	}
+	if e.Source == "" && e.Name != "" { // Postgres has not answered yet, so only the chosen name identifies the outbox
+		same := slices.DeleteFunc(slices.Collect(maps.Values(entries)), func(other entry) bool { return other.Name != e.Name || other.Database != e.Database })
+		if len(same) == 1 {
+			return same[0]
+		}
 	}
 	e.Since = claimedSince(e, entries)
 	return e
@@ -57,8 +65,11 @@ func (a *announcer) step(ctx context.Context, l *listener) error {
 	}
 	id, err := a.connect(ctx, l)
 	closeOnce(p.listening)
-	if err != nil || id.Unadopted() { // a copy's rows still belong to its original
+	if err != nil {
 		return err
+	}
+	if id.Unadopted() { // a copy's rows still belong to its original, for which this server may have answered so far
+		return l.answerFor(ctx)
 	}
 	all := id.All()
 	// Callers may still know the outbox by its location, the last id, which it had until its first relay started.

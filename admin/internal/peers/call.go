@@ -207,7 +207,7 @@ func (p *Peers) unanswered(o client.OutboxInfo, err error) Answer {
 	switch {
 	case errors.Is(err, errNoServer):
 		a.Outbox.Admin = p.directory.adminState(o.Source)
-		a.Reason, a.Detail = client.OutboxNoAdmin, "no admin server runs: start `jetmesh serve` with the role admin on its database"
+		a.Reason, a.Detail = client.OutboxNoAdmin, "no admin server runs: start `jetmesh serve` with the role admin on its database. If one runs, check its Postgres"
 		switch a.Outbox.Admin {
 		case client.OutboxAdminOutdated:
 			a.Reason, a.Detail = client.OutboxOutdated, "its admin server is of an earlier release: upgrade it, or use its own console"

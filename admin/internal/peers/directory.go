@@ -133,7 +133,7 @@ func (p *Peers) awaitDirectory(ctx context.Context) bool {
 			}
 		}
 	}
-	return isClosed(p.directory.loaded)
+	return isClosed(p.directory.loaded) && !p.relays.blind()
 }
 
 func (d *directory) entry(source string) (e entry, found bool) {

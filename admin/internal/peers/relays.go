@@ -30,6 +30,7 @@ type relayWatch struct {
 	relays      map[string]relay // by source id; replaced, never changed
 	sampledAt   time.Time
 	silentAfter time.Duration
+	listed      bool // a sample has succeeded
 }
 
 type relay struct {
@@ -53,6 +54,13 @@ func (w *relayWatch) states() map[string]relay {
 	return w.relays
 }
 
+// blind reports whether all samples so far have failed, so that outboxes without an admin server are unknown.
+func (w *relayWatch) blind() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.listed && !w.sampledAt.IsZero()
+}
+
 // hurry asks for a sample unless the last one is recent.
 func (w *relayWatch) hurry() {
 	w.mu.Lock()
@@ -64,11 +72,15 @@ func (w *relayWatch) hurry() {
 
 func (p *Peers) watchRelays(ctx context.Context) {
 	for {
+		interval := sampleInterval
+		if p.relays.blind() {
+			interval = hurriedSamples
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-p.relays.wake:
-		case <-time.After(sampleInterval):
+		case <-time.After(interval):
 		}
 		p.relays.sample(ctx, p)
 		closeOnce(p.relays.sampled)
@@ -116,7 +128,7 @@ func (w *relayWatch) sample(ctx context.Context, p *Peers) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.relays, w.sampledAt = relays, now
+	w.relays, w.sampledAt, w.listed = relays, now, w.listed || err == nil
 }
 
 // after returns the relay's state after a sample. A busy relay may have no pull request open, but it makes progress.

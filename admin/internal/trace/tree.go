@@ -84,6 +84,7 @@ func latest(traces map[string]time.Time) (ids []string) {
 
 func nothingFound(id string, unsearched []string) error {
 	if len(unsearched) > 0 {
+		unsearched = slices.Compact(slices.Sorted(slices.Values(unsearched)))
 		return fmt.Errorf("%w: nothing was found, and these could not be searched: %s", problem.ErrUnavailable, strings.Join(unsearched, ", "))
 	}
 	return fmt.Errorf("%w: no event or command that the token may see has the id, key, aggregate id or trace id %.300q", problem.ErrNotFound, id)

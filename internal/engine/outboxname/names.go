@@ -30,7 +30,8 @@ func Unique(entries map[string]Entry) map[string]string {
 		return cmp.Or(rank(a)-rank(b), a.Since.Compare(b.Since), strings.Compare(a.Source, b.Source))
 	}) {
 		wanted := e.WantedName()
-		short := e.Source[max(len(e.Source)-6, 0):] // the start of an id may be a timestamp
+		// The start of an id may be a timestamp. A server that has not reached its database has no id.
+		short := cmp.Or(e.Source[max(len(e.Source)-6, 0):], "unknown")
 		candidates := []string{wanted, wanted + "-" + short, wanted + "-" + e.Source}
 		if wanted == "" {
 			candidates = []string{"outbox-" + short, "outbox-" + e.Source}
