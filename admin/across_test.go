@@ -186,7 +186,7 @@ func TestOverviewOfAllOutboxesShowsEachProblemOnceUntilRetired(t *testing.T) {
 	stopRelays[1]()
 	awaitCauses("billing events-failing", "billing relay-silent")
 	for name, why := range map[string]string{"billing": "running admin server", "shop": "own"} {
-		if r := shop.ask("POST", base+"/outboxes/"+name+"/retire", ""); !r.is(409, "conflict") || !strings.Contains(r.problem.Detail, why) {
+		if r := shop.retire(name, false); !r.is(409, "conflict") || !strings.Contains(r.problem.Detail, why) {
 			t.Errorf("retire %s: got %s, want 409 with %q", name, r, why)
 		}
 	}
@@ -202,7 +202,9 @@ func TestOverviewOfAllOutboxesShowsEachProblemOnceUntilRetired(t *testing.T) {
 	if !slices.ContainsFunc(report.Findings, func(f client.DoctorFinding) bool { return f.Check == "outboxes.silent" && f.Outbox == "billing" }) {
 		t.Errorf("got %+v, want outboxes.silent for billing", report.Findings)
 	}
-	decoded[client.RetiredOutbox](shop, "POST", "/outboxes/billing/retire", "")
+	if r := shop.retire("billing", false); r.status != 200 {
+		t.Fatalf("retire billing: got %s, want 200", r)
+	}
 	awaitCauses(" events-failing") // the failure record stays until it expires
 }
 

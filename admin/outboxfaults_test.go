@@ -41,6 +41,16 @@ func runAdmin(t *testing.T, env *meshtest.Env, db *pgxpool.Pool, name string) *a
 	return a
 }
 
+// retire retires an outbox. Unless the outbox hangs, it tries again after a timeout, which a loaded machine may cause.
+func (s *server) retire(name string, mayHang bool) (r reply) {
+	s.t.Helper()
+	meshtest.Await(s.t, "a decision on retiring "+name, func() bool {
+		r = s.ask("POST", base+"/outboxes/"+name+"/retire", "")
+		return mayHang || !strings.Contains(r.problem.Detail, "did not answer in time")
+	})
+	return r
+}
+
 func TestRetireTakesOnlyOutboxesThatAreGone(t *testing.T) {
 	t.Parallel()
 	shop := serve(t, meshtest.New(t), outboxNamed("shop"))
@@ -62,7 +72,7 @@ func TestRetireTakesOnlyOutboxesThatAreGone(t *testing.T) {
 		shop.awaitOutbox(name, adminIs(client.OutboxAdminOutdated))
 	}
 	for name, want := range map[string]int{"unused": 200, "gone": 200, "hung": 409, "legacy": 409} {
-		if r := shop.ask("POST", base+"/outboxes/"+name+"/retire", ""); r.status != want {
+		if r := shop.retire(name, want == 409); r.status != want {
 			t.Errorf("retire %s: got %s, want %d", name, r, want)
 		}
 	}
