@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/topology"
+	"jetmesh/internal/jsonx/shape"
 )
 
 // An engine holds the layers of a mesh, for relays, command executors, webhooks and the admin API. Its few methods need
@@ -87,6 +88,40 @@ func (s Subscription) InDatabase(_ sibling.Key, db sibling.Database) Subscriptio
 	for r := range s.routes {
 		s.databases[r] = db
 	}
+	return s
+}
+
+// Shapes is for internal use: other modules cannot name its argument's type. It derives what the handlers of s read, and
+// what a flow or its participant writes.
+func (s Subscription) Shapes(sibling.Key) (readers []shape.Reader, writers []shape.Writer) {
+	for route := range s.routes {
+		r := shape.Reader{Type: route.EventType, Consumer: route.Consumer}
+		switch {
+		case s.reads == nil:
+			r.Unknown = shape.Raw
+		case s.codec:
+			r.Unknown = shape.Codec
+		default:
+			r.Shape, r.RefuseUnknown, r.RequireFields = shape.OfReader(s.reads), s.Payloads.RefuseUnknown, s.Payloads.RequireFields
+			if s.Payloads.Upcast != nil {
+				r.Unknown = shape.Upcast
+			}
+		}
+		readers = append(readers, r)
+	}
+	if s.addShapes != nil {
+		readers, writers = s.addShapes(readers)
+	}
+	for i := range readers {
+		readers[i].Subscription, readers[i].Tap = s.Name, s.tap
+	}
+	return readers, writers
+}
+
+// WithShapes is for package flow: other modules cannot name its first argument's type. fn gets the readers of the
+// handlers, and returns the result of [Subscription.Shapes].
+func (s Subscription) WithShapes(_ sibling.Key, fn func([]shape.Reader) ([]shape.Reader, []shape.Writer)) Subscription {
+	s.addShapes = fn
 	return s
 }
 

@@ -3,12 +3,14 @@ package mesh
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsonx/shape"
 )
 
 // A Subscription runs handlers for the events of one or more consumers, which it owns:
@@ -68,6 +70,11 @@ type Subscription struct {
 
 	databases map[consume.Route]sibling.Database // databases of the handlers made with outbox.Once
 	topics    map[consume.Route]consume.From     // where each handler made with Subscribe starts in its topic
+
+	reads reflect.Type // the type of a typed handler's payload
+
+	// addShapes changes the readers and writers of a flow's subscription, whose handler hides their types.
+	addShapes func([]shape.Reader) ([]shape.Reader, []shape.Writer)
 }
 
 // On makes a subscription with one handler for one event type of a consumer. The payload
@@ -98,7 +105,7 @@ func onDecoded[T any](consumer, eventType string, fn func(context.Context, Deliv
 		}
 		return fn(ctx, d)
 	})
-	s.typed = true
+	s.typed, s.reads = true, reflect.TypeFor[T]()
 	return s
 }
 

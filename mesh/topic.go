@@ -4,12 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"time"
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/jsonx/shape"
 )
 
 // A Topic declares an event type and its payload once, for the service that publishes it and for all that subscribe:
@@ -74,6 +76,17 @@ func (t Topic[T]) decode(rules *Payloads, e *Event, into *T) error {
 		return err
 	}
 	return t.Codec.decode(payload, into)
+}
+
+// Shape is for package contracttest: other modules cannot name its argument's type.
+func (t Topic[T]) Shape(sibling.Key) shape.Writer {
+	w := shape.Writer{Type: t.Type, AggregateType: t.AggregateType}
+	if t.Codec != nil {
+		w.ContentType, w.Unknown = t.Codec.contentType, shape.Codec
+	} else {
+		w.Shape = shape.OfWriter(reflect.TypeFor[T]())
+	}
+	return w
 }
 
 // OnTopic is [On] with a declaration, whose codec decodes the payload. It handles the events that are written for the

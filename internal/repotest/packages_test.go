@@ -11,6 +11,7 @@ var packages = []string{
 	"internal/setting",
 	"internal/jsonx/jsonfields",
 	"internal/jsonx/jsonscan",
+	"internal/jsonx/shape",
 	"internal/obs/errorgroup",
 	"internal/obs/logging",
 	"internal/obs/measure",

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/flowstore"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -54,13 +55,13 @@ var ErrReplyLater = errors.New("flow: the reply follows later")
 // retried as usual, while the flow waits for its deadline. See also [ErrReplyLater].
 func (r Request[Q, R]) Handle(db outbox.Beginner, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Q]) (R, error)) mesh.Subscription {
 	s := cmp.Or(r.Schema, outbox.DefaultSchema)
-	return outbox.OnceIn(s, db, r.Consumer, r.Type, participate(s, false, flowstore.Pgx, fn))
+	return outbox.OnceIn(s, db, r.Consumer, r.Type, participate(s, false, flowstore.Pgx, fn)).WithShapes(sibling.Only, r.shapes)
 }
 
 // HandleSQL is [Request.Handle] for database/sql.
 func (r Request[Q, R]) HandleSQL(db *sql.DB, fn func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[Q]) (R, error)) mesh.Subscription {
 	s := cmp.Or(r.Schema, outbox.DefaultSchema)
-	return outbox.OnceSQLIn(s, db, r.Consumer, r.Type, participate(s, false, openSQL, fn))
+	return outbox.OnceSQLIn(s, db, r.Consumer, r.Type, participate(s, false, openSQL, fn)).WithShapes(sibling.Only, r.shapes)
 }
 
 // Handle makes the participant's subscription for the undo. fn runs once, and only if the request had its effect; the

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/jsonx/shape"
 	"jetmesh/mesh"
 )
 
@@ -21,6 +22,7 @@ const (
 // A Step is a step of a flow whose data has the type S. Make one with [Ask] or [Await].
 type Step[S any] interface {
 	define(*S) (flowstate.StepDefinition, error)
+	shapes(consumer string) ([]shape.Reader, []shape.Writer)
 }
 
 // An AskStep sends a request of type Q, and waits for a reply of type R. Its methods return changed copies.

@@ -61,7 +61,7 @@ func (h *handler[S, Tx]) bind(d Definition[S], sub mesh.Subscription) mesh.Subsc
 	if h.def, err = d.compile(); err != nil {
 		return sub.Invalid(err)
 	}
-	sub = sub.Around(sibling.Only, neverFail)
+	sub = sub.Around(sibling.Only, neverFail).WithShapes(sibling.Only, d.shapes)
 	sub.Title = "Runs the flows of " + d.Name
 	start := func(ctx context.Context) time.Time { return h.topicStart(ctx, d.schema()) }
 	for _, s := range h.def.Steps {

@@ -1,0 +1,40 @@
+package jsonfields
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// A Field is a struct field that encoding/json writes and reads, possibly promoted from an embedded struct.
+type Field struct {
+	Name                string
+	Type                reflect.Type
+	OmitEmpty, OmitZero bool
+	Quoted              bool // the tag has the option ",string", and it applies to the type
+	Indirect            bool // behind an embedded pointer, so it is not written while that is nil
+	Unsettable          bool // behind an unexported embedded pointer, so decoding it fails
+}
+
+// Of lists a struct's fields in declaration order.
+func Of(t reflect.Type) (fields []Field) {
+	for _, f := range fieldsOf(t) {
+		out := Field{Name: f.name, Type: f.typ}
+		for i := range f.index {
+			sf := t.FieldByIndex(f.index[:i+1])
+			if sf.Type.Kind() == reflect.Pointer {
+				out.Indirect = out.Indirect || i < len(f.index)-1
+				out.Unsettable = out.Unsettable || !sf.IsExported()
+			}
+		}
+		options := strings.Split(t.FieldByIndex(f.index).Tag.Get("json"), ",")[1:]
+		out.OmitEmpty, out.OmitZero = slices.Contains(options, "omitempty"), slices.Contains(options, "omitzero")
+		kind := f.typ.Kind()
+		if kind == reflect.Pointer && f.typ.Name() == "" {
+			kind = f.typ.Elem().Kind()
+		}
+		out.Quoted = slices.Contains(options, "string") && (kind >= reflect.Bool && kind <= reflect.Float64 || kind == reflect.String)
+		fields = append(fields, out)
+	}
+	return fields
+}

@@ -1,0 +1,211 @@
+package shape
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Compare returns everything that keeps r from reading what w writes.
+func Compare(w Writer, r Reader) Result { return compare(w, r, "is not written").found }
+
+// CompareChange is [Compare] for a writer that changes. It leaves out the breaks that r has with before too, such as a
+// field that r reads ahead of its writer. If before is not known, pass the zero value.
+func CompareChange(before, after Writer, r Reader) Result {
+	const absent = "would no longer be written"
+	old := compare(before, r, absent).found
+	return slices.DeleteFunc(compare(after, r, absent).found, func(f Finding) bool {
+		return f.Verdict == Breaks && slices.Contains(old, f)
+	})
+}
+
+// Uses returns the paths of the writer's fields that r reads.
+func (r Reader) Uses(w Writer) []string { return compare(w, r, "").used }
+
+type comparison struct {
+	writer Shape
+	reader Reader
+	absent string // ends the reason for a missing field
+	seen   map[[2]*node]bool
+	found  Result
+	used   []string
+}
+
+func compare(w Writer, r Reader, absent string) *comparison {
+	c := &comparison{writer: w.Shape, reader: r, absent: absent, seen: map[[2]*node]bool{}}
+	switch {
+	case r.unknown() != "":
+		c.found.add(Opaque, "", "%s", r.unknown())
+	case w.Unknown != "" || w.Shape.IsZero():
+		c.found.add(Opaque, "", "has a writer that %s", cmp.Or(w.Unknown, noShape))
+	default:
+		c.value(w.Shape.root, r.Shape.root, "", false)
+	}
+	return c
+}
+
+// value compares two nodes. optional says that the reader's field may be null, even with RequireFields.
+func (c *comparison) value(w, r *node, path string, optional bool) {
+	w, writesNull := c.writer.resolve(w)
+	r, takesNull := c.reader.Shape.resolve(r)
+	if writesNull && !optional && (!takesNull || path == "") && c.reader.refusesNull(r) {
+		c.found.add(Refused, path, "requires the fields of %s, which may be null", label(path))
+	}
+	if c.seen[[2]*node{w, r}] {
+		return
+	}
+	c.seen[[2]*node{w, r}] = true
+	// A text marshaler has a type, and so can be known to break.
+	unclear := w.Type.name == "" || r.Type.name == "" || w.Type.name == text && (r.Type.name == text || r.isJSONNumber())
+	switch {
+	case r.Opaque != "" && unclear:
+		c.found.add(Opaque, path, "reads %s as %s, whose form is unknown", label(path), r.Opaque)
+	case w.Opaque != "" && unclear:
+		c.found.add(Opaque, path, "reads %s, which is written from %s, whose form is unknown", label(path), w.Opaque)
+	case w.Type.name == object && r.Type.name == object:
+		c.object(w, r, path)
+	case w.Type.name == array && r.Type.name == array:
+		if r.Length != nil && (w.Length == nil || *w.Length != *r.Length) {
+			c.found.add(Altered, path, "reads %s as exactly %d items, but another number may be written", label(path), *r.Length)
+		}
+		c.items(w, r.Items, path)
+	case w.Type.name == array && r.Encoding != "":
+		c.items(w, byteNode, path)
+	default:
+		if kind := scalarFault(w, r); kind != "" {
+			reads, written := r.describe(), w.describe()
+			if reads == written {
+				reads, written = cmp.Or(r.Format, reads), cmp.Or(w.Format, written)
+			}
+			c.found.add(kind, path, "reads %s (%s), which is written as %s", label(path), reads, written)
+		}
+	}
+}
+
+// byteNode is an item of a []byte, which also decodes from an array of numbers.
+var byteNode = &node{Type: types{name: integer}, Format: "uint8"}
+
+func (c *comparison) items(w, item *node, path string) {
+	if w.Length == nil || *w.Length > 0 {
+		c.value(w.Items, item, path+"[]", false)
+	}
+}
+
+func (c *comparison) object(w, r *node, path string) {
+	switch {
+	case w.Values != nil && r.Values != nil:
+		c.keys(w.Keys, r.Keys, path)
+		c.value(w.Values, r.Values, join(path, "*"), false)
+	case r.Values != nil:
+		c.found.add(Opaque, path, "reads %s as a map, so the fields that it uses are unknown", label(path))
+		for _, name := range w.names() {
+			c.value(w.Properties[name], r.Values, join(path, name), false)
+		}
+	case w.Values != nil:
+		c.found.add(Opaque, path, "reads %s, which is written from a map, whose keys are unknown", label(path))
+	default:
+		c.fields(w, r, path)
+	}
+}
+
+func (c *comparison) keys(w, r *node, path string) {
+	anyKey := &node{Type: types{name: text}}
+	switch w, r = cmp.Or(w, anyKey), cmp.Or(r, anyKey); {
+	case w.Opaque != "" || r.Opaque != "":
+		c.found.add(Opaque, path, "reads %s, whose keys are %s, whose form is unknown", label(path), cmp.Or(r.Opaque, w.Opaque))
+	case scalarFault(w, r) != "":
+		c.found.add(Mismatch, path, "reads the keys of %s as %s, but they are written as %s",
+			label(path), cmp.Or(r.Format, text), cmp.Or(w.Format, text))
+	}
+}
+
+func (c *comparison) fields(w, r *node, path string) {
+	written, always := map[string]bool{}, map[string]bool{}
+	for _, key := range w.names() {
+		names := r.fieldsFor(key)
+		for _, name := range names {
+			written[name], always[name] = true, always[name] || w.requires(key)
+		}
+		switch at := join(path, key); {
+		case len(names) == 1:
+			c.used = append(c.used, at)
+			c.value(w.Properties[key], r.Properties[names[0]], at, !r.requires(names[0]))
+		case len(names) > 1:
+			c.found.add(Opaque, at, ambiguous, label(at))
+		case c.reader.RefuseUnknown:
+			c.found.add(Refused, at, unknownField, label(at))
+		}
+	}
+	for _, name := range r.names() {
+		field, _ := c.reader.Shape.resolve(r.Properties[name])
+		switch at, required := join(path, name), c.reader.RequireFields && r.requires(name); {
+		case !written[name] && required:
+			c.found.add(Refused, at, "requires %s (%s), which %s", label(at), field.describe(), c.absent)
+		case !written[name]:
+			c.found.add(Missing, at, "reads %s (%s), which %s", label(at), field.describe(), c.absent)
+		case !always[name] && required:
+			c.found.add(Refused, at, "requires %s (%s), which may be omitted", label(at), field.describe())
+		}
+	}
+}
+
+const (
+	ambiguous    = "has several fields that differ from %s only in letter case"
+	unknownField = "refuses unknown fields, and does not know %s"
+)
+
+// refusesNull reports whether RequireFields misses a field when null stands for the resolved node n.
+func (r Reader) refusesNull(n *node) bool {
+	for range 8 { // arrays of arrays
+		if n.Length == nil || *n.Length == 0 {
+			break
+		}
+		var null bool
+		if n, null = r.Shape.resolve(n.Items); null {
+			return false
+		}
+	}
+	return r.RequireFields && len(n.Required) > 0
+}
+
+// isJSONNumber reports whether n is a json.Number, which also decodes from a string that holds a number.
+func (n *node) isJSONNumber() bool { return n.Type.name == number && n.Format == "" }
+
+// scalarFault returns "" if r decodes every value of w unchanged.
+func scalarFault(w, r *node) Kind {
+	wType, rType := w.Type.name, r.Type.name
+	if w.Quoted != "" && (r.Quoted != "" || r.isJSONNumber()) {
+		wType, rType = w.Quoted, cmp.Or(r.Quoted, number)
+	} else if r.Quoted != "" {
+		return Mismatch
+	}
+	fits := false
+	switch {
+	case rType == text && wType == text && r.Format == "" && r.Encoding == "":
+		if w.Encoding != "" || w.Quoted == text && r.Quoted == "" {
+			return Altered
+		}
+		fits = true
+	case rType == text:
+		fits = wType == text && w.Format == r.Format && w.Encoding == r.Encoding && w.Quoted == ""
+	case rType == boolean:
+		fits = wType == boolean
+	case rType == number:
+		fits = wType == integer || wType == number && (r.Format != "float" || w.Format == "float")
+	case rType == integer && wType == integer:
+		wSigned, wBits := integerSize(w.Format)
+		rSigned, rBits := integerSize(r.Format)
+		fits = wSigned == rSigned && wBits <= rBits || rSigned && wBits < rBits
+	}
+	if !fits {
+		return Mismatch
+	}
+	return ""
+}
+
+func integerSize(format string) (signed bool, bits int) {
+	format, unsigned := strings.CutPrefix(format, "u")
+	bits, _ = strconv.Atoi(strings.TrimPrefix(format, "int"))
+	return !unsigned, cmp.Or(bits, 64)
+}

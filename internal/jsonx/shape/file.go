@@ -1,0 +1,131 @@
+package shape
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// Values for the field Unknown of a [Reader] or a [Writer]. Each continues a sentence that begins with its name.
+const (
+	Raw    = "has a raw handler"
+	Upcast = "converts payloads with Upcast"
+	Codec  = "uses a codec other than JSON"
+
+	noShape = "has no known shape"
+)
+
+// AnyType is the type of a reader that handles all events of its consumer, as mesh.AnyType.
+const AnyType = "*"
+
+// A Writer is what a service writes for one event type.
+type Writer struct {
+	Type          string `json:"type"`
+	Consumer      string `json:"consumer,omitempty"` // empty for a topic, which may reach any consumer
+	AggregateType string `json:"aggregateType,omitempty"`
+	ContentType   string `json:"contentType,omitempty"` // of a codec
+	Reply         bool   `json:"reply,omitempty"`       // the payload is the reply to a flow's request of this type
+	Unknown       string `json:"unknown,omitempty"`     // why the shape is unknown
+	Shape         Shape  `json:"schema,omitzero"`
+}
+
+// A Reader is what one handler reads.
+type Reader struct {
+	Type          string `json:"type"`
+	Consumer      string `json:"consumer"` // for a reply, the consumer of the request
+	Subscription  string `json:"subscription"`
+	Tap           bool   `json:"tap,omitempty"`
+	Reply         bool   `json:"reply,omitempty"` // the payload is the reply to a flow's request of this type
+	RefuseUnknown bool   `json:"refuseUnknown,omitempty"`
+	RequireFields bool   `json:"requireFields,omitempty"`
+	Unknown       string `json:"unknown,omitempty"` // why the shape is unknown, or does not decide
+	Shape         Shape  `json:"schema,omitzero"`
+}
+
+// Hash returns 32 hex digits that identify the writer with its shape.
+func (w Writer) Hash() string { return hash(w) }
+
+// Hash returns 32 hex digits that identify the reader with its shape and settings.
+func (r Reader) Hash() string { return hash(r) }
+
+// Reaches reports whether r handles the events of w. For a reader of [AnyType] it knows only the events that are
+// written for its consumer, not the topics to which that consumer subscribes.
+func (w Writer) Reaches(r Reader) bool {
+	if r.Type == AnyType {
+		return w.Consumer == r.Consumer && !w.Reply
+	}
+	return w.Type == r.Type && w.Reply == r.Reply && (w.Consumer == "" || w.Consumer == r.Consumer)
+}
+
+func (r Reader) unknown() string {
+	if r.Shape.IsZero() {
+		return cmp.Or(r.Unknown, noShape)
+	}
+	return r.Unknown
+}
+
+// FileVersion is the version of the format of a [File].
+const FileVersion = 1
+
+// A File holds the writers and readers of one service. Services keep it in git.
+type File struct {
+	Version int      `json:"version"`
+	Service string   `json:"service"`
+	Writers []Writer `json:"writers"`
+	Readers []Reader `json:"readers"`
+}
+
+// Encode returns the file as indented JSON, in the current version. The order of its entries, and duplicates, do not
+// change the result.
+func (f File) Encode() []byte {
+	f.Version = FileVersion
+	f.Writers = sorted(f.Writers, func(w Writer) []string { return []string{w.Type, w.Consumer, fmt.Sprint(w.Reply), w.Hash()} })
+	f.Readers = sorted(f.Readers, func(r Reader) []string {
+		return []string{r.Type, r.Subscription, r.Consumer, fmt.Sprint(r.Reply), r.Hash()}
+	})
+	data, _ := json.MarshalIndent(f, "", "  ") // a file is plain data
+	return append(data, '\n')
+}
+
+func sorted[T any](entries []T, key func(T) []string) []T {
+	type keyed struct {
+		key   []string
+		entry T
+	}
+	var all []keyed
+	for _, e := range entries {
+		all = append(all, keyed{key(e), e})
+	}
+	slices.SortFunc(all, func(a, b keyed) int { return slices.Compare(a.key, b.key) })
+	list := []T{}
+	for _, k := range slices.CompactFunc(all, func(a, b keyed) bool { return slices.Equal(a.key, b.key) }) {
+		list = append(list, k.entry)
+	}
+	return list
+}
+
+// ParseFile reads what [File.Encode] returns.
+func ParseFile(data []byte) (File, error) {
+	var f File
+	switch err := json.Unmarshal(data, &f); {
+	case f.Version > FileVersion:
+		return File{}, fmt.Errorf("the contracts file has version %d, but this release reads version %d: upgrade jetmesh", f.Version, FileVersion)
+	case err != nil:
+		return File{}, fmt.Errorf("not a contracts file: %w", err)
+	case f.Version < 1:
+		return File{}, errors.New(`not a contracts file: it has no "version"; write one with contracttest.Check`)
+	}
+	for i, w := range f.Writers {
+		if w.Type == "" {
+			return File{}, fmt.Errorf(`writer %d of the contracts file has no "type"`, i+1)
+		}
+	}
+	for i, r := range f.Readers {
+		if r.Type == "" || r.Subscription == "" {
+			return File{}, fmt.Errorf(`reader %d of the contracts file needs a "type" and a "subscription"`, i+1)
+		}
+	}
+	return f, nil
+}

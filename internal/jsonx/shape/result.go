@@ -1,0 +1,80 @@
+package shape
+
+import (
+	"fmt"
+	"slices"
+)
+
+// A Verdict says whether a reader can read a writer's payloads. The admin API shows its values.
+type Verdict string
+
+// The verdicts.
+const (
+	Safe       Verdict = "safe"
+	Breaks     Verdict = "breaks"
+	CannotTell Verdict = "cannot_tell"
+)
+
+// A Kind is what happens to a field.
+type Kind string
+
+// The kinds of findings.
+const (
+	Missing  Kind = "missing"  // it silently stays empty
+	Mismatch Kind = "mismatch" // it does not decode
+	Altered  Kind = "altered"  // it decodes, but to another value
+	Refused  Kind = "refused"  // RefuseUnknown or RequireFields refuses the payload
+	Opaque   Kind = "opaque"   // code decides
+)
+
+// A Finding is one reason why a reader is not safe. It contains no value of a payload.
+type Finding struct {
+	Verdict Verdict `json:"verdict"`
+	Kind    Kind    `json:"kind"`
+	Field   string  `json:"field,omitempty"` // a path as in [Field]; empty for the whole payload
+	Reason  string  `json:"reason"`          // continues a sentence that begins with the reader's name
+}
+
+// A Result lists findings, each once. An empty result is safe.
+type Result []Finding
+
+// maxFindings bounds the findings of one verdict in a result.
+const maxFindings = 200
+
+// Verdict returns the worst verdict of the findings.
+func (r Result) Verdict() Verdict {
+	switch {
+	case slices.ContainsFunc(r, func(f Finding) bool { return f.Verdict == Breaks }):
+		return Breaks
+	case len(r) > 0:
+		return CannotTell
+	}
+	return Safe
+}
+
+func (r *Result) add(kind Kind, path, format string, args ...any) {
+	f := Finding{Breaks, kind, path, fmt.Sprintf(format, args...)}
+	if kind == Opaque {
+		f.Verdict = CannotTell
+	}
+	same := 0
+	for _, other := range *r {
+		if other == f {
+			return
+		}
+		if other.Verdict == f.Verdict {
+			same++
+		}
+	}
+	if same < maxFindings {
+		*r = append(*r, f)
+	}
+}
+
+// label names a path in a reason.
+func label(path string) string {
+	if path == "" {
+		return "the payload"
+	}
+	return fmt.Sprintf("%.200q", path)
+}

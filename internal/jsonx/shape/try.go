@@ -1,0 +1,179 @@
+package shape
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/google/uuid"
+)
+
+// Try returns everything that keeps r from reading a payload. An absent field is a finding unless its tag has omitempty
+// or omitzero. Findings name fields, but no value and no key of the reader's maps.
+func Try(r Reader, payload []byte) Result {
+	t := trial{reader: r}
+	if r.unknown() != "" {
+		t.found.add(Opaque, "", "%s", r.unknown())
+	} else if v, ok := parse(payload); ok {
+		t.value(v, r.Shape.root, "", false)
+	} else {
+		t.found.add(Mismatch, "", "reads JSON, but the payload is not JSON")
+	}
+	return t.found
+}
+
+func parse(data []byte) (v any, ok bool) {
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	ok = json.Valid(data) && decoder.Decode(&v) == nil
+	return v, ok
+}
+
+type trial struct {
+	reader Reader
+	found  Result
+}
+
+func (t *trial) value(v any, r *node, path string, optional bool) {
+	r, takesNull := t.reader.Shape.resolve(r)
+	if _, isText := v.(string); r.Opaque != "" && (r.Type.name == "" || isText) {
+		t.found.add(Opaque, path, "reads %s as %s, whose form is unknown", label(path), r.Opaque)
+		return
+	}
+	stored, fits := "", false
+	switch v := v.(type) {
+	case nil:
+		if !optional && (!takesNull || path == "") && t.reader.refusesNull(r) {
+			t.found.add(Refused, path, "requires the fields of %s, which is null", label(path))
+		} else if path == "" {
+			t.absent(r, nil, path)
+		}
+		return
+	case map[string]any:
+		if stored, fits = object, r.Type.name == object; fits {
+			t.object(v, r, path)
+		}
+	case []any:
+		if stored, fits = array, r.Type.name == array || r.Encoding != ""; fits {
+			t.array(v, r, path)
+		}
+	case string:
+		stored, fits = text, textFits(v, r)
+	case json.Number:
+		stored, fits = number, scalarFits(v, r.Type.name, r.Format)
+	case bool:
+		stored, fits = boolean, r.Type.name == boolean
+	}
+	switch {
+	case fits:
+	case stored == number && (r.Type.name == integer || r.Type.name == number):
+		t.found.add(Mismatch, path, "reads %s (%s), which holds a number that does not fit %s", label(path), r.describe(), r.Format)
+	case stored == r.Type.name:
+		t.found.add(Mismatch, path, "reads %s (%s), which holds a string of another form", label(path), r.describe())
+	default:
+		t.found.add(Mismatch, path, "reads %s (%s), which is stored as %s", label(path), r.describe(), stored)
+	}
+}
+
+func (t *trial) array(items []any, r *node, path string) {
+	if r.Length != nil && *r.Length != len(items) {
+		t.found.add(Altered, path, "reads %s as exactly %d items, but another number is stored", label(path), *r.Length)
+	}
+	for _, item := range items {
+		t.value(item, cmp.Or(r.Items, byteNode), path+"[]", false)
+	}
+}
+
+func (t *trial) object(v map[string]any, r *node, path string) {
+	present := map[string]bool{}
+	for _, key := range slices.Sorted(maps.Keys(v)) {
+		if r.Values != nil {
+			t.key(key, r.Keys, path)
+			t.value(v[key], r.Values, join(path, "*"), false)
+			continue
+		}
+		names := r.fieldsFor(key)
+		for _, name := range names {
+			present[name] = true
+		}
+		switch at := join(path, key); {
+		case len(names) == 1:
+			t.value(v[key], r.Properties[names[0]], join(path, names[0]), !r.requires(names[0]))
+		case len(names) > 1:
+			t.found.add(Opaque, at, ambiguous, label(at))
+		case t.reader.RefuseUnknown:
+			t.found.add(Refused, at, unknownField, label(at))
+		}
+	}
+	t.absent(r, present, path)
+}
+
+func (t *trial) key(key string, r *node, path string) {
+	switch {
+	case r == nil:
+	case r.Opaque != "":
+		t.found.add(Opaque, path, "reads %s, whose keys are %s, whose form is unknown", label(path), r.Opaque)
+	case r.Quoted != "" && !scalarFits(json.Number(key), integer, r.Format), r.Quoted == "" && !textFits(key, r):
+		t.found.add(Mismatch, path, "reads the keys of %s as %s, but one has another form", label(path), r.Format)
+	}
+}
+
+func (t *trial) absent(r *node, present map[string]bool, path string) {
+	kind, verb := Missing, "reads"
+	if t.reader.RequireFields {
+		kind, verb = Refused, "requires"
+	}
+	for _, name := range r.Required {
+		if at := join(path, name); !present[name] {
+			field, _ := t.reader.Shape.resolve(r.Properties[name])
+			t.found.add(kind, at, "%s %s (%s), which the payload lacks", verb, label(at), field.describe())
+		}
+	}
+}
+
+func textFits(s string, r *node) bool {
+	var err error
+	switch {
+	case r.Quoted != "":
+		v, ok := parse([]byte(s))
+		return ok && (v == nil || scalarFits(v, r.Quoted, r.Format))
+	case r.isJSONNumber():
+		v, _ := parse([]byte(s))
+		return v == json.Number(s)
+	case r.Encoding != "":
+		_, err = base64.StdEncoding.DecodeString(s)
+	case r.Format == "date-time":
+		err = new(time.Time).UnmarshalText([]byte(s))
+	case r.Format == "uuid":
+		_, err = uuid.Parse(s)
+	}
+	return r.Type.name == text && err == nil
+}
+
+func scalarFits(v any, typ, format string) bool {
+	switch v := v.(type) {
+	case bool:
+		return typ == boolean
+	case string:
+		return typ == text
+	case json.Number:
+		var err error
+		switch signed, bits := integerSize(format); {
+		case typ == integer && signed:
+			_, err = strconv.ParseInt(string(v), 10, bits)
+		case typ == integer:
+			_, err = strconv.ParseUint(string(v), 10, bits)
+		case format == "float":
+			_, err = strconv.ParseFloat(string(v), 32)
+		case format == "double":
+			_, err = v.Float64()
+		}
+		return err == nil && (typ == integer || typ == number)
+	}
+	return false
+}
