@@ -15,7 +15,7 @@ import (
 var libraries = []string{"mesh", "outbox", "saga", "webhook", "admin"}
 
 // userKits are for users' tests. Only tests and other kits may import them.
-var userKits = []string{"outbox/outboxtest", "saga/sagatest"}
+var userKits = []string{"mesh/contracttest", "outbox/outboxtest", "saga/sagatest"}
 
 // banned lists imports that the order of packages would allow. Both sides are folders with everything below them.
 var banned = []struct{ from, imports []string }{

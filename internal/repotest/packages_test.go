@@ -144,6 +144,7 @@ var packages = []string{
 	"internal/testkit/pgtest",
 	"internal/testkit/promtest",
 	"internal/testkit/meshtest",
+	"mesh/contracttest",
 	"outbox/outboxtest",
 	"internal/testkit/flowshop",
 	"saga/sagatest",

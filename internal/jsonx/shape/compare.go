@@ -125,6 +125,9 @@ func (c *comparison) fields(w, r *node, path string) {
 	for _, key := range w.names() {
 		names := r.fieldsFor(key)
 		for _, name := range names {
+			if written[name] && len(names) == 1 {
+				c.found.add(Altered, join(path, name), setTwice, label(join(path, name)))
+			}
 			written[name], always[name] = true, always[name] || w.requires(key)
 		}
 		switch at := join(path, key); {
@@ -152,6 +155,7 @@ func (c *comparison) fields(w, r *node, path string) {
 
 const (
 	ambiguous    = "has several fields that differ from %s only in letter case"
+	setTwice     = "reads %s from several fields that differ only in letter case"
 	unknownField = "refuses unknown fields, and does not know %s"
 )
 

@@ -128,6 +128,9 @@ func (d *deriver) special(t reflect.Type) *node {
 }
 
 func opaque(t reflect.Type) *node {
+	if t == reflect.TypeFor[json.RawMessage]() { // with GOEXPERIMENT=jsonv2 it is an alias, and has another name
+		return &node{Opaque: "json.RawMessage"}
+	}
 	return &node{Opaque: strings.ReplaceAll(t.String(), "interface {}", "any")}
 }
 

@@ -99,6 +99,9 @@ func (t *trial) object(v map[string]any, r *node, path string) {
 		}
 		names := r.fieldsFor(key)
 		for _, name := range names {
+			if present[name] && len(names) == 1 {
+				t.found.add(Altered, join(path, name), setTwice, label(join(path, name)))
+			}
 			present[name] = true
 		}
 		switch at := join(path, key); {

@@ -1,0 +1,109 @@
+package contracttest
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"jetmesh/internal/jsonx/shape"
+)
+
+// changes returns a line for each way in which now may break the committed version. Without a server the other
+// services are unknown, so the committed shapes stand in for them.
+func changes(committed, now shape.File) (lines []string) {
+	for _, old := range committed.Writers {
+		successor := func(w shape.Writer) bool {
+			return w.Reaches(shape.Reader{Type: old.Type, Consumer: old.Consumer, Reply: old.Reply})
+		}
+		if !slices.ContainsFunc(now.Writers, successor) {
+			lines = append(lines, title(old.Type, old.Consumer, old.Reply)+": would no longer be written")
+		}
+		for _, w := range now.Writers {
+			if successor(w) && !has(committed.Writers, w) && (w.Consumer == old.Consumer || !has(now.Writers, old)) {
+				lines = append(lines, writerChanges(old, w)...)
+			}
+		}
+	}
+	for _, r := range now.Readers {
+		for _, old := range committed.Readers {
+			same := r.Type == old.Type && r.Consumer == old.Consumer && r.Reply == old.Reply && r.Subscription == old.Subscription
+			if same && !has(committed.Readers, r) {
+				lines = append(lines, readerChanges(old, r)...)
+			}
+		}
+	}
+	return lines
+}
+
+func has[T interface{ Hash() string }](entries []T, entry T) bool {
+	hash := entry.Hash()
+	return slices.ContainsFunc(entries, func(other T) bool { return other.Hash() == hash })
+}
+
+// writerChanges assumes a reader that uses every committed field.
+func writerChanges(old, now shape.Writer) []string {
+	name := title(old.Type, old.Consumer, old.Reply)
+	if old.ContentType != now.ContentType {
+		return []string{fmt.Sprintf("%s: was written as %s, and would be written as %s",
+			name, cmp.Or(old.ContentType, "JSON"), cmp.Or(now.ContentType, "JSON"))}
+	}
+	reader := shape.Reader{Shape: old.Shape, Unknown: old.Unknown}
+	return describe(name, "a reader of the committed version", without(shape.CompareChange(old, now, reader), shape.Compare(old, reader)))
+}
+
+// readerChanges assumes a writer of exactly the committed fields. A new field passes, unless another field disappears:
+// that is a rename.
+func readerChanges(old, now shape.Reader) []string {
+	if old.Unknown != "" && old.Unknown == now.Unknown { // what stands between the payload and the type may have changed too
+		return nil
+	}
+	writer := shape.Writer{Shape: old.Shape, Unknown: old.Unknown}
+	found := without(shape.Compare(writer, now), shape.Compare(writer, old))
+	isMissing := func(f shape.Finding) bool { return f.Kind == shape.Missing }
+	if !slices.ContainsFunc(shape.Compare(shape.Writer{Shape: now.Shape}, old), isMissing) {
+		found = slices.DeleteFunc(found, isMissing)
+	}
+	return describe(title(now.Type, "", now.Reply), now.Subscription, found)
+}
+
+func without(found, known shape.Result) shape.Result {
+	return slices.DeleteFunc(found, func(f shape.Finding) bool { return slices.Contains(known, f) })
+}
+
+// unknowns returns a line for each part of the service in which no change can be seen.
+func unknowns(f shape.File) (lines []string) {
+	for _, w := range f.Writers {
+		found := shape.Compare(w, shape.Reader{Shape: w.Shape, Unknown: w.Unknown})
+		who := "a reader"
+		if w.Unknown != "" {
+			who = "the writer"
+		}
+		lines = append(lines, describe(title(w.Type, w.Consumer, w.Reply), who, found)...)
+	}
+	for _, r := range f.Readers {
+		found := shape.Compare(shape.Writer{Shape: r.Shape}, shape.Reader{Shape: r.Shape, Unknown: r.Unknown})
+		lines = append(lines, describe(title(r.Type, "", r.Reply), r.Subscription, found)...)
+	}
+	return lines
+}
+
+func title(eventType, consumer string, reply bool) string {
+	switch {
+	case reply:
+		return "reply to " + eventType
+	case consumer != "":
+		return eventType + " for " + consumer
+	}
+	return eventType
+}
+
+func describe(title, who string, found shape.Result) (lines []string) {
+	for _, f := range found {
+		if f.Verdict == shape.CannotTell {
+			lines = append(lines, fmt.Sprintf("%s: cannot tell: %s %s", title, who, f.Reason))
+		} else {
+			lines = append(lines, fmt.Sprintf("%s: %s %s", title, who, f.Reason))
+		}
+	}
+	return lines
+}

@@ -1,0 +1,125 @@
+package contracttest
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsonx/shape"
+	"jetmesh/mesh"
+)
+
+// A Service lists what one service writes and reads.
+type Service struct {
+	// Name is the service's name; required.
+	Name string
+	// Writes has the topics that the service publishes, and a [Written] for each other event that it writes.
+	Writes []Writer
+	// Handles has the subscriptions that the service runs. No handler is called, so their database may be nil. A flow
+	// adds its requests to the writers, and a participant its replies.
+	Handles []mesh.Subscription
+}
+
+// A Writer is a [mesh.Topic], or the result of [Written].
+type Writer interface {
+	Shape(sibling.Key) shape.Writer
+}
+
+// Written declares events that are written for a consumer without a topic, with a T encoded by encoding/json.
+func Written[T any](consumer, eventType string) Writer {
+	return written{shape.Writer{Type: eventType, Consumer: consumer, Shape: shape.OfWriter(reflect.TypeFor[T]())}}
+}
+
+type written struct{ writer shape.Writer }
+
+func (w written) Shape(sibling.Key) shape.Writer { return w.writer }
+
+// Check compares the service with the file at path, and updates the file.
+//
+// If a change breaks the committed version, or Check cannot tell whether it does, the test fails with the fields'
+// names, and the file stays as it is. To write the file anyway, run the test with JETMESH_CONTRACTS=accept.
+//
+// If the environment variable CI is set, a file that is missing or out of date fails the test too: the next change
+// would be compared with the wrong version.
+func Check(t testing.TB, path string, s Service) {
+	t.Helper()
+	now, err := s.file()
+	if err != nil {
+		t.Fatalf("contracttest: %v", err)
+	}
+	wish := os.Getenv("JETMESH_CONTRACTS")
+	if wish != "" && wish != "accept" {
+		t.Fatalf("contracttest: JETMESH_CONTRACTS must be accept or unset, not %q", wish)
+	}
+	accept := wish == "accept"
+	for _, line := range unknowns(now) {
+		t.Log(line)
+	}
+	committed, err := read(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		t.Fatalf("contracttest: %s: %v\nRestore the file from git, or delete it to start afresh.", path, err)
+	case bytes.Equal(committed.Encode(), now.Encode()):
+		return
+	case committed.Service != now.Service && !accept:
+		t.Fatalf("contracttest: %s belongs to the service %q, not %q. Give each service its own file. "+
+			"After a rename, run the test with JETMESH_CONTRACTS=accept.", path, committed.Service, now.Service)
+	}
+	if problems := strings.Join(changes(committed, now), "\n  "); problems != "" && accept {
+		t.Logf("accepted:\n  %s", problems)
+	} else if problems != "" {
+		t.Fatalf("contracttest: this change may break the version in %s:\n  %s\n"+
+			"To keep it, run the test with JETMESH_CONTRACTS=accept.\n"+
+			"Then jetmesh contracts check %s shows whom it breaks.", path, problems, path)
+	}
+	if ci := os.Getenv("CI"); ci != "" && ci != "false" && ci != "0" && !accept {
+		t.Fatalf("contracttest: %s is missing or out of date. Run the test without the variable CI, and commit the file.", path)
+	}
+	if err := write(path, now.Encode()); err != nil {
+		t.Fatalf("contracttest: %v", err)
+	}
+	t.Logf("wrote %s: commit it", path)
+}
+
+func (s Service) file() (shape.File, error) {
+	f := shape.File{Service: s.Name}
+	for _, w := range s.Writes {
+		if w == nil {
+			return f, errors.New("Service.Writes contains nil")
+		}
+		f.Writers = append(f.Writers, w.Shape(sibling.Only))
+	}
+	for _, sub := range s.Handles {
+		readers, writers := sub.Shapes(sibling.Only)
+		f.Readers, f.Writers = append(f.Readers, readers...), append(f.Writers, writers...)
+	}
+	switch {
+	case s.Name == "":
+		return f, errors.New("Service.Name is empty")
+	case len(f.Writers)+len(f.Readers) == 0:
+		return f, errors.New("the service has nothing to check: set Service.Writes or Service.Handles")
+	}
+	return shape.ParseFile(f.Encode()) // sorts the entries, and refuses those without a name
+}
+
+func read(path string) (shape.File, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return shape.File{}, err
+	}
+	return shape.ParseFile(data)
+}
+
+func write(path string, data []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(path, data, 0o644)
+}
