@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/bulk"
+	"jetmesh/admin/internal/contracts"
 	"jetmesh/admin/internal/flowops"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/hooktaps"
@@ -115,6 +116,8 @@ func (a *Admin) newHandlers() server.Handlers {
 		Trace:    &trace.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Map:      meshmap.New(a.deps, snapshots),
 		Overview: overview.New(a.deps, snapshots, a.log),
+
+		Contracts: &contracts.Handlers{Deps: a.deps},
 	}
 	snapshots.OnRefresh(h.Flows.Observe)
 	a.loops = append(h.Overview.Loops(), snapshots.Run)

@@ -6,6 +6,7 @@ info:
     See and mend what an outbox and its mesh hold: events, failures, dead letters, compensation commands, sagas,
     subscriptions, relays. Times are RFC 3339 in UTC. Lists are newest first and go on with nextCursor. Errors are problem+json (RFC 9457)
     with a stable code. x-permission names the permission that an operation needs; with x-own the token that began the job needs none.
+    A POST with x-read-only changes nothing and is not audited.
     A record in an answer lacks what the token may not view, and names the permission in withheld.
     Every operation but those of the session takes the query parameter outbox (see components), which runs it in another outbox of the mesh.
 servers:
@@ -1358,6 +1359,64 @@ paths:
           content: {application/json: {schema: {$ref: '#/components/schemas/MeshMap'}}}
         '401': {$ref: '#/components/responses/Problem'}
         '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/contracts:
+    get:
+      operationId: getContracts
+      tags: [topics]
+      summary: "The readers of each event type, with the shapes that they read"
+      x-permission: outbox:subscription:view
+      responses:
+        '200':
+          description: "The readers and shapes"
+          content: {application/json: {schema: {$ref: '#/components/schemas/Contracts'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/contracts/check:
+    post:
+      operationId: checkContracts
+      tags: [topics]
+      summary: "Check a service's contracts file against the mesh's readers and stored payloads"
+      description: >-
+        The file's writers are compared with the readers of the mesh. Its new and changed readers are tried on stored payloads of
+        each outbox, which needs outbox:event:view too. Nothing is changed.
+      x-permission: outbox:subscription:view
+      x-read-only: true
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/ContractCheckRequest'}}}
+      responses:
+        '200':
+          description: "The verdict, whatever it is"
+          content: {application/json: {schema: {$ref: '#/components/schemas/ContractCheck'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/contracts/try:
+    post:
+      operationId: tryContracts
+      tags: [topics]
+      summary: "Try all readers of a contracts file on stored payloads of one outbox"
+      description: "The answer has ids and field names, but no values. Nothing is changed."
+      x-permission: outbox:event:view
+      x-read-only: true
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/ContractTrialRequest'}}}
+      responses:
+        '200':
+          description: "The findings"
+          content: {application/json: {schema: {$ref: '#/components/schemas/ContractTrial'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
         '422': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/traffic:
@@ -3380,6 +3439,87 @@ components:
         consumer: {type: string}
         subscription: {type: string, description: the owner that lacks the handler}
         service: {type: string, description: of that owner}
+    Contracts:
+      type: object
+      required: [types, shapes, outboxes]
+      properties:
+        types: {type: array, description: 'by name', items: {$ref: '#/components/schemas/ContractType'}}
+        shapes: {type: object, description: 'JSON Schemas by hash', additionalProperties: {x-go-type: json.RawMessage}}
+        outboxes: {type: array, description: 'asked for the types that reach handlers of all types', items: {$ref: '#/components/schemas/OutboxAnswer'}}
+    ContractType:
+      type: object
+      required: [eventType, readers, writers]
+      properties:
+        eventType: {type: string}
+        readers: {type: array, description: 'during a deploy, a subscription has one for each shape', items: {$ref: '#/components/schemas/ContractReader'}}
+        writers: {type: array, description: 'only flows and their participants store what they write', items: {$ref: '#/components/schemas/ContractWriter'}}
+    ContractReader:
+      type: object
+      required: [subscription, consumer, running]
+      properties:
+        subscription: {type: string, description: 'its name; "webhook endpoints" for all endpoints that are not owners'}
+        consumer: {type: string}
+        shape: {type: string, description: 'a key of shapes'}
+        cannotTell: {type: string, description: 'why no shape decides what it reads, such as "has a raw handler"'}
+        running: {type: boolean, description: 'a process runs it, or it is an endpoint'}
+        tap: {type: boolean}
+        reply: {type: boolean, description: "it reads the reply to a flow's request of this type"}
+        refuseUnknown: {type: boolean}
+        requireFields: {type: boolean}
+    ContractWriter:
+      type: object
+      required: [subscription, consumer]
+      properties:
+        subscription: {type: string}
+        consumer: {type: string}
+        shape: {type: string, description: 'a key of shapes'}
+        reply: {type: boolean, description: "it writes the reply to a flow's request of this type"}
+    ContractCheckRequest:
+      type: object
+      additionalProperties: false
+      required: [file]
+      properties:
+        file: {x-go-type: json.RawMessage, description: 'the contracts file of the version to deploy'}
+        base: {x-go-type: json.RawMessage, description: 'that of the deployed version; breaks that its writers cause too are left out'}
+    ContractTrialRequest:
+      type: object
+      additionalProperties: false
+      required: [file]
+      properties:
+        file: {x-go-type: json.RawMessage, description: 'a contracts file'}
+    ContractVerdict:
+      type: string
+      enum: [safe, breaks, cannot_tell]
+      x-enum-varnames: [ContractSafe, ContractBreaks, ContractCannotTell]
+    ContractCheck:
+      type: object
+      required: [verdict, findings, writers, readers, changedReaders, payloads]
+      properties:
+        verdict: {$ref: '#/components/schemas/ContractVerdict'}
+        findings: {type: array, description: 'breaks first, then by type', items: {$ref: '#/components/schemas/ContractFinding'}}
+        writers: {type: integer, description: "the file's writers"}
+        readers: {type: integer, description: 'the readers of the mesh that they reach'}
+        changedReaders: {type: integer, description: "the file's readers that the mesh does not have"}
+        payloads: {type: integer, description: 'the stored payloads that were tried'}
+    ContractTrial:
+      type: object
+      required: [findings, payloads]
+      properties:
+        findings: {type: array, items: {$ref: '#/components/schemas/ContractFinding'}}
+        payloads: {type: integer, description: 'the stored payloads that were tried'}
+    ContractFinding:
+      type: object
+      required: [verdict, detail]
+      properties:
+        verdict: {$ref: '#/components/schemas/ContractVerdict'}
+        detail: {type: string, description: 'the finding as a sentence'}
+        eventType: {type: string}
+        subscription: {type: string, description: 'of the reader'}
+        consumer: {type: string}
+        field: {type: string, description: 'a path such as lines[].sku'}
+        outbox: {type: string, description: 'the outbox that stores the payloads, or did not answer'}
+        events: {type: integer, description: 'how many of the tried payloads it concerns'}
+        eventIds: {type: array, description: 'up to three of them', items: {type: string}}
     Traffic:
       type: object
       required: [windowSeconds, routes, topics]

@@ -11,7 +11,9 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsonx/shape"
 )
 
 // merge combines subscriptions of the same name and fills in defaults. It reports all invalid settings at once.
@@ -53,6 +55,18 @@ func merge(subs []Subscription) ([]*consume.Subscription, error) {
 		return nil, err
 	}
 	return list, nil
+}
+
+// addShapes gives each merged subscription the shapes of its parts.
+func addShapes(subs []*consume.Subscription, parts []Subscription) {
+	reads, writes := map[string][]shape.Reader{}, map[string][]shape.Writer{}
+	for _, part := range parts {
+		r, w := part.Shapes(sibling.Only)
+		reads[part.Name], writes[part.Name] = append(reads[part.Name], r...), append(writes[part.Name], w...)
+	}
+	for _, s := range subs {
+		s.Build = readers.NewBuild(reads[s.Name], writes[s.Name])
+	}
 }
 
 // merged is the engine's form of the subscriptions of one name, while merge builds it.

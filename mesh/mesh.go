@@ -184,6 +184,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	addShapes(subs, m.subs)
 	return m.pool.Run(ctx, subs)
 }
 

@@ -161,6 +161,27 @@ func (e CommandStatus) Valid() bool {
 	}
 }
 
+// Defines values for ContractVerdict.
+const (
+	ContractBreaks     ContractVerdict = "breaks"
+	ContractCannotTell ContractVerdict = "cannot_tell"
+	ContractSafe       ContractVerdict = "safe"
+)
+
+// Valid indicates whether the value is a known member of the ContractVerdict enum.
+func (e ContractVerdict) Valid() bool {
+	switch e {
+	case ContractBreaks:
+		return true
+	case ContractCannotTell:
+		return true
+	case ContractSafe:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for DoctorFindingLevel.
 const (
 	DoctorError   DoctorFindingLevel = "error"
@@ -1446,6 +1467,133 @@ type CommandSummary struct {
 		Status        string    `json:"status"`
 		Total         int       `json:"total"`
 	} `json:"groups"`
+}
+
+// ContractCheck defines model for ContractCheck.
+type ContractCheck struct {
+	// ChangedReaders the file's readers that the mesh does not have
+	ChangedReaders int `json:"changedReaders"`
+
+	// Findings breaks first, then by type
+	Findings []ContractFinding `json:"findings"`
+
+	// Payloads the stored payloads that were tried
+	Payloads int `json:"payloads"`
+
+	// Readers the readers of the mesh that they reach
+	Readers int             `json:"readers"`
+	Verdict ContractVerdict `json:"verdict"`
+
+	// Writers the file's writers
+	Writers int `json:"writers"`
+}
+
+// ContractCheckRequest defines model for ContractCheckRequest.
+type ContractCheckRequest struct {
+	// Base that of the deployed version; breaks that its writers cause too are left out
+	Base json.RawMessage `json:"base,omitempty,omitzero"`
+
+	// File the contracts file of the version to deploy
+	File json.RawMessage `json:"file"`
+}
+
+// ContractFinding defines model for ContractFinding.
+type ContractFinding struct {
+	Consumer string `json:"consumer,omitempty,omitzero"`
+
+	// Detail the finding as a sentence
+	Detail string `json:"detail"`
+
+	// EventIds up to three of them
+	EventIds  []string `json:"eventIds,omitempty,omitzero"`
+	EventType string   `json:"eventType,omitempty,omitzero"`
+
+	// Events how many of the tried payloads it concerns
+	Events int `json:"events,omitempty,omitzero"`
+
+	// Field a path such as lines[].sku
+	Field string `json:"field,omitempty,omitzero"`
+
+	// Outbox the outbox that stores the payloads, or did not answer
+	Outbox string `json:"outbox,omitempty,omitzero"`
+
+	// Subscription of the reader
+	Subscription string          `json:"subscription,omitempty,omitzero"`
+	Verdict      ContractVerdict `json:"verdict"`
+}
+
+// ContractReader defines model for ContractReader.
+type ContractReader struct {
+	// CannotTell why no shape decides what it reads, such as "has a raw handler"
+	CannotTell    string `json:"cannotTell,omitempty,omitzero"`
+	Consumer      string `json:"consumer"`
+	RefuseUnknown bool   `json:"refuseUnknown,omitempty,omitzero"`
+
+	// Reply it reads the reply to a flow's request of this type
+	Reply         bool `json:"reply,omitempty,omitzero"`
+	RequireFields bool `json:"requireFields,omitempty,omitzero"`
+
+	// Running a process runs it, or it is an endpoint
+	Running bool `json:"running"`
+
+	// Shape a key of shapes
+	Shape string `json:"shape,omitempty,omitzero"`
+
+	// Subscription its name; "webhook endpoints" for all endpoints that are not owners
+	Subscription string `json:"subscription"`
+	Tap          bool   `json:"tap,omitempty,omitzero"`
+}
+
+// ContractTrial defines model for ContractTrial.
+type ContractTrial struct {
+	Findings []ContractFinding `json:"findings"`
+
+	// Payloads the stored payloads that were tried
+	Payloads int `json:"payloads"`
+}
+
+// ContractTrialRequest defines model for ContractTrialRequest.
+type ContractTrialRequest struct {
+	// File a contracts file
+	File json.RawMessage `json:"file"`
+}
+
+// ContractType defines model for ContractType.
+type ContractType struct {
+	EventType string `json:"eventType"`
+
+	// Readers during a deploy, a subscription has one for each shape
+	Readers []ContractReader `json:"readers"`
+
+	// Writers only flows and their participants store what they write
+	Writers []ContractWriter `json:"writers"`
+}
+
+// ContractVerdict defines model for ContractVerdict.
+type ContractVerdict string
+
+// ContractWriter defines model for ContractWriter.
+type ContractWriter struct {
+	Consumer string `json:"consumer"`
+
+	// Reply it writes the reply to a flow's request of this type
+	Reply bool `json:"reply,omitempty,omitzero"`
+
+	// Shape a key of shapes
+	Shape        string `json:"shape,omitempty,omitzero"`
+	Subscription string `json:"subscription"`
+}
+
+// Contracts defines model for Contracts.
+type Contracts struct {
+	// Outboxes asked for the types that reach handlers of all types
+	Outboxes []OutboxAnswer `json:"outboxes"`
+
+	// Shapes JSON Schemas by hash
+	Shapes map[string]json.RawMessage `json:"shapes"`
+
+	// Types by name
+	Types []ContractType `json:"types"`
 }
 
 // Counts Events by their state at a subscription. Each event is in one of pending, inFlight, blocked, retrying, exhausted and skipped. In a sum over subscriptions it counts once for each.
@@ -4745,6 +4893,12 @@ type SkipCommandJSONRequestBody = Action
 
 // SucceedCommandJSONRequestBody defines body for SucceedCommand for application/json ContentType.
 type SucceedCommandJSONRequestBody = Action
+
+// CheckContractsJSONRequestBody defines body for CheckContracts for application/json ContentType.
+type CheckContractsJSONRequestBody = ContractCheckRequest
+
+// TryContractsJSONRequestBody defines body for TryContracts for application/json ContentType.
+type TryContractsJSONRequestBody = ContractTrialRequest
 
 // DiscardDeadLettersJSONRequestBody defines body for DiscardDeadLetters for application/json ContentType.
 type DiscardDeadLettersJSONRequestBody = DeadLetterBatch

@@ -20,6 +20,8 @@ type Request struct {
 	Query  url.Values  `json:"query,omitempty"` // the parameter outbox is left out
 	Header http.Header `json:"header,omitempty"`
 	Body   []byte      `json:"-"` // JSON
+	// ReadOnly marks a POST that changes nothing, so that it ends with the caller's deadline as a GET does.
+	ReadOnly bool `json:"-"`
 }
 
 // An Answer is an outbox's response to a [Request], or the reason why there is none.

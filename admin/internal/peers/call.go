@@ -67,11 +67,16 @@ func (p *Peers) Call(ctx context.Context, outbox string, r Request) (Answer, err
 // answers are sorted by name. If the directory could not be read yet, a last answer stands for the unknown outboxes, so
 // that the result does not look complete. The error is ctx's.
 func (p *Peers) CallAll(ctx context.Context, r Request) ([]Answer, error) {
+	return p.CallAllWithin(ctx, r, Patience)
+}
+
+// CallAllWithin is [Peers.CallAll] for a request that may take longer.
+func (p *Peers) CallAllWithin(ctx context.Context, r Request, patience time.Duration) ([]Answer, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	known := p.awaitDirectory(ctx)
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	outboxes := p.known()
 	answers := make([]Answer, len(outboxes))
@@ -133,7 +138,7 @@ func (p *Peers) Open(ctx context.Context, o client.OutboxInfo, r Request) (*http
 	r.Query.Del(spec.OutboxParameter)
 	actor := access.ActorOf(ctx)
 	caller := Caller{Name: actor.Name, TokenID: actor.TokenID, Person: actor.Person, Address: actor.Address, HiddenFields: p.cfg.HiddenFields}
-	if deadline, ok := ctx.Deadline(); ok && r.Method == http.MethodGet {
+	if deadline, ok := ctx.Deadline(); ok && (r.Method == http.MethodGet || r.ReadOnly) {
 		caller.Timeout = max(time.Until(deadline)-transit, time.Millisecond)
 	}
 	if o.Own {

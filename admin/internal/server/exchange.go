@@ -102,7 +102,7 @@ func (x *exchange) run(ctx context.Context) error {
 		other, p = x.chooseOutbox(ctx)
 	}
 	if p != nil {
-		if x.op.Method == fiber.MethodGet {
+		if x.op.ReadOnly {
 			return x.fail(p)
 		}
 		e := x.auditEntry(audit.OutcomeRefused, p.Status, p.Code)
@@ -120,7 +120,7 @@ func (x *exchange) run(ctx context.Context) error {
 	if other != nil {
 		return x.forward(ctx, *other)
 	}
-	if x.op.Method == fiber.MethodGet {
+	if x.op.ReadOnly {
 		return x.perform(ctx)
 	}
 	if audit.IsSession(x.op.ID) {

@@ -75,7 +75,7 @@ func (x *exchange) forward(ctx context.Context, o client.OutboxInfo) error {
 	response, failed := x.s.deps.Peers.Open(ctx, o, x.peerRequest())
 	if response == nil {
 		p := problem.Of(failed.Err())
-		if failed.MayHaveRun && x.op.Method != fiber.MethodGet {
+		if failed.MayHaveRun && !x.op.ReadOnly {
 			p.Detail += "; the action may have run: see the audit log, or repeat it with the same Idempotency-Key"
 		}
 		return x.fail(p)

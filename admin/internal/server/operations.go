@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"jetmesh/admin/internal/bulk"
+	"jetmesh/admin/internal/contracts"
 	"jetmesh/admin/internal/flowops"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/meshmap"
@@ -19,14 +20,15 @@ import (
 
 // Handlers holds the handlers of all operations, by package.
 type Handlers struct {
-	Ops      *ops.Handlers
-	Bulk     *bulk.Handlers
-	Webhooks *webhooks.Handlers
-	Topics   *topicops.Handlers
-	Flows    *flowops.Handlers
-	Trace    *trace.Handlers
-	Overview *overview.Handlers
-	Map      *meshmap.Handlers
+	Ops       *ops.Handlers
+	Bulk      *bulk.Handlers
+	Webhooks  *webhooks.Handlers
+	Topics    *topicops.Handlers
+	Flows     *flowops.Handlers
+	Trace     *trace.Handlers
+	Overview  *overview.Handlers
+	Map       *meshmap.Handlers
+	Contracts *contracts.Handlers
 }
 
 // A route decodes a validated request and calls its operation's handler.
@@ -60,6 +62,7 @@ func (h Handlers) operations() map[string]route {
 	return h.withExports(map[string]route{
 		"cancelJob":                  routeTo(h.Bulk.CancelJob),
 		"cancelScheduledEvent":       routeTo(h.Ops.CancelScheduledEvent),
+		"checkContracts":             routeTo(h.Contracts.CheckContracts),
 		"createNotificationRule":     routeTo(h.Ops.CreateNotificationRule),
 		"createSession":              routeTo(h.createSession),
 		"createWebhookEndpoint":      routeTo(h.Webhooks.CreateWebhookEndpoint),
@@ -82,6 +85,7 @@ func (h Handlers) operations() map[string]route {
 		"failEvents":                 routeTo(h.Bulk.FailEvents),
 		"getCharts":                  routeTo(h.Overview.GetCharts),
 		"getCommand":                 routeTo(h.Ops.GetCommand),
+		"getContracts":               routeTo(h.Contracts.GetContracts),
 		"getDeadLetter":              routeTo(h.Ops.GetDeadLetter),
 		"getDoctorReport":            routeTo(h.Overview.GetDoctorReport),
 		"getEvent":                   routeTo(h.Ops.GetEvent),
@@ -159,6 +163,7 @@ func (h Handlers) operations() map[string]route {
 		"traceTree":                  routeTo(h.Trace.Tree),
 		"undoFlow":                   routeTo(h.Flows.UndoFlow),
 		"unsubscribeFromTopic":       routeTo(h.Topics.UnsubscribeFromTopic),
+		"tryContracts":               routeTo(h.Contracts.TryContracts),
 		"updateNotificationRule":     routeTo(h.Ops.UpdateNotificationRule),
 		"updateWebhookEndpoint":      routeTo(h.Webhooks.UpdateWebhookEndpoint),
 	})

@@ -7,8 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh/event"
 )
 
@@ -38,7 +40,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 		}
 		p.Subscriptions = append(p.Subscriptions, roster.SubscriptionInfo{
 			Name: s.Name, Title: s.Title, Types: s.types(), MaxRetries: s.MaxRetries, Concurrency: s.Concurrency, Ordered: s.Ordered, Routes: routes,
-			HoldOnFailure: s.HoldOnFailure,
+			HoldOnFailure: s.HoldOnFailure, Readers: s.readersHash(),
 		})
 	}
 	key := roster.KeyPrefix + event.KeyToken(pool.bus.Instance)
@@ -75,6 +77,34 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 				_ = pool.registry.Checkpoints.Delete(ending, key) // if this fails, an admin server removes the record later
 				cancel()
 			}
+			return
+		}
+	}
+}
+
+func (s *Subscription) readersHash() string {
+	if s.Build == nil {
+		return ""
+	}
+	return s.Build.Hash
+}
+
+// storeShapesInterval is how soon a process restores shapes that NATS has lost. While they are there, it only reads.
+const storeShapesInterval = 10 * time.Minute
+
+// storeShapes keeps a subscription's shapes in NATS until ctx ends. Handlers never wait for it.
+func (pool *Pool) storeShapes(ctx context.Context, s *Subscription) {
+	for starting, pause := true, time.Second; s.Build != nil; pause = min(2*pause, storeShapesInterval) {
+		storing, cancel := context.WithTimeout(ctx, checkpointTimeout)
+		err := s.Build.Store(storing, pool.registry.Checkpoints.Bucket, s.Name, starting, pool.bus.Now())
+		cancel()
+		if err == nil || errors.Is(err, readers.ErrNoRoom) {
+			starting, pause = false, storeShapesInterval
+		}
+		if err != nil && ctx.Err() == nil {
+			pool.bus.Log.Debug().Err(err).Str("subscription", s.Name).Msg("cannot store the handlers' shapes; checks cannot tell what they read")
+		}
+		if retry.Sleep(ctx, pause) != nil {
 			return
 		}
 	}

@@ -28,12 +28,17 @@ const stoppedPollInterval = time.Minute
 // serve runs a subscription until ctx ends, with a new runner after each change. It returns an error only if the start is refused.
 func (pool *Pool) serve(ctx context.Context, slot int, r *runner) error {
 	code := r.sub
+	var storing sync.WaitGroup
+	defer storing.Wait() // after a successful start, serve returns only when ctx has ended
 	for started := false; ; {
 		err := pool.retryUnreachable(ctx, "start subscription "+code.Name, func() error { return r.bind(ctx) })
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
+			if !started { // a process that is refused must not replace the stored shapes
+				storing.Go(func() { pool.storeShapes(ctx, code) })
+			}
 			started = true
 			r.runUntilOutdated(ctx)
 		case errors.Is(err, errRunnerOutdated):

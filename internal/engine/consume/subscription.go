@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh/event"
@@ -34,6 +35,7 @@ type Subscription struct {
 	Routes    map[Route]Handler
 	Databases map[Route]sibling.Database // the database of each handler made with outbox.Once
 	Topics    map[Route]From             // the subscribed topics, each with its start
+	Build     *readers.Build             // the shapes of the handlers' payloads; may be nil
 
 	assigned registry.Assignment // operators' changes to the subscription, as last read
 }

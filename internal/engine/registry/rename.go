@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/kv"
@@ -83,6 +84,9 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 		if _, err := reg.assign(ctx, to, func(next *Assignment) { *next = a }); err != nil {
 			return err
 		}
+	}
+	if err := readers.Rename(ctx, reg.Checkpoints.Bucket, from, to); err != nil {
+		return err
 	}
 	if err := taptypes.Rename(ctx, reg.Checkpoints.Bucket, from, to); err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/engine/wire"
@@ -145,6 +146,9 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 		if err := reg.Checkpoints.Delete(ctx, wire.DurableName(reg.bus.Names, s.Kind, name), LimitKey(name), kv.RetriesKey(name), assignmentKey(name), taptypes.Key(name)); err != nil {
 			return done, err
 		}
+	}
+	if err := reg.Checkpoints.Delete(ctx, readers.Key(name)); err != nil {
+		return done, err
 	}
 	if err := reg.unassign(ctx, name); err != nil {
 		return done, err

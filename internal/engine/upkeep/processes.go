@@ -3,6 +3,7 @@ package upkeep
 import (
 	"context"
 
+	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
@@ -18,4 +19,17 @@ func Processes(ctx context.Context, m *mesh.Mesh) ([]roster.Process, error) {
 // ForgetProcesses is [roster.Forget] for a mesh.
 func ForgetProcesses(ctx context.Context, m *mesh.Mesh) error {
 	return roster.DeleteStale(ctx, checkpointBucket(m), m.Now())
+}
+
+// TidyReaders is [readers.Tidy] for a mesh.
+func TidyReaders(ctx context.Context, m *mesh.Mesh) error {
+	subs, err := m.Subscriptions(ctx)
+	if err != nil {
+		return err
+	}
+	exists := map[string]bool{}
+	for i := range subs {
+		exists[subs[i].Name] = exists[subs[i].Name] || subs[i].Exists()
+	}
+	return readers.Tidy(ctx, checkpointBucket(m), func(name string) bool { return exists[name] }, m.Now())
 }

@@ -42,6 +42,8 @@ type SubscriptionInfo struct {
 	Routes      map[string][]string `json:"routes,omitempty"`  // event types by consumer name
 
 	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // the program's code sets HoldOnFailure
+	// Readers is the hash under which the process stores its handlers' shapes. It is empty in releases without shapes.
+	Readers string `json:"readers,omitempty"`
 }
 
 // Subscription returns the named subscription, or nil if the process does not run it.

@@ -1,0 +1,258 @@
+package admin_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"jetmesh/admin"
+	"jetmesh/admin/client"
+	"jetmesh/internal/engine/readers"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+type (
+	inCents struct {
+		Cents int `json:"cents"`
+	}
+	inAmount struct {
+		Amount int `json:"amount"`
+	}
+)
+
+func readerOf[T any](consumer, eventType string) mesh.Subscription {
+	return mesh.Subscribe(consumer, mesh.Topic[T]{Type: eventType}, mesh.FromNow, func(context.Context, mesh.Delivery[T]) error { return nil })
+}
+
+func writerOf[T any](eventType string) shape.Writer {
+	return mesh.Topic[T]{Type: eventType}.Shape(sibling.Only)
+}
+
+func writing(writers ...shape.Writer) client.ContractCheckRequest {
+	return client.ContractCheckRequest{File: shape.File{Writers: writers}.Encode()}
+}
+
+func reading(subs ...mesh.Subscription) client.ContractCheckRequest {
+	var f shape.File
+	for _, sub := range subs {
+		r, _ := sub.Shapes(sibling.Only)
+		f.Readers = append(f.Readers, r...)
+	}
+	return client.ContractCheckRequest{File: f.Encode()}
+}
+
+// awaitCheck waits until a viewer's check has the verdict and the findings in want, and returns it.
+func (s *server) awaitCheck(r client.ContractCheckRequest, want ...string) (check client.ContractCheck) {
+	s.t.Helper()
+	body, _ := json.Marshal(r)
+	bearer := "Authorization: Bearer " + s.newToken(fmt.Sprint("ci-", time.Now().UnixNano()), "outbox:subscription:view", "outbox:event:view")
+	var got []string
+	defer func() {
+		if !slices.Equal(got, want) {
+			s.t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+		}
+	}()
+	meshtest.Await(s.t, "the check", func() bool {
+		check = client.ContractCheck{}
+		reply := s.ask("POST", base+"/contracts/check", string(body), bearer)
+		if got = []string{reply.String()}; reply.status == 200 && json.Unmarshal(reply.body, &check) == nil {
+			got = []string{string(check.Verdict)}
+		}
+		for _, f := range check.Findings {
+			if f.Events > 0 {
+				f.Detail += fmt.Sprintf(" [%d in %s]", f.Events, f.Outbox)
+			}
+			got = append(got, f.Detail)
+		}
+		return slices.Equal(got, want)
+	})
+	return check
+}
+
+func TestReadersCountUntilReplacedOrRemoved(t *testing.T) {
+	t.Parallel()
+	roles := meshtest.StartFirstReleaseRoles(t)
+	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin))
+	m := operatorMesh(t, env)
+	floors := kv.Open(m.JetStream(), m.Names.FloorsBucket())
+	awaitProcesses := func(n int) {
+		meshtest.Await(t, "the processes", func() bool {
+			list, err := roster.List(t.Context(), floors, time.Now())
+			return err == nil && len(list) == n
+		})
+	}
+	s, service := serve(t, env), roles.As(env, mesh.RoleHandler)
+	renamed := writing(writerOf[inAmount]("order.placed"))
+	const cents = `order.placed: loyalty reads "cents" (integer), which would no longer be written`
+
+	_, stopOld := service.Handle(readerOf[inCents]("loyalty", "order.placed"))
+	s.awaitCheck(renamed, "breaks", cents)
+	s.awaitCheck(writing(writerOf[struct {
+		inCents
+		inAmount
+	}]("order.placed")), "safe")
+	s.awaitCheck(client.ContractCheckRequest{File: renamed.File, Base: renamed.File}, "safe")
+	stopOld()
+	s.awaitCheck(renamed, "breaks", cents)
+
+	// During a deploy both versions count.
+	_, stopOld = service.Handle(readerOf[inCents]("loyalty", "order.placed"))
+	awaitProcesses(1)
+	meshtest.Await(t, "the old version to pull", func() bool {
+		sub, err := m.Subscription(t.Context(), "loyalty")
+		return err == nil && sub.Durable != nil && sub.Durable.Waiting > 0
+	})
+	_, stopNew := service.Handle(readerOf[inAmount]("loyalty", "order.placed"))
+	const amount = `order.placed: %s reads "amount" (integer), which would no longer be written`
+	empty := writing(writerOf[struct{}]("order.placed"))
+	s.awaitCheck(empty, "breaks", fmt.Sprintf(amount, "loyalty"), cents)
+	stopOld()
+	s.awaitCheck(renamed, "safe")
+	stopNew()
+	s.awaitCheck(empty, "breaks", fmt.Sprintf(amount, "loyalty"))
+
+	if err := m.RenameSubscription(t.Context(), "loyalty", "points", true); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitCheck(empty, "breaks", fmt.Sprintf(amount, "points"))
+	if err := m.RemoveSubscription(t.Context(), "points", mesh.RemoveOptions{Force: true}); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitCheck(empty, "safe")
+	if left, err := readers.All(t.Context(), floors); err != nil || len(left) > 0 {
+		t.Errorf("got %v, %v after the removal, want no shapes", left, err)
+	}
+	if denied := slices.DeleteFunc(roles.Denied(), func(d string) bool { return !strings.HasPrefix(d, "handler") }); len(denied) > 0 {
+		t.Errorf("got denials %q, want none", denied)
+	}
+	if audit := s.ask("GET", base+"/audit", ""); strings.Contains(string(audit.body), "Contracts") {
+		t.Errorf("got %s, want no audit entry for a check", audit)
+	}
+}
+
+func TestCheckCannotTellForUnknownReaders(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	m := operatorMesh(t, env)
+	s, floors := serve(t, env), kv.Open(m.JetStream(), m.Names.FloorsBucket())
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	raw := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
+	upcast := readerOf[inCents]("upcast", "order.placed")
+	upcast.Payloads.Upcast = func(_ string, payload []byte) ([]byte, error) { return payload, nil }
+	codec := mesh.Topic[inCents]{Type: "order.placed", Codec: mesh.NewCodec("application/x-test", json.Marshal, json.Unmarshal)}
+	env.Handle(upcast, mesh.SubscribeRaw("raw", "order.placed", mesh.FromNow, raw), readerOf[inCents]("typed", "order.placed"),
+		mesh.OnRaw("typed", mesh.AnyType, raw), mesh.Tap("audit", mesh.OnRaw("typed", mesh.AnyType, raw)), mesh.OnRaw("elsewhere", mesh.AnyType, raw),
+		mesh.OnTopic("codec", codec, func(context.Context, mesh.Delivery[inCents]) error { return nil }))
+	// A process of the second release runs one subscription, and has stopped in another.
+	must(m.Place(t.Context(), mesh.OnRaw("released", "order.placed", raw), mesh.OnRaw("stopped", "order.placed", raw)))
+	must(floors.Set(t.Context(), roster.KeyPrefix+"old", roster.Process{SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{
+		{Name: "released", Routes: map[string][]string{"released": {"order.placed"}}},
+	}}))
+	var owner string
+	for _, e := range []endpoints.Endpoint{{Name: "partner", Consumers: []string{"typed"}}, {Name: "php", Consumers: []string{"php"}, Owner: true}} {
+		e.Settings = webhook.Endpoint{URL: "https://partner.invalid/hook", Secrets: []webhook.Secret{{Value: "0123456789abcdef"}}}
+		created, err := endpoints.NewRegistry(m).Create(t.Context(), e, "test")
+		must(err)
+		owner = endpoints.SubscriptionOf(created.ID)
+	}
+	_, err := env.Pool.Exec(t.Context(), `select mesh.write(c, 'order.placed', 'order', 'O-1', '{}') from unnest('{stopped,php}'::text[]) c`)
+	must(err)
+	want := []string{
+		"order.placed: audit has a raw handler",
+		"order.placed: codec uses a codec other than JSON",
+		"order.placed: raw has a raw handler",
+		"order.placed: released runs in a process of an earlier release, which stores no shapes",
+		"order.placed: stopped has no running process, and no stored shapes",
+		"order.placed: upcast converts payloads with Upcast",
+		"order.placed: webhook endpoints pass payloads on to receivers with unknown shapes",
+		"order.placed: " + owner + " is an HTTP owner",
+	}
+	slices.Sort(want)
+	s.awaitCheck(writing(writerOf[inCents]("order.placed")), append([]string{"cannot_tell"}, want...)...)
+
+	all := decoded[client.Contracts](s, "GET", "/contracts", "")
+	if len(all.Types) != 1 || len(all.Types[0].Readers) != len(want)+1 || len(all.Shapes) != 1 {
+		t.Errorf("got %+v, want one type with %d readers and one shape", all, len(want)+1)
+	}
+	if r := s.ask("POST", base+"/contracts/check", `{"file":{"version":99}}`); r.status != 422 || !r.names("file") {
+		t.Errorf("got %s, want 422 for the file", r)
+	}
+}
+
+func TestChangedReadersAreTriedOnStoredPayloadsOfEachOutbox(t *testing.T) {
+	t.Parallel()
+	shop := meshtest.New(t)
+	depot := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), shop.NC)
+	s := serve(t, shop, outboxNamed("shop"), func(cfg *admin.Config) { cfg.HiddenFields = []string{"card"} })
+	serve(t, depot, outboxNamed("depot"))
+	for env, sql := range map[*meshtest.Env]string{
+		shop: `select mesh.publish('order.placed', 'order', 'O-1', '{"cents":1,"amount":"s3cret"}');
+			select mesh.publish('order.placed', 'order', 'O-2', '{"cents":1,"amount":1}') from generate_series(1, 150)`,
+		depot: `select mesh.write('loyalty', 'order.placed', 'order', 'O-3', '{"cents":1,"card":{"s3cret":1}}'),
+			mesh.write('loyalty', 'order.placed', 'parcel', 'P-1', '{"cents":1,"amount":1}'),
+			mesh.write('loyalty', 'order.placed', 'person', 'erased', '{"amount":false}'), mesh.write('other', 'order.placed', 'order', 'O-4', '[]')`,
+	} {
+		if _, err := env.Pool.Exec(t.Context(), sql); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := depot.Pool.Exec(t.Context(), `update mesh.outbox set payload = '', content_type = $1 where aggregate_id = 'erased'`, mesh.ErasedContentType); err != nil {
+		t.Fatal(err)
+	}
+	shop.Relay(outbox.RelayConfig{})
+	type changed struct {
+		inCents
+		inAmount
+		Card struct{} `json:"card,omitzero"`
+	}
+	next := readerOf[changed]("loyalty", "order.placed")
+	next.Payloads.RefuseUnknown = true
+	check := s.awaitCheck(reading(next), "breaks",
+		`order.placed: loyalty reads "amount" (integer), which is stored as string [1 in shop]`,
+		`order.placed: loyalty reads "amount" (integer), which the payload lacks [1 in depot]`,
+		`order.placed: loyalty reads "card", a hidden field, whose values are not tried [1 in depot]`)
+	var id string
+	if err := shop.Pool.QueryRow(t.Context(), `select id from mesh.topic_event where aggregate_id = 'O-1'`).Scan(&id); err != nil {
+		t.Fatal(err)
+	}
+	if text := fmt.Sprint(check); strings.Contains(text, "s3cret") || !slices.Equal(check.Findings[0].EventIds, []string{id}) || check.Payloads != 122 {
+		t.Errorf("got %s, want the id %s, 122 payloads and no value", text, id)
+	}
+
+	body, _ := json.Marshal(reading(next))
+	blind := as[client.ContractCheck](s, s.newToken("blind", "outbox:subscription:view"), "POST", "/contracts/check", string(body), 200)
+	if blind.Verdict != client.ContractCannotTell || blind.Payloads != 0 {
+		t.Errorf("got %+v without the permission for events, want cannot_tell and no payloads", blind)
+	}
+
+	shop.Handle(next)
+	if check := s.awaitCheck(reading(next), "safe"); check.ChangedReaders != 0 {
+		t.Errorf("got %d changed readers once deployed, want none", check.ChangedReaders)
+	}
+}
+
+func operatorMesh(t *testing.T, env *meshtest.Env) *mesh.Mesh {
+	m, err := mesh.New(env.NC, env.Mesh)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}

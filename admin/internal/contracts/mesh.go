@@ -1,0 +1,291 @@
+package contracts
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/peers"
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/readers"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/jsx/roster"
+	"jetmesh/mesh"
+	"jetmesh/webhook/endpoints"
+)
+
+// The reasons why a reader's shape is unknown. Each continues a sentence that begins with the reader's name.
+const (
+	released  = "runs in a process of an earlier release, which stores no shapes"
+	notStored = "runs in a process that has not stored its shapes"
+	stopped   = "has no running process, and no stored shapes"
+	noRoom    = "has shapes for which NATS had no room"
+	endpoint  = "pass payloads on to receivers with unknown shapes"
+	httpOwner = "is an HTTP owner"
+)
+
+// endpointsName stands for all webhook endpoints that are not owners. No subscription has this name.
+const endpointsName = "webhook endpoints"
+
+type reader struct {
+	shape.Reader
+	hash    string // of the shape
+	running bool
+	takes   func(eventType string) bool // limits a reader of all types; may be nil
+}
+
+type writer struct {
+	shape.Writer
+	subscription, hash string
+}
+
+type route struct{ consumer, eventType string }
+
+// A state holds the readers and the known writers of the mesh.
+type state struct {
+	readers   map[string][]reader // by event type
+	anyType   map[string][]reader // readers of all types, by consumer
+	writers   map[string][]writer // by event type
+	consumers map[string][]string // by event type: the consumers that are known to get it
+	shapes    map[string]shape.Shape
+	outboxes  []client.OutboxAnswer
+}
+
+// readState reads NATS anew for each request: a cached reader could be one deploy behind.
+func readState(ctx context.Context, d *handler.Deps) (*state, error) {
+	var (
+		subs       []mesh.SubscriptionState
+		processes  []roster.Process
+		documents  map[string]*readers.Document
+		subscribed []subscribers.Subscriber
+		hooks      []endpoints.Endpoint
+		traffic    []peers.Answer
+	)
+	registry := d.Mesh.Engine(sibling.Only).Registry
+	err := bus.Together(
+		func() (err error) { subs, err = d.Mesh.Subscriptions(ctx); return err },
+		func() (err error) { processes, err = registry.Processes(ctx); return err },
+		func() (err error) { documents, err = readers.All(ctx, registry.Checkpoints.Bucket); return err },
+		func() (err error) { hooks, err = d.Endpoints.List(ctx); return err },
+		func() (err error) {
+			subscribed, err = subscribers.Open(d.Mesh.JetStream(), d.Mesh.Names).All(ctx)
+			_, err = subscribers.SplitUnreadable(err)
+			return err
+		},
+		func() (err error) {
+			if d.Peers != nil {
+				traffic, err = d.Peers.CallAll(ctx, peers.Request{Path: "/traffic"})
+			}
+			return err
+		},
+	)
+	if err != nil {
+		return nil, err
+	}
+	s := &state{
+		readers: map[string][]reader{}, anyType: map[string][]reader{}, writers: map[string][]writer{},
+		consumers: map[string][]string{}, shapes: map[string]shape.Shape{}, outboxes: []client.OutboxAnswer{},
+	}
+	infos, running := map[string][]roster.SubscriptionInfo{}, readers.Running(processes)
+	for _, p := range processes {
+		for _, info := range p.Subscriptions {
+			infos[info.Name] = append(infos[info.Name], info)
+		}
+	}
+	ofEndpoints := s.addEndpoints(hooks)
+	for i := range subs {
+		sub := &subs[i]
+		if !sub.Exists() || ofEndpoints[sub.Name] || endpoints.IsRouter(sub) {
+			continue
+		}
+		doc := documents[sub.Name]
+		if doc == nil {
+			doc = new(readers.Document)
+		}
+		versions := doc.Counting(running[sub.Name], d.Mesh.Now())
+		for _, v := range versions {
+			s.addVersion(sub, doc, v, slices.Contains(running[sub.Name], v.Hash))
+		}
+		for _, info := range infos[sub.Name] {
+			if doc.Version(info.Readers) == nil {
+				s.addProcess(sub, info)
+			}
+		}
+		if len(versions)+len(infos[sub.Name]) == 0 {
+			s.addUnknown(sub, stopped, false)
+		}
+	}
+	for _, sub := range subscribed {
+		for _, eventType := range sub.Active() {
+			s.addRoute(sub.Consumer, eventType)
+		}
+	}
+	for _, a := range traffic {
+		s.addTraffic(a)
+	}
+	return s, nil
+}
+
+func (s *state) addVersion(sub *mesh.SubscriptionState, doc *readers.Document, v readers.Version, running bool) {
+	if v.NoRoom {
+		s.addUnknown(sub, noRoom, running)
+	}
+	own := map[route]bool{}
+	for _, stored := range v.Readers {
+		own[route{stored.Consumer, stored.Type}] = true
+	}
+	for _, stored := range v.Readers {
+		if !stored.Reply && !slices.Contains(sub.Consumers, stored.Consumer) {
+			continue // an operator has moved the consumer to another subscription
+		}
+		r := reader{Reader: stored.Reader, hash: stored.ShapeHash, running: running}
+		r.Subscription, r.Shape = sub.Name, s.shape(doc, r.hash)
+		r.takes = func(eventType string) bool { return !own[route{stored.Consumer, eventType}] }
+		s.add(r)
+	}
+	for _, stored := range v.Writers {
+		w := writer{stored.Writer, sub.Name, stored.ShapeHash}
+		w.Shape = s.shape(doc, w.hash)
+		if !slices.ContainsFunc(s.writers[w.Type], func(o writer) bool {
+			return o.subscription == w.subscription && o.Consumer == w.Consumer && o.Reply == w.Reply && o.hash == w.hash
+		}) {
+			s.writers[w.Type] = append(s.writers[w.Type], w)
+		}
+		s.addRoute(w.Consumer, w.Type)
+	}
+}
+
+// shape decodes each shape once. A missing or corrupt shape is the zero value, which is unknown.
+func (s *state) shape(doc *readers.Document, hash string) shape.Shape {
+	decoded, known := s.shapes[hash]
+	if !known && json.Unmarshal(doc.Shapes[hash], &decoded) == nil {
+		s.shapes[hash] = decoded
+	}
+	return s.shapes[hash]
+}
+
+// addProcess adds the handlers of a process whose shapes are not stored.
+func (s *state) addProcess(sub *mesh.SubscriptionState, info roster.SubscriptionInfo) {
+	reason := notStored
+	if info.Readers == "" {
+		reason = released
+	}
+	for _, consumer := range sub.Consumers {
+		types := info.Types
+		if info.Routes != nil {
+			types = info.Routes[consumer]
+		}
+		for _, eventType := range types {
+			s.add(unknownReader(sub, consumer, eventType, reason, true))
+		}
+	}
+}
+
+func (s *state) addUnknown(sub *mesh.SubscriptionState, reason string, running bool) {
+	for _, consumer := range sub.Consumers {
+		s.add(unknownReader(sub, consumer, mesh.AnyType, reason, running))
+	}
+}
+
+func unknownReader(sub *mesh.SubscriptionState, consumer, eventType, reason string, running bool) reader {
+	return reader{running: running, Reader: shape.Reader{
+		Type: eventType, Consumer: consumer, Subscription: sub.Name, Tap: sub.Kind == mesh.KindTap, Unknown: reason,
+	}}
+}
+
+// addEndpoints adds each owner, and one reader for all other endpoints of a consumer. It returns the names of the
+// endpoints' subscriptions.
+func (s *state) addEndpoints(list []endpoints.Endpoint) map[string]bool {
+	names, taps := map[string]bool{}, map[string][]*endpoints.Endpoint{}
+	for i := range list {
+		e := &list[i]
+		name := endpoints.SubscriptionOf(e.ID)
+		names[name] = true
+		for _, consumer := range e.Consumers {
+			if !e.Owner {
+				taps[consumer] = append(taps[consumer], e)
+				continue
+			}
+			r := shape.Reader{Type: mesh.AnyType, Consumer: consumer, Subscription: name, Unknown: httpOwner}
+			s.add(reader{Reader: r, running: true, takes: e.WantsType})
+		}
+	}
+	for consumer, all := range taps {
+		r := shape.Reader{Type: mesh.AnyType, Consumer: consumer, Subscription: endpointsName, Tap: true, Unknown: endpoint}
+		s.add(reader{Reader: r, running: true, takes: func(eventType string) bool {
+			return slices.ContainsFunc(all, func(e *endpoints.Endpoint) bool { return e.WantsType(eventType) })
+		}})
+	}
+	return names
+}
+
+func (s *state) addTraffic(a peers.Answer) {
+	var t client.Traffic
+	o := summary(a, &t)
+	s.outboxes = append(s.outboxes, o)
+	for _, r := range t.Routes {
+		s.addRoute(r.Consumer, r.EventType)
+	}
+}
+
+// summary decodes an outbox's answer into body, or says why there is none.
+func summary(a peers.Answer, body any) client.OutboxAnswer {
+	o := a.Summary()
+	if o.Answered && (a.Status != http.StatusOK || json.Unmarshal(a.Body, body) != nil) {
+		o.Answered, o.Reason, o.Detail = false, client.OutboxOutdated, "its admin server does not know this request: upgrade it"
+	}
+	return o
+}
+
+func (s *state) add(r reader) {
+	if r.Type == mesh.AnyType {
+		s.anyType[r.Consumer] = append(s.anyType[r.Consumer], r)
+		return
+	}
+	s.readers[r.Type] = append(s.readers[r.Type], r)
+	s.addRoute(r.Consumer, r.Type)
+}
+
+func (s *state) addRoute(consumer, eventType string) {
+	if !slices.Contains(s.consumers[eventType], consumer) {
+		s.consumers[eventType] = append(s.consumers[eventType], consumer)
+	}
+}
+
+// readersOf lists the readers of a type once each, with those of all types whose consumer gets it.
+func (s *state) readersOf(eventType string) []reader {
+	all := slices.Clone(s.readers[eventType])
+	for _, consumer := range s.consumers[eventType] {
+		for _, r := range s.anyType[consumer] {
+			if r.Type = eventType; r.takes == nil || r.takes(eventType) {
+				all = append(all, r)
+			}
+		}
+	}
+	var list []reader
+	index := map[identity]int{}
+	for _, r := range all {
+		if i, listed := index[r.identity()]; listed {
+			list[i].running = list[i].running || r.running
+			continue
+		}
+		index[r.identity()], list = len(list), append(list, r)
+	}
+	return list
+}
+
+// An identity is equal for readers that differ only in whether they run.
+type identity struct {
+	shape.Reader
+	hash string
+}
+
+func (r reader) identity() identity {
+	r.Shape = shape.Shape{}
+	return identity{r.Reader, r.hash}
+}

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+)
+
+func contractsFile(t *testing.T, f shape.File) string {
+	path := filepath.Join(t.TempDir(), "contracts.json")
+	if err := os.WriteFile(path, f.Encode(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestContractsCheckFailsOnABreak(t *testing.T) {
+	type order struct {
+		Cents int `json:"cents"`
+	}
+	o := operated(t)
+	typed := mesh.On("loyalty", "order.placed", func(context.Context, mesh.Delivery[order]) error { return nil })
+	o.Handle(typed, mesh.OnRaw("mail", "order.paid", func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	writes := func(eventType string, v any) string {
+		return contractsFile(t, shape.File{Writers: []shape.Writer{{Type: eventType, Shape: shape.OfWriter(reflect.TypeOf(v))}}})
+	}
+	renamed, unknown := writes("order.placed", struct{ Amount int }{}), writes("order.paid", order{})
+	o.await(`order.placed: loyalty reads "cents" (integer), which would no longer be written`, "contracts check "+renamed)
+	o.expect(exitFailure, "Breaks:", "would break a reader", "contracts check", renamed)
+	if got := answers[client.ContractCheck](o, exitFailure, "contracts check", renamed)[0]; len(got.Findings) != 1 || got.Findings[0].Field != "cents" {
+		t.Errorf("got %+v, want one finding for cents", got)
+	}
+	o.expect(exitOK, "Safe. Compared 1 writer with 1 reader", "", "contracts check", writes("order.placed", order{}))
+	o.expect(exitOK, "Safe.", "", "contracts check", renamed, "--base", renamed)
+	o.await("mail has a raw handler", "contracts check "+unknown)
+	o.expect(exitOK, "Cannot tell:", "", "contracts check", unknown)
+	o.expect(exitFailure, "Cannot tell:", "--strict", "contracts check --strict", unknown)
+	o.expect(exitUsage, "", "no such file", "contracts check", renamed+".missing")
+
+	stored := meshtest.Event("bonus")
+	stored.Type, stored.Payload = "order.placed", []byte(`{"cents":"s3cret"}`)
+	id := o.Write(stored)[0].Row.ID
+	readers, _ := mesh.On("bonus", "order.placed", func(context.Context, mesh.Delivery[order]) error { return nil }).Shapes(sibling.Only)
+	out := o.expect(exitFailure, id, "", "contracts check", contractsFile(t, shape.File{Readers: readers}))
+	if t.Log(out); strings.Contains(out, "s3cret") {
+		t.Errorf("got %s, want no value", out)
+	}
+}
+
+// The test logs how long the checks take.
+func TestContractsCheckOf500Types(t *testing.T) {
+	type line struct {
+		SKU             string
+		Quantity, Cents int
+	}
+	type order struct {
+		ID, Customer, Currency, Note string
+		Cents, Tax                   int
+		At                           time.Time
+		Lines                        []line
+	}
+	o := operated(t)
+	var subs []mesh.Subscription
+	var writers, changed shape.File
+	for i := range 500 {
+		topic := mesh.Topic[order]{Type: fmt.Sprint("order.v", i)}
+		sub := mesh.OnTopic(fmt.Sprint("service", i%20), topic, func(context.Context, mesh.Delivery[order]) error { return nil })
+		subs, writers.Writers = append(subs, sub), append(writers.Writers, topic.Shape(sibling.Only))
+		sub.Payloads.RefuseUnknown = true
+		readers, _ := sub.Shapes(sibling.Only)
+		changed.Readers = append(changed.Readers, readers...)
+	}
+	o.Handle(subs...)
+	_, err := o.Pool.Exec(t.Context(), `select mesh.write('service' || i % 20, 'order.v' || i % 500, 'order', 'O-' || i,
+		'{"id":"1","customer":"c","currency":"EUR","note":"","cents":1,"tax":0,"at":"2026-01-01T00:00:00Z","lines":[{"sku":"a","quantity":1,"cents":1}]}')
+		from generate_series(1, 5000) i`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, file := range map[string]shape.File{
+		"Safe. Compared 500 writers with 500 readers":                                                     writers,
+		"Safe. Compared 0 writers with 0 readers, and tried 500 changed readers on 5,000 stored payloads": changed,
+	} {
+		line := "contracts check " + contractsFile(t, file)
+		o.await(want, line)
+		start := time.Now()
+		_, out, _ := runCommand(t, strings.Fields(line)...)
+		t.Log(time.Since(start), out)
+	}
+}

@@ -1,0 +1,126 @@
+package readers
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/roster"
+)
+
+const (
+	// maxBytes bounds a document.
+	maxBytes = 768 << 10
+	// headerRoom is the part of the server's max_payload that is kept for a message's headers.
+	headerRoom = 1 << 10
+	// orphanAge is how long a document stays without a subscription, which may be between two names or two durables.
+	orphanAge = time.Hour
+)
+
+// ErrNoRoom means that a build's shapes were not stored.
+var ErrNoRoom = errors.New("mesh: no room for the shapes: they are too large, or the checkpoint bucket is a quarter full")
+
+// Store adds the build to its subscription's document, and writes nothing if it is there. starting makes it the latest
+// version. Without room for its shapes, the version is stored without them, so that an older one does not count in
+// its place.
+func (b *Build) Store(ctx context.Context, floors *kv.Bucket, subscription string, starting bool, now time.Time) error {
+	var refused error
+	_, err := kv.Change(ctx, floors, Key(subscription), func(d *Document, found bool) bool {
+		refused = nil
+		have, v := d.Version(b.Hash), b.Version
+		isLatest := have != nil && have == &d.Versions[len(d.Versions)-1]
+		placed := isLatest || have != nil && !starting
+		if placed && !have.NoRoom {
+			return false
+		}
+		v.StartedAt = now.UTC()
+		limit := min(maxBytes, int(floors.JS.Conn().MaxPayload())-headerRoom)
+		if (have != nil && !have.NoRoom || hasRoom(ctx, floors)) && d.put(v, b.shapes, starting || isLatest, limit) {
+			return true
+		}
+		refused, v.NoRoom, v.Readers, v.Writers = ErrNoRoom, true, nil, nil
+		return found && !placed && d.put(v, nil, starting, limit)
+	})
+	return errors.Join(err, refused)
+}
+
+// hasRoom keeps three quarters of the bucket for checkpoints and process records.
+func hasRoom(ctx context.Context, floors *kv.Bucket) bool {
+	s, err := floors.JS.Stream(ctx, floors.Stream)
+	if err != nil {
+		return true // the write reports the outage
+	}
+	info := s.CachedInfo()
+	return info.Config.MaxBytes <= 0 || info.State.Bytes < uint64(info.Config.MaxBytes)/4
+}
+
+// All reads the documents by subscription. A corrupt document is empty, so that its subscription's shapes are unknown.
+func All(ctx context.Context, floors *kv.Bucket) (map[string]*Document, error) {
+	all := map[string]*Document{}
+	err := floors.All(ctx, Key("*"), func(key string, data []byte, _ uint64) {
+		d := new(Document)
+		if json.Unmarshal(data, d) != nil {
+			d = new(Document)
+		}
+		all[strings.TrimPrefix(key, keyPrefix)] = d
+	})
+	return all, err
+}
+
+// Rename moves a subscription's document to another name. It is idempotent.
+func Rename(ctx context.Context, floors *kv.Bucket, from, to string) error {
+	data, _, found, err := floors.Get(ctx, Key(from))
+	if err != nil || !found {
+		return err
+	}
+	if err := floors.Set(ctx, Key(to), json.RawMessage(data)); err != nil {
+		return err
+	}
+	return floors.Delete(ctx, Key(from))
+}
+
+// Tidy deletes the versions that no longer count, and the documents of subscriptions that an older release has removed.
+func Tidy(ctx context.Context, floors *kv.Bucket, exists func(subscription string) bool, now time.Time) error {
+	all, err := All(ctx, floors)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	processes, err := roster.List(ctx, floors, now)
+	if err != nil {
+		return err
+	}
+	running := Running(processes)
+	for name, listed := range all {
+		keep := func(d *Document) []Version {
+			if len(running[name]) > 0 || exists(name) {
+				return d.Counting(running[name], now)
+			}
+			return slices.DeleteFunc(slices.Clone(d.Versions), func(v Version) bool { return now.Sub(v.StartedAt) > orphanAge })
+		}
+		if n := len(keep(listed)); n > 0 && n == len(listed.Versions) {
+			continue
+		}
+		if err := trim(ctx, floors, name, keep); err != nil && !errors.Is(err, kv.ErrConflict) {
+			return err
+		}
+	}
+	return nil
+}
+
+func trim(ctx context.Context, floors *kv.Bucket, subscription string, keep func(*Document) []Version) error {
+	data, revision, found, err := floors.Get(ctx, Key(subscription))
+	if err != nil || !found {
+		return err
+	}
+	var d Document
+	if json.Unmarshal(data, &d) != nil || len(keep(&d)) == 0 {
+		return floors.Save(ctx, Key(subscription), nil, revision)
+	}
+	d.Versions = keep(&d)
+	d.dropUnusedShapes()
+	return floors.Save(ctx, Key(subscription), d, revision)
+}
