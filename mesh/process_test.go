@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
@@ -97,4 +98,18 @@ func TestProcessesDescribeThemselves(t *testing.T) {
 	if after, err := msg.GetLastMsgForSubject(t.Context(), "$KV."+e.FloorsBucket()+".process."+mesh.KeyToken(quiet.Instance())); !errors.Is(err, jetstream.ErrMsgNotFound) {
 		t.Errorf("a process describes itself in the other half: %+v, %v", after, err)
 	}
+}
+
+func TestProcessRunsWhileItCannotStoreItsShapes(t *testing.T) {
+	t.Parallel()
+	e := start(t)
+	floors := kv.Open(e.js, e.FloorsBucket())
+	e.publishRaw(floors.Subject(readers.Key("orders")), nil, []byte("corrupt"))
+	e.handle(mesh.OnRaw("orders", mesh.AnyType, nothing))
+	e.awaitSettled("orders", e.publish(e.event("orders")))
+	e.publishRaw(floors.Subject(readers.Key("orders")), nil, []byte("{}"))
+	await(t, "the shapes to be stored after all", func() bool {
+		all, err := readers.All(t.Context(), floors)
+		return err == nil && all["orders"] != nil && len(all["orders"].Versions) == 1
+	})
 }
