@@ -1,0 +1,10 @@
+package readers
+
+import (
+	"os"
+	"testing"
+
+	"jetmesh/internal/testkit/leaktest"
+)
+
+func TestMain(m *testing.M) { os.Exit(leaktest.Run(m.Run)) }
