@@ -18,7 +18,7 @@ if [ ! -d "$packages" ]; then
 	tmp=$(mktemp -d "$cache/install-XXXXXX")
 	trap 'rm -rf "$tmp"' EXIT
 	cp package.json package-lock.json "$tmp"
-	(cd "$tmp" && npm ci --no-audit --no-fund --loglevel=error) >&2
+	(cd "$tmp" && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error) >&2
 	mv "$tmp" "$packages" 2>/dev/null || [ -d "$packages" ] # of two that install at once the first wins
 fi
 ln -sfn "$packages/node_modules" node_modules
