@@ -29,6 +29,7 @@ import (
 	"jetmesh/admin/internal/spec"
 	"jetmesh/admin/internal/topicops"
 	"jetmesh/admin/internal/trace"
+	"jetmesh/admin/internal/typedocs"
 	"jetmesh/admin/internal/webhooks"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/pg/readcommitted"
@@ -119,6 +120,7 @@ func (a *Admin) newHandlers() server.Handlers {
 
 		Contracts: &contracts.Handlers{Deps: a.deps},
 	}
+	h.Types = &typedocs.Handlers{Deps: a.deps, Map: h.Map}
 	snapshots.OnRefresh(h.Flows.Observe)
 	a.loops = append(h.Overview.Loops(), snapshots.Run)
 	return h

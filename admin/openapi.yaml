@@ -2318,6 +2318,44 @@ paths:
         '422': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
         '404': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/contracts/fields:
+    get:
+      operationId: getTypeFields
+      tags: [topics]
+      summary: "The fields of an event type, and the subscriptions that read each"
+      x-permission: outbox:subscription:view
+      parameters:
+        - {$ref: '#/components/parameters/FieldsOfType'}
+      responses:
+        '200':
+          description: "The fields; none if no shape of the type is known"
+          content: {application/json: {schema: {$ref: '#/components/schemas/TypeFields'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/contracts/asyncapi:
+    post:
+      operationId: exportContracts
+      x-read-only: true
+      tags: [topics]
+      summary: "The mesh, or one service, as an AsyncAPI 3.0 document"
+      description: "If an outbox does not answer, `info.x-incomplete` names it."
+      x-permission: outbox:subscription:view
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/ContractExportRequest'}}}
+      responses:
+        '200':
+          description: "The document"
+          content: {application/json: {schema: {$ref: '#/components/schemas/AsyncAPI'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/webhook-event-types:
     get:
       operationId: listWebhookEventTypes
@@ -2527,6 +2565,7 @@ components:
     SagaName: {name: name, in: query, description: of what is executed, schema: {type: string, minLength: 1, maxLength: 256}}
     Consumer: {name: consumer, in: query, schema: {type: string, minLength: 1, maxLength: 64}}
     EventType: {name: eventType, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
+    FieldsOfType: {name: eventType, in: query, required: true, schema: {type: string, minLength: 1, maxLength: 128}}
     CommandType: {name: commandType, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
     AggregateType: {name: aggregateType, in: query, schema: {type: string, minLength: 1, maxLength: 256}}
     AggregateId: {name: aggregateId, in: query, schema: {type: string, minLength: 1, maxLength: 256}}
@@ -4198,6 +4237,7 @@ components:
         name: {type: string}
         description: {type: string}
         schema: {type: object}
+        schemaDerived: {type: boolean, description: 'nobody wrote the schema: it comes from the Go types of the services'}
         example: {description: a payload}
         deprecated: {type: boolean}
     WebhookEventTypeList:
@@ -4205,6 +4245,35 @@ components:
       required: [items]
       properties: {items: {type: array, items: {$ref: '#/components/schemas/WebhookEventType'}}}
     AsyncAPI: {type: object}
+    ContractExportRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        service: {type: string, maxLength: 200, description: 'a service of the map (default: all)'}
+        files: {type: array, maxItems: 1000, items: {x-go-type: json.RawMessage}, description: "contracts files, for their writers' shapes"}
+    TypeFields:
+      type: object
+      required: [eventType, writerKnown, fields, unknownReaders]
+      properties:
+        eventType: {type: string}
+        writerKnown: {type: boolean, description: 'a writer has stored its shape; otherwise only fields that are read are listed'}
+        fields: {type: array, items: {$ref: '#/components/schemas/TypeField'}}
+        unknownReaders: {type: array, items: {$ref: '#/components/schemas/UnknownReader'}}
+    TypeField:
+      type: object
+      required: [path, type, written, readers]
+      properties:
+        path: {type: string, description: 'such as lines[].sku; * stands for the keys of a map'}
+        type: {type: string, description: 'for people, such as "array of string"'}
+        written: {type: boolean, description: a known writer has the field}
+        readers: {type: array, items: {type: string}, description: subscriptions}
+    UnknownReader:
+      type: object
+      description: A reader that may use any field.
+      required: [subscription, reason]
+      properties:
+        subscription: {type: string}
+        reason: {type: string}
     WebhookEndpointList:
       type: object
       required: [items]

@@ -1497,6 +1497,15 @@ type ContractCheckRequest struct {
 	File json.RawMessage `json:"file"`
 }
 
+// ContractExportRequest defines model for ContractExportRequest.
+type ContractExportRequest struct {
+	// Files contracts files, for their writers' shapes
+	Files []json.RawMessage `json:"files,omitempty,omitzero"`
+
+	// Service a service of the map (default: all)
+	Service string `json:"service,omitempty,omitzero"`
+}
+
 // ContractFinding defines model for ContractFinding.
 type ContractFinding struct {
 	Consumer string `json:"consumer,omitempty,omitzero"`
@@ -3543,6 +3552,37 @@ type TypeFailures struct {
 	Groups int `json:"groups"`
 }
 
+// TypeField defines model for TypeField.
+type TypeField struct {
+	// Path such as lines[].sku; * stands for the keys of a map
+	Path string `json:"path"`
+
+	// Readers subscriptions
+	Readers []string `json:"readers"`
+
+	// Type for people, such as "array of string"
+	Type string `json:"type"`
+
+	// Written a known writer has the field
+	Written bool `json:"written"`
+}
+
+// TypeFields defines model for TypeFields.
+type TypeFields struct {
+	EventType      string          `json:"eventType"`
+	Fields         []TypeField     `json:"fields"`
+	UnknownReaders []UnknownReader `json:"unknownReaders"`
+
+	// WriterKnown a writer has stored its shape; otherwise only fields that are read are listed
+	WriterKnown bool `json:"writerKnown"`
+}
+
+// UnknownReader A reader that may use any field.
+type UnknownReader struct {
+	Reason       string `json:"reason"`
+	Subscription string `json:"subscription"`
+}
+
 // WebhookAttempt defines model for WebhookAttempt.
 type WebhookAttempt struct {
 	// Answer its beginning, without secrets
@@ -3764,6 +3804,9 @@ type WebhookEventType struct {
 	Example interface{}            `json:"example,omitempty,omitzero"`
 	Name    string                 `json:"name"`
 	Schema  map[string]interface{} `json:"schema,omitempty,omitzero"`
+
+	// SchemaDerived nobody wrote the schema: it comes from the Go types of the services
+	SchemaDerived bool `json:"schemaDerived,omitempty,omitzero"`
 }
 
 // WebhookEventTypeInput defines model for WebhookEventTypeInput.
@@ -3946,6 +3989,9 @@ type Exhausted = bool
 
 // FailedFrom defines model for FailedFrom.
 type FailedFrom = time.Time
+
+// FieldsOfType defines model for FieldsOfType.
+type FieldsOfType = string
 
 // Fingerprints defines model for Fingerprints.
 type Fingerprints = []string
@@ -4204,6 +4250,11 @@ type SucceedCommandParams struct {
 
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// GetTypeFieldsParams defines parameters for GetTypeFields.
+type GetTypeFieldsParams struct {
+	EventType FieldsOfType `form:"eventType" json:"eventType"`
 }
 
 // ListDeadLettersParams defines parameters for ListDeadLetters.
@@ -4893,6 +4944,9 @@ type SkipCommandJSONRequestBody = Action
 
 // SucceedCommandJSONRequestBody defines body for SucceedCommand for application/json ContentType.
 type SucceedCommandJSONRequestBody = Action
+
+// ExportContractsJSONRequestBody defines body for ExportContracts for application/json ContentType.
+type ExportContractsJSONRequestBody = ContractExportRequest
 
 // CheckContractsJSONRequestBody defines body for CheckContracts for application/json ContentType.
 type CheckContractsJSONRequestBody = ContractCheckRequest

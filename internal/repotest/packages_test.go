@@ -117,6 +117,7 @@ var packages = []string{
 	"admin/internal/flowops",
 	"admin/internal/meshmap",
 	"admin/internal/bulk",
+	"admin/internal/typedocs",
 	"admin/internal/webhooks",
 	"admin/internal/trace/tree",
 	"admin/internal/trace",

@@ -15,6 +15,7 @@ import (
 	"jetmesh/admin/internal/spec"
 	"jetmesh/admin/internal/topicops"
 	"jetmesh/admin/internal/trace"
+	"jetmesh/admin/internal/typedocs"
 	"jetmesh/admin/internal/webhooks"
 )
 
@@ -28,6 +29,7 @@ type Handlers struct {
 	Trace     *trace.Handlers
 	Overview  *overview.Handlers
 	Map       *meshmap.Handlers
+	Types     *typedocs.Handlers
 	Contracts *contracts.Handlers
 }
 
@@ -82,6 +84,7 @@ func (h Handlers) operations() map[string]route {
 		"failCommand":                routeTo(h.Ops.FailCommand),
 		"failCommands":               routeTo(h.Bulk.FailCommands),
 		"failEvent":                  routeTo(h.Ops.FailEvent),
+		"exportContracts":            routeTo(h.Types.ExportContracts),
 		"failEvents":                 routeTo(h.Bulk.FailEvents),
 		"getCharts":                  routeTo(h.Overview.GetCharts),
 		"getCommand":                 routeTo(h.Ops.GetCommand),
@@ -99,6 +102,7 @@ func (h Handlers) operations() map[string]route {
 		"getSaga":                    routeTo(h.Ops.GetSaga),
 		"getSubscription":            routeTo(h.Ops.GetSubscription),
 		"getTraffic":                 routeTo(h.Map.GetTraffic),
+		"getTypeFields":              routeTo(h.Types.GetTypeFields),
 		"getWebhookAsyncAPI":         routeTo(h.Webhooks.GetWebhookAsyncAPI),
 		"getWebhookEndpoint":         routeTo(h.Webhooks.GetWebhookEndpointOrCopy),
 		"getWebhookStats":            routeTo(h.Webhooks.GetWebhookStats),

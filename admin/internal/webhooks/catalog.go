@@ -18,8 +18,24 @@ import (
 
 // ListWebhookEventTypes returns the catalog of event types.
 func (s *Handlers) ListWebhookEventTypes(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
-	list, err := catalog.New(s.Mesh).List(ctx)
-	return handler.Out{Body: map[string]any{"items": append([]catalog.Type{}, list...)}}, err
+	type item struct {
+		catalog.Type
+		SchemaDerived bool `json:"schemaDerived,omitempty"`
+	}
+	list, derived, err := s.listedTypes(ctx)
+	items := []item{}
+	for _, t := range list {
+		items = append(items, item{t, derived[t.Name]})
+	}
+	return handler.Out{Body: map[string]any{"items": items}}, err
+}
+
+// listedTypes returns the catalog, with schemas from shapes where an operator wrote none.
+func (s *Handlers) listedTypes(ctx context.Context) (list []catalog.Type, derived map[string]bool, err error) {
+	if list, err = catalog.New(s.Mesh).List(ctx); err != nil {
+		return nil, nil, err
+	}
+	return list, s.schemas.Complete(ctx, s.Deps, list), nil
 }
 
 // validationSlot allows one validation at a time, to limit memory. A schema's validation collects every error, which
@@ -59,6 +75,6 @@ func eventTypeOf(t catalog.Type) (handler.Out, error) {
 
 // GetWebhookAsyncAPI returns the catalog as an AsyncAPI document.
 func (s *Handlers) GetWebhookAsyncAPI(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
-	list, err := catalog.New(s.Mesh).List(ctx)
+	list, _, err := s.listedTypes(ctx)
 	return handler.Out{Body: catalog.AsyncAPI(list)}, err
 }

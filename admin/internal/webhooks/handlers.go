@@ -7,12 +7,15 @@ import (
 	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/admin/internal/typedocs"
 )
 
 // Handlers has a method for each operation on webhook endpoints, their deliveries and their event types.
 type Handlers struct {
 	*handler.Deps
 	Snapshots *snapshot.Cache // nil when an operation is called without HTTP
+
+	schemas typedocs.Schemas
 }
 
 func (s *Handlers) jobs() *bulk.Handlers { return &bulk.Handlers{Deps: s.Deps} }

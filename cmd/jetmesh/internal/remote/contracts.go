@@ -18,7 +18,7 @@ import (
 )
 
 func newContracts(s *settings.Settings) *cobra.Command {
-	return newGroup(s, "contracts", "Check the shapes of payloads against their readers", newContractsCheck(s))
+	return newGroup(s, "contracts", "Check the shapes of payloads against their readers", newContractsCheck(s), newContractsExport(s))
 }
 
 func newContractsCheck(s *settings.Settings) *cobra.Command {
@@ -98,4 +98,34 @@ func printContractCheck(c *adminCall, check *client.ContractCheck) {
 		summary = "Safe. " + summary
 	}
 	line("", summary)
+}
+
+func newContractsExport(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "export [FILE...]", Short: "Print the mesh, or one service, as an AsyncAPI 3.0 document",
+		Long: `Print who sends and receives which event type, with the payloads' schemas, as AsyncAPI 3.0 in JSON.
+
+A schema has the fields that handlers read. Give services' contracts files to get all fields that
+they write. The document is for your own teams: for partners, use "jetmesh webhooks types asyncapi".`,
+		Example: "  jetmesh contracts export > mesh.json\n  jetmesh contracts export --service billing contracts.json"}
+	var request client.ContractExportRequest
+	cmd.Flags().StringVar(&request.Service, "service", "", "only what the service with this `name` on the map sends and receives")
+	settings.CommandLineOnly(cmd, "service")
+	return withAPI(s, cmd, func(c *adminCall, paths []string) error {
+		for _, path := range paths {
+			file, err := readContractsFile(path)
+			if err != nil {
+				return err
+			}
+			request.Files = append(request.Files, file)
+		}
+		answer, err := operate.Call(c.ctx, func(ctx context.Context) (client.AsyncAPI, error) { return c.ExportContracts(ctx, request) })
+		if err != nil {
+			return err
+		}
+		if info, _ := answer.Value["info"].(map[string]any); info["x-incomplete"] != nil {
+			names := strings.Trim(fmt.Sprint(info["x-incomplete"]), "[]")
+			fmt.Fprintf(c.errs, "The document is incomplete. These outboxes did not answer: %s\n", operate.Printable(names))
+		}
+		return operate.PrintJSON(c.out, answer.Body)
+	})
 }

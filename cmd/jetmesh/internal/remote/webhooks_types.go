@@ -27,7 +27,11 @@ func newWebhooksTypes(s *settings.Settings) *cobra.Command {
 		return printOne(c, c.ListWebhookEventTypes, func(t *operate.Table, a operate.Answer[client.WebhookEventTypeList]) {
 			t.Header("NAME", "SCHEMA", "DEPRECATED", "DESCRIPTION")
 			for _, e := range a.Value.Items {
-				t.Row(e.Name, yesNo(e.Schema != nil), yesNo(e.Deprecated), operate.Clip(e.Description, 80))
+				schema := yesNo(e.Schema != nil)
+				if e.SchemaDerived {
+					schema = "derived"
+				}
+				t.Row(e.Name, schema, yesNo(e.Deprecated), operate.Clip(e.Description, 80))
 			}
 		})
 	})
@@ -52,6 +56,7 @@ func newWebhooksTypes(s *settings.Settings) *cobra.Command {
 func newWebhooksTypesApply(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "apply FILE", Short: "Add or replace the event types of a YAML or JSON file", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Add or replace the event types of a YAML or JSON file. Other types stay.
+A type without a schema gets one from the Go types of the services that handle it.
 
   order.paid:
     description: The customer has paid.

@@ -1,5 +1,6 @@
 import type { ComponentChildren, JSX } from 'preact';
 
+import { Fields } from '../../parts/fields';
 import { Bar, State } from '../../parts/states';
 import { link } from '../../router';
 import { count, list } from '../../words';
@@ -47,6 +48,7 @@ export function TypeFocus({ type: t }: { type: MapType }): JSX.Element {
       {t.unhandled.map((gap) => <Bar key={gap.consumer} shape={conditionOfGap(gap).shape} kind={gap.reason === 'no_subscriber' ? 'is-info' : ''}>{explain(gap)}</Bar>)}
       <Diagram label={`Writers and handlers of ${t.eventType}`} layers={aroundType(t)} />
       {t.handlers.length > 0 && <Section title="Handlers"><Handlers label="Its handlers" rows={handlerRows([t], () => true)} ofOneType /></Section>}
+      {!t.eventType.endsWith('*') && <Fields eventType={t.eventType} heading="h2" />}
     </>
   );
 }

@@ -5,6 +5,7 @@ import { ActButton } from '../../actions/act';
 import { rebuild, subscribe, unsubscribe } from '../../actions/topics';
 import { findOutbox, isReachable, other } from '../../api/outboxes';
 import { Pane } from '../../parts/beside';
+import { Fields } from '../../parts/fields';
 import { Mark } from '../../parts/status';
 import { Ago } from '../../parts/when';
 import { link } from '../../router';
@@ -27,6 +28,7 @@ export function TopicPane({ topic: t, back, changed }: { topic: Topic; back: str
         <ActButton icon="plus" permission={update} onClick={() => subscribe(t.eventType, changed)}>Subscribe…</ActButton>
       </div>
       <Subscribers topic={t} changed={changed} />
+      <Fields eventType={t.eventType} heading="h3" />
       {t.logs.length > 0 && (
         <section class="sec" aria-labelledby="logs">
           <div class="sec-head"><h3 id="logs">Outboxes</h3></div>

@@ -1,0 +1,82 @@
+package typedocs
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/meshmap"
+	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/jsonx/shape"
+	"jetmesh/mesh"
+	"jetmesh/webhook/catalog"
+)
+
+// Handlers has the operations that describe event types.
+type Handlers struct {
+	*handler.Deps
+	Map *meshmap.Handlers
+}
+
+// GetTypeFields returns the fields of an event type, with the readers of each.
+func (s *Handlers) GetTypeFields(ctx context.Context, r handler.In[client.GetTypeFieldsParams, handler.None]) (handler.Out, error) {
+	types, err := readUsages(ctx, s.Deps)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	return handler.Out{Body: types.of(r.Params.EventType).fields(r.Params.EventType)}, nil
+}
+
+// ExportContracts returns the mesh, or one service, as an AsyncAPI document.
+func (s *Handlers) ExportContracts(ctx context.Context, r handler.In[handler.None, client.ContractExportRequest]) (handler.Out, error) {
+	out, err := s.Map.GetMap(ctx, handler.In[client.GetMapParams, handler.None]{})
+	if err != nil {
+		return handler.Out{}, err
+	}
+	m, service := out.Body.(client.MeshMap), r.Body.Service
+	types, err := readUsages(ctx, s.Deps)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	for i, data := range r.Body.Files {
+		file, err := shape.ParseFile(data)
+		if err != nil {
+			return handler.Out{}, &mesh.FieldError{Field: fmt.Sprintf("files[%d]", i), Reason: "cannot be read: " + err.Error()}
+		}
+		addWriters(&m, types, file)
+	}
+	if service != "" && m.Complete && !slices.ContainsFunc(m.Services, func(s client.MapService) bool { return s.Name == service }) {
+		return handler.Out{}, problem.New(http.StatusNotFound, problem.CodeNotFound, fmt.Sprintf("the map has no service named %q: see `jetmesh map`", service))
+	}
+	listed, err := catalog.New(s.Mesh).List(ctx)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	return handler.Out{Body: asyncAPI(s.Mesh.Names, m, types, listed, service)}, nil
+}
+
+// addWriters adds the writers of a contracts file to the usages, and to the map where it has no writer of their type.
+func addWriters(m *client.MeshMap, types usages, file shape.File) {
+	if file.Service != "" {
+		m.Services = append(m.Services, client.MapService{Name: file.Service})
+	}
+	for _, w := range file.Writers {
+		if w.Reply {
+			continue
+		}
+		if u := types[w.Type]; w.Unknown == "" && !w.Shape.IsZero() {
+			u.written = append(u.written, w.Shape)
+			types[w.Type] = u
+		}
+		i := slices.IndexFunc(m.Types, func(t client.MapType) bool { return t.EventType == w.Type })
+		if i < 0 {
+			i, m.Types = len(m.Types), append(m.Types, client.MapType{EventType: w.Type})
+		}
+		if t := &m.Types[i]; len(t.Writers) == 0 && file.Service != "" {
+			t.Writers = []client.MapWriter{{Service: file.Service, Consumer: w.Consumer}}
+		}
+	}
+}
