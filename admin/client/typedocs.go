@@ -3,7 +3,7 @@ package client
 import "context"
 
 // GetTypeFields returns the fields of an event type, and the subscriptions that read each.
-func (c *Client) GetTypeFields(ctx context.Context, p GetTypeFieldsParams) (TypeFields, error) {
+func (c *Client) GetTypeFields(ctx context.Context, p ...GetTypeFieldsParams) (TypeFields, error) {
 	return get[TypeFields](ctx, c, p, "contracts", "fields")
 }
 
