@@ -30,6 +30,7 @@ import (
 	"jetmesh/admin/internal/trace"
 	"jetmesh/admin/internal/webhooks"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -78,6 +79,7 @@ func New(cfg Config) (*Admin, error) {
 	a.peers = peers.New(peers.Config{
 		Mesh: cfg.Mesh, Outbox: a.Service.deps().Outbox, Name: cfg.OutboxName, ConsoleURL: cfg.ConsoleURL, HiddenFields: cfg.HiddenFields, Logger: a.log,
 	})
+	notifier.NameOutboxes(sibling.Only, a.peers.Names)
 	a.deps = a.currentDeps()
 	health := &Health{
 		DB: cfg.DB, Roles: []string{"admin"}, Schema: cfg.Schema, Conn: cfg.Mesh.Conn, Mesh: func() *mesh.Mesh { return cfg.Mesh },

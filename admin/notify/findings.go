@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -107,7 +108,11 @@ func (s *survey) shareFindings(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f := &findings{Key: digest(home, string(schema), sources.Source), Home: digest(home, string(schema)), Name: "outbox " + database + "." + string(schema), Original: sources.Original, At: s.now}
+	names := s.namesBySource()
+	f := &findings{
+		Key: digest(home, string(schema), sources.Source), Home: digest(home, string(schema)), Original: sources.Original, At: s.now,
+		Name: "outbox " + cmp.Or(names[sources.Source], database+"."+string(schema)),
+	}
 	if sources.Source != "" {
 		f.Sources = append([]string{sources.Source}, sources.Former...)
 	}
@@ -115,6 +120,11 @@ func (s *survey) shareFindings(ctx context.Context) error {
 	for _, find := range []func(context.Context, *findings) error{s.findEvents, s.findSagas, s.findFlows, s.findWaiting, s.findRelay} {
 		if err := find(ctx, f); err != nil {
 			return err
+		}
+	}
+	if name := names[sources.Source]; name != "" && len(names) > 1 {
+		for i := range f.Problems {
+			f.Problems[i].pointTo(name)
 		}
 	}
 	_, err = s.putDocument(ctx, findingsKey+f.Key, f, revision, findingsTTL)

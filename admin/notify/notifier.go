@@ -64,7 +64,8 @@ type Notifier struct {
 	sinks map[string]sink
 	meter *meters
 
-	ownViews []func(context.Context) error
+	ownViews    []func(context.Context) error
+	outboxNames func() map[string]string // by source id; nil outside an admin server
 
 	surveying      sync.Mutex
 	conditions     conditionTracker

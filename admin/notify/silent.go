@@ -1,10 +1,12 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -21,6 +23,7 @@ func (s *survey) addSilentRelays(ctx context.Context, found *surveyResult) error
 		return err
 	}
 	found.partial = found.partial || len(unanswered) > 0
+	names := s.namesBySource()
 	for _, d := range durables {
 		source, ok := strings.CutPrefix(d.Config.Durable, s.m.Names.OutcomesDurable(""))
 		if !ok || d.NumWaiting > 0 {
@@ -29,7 +32,7 @@ func (s *survey) addSilentRelays(ctx context.Context, found *surveyResult) error
 		// A busy relay has no pull waiting, so any progress restarts the clock.
 		since := s.conditions.since(fmt.Sprintln("silent", source, d.Delivered.Consumer, d.AckFloor.Consumer), s.now)
 		p := problem{
-			Key: source, Name: "outbox " + source, ID: "silent", Early: s.now.Sub(since) < relayMissingAfter,
+			Key: source, Name: "outbox " + cmp.Or(names[source], source), ID: "silent", Early: s.now.Sub(since) < relayMissingAfter,
 			Advice: "start its relay. If its database is permanently gone:\njetmesh outbox retire " + source,
 			Cause:  Cause{Text: "Its relay is silent.", Since: since, Link: s.link(nil, "")},
 		}
@@ -44,6 +47,31 @@ func (s *survey) addSilentRelays(ctx context.Context, found *surveyResult) error
 		}
 	}
 	return nil
+}
+
+// NameOutboxes makes alerts use the names of the directory of outboxes. The admin server calls it before
+// [Notifier.Run]; it is not meant for direct use.
+func (n *Notifier) NameOutboxes(_ sibling.Key, bySource func() map[string]string) {
+	n.outboxNames = bySource
+}
+
+func (n *Notifier) namesBySource() map[string]string {
+	if n.outboxNames == nil {
+		return nil
+	}
+	return n.outboxNames()
+}
+
+// pointTo makes a problem's link, and the command that ends its advice, lead to its outbox from any admin server.
+func (p *problem) pointTo(outbox string) {
+	if strings.Contains(p.Advice, "\njetmesh ") {
+		p.Advice += " --outbox " + outbox
+	}
+	separator := "?"
+	if strings.Contains(p.Link, "?") {
+		separator = "&"
+	}
+	p.Link += separator + "outbox=" + url.QueryEscape(outbox)
 }
 
 // ForgetOutbox deletes the findings of a retired outbox, so that its incidents end. It is a step of the admin API's

@@ -27,17 +27,20 @@ func TestSilentRelayAlertsUntilItsOutboxIsRetired(t *testing.T) {
 				}
 				return source != ""
 			})
-			n, _ := start(t, notify.Config{Mesh: m, HTTP: httpClient(t), Logger: env.Log}, c.drive)
+			named := func(n *notify.Notifier) {
+				n.NameOutboxes(sibling.Only, func() map[string]string { return map[string]string{source: "billing", "other": "shop"} })
+			}
+			n, _ := start(t, notify.Config{Mesh: m, HTTP: httpClient(t), Logger: env.Log}, c.drive, named)
 			create(t, n, notify.Rule{Source: notify.SourceRelayStalled, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
 			want := "Its relay is silent"
 			if hasNotifier {
-				own, stop := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}, c.drive)
+				own, stop := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}, c.drive, named)
 				again(t, own.Survey)
 				stop()
 				want = "jetmesh"
 			}
 			stopRelay()
-			contains(t, awaitAlert(t, n, c, hook, "are not being published"), want)
+			contains(t, awaitAlert(t, n, c, hook, "are not being published"), want, "Events in outbox billing ")
 
 			meshtest.Await(t, "the durable to be deleted", func() bool {
 				_, err := upkeep.ForgetOutbox(ctx, m, source, nil)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -143,7 +144,14 @@ func TestDatabasesShareAnIncidentAndAnUnreadableOneEndsNone(t *testing.T) {
 		}
 		env.Write(events...)
 		env.AwaitCount(outbox.StatusFailed, len(events))
-		n, stop := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}, c.drive)
+		ids, err := outbox.DefaultSchema.Sources(t.Context(), env.Pool)
+		if err != nil {
+			t.Fatal(err)
+		}
+		names := map[string]string{ids.Source: []string{"shop", "billing"}[i], "other": "logistics"}
+		n, stop := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}, c.drive, func(n *notify.Notifier) {
+			n.NameOutboxes(sibling.Only, func() map[string]string { return names })
+		})
 		notifiers, stopSecond = append(notifiers, n), stop
 	}
 	shop := second.Shop()
@@ -157,7 +165,8 @@ func TestDatabasesShareAnIncidentAndAnUnreadableOneEndsNone(t *testing.T) {
 	rule.Consumer = ""
 	create(t, n, rule)
 	again(t, notifiers[1].Survey)
-	contains(t, awaitAlert(t, n, c, hook, "311 events exhausted in mail"), "310 events of type order.created (outbox ", "no mailbox for")
+	contains(t, awaitAlert(t, n, c, hook, "311 events exhausted in mail"), "310 events of type order.created (outbox shop)", "no mailbox for",
+		"outbox=shop", "--consumer mail --outbox ")
 	calm(t, m, notifiers...)
 
 	stopSecond()

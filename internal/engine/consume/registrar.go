@@ -171,13 +171,14 @@ func (g *subscriberRegistrar) logTombstones(sub subscribers.Subscriber, wanted m
 	}
 }
 
-// logSubscribed logs a new subscriber, and warns about each outbox that has purged events after its start.
+// logSubscribed logs a new subscriber, and warns about each outbox that has purged events after its start. A
+// handler's NATS user may not read the names of outboxes, so the warning has the directory's other two columns.
 func (g *subscriberRegistrar) logSubscribed(consumer, eventType string, start time.Time, reports []subscribers.Report) {
 	log := g.bus.Log.With().Str("consumer", consumer).Str("type", eventType).Stringer("from", From{Time: start}).Logger()
 	log.Info().Msg("subscribed")
 	for _, report := range reports {
 		if purged := report.PurgedUntil(eventType); !purged.IsZero() && !start.After(purged) {
-			log.Warn().Str("outbox", report.Name).Time("purged_until", purged).
+			log.Warn().Str("source", report.Source).Str("database", report.Database()).Time("purged_until", purged).
 				Msg("the subscriber starts before the oldest kept event, and does not get the purged ones")
 		}
 	}
