@@ -196,6 +196,39 @@ func TestTreeNamesWhatItLeavesOut(t *testing.T) {
 	}
 }
 
+func TestTreeKeepsTheCausesOfTooManyEvents(t *testing.T) {
+	t.Parallel()
+	shop, billing := twoOutboxes(t)
+	first := shop.env.Write(stepEvent("importer", "file.uploaded", "F-1"))[0].Row
+	write := func(s *server, eventType, cause string, n int) (id string) {
+		const query = `select max(mesh.write('mail', $1, 'thing', $1, '1'::text, trace_id => $2, tracestate => 'jetmesh=' || $3) ->> 'id') from generate_series(1, $4)`
+		if err := s.env.Pool.QueryRow(t.Context(), query, eventType, first.TraceID, cause, n).Scan(&id); err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	write(shop, "row.read", write(shop, "file.opened", first.ID, 1), 250)
+	write(billing, "file.billed", first.ID, 1)
+	want := slices.Concat([]string{"request pending", ".file.uploaded", "..importer pending", "...file.billed", "....mail pending", "...file.opened", "....mail pending"},
+		slices.Repeat([]string{".....row.read", "......mail pending"}, 200))
+	tree := shop.awaitTree("/trace/"+first.TraceID+"/tree?outbox=*", want...)
+	if note := "events beyond 200 of one request (in " + tree.Nodes[1].Outbox + ")"; !slices.Contains(tree.Incomplete, note) || tree.Nodes[1].Matches {
+		t.Errorf("got incomplete %q and the first step %+v; want %q, and a step that is not marked as asked for", tree.Incomplete, tree.Nodes[1], note)
+	}
+}
+
+func TestTreeShowsAFlowsDeadlineButNotItsPurge(t *testing.T) {
+	t.Parallel()
+	env, shop := openFlowShop(t)
+	s := serve(t, env)
+	for id, wantTimer := range map[string]bool{shop.Done("O-1"): false, shop.Waiting("O-2"): true} {
+		tree := as[client.TraceTree](s, s.token, "GET", "/trace/"+id+"/tree", "", 200)
+		if got := slices.ContainsFunc(tree.Nodes, func(n client.TraceNode) bool { return n.Name == "flow.timer" }); got != wantTimer {
+			t.Errorf("got %+v; want a timer: %v", tree.Nodes, wantTimer)
+		}
+	}
+}
+
 // The outboxes share no aggregate id, so only the trace id leads from one to the next.
 func TestTreeCrossesOutboxes(t *testing.T) {
 	t.Parallel()

@@ -93,3 +93,27 @@ func (c *collector) findFlow(ctx context.Context, id string) error {
 	}
 	return nil
 }
+
+// dropPurgeTimers removes the timers that will purge a trace's finished flows. They would show a finished request as
+// scheduled for days. If the flows cannot be read, the timers stay.
+func (c *collector) dropPurgeTimers(ctx context.Context, traceID string) error {
+	timers := map[string]string{} // by flow
+	for id, r := range c.written {
+		if r.TraceID == traceID && r.Type == flowstate.TypeTimer && r.Status == outbox.StatusScheduled && !c.matches[id] {
+			timers[r.AggregateID] = id
+		}
+	}
+	if len(timers) == 0 {
+		return nil
+	}
+	if ok, err := c.s.Flows().Readable(ctx); !ok {
+		return c.ignoreOutage(err, "the flows")
+	}
+	flows, _, err := c.s.Flows().List(ctx, flowstore.Filter{TraceID: traceID}, maxEvents, "")
+	for i := range flows {
+		if flows[i].State.Finished() {
+			delete(c.written, timers[flows[i].ID])
+		}
+	}
+	return c.ignoreOutage(err, "the flows")
+}

@@ -127,12 +127,16 @@ func (s *Handlers) TreeInAllOutboxes(ctx context.Context, r treeRequest) (handle
 	wg.Wait()
 	var steps []client.TraceNode
 	var unanswered []string
+	lacking, withTree := map[string][]string{}, 0 // the outboxes that lack each part
 	for i := range parts {
 		p := &parts[i]
 		if whole.Asked = append(whole.Asked, p.asked); !p.asked.Answered {
 			unanswered = append(unanswered, "outbox "+p.asked.Name)
 		}
-		whole.Incomplete = append(whole.Incomplete, p.tree.Incomplete...)
+		withTree += min(len(p.tree.Nodes), 1)
+		for _, what := range p.tree.Incomplete {
+			lacking[what] = append(lacking[what], p.asked.Name)
+		}
 		for _, n := range p.tree.Nodes {
 			if !n.OfCommand { // commands belong to the mesh
 				n.Outbox = p.asked.Name
@@ -144,6 +148,12 @@ func (s *Handlers) TreeInAllOutboxes(ctx context.Context, r treeRequest) (handle
 	}
 	if len(steps) == 0 {
 		return handler.Out{}, nothingFound(r.Id, unanswered)
+	}
+	for what, outboxes := range lacking {
+		if len(outboxes) < withTree && what != moreTraces {
+			what += " (in " + strings.Join(outboxes, ", ") + ")"
+		}
+		whole.Incomplete = append(whole.Incomplete, what)
 	}
 	whole.Nodes, whole.Incomplete = tree.Arrange(steps), slices.Compact(slices.Sorted(slices.Values(append(whole.Incomplete, unanswered...))))
 	return handler.Out{Body: whole}, nil

@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/admin/internal/access"
+	"jetmesh/internal/engine/lineage"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
 	"jetmesh/saga"
@@ -20,18 +22,28 @@ import (
 type collector struct {
 	*tracer
 	mayCommands bool
+	endpoints   map[string]string // the names of webhook endpoints by subscription, if the caller may see them
 
 	written  map[string]outbox.Row // with copies and scheduled events
 	log      map[string]published.Event
 	commands map[string]command.Command
 	traces   map[string]time.Time // the time of the latest record of each trace
 	matches  map[string]bool      // records whose id or key is the id asked for
+	tried    map[string]bool      // causes that were looked up by id
 }
 
 func newCollector(ctx context.Context, s *Handlers) *collector {
 	c := &collector{tracer: &tracer{s: s}, written: map[string]outbox.Row{}, log: map[string]published.Event{},
-		commands: map[string]command.Command{}, traces: map[string]time.Time{}, matches: map[string]bool{}}
+		commands: map[string]command.Command{}, traces: map[string]time.Time{}, matches: map[string]bool{}, tried: map[string]bool{}}
 	c.mayCommands = c.may(ctx, access.ViewCommands, "commands")
+	if s.Snapshots != nil && access.ActorOf(ctx).May(access.ViewEndpoints) {
+		c.endpoints = map[string]string{}
+		for _, e := range s.Snapshots.Peek().Endpoints {
+			if !e.Configured {
+				c.endpoints[e.Subscription] = "endpoint " + e.Name
+			}
+		}
+	}
 	return c
 }
 
@@ -76,6 +88,7 @@ func (c *collector) findAnyField(ctx context.Context, id string) error {
 
 // find adds the selected records. It reads scheduled events first, so that one which falls due meanwhile is not missed.
 func (c *collector) find(ctx context.Context, by selector) error {
+	cut := false
 	for _, source := range []struct {
 		name string
 		find func(context.Context, selector) (more bool, err error)
@@ -84,6 +97,7 @@ func (c *collector) find(ctx context.Context, by selector) error {
 		pg, _ := errors.AsType[*pgconn.PgError](err)
 		switch {
 		case more && by.traceID != "":
+			cut = true
 			c.markIncomplete(fmt.Sprintf("%s beyond %d of one request", source.name, maxEvents))
 		case more:
 			c.markIncomplete("earlier requests")
@@ -95,7 +109,55 @@ func (c *collector) find(ctx context.Context, by selector) error {
 			return err
 		}
 	}
+	if cut {
+		if err := c.findCauses(ctx, by.traceID); err != nil {
+			return err
+		}
+	}
+	return c.dropPurgeTimers(ctx, by.traceID)
+}
+
+// maxCauses bounds the records that findCauses looks up for one tree.
+const maxCauses = 20
+
+// findCauses adds the causes that the limit on a request's events has cut off, nearest first. The limit keeps the latest
+// events, so an event with thousands of effects would otherwise be missing above them.
+func (c *collector) findCauses(ctx context.Context, traceID string) error {
+	for len(c.tried) < maxCauses {
+		id := c.missingCause(traceID)
+		if id == "" {
+			break
+		}
+		c.tried[id] = true
+		if err := c.find(ctx, selector{id: id}); err != nil {
+			return err
+		}
+		delete(c.matches, id)
+	}
 	return nil
+}
+
+// missingCause returns the latest id that a record of a trace names as its cause or published event, and that was
+// neither found nor tried. It returns "" if there is none.
+func (c *collector) missingCause(traceID string) (latest string) {
+	consider := func(e *mesh.Event) {
+		cause, _ := lineage.Split(e.TraceState)
+		for _, id := range []string{cause.ID, published.IDOf(e)} {
+			_, written := c.written[id]
+			_, inLog := c.log[id]
+			_, isCommand := c.commands[id]
+			if e.TraceID == traceID && id > latest && !c.tried[id] && !written && !inLog && !isCommand && uuid.Validate(id) == nil {
+				latest = id
+			}
+		}
+	}
+	for _, r := range c.written {
+		consider(&r.Event)
+	}
+	for _, e := range c.log {
+		consider(&e.Event)
+	}
+	return latest
 }
 
 func (c *collector) note(by selector, id, traceID string, at time.Time) {

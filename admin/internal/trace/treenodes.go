@@ -105,7 +105,7 @@ func (c *collector) rowNodes(r *outbox.Row, publishedID string) (nodes []client.
 	records, _ := c.s.Failures.Of(r.ID)
 	for i := range records {
 		if rec := &records[i]; c.s.Failures.IsTap(rec.Subscription) {
-			tap := handlerNode(&event, r.ID, rec.Subscription, stateOfStatus(rec.Status, rec.Exhausted))
+			tap := handlerNode(&event, r.ID, cmp.Or(c.endpoints[rec.Subscription], rec.Subscription), stateOfStatus(rec.Status, rec.Exhausted))
 			tap.Id, tap.Tap, tap.Failures = tree.HandlerID(lineage.Cause{ID: r.ID, Tap: rec.Subscription}), true, rec.RetryCount
 			if rec.Status == mesh.RecordFailed {
 				tap.ErrorCode = rec.ErrorCode
