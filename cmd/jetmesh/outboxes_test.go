@@ -51,6 +51,8 @@ func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
 	says("events ls --outbox *", 0, id, "billing")
 	says("events show "+id, 0, "The event is in outbox billing.", "O-2")
 	shop.problems(3, "events show "+id)
+	says("sagas flows --state dead", 0, "Other outboxes are not listed: give --outbox billing.")
+	says("sagas ls", 0, "give --outbox billing.")
 	says("overview", 0, "2 outboxes")
 
 	direct := " --database-url " + shop.Pool.Config().ConnString() + " --nats-url " + roles.URL(mesh.RoleAdmin)

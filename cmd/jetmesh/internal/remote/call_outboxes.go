@@ -49,6 +49,24 @@ func (c *adminCall) warnOfUnanswered(asked []client.OutboxAnswer) {
 	}
 }
 
+// hintAtOutboxes follows a list that can cover only one outbox, so that an empty one does not look like the whole mesh's.
+func (c *adminCall) hintAtOutboxes() {
+	const maxNamed = 5
+	others := c.otherOutboxes()
+	if len(others) == 0 {
+		return
+	}
+	choice := "NAME, as in `jetmesh relays`"
+	if len(others) <= maxNamed {
+		var names []string
+		for _, o := range others {
+			names = append(names, o.Name)
+		}
+		choice = strings.Join(names, " or ")
+	}
+	c.printHint("%s", operate.Wrap(operate.Printable("Other outboxes are not listed: give --outbox "+choice+"."), 2, operate.Width(c.errs)))
+}
+
 // search prints a list of all outboxes on a terminal. A pipe may feed an action in one outbox, so it gets this outbox's
 // records, and stderr tells of the others. outboxOf returns a record's outbox.
 func (l listing[Row]) search(c *adminCall, p paging, outboxOf func(Row) string) error {

@@ -44,6 +44,7 @@ func newSagasList(s *settings.Settings) *cobra.Command {
 		}.run(c, p)
 		if err == nil {
 			c.hintAtFlows()
+			c.hintAtOutboxes()
 		}
 		return err
 	})

@@ -24,18 +24,22 @@ func newFlowsList(s *settings.Settings) *cobra.Command {
 	var state, name, aggregateID, traceID string
 	cmd := &cobra.Command{Use: "flows", Short: "List flows, the sagas that wait for replies, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		return listing[client.Flow]{
+		err := listing[client.Flow]{
 			plural: "flows",
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				return c.ListFlows(ctx, client.ListFlowsParams{Limit: p.limit, Cursor: p.cursor, State: client.FlowFilter(state), Name: name,
 					AggregateId: aggregateID, TraceId: traceID})
 			},
-			header: []string{"ID", "STATE", "SINCE", "STEP", "FOR", "NAME", "DUE", "CAUSE"},
+			header: []string{"ID", "STATE", "SINCE", "STEP", "AGGREGATE", "NAME", "DUE", "CAUSE"},
 			row: func(f client.Flow) []any {
 				return []any{f.Id, flowCondition(string(f.State), f.Problem, f.Overdue), f.Since, f.Step, f.AggregateId, f.Name, f.DueAt,
 					operate.Clip(cmp.Or(f.Error, f.Cause), 60)}
 			},
 		}.run(c, p)
+		if err == nil {
+			c.hintAtOutboxes()
+		}
+		return err
 	})
 	p.register(cmd)
 	flags := cmd.Flags()
