@@ -26,9 +26,11 @@ func TestHeldEventsAreNamedWithTheirHead(t *testing.T) {
 	head, follower := written[0].Row.ID, written[1].Row.ID
 	env.AwaitStatus(head, outbox.StatusFailed)
 	meshtest.Await(t, "a held event", func() bool { row, _ := env.Row(follower); return row.Held })
+	s.awaitText(base+"/overview", `"errorCode":"aggregate_held"`)
 	for path, wants := range map[string][]string{
 		"/events/" + follower:    {`"held":true`, `"heldBy":"` + head},
 		"/events?status=pending": {`"held":true`, `"heldBy":"` + head},
+		"/overview":              {e.AggregateID + " is held in ledger.", "events show " + head},
 		"/subscriptions":         {`"holdOnFailure":true`},
 		"/subscriptions/ledger":  {`"held":true`, `"eventId":"` + head, `"blocked":1`},
 		"/trace/" + follower:     {`"state":"held"`, "held behind event " + head},

@@ -1124,7 +1124,7 @@ type BlockedAggregate struct {
 
 // Cause defines model for Cause.
 type Cause struct {
-	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails. relay-silent and outbox-unanswered occur only with outbox=*.
+	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails. relay-silent and outbox-unanswered occur only with outbox=*.
 	Code CauseCode `json:"code"`
 
 	// Command of jetmesh, which shows it
@@ -1190,7 +1190,7 @@ type Cause struct {
 	VariantCount int `json:"variantCount,omitempty,omitzero"`
 }
 
-// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails. relay-silent and outbox-unanswered occur only with outbox=*.
+// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails. relay-silent and outbox-unanswered occur only with outbox=*.
 type CauseCode string
 
 // CauseKind defines model for Cause.Kind.

@@ -26,8 +26,14 @@ export function isBlocked(c: Cause): boolean {
   return c.errorCode === 'aggregate_blocked' && c.kind === 'subscription';
 }
 
+/** Aggregates whose events wait behind an exhausted event. */
+export function isHeld(c: Cause): boolean {
+  return c.code === 'events-waiting' && c.errorCode === 'aggregate_held';
+}
+
 /** The address of the runbook's section about a cause. The admin server serves the manual. */
 export function runbookOf(c: Cause): string {
   if (c.flowId) return root + 'docs/runbook.md#stuck-flows';
+  if (isHeld(c)) return root + 'docs/runbook.md#held-events';
   return root + (isOverdue(c) ? 'docs/scheduling.md#overdue-events' : sections[isBlocked(c) ? 'events-failing' : c.code]);
 }

@@ -36,6 +36,7 @@ func (s *Handlers) relayCauses(o *client.Overview, snap *snapshot.Snapshot) {
 // waiting for a webhook endpoint are left to webhookCauses.
 func (s *Handlers) eventCauses(o *client.Overview, snap *snapshot.Snapshot) {
 	o.Causes = append(o.Causes, overdueCauses(snap.Overdue)...)
+	o.Causes = append(o.Causes, heldCauses(snap)...)
 	topicCauses(o, snap)
 	groups, _ := (&ops.Handlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, snap.OwnSources)
 	away := map[string]bool{}
@@ -94,6 +95,40 @@ func overdueCauses(groups []overdue.Group) (causes []client.Cause) {
 		causes = append(causes, client.Cause{Kind: "events", Code: client.EventsWaiting, NeedsPerson: true, Count: g.Count, Since: g.Due.UTC(),
 			Text: fmt.Sprintf("The %s is overdue: %s.", g.Subject(), g.Why()), ErrorCode: g.Reason, Error: g.Why(),
 			Consumer: g.Consumer, EventType: g.Type, SampleId: g.ID, Command: command + " --type " + g.Type})
+	}
+	return causes
+}
+
+// aggregateHeld is the errorCode of a cause about held aggregates.
+const aggregateHeld = "aggregate_held"
+
+// heldCauses returns a cause for each consumer with held aggregates, naming the oldest.
+func heldCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
+	byConsumer := map[string][]outbox.HeldAggregate{}
+	for _, h := range snap.Held {
+		if h.Head != "" { // an aggregate without a head is about to be released
+			byConsumer[h.Consumer] = append(byConsumer[h.Consumer], h)
+		}
+	}
+	atLeast := ""
+	if len(snap.Held) == snapshot.MaxHeld {
+		atLeast = "at least "
+	}
+	for _, consumer := range slices.Sorted(maps.Keys(byConsumer)) {
+		held := byConsumer[consumer]
+		first := &held[0]
+		subject := fmt.Sprintf("%s/%s is", first.AggregateType, first.AggregateID)
+		if len(held) > 1 {
+			subject = fmt.Sprintf("%s/%s and %s%s are", first.AggregateType, first.AggregateID, atLeast, render.Count(len(held)-1, "other aggregate"))
+		}
+		c := client.Cause{
+			Kind: "events", Code: client.EventsWaiting, ErrorCode: aggregateHeld, NeedsPerson: true, Text: fmt.Sprintf("%s held in %s.", subject, consumer),
+			Consumer: consumer, Since: snap.At.Add(-first.Oldest), SampleId: first.Head, Command: "events show " + first.Head,
+		}
+		for _, h := range held {
+			c.Count += int(h.Events)
+		}
+		causes = append(causes, c)
 	}
 	return causes
 }

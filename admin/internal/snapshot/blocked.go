@@ -22,3 +22,16 @@ func (c *Cache) readBlocked(ctx context.Context, snap *Snapshot) error {
 	}
 	return err
 }
+
+// MaxHeld bounds the held aggregates in a snapshot.
+const MaxHeld = 200
+
+// readHeld reads the aggregates whose events wait behind a failed event. It must run after the failures were read,
+// because it sends no query if there are none.
+func (c *Cache) readHeld(ctx context.Context, snap *Snapshot) error {
+	if len(snap.Failures) == 0 {
+		snap.Held = nil
+		return nil
+	}
+	return storeOnSuccess(&snap.Held)(c.deps.Schema.HeldAggregates(ctx, c.deps.DB, MaxHeld))
+}

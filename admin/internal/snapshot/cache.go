@@ -57,9 +57,10 @@ type Snapshot struct {
 	WaitingConsumers []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
 	DeadSagas        saga.Page
 	Flows            flowwatch.Summary
-	Failures         []outbox.FailureGroup // failure groups of this outbox
-	unlistedFailures []outbox.FailureGroup // sums of the groups that do not fit in Failures
-	Overdue          []overdue.Group       // scheduled events that are past their time
+	Failures         []outbox.FailureGroup  // failure groups of this outbox
+	unlistedFailures []outbox.FailureGroup  // sums of the groups that do not fit in Failures
+	Held             []outbox.HeldAggregate // up to MaxHeld, oldest first
+	Overdue          []overdue.Group        // scheduled events that are past their time
 	TopicLog         topicwatch.Log
 
 	Subscriptions []mesh.SubscriptionState
@@ -212,6 +213,7 @@ func (c *Cache) postgresQueries(snap *Snapshot) []query {
 			return storeOnSuccess(&snap.WaitingConsumers)(c.deps.Schema.WaitingConsumers(ctx, c.deps.DB))
 		},
 		func(ctx context.Context) error { return c.readFailures(ctx, snap) },
+		func(ctx context.Context) error { return c.readHeld(ctx, snap) },
 		func(ctx context.Context) error {
 			return storeOnSuccess(&snap.Overdue)(c.overdueEvents(ctx))
 		},

@@ -12,7 +12,7 @@ import { displayName } from '../../parts/names';
 import { OutboxTag } from '../../parts/outboxes';
 import { called, endpointOf } from '../../parts/subscriptions';
 import { link, root } from '../../router';
-import { isBlocked, isOverdue, runbookOf } from '../../runbook';
+import { isBlocked, isHeld, isOverdue, runbookOf } from '../../runbook';
 import { may } from '../../session';
 import { clock, now, span } from '../../time';
 import { capital, count } from '../../words';
@@ -59,7 +59,7 @@ export function Needs({ needs, subscriptions, again }: { needs: readonly Need[];
 export function headline(c: Need): string {
   if (c.code === 'events-failing') return `${c.eventType ?? ''} is failing in ${c.who}`;
   if (isOverdue(c)) return `Scheduled events for ${c.who} are overdue`;
-  if (isBlocked(c)) return c.text.replace(/ in (endpoint .+|\S+)\.$/, () => ` in ${c.who}`);
+  if (isBlocked(c) || isHeld(c)) return c.text.replace(/ in (endpoint .+|\S+)\.$/, () => ` in ${c.who}`);
   if (c.code === 'events-waiting' && !c.flowId) return `Events for ${c.who} are waiting for a handler`;
   if (c.code === 'outbox-unanswered') return `Outbox ${c.outbox ?? ''} did not answer`;
   if (c.code === 'subscription-paused') return `${c.who} is paused`;
@@ -84,6 +84,7 @@ function Row({ need: c, subscriptions, again }: { need: Need; subscriptions: rea
 function detail(c: Need): string {
   if (isOverdue(c)) return c.text;
   if (isBlocked(c)) return 'Later events of an aggregate wait while an earlier one is retrying.';
+  if (isHeld(c)) return 'Later events of an aggregate wait until its exhausted event is replayed or skipped.';
   if (c.code === 'outbox-unanswered') return capital(c.text.replace(/^.*? did not answer: /, ''));
   if (c.code === 'endpoint-disabled' || !c.error) return 'No events are lost while they wait.';
   const errors = c.ofType ? c.ofType.groups - 1 + (c.variantCount ?? 1) : (c.variantCount ?? 1);
@@ -93,6 +94,7 @@ function detail(c: Need): string {
 function stateOf(c: Need): string {
   const { count: n = 0, exhausted = 0 } = c;
   if (isBlocked(c)) return 'blocked';
+  if (isHeld(c)) return 'held';
   if (isOverdue(c)) return 'overdue';
   if (c.flowId && !c.needsPerson) return 'retrying';
   if (c.kind === 'saga') return n === 1 ? 'needs attention' : 'need attention';
@@ -104,6 +106,7 @@ function stateOf(c: Need): string {
 function pageOf(c: Cause): string {
   const outbox = other(c.outbox ?? c.source);
   if (isOverdue(c)) return link('scheduled', c.sampleId ?? '', { outbox });
+  if (isHeld(c)) return link('events', c.sampleId ?? '', { outbox });
   if (c.flowId) return link('flows', c.flowId, { outbox, name: c.flowName, state: c.errorCode?.replace('flow_', '') });
   if (c.code === 'outbox-unanswered') return link({ outbox: c.outbox });
   const failures = { consumer: c.consumer, eventType: c.eventType, handler: c.subscription };
