@@ -29,7 +29,7 @@ func TestSplitFindsTheCauseAmongOtherMembers(t *testing.T) {
 
 func TestTraceOfATransactionIsFreedWithIt(t *testing.T) {
 	t.Parallel()
-	type transaction struct{ conn *int }
+	type transaction struct{ _ *int }
 	tx := new(transaction)
 	OfTx(tx).Offer("first")
 	OfTx(tx).Offer("second")
