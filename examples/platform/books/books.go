@@ -77,6 +77,10 @@ type Report struct {
 // Check reads everything in one snapshot. More queries may find more faults: each row is a sentence.
 func Check(ctx context.Context, db *pgxpool.Pool, more ...string) (r Report, err error) {
 	err = pgx.BeginTxFunc(ctx, db, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
+		// The planner overestimates these queries, and compiling them takes far longer than running them.
+		if _, err := tx.Exec(ctx, `set local jit = off`); err != nil {
+			return fmt.Errorf("books: turn off JIT: %w", err)
+		}
 		rows, _ := tx.Query(ctx, events)
 		if r.Lines, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Line]); err != nil {
 			return fmt.Errorf("books: count events: %w", err)
