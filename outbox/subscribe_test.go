@@ -241,7 +241,7 @@ func TestHandlersAddOnlyAbsentTypesAndRestoreThemAfterALostStore(t *testing.T) {
 		t.Fatalf("got %+v, want the stored start and tombstone, and the two new types", got)
 	}
 	meshtest.Await(t, "both warnings", func() bool {
-		return log.Has("has unsubscribed", "jetmesh topics subscribe mail removed") && log.Has("before the oldest kept event", `"type":"old"`, "shop/mesh")
+		return log.Has("has unsubscribed", "jetmesh topics subscribe mail removed") && log.Has("before the oldest kept event", `"type":"old"`, "shop.mesh")
 	})
 	if log.Has("before the oldest kept event", `"type":"new"`) {
 		t.Errorf("got a warning about a start after the purged events:\n%s", log)

@@ -26,6 +26,7 @@ import (
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
+	"jetmesh/saga/flow"
 	"jetmesh/webhook"
 )
 
@@ -33,7 +34,7 @@ import (
 var notReached = map[string]string{"MESH_AUDIT": "reasons in the audit log", "mesh.saga_step": "requests, results and errors of sagas"}
 
 // withoutContent are the stores that the test cannot get a marker into. They are searched like all others.
-var withoutContent = []string{"mesh.topic", "mesh.topic_subscriber", "mesh.admin_backup", "mesh.barrier", "mesh.chart_mark", "mesh.chart_minute", "mesh.inbox", "mesh.meta", "mesh.saga", "mesh.saga_relay",
+var withoutContent = []string{"mesh.topic", "mesh.topic_subscriber", "mesh.admin_backup", "mesh.barrier", "mesh.chart_mark", "mesh.chart_minute", "mesh.flow_dropped", "mesh.inbox", "mesh.meta", "mesh.saga", "mesh.saga_relay",
 	"mesh.schema_version", "mesh.schema_addition", "MESH_COMMANDS", "MESH_OUTCOMES", "KV_mesh-floors", "KV_mesh-webhooks"}
 
 // TestEraseLeavesNoContentOfTheAggregate fails for a new table, stream or bucket until it gets a marker, or is listed above.
@@ -84,6 +85,9 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	event := func(id, kind string) mesh.Event {
 		return mesh.Event{Consumer: "mail", Type: kind, AggregateType: "customer", AggregateID: id, Payload: []byte(`"private-` + id + `"`), Headers: map[string]string{"name": "private-" + id}}
 	}
+	onboarding := flow.Definition[string]{Name: "onboarding", AggregateType: "customer", Steps: []flow.Step[string]{
+		flow.Await[string](mesh.Topic[string]{Type: "verified", AggregateType: "customer"}),
+	}}
 	var dead string
 	for _, id := range []string{"7", "42"} {
 		w := o.Write(event(id, "works"), event(id, "dies"), event(id, "waits"), event(id, "blocked"))
@@ -98,6 +102,7 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 			_, err := command.EnqueueTx(ctx, tx, command.Command{Consumer: "pay", Type: "refund", AggregateType: "customer", AggregateID: id, IdempotencyKey: id, Payload: w[0].Row.Payload})
 			return err
 		}))
+		must(nil, outbox.InTx(ctx, o.Pool, func(tx pgx.Tx) error { return flow.Start(ctx, tx, onboarding, id, "private-"+id) }))
 		must(nil, hookqueue.Of(m).Enqueue(ctx, hookstream.QueuePrefix+"partner", w[0].Row.Event, ""))
 		for _, subject := range []string{m.Names.AttemptSubject("partner"), hookstream.Of(m.Names).FailureSubject("partner"), m.Names.NotificationSubject("ops")} {
 			must(m.JetStream().Publish(ctx, subject, fmt.Appendf(nil, `{"eventId":%q,"answer":"private-%s"}`, dead, id)))
