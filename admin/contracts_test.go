@@ -249,6 +249,68 @@ func TestChangedReadersAreTriedOnStoredPayloadsOfEachOutbox(t *testing.T) {
 	}
 }
 
+func TestReadersThatNATSLostOrThatMovedAreNeverSafe(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	m := operatorMesh(t, env)
+	s, floors := serve(t, env), kv.Open(m.JetStream(), m.Names.FloorsBucket())
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	// The outbox has an event for a consumer of which NATS knows nothing.
+	_, err := env.Pool.Exec(t.Context(), `select mesh.write('lost', 'order.lost', 'order', 'O-1', '{}')`)
+	must(err)
+	_, stop := env.Handle(readerOf[inCents]("loyalty", "order.placed"), readerOf[inCents]("mail", "order.paid"), readerOf[inCents]("sms", "order.sent"))
+	all := writing(writerOf[inAmount]("order.placed"), writerOf[inAmount]("order.paid"), writerOf[inAmount]("order.sent"))
+	const cents = ` reads "cents" (integer), which would no longer be written`
+	s.awaitCheck(all, "breaks", "order.paid: mail"+cents, "order.placed: loyalty"+cents, "order.sent: sms"+cents)
+	stop()
+	s.awaitCheck(writing(writerOf[inAmount]("order.lost")), "cannot_tell",
+		"order.lost: consumer lost gets this type, but has no subscription: NATS may have lost it")
+
+	// The durable is lost, and the bucket is not.
+	sub, err := m.Subscription(t.Context(), "loyalty")
+	must(err)
+	must(floors.Set(t.Context(), sub.Durable.Name, mesh.Checkpoint{Subscription: sub.Name, Kind: sub.Kind, Consumers: sub.Consumers}))
+	must(m.JetStream().DeleteConsumer(t.Context(), m.Names.EventsStream(), sub.Durable.Name))
+	s.awaitCheck(writing(writerOf[inAmount]("order.placed")), "breaks", "order.placed: loyalty"+cents)
+
+	// A subscription has the consumer of another, as after a move, and has not run since.
+	must(readers.Rename(t.Context(), floors, "sms", "mail"))
+	s.awaitCheck(writing(writerOf[inAmount]("order.paid")), "cannot_tell", "order.paid: mail has taken over a consumer, and has stored no shapes for it")
+
+	raw := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
+	must(m.Place(t.Context(), mesh.OnRaw("flow-checkout", mesh.AnyType, raw)))
+	reply := writerOf[inAmount]("stock.reserve")
+	reply.Consumer, reply.Reply = "stock", true
+	s.awaitCheck(writing(reply), "cannot_tell", "the reply to stock.reserve: flow-checkout has no running process, and no stored shapes")
+}
+
+func TestCheckSeesDroppedTypesOwnReadersAndEndpointsWithoutEvents(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	env.Handle(readerOf[inCents]("loyalty", "order.placed"))
+	renamed := writing(writerOf[inCents]("order.made"))
+	renamed.Base = writing(writerOf[inCents]("order.placed")).File
+	s.awaitCheck(renamed, "breaks", "order.placed: loyalty handles this type, which would no longer be written")
+
+	own, _ := readerOf[inCents]("books", "order.paid").Shapes(sibling.Only)
+	file := shape.File{Writers: []shape.Writer{writerOf[inAmount]("order.paid")}, Readers: own}
+	s.awaitCheck(client.ContractCheckRequest{File: file.Encode()}, "breaks", `order.paid: books reads "cents" (integer), which is not written`)
+
+	e := endpoints.Endpoint{Name: "partner", Consumers: []string{"parcels"}, Types: []string{"parcel.*"}}
+	e.Settings = webhook.Endpoint{URL: "https://partner.invalid/hook", Secrets: []webhook.Secret{{Value: "0123456789abcdef"}}}
+	if _, err := endpoints.NewRegistry(operatorMesh(t, env)).Create(t.Context(), e, "test"); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitCheck(writing(writerOf[inCents]("parcel.lost"), writerOf[inCents]("order.made")), "cannot_tell",
+		"parcel.lost: webhook endpoints pass payloads on to receivers with unknown shapes")
+}
+
 func operatorMesh(t *testing.T, env *meshtest.Env) *mesh.Mesh {
 	m, err := mesh.New(env.NC, env.Mesh)
 	if err != nil {

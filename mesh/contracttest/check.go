@@ -77,7 +77,7 @@ func Check(t testing.TB, path string, s Service) {
 	} else if problems != "" {
 		t.Fatalf("contracttest: this change may break the version in %s:\n  %s\n"+
 			"To keep it, run the test with JETMESH_CONTRACTS=accept.\n"+
-			"Then jetmesh contracts check %s shows whom it breaks.", path, problems, path)
+			"Then jetmesh contracts check %s, with the deployed file as --base, shows whom it breaks.", path, problems, path)
 	}
 	if ci := os.Getenv("CI"); ci != "" && ci != "false" && ci != "0" && !accept {
 		t.Fatalf("contracttest: %s is missing or out of date. Run the test without the variable CI, and commit the file.", path)

@@ -33,6 +33,7 @@ func (h *Handlers) CheckContracts(ctx context.Context, r handler.In[handler.None
 	}
 	c := check{ContractCheck: client.ContractCheck{Writers: len(file.Writers), Findings: []client.ContractFinding{}}, state: s}
 	c.compareWriters(file.Writers, base.Writers)
+	c.compareDropped(file, base)
 	if changed := c.compareReaders(file); len(changed) > 0 {
 		if err := c.tryEverywhere(ctx, h.Peers, changed); err != nil {
 			return handler.Out{}, err
@@ -101,16 +102,47 @@ func (c *check) compareWriters(writers, base []shape.Writer) {
 				c.add(r.Reader, shape.CompareChange(old, w, r.Reader), "")
 			}
 		}
+		if w.Reply {
+			for subscription, reason := range c.state.blindFlows {
+				r := shape.Reader{Type: w.Type, Consumer: w.Consumer, Reply: true, Subscription: subscription, Unknown: reason}
+				c.add(r, shape.Compare(w, r), "")
+			}
+		}
+	}
+	if !anyConsumer {
+		return
 	}
 	for _, o := range c.state.outboxes {
-		if !o.Answered && anyConsumer && len(c.state.anyType) > 0 {
-			c.addSilent(o, "the types that it sends to handlers of all types are unknown")
+		if slices.Contains(c.state.truncated, o.Name) {
+			o.Answered, o.Detail = false, "it has too many kinds of events to list them"
+		}
+		if !o.Answered {
+			c.addSilent(o, "the consumers that it writes for are unknown")
 		}
 	}
 }
 
-// compareReaders compares the file's new and changed readers with the writers that other services have stored. It
-// returns the readers to try on payloads.
+// compareDropped reports the readers of types that the deployed version writes, and the new one does not.
+func (c *check) compareDropped(file, base shape.File) {
+	for _, old := range base.Writers {
+		for _, r := range c.state.readersOf(old.Type) {
+			same := func(o shape.Reader) bool {
+				return o.Subscription == r.Subscription && o.Type == r.Type && o.Consumer == r.Consumer
+			}
+			switch {
+			case !old.Reaches(r.Reader) || slices.ContainsFunc(file.Writers, func(w shape.Writer) bool { return w.Reaches(r.Reader) }):
+			case slices.ContainsFunc(base.Readers, same) && !slices.ContainsFunc(file.Readers, same): // it leaves with its writer
+			case r.Unknown != "":
+				c.add(r.Reader, shape.Compare(old, r.Reader), "")
+			default:
+				c.add(r.Reader, shape.Result{{Verdict: shape.Breaks, Reason: "handles this type, which would no longer be written"}}, "")
+			}
+		}
+	}
+}
+
+// compareReaders compares the file's new and changed readers with its own writers, and with those that other services
+// have stored. It returns the readers to try on payloads.
 func (c *check) compareReaders(file shape.File) (try []shape.Reader) {
 	own := map[string]bool{}
 	for _, r := range file.Readers {
@@ -136,6 +168,11 @@ func (c *check) compareReaders(file shape.File) (try []shape.Reader) {
 		if r.Type == mesh.AnyType {
 			c.add(r, shape.Result{{Verdict: shape.CannotTell, Reason: "handles all types, so no stored payloads were tried"}}, "")
 			continue
+		}
+		for _, w := range file.Writers {
+			if w.Reaches(r) {
+				c.add(r, shape.Compare(w, r), "")
+			}
 		}
 		for _, w := range c.state.writers[r.Type] {
 			if !own[w.subscription] && w.Reaches(r) {

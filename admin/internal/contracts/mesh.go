@@ -5,17 +5,20 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/flowstate"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
+	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -24,6 +27,8 @@ const (
 	released  = "runs in a process of an earlier release, which stores no shapes"
 	notStored = "runs in a process that has not stored its shapes"
 	stopped   = "has no running process, and no stored shapes"
+	moved     = "has taken over a consumer, and has stored no shapes for it"
+	absent    = "gets this type, but has no subscription: NATS may have lost it"
 	noRoom    = "has shapes for which NATS had no room"
 	endpoint  = "pass payloads on to receivers with unknown shapes"
 	httpOwner = "is an HTTP owner"
@@ -54,12 +59,18 @@ type state struct {
 	consumers map[string][]string // by event type: the consumers that are known to get it
 	shapes    map[string]shape.Shape
 	outboxes  []client.OutboxAnswer
+
+	named      []reader          // webhook endpoints that name their types, and so count before a first event
+	accounted  map[string]bool   // the consumers that have or had a subscription
+	blindFlows map[string]string // by subscription: why it is unknown which replies a flow reads
+	truncated  []string          // the outboxes that listed only some of their types
 }
 
 // readState reads NATS anew for each request: a cached reader could be one deploy behind.
 func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 	var (
 		subs       []mesh.SubscriptionState
+		standing   func(*mesh.SubscriptionState) bool
 		processes  []roster.Process
 		documents  map[string]*readers.Document
 		subscribed []subscribers.Subscriber
@@ -69,6 +80,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 	registry := d.Mesh.Engine(sibling.Only).Registry
 	err := bus.Together(
 		func() (err error) { subs, err = d.Mesh.Subscriptions(ctx); return err },
+		func() (err error) { standing, err = registry.Standing(ctx); return err },
 		func() (err error) { processes, err = registry.Processes(ctx); return err },
 		func() (err error) { documents, err = readers.All(ctx, registry.Checkpoints.Bucket); return err },
 		func() (err error) { hooks, err = d.Endpoints.List(ctx); return err },
@@ -90,6 +102,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 	s := &state{
 		readers: map[string][]reader{}, anyType: map[string][]reader{}, writers: map[string][]writer{},
 		consumers: map[string][]string{}, shapes: map[string]shape.Shape{}, outboxes: []client.OutboxAnswer{},
+		accounted: map[string]bool{endpoints.TopicsConsumer: true}, blindFlows: map[string]string{},
 	}
 	infos, running := map[string][]roster.SubscriptionInfo{}, readers.Running(processes)
 	for _, p := range processes {
@@ -100,7 +113,10 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 	ofEndpoints := s.addEndpoints(hooks)
 	for i := range subs {
 		sub := &subs[i]
-		if !sub.Exists() || ofEndpoints[sub.Name] || endpoints.IsRouter(sub) {
+		for _, consumer := range sub.Consumers {
+			s.accounted[consumer] = true
+		}
+		if !standing(sub) || ofEndpoints[sub.Name] || endpoints.IsRouter(sub) {
 			continue
 		}
 		doc := documents[sub.Name]
@@ -118,11 +134,13 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		}
 		if len(versions)+len(infos[sub.Name]) == 0 {
 			s.addUnknown(sub, stopped, false)
+		} else {
+			s.addMoved(sub, versions, infos[sub.Name])
 		}
 	}
 	for _, sub := range subscribed {
 		for _, eventType := range sub.Active() {
-			s.addRoute(sub.Consumer, eventType)
+			s.addReceiver(sub.Consumer, eventType)
 		}
 	}
 	for _, a := range traffic {
@@ -157,6 +175,30 @@ func (s *state) addVersion(sub *mesh.SubscriptionState, doc *readers.Document, v
 			s.writers[w.Type] = append(s.writers[w.Type], w)
 		}
 		s.addRoute(w.Consumer, w.Type)
+	}
+}
+
+// addMoved adds the consumers that an operator has moved to the subscription, and that none of its versions handles yet.
+func (s *state) addMoved(sub *mesh.SubscriptionState, versions []readers.Version, infos []roster.SubscriptionInfo) {
+	for _, consumer := range sub.Consumers {
+		stored := slices.ContainsFunc(versions, func(v readers.Version) bool {
+			return v.NoRoom || slices.ContainsFunc(v.Readers, func(r readers.Reader) bool { return r.Consumer == consumer })
+		})
+		running := slices.ContainsFunc(infos, func(i roster.SubscriptionInfo) bool { return i.Routes == nil || i.Routes[consumer] != nil })
+		if !stored && !running && !isFlow(consumer) { // a flow may read nothing but replies
+			s.add(unknownReader(sub, consumer, mesh.AnyType, moved, false))
+		}
+	}
+}
+
+func isFlow(consumer string) bool { return strings.HasPrefix(consumer, flowstate.Consumer("")) }
+
+// addReceiver notes that a consumer subscribes to a type, or has such events. Postgres remembers both after NATS has
+// lost its store, while a service that is scaled to zero has not yet made its subscription again.
+func (s *state) addReceiver(consumer, eventType string) {
+	s.addRoute(consumer, eventType)
+	if !s.accounted[consumer] {
+		s.add(reader{Reader: shape.Reader{Type: eventType, Consumer: consumer, Subscription: "consumer " + consumer, Unknown: absent}})
 	}
 }
 
@@ -207,21 +249,33 @@ func (s *state) addEndpoints(list []endpoints.Endpoint) map[string]bool {
 		name := endpoints.SubscriptionOf(e.ID)
 		names[name] = true
 		for _, consumer := range e.Consumers {
-			if !e.Owner {
+			s.accounted[consumer] = true
+			if e.Owner {
+				s.addEndpointReader(shape.Reader{Consumer: consumer, Subscription: name, Unknown: httpOwner}, e)
+			} else {
 				taps[consumer] = append(taps[consumer], e)
-				continue
 			}
-			r := shape.Reader{Type: mesh.AnyType, Consumer: consumer, Subscription: name, Unknown: httpOwner}
-			s.add(reader{Reader: r, running: true, takes: e.WantsType})
 		}
 	}
 	for consumer, all := range taps {
-		r := shape.Reader{Type: mesh.AnyType, Consumer: consumer, Subscription: endpointsName, Tap: true, Unknown: endpoint}
-		s.add(reader{Reader: r, running: true, takes: func(eventType string) bool {
-			return slices.ContainsFunc(all, func(e *endpoints.Endpoint) bool { return e.WantsType(eventType) })
-		}})
+		s.addEndpointReader(shape.Reader{Consumer: consumer, Subscription: endpointsName, Tap: true, Unknown: endpoint}, all...)
 	}
 	return names
+}
+
+func (s *state) addEndpointReader(r shape.Reader, list ...*endpoints.Endpoint) {
+	r.Type = mesh.AnyType
+	var named []string
+	for _, e := range list {
+		named = append(named, e.Types...)
+	}
+	if slices.ContainsFunc(list, func(e *endpoints.Endpoint) bool { return len(e.Types) == 0 }) {
+		s.add(reader{Reader: r, running: true})
+	}
+	slices.Sort(named)
+	if named = slices.Compact(named); len(named) > 0 {
+		s.named = append(s.named, reader{Reader: r, running: true, takes: func(eventType string) bool { return webhook.MatchesType(named, eventType) }})
+	}
 }
 
 func (s *state) addTraffic(a peers.Answer) {
@@ -229,7 +283,10 @@ func (s *state) addTraffic(a peers.Answer) {
 	o := summary(a, &t)
 	s.outboxes = append(s.outboxes, o)
 	for _, r := range t.Routes {
-		s.addRoute(r.Consumer, r.EventType)
+		s.addReceiver(r.Consumer, r.EventType)
+	}
+	if t.Truncated {
+		s.truncated = append(s.truncated, o.Name)
 	}
 }
 
@@ -243,6 +300,9 @@ func summary(a peers.Answer, body any) client.OutboxAnswer {
 }
 
 func (s *state) add(r reader) {
+	if isFlow(r.Consumer) && !r.Tap && slices.Contains([]string{notStored, stopped, noRoom, absent}, r.Unknown) {
+		s.blindFlows[r.Subscription] = r.Unknown
+	}
 	if r.Type == mesh.AnyType {
 		s.anyType[r.Consumer] = append(s.anyType[r.Consumer], r)
 		return
@@ -265,6 +325,11 @@ func (s *state) readersOf(eventType string) []reader {
 			if r.Type = eventType; r.takes == nil || r.takes(eventType) {
 				all = append(all, r)
 			}
+		}
+	}
+	for _, r := range s.named {
+		if r.Type = eventType; r.takes(eventType) {
+			all = append(all, r)
 		}
 	}
 	var list []reader

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -95,6 +96,21 @@ func secondOwnerError(consumer, owner, second string) error {
   - for a further process of the same service, name the subscription %[2]s;
   - if both services want the events, write them for a second consumer too, or listen with mesh.Tap;
   - for a rename, split or merge, run `+"`jetmesh subs move %[2]s %[3]s --consumers %[1]s`", consumer, owner, second)}
+}
+
+// Standing returns a function that reports whether a subscription has been neither removed nor renamed. One that has
+// lost its durable still has the claim on its name, and its next process creates the durable again.
+func (reg *Registry) Standing(ctx context.Context) (func(*meshtype.SubscriptionState) bool, error) {
+	kinds := map[string]string{}
+	err := reg.Checkpoints.All(ctx, nameKey("*"), func(_ string, data []byte, _ uint64) {
+		var c claim
+		if json.Unmarshal(data, &c) == nil {
+			kinds[c.Subscription] = c.Kind
+		}
+	})
+	return func(s *meshtype.SubscriptionState) bool {
+		return s.Exists() || kinds[s.Name] == s.Kind && s.Floor != nil && s.Floor.RenamedTo == ""
+	}, err
 }
 
 // claimsCompleteKey marks that every durable's claims are stored. It is missing after the bucket is lost.

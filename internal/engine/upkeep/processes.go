@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"jetmesh/internal/engine/readers"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
@@ -27,9 +28,13 @@ func TidyReaders(ctx context.Context, m *mesh.Mesh) error {
 	if err != nil {
 		return err
 	}
+	standing, err := m.Engine(sibling.Only).Registry.Standing(ctx)
+	if err != nil {
+		return err
+	}
 	exists := map[string]bool{}
 	for i := range subs {
-		exists[subs[i].Name] = exists[subs[i].Name] || subs[i].Exists()
+		exists[subs[i].Name] = exists[subs[i].Name] || standing(&subs[i])
 	}
 	return readers.Tidy(ctx, checkpointBucket(m), func(name string) bool { return exists[name] }, m.Now())
 }

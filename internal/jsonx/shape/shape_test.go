@@ -152,6 +152,15 @@ func TestCodeThatDecidesTheFormIsNeverSafe(t *testing.T) {
 	}
 }
 
+func TestTryHidesUnknownKeysThatLookLikeData(t *testing.T) {
+	r := reader[one[struct{}]]()
+	r.RefuseUnknown = true
+	const want = `breaks: refuses unknown fields, and does not know "V.*": refuses unknown fields, and does not know "V.line2"`
+	if got := reasons(shape.Try(r, []byte(`{"V":{"4111111111111111":1,"ada@example.com":1,"cus_9s6XKz":1,"line2":1}}`))); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestTryNamesFieldsAndNoValues(t *testing.T) {
 	for payload, want := range map[string]string{
 		`{"CENTS":1,"more":"secret"}`:         "safe",

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -89,6 +90,10 @@ func (t *trial) array(items []any, r *node, path string) {
 	}
 }
 
+// fieldName matches what a program would name a field. Another key may be data, such as an address or an id in an object
+// that its writer uses as a map.
+var fieldName = regexp.MustCompile(`^[A-Za-z_$][A-Za-z_-]{0,39}[0-9]{0,2}$`)
+
 func (t *trial) object(v map[string]any, r *node, path string) {
 	present := map[string]bool{}
 	for _, key := range slices.Sorted(maps.Keys(v)) {
@@ -110,6 +115,9 @@ func (t *trial) object(v map[string]any, r *node, path string) {
 		case len(names) > 1:
 			t.found.add(Opaque, at, ambiguous, label(at))
 		case t.reader.RefuseUnknown:
+			if !fieldName.MatchString(key) {
+				at = join(path, "*")
+			}
 			t.found.add(Refused, at, unknownField, label(at))
 		}
 	}
