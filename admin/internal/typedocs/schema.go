@@ -21,7 +21,9 @@ func (t *usage) schema() json.RawMessage {
 	shapes, partial := t.written, len(t.written) == 0
 	if partial {
 		for _, r := range t.readers {
-			shapes = append(shapes, r.shape)
+			if !r.converts {
+				shapes = append(shapes, r.shape)
+			}
 		}
 	}
 	var all object

@@ -42,6 +42,14 @@ func TestSchemaJoinsReadersAndPromisesNoField(t *testing.T) {
 	}
 }
 
+func TestSchemaLeavesOutAReaderThatConvertsPayloads(t *testing.T) {
+	var u usage
+	u.addReader(reader{subscription: "loyalty", shape: shape.OfReader(reflect.TypeFor[tagged]())}, shape.Upcast)
+	if got := u.schema(); got != nil {
+		t.Errorf("got %s, want no schema", got)
+	}
+}
+
 func TestWritersShapeTakesPrecedence(t *testing.T) {
 	u := twoReaders()
 	u.written = []shape.Shape{shape.OfWriter(reflect.TypeFor[line]())}

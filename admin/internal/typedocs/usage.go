@@ -22,6 +22,7 @@ type usage struct {
 type reader struct {
 	subscription, consumer string
 	shape                  shape.Shape
+	converts               bool // with Upcast, so that its shape is not that of the payloads
 }
 
 // usages are by event type.
@@ -50,7 +51,7 @@ func readUsages(ctx context.Context, d *handler.Deps) (usages, error) {
 		}
 		for _, r := range t.Readers {
 			if !r.Reply {
-				u.addReader(reader{r.Subscription, r.Consumer, shapes[r.Shape]}, r.CannotTell)
+				u.addReader(reader{subscription: r.Subscription, consumer: r.Consumer, shape: shapes[r.Shape]}, r.CannotTell)
 			}
 		}
 		types[t.EventType] = u
@@ -59,7 +60,7 @@ func readUsages(ctx context.Context, d *handler.Deps) (usages, error) {
 }
 
 func (t *usage) addReader(r reader, cannotTell string) {
-	if !r.shape.IsZero() {
+	if r.converts = cannotTell == shape.Upcast; !r.shape.IsZero() {
 		t.readers = append(t.readers, r)
 	}
 	if cannotTell == "" && len(r.shape.Fields()) == 0 && !bytes.Equal(r.shape.JSON(), []byte(`{"type":"object"}`)) {
