@@ -241,12 +241,16 @@ func (s *survey) findFlows(ctx context.Context, f *findings) error {
 		if g.Condition != flowwatch.Dead {
 			continue
 		}
+		sample := g.Why()
+		if !g.Sample.Erased {
+			sample = sampleOf(g.Sample.AggregateType, g.Sample.AggregateID, sample)
+		}
 		name := g.Sample.Definition
 		f.Problems = append(f.Problems, problem{
 			Source: SourceSagaDead, Key: flowPrefix + name, Name: flowPrefix + name, Type: name,
 			Advice: "fix the cause and retry the flows, or finish their work by hand and resolve them.\njetmesh " + g.Command(),
 			Cause: Cause{
-				Text: pluralize(g.Count, "dead flow"), Count: g.Count, Since: g.Since().UTC(), Sample: sampleOf(g.Sample.AggregateType, g.Sample.AggregateID, g.Why()),
+				Text: pluralize(g.Count, "dead flow"), Count: g.Count, Since: g.Since().UTC(), Sample: sample,
 				Link: s.link(url.Values{"state": {flowwatch.Dead}, "name": {name}}, "flows"),
 			},
 		})

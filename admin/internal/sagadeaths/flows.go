@@ -66,9 +66,13 @@ func (d *Watcher) pollFlows(ctx context.Context) error {
 
 // flowNotification puts the number of the flow's timer in the dedupe key, because each death changes it.
 func flowNotification(f *flowstate.Flow) notify.Notification {
-	return notify.Notification{
+	n := notify.Notification{
 		Source: notify.SourceSagaDead, Key: fmt.Sprintf("%s:%s:%s:%d", notify.SourceSagaDead, f.Definition, f.ID, f.Timer), At: f.Since.UTC(),
 		BusinessID: f.ID, Type: f.Definition, AggregateType: f.AggregateType, AggregateID: f.AggregateID, Status: string(f.State),
 		TraceID: f.TraceID, ErrorCode: "flow_dead", ErrorMessage: f.Error,
 	}
+	if f.Erased { // otherwise the next erasure would find a text again
+		n.ErrorMessage = ""
+	}
+	return n
 }
