@@ -4251,7 +4251,7 @@ components:
       additionalProperties: false
       properties:
         service: {type: string, maxLength: 200, description: 'a service of the map (default: all)'}
-        files: {type: array, maxItems: 1000, items: {x-go-type: json.RawMessage}, description: "contracts files, for their writers' shapes"}
+        files: {x-go-type: json.RawMessage, description: "an array of contracts files, for their writers' shapes"}
     TypeFields:
       type: object
       required: [eventType, writerKnown, fields, unknownReaders]

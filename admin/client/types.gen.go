@@ -1499,8 +1499,8 @@ type ContractCheckRequest struct {
 
 // ContractExportRequest defines model for ContractExportRequest.
 type ContractExportRequest struct {
-	// Files contracts files, for their writers' shapes
-	Files []json.RawMessage `json:"files,omitempty,omitzero"`
+	// Files an array of contracts files, for their writers' shapes
+	Files json.RawMessage `json:"files,omitempty,omitzero"`
 
 	// Service a service of the map (default: all)
 	Service string `json:"service,omitempty,omitzero"`

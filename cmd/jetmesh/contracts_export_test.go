@@ -62,8 +62,11 @@ func TestOfficialParserAcceptsExportedContracts(t *testing.T) {
 	}
 	o := describedMesh(t)
 	o.expect(exitOK, "is stored", "", "webhooks types apply "+settingsFile(t, "order.placed: {description: It was placed., example: {cents: 1, parts: [{}]}}"))
+	// Unread nests deeper than the validated fields of a request may.
 	file := shape.File{Version: shape.FileVersion, Service: "shop", Writers: []shape.Writer{
-		{Type: "order.placed", Shape: shape.OfWriter(reflect.TypeFor[struct{ Unread bool }]())},
+		{Type: "order.placed", Shape: shape.OfWriter(reflect.TypeFor[struct {
+			Unread [][][][][][][][][][][][][][][][]bool
+		}]())},
 		{Type: "order.new", Shape: shape.OfWriter(reflect.TypeFor[exportedTree]())},
 	}}
 	args := []string{"testdata/asyncapi.cjs"}

@@ -146,7 +146,7 @@ func TestStuckSubscribersAreNamed(t *testing.T) {
 	_, by := examineUntil(t, p.cfg, "the process to be listed", func(by map[string]doctor.Finding) bool {
 		return by["topics.unsubscribed removed"].Level != "" && by["topics.stopped tapped"].Level != ""
 	})
-	expect(t, by, "topics.stopped poisoned", doctor.Error, "shop/mesh: too many copies are exhausted or held; 7 published events")
+	expect(t, by, "topics.stopped poisoned", doctor.Error, "shop: too many copies are exhausted or held; 7 published events")
 	expect(t, by, "topics.stopped tapped", doctor.Warning, "taps and no owner")
 	expect(t, by, "topics.retention slow", doctor.Warning, "order.placed past its retention: 50 events")
 	expect(t, by, "topics.unsubscribed removed", doctor.Warning, "a handler runs for order.placed")
@@ -195,7 +195,7 @@ func TestCorruptRegistrationAndOmittedTypesAreNamed(t *testing.T) {
 	}
 	_, by := examine(t, p.cfg)
 	expect(t, by, "topics.corrupt broken", doctor.Error, "its registration in NATS is corrupt")
-	expect(t, by, "topics.types shop/mesh", doctor.Warning, "7 published types do not fit")
-	expect(t, by, "topics.rebuild search", doctor.Warning, "shop/mesh")
+	expect(t, by, "topics.types shop", doctor.Warning, "7 published types do not fit")
+	expect(t, by, "topics.rebuild search", doctor.Warning, "waits for shop")
 	expectTopicFindings(t, by, 3)
 }

@@ -49,8 +49,9 @@ func TestHangingDurablesShareOneBudget(t *testing.T) {
 				env.Write(e)
 			}
 			meshtest.Await(t, "the healthy tap to get all", func() bool { return delivered.Load() == events && hanging.Load() >= 2 })
-			if n := hanging.Load(); n > budget/size+2 {
-				t.Errorf("%d payloads are held, want at most %d", n, budget/size+2)
+			// The first tap may request the whole budget before the others have joined it.
+			if n := hanging.Load(); n > 2*budget/size {
+				t.Errorf("%d payloads are held, want at most %d", n, 2*budget/size)
 			}
 			end()
 			meshtest.Await(t, "all events, and the budget to be free", func() bool { return delivered.Load() == 3*events && shared.Allows(budget-1) })

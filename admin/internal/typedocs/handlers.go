@@ -2,6 +2,7 @@ package typedocs
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -41,7 +42,12 @@ func (s *Handlers) ExportContracts(ctx context.Context, r handler.In[handler.Non
 	if err != nil {
 		return handler.Out{}, err
 	}
-	for i, data := range r.Body.Files {
+	// The field is raw JSON, because shapes nest deeper than a validated field may.
+	var files []json.RawMessage
+	if len(r.Body.Files) > 0 && json.Unmarshal(r.Body.Files, &files) != nil {
+		return handler.Out{}, &mesh.FieldError{Field: "files", Reason: "must be an array of contracts files"}
+	}
+	for i, data := range files {
 		file, err := shape.ParseFile(data)
 		if err != nil {
 			return handler.Out{}, &mesh.FieldError{Field: fmt.Sprintf("files[%d]", i), Reason: "cannot be read: " + err.Error()}

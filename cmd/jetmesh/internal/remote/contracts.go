@@ -111,12 +111,17 @@ they write. The document is for your own teams: for partners, use "jetmesh webho
 	cmd.Flags().StringVar(&request.Service, "service", "", "only what the service with this `name` on the map sends and receives")
 	settings.CommandLineOnly(cmd, "service")
 	return withAPI(s, cmd, func(c *adminCall, paths []string) error {
+		files := []json.RawMessage{}
 		for _, path := range paths {
 			file, err := readContractsFile(path)
 			if err != nil {
 				return err
 			}
-			request.Files = append(request.Files, file)
+			files = append(files, file)
+		}
+		var err error
+		if request.Files, err = json.Marshal(files); err != nil {
+			return err
 		}
 		answer, err := operate.Call(c.ctx, func(ctx context.Context) (client.AsyncAPI, error) { return c.ExportContracts(ctx, request) })
 		if err != nil {
