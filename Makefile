@@ -88,10 +88,11 @@ saga-gate: setup ## removes one element of the saga protocol at a time; the test
 	go run ./internal/lab/sagagate
 
 RUNS ?= 5
+EVENTS ?= 100000
 
 # A module of its own; -mod=mod lets it follow this one's versions.
-peers: postgres ## what others reach on this machine, for docs/peers.md: make peers RUNS=5
-	cd internal/lab/bench/peers && go run -mod=mod . -runs $(RUNS)
+peers: postgres ## what others reach on this machine, for docs/benchmarks.md: make peers RUNS=5 EVENTS=100000
+	cd internal/lab/bench/peers && go run -mod=mod . -runs $(RUNS) -events $(EVENTS)
 
 # The modules that jetmesh and its tests are built from, with their versions.
 VERSIONS := go list -deps -test -tags soak -f '{{.Module}}' ./... | sort -u

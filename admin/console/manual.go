@@ -42,6 +42,10 @@ func serveManual(c *fiber.Ctx) error {
 	if name == "manual.css" {
 		return c.Type("css", "utf-8").Send(manualStyle)
 	}
+	if page, moved := movedPages[name]; moved {
+		// The address is relative, for a console below a prefix, and temporary, since a rollback undoes the move.
+		return c.Redirect(page, fiber.StatusTemporaryRedirect)
+	}
 	text, err := docs.Files.ReadFile(name)
 	if err != nil {
 		return fiber.ErrNotFound
@@ -56,6 +60,7 @@ func serveManual(c *fiber.Ctx) error {
 	}
 	title, _, _ := strings.Cut(strings.TrimPrefix(string(text), "# "), "\n")
 	content := sourceLink.ReplaceAllString(body.String(), `<span title="$1 in the source">$2</span>`)
+	content = addFormerAnchors(name, content)
 	c.Set(fiber.HeaderContentSecurityPolicy, manualPolicy)
 	return c.Type("html", "utf-8").SendString(fmt.Sprintf(manualPage, html.EscapeString(title), content))
 }

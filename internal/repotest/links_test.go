@@ -37,16 +37,20 @@ func walk(t *testing.T, extensions string, visit func(path, text string)) {
 	}
 }
 
+// anchorsOf returns the anchors of a page's headings.
+func anchorsOf(page string) (anchors []string) {
+	for _, h := range headingLine.FindAllStringSubmatch(codeBlock.ReplaceAllString(page, ""), -1) {
+		anchors = append(anchors, anchor(h[1]))
+	}
+	return anchors
+}
+
 // It covers links between pages, and the manual's paths in code, alerts and the console.
 func TestLinksLeadToFilesAndHeadings(t *testing.T) {
 	t.Parallel()
 	links := 0
 	anchors := map[string][]string{}
-	walk(t, ".md", func(path, text string) {
-		for _, h := range headingLine.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
-			anchors[path] = append(anchors[path], anchor(h[1]))
-		}
-	})
+	walk(t, ".md", func(path, text string) { anchors[path] = anchorsOf(text) })
 	follow := func(from, to, section string) {
 		links++
 		if _, err := os.Stat(to); err != nil {
