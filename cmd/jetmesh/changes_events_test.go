@@ -169,7 +169,7 @@ func TestChangeHandOverToAKilledProcessIsNotRepeated(t *testing.T) {
 		c.works("old")
 	}
 	if n := strings.Count(log.String(), "handing the ordered subscription over"); n != 1 {
-		t.Errorf("%d hand-overs", n)
+		t.Errorf("%d hand-overs, want 1:\n%s", n, log.String())
 	}
 	code.types = []string{"order.paid"}
 	c.deploy("new", code)

@@ -128,7 +128,12 @@ func (l *lease) renew(ctx context.Context, ends expiry.Deadline, waiting map[str
 // release marks the lease as released, so that the next process can take it at once.
 func (l *lease) release(ctx context.Context) error {
 	l.doc.Released, l.doc.Waiting, l.doc.Needs = true, nil, l.handover.offered()
-	return l.store(ctx, l.revision)
+	for {
+		// Stopping cancels a renewal in flight, which the server may still store.
+		if err := l.store(ctx, l.revision); !errors.Is(err, errStaleLeaseWrite) {
+			return err
+		}
+	}
 }
 
 func minTime(a, b time.Time) time.Time {

@@ -35,3 +35,20 @@ func TestFormerHolderDoesNotWaitForItsOwnLease(t *testing.T) {
 		}
 	}
 }
+
+func TestLeaseIsReleasedAfterARenewalWhoseReplyWasLost(t *testing.T) {
+	t.Parallel()
+	pool := newPool(t)
+	l := newLease(pool.runnerOf(&Subscription{Name: "orders"}, zerolog.Nop()))
+	ends, _, _ := l.acquire(t.Context(), func(err error) { t.Error(err) })
+	unanswered := l
+	if _, err := unanswered.renew(t.Context(), ends, nil); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.release(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if doc, _, err := l.ledger.ReadLease(t.Context(), "orders"); err != nil || !doc.Released {
+		t.Errorf("lease %+v, error %v; want a released lease", doc, err)
+	}
+}
