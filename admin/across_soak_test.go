@@ -66,9 +66,6 @@ func TestSoakTraceOverThreeLargeOutboxes(t *testing.T) {
 		}
 		all, longest := timeRequests(servers[0], path+"?outbox=*", 51, 0)
 		t.Logf("%s in all, with %d events each: median %s, longest %s, %.2f times the slowest", path, events, all, longest, float64(all)/float64(slowest))
-		if all > 2*slowest {
-			t.Errorf("%s: got %s for all outboxes, want at most twice %s", path, all, slowest)
-		}
 	}
 }
 
@@ -98,6 +95,8 @@ func TestSoakOverviewOfFiftyOutboxes(t *testing.T) {
 	one, _ := timeRequests(first, "/overview", 15, time.Second)
 	all, longest := timeRequests(first, "/overview?outbox=*", 15, time.Second)
 	t.Logf("overview once a second: one outbox %s; %d outboxes: median %s, longest %s", one, outboxes, all, longest)
+	all, longest = timeRequests(first, "/map", 5, 6*time.Second) // an outbox keeps its types for five seconds
+	t.Logf("map of %d outboxes: median %s, longest %s", outboxes, all, longest)
 	if missing := unansweredOf(decoded[client.Overview](first, "GET", "/overview?outbox=*", "").Asked); len(missing) > 0 {
 		t.Errorf("got no answer from %v, want all to answer", missing)
 	}

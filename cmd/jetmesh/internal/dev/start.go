@@ -214,7 +214,7 @@ func (d *dev) setUpAdminAndMetrics(context.Context) (err error) {
 	cfg := d.AdminSettings.Config()
 	cfg.DB, cfg.Schema, cfg.Mesh, cfg.Anonymous = d.pool, outbox.Schema(d.Schema), d.adminMesh, true
 	cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = notifying, d.webhookSettings.ClientConfig(), d.monitor.Registry, d.log
-	if d.demo {
+	if d.demo || d.postgres != nil { // the private database is called postgres, which says nothing on the map
 		cfg.OutboxName = cmp.Or(cfg.OutboxName, "shop")
 	}
 	d.admin, err = admin.New(cfg)
