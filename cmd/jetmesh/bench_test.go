@@ -122,6 +122,14 @@ func checkCosts(t *testing.T, result map[string]any, phases ...string) {
 	if runtime.GOOS == "linux" && !slices.Equal(got, phases) {
 		t.Errorf("CPU times %v, want those of %q", costs, phases)
 	}
+	if runtime.GOOS == "linux" && slices.Contains(phases, "bare_relay") {
+		for _, key := range []string{"relay_total_cpu_us", "bare_relay_total_cpu_us", "relay_of_bare_by_cpu", "end_to_end_of_bare_by_cpu"} {
+			if v, _ := result[key].(float64); v <= 0 {
+				t.Errorf("%s is %v, want a positive number", key, result[key])
+			}
+			delete(result, key)
+		}
+	}
 }
 
 func TestBenchRefusesAPostgresThatForgets(t *testing.T) {

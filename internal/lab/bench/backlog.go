@@ -47,6 +47,10 @@ func (b *bench) publishBacklog(ctx context.Context, p *phase, n int, startRelay 
 	if err != nil {
 		return 0, err
 	}
+	// The relay marks rows later than the bare loop, so the CPU time must cover the marks of both.
+	if err := b.awaitLastMark(ctx); err != nil {
+		return 0, err
+	}
 	recordCost(n)
 	if err := b.awaitRows(ctx, outbox.StatusDispatching); err != nil {
 		return 0, err
@@ -154,6 +158,18 @@ func (b *bench) countRowsNotIn(ctx context.Context, status string) (n int, err e
 		return 0, fmt.Errorf("count rows: %w", err)
 	}
 	return n, nil
+}
+
+// awaitLastMark waits until the last row is dispatching. Relays mark rows in order, and counting all rows would add to
+// the CPU time of Postgres.
+func (b *bench) awaitLastMark(ctx context.Context) error {
+	query := `select (status <> $1)::int from ` + b.table("outbox") + ` order by seq desc limit 1`
+	return await(ctx, "the last row to be marked", 20*time.Millisecond, func() (left int, err error) {
+		if err := b.pool.QueryRow(ctx, query, outbox.StatusDispatching).Scan(&left); err != nil {
+			return 0, fmt.Errorf("read the last row: %w", err)
+		}
+		return left, nil
+	})
 }
 
 func (b *bench) awaitRows(ctx context.Context, status string) error {

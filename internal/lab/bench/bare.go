@@ -21,6 +21,7 @@ type Bare struct {
 	EndToEnd          float64 `json:"end_to_end_per_s" about:"events of a backlog published, handled and settled by the mesh"`
 	Events            int     `json:"events" about:"in each phase"`
 	Concurrency       int     `json:"handler_concurrency" about:"handlers of the mesh at once, and messages fetched ahead"`
+	CPUComparison
 	Conditions
 	Costs []Cost `json:"cpu,omitempty"`
 }
@@ -36,7 +37,7 @@ func RunBare(ctx context.Context, cfg Config) (Bare, error) {
 		BareEndToEndRatio: round(r.BareEndToEnd/r.RawPublish, 3), BareRelayRatio: round(r.BareRelay/r.RawPublish, 3),
 		EndToEndRatio: r.EndToEndRatio, RelayRatio: r.RelayRatio, EndToEndOfBare: r.EndToEndOfBare, RelayOfBare: r.RelayOfBare,
 		RawPublish: r.RawPublish, BareRelay: r.BareRelay, Relay: r.Relay, BareEndToEnd: r.BareEndToEnd, EndToEnd: r.EndToEnd,
-		Events: r.Events, Concurrency: r.Concurrency, Conditions: r.Conditions, Costs: r.Costs,
+		Events: r.Events, Concurrency: r.Concurrency, CPUComparison: r.CPUComparison, Conditions: r.Conditions, Costs: r.Costs,
 	}, nil
 }
 

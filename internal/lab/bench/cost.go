@@ -16,6 +16,29 @@ type Cost struct {
 	Total    float64 `json:"total_cpu_us"`
 }
 
+// CPUComparison compares the mesh's CPU time with that of the bare loops. A figure is absent unless both of its phases
+// have run, on Linux.
+type CPUComparison struct {
+	RelayCPU            float64 `json:"relay_total_cpu_us,omitempty" about:"µs of Postgres, NATS and the relay to publish and mark an event"`
+	BareRelayCPU        float64 `json:"bare_relay_total_cpu_us,omitempty" about:"the same with a loop without guarantees"`
+	RelayOfBareByCPU    float64 `json:"relay_of_bare_by_cpu,omitempty" about:"bare_relay_total_cpu_us over relay_total_cpu_us"`
+	EndToEndOfBareByCPU float64 `json:"end_to_end_of_bare_by_cpu,omitempty" about:"total_cpu_us of bare_end_to_end over that of end_to_end"`
+}
+
+func compareCPU(costs []Cost) (c CPUComparison) {
+	of := map[string]Cost{}
+	for _, cost := range costs {
+		of[cost.Phase] = cost
+	}
+	// No handler runs in the relay phases: this process only watches them.
+	withoutHandlers := func(c Cost) float64 { return round(c.Postgres+c.NATS+c.Relay, 1) }
+	if relay, bare := withoutHandlers(of["relay"]), withoutHandlers(of["bare_relay"]); relay > 0 && bare > 0 {
+		c.RelayCPU, c.BareRelayCPU, c.RelayOfBareByCPU = relay, bare, round(bare/relay, 3)
+	}
+	c.EndToEndOfBareByCPU = round(of["bare_end_to_end"].Total/of["end_to_end"].Total, 3)
+	return c
+}
+
 // startMetered starts a relay. The function it returns records the CPU time used since then, divided among the events.
 // Only Linux reports these times; elsewhere it records nothing.
 func (p *phase) startMetered(ctx context.Context, startRelay func(context.Context) error) (record func(events int), err error) {

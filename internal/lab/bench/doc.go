@@ -34,7 +34,9 @@
 //	                   standby has brought a new event to its handler. The standby has just
 //	                   asked for the lease, so it waits a whole interval for its next try.
 //	cpu                CPU time of each process from the relay's start to the end of the
-//	                   phase's clock, over N. The relay phase leaves out rows marked later.
+//	                   phase's clock, over N. The relay phases end when the last row is marked.
+//	*_of_bare_by_cpu   the bare loops' CPU time over the mesh's, so 1 means equal and less means
+//	                   slower. The relay's is that of Postgres, NATS and the relay's process.
 //
 // With a RoundTrip, writers, relays, handlers and bare loops go through delaying proxies in this
 // process. The raw loops do not.

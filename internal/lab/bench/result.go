@@ -32,6 +32,8 @@ type Result struct {
 	EndToEndOfBare float64 `json:"end_to_end_of_bare,omitempty" about:"end_to_end_per_s over bare_end_to_end_per_s"`
 	BareLatencyP50 float64 `json:"bare_latency_p50_ms,omitempty" about:"latency_p50_ms of loops without guarantees"`
 	BareLatencyP99 float64 `json:"bare_latency_p99_ms,omitempty" about:"latency_p99_ms of loops without guarantees"`
+	P50OfBare      float64 `json:"latency_p50_of_bare,omitempty" about:"latency_p50_ms over bare_latency_p50_ms"`
+	P99OfBare      float64 `json:"latency_p99_of_bare,omitempty" about:"latency_p99_ms over bare_latency_p99_ms"`
 	Write          float64 `json:"write_per_s,omitempty" about:"transactions with a business row and outbox.Write"`
 	PlainInsert    float64 `json:"plain_insert_per_s,omitempty" about:"the same with a plain insert into the outbox"`
 	WriteCost      float64 `json:"write_cost_ratio,omitempty" about:"time with Write over time with a plain insert"`
@@ -48,6 +50,7 @@ type Result struct {
 	Concurrency    int     `json:"handler_concurrency" about:"handlers at once, and messages fetched ahead"`
 	SilenceSeconds float64 `json:"silence_seconds" about:"idle time before silence_ms is measured"`
 	Connections    int     `json:"insert_connections" about:"that insert_per_s uses"`
+	CPUComparison
 	Conditions
 	Costs []Cost `json:"cpu,omitempty"`
 }
@@ -71,6 +74,8 @@ func (r *Result) finish() {
 	r.RelayRatio = round(r.Relay/r.RawPublish, 3)
 	r.EndToEndRatio = round(r.EndToEnd/r.RawPublish, 3)
 	r.RelayOfBare, r.EndToEndOfBare = round(r.Relay/r.BareRelay, 3), round(r.EndToEnd/r.BareEndToEnd, 3)
+	r.P50OfBare, r.P99OfBare = round(r.LatencyP50/r.BareLatencyP50, 3), round(r.LatencyP99/r.BareLatencyP99, 3)
+	r.CPUComparison = compareCPU(r.Costs)
 	for _, rate := range []*float64{&r.BareRelay, &r.BareEndToEnd, &r.RawPublish, &r.RawConsume, &r.Insert, &r.Relay, &r.EndToEnd} {
 		*rate = round(*rate, 0)
 	}
