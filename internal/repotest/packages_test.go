@@ -154,6 +154,7 @@ var packages = []string{
 
 	// Measurements and drills
 	"internal/lab/delay",
+	"internal/lab/bench/cputime",
 	"internal/lab/bench/disk",
 	"internal/lab/bench",
 	"internal/lab/drill/workload",

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"time"
+
+	"jetmesh/internal/lab/bench/cputime"
 )
 
 // Cost is the CPU time of one event in each process, in microseconds. It varies less than a rate on a shared machine.
@@ -43,14 +45,14 @@ func compareCPU(costs []Cost) (c CPUComparison) {
 // Only Linux reports these times; elsewhere it records nothing.
 func (p *phase) startMetered(ctx context.Context, startRelay func(context.Context) error) (record func(events int), err error) {
 	before, errBefore := p.cpuTimes()
-	ownBefore := ownProcessorTime() // read after the scan of /proc, which uses CPU time itself
+	ownBefore := cputime.Own() // read after the scan of /proc, which uses CPU time itself
 	if err := startRelay(ctx); err != nil {
 		return nil, err
 	}
 	return func(events int) {
-		own := ownProcessorTime() - ownBefore
+		own := cputime.Own() - ownBefore
 		after, errAfter := p.cpuTimes()
-		relay, errRelay := processorTime(p.relayProcess.cmd.Process.Pid)
+		relay, errRelay := cputime.Of(p.relayProcess.cmd.Process.Pid)
 		if err := cmp.Or(errBefore, errAfter, errRelay); err != nil {
 			p.logf("no CPU times: %v", err)
 			return
@@ -69,10 +71,10 @@ type cpuTimes struct{ postgres, nats time.Duration }
 
 func (b *bench) cpuTimes() (t cpuTimes, err error) {
 	if b.postgresPid != 0 {
-		if t.postgres, err = processorTime(b.postgresPid); err != nil {
+		if t.postgres, err = cputime.Of(b.postgresPid); err != nil {
 			return t, err
 		}
 	}
-	t.nats, err = processorTime(b.nats.Pid())
+	t.nats, err = cputime.Of(b.nats.Pid())
 	return t, err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/lab/bench/cputime"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/saga/flow"
@@ -188,17 +189,17 @@ func (p *phase) measureIdle(ctx context.Context) (c IdleCost, err error) {
 	pids := map[*float64]int{&c.Postgres: p.postgresPid, &c.NATS: p.nats.Pid(), &c.Relay: p.relayProcess.cmd.Process.Pid, &c.Admin: admin.cmd.Process.Pid}
 	add := func(sign float64) {
 		for percent, pid := range pids {
-			if used, err := processorTime(pid); err == nil { // fails for an external Postgres
+			if used, err := cputime.Of(pid); err == nil { // fails for an external Postgres
 				*percent = round(*percent+sign*100*used.Seconds()/p.Duration.Seconds(), 2)
 			}
 		}
 	}
 	add(-1)
-	own := ownProcessorTime()
+	own := cputime.Own()
 	if err := retry.Sleep(ctx, p.Duration); err != nil {
 		return c, err
 	}
-	c.Handlers = round(100*(ownProcessorTime()-own).Seconds()/p.Duration.Seconds(), 2)
+	c.Handlers = round(100*(cputime.Own()-own).Seconds()/p.Duration.Seconds(), 2)
 	add(1)
 	return c, errors.Join(stopAdmin(), p.stopRelay())
 }

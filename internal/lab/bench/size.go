@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/lab/bench/cputime"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -40,7 +41,7 @@ const sizeHosts = 2
 // RunSize measures a large mesh of cfg.Subscriptions, cfg.Processes and cfg.Databases. It reports the time to start,
 // the resource use while idle for cfg.Duration, and the time to recover from a NATS restart.
 func RunSize(ctx context.Context, cfg Config) (Size, error) {
-	if _, err := processorTime(1); err != nil {
+	if _, err := cputime.Of(1); err != nil {
 		return Size{}, fmt.Errorf("bench: %w", err)
 	}
 	b := newBench(cfg)
@@ -83,17 +84,17 @@ func (p *phase) measureSize(ctx context.Context, r *Size) error {
 	look := func() (s sizeSample, err error) {
 		s.at = time.Now()
 		for _, host := range hosts {
-			busy, err := processorTime(host.cmd.Process.Pid)
+			busy, err := cputime.Of(host.cmd.Process.Pid)
 			if err != nil {
 				return s, err
 			}
 			s.processes += busy
 		}
 		var errs [4]error
-		s.relays, errs[0] = processorTime(relays.cmd.Process.Pid)
-		s.nats, errs[1] = processorTime(p.nats.Pid())
+		s.relays, errs[0] = cputime.Of(relays.cmd.Process.Pid)
+		s.nats, errs[1] = cputime.Of(p.nats.Pid())
 		if p.postgresPid != 0 {
-			s.postgres, errs[2] = processorTime(p.postgresPid)
+			s.postgres, errs[2] = cputime.Of(p.postgresPid)
 		}
 		s.traffic, errs[3] = natsTraffic(ctx, p.monitorPort)
 		return s, errors.Join(errs[:]...)

@@ -3,7 +3,6 @@
 package bench
 
 import (
-	"errors"
 	"os"
 	"runtime"
 	"syscall"
@@ -24,9 +23,3 @@ func exitedPeakRSS(state *os.ProcessState) int64 {
 	}
 	return int64(usage.Maxrss) << 10
 }
-
-func processorTime(int) (time.Duration, error) {
-	return 0, errors.New("this system does not report the CPU time of a running process: use Linux")
-}
-
-func ownProcessorTime() time.Duration { return 0 }

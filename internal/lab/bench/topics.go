@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/lab/bench/cputime"
 )
 
 // TopicPhases lists the phases of RunTopics.
@@ -257,7 +259,7 @@ func (p *phase) usage(ctx context.Context) (u usage, err error) {
 		return u, fmt.Errorf("open bucket %s: %w", p.mesh.Names.FloorsBucket(), err)
 	}
 	u.bucket = bucket.CachedInfo().State.LastSeq
-	if u.cpu, err = processorTime(p.relayProcess.cmd.Process.Pid); err != nil {
+	if u.cpu, err = cputime.Of(p.relayProcess.cmd.Process.Pid); err != nil {
 		p.logf("no CPU times: %v", err)
 	}
 	u.at = time.Now()
