@@ -1,6 +1,6 @@
 # Development targets. They need Go; the tests need Node as well.
 
-.PHONY: dev demo build console reference recipes pictures publish check test race unmarked soak soak-tests saga-gate peers lint postgres setup tools dist release-test dist-test
+.PHONY: dev demo build console reference recipes pictures publish check test race unmarked soak soak-tests saga-gate peers life lint postgres setup tools dist release-test dist-test
 
 # build keeps the caller's flags, so that a plain `go run` after `make dev` finds its packages in the build cache.
 build: export GOFLAGS := $(GOFLAGS)
@@ -90,9 +90,14 @@ saga-gate: setup ## removes one element of the saga protocol at a time; the test
 RUNS ?= 5
 EVENTS ?= 100000
 
-# A module of its own; -mod=mod lets it follow this one's versions.
+# A module of its own, so that jetmesh does not depend on the other libraries.
+PEERS := internal/lab/bench/peers
+
 peers: postgres ## what others reach on this machine, for docs/benchmarks.md: make peers RUNS=5 EVENTS=100000
-	cd internal/lab/bench/peers && go run -mod=mod . -runs $(RUNS) -events $(EVENTS)
+	go -C $(PEERS) run . -runs $(RUNS) -events $(EVENTS)
+
+life: postgres ## writing, handling and purging at once, beside River, in about 20 minutes: make life FLAGS='-hold 1m'
+	go -C $(PEERS) run ./life $(FLAGS)
 
 # The modules that jetmesh and its tests are built from, with their versions.
 VERSIONS := go list -deps -test -tags soak -f '{{.Module}}' ./... | sort -u
@@ -105,6 +110,8 @@ lint:
 	go -C examples/recipes mod tidy -diff
 	@test "$$($(VERSIONS))" = "$$($(WORKSPACE) $(VERSIONS))" || { echo "tools/dev or examples/recipes raises a version that go.mod requires: use the same in all" >&2; exit 1; }
 	$(WORKSPACE) go tool staticcheck -tags soak $(ALL)
+	go -C $(PEERS) vet ./...
+	go -C $(PEERS) mod tidy -diff
 	go -C tools vet ./...
 	go -C tools mod tidy -diff
 	cd tools && "$$(go -C dev tool -n staticcheck)" ./...

@@ -15,5 +15,5 @@
 //	                          the commit until the event is received, both on this process's monotonic clock. The first
 //	                          second does not count.
 //
-// The ratios are over the raw publish of the same run.
+// The ratios are over the raw publish of the same run. The command in folder life compares an event's whole life.
 package main

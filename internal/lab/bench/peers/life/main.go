@@ -1,0 +1,117 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"runtime/debug"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"jetmesh/internal/devserver/natsd"
+)
+
+// settings holds the flags.
+type settings struct {
+	rates, output, profiles string
+	trial, hold             time.Duration
+	attempts                int
+	writers, handlers       int
+	riverWorkers            int
+	riverCooldown           time.Duration
+	batchSize               int
+	batchWait               time.Duration
+}
+
+func main() {
+	natsd.MaybeChildMain()
+	var s settings
+	flag.StringVar(&s.rates, "rates", "river=2000,once=2000", "the contenders in order, each with its starting rate in events a second")
+	flag.DurationVar(&s.trial, "trial", 4*time.Second, "length of a trial; 0 skips the trials and holds the starting rate")
+	flag.DurationVar(&s.hold, "hold", 5*time.Minute, "how long a rate must hold")
+	flag.IntVar(&s.attempts, "attempts", 6, "how many rates may try to hold; the last runs to its end, whatever its p99")
+	flag.IntVar(&s.writers, "writers", 16, "connections that commit events")
+	flag.IntVar(&s.handlers, "handlers", 16, "connections that commit effects")
+	flag.IntVar(&s.riverWorkers, "river-workers", 2000, "River's MaxWorkers")
+	flag.DurationVar(&s.riverCooldown, "river-cooldown", 10*time.Millisecond, "River's FetchCooldown")
+	flag.IntVar(&s.batchSize, "batch-size", 200, "most events in a batch of jetmesh")
+	flag.DurationVar(&s.batchWait, "batch-wait", 10*time.Millisecond, "longest wait for a batch to fill")
+	flag.StringVar(&s.profiles, "profiles", "", "folder for a CPU profile of this process while each contender holds its rate")
+	flag.StringVar(&s.output, "o", "table", "table or json")
+	flag.Parse()
+	debug.SetGCPercent(400) // as in jetmesh bench
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := compare(ctx, s); err != nil {
+		fmt.Fprintln(os.Stderr, "life:", err)
+		os.Exit(1)
+	}
+}
+
+// compare measures the contenders one after the other. If one fails, it still reports the others.
+func compare(ctx context.Context, s settings) error {
+	entries, err := parseRates(s.rates)
+	if err := errors.Join(err, s.check()); err != nil {
+		return err
+	}
+	var results []result
+	var errs []error
+	for _, e := range entries {
+		r, err := measureLife(ctx, s, e)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", e.name, err))
+		} else {
+			results = append(results, r)
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	if len(results) > 0 {
+		errs = append(errs, formats[s.output](results))
+	}
+	return errors.Join(errs...)
+}
+
+func (s settings) check() error {
+	var errs []error
+	check := func(ok bool, name, want string, got any) {
+		if !ok {
+			errs = append(errs, fmt.Errorf("-%s must be %s, not %v", name, want, got))
+		}
+	}
+	check(s.trial == 0 || s.trial >= time.Second && s.trial <= time.Minute, "trial", "0, or between 1s and 1m", s.trial)
+	check(s.hold >= time.Second && s.hold <= time.Hour, "hold", "between 1s and 1h", s.hold)
+	check(s.attempts >= 1, "attempts", "at least 1", s.attempts)
+	check(s.writers >= 1 && s.writers <= 500, "writers", "between 1 and 500", s.writers)
+	check(s.handlers >= 1 && s.handlers <= 500, "handlers", "between 1 and 500", s.handlers)
+	check(formats[s.output] != nil, "o", "table or json", s.output)
+	if flag.NArg() > 0 {
+		errs = append(errs, fmt.Errorf("unknown arguments %q", flag.Args()))
+	}
+	return errors.Join(errs...)
+}
+
+// An entry is a contender's name with its starting rate.
+type entry struct {
+	name string
+	rate int
+}
+
+func parseRates(list string) ([]entry, error) {
+	var entries []entry
+	for item := range strings.SplitSeq(list, ",") {
+		name, number, _ := strings.Cut(item, "=")
+		rate, err := strconv.Atoi(number)
+		if contenders[name] == nil || err != nil || rate < minRate || rate > 100_000 {
+			return nil, fmt.Errorf("-rates must list river, once or batch with a rate between %d and 100000, such as once=2000, not %q", minRate, item)
+		}
+		entries = append(entries, entry{name, rate})
+	}
+	return entries, nil
+}

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"text/tabwriter"
+)
+
+// result holds one contender's figures. Costs are for one event. Scripts read the JSON keys.
+type result struct {
+	Name          string  `json:"name"`
+	Rate          int     `json:"per_s"`       // the last rate that tried to hold
+	Held          bool    `json:"held"`        // whether its p99 was under 100 ms
+	TrialRate     int     `json:"trial_per_s"` // the highest rate that held in a trial
+	P50           float64 `json:"p50_ms"`
+	P99           float64 `json:"p99_ms"`
+	PostgresCPU   int64   `json:"postgres_cpu_us"`
+	NATSCPU       int64   `json:"nats_cpu_us"`
+	ProgramCPU    int64   `json:"program_cpu_us"` // writers, handlers and the relay
+	WAL           int64   `json:"wal_bytes"`
+	Tables        int64   `json:"table_bytes"`
+	Streams       int64   `json:"stream_bytes"`
+	OldestSeconds int     `json:"oldest_row_s"` // at the end; shows whether purging kept up
+}
+
+func (r result) cpu() int64 { return r.PostgresCPU + r.NATSCPU + r.ProgramCPU }
+
+var formats = map[string]func([]result) error{"table": writeTable, "json": writeJSON}
+
+func writeJSON(results []result) error {
+	enc := json.NewEncoder(os.Stdout)
+	enc.SetIndent("", "  ")
+	return enc.Encode(results)
+}
+
+// writeTable writes a column for each contender.
+func writeTable(results []result) error {
+	out := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
+	row := func(label, format string, figure func(result) any) {
+		fmt.Fprint(out, label)
+		for _, r := range results {
+			fmt.Fprintf(out, "\t"+format, figure(r))
+		}
+		fmt.Fprintln(out)
+	}
+	row("", "%s", func(r result) any { return r.Name })
+	row("events/s", "%v", func(r result) any {
+		if !r.Held {
+			return fmt.Sprint(r.Rate, " (did not hold)")
+		}
+		return r.Rate
+	})
+	if i := slices.IndexFunc(results, func(r result) bool { return r.Name == "river" && r.Held }); i >= 0 {
+		row("  over River's", "%s", func(r result) any {
+			if !r.Held {
+				return ""
+			}
+			return fmt.Sprintf("%.2f", float64(r.Rate)/float64(results[i].Rate))
+		})
+	}
+	if results[0].TrialRate > 0 {
+		row("  in a short trial", "%d", func(r result) any { return r.TrialRate })
+	}
+	row("p50, ms", "%.1f", func(r result) any { return r.P50 })
+	row("p99, ms", "%.1f", func(r result) any { return r.P99 })
+	row("CPU time of an event, µs", "%d", func(r result) any { return r.cpu() })
+	row("  Postgres", "%d", func(r result) any { return r.PostgresCPU })
+	row("  NATS", "%d", func(r result) any { return r.NATSCPU })
+	row("  writers, handlers and relay", "%d", func(r result) any { return r.ProgramCPU })
+	row("WAL of an event, bytes", "%d", func(r result) any { return r.WAL })
+	row("disk of an event, bytes", "%d", func(r result) any { return r.Tables + r.Streams })
+	row("  Postgres", "%d", func(r result) any { return r.Tables })
+	row("  NATS", "%d", func(r result) any { return r.Streams })
+	row("oldest row at the end, s", "%d", func(r result) any { return r.OldestSeconds })
+	return out.Flush()
+}

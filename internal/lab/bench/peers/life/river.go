@@ -1,0 +1,75 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/riverqueue/river"
+	"github.com/riverqueue/river/riverdriver/riverpgxv5"
+	"github.com/riverqueue/river/rivermigrate"
+)
+
+// Kind makes an order a River job.
+func (order) Kind() string { return "order" }
+
+// riverWorker commits an order's effect together with the completion of its job.
+type riverWorker struct {
+	river.WorkerDefaults[order]
+	db *pgxpool.Pool
+}
+
+func (w *riverWorker) Work(ctx context.Context, job *river.Job[order]) error {
+	return pgx.BeginFunc(ctx, w.db, func(tx pgx.Tx) error {
+		if err := insertInvoices(ctx, tx, job.Args.Number); err != nil {
+			return err
+		}
+		_, err := river.JobCompleteTx[*riverpgxv5.Driver](ctx, tx, job)
+		return err
+	})
+}
+
+func newRiver(ctx context.Context, on *servers, s settings) (contender, error) {
+	driver := riverpgxv5.New(on.library)
+	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
+	tables, err := rivermigrate.New(driver, &rivermigrate.Config{Logger: log})
+	if err != nil {
+		return contender{}, fmt.Errorf("make the tables: %w", err)
+	}
+	if _, err := tables.Migrate(ctx, rivermigrate.DirectionUp, nil); err != nil {
+		return contender{}, fmt.Errorf("make the tables: %w", err)
+	}
+	workers := river.NewWorkers()
+	river.AddWorker(workers, &riverWorker{db: on.handlers})
+	client, err := river.NewClient(driver, &river.Config{
+		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: s.riverWorkers}}, Workers: workers,
+		FetchCooldown: s.riverCooldown, FetchPollInterval: max(s.riverCooldown, 20*time.Millisecond),
+		CompletedJobRetentionPeriod: retention, Logger: log,
+	})
+	if err != nil {
+		return contender{}, fmt.Errorf("make the client: %w", err)
+	}
+	commit := func(ctx context.Context, o order) error {
+		return pgx.BeginFunc(ctx, on.writers, func(tx pgx.Tx) error {
+			if err := insertOrder(ctx, tx, o); err != nil {
+				return err
+			}
+			_, err := client.InsertTx(ctx, tx, o, nil)
+			return err
+		})
+	}
+	run := func(ctx context.Context) error {
+		if err := client.Start(context.WithoutCancel(ctx)); err != nil { // Stop lets running jobs finish
+			return fmt.Errorf("start: %w", err)
+		}
+		<-ctx.Done()
+		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+		defer cancel()
+		return client.Stop(ending)
+	}
+	return contender{commit, run, `select min(created_at) from river_job`}, nil
+}

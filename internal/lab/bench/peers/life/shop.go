@@ -1,0 +1,111 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// retention is how long a contender keeps a handled event. jetmesh allows no less.
+const retention = time.Minute
+
+// A contender is a library that carries an order's event from its transaction to its effect.
+type contender struct {
+	// commit commits an order with its event.
+	commit func(context.Context, order) error
+	// run handles and purges events until the context ends.
+	run func(context.Context) error
+	// oldest is SQL for the time of the oldest row that the library has yet to purge.
+	oldest string
+}
+
+var contenders = map[string]func(context.Context, *servers, settings) (contender, error){
+	"river": newRiver, "once": newOnce,
+}
+
+// order is the event, about 300 bytes of JSON.
+type order struct {
+	Number int    `json:"number"`
+	Note   string `json:"note"`
+}
+
+var note = strings.Repeat("a", 274)
+
+// The shop's tables have their own schema, so that all other tables count as the contender's.
+const createShop = `
+create schema shop;
+create table shop.orders (number bigint primary key, placed_at timestamptz not null default now());
+create table shop.invoices (id bigint generated always as identity primary key, number bigint not null)`
+
+func insertOrder(ctx context.Context, tx pgx.Tx, o order) error {
+	_, err := tx.Exec(ctx, `insert into shop.orders (number) values ($1)`, o.Number)
+	return err
+}
+
+// insertInvoices is the effect of events: one row for each.
+func insertInvoices(ctx context.Context, tx pgx.Tx, numbers ...int) (err error) {
+	if len(numbers) == 1 {
+		_, err = tx.Exec(ctx, `insert into shop.invoices (number) values ($1)`, numbers[0])
+	} else {
+		_, err = tx.Exec(ctx, `insert into shop.invoices (number) select unnest($1::bigint[])`, numbers)
+	}
+	tx.Conn().PgConn().CustomData()[uncommitted] = numbers
+	return err
+}
+
+const countEffects = `
+select count(o.number), count(*) filter (where i.number is null), count(*) filter (where i.n > 1 or o.number is null)
+from shop.orders o full join (select number, count(*) as n from shop.invoices group by number) i using (number)`
+
+// checkEffects fails unless all orders are stored, each with exactly one invoice.
+func checkEffects(ctx context.Context, db *pgxpool.Pool, written int) error {
+	var orders, missing, extra int
+	if err := db.QueryRow(ctx, countEffects).Scan(&orders, &missing, &extra); err != nil {
+		return fmt.Errorf("count the effects: %w", err)
+	}
+	if orders != written || missing > 0 || extra > 0 {
+		return fmt.Errorf("of %d events, %d have a business row, %d have no effect, and %d have too many", written, orders, missing, extra)
+	}
+	return nil
+}
+
+// uncommitted is the key under which a connection holds the numbers of the invoices in its open transaction.
+const uncommitted = "life.uncommitted"
+
+// commitTracer reports invoices when their commit has returned. A handler of jetmesh returns before its commit, so
+// only the connection can time both libraries alike.
+type commitTracer struct{ committed func(numbers []int) }
+
+func (t commitTracer) statementEnded(conn *pgx.Conn, tag pgconn.CommandTag) {
+	if conn.PgConn().TxStatus() != 'I' && tag.String() != "COMMIT" {
+		return
+	}
+	data := conn.PgConn().CustomData()
+	if numbers, ok := data[uncommitted].([]int); ok && tag.String() == "COMMIT" {
+		t.committed(numbers)
+	}
+	delete(data, uncommitted)
+}
+
+func (commitTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	return ctx
+}
+
+func (t commitTracer) TraceQueryEnd(_ context.Context, conn *pgx.Conn, data pgx.TraceQueryEndData) {
+	t.statementEnded(conn, data.CommandTag)
+}
+
+func (commitTracer) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBatchStartData) context.Context {
+	return ctx
+}
+
+func (t commitTracer) TraceBatchQuery(_ context.Context, conn *pgx.Conn, data pgx.TraceBatchQueryData) {
+	t.statementEnded(conn, data.CommandTag)
+}
+
+func (commitTracer) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData) {}
