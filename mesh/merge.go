@@ -85,7 +85,7 @@ func (s *merged) add(other Subscription) error {
 		s.Databases = map[consume.Route]sibling.Database{}
 	}
 	maps.Copy(s.Databases, other.databases)
-	errs = append(errs, s.addTopics(other))
+	errs = append(errs, s.addTopics(other), s.addBatches(other))
 	if !other.typed && !other.Payloads.isZero() {
 		errs = append(errs, check.Errorf("payloads", "of subscription %s are for handlers made with On or Once: a raw handler decodes by itself", s.Name))
 	}
@@ -141,9 +141,11 @@ func mergeSetting[T comparable](errs *[]error, name, field string, have *T, want
 	}
 }
 
+const maxConcurrency = 10_000
+
 // complete fills in defaults and checks bounds.
 func (s *merged) complete() error {
-	var errs []error
+	errs := []error{s.completeBatches()}
 	require := func(ok bool, field, want string, got any) {
 		if !ok {
 			errs = append(errs, check.Errorf(field, "of subscription %s must be %s, not %v", s.Name, want, got))
@@ -161,7 +163,7 @@ func (s *merged) complete() error {
 	require(bounds.ValidName(s.Name, bounds.MaxConsumer), "name", "1 to 64 of A-Z a-z 0-9 _ -", fmt.Sprintf("%.80q", s.Name))
 	require(len(s.Title) <= 200 && !bounds.HasControl(s.Title), "title", "a line of at most 200 bytes", fmt.Sprintf("%.80q", s.Title))
 	require(s.MaxRetries >= NoRetries && s.MaxRetries <= 1000, "maxRetries", "between 0 and 1000 or NoRetries", s.MaxRetries)
-	require(s.Concurrency >= 1 && s.Concurrency <= 10_000, "concurrency", "between 1 and 10,000", s.Concurrency)
+	require(s.Concurrency >= 1 && s.Concurrency <= maxConcurrency, "concurrency", "between 1 and 10,000", s.Concurrency)
 	require(consume.ValidLimit(s.Limit), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
 	require(s.Timeout > 0 && s.Timeout <= bounds.MaxWait, "timeout", "positive, at most 1000h", s.Timeout)
 	require(s.AckWait >= time.Second && s.AckWait <= bounds.MaxWait, "ackWait", "between 1s and 1000h", s.AckWait)

@@ -27,8 +27,13 @@ type Subscription struct {
 	// do not set their own, see [Event]; default 10.
 	MaxRetries int
 	// Concurrency is how many handlers run at once in this process; default 16, at most 10,000. The process also
-	// prefetches that many messages, or more while handlers are fast, and keeps them from being redelivered.
+	// prefetches that many messages, or more while handlers are fast, and keeps them from being redelivered. With
+	// a handler for batches the default is 4, and Concurrency times BatchSize is at most 10,000.
 	Concurrency int
+	// BatchSize is the most events in one call of a handler made with [OnBatch]; default 100.
+	BatchSize int
+	// BatchWait is how long the first event of a batch waits for others; default 10 ms, at most 10 s.
+	BatchWait time.Duration
 	// Limit bounds the handlers of all processes together; default none.
 	Limit Limit
 	// Timeout of one handler run; default 10 min, at most 1000 h.
@@ -71,7 +76,8 @@ type Subscription struct {
 	databases map[consume.Route]sibling.Database // databases of the handlers made with outbox.Once
 	topics    map[consume.Route]consume.From     // where each handler made with Subscribe starts in its topic
 
-	reads reflect.Type // the type of a typed handler's payload
+	reads      reflect.Type // the type of a typed handler's payload
+	takesBatch bool
 
 	// addShapes changes the readers and writers of a flow's subscription, whose handler hides their types.
 	addShapes func([]shape.Reader) ([]shape.Reader, []shape.Writer)

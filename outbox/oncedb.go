@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
 )
@@ -45,6 +46,8 @@ type onceTx struct {
 func (t onceTx) Insert(ctx context.Context, n inbox.Note) (bool, string, error) {
 	return n.InsertPgx(ctx, t.Tx)
 }
+
+func (t onceTx) AnyDriver() anydriver.Conn { return anydriver.Pgx{DB: t.Tx} }
 
 func (t onceTx) Run(ctx context.Context, fn func(pgx.Tx) error) error {
 	return runTx(ctx, t.db, t.Tx, fn)

@@ -110,7 +110,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	for _, r := range runners {
 		running, active := r.activity()
 		gauge(runningDesc, float64(running), r.sub.Name)
-		gauge(slotsDesc, float64(r.sub.Concurrency), r.sub.Name)
+		gauge(slotsDesc, float64(r.sub.calls()), r.sub.Name)
 		if r.order != nil {
 			gauge(activeDesc, measure.OneIf(active), r.sub.Name)
 		}
@@ -145,7 +145,10 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 func (r *runner) activity() (running int, active bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.busy + r.abandoned, r.order != nil && r.order.tenure != nil && r.order.tenure.Err() == nil
+	if running = r.busy + r.abandoned; r.gatherer != nil {
+		running = r.gatherer.Running()
+	}
+	return running, r.order != nil && r.order.tenure != nil && r.order.tenure.Err() == nil
 }
 
 // sampleServer returns the state of durables and dead letters. It queries the server only if its cached sample is

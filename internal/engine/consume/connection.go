@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/sibling"
 )
 
@@ -22,7 +23,8 @@ func (r *runner) warnOfSharedConnection() {
 	}
 }
 
-// A connection is the database connection that a Once handler's delivery holds. The zero value holds none.
+// A connection is the database connection that a Once handler's delivery holds, or its seat in a batch. The zero value
+// holds neither.
 type connection struct {
 	conn   sibling.Connection
 	cancel context.CancelFunc
@@ -43,17 +45,24 @@ func (c *connection) release() {
 	}
 }
 
-// connect waits for the connection that the handler needs, if any. The attempt and its Timeout begin afterwards; heartbeats keep
-// the message alive meanwhile. It reports false if the event is to be put back.
+// connect waits for the batch and the connection that the handler needs, if any. The attempt and its Timeout begin
+// afterwards; heartbeats keep the message alive meanwhile. It reports false if the event is to be put back.
 func (d *delivery) connect(handlers context.Context) bool {
 	db := d.r.sub.database(&d.event)
-	if db == nil {
+	if db == nil && d.r.gatherer == nil {
 		return true
 	}
 	ctx, cancel := context.WithCancel(d.event.TraceContext(handlers))
 	w := &connectionWait{d: d, began: time.Now(), decided: d.r.pool.decided.Has(d.r.sub.Name, d.event.ID), cancel: cancel}
-	w.checkSoon()
-	d.connection = connection{db.Acquire(ctx), cancel}
+	if d.r.gatherer == nil {
+		w.checkSoon()
+		d.connection = connection{db.Acquire(ctx), cancel}
+	} else {
+		w.seat = d.joinBatch(ctx)
+		w.checkSoon()
+		w.seat.Await(ctx)
+		d.connection = connection{w.seat, cancel}
+	}
 	slow := w.end()
 	got := ctx.Err() == nil
 	if slow && got {
@@ -66,6 +75,7 @@ func (d *delivery) connect(handlers context.Context) bool {
 // end before the first check.
 type connectionWait struct {
 	d       *delivery
+	seat    *gather.Seat // nil unless the event waits in a batch
 	began   time.Time
 	decided bool // an operator had decided about the event before the wait began
 	cancel  context.CancelFunc
@@ -95,11 +105,21 @@ func (w *connectionWait) check() {
 	if w.timer == nil {
 		return
 	}
-	if !w.slow && w.d.permit != nil {
-		w.d.r.limiter.suspendRate(w.d.permit)
+	state, connecting := gather.Connecting, w.began
+	if w.seat != nil {
+		state, connecting = w.seat.State()
 	}
-	w.slow = true
-	w.d.r.noteStarvation(w.began)
+	if state != gather.Gathering {
+		if !w.slow && w.d.permit != nil {
+			w.d.r.limiter.suspendRate(w.d.permit)
+		}
+		w.slow = true
+	}
+	if state == gather.Connecting {
+		w.d.r.noteStarvation(connecting)
+	} else if w.d.half != nil {
+		w.began = time.Now() // handed back, the half would rejoin a full batch, and the bad event would never be alone
+	}
 	if w.shouldGiveUp() {
 		w.cancel()
 		return

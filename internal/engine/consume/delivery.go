@@ -9,6 +9,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/mesh/event"
@@ -39,10 +40,12 @@ type delivery struct {
 
 	connection connection             // set while a Once handler holds a database connection
 	inbox      atomic.Pointer[string] // set by outbox.FirstDelivery; atomic because an abandoned handler runs on
+	half       *gather.Half           // set once the event's batch was split
 	passedOver bool                   // no handler ran, so the aggregate's next event need not wait for the ack
 
 	mu              sync.Mutex
-	settling        bool // settling has begun, after the handler returned or was abandoned
+	seat            *gather.Seat // nil unless the subscription has a handler for batches; the delivery's goroutine writes it
+	settling        bool         // settling has begun, after the handler returned or was abandoned
 	slotState       slotState
 	reportedWorking bool // the row already names this process as working on the event
 }
@@ -53,8 +56,12 @@ func (d *delivery) run(handlers context.Context, w worker) (next task) {
 	called := d.prepare(handlers)
 	var left worker
 	defer func() { next = d.end(handlers, called, left) }() // deferred, because a handler may call runtime.Goexit
-	if called {
-		d.call(handlers)
+	for called {
+		if d.call(handlers); !d.leaveSplitBatch(handlers) {
+			break
+		}
+		called = false // a panic in admit must not settle the event as a success
+		called = d.admit(handlers)
 	}
 	left = w
 	return next
@@ -96,6 +103,9 @@ func (d *delivery) abandon(handlers context.Context) {
 	}
 	d.settling = true
 	d.r.noteHung(d, true)
+	if d.seat != nil {
+		d.seat.Abandon()
+	}
 	if d.r.abandonSlot(handlers) {
 		d.slotState = abandonedHandler
 	}

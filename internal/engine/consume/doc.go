@@ -41,6 +41,7 @@
 //	answer outcomes heartbeat            outcomes, acks and naks
 //	order*                               ordered subscriptions
 //	limit* pausegate connection*         the waits before a handler starts
+//	batch                                handlers that take several events, see package gather
 //	tap passover unhandled skip          events that get no handler here
 //	queue                                attempts at the events of webhook queues
 //	meters collector span process        metrics, traces, and the list of processes

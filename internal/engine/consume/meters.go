@@ -35,7 +35,8 @@ type meters struct {
 	duration                       *prometheus.HistogramVec
 	outcomes                       *prometheus.CounterVec
 	deliveries, redeliveries, dead *prometheus.CounterVec
-	passed                         *prometheus.CounterVec
+	passed, batchSplits            *prometheus.CounterVec
+	batchSize                      *prometheus.HistogramVec
 
 	folded map[string]bool // subscriptions whose event types share the label "(all)"
 }
@@ -58,11 +59,17 @@ func newMeters() meters {
 		redeliveries: counter("jetmesh_redeliveries_total", "Repeated deliveries of a message: retries, and redeliveries after a crash.", "subscription"),
 		dead:         counter("jetmesh_dead_letters_total", "Dead letters stored by this process.", "subscription"),
 		passed:       counter("jetmesh_passed_over_total", "Events that a tap passed over, because it has never handled their type.", "subscription"),
+		batchSplits:  counter("jetmesh_handler_batch_splits_total", "Batches that failed or were rolled back, and whose events ran again in two halves.", "subscription"),
+		batchSize: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name:    "jetmesh_handler_batch_size",
+			Help:    "Events in each call of a handler that takes batches.",
+			Buckets: []float64{1, 2, 5, 10, 25, 50, 100, 250, 1000},
+		}, []string{"subscription"}),
 	}
 }
 
 func (m *meters) all() []prometheus.Collector {
-	return []prometheus.Collector{m.duration, m.outcomes, m.deliveries, m.redeliveries, m.dead, m.passed}
+	return []prometheus.Collector{m.duration, m.outcomes, m.deliveries, m.redeliveries, m.dead, m.passed, m.batchSize, m.batchSplits}
 }
 
 // limit merges the event types of the largest subscriptions into one label, until at most maxTypes types have their

@@ -39,7 +39,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			slices.Sort(types)
 		}
 		p.Subscriptions = append(p.Subscriptions, roster.SubscriptionInfo{
-			Name: s.Name, Title: s.Title, Types: s.types(), MaxRetries: s.MaxRetries, Concurrency: s.Concurrency, Ordered: s.Ordered, Routes: routes,
+			Name: s.Name, Title: s.Title, Types: s.types(), MaxRetries: s.MaxRetries, Concurrency: s.calls(), Ordered: s.Ordered, Routes: routes,
 			HoldOnFailure: s.HoldOnFailure, Readers: s.readersHash(),
 		})
 	}

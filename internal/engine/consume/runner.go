@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/deadletter"
+	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
@@ -38,8 +39,9 @@ type runner struct {
 	consumer  jetstream.Consumer
 	binds     int // attempts to bind the durable
 	failedIDs failedIDs
-	order     *order   // nil unless the subscription is ordered
-	limiter   *limiter // nil unless the subscription has a Limit
+	order     *order           // nil unless the subscription is ordered
+	limiter   *limiter         // nil unless the subscription has a Limit
+	gatherer  *gather.Gatherer // nil unless a handler takes batches
 	gate      *pauseGate
 	meters    subscriptionMeters
 
@@ -87,6 +89,9 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.warnOfSharedConnection()
 	if sub.Limit != (meshtype.Limit{}) {
 		r.limiter = newLimiter(r)
+	}
+	if sub.Batches != nil {
+		r.gatherer = r.newGatherer()
 	}
 	if sub.Ordered {
 		r.order = newOrder(r)

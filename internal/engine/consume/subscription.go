@@ -27,6 +27,7 @@ type Subscription struct {
 	AwaitHandler time.Duration
 
 	HoldOnFailure bool
+	Batches       *Batches // nil unless a handler takes batches
 
 	Tap       bool
 	passer    *tapTypeFilter  // nil unless this is a tap that skips unhandled event types
@@ -81,11 +82,16 @@ func (s *Subscription) database(e *event.Event) sibling.Database {
 	if s.Databases == nil {
 		return nil
 	}
+	return s.Databases[s.route(e)]
+}
+
+// route returns the route of the event's handler, if it has one.
+func (s *Subscription) route(e *event.Event) Route {
 	r := Route{e.Consumer, e.Type}
 	if _, own := s.Routes[r]; !own {
 		r.EventType = event.AnyType
 	}
-	return s.Databases[r]
+	return r
 }
 
 // kind returns the kind of the subscription's durable: owner or tap.

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -19,6 +20,8 @@ import (
 type Transaction[Tx any] interface {
 	// Insert is [Note.InsertPgx] or [Note.InsertSQL].
 	Insert(ctx context.Context, n Note) (first bool, inbox string, err error)
+	// AnyDriver returns the transaction for a statement that does not depend on the driver.
+	AnyDriver() anydriver.Conn
 	// Run calls fn and commits, or rolls back if fn fails or panics. If a statement had failed and fn returns nil, the
 	// error is [pgx.ErrTxCommitRollback].
 	Run(ctx context.Context, fn func(Tx) error) error
@@ -78,13 +81,9 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, fn func(Tx) error) error {
 				return n.Failed(db.Explain(err))
 			}
 			noted = true
-			if inbox != "" && inbox != db.Inbox() {
-				db.inbox.Store(new(inbox))
-			}
+			db.learnName(inbox)
 			if first {
-				if c := acquired[Tx](ctx); c != nil {
-					c.running = tx
-				}
+				markRunning(ctx, tx)
 				err = fn(tx)
 			}
 			done = err == nil
@@ -102,6 +101,20 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, fn func(Tx) error) error {
 		default:
 			return err
 		}
+	}
+}
+
+// learnName keeps the inbox's name that an insert has returned, if any.
+func (db *DB[Tx]) learnName(inbox string) {
+	if inbox != "" && inbox != db.Inbox() {
+		db.inbox.Store(new(inbox))
+	}
+}
+
+// markRunning records the transaction that the handler gets, for [IsNoted].
+func markRunning[Tx any](ctx context.Context, tx Tx) {
+	if c := acquired[Tx](ctx); c != nil {
+		c.running = tx
 	}
 }
 

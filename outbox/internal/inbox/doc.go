@@ -7,7 +7,7 @@
 //	(before the attempt)     (again after a serialization failure)
 //
 // [DB] runs these steps on a [Transaction] of either driver. A handler that opens its own transaction takes only the
-// second step, with [Note.InsertSQL].
+// second step, with [Note.InsertSQL]. [BatchHandler] takes all steps for several events in one transaction.
 //
 // Inserting a note also yields the inbox's name. Outcomes carry it, so that the relay can tell which successes a
 // restored backup has lost.

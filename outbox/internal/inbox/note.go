@@ -64,11 +64,13 @@ func (n Note) InsertPgx(ctx context.Context, tx pgx.Tx) (first bool, inbox strin
 	return tag.RowsAffected() > 0, inbox, nil
 }
 
-// insertNoteAndFingerprint also returns a text that changes whenever the result of home() may. database/sql has no
+// fingerprintSQL is a text that changes whenever the result of home() may. database/sql has no
 // place for a connection's data, and calling home() here would read a file for each event and need a privilege.
-const insertNoteAndFingerprint = withDurableCommit + `, noted as (` + insertNote + ` returning 1)
-select exists (select from noted), concat_ws(' ', extract(epoch from pg_postmaster_start_time()), current_user,
+const fingerprintSQL = `concat_ws(' ', extract(epoch from pg_postmaster_start_time()), current_user,
 	(select oid from pg_database where datname = current_database()))`
+
+const insertNoteAndFingerprint = withDurableCommit + `, noted as (` + insertNote + ` returning 1)
+select exists (select from noted), ` + fingerprintSQL
 
 // homes maps a schema and a fingerprint to the database's identity. It gains an entry at each restart of Postgres.
 var homes sync.Map
@@ -79,18 +81,24 @@ func (n Note) InsertSQL(ctx context.Context, tx anydriver.SQL) (first bool, inbo
 	if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(), &first, &fingerprint); err != nil {
 		return false, "", err
 	}
+	inbox, err = n.inboxName(ctx, tx, fingerprint)
+	return first && err == nil, inbox, err
+}
+
+// inboxName returns the name of the inbox in the database that has the fingerprint.
+func (n Note) inboxName(ctx context.Context, tx anydriver.Conn, fingerprint string) (inbox string, err error) {
 	key := [2]string{string(n.Schema), fingerprint}
 	home, known := homes.Load(key)
 	if !known {
 		var lasting bool
 		if home, lasting, err = n.askHome(ctx, tx); err != nil {
-			return false, "", err
+			return "", err
 		}
 		if lasting { // unlike a connection's data, the entry stays until Postgres restarts
 			homes.Store(key, home)
 		}
 	}
-	return first, n.Schema.InboxName(home.(string)), nil
+	return n.Schema.InboxName(home.(string)), nil
 }
 
 // askHome returns the database's identity, or "" if Postgres refuses to tell. It uses a savepoint, so that a user who

@@ -62,6 +62,8 @@ func (t *sqlTransaction) Insert(ctx context.Context, n Note) (bool, string, erro
 	return n.InsertSQL(ctx, anydriver.SQL{DB: t.tx})
 }
 
+func (t *sqlTransaction) AnyDriver() anydriver.Conn { return anydriver.SQL{DB: t.tx} }
+
 func (t *sqlTransaction) Run(ctx context.Context, fn func(*sql.Tx) error) error {
 	defer t.release()
 	err := lazytx.Func(ctx, sqlEnder{t}, func() error { return fn(t.tx) })

@@ -1,0 +1,149 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
+	"go.opentelemetry.io/otel/trace"
+
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/gather"
+	"jetmesh/internal/obs/spans"
+	"jetmesh/mesh/event"
+)
+
+// Batches holds the settings of a subscription that has a handler for batches. Its runner has a slot for each event,
+// so [Subscription].Concurrency is Calls times Size.
+type Batches struct {
+	Routes map[Route]bool // the handlers that take a batch
+	Size   int
+	Wait   time.Duration
+	Calls  int // handlers that run at once, with a batch or a single event
+}
+
+const (
+	// followedWait is the longest wait for other events while the aggregate's next event waits too. That event cannot
+	// join the batch, so a longer wait would only slow down the aggregate.
+	followedWait = time.Millisecond
+
+	splitWarnInterval = time.Minute
+)
+
+// calls returns the number of handlers that may run at once.
+func (s *Subscription) calls() int {
+	if s.Batches != nil {
+		return s.Batches.Calls
+	}
+	return s.Concurrency
+}
+
+// joinBatch takes a seat for the event. Handlers of single events take one too, since they share the Calls.
+func (d *delivery) joinBatch(ctx context.Context) *gather.Seat {
+	sub, route := d.r.sub, d.r.sub.route(&d.event)
+	r := gather.Request{
+		Key: route, Size: sub.Batches.Size, Wait: sub.Batches.Wait,
+		Database: sub.Databases[route], Position: d.meta.Sequence.Stream, Owner: d,
+	}
+	switch {
+	case !sub.Batches.Routes[route] || d.runsAlone():
+		r.Key, r.Size = d, 1
+	case d.half != nil:
+		r.Key, r.Size = d.half, d.half.Size
+	}
+	if d.isFollowed() {
+		r.Wait = min(r.Wait, followedWait)
+	}
+	seat := d.r.gatherer.Join(ctx, r)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.seat = seat
+	return seat
+}
+
+// runsAlone reports whether the event has timed out before or may kill its process. Either would harm a whole batch.
+func (d *delivery) runsAlone() bool {
+	return d.record != nil && (d.record.ErrorCode == event.CodeTimeout || d.record.Starts > crashSuspectStarts)
+}
+
+// isFollowed reports whether a later event of an ordered aggregate waits for this one.
+func (d *delivery) isFollowed() bool {
+	if d.ordered == nil {
+		return false
+	}
+	d.r.mu.Lock()
+	defer d.r.mu.Unlock()
+	return len(d.lane.queue) > 0
+}
+
+// leaveSplitBatch reports whether the event must run again in a half of its batch. It then undoes the admission, so
+// that the next run respects limits and pauses, and has a Timeout of its own.
+func (d *delivery) leaveSplitBatch(handlers context.Context) bool {
+	if d.seat == nil || d.seat.Half() == nil {
+		return false
+	}
+	d.mu.Lock()
+	abandoned := d.settling
+	if !abandoned {
+		d.deadline.Store(0)
+		d.half, d.seat, d.failure, d.note = d.seat.Half(), nil, nil, ""
+	}
+	d.mu.Unlock()
+	if abandoned {
+		return false
+	}
+	d.connection.release()
+	d.releasePermit()
+	d.undoStart(handlers)
+	return true
+}
+
+// newGatherer returns the gatherer of a subscription with [Batches]. It measures and traces each call of a handler.
+func (r *runner) newGatherer() *gather.Gatherer {
+	sizes, splits := r.pool.meters.batchSize.WithLabelValues(r.sub.Name), r.pool.meters.batchSplits.WithLabelValues(r.sub.Name)
+	var warnAgain atomic.Int64 // in nanoseconds since the runner began
+	return gather.New(r.sub.Batches.Calls, func(ctx context.Context, seats []*gather.Seat) (context.Context, func(gather.Result)) {
+		sizes.Observe(float64(len(seats)))
+		ctx, span := r.startBatchSpan(ctx, seats)
+		return ctx, func(result gather.Result) {
+			if result.Split {
+				splits.Inc()
+			}
+			now, next := int64(time.Since(r.began)), warnAgain.Load()
+			failed := result.Err != nil && !errors.Is(result.Err, gather.ErrUndone) && !errors.As(result.Err, new(*event.PostponedError))
+			if failed && result.Split && now >= next && warnAgain.CompareAndSwap(next, now+int64(splitWarnInterval)) {
+				r.log.Warn().Int("events", len(seats)).Str("error", bounds.Clip(result.Err.Error(), bounds.MaxErrorText)).
+					Msg("a batch failed and was split to find the event at fault")
+			}
+			if span != nil {
+				if failed {
+					spans.Fail(span, result.Err, event.CodeError)
+				}
+				span.End()
+			}
+		}
+	})
+}
+
+// startBatchSpan begins the span "process batch <consumer>". The events belong to many traces, so it is a root, linked
+// to their spans. It returns a nil span without tracing.
+func (r *runner) startBatchSpan(ctx context.Context, seats []*gather.Seat) (context.Context, trace.Span) {
+	tracer := r.bus.Tracer()
+	if tracer == nil {
+		return ctx, nil
+	}
+	links := make([]trace.Link, 0, len(seats))
+	for _, s := range seats {
+		if span := s.Owner.(*delivery).span; span != nil {
+			links = append(links, trace.Link{SpanContext: span.SpanContext()})
+		}
+	}
+	return tracer.Start(ctx, "process batch "+seats[0].Owner.(*delivery).event.Consumer,
+		trace.WithSpanKind(trace.SpanKindConsumer), trace.WithLinks(links...), trace.WithAttributes(
+			semconv.MessagingOperationName("process"), semconv.MessagingOperationTypeProcess,
+			semconv.MessagingDestinationSubscriptionName(r.sub.Name), semconv.MessagingConsumerGroupName(r.sub.Name),
+			semconv.MessagingClientID(r.bus.Instance), semconv.MessagingBatchMessageCount(len(seats)),
+		))
+}

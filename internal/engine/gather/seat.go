@@ -1,0 +1,99 @@
+package gather
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+// A Seat is one event's place in a batch. It implements sibling.Connection.
+type Seat struct {
+	Owner any // [Request].Owner
+	Value any // the value given to [Call]
+
+	batch    *batch
+	position uint64
+	called   bool
+	failure  atomic.Pointer[error] // atomic, because a handler may leave goroutines behind
+	result   error
+	half     *Half
+}
+
+// Await waits until the batch may run. It reports false if ctx ends first.
+func (s *Seat) Await(ctx context.Context) bool {
+	select {
+	case <-s.batch.ready:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// State returns what the seat's batch waits for, and for Connecting since when.
+func (s *Seat) State() (State, time.Time) {
+	s.batch.g.mu.Lock()
+	defer s.batch.g.mu.Unlock()
+	return s.batch.state, s.batch.since
+}
+
+type seatKey struct{}
+
+// Attach returns a context that carries the seat to [Call], and the batch's connection to the handler.
+func (s *Seat) Attach(ctx context.Context) context.Context {
+	if s.batch.conn != nil {
+		ctx = s.batch.conn.Attach(ctx)
+	}
+	return context.WithValue(ctx, seatKey{}, s)
+}
+
+// Release gives up the seat. If the seat has not called, its batch runs without it.
+func (s *Seat) Release() {
+	b := s.batch
+	b.g.mu.Lock()
+	if !s.called {
+		b.settleSeatLocked()
+	}
+	b.taken--
+	last := b.taken == 0
+	if last {
+		b.closeLocked()
+	}
+	b.g.mu.Unlock()
+	if last {
+		b.end()
+	}
+}
+
+// settleSeatLocked records that a pending seat has called or left.
+func (b *batch) settleSeatLocked() {
+	if b.pending--; b.pending == 0 && len(b.called) > 0 {
+		close(b.seated)
+	}
+}
+
+// Abandon frees the slot of a batch whose handler does not return, unless as many handlers as there are slots already
+// run without one.
+func (s *Seat) Abandon() {
+	b, g := s.batch, s.batch.g
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if b.holdsSlot && g.abandoned < cap(g.slots) {
+		b.holdsSlot, b.abandoned = false, true
+		g.abandoned++
+		<-g.slots
+	}
+}
+
+// Fail makes err the result of the seat's event. nil takes that back.
+func (s *Seat) Fail(err error) { s.failure.Store(&err) }
+
+// Failure returns the error last given to [Seat.Fail].
+func (s *Seat) Failure() error {
+	if err := s.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// Half returns the batch in which the event must run again, or nil if the result of [Call] counts.
+func (s *Seat) Half() *Half { return s.half }

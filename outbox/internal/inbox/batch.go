@@ -1,0 +1,200 @@
+package inbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/gather"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// BatchHandler is [Handler] for a handler that takes a batch.
+func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch[T]) error) func(context.Context, mesh.Batch[T]) error {
+	if fn == nil {
+		return nil
+	}
+	return func(ctx context.Context, b mesh.Batch[T]) error {
+		notes := notesOf(db.Schema, b)
+		began, err := db.onceAll(ctx, notes, func(tx Tx, fresh []Note) error {
+			events := withNotes(b, fresh)
+			return undoIfFailed(b, fn(ctx, tx, events))
+		})
+		if !began { // no event is at fault, so splitting the batch would only repeat the error
+			for _, d := range b {
+				d.Fail(err)
+			}
+		}
+		return err
+	}
+}
+
+// notesOf returns a note for each action of a batch. All transactions insert their notes in this order, so that
+// overlapping batches wait for each other without a deadlock.
+func notesOf[T any](schema store.Schema, b mesh.Batch[T]) []Note {
+	type keyed struct {
+		key   string
+		index int
+	}
+	actions := make([]keyed, len(b))
+	for i := range b {
+		actions[i] = keyed{b[i].Type + "\x00" + Key(&b[i].Event), i}
+	}
+	slices.SortFunc(actions, func(a, b keyed) int { return cmp.Or(strings.Compare(a.key, b.key), a.index-b.index) })
+	actions = slices.CompactFunc(actions, func(a, b keyed) bool { return a.key == b.key })
+	notes := make([]Note, len(actions))
+	for i, a := range actions {
+		notes[i] = Note{schema, b[a.index].Subscription, &b[a.index].Event}
+	}
+	return notes
+}
+
+// withNotes returns the events of b to which the notes point, sorted by aggregate and then in b's order.
+func withNotes[T any](b mesh.Batch[T], notes []Note) mesh.Batch[T] {
+	noted := make(map[*mesh.Event]bool, len(notes))
+	for _, n := range notes {
+		noted[n.Event] = true
+	}
+	order := make([]int, 0, len(notes))
+	for i := range b {
+		if noted[&b[i].Event] {
+			order = append(order, i)
+		}
+	}
+	slices.SortFunc(order, func(i, j int) int {
+		return cmp.Or(strings.Compare(b[i].AggregateType, b[j].AggregateType), strings.Compare(b[i].AggregateID, b[j].AggregateID), i-j)
+	})
+	events := make(mesh.Batch[T], len(order))
+	for i, index := range order {
+		events[i] = b[index]
+	}
+	return events
+}
+
+// undoIfFailed returns the error that ends a batch's transaction, given the handler's. A failed event may have left
+// some of its effect, so any failure rolls back.
+func undoIfFailed[T any](b mesh.Batch[T], err error) error {
+	var own, shared error
+	for _, d := range b {
+		failure := d.Failure(sibling.Only)
+		switch store.SQLState(failure) {
+		case "25P02", "40001", "40P01": // an aborted transaction, a serialization failure, a deadlock: not this event's fault
+			d.Fail(nil)
+			shared = failure
+		default:
+			if failure != nil {
+				own = gather.ErrUndone
+			}
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return cmp.Or(own, shared)
+}
+
+// errSomeNoted rolls back a transaction that has found only some of its notes.
+var errSomeNoted = errors.New("some of the events were handled before")
+
+// onceAll inserts the notes, and calls fn with the new ones if there are any. began is false if it got no transaction.
+//
+// A handler's user may insert into the inbox but not read it, so one statement can only count the new notes. If some
+// but not all are new, as after a crash, a second transaction inserts them one by one.
+func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, []Note) error) (began bool, err error) {
+	insert := insertTogether[Tx]
+	for try := 1; ; try++ {
+		t, err := db.take(ctx)
+		if err != nil {
+			return false, fmt.Errorf("outbox: begin transaction: %w", err)
+		}
+		noted, done := false, false
+		err = t.Run(ctx, func(tx Tx) error {
+			fresh, inbox, err := insert(ctx, t, notes)
+			if err != nil {
+				return fmt.Errorf("outbox: note a batch in the inbox: %w", db.Explain(err))
+			}
+			noted = true
+			db.learnName(inbox)
+			if len(fresh) > 0 {
+				markRunning(ctx, tx)
+				err = fn(tx, fresh)
+			}
+			done = err == nil
+			return err
+		})
+		switch {
+		case err == nil:
+			return true, nil
+		case !noted && errors.Is(err, errSomeNoted):
+			insert = insertEach[Tx]
+		case !noted && try < maxInsertTries && store.SQLState(err) == "40001": // see [DB.once]
+		case errors.Is(err, pgx.ErrTxCommitRollback):
+			return true, fmt.Errorf("outbox: the batch's handler succeeded although a statement of its transaction had failed: return that error: %w", err)
+		case done:
+			return true, fmt.Errorf("outbox: commit the batch's transaction: %w", err)
+		default:
+			return true, err
+		}
+	}
+}
+
+// The arrays are passed as text, which every driver can send.
+const insertNotes = withDurableCommit + `, noted as (
+	insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id)
+	select $1, $2, n.event_type, n.key, n.id
+	from me, unnest($3::text::text[], $4::text::text[], $5::text::uuid[]) with ordinality as n (event_type, key, id, place)
+	order by n.place on conflict do nothing returning 1)
+select (select count(*) from noted), ` + fingerprintSQL
+
+// insertTogether inserts the notes, which share a subscription and a consumer, with one statement.
+func insertTogether[Tx any](ctx context.Context, t Transaction[Tx], notes []Note) (fresh []Note, inbox string, err error) {
+	first := notes[0]
+	args := []any{
+		first.Subscription, first.Event.Consumer,
+		arrayText(notes, func(e *mesh.Event) string { return e.Type }),
+		arrayText(notes, Key),
+		arrayText(notes, func(e *mesh.Event) string { return e.ID }),
+	}
+	var inserted int
+	var fingerprint string
+	if err := anydriver.QueryRow(ctx, t.AnyDriver(), first.Schema.SQL(insertNotes), args, &inserted, &fingerprint); err != nil {
+		return nil, "", err
+	}
+	if inserted > 0 && inserted < len(notes) {
+		return nil, "", errSomeNoted
+	}
+	inbox, err = first.inboxName(ctx, t.AnyDriver(), fingerprint)
+	return notes[:inserted], inbox, err
+}
+
+func insertEach[Tx any](ctx context.Context, t Transaction[Tx], notes []Note) (fresh []Note, inbox string, err error) {
+	for _, n := range notes {
+		var first bool
+		if first, inbox, err = t.Insert(ctx, n); err != nil {
+			return nil, "", err
+		}
+		if first {
+			fresh = append(fresh, n)
+		}
+	}
+	return fresh, inbox, nil
+}
+
+var arrayEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+
+// arrayText returns one field of the notes' events as the text of a Postgres array.
+func arrayText(notes []Note, field func(*mesh.Event) string) string {
+	elements := make([]string, len(notes))
+	for i, n := range notes {
+		elements[i] = arrayEscaper.Replace(field(n.Event))
+	}
+	return `{"` + strings.Join(elements, `","`) + `"}`
+}
