@@ -1,0 +1,383 @@
+package outbox_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
+	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/promtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// countedEvents returns events for consumer orders with the payloads 0 to n-1, each of its own aggregate.
+func countedEvents(n int) (events []mesh.Event) {
+	for i := range n {
+		e := meshtest.Event("orders")
+		e.AggregateID, e.Payload = fmt.Sprintf("O-%03d", i), fmt.Append(nil, i)
+		events = append(events, e)
+	}
+	return events
+}
+
+// inFullBatches makes a subscription wait for size events, and gives each event a single attempt.
+func inFullBatches(size int, sub mesh.Subscription) mesh.Subscription {
+	sub.BatchSize, sub.BatchWait, sub.MaxRetries = size, 10*time.Second, 1
+	return sub
+}
+
+// batchLog holds the payloads of each call of a handler.
+type batchLog struct {
+	mu    sync.Mutex
+	calls [][]int
+}
+
+func (l *batchLog) add(b mesh.Batch[int]) (payloads []int) {
+	for _, d := range b {
+		payloads = append(payloads, d.Data)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.calls = append(l.calls, payloads)
+	return payloads
+}
+
+func (l *batchLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return fmt.Sprint(l.calls)
+}
+
+// awaitOnlyFailure waits until one event has failed with an error that contains text, and the others have succeeded
+// without a failed attempt.
+func awaitOnlyFailure(t *testing.T, env *meshtest.Env, written []outbox.Written, bad int, text string) {
+	t.Helper()
+	meshtest.Await(t, "all events to be settled", func() bool {
+		return env.Count(outbox.StatusDispatched)+env.Count(outbox.StatusFailed) == len(written)
+	})
+	for i, w := range written {
+		row, _ := env.Row(w.Row.ID)
+		got := row.ErrorCode + ": " + row.ErrorMessage
+		if i == bad && (row.RetryCount != 1 || !strings.Contains(got, text)) {
+			t.Errorf("the bad event has %d failures and the error %q, want one with %q", row.RetryCount, got, text)
+		} else if i != bad && (row.Status != outbox.StatusDispatched || row.RetryCount != 0) {
+			t.Errorf("event %d is %s after %d failures (%s), want dispatched after none", i, row.Status, row.RetryCount, got)
+		}
+	}
+}
+
+//test:race
+func TestFailedBatchIsSplitUntilTheBadEventIsAlone(t *testing.T) {
+	t.Parallel()
+	for want, fail := range map[string]func(context.Context) error{
+		"handler_error: no":        func(context.Context) error { return mesh.Permanent(errors.New("no")) },
+		"handler_panic: panic: no": func(context.Context) error { panic("no") },
+		"Goexit":                   func(context.Context) error { runtime.Goexit(); return nil },
+	} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			env := meshtest.New(t)
+			var log batchLog
+			m, _ := env.Handle(inFullBatches(8, mesh.OnBatch("orders", "order.created", func(ctx context.Context, b mesh.Batch[int]) error {
+				if slices.Contains(log.add(b), 5) {
+					return fail(ctx)
+				}
+				return nil
+			})))
+			env.Relay(outbox.RelayConfig{})
+			awaitOnlyFailure(t, env, env.Write(countedEvents(8)...), 5, want)
+			if !strings.HasPrefix(log.String(), "[[0 1 2 3 4 5 6 7] ") {
+				t.Errorf("the calls were %s, want the first with all events in stream order", &log)
+			}
+			promtest.Await(t, m.Collector(), map[string]float64{
+				`jetmesh_handler_batch_size{subscription="orders"}`:         7,
+				`jetmesh_handler_batch_splits_total{subscription="orders"}`: 3,
+				`jetmesh_handler_slots{subscription="orders"}`:              4,
+				`jetmesh_handlers_running{subscription="orders"}`:           0,
+			})
+		})
+	}
+}
+
+func TestBatchThatTimesOutCostsOnlyTheSlowEventAnAttempt(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	sub := inFullBatches(4, mesh.OnBatch("orders", "order.created", func(ctx context.Context, b mesh.Batch[int]) error {
+		late := false
+		for _, d := range b {
+			if late = late || d.Data == 0; late {
+				<-ctx.Done()
+				d.Fail(ctx.Err())
+			}
+		}
+		return nil
+	}))
+	sub.Timeout = 100 * time.Millisecond
+	env.Handle(sub)
+	env.Relay(outbox.RelayConfig{})
+	awaitOnlyFailure(t, env, env.Write(countedEvents(4)...), 0, mesh.CodeTimeout)
+}
+
+func TestAbandonedBatchFreesItsSlotAndIsRetriedEventByEvent(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	var log batchLog
+	stuck := make(chan struct{})
+	defer close(stuck)
+	sub := quick(inFullBatches(2, mesh.OnBatch("orders", "order.created", func(_ context.Context, b mesh.Batch[int]) error {
+		if len(log.add(b)) > 1 {
+			<-stuck
+		}
+		return nil
+	})))
+	sub.Timeout, sub.Concurrency, sub.MaxRetries = 100*time.Millisecond, 1, 10
+	env.Handle(sub)
+	env.Relay(outbox.RelayConfig{})
+	env.Write(countedEvents(2)...)
+	env.AwaitCount(outbox.StatusDispatched, 2)
+	if got := log.String(); got != "[[0 1] [0] [1]]" && got != "[[0 1] [1] [0]]" {
+		t.Errorf("the calls were %s, want one with both events and one with each", got)
+	}
+}
+
+func TestSingleEventsOfABatchFailWithoutASecondCall(t *testing.T) {
+	t.Parallel()
+	for want, payload := range map[string]string{"handler_error: no": "1", "undecodable": `"text"`} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			env := meshtest.New(t)
+			var calls atomic.Int64
+			env.Handle(inFullBatches(3, mesh.OnBatch("orders", "order.created", func(_ context.Context, b mesh.Batch[int]) error {
+				calls.Add(1)
+				for _, d := range b {
+					if d.Data == 1 {
+						d.Fail(errors.New("no"))
+					}
+				}
+				return nil
+			})))
+			env.Relay(outbox.RelayConfig{})
+			events := countedEvents(3)
+			events[1].Payload = []byte(payload)
+			if awaitOnlyFailure(t, env, env.Write(events...), 1, want); calls.Load() != 1 {
+				t.Errorf("%d calls, want 1", calls.Load())
+			}
+		})
+	}
+}
+
+func TestPostponedBatchIsNotSplit(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	m, _ := env.Handle(inFullBatches(4, mesh.OnBatch("orders", "order.created", func(context.Context, mesh.Batch[int]) error {
+		return mesh.Postpone(time.Hour, errors.New("busy"))
+	})))
+	env.Relay(outbox.RelayConfig{})
+	env.Write(countedEvents(4)...)
+	got := promtest.Await(t, m.Collector(), map[string]float64{
+		`jetmesh_handler_outcomes_total{event_type="order.created",outcome="uncounted",subscription="orders"}`: 4,
+	})
+	promtest.Check(t, got, map[string]float64{`jetmesh_handler_batch_size{subscription="orders"}`: 1})
+}
+
+//test:race
+func TestBatchesKeepOrderAndLimits(t *testing.T) {
+	t.Parallel()
+	const aggregates, each = 8, 10
+	for name, c := range map[string]struct {
+		limit         mesh.Limit
+		calls, events int
+	}{"Concurrency counts calls": {calls: 2, events: 2 * 3}, "Limit counts events": {mesh.Limit{Concurrency: 4}, 4, 4}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			env := meshtest.New(t)
+			var mu sync.Mutex
+			var calls, events int
+			next, failed := map[string]int{}, map[int]bool{}
+			handle := func(b ...mesh.Delivery[int]) error {
+				mu.Lock()
+				defer mu.Unlock()
+				if calls, events = calls+1, events+len(b); calls > c.calls || events > c.events {
+					t.Errorf("%d calls with %d events run at once, want at most %d with %d", calls, events, c.calls, c.events)
+				}
+				mu.Unlock()
+				time.Sleep(time.Millisecond) // lets other calls overlap
+				mu.Lock()
+				calls, events = calls-1, events-len(b)
+				for _, d := range b {
+					if d.Data/aggregates != next[d.AggregateID] {
+						t.Errorf("%s got its event %d, want %d", d.AggregateID, d.Data/aggregates, next[d.AggregateID])
+					}
+					if d.Data%7 == 0 && !failed[d.Data] {
+						failed[d.Data] = len(b) == 1
+						return errors.New("not yet")
+					}
+				}
+				for _, d := range b {
+					next[d.AggregateID]++
+				}
+				return nil
+			}
+			sub := quick(mesh.OnBatch("orders", "order.created", func(_ context.Context, b mesh.Batch[int]) error {
+				var all []mesh.Delivery[int]
+				for _, d := range b {
+					all = append(all, d.Delivery)
+				}
+				return handle(all...)
+			}))
+			sub.Ordered, sub.BatchSize, sub.Concurrency, sub.Limit = true, 3, c.calls, c.limit
+			env.Handle(sub, mesh.On("orders", "order.paid", func(_ context.Context, d mesh.Delivery[int]) error { return handle(d) }))
+			written := countedEvents(aggregates * each)
+			for i := range written {
+				if written[i].AggregateID = fmt.Sprint("O-", i%aggregates); i%5 == 0 {
+					written[i].Type = "order.paid"
+				}
+			}
+			env.Relay(outbox.RelayConfig{})
+			env.Write(written...)
+			env.AwaitCount(outbox.StatusDispatched, len(written))
+		})
+	}
+}
+
+// Without the mechanism each of the events would wait 10 s.
+func TestOrderedEventWithAFollowerDoesNotAwaitAFullBatch(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	sub := inFullBatches(100, mesh.OnBatch("orders", "order.created", func(context.Context, mesh.Batch[int]) error { return nil }))
+	sub.Ordered = true
+	events := countedEvents(100 + 50)
+	for i := range 50 { // the first 100 events fill a batch, and the others follow one of them
+		events[100+i].AggregateID = events[0].AggregateID
+	}
+	env.Handle(sub)
+	env.Relay(outbox.RelayConfig{})
+	env.AwaitStatus(env.Write(events...)[148].Row.ID, outbox.StatusDispatched)
+}
+
+func TestPauseHoldsTheHalvesOfASplitBatch(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	var m atomic.Pointer[mesh.Mesh]
+	var paused, resumed atomic.Bool
+	sub := inFullBatches(2, mesh.OnBatch("orders", "order.created", func(ctx context.Context, _ mesh.Batch[int]) error {
+		if !paused.Swap(true) {
+			_, err := m.Load().PauseSubscription(ctx, "orders", time.Now().Add(time.Hour))
+			time.Sleep(pauseNotice) // a pause takes this long to reach a process
+			return errors.Join(err, errors.New("no"))
+		}
+		if !resumed.Load() {
+			t.Error("a handler started during the pause")
+		}
+		return nil
+	}))
+	running, _ := env.Handle(sub)
+	m.Store(running)
+	env.Relay(outbox.RelayConfig{})
+	written := env.Write(countedEvents(2)...)
+	promtest.Await(t, running.Collector(), map[string]float64{
+		`jetmesh_handler_batch_splits_total{subscription="orders"}`: 1, `jetmesh_handlers_running{subscription="orders"}`: 0,
+	})
+	resumed.Store(true)
+	if _, err := running.ResumeSubscription(t.Context(), "orders"); err != nil {
+		t.Fatal(err)
+	}
+	awaitOnlyFailure(t, env, written, -1, "")
+}
+
+func TestBatchHasASpanAndItsEventsAreCauses(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	spans := tracetest.NewSpanRecorder()
+	env.Mesh.TracerProvider = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))
+	env.Handle(inFullBatches(2, outbox.OnceBatch(env.Pool, "orders", "order.created", func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
+		follow := meshtest.Event("leaf")
+		_, err := outbox.Write(ctx, tx, follow)
+		for _, d := range b {
+			follow.AggregateID = d.ID
+			_, one := outbox.Write(d.Context(), tx, follow)
+			traced := follow
+			traced.Trace(d.Context())
+			_, many := outbox.WriteMany(ctx, tx, []mesh.Event{traced})
+			err = errors.Join(err, one, many)
+		}
+		return err
+	})))
+	env.Relay(outbox.RelayConfig{})
+	traces := map[string]string{}
+	for _, e := range countedEvents(2) {
+		row := env.Write(e)[0].Row
+		traces[row.ID] = row.TraceID
+	}
+	env.AwaitCount(outbox.StatusDispatched, 2)
+	page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{Consumer: "leaf"}, 0, "")
+	if err != nil || len(page.Items) != 5 {
+		t.Fatalf("the handler wrote %d events (%v), want 5", len(page.Items), err)
+	}
+	for _, r := range page.Items {
+		cause, _ := lineage.Split(r.TraceState)
+		if trace, caused := traces[r.AggregateID]; caused && (cause.ID != r.AggregateID || r.TraceID != trace) || !caused && cause.ID != "" {
+			t.Errorf("the event for %s has the cause %q and the trace %s; the batch's events and traces are %v", r.AggregateID, cause.ID, r.TraceID, traces)
+		}
+	}
+	linked := map[string]bool{}
+	for _, span := range spans.Ended() {
+		if span.Name() == "process batch orders" && !span.Parent().IsValid() {
+			for _, link := range span.Links() {
+				linked[link.SpanContext.TraceID().String()] = true
+			}
+		}
+	}
+	for id, trace := range traces {
+		if !linked[trace] {
+			t.Errorf("the batch's root span links to the traces %v, and not to %s of event %s", linked, trace, id)
+		}
+	}
+}
+
+func TestBatchSettingsAreChecked(t *testing.T) {
+	t.Parallel()
+	m, _ := meshtest.New(t).Handle(mesh.OnRaw("other", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	batched := mesh.OnBatch("orders", "order.created", func(context.Context, mesh.Batch[int]) error { return nil })
+	for want, change := range map[string]func(*mesh.Subscription){
+		"batchSize of subscription orders must be between": func(s *mesh.Subscription) { s.BatchSize = -1 },
+		"batchWait of subscription orders must be":         func(s *mesh.Subscription) { s.BatchWait = time.Minute },
+		"not 16 × 1000: lower one of them":                 func(s *mesh.Subscription) { s.BatchSize, s.Concurrency = 1000, 16 },
+		"concurrency of subscription orders must be":       func(s *mesh.Subscription) { s.Concurrency = -1 },
+		"handler for orders order.created is nil":          func(s *mesh.Subscription) { *s = mesh.OnBatch[int]("orders", "order.created", nil) },
+		"are for handlers made with OnBatch": func(s *mesh.Subscription) {
+			*s = inFullBatches(5, mesh.On("orders", "order.created", func(context.Context, mesh.Delivery[int]) error { return nil }))
+		},
+	} {
+		sub := batched
+		change(&sub)
+		if err := m.Engine(sibling.Only).CheckSubscriptions([]mesh.Subscription{sub}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got the error %v, want %q", err, want)
+		}
+	}
+}
+
+func TestBatchHandlerHasTheShapeOfOneEvent(t *testing.T) {
+	t.Parallel()
+	type order struct{ Total int }
+	single, _ := mesh.On("orders", "order.created", func(context.Context, mesh.Delivery[order]) error { return nil }).Shapes(sibling.Only)
+	batched, _ := outbox.OnceBatch(nil, "orders", "order.created", func(context.Context, pgx.Tx, mesh.Batch[order]) error { return nil }).Shapes(sibling.Only)
+	if !reflect.DeepEqual(single, batched) {
+		t.Errorf("a batch handler reads %+v, want %+v", batched, single)
+	}
+}
