@@ -261,13 +261,13 @@ func TestOrderedEventWithAFollowerDoesNotAwaitAFullBatch(t *testing.T) {
 	env := meshtest.New(t)
 	sub := inFullBatches(100, mesh.OnBatch("orders", "order.created", func(context.Context, mesh.Batch[int]) error { return nil }))
 	sub.Ordered = true
-	events := countedEvents(100 + 50)
-	for i := range 50 { // the first 100 events fill a batch, and the others follow one of them
-		events[100+i].AggregateID = events[0].AggregateID
+	events := countedEvents(30)
+	for i := range events {
+		events[i].AggregateID = "O-1"
 	}
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
-	env.AwaitStatus(env.Write(events...)[148].Row.ID, outbox.StatusDispatched)
+	env.AwaitStatus(env.Write(events...)[28].Row.ID, outbox.StatusDispatched)
 }
 
 func TestPauseHoldsTheHalvesOfASplitBatch(t *testing.T) {
@@ -278,7 +278,7 @@ func TestPauseHoldsTheHalvesOfASplitBatch(t *testing.T) {
 	sub := inFullBatches(2, mesh.OnBatch("orders", "order.created", func(ctx context.Context, _ mesh.Batch[int]) error {
 		if !paused.Swap(true) {
 			_, err := m.Load().PauseSubscription(ctx, "orders", time.Now().Add(time.Hour))
-			time.Sleep(pauseNotice) // a pause takes this long to reach a process
+			time.Sleep(2 * time.Second) // the time that a pause may take to reach a process
 			return errors.Join(err, errors.New("no"))
 		}
 		if !resumed.Load() {

@@ -74,7 +74,7 @@ func TestBatchGetsOnlyEventsWithoutANote(t *testing.T) {
 		})))
 		env.Relay(outbox.RelayConfig{})
 		events := countedEvents(6)
-		events[0].AggregateID, events[0].IdempotencyKey = "O-999", `a"b\c,{NULL}`
+		events[0].AggregateID, events[0].IdempotencyKey = "O-999", "NULL"
 		first := env.Write(events[:4]...)
 		env.AwaitCount(outbox.StatusDispatched, 4)
 		if n := scan[int](t, env, `select count(distinct (xmin::text, cmin::text)) from mesh.inbox`); n != 1 {

@@ -24,13 +24,7 @@ type Batches struct {
 	Calls  int // handlers that run at once, with a batch or a single event
 }
 
-const (
-	// followedWait is the longest wait for other events while the aggregate's next event waits too. That event cannot
-	// join the batch, so a longer wait would only slow down the aggregate.
-	followedWait = time.Millisecond
-
-	splitWarnInterval = time.Minute
-)
+const splitWarnInterval = time.Minute
 
 // calls returns the number of handlers that may run at once.
 func (s *Subscription) calls() int {
@@ -53,10 +47,8 @@ func (d *delivery) joinBatch(ctx context.Context) *gather.Seat {
 	case d.half != nil:
 		r.Key, r.Size = d.half, d.half.Size
 	}
-	if d.isFollowed() {
-		r.Wait = min(r.Wait, followedWait)
-	}
 	seat := d.r.gatherer.Join(ctx, r)
+	d.hurryIfFollowed(seat)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.seat = seat
@@ -68,14 +60,18 @@ func (d *delivery) runsAlone() bool {
 	return d.record != nil && (d.record.ErrorCode == event.CodeTimeout || d.record.Starts > crashSuspectStarts)
 }
 
-// isFollowed reports whether a later event of an ordered aggregate waits for this one.
-func (d *delivery) isFollowed() bool {
+// hurryIfFollowed cuts short the wait for a full batch if a later event of an ordered aggregate waits for this one.
+// That event cannot join the batch, so waiting would only slow down the aggregate.
+func (d *delivery) hurryIfFollowed(seat *gather.Seat) {
 	if d.ordered == nil {
-		return false
+		return
 	}
 	d.r.mu.Lock()
-	defer d.r.mu.Unlock()
-	return len(d.lane.queue) > 0
+	followed := len(d.lane.queue) > 0
+	d.r.mu.Unlock()
+	if followed {
+		seat.Hurry()
+	}
 }
 
 // leaveSplitBatch reports whether the event must run again in a half of its batch. It then undoes the admission, so

@@ -109,7 +109,9 @@ func (w *connectionWait) check() {
 	if w.seat != nil {
 		state, connecting = w.seat.State()
 	}
-	if state != gather.Gathering {
+	if state == gather.Gathering {
+		w.d.hurryIfFollowed(w.seat)
+	} else {
 		if !w.slow && w.d.permit != nil {
 			w.d.r.limiter.suspendRate(w.d.permit)
 		}

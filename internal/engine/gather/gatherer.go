@@ -30,7 +30,7 @@ func New(calls int, watch Watcher) *Gatherer {
 type Request struct {
 	Key      any              // comparable; events of one key share batches
 	Size     int              // the most events in a batch
-	Wait     time.Duration    // how long this event may wait for others
+	Wait     time.Duration    // how long the first event waits for others
 	Database sibling.Database // nil if the handler needs no connection
 	Position uint64           // orders the batch's events
 	Owner    any              // for the [Watcher]
@@ -40,6 +40,8 @@ type Request struct {
 type batch struct {
 	g      *Gatherer
 	key    any
+	size   int
+	due    time.Time          // the end of the request's Wait
 	timer  *time.Timer        // fires when the batch stops waiting for events
 	cancel context.CancelFunc // ends prepare
 	ready  chan struct{}      // closed when prepare has ended
@@ -48,7 +50,7 @@ type batch struct {
 	done   chan struct{}      // closed when the seats have their results
 
 	// The gatherer's mutex guards the rest.
-	due       time.Time // when the timer fires
+	hurried   bool
 	state     State
 	since     time.Time // when the state Connecting began
 	holdsSlot bool
@@ -56,7 +58,6 @@ type batch struct {
 	taken     int     // seats that are not released
 	pending   int     // seats that have neither called nor been released
 	called    []*Seat // seats that wait for the handler
-	size      int
 }
 
 // A State says what a batch waits for.
@@ -72,13 +73,12 @@ const (
 // Join takes a seat in the open batch of the request's key, or in a new batch. A new batch acquires its connection with
 // the values of ctx. The caller must release the seat.
 func (g *Gatherer) Join(ctx context.Context, r Request) *Seat {
-	due := time.Now().Add(r.Wait)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	b := g.open[r.Key]
 	if b == nil {
 		b = &batch{
-			g: g, key: r.Key, size: r.Size, due: due, timer: time.NewTimer(r.Wait),
+			g: g, key: r.Key, size: r.Size, due: time.Now().Add(r.Wait), timer: time.NewTimer(r.Wait),
 			ready: make(chan struct{}), seated: make(chan struct{}), done: make(chan struct{}),
 		}
 		ctx, b.cancel = context.WithCancel(context.WithoutCancel(ctx))
@@ -87,13 +87,9 @@ func (g *Gatherer) Join(ctx context.Context, r Request) *Seat {
 	}
 	b.taken++
 	b.pending++
-	switch {
-	case b.taken == b.size:
+	if b.taken == b.size {
 		b.closeLocked()
 		b.timer.Reset(0)
-	case due.Before(b.due):
-		b.due = due
-		b.timer.Reset(r.Wait)
 	}
 	return &Seat{Owner: r.Owner, batch: b, position: r.Position}
 }

@@ -29,6 +29,20 @@ func (s *Seat) Await(ctx context.Context) bool {
 	}
 }
 
+// hurriedWait lets the events that are already starting join a hurried batch.
+const hurriedWait = time.Millisecond
+
+// Hurry cuts short the batch's wait for more events.
+func (s *Seat) Hurry() {
+	b := s.batch
+	b.g.mu.Lock()
+	defer b.g.mu.Unlock()
+	if !b.hurried && b.g.open[b.key] == b && time.Until(b.due) > hurriedWait {
+		b.hurried = true
+		b.timer.Reset(hurriedWait)
+	}
+}
+
 // State returns what the seat's batch waits for, and for Connecting since when.
 func (s *Seat) State() (State, time.Time) {
 	s.batch.g.mu.Lock()
