@@ -45,6 +45,7 @@ var packages = []string{
 	"mesh/event",
 	"internal/engine/check",
 	"internal/engine/invoke",
+	"internal/engine/gather",
 	"mesh/meshtype",
 	"internal/engine/outboxname",
 	"internal/engine/subscribers",
