@@ -27,6 +27,18 @@ func newOnce(ctx context.Context, on *servers, s settings) (contender, error) {
 	return newJetmesh(ctx, on, sub)
 }
 
+func newOnceBatch(ctx context.Context, on *servers, s settings) (contender, error) {
+	sub := outbox.OnceBatch(on.handlers, consumer, eventType, func(ctx context.Context, tx pgx.Tx, b mesh.Batch[order]) error {
+		numbers := make([]int, len(b))
+		for i := range b {
+			numbers[i] = b[i].Data.Number
+		}
+		return insertInvoices(ctx, tx, numbers...)
+	})
+	sub.BatchSize, sub.BatchWait = s.batchSize, s.batchWait
+	return newJetmesh(ctx, on, sub)
+}
+
 // newJetmesh makes a relay and the subscription's process, each with its own connection to NATS.
 func newJetmesh(ctx context.Context, on *servers, sub mesh.Subscription) (contender, error) {
 	err := on.library.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return outbox.DefaultSchema.Migrate(ctx, conn.Conn()) })
