@@ -136,11 +136,13 @@ func (p *childProcess) kill() {
 	<-p.done
 }
 
-func (p *childProcess) stop() error {
+func (p *childProcess) stop() error { return p.stopBy(syscall.SIGTERM) }
+
+func (p *childProcess) stopBy(signal os.Signal) error {
 	if p.ended() {
 		return nil
 	}
-	_ = p.cmd.Process.Signal(syscall.SIGTERM)
+	_ = p.cmd.Process.Signal(signal)
 	_ = resume(p.cmd.Process)
 	select {
 	case <-p.done:

@@ -2,6 +2,7 @@ package natsd
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -62,14 +63,30 @@ func RunChild(ctx context.Context, args []string, out io.Writer, log zerolog.Log
 		return fmt.Errorf("natsd: %w", err)
 	}
 	<-ctx.Done()
+	if errors.Is(context.Cause(ctx), errLameDuck) {
+		s.srv.LameDuckShutdown()
+	}
 	return s.Stop()
 }
 
-// ChildMain runs RunChild as a program until SIGINT or SIGTERM, and logs warnings to stderr. It ignores arguments
-// before the first flag, such as a subcommand's name. On error it prints the error and exits with code 1.
+// errLameDuck makes RunChild stop in lame duck mode.
+var errLameDuck = errors.New("lame duck mode")
+
+// ChildMain runs RunChild as a program until SIGINT, SIGTERM or, for lame duck mode, SIGUSR2. It logs warnings to
+// stderr, and ignores arguments before the first flag, such as a subcommand's name. On error it prints the error and
+// exits with code 1.
 func ChildMain() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func(asked <-chan os.Signal) {
+		select {
+		case <-asked:
+			cancel(errLameDuck)
+		case <-ctx.Done():
+		}
+	}(lameDuckSignals())
 	args := os.Args[1:]
 	if first := slices.IndexFunc(args, func(a string) bool { return strings.HasPrefix(a, "-") }); first >= 0 {
 		args = args[first:]

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"syscall"
 	"time"
 )
@@ -37,6 +38,20 @@ func (c *Child) Resume() error {
 		return fmt.Errorf("natsd: resume child: %w", err)
 	}
 	return nil
+}
+
+// LameDuck puts the child into lame duck mode, and waits for it to exit. The server hands over its leaderships, and
+// closes its clients' connections after lame_duck_grace_period.
+func (c *Child) LameDuck() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.proc.Load().stopBy(syscall.SIGUSR2)
+}
+
+func lameDuckSignals() <-chan os.Signal {
+	asked := make(chan os.Signal, 1)
+	signal.Notify(asked, syscall.SIGUSR2)
+	return asked
 }
 
 func resume(p *os.Process) error { return p.Signal(syscall.SIGCONT) }

@@ -26,6 +26,7 @@ const Size = 3
 const config = `
 jetstream { max_memory_store: 64MB, max_file_store: 16GB }
 cluster { no_advertise: true }
+lame_duck_grace_period: "2s"
 accounts {
   MESH { jetstream: enabled, users: [ { user: mesh, password: mesh } ] }
   SYS { users: [ { user: sys, password: sys } ] }
