@@ -32,3 +32,11 @@ func HasQuorum(stream *jetstream.StreamInfo) bool {
 	}
 	return stream.Cluster.Leader != "" && reached > stream.Config.Replicas/2
 }
+
+// Leadership names the leader of a stream or durable, and its term: the result changes with each election.
+func Leadership(c *jetstream.ClusterInfo) string {
+	if c == nil || c.LeaderSince == nil {
+		return ""
+	}
+	return c.Leader + " since " + c.LeaderSince.String()
+}

@@ -76,6 +76,7 @@ func newPublisher(ctx context.Context, s *session, routes *routes, recovery *rec
 		return nil, err
 	}
 	p.done.Go(p.acks.watch)
+	p.done.Go(func() { s.failover.Run(p.ctx, p.acks.longestWait, p.acks.abandonAll) })
 	// After a relay is killed, every event it had in flight is a duplicate that takes a round trip to verify. So a
 	// distant server needs more workers.
 	scale := s.toNATS.scale()
@@ -292,6 +293,7 @@ func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoin
 // stored records that the stream holds the event. The event stays in memory until its outcome arrives or its row is
 // marked as dispatching.
 func (p *publisher) stored(it *item) {
+	p.s.failover.Stored(it.streamSeq, it.event.ID)
 	if it.row.settled {
 		p.drop(it)
 		return

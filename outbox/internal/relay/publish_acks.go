@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/outbox/internal/failover"
 )
 
 // ackTracker publishes messages and receives their acks. It replaces the client's PublishAsync, which makes a timer, a
@@ -174,6 +176,21 @@ func (a *ackTracker) fail(before time.Time, why error) {
 		a.failed(msg, why)
 	}
 }
+
+// longestWait returns how long the oldest unanswered publish has waited, or 0.
+func (a *ackTracker) longestWait() time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for ; a.oldest <= a.last; a.oldest++ {
+		if u, waits := a.waiting[a.oldest]; waits {
+			return time.Since(u.at)
+		}
+	}
+	return 0
+}
+
+// abandonAll fails the unanswered publishes, because the stream's leader has changed.
+func (a *ackTracker) abandonAll() { a.fail(time.Time{}, failover.ErrNewLeader) }
 
 // close stops receiving acks: outstanding publishes get none.
 func (a *ackTracker) close() error {

@@ -76,19 +76,20 @@ func (p *publisher) nextRepeat() (at time.Time, waiting bool) {
 	return p.repeats[0].notBefore, true
 }
 
-// mayPublish returns an error once the lease may have expired. It also fails after a reconnect: the server may have
-// lost messages, and a new session checks for that first.
+// mayPublish returns an error once the lease may have expired. After a reconnect it waits until the stream is known to
+// be whole, and fails if NATS may have lost messages: a new session checks for that first.
 func (s *session) mayPublish() error {
 	if !s.lease.valid() {
 		return errLeaseLost
 	}
-	if s.m.Conn().Stats().Reconnects != s.reconnects {
-		return errReconnected
+	if !s.failover.Reconnected() {
+		return nil
 	}
-	return nil
+	if err := s.failover.Resume(); err != nil {
+		return err
+	}
+	return s.mayPublish() // the lease may have expired during the wait
 }
-
-var errReconnected = errors.New("the connection to NATS was lost and is back")
 
 // isMessageError reports whether the server rejected a publish because of the message itself. Other errors, such as a
 // broken connection, a full or leaderless stream, or an account limit, are temporary. Unknown errors count as

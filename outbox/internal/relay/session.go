@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/failover"
 )
 
 // A session is one uninterrupted period as the active relay. It ends at the first failure, and the next session
@@ -26,9 +27,9 @@ type session struct {
 	wake          *waker
 	readConn      *pgx.Conn // dedicated connection for reading new rows; nil behind a proxy
 	sourceID      string
-	formerSources []string    // source ids that the outbox had before
-	reconnects    uint64      // the NATS connection's reconnect count when the session began
-	stopping      func() bool // reports whether Run's context has ended
+	formerSources []string        // source ids that the outbox had before
+	failover      *failover.Watch // decides whether the session outlives a reconnect to NATS
+	stopping      func() bool     // reports whether Run's context has ended
 
 	toPostgres, toNATS latency
 	readStatements     sync.Map // cache of the read statements' SQL, keyed by readStatementKey
@@ -133,7 +134,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	front := &readProgress{passedSeqs: make(chan int64, maxPassedSeqs)}
 	maxPayload := int(s.m.Conn().MaxPayload())
-	s.reconnects = s.m.Conn().Stats().Reconnects
+	reconnects := s.m.Conn().Stats().Reconnects
 	if err := s.openSources(ctx); err != nil {
 		return nil, err
 	}
@@ -162,6 +163,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.failover = failover.New(ctx, s.m.JetStream(), reconnects, info)
 	if err := s.loadUnowned(ctx, routes); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,5 @@
+package failover
+
+import "time"
+
+func (w *Watch) SetMaxOutage(d time.Duration) { w.maxOutage = d }
