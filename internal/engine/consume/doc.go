@@ -39,6 +39,7 @@
 //	pull prefetch slots worker budget    fetching messages, and giving them to goroutines
 //	delivery admit redelivery attempt    one message, up to the handler's result
 //	answer outcomes heartbeat            outcomes, acks and naks
+//	recall                               lost deliveries and acks, see package recall
 //	order*                               ordered subscriptions
 //	limit* pausegate connection*         the waits before a handler starts
 //	batch                                handlers that take several events, see package gather

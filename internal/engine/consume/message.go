@@ -30,6 +30,7 @@ type pulledMsg struct {
 
 	mu       sync.Mutex
 	answered bool
+	acked    bool // the answer was an ack or a termination
 }
 
 // messageOverhead is about the memory that a message's parsed headers and its delivery take.
@@ -84,5 +85,8 @@ func (p *pulledMsg) send(body []byte, final bool) error {
 	}
 	err := p.nc.Publish(p.msg.Reply, body)
 	p.answered = final && err == nil
+	if p.answered {
+		p.acked = body[0] == '+'
+	}
 	return err
 }

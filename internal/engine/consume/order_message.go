@@ -28,6 +28,7 @@ type orderedMsg struct {
 	size          int       // bytes of memory, with its content
 
 	arrival atomic.Pointer[latestDelivery]
+	acked   atomic.Bool // the message was acked or terminated
 
 	// The runner's mutex guards these fields while the message waits. While its handler runs, that goroutine owns them.
 	subject       string
@@ -66,12 +67,19 @@ func (h *orderedMsg) answer(text string) error {
 	return nil
 }
 
-func (h *orderedMsg) Ack() error        { return h.answer("+ACK") }
+// end acks or terminates the message.
+func (h *orderedMsg) end(text string) error {
+	err := h.answer(text)
+	h.acked.Store(err == nil)
+	return err
+}
+
+func (h *orderedMsg) Ack() error        { return h.end("+ACK") }
 func (h *orderedMsg) Nak() error        { return h.answer("-NAK") }
 func (h *orderedMsg) InProgress() error { return h.answer("+WPI") }
 
 // TermWithReason terminates the message. The reason appears in the server's advisory.
-func (h *orderedMsg) TermWithReason(reason string) error { return h.answer("+TERM " + reason) }
+func (h *orderedMsg) TermWithReason(reason string) error { return h.end("+TERM " + reason) }
 
 // NakWithDelay keeps the message buffered until the next attempt is due. If the message is no longer buffered, it is
 // nak'd, and the next lease holder takes the delay from the failure record.

@@ -74,26 +74,26 @@ func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 
 // resolve polls the durable during a takeover, and ends the takeover when all unacked messages have arrived.
 func (o *order) resolve(ctx context.Context) {
-	reconnects := o.r.bus.Conn.Stats().Reconnects
+	breaks := o.r.breaks()
 	for retry.Sleep(ctx, takeoverPollInterval) == nil {
 		o.r.mu.Lock()
 		t := o.takeover
 		o.r.mu.Unlock()
-		if t == nil && reconnects == o.r.bus.Conn.Stats().Reconnects {
+		if t == nil && breaks == o.r.breaks() {
 			continue
 		}
-		now := o.r.bus.Conn.Stats().Reconnects
+		now := o.r.breaks()
 		info, err := o.info(ctx)
 		if t == nil {
 			if err == nil {
-				reconnects = now
+				breaks = now
 				o.takeOverLostDeliveries(info)
 			}
 			continue
 		}
 		o.r.mu.Lock()
-		if err != nil || info.Paused || now != reconnects {
-			reconnects = now
+		if err != nil || info.Paused || now != breaks {
+			breaks = now
 			t.since = time.Now() // nothing was delivered meanwhile
 		}
 		if err == nil && t == o.takeover && o.resolvedLocked(t, info) {
@@ -111,7 +111,8 @@ func (o *order) resolve(ctx context.Context) {
 	}
 }
 
-// takeOverLostDeliveries begins a takeover if the last deliveries were lost with a connection. No later delivery may come to show the gap.
+// takeOverLostDeliveries begins a takeover if the last deliveries were lost with a connection or a leader. No later
+// delivery may come to show the gap.
 func (o *order) takeOverLostDeliveries(info *jetstream.ConsumerInfo) {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()

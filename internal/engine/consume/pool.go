@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/recall"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/engine/wire"
@@ -33,6 +34,7 @@ type Pool struct {
 	outcomes     chan settlement
 	binding      *semaphore.Weighted // bounds concurrent binds to maxBinds
 	readingAhead *semaphore.Weighted // bounds concurrent reads to maxReadAhead
+	recalls      *recall.Board
 	registrar    *subscriberRegistrar
 	meters       meters
 	handlers     handlerCache
@@ -58,6 +60,7 @@ func New(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.
 		binding:      semaphore.NewWeighted(maxBinds),
 		readingAhead: semaphore.NewWeighted(maxReadAhead),
 		registrar:    newSubscriberRegistrar(b),
+		recalls:      recall.NewBoard(b, reg),
 		meters:       newMeters(),
 	}
 	pool.flood.Log = b.Log
@@ -91,6 +94,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
 	writer.Go(func() { pool.writeOutcomes(settling) })
 	following, stopFollowing := pool.bus.UntilClosed(settling)
 	writer.Go(func() { pool.decided.Follow(following, pool.notice) })
+	writer.Go(func() { pool.recalls.Watch(following) })
 	open, stopTaking := pool.bus.UntilClosed(ctx)
 	taking, refuse := context.WithCancel(open)
 	defer refuse()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/internal/obs/version"
@@ -29,7 +30,7 @@ var errNoRoomForProcess = errors.New("mesh: the checkpoint bucket is half full a
 // announce keeps this process in the list of processes until ctx ends. ctx ends after the last handler, because
 // commands that change a subscription wait for the listed processes.
 func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
-	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true, CanHold: true}
+	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true, CanHold: true, CanRecall: true}
 	for _, s := range subs {
 		routes := map[string][]string{}
 		for r := range s.Routes {
@@ -59,6 +60,9 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			err := errNoRoomForProcess
 			if shown = shown || !pool.registry.Checkpoints.HalfFull(ctx); shown {
 				err = pool.registry.Checkpoints.Set(ctx, key, p)
+			}
+			if bus.Unreachable(err) {
+				written = time.Time{} // retry soon: a recall waits only for the listed processes
 			}
 			if err != nil && ctx.Err() == nil {
 				pool.bus.Log.Debug().Err(err).Msg("cannot register this process; operators will not see it")

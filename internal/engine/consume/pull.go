@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
@@ -154,6 +155,7 @@ func (p *puller) run(ctx context.Context) error {
 		// Reload the ids of failed events only after a request that brought all its messages. Otherwise a reconnect
 		// would make all idle subscriptions list their records at once.
 		if interruptions := r.interruptions(); p.due.Load() <= 0 && !r.failedIDs.loadedAt(interruptions) && r.bus.Conn.IsConnected() {
+			p.awaitRecords(ctx)
 			if err := r.failedIDs.load(ctx, r.ledger, r.sub.Name, interruptions); err != nil {
 				return err
 			}
@@ -168,6 +170,7 @@ func (p *puller) run(ctx context.Context) error {
 func (p *puller) request(batch int) (reply string) {
 	for len(p.connected) > 0 {
 		<-p.connected
+		p.r.recall.Interrupt()
 	}
 	p.requests++
 	reply = p.inbox + "." + strconv.Itoa(p.requests)
@@ -198,6 +201,7 @@ func (p *puller) await(ctx context.Context, reply string) error {
 		case err := <-p.r.rebind:
 			return err
 		case <-p.connected:
+			p.r.recall.Interrupt()
 			return nil
 		case <-p.filled:
 			if p.due.Load() <= 0 {
@@ -211,6 +215,7 @@ func (p *puller) await(ctx context.Context, reply string) error {
 		case <-silence.C:
 			// If the connection is only stalled, the request is still open, and another would bring too many messages.
 			if p.untilSilent() <= 0 && p.answersPing(ctx) && p.untilSilent() <= 0 {
+				p.r.recall.Interrupt()
 				return p.checkDurableExists(ctx)
 			}
 			silence.Reset(max(p.untilSilent(), pullRetryDelay))
@@ -222,7 +227,10 @@ func (p *puller) await(ctx context.Context, reply string) error {
 func (p *puller) ended(ctx context.Context, status, why string) error {
 	name := p.r.durableName()
 	switch {
-	case status == "408", strings.EqualFold(why, "leadership change"):
+	case status == "408":
+		return nil
+	case strings.EqualFold(why, "leadership change"):
+		p.r.recall.Interrupt()
 		return nil
 	case strings.EqualFold(why, "batch completed"), strings.EqualFold(why, "message size exceeds maxbytes"):
 		// The request is complete; if it brought nothing, the next message is too large.
@@ -233,6 +241,7 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 	case status != "503":
 		return fmt.Errorf("mesh: NATS refused a pull request to durable %s: %s %s", name, status, why)
 	}
+	p.r.recall.Interrupt()
 	if err := p.checkDurableExists(ctx); err != nil {
 		return err
 	}
@@ -248,6 +257,19 @@ func (p *puller) answersPing(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, pullExpiry)
 	defer cancel()
 	return p.r.bus.Conn.IsConnected() && p.r.bus.Conn.FlushWithContext(ctx) == nil
+}
+
+// awaitRecords waits a while for the bucket of failure records to have a leader. A request that is sent during an
+// election gets no answer, and would delay pulling by its whole timeout.
+func (p *puller) awaitRecords(ctx context.Context) {
+	for began := time.Now(); p.clustered() && time.Since(began) < stallAfter; {
+		asking, cancel := context.WithTimeout(ctx, p.heartbeat)
+		_, _, err := p.r.ledger.ReadLease(asking, p.r.sub.Name) // any key will do
+		cancel()
+		if !bus.Unreachable(err) || retry.Sleep(ctx, pullRetryDelay/2) != nil {
+			return
+		}
+	}
 }
 
 // checkDurableExists returns an error if the durable no longer exists. A durable without a leader does not answer, so

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/recall"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
@@ -43,6 +44,7 @@ type runner struct {
 	limiter   *limiter         // nil unless the subscription has a Limit
 	gatherer  *gather.Gatherer // nil unless a handler takes batches
 	gate      *pauseGate
+	recall    *recall.Member
 	meters    subscriptionMeters
 
 	running  sync.WaitGroup  // deliveries that have started and are not settled
@@ -85,7 +87,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.freed, r.rebind, r.outdated = make(chan struct{}, 1), make(chan error, 1), make(chan struct{}, 1)
 	r.began, r.lastBeat = time.Now(), time.Now()
 	r.meters, r.hung = pool.meters.forSubscription(sub), map[*delivery]struct{}{}
-	r.gate = newPauseGate(r)
+	r.gate, r.recall = newPauseGate(r), r.newRecall()
 	r.warnOfSharedConnection()
 	if sub.Limit != (meshtype.Limit{}) {
 		r.limiter = newLimiter(r)
@@ -112,6 +114,7 @@ func (r *runner) run(ctx context.Context) {
 	var watch sync.WaitGroup
 	watch.Go(func() { r.heartbeat(watching, handlers) })
 	watch.Go(func() { r.supervise(watching) })
+	watch.Go(func() { r.recall.Run(watching) })
 	watch.Go(func() { r.gate.run(watching, handlers) })
 	if r.order != nil {
 		watch.Go(func() { r.order.keep(watching, handlers) })

@@ -34,13 +34,16 @@ func (r *runner) take(handlers context.Context, msg *nats.Msg) {
 	r.prefetch.arrived(messageMemory(msg), d.startedAt)
 	// A pull request that was presumed lost may still deliver, and bring more messages than there is room for.
 	refused := r.stopped || len(r.waiting) >= r.sub.nearWindow()+r.prefetch.extra
-	if !refused {
+	withheld := r.recall.Withholds(d.pulled.sequence)
+	if !refused && !withheld {
 		r.watchLocked(d)
 		r.waiting = append(r.waiting, d)
 		r.startLocked(handlers)
 	}
 	r.mu.Unlock()
-	if refused {
+	if withheld {
+		d.withhold()
+	} else if refused {
 		d.handBack()
 	}
 }
@@ -170,6 +173,7 @@ func (r *runner) stop() {
 
 // forget stops the heartbeats for a delivery whose message was acked or nak'd, or never will be.
 func (r *runner) forget(d *delivery) {
+	d.noteAck()
 	r.mu.Lock()
 	if d.activeIndex > 0 {
 		n := len(r.active) - 1

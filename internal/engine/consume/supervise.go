@@ -39,6 +39,9 @@ func (r *runner) supervise(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			bus.LogTransient(r.log, err).Msg("cannot inspect and checkpoint the durable")
 		}
+		if info != nil {
+			r.recall.CheckLeader(info)
+		}
 		if info != nil && r.stall.stalled(info, r.round.Load(), r.hasRoom(), time.Now()) {
 			r.bindAgain(fmt.Errorf("mesh: durable %s has %d messages and delivers none", r.durableName(), info.NumPending))
 		}

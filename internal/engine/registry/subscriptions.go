@@ -143,7 +143,7 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 		}
 	}
 	if renamed || (s.Floor != nil || s.Durable != nil) && o.Forget {
-		if err := reg.Checkpoints.Delete(ctx, wire.DurableName(reg.bus.Names, s.Kind, name), LimitKey(name), kv.RetriesKey(name), assignmentKey(name), taptypes.Key(name)); err != nil {
+		if err := reg.Checkpoints.Delete(ctx, wire.DurableName(reg.bus.Names, s.Kind, name), LimitKey(name), kv.RetriesKey(name), kv.RecallKey(name), assignmentKey(name), taptypes.Key(name)); err != nil {
 			return done, err
 		}
 	}

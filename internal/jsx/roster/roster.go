@@ -27,6 +27,7 @@ type Process struct {
 	Subscriptions []SubscriptionInfo `json:"subscriptions"`
 	SkipsUnowned  bool               `json:"skipsUnowned,omitempty"` // owning subscriptions skip tap-only messages; false in older releases
 	CanHold       bool               `json:"canHold,omitempty"`      // false in releases without HoldOnFailure
+	CanRecall     bool               `json:"canRecall,omitempty"`    // answers calls for the messages that it holds; false in older releases
 	Hung          []Hung             `json:"hung,omitempty"`
 	Starved       []Starved          `json:"starved,omitempty"`
 }

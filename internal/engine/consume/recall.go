@@ -1,0 +1,86 @@
+package consume
+
+import (
+	"context"
+	"errors"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/engine/recall"
+)
+
+// newRecall returns the runner's part in recalling lost messages.
+func (r *runner) newRecall() *recall.Member {
+	return r.pool.recalls.Member(recall.Config{Subscription: r.sub.Name, Durable: r.durableName(), AckWait: r.sub.AckWait, Ordered: r.sub.Ordered, Held: r.held})
+}
+
+// held lists the stream sequences of an unordered subscription's messages that are not acked or nak'd yet.
+func (r *runner) held() (sequences []uint64) {
+	for _, d := range r.snapshot() {
+		sequences = append(sequences, d.pulled.sequence())
+	}
+	return sequences
+}
+
+// sequence returns the message's stream sequence, or 0 if it has none.
+func (p *pulledMsg) sequence() uint64 {
+	meta, _ := p.Metadata() // prepare reports the error
+	return meta.Sequence.Stream
+}
+
+// withhold returns a message that another process may be about to recall.
+func (d *delivery) withhold() {
+	if err := d.msg.NakWithDelay(recall.Delay); err != nil {
+		d.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
+	}
+}
+
+// noteAck remembers that a delivery's message was acked or terminated, in case the server has missed that.
+func (d *delivery) noteAck() {
+	if d.pulled.acked || d.ordered != nil && d.ordered.acked.Load() {
+		d.r.recall.Acked(d.meta.Sequence.Stream)
+	}
+}
+
+// breaks counts the reconnects and leader changes in which deliveries may have been lost.
+func (r *runner) breaks() uint64 { return r.bus.Conn.Stats().Reconnects + r.recall.Interruptions() }
+
+// recall has the server redeliver the durable's unacked messages now instead of after AckWait: all of them, or only
+// those that this process does not hold. Only the lease holder may do that. If it fails, AckWait still applies.
+func (o *order) recall(ctx context.Context, info *jetstream.ConsumerInfo, all bool) {
+	if info.NumAckPending == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.r.sub.AckWait)
+	defer cancel()
+	naks := recall.Naks{Bus: o.r.bus, Durable: info, Body: nakBody, Choose: func(first, last uint64) ([]uint64, error) { return o.missing(first, last, all) }}
+	err := o.r.recall.RepeatAcks(ctx) // an event whose ack was lost must not run again
+	if err == nil {
+		err = naks.Send(ctx, info.AckFloor.Stream+1, info.Delivered.Stream)
+	}
+	if err != nil {
+		o.r.log.Debug().Err(err).Msg("cannot recall unacked messages")
+	}
+}
+
+// missing returns the sequences from first to last that recall naks.
+func (o *order) missing(first, last uint64, all bool) (sequences []uint64, err error) {
+	o.r.mu.Lock()
+	defer o.r.mu.Unlock()
+	if !o.liveLocked() {
+		return nil, errors.New("the lease has ended")
+	}
+	// Skip handled messages, also those of an earlier lease: their acks are coming, and a nak would run them twice.
+	handled := map[uint64]bool{}
+	for _, d := range o.r.active {
+		if d.ordered.succeeded {
+			handled[d.ordered.seq] = true
+		}
+	}
+	for seq := first; seq <= last; seq++ {
+		if !handled[seq] && (all || o.lanes.bySeq[seq] == nil) {
+			sequences = append(sequences, seq)
+		}
+	}
+	return sequences, nil
+}
