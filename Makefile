@@ -1,6 +1,6 @@
 # Development targets. They need Go; the tests need Node as well.
 
-.PHONY: dev demo build console reference recipes pictures publish check test race unmarked soak soak-tests saga-gate peers life lint postgres setup tools dist release-test dist-test
+.PHONY: dev demo build console reference recipes pictures publish check test race unmarked soak soak-tests saga-gate peers life failover lint postgres setup tools dist release-test dist-test
 
 # build keeps the caller's flags, so that a plain `go run` after `make dev` finds its packages in the build cache.
 build: export GOFLAGS := $(GOFLAGS)
@@ -98,6 +98,9 @@ peers: postgres ## what others reach on this machine, for docs/benchmarks.md: ma
 
 life: postgres ## writing, handling and purging at once, beside River, in about 20 minutes: make life FLAGS='-hold 1m'
 	go -C $(PEERS) run ./life $(FLAGS)
+
+failover: postgres ## how long events wait while NATS servers restart or die, in about 3 minutes: make failover FLAGS='-faults kill'
+	go run ./internal/lab/bench/failover $(FLAGS)
 
 # The modules that jetmesh and its tests are built from, with their versions.
 VERSIONS := go list -deps -test -tags soak -f '{{.Module}}' ./... | sort -u
