@@ -24,8 +24,8 @@ import (
 // Config configures an [Env]. Zero values mean the documented defaults.
 type Config struct {
 	Schema outbox.Schema // default "mesh"; any other schema is migrated for each test
-	// RealDelays keeps the subscriptions' Backoff and AwaitHandler. By default a failed event is retried at once, and
-	// an event without a handler fails at once, unless a tap passes it over.
+	// RealDelays keeps the subscriptions' Backoff, AwaitHandler and BatchWait. By default a failed event is retried at
+	// once, an event without a handler fails at once, unless a tap passes it over, and a batch waits at most 100 ms.
 	RealDelays bool
 }
 
@@ -111,6 +111,7 @@ func (e *Env) Handle(subs ...mesh.Subscription) {
 	for _, s := range subs {
 		if !e.cfg.RealDelays {
 			s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
+			s.BatchWait = min(s.BatchWait, 100*time.Millisecond)
 			if !e.Mesh.Engine(sibling.Only).PassesOver(s) {
 				s.AwaitHandler = time.Millisecond
 			}

@@ -19,7 +19,7 @@ import (
 // Flows holds the results and conditions of RunFlows. Scripts read the JSON keys.
 type Flows struct {
 	Rate    float64 `json:"flows_per_s" about:"flows of three steps, from the backlog to done"`
-	Once    float64 `json:"once_per_s" about:"events handled by Once, with default settings"`
+	Once    float64 `json:"once_per_s" about:"events handled by empty Once handlers"`
 	Ratio   float64 `json:"flows_ratio" about:"a flow's six handlers a second, over once_per_s"`
 	Beside  float64 `json:"beside_waiting_per_s,omitempty" about:"flows_per_s beside the waiting flows"`
 	Flows   int     `json:"flows" about:"in each backlog"`
@@ -47,7 +47,7 @@ func RunFlows(ctx context.Context, cfg Config) (Flows, error) {
 	r := Flows{Flows: cfg.Events, Seconds: cfg.Duration.Seconds()}
 	cfg.Events *= 2 * flowSteps // as many handlers of Once as the flows need
 	b := newBench(cfg)
-	steps := []step{{"once", b.once}, {"flows", func(ctx context.Context, p *phase) (err error) {
+	steps := []step{{"once", b.emptyOnce}, {"flows", func(ctx context.Context, p *phase) (err error) {
 		r.Rate, err = p.runFlows(ctx, r.Flows)
 		return err
 	}}}

@@ -37,7 +37,10 @@ type Result struct {
 	Write          float64 `json:"write_per_s,omitempty" about:"transactions with a business row and outbox.Write"`
 	PlainInsert    float64 `json:"plain_insert_per_s,omitempty" about:"the same with a plain insert into the outbox"`
 	WriteCost      float64 `json:"write_cost_ratio,omitempty" about:"time with Write over time with a plain insert"`
-	Once           float64 `json:"once_per_s,omitempty" about:"events handled by Once, with default settings"`
+	Once           float64 `json:"once_per_s,omitempty" about:"events handled by Once, which inserts a row for each"`
+	OnceBatch      float64 `json:"once_batch_per_s,omitempty" about:"end_to_end_per_s with OnceBatch, which inserts the same rows"`
+	BatchOfOnce    float64 `json:"once_batch_of_once,omitempty" about:"once_batch_per_s over once_per_s"`
+	BatchOfEmpty   float64 `json:"once_batch_of_end_to_end,omitempty" about:"once_batch_per_s over end_to_end_per_s"`
 	Ordered        float64 `json:"ordered_per_s,omitempty" about:"events of one ordered aggregate handled"`
 	Start          float64 `json:"start_s,omitempty" about:"until 20 new subscriptions all wait for events"`
 	Takeover       float64 `json:"takeover_s,omitempty" about:"from SIGTERM of the active relay to the next handled event"`
@@ -75,8 +78,9 @@ func (r *Result) finish() {
 	r.EndToEndRatio = round(r.EndToEnd/r.RawPublish, 3)
 	r.RelayOfBare, r.EndToEndOfBare = round(r.Relay/r.BareRelay, 3), round(r.EndToEnd/r.BareEndToEnd, 3)
 	r.P50OfBare, r.P99OfBare = round(r.LatencyP50/r.BareLatencyP50, 3), round(r.LatencyP99/r.BareLatencyP99, 3)
+	r.BatchOfOnce, r.BatchOfEmpty = round(r.OnceBatch/r.Once, 3), round(r.OnceBatch/r.EndToEnd, 3)
 	r.CPUComparison = compareCPU(r.Costs)
-	for _, rate := range []*float64{&r.BareRelay, &r.BareEndToEnd, &r.RawPublish, &r.RawConsume, &r.Insert, &r.Relay, &r.EndToEnd} {
+	for _, rate := range []*float64{&r.BareRelay, &r.BareEndToEnd, &r.RawPublish, &r.RawConsume, &r.Insert, &r.Relay, &r.EndToEnd, &r.OnceBatch} {
 		*rate = round(*rate, 0)
 	}
 	for _, latency := range []*float64{&r.LatencyP50, &r.LatencyP99, &r.BareLatencyP50, &r.BareLatencyP99, &r.Silence} {

@@ -61,7 +61,7 @@ type step struct {
 // Phases lists all phases that Run supports. DefaultPhases lists the phases that run if Config.Phases is empty.
 var (
 	DefaultPhases = []string{"insert", "raw", "relay", "end_to_end", "latency"}
-	Phases        = slices.Concat(DefaultPhases, []string{"bare_relay", "bare_end_to_end", "bare_latency", "write", "once", "ordered", "start", "takeover", "takeover_kill"})
+	Phases        = slices.Concat(DefaultPhases, []string{"bare_relay", "bare_end_to_end", "bare_latency", "write", "once", "once_batch", "ordered", "start", "takeover", "takeover_kill"})
 )
 
 // chosenSteps returns the selected phases, ordered so that phases that are compared run next to each other.
@@ -75,7 +75,7 @@ func (b *bench) chosenSteps() []step {
 		{"insert", b.insert}, {"write", b.writeOverhead},
 		raw, {"relay", b.relay},
 		{"bare_relay", func(ctx context.Context, p *phase) error { return b.bareRelay(ctx, p, bareMarks, &b.result.BareRelay) }},
-		raw, {"bare_end_to_end", b.bareEndToEnd}, {"end_to_end", b.endToEnd},
+		raw, {"bare_end_to_end", b.bareEndToEnd}, {"end_to_end", b.endToEnd}, {"once_batch", b.onceBatch},
 		raw, {"once", b.once}, {"ordered", b.ordered}, {"start", b.startSubscriptions},
 		{"takeover", b.takeoverAfterStop}, {"takeover_kill", b.takeoverAfterKill}, {"bare_latency", b.bareLatency}, {"latency", b.latency},
 	}, func(s step) bool { return !slices.Contains(chosen, s.name) })

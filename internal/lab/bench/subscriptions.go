@@ -2,13 +2,17 @@ package bench
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 )
 
 const (
@@ -16,17 +20,80 @@ const (
 	startupSubscriptions = 20
 )
 
-// once measures empty Once handlers, which record each event in the inbox.
-func (b *bench) once(ctx context.Context, p *phase) (err error) {
+// once measures Once handlers that insert one row.
+func (b *bench) once(ctx context.Context, p *phase) error {
+	if err := b.createEffects(ctx); err != nil {
+		return err
+	}
+	insert := `insert into ` + b.table("effect") + ` (order_id) values ($1)`
+	return b.onceWith(ctx, p, func(ctx context.Context, tx pgx.Tx, orderID string) error {
+		_, err := tx.Exec(ctx, insert, orderID)
+		return err
+	})
+}
+
+// emptyOnce measures Once handlers that only record each event in the inbox.
+func (b *bench) emptyOnce(ctx context.Context, p *phase) error {
+	return b.onceWith(ctx, p, func(context.Context, pgx.Tx, string) error { return nil })
+}
+
+func (b *bench) onceWith(ctx context.Context, p *phase, effect func(ctx context.Context, tx pgx.Tx, orderID string) error) (err error) {
 	if err := b.warmPool(ctx); err != nil {
 		return err
 	}
 	var t tally
-	sub := b.Schema.OnceRaw(b.service.pool, consumer, mesh.AnyType, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[[]byte]) error {
+	sub := b.Schema.OnceRaw(b.service.pool, consumer, mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+		if err := effect(ctx, tx, d.AggregateID); err != nil {
+			return err
+		}
 		return t.handle(ctx, d)
 	})
 	b.result.Once, err = p.handleBacklog(ctx, sub, &t, func(i int) mesh.Event { return b.event(p.name, i) })
 	return err
+}
+
+// onceBatch is the phase end_to_end with OnceBatch handlers that insert one row for each event.
+func (b *bench) onceBatch(ctx context.Context, p *phase) error {
+	if err := errors.Join(b.createEffects(ctx), b.warmPool(ctx)); err != nil {
+		return err
+	}
+	var handled atomic.Int64
+	insert := `insert into ` + b.table("effect") + ` (order_id) select unnest($1::text[])`
+	stop, err := p.runSubscription(ctx, func(*mesh.Mesh) mesh.Subscription {
+		return outbox.OnceBatchIn(b.Schema, b.service.pool, consumer, mesh.AnyType, func(ctx context.Context, tx pgx.Tx, batch mesh.Batch[json.RawMessage]) error {
+			orderIDs := make([]string, len(batch))
+			for i := range batch {
+				orderIDs[i] = batch[i].AggregateID
+			}
+			tag, err := tx.Exec(ctx, insert, orderIDs)
+			handled.Add(tag.RowsAffected())
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	p.stops = append(p.stops, stop)
+	if b.result.OnceBatch, err = b.settleBacklog(ctx, p, &handled, p.startRelay); err != nil {
+		return err
+	}
+	var effects int
+	if err := b.pool.QueryRow(ctx, `select count(*) from `+b.table("effect")).Scan(&effects); err != nil {
+		return fmt.Errorf("count the effects: %w", err)
+	}
+	if effects != b.Events {
+		return fmt.Errorf("%d events had %d effects", b.Events, effects)
+	}
+	return nil
+}
+
+// createEffects creates the table that Once handlers insert into. It goes with the schema at the next phase.
+func (b *bench) createEffects(ctx context.Context) error {
+	_, err := b.pool.Exec(ctx, `create table `+b.table("effect")+` (id bigint generated always as identity primary key, order_id text not null)`)
+	if err != nil {
+		return fmt.Errorf("create the table of effects: %w", err)
+	}
+	return nil
 }
 
 // ordered measures an ordered subscription whose events all belong to one aggregate.

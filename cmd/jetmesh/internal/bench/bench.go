@@ -43,11 +43,12 @@ Choose with --phases. The figures of other phases are 0 or absent.
   relay, end_to_end            a backlog published; published, handled and settled
   bare_relay, bare_end_to_end  the same by loops without guarantees
   latency, bare_latency        from commit to handler; the same without guarantees
-  once, ordered                Once handlers; one aggregate of an ordered subscription
+  once, once_batch             Once and OnceBatch handlers that insert a row for each event
+  ordered                      one aggregate of an ordered subscription
   start                        the first start of 20 subscriptions
   takeover, takeover_kill      the pause after the active relay is stopped, or killed`
 	f.phasesFlag(cmd, bench.DefaultPhases, bench.Phases)
-	f.intFlag(cmd, &f.concurrency, "concurrency", bench.DefaultConcurrency, 1, 10_000, "concurrent handlers; once and ordered use a subscription's default")
+	f.intFlag(cmd, &f.concurrency, "concurrency", bench.DefaultConcurrency, 1, 10_000, "concurrent handlers; once, once_batch and ordered use the default")
 	f.intFlag(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each throughput phase")
 	f.intFlag(cmd, &f.rate, "rate", 200, 1, 10_000, "events per second while latency is measured")
 	f.intFlag(cmd, &f.seconds, "seconds", 10, 1, 600, "how long latency and write are measured; the limit for once and ordered")

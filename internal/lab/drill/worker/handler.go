@@ -99,33 +99,42 @@ func (h *handler) handleReplayed(ctx context.Context, d mesh.Delivery[[]byte]) e
 
 // handleOnce handles an event by inserting a row in tx. A failed attempt must leave no row.
 func (h *handler) handleOnce(ctx context.Context, tx *sql.Tx, d mesh.Delivery[[]byte]) error {
-	return h.runWithJournal(ctx, d, func(fate workload.Fate) error {
-		if _, err := tx.ExecContext(ctx, workload.InsertEffect, d.ID, d.Attempt, h.name); err != nil {
+	return h.runWithJournal(ctx, d, h.insertEffect(ctx, tx, d.ID, d.Attempt))
+}
+
+func (h *handler) insertEffect(ctx context.Context, tx *sql.Tx, id string, attempt int) func(workload.Fate) error {
+	return func(fate workload.Fate) error {
+		if _, err := tx.ExecContext(ctx, workload.InsertEffect, id, attempt, h.name); err != nil {
 			return err
 		}
-		return fate.Result(d.Attempt)
-	})
+		return fate.Result(attempt)
+	}
 }
 
 // runWithJournal calls do, and writes a journal entry before and after the call.
-func (h *handler) runWithJournal(ctx context.Context, d mesh.Delivery[[]byte], do func(workload.Fate) error) (err error) {
+func (h *handler) runWithJournal(ctx context.Context, d mesh.Delivery[[]byte], do func(workload.Fate) error) error {
 	h.journal.Append(workload.Begin, d.ID, d.Attempt)
-	fate := workload.FateOf(d.Consumer, d.ID)
+	return h.runBegun(ctx, &d.Event, d.Attempt, do)
+}
+
+// runBegun is runWithJournal after its first entry.
+func (h *handler) runBegun(ctx context.Context, e *mesh.Event, attempt int, do func(workload.Fate) error) (err error) {
+	fate := workload.FateOf(e.Consumer, e.ID)
 	select {
 	case <-ctx.Done():
-		h.journal.Append(workload.CutOff, d.ID, d.Attempt)
+		h.journal.Append(workload.CutOff, e.ID, attempt)
 		return ctx.Err()
 	case <-time.After(fate.Work):
 	}
 	defer func() {
 		switch p := recover(); {
 		case p != nil:
-			h.journal.Append(workload.Failed, d.ID, d.Attempt)
+			h.journal.Append(workload.Failed, e.ID, attempt)
 			panic(p)
 		case err != nil:
-			h.journal.Append(workload.Failed, d.ID, d.Attempt)
+			h.journal.Append(workload.Failed, e.ID, attempt)
 		default:
-			h.journal.Append(workload.Succeeded, d.ID, d.Attempt)
+			h.journal.Append(workload.Succeeded, e.ID, attempt)
 		}
 	}()
 	return do(fate)

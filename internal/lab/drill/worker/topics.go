@@ -105,6 +105,8 @@ func (h *handler) runSubscriber(ctx context.Context, nc *nats.Conn, s workload.S
 			sub := outbox.Subscribe(h.pool, string(s), topic, from, h.postOnce)
 			if s.Is(workload.Now) {
 				sub = mesh.Subscribe(string(s), topic, from, h.postIfFirst)
+			} else if h.takesBatches() {
+				sub = outbox.SubscribeBatch(h.pool, string(s), topic, from, h.postBatch)
 			}
 			sub.Ordered, sub.HoldOnFailure = true, s.Is(workload.Holding)
 			m.Handle(withShortWaits(sub)...)
