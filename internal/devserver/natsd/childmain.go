@@ -31,6 +31,7 @@ const readyPrefix = "nats ready url="
 //	-name NAME     the server's name; required in a cluster
 //	-cluster NAME -cluster-port N -routes URL,URL
 //	               the cluster to join; default: none
+//	-monitor N     the port of the monitoring endpoints
 //	-sync-always   flush every message to disk before it is acknowledged
 func RunChild(ctx context.Context, args []string, out io.Writer, log zerolog.Logger) error {
 	cfg := Config{Logger: log}
@@ -41,6 +42,7 @@ func RunChild(ctx context.Context, args []string, out io.Writer, log zerolog.Log
 	flags.StringVar(&cfg.ConfigFile, "config", "", "")
 	flags.BoolVar(&cfg.Open, "open", false, "")
 	flags.IntVar(&cfg.Port, "port", 0, "")
+	flags.IntVar(&cfg.MonitorPort, "monitor", 0, "")
 	flags.StringVar(&cfg.ServerName, "name", "", "")
 	flags.StringVar(&cfg.Cluster.Name, "cluster", "", "")
 	flags.IntVar(&cfg.Cluster.Port, "cluster-port", 0, "")

@@ -33,6 +33,8 @@ type Config struct {
 	Host string
 	// Port is the port to listen on; -1 picks a free port. Default: from ConfigText, else 4222.
 	Port int
+	// MonitorPort is the port of the monitoring endpoints, on 127.0.0.1. Default: none.
+	MonitorPort int
 	// DontListen disables the network listener, so that clients can connect only through Conn.
 	DontListen bool
 	// ServerName must be unique in a cluster and stable across restarts. Default: from ConfigText, else random.
@@ -130,7 +132,8 @@ func options(cfg Config) (*server.Options, error) {
 	}
 	opts.JetStream = true
 	opts.NoSigs, opts.NoLog = true, true
-	opts.HTTPPort = 0 // no monitoring port: several servers may share one configuration and machine
+	// The configured monitoring port is replaced: several servers may share one configuration and machine.
+	opts.HTTPHost, opts.HTTPPort = "127.0.0.1", cfg.MonitorPort
 	opts.DontListen = cfg.DontListen
 	if cfg.Host != "" {
 		opts.Host = cfg.Host

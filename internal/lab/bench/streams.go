@@ -25,14 +25,14 @@ func (b *bench) startNATS(ctx context.Context, dir string) error {
 	}
 	// Drop the users: no role has the permissions that the raw loops need.
 	text := natsd.Define(b.NATSConf, natsroles.NewPasswords(names))
-	if b.monitorPort != 0 {
-		text = fmt.Appendf(text, "\nhttp: \"127.0.0.1:%d\"\n", b.monitorPort)
-	}
 	conf := filepath.Join(dir, "nats.conf")
 	if err := os.WriteFile(conf, text, 0o600); err != nil {
 		return err
 	}
 	args := []string{"nats-server", "-store", filepath.Join(dir, "jetstream"), "-config", conf, "-open", "-port", strconv.Itoa(freeport.Take())}
+	if b.monitorPort != 0 {
+		args = append(args, "-monitor", strconv.Itoa(b.monitorPort))
+	}
 	if b.syncAlways {
 		args = append(args, "-sync-always")
 	}
