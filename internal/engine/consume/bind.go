@@ -70,10 +70,10 @@ func (r *runner) bind(ctx context.Context) error {
 		return err
 	}
 	r.consumer = c
-	r.recall.Join(ctx, c.CachedInfo())
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	r.streamCreated = stream.CachedInfo().Created
+	r.mu.Unlock()
+	r.recall.Join(ctx, c.CachedInfo())
 	return nil
 }
 

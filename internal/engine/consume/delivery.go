@@ -30,6 +30,7 @@ type delivery struct {
 	startedAt     time.Time
 	interruptions uint64          // the runner's count of disconnects and stalls when the message arrived
 	streamCreated time.Time       // creation time of the stream that delivered the message
+	incarnation   uint64          // the incarnation of the durable that delivered the message
 	deadline      atomic.Int64    // when to abandon the handler, in nanoseconds since the runner began; 0 if none runs
 	failure       *invoke.Failure // the handler's result; nil for success
 	ordered       *orderedMsg     // the buffered message behind msg; ordered subscriptions only

@@ -32,8 +32,8 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 		return
 	}
 	h := &orderedMsg{
-		streamCreated: o.r.streamCreatedAt(),
-		o:             o, seq: meta.Sequence.Stream, deliverySeq: meta.Sequence.Consumer, interruptions: interruptions,
+		streamCreated: o.r.streamCreatedAt(), incarnation: o.r.recall.Incarnation(),
+		o: o, seq: meta.Sequence.Stream, deliverySeq: meta.Sequence.Consumer, interruptions: interruptions,
 		subject: msg.Subject, header: msg.Header, data: msg.Data, size: messageMemory(msg), loaded: true,
 	}
 	h.arrival.Store(&latestDelivery{reply: msg.Reply, meta: meta})
@@ -102,6 +102,7 @@ func (o *order) readyLocked(d *delivery) context.Context {
 		return nil
 	}
 	d.msg, d.ordered, d.startedAt, d.interruptions, d.streamCreated = h, h, time.Now(), h.interruptions, h.streamCreated
+	d.incarnation = h.incarnation
 	h.delivery = d
 	o.r.watchLocked(d)
 	o.running[h.key]++

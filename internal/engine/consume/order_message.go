@@ -23,6 +23,7 @@ type orderedMsg struct {
 	key           aggregateKey
 	seq           uint64    // stream sequence
 	streamCreated time.Time // creation time of the stream
+	incarnation   uint64    // the incarnation of the durable
 	deliverySeq   uint64    // the durable's delivery number when the message first reached this process
 	id            string    // event id
 	size          int       // bytes of memory, with its content

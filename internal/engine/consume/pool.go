@@ -90,7 +90,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
 	// Shut down in order: first ctx ends, then the handlers finish, then their outcomes are stored.
 	settling, stopSettling := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopSettling()
-	var writer, running sync.WaitGroup
+	var writer, running, announcing sync.WaitGroup
 	writer.Go(func() { pool.writeOutcomes(settling) })
 	following, stopFollowing := pool.bus.UntilClosed(settling)
 	writer.Go(func() { pool.decided.Follow(following, pool.notice) })
@@ -107,7 +107,9 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
 		})
 	}
 	running.Go(func() { pool.bus.KeepClock(taking) })
-	writer.Go(func() { pool.announce(following, subs, taking.Done()) })
+	// The process stays listed until its last ack. Otherwise another one could recall the events that it has handled.
+	listed, unlist := pool.bus.UntilClosed(context.WithoutCancel(ctx))
+	announcing.Go(func() { pool.announce(listed, subs, taking.Done()) })
 	running.Wait()
 	stopTaking()
 	stopFollowing()
@@ -116,6 +118,8 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
 	writer.Wait()
 	stop.Stop()
 	pool.flush()
+	unlist()
+	announcing.Wait()
 	pool.checkpoint(runners)
 	if err := errors.Join(refused...); err != nil {
 		return err

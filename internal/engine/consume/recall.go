@@ -38,7 +38,7 @@ func (d *delivery) withhold() {
 // noteAck remembers that a delivery's message was acked or terminated, in case the server has missed that.
 func (d *delivery) noteAck() {
 	if d.pulled.acked || d.ordered != nil && d.ordered.acked.Load() {
-		d.r.recall.Acked(d.meta.Sequence.Stream)
+		d.r.recall.Acked(d.incarnation, d.meta.Sequence.Stream)
 	}
 }
 

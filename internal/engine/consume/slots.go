@@ -28,7 +28,7 @@ func (r *runner) take(handlers context.Context, msg *nats.Msg) {
 		return
 	}
 	d := &delivery{r: r, pulled: pulledMsg{nc: r.bus.Conn, msg: msg}, startedAt: time.Now(), interruptions: r.disconnects()}
-	d.msg = &d.pulled
+	d.msg, d.incarnation = &d.pulled, r.recall.Incarnation()
 	r.mu.Lock()
 	d.interruptions, d.streamCreated = d.interruptions+r.missedBeatsLocked(), r.streamCreated
 	r.prefetch.arrived(messageMemory(msg), d.startedAt)

@@ -28,14 +28,21 @@ type ack struct {
 // repairTime is how long a loss is worth repairing: after AckWait the server has redelivered the message.
 func (m *Member) repairTime() time.Duration { return min(m.AckWait, maxRepairTime) }
 
-// Acked records that the process has acked or terminated a message. Call it before the message leaves [Config.Held].
-func (m *Member) Acked(seq uint64) {
+// Incarnation counts the durables that the member has joined: it changes when the durable was recreated.
+func (m *Member) Incarnation() uint64 { return m.incarnation.Load() }
+
+// Acked records that the process has acked or terminated a message that arrived in the given incarnation. Call it
+// before the message leaves [Config.Held].
+func (m *Member) Acked(incarnation, seq uint64) {
 	if !m.replicated.Load() {
 		return
 	}
 	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if incarnation != m.Incarnation() {
+		return // the new durable may deliver another event with this sequence, or this event for a second run
+	}
 	limit, list := maxAcks, m.acks.list
 	if m.acks.unsure {
 		limit = maxUnsureAcks

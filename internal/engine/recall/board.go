@@ -23,6 +23,8 @@ const (
 	openPollInterval = 100 * time.Millisecond // while a call is open
 	// requestTimeout is short, because a stream or durable without a leader does not answer.
 	requestTimeout = time.Second
+	// maxSweeps bounds the calls of a process that nak a wide range at once. They share its connection with all events.
+	maxSweeps = 4
 )
 
 // A Board shows the members of one process the calls of their subscriptions.
@@ -31,6 +33,7 @@ type Board struct {
 	registry *registry.Registry
 	needed   chan struct{} // closed when the first member needs the board
 	need     func()
+	sweeps   chan struct{} // holds a token for each call that naks a wide range
 
 	mu      sync.Mutex
 	members map[string]*Member // by subscription
@@ -43,7 +46,10 @@ type Board struct {
 // NewBoard makes a board. It starts nothing.
 func NewBoard(b *bus.Bus, reg *registry.Registry) *Board {
 	needed := make(chan struct{})
-	return &Board{bus: b, registry: reg, needed: needed, need: sync.OnceFunc(func() { close(needed) }), members: map[string]*Member{}}
+	return &Board{
+		bus: b, registry: reg, needed: needed, need: sync.OnceFunc(func() { close(needed) }),
+		sweeps: make(chan struct{}, maxSweeps), members: map[string]*Member{},
+	}
 }
 
 // Watch looks for calls until ctx ends, with one read a second for all subscriptions. It reads nothing unless an

@@ -29,8 +29,8 @@ const (
 	maxUnansweredCalls = 3 // each call delays the subscription's retries
 	retryDelay         = 250 * time.Millisecond
 
-	// A call always covers the latest recentSequences of the stream. It covers earlier ones, in up to maxEarlierChunks,
-	// unless more than maxUnheld messages have no holder: most of these wait for a retry.
+	// A call covers the latest recentSequences of the stream. It covers earlier ones, in up to maxEarlierChunks, unless
+	// more than maxUnheld messages have no holder: most of these wait for a retry.
 	recentSequences  = 1 << 16
 	maxEarlierChunks = 256
 	maxUnheld        = 10_000
@@ -191,9 +191,8 @@ func (m *Member) collect(ctx context.Context, id string, began time.Time) (map[u
 	for ; ctx.Err() == nil; retry.Sleep(ctx, openPollInterval) {
 		var processes []roster.Process
 		var err error
-		mayEnd := time.Since(began) >= minCallTime
-		if mayEnd {
-			if processes, err = m.board.processes(ctx, m.Subscription, began); err != nil {
+		if time.Since(began) >= minCallTime { // a late listing also shows the processes that were just starting
+			if processes, err = m.board.processes(ctx, m.Subscription, began.Add(pollInterval)); err != nil {
 				continue
 			}
 		}
@@ -209,7 +208,9 @@ func (m *Member) collect(ctx context.Context, id string, began time.Time) (map[u
 				held[seq] = true
 			}
 		}
-		if _, own := c.Answers[m.id]; own && mayEnd && !slices.ContainsFunc(processes, func(p roster.Process) bool { return !answered[p.Instance] }) {
+		// A roster that lacks this process was lost or is outdated, and may lack others too.
+		listed := slices.ContainsFunc(processes, func(p roster.Process) bool { return p.Instance == m.board.bus.Instance })
+		if _, own := c.Answers[m.id]; own && listed && !slices.ContainsFunc(processes, func(p roster.Process) bool { return !answered[p.Instance] }) {
 			return held, nil
 		}
 	}
@@ -218,14 +219,10 @@ func (m *Member) collect(ctx context.Context, id string, began time.Time) (map[u
 
 var errEnoughChunks = errors.New("too many sequences")
 
+// nakUnheld naks the messages that no process holds. The latest come first, because a lost delivery is most likely
+// among them. The earlier ones follow as far as the call's time allows.
 func (m *Member) nakUnheld(ctx context.Context, durable *jetstream.ConsumerInfo, held map[uint64]bool) error {
-	chunks := recentSequences/chunkSize + maxEarlierChunks
-	naks := Naks{Bus: m.board.bus, Durable: durable, Body: fmt.Appendf(nil, `-NAK {"delay":%d}`, Delay.Nanoseconds())}
-	naks.Choose = func(first, last uint64) (sequences []uint64, err error) {
-		if deadline, _ := ctx.Deadline(); chunks == 0 || chunks < maxEarlierChunks && time.Until(deadline) < requestTimeout {
-			return nil, errEnoughChunks
-		}
-		chunks--
+	unheld := func(first, last uint64) (sequences []uint64, err error) {
 		for seq := first; seq <= last; seq++ {
 			if !held[seq] {
 				sequences = append(sequences, seq)
@@ -233,9 +230,32 @@ func (m *Member) nakUnheld(ctx context.Context, durable *jetstream.ConsumerInfo,
 		}
 		return sequences, nil
 	}
+	naks := Naks{Bus: m.board.bus, Durable: durable, Body: fmt.Appendf(nil, `-NAK {"delay":%d}`, Delay.Nanoseconds()), Choose: unheld}
 	first, last := durable.AckFloor.Stream+1, durable.Delivered.Stream
-	recent := max(first, last+1-min(last, recentSequences))
-	err := naks.Send(ctx, recent, last)
+	startOfLatest := func(n uint64) uint64 { return max(first, last+1-min(last, n)) }
+	latest, recent := startOfLatest(chunkSize), startOfLatest(recentSequences)
+	if err := naks.Send(ctx, latest, last); err != nil || latest == first {
+		return err
+	}
+
+	// The sweep ends early, so that its last naks are confirmed and the call can be closed.
+	deadline, _ := ctx.Deadline()
+	sweeping, cancel := context.WithDeadline(ctx, deadline.Add(-requestTimeout))
+	defer cancel()
+	select {
+	case m.board.sweeps <- struct{}{}:
+		defer func() { <-m.board.sweeps }()
+	case <-sweeping.Done():
+		return nil
+	}
+	chunks := recentSequences/chunkSize + maxEarlierChunks
+	naks.Choose = func(first, last uint64) ([]uint64, error) {
+		if chunks--; chunks < 0 || sweeping.Err() != nil {
+			return nil, errEnoughChunks
+		}
+		return unheld(first, last)
+	}
+	err := naks.Send(ctx, recent, latest-1)
 	if err == nil && durable.NumAckPending-len(held) <= maxUnheld {
 		err = naks.Send(ctx, first, recent-1)
 	}

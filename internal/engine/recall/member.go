@@ -32,6 +32,7 @@ type Member struct {
 	id    string
 
 	replicated    atomic.Bool
+	incarnation   atomic.Uint64
 	interruptions atomic.Uint64
 	withheld      atomic.Pointer[withholding] // nil unless a call is open
 	interrupted   chan struct{}
@@ -89,6 +90,7 @@ func (m *Member) Join(ctx context.Context, durable *jetstream.ConsumerInfo) {
 	again := m.created.Equal(durable.Created)
 	if m.created, m.leadership = durable.Created, natsconn.Leadership(durable.Cluster); !again {
 		m.acks = recentAcks{}
+		m.incarnation.Add(1)
 	}
 	m.mu.Unlock()
 	if again {

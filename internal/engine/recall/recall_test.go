@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine/recall"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/internal/testkit/leaktest"
@@ -22,6 +25,7 @@ import (
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
+	"jetmesh/mesh/event"
 	"jetmesh/outbox"
 )
 
@@ -46,7 +50,10 @@ type env struct {
 	written int
 }
 
-const events = "MESH_EVENTS"
+const (
+	events       = "MESH_EVENTS"
+	drainTimeout = 30 * time.Second // the default
+)
 
 func TestOnACluster(t *testing.T) {
 	cluster := natstest.Cluster(t)
@@ -66,6 +73,10 @@ func TestOnACluster(t *testing.T) {
 		"ordered":  lastDeliveryOfAnOrderedSubscriptionReturns,
 		"acks":     lostAckIsRepeated,
 		"silent":   nothingIsRecalledWhileAProcessIsSilent,
+		"unlisted": nothingIsRecalledByAnUnlistedProcess,
+		"stopping": stoppingProcessIsListedUntilItsLastAck,
+		"former":   ackForAFormerDurableIsNotRepeated,
+		"wide":     lostDeliveryReturnsFromFarBehind,
 		"withheld": openCallWithholdsItsMessages,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -124,14 +135,71 @@ func nothingIsRecalledWhileAProcessIsSilent(e *env) {
 	silent := roster.Process{Instance: "silent", SeenAt: time.Now().Add(time.Hour), CanRecall: true, Subscriptions: []roster.SubscriptionInfo{{Name: e.name}}}
 	meshtest.Await(e.t, "the process to be listed", func() bool { return e.floors.Set(e.Context(), roster.KeyPrefix+"silent", silent) == nil })
 	held := e.lose()
-	var c struct{ Closed, Recalled bool }
-	e.changeLeaderUntil("a call to be closed", func() bool {
-		_, _, err := e.floors.Load(e.Context(), kv.RecallKey(e.name), &c)
-		return err == nil && c.Closed
-	})
-	if got := e.startsOf(held); c.Recalled || got > 0 {
-		e.t.Errorf("recalled: %t, and the silent process's event started %d times here; want neither", c.Recalled, got)
+	if recalled := e.call(); recalled || e.startsOf(held) > 0 {
+		e.t.Errorf("recalled: %t, and the silent process's event started %d times here; want neither", recalled, e.startsOf(held))
 	}
+}
+
+func nothingIsRecalledByAnUnlistedProcess(e *env) {
+	p := e.process()
+	meshtest.Await(e.t, "the process's record to be lost", func() bool {
+		return e.floors.Delete(e.Context(), roster.KeyPrefix+event.KeyToken(p.mesh.Instance())) == nil
+	})
+	e.lose()
+	recalled := e.call()
+	if listed, err := e.listed(p); recalled && err == nil && !listed { // on a slow machine it has listed itself again
+		e.t.Error("the call recalled messages although the roster was incomplete, want none recalled")
+	}
+}
+
+func stoppingProcessIsListedUntilItsLastAck(e *env) {
+	p := e.process()
+	p.refusing.Store(true)
+	defer p.refusing.Store(false)
+	e.awaitStart(e.write("a"))
+	meshtest.Await(e.t, "the outcome to be refused", func() bool { return p.refused.Load() > 0 })
+	stopped, refused := time.Now(), p.refused.Load()
+	go p.stop()
+	gaveUp := func() bool { return time.Since(stopped) > drainTimeout }
+	meshtest.Await(e.t, "the stopping process to repeat the outcome", func() bool { return p.refused.Load() > refused+3 || gaveUp() })
+	if listed, err := e.listed(p); err == nil && !listed && !gaveUp() {
+		e.t.Error("the process is not listed while its event is unacked, want it listed")
+	}
+}
+
+func ackForAFormerDurableIsNotRepeated(e *env) {
+	p := e.process()
+	e.lose()
+	p.stop()
+	engine := p.mesh.Engine(sibling.Only)
+	m := recall.NewBoard(engine.Bus, engine.Registry).Member(recall.Config{Subscription: e.name, Durable: "own_" + e.name, AckWait: time.Hour})
+	durable := e.awaitDurable()
+	former := *durable
+	former.Created = former.Created.Add(-time.Minute)
+	m.Join(e.Context(), &former)
+	incarnation := m.Incarnation()
+	m.Join(e.Context(), durable)
+	m.Acked(incarnation, durable.Delivered.Stream)
+	meshtest.Await(e.t, "the acks to be repeated", func() bool { return m.RepeatAcks(e.Context()) == nil })
+	if got := e.awaitDurable().NumAckPending; got < durable.NumAckPending {
+		e.t.Errorf("got %d unacked messages, want %d as before", got, durable.NumAckPending)
+	}
+}
+
+func lostDeliveryReturnsFromFarBehind(e *env) {
+	e.process()
+	lost := e.lose()
+	before := e.awaitDurable().Delivered.Stream
+	meshtest.Await(e.t, "other messages to follow", func() bool {
+		subject := "mesh.events.nobody.filler"
+		for range 1100 {
+			_ = e.NC.Publish(subject, nil)
+		}
+		ack, err := e.js.Publish(e.Context(), subject, nil)
+		return err == nil && ack.Sequence > before+1100
+	})
+	e.awaitStart(e.write("later"))
+	e.changeLeaderUntil("the lost event to start", func() bool { return e.startsOf(lost) > 0 })
 }
 
 func openCallWithholdsItsMessages(e *env) {
@@ -158,11 +226,15 @@ func openCallWithholdsItsMessages(e *env) {
 	e.awaitStart(id)
 }
 
-// A process runs the subscription on its own connection, which can drop acks.
+// A process runs the subscription on its own connection, which can drop acks and outcomes.
 type process struct {
 	began             time.Time
 	slow              atomic.Int64 // slow events started
 	dropping, dropped atomic.Bool
+	refusing          atomic.Bool // outcomes reach no stream
+	refused           atomic.Int64
+	mesh              *mesh.Mesh
+	stop              func()
 }
 
 func (p *process) Dial(network, address string) (net.Conn, error) {
@@ -178,11 +250,15 @@ type lossyConn struct {
 	p *process
 }
 
-// Write turns acks into heartbeats.
+// Write turns acks into heartbeats, and misdirects outcomes.
 func (c *lossyConn) Write(b []byte) (int, error) {
 	if c.p.dropping.Load() && bytes.Contains(b, []byte("\n+ACK\r")) {
 		b = bytes.ReplaceAll(b, []byte("\n+ACK\r"), []byte("\n+WPI\r"))
 		c.p.dropped.Store(true)
+	}
+	if c.p.refusing.Load() && bytes.Contains(b, []byte("PUB mesh.outcomes.")) {
+		b = bytes.ReplaceAll(b, []byte("PUB mesh.outcomes."), []byte("PUB mesh.nowhere_."))
+		c.p.refused.Add(1)
 	}
 	return c.Conn.Write(b)
 }
@@ -208,16 +284,11 @@ func (e *env) process() *process {
 	sub.AckWait, sub.Timeout, sub.Ordered, sub.Concurrency = time.Hour, 10*time.Minute, e.ordered, 256
 	handling := *e.Env
 	handling.NC = nc
-	m, stop := handling.Handle(sub)
-	e.t.Cleanup(stop)
+	p.mesh, p.stop = handling.Handle(sub)
+	e.t.Cleanup(p.stop)
 	meshtest.Await(e.t, "the process to be listed", func() bool {
-		list, _ := roster.List(e.Context(), e.floors, time.Now())
-		for _, listed := range list {
-			if listed.Instance == m.Instance() {
-				return true
-			}
-		}
-		return false
+		listed, _ := e.listed(p)
+		return listed
 	})
 	e.awaitStart(e.write("first"))
 	meshtest.Await(e.t, "the first event to be acked", func() bool {
@@ -225,6 +296,34 @@ func (e *env) process() *process {
 		return info != nil && info.NumAckPending == 0
 	})
 	return p
+}
+
+func (e *env) listed(p *process) (bool, error) {
+	list, err := roster.List(e.Context(), e.floors, time.Now())
+	return slices.ContainsFunc(list, func(listed roster.Process) bool { return listed.Instance == p.mesh.Instance() }), err
+}
+
+// call has a call made for all deliveries so far, and reports whether it recalled messages.
+func (e *env) call() (recalled bool) {
+	delivered := e.awaitDurable().Delivered.Stream
+	e.changeLeaderUntil("a call to be closed", func() bool {
+		var c struct {
+			Closed, Recalled bool
+			UpTo             uint64
+		}
+		_, _, err := e.floors.Load(e.Context(), kv.RecallKey(e.name), &c)
+		recalled = c.Recalled
+		return err == nil && c.Closed && c.UpTo >= delivered
+	})
+	return recalled
+}
+
+func (e *env) awaitDurable() (info *jetstream.ConsumerInfo) {
+	meshtest.Await(e.t, "the durable to answer", func() bool {
+		info = e.durable()
+		return info != nil
+	})
+	return info
 }
 
 func (e *env) write(aggregate string) (id string) {
