@@ -148,6 +148,60 @@ func TestPurgePassesByOldFailedRowsOnce(t *testing.T) {
 	}
 }
 
+// With a short retention, a row that was not due when a pass went by must not stay until the next day.
+func TestPurgeReturnsToARowThatWasSettledLate(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	aged(t, env, "late", outbox.StatusDispatching, time.Hour, -1, 1)
+	aged(t, env, "prompt", outbox.StatusDispatched, time.Hour, time.Hour, 1)
+	p := purger(t, env, time.Second, week)
+	if gone, _ := rows(t, p); gone != 1 {
+		t.Fatalf("%d rows purged, want 1", gone)
+	}
+	exec(t, env, `update mesh.outbox set status = 'dispatched', tracked_status = null, settled_at = now() - interval '1 minute'`)
+	meshtest.Await(t, "the late row to be purged", func() bool {
+		gone, _ := rows(t, p)
+		return gone == 1
+	})
+}
+
+// beforeDeletingNotes does something after the purger has chosen notes, and before it deletes them.
+type beforeDeletingNotes struct{ between }
+
+func (b beforeDeletingNotes) TraceBatchStart(ctx context.Context, _ *pgx.Conn, data pgx.TraceBatchStartData) context.Context {
+	for _, q := range data.Batch.QueuedQueries {
+		if strings.Contains(q.SQL, `delete from "mesh".inbox`) {
+			b.do()
+		}
+	}
+	return ctx
+}
+func (beforeDeletingNotes) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData) {}
+func (beforeDeletingNotes) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData)     {}
+
+func TestPurgeSparesNotesThatTookThePlaceOfOldOnes(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeCacheStatement, pgx.QueryExecModeSimpleProtocol} {
+		env := meshtest.New(t)
+		const insert = `insert into mesh.inbox select s, 'orders', 'order.created', k, e, now() - days * interval '1 day' from (values %s) v (s, k, e, days)`
+		exec(t, env, fmt.Sprintf(insert, `('s', 'a', 'e', 40), ('s', 'b', 'e', 40), ('s', 'c', 'e', 40), ('s', 'd', 'e', 40)`))
+		replace := sync.OnceFunc(func() {
+			exec(t, env, `truncate mesh.inbox`)
+			exec(t, env, fmt.Sprintf(insert, `('s', 'young', 'e', 0), ('s', 'event', 'other', 40), ('other', 'subscription', 'e', 40), ('s', 'd', 'e', 40)`))
+		})
+		env.Pool = pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) {
+			c.Tracer, c.DefaultQueryExecMode = beforeDeletingNotes{between{replace}}, mode
+		})
+		if err := purger(t, env, week, 4*week).Ledger(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		const want = "event subscription young"
+		if got := scan[string](t, env, `select coalesce(string_agg(key, ' ' order by key), '') from mesh.inbox`); got != want {
+			t.Errorf("%v: notes %q are left, want %q", mode, got, want)
+		}
+	}
+}
+
 func TestPurgeLeavesOutWhatSomebodyHolds(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
 )
@@ -15,11 +16,16 @@ import (
 const (
 	purgeBatch = 1000 // rows scanned per statement
 
-	// fullScanInterval is the time between purge passes that start at the first row. They find rows that were settled
-	// long after they were written. Other passes resume where the last one ended.
+	// fullScanInterval is the longest time between passes that start at the first row. They find the rows that were not
+	// due yet when a pass went by, because they were settled late. Other passes resume where the last one ended.
 	fullScanInterval = 24 * time.Hour
+
+	// With a short retention, full scans and passes over the records come sooner, but no sooner than this for each row
+	// or record that they read in vain. Reading one takes about a hundredth of it.
+	pausePerKept = time.Millisecond
 )
 
+// A short retention shortens these intervals; see [store.PurgeInterval].
 var (
 	purgeInterval       = time.Minute // time between purges of outbox rows
 	recordPurgeInterval = time.Hour   // time between purges of records, dead letters and the inbox; each reads all records
@@ -40,16 +46,18 @@ type purger struct {
 
 	cursor     int64     // the seq after which the next pass resumes
 	fullScanAt time.Time // when cursor was last reset to 0
+	keptRows   int       // the old rows that passes have left since then
 
 	recordsPurgedAt time.Time // when the last pass over records ended
+	keptRecords     int       // the records, dead letters and kept inbox notes that it read
 }
 
 // purgeLoop purges until ctx ends. Its statements are small and skip locked rows, and it pauses after each for as long
 // as the statement took.
 func (p *purger) purgeLoop(ctx context.Context) error {
-	for range retry.NowAndEvery(ctx, purgeInterval) {
+	for range retry.NowAndEvery(ctx, store.PurgeInterval(p.cfg.Retention, purgeInterval)) {
 		err := p.purgeRows(ctx)
-		if err == nil && time.Since(p.recordsPurgedAt) >= min(recordPurgeInterval, nearlyFullInterval) {
+		if err == nil && time.Since(p.recordsPurgedAt) >= min(p.recordInterval(), nearlyFullInterval) {
 			err = p.purgeRecordsAndInbox(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
@@ -59,11 +67,23 @@ func (p *purger) purgeLoop(ctx context.Context) error {
 	return nil
 }
 
+// rereadInterval returns the time between passes that must read again what earlier passes have kept.
+func rereadInterval(retention time.Duration, kept int, longest time.Duration) time.Duration {
+	return min(max(store.PurgeInterval(retention, longest), time.Duration(kept)*pausePerKept), longest)
+}
+
+func (p *purger) recordInterval() time.Duration {
+	return rereadInterval(p.cfg.InboxRetention, p.keptRecords, recordPurgeInterval)
+}
+
 // purgeRows scans in seq order, because no index covers settled_at. It stops before the first row created within the
 // retention. Later rows are younger still, unless their transaction ran for that long; a full scan finds those.
+//
+// It locks and deletes by ctid, which saves two searches of the index for each row. A row that is updated meanwhile has
+// another ctid, and stays.
 const purgeRows = `
 with looked as materialized (
-	select seq, status in ('dispatched', 'skipped') and settled_at < now() - $3::float8 * interval '1 s' and ` + noOpenCommand + ` as due,
+	select ctid, seq, status in ('dispatched', 'skipped') and settled_at < now() - $3::float8 * interval '1 s' and ` + noOpenCommand + ` as due,
 		created_at between now() - $3::float8 * interval '1 s' and now() as young
 	from {{schema}}.outbox where seq > $1 order by seq limit $2::int
 ),
@@ -71,34 +91,34 @@ place as (
 	select coalesce(min(seq) filter (where young) - 1, max(seq), $1) as seq, count(*) = $2::int and not bool_or(young) as more, count(*) as looked from looked
 ),
 held as materialized (
-	select o.seq from {{schema}}.outbox o
-	where o.seq = any(array(select l.seq from looked l, place where l.due and l.seq <= place.seq))
+	select o.ctid from {{schema}}.outbox o
+	where o.ctid = any(array(select l.ctid from looked l, place where l.due and l.seq <= place.seq))
 		and o.status in ('dispatched', 'skipped') and o.settled_at < now() - $3::float8 * interval '1 s' and ` + noOpenCommand + `
 		and not (o.consumer = any($4::text[]) and ` + store.AwaitsOwner + `)
 	for update skip locked
 ),
 gone as (
-	delete from {{schema}}.outbox o where o.seq = any(array(select seq from held)) returning o.id
+	delete from {{schema}}.outbox o where o.ctid = any(array(select ctid from held)) returning o.id
 ),
 attempts as (
 	delete from {{schema}}.outbox_attempt a where a.event_id = any(array(select id from gone))
 )
-select place.seq, place.more, place.looked, (select count(*) from gone) from place`
+select place.seq, place.more, place.looked, (select count(*) from looked where seq <= place.seq), (select count(*) from gone) from place`
 
 // purgeRows deletes settled rows that are past the retention, with their attempts.
 func (p *purger) purgeRows(ctx context.Context) error {
-	if time.Since(p.fullScanAt) >= fullScanInterval {
-		p.cursor, p.fullScanAt = 0, time.Now()
+	if time.Since(p.fullScanAt) >= rereadInterval(p.cfg.Retention, p.keptRows, fullScanInterval) {
+		p.cursor, p.fullScanAt, p.keptRows = 0, time.Now(), 0
 	}
 	for {
 		began := time.Now()
-		var place, looked, gone int64
+		var place, looked, passed, gone int64
 		var more bool
-		err := p.queryAsyncCommit(ctx, purgeRows, []any{p.cursor, purgeBatch, p.cfg.Retention.Seconds(), p.handingOver()}, &place, &more, &looked, &gone)
+		err := p.queryAsyncCommit(ctx, purgeRows, []any{p.cursor, purgeBatch, p.cfg.Retention.Seconds(), p.handingOver()}, &place, &more, &looked, &passed, &gone)
 		if err != nil {
 			return fmt.Errorf("purge rows: %w", err)
 		}
-		p.cursor = place
+		p.cursor, p.keptRows = place, p.keptRows+int(passed-gone)
 		p.stats.purged.Add(gone)
 		p.stats.purgeScanned.Add(looked)
 		if !more {
@@ -116,7 +136,7 @@ func (p *purger) queryAsyncCommit(ctx context.Context, statement string, args []
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	batch := p.lease.fenced(time.Second)
-	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
+	batch.Queue(forceIndexScans + `, set_config('synchronous_commit', 'off', true)`)
 	batch.Queue(p.cfg.Schema.SQL(statement), args...).QueryRow(func(row pgx.Row) error { return row.Scan(dest...) })
 	return p.lease.commit(ctx, batch)
 }
@@ -140,8 +160,37 @@ func (p *purger) retainedEvents(ctx context.Context, ids []string, kept time.Dur
 }
 
 const selectOldInboxRows = `
-select subscription, consumer, event_type, key, event_id, handled_at from {{schema}}.inbox
+select ctid::text, subscription, event_id, handled_at from {{schema}}.inbox
 where handled_at >= $1 and handled_at < now() - $2::float8 * interval '1 s' order by handled_at limit $3::int`
+
+type oldNote struct {
+	Place, Subscription, EventID string
+	HandledAt                    time.Time
+}
+
+func (p *purger) oldNotes(ctx context.Context, from time.Time) (list []oldNote, err error) {
+	batch := readcommitted.NewBatch()
+	batch.Queue(forceIndexScans)
+	batch.Queue(p.cfg.Schema.SQL(selectOldInboxRows), from, p.cfg.InboxRetention.Seconds(), purgeBatch).Query(func(rows pgx.Rows) (err error) {
+		list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[oldNote])
+		return err
+	})
+	err = p.db.Send(ctx, batch)
+	return list, err
+}
+
+// deleteOldInboxRows finds notes by ctid, because the primary key would cost a random page of a large index for each.
+// Another note may have taken a ctid meanwhile, so it compares all that the decision rests on. The case expression
+// leaves the planner no other way to join.
+const deleteOldInboxRows = `
+with gone as (
+	delete from {{schema}}.inbox i
+	using unnest($1::text[]::tid[], $2::text[], $3::text[]) as u (place, subscription, event_id)
+	where i.ctid = u.place and case when i.event_id = u.event_id
+		then i.subscription = u.subscription and i.handled_at < now() - $4::float8 * interval '1 s' end
+	returning 1
+)
+select count(*) from gone`
 
 // purgeInbox deletes old inbox notes. It keeps the notes of events that are unsettled here or have an open failure
 // record, because those events may be delivered again at any time.
@@ -149,11 +198,7 @@ func (p *purger) purgeInbox(ctx context.Context, open map[string]bool) error {
 	from := time.Unix(0, 0)
 	for {
 		began := time.Now()
-		type old struct {
-			Subscription, Consumer, EventType, Key, EventID string
-			HandledAt                                       time.Time
-		}
-		list, err := store.QueryAll(ctx, p.db, pgx.RowToStructByPos[old], p.cfg.Schema.SQL(selectOldInboxRows), from, p.cfg.InboxRetention.Seconds(), purgeBatch)
+		list, err := p.oldNotes(ctx, from)
 		if err != nil {
 			return fmt.Errorf("read old inbox notes: %w", err)
 		}
@@ -165,17 +210,18 @@ func (p *purger) purgeInbox(ctx context.Context, open map[string]bool) error {
 		if err != nil {
 			return err
 		}
-		var subscriptions, consumers, types, keys []string
+		var places, subscriptions, events []string
 		for _, n := range list {
 			if mine[n.EventID] || open[recordKey(n.Subscription, n.EventID)] {
 				continue
 			}
-			subscriptions, consumers = append(subscriptions, n.Subscription), append(consumers, n.Consumer)
-			types, keys = append(types, n.EventType), append(keys, n.Key)
+			places, subscriptions, events = append(places, n.Place), append(subscriptions, n.Subscription), append(events, n.EventID)
 		}
+		p.keptRecords += len(list) - len(places)
 		var gone int64
-		if len(keys) > 0 {
-			if err := p.queryAsyncCommit(ctx, store.DeleteInboxNotes, []any{subscriptions, consumers, types, keys}, &gone); err != nil {
+		if len(places) > 0 {
+			args := []any{places, subscriptions, events, p.cfg.InboxRetention.Seconds()}
+			if err := p.queryAsyncCommit(ctx, deleteOldInboxRows, args, &gone); err != nil {
 				return fmt.Errorf("purge notes: %w", err)
 			}
 		}

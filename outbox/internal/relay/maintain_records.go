@@ -47,16 +47,18 @@ func (p *purger) recordRetention(ctx context.Context) (time.Duration, error) {
 
 // purgeRecordsAndInbox purges the failure records, dead letters and inbox notes of this outbox's events; other outboxes
 // purge their own. Records carry other machines' timestamps, but clock skew is small next to a retention. Unless the
-// bucket is nearly full, it runs at most once per recordPurgeInterval.
+// bucket is nearly full, it runs at most once per recordInterval.
 func (p *purger) purgeRecordsAndInbox(ctx context.Context) error {
 	kept, err := p.recordRetention(ctx)
-	if err != nil || kept == p.cfg.Retention && time.Since(p.recordsPurgedAt) < recordPurgeInterval {
+	if err != nil || kept == p.cfg.Retention && time.Since(p.recordsPurgedAt) < p.recordInterval() {
 		return err
 	}
 	now := p.m.Now()
 	open := map[string]bool{}
 	var closed []closedRecord
+	p.keptRecords = 0
 	err = p.m.Engine(sibling.Only).Ledger.EachRecord(ctx, func(r *mesh.Record, revision uint64) {
+		p.keptRecords++
 		switch {
 		case !r.Closed():
 			if len(open) <= maxOpenRecords {
@@ -135,6 +137,7 @@ func (p *purger) purgeDeadLetters(ctx context.Context, cutoff time.Time, open ma
 		if err != nil {
 			return err
 		}
+		p.keptRecords += len(letters)
 		var ids []string
 		for _, d := range letters {
 			ids = append(ids, d.ID)

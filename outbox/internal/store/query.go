@@ -46,3 +46,9 @@ func SQLState(err error) string {
 func Throttle(ctx context.Context, took time.Duration) error {
 	return retry.Sleep(ctx, min(max(took, 5*time.Millisecond), 5*time.Second))
 }
+
+// PurgeInterval returns the time between purges of data with a retention: at most longest, and short enough that the
+// data awaiting its purge adds no more than a seventh to a table.
+func PurgeInterval(retention, longest time.Duration) time.Duration {
+	return min(max(retention/7, time.Second), longest)
+}
