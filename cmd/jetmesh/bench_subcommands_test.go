@@ -41,6 +41,14 @@ var benchSubcommands = map[string]benchSubcommand{
 			"nats_sync_interval": "2m0s"},
 		long: "--rate 50", begun: "part 0 of",
 	},
+	"purge": {
+		slow:  true,
+		args:  "--minutes 0.02 --interval 1s --events 1000",
+		costs: []string{"rows", "inbox", "log"},
+		free:  []string{"phases", "samples"},
+		want:  map[string]any{"held": false, "retention_seconds": 60.0, "nats_sync_interval": "2m0s"},
+		long:  "--rate 50 --interval 1s", begun: "after 1 s",
+	},
 	"aged": {
 		slow:    true,
 		args:    "--settled 3000 --waiting 500 --events 1000 --rounds 2",

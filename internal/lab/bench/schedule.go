@@ -97,6 +97,10 @@ func (b *bench) writeTogether(ctx context.Context, w *stopwatch, from, n int) er
 		events[i] = b.event("scheduled", from+i)
 	}
 	err := pgx.BeginFunc(ctx, b.service.pool, func(tx pgx.Tx) error {
+		if b.publishes {
+			_, err := b.Schema.PublishEvents(ctx, tx, events...)
+			return err
+		}
 		_, err := b.Schema.WriteMany(ctx, tx, events)
 		return err
 	})

@@ -6,7 +6,6 @@ import (
 	"os"
 	"runtime"
 	"syscall"
-	"time"
 )
 
 // runningPeakRSS returns 0: these systems report the peak only after the process has exited.

@@ -19,7 +19,7 @@ import (
 
 // Commands returns `jetmesh bench` and the hidden commands that it runs as child processes.
 func Commands(s *settings.Settings) []*cobra.Command {
-	return []*cobra.Command{newBench(s), newNATSServer(), newBareRelay(), newSizeHost()}
+	return []*cobra.Command{newBench(s), newNATSServer(), newBareRelay(), newSizeHost(), newPurgingRelay(s)}
 }
 
 func newBench(s *settings.Settings) *cobra.Command {
@@ -55,6 +55,7 @@ Choose with --phases. The figures of other phases are 0 or absent.
 	f.durationFlag(cmd, &f.silence, "silence", time.Minute, 0, 10*time.Minute, "idle time before one more event is measured; 0 skips this")
 	f.checkCombination = func() error { return f.checkStream(max(f.events, f.rate*(f.seconds+2))) }
 	cmd.AddCommand(newBenchSteady(s), newBenchAged(s), newBenchWriters(s), newBenchAlways(s), newBenchMemory(s), newBenchBare(s), newBenchAdmin(s), newBenchSaga(s), newBenchWebhook(s), newBenchSize(s), newBenchTopics(s), newBenchFlows(s))
+	cmd.AddCommand(newBenchPurge(s))
 	return cmd
 }
 
