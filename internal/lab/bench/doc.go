@@ -56,6 +56,8 @@
 //   - [RunSteady]: throughput, latency and backlog in each interval of an open-loop load, and the
 //     disk space of an event. An interval's latencies are those of the events due in it. Its
 //     settled events and final backlog are computed from the rows' timestamps.
+//   - [RunPurge]: whether a fixed rate holds while rows, inbox notes and the log are purged. Its
+//     backlog includes the events that late writers have yet to commit.
 //   - [RunAged]: end_to_end_per_s beside many settled or waiting rows, and in a new outbox.
 //   - [RunWriters]: the throughput that writers of single events lose by waking the relay.
 //   - [RunAlways]: a backlog on a NATS server that flushes before it acks, compared with a bare
