@@ -37,6 +37,7 @@ type Config struct {
 	Phases        []string      // phases that Run or RunTopics measures; default for Run: DefaultPhases
 	Concurrency   int           // handlers that run at once; default DefaultConcurrency
 	SharedBuffers int           // shared_buffers of the private Postgres in MiB; default: Postgres's own
+	Fillfactor    int           // fillfactor of table outbox in percent; default: that of the migrations
 	RoundTrip     time.Duration // latency added between the servers and their clients; default: none
 	Profiles      string        // folder for CPU profiles; default: no profiles
 	Progress      io.Writer     // receives a line for each step and each result

@@ -148,7 +148,13 @@ func (b *bench) resetOutbox(ctx context.Context) error {
 		return fmt.Errorf("drop schema: %w", err)
 	}
 	b.firstRow = 0
-	return b.Schema.Migrate(ctx, conn.Conn())
+	if err := b.Schema.Migrate(ctx, conn.Conn()); err != nil || b.Fillfactor == 0 {
+		return err
+	}
+	if _, err := conn.Exec(ctx, fmt.Sprintf("alter table %s set (fillfactor = %d)", b.table("outbox"), b.Fillfactor)); err != nil {
+		return fmt.Errorf("set the outbox's fillfactor: %w", err)
+	}
+	return nil
 }
 
 // vacuumAndCheckpoint does Postgres's pending background work now, so that it does not disturb the next measurement.

@@ -124,6 +124,27 @@ func TestScheduleWritesEveryEventOnce(t *testing.T) {
 	}
 }
 
+func TestHigherFillfactorStoresEventsInLessSpace(t *testing.T) {
+	t.Parallel()
+	b := onPostgres(t)
+	tableBytes := func(fillfactor int) int64 {
+		t.Helper()
+		b.Fillfactor = fillfactor
+		if err := b.resetOutbox(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		b.mustExec(t, b.schemaSQL(oldRows), 1, 2000, 2000, consumer, absentConsumers)
+		size, err := b.size(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return size.table
+	}
+	if migrated, dense := tableBytes(0), tableBytes(90); dense > migrated*2/3 {
+		t.Errorf("got %d bytes with a fillfactor of 90, want at most two thirds of the default's %d", dense, migrated)
+	}
+}
+
 func TestStorageIsThatOfTheOutbox(t *testing.T) {
 	t.Parallel()
 	b := onPostgres(t)

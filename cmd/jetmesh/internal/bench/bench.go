@@ -253,7 +253,7 @@ func benchCommand[R any](s *settings.Settings, f *benchFlags, run func(context.C
 				Events: f.events, Payload: f.payload, Rate: f.rate, Duration: f.duration(), Interval: f.interval, Silence: f.silence,
 				Connections: f.connections, Rounds: f.rounds, Stored: f.storedEvents, Failures: f.failures, Commands: f.commands, Requests: f.requests,
 				Subscriptions: f.subscriptions, Ordered: f.orderedSubscriptions, Processes: f.processes, Databases: f.databases,
-				Waiting: f.waitingRows, Phases: f.phases, Concurrency: f.concurrency, SharedBuffers: f.sharedBuffers,
+				Waiting: f.waitingRows, Phases: f.phases, Concurrency: f.concurrency, SharedBuffers: f.sharedBuffers, Fillfactor: f.fillfactor,
 				RoundTrip: f.roundTrip, Profiles: f.profileDir, Progress: cmd.ErrOrStderr(), Logger: s.Logger(cmd.ErrOrStderr()),
 			})
 			if err != nil {
@@ -268,6 +268,7 @@ func benchCommand[R any](s *settings.Settings, f *benchFlags, run func(context.C
 	cmd.Flags().StringVarP(&f.output, "output", "o", "table", "table or json")
 	f.intFlag(cmd, &f.payload, "payload", 300, 2, 1_000_000, "bytes of each event, without headers")
 	f.intFlag(cmd, &f.sharedBuffers, "shared-buffers", 0, 0, 1<<20, "MiB of shared_buffers for the private Postgres; 0: its default")
+	f.intFlag(cmd, &f.fillfactor, "fillfactor", 0, 0, 100, "percent of an outbox page that new rows fill; 0: as migrated")
 	f.durationFlag(cmd, &f.roundTrip, "round-trip", 0, 0, 200*time.Millisecond, "delay that a proxy adds to each round trip to Postgres and NATS")
 	cmd.Flags().StringVar(&f.profileDir, "profiles", "", "folder for CPU profiles of the relay and the handlers in each phase")
 	settings.CommandLineOnly(cmd, "profiles")

@@ -23,7 +23,7 @@ type benchFlags struct {
 	orderedSubscriptions             int
 	databases                        int
 	waitingRows, concurrency         int
-	sharedBuffers                    int
+	sharedBuffers, fillfactor        int
 	phases                           []string
 	minutes                          float64
 	interval, silence, roundTrip     time.Duration
@@ -72,6 +72,9 @@ func (f *benchFlags) check() error {
 	var errs []error
 	if f.output != "table" && f.output != "json" {
 		errs = append(errs, fmt.Errorf("--output must be table or json, not %q", f.output))
+	}
+	if f.fillfactor > 0 && f.fillfactor < 10 { // Postgres's minimum
+		errs = append(errs, fmt.Errorf("--fillfactor must be 0, or 10 to 100, not %d", f.fillfactor))
 	}
 	for _, check := range f.rangeChecks {
 		errs = append(errs, check())
