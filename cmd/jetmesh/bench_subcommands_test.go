@@ -35,7 +35,7 @@ var benchSubcommands = map[string]benchSubcommand{
 		args:  "--minutes 0.05 --interval 1s --rate 100 --rounds 1 --events 1000",
 		costs: []string{"steady", "fresh"},
 		figures: []string{"first_p50_ms", "last_p50_ms", "first_p99_ms", "last_p99_ms", "p99_ratio", "wal_bytes_per_event", "hot_share", "updates_per_event",
-			"table_bytes_per_event", "index_bytes_per_event", "index_bloat", "aged_of_fresh", "aged_per_s", "fresh_per_s", "max_rss_mb", "handler_concurrency", "connections"},
+			"bytes_per_event", "table_bytes_per_event", "index_bytes_per_event", "index_bloat", "aged_of_fresh", "aged_per_s", "fresh_per_s", "max_rss_mb", "handler_concurrency", "connections"},
 		free: []string{"late_ms", "decay", "first_per_s", "last_per_s", "first_backlog", "last_backlog", "dead_tuples", "autovacuums", "table_growth", "index_growth", "parts"},
 		want: map[string]any{"rate": 100.0, "full_load_per_s": 0.0, "events": 400.0, "events_per_transaction": 1.0, "seconds": 3.0, "part_seconds": 1.0,
 			"nats_sync_interval": "2m0s"},

@@ -165,6 +165,9 @@ func TestStorageIsThatOfTheOutbox(t *testing.T) {
 	if s.Updates != 2 || s.HOTShare <= 0 || s.HOTShare > 0.5 || s.TableBytes < 100 || s.IndexBytes < 100 || s.IndexBloat < 1 {
 		t.Errorf("got %+v; want 2 updates, a HOT share in (0, 0.5], table and index bytes >= 100, and bloat >= 1", s)
 	}
+	if want := s.TableBytes + s.IndexBytes; s.Bytes != want {
+		t.Errorf("got %g bytes at rest, want %g", s.Bytes, want)
+	}
 	if logged, err := b.walBytesSince(t.Context(), log); err != nil || logged < n*100 {
 		t.Errorf("%.0f bytes of log, %v", logged, err)
 	}

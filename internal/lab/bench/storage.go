@@ -11,6 +11,7 @@ import (
 // Storage holds the disk space that events take in Postgres. Settled rows are kept, so the outbox grows with each
 // event.
 type Storage struct {
+	Bytes       float64 `json:"bytes_per_event" about:"at rest: the outbox and its indexes, when all was settled"`
 	WALBytes    float64 `json:"wal_bytes_per_event" about:"of Postgres's log, images of pages included"`
 	HOTShare    float64 `json:"hot_share" about:"of the outbox's updates, those that touched no index"`
 	Updates     float64 `json:"updates_per_event" about:"of the outbox's rows"`
@@ -42,6 +43,7 @@ func (b *bench) storage(ctx context.Context, events int, s *Storage) error {
 		return err
 	}
 	s.TableBytes, s.IndexBytes = round(float64(before.table)/float64(events), 0), round(float64(before.indexes)/float64(events), 0)
+	s.Bytes = s.TableBytes + s.IndexBytes
 	b.logf("per event %.0f bytes of the table, %.0f of indexes, %.0f of the log", s.TableBytes, s.IndexBytes, s.WALBytes)
 	return nil
 }
