@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
 )
 
 const (
@@ -64,6 +65,9 @@ var (
 	errNotYet     = errors.New("another process has opened a call")
 )
 
+// denied reports whether NATS has refused a request, as it does if the user may ack only the messages that it received.
+func denied(err error) bool { return errors.As(err, new(*meshtype.PermissionError)) }
+
 // repair repeats the latest acks, and has the messages redelivered that no process holds.
 func (m *Member) repair(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, m.repairTime())
@@ -77,7 +81,7 @@ func (m *Member) repair(ctx context.Context) {
 		if lost != nil {
 			err = m.recall(ctx, lost)
 		}
-		if err == nil || errors.Is(err, errOlder) || errors.Is(err, jetstream.ErrConsumerNotFound) {
+		if err == nil || errors.Is(err, errOlder) || denied(err) || errors.Is(err, jetstream.ErrConsumerNotFound) {
 			break
 		}
 		if errors.Is(err, errUnanswered) {
@@ -173,9 +177,11 @@ func (m *Member) conduct(ctx context.Context, revision uint64, durable *jetstrea
 		held, err = m.collect(calling, c.ID, began)
 	}
 	if err == nil {
-		if err := m.nakUnheld(calling, durable, held); err != nil {
+		if err = m.nakUnheld(calling, durable, held); err != nil && !denied(err) {
 			return err // naks may still be in transit, so the call stays open until it expires
 		}
+	}
+	if err == nil {
 		m.board.bus.Log.Debug().Str("subscription", m.Subscription).Int("unacked", durable.NumAckPending).Int("held", len(held)).Msg("recalled the messages that no process holds")
 	}
 	closing, stop := context.WithTimeout(context.WithoutCancel(ctx), 2*requestTimeout)
@@ -278,8 +284,8 @@ func (m *Member) answer(ctx context.Context) {
 	interruptions := m.Interruptions()
 	// List the messages before the acks are repeated: an event whose ack was lost or is in transit must not run again.
 	a := answer{m.board.bus.Instance, m.held(c.UpTo)}
-	for m.RepeatAcks(ctx) != nil {
-		if retry.Sleep(ctx, retryDelay) != nil {
+	for err := m.RepeatAcks(ctx); err != nil; err = m.RepeatAcks(ctx) {
+		if denied(err) || retry.Sleep(ctx, retryDelay) != nil {
 			return
 		}
 	}
