@@ -82,7 +82,7 @@ func describeMetrics(t *testing.T) (all []metric) {
 var (
 	descParts  = regexp.MustCompile(`fqName: "(\w+)", help: ("(?:[^"\\]|\\.)*"),.* constLabels: \{(.*?)\}, variableLabels: \{(.*?)\}`)
 	labelValue = regexp.MustCompile(`="[^"]*"`)
-	histogram  = regexp.MustCompile(`_(duration|request|send|attempt)_seconds$`)
+	histogram  = regexp.MustCompile(`_(duration|request|send|attempt)_seconds$|_handler_batch_size$`)
 )
 
 // kind goes by the name, since a description does not tell the type.
