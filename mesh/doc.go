@@ -5,6 +5,7 @@
 //
 //   - [Connect] and [New], which make a [Mesh] with a [Config];
 //   - [On], [OnRaw] or [Tap], which make a [Subscription] of a handler that gets a [Delivery] of an [Event];
+//   - [OnBatch], for a handler that takes many events at once;
 //   - [Topic] and [Subscribe], for events that are published to any number of subscribers;
 //   - [Mesh.Handle] and [Mesh.Run], which run the subscriptions;
 //   - [Permanent], [RetryAfter] and [Postpone], by which a handler steers its retries;
