@@ -53,6 +53,17 @@ func (n Naks) Send(ctx context.Context, first, last uint64) error {
 	return nil
 }
 
+// NakLatest naks the unacked messages among a durable's latest thousand stream sequences, whoever holds them. It needs
+// no permission to read the stream.
+func NakLatest(ctx context.Context, b *bus.Bus, durable *jetstream.ConsumerInfo) error {
+	var sequences []uint64
+	last := durable.Delivered.Stream
+	for seq := max(durable.AckFloor.Stream, last-min(last, chunkSize)) + 1; seq <= last; seq++ {
+		sequences = append(sequences, seq)
+	}
+	return send(ctx, b, durable, sequences, []byte("-NAK"))
+}
+
 // nextMatch returns the first stream sequence at or after from that matches a filter. next caches the result for each
 // filter.
 func nextMatch(ctx context.Context, stream jetstream.Stream, next map[string]uint64, from uint64) (uint64, error) {

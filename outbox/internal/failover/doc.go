@@ -11,5 +11,6 @@
 // Any other reconnect ends the session.
 //
 // A leader that steps down or dies never answers the publishes that it had not committed. A [Watch] notices the new
-// leader, so that the relay repeats them before their timeout.
+// leader, so that the relay repeats them before their timeout. [RecallOutcomes] does the same for lost deliveries of
+// outcomes.
 package failover

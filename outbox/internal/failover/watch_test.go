@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -49,7 +50,7 @@ func TestSessionOnACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	e := meshtest.OnCluster(t, pgtest.Pool(t, meshtest.Migrate), nc)
-	e.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	m, _ := e.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	relay, _ := e.Relay(outbox.RelayConfig{})
 	publish := func() (id string) {
 		id = e.Write(meshtest.Event("orders"))[0].Row.ID
@@ -135,4 +136,28 @@ func TestSessionOnACluster(t *testing.T) {
 		}
 	}
 	meshtest.Await(t, "the new leader to be noticed", noticed.Load)
+
+	var durable jetstream.Consumer
+	subject := m.Names.OutcomeSubject("other")
+	meshtest.Await(t, "an outcome and its durable", func() bool {
+		_, err := js.Publish(t.Context(), subject, nil)
+		if err == nil {
+			durable, err = js.CreateOrUpdateConsumer(t.Context(), m.Names.OutcomesStream(), jetstream.ConsumerConfig{Durable: "other", FilterSubject: subject, AckWait: time.Hour})
+		}
+		return err == nil && durable.CachedInfo().Cluster != nil && len(durable.CachedInfo().Cluster.Replicas) > 0
+	})
+	pullFailed := make(chan struct{}, 1)
+	running.Go(func() { failover.RecallOutcomes(ctx, m.Engine(sibling.Only).Bus, durable.CachedInfo(), pullFailed) })
+	meshtest.Await(t, "an unacked outcome to be redelivered", func() bool {
+		select {
+		case pullFailed <- struct{}{}:
+		default:
+		}
+		msg, err := durable.Next(jetstream.FetchMaxWait(time.Second))
+		if err != nil {
+			return false
+		}
+		meta, err := msg.Metadata()
+		return err == nil && meta.NumDelivered > 1
+	})
 }

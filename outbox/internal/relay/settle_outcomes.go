@@ -8,8 +8,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/outbox/internal/failover"
 )
 
 // maxUnackedOutcomes is the MaxAckPending of an outcomes durable. Each message holds up to 500 outcomes.
@@ -50,6 +52,7 @@ func (s *settler) readSource(ctx context.Context, source string, r *outcomeReade
 	if err != nil {
 		return err
 	}
+	pullFailed := make(chan struct{}, 1)
 	consumer, err := durable.Consume(
 		func(msg jetstream.Msg) {
 			select {
@@ -59,13 +62,24 @@ func (s *settler) readSource(ctx context.Context, source string, r *outcomeReade
 			}
 		},
 		jetstream.PullMaxMessages(streamread.BatchSize(durable, maxUnackedOutcomes)), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second),
-		jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { s.log.Debug().Err(err).Msg("cannot pull outcomes") }),
+		jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) {
+			s.log.Debug().Err(err).Msg("cannot pull outcomes")
+			select {
+			case pullFailed <- struct{}{}:
+			default:
+			}
+		}),
 	)
 	if err != nil {
 		return fmt.Errorf("consume outcomes: %w", err)
 	}
 	r.consumers = append(r.consumers, consumer)
+	recalling, stopRecalling := context.WithCancel(ctx)
 	r.watching.Go(func() {
+		failover.RecallOutcomes(recalling, s.m.Engine(sibling.Only).Bus, durable.CachedInfo(), pullFailed)
+	})
+	r.watching.Go(func() {
+		defer stopRecalling()
 		<-consumer.Closed()
 		r.closed <- fmt.Errorf("the consumer of durable %s was closed: the durable was deleted, or the connection closed", s.m.Names.OutcomesDurable(source))
 	})
