@@ -5,5 +5,5 @@
 // once, and some run for several seconds, so that a redelivery of a running event shows.
 //
 // In a restart, an event's wait lasts from its commit to the start of its successful attempt. After a kill, it begins
-// at the election of the last leader that events need, and only the events that were committed by then count.
+// at the election of the last leader that it needs, and only the events that were committed by then count.
 package main

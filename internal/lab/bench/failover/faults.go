@@ -19,8 +19,11 @@ import (
 // A fault strikes while events flow, and returns when the cluster is healthy again.
 type fault func(*system, context.Context) (outage, error)
 
-// An outage lasts from a kill to the last election. It is zero for a restart.
-type outage struct{ killed, elected time.Time }
+// An outage lasts from a kill to an election. It is zero for a restart.
+type outage struct {
+	killed  time.Time
+	elected map[string]time.Time // by consumer: the last election that its events need
+}
 
 var faults = map[string]fault{
 	"lame-duck": rollingRestart((*natscluster.Node).LameDuck),
@@ -45,14 +48,14 @@ func rollingRestart(stop func(*natscluster.Node) error) fault {
 }
 
 // A group is a stream or, with a durable's name, one of the stream's durables. Each group elects its own leader.
-type group struct{ stream, durable string }
+type group struct{ stream, durable, consumer string }
 
 // groups lists the groups on an event's path.
 func (s *system) groups() []group {
 	names := s.operator.Names
 	list := []group{{stream: names.EventsStream()}, {stream: names.OutcomesStream()}, {stream: kv.Stream(names.FailuresBucket())}}
 	for _, consumer := range consumers {
-		list = append(list, group{names.EventsStream(), wire.DurableName(names, mesh.KindOwner, consumer)})
+		list = append(list, group{names.EventsStream(), wire.DurableName(names, mesh.KindOwner, consumer), consumer})
 	}
 	return list
 }
@@ -60,14 +63,18 @@ func (s *system) groups() []group {
 // downTime is how long a killed server stays down after the last election.
 const downTime = 6 * time.Second
 
-// killLeader makes one server lead every group, and kills it. The relay's server and a service's take turns.
+// killLeader makes one server lead every group, and kills it. It takes turns: the relay's server, one without the relay,
+// and a service's.
 func (s *system) killLeader(ctx context.Context) (o outage, err error) {
-	name := s.clients[s.kills%2].ConnectedServerName()
+	turn := s.kills % 3
 	s.kills++
+	name := s.clients[turn/2].ConnectedServerName()
 	i := slices.IndexFunc(s.cluster.All, func(n *natscluster.Node) bool { return n.Name == name })
 	if i < 0 {
 		return o, errors.New("a client is not connected")
 	}
+	i = (i + turn%2) % natscluster.Size
+	name = s.cluster.All[i].Name
 	for _, g := range s.groups() {
 		if err := await(ctx, func(ctx context.Context) error { return s.lead(ctx, g, name) }); err != nil {
 			return o, err
@@ -77,7 +84,7 @@ func (s *system) killLeader(ctx context.Context) (o outage, err error) {
 		return o, err
 	}
 	s.log.Info().Str("server", name).Msg("killing a server")
-	o.killed = time.Now()
+	o = outage{time.Now(), map[string]time.Time{}}
 	s.cluster.All[i].Kill()
 	for _, g := range s.groups() {
 		if err := await(ctx, func(ctx context.Context) error {
@@ -86,15 +93,17 @@ func (s *system) killLeader(ctx context.Context) (o outage, err error) {
 				return fmt.Errorf("%v has no new leader: %v", g, err)
 			}
 			s.log.Info().Str("stream", g.stream).Str("durable", g.durable).Stringer("after", c.LeaderSince.Sub(o.killed)).Msg("a leader was elected")
-			if c.LeaderSince.After(o.elected) {
-				o.elected = *c.LeaderSince
+			for _, consumer := range consumers {
+				if (g.consumer == "" || g.consumer == consumer) && c.LeaderSince.After(o.elected[consumer]) {
+					o.elected[consumer] = *c.LeaderSince
+				}
 			}
 			return nil
 		}); err != nil {
 			return o, err
 		}
 	}
-	return o, errors.Join(retry.Sleep(ctx, time.Until(o.elected.Add(downTime))), s.cluster.All[i].Restart(ctx), s.awaitCluster(ctx))
+	return o, errors.Join(retry.Sleep(ctx, downTime), s.cluster.All[i].Restart(ctx), s.awaitCluster(ctx))
 }
 
 // leader returns the state of a group that has a leader.

@@ -186,7 +186,8 @@ func (j *journal) results(since time.Time, o outage) (list []result) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, consumer := range consumers {
-		r := result{consumer: consumer, election: o.elected.Sub(o.killed)}
+		elected := o.elected[consumer]
+		r := result{consumer: consumer, election: elected.Sub(o.killed)}
 		for _, e := range j.events {
 			if e.consumer != consumer || e.committed.Before(since) {
 				continue
@@ -194,8 +195,8 @@ func (j *journal) results(since time.Time, o outage) (list []result) {
 			r.repeated, r.overlaps = r.repeated+e.repeated, r.overlaps+e.overlaps
 			if o.killed.IsZero() {
 				r.waits = append(r.waits, e.started.Sub(e.committed))
-			} else if e.started.After(o.killed) && e.committed.Before(o.elected) {
-				r.waits = append(r.waits, max(e.started.Sub(o.elected), 0))
+			} else if e.started.After(o.killed) && e.committed.Before(elected) {
+				r.waits = append(r.waits, max(e.started.Sub(elected), 0))
 			}
 		}
 		slices.Sort(r.waits)
