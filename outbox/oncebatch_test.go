@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -197,6 +198,28 @@ func TestBatchNeedsOnlyTheGrantsOfOnce(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	awaitOnlyFailure(t, env, env.Write(events...), -1, "")
 	requireEffects(t, env, "0 1 2 3 4")
+}
+
+func TestBatchCancelledAtShutdownIsHandedBackUnsplit(t *testing.T) {
+	t.Parallel()
+	env := effects(t)
+	env.Mesh.DrainTimeout = time.Millisecond
+	var running atomic.Bool
+	m, stop := env.Handle(inFullBatches(2, pgxBatches(env.Pool)(func(ctx context.Context, tx anydriver.Conn, b mesh.Batch[int]) error {
+		err := insertEffects(ctx, tx, b)
+		running.Store(true)
+		<-ctx.Done()
+		return errors.Join(err, ctx.Err())
+	})))
+	env.Relay(outbox.RelayConfig{})
+	env.Write(countedEvents(2)...)
+	meshtest.Await(t, "the handler to run", running.Load)
+	stop()
+	promtest.Await(t, m.Collector(), map[string]float64{
+		`jetmesh_handler_outcomes_total{event_type="*",outcome="uncounted",subscription="orders"}`: 2,
+		`jetmesh_handler_batch_splits_total{subscription="orders"}`:                                0,
+	})
+	requireEffects(t, env, "")
 }
 
 type refusingDB struct {

@@ -75,9 +75,10 @@ func (d *delivery) hurryIfFollowed(seat *gather.Seat) {
 }
 
 // leaveSplitBatch reports whether the event must run again in a half of its batch. It then undoes the admission, so
-// that the next run respects limits and pauses, and has a Timeout of its own.
+// that the next run respects limits and pauses, and has a Timeout of its own. A cancelled event is handed back
+// instead, like that of any cancelled handler.
 func (d *delivery) leaveSplitBatch(handlers context.Context) bool {
-	if d.seat == nil || d.seat.Half() == nil {
+	if d.seat == nil || d.seat.Half() == nil || handlers.Err() != nil {
 		return false
 	}
 	d.mu.Lock()
@@ -104,12 +105,13 @@ func (r *runner) newGatherer() *gather.Gatherer {
 		sizes.Observe(float64(len(seats)))
 		ctx, span := r.startBatchSpan(ctx, seats)
 		return ctx, func(result gather.Result) {
-			if result.Split {
+			split := result.Split && !errors.Is(ctx.Err(), context.Canceled) // cancelled events do not run again
+			if split {
 				splits.Inc()
 			}
 			now, next := int64(time.Since(r.began)), warnAgain.Load()
 			failed := result.Err != nil && !errors.Is(result.Err, gather.ErrUndone) && !errors.As(result.Err, new(*event.PostponedError))
-			if failed && result.Split && now >= next && warnAgain.CompareAndSwap(next, now+int64(splitWarnInterval)) {
+			if failed && split && now >= next && warnAgain.CompareAndSwap(next, now+int64(splitWarnInterval)) {
 				r.log.Warn().Int("events", len(seats)).Str("error", bounds.Clip(result.Err.Error(), bounds.MaxErrorText)).
 					Msg("a batch failed and was split to find the event at fault")
 			}

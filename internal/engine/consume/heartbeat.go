@@ -58,7 +58,7 @@ func (d *delivery) reportWorking(now time.Time) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.settling || d.source() == "" {
+	if d.settling || d.source() == "" || d.deadline.Load() != limit { // after a split, the next run writes d's fields
 		return
 	}
 	o := wire.Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &sibling.WorkingOn{Generation: d.event.Generation, Attempt: d.attempt}, StartedAt: d.startedAt}
