@@ -278,7 +278,7 @@ func TestPauseHoldsTheHalvesOfASplitBatch(t *testing.T) {
 	sub := inFullBatches(2, mesh.OnBatch("orders", "order.created", func(ctx context.Context, _ mesh.Batch[int]) error {
 		if !paused.Swap(true) {
 			_, err := m.Load().PauseSubscription(ctx, "orders", time.Now().Add(time.Hour))
-			time.Sleep(2 * time.Second) // the time that a pause may take to reach a process
+			time.Sleep(5 * time.Second) // a pause reaches a process within 1.5 s of its last check, which a busy machine delays
 			return errors.Join(err, errors.New("no"))
 		}
 		if !resumed.Load() {
