@@ -21,7 +21,7 @@ func TestReferenceOfSettings(t *testing.T) {
 	commands := map[string][]string{} // by row
 	for _, c := range settings.CommandsOf(root) {
 		for name, f := range settings.FlagsOf(c) {
-			if !f.Hidden && c.InheritedFlags().Lookup(name) == nil {
+			if !c.Hidden && !f.Hidden && c.InheritedFlags().Lookup(name) == nil {
 				row := settingRow(f)
 				commands[row] = append(commands[row], strings.TrimPrefix(c.CommandPath(), root.Name()+" "))
 			}
