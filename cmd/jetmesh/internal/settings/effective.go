@@ -30,6 +30,9 @@ func ListEffective(cmd *cobra.Command) (list []*Effective, unknown []string, err
 	byName := map[string]*Effective{}
 	reported := map[string]bool{} // a shared flag fails once for each command; report it once
 	for _, c := range CommandsOf(root) {
+		if c.Hidden {
+			continue
+		}
 		from, err := src.apply(c)
 		if err != nil && !reported[err.Error()] {
 			reported[err.Error()] = true
