@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
@@ -29,6 +30,9 @@ type suspectRow struct {
 	succeeded    bool // a success for the row is about to be applied
 	succeededIn  int  // generation of that success; above the row's if the database lost a handover
 }
+
+// replayConcurrency bounds the failure records that a recovery writes at once.
+const replayConcurrency = 32
 
 const (
 	suspectBatch   = 1000 // rows checked per statement
@@ -183,12 +187,16 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 		if err != nil {
 			return again, err
 		}
+		replays, err := r.replaySucceeded(ctx, rows, records)
+		if err != nil {
+			return again, err
+		}
 		for i, d := range rows {
-			as, replayed, err := r.redeliveryGeneration(ctx, d, records[i])
+			as, err := r.redeliveryGeneration(ctx, d, records[i].Record, replays[i])
 			if err != nil {
 				return again, err
 			}
-			if replayed {
+			if replays[i] != nil {
 				again++
 			}
 			if as >= 0 {
@@ -227,36 +235,52 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 	return again, nil
 }
 
+// replaySucceeded replays the rows whose failure record holds a success, and returns their new records by index. The
+// relay publishes nothing meanwhile, so the writes overlap.
+func (r *recovery) replaySucceeded(ctx context.Context, rows []suspectRow, records []ledger.Recorded) ([]*mesh.Record, error) {
+	replays := make([]*mesh.Record, len(rows))
+	writing, ctx := errgroup.WithContext(ctx)
+	writing.SetLimit(replayConcurrency)
+	for i, known := range records {
+		if known.Record == nil || !store.HandlerSucceeded(known.Record) {
+			continue
+		}
+		// Reset the retry budget: the earlier retries led to the success that was lost.
+		next := r.host.ReplayRecord(*known.Record, rows[i].generation, "the database lost the handler's committed transaction")
+		writing.Go(func() error {
+			err := r.m.Engine(sibling.Only).Ledger.Decide(ctx, next, known.Revision)
+			if errors.Is(err, mesh.ErrConflict) {
+				return nil // another process has changed the record
+			}
+			replays[i] = next
+			return err
+		})
+	}
+	return replays, writing.Wait()
+}
+
 // redeliveryGeneration uses the failure record to choose the generation in which an event is delivered again; -1 means
 // no delivery, or a replay. If the generation stays the same, the handler does not run: its process reports the
 // recorded result.
-func (r *recovery) redeliveryGeneration(ctx context.Context, d suspectRow, known ledger.Recorded) (generation int, replayed bool, err error) {
-	rec := known.Record
+func (r *recovery) redeliveryGeneration(ctx context.Context, d suspectRow, rec, replay *mesh.Record) (int, error) {
 	switch {
+	case replay != nil:
+		return -1, r.followRecord(ctx, replay)
 	case rec == nil && d.exhausted && !d.succeeded:
-		return -1, false, nil
+		return -1, nil
 	case rec == nil:
-		return max(d.generation, d.succeededIn) + 1, false, nil
-	case store.HandlerSucceeded(rec):
-		// Reset the retry budget: the earlier retries led to the success that was lost.
-		next := r.host.ReplayRecord(*rec, d.generation, "the database lost the handler's committed transaction")
-		err := r.m.Engine(sibling.Only).Ledger.Decide(ctx, next, known.Revision)
-		if errors.Is(err, mesh.ErrConflict) {
-			return -1, false, nil // another process has changed the record
-		}
-		if err == nil {
-			err = r.followRecord(ctx, next)
-		}
-		return -1, true, err
+		return max(d.generation, d.succeededIn) + 1, nil
+	case store.HandlerSucceeded(rec): // the record changed before it could be replayed
+		return -1, nil
 	case rec.Status == mesh.RecordStarted, rec.Generation == d.generation && d.succeeded:
 		// A run has started with an unknown result, or its success may be lost.
-		return max(d.generation, rec.Generation) + 1, false, nil
+		return max(d.generation, rec.Generation) + 1, nil
 	case rec.Generation > d.generation:
-		return -1, false, r.followRecord(ctx, rec)
+		return -1, r.followRecord(ctx, rec)
 	case d.status == store.StatusFailed:
-		return -1, false, nil
+		return -1, nil
 	default:
-		return d.generation, false, nil
+		return d.generation, nil
 	}
 }
 
