@@ -16,11 +16,6 @@ import (
 // wakeTimeout bounds the wake-up of the relay after a commit. wakeAfterCommit has the same limit.
 const wakeTimeout = time.Second
 
-// awakeFor is how long a connection that found the relay awake sends no further wake-up, which Postgres would parse and
-// plan each time. A relay that falls asleep meanwhile keeps polling with doubling pauses, so it finds such a commit
-// within about that time.
-const awakeFor = 50 * time.Millisecond
-
 // InTx runs fn in a transaction. It commits if fn returns nil, and rolls back otherwise or if ctx ends before COMMIT.
 // COMMIT itself ignores ctx, but times out after 30 s. Only then, or if the connection breaks, is it unknown whether
 // the transaction committed.
@@ -59,9 +54,6 @@ func runTx(ctx context.Context, db Beginner, tx pgx.Tx, fn func(tx pgx.Tx) error
 		err := fn(&ownedTx{Tx: tx, TxTrace: new(lineage.TxTrace), wrote: &wrote})
 		if len(wrote) > 0 && wakesWithCommit {
 			own.AfterCommit(wakeAfterCommit(wrote))
-			if len(wrote) == 1 { // only the last statement's rows are counted
-				own.RestAfterNoRows(awakeFor)
-			}
 		}
 		return err
 	})

@@ -58,27 +58,3 @@ func nextChannel(ctx context.Context, t *testing.T, conn *pgx.Conn) string {
 	}
 	return n.Channel
 }
-
-// A connection that found the relay awake sends no wake-up for a while, but not for good.
-func TestInTxWakesARelayThatHasFallenAsleep(t *testing.T) {
-	t.Parallel()
-	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
-	conn := connect(t, env.Pool.Config().ConnString())
-	if _, err := conn.Exec(t.Context(), `listen mesh_outbox`); err != nil {
-		t.Fatal(err)
-	}
-	write := func() {
-		if err := outbox.InTx(t.Context(), conn, func(tx pgx.Tx) error { return writeOrders(t.Context(), tx, 1) }); err != nil {
-			t.Fatal(err)
-		}
-	}
-	write()
-	exec(t, env, `update mesh.meta set relay_asleep = true`)
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	meshtest.Await(t, "a wake-up", func() bool {
-		write()
-		n, _ := conn.WaitForNotification(ended) // returns only what the connection has already received
-		return n != nil
-	})
-}

@@ -2,7 +2,6 @@ package lazytx
 
 import (
 	"context"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -10,24 +9,6 @@ import (
 // AfterCommit sets statements to run after COMMIT in the same round trip, in their own transaction. Their errors are
 // ignored. Commit waits for them, so they must set their own timeout.
 func (tx *Tx) AfterCommit(sql string) { tx.afterCommit = sql }
-
-// RestAfterNoRows lets Commit leave out the statements of [Tx.AfterCommit] if the connection sent the same ones less
-// than d ago, and the last of them selected no row.
-func (tx *Tx) RestAfterNoRows(d time.Duration) { tx.rest = d }
-
-// restKey is the key of a rest in a connection's custom data.
-const restKey = "jetmesh.rest"
-
-// A rest is the time during which a connection leaves out statements after COMMIT.
-type rest struct {
-	sql   string
-	until time.Time
-}
-
-func (s *session) resting() bool {
-	r, _ := s.conn.PgConn().CustomData()[restKey].(rest)
-	return r.sql == s.afterCommit && time.Now().Before(r.until)
-}
 
 // Commit implements [pgx.Tx].
 func (tx *Tx) Commit(ctx context.Context) error {
@@ -71,17 +52,12 @@ func (s *session) commit(ctx context.Context) error {
 		return err
 	}
 	sql := "commit"
-	after := s.afterCommit != "" && s.conn.PgConn().TxStatus() != 'E' && !s.resting()
-	if after {
+	if s.afterCommit != "" && s.conn.PgConn().TxStatus() != 'E' {
 		sql += "; " + s.afterCommit
 	}
 	ctx = s.traceStart(ctx, "commit")
 	// Only COMMIT's own tag shows the outcome. pgx's Exec would return the tag or the error of a later statement.
-	sent := time.Now()
-	tag, last, err := s.sendText(ctx, sql)
-	if after && s.rest > 0 && err == nil && last.String() == "SELECT 0" {
-		s.conn.PgConn().CustomData()[restKey] = rest{s.afterCommit, sent.Add(s.rest)}
-	}
+	tag, _, err := s.sendText(ctx, sql)
 	if tag.String() != "" {
 		err = nil
 	}

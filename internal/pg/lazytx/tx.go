@@ -3,7 +3,6 @@ package lazytx
 import (
 	"context"
 	"strconv"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -28,9 +27,8 @@ type session struct {
 
 	begun, ended bool
 	savepoints   int
-	afterCommit  string        // SQL set by AfterCommit
-	rest         time.Duration // set by RestAfterNoRows
-	native       pgx.Tx        // pgx's own transaction; nil unless LargeObjects was called
+	afterCommit  string // SQL set by AfterCommit
+	native       pgx.Tx // pgx's own transaction; nil unless LargeObjects was called
 }
 
 // OnPool takes a connection from the pool. The transaction begins with its first statement.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/multitracer"
@@ -237,40 +236,5 @@ func TestNothingCommitsAfterTheFirstStatementWasLost(t *testing.T) {
 	err := tx.Commit(ctx)
 	if rows := takeRows(t, pool); err == nil || len(rows) > 0 {
 		t.Errorf("got rows %v and error %v, want no rows and an error", rows, err)
-	}
-}
-
-func TestStatementsAfterCommitRestOnlyAfterSelectingNoRow(t *testing.T) {
-	t.Parallel()
-	ctx, pool := t.Context(), withTable(t)
-	const noRow, oneRow = `insert into t values (1); select where false`, `insert into t values (1); select`
-	for name, c := range map[string]struct {
-		first, second string
-		rest          time.Duration
-		want          []int // the rows that the second commit leaves
-	}{
-		"no row":           {noRow, noRow, time.Hour, nil},
-		"a row":            {oneRow, oneRow, time.Hour, []int{1}},
-		"other statements": {noRow, oneRow, time.Hour, []int{1}},
-		"an error":         {`select 1 / 0`, oneRow, time.Hour, []int{1}},
-		"the rest is over": {noRow, noRow, time.Nanosecond, []int{1}},
-		"no rest":          {noRow, noRow, 0, []int{1}},
-	} {
-		conn := must(pgx.ConnectConfig(ctx, pool.Config().ConnConfig))
-		var got []int
-		for _, after := range []string{c.first, c.second} {
-			tx := must(OnConn(ctx, conn))
-			must(tx.Exec(ctx, `select`))
-			tx.AfterCommit(after)
-			tx.RestAfterNoRows(c.rest)
-			if err := tx.Commit(ctx); err != nil {
-				t.Fatalf("%s: %v", name, err)
-			}
-			got = takeRows(t, pool)
-		}
-		conn.Close(ctx)
-		if !slices.Equal(got, c.want) {
-			t.Errorf("%s: the second commit left rows %v, want %v", name, got, c.want)
-		}
 	}
 }
