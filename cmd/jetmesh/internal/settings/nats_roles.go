@@ -17,10 +17,13 @@ type roleKey struct{ flagPrefix, nkey, creds, inbox string }
 func (k *roleKey) isSet() bool { return k != nil && k.nkey+k.creds != "" }
 
 // RegisterRoleKeys adds the key flags of each role. roles maps the prefix of the flags to the NATS role.
+// Several commands may register the same role: their flags then set the same key.
 func (n *NATSSettings) RegisterRoleKeys(flags *pflag.FlagSet, roles map[string]mesh.Role) {
-	n.roles = map[mesh.Role]*roleKey{}
+	if n.roles == nil {
+		n.roles = map[mesh.Role]*roleKey{}
+	}
 	for name, role := range roles {
-		k := &roleKey{flagPrefix: name + "-"}
+		k := cmp.Or(n.roles[role], &roleKey{flagPrefix: name + "-"})
 		n.roles[role] = k
 		flags.StringVar(&k.nkey, name+"-nats-nkey", "", "NKEY seed file for the role "+name)
 		flags.StringVar(&k.creds, name+"-nats-creds", "", "credentials file for the role "+name)
