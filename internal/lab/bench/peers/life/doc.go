@@ -7,7 +7,7 @@
 // Each contender gets a new Postgres with synced commits; jetmesh also gets a NATS server in another process. Writers,
 // handlers and the relay run in this process. The load has three steps, on the same tables:
 //
-//  1. A warm-up opens the connections and prepares the statements.
+//  1. A warm-up opens the connections and prepares the statements. Then Postgres analyzes the tables.
 //  2. Short trials find the highest rate with a p99 under 100 ms, to within 5 %. A rate fails if two trials fail.
 //  3. Nine tenths of that rate must hold for five minutes, because a trial is too short to meet purging, autovacuum
 //     and checkpoints. As soon as too many events are late, the five minutes start again a tenth lower.

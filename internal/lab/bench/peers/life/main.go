@@ -24,6 +24,7 @@ type settings struct {
 	writers, handlers       int
 	riverWorkers            int
 	riverCooldown           time.Duration
+	riverPlans              string
 	batchSize               int
 	batchWait               time.Duration
 }
@@ -31,7 +32,7 @@ type settings struct {
 func main() {
 	natsd.MaybeChildMain()
 	var s settings
-	flag.StringVar(&s.rates, "rates", "river=2000,once=2000,batch=3000", "the contenders in order, each with its starting rate in events a second")
+	flag.StringVar(&s.rates, "rates", "river=800,once=1000,batch=1500", "the contenders in order, each with its starting rate in events a second")
 	flag.DurationVar(&s.trial, "trial", 4*time.Second, "length of a trial; 0 skips the trials and holds the starting rate")
 	flag.DurationVar(&s.hold, "hold", 5*time.Minute, "how long a rate must hold")
 	flag.IntVar(&s.attempts, "attempts", 6, "how many rates may try to hold; the last runs to its end, whatever its p99")
@@ -39,6 +40,7 @@ func main() {
 	flag.IntVar(&s.handlers, "handlers", 16, "connections that commit effects")
 	flag.IntVar(&s.riverWorkers, "river-workers", 2000, "River's MaxWorkers")
 	flag.DurationVar(&s.riverCooldown, "river-cooldown", 10*time.Millisecond, "River's FetchCooldown")
+	flag.StringVar(&s.riverPlans, "river-plans", "force_generic_plan", "plan_cache_mode of River's Postgres; Postgres's default is auto")
 	flag.IntVar(&s.batchSize, "batch-size", 100, "BatchSize of OnceBatch")
 	flag.DurationVar(&s.batchWait, "batch-wait", 10*time.Millisecond, "BatchWait of OnceBatch")
 	flag.StringVar(&s.profiles, "profiles", "", "folder for a CPU profile of this process while each contender holds its rate")

@@ -34,7 +34,11 @@ type measurement struct {
 func measureLife(ctx context.Context, s settings, e entry) (_ result, err error) {
 	m := &measurement{settings: s, result: result{Name: e.name}}
 	defer func() { err = errors.Join(err, m.on.stop()) }()
-	if err := m.on.start(ctx, s, commitTracer{m.load.committed}); err != nil {
+	planCacheMode := "auto"
+	if e.name == "river" { // with auto, Postgres spends much of its time planning River's statements again
+		planCacheMode = s.riverPlans
+	}
+	if err := m.on.start(ctx, s, planCacheMode, commitTracer{m.load.committed}); err != nil {
 		return result{}, err
 	}
 	c, err := contenders[e.name](ctx, &m.on, s)
@@ -72,6 +76,10 @@ func (m *measurement) run(ctx context.Context, rate int) (err error) {
 	m.began = time.Now()
 	if _, err := m.stage(ctx, "warm-up", rate, warmUp, false); err != nil {
 		return err
+	}
+	// Plans that were cached for empty tables scan them whole, until autovacuum first analyzes them a minute later.
+	if _, err := m.on.library.Exec(ctx, `analyze`); err != nil {
+		return fmt.Errorf("analyze the tables: %w", err)
 	}
 	if m.trial > 0 {
 		if m.result.TrialRate, err = m.search(ctx, rate); err != nil {

@@ -33,7 +33,7 @@ type servers struct {
 }
 
 // start starts Postgres. The caller calls stop, also after an error.
-func (on *servers) start(ctx context.Context, s settings, effects commitTracer) (err error) {
+func (on *servers) start(ctx context.Context, s settings, planCacheMode string, effects commitTracer) (err error) {
 	if on.dir, err = disk.MakeFolder(); err != nil {
 		return err
 	}
@@ -42,6 +42,7 @@ func (on *servers) start(ctx context.Context, s settings, effects commitTracer) 
 		Dir: filepath.Join(on.dir, "postgres"), Durable: true,
 		Settings: map[string]string{
 			"shared_buffers": "2GB", "max_wal_size": "4GB", "max_connections": strconv.Itoa(s.writers + s.handlers + 30),
+			"plan_cache_mode": planCacheMode,
 		},
 	})
 	if err != nil {
