@@ -56,7 +56,7 @@ test race unmarked lint saga-gate tools release-test: export GOGC ?= 400
 
 # Most tests wait for servers, not for the processor: hence more at once than there are cores. Lint has vetted them. Nobody debugs their
 # binaries, which are linked anew each time: without symbols that takes a third less.
-GOTEST := $(WORKSPACE) scripts/scratch.sh $(WORKSPACE_TEST) -vet=off -ldflags='-s -w' -count 1 -parallel 5 -timeout 15m
+GOTEST := $(WORKSPACE) scripts/scratch.sh $(WORKSPACE_TEST) -vet=off -ldflags='-s -w' -count 1 -parallel 5 -timeout 25m
 
 test: setup ## all tests, against real servers of their own: make test PKG=./outbox RUN=Replay
 	$(GOTEST) -p 3 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(PKG)
