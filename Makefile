@@ -96,7 +96,7 @@ PEERS := internal/lab/bench/peers
 peers: postgres ## what others reach on this machine, for docs/benchmarks.md: make peers RUNS=5 EVENTS=100000
 	go -C $(PEERS) run . -runs $(RUNS) -events $(EVENTS)
 
-life: postgres ## writing, handling and purging at once, beside River, in about 20 minutes: make life FLAGS='-hold 1m'
+life: postgres ## writing, handling and purging at once, beside River, in about 30 minutes: make life FLAGS='-hold 1m'
 	go -C $(PEERS) run ./life $(FLAGS)
 
 failover: postgres ## how long events wait while NATS servers restart or die, in about 3 minutes: make failover FLAGS='-faults kill'

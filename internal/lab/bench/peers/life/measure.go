@@ -77,7 +77,7 @@ func (m *measurement) run(ctx context.Context, rate int) (err error) {
 	if _, err := m.stage(ctx, "warm-up", rate, warmUp, false); err != nil {
 		return err
 	}
-	// Plans that were cached for empty tables scan them whole, until autovacuum first analyzes them a minute later.
+	// A database in use has statistics, but autovacuum first analyzes these tables a minute later.
 	if _, err := m.on.library.Exec(ctx, `analyze`); err != nil {
 		return fmt.Errorf("analyze the tables: %w", err)
 	}
