@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -41,14 +42,13 @@ func servedOutboxes(t *testing.T, names ...string) (servers []*server, stopRelay
 	return servers, stopRelays
 }
 
-// decoded returns the body of a successful response. It repeats a GET in which an outbox timed out, as one may on a
-// loaded machine.
+// decoded returns the body of a successful response. It repeats a GET that got 503, as one may on a loaded machine.
 func decoded[T any](s *server, method, path, body string) (v T) {
 	s.t.Helper()
 	var r reply
 	meshtest.Await(s.t, "an answer in time to "+path, func() bool {
 		r = s.ask(method, base+path, body)
-		return method != "GET" || r.status != 503 && !strings.Contains(string(r.body), `"reason":"timeout"`)
+		return method != "GET" || r.status != 503
 	})
 	if r.status/100 != 2 || json.Unmarshal(r.body, &v) != nil {
 		s.t.Fatalf("%s %s: got %s, want a %T", method, path, r, v)
@@ -111,8 +111,17 @@ func TestSearchAndTraceCoverAllOutboxesAndNameTheMissing(t *testing.T) {
 		}
 		return found
 	}
-	if trace := decoded[client.Trace](shop, "GET", "/trace/O%2F2?outbox=*", ""); fmt.Sprint(traced(trace)) != fmt.Sprint(outboxOf) || len(trace.Incomplete) > 0 {
-		t.Errorf("the trace: got %v without %v, want %v", traced(trace), trace.Incomplete, outboxOf)
+	// While NATS is slow, a trace leaves out more parts.
+	traceWithout := func(missing ...string) (trace client.Trace) {
+		meshtest.Await(t, fmt.Sprintf("a trace that lacks only %q", missing), func() bool {
+			trace = decoded[client.Trace](shop, "GET", "/trace/O%2F2?outbox=*", "")
+			t.Logf("the trace lacks %q", trace.Incomplete)
+			return slices.Equal(trace.Incomplete, missing)
+		})
+		return trace
+	}
+	if got := traced(traceWithout()); !maps.Equal(got, outboxOf) {
+		t.Errorf("the trace: got %v, want %v", got, outboxOf)
 	}
 	if trace := decoded[client.Trace](shop, "GET", "/trace/O%2F2", ""); len(traced(trace)) != 7 || trace.Asked != nil {
 		t.Errorf("the trace without the parameter: got %v and %v, want shop's 7 events alone", traced(trace), trace.Asked)
@@ -127,9 +136,9 @@ func TestSearchAndTraceCoverAllOutboxesAndNameTheMissing(t *testing.T) {
 	}
 
 	servers[2].stop()
-	trace := decoded[client.Trace](shop, "GET", "/trace/O%2F2?outbox=*", "")
-	if !slices.Equal(trace.Incomplete, []string{"outbox depot"}) || len(traced(trace)) != 10 {
-		t.Errorf("got %d events without %v, want 10 without outbox depot", len(traced(trace)), trace.Incomplete)
+	trace := traceWithout("outbox depot")
+	if got := len(traced(trace)); got != 10 {
+		t.Errorf("the trace without depot: got %d events, want 10", got)
 	}
 	relays := decoded[client.RelayList](shop, "GET", "/relays?outbox=*", "")
 	for what, asked := range map[string][]client.OutboxAnswer{
@@ -186,7 +195,7 @@ func TestOverviewOfAllOutboxesShowsEachProblemOnceUntilRetired(t *testing.T) {
 	stopRelays[1]()
 	awaitCauses("billing events-failing", "billing relay-silent")
 	for name, why := range map[string]string{"billing": "running admin server", "shop": "own"} {
-		if r := shop.retire(name, false); !r.is(409, "conflict") || !strings.Contains(r.problem.Detail, why) {
+		if r := shop.retire(name); !r.is(409, "conflict") || !strings.Contains(r.problem.Detail, why) {
 			t.Errorf("retire %s: got %s, want 409 with %q", name, r, why)
 		}
 	}
@@ -202,7 +211,7 @@ func TestOverviewOfAllOutboxesShowsEachProblemOnceUntilRetired(t *testing.T) {
 	if !slices.ContainsFunc(report.Findings, func(f client.DoctorFinding) bool { return f.Check == "outboxes.silent" && f.Outbox == "billing" }) {
 		t.Errorf("got %+v, want outboxes.silent for billing", report.Findings)
 	}
-	if r := shop.retire("billing", false); r.status != 200 {
+	if r := shop.retire("billing"); r.status != 200 {
 		t.Fatalf("retire billing: got %s, want 200", r)
 	}
 	awaitCauses(" events-failing") // the failure record stays until it expires

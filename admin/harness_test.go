@@ -50,6 +50,7 @@ func serve(t *testing.T, env *meshtest.Env, change ...func(*admin.Config)) *serv
 	if err != nil {
 		t.Fatal(err)
 	}
+	a.Peers().SetTimeout(20 * time.Second) // a test of an outbox that hangs restores the default
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -41,14 +41,9 @@ func runAdmin(t *testing.T, env *meshtest.Env, db *pgxpool.Pool, name string) *a
 	return a
 }
 
-// retire retires an outbox. Unless the outbox hangs, it tries again after a timeout, which a loaded machine may cause.
-func (s *server) retire(name string, mayHang bool) (r reply) {
+func (s *server) retire(name string) reply {
 	s.t.Helper()
-	meshtest.Await(s.t, "a decision on retiring "+name, func() bool {
-		r = s.ask("POST", base+"/outboxes/"+name+"/retire", "")
-		return mayHang || !strings.Contains(r.problem.Detail, "did not answer in time")
-	})
-	return r
+	return s.ask("POST", base+"/outboxes/"+name+"/retire", "")
 }
 
 func TestRetireTakesOnlyOutboxesThatAreGone(t *testing.T) {
@@ -71,10 +66,14 @@ func TestRetireTakesOnlyOutboxesThatAreGone(t *testing.T) {
 		}
 		shop.awaitOutbox(name, adminIs(client.OutboxAdminOutdated))
 	}
-	for name, want := range map[string]int{"unused": 200, "gone": 200, "hung": 409, "legacy": 409} {
-		if r := shop.retire(name, want == 409); r.status != want {
+	for name, want := range map[string]int{"unused": 200, "gone": 200, "legacy": 409} {
+		if r := shop.retire(name); r.status != want {
 			t.Errorf("retire %s: got %s, want %d", name, r, want)
 		}
+	}
+	shop.admin.Peers().SetTimeout(peers.DefaultTimeout)
+	if r := shop.retire("hung"); r.status != 409 {
+		t.Errorf("retire hung: got %s, want 409", r)
 	}
 }
 
@@ -143,6 +142,7 @@ func TestAnswerIsPartialUntilTheRelaysWereListed(t *testing.T) {
 func TestOverviewNamesAnotherOutboxsSlowDatabase(t *testing.T) {
 	t.Parallel()
 	servers, _ := servedOutboxes(t, "shop", "billing")
+	servers[0].admin.Peers().SetTimeout(peers.DefaultTimeout)
 	tx, err := pgtest.Reopen(t, servers[1].env.Pool, func(*pgx.ConnConfig) {}).Begin(t.Context())
 	if err != nil {
 		t.Fatal(err)

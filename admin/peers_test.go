@@ -232,6 +232,7 @@ func TestOutboxesThatDoNotAnswerAreNamed(t *testing.T) {
 	stopped := shop.awaitOutbox("stopped", adminIs(client.OutboxAdminStopped))
 
 	ctx := access.WithActor(t.Context(), access.Actor{Name: "ada", Person: &access.Person{}})
+	shop.admin.Peers().SetTimeout(peers.DefaultTimeout)
 	const want = "hung:timeout legacy:outdated shop: stopped:no_admin "
 	meshtest.Await(t, "the reasons "+want, func() bool { // on a busy machine, any outbox may time out once
 		got := reasonsOf(ctx, shop)

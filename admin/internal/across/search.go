@@ -18,10 +18,7 @@ import (
 	"jetmesh/admin/internal/problem"
 )
 
-const (
-	defaultLimit = 50
-	pageTimeout  = 2 * time.Second
-)
+const defaultLimit = 50
 
 // ListEvents returns a page of the events of all outboxes.
 func (s *Handlers) ListEvents(ctx context.Context, r peers.Request) (handler.Out, error) {
@@ -123,7 +120,7 @@ func fetchPages[T any](ctx context.Context, s *Handlers, r peers.Request, at cur
 			one.Query.Set("cursor", at[cursorKey(o)])
 		}
 		calls.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+			ctx, cancel := context.WithTimeout(ctx, s.Peers.Timeout())
 			defer cancel()
 			a, err := s.Peers.Call(ctx, cmp.Or(o.Source, o.Name), one)
 			if err != nil {

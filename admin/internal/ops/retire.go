@@ -58,7 +58,7 @@ func (s *Handlers) whyInUse(ctx context.Context, o client.OutboxInfo) string {
 	if own := s.Outbox.Last.Load(); own != nil && own.Unadopted() && slices.Contains(own.Original, o.Source) {
 		return "is the original of this admin server's database: first run jetmesh outbox adopt or detach there"
 	}
-	ctx, cancel := context.WithTimeout(ctx, peers.Patience)
+	ctx, cancel := context.WithTimeout(ctx, s.Peers.Timeout())
 	defer cancel()
 	a, err := s.Peers.Call(ctx, o.Source, peers.Request{Path: "/me"})
 	switch {

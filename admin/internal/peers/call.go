@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// Patience is how long [Peers.CallAll] waits for an outbox.
-	Patience = 2 * time.Second
+	// DefaultTimeout is the initial value of [Peers.Timeout].
+	DefaultTimeout = 2 * time.Second
 	// transit is the part of a caller's time that is kept for the response's way back.
 	transit   = 100 * time.Millisecond
 	maxAnswer = 64 << 20
@@ -53,6 +53,12 @@ type responseHead struct {
 	Length int64       `json:"length"` // -1 for an export
 }
 
+// Timeout returns how long an outbox has for its part of an answer about several.
+func (p *Peers) Timeout() time.Duration { return time.Duration(p.timeout.Load()) }
+
+// SetTimeout changes [Peers.Timeout]. It is for tests.
+func (p *Peers) SetTimeout(d time.Duration) { p.timeout.Store(int64(d)) }
+
 // Call runs a request in the outbox with a name or id, as the caller in ctx. It waits until ctx ends. It returns an
 // error only if the outbox is not found. Outside a request, an actor needs only Name, and TokenID or Person.
 func (p *Peers) Call(ctx context.Context, outbox string, r Request) (Answer, error) {
@@ -63,20 +69,20 @@ func (p *Peers) Call(ctx context.Context, outbox string, r Request) (Answer, err
 	return p.call(ctx, o, r), nil
 }
 
-// CallAll runs a request in all outboxes side by side, as the caller in ctx, and waits for at most [Patience]. The
+// CallAll runs a request in all outboxes side by side, as the caller in ctx, and waits up to [Peers.Timeout]. The
 // answers are sorted by name. If the directory could not be read yet, a last answer stands for the unknown outboxes, so
 // that the result does not look complete. The error is ctx's.
 func (p *Peers) CallAll(ctx context.Context, r Request) ([]Answer, error) {
-	return p.CallAllWithin(ctx, r, Patience)
+	return p.CallAllWithin(ctx, r, p.Timeout())
 }
 
 // CallAllWithin is [Peers.CallAll] for a request that may take longer.
-func (p *Peers) CallAllWithin(ctx context.Context, r Request, patience time.Duration) ([]Answer, error) {
+func (p *Peers) CallAllWithin(ctx context.Context, r Request, timeout time.Duration) ([]Answer, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	known := p.awaitDirectory(ctx)
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	outboxes := p.known()
 	answers := make([]Answer, len(outboxes))

@@ -30,7 +30,7 @@ const (
 	RegistrationTTL = 10 * time.Minute
 	contactLifetime = 10 * time.Second // how long the result of a request or ping stands for a server's state
 	pingTimeout     = 300 * time.Millisecond
-	startPatience   = 2 * time.Second // how long a request waits for a server that has just started
+	startTimeout    = 2 * time.Second // how long a request waits for a server that has just started
 	noDirectory     = "the directory of outboxes was not read yet, because NATS does not answer: try again"
 )
 
@@ -124,7 +124,7 @@ func (p *Peers) followDirectory(ctx context.Context) {
 // awaitDirectory waits briefly for a server that has just started. It reports whether the directory is known.
 func (p *Peers) awaitDirectory(ctx context.Context) bool {
 	if p.cfg.Mesh.Conn().IsConnected() {
-		ctx, cancel := context.WithTimeout(ctx, startPatience)
+		ctx, cancel := context.WithTimeout(ctx, startTimeout)
 		defer cancel()
 		for _, step := range []chan struct{}{p.directory.loaded, p.relays.sampled, p.listening} {
 			select {

@@ -42,6 +42,7 @@ type Peers struct {
 	process string // a random token in the subjects of this process's conversations
 
 	key           atomic.Pointer[key]
+	timeout       atomic.Int64
 	denied        atomic.Bool // NATS refuses this user the subjects of admin servers
 	conversations sync.Map    // *conversation by subject
 	directory     directory
@@ -57,6 +58,7 @@ func New(cfg Config) *Peers {
 		cfg: cfg, log: cfg.Logger, js: natsconn.Of(cfg.Mesh.JetStream()), bucket: bucket.New(cfg.Mesh), process: rand.Text(),
 		changed: make(chan struct{}, 1), listening: make(chan struct{}),
 	}
+	p.SetTimeout(DefaultTimeout)
 	p.directory.loaded = make(chan struct{})
 	p.relays.sampled, p.relays.wake, p.relays.silentAfter = make(chan struct{}), make(chan struct{}, 1), silentAfter
 	cfg.Outbox.Named = p.Name

@@ -179,7 +179,7 @@ func (p *part) read(a peers.Answer) {
 }
 
 func (p *part) askAgain(ctx context.Context, others *peers.Peers, r peers.Request) {
-	ctx, cancel := context.WithTimeout(ctx, peers.Patience)
+	ctx, cancel := context.WithTimeout(ctx, others.Timeout())
 	defer cancel()
 	if a, err := others.Call(ctx, p.asked.Name, r); err != nil {
 		p.fail(err)
