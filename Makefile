@@ -54,12 +54,12 @@ PKG ?= $(ALL)
 test race unmarked lint saga-gate: export GOFLAGS += '-gcflags=work=-l -dwarf=false'
 test race unmarked lint saga-gate tools release-test: export GOGC ?= 400
 
-# Most tests wait for servers, not for the processor: hence more at once than there are cores. Lint has vetted them. Nobody debugs their
-# binaries, which are linked anew each time: without symbols that takes a third less.
+# Tests often wait for servers, so five of a package run at once. Two such packages keep two cores busy; a third makes the servers miss
+# the product's timeouts. Lint has vetted the tests. Their binaries are linked anew each time, which takes a third less without symbols.
 GOTEST := $(WORKSPACE) scripts/scratch.sh $(WORKSPACE_TEST) -vet=off -ldflags='-s -w' -count 1 -parallel 5 -timeout 25m
 
 test: setup ## all tests, against real servers of their own: make test PKG=./outbox RUN=Replay
-	$(GOTEST) -p 3 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(PKG)
+	$(GOTEST) -p 2 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(PKG)
 
 # Tests in which goroutines share most are marked with //test:race.
 MARKED = ^($(shell scripts/marked.sh test:race | paste -s -d '|' -))$$
@@ -68,7 +68,7 @@ race: setup ## the marked tests, with the race detector
 	@$(GOTEST) -p 1 -race -run '$(MARKED)' $(FLAGS) $(shell scripts/marked.sh -d test:race)
 
 unmarked: setup ## all other tests
-	@$(GOTEST) -p 3 -skip '$(MARKED)' $(FLAGS) ./outbox ./cmd/jetmesh ./tools/dev/consoletest ./admin ./mesh ./internal/lab/drill ./saga/... ./webhook/... $(ALL) # the slowest first
+	@$(GOTEST) -p 2 -skip '$(MARKED)' $(FLAGS) ./cmd/jetmesh ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/lab/drill ./saga/... ./webhook/... $(ALL) # the slowest first
 
 # A module of its own, so that what it is built of is no dependency of jetmesh.
 tools: ## the tests of the program that builds releases, and of the manifests
