@@ -317,6 +317,36 @@ func TestNewKeyReencryptsAllButLostDocuments(t *testing.T) {
 	}
 }
 
+// Admin servers remove a state that has no endpoint, so a state must not come back before its endpoint does.
+func TestDisabledEndpointStaysDisabledAfterARestoreWithTheWrongKey(t *testing.T) {
+	t.Parallel()
+	before := on(t, meshtest.New(t))
+	id := before.endpoint("partner")
+	subscription := endpoints.SubscriptionOf(id)
+	if _, err := webhook.NewStates(before.m).Disable(t.Context(), subscription, endpoints.StateKey, "ann", "contract ended"); err != nil {
+		t.Fatal(err)
+	}
+	stop := before.Run("backup", before.backup().Run)
+	before.awaitCopies(id, subscription+"."+endpoints.StateKey)
+	stop()
+
+	f := on(t, meshtest.On(t, before.Pool, meshtest.New(t).NC)) // the same database, and an empty NATS
+	states := webhook.NewStates(f.m)
+	err := f.backup(func(cfg *backup.Config) { cfg.Key = keyOf("b") }).Restore(t.Context(), false, func(backup.Restored) {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if all, err := states.All(t.Context()); err != nil || len(all) > 0 {
+		t.Errorf("with the wrong key: got the states %+v, %v; want none", all, err)
+	}
+	if names := f.restore(f.backup()); !slices.Equal(names, []string{"partner"}) {
+		t.Errorf("restored %q, want only partner", names)
+	}
+	if st, err := states.Get(t.Context(), subscription, endpoints.StateKey); err != nil || !st.Disabled || st.Reason != "contract ended" {
+		t.Errorf("got the state %+v, %v; want disabled with its reason", st, err)
+	}
+}
+
 // Whoever can change the table cannot give an endpoint the secrets of another.
 func TestSecretsOfAnotherRowAreRefused(t *testing.T) {
 	t.Parallel()

@@ -43,12 +43,16 @@ func (b *Backup) Restore(ctx context.Context, partial bool, report func(Restored
 				return err
 			}
 			together := []*pendingRestore{d}
-			if k == Endpoint && d.data != nil {
+			if k == Endpoint {
 				state, err := b.stateOf(ctx, d, lost[State])
 				if err != nil {
 					return err
 				}
-				together = []*pendingRestore{state, d}
+				// The state comes back with its endpoint or not at all. Alone, an admin server would remove it and its copy.
+				lost[State] = slices.DeleteFunc(lost[State], func(key string) bool { return key == state.key })
+				if d.data != nil {
+					together = []*pendingRestore{state, d}
+				}
 			}
 			stored, err := b.put(ctx, together)
 			if err != nil {
