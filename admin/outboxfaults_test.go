@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 )
 
 func asPerson(ctx context.Context) context.Context {
@@ -113,6 +114,21 @@ func TestServerThatStartsWithoutPostgresListsItsOutboxOnce(t *testing.T) {
 	if len(list) != 1 || list[0].Name != "billing" || !list[0].Own {
 		t.Errorf("got %+v, want billing alone, as the server's own", list)
 	}
+}
+
+func TestFirstRelayDoesNotLookLikeAnotherOutbox(t *testing.T) {
+	t.Parallel()
+	shop := serve(t, meshtest.New(t), outboxNamed("shop"))
+	shop.awaitOutbox("shop", func(o client.OutboxInfo) bool { return !o.AdminSeenAt.IsZero() })
+	shop.env.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the relay to be seen", func() bool {
+		shop.admin.Peers().SampleRelays(t.Context())
+		list, err := shop.admin.Peers().List(t.Context())
+		if len(list) > 1 {
+			t.Fatalf("got %+v, want shop alone", list)
+		}
+		return err == nil && list[0].Relay == client.OutboxRelayActive
+	})
 }
 
 func TestAnswerIsPartialUntilTheRelaysWereListed(t *testing.T) {

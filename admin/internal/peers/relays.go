@@ -48,6 +48,9 @@ func (p *Peers) SetSilentAfter(d time.Duration) {
 	p.relays.silentAfter = d
 }
 
+// SampleRelays reads the state of the relays now. It is for tests.
+func (p *Peers) SampleRelays(ctx context.Context) { p.relays.sample(ctx, p) }
+
 func (w *relayWatch) states() map[string]relay {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -125,6 +128,12 @@ func (w *relayWatch) sample(ctx context.Context, p *Peers) {
 			}
 		}
 		relays[source] = r
+	}
+	// An outbox gets its source id from its first relay. Without the id, that relay would look like another outbox's.
+	if own := p.cfg.Outbox.Last.Load(); own != nil && own.Source == "" && len(relays) > len(before) {
+		if _, err := p.cfg.Outbox.Read(ctx); err != nil {
+			p.log.Debug().Err(err).Msg("cannot read the ids of this outbox")
+		}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
