@@ -39,7 +39,7 @@ var outboxTarget = &insertTarget{
 const insertOne = `
 insert into {{schema}}.outbox (` + store.WrittenColumns + `)
 select $2::uuid, $3::text, $4::text, $5::text, $6::text, $7::text, {{payload}}, $9::text, $10::jsonb, $11::text, $12::int, $13::timestamptz
-` + fromMetaIfSizeFits + `
+` + fromStateIfSizeFits + `
 on conflict do nothing
 returning ` + insertedColumns
 
@@ -47,14 +47,14 @@ returning ` + insertedColumns
 // fastest.
 const insertedColumns = `id::text, seq, encode(timestamptz_send(created_at), 'hex')`
 
-// fromMetaIfSizeFits yields one row if the largest event, of size $1, fits. It also assigns the transaction id before
+// fromStateIfSizeFits yields one row if the largest event, of size $1, fits. It also assigns the transaction id before
 // any row takes its seq. The relay relies on that order to decide when a gap in the seqs can no longer be filled.
-const fromMetaIfSizeFits = `from {{schema}}.meta where max_payload >= $1::int and pg_current_xact_id() is not null and (` + durableCommit + `) is distinct from '' {{wake}}`
+const fromStateIfSizeFits = `from ` + store.WriterState + ` where max_payload >= $1::int and pg_current_xact_id() is not null and (` + durableCommit + `) is distinct from '' {{wake}}`
 
 // insertInputCTE is the start of the statements that write several events. {{input}} is the driver's select of the
 // events, with parameters from $2 on.
 const insertInputCTE = `
-with fits as materialized (select ` + fromMetaIfSizeFits + ` limit 1),
+with fits as materialized (select ` + fromStateIfSizeFits + ` limit 1),
 input (` + store.WrittenColumns + `, ord) as (
 	{{input}}
 )`
@@ -265,7 +265,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *writeInput, notify boo
 // checkFit refuses events that exceed the server's max_payload.
 func (s Schema) checkFit(ctx context.Context, d driver, in *writeInput) error {
 	maxPayload := -1
-	err := d.Query(ctx, s.SQL(`select max_payload from {{schema}}.meta`), nil, func(scan scanner) error { return scan(&maxPayload) })
+	err := d.Query(ctx, s.SQL(`select coalesce(max_payload, -1) from `+store.WriterState), nil, func(scan scanner) error { return scan(&maxPayload) })
 	if err == nil && maxPayload < 0 {
 		err = fmt.Errorf("schema %s has no row in its table meta: run `jetmesh migrate up`", string(s))
 	}

@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/pg/lazytx"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/store"
 )
 
 // wakeTimeout bounds the wake-up of the relay after a commit. wakeAfterCommit has the same limit.
@@ -94,7 +95,7 @@ type wakeUp struct {
 }
 
 func (w wakeUp) sql() string {
-	return w.schema.SQL(`select pg_notify('` + w.schema.channel() + `', '` + w.notice + `') from {{schema}}.meta where relay_asleep`)
+	return w.schema.SQL(`select pg_notify('` + w.schema.channel() + `', '` + w.notice + `') from ` + store.WriterState + ` where relay_asleep`)
 }
 
 // wakeAfterCommit returns the SQL that notifies sleeping relays. Its lock timeout is short, because a lock on meta,

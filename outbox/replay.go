@@ -131,7 +131,7 @@ update {{schema}}.outbox o set status = due.status, tracked_status = due.tracked
 	settled_at = case when due.status in ('dispatched', 'skipped') then now() end
 from due where o.id = due.id and o.seq in (select seq from mine) returning o.id::text`
 
-const wakeRelay = `select pg_notify($1, '') from {{schema}}.meta where relay_asleep`
+const wakeRelay = `select pg_notify($1, '') from ` + store.WriterState + ` where relay_asleep`
 
 // applyRecords applies records to their rows, wakes the relay, and returns the ids of the rows that changed.
 func (s Schema) applyRecords(ctx context.Context, db readcommitted.DB, lock string, records ...*mesh.Record) (changed []string, err error) {
