@@ -57,11 +57,12 @@ type eventRate struct {
 
 const rateDecaySeconds = 0.5
 
-func (r *eventRate) perSecond() float64 {
-	return r.value * math.Exp(-time.Since(r.at).Seconds()/rateDecaySeconds)
+func (r *eventRate) perSecond(now time.Time) float64 {
+	return r.value * math.Exp(-now.Sub(r.at).Seconds()/rateDecaySeconds)
 }
-func (r *eventRate) add(n int) {
-	*r = eventRate{r.perSecond() + float64(n)/rateDecaySeconds, time.Now()}
+
+func (r *eventRate) add(now time.Time, n int) {
+	*r = eventRate{r.perSecond(now) + float64(n)/rateDecaySeconds, now}
 }
 
 // dispatchingMarkDelay returns how long after its publish an unsettled row is marked as dispatching.
@@ -69,7 +70,7 @@ func (p *publisher) dispatchingMarkDelay() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	wait := 2 * p.settleTime
-	if p.outcomes.perSecond() >= backlogRate {
+	if p.outcomes.perSecond(time.Now()) >= backlogRate {
 		wait = maxMarkDelay
 	}
 	return max(min(wait, maxMarkDelay, p.dedupeWindow/4), minMarkDelay)
@@ -109,7 +110,7 @@ func (p *publisher) unsettledCount() int {
 func (p *publisher) settledRows(rows *settleColumns) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.outcomes.add(len(rows.ids))
+	p.outcomes.add(time.Now(), len(rows.ids))
 	for i, id := range rows.ids {
 		p.settledEvent(id, rows.generations[i], rows.attempts[i], uint64(rows.streamSeqs[i]), rows.succeeded(i))
 	}
@@ -167,7 +168,7 @@ func (p *publisher) takeOverflow() []*inFlightRow {
 		p.inFlightRows = slices.DeleteFunc(p.inFlightRows, func(row *inFlightRow) bool { return row.settled })
 		p.signalRoom()
 	}
-	n, paced := len(p.inFlightRows), p.outcomes.perSecond() >= throttleRate
+	n, paced := len(p.inFlightRows), p.outcomes.perSecond(time.Now()) >= throttleRate
 	p.mu.Unlock()
 	if n < markThreshold {
 		return nil

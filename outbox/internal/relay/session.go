@@ -55,12 +55,11 @@ func (r *Relay) session(ctx context.Context) (err error) {
 		return err
 	}
 	defer l.release()
-	w, err := r.newWaker(ctx, l)
-	if err != nil {
+	s := &session{Relay: r, lease: l, stopping: func() bool { return ctx.Err() != nil }}
+	if s.wake, err = s.newWaker(ctx); err != nil {
 		return err
 	}
-	defer closeConn(w.conn)
-	s := &session{Relay: r, lease: l, wake: w, stopping: func() bool { return ctx.Err() != nil }}
+	defer s.wake.close()
 	if s.readConn, err = l.openReadConn(ctx); err != nil {
 		return err
 	}

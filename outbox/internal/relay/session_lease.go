@@ -27,6 +27,7 @@ type lease struct {
 	epoch    int64
 	deadline atomic.Pointer[expiry.Deadline]
 	position atomic.Pointer[walPosition]
+	renewals recentDurations
 
 	home             string      // identity of the database
 	inherited        bool        // the previous holder did not release its lease
@@ -114,6 +115,7 @@ func (l *lease) renew(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("renew the relay's lease: %w", err)
 	}
+	l.renewals.add(time.Since(asked))
 	l.extend(asked)
 	l.position.Store(here)
 	l.relay.clock.observe(l.epoch, here.Lease.Add(-store.LeaseTime), asked, time.Now())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,81 +17,113 @@ import (
 // A waker decides when the reader queries for new rows.
 //
 // While few rows arrive, the relay sleeps: meta.relay_asleep tells writers to NOTIFY, and every commit wakes the relay
-// at once. While many arrive, the relay polls instead, because notifying commits queue behind one lock (measured with
-// 64 writers: the rate drops to a quarter).
+// at once. When notifying would slow the writers, the relay polls instead; see [traffic]. The listener can make that
+// change by itself, because the reader stands still while NATS is down.
 //
 // Before it sleeps, the relay sets relay_asleep and queries once more. A commit that races with that update is found by
 // polls with doubling pauses, up to the poll interval.
 type waker struct {
-	relay    *Relay
-	lease    *lease
-	conn     *pgx.Conn
-	notified chan struct{}
-	topics   *topiclog.Log
+	*session
+	listener  *pgx.Conn // nil behind a transaction pooler
+	notified  chan struct{}
+	topics    *topiclog.Log
+	uncounted atomic.Int64 // published events that traffic lacks, minus the subscribers' copies that the reader will count
+
+	mu       sync.Mutex
+	traffic  traffic
 	asleep   bool
 	nextPoll time.Duration
-
-	windowStart   time.Time // start of the period in which new rows are being counted
-	rows          int
-	notifications atomic.Int64 // notifications in this period; a duplicate write notifies but adds no row
-	published     atomic.Int64 // events published since the latest read, minus their subscribers' copies
-	busy          bool
 }
 
-const (
-	busyWindow    = 250 * time.Millisecond
-	busyThreshold = 100 // rows per busyWindow at which polling starts; commits with NOTIFY queue from 200 to 250
-	idleThreshold = 75  // rows per busyWindow at which polling ends; close to busyThreshold, as polling adds latency
-	busyPause     = 2 * time.Millisecond
-	pingInterval  = 10 * time.Second
-)
+const pingInterval = 10 * time.Second
 
-// newWaker takes a connection out of the pool and runs LISTEN on it. Behind a proxy that pools transactions no
-// notification arrives, and only the polls find new rows.
-func (r *Relay) newWaker(ctx context.Context, l *lease) (*waker, error) {
-	pooled, err := r.db.Pool.Acquire(ctx)
+// newWaker takes a connection out of the pool and runs LISTEN on it. Behind a transaction pooler, LISTEN would stay on a
+// session that other clients get, and no notification would arrive. There the relay only polls, and writers never notify.
+func (s *session) newWaker(ctx context.Context) (*waker, error) {
+	w := &waker{session: s, notified: make(chan struct{}, 1)}
+	pooled, err := s.db.Pool.Acquire(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("connect to Postgres: %w", err)
 	}
-	w := &waker{relay: r, lease: l, conn: pooled.Hijack(), notified: make(chan struct{}, 1), nextPoll: busyPause}
-	// Postgres counts a session that waits for notifications as idle. Version 13 has no such timeout.
-	const stayOpen = `select set_config('idle_session_timeout', '0', false) where current_setting('idle_session_timeout', true) <> '0'`
-	if _, err := w.conn.Exec(ctx, stayOpen+"; listen "+pgx.Identifier{r.cfg.Schema.Channel()}.Sanitize()); err != nil {
-		closeConn(w.conn)
+	conn := pooled.Hijack()
+	own, err := ownsSession(ctx, conn)
+	if err == nil && !own {
+		closeConn(conn)
+		w.traffic.deaf = true
+		return w, nil
+	}
+	if err == nil {
+		// Postgres counts a session that waits for notifications as idle. Version 13 has no such timeout.
+		const stayOpen = `select set_config('idle_session_timeout', '0', false) where current_setting('idle_session_timeout', true) <> '0'`
+		_, err = conn.Exec(ctx, stayOpen+"; listen "+pgx.Identifier{s.cfg.Schema.Channel()}.Sanitize())
+	}
+	if err != nil {
+		closeConn(conn)
 		return nil, fmt.Errorf("listen: %w", err)
 	}
+	w.listener = conn
 	return w, nil
+}
+
+func ownsSession(ctx context.Context, conn *pgx.Conn) (own bool, err error) {
+	err = conn.QueryRow(ctx, `select pg_backend_pid() = $1::bigint`, int64(conn.PgConn().PID())).Scan(&own)
+	return own, err
+}
+
+func (w *waker) close() {
+	if w.listener != nil {
+		closeConn(w.listener)
+	}
 }
 
 // listen turns notifications into wake-ups, and notices a connection that died silently.
 func (w *waker) listen(ctx context.Context) error {
-	for {
+	var previous, checked time.Time
+	for w.listener != nil {
 		waiting, cancel := context.WithTimeout(ctx, pingInterval)
-		notification, err := w.conn.WaitForNotification(waiting)
+		notification, err := w.listener.WaitForNotification(waiting)
 		cancel()
 		switch {
-		case err == nil && notification.Payload == store.PublishedNotice:
-			// Wake the reader after many notifications: duplicate publishes notify too, but create no copy that would
-			// wake it.
-			if w.topics.Notify(); w.notifications.Add(1) > busyThreshold {
+		case err == nil:
+			if notification.Payload == store.PublishedNotice {
+				w.topics.Notify()
+			} else {
 				w.signal()
 			}
-		case err == nil:
-			w.notifications.Add(1)
-			w.signal()
+			now, queued := time.Now(), false
+			if now.Sub(previous) < time.Second && now.Sub(checked) > queueCheckInterval { // a lone event costs no check
+				checked, queued = now, w.commitsQueue(ctx)
+			}
+			previous = now
+			if err := w.record(ctx, func(t *traffic) { t.notified(now, queued) }); err != nil {
+				return err
+			}
 		case ctx.Err() != nil:
 			return nil
 		case !errors.Is(err, context.DeadlineExceeded):
 			return err
 		default:
 			pinging, cancel := context.WithTimeout(ctx, pingInterval/2)
-			err := w.conn.Ping(pinging)
+			err := w.listener.Ping(pinging)
 			cancel()
 			if err != nil {
 				return fmt.Errorf("ping: %w", err)
 			}
 		}
 	}
+	return nil
+}
+
+// countQueued counts the commits that wait for NOTIFY's lock, in all databases of the server.
+const countQueued = `select count(*) from pg_locks where locktype = 'object' and classid = 'pg_database'::regclass and objid = 0 and not granted`
+
+// commitsQueue reports whether commits queue for NOTIFY's lock. It ignores errors: the user may not be allowed to read
+// pg_locks, and listen notices a broken connection.
+func (w *waker) commitsQueue(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, pingInterval/2)
+	defer cancel()
+	var n int
+	return w.listener.QueryRow(ctx, countQueued).Scan(&n) == nil && n >= longQueue
 }
 
 func (w *waker) signal() {
@@ -100,35 +133,35 @@ func (w *waker) signal() {
 	}
 }
 
-// recordArrivals counts the rows of the latest read. Above busyThreshold it tells writers to stop notifying.
-func (w *waker) recordArrivals(ctx context.Context, n int) error {
-	now := time.Now()
-	if now.Sub(w.windowStart) > busyWindow {
-		if w.rows < idleThreshold {
-			w.busy = false
-		}
-		w.windowStart, w.rows = now, 0
-		w.notifications.Store(0)
+// recordArrivals counts the rows of the latest read.
+func (w *waker) recordArrivals(ctx context.Context, rows int) error {
+	n := int64(rows) + w.uncounted.Swap(0)
+	w.uncounted.Add(min(n, 0))
+	return w.record(ctx, func(t *traffic) { t.arrived(time.Now(), int(max(n, 0))) })
+}
+
+// record changes the traffic, and tells writers to stop notifying if it has become too heavy.
+func (w *waker) record(ctx context.Context, change func(*traffic)) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	change(&w.traffic)
+	if !w.asleep || !w.traffic.heavy(time.Now(), w.commitTime()) {
+		return nil
 	}
-	if w.rows += n + int(w.published.Swap(0)); w.rows > busyThreshold || w.notifications.Load() > busyThreshold {
-		w.busy = true
-	}
-	if w.busy && w.asleep {
-		return w.setAsleep(ctx, false)
-	}
-	return nil
+	defer w.signal() // the reader may be in a long pause
+	return w.setAsleep(ctx, false)
+}
+
+// commitTime estimates how long a commit takes, from the lease's renewals.
+func (w *waker) commitTime() time.Duration {
+	return w.lease.renewals.median() - w.toPostgres.roundTrip()
 }
 
 // wait blocks until the reader should query again, for at most maxWait.
 func (w *waker) wait(ctx context.Context, maxWait time.Duration) error {
-	if !w.busy && !w.asleep {
-		w.nextPoll = busyPause
-		return w.setAsleep(ctx, true) // return at once, so that the reader queries once more
-	}
-	pause := busyPause
-	if w.asleep {
-		pause = w.nextPoll
-		w.nextPoll = min(2*w.nextPoll, w.relay.cfg.PollInterval)
+	pause, err := w.nextPause(ctx)
+	if pause == 0 {
+		return err
 	}
 	timer := time.NewTimer(min(pause, maxWait))
 	defer timer.Stop()
@@ -140,14 +173,35 @@ func (w *waker) wait(ctx context.Context, maxWait time.Duration) error {
 	return nil
 }
 
+// nextPause returns the time until the next poll. It goes to sleep if the traffic allows, and then returns 0, so that the
+// reader queries once more.
+func (w *waker) nextPause(ctx context.Context) (time.Duration, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := time.Now()
+	switch {
+	case w.asleep:
+		pause := w.nextPoll
+		w.nextPoll = min(2*w.nextPoll, w.cfg.PollInterval)
+		return pause, nil
+	case w.traffic.light(now, w.commitTime()):
+		w.nextPoll = minPollPause
+		return 0, w.setAsleep(ctx, true)
+	default:
+		return w.traffic.pollPause(now), nil
+	}
+}
+
 // setAsleep tells writers whether to notify. The flag need not survive a crash, so it commits asynchronously.
 func (w *waker) setAsleep(ctx context.Context, asleep bool) error {
-	w.asleep = w.asleep || asleep // the update may commit even if its reply is lost
-	batch := w.lease.fenced(3 * time.Second)
-	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
-	batch.Queue(w.relay.cfg.Schema.SQL(`update {{schema}}.meta set relay_asleep = $1`), asleep)
-	if err := w.lease.commit(ctx, batch); err != nil {
-		return fmt.Errorf("announce: %w", err)
+	if w.listener != nil {
+		w.asleep = w.asleep || asleep // the update may commit even if its reply is lost
+		batch := w.lease.fenced(3 * time.Second)
+		batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
+		batch.Queue(w.cfg.Schema.SQL(`update {{schema}}.meta set relay_asleep = $1`), asleep)
+		if err := w.lease.commit(ctx, batch); err != nil {
+			return fmt.Errorf("announce: %w", err)
+		}
 	}
 	w.asleep = asleep
 	w.topics.SetNotifying(asleep)
