@@ -23,8 +23,8 @@ func (l *Log) liveLoop(ctx context.Context) {
 	pause, failures, expected, several := minPoll, 0, false, true
 	for ctx.Err() == nil {
 		found, err := l.published.Swap(false) || expected, error(nil)
-		if !found {
-			err = l.read(ctx, anyUnnumbered, nil, []any{&found}, nil)
+		if !found || l.floor.due() {
+			found, err = l.findUnnumbered(ctx)
 		}
 		numbered, more := 0, false
 		if found {
@@ -37,6 +37,7 @@ func (l *Log) liveLoop(ctx context.Context) {
 			}
 			numbered, more, err = l.liveStep(ctx, kind)
 			several = more || numbered > 1
+			l.floor.recordStep(numbered)
 		}
 		if err != nil {
 			if failures++; failures > 1 {
@@ -64,25 +65,23 @@ func (l *Log) liveLoop(ctx context.Context) {
 	}
 }
 
-const anyUnnumbered = `select (select seq from {{schema}}.topic_event where position is null order by seq limit 1) is not null`
-
 // number gives the next $1 events the positions after $2, and a time not before $3. It returns each type's head,
 // and leaves the types in the setting jetmesh.numbered.
 //
 // The update looks its values up in a JSON object, because a join could be planned as a loop over both sides.
-const number = `
+var number = `
 with fresh as materialized (
 	select id, seq, event_type, $2::bigint + row_number() over (order by seq, id) as position,
 		row_number() over (partition by event_type order by seq, id)
 			+ coalesce((select published from {{schema}}.topic t where t.event_type = e.event_type), 0) as ordinal
-	from (select id, seq, event_type from {{schema}}.topic_event where position is null order by seq fetch first ($1::int) rows with ties) e
+	from (select id, seq, event_type from {{schema}}.topic_event where ` + unnumbered(4) + ` order by seq fetch first ($1::int) rows with ties) e
 ),
 clock as materialized (select greatest(clock_timestamp(), $3::timestamptz) as at),
 numbered as (
 	update {{schema}}.topic_event e set numbered_at = (select at from clock), (position, ordinal) = (
 		select (n -> 0)::bigint, (n -> 1)::bigint
 		from (select (select jsonb_object_agg(id, array[position, ordinal]) from fresh) -> e.id::text offset 0) x (n))
-	where position is null and seq <= (select max(seq) from fresh)
+	where position is null and seq between (select min(seq) from fresh) and (select max(seq) from fresh)
 ),
 types as (
 	insert into {{schema}}.topic (event_type, published, last_position, last_at)
@@ -103,11 +102,11 @@ var copyLive = copyStatements(liveConsumers)
 // copyOne does the work of number and the unchecked copyLive for one event. It needs no sort, window or
 // aggregate to be set up (measured: 0.7 instead of 1.9 ms). It copies for at most $4 consumers that are not in $1, and
 // that the tables show at the head of all their types. It returns a row for each, or one row without a consumer.
-const copyOne = `
+var copyOne = `
 with event as (
 	update {{schema}}.topic_event e set position = $2::bigint + 1, numbered_at = greatest(clock_timestamp(), $3::timestamptz),
 		ordinal = 1 + coalesce((select published from {{schema}}.topic t where t.event_type = e.event_type), 0)
-	where id = (select id from {{schema}}.topic_event where position is null order by seq limit 1)
+	where id = (select id from {{schema}}.topic_event where ` + unnumbered(5) + ` order by seq limit 1)
 	returning *
 ),
 types as (
@@ -131,7 +130,7 @@ moved as (
 	on conflict (consumer, event_type) do update set place = excluded.place
 )
 select e.event_type, e.position, e.numbered_at, octet_length(e.payload), coalesce(c.consumer, ''), c.made is true,
-	(select seq from {{schema}}.topic_event where position is null order by seq offset 1 limit 1) is not null
+	(select seq from {{schema}}.topic_event where position is null and seq >= e.seq order by seq offset 1 limit 1) is not null
 from event e left join copies c on true`
 
 // A stepKind says what one transaction of the live loop does.
@@ -156,7 +155,7 @@ type liveResult struct {
 func (l *Log) queueNumber(batch *pgx.Batch, head int64, headTime time.Time, r *liveResult) {
 	var eventType string
 	var position int64
-	l.queue(batch, number, []any{maxNumbered, head, headTime}, []any{&eventType, &position, &r.headTime, nil}, func() {
+	l.queue(batch, number, []any{maxNumbered, head, headTime, l.floor.seq, l.floor.sequence}, []any{&eventType, &position, &r.headTime, nil}, func() {
 		r.heads[eventType], r.numbered = position, max(r.numbered, int(position-head))
 		r.more = r.numbered >= maxNumbered
 	})
@@ -166,7 +165,7 @@ func (l *Log) queueNumber(batch *pgx.Batch, head int64, headTime time.Time, r *l
 func (l *Log) queueCopyOne(batch *pgx.Batch, others []string, head int64, headTime time.Time, r *liveResult) {
 	var m move
 	var made bool
-	l.queue(batch, copyOne, []any{others, head, headTime, maxConsumers},
+	l.queue(batch, copyOne, []any{others, head, headTime, maxConsumers, l.floor.seq, l.floor.sequence},
 		[]any{&m.eventType, &m.place, &r.headTime, &m.bytes, &m.consumer, &made, &r.more}, func() {
 			r.heads[m.eventType], r.numbered, m.copies = m.place, 1, 1
 			if !made {

@@ -72,6 +72,7 @@ type Log struct {
 	wakeLive, wakeBacklog, wakeRuns, wakeSync signal
 	published                                 atomic.Bool // a notification has announced an event
 
+	floor         floor
 	registrations registrations
 	reports       reports
 	faults        sync.Map // by task: when its failure was last logged
