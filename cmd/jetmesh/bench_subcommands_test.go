@@ -49,6 +49,21 @@ var benchSubcommands = map[string]benchSubcommand{
 		want:  map[string]any{"held": false, "retention_seconds": 60.0, "nats_sync_interval": "2m0s"},
 		long:  "--rate 50 --interval 1s", begun: "after 1 s",
 	},
+	"commits": {
+		slow:    true,
+		args:    "--seconds 1 --rate 50",
+		figures: []string{"lowest_ratio"},
+		free:    []string{"each"},
+		want:    map[string]any{"offered_per_s": 50.0, "connections": 16.0, "seconds": 1.0, "nats_sync_interval": "2m0s"},
+		long:    "--seconds 2", begun: "Write:",
+	},
+	"snapshot": {
+		slow: true,
+		args: "--minutes 0.05 --interval 1s --rate 50",
+		free: []string{"each"},
+		want: map[string]any{"rate_per_s": 50.0, "interval_s": 1.0, "nats_sync_interval": "2m0s"},
+		long: "--rate 50 --interval 1s", begun: "Interval:1",
+	},
 	"aged": {
 		slow:    true,
 		args:    "--settled 3000 --waiting 500 --events 1000 --rounds 2",

@@ -60,6 +60,9 @@
 //     backlog includes the events that late writers have yet to commit.
 //   - [RunAged]: end_to_end_per_s beside many settled or waiting rows, and in a new outbox.
 //   - [RunWriters]: the throughput that writers of single events lose by waking the relay.
+//   - [RunCommits]: an application's commits at a fixed offered rate, with and without an event,
+//     when each commit is slow.
+//   - [RunSnapshot]: the cost of a write, and latency, in each interval while one snapshot stays open.
 //   - [RunAlways]: a backlog on a NATS server that flushes before it acks, compared with a bare
 //     loop and a plain publisher of atomic batches. It is timed like raw_publish_per_s.
 //   - [RunBare]: the backlogs of [Run], compared with loops without guarantees (see [BareRelay]).

@@ -55,7 +55,7 @@ Choose with --phases. The figures of other phases are 0 or absent.
 	f.durationFlag(cmd, &f.silence, "silence", time.Minute, 0, 10*time.Minute, "idle time before one more event is measured; 0 skips this")
 	f.checkCombination = func() error { return f.checkStream(max(f.events, f.rate*(f.seconds+2))) }
 	cmd.AddCommand(newBenchSteady(s), newBenchAged(s), newBenchWriters(s), newBenchAlways(s), newBenchMemory(s), newBenchBare(s), newBenchAdmin(s), newBenchSaga(s), newBenchWebhook(s), newBenchSize(s), newBenchTopics(s), newBenchFlows(s))
-	cmd.AddCommand(newBenchPurge(s))
+	cmd.AddCommand(newBenchPurge(s), newBenchCommits(s), newBenchSnapshot(s))
 	return cmd
 }
 
