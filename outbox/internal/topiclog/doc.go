@@ -28,6 +28,11 @@
 // The places in the table decide what is copied. The state in memory only decides when, and is read again after an
 // error.
 //
+// # Old snapshots
+//
+// A report or pg_dump keeps Postgres from removing old row versions and index entries. A floor keeps the search for
+// unnumbered events short then, and a pacer makes the live loop take fewer, larger steps.
+//
 // # Registrations
 //
 // The sync loop polls the index of package subscribers, merges changed registrations into table topic_subscriber, and

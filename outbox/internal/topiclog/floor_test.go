@@ -91,3 +91,17 @@ func TestFloorLosesNoEventAndKeepsTheOrder(t *testing.T) {
 	e.exec(e.Pool, `select setval('mesh.topic_event_seq_seq', 1)`)
 	e.number("set-back", 1, 1)
 }
+
+func TestNumberingReadsATypesRowOnceForAllItsEvents(t *testing.T) {
+	t.Parallel()
+	const events = 3000
+	e := newEnv(t)
+	e.publish("a", 1, events)
+	stop := e.relay()
+	e.awaitNumbered()
+	stop()
+	e.TableScans("topic") // waits for the statistics
+	if n := scan[int](e, `select idx_scan + seq_scan from pg_stat_user_tables where relname = 'topic'`); n > events/2 {
+		t.Errorf("table topic was read %d times for %d events", n, events)
+	}
+}

@@ -38,6 +38,7 @@ func (l *Log) liveLoop(ctx context.Context) {
 			numbered, more, err = l.liveStep(ctx, kind)
 			several = more || numbered > 1
 			l.floor.recordStep(numbered)
+			l.pacer.unsampled += numbered
 		}
 		if err != nil {
 			if failures++; failures > 1 {
@@ -58,6 +59,9 @@ func (l *Log) liveLoop(ctx context.Context) {
 		default:
 			pause = retry.Next(pause, minPoll, maxBusyPoll)
 		}
+		if spacing := l.pacer.pause(); numbered > 0 && spacing > 0 {
+			_ = retry.Sleep(ctx, spacing) // the loop checks ctx
+		}
 		// A commit that races with the start of notifications sends none, so poll a few times after a change.
 		if l.wakeLive.wait(ctx, pause) && !l.published.Load() && l.used.Load() {
 			pause = minPoll
@@ -68,13 +72,16 @@ func (l *Log) liveLoop(ctx context.Context) {
 // number gives the next $1 events the positions after $2, and a time not before $3. It returns each type's head,
 // and leaves the types in the setting jetmesh.numbered.
 //
-// The update looks its values up in a JSON object, because a join could be planned as a loop over both sides.
+// It reads each type's row once, because an old snapshot makes that slow. The update looks its values up in a JSON object,
+// because a join could be planned as a loop over both sides.
 var number = `
 with fresh as materialized (
-	select id, seq, event_type, $2::bigint + row_number() over (order by seq, id) as position,
-		row_number() over (partition by event_type order by seq, id)
-			+ coalesce((select published from {{schema}}.topic t where t.event_type = e.event_type), 0) as ordinal
-	from (select id, seq, event_type from {{schema}}.topic_event where ` + unnumbered(4) + ` order by seq fetch first ($1::int) rows with ties) e
+	select id, seq, event_type, position,
+		nth + coalesce(max(case when nth = 1 then (select published from {{schema}}.topic t where t.event_type = e.event_type) end)
+			over (partition by event_type), 0) as ordinal
+	from (
+		select *, $2::bigint + row_number() over (order by seq, id) as position, row_number() over (partition by event_type order by seq, id) as nth
+		from (select id, seq, event_type from {{schema}}.topic_event where ` + unnumbered(4) + ` order by seq fetch first ($1::int) rows with ties) e) e
 ),
 clock as materialized (select greatest(clock_timestamp(), $3::timestamptz) as at),
 numbered as (
@@ -198,14 +205,16 @@ func (l *Log) liveStep(ctx context.Context, kind stepKind) (numbered int, more b
 	err = l.commitCopies(ctx, func(check bool) *pgx.Batch {
 		r = liveResult{heads: map[string]int64{}}
 		batch := l.begin(copyLockTimeout, liveLock)
-		if kind == numberAndCopyOne && !check {
-			l.queueCopyOne(batch, others, head, headTime, &r)
-			return batch
-		}
-		l.queueNumber(batch, head, headTime, &r)
-		if kind != numberOnly {
-			l.queueCopy(batch, copyLive[check], others, maxBatch, &r.moves)
-		}
+		l.sample(batch, func() {
+			if kind == numberAndCopyOne && !check {
+				l.queueCopyOne(batch, others, head, headTime, &r)
+				return
+			}
+			l.queueNumber(batch, head, headTime, &r)
+			if kind != numberOnly {
+				l.queueCopy(batch, copyLive[check], others, maxBatch, &r.moves)
+			}
+		})
 		return batch
 	})
 	if err != nil {

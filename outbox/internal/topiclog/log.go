@@ -73,6 +73,7 @@ type Log struct {
 	published                                 atomic.Bool // a notification has announced an event
 
 	floor         floor
+	pacer         pacer
 	registrations registrations
 	reports       reports
 	faults        sync.Map // by task: when its failure was last logged
