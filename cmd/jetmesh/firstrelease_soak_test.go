@@ -20,6 +20,7 @@ import (
 const (
 	firstReleaseCommit  = "e6ed3ef3f16c4fa2420a6dd3bbdcc4b72d3fcb83"
 	secondReleaseCommit = "dff6b788ee3d5f1a7fc5554c99714341b71006ed"
+	thirdReleaseCommit  = "99bdc527be2d3940d29bcdd6ed6145930c5a57c4"
 )
 
 // A release is a folder with the programs jetmesh and service.
@@ -36,21 +37,22 @@ func execute(t *testing.T, dir string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// buildReleases builds the two releases out of the repository's history, this one, and a later one, which has one more migration.
-func buildReleases(t *testing.T) (first, second, this, later release) {
+// buildReleases builds the three releases out of the repository's history, this one, and a later one, which has one more migration.
+func buildReleases(t *testing.T) (first, second, third, this, later release) {
 	t.Helper()
 	module := execute(t, "", "go", "list", "-m", "-f", "{{.Dir}}", version.Module)
 	if err := exec.Command("git", "-C", module, "cat-file", "-e", firstReleaseCommit).Run(); err != nil {
 		t.Skip("the history here does not reach back to the first release")
 	}
 	temp := t.TempDir()
-	source := filepath.Join(temp, "source")
 	service := filepath.Join("cmd", "jetmesh", "testdata", "service")
-	execute(t, module, "git", "clone", "--quiet", "--shared", "--no-checkout", ".", source)
-	execute(t, source, "git", "checkout", "--quiet", firstReleaseCommit)
-	secondSource := filepath.Join(temp, "second-source")
-	execute(t, module, "git", "clone", "--quiet", "--shared", "--no-checkout", ".", secondSource)
-	execute(t, secondSource, "git", "checkout", "--quiet", secondReleaseCommit)
+	checkOut := func(commit string) string {
+		dir := filepath.Join(temp, commit)
+		execute(t, module, "git", "clone", "--quiet", "--shared", "--no-checkout", ".", dir)
+		execute(t, dir, "git", "checkout", "--quiet", commit)
+		return dir
+	}
+	source := checkOut(firstReleaseCommit)
 	if err := os.CopyFS(filepath.Join(source, service), os.DirFS(filepath.Join(module, service))); err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +91,8 @@ func buildReleases(t *testing.T) (first, second, this, later release) {
 		execute(t, source, append(args, "./cmd/jetmesh", "./"+filepath.ToSlash(service))...)
 		return r
 	}
-	return build("first", source), build("second", secondSource), build("this", module), build("later", module, "-overlay", overlayPath)
+	return build("first", source), build("second", checkOut(secondReleaseCommit)), build("third", checkOut(thirdReleaseCommit)),
+		build("this", module), build("later", module, "-overlay", overlayPath)
 }
 
 // A deployment is two relays and two services on one Postgres and one NATS, whose users have the rights of the first release.
@@ -194,7 +197,7 @@ func (d *deployment) roll(r release) {
 // Events flow while programs of earlier releases are replaced by newer ones, and these by older ones again, on a schema that the
 // newest one has migrated. None is lost, none has its effect twice, and no program refuses to work.
 func TestSoakRollingDeploysToAndFroAcrossReleases(t *testing.T) {
-	first, second, this, later := buildReleases(t)
+	first, second, third, this, later := buildReleases(t)
 	d := &deployment{t: t, db: newSecuredDatabase(t), nats: meshtest.StartFirstReleaseRoles(t)}
 	jetmesh := func(r release, args ...string) {
 		t.Helper()
@@ -218,17 +221,20 @@ func TestSoakRollingDeploysToAndFroAcrossReleases(t *testing.T) {
 	migrate(second, "up")
 	topology(second)
 	d.roll(second)
+	migrate(third, "up")
+	topology(third)
+	d.roll(third)
 	migrate(this, "up")
 	topology(this)
 	d.flow()
 	migrate(later, "up")
 	d.flow()
-	for _, r := range []release{first, second, this, later} {
+	for _, r := range []release{first, second, third, this, later} {
 		migrate(r, "validate")
 		migrate(r, "up")
 		topology(r)
 	}
-	for _, r := range []release{this, second, this, first, later, this, first} {
+	for _, r := range []release{this, third, this, second, this, first, later, this, first} {
 		t.Log("roll to", r.name)
 		d.roll(r)
 	}
@@ -262,7 +268,8 @@ func TestSoakRollingDeploysToAndFroAcrossReleases(t *testing.T) {
 		ways[way] = n
 	}
 	t.Logf("%d events: %v", written, ways)
-	for _, way := range []string{"first to this", "this to first", "second to this", "this to second", "first to later", "later to first", "this to later", "later to this"} {
+	for _, way := range []string{"first to this", "this to first", "second to this", "this to second", "third to this", "this to third",
+		"first to later", "later to first", "this to later", "later to this"} {
 		if ways[way] == 0 {
 			t.Errorf("no event went from %s", way)
 		}
