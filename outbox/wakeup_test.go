@@ -97,7 +97,11 @@ func TestWritersWithSlowCommitsStopNotifying(t *testing.T) {
 	const writers, each = 16, 20
 	_, nc := natstest.Start(t)
 	env := meshtest.On(t, meshtest.NewPostgres(t).Pool, nc) // the lock belongs to the whole server
-	env.Relay(outbox.RelayConfig{})
+	fast := *env
+	fast.Pool = pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) {
+		c.RuntimeParams["synchronous_commit"], c.RuntimeParams["jetmesh.synchronous_commit"] = "off", "off"
+	})
+	fast.Relay(outbox.RelayConfig{})
 	slow := pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) {
 		c.RuntimeParams["commit_delay"], c.RuntimeParams["commit_siblings"] = "40000", "0"
 	})
@@ -178,5 +182,16 @@ func TestRelayBehindATransactionPoolerNeitherListensNorAsksForWakeUps(t *testing
 		if err := tx.QueryRow(t.Context(), `select count(*) from pg_listening_channels()`).Scan(&channels); err != nil || channels != 0 {
 			t.Errorf("a pooled session listens on %d channels, %v", channels, err)
 		}
+	}
+}
+
+func TestOnlyMetaChangesWhatWritersRead(t *testing.T) {
+	t.Parallel()
+	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
+	exec(t, env, `create table other (like mesh.meta including defaults);
+		create trigger copy after insert on other for each row execute function mesh.copy_meta();
+		insert into other (home, max_payload) values ('', 0)`)
+	if limit := scan[int](t, env, `select max_payload from mesh.writer_state()`); limit != 1<<20 {
+		t.Errorf("writers read a max_payload of %d, want that of meta", limit)
 	}
 }

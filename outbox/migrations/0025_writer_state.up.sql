@@ -13,6 +13,9 @@ create or replace function {{schema}}.copy_meta() returns trigger language plpgs
 declare
     notify_until bigint := 1;
 begin
+    if tg_relid <> '{{schema}}.meta'::regclass then -- anyone may attach this function to a table of their own
+        return null;
+    end if;
     if tg_op in ('DELETE', 'TRUNCATE') or new.max_payload not between 0 and 99999999 then
         perform setval('{{schema}}.meta_copy', 1);
         return null;
@@ -46,16 +49,22 @@ do $$
 declare
     owner regrole := (select relowner from pg_class where oid = '{{schema}}.meta'::regclass);
     definition text;
+    creator regrole;
 begin
-    for definition in
-        select pg_get_functiondef(oid) from pg_proc
+    for definition, creator in
+        select pg_get_functiondef(oid), proowner from pg_proc
         where pronamespace = '{{schema}}'::regnamespace and proname in ('write', 'publish') and prosrc like '%into outbox_state from %.meta m;%'
     loop
+        if not pg_has_role(creator, 'usage') then
+            raise insufficient_privilege using message = format(
+                'role %s owns write() or publish() in schema {{schema}}: migrate as that role, or give both functions to %I', creator, current_user);
+        end if;
         execute replace(replace(definition, '.meta m;', '.writer_state() m;'),
             '    if not_before is null then', '    perform pg_current_xact_id(); if not_before is null then');
     end loop;
     if pg_has_role(owner, 'member') then
         execute 'alter sequence {{schema}}.meta_copy owner to ' || owner;
         execute 'alter function {{schema}}.copy_meta() owner to ' || owner;
+        execute 'alter function {{schema}}.writer_state() owner to ' || owner;
     end if;
 end $$;

@@ -78,9 +78,8 @@ func (t *topics) Commit(ctx context.Context, batch *pgx.Batch) error {
 }
 
 // Arrived wakes the reader and adds the published events to the arrival rate, which decides between NOTIFY and polling.
-// It subtracts the subscribers' copies, because the reader counts those although they send no NOTIFY.
-func (t *topics) Arrived(numbered, copies int) {
-	t.s.wake.uncounted.Add(int64(numbered - copies))
+func (t *topics) Arrived(numbered int) {
+	t.s.wake.published.Add(int64(numbered))
 	t.s.wake.signal()
 }
 

@@ -95,9 +95,6 @@ func (r *reader) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := r.wake.recordArrivals(ctx, arrived); err != nil {
-			return err
-		}
 		if more || decided {
 			continue
 		}

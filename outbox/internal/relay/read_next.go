@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -27,8 +28,11 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 	}
 	r.recordSizes(got)
 	clear(r.served)
-	work := false
+	work, written := false, 0
 	for _, it := range got.items {
+		if it.event.Headers[mesh.PublishedIDHeader] == "" { // a subscriber's copy has sent no notification
+			written++
+		}
 		r.served[it.event.Consumer] = true
 		work = work || it.publishable
 		r.advance(it.seq)
@@ -45,7 +49,7 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 		return 0, false, err
 	}
 	r.progress.Store(r.cursor)
-	return len(got.items), got.more, nil
+	return len(got.items), got.more, r.wake.recordArrivals(ctx, written)
 }
 
 // advance moves the cursor to seq, and remembers the missing seqs in between, whose rows may still commit.

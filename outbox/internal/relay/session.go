@@ -197,6 +197,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheadPacer: queryPacer{maxPause: maxReadAheadPause}}
 	return &loops{reader, watcher, map[string]func(context.Context) error{
 		"listen":       s.wake.listen,
+		"lapses":       s.wake.lapseLoop,
 		"settle":       (&settler{session: s, readProgress: front, publisher: publisher, holds: holds, recovery: recovery, reclaimer: reclaimer}).settleLoop,
 		"routes":       watcher.routesLoop,
 		"reclaim":      reclaimer.reclaimLoop,

@@ -28,6 +28,7 @@ type lease struct {
 	deadline atomic.Pointer[expiry.Deadline]
 	position atomic.Pointer[walPosition]
 	renewals recentDurations
+	lapsed   chan struct{} // signals a renewal that came after writers had stopped notifying
 
 	home             string      // identity of the database
 	inherited        bool        // the previous holder did not release its lease
@@ -52,7 +53,7 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 		where m.lease_until is null or m.lease_until not between clock_timestamp() and clock_timestamp() + $2 * interval '2 ms'
 		returning m.lease_epoch, earlier.lease_holder is not null, earlier.lease_until, {{schema}}.home(), m.lease_until, ` + walPositionColumns
 	for waiting := false; ; waiting = true {
-		l, here, asked := &lease{relay: r}, new(walPosition), time.Now()
+		l, here, asked := &lease{relay: r, lapsed: make(chan struct{}, 1)}, new(walPosition), time.Now()
 		l.position.Store(here)
 		l.extend(asked)
 		err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(take), r.m.Instance(), store.LeaseTime.Milliseconds()).Scan(&l.epoch, &l.inherited, &l.previousEnd, &l.home, &here.Lease, &here.Timeline, &here.WAL)
@@ -88,10 +89,20 @@ func (l *lease) extend(asked time.Time) {
 
 // renewLoop renews the lease until ctx ends.
 func (l *lease) renewLoop(ctx context.Context) error {
+	renewed := time.Now()
 	for range retry.Every(ctx, leaseRenewInterval()) {
+		asked := time.Now()
 		err := l.renew(ctx)
 		switch {
-		case err == nil || ctx.Err() != nil:
+		case err == nil:
+			if time.Since(renewed) > store.LeaseTime-store.NotifyMargin {
+				select {
+				case l.lapsed <- struct{}{}:
+				default:
+				}
+			}
+			renewed = asked
+		case ctx.Err() != nil:
 		case errors.Is(err, errLeaseLost) || !l.valid():
 			return errLeaseLost
 		default:

@@ -27,7 +27,7 @@ type waker struct {
 	listener  *pgx.Conn // nil behind a transaction pooler
 	notified  chan struct{}
 	topics    *topiclog.Log
-	uncounted atomic.Int64 // published events that traffic lacks, minus the subscribers' copies that the reader will count
+	published atomic.Int64 // events that were numbered since the latest read
 
 	mu       sync.Mutex
 	traffic  traffic
@@ -133,11 +133,26 @@ func (w *waker) signal() {
 	}
 }
 
-// recordArrivals counts the rows of the latest read.
-func (w *waker) recordArrivals(ctx context.Context, rows int) error {
-	n := int64(rows) + w.uncounted.Swap(0)
-	w.uncounted.Add(min(n, 0))
-	return w.record(ctx, func(t *traffic) { t.arrived(time.Now(), int(max(n, 0))) })
+// recordArrivals counts the written events of the latest read, and the events that were published meanwhile.
+func (w *waker) recordArrivals(ctx context.Context, written int) error {
+	n := written + int(w.published.Swap(0))
+	return w.record(ctx, func(t *traffic) { t.arrived(time.Now(), n) })
+}
+
+// lapseLoop polls after a late renewal of the lease. Writers have taken the relay for dead, and sent no notification.
+func (w *waker) lapseLoop(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-w.lease.lapsed:
+		}
+		w.mu.Lock()
+		w.nextPoll = minPollPause
+		w.topics.SetNotifying(w.asleep)
+		w.mu.Unlock()
+		w.signal()
+	}
 }
 
 // record changes the traffic, and tells writers to stop notifying if it has become too heavy.

@@ -1,5 +1,10 @@
 package store
 
+import "time"
+
+// NotifyMargin is how long before the end of the relay's lease writers stop notifying it. The SQL has the same value.
+const NotifyMargin = 3 * time.Second
+
 // WriterState is a subquery with the two columns of table meta that writers need:
 //
 //   - max_payload, which is null if meta is empty;

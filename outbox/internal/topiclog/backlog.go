@@ -111,7 +111,8 @@ func (l *Log) copyBatch(ctx context.Context, list []*subscriber) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil {
-		l.session.Arrived(0, l.applyMoves(moves))
+		l.applyMoves(moves)
+		l.session.Arrived(0)
 	}
 	for _, s := range list {
 		s.servedAt = time.Now()

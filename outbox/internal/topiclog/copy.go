@@ -154,8 +154,9 @@ func (l *Log) queueCopy(batch *pgx.Batch, statement string, consumers []string, 
 		[]any{&m.consumer, &m.eventType, &m.place, &m.copies, &m.bytes, &m.rekeyed, &m.example}, func() { *moves = append(*moves, m) })
 }
 
-// applyMoves records committed moves, and returns the number of copies. The caller holds l.mu.
-func (l *Log) applyMoves(moves []move) (copies int) {
+// applyMoves records committed moves. The caller holds l.mu.
+func (l *Log) applyMoves(moves []move) {
+	copies := 0
 	for _, m := range moves {
 		copies += m.copies
 		if m.rekeyed > 0 {
@@ -173,5 +174,4 @@ func (l *Log) applyMoves(moves []move) (copies int) {
 		s.unsettled.bytes += m.bytes
 	}
 	l.Metrics.copied.Add(int64(copies))
-	return copies
 }

@@ -3,11 +3,13 @@ package topiclog_test
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
+	"jetmesh/outbox"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -50,11 +52,12 @@ func (e *env) beginWith(query string) pgx.Tx {
 
 func TestNumberingSkipsTheEventsThatAnOldSnapshotKeepsInTheIndex(t *testing.T) {
 	t.Parallel()
-	const old, steps = 6000, 60
+	const old, steps = 10_000, 100
 	e := onOwnServer(t)
 	snapshot := e.beginWith(`begin isolation level repeatable read; select 1`)
-	stop := e.relay()
-	e.number("a", 1, old-1000)
+	_, stop := e.Relay(outbox.RelayConfig{PollInterval: time.Minute})
+	e.number("a", 1, old-2000)
+	e.raiseFloor("a", old-1999)
 	e.raiseFloor("a", old-999)
 	for n := old + 1; n <= old+steps; n++ {
 		e.number("a", n, n)

@@ -228,7 +228,8 @@ func (l *Log) liveStep(ctx context.Context, kind stepKind) (numbered int, more b
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.session.Arrived(r.numbered, l.applyMoves(r.moves))
+	l.applyMoves(r.moves)
+	l.session.Arrived(r.numbered)
 	l.head, l.headTime = head+int64(r.numbered), r.headTime
 	for eventType, position := range r.heads {
 		l.heads[eventType] = position

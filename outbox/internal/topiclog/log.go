@@ -25,7 +25,7 @@ type Session interface {
 	Begin(lockTimeout time.Duration) *pgx.Batch
 	Commit(ctx context.Context, batch *pgx.Batch) error
 	// Arrived reports committed work, and wakes the reader.
-	Arrived(numbered, copies int)
+	Arrived(numbered int)
 	// TapsOnly reports whether a consumer has taps and no owner. Its rows would be settled without a handler.
 	TapsOnly(consumer string) bool
 	// Skip skips events as an operator does. It ignores events that are settled.
