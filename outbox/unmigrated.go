@@ -3,6 +3,7 @@ package outbox
 import (
 	"fmt"
 
+	"jetmesh/internal/pg/pooler"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -14,14 +15,14 @@ func (s Schema) migrateCommand() string {
 	return "`jetmesh migrate up --schema " + string(s) + "`"
 }
 
-// explainMissing adds the remedy to an error about a part of the schema that does not exist. Other errors pass
-// unchanged.
+// explainMissing adds the remedy to an error about a part of the schema that does not exist, or about a prepared
+// statement behind a pooler. Other errors pass unchanged.
 func (s Schema) explainMissing(err error) error {
 	switch store.SQLState(err) {
 	case "3F000", "42P01", "42703", "42883": // no such schema, table, column, function
 		return &unmigratedError{err, &SchemaError{fmt.Sprintf("schema %s lacks migrations: run %s", string(s), s.migrateCommand())}}
 	}
-	return err
+	return pooler.Explain(err)
 }
 
 type unmigratedError struct {

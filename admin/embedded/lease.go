@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/engine/expiry"
+	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox"
@@ -54,7 +55,7 @@ func newLease(pool *pgxpool.Pool, schema outbox.Schema, dir *folder, times lease
 	}
 	cfg := pool.Config()
 	cfg.MaxConns, cfg.MinConns, cfg.MinIdleConns = 2, 0, 0
-	own, err := pgxpool.NewWithConfig(context.Background(), cfg)
+	own, err := pooler.NewPool(context.Background(), cfg)
 	if err != nil {
 		return nil, fmt.Errorf("embedded: open a connection for the lease: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/pooler"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -20,7 +21,8 @@ import (
 // Config holds the settings of a [Service]. A zero field means the documented default.
 type Config struct {
 	// DB is the database with the migrated outbox. The relay needs it, with at least 4 connections. Without a relay it
-	// is only checked for readiness, and may be nil. The service never closes it.
+	// is only checked for readiness, and may be nil. The relay and the probes use a second pool with DB's configuration,
+	// so handlers may share DB. The service never closes it.
 	DB *pgxpool.Pool
 	// DatabaseURL replaces DB in a program that has no pgx pool, such as one built on GORM. The service opens a pool of
 	// its own when it runs, and closes it at the end.
@@ -109,7 +111,7 @@ func (cfg *Config) openDB(warm bool) (db *pgxpool.Pool, closeDB func(), err erro
 		if !warm {
 			settings.MinConns, settings.MinIdleConns = 0, 0
 		}
-		db, err = pgxpool.NewWithConfig(context.Background(), settings)
+		db, err = pooler.NewPool(context.Background(), settings)
 	}
 	if err != nil { // the error of pgx may show the password
 		return nil, func() {}, check.Errorf("DatabaseURL", "cannot be parsed, or names a file that cannot be read: "+

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,14 +18,15 @@ import (
 	"jetmesh/internal/devserver/freeport"
 )
 
-// BouncerConfig sets a pgbouncer's folder and upstream server. All fields except PoolSize are required.
+// BouncerConfig sets a pgbouncer's folder and upstream server. All fields except Mode and PoolSize are required.
 type BouncerConfig struct {
+	Mode     string // pool_mode; default "transaction"
 	Dir      string // a folder for pgbouncer alone; created if missing
 	Server   string // URL of any database on the upstream server, with user and password
 	PoolSize int    // connections to the server per database; default 4
 }
 
-// A Bouncer is a running pgbouncer in transaction pooling mode: each transaction may get a different server connection.
+// A Bouncer is a running pgbouncer. In transaction mode each transaction may get a different server connection.
 type Bouncer struct {
 	cfg    BouncerConfig
 	server *pgx.ConnConfig
@@ -99,14 +101,14 @@ listen_port = %d
 unix_socket_dir =
 auth_type = scram-sha-256
 auth_file = %s
-pool_mode = transaction
+pool_mode = %s
 default_pool_size = %d
 max_client_conn = 500
 ; sent by drivers at each start
 ignore_startup_parameters = extra_float_digits
 ; noticed sooner that a database was made a moment ago
 server_login_retry = 1
-`, b.server.Host, b.server.Port, b.port, b.path("users.txt"), b.cfg.PoolSize)
+`, b.server.Host, b.server.Port, b.port, b.path("users.txt"), cmp.Or(b.cfg.Mode, "transaction"), b.cfg.PoolSize)
 	for name, text := range map[string]string{"users.txt": users, "pgbouncer.ini": ini} {
 		if err := os.WriteFile(b.path(name), []byte(text), 0o600); err != nil {
 			return err

@@ -6,6 +6,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/pg/pooler"
 )
 
 // DB runs each call as one read committed transaction, in one round trip.
@@ -34,7 +36,7 @@ func (db DB) end(ctx context.Context, results pgx.BatchResults) error {
 	err := results.Close()
 	_ = results.Tx().Rollback(ctx) // a no-op unless a statement failed
 	ResetIfReadOnly(db.Pool, err)
-	return err
+	return pooler.Explain(err)
 }
 
 // Exec is like [pgxpool.Pool.Exec], in its own transaction.
@@ -63,7 +65,7 @@ func (db DB) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, erro
 		}
 	}
 	_ = db.end(ctx, results)
-	return nil, err
+	return nil, pooler.Explain(err)
 }
 
 // QueryRow is like [pgxpool.Pool.QueryRow], in its own transaction. The query runs when Scan is called.

@@ -17,6 +17,12 @@ import (
 // Without pgbouncer, see [tooltest.Missing].
 func Bouncer(tb testing.TB, database string, size int) string {
 	tb.Helper()
+	return BouncerInMode(tb, database, "transaction", size)
+}
+
+// BouncerInMode is [Bouncer] with another pool_mode, such as "session".
+func BouncerInMode(tb testing.TB, database, mode string, size int) string {
+	tb.Helper()
 	u, err := url.Parse(database)
 	if err != nil {
 		tb.Fatalf("pgtest: %v", err)
@@ -32,7 +38,7 @@ func Bouncer(tb testing.TB, database string, size int) string {
 	})
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	b, err := postgres.StartBouncer(ctx, postgres.BouncerConfig{Dir: dir, Server: database, PoolSize: size})
+	b, err := postgres.StartBouncer(ctx, postgres.BouncerConfig{Dir: dir, Mode: mode, Server: database, PoolSize: size})
 	if errors.Is(err, postgres.ErrNoBouncer) {
 		tooltest.Missing(tb, "pgbouncer", err)
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
+
+	"jetmesh/internal/pg/pooler"
 )
 
 var errNoDatabase = NewUsageError(errors.New("which Postgres? Give --database-url or set JETMESH_DATABASE_URL"))
@@ -64,7 +66,7 @@ func (s *Settings) LazyPool(ctx context.Context, minSize int32, log zerolog.Logg
 
 func openPool(ctx context.Context, cfg *pgxpool.Config, minSize int32) (*pgxpool.Pool, error) {
 	cfg.MaxConns = max(cfg.MaxConns, minSize)
-	pool, err := pgxpool.NewWithConfig(ctx, cfg)
+	pool, err := pooler.NewPool(ctx, cfg)
 	if err != nil {
 		return nil, databaseError(err)
 	}
@@ -89,7 +91,7 @@ func (s *Settings) poolConfig() (*pgxpool.Config, error) {
 func connectDatabase(ctx context.Context, cfg *pgxpool.Config) (*pgx.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, ConnectTimeout)
 	defer cancel()
-	conn, err := pgx.ConnectConfig(ctx, cfg.ConnConfig.Copy())
+	conn, err := pooler.Connect(ctx, cfg.ConnConfig.Copy())
 	if err != nil {
 		return nil, databaseError(err)
 	}

@@ -1,0 +1,5 @@
+// Package pooler detects a connection pooler such as PgBouncer, and makes pgx work through it.
+//
+// A pooler in transaction mode gives each transaction any of its Postgres sessions. A setting, a lock, a LISTEN or a
+// named prepared statement that outlasts the transaction is then lost to its owner, and imposed on another client.
+package pooler

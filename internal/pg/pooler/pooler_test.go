@@ -1,0 +1,98 @@
+package pooler_test
+
+import (
+	"context"
+	"os"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/pg/pooler"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/pgtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(leaktest.Run(func() int { return pgtest.Run(m) })) }
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func TestOnlyAPoolerChangesTheMode(t *testing.T) {
+	t.Parallel()
+	direct := pgtest.URL(t, nil)
+	pooled := pgtest.Bouncer(t, direct, 2)
+	for _, c := range []struct {
+		name, url string
+		want      pgx.QueryExecMode
+	}{
+		{"direct", direct, pgx.QueryExecModeCacheStatement},
+		{"pooled", pooled + "&pool_max_conns=1", pgx.QueryExecModeCacheDescribe},
+		{"no cache", pooled + "&description_cache_capacity=0", pgx.QueryExecModeExec},
+		{"chosen", pooled + "&default_query_exec_mode=cache_statement", pgx.QueryExecModeCacheStatement},
+	} {
+		cfg := must(pgxpool.ParseConfig(c.url))
+		conn := must(pooler.Connect(t.Context(), cfg.ConnConfig))
+		defer conn.Close(t.Context())
+		pool := must(pooler.NewPool(t.Context(), cfg))
+		defer pool.Close()
+		copied := must(pooler.NewPool(t.Context(), pool.Config()))
+		defer copied.Close()
+		check := func(conn *pgx.Conn) {
+			if got := conn.Config().DefaultQueryExecMode; got != c.want {
+				t.Errorf("%s: the mode is %v, want %v", c.name, got, c.want)
+			}
+		}
+		check(conn)
+		var clients sync.WaitGroup
+		for i := range 16 {
+			clients.Go(func() {
+				from := []*pgxpool.Pool{copied, pool}[i%2]
+				if err := from.AcquireFunc(t.Context(), func(c *pgxpool.Conn) error { check(c.Conn()); return nil }); err != nil {
+					t.Errorf("%s: %v", c.name, err)
+				}
+			})
+		}
+		clients.Wait()
+	}
+}
+
+func TestSessionModeIsToldFromTransactionMode(t *testing.T) {
+	t.Parallel()
+	direct := pgtest.URL(t, nil)
+	busy := pgtest.Bouncer(t, direct, 3)
+	var load sync.WaitGroup
+	defer load.Wait()
+	loading, stop := context.WithCancel(t.Context())
+	defer stop()
+	for range 2 {
+		conn := must(pgx.Connect(t.Context(), busy))
+		load.Go(func() {
+			defer conn.Close(t.Context())
+			for loading.Err() == nil {
+				must(conn.Exec(t.Context(), `select pg_sleep(0.002)`))
+			}
+		})
+	}
+	for _, c := range []struct {
+		name, url string
+		want      bool
+	}{
+		{"direct", direct, true},
+		{"sessions", pgtest.BouncerInMode(t, direct, "session", 2), true},
+		{"one session", pgtest.BouncerInMode(t, direct, "session", 1), true},
+		{"transactions", pgtest.Bouncer(t, direct, 4), false},
+		{"transactions of many clients", busy, false},
+	} {
+		conn := must(pgx.Connect(t.Context(), c.url))
+		defer conn.Close(t.Context())
+		if got, err := pooler.KeepsSession(t.Context(), conn.PgConn(), &conn.Config().Config); got != c.want || err != nil {
+			t.Errorf("%s: got %v, %v", c.name, got, err)
+		}
+	}
+}
