@@ -99,6 +99,6 @@
 //   - lib/pq needs no setting inside a transaction. Like any driver that sends extra_float_digits, it needs that name
 //     in pgbouncer's ignore_startup_parameters.
 //
-// A [Relay] works through the proxy too, but receives no notifications. [Migrate] takes a session lock and needs a
-// direct connection.
+// A [Relay] and [Migrate] work through the proxy without such a setting. The relay receives no notifications there, and
+// Migrate cannot build an index on a large outbox.
 package outbox

@@ -5,10 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/retry"
+	"jetmesh/internal/pg/pooler"
 )
 
 // A lateIndex is built concurrently after the migrations. On a large outbox the build takes minutes, and inside a
@@ -65,39 +64,91 @@ func (s Schema) missingIndexes(ctx context.Context, db anydriver.Querier, names 
 	return missing, nil
 }
 
-// buildIndexes builds the missing indexes. An index left by an interrupted build is rebuilt.
+// buildIndexes builds the missing indexes.
 //
-// The build waits for all older transactions, including those that wait for a lock. So other processes poll for the
-// index lock, and the builder does not hold the migration lock, on which older programs block.
-func (s Schema) buildIndexes(ctx context.Context, conn anydriver.Conn) (err error) {
-	const lock, unlock = `select pg_try_advisory_lock(hashtextextended('jetmesh.index.' || $1, 0))`, `select pg_advisory_unlock(hashtextextended('jetmesh.index.' || $1, 0))`
-	for {
-		if missing, err := s.missingIndexes(ctx, conn, lateIndexNames()...); err != nil || len(missing) == 0 {
+// A concurrent build waits for all older transactions, including those that wait for a lock. So other processes poll for
+// the index lock, and the builder does not hold the migration lock, on which they block.
+func (s Schema) buildIndexes(ctx context.Context, conn migrationConn) error {
+	var missing []string
+	look := func() (err error) {
+		missing, err = s.missingIndexes(ctx, conn, lateIndexNames()...)
+		return err
+	}
+	if err := conn.inTransaction(ctx, look); err != nil || len(missing) == 0 {
+		return err
+	}
+	session, err := conn.keepsSession(ctx)
+	if err != nil {
+		return fmt.Errorf("outbox: build indexes: %w", err)
+	}
+	if session {
+		return conn.inSession(ctx, func() error {
+			return s.indexLock().poll(ctx, conn, func() (done bool, err error) {
+				if err := look(); err != nil || len(missing) == 0 {
+					return err == nil, err
+				}
+				return s.buildConcurrently(ctx, conn)
+			})
+		})
+	}
+	return s.indexLock().poll(ctx, conn, func() (done bool, err error) {
+		err = conn.inTransaction(ctx, func() (err error) {
+			if err = look(); err == nil {
+				if done = len(missing) == 0; !done {
+					done, err = s.buildInTransaction(ctx, conn, missing)
+				}
+			}
 			return err
-		}
-		var ours bool
-		if err := anydriver.QueryRow(ctx, conn, lock, []any{string(s)}, &ours); err != nil {
-			return fmt.Errorf("outbox: build indexes: %w", err)
-		}
-		if ours {
-			break
-		}
-		if err := retry.Sleep(ctx, 50*time.Millisecond); err != nil {
-			return err
-		}
+		})
+		return done, err
+	})
+}
+
+// buildConcurrently builds the indexes without blocking writers, unless another process has the index lock.
+func (s Schema) buildConcurrently(ctx context.Context, conn anydriver.Conn) (tried bool, err error) {
+	if ours, err := s.indexLock().try(ctx, conn, "pg_try_advisory_lock"); !ours {
+		return false, err
 	}
 	defer func() {
-		_, unlockErr := conn.Exec(context.WithoutCancel(ctx), unlock, string(s))
+		_, unlockErr := conn.Exec(context.WithoutCancel(ctx), `select pg_advisory_unlock(`+string(s.indexLock())+`)`)
 		err = errors.Join(err, unlockErr)
 	}()
+	return true, s.createIndexes(ctx, conn, "concurrently ")
+}
+
+// maxBlockingBuild is the size in bytes of the largest outbox whose writers may wait for a build.
+const maxBlockingBuild = 8 << 20
+
+// buildInTransaction builds the indexes of a small outbox, unless another process has the index lock. A concurrent
+// build cannot run in a transaction, so its lock and its settings need a session.
+func (s Schema) buildInTransaction(ctx context.Context, conn anydriver.Conn, missing []string) (tried bool, err error) {
+	var size int64
+	if err := anydriver.QueryRow(ctx, conn, s.SQL(`select pg_relation_size('{{schema}}.outbox')`), nil, &size); err != nil {
+		return false, fmt.Errorf("outbox: measure the outbox: %w", err)
+	}
+	if size > maxBlockingBuild {
+		return false, fmt.Errorf("outbox: all migrations are applied, but building %s without blocking writers needs a session, and %w: run %s with a direct URL to Postgres",
+			strings.Join(missing, ", "), pooler.ErrNeedsSession, s.migrateCommand())
+	}
+	if ours, err := s.indexLock().try(ctx, conn, "pg_try_advisory_xact_lock"); !ours {
+		return false, err
+	}
+	if _, err := conn.Exec(ctx, limitLockWait); err != nil {
+		return true, fmt.Errorf("outbox: build indexes: %w", err)
+	}
+	return true, s.createIndexes(ctx, conn, "")
+}
+
+// createIndexes creates the missing indexes. An index left by an interrupted build is rebuilt.
+func (s Schema) createIndexes(ctx context.Context, conn anydriver.Conn, how string) error {
 	for _, i := range lateIndexes {
 		var broken bool
 		err := anydriver.QueryRow(ctx, conn, `select exists (select from pg_index where indexrelid = to_regclass($1) and not indisvalid)`, []any{string(s) + "." + i.name}, &broken)
 		if err == nil && broken {
-			_, err = conn.Exec(ctx, s.SQL("drop index concurrently if exists {{schema}}."+i.name))
+			_, err = conn.Exec(ctx, s.SQL("drop index "+how+"if exists {{schema}}."+i.name))
 		}
 		if err == nil {
-			_, err = conn.Exec(ctx, s.SQL(i.create("concurrently ")))
+			_, err = conn.Exec(ctx, s.SQL(i.create(how)))
 		}
 		if err != nil {
 			return fmt.Errorf("outbox: build index %s, migrate again to go on: %w", i.name, err)

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -27,8 +28,14 @@ func Migrate(ctx context.Context, conn *pgx.Conn) error { return DefaultSchema.M
 //
 // It then builds missing indexes without blocking writers. That takes a minute or two per million events, and waits for
 // older transactions. After an interruption, the next Migrate continues.
+//
+// Migrate works through a pooler such as PgBouncer, and leaves no setting or lock on the connection. Only building an
+// index on a large outbox needs a session: through a pooler in transaction mode, Migrate returns an error for that step.
+//
+// If it waits for another migration for over a second, it logs the Postgres process that holds the lock. It uses the
+// context's logger (see zerolog's Logger.WithContext), or else writes to stderr.
 func (s Schema) Migrate(ctx context.Context, conn *pgx.Conn) error {
-	return s.migrate(ctx, anydriver.Pgx{DB: conn})
+	return s.migrate(ctx, pgxMigrationConn(conn))
 }
 
 // MigrateSQL is [Migrate] for database/sql. It takes one connection of db, and closes that afterwards.
@@ -41,25 +48,60 @@ func (s Schema) MigrateSQL(ctx context.Context, db *sql.DB) error {
 		return fmt.Errorf("outbox: connect for migrations: %w", err)
 	}
 	defer anydriver.Discard(conn) // after an interruption the session may still hold a lock or settings
-	return s.migrate(ctx, anydriver.SQL{DB: conn})
+	isPgx := false
+	err = conn.Raw(func(driverConn any) error {
+		var wrapper interface{ Conn() *pgx.Conn }
+		if wrapper, isPgx = driverConn.(interface{ Conn() *pgx.Conn }); !isPgx {
+			return nil
+		}
+		return s.Migrate(ctx, wrapper.Conn())
+	})
+	if isPgx || err != nil {
+		return err
+	}
+	return s.migrate(ctx, sqlMigrationConn(db, conn))
 }
 
-func (s Schema) migrate(ctx context.Context, conn anydriver.Conn) error {
-	err := s.runMigration(ctx, conn, func(all []Migration) error {
-		for _, m := range all {
-			if !m.AppliedAt.IsZero() {
-				continue
-			}
-			if err := s.applyFile(ctx, conn, m, m.up, m.insertRecordSQL()); err != nil {
-				return err
-			}
+func (s Schema) migrate(ctx context.Context, conn migrationConn) error {
+	if err := s.checkServer(ctx, conn); err != nil {
+		return err
+	}
+	// A current schema needs no lock, so a lock that an older program has left in a pooler does not stop it.
+	current := false
+	err := conn.inTransaction(ctx, func() error {
+		all, err := s.status(ctx, conn)
+		if err != nil || slices.ContainsFunc(all, Migration.pending) {
+			return err
 		}
-		return s.repairMeta(ctx, conn)
+		empty, err := s.isMetaEmpty(ctx, conn)
+		current = !empty
+		return err
 	})
+	if err == nil && !current {
+		err = s.applyPending(ctx, conn)
+	}
 	if err != nil {
 		return err
 	}
-	return withMigrationSettings(ctx, conn, func() error { return s.buildIndexes(ctx, conn) })
+	return s.buildIndexes(ctx, conn)
+}
+
+func (m Migration) pending() bool { return m.AppliedAt.IsZero() }
+
+func (s Schema) applyPending(ctx context.Context, conn migrationConn) error {
+	reached := 0
+	return s.inSteps(ctx, conn, func(all []Migration) (done bool, err error) {
+		i := slices.IndexFunc(all, Migration.pending)
+		if i < 0 {
+			return true, s.repairMeta(ctx, conn)
+		}
+		m := all[i]
+		if m.Version <= reached {
+			return false, fmt.Errorf("outbox: another process has just reverted migration %d (%s): let it finish, then migrate again", m.Version, m.Name)
+		}
+		reached = m.Version
+		return false, s.applyFile(ctx, conn, m, m.up, m.insertRecordSQL())
+	})
 }
 
 // MigrateDown reverts the migrations above version, newest first. Version 0 reverts all of them and deletes the events.
@@ -67,42 +109,56 @@ func (s Schema) migrate(ctx context.Context, conn anydriver.Conn) error {
 // a migration of a newer program. Going back to an older program does not need MigrateDown; see
 // [Migration].OldestProgram.
 func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, force bool) error {
-	session := anydriver.Pgx{DB: conn}
-	return s.runMigration(ctx, session, func(all []Migration) error {
-		if !force && version < 1 && len(all) > 0 && !all[0].AppliedAt.IsZero() {
-			var unsettled bool
-			if err := conn.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.outbox where status in ('pending', 'dispatching', 'failed'))`)).Scan(&unsettled); err != nil {
-				return fmt.Errorf("outbox: look for unsettled events: %w", err)
-			}
-			if unsettled {
-				return errors.New("outbox: the outbox holds unsettled events, which migrating down would delete; settle them, or force it")
-			}
-		}
-		for _, t := range sagaTables {
-			if force || version >= t.version || len(all) < t.version || all[t.version-1].AppliedAt.IsZero() {
-				continue
-			}
-			var open bool
-			if err := conn.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.`+t.unfinished+`)`)).Scan(&open); err != nil {
-				return fmt.Errorf("outbox: look for open %s: %w", t.holds, err)
-			}
-			if open {
-				return fmt.Errorf("outbox: there are unfinished %s, which migrating down would delete; let them finish, or force it", t.holds)
-			}
+	session := pgxMigrationConn(conn)
+	if err := s.checkServer(ctx, session); err != nil {
+		return err
+	}
+	checked, reached := force, math.MaxInt
+	return s.inSteps(ctx, session, func(all []Migration) (done bool, err error) {
+		if !checked {
+			checked = true
+			return false, s.refuseUnfinished(ctx, session, all, version)
 		}
 		for _, m := range slices.Backward(all) {
-			if m.Version <= version || m.AppliedAt.IsZero() {
+			switch {
+			case m.Version <= version || m.pending():
 				continue
+			case m.Newer:
+				return false, &SchemaError{fmt.Sprintf("migration %d (%s) of schema %s is newer than this program: revert it with a program that knows it", m.Version, m.Name, string(s))}
+			case m.Version >= reached:
+				return false, fmt.Errorf("outbox: another process has just applied migration %d (%s): stop it, then migrate down again", m.Version, m.Name)
 			}
-			if m.Newer {
-				return &SchemaError{fmt.Sprintf("migration %d (%s) of schema %s is newer than this program: revert it with a program that knows it", m.Version, m.Name, string(s))}
-			}
-			if err := s.applyFile(ctx, session, m, m.down, m.deleteRecordSQL()); err != nil {
-				return err
-			}
+			reached = m.Version
+			return false, s.applyFile(ctx, session, m, m.down, m.deleteRecordSQL())
 		}
-		return nil
+		return true, nil
 	})
+}
+
+// refuseUnfinished returns an error if migrating down to version would delete unfinished work.
+func (s Schema) refuseUnfinished(ctx context.Context, conn anydriver.Conn, all []Migration, version int) error {
+	if version < 1 && len(all) > 0 && !all[0].pending() {
+		var unsettled bool
+		if err := anydriver.QueryRow(ctx, conn, s.SQL(`select exists (select from {{schema}}.outbox where status in ('pending', 'dispatching', 'failed'))`), nil, &unsettled); err != nil {
+			return fmt.Errorf("outbox: look for unsettled events: %w", err)
+		}
+		if unsettled {
+			return errors.New("outbox: the outbox holds unsettled events, which migrating down would delete; settle them, or force it")
+		}
+	}
+	for _, t := range sagaTables {
+		if version >= t.version || len(all) < t.version || all[t.version-1].pending() {
+			continue
+		}
+		var open bool
+		if err := anydriver.QueryRow(ctx, conn, s.SQL(`select exists (select from {{schema}}.`+t.unfinished+`)`), nil, &open); err != nil {
+			return fmt.Errorf("outbox: look for open %s: %w", t.holds, err)
+		}
+		if open {
+			return fmt.Errorf("outbox: there are unfinished %s, which migrating down would delete; let them finish, or force it", t.holds)
+		}
+	}
+	return nil
 }
 
 // MigrationStatus lists all migrations and when they were applied, including those of a newer program. It writes
@@ -111,7 +167,7 @@ func (s Schema) MigrationStatus(ctx context.Context, conn *pgx.Conn) ([]Migratio
 	if err := s.Check(); err != nil {
 		return nil, err
 	}
-	return s.status(ctx, anydriver.Pgx{DB: conn})
+	return s.status(ctx, unprepared(conn))
 }
 
 // ValidateMigrations returns an error unless this program can use the schema: all its migrations are applied, table
@@ -159,8 +215,8 @@ var sagaTables = []struct {
 	{24, "flows", `flow where state in ('running', 'undoing', 'dead')`},
 }
 
-// runMigration runs do while no other process migrates this schema.
-func (s Schema) runMigration(ctx context.Context, conn anydriver.Conn, do func([]Migration) error) error {
+// checkServer checks the schema's name and the version of Postgres.
+func (s Schema) checkServer(ctx context.Context, conn anydriver.Conn) error {
 	if err := s.Check(); err != nil {
 		return err
 	}
@@ -171,40 +227,44 @@ func (s Schema) runMigration(ctx context.Context, conn anydriver.Conn, do func([
 	if server/10000 < MinPostgresVersion {
 		return fmt.Errorf("outbox: Postgres %d is too old, %d or newer is needed", server/10000, MinPostgresVersion)
 	}
-	return withMigrationSettings(ctx, conn, func() error { return s.withMigrationLock(ctx, conn, do) })
+	return nil
 }
 
-func (s Schema) withMigrationLock(ctx context.Context, conn anydriver.Conn, do func([]Migration) error) (err error) {
-	const lock, unlock = `select pg_advisory_lock(hashtextextended('jetmesh.migrate.' || $1, 0))`, `select pg_advisory_unlock(hashtextextended('jetmesh.migrate.' || $1, 0))`
-	if _, err := conn.Exec(ctx, lock, string(s)); err != nil {
-		return fmt.Errorf("outbox: wait for other migrations: %w", err)
+// inSteps calls step until it is done, each time in a new transaction that holds the migration lock. Another process
+// may migrate between two steps, so each step gets the migrations' current status.
+func (s Schema) inSteps(ctx context.Context, conn migrationConn, step func([]Migration) (done bool, err error)) error {
+	locked := func(do func() error) error {
+		return conn.inTransaction(ctx, func() error {
+			if err := s.migrationLock().take(ctx, conn); err != nil {
+				return err
+			}
+			return do()
+		})
 	}
-	defer func() {
-		_, unlockErr := conn.Exec(context.WithoutCancel(ctx), unlock, string(s))
-		err = errors.Join(err, unlockErr)
-	}()
-	if _, err := conn.Exec(ctx, s.SQL(createMigrationTables)); err != nil {
-		return fmt.Errorf("outbox: create schema %s: %w", string(s), err)
-	}
-	all, err := s.status(ctx, conn)
-	if err != nil {
-		return err
-	}
-	return do(all)
-}
-
-// applyFile runs one migration file and its bookkeeping in a transaction. It waits at most 10 s for a lock, because all
-// writers would queue behind a waiting migration.
-func (s Schema) applyFile(ctx context.Context, conn anydriver.Conn, m Migration, file, note string) error {
-	var err error
-	for _, statement := range []string{`begin`, `set local lock_timeout = '10s'`, s.SQL(file), s.SQL(note), `commit`} {
-		if _, err = conn.Exec(ctx, statement); err != nil {
-			_, _ = conn.Exec(context.WithoutCancel(ctx), `rollback`) // fails only on a broken connection
-			break
+	err := locked(func() error {
+		if _, err := conn.Exec(ctx, s.SQL(createMigrationTables)); err != nil {
+			return fmt.Errorf("outbox: create schema %s: %w", string(s), err)
 		}
+		return nil
+	})
+	for done := false; err == nil && !done; {
+		err = locked(func() error {
+			all, err := s.status(ctx, conn)
+			if err == nil {
+				done, err = step(all)
+			}
+			return err
+		})
 	}
-	if err != nil {
-		return fmt.Errorf("outbox: migration %d (%s): %w", m.Version, m.Name, err)
+	return err
+}
+
+// applyFile runs one migration file and its bookkeeping in the open transaction.
+func (s Schema) applyFile(ctx context.Context, conn anydriver.Conn, m Migration, file, note string) error {
+	for _, statement := range []string{limitLockWait, s.SQL(file), s.SQL(note)} {
+		if _, err := conn.Exec(ctx, statement); err != nil {
+			return fmt.Errorf("outbox: migration %d (%s): %w", m.Version, m.Name, err)
+		}
 	}
 	return nil
 }

@@ -2,23 +2,106 @@ package outbox
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/pooler"
 )
 
-// migrationSettings are the session settings for migrating. They disable timeouts, because waiting for another
-// migration or building an index takes minutes. A migration that could block writers sets its own lock_timeout.
+// A migrationConn is the connection of a migration. It may lead through a pooler, so settings and locks end with their
+// transaction, unless keepsSession has reported true.
+type migrationConn struct {
+	anydriver.Conn
+	keepsSession func(context.Context) (bool, error)
+}
+
+func pgxMigrationConn(conn *pgx.Conn) migrationConn {
+	return migrationConn{unprepared(conn), func(ctx context.Context) (bool, error) {
+		return pooler.KeepsSession(ctx, conn.PgConn(), &conn.Config().Config)
+	}}
+}
+
+// sqlMigrationConn is for drivers other than pgx. They hide the process id that shows a pooler, so only a second
+// connection can tell.
+func sqlMigrationConn(db *sql.DB, conn *sql.Conn) migrationConn {
+	backend := func(conn *sql.Conn) pooler.Backend {
+		return func(ctx context.Context) (pid uint32, err error) {
+			err = conn.QueryRowContext(ctx, pooler.BackendSQL).Scan(&pid)
+			return pid, err
+		}
+	}
+	return migrationConn{anydriver.SQL{DB: conn}, func(ctx context.Context) (bool, error) {
+		if db.Stats().MaxOpenConnections == 1 {
+			return false, nil
+		}
+		connecting, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
+		other, err := db.Conn(connecting)
+		if err != nil {
+			return false, ctx.Err()
+		}
+		defer anydriver.Discard(other)
+		return pooler.Separate(ctx, backend(conn), backend(other))
+	}}
+}
+
+// unprepared returns conn in a form that leaves no prepared statement in the session, whatever mode conn has.
+func unprepared(conn *pgx.Conn) anydriver.Conn {
+	if conn.Config().DefaultQueryExecMode == pgx.QueryExecModeSimpleProtocol {
+		return anydriver.Pgx{DB: conn}
+	}
+	return anydriver.Pgx{DB: execMode{conn}}
+}
+
+type execMode struct{ conn *pgx.Conn }
+
+func (c execMode) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
+	return c.conn.Query(ctx, sql, append([]any{pgx.QueryExecModeExec}, args...)...)
+}
+
+func (c execMode) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
+	return c.conn.Exec(ctx, sql, append([]any{pgx.QueryExecModeExec}, args...)...)
+}
+
+// migrationSettings disable timeouts, because waiting for another migration or building an index takes minutes. A
+// statement that could block writers sets its own lock_timeout.
 const migrationSettings = `{"statement_timeout": "0", "lock_timeout": "0", "transaction_timeout": "0", "idle_session_timeout": "0",
 	"idle_in_transaction_session_timeout": "0", "default_transaction_isolation": "read committed", "standard_conforming_strings": "on"}`
 
-// swapSettings applies the settings that the server knows, and returns their former values.
+// beginMigration applies the settings that the server knows, until the transaction ends.
+const beginMigration = `begin isolation level read committed;
+select set_config(key, value, true) from json_each_text('` + migrationSettings + `') where current_setting(key, true) is not null`
+
+// limitLockWait precedes a statement that locks a table, because all writers would queue behind its wait.
+const limitLockWait = `set local lock_timeout = '10s'`
+
+// inTransaction runs do in a transaction with migrationSettings.
+func (conn migrationConn) inTransaction(ctx context.Context, do func() error) error {
+	_, err := conn.Exec(ctx, beginMigration)
+	if err != nil {
+		err = fmt.Errorf("outbox: begin a migration's transaction: %w", err)
+	} else if err = do(); err == nil {
+		if _, err = conn.Exec(ctx, `commit`); err == nil {
+			return nil
+		}
+		err = fmt.Errorf("outbox: commit a migration's transaction: %w", err)
+	}
+	_, _ = conn.Exec(context.WithoutCancel(ctx), `rollback`) // fails only on a broken connection
+	return err
+}
+
+// swapSettings applies to the session the settings that the server knows, and returns their former values.
 const swapSettings = `
 with former as materialized (select key, value, current_setting(key, true) as was from json_each_text($1::text::json))
 select json_object_agg(key, was)::text, count(set_config(key, value, false)) from former where was is not null`
 
-// withMigrationSettings runs do with migrationSettings, then restores the connection's settings.
-func withMigrationSettings(ctx context.Context, conn anydriver.Conn, do func() error) error {
+// inSession runs do with migrationSettings, then restores the session's settings.
+func (conn migrationConn) inSession(ctx context.Context, do func() error) error {
 	var former string
 	if err := anydriver.QueryRow(ctx, conn, swapSettings, []any{migrationSettings}, &former, new(int)); err != nil {
 		return fmt.Errorf("outbox: set up the session for migrations: %w", err)

@@ -123,7 +123,10 @@ func TestShortTimeoutsEndNoOperatorsWorkAndNoMigration(t *testing.T) {
 			return err
 		},
 		`select pg_advisory_xact_lock(hashtextextended('jetmesh.migrate.mesh', 0))`: func() error {
-			return hasty.Pool.AcquireFunc(t.Context(), func(c *pgxpool.Conn) error { return outbox.Migrate(t.Context(), c.Conn()) })
+			// Migrate would not wait, since the schema is current.
+			return hasty.Pool.AcquireFunc(t.Context(), func(c *pgxpool.Conn) error {
+				return outbox.DefaultSchema.MigrateDown(t.Context(), c.Conn(), 1000, false)
+			})
 		},
 	} {
 		done := make(chan error, 1)

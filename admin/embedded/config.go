@@ -23,8 +23,8 @@ type Config struct {
 	// DB needs at least 4 connections, and a user that owns the schema or may create it. The server never closes it.
 	DB     *pgxpool.Pool
 	Schema outbox.Schema // default "mesh"
-	// MigrateURL is a direct connection to DB's database. It is needed only if DB goes through a pooler such as
-	// pgbouncer, and a migration is due.
+	// MigrateURL is a direct connection to DB's database. If DB goes through a pooler such as PgBouncer, migrations use
+	// it. Without it they work too, except that new indexes of a large outbox are left unbuilt, with a warning.
 	MigrateURL string
 	// Dir is the folder of the NATS store, the console's first token and the file env. It is created if it is missing.
 	Dir string

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -60,8 +59,8 @@ func TestAnotherFolderWaitsBehindAPoolerThenWarns(t *testing.T) {
 	}
 	t.Cleanup(pool.Close)
 	s := newSite(t, pool)
-	if err := s.prepare("refused", embedded.Config{}).Run(t.Context()); err == nil || !strings.Contains(err.Error(), "set Config.MigrateURL") {
-		t.Fatalf("migrating through the pooler gives %v, want the remedy", err)
+	if err := s.prepare("first", embedded.Config{}).Migrate(t.Context()); err != nil {
+		t.Fatalf("migrating through the pooler: %v", err)
 	}
 	blue := s.start("blue", embedded.Config{MigrateURL: direct, Subscriptions: orders(mesh.Permanent(errors.New("broken")))}).awaitActive()
 	s.AwaitStatus(s.write(), "failed")

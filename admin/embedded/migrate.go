@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/retry"
-	"jetmesh/outbox"
 )
 
 // Migrate migrates the outbox, and waits for a Postgres that is down. Run does this too; call Migrate first if the
@@ -24,14 +24,12 @@ func (s *Server) Migrate(ctx context.Context) error {
 		return err
 	}
 	defer conn.Release()
-	if !pooled {
-		return s.cfg.Schema.Migrate(ctx, conn.Conn())
-	}
-	// A migration holds a lock of its session. Behind a pooler that lock would stay, and block every later migration.
-	if s.cfg.MigrateURL == "" {
-		err := s.cfg.Schema.ValidateMigrations(ctx, conn.Conn())
-		if _, due := errors.AsType[*outbox.SchemaError](err); due {
-			return fmt.Errorf("embedded: cannot migrate through a pooler, set Config.MigrateURL to a direct connection: %w", err)
+	ctx = s.cfg.Logger.WithContext(ctx)
+	if !pooled || s.cfg.MigrateURL == "" {
+		err := s.cfg.Schema.Migrate(ctx, conn.Conn())
+		if errors.Is(err, pooler.ErrNeedsSession) { // only lists need the indexes
+			s.cfg.Logger.Warn().Err(err).Msg("cannot build the outbox's indexes through a pooler: set Config.MigrateURL to a direct connection")
+			return nil
 		}
 		return err
 	}
@@ -50,9 +48,8 @@ func (s *Server) Migrate(ctx context.Context) error {
 func (s *Server) awaitPostgres(ctx context.Context) (conn *pgxpool.Conn, pooled bool, err error) {
 	for range retry.NowAndEvery(ctx, time.Second) {
 		if conn, err = s.cfg.DB.Acquire(ctx); err == nil {
-			var pid int64
-			if err = conn.QueryRow(ctx, `select pg_backend_pid()`, pgx.QueryExecModeExec).Scan(&pid); err == nil {
-				return conn, pid != int64(conn.Conn().PgConn().PID()), nil
+			if pooled, err = pooler.Behind(ctx, conn.Conn().PgConn()); err == nil {
+				return conn, pooled, nil
 			}
 			conn.Release()
 		}

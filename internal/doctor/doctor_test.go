@@ -591,6 +591,23 @@ func TestProxyWithoutListenIsReported(t *testing.T) {
 	if f.Facts["listen"] != false || by["outbox.table"].Level != doctor.OK {
 		t.Errorf("got %+v, want the fact listen = false, and outbox.table ok", by)
 	}
+	for range 4 { // each open transaction holds another of the pooler's sessions
+		conn, err := pgx.Connect(t.Context(), cfg.DatabaseURL+"&default_query_exec_mode=exec")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close(t.Context())
+		var channels int
+		if _, err = conn.Exec(t.Context(), `begin`); err == nil {
+			err = conn.QueryRow(t.Context(), `select count(*) from pg_listening_channels()`).Scan(&channels)
+		}
+		if err != nil || channels > 0 {
+			t.Errorf("a session of the pooler listens on %d channels, error %v", channels, err)
+		}
+	}
+	cfg.DatabaseURL = pgtest.BouncerInMode(t, p.cfg.DatabaseURL, "session", 4)
+	_, by = examine(t, cfg)
+	expect(t, by, "postgres.proxy", doctor.OK, "pools sessions")
 }
 
 func TestClocksThatDiffer(t *testing.T) {

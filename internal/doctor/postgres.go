@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 )
@@ -87,51 +88,24 @@ var checkProxy = check{"postgres.proxy", func(ctx context.Context, e *examinatio
 		return nil, err
 	}
 	defer conn.Release()
-	var pid uint32
-	if err := conn.QueryRow(ctx, `select pg_backend_pid()`).Scan(&pid); err != nil {
+	behind, err := pooler.Behind(ctx, conn.Conn().PgConn())
+	if err != nil {
 		return nil, err
 	}
-	if pid == conn.Conn().PgConn().PID() {
+	if !behind {
 		return []Finding{ok("none: connected directly to Postgres").fact("proxy", false)}, nil
 	}
-	// A proxy reports another backend PID. LISTEN shows whether it pools sessions or transactions.
-	works, err := notifyWorks(ctx, e)
+	session, err := pooler.KeepsSession(ctx, conn.Conn().PgConn(), &conn.Conn().Config().Config)
 	if err != nil {
-		return nil, fmt.Errorf("listen through a proxy: %w", err)
+		return nil, err
 	}
-	f := ok("a proxy that pools sessions").fact("proxy", true).fact("listen", works)
-	if !works {
+	f := ok("a proxy that pools sessions").fact("proxy", true).fact("listen", session)
+	if !session {
 		f.Found = "a proxy that pools transactions or statements: LISTEN does not work through it"
 		f = f.level(Warning, "services may write through the proxy; give jetmesh serve a direct database URL, or an idle relay finds events only at its poll interval (1s)")
 	}
 	return []Finding{f}, nil
 }}
-
-const notifyTimeout = 500 * time.Millisecond
-
-// notifyWorks reports whether a NOTIFY reaches a connection that ran LISTEN.
-func notifyWorks(ctx context.Context, e *examination) (bool, error) {
-	listener, err := e.db.Acquire(ctx)
-	if err != nil {
-		return false, err
-	}
-	conn := listener.Hijack() // take the connection out of the pool, since it may still be listening
-	defer conn.Close(context.WithoutCancel(ctx))
-	const channel = "jetmesh_doctor"
-	if _, err := conn.Exec(ctx, "listen "+channel); err != nil {
-		return false, err
-	}
-	if _, err := e.db.Exec(ctx, `select pg_notify('`+channel+`', '')`); err != nil {
-		return false, err
-	}
-	waiting, cancel := context.WithTimeout(ctx, notifyTimeout)
-	defer cancel()
-	n, err := conn.WaitForNotification(waiting)
-	if err != nil && waiting.Err() == nil {
-		return false, err
-	}
-	return n != nil, nil
-}
 
 var checkIndexes = check{"schema.indexes", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var missing []string

@@ -71,15 +71,14 @@ type Demo struct {
 // Prepare creates all tables that are missing.
 func Prepare(ctx context.Context, db *pgxpool.Pool) error {
 	// "if not exists" alone does not keep two processes from creating the same.
-	lock, err := db.Acquire(ctx)
+	lock, err := db.Begin(ctx)
 	if err != nil {
 		return err
 	}
-	defer lock.Release()
-	if _, err := lock.Exec(ctx, `select pg_advisory_lock(hashtextextended('demo.prepare', 0))`); err != nil {
+	defer lock.Rollback(context.WithoutCancel(ctx))
+	if _, err := lock.Exec(ctx, `select pg_advisory_xact_lock(hashtextextended('demo.prepare', 0))`); err != nil {
 		return err
 	}
-	defer lock.Exec(context.WithoutCancel(ctx), `select pg_advisory_unlock(hashtextextended('demo.prepare', 0))`)
 	if err := platform.Prepare(ctx, db); err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ func newMigrate(s *settings.Settings) *cobra.Command {
 				return err
 			}
 			defer conn.Close(context.Background())
-			return do(cmd.Context(), cmd, conn, outbox.Schema(s.Schema))
+			return do(s.Logger(cmd.ErrOrStderr()).WithContext(cmd.Context()), cmd, conn, outbox.Schema(s.Schema))
 		}
 	}
 	var source string
