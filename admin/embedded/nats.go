@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
 )
 
@@ -65,7 +66,7 @@ func applyTopology(ctx context.Context, m *mesh.Mesh, want mesh.Topology) error 
 	sizes.MaxBytes = cmp.Or(want.MaxBytes, 256<<20)
 	sizes.MaxDeadBytes = cmp.Or(want.MaxDeadBytes, 64<<20)
 	sizes.MaxLedger = cmp.Or(want.MaxLedger, 32<<20)
-	err := m.ApplyTopology(ctx, sizes)
+	err := upkeep.AwaitTopology(ctx, m, sizes)
 	if _, differs := errors.AsType[*mesh.TopologyError](err); differs {
 		_, err = m.ChangeStreams(ctx, want, nil)
 	}

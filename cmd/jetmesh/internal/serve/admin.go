@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -119,7 +120,7 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpo
 			if err := await(ctx); err != nil {
 				return err
 			}
-			if err := m.ApplyTopology(ctx, topology); err != nil {
+			if err := upkeep.AwaitTopology(ctx, m, topology); err != nil {
 				return s.Explain(err)
 			}
 			r.topologyApplied()

@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -38,7 +39,7 @@ func NewRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, nc 
 	if err != nil {
 		return nil, nil, s.Explain(err)
 	}
-	if err := m.ApplyTopology(ctx, topology); err != nil {
+	if err := upkeep.AwaitTopology(ctx, m, topology); err != nil {
 		return nil, nil, s.Explain(err)
 	}
 	cfg.Schema, cfg.Logger = outbox.Schema(s.Schema), log
