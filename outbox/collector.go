@@ -7,6 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/internal/pg/ownpool"
 )
 
 // A scrape queries the table at most once per sampleInterval, and waits at most sampleTimeout.
@@ -116,7 +118,9 @@ func (c *collector) refresh() (s tableSample, exports bool, err error) {
 	if time.Since(c.at) >= sampleInterval {
 		ctx, cancel := context.WithTimeout(context.Background(), sampleTimeout)
 		c.sample = tableSample{}
-		c.err = c.relay.schema.measureWithLease(ctx, c.relay.db, func(tx pgx.Tx, low int64) error { return c.measure(ctx, tx, low) }, &c.sample.Backlog)
+		db, release := ownpool.Borrow(c.relay.db)
+		defer release()
+		c.err = c.relay.schema.measureWithLease(ctx, db, func(tx pgx.Tx, low int64) error { return c.measure(ctx, tx, low) }, &c.sample.Backlog)
 		cancel()
 		c.at = time.Now()
 		if c.err != nil {

@@ -91,8 +91,11 @@ type RelayStats struct {
 
 // NewRelay makes a relay; [Relay.Run] runs it. The relay never closes the pool or the NATS connection.
 //
-// The pool needs at least 4 connections, preferably direct ones. Through a proxy that pools transactions the relay
-// receives no notifications, so an idle relay finds new events only at its poll interval.
+// The relay takes no connection from db, so busy handlers cannot delay it. While it runs, it has a second pool with db's
+// configuration, including the hooks and the limit, which must be at least 4. Relays with the same db share that pool.
+//
+// Direct connections are best. Through a proxy that pools transactions the relay receives no notifications, so an idle
+// relay finds new events only at its poll interval.
 func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	if db == nil || m == nil {
 		return nil, errors.New("outbox: make a relay: the pool or the mesh is missing")
@@ -134,7 +137,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	host := relayHost{Operator{DB: db, Mesh: m, Schema: cfg.Schema}}
+	host := func(db *pgxpool.Pool) relay.Host { return relayHost{Operator{DB: db, Mesh: m, Schema: cfg.Schema}} }
 	engine := relay.New(db, m, host, relay.Config{
 		Schema:          store.Schema(cfg.Schema),
 		PollInterval:    cfg.PollInterval,

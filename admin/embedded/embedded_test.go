@@ -44,6 +44,7 @@ func TestFirstStartNeedsOnlyPostgresAndLogsNoWarning(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, pgtest.Pool(t, nil))
 	mail := outbox.Subscribe(s.Pool, "mail", OrderPlaced, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[Order]) error { return nil })
+	mail.Concurrency = 8 // leaves connections to the application
 	first := s.start("first", embedded.Config{Dir: filepath.Join(t.TempDir(), "new"), Subscriptions: append(orders(nil), mail), Commands: true}).awaitActive()
 	s.write()
 	s.publish("1")

@@ -54,7 +54,7 @@ func run() error {
 		stop() // Run finishes this event, then returns
 		return nil
 	}
-	return service.Run(ctx, service.Config{DB: db, NATSURL: natsURL, Subscriptions: []mesh.Subscription{
-		outbox.Subscribe(db, "hello", PersonMet, mesh.FromOldest, greet),
-	}})
+	hello := outbox.Subscribe(db, "hello", PersonMet, mesh.FromOldest, greet)
+	hello.Concurrency = 2 // each running handler holds a connection, and the pool may have only 4
+	return service.Run(ctx, service.Config{DB: db, NATSURL: natsURL, Subscriptions: []mesh.Subscription{hello}})
 }

@@ -51,7 +51,7 @@ func (s *Service) awaitSettled(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	var source string
-	err := readcommitted.DB{Pool: s.db.Load()}.QueryRow(ctx, s.cfg.Schema.SQL(`select source_id::text from {{schema}}.meta`)).Scan(&source)
+	err := readcommitted.DB{Pool: s.ownDB.Load()}.QueryRow(ctx, s.cfg.Schema.SQL(`select source_id::text from {{schema}}.meta`)).Scan(&source)
 	if err != nil {
 		return
 	}

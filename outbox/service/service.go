@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/health"
+	"jetmesh/internal/pg/ownpool"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -40,6 +41,7 @@ type Service struct {
 
 	started, stopping atomic.Bool
 	db                atomic.Pointer[pgxpool.Pool] // set by Run, unless the service has no database
+	ownDB             atomic.Pointer[pgxpool.Pool] // like db, with connections that handlers cannot take
 	handlers, relay   atomic.Pointer[mesh.Mesh]    // each is nil while it has no connection
 }
 
@@ -95,7 +97,7 @@ func (s *Service) notReady() []string {
 	case !s.cfg.Relay && s.db.Load() != nil:
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
-		if s.db.Load().Ping(ctx) != nil {
+		if s.ownDB.Load().Ping(ctx) != nil {
 			return []string{"the database does not answer"}
 		}
 	}
@@ -119,6 +121,17 @@ func (s *Service) Run(ctx context.Context) error {
 		return err
 	}
 	defer closeDB()
+	if s.cfg.DatabaseURL != "" {
+		defer ownpool.Declare(db)()
+	}
+	if db != nil {
+		own, release, err := ownpool.Open(db)
+		if err != nil {
+			return fmt.Errorf("service: %w", err)
+		}
+		defer release()
+		s.ownDB.Store(own)
+	}
 	s.db.Store(db)
 	if s.cfg.Relay {
 		s.monitor.Checker.SetDB(db)

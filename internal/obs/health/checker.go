@@ -18,6 +18,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/pg/ownpool"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -145,7 +146,9 @@ func (h *Checker) checkSchema(ctx context.Context) error {
 	if h.DB == nil {
 		return nil
 	}
-	conn, err := h.DB.Acquire(ctx)
+	db, release := ownpool.Borrow(h.DB)
+	defer release()
+	conn, err := db.Acquire(ctx)
 	if err != nil {
 		return away(err)
 	}
@@ -157,6 +160,7 @@ func (h *Checker) checkSchema(ctx context.Context) error {
 	}
 	if readOnly {
 		h.DB.Reset() // open sessions would stay read-only after the database becomes writable
+		db.Reset()
 		return errors.New("the database is read-only: it is a standby, or default_transaction_read_only is on")
 	}
 	var lacking string

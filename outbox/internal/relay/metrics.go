@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/obs/measure"
+	"jetmesh/internal/pg/readcommitted"
 )
 
 // meters are the counters that only Prometheus sees; [Stats] has the others.
@@ -44,7 +45,7 @@ func (r *Relay) NewDesc(name, help string, labels ...string) *prometheus.Desc {
 
 // Collector exports the relay's counters and, while the relay is active, the state of the mesh.
 func (r *Relay) Collector() prometheus.Collector {
-	return &collector{r.meters(), r.meshCollector(), r.stats.topics.Collector(r.db, r.cfg.Schema, r.NewDesc)}
+	return &collector{r.meters(), r.meshCollector(), r.stats.topics.Collector(readcommitted.DB{Pool: r.appPool}, r.cfg.Schema, r.NewDesc)}
 }
 
 type collector struct {

@@ -11,7 +11,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/ownpool"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -44,9 +46,12 @@ type Config struct {
 
 // A Relay runs sessions one after another, and holds the state that outlives them.
 type Relay struct {
-	db    readcommitted.DB
+	appPool *pgxpool.Pool // the application's pool, whose connections its handlers may all hold
+	newHost func(*pgxpool.Pool) Host
+
+	db    readcommitted.DB // the relay's own pool while Run runs, otherwise appPool
+	host  Host             // uses the same pool as db
 	m     *mesh.Mesh
-	host  Host
 	cfg   Config
 	log   zerolog.Logger
 	stats relayStats
@@ -73,10 +78,14 @@ type relayStats struct {
 }
 
 // New returns a relay. It starts no goroutine.
-func New(db *pgxpool.Pool, m *mesh.Mesh, host Host, cfg Config) *Relay {
+func New(db *pgxpool.Pool, m *mesh.Mesh, newHost func(*pgxpool.Pool) Host, cfg Config) *Relay {
 	log := cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()
-	return &Relay{db: readcommitted.DB{Pool: db}, m: m, host: host, cfg: cfg, log: log, readTimeout: readTimeout}
+	r := &Relay{appPool: db, newHost: newHost, m: m, cfg: cfg, log: log, readTimeout: readTimeout}
+	r.usePool(db)
+	return r
 }
+
+func (r *Relay) usePool(db *pgxpool.Pool) { r.db, r.host = readcommitted.DB{Pool: db}, r.newHost(db) }
 
 // Stats converts to outbox.RelayStats, which documents the fields.
 type Stats struct {
@@ -110,6 +119,13 @@ func (r *Relay) Logger() *zerolog.Logger { return &r.log }
 
 // Run starts a new session after each failure, with backoff, until ctx ends or an error needs an operator.
 func (r *Relay) Run(ctx context.Context) error {
+	own, release, err := ownpool.Open(r.appPool)
+	if err != nil {
+		return fmt.Errorf("outbox: start the relay: %w", err)
+	}
+	defer release()
+	r.usePool(own)
+	defer r.usePool(r.appPool)
 	for b := retry.Start(100*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
 		err := r.session(ctx)
 		r.stats.active.Store(false)
@@ -149,6 +165,9 @@ func (r *Relay) validate(ctx context.Context) error {
 		return err
 	}
 	err = r.m.EnsureTopology(ctx)
+	if bus.Unreachable(err) { // a stream whose creation timed out may also be reported as missing
+		return err
+	}
 	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !(r.streamsExisted && differs.Missing) {
 		return &fatalError{err}
 	}

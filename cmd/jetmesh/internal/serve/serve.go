@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/pg/ownpool"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -73,6 +74,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 				return err
 			}
 			defer pool.Close()
+			defer ownpool.Declare(pool)()
 			if err := checkDatabaseCopy(ctx, s, pool, &roles, adoptCopy, log); err != nil {
 				return err
 			}
