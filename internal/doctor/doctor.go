@@ -75,6 +75,9 @@ type examination struct {
 	m       *mesh.Mesh
 	sources outbox.Sources // the outbox's ids; set by checkLease for checks that need both servers
 
+	lease    outbox.LeaseState // set by checkLease
+	leaseEnd time.Time         // by this machine's clock
+
 	blockingCheck string // name of the check that found why relays cannot write
 	tableLocked   bool   // a lock blocks reads of an outbox table
 
@@ -108,6 +111,7 @@ func Run(ctx context.Context, cfg Config) Report {
 	if e.m != nil && e.sources.Source != "" {
 		findings = append(findings, e.run(ctx, checkOutboxes)...)
 		findings = append(findings, e.run(ctx, checkUnownedEvents)...)
+		e.nameStarvedRelay(ctx, findings)
 	}
 	return newReport(findings)
 }
@@ -120,7 +124,7 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 	if e.db == nil {
 		return findings
 	}
-	for _, c := range []check{checkPostgresVersion, checkSettings, checkProxy, checkPostgresClock, checkTransactions, checkPreparedTransactions, checkReplicationSlots, checkConnections, checkDisk, checkLocks} {
+	for _, c := range []check{checkPostgresVersion, checkSettings, checkProxy, checkPostgresClock, checkTransactions, checkPreparedTransactions, checkReplicationSlots, checkConnections, checkDisk, checkLocks, checkMigrationLock} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	if e.tableLocked {

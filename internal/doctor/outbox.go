@@ -24,6 +24,7 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 		return nil, err
 	}
 	l := st.Lease
+	e.lease, e.leaseEnd = l, time.Now().Add(l.Left)
 	held := l.Held() && !l.Void()
 	f := ok("held by %s, epoch %d", l.Holder, l.Epoch).fact("held", held).fact("holder", l.Holder).fact("epoch", l.Epoch).
 		fact("leftSeconds", seconds(l.Left)).fact("source", st.Source)
@@ -36,7 +37,7 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 	case l.Void():
 		f.Found = fmt.Sprintf("no active relay: the lease of %s ends %s from now and is void; a clock was probably set back", l.Holder, formatAge(l.Left))
 	default:
-		f.Found = fmt.Sprintf("no active relay: the lease of %s, epoch %d, expired %s ago: the relay was killed or cannot reach Postgres", l.Holder, l.Epoch, formatAge(-l.Left))
+		f.Found = fmt.Sprintf("no active relay: the lease of %s, epoch %d, expired %s ago: the relay was killed, or gets no connection to Postgres", l.Holder, l.Epoch, formatAge(-l.Left))
 	}
 	if !held && e.blockingCheck != "" {
 		f.Found = "no relay holds the lease, and Postgres is blocking writes"

@@ -2,7 +2,14 @@ package doctor
 
 import (
 	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
 
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/doctor/topicwatch"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/jsx/roster"
 )
@@ -30,3 +37,52 @@ var checkPoolStarvation = check{"subscription.pool", func(ctx context.Context, e
 	}
 	return findings, nil
 }}
+
+// countOnceTransactions counts the Once handlers that are running: each has written its note, and has not committed.
+const countOnceTransactions = `select count(*) from pg_locks where locktype = 'relation' and mode = 'RowExclusiveLock' and relation = to_regclass($1)
+	and database = (select oid from pg_database where datname = current_database())`
+
+// nameStarvedRelay rewrites the findings that would call a relay killed or outdated, if it is more likely waiting for a
+// connection behind the handlers of its own process. Such a relay reports nothing, so the signs are indirect.
+func (e *examination) nameStarvedRelay(ctx context.Context, findings []Finding) {
+	expired := e.lease.Holder != "" && !e.lease.Held() && e.blockingCheck == ""
+	silent := slices.IndexFunc(findings, func(f Finding) bool { return f.Facts["reason"] == topicwatch.OldRelay })
+	if !expired && silent < 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
+	defer cancel()
+	processes, _ := upkeep.Processes(ctx, e.m) // other checks report the error
+	i := slices.IndexFunc(processes, func(p roster.Process) bool { return sameProcess(p.Instance, e.lease.Holder) })
+	if i < 0 || !expired && !processes[i].CanRecall { // a release without CanRecall is indeed too old for topics
+		return
+	}
+	var running int
+	_ = e.read(ctx, func(tx pgx.Tx) error {
+		return tx.QueryRow(ctx, countOnceTransactions, string(e.Schema)+".inbox").Scan(&running)
+	})
+	// A killed process stays listed for minutes, so the entry alone proves nothing.
+	p := processes[i]
+	reportsStarvation := len(p.Starved) > 0 && e.m.Now().Sub(p.SeenAt) <= roster.HungReportTTL
+	outlivedLease := expired && p.SeenAt.After(e.leaseEnd)
+	if running == 0 && !reportsStarvation && !outlivedLease {
+		return
+	}
+	for i, f := range findings {
+		if i == silent || f.Check == checkLease.name {
+			f.Found = fmt.Sprintf("the relay %s is probably starved of database connections: it does no work, and its process also runs handlers; %d Once handlers hold a connection",
+				e.lease.Holder, running)
+			findings[i] = f.fact("starved", true).level(Error,
+				"upgrade that program, so that its relay has connections of its own; or raise pool_max_conns, and a pooler's pool size, above the handlers' Concurrency")
+		}
+	}
+}
+
+// sameProcess reports whether two instances belong to one process. A service's relay and handlers each have an instance,
+// by default host-pid-random.
+func sameProcess(a, b string) bool {
+	process := defaultInstance.FindStringSubmatch(a)
+	return a == b || process != nil && defaultInstance.MatchString(b) && strings.HasPrefix(b, process[1])
+}
+
+var defaultInstance = regexp.MustCompile(`^(.+-\d+-)[0-9a-f]{4}$`)

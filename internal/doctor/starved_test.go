@@ -38,3 +38,36 @@ func TestProcessWhosePoolIsExhaustedIsNamed(t *testing.T) {
 	leaked.Release()
 	examineUntil(t, p.cfg, "the free connection", func(by map[string]doctor.Finding) bool { return by[check].Level == "" })
 }
+
+// A relay of an earlier release shares its pool with the handlers. Its lease expires, or it holds the lease in silence.
+func TestStarvedRelayIsNotCalledKilledOrOutdated(t *testing.T) {
+	t.Parallel()
+	p := newPatient(t)
+	stopRelay := p.serve()
+	p.Mesh.Instance = "shop-7-ab12"
+	running := make(chan struct{})
+	p.Handle(outbox.OnceRaw(p.Pool, "orders", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error {
+		close(running)
+		<-t.Context().Done()
+		return nil
+	}))
+	p.Write(meshtest.Event("orders"))
+	<-running
+	stopRelay()
+	const starved = "shop-7-cd34 is probably starved"
+	p.exec(`update mesh.meta set lease_holder = 'shop-7-cd34', lease_epoch = lease_epoch + 1, lease_until = now()`)
+	_, by := examineUntil(t, p.cfg, "the starved relay", func(by map[string]doctor.Finding) bool { return by["relay.lease"].Facts["starved"] == true })
+	expect(t, by, "relay.lease", doctor.Error, starved)
+
+	p.exec(publishedAnHourAgo)
+	meshtest.Await(t, "an examination within the lease", func() bool {
+		p.exec(`update mesh.meta set lease_until = now() + interval '9 seconds'`)
+		_, by = examine(t, p.cfg)
+		return by["topics.waiting"].Facts["reason"] != "topic_no_relay"
+	})
+	expect(t, by, "topics.waiting", doctor.Error, starved)
+
+	p.exec(`update mesh.meta set lease_holder = 'shop-8-cd34', lease_until = now()`)
+	_, by = examine(t, p.cfg)
+	expect(t, by, "relay.lease", doctor.Error, "was killed")
+}

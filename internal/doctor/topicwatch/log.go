@@ -124,6 +124,7 @@ func (l Log) Stall(m *Mesh, patience time.Duration) (p Problem, stalled bool) {
 		if m == nil {
 			p.Text += ", or it cannot reach NATS"
 		}
+		p.Text += ", or it waits for a connection to Postgres"
 	}
 	return p, true
 }
