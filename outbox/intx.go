@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/pg/lazytx"
+	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 )
 
@@ -61,7 +62,7 @@ func runTx(ctx context.Context, db Beginner, tx pgx.Tx, fn func(tx pgx.Tx) error
 		if pool, ok := db.(*pgxpool.Pool); ok {
 			readcommitted.ResetIfReadOnly(pool, err)
 		}
-		return err
+		return pooler.Explain(err)
 	}
 	if len(wrote) > 0 && !wakesWithCommit {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wakeTimeout)

@@ -28,7 +28,7 @@ func (s Schema) metaEmpty(remedy string) error {
 func (s Schema) checkMeta(ctx context.Context, conn *pgx.Conn) error {
 	var empty bool
 	look := func(pgx.Tx) (err error) {
-		empty, err = s.isMetaEmpty(ctx, anydriver.Pgx{DB: conn})
+		empty, err = s.isMetaEmpty(ctx, unprepared(conn))
 		return err
 	}
 	var err error
@@ -94,7 +94,7 @@ func (s Schema) RestoreMeta(ctx context.Context, conn *pgx.Conn, source string) 
 	if err := store.CheckUUID("source", source); err != nil && source != "" {
 		return err
 	}
-	return s.restoreMeta(ctx, anydriver.Pgx{DB: conn}, source)
+	return s.restoreMeta(ctx, unprepared(conn), source)
 }
 
 func (s Schema) restoreMeta(ctx context.Context, conn anydriver.Conn, source string) error {

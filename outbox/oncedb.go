@@ -18,7 +18,7 @@ import (
 
 // onceDB returns the database of a handler made with [Once].
 func (s Schema) onceDB(db Beginner) *inbox.DB[pgx.Tx] {
-	o := &inbox.DB[pgx.Tx]{Schema: store.Schema(s), Explain: s.explainMissing}
+	o := &inbox.DB[pgx.Tx]{Schema: store.Schema(s), Pool: db, Explain: s.explainMissing}
 	if isNil(db) {
 		return o
 	}
@@ -34,7 +34,7 @@ func (s Schema) onceDB(db Beginner) *inbox.DB[pgx.Tx] {
 
 // onceSQLDB returns the database of a handler made with [OnceSQL].
 func (s Schema) onceSQLDB(db *sql.DB) *inbox.DB[*sql.Tx] {
-	return &inbox.DB[*sql.Tx]{Schema: store.Schema(s), Explain: s.explainMissing, Begin: inbox.BeginSQL(db)}
+	return &inbox.DB[*sql.Tx]{Schema: store.Schema(s), Pool: db, Explain: s.explainMissing, Begin: inbox.BeginSQL(db)}
 }
 
 // onceTx implements [inbox.Transaction] for pgx.

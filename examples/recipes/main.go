@@ -80,7 +80,9 @@ func run(ctx context.Context, recipe, databaseURL, natsURL string) (points int64
 	serving, stop := context.WithCancel(ctx)
 	stopped := make(chan error)
 	go func() {
-		err := service.Run(serving, service.Config{DB: pool, NATSURL: natsURL, Subscriptions: []mesh.Subscription{shop.Loyalty()}})
+		loyalty := shop.Loyalty()
+		loyalty.Concurrency = 2 // each running handler holds a connection, and the pool may have only 4
+		err := service.Run(serving, service.Config{DB: pool, NATSURL: natsURL, Subscriptions: []mesh.Subscription{loyalty}})
 		stop()
 		stopped <- err
 	}()

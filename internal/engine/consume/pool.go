@@ -72,6 +72,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
 	defer pool.bus.LogDenials()()
 	defer pool.flood.Flush()
 	pool.meters.limit(subs, pool.cfg.MetricEventTypes)
+	pool.warnOfSmallPools(subs)
 	runners := make([]*runner, len(subs))
 	pool.notices = make(map[string]chan struct{}, len(subs))
 	for i, s := range subs {

@@ -26,7 +26,7 @@ func (m *Manager) EnsureTopology(ctx context.Context) error {
 	if missing := (*meshtype.TopologyError)(nil); m.createStreams && errors.As(err, &missing) && missing.Missing {
 		var states []meshtype.StreamState
 		states, err = m.applyStreams(ctx, m.configured, m.bus.RoleOr(meshtype.RoleRelay))
-		if slices.ContainsFunc(states, func(s meshtype.StreamState) bool { return s.State == meshtype.StreamDiffers }) {
+		if !bus.Unreachable(err) && slices.ContainsFunc(states, func(s meshtype.StreamState) bool { return s.State == meshtype.StreamDiffers }) {
 			// Another process may have just created the streams with other sizes, so ignore sizes.
 			return m.VerifyTopology(ctx, meshtype.Topology{})
 		}

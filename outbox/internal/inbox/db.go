@@ -32,6 +32,7 @@ type Transaction[Tx any] interface {
 // A DB is the database of a handler made with outbox.Once or outbox.OnceSQL. It implements [sibling.Database].
 type DB[Tx any] struct {
 	Schema  store.Schema
+	Pool    any                                            // the database as the user gave it, for Capacity
 	Begin   func(context.Context) (Transaction[Tx], error) // nil if the user gave no database
 	Turn    chan struct{}                                  // semaphore of a single connection; nil for a pool
 	Explain func(error) error                              // adds the remedy to an error of Postgres

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"jetmesh/internal/pg/ownpool"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox/internal/store"
 )
@@ -81,7 +82,9 @@ func (c *collector) countUnnumbered() []float64 {
 		var waiting []float64
 		batch := beginRead()
 		batch.Queue(c.schema.SQL(countUnnumbered)).QueryRow(func(row pgx.Row) error { return row.Scan(&waiting) })
-		_ = c.db.Send(ctx, batch) // after an error the gauges are omitted
+		pool, release := ownpool.Borrow(c.db.Pool)
+		defer release()
+		_ = readcommitted.DB{Pool: pool}.Send(ctx, batch) // after an error the gauges are omitted
 		c.waiting, c.countedAt = waiting, time.Now()
 	}
 	return c.waiting
