@@ -42,6 +42,9 @@ func (d *delivery) applyRecord(ctx context.Context) bool {
 		// An operator has since replayed, skipped or marked the event, so this message is obsolete.
 		d.finish(ctx, settlement{answer: message.Ack})
 	case rec.Generation < d.event.Generation:
+		if rec.Status == meshtype.RecordFailed { // a handover overtook the last outcome, whose failure still counts
+			d.attempt = max(ledger.LastAttempt(rec), d.event.LastAttempt) + 1
+		}
 		return false
 	case rec.Status == meshtype.RecordDispatched:
 		d.finish(ctx, settlement{source: d.source(), outcome: d.outcomeOf(rec), answer: message.Ack})

@@ -76,8 +76,7 @@ func (f Finding) String() string {
 //     succeeded.
 //   - The stream store was wiped while the event was in flight. An attempt whose outcome had not reached the row is
 //     repeated under its old number. So the count is unchanged, but the delivery log may miss attempts. A Once handler
-//     that had succeeded need not fail again, so its count may be lower. If a webhook router returns before the owner,
-//     the event is handed over and retried from the start, so earlier failures count twice.
+//     that had succeeded need not fail again, so its count may be lower.
 //   - A failover lost the event's outcomes. The event is retried from the start, so earlier failures count twice.
 func Judge(e Evidence) []Finding {
 	o := newOracle(e)
@@ -279,9 +278,6 @@ func (o *oracle) checkCount(row Row) {
 	least, most := fate.RetryCount(), fate.RetryCount()
 	if once && !fate.Never {
 		most = workload.MaxRetries
-	}
-	if wiped && o.e.Webhooks != nil && slices.ContainsFunc(endpoints, func(e endpoint) bool { return e.consumer == row.Consumer }) {
-		most *= 2
 	}
 	if once && wiped && fate.FinalStatus() == "dispatched" {
 		least = 0

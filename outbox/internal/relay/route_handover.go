@@ -175,6 +175,8 @@ func AwaitOutcomes(ctx context.Context, m *mesh.Mesh, source string) error {
 
 // handOverRows hands over the next rows of a consumer and advances meta.unowned_from, so the next relay resumes there.
 // The cursor stops at a row that is locked or whose message may still produce an outcome.
+//
+// A row keeps its attempt, like its retry_count: an owner may have tried the event before NATS lost its store.
 const handOverRows = `
 with place as materialized (select (unowned_from ->> $1::text)::bigint as seq from {{schema}}.meta),
 looked as materialized (
@@ -187,7 +189,7 @@ held as materialized (
 	for update skip locked
 ),
 given as (
-	update {{schema}}.outbox o set status = 'pending', tracked_status = 'pending', unowned = false, generation = o.generation + 1, attempt = 0,
+	update {{schema}}.outbox o set status = 'pending', tracked_status = 'pending', unowned = false, generation = o.generation + 1,
 		next_retry_at = null, settled_at = null, updated_at = now()
 	where o.seq = any(array(select seq from held))
 ),
