@@ -31,8 +31,8 @@ import (
 // database's default isolation level.
 //
 // db is a pool or a wrapper of one; nil is an error at start. Each running handler holds one connection. Waiting for a
-// connection costs no attempt and does not count against Timeout; a wait of more than 5 s is logged. On a
-// *pgxpool.Pool, Once adds two round trips per event: BEGIN with the note, and COMMIT.
+// connection costs no attempt and does not count against Timeout, also while Postgres is down; a wait of more than 5 s
+// is logged. On a *pgxpool.Pool, Once adds two round trips per event: BEGIN with the note, and COMMIT.
 //
 // Handlers that share a *pgx.Conn, *pgxpool.Conn or pgx.Tx take turns, across subscriptions, and a warning is logged.
 // Nothing else may use that connection meanwhile. Once it breaks, as it does when a statement times out, every attempt

@@ -47,6 +47,9 @@ func (t onceTx) Insert(ctx context.Context, n inbox.Note) (bool, string, error) 
 	return n.InsertPgx(ctx, t.Tx)
 }
 
+// Noted needs no id, because pgx reads the answer to COMMIT.
+func (onceTx) Noted(string) {}
+
 func (t onceTx) AnyDriver() anydriver.Conn { return anydriver.Pgx{DB: t.Tx} }
 
 func (t onceTx) Run(ctx context.Context, fn func(pgx.Tx) error) error {

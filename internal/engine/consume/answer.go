@@ -64,6 +64,11 @@ func (d *delivery) retry(ctx context.Context) {
 
 // postpone delays the event without counting an attempt.
 func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Duration) {
+	if f.Outage {
+		d.r.warnOfOutage(f.Text)
+		d.finish(ctx, settlement{answer: nakAfter(f.Delay)})
+		return
+	}
 	o := d.outcome()
 	o.Code, o.Message, o.Duration = f.Code, bounds.Clip(f.Text, bounds.MaxErrorText), took
 	o.RetryCount, o.RetryIn = d.currentRecord().RetryCount, f.Delay

@@ -2,8 +2,10 @@ package consume
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/roster"
 )
 
@@ -17,6 +19,8 @@ const (
 type starvation struct {
 	mu                  sync.Mutex
 	since, seen, warned time.Time
+
+	warnOfOutageAt atomic.Int64 // in nanoseconds since the runner began
 }
 
 // noteStarvation records that a delivery has been waiting for a connection since began.
@@ -28,11 +32,29 @@ func (r *runner) noteStarvation(began time.Time) {
 		s.since = began
 	}
 	s.seen = now
-	if waited := now.Sub(began); waited >= reportStarvationAfter && now.Sub(s.warned) >= starvedWarnInterval {
+	if outage := r.outage(); outage != "" {
+		r.warnOfOutage(outage)
+	} else if waited := now.Sub(began); waited >= reportStarvationAfter && now.Sub(s.warned) >= starvedWarnInterval {
 		s.warned = now
 		r.log.Warn().Dur("waited", waited).Int("concurrency", r.sub.Concurrency).
 			Msg("Once handlers are waiting for a database connection: enlarge the pool, or find what holds its connections")
 	}
+}
+
+// warnOfOutage logs an outage at most once in starvedWarnInterval.
+func (r *runner) warnOfOutage(text string) {
+	now, next := int64(time.Since(r.began)), r.starvation.warnOfOutageAt.Load()
+	if now >= next && r.starvation.warnOfOutageAt.CompareAndSwap(next, now+int64(starvedWarnInterval)) {
+		r.log.Warn().Str("error", text).Msg("Once handlers cannot reach Postgres; their events wait")
+	}
+}
+
+// outage returns why a database of the subscription is out of reach, or "". Of several it always picks the same.
+func (r *runner) outage() (text string) {
+	for _, db := range r.sub.Databases {
+		text = max(text, db.Outage())
+	}
+	return bounds.Clip(text, bounds.MaxErrorText)
 }
 
 // gotConnection records that a waiting delivery got its connection.
@@ -50,7 +72,7 @@ func (pool *Pool) starved() (list []roster.Starved) {
 		s := &r.starvation
 		s.mu.Lock()
 		if time.Since(s.seen) <= starvationEndsAfter && s.seen.Sub(s.since) >= reportStarvationAfter {
-			list = append(list, roster.Starved{Subscription: r.sub.Name, Since: s.since.UTC()})
+			list = append(list, roster.Starved{Subscription: r.sub.Name, Since: s.since.UTC(), Outage: r.outage()})
 		}
 		s.mu.Unlock()
 	}

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/mesh/event"
 )
@@ -22,6 +23,7 @@ type Failure struct {
 	Permanent  bool          // a retry cannot help
 	Delay      time.Duration // delay before the next attempt; negative to use the backoff
 	Postponed  bool          // the run does not count as an attempt
+	Outage     bool          // postponed with [sibling.ErrOutage]
 
 	goType string // Go type of the error or panic value; empty for a plain text error
 	stack  string // stack trace of a panic
@@ -50,6 +52,7 @@ func classify(err error) *Failure {
 	}
 	if postponed := (*event.PostponedError)(nil); errors.As(err, &postponed) {
 		f.Delay, f.Postponed, f.Permanent = postponed.Delay, true, false
+		f.Outage = errors.Is(err, sibling.ErrOutage)
 	}
 	return f
 }

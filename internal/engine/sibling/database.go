@@ -1,18 +1,27 @@
 package sibling
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
 // A Database supplies the connection on which a handler made with outbox.Once runs its transaction. The runner waits
 // for a connection before the attempt begins.
 type Database interface {
-	// Acquire waits for a connection until ctx ends. If acquiring fails, the handler reports the error when it runs.
-	// ctx must outlive the Connection.
+	// Acquire waits for a connection until ctx ends, also while Postgres is down. After any other error, the handler
+	// reports it when it runs. ctx must outlive the Connection.
 	Acquire(ctx context.Context) Connection
+	// Outage returns the error for which Acquire cannot reach Postgres, or "" if it can.
+	Outage() string
 	// Shared reports whether the database is a single connection, on which handlers take turns.
 	Shared() bool
 	// Inbox returns the value of [InboxHeader] for the handler's outcomes.
 	Inbox() string
 }
+
+// ErrOutage marks the postponement of an event whose connection broke before its handler was called. The message is
+// handed back, so that the row and the attempt's number stay as they are.
+var ErrOutage = errors.New("no connection to Postgres")
 
 // A Connection is held for one run of a handler.
 type Connection interface {

@@ -227,14 +227,11 @@ func Explain(doing string, err error) error {
 	if err == nil {
 		return nil
 	}
-	var pg interface{ SQLState() string }
-	if errors.As(err, &pg) {
-		switch pg.SQLState() {
-		case "42P01", "42883", "3F000": // undefined_table, undefined_function, invalid_schema_name
-			doing += " (run `jetmesh migrate up`)"
-		case "42501": // insufficient_privilege
-			doing += " (the database user lacks a grant that docs/security.md lists for flows)"
-		}
+	switch anydriver.SQLState(err) {
+	case "42P01", "42883", "3F000": // undefined_table, undefined_function, invalid_schema_name
+		doing += " (run `jetmesh migrate up`)"
+	case "42501": // insufficient_privilege
+		doing += " (the database user lacks a grant that docs/security.md lists for flows)"
 	}
 	return fmt.Errorf("flow: %s: %w", doing, err)
 }

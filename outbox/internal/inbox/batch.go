@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/jackc/pgx/v5"
 
@@ -24,9 +25,8 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 	}
 	return func(ctx context.Context, b mesh.Batch[T]) error {
 		notes := notesOf(db.Schema, b)
-		began, err := db.onceAll(ctx, notes, func(tx Tx, fresh []Note) error {
-			events := withNotes(b, fresh)
-			return undoIfFailed(b, fn(ctx, tx, events))
+		began, err := db.onceAll(ctx, notes, func(tx Tx, conn anydriver.Conn, fresh []Note) error {
+			return undoIfFailed(ctx, conn, b, fn(ctx, tx, withNotes(b, fresh)))
 		})
 		if !began { // no event is at fault, so splitting the batch would only repeat the error
 			for _, d := range b {
@@ -81,18 +81,24 @@ func withNotes[T any](b mesh.Batch[T], notes []Note) mesh.Batch[T] {
 
 // undoIfFailed returns the error that ends a batch's transaction, given the handler's. A failed event may have left
 // some of its effect, so any failure rolls back.
-func undoIfFailed[T any](b mesh.Batch[T], err error) error {
+//
+// Once a statement has failed or the connection has broken, the statements of all later events fail too, with errors
+// that differ by driver. So if tx is broken, only failures that are clearly an event's own count. The other events run
+// again.
+func undoIfFailed[T any](ctx context.Context, tx anydriver.Conn, b mesh.Batch[T], err error) error {
+	broken := sync.OnceValue(func() bool {
+		_, err := tx.Exec(ctx, `select 1`)
+		return err != nil
+	})
 	var own, shared error
 	for _, d := range b {
-		failure := d.Failure(sibling.Only)
-		switch store.SQLState(failure) {
-		case "25P02", "40001", "40P01": // an aborted transaction, a serialization failure, a deadlock: not this event's fault
-			d.Fail(nil)
-			shared = failure
+		switch failure := d.Failure(sibling.Only); {
+		case failure == nil:
+		case len(b) == 1 || isOwn(failure) || !isConflict(failure) && !broken():
+			own = gather.ErrUndone
 		default:
-			if failure != nil {
-				own = gather.ErrUndone
-			}
+			d.Fail(nil)
+			shared = cmp.Or(shared, failure)
 		}
 	}
 	if err != nil {
@@ -101,6 +107,15 @@ func undoIfFailed[T any](b mesh.Batch[T], err error) error {
 	return cmp.Or(own, shared)
 }
 
+// isOwn reports whether a failure is a postponement, a data exception, a constraint violation or a RAISE.
+func isOwn(failure error) bool {
+	code := anydriver.SQLState(failure)
+	return errors.As(failure, new(*mesh.PostponedError)) || len(code) == 5 && slices.Contains([]string{"22", "23", "P0"}, code[:2])
+}
+
+// isConflict reports whether a failure is a serialization failure or a deadlock, which a savepoint may have survived.
+func isConflict(failure error) bool { return strings.HasPrefix(anydriver.SQLState(failure), "40") }
+
 // errSomeNoted rolls back a transaction that has found only some of its notes.
 var errSomeNoted = errors.New("some of the events were handled before")
 
@@ -108,12 +123,12 @@ var errSomeNoted = errors.New("some of the events were handled before")
 //
 // A handler's user may insert into the inbox but not read it, so one statement can only count the new notes. If some
 // but not all are new, as after a crash, a second transaction inserts them one by one.
-func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, []Note) error) (began bool, err error) {
+func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriver.Conn, []Note) error) (began bool, err error) {
 	insert := insertTogether[Tx]
 	for try := 1; ; try++ {
 		t, err := db.take(ctx)
 		if err != nil {
-			return false, fmt.Errorf("outbox: begin transaction: %w", err)
+			return false, db.beforeHandler(ctx, fmt.Errorf("outbox: begin transaction: %w", err))
 		}
 		noted, done := false, false
 		err = t.Run(ctx, func(tx Tx) error {
@@ -125,7 +140,7 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, []Note)
 			db.learnName(inbox)
 			if len(fresh) > 0 {
 				markRunning(ctx, tx)
-				err = fn(tx, fresh)
+				err = fn(tx, t.AnyDriver(), fresh)
 			}
 			done = err == nil
 			return err
@@ -136,6 +151,8 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, []Note)
 		case !noted && errors.Is(err, errSomeNoted):
 			insert = insertEach[Tx]
 		case !noted && try < maxInsertTries && store.SQLState(err) == "40001": // see [DB.once]
+		case !noted:
+			return true, db.beforeHandler(ctx, err)
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return true, fmt.Errorf("outbox: the batch's handler succeeded although a statement of its transaction had failed: return that error: %w", err)
 		case done:
@@ -151,8 +168,8 @@ const insertNotes = withDurableCommit + `, noted as (
 	insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id)
 	select $1, $2, n.event_type, n.key, n.id
 	from me, unnest($3::text::text[], $4::text::text[], $5::text::uuid[]) with ordinality as n (event_type, key, id, place)
-	order by n.place on conflict do nothing returning 1)
-select (select count(*) from noted), ` + fingerprintSQL
+	order by n.place on conflict do nothing returning pg_current_xact_id() as xid)
+select (select count(*) from noted), ` + xidSQL + `, ` + fingerprintSQL
 
 // insertTogether inserts the notes, which share a subscription and a consumer, with one statement.
 func insertTogether[Tx any](ctx context.Context, t Transaction[Tx], notes []Note) (fresh []Note, inbox string, err error) {
@@ -164,13 +181,14 @@ func insertTogether[Tx any](ctx context.Context, t Transaction[Tx], notes []Note
 		arrayText(notes, func(e *mesh.Event) string { return e.ID }),
 	}
 	var inserted int
-	var fingerprint string
-	if err := anydriver.QueryRow(ctx, t.AnyDriver(), first.Schema.SQL(insertNotes), args, &inserted, &fingerprint); err != nil {
+	var xid, fingerprint string
+	if err := anydriver.QueryRow(ctx, t.AnyDriver(), first.Schema.SQL(insertNotes), args, &inserted, &xid, &fingerprint); err != nil {
 		return nil, "", err
 	}
 	if inserted > 0 && inserted < len(notes) {
 		return nil, "", errSomeNoted
 	}
+	t.Noted(xid)
 	inbox, err = first.inboxName(ctx, t.AnyDriver(), fingerprint)
 	return notes[:inserted], inbox, err
 }

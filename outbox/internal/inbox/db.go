@@ -20,6 +20,8 @@ import (
 type Transaction[Tx any] interface {
 	// Insert is [Note.InsertPgx] or [Note.InsertSQL].
 	Insert(ctx context.Context, n Note) (first bool, inbox string, err error)
+	// Noted gives the transaction its id, after another statement than Insert has inserted notes.
+	Noted(xid string)
 	// AnyDriver returns the transaction for a statement that does not depend on the driver.
 	AnyDriver() anydriver.Conn
 	// Run calls fn and commits, or rolls back if fn fails or panics. If a statement had failed and fn returns nil, the
@@ -36,7 +38,8 @@ type DB[Tx any] struct {
 	Turn    chan struct{}                                  // semaphore of a single connection; nil for a pool
 	Explain func(error) error                              // adds the remedy to an error of Postgres
 
-	inbox atomic.Pointer[string]
+	inbox  atomic.Pointer[string]
+	outage atomic.Pointer[string] // why Postgres is out of reach; nil if it is not
 }
 
 // Bind gives the subscription its database. Invalid arguments are reported at start, beside the subscription's other
@@ -72,7 +75,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, fn func(Tx) error) error {
 	for try := 1; ; try++ {
 		t, err := db.take(ctx)
 		if err != nil {
-			return fmt.Errorf("outbox: begin transaction: %w", err)
+			return db.beforeHandler(ctx, fmt.Errorf("outbox: begin transaction: %w", err))
 		}
 		noted, done := false, false
 		err = t.Run(ctx, func(tx Tx) error {
@@ -94,6 +97,8 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, fn func(Tx) error) error {
 			return nil
 		case !noted && try < maxInsertTries && store.SQLState(err) == "40001": // serialization failure
 			// Above read committed, a concurrent transaction's inbox row is invisible. The next try sees it.
+		case !noted:
+			return db.beforeHandler(ctx, err)
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return fmt.Errorf("outbox: the handler of event %s succeeded although a statement of its transaction had failed: return that error: %w", n.Event.ID, err)
 		case done:
@@ -173,7 +178,7 @@ func (c *connection[Tx]) begin(ctx context.Context, db *DB[Tx]) {
 			c.err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
 		}
 	}()
-	c.tx, c.err = db.Begin(ctx)
+	c.tx, c.err = db.awaitBegin(ctx)
 }
 
 type connectionKey struct{}

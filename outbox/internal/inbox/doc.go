@@ -9,6 +9,9 @@
 // [DB] runs these steps on a [Transaction] of either driver. A handler that opens its own transaction takes only the
 // second step, with [Note.InsertSQL]. [BatchHandler] takes all steps for several events in one transaction.
 //
+// While Postgres is out of reach, acquiring waits. If a connection breaks before the handler runs, the event is handed
+// back. Neither costs an attempt.
+//
 // Inserting a note also yields the inbox's name. Outcomes carry it, so that the relay can tell which successes a
 // restored backup has lost.
 package inbox

@@ -69,20 +69,25 @@ func (n Note) InsertPgx(ctx context.Context, tx pgx.Tx) (first bool, inbox strin
 const fingerprintSQL = `concat_ws(' ', extract(epoch from pg_postmaster_start_time()), current_user,
 	(select oid from pg_database where datname = current_database()))`
 
-const insertNoteAndFingerprint = withDurableCommit + `, noted as (` + insertNote + ` returning 1)
-select exists (select from noted), ` + fingerprintSQL
+// xidSQL is the id of the transaction that has inserted the rows of noted, or empty if there are none.
+const xidSQL = `coalesce((select xid::text from noted limit 1), '')`
+
+const insertNoteAndFingerprint = withDurableCommit + `, noted as (` + insertNote + ` returning pg_current_xact_id() as xid)
+select ` + xidSQL + `, ` + fingerprintSQL
 
 // homes maps a schema and a fingerprint to the database's identity. It gains an entry at each restart of Postgres.
 var homes sync.Map
 
-// InsertSQL is [Note.InsertPgx] for database/sql.
-func (n Note) InsertSQL(ctx context.Context, tx anydriver.SQL) (first bool, inbox string, err error) {
+// InsertSQL is [Note.InsertPgx] for database/sql. It returns the id of tx if the note is new, and otherwise "".
+func (n Note) InsertSQL(ctx context.Context, tx anydriver.SQL) (xid, inbox string, err error) {
 	var fingerprint string
-	if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(), &first, &fingerprint); err != nil {
-		return false, "", err
+	if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(), &xid, &fingerprint); err != nil {
+		return "", "", err
 	}
-	inbox, err = n.inboxName(ctx, tx, fingerprint)
-	return first && err == nil, inbox, err
+	if inbox, err = n.inboxName(ctx, tx, fingerprint); err != nil {
+		return "", "", err
+	}
+	return xid, inbox, nil
 }
 
 // inboxName returns the name of the inbox in the database that has the fingerprint.

@@ -1,8 +1,10 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"fmt"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -44,6 +46,7 @@ type sqlTransaction struct {
 	conn      *sql.Conn
 	tx        *sql.Tx
 	interrupt context.CancelFunc
+	xid       string // set once the transaction has inserted a note
 }
 
 func beginOn(ctx context.Context, conn *sql.Conn) (Transaction[*sql.Tx], error) {
@@ -55,12 +58,16 @@ func beginOn(ctx context.Context, conn *sql.Conn) (Transaction[*sql.Tx], error) 
 		anydriver.Discard(conn)
 		return nil, err
 	}
-	return &sqlTransaction{conn, tx, interrupt}, nil
+	return &sqlTransaction{conn: conn, tx: tx, interrupt: interrupt}, nil
 }
 
 func (t *sqlTransaction) Insert(ctx context.Context, n Note) (bool, string, error) {
-	return n.InsertSQL(ctx, anydriver.SQL{DB: t.tx})
+	xid, inbox, err := n.InsertSQL(ctx, anydriver.SQL{DB: t.tx})
+	t.Noted(xid)
+	return xid != "", inbox, err
 }
+
+func (t *sqlTransaction) Noted(xid string) { t.xid = cmp.Or(xid, t.xid) }
 
 func (t *sqlTransaction) AnyDriver() anydriver.Conn { return anydriver.SQL{DB: t.tx} }
 
@@ -93,7 +100,24 @@ func (e sqlEnder) Commit(ctx context.Context) error {
 	if err != nil && strings.HasSuffix(err.Error(), "operation in a failed transaction") {
 		return pgx.ErrTxCommitRollback
 	}
-	return err
+	if err != nil || e.t.xid == "" {
+		return err
+	}
+	return e.t.confirm(ctx)
+}
+
+// confirm asks Postgres whether the transaction has committed. Postgres answers the COMMIT of a failed transaction with
+// ROLLBACK instead of an error, and some drivers take that for a success. Asking before COMMIT would fail if the handler
+// has left rows open. The statement has no parameters, so that no driver prepares it outside a transaction.
+func (t *sqlTransaction) confirm(ctx context.Context) error {
+	committed, err := anydriver.SQL{DB: t.conn}.Exec(ctx, `select 1 where pg_xact_status('`+t.xid+`') = 'committed'`)
+	if err != nil {
+		return fmt.Errorf("ask whether it has committed: %w", err)
+	}
+	if committed == 0 {
+		return pgx.ErrTxCommitRollback
+	}
+	return nil
 }
 
 func (e sqlEnder) Rollback(ctx context.Context) error {

@@ -2,11 +2,11 @@ package store
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/retry"
 )
 
@@ -34,13 +34,7 @@ func QueryOne(ctx context.Context, db Querier, query string, args []any, dest ..
 }
 
 // SQLState returns the SQLSTATE code of a Postgres error, or "" for any other error.
-func SQLState(err error) string {
-	var pg interface{ SQLState() string } // pgx and lib/pq errors both have this method
-	if !errors.As(err, &pg) {
-		return ""
-	}
-	return pg.SQLState()
-}
+func SQLState(err error) string { return anydriver.SQLState(err) }
 
 // Throttle pauses for as long as the last statement took, between 5 ms and 5 s, to limit the load of background work.
 func Throttle(ctx context.Context, took time.Duration) error {

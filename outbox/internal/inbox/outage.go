@@ -1,0 +1,67 @@
+package inbox
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
+)
+
+const (
+	firstReconnectPause = 100 * time.Millisecond
+	maxReconnectPause   = 2 * time.Second
+	outagePostponement  = time.Second
+)
+
+// Outage implements [sibling.Database].
+func (db *DB[Tx]) Outage() string {
+	if text := db.outage.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
+
+// noteOutage reports whether err means that Postgres is out of reach, and remembers that. A single connection is never
+// replaced, so waiting would not help it.
+func (db *DB[Tx]) noteOutage(ctx context.Context, err error) bool {
+	if db.Shared() || ctx.Err() != nil || !anydriver.IsUnreachable(err) {
+		return false
+	}
+	db.outage.Store(new(err.Error()))
+	return true
+}
+
+// awaitBegin begins a transaction. While Postgres is out of reach it tries again, until ctx ends.
+func (db *DB[Tx]) awaitBegin(ctx context.Context) (Transaction[Tx], error) {
+	for try := 1; ; try++ {
+		t, err := db.Begin(ctx)
+		if err == nil && db.Outage() != "" { // a pooler accepts connections without Postgres, and BEGIN may be unsent
+			if _, err = t.AnyDriver().Exec(ctx, `select 1`); err != nil {
+				_ = t.Rollback(ctx)
+			}
+		}
+		if !db.noteOutage(ctx, err) {
+			if ctx.Err() == nil {
+				db.outage.Store(nil)
+			}
+			return t, err
+		}
+		pause := retry.Delay(try, firstReconnectPause, maxReconnectPause)
+		if retry.Sleep(ctx, pause/2+rand.N(pause/2)) != nil {
+			return nil, err
+		}
+	}
+}
+
+// beforeHandler returns the result of a run that failed before it called the handler. An outage costs no attempt.
+func (db *DB[Tx]) beforeHandler(ctx context.Context, err error) error {
+	if db.noteOutage(ctx, err) {
+		return mesh.Postpone(outagePostponement, fmt.Errorf("%w: %w", sibling.ErrOutage, err))
+	}
+	return err
+}
