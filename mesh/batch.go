@@ -20,13 +20,15 @@ type Batch[T any] []BatchDelivery[T]
 type BatchDelivery[T any] struct {
 	Delivery[T]
 
-	ctx  context.Context
-	seat *gather.Seat
+	ctx context.Context
 }
 
 // Fail fails this event alone, as if a handler of single events had returned err. [Permanent], [RetryAfter] and
 // [Postpone] work as usual. Fail must be called before the handler returns. A later call replaces the error, and nil
 // removes it.
+//
+// If outbox.FirstDelivery has noted the event in a transaction that is still open, Fail rolls that transaction back. The
+// batch's other events then run again without spending an attempt, and later calls of Fail do not count.
 func (d BatchDelivery[T]) Fail(err error) { d.seat.Fail(err) }
 
 // Context returns the context of this event, with its trace and the handler's deadline. An event that is written with

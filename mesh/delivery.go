@@ -2,10 +2,12 @@ package mesh
 
 import (
 	"context"
+	"database/sql/driver"
 	"sync/atomic"
 	"time"
 
 	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/sibling"
 )
@@ -20,6 +22,7 @@ type Delivery[T any] struct {
 
 	note     *string                 // receives the text given to Note
 	inbox    *atomic.Pointer[string] // receives the name given to NotedIn
+	seat     *gather.Seat            // nil unless the event is in a batch
 	stopping <-chan struct{}
 	payloads *Payloads // decoding rules of a typed handler; nil means plain encoding/json
 
@@ -43,6 +46,13 @@ func (d Delivery[T]) Note(text string) {
 func (d Delivery[T]) NotedIn(_ sibling.Key, inbox string) {
 	if d.inbox != nil {
 		d.inbox.Store(&inbox)
+	}
+}
+
+// NotedBy is for package outbox: other modules cannot name its first argument's type.
+func (d Delivery[T]) NotedBy(_ sibling.Key, tx driver.Tx, xid string) {
+	if d.seat != nil {
+		d.seat.Noted(tx, xid)
 	}
 }
 

@@ -71,7 +71,7 @@ func (b *batch) run(ctx context.Context, handler func(context.Context, []*Seat) 
 	if returned != nil { // an error's methods may panic too, as those of a nil pointer do
 		_, _ = returned.Error(), isPostponement(returned)
 	}
-	err = returned
+	err = b.checkNotes(returned)
 }
 
 // withoutEvent hides the trace and the cause of the event whose context the batch borrows.

@@ -49,6 +49,9 @@ type batch struct {
 	seated chan struct{}      // closed when no seat is pending any longer, if one has called
 	done   chan struct{}      // closed when the seats have their results
 
+	failing sync.Mutex // a handler may fail events from several goroutines
+	undone  bool       // a failed event has rolled back a transaction of the handler
+
 	// The gatherer's mutex guards the rest.
 	hurried   bool
 	state     State

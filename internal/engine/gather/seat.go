@@ -2,7 +2,6 @@ package gather
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 )
 
@@ -14,7 +13,8 @@ type Seat struct {
 	batch    *batch
 	position uint64
 	called   bool
-	failure  atomic.Pointer[error] // atomic, because a handler may leave goroutines behind
+	failure  error // the batch's mutex failing guards failure and note
+	note     note
 	result   error
 	half     *Half
 }
@@ -96,17 +96,6 @@ func (s *Seat) Abandon() {
 		g.abandoned++
 		<-g.slots
 	}
-}
-
-// Fail makes err the result of the seat's event. nil takes that back.
-func (s *Seat) Fail(err error) { s.failure.Store(&err) }
-
-// Failure returns the error last given to [Seat.Fail].
-func (s *Seat) Failure() error {
-	if err := s.failure.Load(); err != nil {
-		return *err
-	}
-	return nil
 }
 
 // Half returns the batch in which the event must run again, or nil if the result of [Call] counts.

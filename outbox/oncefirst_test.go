@@ -1,0 +1,113 @@
+package outbox_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"testing"
+
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// noteAndInsert gives the first event of b its effect, unless it has a note.
+func noteAndInsert(ctx context.Context, tx *sql.Tx, b mesh.Batch[int]) error {
+	if first, err := outbox.FirstDelivery(ctx, tx, b[0].Delivery); !first {
+		return err
+	}
+	return insertEffects(ctx, anydriver.SQL{DB: tx}, b[:1])
+}
+
+func TestFailInABatchUndoesTheNoteOfFirstDelivery(t *testing.T) {
+	t.Parallel()
+	failOnce := func(d mesh.BatchDelivery[int]) (failed bool) {
+		if failed = d.Data == 2 && d.Attempt == 1; failed {
+			d.Fail(errors.New("not yet"))
+		}
+		return failed
+	}
+	withoutEffect := func(ctx context.Context, tx *sql.Tx, b mesh.Batch[int]) {
+		for i, d := range b {
+			if first, err := outbox.FirstDelivery(ctx, tx, d.Delivery); !first {
+				d.Fail(err)
+			} else if !failOnce(d) {
+				d.Fail(insertEffects(ctx, anydriver.SQL{DB: tx}, b[i:i+1]))
+			}
+		}
+	}
+	for name, handle := range map[string]func(context.Context, *sql.DB, mesh.Batch[int]) error{
+		"one transaction": func(ctx context.Context, db *sql.DB, b mesh.Batch[int]) error {
+			return inSQLTx(ctx, db, func(tx *sql.Tx) error { withoutEffect(ctx, tx, b); return nil })
+		},
+		"the commit's error is ignored": func(ctx context.Context, db *sql.DB, b mesh.Batch[int]) error {
+			_ = inSQLTx(ctx, db, func(tx *sql.Tx) error { withoutEffect(ctx, tx, b); return nil })
+			return nil
+		},
+		"failed before its note": func(ctx context.Context, db *sql.DB, b mesh.Batch[int]) error {
+			return inSQLTx(ctx, db, func(tx *sql.Tx) error {
+				for i, d := range b {
+					if failOnce(d) {
+						_, _ = outbox.FirstDelivery(ctx, tx, d.Delivery)
+					} else if err := noteAndInsert(ctx, tx, b[i:]); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+		},
+		"a transaction for each event": func(ctx context.Context, db *sql.DB, b mesh.Batch[int]) error {
+			for i, d := range b {
+				d.Fail(inSQLTx(ctx, db, func(tx *sql.Tx) error {
+					if err := noteAndInsert(ctx, tx, b[i:]); err != nil || d.Data != 2 || d.Attempt > 1 {
+						return err
+					}
+					return errors.New("not yet")
+				}))
+			}
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			env := effects(t)
+			db := (&sqlDriver{name: "pgx"}).on(t, env)
+			sub := quick(mesh.OnBatch("orders", mesh.AnyType, func(ctx context.Context, b mesh.Batch[int]) error { return handle(ctx, db, b) }))
+			env.Handle(sub)
+			env.Relay(outbox.RelayConfig{})
+			env.Write(countedEvents(10)...)
+			env.AwaitCount(outbox.StatusDispatched, 10)
+			requireEffects(t, env, "0 1 2 3 4 5 6 7 8 9")
+			if got := scan[string](t, env, `select string_agg(error_message, ', ') from mesh.outbox_attempt`); got != "not yet" {
+				t.Errorf("the failed attempts are %q, want only the event's own", got)
+			}
+		})
+	}
+}
+
+// A retry would find the note, and succeed without the event's effect.
+func TestFailAfterTheCommitOfItsNoteIsNotRetried(t *testing.T) {
+	t.Parallel()
+	env := effects(t)
+	db := (&sqlDriver{name: "pgx"}).on(t, env)
+	sub := inFullBatches(3, mesh.OnBatch("orders", mesh.AnyType, func(ctx context.Context, b mesh.Batch[int]) error {
+		err := inSQLTx(ctx, db, func(tx *sql.Tx) error {
+			for _, d := range b {
+				if _, err := outbox.FirstDelivery(ctx, tx, d.Delivery); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		b[len(b)-1].Fail(errors.New("too late"))
+		return err
+	}))
+	sub.MaxRetries = 5
+	env.Handle(sub)
+	env.Relay(outbox.RelayConfig{})
+	written := env.Write(countedEvents(3)...)
+	awaitOnlyFailure(t, env, written, 2, "call Fail before the commit")
+	if row, _ := env.Row(written[2].Row.ID); row.NextRetryAt != nil {
+		t.Error("a retry is planned")
+	}
+}
