@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -24,7 +25,7 @@ import (
 //	bun                        the bun.Tx
 //	ent                        the *ent.Tx of a client generated with feature sql/execquery
 //
-// The value must also have the methods Commit() error and Rollback() error, which this package never calls. Other
+// The value must also have the methods Commit() error and Rollback() error. Other
 // values, such as a *sql.DB or a *sql.Conn, are refused with a [mesh.FieldError]. If the value embeds a *sql.Tx,
 // statements go directly to that.
 type SQLTx interface {
@@ -40,8 +41,9 @@ func checkSQLTx(tx SQLTx) (anydriver.SQL, error) {
 	return conn, nil
 }
 
-// OnceSQL is [Once] for database/sql, with the same guarantees. The driver may be github.com/jackc/pgx/v5/stdlib or
-// github.com/lib/pq. OnceSQL adds three round trips per event: BEGIN, the note, and COMMIT.
+// OnceSQL is [Once] for database/sql, with the same guarantees. It is tested with github.com/jackc/pgx/v5/stdlib,
+// github.com/lib/pq and bun's pgdriver. OnceSQL adds four round trips per event: BEGIN, the note, COMMIT, and asking
+// whether it took effect, which not every driver reports.
 //
 // Each running handler holds one of db's connections. database/sql keeps only two idle connections by default, so call
 // SetMaxIdleConns with the subscription's Concurrency.
@@ -96,6 +98,12 @@ func SubscribeSQLIn[T any](s Schema, db *sql.DB, consumer string, topic mesh.Top
 // note if the transaction did commit. If the event is running elsewhere, FirstDelivery waits for that transaction. It
 // refuses the transaction of an [OnceSQL] handler, which already has the note.
 //
+// Never ignore a statement's error. Postgres then rolls back at COMMIT, and bun's pgdriver reports that as a success.
+// Only [OnceSQL], which commits by itself, can notice it.
+//
+// In a handler made with [mesh.OnBatch], call [mesh.BatchDelivery.Fail] before the commit. It rolls tx back, so that
+// the failed event keeps no note, and the other events run again. Once a note has committed, its event counts as handled.
+//
 // Its notes are those of Once, so a handler can change between the two. Moves, rebuilds and restored backups treat them
 // alike. Unlike with Once, the wait for a connection counts against the subscription's Timeout, and above read
 // committed, meeting a concurrent run costs an attempt.
@@ -113,12 +121,15 @@ func FirstDeliveryIn[T any](ctx context.Context, s Schema, tx SQLTx, d mesh.Deli
 		return false, fmt.Errorf("outbox: %w", &mesh.FieldError{Field: "tx", Reason: "was begun by OnceSQL, which has noted the event: remove the call of FirstDelivery"})
 	}
 	note := inbox.Note{Schema: store.Schema(s), Subscription: d.Subscription, Event: &d.Event}
-	first, name, err := note.InsertSQL(ctx, conn)
+	xid, name, err := note.InsertSQL(ctx, conn)
 	if err != nil {
 		return false, note.Failed(s.explainMissing(err))
 	}
 	d.NotedIn(sibling.Only, name)
-	return first, nil
+	if xid != "" {
+		d.NotedBy(sibling.Only, conn.DB.(sqldriver.Tx), xid)
+	}
+	return xid != "", nil
 }
 
 // WriteSQL is [Write] for a database/sql transaction, with the same guarantees. It takes one statement, and one more if

@@ -25,7 +25,11 @@ var checkPoolStarvation = check{"subscription.pool", func(ctx context.Context, e
 			f := ok("Once handlers in process %s have had no database connection for %s", p.Instance, formatAge(waited)).
 				fact("instance", p.Instance).fact("waitedSeconds", seconds(waited))
 			f.Subject = s.Subscription
-			findings = append(findings, f.level(Warning, "find what holds the connections of that process's pool, or raise pool_max_conns"))
+			remedy := "find what holds the connections of that process's pool, or raise pool_max_conns"
+			if s.Outage != "" {
+				remedy = "bring the handlers' Postgres back, or correct its address: " + s.Outage
+			}
+			findings = append(findings, f.level(Warning, "%s", remedy))
 		}
 	}
 	return findings, nil
