@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -36,6 +37,46 @@ func TestEveryDurationFlagTakesDays(t *testing.T) {
 	}
 	if count < 20 {
 		t.Errorf("only %d flags", count)
+	}
+}
+
+func TestEveryNumberFlagIsDecimal(t *testing.T) {
+	t.Parallel()
+	count := 0
+	for _, cmd := range settings.CommandsOf(newRoot()) {
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if kind := f.Value.Type(); !regexp.MustCompile(`^(u?int|float)\d*$`).MatchString(kind) {
+				return
+			}
+			count++
+			if err := f.Value.Set("010"); err != nil || f.Value.String() != "10" {
+				t.Errorf("%s --%s: 010 is read as %s, error %v; want 10", cmd.CommandPath(), f.Name, f.Value, err)
+			}
+			if f.Value.Set("NaN") == nil {
+				t.Errorf("%s --%s takes NaN", cmd.CommandPath(), f.Name)
+			}
+		})
+	}
+	if count < 20 {
+		t.Errorf("only %d flags", count)
+	}
+}
+
+func TestSettingsAreReadAsMeantOrWarnedOf(t *testing.T) {
+	t.Parallel()
+	file := settingsFile(t, "max-lag: 05000", "admin-hide-fields: card, iban", "webhook-secret: ${HUSH}", "database-url: postgres://app:${HUSH}@/shop", "smtp-password: pa$$word")
+	var stdout, stderr strings.Builder
+	code := run(t.Context(), []string{"config", "--config", file}, &stdout, &stderr)
+	shown := strings.Join(strings.Fields(stdout.String()), " ")
+	if code != exitOK || !strings.Contains(shown, "max-lag 5000 ") || !strings.Contains(shown, "[card,iban]") {
+		t.Errorf("got %d and %.2000s; want max-lag 5000 and [card,iban]", code, shown)
+	}
+	if log := stderr.String(); !strings.Contains(log, ":3: webhook-secret") || !strings.Contains(log, ":4: database-url") || strings.Contains(log, "smtp") || strings.Contains(log, "HUSH") {
+		t.Errorf("the log is %q; want warnings of lines 3 and 4, without their values", log)
+	}
+	stderr.Reset()
+	if run(t.Context(), []string{"topology", "permissions", "--nats-url", "$(NATS_URL)"}, &stdout, &stderr); !strings.Contains(stderr.String(), "--nats-url") {
+		t.Errorf("the log is %q; want a warning of --nats-url", &stderr)
 	}
 }
 

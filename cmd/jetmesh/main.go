@@ -69,7 +69,7 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130
 	root.AddCommand(remote.Commands(&s)...)
 	root.AddCommand(direct.Commands(&s)...)
 	root.AddCommand(bench.Commands(&s)...)
-	settings.AcceptDays(root)
+	settings.ReadAsTyped(root)
 	wrapHelp(root)
 	return root
 }

@@ -42,7 +42,7 @@ var (
 )
 
 // IDs reads a list of ids: one per line, a JSON array, or a table from psql or a spreadsheet. If the table has several
-// columns, IDs reads the one whose header is column. Each id is normalized by [ID].
+// columns, IDs reads the one whose header is column. It skips titles above the header. Each id is normalized by [ID].
 func IDs(text, column string) (ids []string, err error) {
 	var array []json.RawMessage
 	if json.Unmarshal([]byte(text), &array) == nil && array != nil {
@@ -54,15 +54,13 @@ func IDs(text, column string) (ids []string, err error) {
 		}
 		return ids, nil
 	}
-	lines := Lines(text)
-	if len(lines) == 0 {
-		return nil, nil
-	}
-	if expandedRecordHeader.MatchString(lines[0]) {
+	if lines := Lines(text); len(lines) > 0 && expandedRecordHeader.MatchString(lines[0]) {
 		return expandedIDs(lines, column)
 	}
+	text, comma := withoutPreamble(text, column)
+	lines := Lines(text)
 	ruled := len(lines) > 1 && psqlDecorationLine.MatchString(lines[1]) && !strings.ContainsAny(lines[1], "(0123456789")
-	rows, err := parseTable(text)
+	rows, err := parseTable(text, comma)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
@@ -109,8 +107,9 @@ func countFilled(cells []string) (n int) {
 	return n
 }
 
-// parseTable splits the data lines of text into cells. The first separator character in the text is the delimiter.
-func parseTable(text string) (rows []row, err error) {
+// parseTable splits the data lines of text into cells. If comma is 0, the first separator character in the text is the
+// delimiter.
+func parseTable(text string, comma rune) (rows []row, err error) {
 	var data strings.Builder
 	for line := range strings.SplitSeq(strings.ReplaceAll(text, "│", "|"), "\n") {
 		if !psqlDecorationLine.MatchString(trim(line)) {
@@ -120,7 +119,9 @@ func parseTable(text string) (rows []row, err error) {
 	}
 	r := csv.NewReader(strings.NewReader(data.String()))
 	r.FieldsPerRecord, r.LazyQuotes = -1, true
-	if i := strings.IndexAny(data.String(), "|,;\t"); i >= 0 {
+	if comma != 0 {
+		r.Comma = comma
+	} else if i := strings.IndexAny(data.String(), "|,;\t"); i >= 0 {
 		r.Comma = rune(data.String()[i])
 	}
 	for {

@@ -59,6 +59,9 @@ func TestSecretIsReadOrRejectedAsAmbiguous(t *testing.T) {
 		"hunter2\u00a0hunter2":       all("!(U+00A0) in column 8"),
 		`"` + key + `"`:              all("!quotes"),
 		"“" + key + "”":              all("!quotes"),
+		"${HUNTER2}\n":               all("!a variable"),
+		"{{ .Values.hunter2 }}":      all("!a variable"),
+		"$hunter2${":                 all("$hunter2${"),
 		"SECRET=" + key:              all("!text before whsec_"),
 		"# for staging\n" + key:      all("!has 2 lines"),
 		"hunter2\xfc":                all("!not UTF-8"),
@@ -140,6 +143,18 @@ func TestIDsAreFoundInListsAndTables(t *testing.T) {
 		"-[ RECORD 1 ]--\nid | $a\ntrace_id | $b\n":                                               "[$a]",
 		"error,ID\n\"x, y\",$a\n":                                                                 "[$a]",
 		"type;id\nx;$a\n;\n":                                                                      "[$a]",
+		"sep=;\ntype;id\nx, y;$a\n":                                                               "[$a]",
+		"\"sep=,\"\nid\n$a\n":                                                                     "[$a]",
+		"sep=;\n$a\n$b\n":                                                                         "[$a $b]",
+		"sep=:\ntype:id\nx,y:$a\n":                                                                "[$a]",
+		"Failed events, March\n\ntype;id\nx;$a\n":                                                 "[$a]",
+		"Export,2027\n,\nid,type\n$a,x\n":                                                         "[$a]",
+		"Failed events\nevent_id\n$a\n":                                                           "[$a]",
+		"Customer,customer_id\ntype,id\nx,$a\n":                                                   "[$a]",
+		"  Failed\n id | type\n---+---\n $a | x\n":                                                "[$a]",
+		"Failed\ntrace_id,type\n$a,x\n":                                                           "!no column id",
+		"$a\nid\n$b\n":                                                                            "[$a id $b]",
+		"Failed\nid,type\n$a\n":                                                                   "!line 3 does not have the columns",
 		"$a\n---\n$b\n":                                                                           "[$a $b]",
 		"17\n18\n":                                                                                "[17 18]",
 		"webhook.Billing\n":                                                                       "[webhook.Billing]",
@@ -159,6 +174,7 @@ func TestYAMLKeepsWhatWasWritten(t *testing.T) {
 		Any   json.RawMessage `yaml:"any" json:",omitempty"`
 		Text  string          `yaml:"text" json:",omitempty"`
 		Count int             `yaml:"count" json:",omitempty"`
+		Rate  float64         `yaml:"rate" json:",omitempty"`
 		Wait  time.Duration   `yaml:"wait" json:",omitempty"`
 		Until time.Time       `yaml:"until" json:",omitzero"`
 	}
@@ -173,12 +189,19 @@ func TestYAMLKeepsWhatWasWritten(t *testing.T) {
 		"a:\n  text: |\n    ```\n    “x”\u00a0\n":                             "{\"a\":{\"Text\":\"```\\n“x”\u00a0\\n\"}}",
 		powerShell("a:\n  wait: 1d\n  until: 2027-03-04 05:06:07+00\n"):       `{"a":{"Wait":86400000000000,"Until":"2027-03-04T05:06:07Z"}}`,
 		"a: {until: 2027-03-04 05:06:07}":                                     `{"a":{"Until":"2027-03-04T05:06:07Z"}}`,
+		"a: {count: 010, rate: 010}":                                          `{"a":{"Count":10,"Rate":10}}`,
+		"a: {count: 089, rate: 00.5}":                                         `{"a":{"Count":89,"Rate":0.5}}`,
+		"a: {count: 0x10, rate: 1_000}":                                       `{"a":{"Count":16,"Rate":1000}}`,
+		"a: {count: 1e3}\nb: {count: 8.0}":                                    `{"a":{"Count":1000},"b":{"Count":8}}`,
+		"a: {count: 2.5}":                                                     "!:1: count must be a whole number",
+		"a: {count: 1.000}":                                                   "!:1: count must be a whole number",
+		"a: {rate: .nan}":                                                     "!:1: rate must be a number",
 		"a: {}\n---\na: {}":                                                   "!:3: a was given before, in line 1",
 		"a: {}\n---\nb: {}\nc: [\n":                                           "!:4: is not valid YAML",
 		"a: {}\n---\n- hunter2":                                               "!:3: must be lines",
 		"a:\n  count: hunter2":                                                "!:2: count must be a whole number",
 		"a:\n  wait: 30":                                                      "!:2: wait must be a duration",
-		"a: {text:hunter2}":                                                   "!:1: unknown field: a takes any, text, count, wait, until",
+		"a: {text:hunter2}":                                                   "!:1: unknown field: a takes any, text, count, rate, wait, until",
 		"a:\n  text: !hunter2":                                                "!:2: YAML drops a value",
 		"a:\n  text: &hunter2":                                                "!:2: YAML drops a value",
 		"a:\n\u00a0\u00a0text: x":                                             "!:2: a no-break space",

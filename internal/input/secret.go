@@ -81,6 +81,8 @@ func secretProblem(secret string) string {
 		return "begins with a space or tab, which may or may not be part of the secret: delete it"
 	case strings.TrimRight(secret, " \t") != secret:
 		return "ends with a space or tab, which may or may not be part of the secret: delete it"
+	case onlyVariable.MatchString(secret):
+		return "holds a variable that nothing has replaced: write the secret itself"
 	case quoted:
 		return "has quotes around the secret, which may or may not be part of it: delete them"
 	case strings.Contains(secret, "="+webhookSecretPrefix), strings.Contains(secret, " "+webhookSecretPrefix),

@@ -13,8 +13,9 @@ import (
 )
 
 // DecodeYAML reads a file that maps names to values of type T, a struct with yaml tags. Unknown fields are errors.
-// Fields accept the formats of [Duration] and [Time], and a [json.RawMessage] accepts any value. All errors are
-// reported together.
+// Fields accept the formats of [Number], [Duration] and [Time], and a [json.RawMessage] accepts any value. A name
+// without a value leaves its field zero, except that a *string and a slice of structs become empty and not nil. All
+// errors are reported together.
 func DecodeYAML[T any](path string, content Content) (map[string]T, error) {
 	f, err := ReadYAML(path, content)
 	values, errs := map[string]T{}, []error{err}
@@ -27,7 +28,13 @@ func DecodeYAML[T any](path string, content Content) (map[string]T, error) {
 }
 
 func (f YAML) decode(name string, n *yaml.Node, to reflect.Value) (err error) {
+	listOfStructs := to.Kind() == reflect.Slice && to.Type().Elem().Kind() == reflect.Struct
 	if isNull(n) {
+		if text, ok := to.Addr().Interface().(**string); ok {
+			*text = new("")
+		} else if listOfStructs {
+			to.Set(reflect.MakeSlice(to.Type(), 0, 0))
+		}
 		return nil
 	}
 	switch field := to.Addr().Interface().(type) {
@@ -37,6 +44,10 @@ func (f YAML) decode(name string, n *yaml.Node, to reflect.Value) (err error) {
 			*field, err = json.Marshal(value)
 		}
 		return err
+	case *int:
+		*field, err = integer(n.Value)
+	case *float64:
+		*field, err = Number(n.Value)
 	case *time.Duration:
 		*field, err = Duration(n.Value)
 	case *time.Time:
@@ -47,7 +58,7 @@ func (f YAML) decode(name string, n *yaml.Node, to reflect.Value) (err error) {
 		switch {
 		case to.Kind() == reflect.Struct && n.Kind == yaml.MappingNode:
 			return f.decodeFields(name, n, to)
-		case to.Kind() == reflect.Slice && to.Type().Elem().Kind() == reflect.Struct && n.Kind == yaml.SequenceNode:
+		case listOfStructs && n.Kind == yaml.SequenceNode:
 			to.Set(reflect.MakeSlice(to.Type(), len(n.Content), len(n.Content)))
 			for i, item := range n.Content {
 				err = errors.Join(err, f.decode("an item of "+name, Resolve(item), to.Index(i)))
@@ -86,10 +97,6 @@ func describeType(t reflect.Type) string {
 		return describeType(t.Elem())
 	case reflect.Bool:
 		return "true or false"
-	case reflect.Int:
-		return "a whole number"
-	case reflect.Float64:
-		return "a number"
 	case reflect.String:
 		return "text"
 	case reflect.Slice:

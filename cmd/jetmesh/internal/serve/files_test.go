@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
@@ -102,4 +103,28 @@ func settingsFile(t *testing.T, lines ...string) string {
 		t.Fatal(err)
 	}
 	return path
+}
+
+func TestEmptySecretOfAnEndpointIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{"secret:", `secret: ""`, "secret: #hush", "secret: null", "secret: ' '", "secrets:", "secrets: []"} {
+		_, err := readEndpoints(settingsFile(t, "a:", "  endpoint: https://a.example", "  "+line))
+		if err == nil || !strings.Contains(err.Error(), "endpoints.a.secret") {
+			t.Errorf("%s: got %v, want an error that names the field", line, err)
+		}
+		if _, err := readEndpoints(settingsFile(t, "a:", "  endpoint: https://a.example", "  signing-enabled: false", "  "+line)); err != nil {
+			t.Errorf("%s without signing: %v", line, err)
+		}
+	}
+}
+
+func TestVariablesInTheEndpointsFileAreWarnedOf(t *testing.T) {
+	t.Parallel()
+	w := WebhookSettings{httpOnly: true, endpointsFile: settingsFile(t,
+		"a:", "  endpoint: https://a.example/%C3%A4", "  secret: ${HUSH_HUSH}", "  headers: {Authorization: Bearer $HUSH}")}
+	var log strings.Builder
+	_, _ = w.load(zerolog.New(&log)) // the flags' defaults are missing
+	if text := log.String(); strings.Count(text, "\n") != 2 || !strings.Contains(text, "a.secret") || !strings.Contains(text, "a.headers.Authorization") || strings.Contains(text, "HUSH") {
+		t.Errorf("the log is %q; want warnings of the secret and the header, without their values", text)
+	}
 }

@@ -25,7 +25,7 @@ type Webhooks struct {
 
 // NewWebhooks builds the webhook senders on nc, which must have the webhook role's permissions.
 func NewWebhooks(s *settings.Settings, w *WebhookSettings, nc *nats.Conn, cfg mesh.Config) (*Webhooks, error) {
-	config, err := w.load()
+	config, err := w.load(cfg.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (w *Webhooks) Run(ctx context.Context) error {
 // runWebhook runs the webhook role on its own NATS connection, and restarts the role if that connection closes.
 func runWebhook(ctx context.Context, s *settings.Settings, r *roleSet, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, started func()) error {
 	own := s.ForRole(mesh.RoleWebhook, r.webhookURL)
-	if _, err := r.webhook.load(); err != nil { // report invalid settings before waiting for NATS
+	if _, err := r.webhook.load(zerolog.Nop()); err != nil { // report invalid settings before waiting for NATS
 		return err
 	}
 	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/spf13/pflag"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
@@ -52,7 +53,7 @@ func (w *WebhookSettings) Register(flags *pflag.FlagSet) {
 }
 
 // load builds the webhook configuration from the flags and the endpoints file, and validates it.
-func (w *WebhookSettings) load() (webhook.Config, error) {
+func (w *WebhookSettings) load(log zerolog.Logger) (webhook.Config, error) {
 	cfg := w.Config
 	cfg.Client = w.ClientConfig()
 	if !w.httpOnly {
@@ -67,6 +68,7 @@ func (w *WebhookSettings) load() (webhook.Config, error) {
 		if cfg.Endpoints, err = readEndpoints(w.endpointsFile); err != nil {
 			return cfg, settings.NewUsageError(fmt.Errorf("--webhook-endpoints-file: %w", err))
 		}
+		warnOfVariables(log, cfg.Endpoints)
 	}
 	if err := cfg.Validate(); err != nil {
 		return cfg, settings.NewUsageError(fmt.Errorf("webhook settings: %w", err))
@@ -102,9 +104,9 @@ func (w *WebhookSettings) Client() (*webhook.Client, error) {
 // An endpointEntry is one endpoint in the endpoints file. Its keys follow the flag names, without the prefix
 // "webhook-".
 type endpointEntry struct {
-	Enabled *bool  `yaml:"enabled"`
-	URL     string `yaml:"endpoint"`
-	Secret  string `yaml:"secret"`
+	Enabled *bool   `yaml:"enabled"`
+	URL     string  `yaml:"endpoint"`
+	Secret  *string `yaml:"secret"`
 	Secrets []struct {
 		Value    string    `yaml:"value"`
 		NotAfter time.Time `yaml:"not-after"`
@@ -140,11 +142,17 @@ func readEndpoints(path string) (map[string]webhook.Endpoint, error) {
 			SuccessMin: e.SuccessMin, SuccessMax: e.SuccessMax, RetryClientErrors: e.RetryClient, ConnectTimeout: e.ConnectTimeout, RequestTimeout: e.RequestTimeout,
 			BlockPrivateNetworks: e.Block, AllowedHosts: e.AllowedHosts, Concurrency: e.Concurrency, Rate: e.Rate, DisableAfter: e.DisableAfter,
 		}
-		if e.Secret != "" {
-			to.Secrets = []webhook.Secret{{Value: e.Secret}}
+		if e.Secret != nil && strings.TrimSpace(*e.Secret) != "" {
+			to.Secrets = []webhook.Secret{{Value: *e.Secret}}
 		}
 		for _, s := range e.Secrets {
 			to.Secrets = append(to.Secrets, webhook.Secret{Value: s.Value, NotAfter: s.NotAfter})
+		}
+		// Such an endpoint would inherit the default endpoint's secret.
+		if (e.Secret != nil || e.Secrets != nil) && len(to.Secrets) == 0 && (e.Signing == nil || *e.Signing) {
+			errs = append(errs, &mesh.FieldError{
+				Field: "endpoints." + key + ".secret", Reason: "is empty: give one, in quotes if it begins with #, or delete the line to use the default endpoint's",
+			})
 		}
 		if e.URL == "" {
 			errs = append(errs, &mesh.FieldError{Field: "endpoints." + key + ".endpoint", Reason: "is missing"})
@@ -152,4 +160,21 @@ func readEndpoints(path string) (map[string]webhook.Endpoint, error) {
 		endpoints[key] = to
 	}
 	return endpoints, errors.Join(errs...)
+}
+
+// warnOfVariables checks the texts of the endpoints file.
+func warnOfVariables(log zerolog.Logger, endpoints map[string]webhook.Endpoint) {
+	for key, e := range endpoints {
+		origin := "--webhook-endpoints-file: " + key + "."
+		settings.WarnOfVariable(log, origin+"endpoint", e.URL)
+		for _, secret := range e.Secrets {
+			settings.WarnOfVariable(log, origin+"secret", secret.Value)
+		}
+		for name, value := range e.Headers {
+			settings.WarnOfVariable(log, origin+"headers."+name, value)
+		}
+		for _, host := range e.AllowedHosts {
+			settings.WarnOfVariable(log, origin+"ssrf.allowed-hosts", host)
+		}
+	}
 }

@@ -22,18 +22,20 @@ type Effective struct {
 }
 
 // ListEffective resolves and lists the settings of all commands, overwriting their flags' values. unknown lists the
-// JETMESH_ variables that match no setting.
+// JETMESH_ variables that match no setting. It warns of values that seem to hold a variable.
 func ListEffective(cmd *cobra.Command) (list []*Effective, unknown []string, err error) {
 	root := cmd.Root()
 	src, err := readSources(root)
 	errs := []error{err}
 	byName := map[string]*Effective{}
+	origins := map[string]string{}
 	reported := map[string]bool{} // a shared flag fails once for each command; report it once
 	for _, c := range CommandsOf(root) {
 		if c.Hidden {
 			continue
 		}
 		from, err := src.apply(c)
+		maps.Copy(origins, from)
 		if err != nil && !reported[err.Error()] {
 			reported[err.Error()] = true
 			errs = append(errs, err)
@@ -52,6 +54,7 @@ func ListEffective(cmd *cobra.Command) (list []*Effective, unknown []string, err
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		list = append(list, byName[name])
 	}
+	warnOfVariables(new(Settings).Logger(cmd.ErrOrStderr()), origins, CommandsOf(root)...)
 	known := knownSettings(root)
 	unknown = slices.DeleteFunc(unknownVariables(src.env, known), func(name string) bool {
 		return closestName(settingOf(name), known) != "" // readSources already reports misspellings as errors

@@ -75,12 +75,15 @@ func (s *Settings) Complete(cmd *cobra.Command) error {
 	if err := errors.Join(errs...); err != nil {
 		return NewUsageError(err)
 	}
+	warnOfVariables(s.Logger(cmd.ErrOrStderr()), s.Origins, cmd)
 	return nil
 }
 
 // Origin names the flag, variable or file entry that gave a setting its value.
-func (s *Settings) Origin(name string) string {
-	switch from := s.Origins[name]; {
+func (s *Settings) Origin(name string) string { return describeOrigin(name, s.Origins[name]) }
+
+func describeOrigin(name, from string) string {
+	switch {
 	case from == "" || from == "--"+name:
 		return "--" + name
 	case from == VariableOf(name) || from == FallbackVariables[name]:

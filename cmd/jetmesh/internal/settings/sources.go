@@ -225,14 +225,24 @@ func (src sources) apply(cmd *cobra.Command) (from map[string]string, err error)
 		f := flags[name]
 		if f.Changed {
 			from[name] = "--" + name
-			continue
-		}
-		if g, ok := src.lookUp(name); ok {
+		} else if g, ok := src.lookUp(name); ok {
 			from[name] = g.from
 			errs = append(errs, g.set(f))
 		}
+		if list, ok := f.Value.(pflag.SliceValue); ok && from[name] != "" && f.Value.Type() == "stringSlice" {
+			errs = append(errs, list.Replace(trimmed(list.GetSlice())))
+		}
 	}
 	return from, errors.Join(errs...)
+}
+
+// trimmed drops the spaces that people type after a list's commas.
+func trimmed(items []string) []string {
+	items = slices.Clone(items)
+	for i := range items {
+		items[i] = strings.TrimSpace(items[i])
+	}
+	return items
 }
 
 // joinSorted joins errors sorted by text, so that map order does not affect the output.

@@ -30,7 +30,7 @@ func TestDurationFromAVariableTakesDays(t *testing.T) {
 	t.Parallel()
 	cmd := &cobra.Command{}
 	got := cmd.Flags().Duration("retention", 0, "")
-	AcceptDays(cmd)
+	ReadAsTyped(cmd)
 	if err := (settingValue{from: "a variable", text: "2d"}).set(cmd.Flags().Lookup("retention")); err != nil || *got != 48*time.Hour {
 		t.Errorf("2d is read as %s, error %v; want 48h", *got, err)
 	}
