@@ -74,14 +74,18 @@ func New(cfg Config) (*Admin, error) {
 		return nil, err
 	}
 	a := &Admin{Service: newService(cfg, notifier, copies), cfg: cfg, log: cfg.Logger}
-	groups := access.NewGroups(cfg.Groups)
-	if a.oidc, err = cfg.oidcLogin(groups); err != nil {
-		return nil, err
-	}
 	a.peers = peers.New(peers.Config{
 		Mesh: cfg.Mesh, Outbox: a.Service.deps().Outbox, Name: cfg.OutboxName, ConsoleURL: cfg.ConsoleURL, HiddenFields: cfg.HiddenFields, Logger: a.log,
 	})
+	groups := access.NewGroups(cfg.Groups)
+	if a.oidc, err = cfg.oidcLogin(groups, a.peers.Secret); err != nil {
+		return nil, err
+	}
 	notifier.NameOutboxes(sibling.Only, a.peers.Names)
+	notifier.HideFields(sibling.Only, func(ctx context.Context) func(source, text string) string {
+		lists := a.peers.HiddenFields(ctx)
+		return func(source, text string) string { return lists.Of(source).Text(text) }
+	})
 	a.deps = a.currentDeps()
 	health := &Health{
 		DB: cfg.DB, Roles: []string{"admin"}, Schema: cfg.Schema, Conn: cfg.Mesh.Conn, Mesh: func() *mesh.Mesh { return cfg.Mesh },
@@ -91,7 +95,7 @@ func New(cfg Config) (*Admin, error) {
 		Spec: apiSpec, Deps: a.deps, Handlers: a.newHandlers(), Hosts: cfg.Hosts, Anonymous: cfg.Anonymous,
 		RequestTimeout: cfg.RequestTimeout, MaxInFlight: cfg.MaxInFlight, MaxConns: cfg.MaxConns,
 		ProxyUserHeader: cfg.ProxyUserHeader, TrustedProxies: proxies, Login: cfg.login(), MountHealth: health.Mount, Logger: a.log,
-		OIDC: a.oidc, Groups: groups, ProxyGroupsHeader: cfg.ProxyGroupsHeader,
+		OIDC: a.oidc, Groups: groups, ProxyGroupsHeader: cfg.ProxyGroupsHeader, ProxyGroupsSeparator: cfg.ProxyGroupsSeparator,
 	})
 	if err != nil {
 		return nil, err

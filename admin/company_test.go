@@ -90,6 +90,44 @@ func TestAClientCannotAddToTheProxysHeaders(t *testing.T) {
 	}
 }
 
+func TestFibersProxyHeaderDoesNotMakeAClientAProxy(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	for network, want := range map[string]string{"10.0.7.0/28": "root", "0.0.0.0/32": "boss"} { // Fiber's test connection has the second address
+		s := serve(t, env, func(c *admin.Config) { c.ProxyUserHeader, c.TrustedProxies = "X-User", []string{network} })
+		app := fiber.New(fiber.Config{ProxyHeader: "X-Real-Ip"})
+		app.Use("/mesh", s.admin.FiberHandler("/mesh"))
+		r := httptest.NewRequest("POST", "http://localhost/mesh"+base+"/session", nil)
+		r.RequestURI, r.Header = r.URL.Path, http.Header{"Authorization": {"Bearer " + s.token}, "X-User": {"boss"}, "X-Real-Ip": {"10.0.7.1"}}
+		got, err := app.Test(r, -1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got.Body.Close()
+		if log := answer[client.AuditPage](t, s.ask("GET", base+"/audit?limit=1", "")); len(log.Items) != 1 || log.Items[0].Actor != want {
+			t.Errorf("with the proxy at %s the log has %+v, want %s", network, log.Items, want)
+		}
+	}
+}
+
+func TestProxysGroupsHaveOneSeparator(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	for _, c := range []struct{ header, separator, admitted, refused string }{
+		{"X-Groups", "", "dev,sre", "dev|sre"}, {"X-authentik-groups", "", "dev|sre", "dev,sre"}, {"X-Groups", "|", "dev|sre", "dev,sre"},
+	} {
+		s := serve(t, env, func(cfg *admin.Config) {
+			cfg.ProxyUserHeader, cfg.TrustedProxies, cfg.Groups = "X-User", []string{"127.0.0.0/8"}, map[string][]string{"sre": {"viewer"}}
+			cfg.ProxyGroupsHeader, cfg.ProxyGroupsSeparator = c.header, c.separator
+		})
+		for groups, want := range map[string]int{c.admitted: 200, c.refused: 401} {
+			if r := s.raw("GET", base+"/me", "", []string{"X-User: ann", c.header + ": " + groups}); r.status != want {
+				t.Errorf("%s: %s gives %v, want status %d", c.header, groups, r, want)
+			}
+		}
+	}
+}
+
 func TestTokensTakeSetsOfPermissions(t *testing.T) {
 	t.Parallel()
 	s := serve(t, meshtest.New(t))

@@ -70,15 +70,18 @@ type Config struct {
 	ConsoleURL, TraceURL, RunbookURL string
 	// Environment names this installation in the console's header, such as "production". At most 32 characters.
 	Environment string
-	// HiddenFields names the JSON fields whose values are hidden in all payloads.
+	// HiddenFields names the JSON fields whose values are hidden in all payloads. The admin servers of other
+	// outboxes hide them in this outbox's events too.
 	HiddenFields []string
 	// ProxyUserHeader is the header that names the user for the audit log, in requests from TrustedProxies. Such requests still need a
 	// token, unless ProxyGroupsHeader is set.
 	ProxyUserHeader string
 	TrustedProxies  []string // networks such as 10.0.0.0/8
-	// ProxyGroupsHeader is the header that lists the user's groups, separated by commas, in requests from TrustedProxies.
+	// ProxyGroupsHeader is the header that lists the user's groups, in requests from TrustedProxies.
 	// The user then needs no token. The proxy must remove both headers from its clients' requests.
 	ProxyGroupsHeader string
+	// ProxyGroupsSeparator separates those groups. Default: "|" for the header X-authentik-groups, otherwise ",".
+	ProxyGroupsSeparator string
 
 	// CommandRetention is how long a compensation command is kept after an operator has skipped it or marked it as
 	// succeeded; default 30 days. Use the same value for executors.

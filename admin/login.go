@@ -2,11 +2,13 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"net"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"jetmesh/admin/internal/access"
@@ -19,13 +21,14 @@ import (
 // there as the redirect URI.
 //
 // Admin servers share sessions if they have the same Issuer, ClientID, ClientSecret, GroupsClaim, ConsoleURL, BackupKey
-// and mesh prefix. Changing one of these logs everybody out.
+// and mesh prefix. Changing one of these logs everybody out. Without a BackupKey, sessions also depend on a random key
+// that the admin servers keep in NATS.
 type OIDC struct {
 	Issuer       string // such as https://id.example.com, exactly as the provider spells it; empty turns the login off
 	ClientID     string
 	ClientSecret string // at least 16 bytes, because it also protects the sessions
 
-	Scopes      []string // requested besides openid; default profile, email, and groups if the provider offers it
+	Scopes      []string // requested besides openid; default profile, email, and groups if the provider grants it
 	GroupsClaim string   // a claim's name, or a path such as realm_access.roles; default "groups"
 	// SessionLifetime is how long a login lasts; default 8h, from 1m to 720h. The provider is not asked again, so a
 	// person who leaves a group keeps its permissions this long.
@@ -61,6 +64,11 @@ func (cfg *Config) prepareLogin(proxies []*net.IPNet) (errs []error) {
 		wrong("proxyGroupsHeader", "admin-proxy-groups-header", "needs %s",
 			setting.Name("ProxyUserHeader and TrustedProxies", "--admin-proxy-user-header and --admin-trusted-proxies"))
 	}
+	// Splitting at both would let a group named "x|sre" pass for sre.
+	if strings.EqualFold(cfg.ProxyGroupsHeader, "X-authentik-groups") {
+		cfg.ProxyGroupsSeparator = cmp.Or(cfg.ProxyGroupsSeparator, "|")
+	}
+	cfg.ProxyGroupsSeparator = cmp.Or(cfg.ProxyGroupsSeparator, ",")
 	for _, network := range proxies {
 		if bits, _ := network.Mask.Size(); bits == 0 && cfg.ProxyGroupsHeader != "" {
 			wrong("trustedProxies", "admin-trusted-proxies", "has %s, so anybody could claim any group: list only the proxy", network)
@@ -100,17 +108,14 @@ func validIssuer(issuer string) bool {
 }
 
 // oidcLogin returns nil if no provider is configured.
-func (cfg *Config) oidcLogin(groups access.Groups) (*oidclogin.Login, error) {
+func (cfg *Config) oidcLogin(groups access.Groups, meshKey func(context.Context) []byte) (*oidclogin.Login, error) {
 	o := cfg.OIDC
 	if o.Issuer == "" {
 		return nil, nil
 	}
-	if cfg.BackupKey == "" {
-		cfg.Logger.Warn().Msg("whoever knows the client secret can forge a session: there is no backup key")
-	}
 	return oidclogin.New(oidclogin.Config{
 		Issuer: o.Issuer, ClientID: o.ClientID, ClientSecret: o.ClientSecret, Scopes: o.Scopes, GroupsClaim: o.GroupsClaim,
-		Lifetime: o.SessionLifetime, Groups: groups, ConsoleURL: cfg.ConsoleURL, BackupKey: cfg.BackupKey,
+		Lifetime: o.SessionLifetime, Groups: groups, ConsoleURL: cfg.ConsoleURL, BackupKey: cfg.BackupKey, MeshKey: meshKey,
 		Prefix: cfg.Mesh.Names.Prefix(), Mesh: cfg.Mesh, Logger: cfg.Logger,
 	})
 }

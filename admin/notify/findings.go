@@ -69,6 +69,7 @@ func (s *survey) readFindings(ctx context.Context) error {
 	}
 	for _, f := range all {
 		if !slices.ContainsFunc(all, func(other *findings) bool { return f.replacedBy(other, s.now) }) {
+			f.hideSamples(s.hide) // an older server may have stored them
 			s.outboxes = append(s.outboxes, *f)
 		}
 	}
@@ -127,6 +128,7 @@ func (s *survey) shareFindings(ctx context.Context) error {
 			f.Problems[i].pointTo(name)
 		}
 	}
+	f.hideSamples(s.hide)
 	_, err = s.putDocument(ctx, findingsKey+f.Key, f, revision, findingsTTL)
 	return err
 }

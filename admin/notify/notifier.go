@@ -64,8 +64,9 @@ type Notifier struct {
 	sinks map[string]sink
 	meter *meters
 
-	ownViews    []func(context.Context) error
-	outboxNames func() map[string]string // by source id; nil outside an admin server
+	ownViews     []func(context.Context) error
+	outboxNames  func() map[string]string       // by source id; nil outside an admin server
+	hiddenFields func(context.Context) hideFunc // nil outside an admin server
 
 	surveying      sync.Mutex
 	conditions     conditionTracker
@@ -207,7 +208,11 @@ func (n *Notifier) notify(ctx context.Context, about Notification, firstFailedAt
 	if n.cfg.ConsoleURL != "" && about.Link == consolePath {
 		about.Link = n.cfg.ConsoleURL + consolePath + "?id=" + url.QueryEscape(about.BusinessID)
 	}
-	for _, r := range n.view.matchingRules(func(r *Rule) bool { return r.matches(&about) }) {
+	rules := n.view.matchingRules(func(r *Rule) bool { return r.matches(&about) })
+	if len(rules) > 0 {
+		about = n.withoutHidden(ctx, about)
+	}
+	for _, r := range rules {
 		if !firstFailedAt.IsZero() && !now.Before(firstFailedAt.Add(r.DedupeWindow)) {
 			continue
 		}

@@ -145,6 +145,9 @@ func (n *Notifier) syncAfterConflict(ctx context.Context) bool {
 
 // attemptSend makes one attempt, with a timeout and panic recovery as for a handler. Shutdown does not cancel it.
 func (n *Notifier) attemptSend(ctx context.Context, r *Rule, to *Receiver, m message) (f *invoke.Failure, err error) {
+	if m.Notification != nil { // an older server may have queued it
+		m.Notification = new(n.withoutHidden(ctx, *m.Notification))
+	}
 	if m.Alert == nil && to.forPeople() {
 		m.Alert = n.alertOf(m.Notification, r)
 	}

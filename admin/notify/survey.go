@@ -39,6 +39,7 @@ type survey struct {
 	*Notifier
 	now       time.Time
 	outboxes  []findings
+	hide      hideFunc
 	endpoints func() (map[string]endpoints.Endpoint, error) // returns the webhook endpoints by subscription; reads them at most once
 	states    func() ([]webhook.Known, error)
 }
@@ -72,7 +73,7 @@ func (n *Notifier) survey(ctx context.Context) error {
 	if len(rules) == 0 {
 		return nil
 	}
-	s := &survey{Notifier: n, now: n.surveyClock().UTC()}
+	s := &survey{Notifier: n, hide: n.hider(ctx), now: n.surveyClock().UTC()}
 	s.states = sync.OnceValues(func() ([]webhook.Known, error) { return webhook.NewStates(n.m).All(ctx) })
 	s.endpoints = sync.OnceValues(func() (map[string]endpoints.Endpoint, error) {
 		list, err := endpoints.NewRegistry(n.m).List(ctx)
@@ -135,7 +136,7 @@ func (s *survey) eventProblems(ctx context.Context) (surveyResult, error) {
 		p := failedEventsProblem(g.Consumer, g.EventType, g.Fingerprint, g.Total-g.Retryable, g.FirstSeenAt)
 		p.Link = s.link(url.Values{"fingerprint": {g.Fingerprint}, "subscription": {g.Subscription}}, "failures")
 		p.Advice = "fix the cause, then replay the events.\njetmesh dead replay --subscription " + g.Subscription
-		p.Sample, p.sample = shortLine(g.Error), func() string { return s.recordSample(g) }
+		p.Sample, p.sample = shortLine(s.hide(g.Source, g.Error)), func() string { return s.recordSample(g) }
 		if _, isHook := endpoints.IDOf(g.Subscription); isHook {
 			made, err := s.endpoints()
 			if err != nil {
@@ -166,7 +167,7 @@ func (s *survey) recordSample(g *failureview.FailureGroup) string {
 	records, _ := s.cfg.Failures.Of(g.Sample)
 	for _, r := range records {
 		if r.Subscription == g.Subscription {
-			return sampleOf(r.AggregateType, r.AggregateID, cmp.Or(r.ErrorMessage, r.ErrorCode))
+			return sampleOf(r.AggregateType, r.AggregateID, cmp.Or(s.hide(r.Source, r.ErrorMessage), r.ErrorCode))
 		}
 	}
 	return ""
@@ -183,7 +184,7 @@ func (s *survey) commandProblems(context.Context) (found surveyResult, err error
 			Advice: "fix the cause, then replay or skip the commands.\njetmesh commands replay --status failed --consumer " + c.Consumer,
 			Cause: Cause{
 				Text: pluralize(g.Total, "command") + " of type " + c.Type, Count: g.Total, Since: g.Since.UTC(),
-				Sample: sampleOf(c.AggregateType, c.AggregateID, cmp.Or(c.ErrorMessage, c.ErrorCode)),
+				Sample: sampleOf(c.AggregateType, c.AggregateID, cmp.Or(s.hide("", c.ErrorMessage), c.ErrorCode)),
 				Link:   s.link(url.Values{"status": {"failed"}, "consumer": {c.Consumer}, "commandType": {c.Type}}, "commands"),
 			},
 		})
@@ -250,7 +251,7 @@ func (s *survey) webhookProblems(context.Context) (found surveyResult, err error
 			if len(records) == 0 {
 				return ""
 			}
-			return sampleOf(records[0].AggregateType, records[0].AggregateID, records[0].ErrorMessage)
+			return sampleOf(records[0].AggregateType, records[0].AggregateID, s.hide(records[0].Source, records[0].ErrorMessage))
 		}
 		found.problems = append(found.problems, p)
 	}

@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -80,8 +81,9 @@ func (s *Handlers) ListFailedAgain(ctx context.Context, r handler.In[client.List
 	if to < len(keys) {
 		page.NextCursor = strconv.Itoa(to)
 	}
+	hidden := s.HiddenByOutbox(ctx)
 	err = jobs.InParallel(to-from, func(i int) (err error) {
-		page.Items[i], err = s.failedAgainItem(ctx, keys[from+i])
+		page.Items[i], err = s.failedAgainItem(ctx, keys[from+i], hidden)
 		return err
 	})
 	return handler.Out{Body: page}, err
@@ -89,7 +91,7 @@ func (s *Handlers) ListFailedAgain(ctx context.Context, r handler.In[client.List
 
 // failedAgainItem describes a target that failed again. It includes the target's current state if that is still stored
 // and the caller may view it.
-func (s *Handlers) failedAgainItem(ctx context.Context, key string) (client.FailedAgain, error) {
+func (s *Handlers) failedAgainItem(ctx context.Context, key string, hidden redact.Lists) (client.FailedAgain, error) {
 	actor := access.ActorOf(ctx)
 	subscription, id, isEvent := strings.Cut(key, ".")
 	if !isEvent {
@@ -102,7 +104,7 @@ func (s *Handlers) failedAgainItem(ctx context.Context, key string) (client.Fail
 			return item, nil
 		}
 		item.Type, item.AggregateId, item.Status, item.Exhausted = c.Type, c.AggregateID, c.Status, c.Exhausted
-		item.ErrorMessage, _ = render.SplitStack(c.ErrorMessage)
+		item.ErrorMessage, _ = render.SplitStack(hidden.All.Text(c.ErrorMessage))
 		return item, err
 	}
 	item := client.FailedAgain{EventId: id, Subscription: subscription}
@@ -110,7 +112,7 @@ func (s *Handlers) failedAgainItem(ctx context.Context, key string) (client.Fail
 	for i := range records {
 		if r := &records[i]; r.Subscription == subscription && actor.MissingPermission(access.ViewEvents, r.Consumer) == "" {
 			item.Type, item.AggregateId, item.Status, item.Exhausted = r.EventType, r.AggregateID, r.Status, r.Exhausted
-			item.ErrorMessage, _ = render.SplitStack(r.ErrorMessage)
+			item.ErrorMessage, _ = render.SplitStack(hidden.Of(r.Source).Text(r.ErrorMessage))
 		}
 	}
 	return item, nil

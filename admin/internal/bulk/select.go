@@ -13,7 +13,6 @@ import (
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clip"
-	"jetmesh/internal/engine/view"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -72,7 +71,7 @@ func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f 
 		if err := access.CheckSearch(ctx, f.ErrorText, access.ViewDeadLetters); err != nil {
 			return nil, err
 		}
-		by := view.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch(ctx)}
+		by := s.ErrorFilter(ctx, f.Fingerprint, f.Variant, f.ErrorText)
 		filter := mesh.DeadFilter{Subscription: f.Subscription, Consumer: f.Consumer, Type: f.EventType}
 		return func(take func(jobs.Target) error) error {
 			return s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {

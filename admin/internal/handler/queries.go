@@ -9,6 +9,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/engine/view"
 )
 
 // OwnSources returns the source ids of this server's outbox, the current one first.
@@ -37,14 +38,28 @@ func (s *Deps) HiddenFrom(actor access.Actor) []string {
 	return slices.Concat(s.Console.HiddenFields, actor.HiddenFields)
 }
 
-// HiddenFromSearch returns a pattern for the start of a hidden value in an error text, or nil if no fields are hidden.
-// A search ignores the text from there on, because its results would reveal the value letter by letter.
+// HiddenFromSearch returns the pattern of [redact.List.Search] for the fields that the caller must not see.
 func (s *Deps) HiddenFromSearch(ctx context.Context) *regexp.Regexp {
-	fields := s.HiddenFrom(access.ActorOf(ctx))
-	if len(fields) == 0 {
-		return nil
+	return redact.NewList(s.HiddenFrom(access.ActorOf(ctx))).Search()
+}
+
+// HiddenByOutbox returns the fields that each outbox hides. A handler must apply them to each record from NATS that may
+// be another outbox's. The server applies only [Deps.HiddenFrom] by itself.
+func (s *Deps) HiddenByOutbox(ctx context.Context) redact.Lists {
+	if s.Peers == nil { // the operation was called without HTTP
+		return redact.Lists{}
 	}
-	return regexp.MustCompile(`(?s)` + redact.NamePattern(fields) + redact.Separator + `.`)
+	return s.Peers.HiddenFields(ctx)
+}
+
+// ErrorFilter returns a filter for the failures in NATS whose text finds nothing that is hidden from the caller.
+func (s *Deps) ErrorFilter(ctx context.Context, fingerprints, variants []string, text string) view.ErrorFilter {
+	f := view.ErrorFilter{Fingerprints: fingerprints, Variants: variants, Text: text, Unsearched: access.UnsearchableConsumer(ctx)}
+	if text != "" {
+		lists := s.HiddenByOutbox(ctx)
+		f.Hidden, f.HiddenIn = s.HiddenFromSearch(ctx), func(source string) *regexp.Regexp { return lists.Of(source).Search() }
+	}
+	return f
 }
 
 // Relay reads the state of this outbox's relay and its backlog.

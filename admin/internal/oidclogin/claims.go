@@ -68,6 +68,8 @@ func (c claims) groups(claim string) (names []string, found bool) {
 	switch v := value.(type) {
 	case string:
 		names = []string{v}
+	case []string:
+		names = v
 	case map[string]any:
 		names = slices.Sorted(maps.Keys(v))
 	case []any:

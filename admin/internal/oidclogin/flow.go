@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
@@ -37,6 +38,9 @@ type attempt struct {
 	Verifier string    `json:"verifier"`
 	Page     string    `json:"page"` // the address to return to
 	Expires  time.Time `json:"expires"`
+
+	Again         bool `json:"again,omitempty"`         // the provider must ask for an account
+	WithoutGroups bool `json:"withoutGroups,omitempty"` // the provider has refused the scope groups
 }
 
 // A Redirect is the response to one step of a login.
@@ -55,27 +59,38 @@ func (r Redirect) failed(reason string) Redirect {
 // Begin sends the browser to the provider. The query's next is the page to return to. With again, the provider asks
 // for an account even if it remembers one.
 func (l *Login) Begin(ctx context.Context, query url.Values) Redirect {
-	page := l.page(query.Get("next"))
-	d, err := l.provider.discover(ctx)
-	if err != nil {
-		return Redirect{URL: page}.failed(Unavailable)
-	}
-	state := rand.Text()
-	a := attempt{Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Page: page, Expires: l.now().Add(attemptLifetime)}
-	options := []oauth2.AuthCodeOption{oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier)}
-	if query.Has("again") {
-		options = append(options, oauth2.SetAuthURLParam("prompt", "login"))
-	}
-	return Redirect{URL: d.oauth.AuthCodeURL(state, options...), Cookies: []*http.Cookie{l.attemptCookie(state, &a)}}
+	return l.begin(ctx, attempt{Page: l.page(query.Get("next")), Again: query.Has("again")})
 }
 
-// attemptCookie returns the cookie that holds an attempt, or removes it if a is nil.
-func (l *Login) attemptCookie(state string, a *attempt) *http.Cookie {
-	name, value := attemptCookie+state, ""
-	if a != nil {
-		value = l.seal(name, a)
+func (l *Login) begin(ctx context.Context, a attempt) Redirect {
+	d, err := l.provider.discover(ctx)
+	if err != nil {
+		return Redirect{URL: a.Page}.failed(Unavailable)
 	}
-	c := l.cookie(name, value, attemptLifetime)
+	aead, err := l.cipher(ctx)
+	if err != nil {
+		return l.fail(Redirect{URL: a.Page}, err)
+	}
+	state := rand.Text()
+	a.Nonce, a.Verifier, a.Expires = rand.Text(), oauth2.GenerateVerifier(), l.now().Add(attemptLifetime)
+	options := []oauth2.AuthCodeOption{oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier)}
+	if a.Again {
+		options = append(options, oauth2.SetAuthURLParam("prompt", "login"))
+	}
+	if d.addGroupsScope && !a.WithoutGroups {
+		options = append(options, oauth2.SetAuthURLParam("scope", strings.Join(d.oauth.Scopes, " ")+" groups"))
+	}
+	return Redirect{URL: d.oauth.AuthCodeURL(state, options...), Cookies: []*http.Cookie{l.attemptCookie(state, seal(aead, attemptCookie+state, a))}}
+}
+
+func (l *Login) fail(r Redirect, err error) Redirect {
+	l.cfg.Logger.Warn().Err(err).Str("issuer", l.cfg.Issuer).Msg("a login at the provider failed")
+	return r.failed(Failed)
+}
+
+// attemptCookie returns the cookie that holds a sealed attempt, or removes it if value is empty.
+func (l *Login) attemptCookie(state, value string) *http.Cookie {
+	c := l.cookie(attemptCookie+state, value, attemptLifetime)
 	c.Path = l.console.EscapedPath() + CallbackPath // abandoned attempts must not enlarge other requests
 	return c
 }
@@ -84,10 +99,10 @@ func (l *Login) attemptCookie(state string, a *attempt) *http.Cookie {
 func (l *Login) Finish(ctx context.Context, query url.Values, cookie func(name string) string) Redirect {
 	state := query.Get("state")
 	var a attempt
-	if name := attemptCookie + state; !l.open(name, cookie(name), &a) || l.now().After(a.Expires) {
+	if name := attemptCookie + state; !l.open(ctx, name, cookie(name), &a) || l.now().After(a.Expires) {
 		return Redirect{URL: l.page("")}.failed(Expired)
 	}
-	r := Redirect{URL: a.Page, Cookies: []*http.Cookie{l.attemptCookie(state, nil)}}
+	r := Redirect{URL: a.Page, Cookies: []*http.Cookie{l.attemptCookie(state, "")}}
 	if query.Get("error") == "access_denied" {
 		return r.failed(Denied)
 	}
@@ -95,11 +110,21 @@ func (l *Login) Finish(ctx context.Context, query url.Values, cookie func(name s
 	if err != nil {
 		return r.failed(Unavailable)
 	}
+	// A provider lists the scopes of all its clients, so this one may lack groups. The refusal is not remembered,
+	// because any visitor can fake one.
+	if query.Get("error") == "invalid_scope" && d.addGroupsScope && !a.WithoutGroups {
+		a.WithoutGroups = true
+		next := l.begin(ctx, a)
+		next.Cookies = append(next.Cookies, r.Cookies...)
+		return next
+	}
+	aead, err := l.cipher(ctx)
+	if err != nil {
+		return l.fail(r, err)
+	}
 	who, err := l.identify(oidc.ClientContext(ctx, l.provider.client), d, a, query)
 	if err != nil {
-		err = l.provider.safe(err, query.Get("code"), a.Verifier)
-		l.cfg.Logger.Warn().Err(err).Str("issuer", l.cfg.Issuer).Msg("a login at the provider failed")
-		return r.failed(Failed)
+		return l.fail(r, l.provider.safe(err, query.Get("code"), a.Verifier))
 	}
 	s := session{
 		ID: rand.Text(), Owner: bucket.Digest(l.cfg.Issuer, who.subject), Name: who.name, Groups: l.cfg.Groups.Keys(who.groups),
@@ -110,7 +135,7 @@ func (l *Login) Finish(ctx context.Context, query url.Values, cookie func(name s
 			Strs("groups", who.groups[:min(len(who.groups), 20)]).Msg("login refused: none of the person's groups has a permission")
 		return r.failed(NoGroup)
 	}
-	r.Cookies = append(r.Cookies, l.cookie(SessionCookie, l.seal(SessionCookie, s), l.cfg.Lifetime))
+	r.Cookies = append(r.Cookies, l.cookie(SessionCookie, seal(aead, SessionCookie, s), l.cfg.Lifetime))
 	return r
 }
 
@@ -119,7 +144,7 @@ func (l *Login) identify(ctx context.Context, d *discovery, a attempt, query url
 	if query.Has("error") {
 		return identity{}, fmt.Errorf("the provider answered %q: %q", query.Get("error"), query.Get("error_description"))
 	}
-	tokens, err := d.oauth.Exchange(ctx, query.Get("code"), oauth2.VerifierOption(a.Verifier))
+	tokens, err := d.exchange(ctx, query.Get("code"), a.Verifier)
 	if err != nil {
 		return identity{}, fmt.Errorf("exchange the code: %w", err)
 	}
@@ -140,10 +165,15 @@ func (l *Login) identify(ctx context.Context, d *discovery, a attempt, query url
 		return identity{}, errors.New("the ID token was issued to another client")
 	}
 	_, hasGroups := c.groups(l.cfg.GroupsClaim)
+	var infoErr error
 	if (!hasGroups || c.name() == "") && d.UserInfoEndpoint() != "" {
-		if err := c.addUserInfo(ctx, d, tokens, token.Subject); err != nil && !hasGroups {
-			err = l.provider.safe(err, tokens.AccessToken)
-			return identity{}, fmt.Errorf("the ID token has no claim %q, and userinfo failed: %w", l.cfg.GroupsClaim, err)
+		infoErr = c.addUserInfo(ctx, d, tokens, token.Subject)
+	}
+	if _, hasGroups = c.groups(l.cfg.GroupsClaim); !hasGroups {
+		if names, found := l.accessTokenGroups(ctx, d, tokens.AccessToken, token.Subject); found {
+			c[l.cfg.GroupsClaim] = names
+		} else if infoErr != nil {
+			return identity{}, fmt.Errorf("the ID token has no claim %q, and userinfo failed: %w", l.cfg.GroupsClaim, l.provider.safe(infoErr, tokens.AccessToken))
 		}
 	}
 	return c.identity(token.Subject, l.cfg.GroupsClaim)

@@ -2,7 +2,6 @@ package oidclogin
 
 import (
 	"context"
-	"crypto/cipher"
 	"net/http"
 	"net/url"
 	"strings"
@@ -30,8 +29,9 @@ type Config struct {
 
 	Groups     access.Groups
 	ConsoleURL string // without a final slash
-	BackupKey  string // if set, the client secret alone cannot forge a session
-	Prefix     string // of the mesh; another mesh would not learn of logouts, so it must not accept the sessions
+	BackupKey  string
+	MeshKey    func(context.Context) []byte // takes the place of a missing BackupKey; returns nil while it is unknown
+	Prefix     string                       // of the mesh; another mesh would not learn of logouts, so it must not accept the sessions
 	Mesh       *mesh.Mesh
 	Logger     zerolog.Logger
 }
@@ -40,7 +40,6 @@ type Config struct {
 type Login struct {
 	cfg      Config
 	console  *url.URL
-	aead     cipher.AEAD
 	provider *provider
 	logouts  *logouts
 	now      func() time.Time
@@ -52,11 +51,7 @@ func New(cfg Config) (*Login, error) {
 	if err != nil {
 		return nil, err
 	}
-	aead, err := newCipher(cfg)
-	if err != nil {
-		return nil, err
-	}
-	return &Login{cfg: cfg, console: console, aead: aead, provider: newProvider(cfg), logouts: newLogouts(cfg), now: time.Now}, nil
+	return &Login{cfg: cfg, console: console, provider: newProvider(cfg), logouts: newLogouts(cfg), now: time.Now}, nil
 }
 
 // URL returns the address that begins a login. It has the console's public host, where the provider returns to, because

@@ -1,6 +1,7 @@
 package oidclogin
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,20 +22,20 @@ import (
 
 const console = "https://example.com/mesh"
 
+func meshKey(key string) func(context.Context) []byte {
+	return func(context.Context) []byte { return []byte(key) }
+}
+
 // offline returns a Login without a provider and without NATS.
 func offline(t *testing.T, change func(*Config)) *Login {
 	t.Helper()
 	cfg := Config{
 		Issuer: "https://id.example.com", ClientID: "jetmesh", ClientSecret: "a secret/of 24 bytes....", ConsoleURL: console,
-		Groups: access.NewGroups(map[string][]string{"sre": {"admin"}}),
+		Groups: access.NewGroups(map[string][]string{"sre": {"admin"}}), MeshKey: meshKey("1"),
 	}
 	change(&cfg)
 	u, _ := url.Parse(cfg.ConsoleURL)
-	aead, err := newCipher(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &Login{cfg: cfg, console: u, aead: aead, provider: newProvider(cfg), logouts: &logouts{}, now: time.Now}
+	return &Login{cfg: cfg, console: u, provider: newProvider(cfg), logouts: &logouts{}, now: time.Now}
 }
 
 func TestReturnAddressStaysInsideTheConsole(t *testing.T) {
@@ -57,31 +58,43 @@ func TestReturnAddressStaysInsideTheConsole(t *testing.T) {
 func TestSessionNeedsTheSameSettingsAndExpires(t *testing.T) {
 	l := offline(t, func(*Config) {})
 	s := session{ID: "1", Name: "ann", Groups: l.cfg.Groups.Keys([]string{"sre"}), Expires: time.Now().Add(time.Hour)}
-	cookie := l.seal(SessionCookie, s)
+	aead, err := l.cipher(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	cookie := seal(aead, SessionCookie, s)
 	remapped := offline(t, func(c *Config) { c.Groups = access.NewGroups(map[string][]string{"sre": {access.ViewSagas}}) })
-	if p := remapped.Person(cookie); p == nil || !slices.Equal(p.Permissions, []string{access.ViewSagas}) {
+	if p := remapped.Person(t.Context(), cookie); p == nil || !slices.Equal(p.Permissions, []string{access.ViewSagas}) {
 		t.Errorf("after the mapping changed the person is %+v, want only %s", p, access.ViewSagas)
 	}
 	for what, change := range map[string]func(*Config){
 		"secret": func(c *Config) { c.ClientSecret += "2" }, "backup key": func(c *Config) { c.BackupKey = "2" },
 		"console": func(c *Config) { c.ConsoleURL += "2" }, "mesh": func(c *Config) { c.Prefix = "2" },
-		"groups claim": func(c *Config) { c.GroupsClaim = "2" },
+		"groups claim": func(c *Config) { c.GroupsClaim = "2" }, "mesh key": func(c *Config) { c.MeshKey = meshKey("2") },
 	} {
-		if p := offline(t, change).Person(cookie); p != nil {
+		if p := offline(t, change).Person(t.Context(), cookie); p != nil {
 			t.Errorf("a server with another %s accepts %+v", what, p)
 		}
 	}
-	for _, wrong := range []string{"", "a", cookie[:len(cookie)-4], l.seal(attemptCookie, s)} {
-		if p := l.Person(wrong); p != nil {
+	for _, wrong := range []string{"", "a", cookie[:len(cookie)-4], seal(aead, attemptCookie, s)} {
+		if p := l.Person(t.Context(), wrong); p != nil {
 			t.Errorf("the cookie %q names %+v, want nobody", wrong, p)
 		}
 	}
 	l.now = func() time.Time { return s.Expires }
-	if p := l.Person(cookie); p != nil {
+	if p := l.Person(t.Context(), cookie); p != nil {
 		t.Errorf("an expired session names %+v, want nobody", p)
 	}
 	if c := l.cookie(SessionCookie, cookie, time.Hour); !c.Secure || !c.HttpOnly || c.Path != "/mesh/" {
 		t.Errorf("got %s, want Secure, HttpOnly and the console's path", c)
+	}
+}
+
+func TestOnlyABackupKeyReplacesTheKeyInNATS(t *testing.T) {
+	for key, want := range map[string]error{"": errNoKey, "1": nil} {
+		if _, err := offline(t, func(c *Config) { c.BackupKey, c.MeshKey = key, meshKey("") }).cipher(t.Context()); !errors.Is(err, want) {
+			t.Errorf("with the backup key %q: got %v, want %v", key, err, want)
+		}
 	}
 }
 

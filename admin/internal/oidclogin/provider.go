@@ -38,7 +38,8 @@ type provider struct {
 // A discovery holds the provider's current endpoints.
 type discovery struct {
 	*oidc.Provider
-	oauth *oauth2.Config
+	oauth          *oauth2.Config
+	addGroupsScope bool // no scopes were chosen, and the provider offers groups
 }
 
 func newProvider(cfg Config) *provider {
@@ -63,16 +64,14 @@ func (p *provider) read(ctx context.Context) (*discovery, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.cfg.Issuer, p.safe(err))
 	}
-	scopes := p.cfg.Scopes
+	scopes, addGroups := p.cfg.Scopes, false
 	if len(scopes) == 0 {
 		// Some providers send groups only for this scope, and others refuse a scope that they do not know.
 		var offered struct {
 			Scopes []string `json:"scopes_supported"`
 		}
 		scopes = []string{"profile", "email"}
-		if found.Claims(&offered) == nil && slices.Contains(offered.Scopes, "groups") {
-			scopes = append(scopes, "groups")
-		}
+		addGroups = found.Claims(&offered) == nil && slices.Contains(offered.Scopes, "groups")
 	}
 	if !slices.Contains(scopes, oidc.ScopeOpenID) {
 		scopes = append([]string{oidc.ScopeOpenID}, scopes...)
@@ -80,7 +79,7 @@ func (p *provider) read(ctx context.Context) (*discovery, error) {
 	return &discovery{found, &oauth2.Config{
 		ClientID: p.cfg.ClientID, ClientSecret: p.cfg.ClientSecret, Endpoint: found.Endpoint(),
 		RedirectURL: p.cfg.ConsoleURL + CallbackPath, Scopes: scopes,
-	}}, nil
+	}, addGroups}, nil
 }
 
 // record logs when the provider starts or stops failing.

@@ -15,7 +15,7 @@ import (
 )
 
 // ListCommands returns a page of compensation commands, newest first, without payloads.
-func (s *Handlers) ListCommands(_ context.Context, r handler.In[client.ListCommandsParams, handler.None]) (handler.Out, error) {
+func (s *Handlers) ListCommands(ctx context.Context, r handler.In[client.ListCommandsParams, handler.None]) (handler.Out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
 	page, next, fresh, err := s.CommandView.List(command.Filter{
 		Status: string(p.Status), Consumer: p.Consumer, Type: p.CommandType, AggregateType: p.AggregateType, AggregateID: p.AggregateId,
@@ -32,6 +32,7 @@ func (s *Handlers) ListCommands(_ context.Context, r handler.In[client.ListComma
 	for i := range page {
 		answer.Items[i] = commandOf(&page[i])
 	}
+	s.HiddenByOutbox(ctx).All.Hide(answer.Items)
 	return handler.Out{Body: answer}, nil
 }
 
@@ -76,7 +77,7 @@ func (s *Handlers) EnqueueCommand(ctx context.Context, r handler.In[client.Enque
 	if err != nil {
 		return handler.Out{}, err
 	}
-	body := client.CommandEnqueued{Record: commandDetailOf(&done.Command), Existing: done.Existed, Differs: done.Differs}
+	body := client.CommandEnqueued{Record: s.commandDetailOf(ctx, &done.Command), Existing: done.Existed, Differs: done.Differs}
 	if done.Existed {
 		return handler.Out{ETag: revisionETag(done.Revision), Body: body}, nil
 	}
@@ -91,7 +92,7 @@ func (s *Handlers) GetCommand(ctx context.Context, r handler.In[handler.None, ha
 	if err != nil {
 		return handler.Out{}, err
 	}
-	return handler.Out{ETag: revisionETag(revision), Body: commandDetailOf(&cmd)}, nil
+	return handler.Out{ETag: revisionETag(revision), Body: s.commandDetailOf(ctx, &cmd)}, nil
 }
 
 // DecideCommand applies op (replay, skip…) to a command if its ETag matches If-Match. It returns the command and its
@@ -116,7 +117,7 @@ func (s *Handlers) DecideCommand(ctx context.Context, id, ifMatch string, a comm
 	if err != nil {
 		return client.CommandDetail{}, "", err
 	}
-	return commandDetailOf(&cmd), revisionETag(revision), nil
+	return s.commandDetailOf(ctx, &cmd), revisionETag(revision), nil
 }
 
 // RunCommand marks a command as running, because an operator is carrying it out by hand.
@@ -176,7 +177,7 @@ func commandOf(c *command.Command) client.Command {
 	}
 }
 
-func commandDetailOf(c *command.Command) client.CommandDetail {
+func (s *Handlers) commandDetailOf(ctx context.Context, c *command.Command) client.CommandDetail {
 	message, _ := render.SplitStack(c.ErrorMessage)
 	d := client.CommandDetail{
 		Id: c.ID, Consumer: c.Consumer, CommandType: c.Type, AggregateType: c.AggregateType, AggregateId: c.AggregateID, IdempotencyKey: c.IdempotencyKey,
@@ -187,5 +188,6 @@ func commandDetailOf(c *command.Command) client.CommandDetail {
 	}
 	d.Payload, d.PayloadBase64 = render.Payload(c.Payload, c.ContentType)
 	d.Attempts = render.Attempts(c.Attempts)
+	s.HiddenByOutbox(ctx).All.Hide(&d)
 	return d
 }

@@ -7,8 +7,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
-	"jetmesh/internal/engine/view"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -18,15 +18,15 @@ import (
 // ListDeadLetters returns a page of dead letters, newest first.
 func (s *Handlers) ListDeadLetters(ctx context.Context, r handler.In[client.ListDeadLettersParams, handler.None]) (handler.Out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
-	by := view.ErrorFilter{Fingerprints: render.OrZero(p.Fingerprint), Variants: render.OrZero(p.Variant), Text: p.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch(ctx)}
+	by := s.ErrorFilter(ctx, render.OrZero(p.Fingerprint), render.OrZero(p.Variant), p.ErrorText)
 	page, next, err := s.Failures.DeadLetters(ctx, mesh.DeadFilter{Subscription: p.Subscription, Consumer: p.Consumer, Type: p.EventType}, by, limit, p.Cursor)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	answer := client.DeadLetterPage{Items: make([]client.DeadLetter, len(page)), NextCursor: next}
-	names := s.outboxNames()
+	names, hidden := s.outboxNames(), s.HiddenByOutbox(ctx)
 	for i := range page {
-		answer.Items[i] = deadLetterOf(&page[i])
+		answer.Items[i] = deadLetterOf(&page[i], hidden)
 		answer.Items[i].Outbox = names[page[i].Source]
 	}
 	return handler.Out{Body: answer}, nil
@@ -38,7 +38,7 @@ func (s *Handlers) GetDeadLetter(ctx context.Context, r handler.In[handler.None,
 	if err != nil {
 		return handler.Out{}, err
 	}
-	letter := deadLetterOf(&d)
+	letter := deadLetterOf(&d, s.HiddenByOutbox(ctx))
 	letter.Outbox = s.outboxNames()[d.Source]
 	return handler.Out{Body: letter}, nil
 }
@@ -89,10 +89,10 @@ func (s *Handlers) DiscardDeadLetter(ctx context.Context, r handler.In[client.Di
 	if err := s.Mesh.DiscardDeadLetter(ctx, d.Seq); err != nil {
 		return handler.Out{}, err
 	}
-	return handler.Out{Body: deadLetterOf(&d)}, nil
+	return handler.Out{Body: deadLetterOf(&d, s.HiddenByOutbox(ctx))}, nil
 }
 
-func deadLetterOf(d *mesh.DeadLetter) client.DeadLetter {
+func deadLetterOf(d *mesh.DeadLetter, hidden redact.Lists) client.DeadLetter {
 	message, _ := render.SplitStack(d.ErrorMessage) // drop a panic's stack trace here: the attempt shows it
 	to := client.DeadLetter{
 		Seq: int64(d.Seq), EventId: d.ID, Subscription: d.Subscription, Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType,
@@ -100,5 +100,6 @@ func deadLetterOf(d *mesh.DeadLetter) client.DeadLetter {
 		RetryCount: d.RetryCount, DiedAt: render.UTC(d.DiedAt), ContentType: d.ContentType, Headers: webhook.ShownHeaders(d.Headers), Attempts: render.Attempts(d.Attempts),
 	}
 	to.Payload, to.PayloadBase64 = render.Payload(d.Payload, d.ContentType)
+	hidden.Of(d.Source).Hide(&to)
 	return to
 }

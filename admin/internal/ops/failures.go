@@ -5,10 +5,12 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/view"
 	"jetmesh/mesh"
@@ -35,7 +37,7 @@ func (s *Handlers) SummarizeEvents(ctx context.Context, r handler.In[client.Summ
 	for i := range rows {
 		groups[i] = GroupOfRows(&rows[i], own[0])
 	}
-	records, freshness := s.RecordGroups(mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, OwnersOnly: true}, own)
+	records, freshness := s.RecordGroups(ctx, mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, OwnersOnly: true}, own)
 	groups = append(groups, records...)
 	order := func(a, b client.FailureGroup) int {
 		return cmp.Or(strings.Compare(a.Consumer, b.Consumer), strings.Compare(a.EventType, b.EventType), strings.Compare(a.AggregateType, b.AggregateType), strings.Compare(string(a.Status), string(b.Status)))
@@ -78,8 +80,8 @@ func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.Li
 	for i := range rows {
 		answer.Groups[i] = GroupOfRows(&rows[i], own[0])
 	}
-	records, freshness := s.searchRecordGroups(mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType},
-		view.ErrorFilter{Text: p.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch(ctx)}, own)
+	records, freshness := s.searchRecordGroups(ctx, mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType},
+		s.ErrorFilter(ctx, nil, nil, p.ErrorText), own)
 	answer.Freshness = freshness
 	answer.Groups = append(answer.Groups, records...)
 	if p.EventType == "" && p.AggregateType == "" && p.ErrorText == "" { // events that wait for a disabled endpoint have no type or error to filter by
@@ -109,11 +111,11 @@ func GroupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 
 // RecordGroups groups the failures that have no row in this outbox. Until the failure records have been loaded, it
 // returns no groups and an incomplete Freshness.
-func (s *Handlers) RecordGroups(f mesh.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
-	return s.searchRecordGroups(f, view.ErrorFilter{}, own)
+func (s *Handlers) RecordGroups(ctx context.Context, f mesh.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
+	return s.searchRecordGroups(ctx, f, view.ErrorFilter{}, own)
 }
 
-func (s *Handlers) searchRecordGroups(f mesh.RecordFilter, by view.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
+func (s *Handlers) searchRecordGroups(ctx context.Context, f mesh.RecordFilter, by view.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
 	found, fresh := s.Failures.SearchGroupsBeside(f, by, own)
 	freshness, err := render.Freshness(fresh, "failure records")
 	if err != nil {
@@ -128,12 +130,14 @@ func (s *Handlers) searchRecordGroups(f mesh.RecordFilter, by view.ErrorFilter, 
 		}
 	}
 	groups := make([]client.FailureGroup, len(found))
+	hidden := sync.OnceValue(func() redact.Lists { return s.HiddenByOutbox(ctx) })
 	for i, g := range found {
 		groups[i] = withVariants(client.FailureGroup{
 			Fingerprint: g.Fingerprint, Subscription: g.Subscription, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
 			ErrorCode: g.ErrorCode, Error: g.Error, Total: g.Total, Retryable: g.Retryable, FirstSeenAt: g.FirstSeenAt.UTC(), LastSeenAt: g.LastSeenAt.UTC(), SampleId: g.Sample,
 			Source: g.Source, ConsoleUrl: consoles[g.Source],
 		}, g.Variants(), g.VariantCount)
+		hidden().Of(g.Source).Hide(&groups[i])
 		if g.Status == mesh.RecordFailed {
 			groups[i].Exhausted = g.Total - g.Retryable
 		}

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,7 +20,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-func (s *Handlers) relayCauses(o *client.Overview, snap *snapshot.Snapshot) {
+func (s *Handlers) relayCauses(_ context.Context, o *client.Overview, snap *snapshot.Snapshot) {
 	o.Relay = snap.Relay
 	if r := snap.Relay; r.Pending > 0 && r.OldestUnpublishedSeconds > 30 && r.LeaseHolder == "" {
 		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No active relay: %s pending.", render.Count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
@@ -34,11 +35,11 @@ func (s *Handlers) relayCauses(o *client.Overview, snap *snapshot.Snapshot) {
 
 // eventCauses adds overdue scheduled events, stalled topics and the groups of failed events. Events that are only
 // waiting for a webhook endpoint are left to webhookCauses.
-func (s *Handlers) eventCauses(o *client.Overview, snap *snapshot.Snapshot) {
+func (s *Handlers) eventCauses(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot) {
 	o.Causes = append(o.Causes, overdueCauses(snap.Overdue)...)
 	o.Causes = append(o.Causes, heldCauses(snap)...)
 	topicCauses(o, snap)
-	groups, _ := (&ops.Handlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, snap.OwnSources)
+	groups, _ := (&ops.Handlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(ctx, mesh.RecordFilter{Status: mesh.RecordFailed}, snap.OwnSources)
 	away := map[string]bool{}
 	for i := range snap.Endpoints {
 		if e := &snap.Endpoints[i]; !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero() {
@@ -133,16 +134,21 @@ func heldCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
 	return causes
 }
 
-func (s *Handlers) commandCauses(o *client.Overview, _ *snapshot.Snapshot) {
-	for _, g := range s.CommandView.Exhausted() {
+func (s *Handlers) commandCauses(ctx context.Context, o *client.Overview, _ *snapshot.Snapshot) {
+	groups := s.CommandView.Exhausted()
+	if len(groups) == 0 {
+		return
+	}
+	hidden := s.HiddenByOutbox(ctx).All
+	for _, g := range groups {
 		o.Causes = append(o.Causes, client.Cause{Kind: "commands", Code: client.CommandsExhausted, NeedsPerson: true, Count: g.Total, Exhausted: g.Total, Since: g.Since.UTC(), Consumer: g.Latest.Consumer, EventType: g.Latest.Type,
-			ErrorCode: g.Latest.ErrorCode, Error: g.Latest.ErrorMessage, SampleId: g.Latest.ID,
+			ErrorCode: g.Latest.ErrorCode, Error: hidden.Text(g.Latest.ErrorMessage), SampleId: g.Latest.ID,
 			Text:    fmt.Sprintf("Command %s is failing in %s (%d exhausted).", g.Latest.Type, g.Latest.Consumer, g.Total),
 			Command: "commands ls --status failed --consumer " + g.Latest.Consumer + " --type " + g.Latest.Type})
 	}
 }
 
-func (s *Handlers) sagaCauses(o *client.Overview, snap *snapshot.Snapshot) {
+func (s *Handlers) sagaCauses(_ context.Context, o *client.Overview, snap *snapshot.Snapshot) {
 	o.Causes = append(o.Causes, flowCauses(snap.Flows.Groups)...)
 	if n := len(snap.DeadSagas.Items); n > 0 {
 		more := ""
@@ -155,7 +161,7 @@ func (s *Handlers) sagaCauses(o *client.Overview, snap *snapshot.Snapshot) {
 	}
 }
 
-func (s *Handlers) subscriptionCauses(o *client.Overview, snap *snapshot.Snapshot) {
+func (s *Handlers) subscriptionCauses(_ context.Context, o *client.Overview, snap *snapshot.Snapshot) {
 	o.Causes = append(o.Causes, blockedCauses(snap)...)
 	runs := snapshot.ProcessesBySubscription(snap.Processes)
 	for i := range snap.Subscriptions {
@@ -207,7 +213,7 @@ func blockedCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
 	return causes
 }
 
-func (s *Handlers) webhookCauses(o *client.Overview, snap *snapshot.Snapshot) {
+func (s *Handlers) webhookCauses(_ context.Context, o *client.Overview, snap *snapshot.Snapshot) {
 	for i := range snap.Endpoints {
 		e := &snap.Endpoints[i]
 		c := client.Cause{Kind: "webhook", EndpointId: e.Id, Subscription: e.Subscription, Command: "webhooks show " + e.Id}

@@ -32,13 +32,13 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 	}
 	for _, part := range []struct {
 		permission string
-		add        func(*client.Overview, *snapshot.Snapshot)
+		add        func(context.Context, *client.Overview, *snapshot.Snapshot)
 	}{
 		{"outbox:relay:view", s.relayCauses}, {"outbox:event:view", s.eventCauses}, {"outbox:compensation-command:view", s.commandCauses},
 		{"outbox:saga:view", s.sagaCauses}, {"outbox:subscription:view", s.subscriptionCauses}, {"outbox:webhook-endpoint:view", s.webhookCauses},
 	} {
 		if access.ActorOf(ctx).May(part.permission) {
-			part.add(&o, &snap)
+			part.add(ctx, &o, &snap)
 		} else {
 			o.Withheld = append(o.Withheld, part.permission)
 		}

@@ -40,6 +40,7 @@ func (p *Peers) ownEntry(entries map[string]entry) entry {
 
 func (p *Peers) describe() entry {
 	e := entry{Name: p.cfg.Name, Database: p.cfg.Outbox.Name, ConsoleURL: p.cfg.ConsoleURL, Version: version.Program(), Denied: p.denied.Load()}
+	e.HiddenFields = append([]string{}, p.cfg.HiddenFields...)
 	if id := p.cfg.Outbox.Last.Load(); id != nil {
 		e.Source, e.Former = id.Current(), id.All()[1:]
 	}

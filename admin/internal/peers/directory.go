@@ -100,6 +100,7 @@ func (p *Peers) followDirectory(ctx context.Context) {
 		d.docs.apply(name, data)
 		if strings.HasPrefix(name, entryKey) { // a server has started, so an earlier failure says nothing
 			delete(d.contacts, strings.TrimPrefix(name, entryKey))
+			wake(p.hidden.wake)
 		}
 	}, streamread.Follower{
 		PollInterval: 10 * time.Second,
@@ -115,6 +116,7 @@ func (p *Peers) followDirectory(ctx context.Context) {
 			d.docs, reading = *reading, nil
 			closeOnce(d.loaded)
 			wake(p.changed)
+			wake(p.hidden.wake)
 			wake(p.relays.wake)
 		},
 		OnError: func(err error) { p.log.Debug().Err(err).Msg("cannot watch the directory of outboxes") },
@@ -123,17 +125,23 @@ func (p *Peers) followDirectory(ctx context.Context) {
 
 // awaitDirectory waits briefly for a server that has just started. It reports whether the directory is known.
 func (p *Peers) awaitDirectory(ctx context.Context) bool {
-	if p.cfg.Mesh.Conn().IsConnected() {
-		ctx, cancel := context.WithTimeout(ctx, startTimeout)
-		defer cancel()
-		for _, step := range []chan struct{}{p.directory.loaded, p.relays.sampled, p.listening} {
-			select {
-			case <-step:
-			case <-ctx.Done():
-			}
+	p.await(ctx, p.directory.loaded, p.relays.sampled, p.listening)
+	return isClosed(p.directory.loaded) && !p.relays.blind()
+}
+
+// await waits briefly for steps of the server's start, unless NATS is unreachable.
+func (p *Peers) await(ctx context.Context, steps ...chan struct{}) {
+	if !p.cfg.Mesh.Conn().IsConnected() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for _, step := range steps {
+		select {
+		case <-step:
+		case <-ctx.Done():
 		}
 	}
-	return isClosed(p.directory.loaded) && !p.relays.blind()
 }
 
 func (d *directory) entry(source string) (e entry, found bool) {

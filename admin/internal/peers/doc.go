@@ -4,6 +4,9 @@
 // writes only when something has changed. The directory adds the outboxes that only an earlier release or a relay has
 // made known, so that an answer for all outboxes can name them.
 //
+// An announcement lists the fields that the outbox hides, so that they stay hidden in its dead letters and failure
+// records at other servers, also while its own is down. See [Peers.HiddenFields].
+//
 // The admin servers of one outbox share the subject <prefix>.admin.ask.<source id> as a queue group. A request and its
 // response each travel in chunks, and the receiver asks for each further chunk, so neither side buffers an export:
 //

@@ -59,6 +59,18 @@ func (p *Peers) ensureKey(ctx context.Context) error {
 	}
 }
 
+// Secret returns the random key that only the mesh's admin servers can read, or nil if NATS has not answered yet. It
+// waits briefly for a server that has just started.
+func (p *Peers) Secret(ctx context.Context) []byte {
+	if p.key.Load() == nil {
+		p.await(ctx, p.listening)
+	}
+	if k := p.key.Load(); k != nil {
+		return k.Secret
+	}
+	return nil
+}
+
 // seal returns a message that opens only with the same subject and reply subject.
 func (k *key) seal(subject, reply string, data []byte) *nats.Msg {
 	return &nats.Msg{Subject: subject, Reply: reply, Data: k.aead.Seal(nil, nil, data, []byte(subject+" "+reply))}

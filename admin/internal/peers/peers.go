@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/redact"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -22,7 +23,7 @@ type Config struct {
 	Outbox       *bucket.OwnOutbox
 	Name         string // the name that people chose; "" means the database's
 	ConsoleURL   string
-	HiddenFields []string // other outboxes hide these from this server's callers, besides their own
+	HiddenFields []string // other outboxes hide these in this outbox's events, and from this server's callers
 	Logger       zerolog.Logger
 }
 
@@ -47,6 +48,7 @@ type Peers struct {
 	conversations sync.Map    // *conversation by subject
 	directory     directory
 	relays        relayWatch
+	hidden        hiddenFields
 	accepted      acceptedRequests
 	changed       chan struct{} // wakes the announcer
 	listening     chan struct{} // closed when the server can receive responses, or knows that it may not
@@ -61,6 +63,8 @@ func New(cfg Config) *Peers {
 	p.SetTimeout(DefaultTimeout)
 	p.directory.loaded = make(chan struct{})
 	p.relays.sampled, p.relays.wake, p.relays.silentAfter = make(chan struct{}), make(chan struct{}, 1), silentAfter
+	p.hidden.asked, p.hidden.wake = make(chan struct{}), make(chan struct{}, 1)
+	p.hidden.told, p.hidden.lists = map[string]toldFields{}, map[string]*redact.List{}
 	cfg.Outbox.Named = p.Name
 	return p
 }
@@ -72,6 +76,7 @@ func (p *Peers) Run(ctx context.Context) error {
 	defer wg.Wait()
 	wg.Go(func() { p.followDirectory(ctx) })
 	wg.Go(func() { p.watchRelays(ctx) })
+	wg.Go(func() { p.askForHiddenFields(ctx) })
 
 	l := &listener{p: p}
 	defer l.close()

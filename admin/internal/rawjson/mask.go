@@ -12,6 +12,9 @@ import (
 
 const mask = "…"
 
+// AnyField stands for all fields in a list of names. No flag can hold it.
+const AnyField = "\x00"
+
 // Mask replaces the values of the named fields, at any depth and in any case, with "…". All other bytes stay as they are.
 // A payload that is not JSON is returned unchanged.
 func Mask(payload []byte, fields []string) []byte {
@@ -163,7 +166,7 @@ func parseValue(d *json.Decoder, payload []byte) *node {
 func (n *node) text() []byte { return n.payload[n.start:n.end] }
 
 func (n *node) hides(child *node, fields []string) bool {
-	return n.kind == '{' && slices.ContainsFunc(fields, func(f string) bool { return strings.EqualFold(f, child.key) })
+	return n.kind == '{' && slices.ContainsFunc(fields, func(f string) bool { return f == AnyField || strings.EqualFold(f, child.key) })
 }
 
 // counterpart returns the field of n that corresponds to field i of an edited object. It returns nil unless the key

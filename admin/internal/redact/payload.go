@@ -13,7 +13,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// Payloads masks the values of the named fields, at any depth, in all payloads of a response.
+// Payloads masks the values of the named fields, at any depth, in all payloads of a response, and in their
+// headers of the same names.
 func Payloads(v reflect.Value, fields []string) {
 	switch {
 	case v.Type() == reflect.TypeFor[json.RawMessage]():
@@ -36,6 +37,9 @@ func Payloads(v reflect.Value, fields []string) {
 				f.SetString("")
 				hidden.SetBool(true)
 			}
+			if headers := v.FieldByName("Headers"); headers.CanSet() && headers.Len() > 0 {
+				headers.Set(reflect.ValueOf(hideHeaders(headers.Interface().(map[string]string), fields)))
+			}
 		}
 	}
 }
@@ -51,7 +55,24 @@ func hidesWhole(record reflect.Value, fields []string) bool {
 	headers, _ := record.FieldByName("Headers").Interface().(map[string]string)
 	media, _, _ := mime.ParseMediaType(record.FieldByName("ContentType").String())
 	return record.Type() == reflect.TypeFor[client.PublishedEvent]() || headers[mesh.PublishedIDHeader] != "" ||
-		slices.ContainsFunc(fields, func(field string) bool { return strings.EqualFold(field, media) })
+		lists(fields, media)
+}
+
+func lists(fields []string, name string) bool {
+	return hidesAny(fields) || slices.ContainsFunc(fields, func(field string) bool { return strings.EqualFold(field, name) })
+}
+
+// hideHeaders returns a copy, because a view may share the map.
+func hideHeaders(headers map[string]string, fields []string) map[string]string {
+	shown := make(map[string]string, len(headers))
+	for name, value := range headers {
+		if name != mesh.PublishedIDHeader && lists(fields, name) {
+			shown[name] = hiddenValue
+		} else {
+			shown[name] = string(rawjson.Mask([]byte(value), fields))
+		}
+	}
+	return shown
 }
 
 // hideInBase64 masks a payload that is JSON but is shown in base64, because it is not UTF-8 or has another content

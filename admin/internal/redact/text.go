@@ -16,7 +16,10 @@ var quotingField = regexp.MustCompile(`(Answer|Cause|EnabledReason|Error|Locatio
 // A TextHider masks the values of hidden fields in free text. Such text is often truncated, escaped twice or not JSON
 // at all, so the hider looks for a field's name in quotes or before a separator. If no plain JSON value follows, it
 // drops the rest of the text.
-type TextHider struct{ name *regexp.Regexp }
+type TextHider struct {
+	name *regexp.Regexp
+	note string // follows a text that was cut
+}
 
 // Separator is a regular expression for the characters between a field's name and its value. It is also valid in
 // Postgres. It matches \* because a failure group's pattern turns an escaped quote into that.
@@ -24,6 +27,9 @@ const Separator = `((?:\\*["'` + "`" + `]|\\+[*]|\\+u002[27]|&quot;|&#3[49];|&#x
 
 // NamePattern returns a regular expression that matches any of the field names in lower case.
 func NamePattern(fields []string) string {
+	if hidesAny(fields) {
+		return `.*?`
+	}
 	names := make([]string, len(fields))
 	for i, f := range fields {
 		names[i] = regexp.QuoteMeta(strings.ToLower(f))
@@ -34,7 +40,11 @@ func NamePattern(fields []string) string {
 // NewTextHider returns a hider for the named fields. It ignores their case.
 func NewTextHider(fields []string) TextHider {
 	const before = `(?:^|[^\pL\pN_]|%[0-9a-f]{2}|\\u[0-9a-f]{4}|\\[nt])`
-	return TextHider{regexp.MustCompile(`(?i)` + before + NamePattern(fields) + Separator)}
+	h := TextHider{name: regexp.MustCompile(`(?i)` + before + NamePattern(fields) + Separator)}
+	if hidesAny(fields) {
+		h.note = unknownNote
+	}
+	return h
 }
 
 func (h TextHider) text(text string) string {
@@ -48,10 +58,10 @@ func (h TextHider) text(text string) string {
 		after, rest := text[at[2]:at[3]], text[at[1]:]
 		value := json.NewDecoder(strings.NewReader(rest))
 		if strings.ReplaceAll(after, " ", "") != `":` || value.Decode(new(json.RawMessage)) != nil {
-			return shown.String() + hiddenValue
+			return shown.String() + hiddenValue + h.note
 		}
 		if text = rest[value.InputOffset():]; strings.IndexAny(strings.TrimSpace(text), ",}") != 0 {
-			return shown.String() + hiddenValue
+			return shown.String() + hiddenValue + h.note
 		}
 		shown.WriteString(`"` + hiddenValue + `"`)
 	}

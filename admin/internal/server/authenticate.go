@@ -83,7 +83,7 @@ func (x *exchange) identify(ctx context.Context) *problem.Problem {
 	}
 	if !access.LooksLikeToken(strings.TrimSpace(text)) { // a proxy may pass on its own bearer token
 		// A person without permissions may still log in with a token.
-		if person := x.companyPerson(); person != nil && (len(person.Permissions) > 0 || x.c.Cookies(sessionCookie) == "") {
+		if person := x.companyPerson(ctx); person != nil && (len(person.Permissions) > 0 || x.c.Cookies(sessionCookie) == "") {
 			return x.admitPerson(person)
 		} else if person != nil {
 			header = ""

@@ -26,17 +26,17 @@ const (
 )
 
 // companyPerson returns the person whom a session or a trusted proxy names, or nil.
-func (x *exchange) companyPerson() *access.Person {
+func (x *exchange) companyPerson(ctx context.Context) *access.Person {
 	if !sameSite(x.c) { // a browser sends cookies, the proxy's too, with other sites' requests
 		return nil
 	}
 	cfg := &x.s.Cfg
 	if cookie := x.c.Cookies(oidclogin.SessionCookie); cfg.OIDC != nil && cookie != "" {
-		if person := cfg.OIDC.Person(cookie); person != nil {
+		if person := cfg.OIDC.Person(ctx, cookie); person != nil {
 			return person
 		}
 	}
-	if cfg.ProxyGroupsHeader == "" || !x.s.trusts(x.peer()) {
+	if cfg.ProxyGroupsHeader == "" || !x.fromProxy() {
 		return nil
 	}
 	// A repeated header means that the proxy passed on its client's.
@@ -46,7 +46,7 @@ func (x *exchange) companyPerson() *access.Person {
 		return nil
 	}
 	var groups []string
-	for name := range strings.SplitSeq(x.c.Get(cfg.ProxyGroupsHeader), ",") {
+	for name := range strings.SplitSeq(x.c.Get(cfg.ProxyGroupsHeader), cfg.ProxyGroupsSeparator) {
 		groups = append(groups, strings.TrimSpace(name))
 	}
 	return &access.Person{ID: "proxy:" + user, Name: user, Permissions: cfg.Groups.Permissions(cfg.Groups.Keys(groups))}
@@ -120,6 +120,9 @@ func (x *exchange) beginLogin(ctx context.Context, query url.Values) oidclogin.R
 // finishLogin starts a session, and records the login or its refusal in the audit log.
 func (x *exchange) finishLogin(ctx context.Context, query url.Values) oidclogin.Redirect {
 	r := x.s.Cfg.OIDC.Finish(ctx, query, func(name string) string { return x.c.Cookies(name) })
+	if r.Person == nil && r.Failure == "" { // the browser goes to the provider once more
+		return r
+	}
 	operations := x.s.Cfg.Spec.Operations
 	x.op = operations[slices.IndexFunc(operations, func(op *spec.Operation) bool { return op.ID == "createSession" })]
 	if r.Person == nil {

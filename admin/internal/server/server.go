@@ -45,9 +45,10 @@ type Config struct {
 	TrustedProxies  []*net.IPNet
 	Login           *Login // nil if the host has no login
 
-	OIDC              *oidclogin.Login // nil without a provider
-	Groups            access.Groups
-	ProxyGroupsHeader string
+	OIDC                 *oidclogin.Login // nil without a provider
+	Groups               access.Groups
+	ProxyGroupsHeader    string
+	ProxyGroupsSeparator string
 
 	MountHealth func(fiber.Router) // adds /metrics, /livez and /readyz
 	Logger      zerolog.Logger

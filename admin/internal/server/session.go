@@ -43,7 +43,7 @@ func (x *exchange) setCookie(c *fiber.Cookie) {
 }
 
 // fromProxy reports whether the request comes from a trusted proxy.
-func (x *exchange) fromProxy() bool { return x.s.trusts(x.c.Context().RemoteIP()) }
+func (x *exchange) fromProxy() bool { return x.s.trusts(x.peer()) }
 
 func (s *Server) trusts(remote net.IP) bool {
 	for _, network := range s.Cfg.TrustedProxies {

@@ -50,6 +50,10 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	if len(list) == 0 {
+		return 0, nil
+	}
+	hidden := t.s.HiddenByOutbox(ctx).All
 	for _, c := range list {
 		t.addSubject(c.ID, "command", c.DecisionID, c.RetryCount > 0)
 		var items []orderedItem
@@ -69,7 +73,7 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 		for _, a := range c.Attempts {
 			add(stepAttempt, a.Number, a.StartedAt, traceItem{Kind: "command-attempt", Status: render.AttemptOutcome(a.ErrorCode),
 				Details: map[string]any{"instance": a.Instance, "durationMs": render.Millis(a.Duration)},
-				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, render.AttemptOutcome(a.ErrorCode), errorSuffix(a.ErrorCode, a.ErrorMessage))})
+				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, render.AttemptOutcome(a.ErrorCode), errorSuffix(a.ErrorCode, hidden.Text(a.ErrorMessage)))})
 		}
 		if !c.SettledAt.IsZero() {
 			add(stepSettled, 0, c.SettledAt, traceItem{Kind: "settled", Status: c.Status, Summary: c.Status})

@@ -44,6 +44,7 @@ func (s *Handlers) SearchWebhookDeliveries(ctx context.Context, r handler.In[cli
 	for i := range list {
 		answer.Items = append(answer.Items, webhookAttemptOf(&list[i]))
 	}
+	s.HiddenByOutbox(ctx).All.Hide(answer.Items)
 	if next > 0 {
 		answer.NextCursor = strconv.FormatUint(next, 10)
 	}

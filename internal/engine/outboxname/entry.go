@@ -29,6 +29,8 @@ type Entry struct {
 	Denied     bool      `json:"denied,omitempty"` // the server's NATS user may not answer other servers
 	Since      time.Time `json:"since"`            // when the outbox first claimed its name
 	At         time.Time `json:"at"`
+	// HiddenFields is nil if the server's release does not announce them, and empty if it hides none.
+	HiddenFields []string `json:"hiddenFields,omitzero"`
 }
 
 // Lookup returns the names of outboxes by source id. databases has the "database.schema" of each wanted id. If the NATS

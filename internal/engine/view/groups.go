@@ -112,7 +112,7 @@ func (v *View) failureOf(d *meshtype.DeadLetter) *cachedRecord {
 		r.group(map[string]errorSignature{})
 		return r
 	}
-	r = &cachedRecord{Record: meshtype.Record{Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage}}
+	r = &cachedRecord{Record: meshtype.Record{Source: d.Source, Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage}}
 	if r.group(map[string]errorSignature{}); len(d.ErrorMessage) >= deadletter.MaxErrorBytes {
 		r.variant = "" // the truncated error may lack a status code, so assign no variant
 	}

@@ -25,6 +25,8 @@ type ErrorFilter struct {
 	// Hidden marks the part of an error that the caller may not read: Text must be found before it matches. It is applied
 	// to lower-case text.
 	Hidden *regexp.Regexp
+	// HiddenIn returns a further such pattern for the failures of one outbox, or nil. It must not block.
+	HiddenIn func(source string) *regexp.Regexp
 }
 
 func (f ErrorFilter) empty() bool { return len(f.Fingerprints)+len(f.Variants) == 0 && f.Text == "" }
@@ -32,10 +34,13 @@ func (f ErrorFilter) empty() bool { return len(f.Fingerprints)+len(f.Variants) =
 // matcher returns the filter as a test of grouped records.
 func (f ErrorFilter) matcher() func(*cachedRecord) bool {
 	contains := errorgroup.SearchBefore(f.Text, f.Hidden)
+	visible := func(r *cachedRecord) bool {
+		return f.HiddenIn == nil || errorgroup.SearchBefore(f.Text, f.HiddenIn(r.Source))(r.ErrorMessage)
+	}
 	return func(r *cachedRecord) bool {
 		return (len(f.Fingerprints) == 0 || slices.Contains(f.Fingerprints, r.fingerprint)) &&
 			(len(f.Variants) == 0 || slices.Contains(f.Variants, r.variant)) &&
-			(f.Text == "" || (f.Unsearched == "" || r.Consumer != f.Unsearched) && contains(r.ErrorMessage))
+			(f.Text == "" || (f.Unsearched == "" || r.Consumer != f.Unsearched) && contains(r.ErrorMessage) && visible(r))
 	}
 }
 

@@ -225,13 +225,9 @@ func TestCompanySessionWorksOnEveryServerAndThroughOutages(t *testing.T) {
 	copied = bob.sessionCookie()
 	bob.api("DELETE", "/session")
 	thief.expect("/me", 401, "", copied...)
-	for _, warning := range []string{
-		"a logout waits for NATS; other servers still accept its session",
-		"whoever knows the client secret can forge a session: there is no backup key",
-	} {
-		if _, ok := c.logged.Load(warning); !ok {
-			t.Errorf("the log lacks %q", warning)
-		}
+	const warning = "a logout waits for NATS; other servers still accept its session"
+	if _, ok := c.logged.Load(warning); !ok {
+		t.Errorf("the log lacks %q", warning)
 	}
 }
 

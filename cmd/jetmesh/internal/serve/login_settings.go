@@ -18,6 +18,7 @@ type loginSettings struct {
 	secretFile   string
 	groups       []string
 	groupsHeader string
+	separator    string
 }
 
 func (l *loginSettings) register(flags *pflag.FlagSet) {
@@ -25,16 +26,18 @@ func (l *loginSettings) register(flags *pflag.FlagSet) {
 	flags.StringVar(&l.oidc.ClientID, "admin-oidc-client-id", "", "client id that the provider gave the console")
 	flags.StringVar(&l.oidc.ClientSecret, "admin-oidc-client-secret", "", "client secret; prefer its file or JETMESH_ADMIN_OIDC_CLIENT_SECRET, since other users can see command lines")
 	flags.StringVar(&l.secretFile, "admin-oidc-client-secret-file", "", "file that holds the client secret")
-	flags.StringSliceVar(&l.oidc.Scopes, "admin-oidc-scopes", nil, "scopes to request besides openid (default: profile, email, and groups if the provider offers it)")
+	flags.StringSliceVar(&l.oidc.Scopes, "admin-oidc-scopes", nil, "scopes to request besides openid (default: profile, email, and groups if the provider grants it)")
 	flags.StringVar(&l.oidc.GroupsClaim, "admin-oidc-groups-claim", "", "claim that lists a person's groups, or a path such as realm_access.roles (default groups)")
 	flags.DurationVar(&l.oidc.SessionLifetime, "admin-oidc-session-lifetime", 0, "how long a login lasts; a person who leaves a group keeps its permissions this long (default 8h)")
 	flags.StringSliceVar(&l.groups, "admin-groups", nil, "permissions of groups, such as sre=operator,dev=viewer: viewer, operator, admin or one permission; a group may repeat (default: none)")
 	flags.StringVar(&l.groupsHeader, "admin-proxy-groups-header", "", "header in which a trusted proxy lists the user's groups, such as X-Forwarded-Groups; the user then needs no token (default: none)")
+	flags.StringVar(&l.separator, "admin-proxy-groups-separator", "", "character between the groups in that header (default: a comma, or a vertical bar for X-authentik-groups)")
 }
 
 // apply adds the login to a configuration, and reads the secret's file.
 func (l *loginSettings) apply(cfg *admin.Config) error {
 	cfg.OIDC, cfg.ProxyGroupsHeader, cfg.Groups = l.oidc, l.groupsHeader, map[string][]string{}
+	cfg.ProxyGroupsSeparator = l.separator
 	for _, pair := range l.groups {
 		i := strings.LastIndex(pair, "=") // a directory's names contain =
 		if i < 0 {
