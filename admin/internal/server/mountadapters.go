@@ -31,13 +31,33 @@ func (m *Mount) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodHead {
 		return
 	}
-	_, err := io.Copy(w, deadlineBody{response.Body, control.SetWriteDeadline})
+	var to io.Writer = w
+	if response.ContentLength < 0 {
+		to = flushingWriter{w, control}
+	}
+	_, err := io.Copy(to, deadlineBody{response.Body, control.SetWriteDeadline})
 	if err != nil && response.ContentLength < 0 {
 		// Drop the connection, so that the client sees that the export is incomplete. The past deadline does that
 		// even if the host recovers from the panic.
 		_ = control.SetWriteDeadline(time.Unix(1, 0))
 		panic(http.ErrAbortHandler)
 	}
+}
+
+// A flushingWriter sends each part of a streamed body at once. Some hosts, such as fasthttp's adaptor, keep a response in
+// memory until it is flushed.
+type flushingWriter struct {
+	w       io.Writer
+	control *http.ResponseController
+}
+
+// Write implements [io.Writer].
+func (f flushingWriter) Write(p []byte) (int, error) {
+	n, err := f.w.Write(p)
+	if err == nil {
+		_ = f.control.Flush() // a host may be unable to flush, and a broken connection fails the next write
+	}
+	return n, err
 }
 
 // ServeFiber serves a request of a Fiber app. It passes on paths that are not below the prefix, because Fiber's Use
