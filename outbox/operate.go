@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -96,7 +95,7 @@ var allowedFrom = map[string][]string{
 	OpFail:     {StatusPending, StatusDispatching, StatusFailed},
 	OpDispatch: {StatusPending, StatusDispatching, StatusFailed},
 	OpReplace:  {StatusFailed, StatusSkipped},
-	opPark:     {StatusPending},
+	opPark:     {StatusPending, StatusDispatching}, // a lost message may no longer fit
 }
 
 // Replay delivers a failed or skipped event again, to the subscription that owns its consumer. The event keeps its
@@ -150,11 +149,8 @@ func (o Operator) Get(ctx context.Context, id string) (Row, []Attempt, *mesh.Rec
 
 // owner is the name of the subscription that owns a consumer, "" if none does yet.
 func (o Operator) owner(ctx context.Context, consumer string) (string, error) {
-	owners, err := o.Mesh.Owners(ctx)
-	if _, known := owners[consumer]; err != nil && !known {
-		return "", err
-	}
-	return strings.TrimPrefix(owners[consumer], o.Mesh.Names.OwnerDurable("")), nil
+	d, _, err := o.Mesh.Engine(sibling.Only).Registry.Owner(ctx, consumer)
+	return d.Subscription, err
 }
 
 // ownerForDecision is like owner, but fails while the consumer is being moved: a skip stored only in the row would not
@@ -190,7 +186,7 @@ func checkTransition(op string, row Row, rec *mesh.Record) error {
 			status = rec.Status
 		}
 	}
-	if slices.Contains(allowedFrom[op], status) {
+	if slices.Contains(allowedFrom[op], status) || op == opPark && status == StatusFailed && row.NextRetryAt != nil {
 		return nil
 	}
 	return &StateError{Op: op, EventID: row.ID, Status: status}

@@ -151,8 +151,7 @@ func formatFromFlag(from mesh.From, start time.Time) string {
 }
 
 func (o Operator) ownerToPause(ctx context.Context, consumer string) (mesh.Durable, error) {
-	durables, err := o.Mesh.Durables(ctx)
-	owner, found := ownersOf(durables)[consumer]
+	owner, found, err := o.Mesh.Engine(sibling.Only).Registry.Owner(ctx, consumer)
 	if err == nil && !found {
 		err = &mesh.ChangeError{Reason: "no subscription owns consumer " + consumer + ", so none can be paused: start one of its processes first"}
 	}

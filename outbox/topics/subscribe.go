@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -75,17 +76,14 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 // ownerUnlessTap returns the subscription that owns a consumer, or "". It refuses the name of a tap. A consumer that
 // taps merely listen to is accepted, because its owner may be deployed later.
 func (o Operator) ownerUnlessTap(ctx context.Context, consumer string) (string, error) {
-	durables, err := o.Mesh.Durables(ctx)
-	if err != nil {
-		return "", err
+	if owner, found, err := o.Mesh.Engine(sibling.Only).Registry.Owner(ctx, consumer); err != nil || found {
+		return owner.Subscription, err
 	}
-	if owner, found := ownersOf(durables)[consumer]; found {
-		return owner.Subscription, nil
-	}
-	if slices.ContainsFunc(durables, func(d mesh.Durable) bool { return d.Kind == mesh.KindTap && d.Subscription == consumer }) {
+	_, isTap, err := o.Mesh.Durable(ctx, o.Mesh.Names.TapDurable(consumer))
+	if isTap {
 		return "", check.Errorf("consumer", "%s is a tap, and a tap cannot subscribe: name a consumer that a subscription owns", consumer)
 	}
-	return "", nil
+	return "", err
 }
 
 // ownersOf returns the durables of owners by consumer.

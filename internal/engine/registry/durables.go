@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -89,6 +90,27 @@ func (reg *Registry) Owners(ctx context.Context) (map[string]string, error) {
 		}
 	}
 	return owners, err
+}
+
+// Owner returns the durable of the subscription that owns a consumer. It follows the consumer's claim, and lists all
+// durables only if that leads to none.
+func (reg *Registry) Owner(ctx context.Context, consumer string) (d meshtype.Durable, found bool, err error) {
+	owns := func(d meshtype.Durable) bool {
+		return d.Kind == meshtype.KindOwner && slices.Contains(d.Consumers, consumer)
+	}
+	if !bounds.ValidName(consumer, bounds.MaxConsumer) {
+		return d, false, nil
+	}
+	if name, err := reg.ClaimedBy(ctx, consumer); err == nil && name != "" {
+		if d, _, err := reg.Durable(ctx, reg.bus.Names.OwnerDurable(name)); err != nil || owns(d) {
+			return d, err == nil, err
+		}
+	}
+	list, err := reg.Durables(ctx)
+	if i := slices.IndexFunc(list, owns); i >= 0 {
+		return list[i], true, nil
+	}
+	return d, false, err
 }
 
 // An OutcomeReader is the durable through which one outbox reads the outcomes of its events.

@@ -36,6 +36,10 @@ func (reg *Registry) ResumeSubscription(ctx context.Context, name string) (mesht
 }
 
 func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.Time) (meshtype.SubscriptionState, error) {
+	stream, err := reg.bus.Events(ctx)
+	if err != nil {
+		return meshtype.SubscriptionState{}, err
+	}
 	s, err := reg.Subscription(ctx, name)
 	if err != nil {
 		return s, err
@@ -44,48 +48,45 @@ func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.T
 		return s, fmt.Errorf("%w with a durable: %.80q", meshtype.ErrNoSubscription, name)
 	}
 	durable := s.Durable.Name
-	if _, err := reg.checkpointNow(ctx, durable); err != nil {
-		return s, err
-	}
 	// Write the checkpoint first, so that a durable recreated between the two steps starts paused.
-	_, err = kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *meshtype.Checkpoint, found bool) bool {
-		changed := found && !f.PausedUntil.Equal(until)
+	f, err := kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *meshtype.Checkpoint, found bool) bool {
+		if !found && s.Floor != nil { // the subscription was removed meanwhile
+			return false
+		}
+		advance(f, *s.Durable, stream.CachedInfo())
 		f.PausedUntil = until
-		return changed
+		return true
 	})
 	if err != nil {
 		return s, err
 	}
-	if err := reg.applyPause(ctx, durable); err != nil {
-		return s, err
-	}
-	return reg.Subscription(ctx, name)
+	return reg.applyPause(ctx, durable, f.PausedUntil)
 }
 
-// applyPause pauses or resumes a durable to match its checkpoint, and repeats if the checkpoint changes meanwhile.
-func (reg *Registry) applyPause(ctx context.Context, durable string) error {
+// applyPause gives a durable the pause that its checkpoint had, and repeats if the checkpoint changes meanwhile. It
+// returns the subscription's new state.
+func (reg *Registry) applyPause(ctx context.Context, durable string, until time.Time) (s meshtype.SubscriptionState, err error) {
 	for range 10 {
-		var f, now meshtype.Checkpoint
-		if _, found, err := reg.Checkpoints.Load(ctx, durable, &f); err != nil || !found {
-			return err
-		}
-		var err error
-		if f.PausedUntil.After(reg.bus.Now()) {
-			_, err = reg.bus.JS.PauseConsumer(ctx, reg.bus.Names.EventsStream(), durable, f.PausedUntil)
+		if until.After(reg.bus.Now()) {
+			_, err = reg.bus.JS.PauseConsumer(ctx, reg.bus.Names.EventsStream(), durable, until)
 		} else {
 			_, err = reg.bus.JS.ResumeConsumer(ctx, reg.bus.Names.EventsStream(), durable)
 		}
-		if errors.Is(err, jetstream.ErrConsumerNotFound) {
-			return fmt.Errorf("%w with a durable: %.80q", meshtype.ErrNoSubscription, durable)
+		if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
+			return s, fmt.Errorf("mesh: pause or resume durable %s: %w", durable, err)
 		}
-		if err != nil {
-			return fmt.Errorf("mesh: pause or resume durable %s: %w", durable, err)
+		gone := err != nil
+		switch s, err = reg.stateOf(ctx, durable); {
+		case err != nil:
+			return s, err
+		case gone || s.Durable == nil:
+			return s, fmt.Errorf("%w with a durable: %.80q", meshtype.ErrNoSubscription, durable)
+		case s.Floor == nil || s.Floor.PausedUntil.Equal(until):
+			return s, nil
 		}
-		if _, _, err := reg.Checkpoints.Load(ctx, durable, &now); err != nil || now.PausedUntil.Equal(f.PausedUntil) {
-			return err
-		}
+		until = s.Floor.PausedUntil
 	}
-	return fmt.Errorf("mesh: pause or resume durable %s: %w", durable, meshtype.ErrConflict)
+	return s, fmt.Errorf("mesh: pause or resume durable %s: %w", durable, meshtype.ErrConflict)
 }
 
 // ReconcilePauses pauses or resumes each durable to match its checkpoint. They can differ after a crash between the two
@@ -107,11 +108,21 @@ func (reg *Registry) ReconcilePauses(ctx context.Context) error {
 			continue
 		}
 		reg.bus.Log.Info().Str("subscription", s.Name).Time("until", wanted).Msg("applying the pause state from the subscription's checkpoint")
-		if err := reg.applyPause(ctx, s.Durable.Name); err != nil && !errors.Is(err, meshtype.ErrNoSubscription) {
+		if err := reg.reconcilePause(ctx, s.Durable.Name); err != nil && !errors.Is(err, meshtype.ErrNoSubscription) {
 			return err
 		}
 	}
 	return nil
+}
+
+// reconcilePause gives a durable the pause that its checkpoint has now.
+func (reg *Registry) reconcilePause(ctx context.Context, durable string) error {
+	var f meshtype.Checkpoint
+	_, found, err := reg.Checkpoints.Load(ctx, durable, &f)
+	if found {
+		_, err = reg.applyPause(ctx, durable, f.PausedUntil)
+	}
+	return err
 }
 
 // CopyPause copies the checkpoint's pause, unless it has expired, to a new durable's configuration.

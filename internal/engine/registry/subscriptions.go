@@ -10,7 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taptypes"
@@ -67,18 +70,43 @@ func (reg *Registry) Subscriptions(ctx context.Context) ([]meshtype.Subscription
 	return list, nil
 }
 
-// Subscription reads one subscription, or [meshtype.ErrNoSubscription].
+// Subscription reads one subscription, or [meshtype.ErrNoSubscription]. It asks about no other subscription.
 func (reg *Registry) Subscription(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
-	list, err := reg.Subscriptions(ctx)
+	if !bounds.ValidName(name, bounds.MaxConsumer) {
+		return meshtype.SubscriptionState{}, reg.noSubscription(ctx, name)
+	}
+	durables := []string{reg.bus.Names.OwnerDurable(name), reg.bus.Names.TapDurable(name)}
+	found := make([]meshtype.SubscriptionState, len(durables))
+	err := bus.EachTogether(len(durables), func(i int) (err error) {
+		found[i], err = reg.stateOf(ctx, durables[i])
+		return err
+	})
 	if err != nil {
 		return meshtype.SubscriptionState{}, err
 	}
-	found := slices.DeleteFunc(list, func(s meshtype.SubscriptionState) bool { return s.Name != name })
+	found = slices.DeleteFunc(found, func(s meshtype.SubscriptionState) bool { return s.Name != name })
 	if len(found) == 0 {
 		return meshtype.SubscriptionState{}, reg.noSubscription(ctx, name)
 	}
 	// A name has several states if it was renamed away or was once of the other kind. Prefer the live one.
 	return slices.MinFunc(found, func(a, b meshtype.SubscriptionState) int { return cmp.Compare(livenessRank(&a), livenessRank(&b)) }), nil
+}
+
+// stateOf reads a durable's checkpoint, and then the durable. If neither exists, the state is zero.
+func (reg *Registry) stateOf(ctx context.Context, durable string) (s meshtype.SubscriptionState, err error) {
+	var f meshtype.Checkpoint
+	_, found, err := reg.Checkpoints.Load(ctx, durable, &f)
+	if err != nil {
+		return s, err
+	}
+	if found {
+		s = meshtype.SubscriptionState{Name: f.Subscription, Kind: f.Kind, Consumers: f.Consumers, Floor: &f}
+	}
+	d, found, err := reg.Durable(ctx, durable)
+	if found {
+		s.Name, s.Kind, s.Consumers, s.Durable = d.Subscription, d.Kind, d.Consumers, &d
+	}
+	return s, err
 }
 
 // checkIdle returns an error if a process is pulling from the subscription's durable. It misses a process whose
@@ -190,9 +218,17 @@ func (reg *Registry) checkpointNow(ctx context.Context, durable string) (meshtyp
 		return meshtype.Checkpoint{}, err
 	}
 	return kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *meshtype.Checkpoint, _ bool) bool {
-		if found && (!sameStream(f, stream.CachedInfo()) || !Covers(f, d.Consumers) || d.AckFloor > f.Seq) {
-			SetPosition(f, d, stream.CachedInfo())
+		if found {
+			advance(f, d, stream.CachedInfo())
 		}
 		return found
 	})
+}
+
+// advance moves a checkpoint to the durable's position, unless it is there or beyond. The stream's state must have been
+// read before the durable's.
+func advance(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.StreamInfo) {
+	if !sameStream(f, stream) || !Covers(f, d.Consumers) || d.AckFloor > f.Seq {
+		SetPosition(f, d, stream)
+	}
 }
