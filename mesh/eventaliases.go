@@ -20,6 +20,7 @@ const (
 	CodeNoHandler   = event.CodeNoHandler
 	CodeUndecodable = event.CodeUndecodable
 	CodeMalformed   = event.CodeMalformed
+	CodeTooLarge    = event.CodeTooLarge
 	CodeUnpublished = event.CodeUnpublished
 )
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -56,6 +57,16 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 		return DeadReplay{}, err
 	case letter.ErrorCode == mesh.CodeMalformed || letter.Consumer == "":
 		return refuse("", "the message is not a jetmesh event: discard the dead letter")
+	}
+	if letter.ContentType == cloudevent.WithheldContentType {
+		row, _, err := o.schema().Get(ctx, o.db(), letter.ID)
+		if errors.Is(err, ErrNotFound) || err == nil && row.ContentType == mesh.ErasedContentType {
+			return refuse("", "the payload was too large for the dead letter, and this outbox does not have it: replay the event at its own outbox")
+		}
+		if err != nil {
+			return DeadReplay{}, err
+		}
+		letter.Payload, letter.ContentType = row.Payload, row.ContentType
 	}
 	rec, revision, err := o.Mesh.Record(ctx, s.Name, letter.ID)
 	if err != nil {

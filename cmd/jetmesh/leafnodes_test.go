@@ -152,6 +152,12 @@ func (c companyNATS) carriesEvents(t *testing.T) {
 // permissions` prints for usersDomain, and the hub's are the plain ones.
 func startLeaf(t *testing.T, hubJetStream, leafConfig, usersDomain string) (hub, leaf companyNATS, leafServer *server.Server) {
 	t.Helper()
+	return startLeafOf(t, "", hubJetStream, leafConfig, usersDomain)
+}
+
+// startLeafOf is startLeaf with further settings of the hub.
+func startLeafOf(t *testing.T, hubConfig, hubJetStream, leafConfig, usersDomain string) (hub, leaf companyNATS, leafServer *server.Server) {
+	t.Helper()
 	names := must(mesh.NewNames(""))(t)
 	passwords, port := natsroles.NewPasswords(names), freeport.Take()
 	start := func(config string, args ...string) (companyNATS, *server.Server) {
@@ -172,7 +178,8 @@ func startLeaf(t *testing.T, hubJetStream, leafConfig, usersDomain string) (hub,
 	}
 	hub, hubServer := start(fmt.Sprintf(`server_name: hub
 		jetstream { max_file_store: 4GB, store_dir: %q, %s }
-		leafnodes { listen: "127.0.0.1:%d", authorization { user: link, password: link } }`, t.TempDir(), hubJetStream, port))
+		leafnodes { listen: "127.0.0.1:%d", authorization { user: link, password: link } }
+		%s`, t.TempDir(), hubJetStream, port, hubConfig))
 	if err := hub.mesh(t, mesh.RoleAdmin, mesh.Config{}).ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Fatal(err)
 	}
@@ -265,6 +272,13 @@ func TestLeafNodeThatCannotWorkNamesTheSetting(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			hub, leaf, leafServer := startLeaf(t, test.hub, test.leaf, test.users)
+			messages := func() (n uint64) {
+				for _, s := range must(hub.mesh(t, mesh.RoleAdmin, mesh.Config{}).Streams(t.Context()))(t) {
+					n += s.State.LastSeq
+				}
+				return n
+			}
+			before := messages()
 			leaf.domain = test.domain
 			leaf.expect(t, exitFailure, test.want, "topology", "apply")
 			for _, create := range []bool{false, true} {
@@ -279,10 +293,8 @@ func TestLeafNodeThatCannotWorkNamesTheSetting(t *testing.T) {
 			if n := leafServer.GlobalAccount().JetStreamUsage().Streams; n != 0 {
 				t.Errorf("the leaf node has %d streams, want none", n)
 			}
-			for _, s := range must(hub.mesh(t, mesh.RoleAdmin, mesh.Config{}).Streams(t.Context()))(t) {
-				if s.State.Msgs != 0 {
-					t.Errorf("the hub's %s has %d messages, want none", s.Config.Name, s.State.Msgs)
-				}
+			if n := messages() - before; n != 0 {
+				t.Errorf("the hub has stored %d messages, want none", n)
 			}
 		})
 	}

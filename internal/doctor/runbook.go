@@ -9,6 +9,8 @@ func runbook(check string) string {
 		return "docs/runbook.md#nats-is-down"
 	case "postgres.oldest_transaction", "postgres.prepared_transactions", "outbox.table":
 		return "docs/runbook.md#an-old-transaction"
+	case "nats.leaf_node":
+		return "docs/servers.md#large-events"
 	case "relay.lease":
 		return "docs/runbook.md#no-active-relay"
 	case "outbox.unpublished", "outbox.unsettled", "outbox.waiting", "outbox.stalled":

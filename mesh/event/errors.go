@@ -28,6 +28,7 @@ const (
 	CodeNoHandler   = "no_handler"        // the consumer is registered, the event type is not
 	CodeUndecodable = "undecodable"       // the payload does not decode into the handler's type
 	CodeMalformed   = "malformed_message" // the message is not a valid event
+	CodeTooLarge    = "too_large"         // the event does not fit the max_payload of the handler's leaf node
 	CodeUnpublished = "unpublishable"     // the relay can never publish the row
 )
 

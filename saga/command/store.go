@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
@@ -124,7 +125,7 @@ func (s store) put(ctx context.Context, c Command, revision uint64) (uint64, err
 
 // write is put with a write id, so that a retry can recognise an earlier try whose reply was lost.
 func (s store) write(ctx context.Context, write string, c Command, revision uint64) (uint64, error) {
-	data, err := c.encode(int(s.m.Conn().MaxPayload()) - headerReserve)
+	data, err := c.encode(natsconn.Of(s.m.JetStream()).MaxPayload(ctx) - headerReserve)
 	if err != nil {
 		return 0, err
 	}

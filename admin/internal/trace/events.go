@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
@@ -189,7 +190,7 @@ func (t *tracer) message(ctx context.Context, r *outbox.Row) (*jetstream.RawStre
 	if err != nil {
 		return nil, 0, fmt.Errorf("mesh: open stream %s: %w", m.Names.EventsStream(), err)
 	}
-	msg, err := stream.GetMsg(ctx, uint64(r.StreamSeq))
+	msg, err := streamread.Head(ctx, stream, uint64(r.StreamSeq))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return nil, 0, nil // the message was removed from the stream after its owner acked it
 	}

@@ -3,6 +3,7 @@ package bus
 import (
 	"cmp"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -25,6 +26,8 @@ type Bus struct {
 
 	clock   clock
 	tracing tracing
+
+	warnedOfLink atomic.Bool
 }
 
 // Config is the part of mesh.Config that a [Bus] needs, with the defaults filled in.
@@ -46,6 +49,7 @@ func New(nc *nats.Conn, names meshtype.Names, cfg Config) (*Bus, error) {
 		Conn: nc, JS: js, Names: names, Instance: cfg.Instance, Role: cfg.Role,
 		Log: cfg.Logger.With().Str("instance", cfg.Instance).Logger(),
 	}
+	js.SetHubLookup(b.recordedHubLimit)
 	b.tracing.use(cfg.TracerProvider)
 	return b, nil
 }

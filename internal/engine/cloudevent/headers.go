@@ -35,6 +35,9 @@ const (
 	HdrRepublished = "mesh-republished"
 )
 
+// WithheldContentType marks a message or dead letter whose payload was too large to reach the process.
+const WithheldContentType = "application/x-jetmesh-withheld"
+
 // These equal event.NoRetries and event.DefaultContentType.
 const (
 	noRetries          = -1

@@ -7,7 +7,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
 
@@ -25,7 +24,10 @@ type eventCopy struct {
 func (r *Runner) readFirst(ctx context.Context, name string, from uint64) (*eventCopy, error) {
 	c := &eventCopy{readAt: time.Now(), reconnects: r.m.Conn().Stats().Reconnects}
 	err := r.stream.Use(ctx, func(s jetstream.Stream) (err error) {
-		c.msg, err = streamread.First(ctx, s, r.store.names.QueueSubject(name), from)
+		c.msg, err = s.GetMsg(ctx, from, jetstream.WithGetMsgSubject(r.store.names.QueueSubject(name)))
+		if errors.Is(err, jetstream.ErrMsgNotFound) {
+			return nil
+		}
 		return err
 	})
 	if c.msg == nil {

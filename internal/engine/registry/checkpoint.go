@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -44,7 +45,7 @@ func streamLostTail(ctx context.Context, f *meshtype.Checkpoint, stream jetstrea
 	case f.Seq > last:
 		return true, nil
 	}
-	msg, err := stream.GetMsg(ctx, f.Seq)
+	msg, err := streamread.Head(ctx, stream, f.Seq)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return false, nil // the message was trimmed, not lost
 	}

@@ -180,7 +180,7 @@ func DetectGap(ctx context.Context, stream jetstream.Stream, tap string, before 
 	trimmed := slices.ContainsFunc(slices.Collect(maps.Values(f.Counted)), func(seq uint64) bool { return seq > now.Delivered })
 	if found == nil && !trimmed && now.Pending > 0 {
 		// The stream's next message is at least as old as the tap's next message.
-		msg, err := stream.GetMsg(ctx, now.Delivered+1, jetstream.WithGetMsgSubject(">"))
+		msg, err := streamread.Head(ctx, stream, now.Delivered+1, jetstream.WithGetMsgSubject(">"))
 		switch {
 		case err == nil:
 			now.Since = msg.Time

@@ -268,7 +268,7 @@ func (reg *Registry) planOwner(ctx context.Context, s meshtype.SubscriptionState
 			f.Seq = min(f.Seq, h.Except[0]-1)
 		}
 		for _, filter := range reg.filtersFor(s.Name, consumer) {
-			switch msg, err := stream.GetMsg(ctx, h.UpTo+1, jetstream.WithGetMsgSubject(filter)); {
+			switch msg, err := streamread.Head(ctx, stream, h.UpTo+1, jetstream.WithGetMsgSubject(filter)); {
 			case err == nil:
 				f.Seq = min(f.Seq, msg.Sequence-1)
 			case !errors.Is(err, jetstream.ErrMsgNotFound):

@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -112,7 +113,7 @@ func (reg *Registry) refilterPosition(ctx context.Context, stream jetstream.Stre
 			kept = append(kept, reg.bus.Names.ConsumerFilter(c))
 			continue
 		}
-		msg, err := stream.GetMsg(ctx, 1, jetstream.WithGetMsgSubject(reg.bus.Names.ConsumerFilter(c)))
+		msg, err := streamread.Head(ctx, stream, 1, jetstream.WithGetMsgSubject(reg.bus.Names.ConsumerFilter(c)))
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			continue
 		}

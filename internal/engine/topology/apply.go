@@ -22,6 +22,18 @@ import (
 // EnsureTopology verifies that streams and buckets have the configuration that a relay needs, ignoring their sizes, and
 // creates missing ones if mesh.Config.CreateStreams is set. mesh.Mesh.EnsureTopology has the full contract.
 func (m *Manager) EnsureTopology(ctx context.Context) error {
+	return m.compareLimitsAfter(ctx, m.ensureTopology(ctx))
+}
+
+// compareLimitsAfter returns err. Without one the buckets exist, and it compares the limits of hub and leaf node.
+func (m *Manager) compareLimitsAfter(ctx context.Context, err error) error {
+	if err == nil {
+		m.bus.CompareLimits(ctx)
+	}
+	return err
+}
+
+func (m *Manager) ensureTopology(ctx context.Context) error {
 	err := m.VerifyTopology(ctx, meshtype.Topology{})
 	if missing := (*meshtype.TopologyError)(nil); m.createStreams && errors.As(err, &missing) && missing.Missing {
 		var states []meshtype.StreamState
@@ -41,7 +53,7 @@ func (m *Manager) VerifyAtStartup(ctx context.Context) error {
 		_, err := m.applyStreams(ctx, m.configured, m.bus.RoleOr(meshtype.RoleHandler))
 		return err
 	}
-	return m.VerifyTopology(ctx, m.configured)
+	return m.compareLimitsAfter(ctx, m.VerifyTopology(ctx, m.configured))
 }
 
 // ApplyTopology creates missing streams and buckets and verifies the existing ones. See mesh.Mesh.ApplyTopology.
@@ -62,7 +74,7 @@ func (m *Manager) applyStreams(ctx context.Context, t meshtype.Topology, r mesht
 		states, err = m.applyTopology(ctx, t, r, created)
 		return err
 	})
-	return states, err
+	return states, m.compareLimitsAfter(ctx, err)
 }
 
 func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r meshtype.Role, created map[string]bool) ([]meshtype.StreamState, error) {

@@ -83,6 +83,9 @@ func (g *JS) PurgeSubject(ctx context.Context, stream, filter string) (n int, er
 	}
 	for next := uint64(1); ; {
 		msg, err := s.GetMsg(ctx, next, jetstream.WithGetMsgSubject(filter))
+		if large, ok := errors.AsType[*TooLargeError](err); ok {
+			msg, err = large.Head, nil
+		}
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			return n, nil
 		}

@@ -20,6 +20,7 @@ type JS struct {
 	domain  string
 	denials *denials
 	asError func(*Denial) error
+	link    linkState
 }
 
 // New returns a JS for nc and a JetStream domain, which may be "". asError converts a denial to an error, which must
@@ -57,6 +58,9 @@ func (g *JS) AccountInfo(ctx context.Context) (*jetstream.AccountInfo, error) {
 }
 
 func (g *JS) PublishMsg(ctx context.Context, msg *nats.Msg, opts ...jetstream.PublishOpt) (*jetstream.PubAck, error) {
+	if err := g.checkMsg(ctx, msg); err != nil {
+		return nil, err
+	}
 	return callUntilDenied(ctx, g, msg.Subject, func(ctx context.Context) (*jetstream.PubAck, error) {
 		return g.JetStream.PublishMsg(ctx, g.routed(msg), opts...)
 	})
@@ -156,12 +160,6 @@ type guardedStream struct {
 func (s *guardedStream) Info(ctx context.Context, opts ...jetstream.StreamInfoOpt) (*jetstream.StreamInfo, error) {
 	return callUntilDenied(ctx, s.g, jsAPI+"STREAM.INFO."+s.name, func(ctx context.Context) (*jetstream.StreamInfo, error) {
 		return s.Stream.Info(ctx, opts...)
-	})
-}
-
-func (s *guardedStream) GetMsg(ctx context.Context, seq uint64, opts ...jetstream.GetMsgOpt) (*jetstream.RawStreamMsg, error) {
-	return callUntilDenied(ctx, s.g, jsAPI+"STREAM.MSG.GET."+s.name, func(ctx context.Context) (*jetstream.RawStreamMsg, error) {
-		return s.Stream.GetMsg(ctx, seq, opts...)
 	})
 }
 

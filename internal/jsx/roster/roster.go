@@ -30,6 +30,9 @@ type Process struct {
 	CanRecall     bool               `json:"canRecall,omitempty"`    // answers calls for the messages that it holds; false in older releases
 	Hung          []Hung             `json:"hung,omitempty"`
 	Starved       []Starved          `json:"starved,omitempty"`
+
+	LeafNode       string `json:"leafNode,omitempty"` // the connected server, if JetStream lies across its link
+	LeafMaxPayload int    `json:"leafMaxPayload,omitempty"`
 }
 
 // SubscriptionInfo describes one subscription that a [Process] runs.

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // A Handle opens a stream on first use and caches it, so that each later read takes one request.
@@ -36,9 +38,20 @@ func (h *Handle) Use(ctx context.Context, fn func(jetstream.Stream) error) error
 	return err
 }
 
-// First returns the first message at or after a sequence whose subject matches, or nil if there is none.
+// Head is the stream's GetMsg for a caller that needs no payload. It also finds a message that is too large for a leaf
+// node's link.
+func Head(ctx context.Context, stream jetstream.Stream, seq uint64, opts ...jetstream.GetMsgOpt) (*jetstream.RawStreamMsg, error) {
+	msg, err := stream.GetMsg(ctx, seq, opts...)
+	if large, ok := errors.AsType[*natsconn.TooLargeError](err); ok {
+		return large.Head, nil
+	}
+	return msg, err
+}
+
+// First returns the first message at or after a sequence whose subject matches, or nil if there is none. Like [Head],
+// it omits a payload that is too large.
 func First(ctx context.Context, stream jetstream.Stream, filter string, from uint64) (*jetstream.RawStreamMsg, error) {
-	msg, err := stream.GetMsg(ctx, from, jetstream.WithGetMsgSubject(filter))
+	msg, err := Head(ctx, stream, from, jetstream.WithGetMsgSubject(filter))
 	if err != nil && !errors.Is(err, jetstream.ErrMsgNotFound) {
 		return nil, fmt.Errorf("read the first message of %s from %d on: %w", filter, from, err)
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // ErrIncomplete means that the read was served by a replica that is still catching up and lacks messages.
@@ -138,6 +140,9 @@ func (s Source) ReadLog(ctx context.Context, from, before uint64, fn func(*Messa
 func (s Source) readFromLeader(ctx context.Context, stream jetstream.Stream, next uint64, limit int, take func(*Message) bool) (found int, err error) {
 	for ; found < limit; found++ {
 		raw, err := stream.GetMsg(ctx, next, jetstream.WithGetMsgSubject(s.Subject))
+		if large, ok := errors.AsType[*natsconn.TooLargeError](err); ok && s.HeadersOnly {
+			raw, err = large.Head, nil
+		}
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			return found, nil
 		}

@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -140,7 +141,7 @@ func (w *Watch) verify() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	msg, err := stream.GetMsg(ctx, last.seq)
+	msg, err := streamread.Head(ctx, stream, last.seq)
 	if err == nil && !last.is(msg) { // other relays have filled the sequences again
 		return errLostMessages
 	}

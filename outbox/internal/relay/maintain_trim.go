@@ -13,6 +13,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
 )
 
@@ -63,20 +65,27 @@ type subjectProgress struct {
 func (t *trimmer) trimLoop(ctx context.Context) error {
 	tick := time.NewTicker(trimInterval)
 	defer tick.Stop()
-	var last time.Time
+	var last, lost time.Time // lost is when a round may have closed a leaf node's link, as the next would too
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
+			if time.Since(lost) < time.Hour { // the relay that published the large message trims meanwhile
+				continue
+			}
 		case <-t.full: // every rejected publish signals here, so limit the rate
-			if time.Since(last) < time.Second {
+			if time.Since(last) < time.Second || time.Since(lost) < time.Minute {
 				continue
 			}
 		}
 		last = time.Now()
-		if err := t.round(ctx); err != nil && ctx.Err() == nil {
+		err := t.round(ctx)
+		if err != nil && ctx.Err() == nil {
 			t.s.logFault(zerolog.WarnLevel, err).Msg("the events stream cannot be trimmed")
+		}
+		if errors.Is(err, natsconn.ErrLostOnLink) && !natsconn.Of(t.s.m.JetStream()).MayScan(ctx, t.s.m.Names.EventsStream()) {
+			lost = time.Now()
 		}
 	}
 }
@@ -208,7 +217,7 @@ func (t *trimmer) firstSeqSince(ctx context.Context, info *jetstream.StreamInfo,
 	}
 	for low < high {
 		middle := low + (high-low)/2
-		msg, err := t.stream.GetMsg(ctx, middle, jetstream.WithGetMsgSubject(">")) // the first message at or after middle
+		msg, err := streamread.Head(ctx, t.stream, middle, jetstream.WithGetMsgSubject(">")) // the first message at or after middle
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			high = middle
 			continue
@@ -227,7 +236,7 @@ func (t *trimmer) firstSeqSince(ctx context.Context, info *jetstream.StreamInfo,
 
 // nextSeq returns the first sequence at or after from that matches a filter, or MaxUint64 if there is none.
 func (t *trimmer) nextSeq(ctx context.Context, filter string, from uint64) (uint64, error) {
-	msg, err := t.stream.GetMsg(ctx, from, jetstream.WithGetMsgSubject(filter))
+	msg, err := streamread.Head(ctx, t.stream, from, jetstream.WithGetMsgSubject(filter))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return math.MaxUint64, nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -43,7 +44,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	}
 	// A fallback message id, unique to this row. It is deterministic, so a repeat after a crash is deduplicated.
 	own := fmt.Sprintf("%s~%d", it.event.ID, it.streamSeq)
-	raw, err := p.stream.GetMsg(ctx, it.streamSeq)
+	raw, err := streamread.Head(ctx, p.stream, it.streamSeq)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		// The dedupe window still has the id, but the message is gone.
 		p.s.stats.duplicateGone.Add(1)

@@ -12,7 +12,9 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -57,6 +59,7 @@ type unsettledRow struct {
 	id        string
 	consumer  string
 	streamSeq int64
+	payload   int    // bytes
 	tracked   string // the tracked_status to set; "" if the row needs no republish
 }
 
@@ -66,20 +69,20 @@ func (u unsettledRow) intact() bool { return u.tracked == "" }
 // range in which such rows may be untracked.
 const unsettledRows = `
 with u as (
-	select seq, id, consumer, stream_seq, published_at, next_retry_at from {{schema}}.outbox
+	select seq, id, consumer, stream_seq, published_at, next_retry_at, octet_length(payload) as payload from {{schema}}.outbox
 	where tracked_status = 'dispatching' and stream_seq is not null
 	union all
-	select seq, id, consumer, stream_seq, published_at, next_retry_at from {{schema}}.outbox
+	select seq, id, consumer, stream_seq, published_at, next_retry_at, octet_length(payload) as payload from {{schema}}.outbox
 	where tracked_status = 'failed' and next_retry_at is not null and stream_seq is not null
 	union all
-	select seq, id, consumer, stream_seq, published_at, next_retry_at from {{schema}}.outbox
+	select seq, id, consumer, stream_seq, published_at, next_retry_at, octet_length(payload) as payload from {{schema}}.outbox
 	where seq between ($1::bigint[])[1] and ($1::bigint[])[2] and tracked_status is null and status = 'dispatching' and stream_seq is not null
 )
-select seq, id::text, consumer, stream_seq from u `
+select seq, id::text, consumer, stream_seq, payload from u `
 
 func (r *reclaimer) queryUnsettled(ctx context.Context, where string, args ...any) ([]unsettledRow, error) {
 	scan := func(row pgx.CollectableRow) (u unsettledRow, err error) {
-		return u, row.Scan(&u.seq, &u.id, &u.consumer, &u.streamSeq)
+		return u, row.Scan(&u.seq, &u.id, &u.consumer, &u.streamSeq, &u.payload)
 	}
 	list, err := store.QueryAll(ctx, r.db, scan, r.cfg.Schema.SQL(unsettledRows+where), append([]any{[]int64{r.low.Load(), r.highestMarked.Load()}}, args...)...)
 	if err != nil {
@@ -263,11 +266,16 @@ func (r *reclaimer) verify(ctx context.Context, list []unsettledRow, judge func(
 	if err != nil {
 		return nil, fmt.Errorf("open stream %s: %w", r.m.Names.EventsStream(), err)
 	}
+	readable := r.maxReadable(ctx)
 	asking, ctx := errgroup.WithContext(ctx)
 	asking.SetLimit(reclaimConcurrency * min(r.toNATS.scale(), 3))
 	for i := range list {
 		asking.Go(func() error {
 			u := &list[i]
+			if u.payload > readable-bounds.WireReserve { // reading it would close a leaf node's link, and the reader will park it
+				u.tracked = judge(u, messageMissing)
+				return nil
+			}
 			there, err := checkPresence(ctx, stream, u)
 			if err == nil {
 				u.tracked = judge(u, there)
@@ -294,7 +302,7 @@ const (
 func checkPresence(ctx context.Context, stream jetstream.Stream, u *unsettledRow) (messagePresence, error) {
 	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
 	defer cancel()
-	raw, err := stream.GetMsg(ctx, uint64(u.streamSeq))
+	raw, err := streamread.Head(ctx, stream, uint64(u.streamSeq))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return messageMissing, nil
 	}
@@ -308,6 +316,17 @@ func checkPresence(ctx context.Context, stream jetstream.Stream, u *unsettledRow
 	return messagePresent, nil
 }
 
+// flagLostRows looks each row up in a lateral subquery. In a join, a planner that expects no unsettled row would compare
+// each one with the whole list.
+const flagLostRows = `
+update {{schema}}.outbox o set tracked_status = u.tracked, updated_at = now()
+from unnest($1::bigint[], $2::bigint[], $3::text[]) as u (seq, stream_seq, tracked), lateral (
+	select l.seq from {{schema}}.outbox l
+	where l.seq = u.seq and l.stream_seq = u.stream_seq and (l.status = 'dispatching' or l.status = 'failed' and l.next_retry_at is not null)
+		and l.tracked_status is distinct from 'retry'
+	for update skip locked) lost
+where o.seq = lost.seq`
+
 // flagLost sets the tracked_status that has rows published again. It skips rows that have changed or are locked.
 func (r *reclaimer) flagLost(ctx context.Context, list []unsettledRow) error {
 	for chunk := range slices.Chunk(list, 1000) {
@@ -316,12 +335,8 @@ func (r *reclaimer) flagLost(ctx context.Context, list []unsettledRow) error {
 			seqs[i], streamSeqs[i], tracked[i] = u.seq, u.streamSeq, u.tracked
 		}
 		batch := r.lease.fenced(3 * time.Second)
-		batch.Queue(r.cfg.Schema.SQL(`
-			update {{schema}}.outbox o set tracked_status = u.tracked, updated_at = now()
-			from unnest($1::bigint[], $2::bigint[], $3::text[]) as u (seq, stream_seq, tracked)
-			where o.seq = u.seq and o.stream_seq = u.stream_seq and (o.status = 'dispatching' or o.status = 'failed' and o.next_retry_at is not null)
-				and o.tracked_status is distinct from 'retry'
-				and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1::bigint[]) for update skip locked)`), seqs, streamSeqs, tracked)
+		batch.Queue(forceIndexScans)
+		batch.Queue(r.cfg.Schema.SQL(flagLostRows), seqs, streamSeqs, tracked)
 		if err := r.lease.commit(ctx, batch); err != nil {
 			return fmt.Errorf("record lost messages: %w", err)
 		}
