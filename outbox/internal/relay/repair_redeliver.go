@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -44,19 +45,31 @@ const (
 
 // recheckRows redelivers the published, unsettled events that were delivered before the data loss.
 func (r *recovery) recheckRows(ctx context.Context) (again int, err error) {
-	for seq := int64(0); ; {
-		rows, err := r.querySuspects(ctx, suspectColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
-			where o.seq > $2 and (o.tracked_status in ('dispatching', 'failed') or o.seq >= $3 and o.tracked_status is null and o.status = 'dispatching')
-				and o.stream_seq`+deliveredBeforeLoss+`order by o.seq limit $4`, r.checkpoint.unsureJSON(), seq, r.low.Load(), suspectBatch)
-		if err != nil || len(rows) == 0 {
-			return again, err
-		}
-		seq = rows[len(rows)-1].seq
-		n, err := r.deliverAgain(ctx, rows)
-		if again += n; err != nil {
-			return again, err
+	// Each kind of row is one range of an index. A recheck may turn a dispatching row into a failed one, so those go first.
+	for _, kind := range []struct {
+		where string
+		after int64
+	}{
+		{`o.tracked_status = 'failed'`, 0},
+		{`o.tracked_status = 'dispatching'`, 0},
+		{`o.tracked_status is null and o.status = 'dispatching'`, r.low.Load() - 1},
+	} {
+		for seq, more := kind.after, true; more; {
+			rows, err := r.querySuspects(ctx, suspectColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
+				where o.seq > $2 and `+kind.where+` and o.stream_seq`+deliveredBeforeLoss+`order by o.seq limit $3`, r.checkpoint.unsureJSON(), seq, suspectBatch)
+			if err != nil {
+				return again, err
+			}
+			if more = len(rows) == suspectBatch; more {
+				seq = rows[len(rows)-1].seq
+			}
+			n, err := r.deliverAgain(ctx, rows)
+			if again += n; err != nil {
+				return again, err
+			}
 		}
 	}
+	return again, nil
 }
 
 // recheckRecords checks the unsettled events that have a failure record, even those that the database does not show as
@@ -97,7 +110,8 @@ func (r *recovery) recheckOutcomes(ctx context.Context, ids []string, generation
 	if err := r.reopenUnowned(ctx, ids, generations); err != nil {
 		return err
 	}
-	rows, err := r.querySuspects(ctx, suspectColumns+`u.stream_seq from {{schema}}.outbox o join unnest($2::uuid[], $3::int[], $4::bigint[]) u (id, generation, stream_seq) on u.id = o.id
+	rows, err := r.querySuspects(ctx, suspectColumns+`u.stream_seq from unnest($2::uuid[], $3::int[], $4::bigint[]) u (id, generation, stream_seq),
+			lateral (select seq, id, consumer, generation, status, next_retry_at from {{schema}}.outbox where id = u.id limit 1) o
 		where o.status in ('pending', 'dispatching', 'failed') and o.generation <= u.generation and u.stream_seq`+deliveredBeforeLoss, r.checkpoint.unsureJSON(), store.UUIDs(ids), generations, streamSeqs)
 	if err != nil {
 		return err
@@ -159,8 +173,14 @@ func (r *recovery) querySuspects(ctx context.Context, query string, args ...any)
 	scan := func(row pgx.CollectableRow) (d suspectRow, err error) {
 		return d, row.Scan(&d.seq, &d.id, &d.consumer, &d.generation, &d.status, &d.exhausted, &d.streamSeq)
 	}
-	rows, err := store.QueryAll(ctx, r.db, scan, r.cfg.Schema.SQL(query), args...)
-	if err != nil {
+	var rows []suspectRow
+	batch := readcommitted.NewBatch()
+	batch.Queue(forceIndexScans)
+	batch.Queue(r.cfg.Schema.SQL(query), args...).Query(func(found pgx.Rows) (err error) {
+		rows, err = pgx.CollectRows(found, scan)
+		return err
+	})
+	if err := r.db.Send(ctx, batch); err != nil {
 		return nil, fmt.Errorf("look for events whose effect may be lost: %w", err)
 	}
 	return rows, nil
@@ -207,15 +227,18 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 	if len(ids) == 0 {
 		return again, nil
 	}
+	// The case expression hides the row's state from the planner, which expects no unsettled row and would compare each
+	// one with the whole list.
 	const update = `
 		update {{schema}}.outbox o set generation = u.next, attempt = case when u.next > o.generation then 0 else o.attempt end,
 			status = 'dispatching', tracked_status = 'redeliver', next_retry_at = null,
 			stream_seq = coalesce(o.stream_seq, nullif(u.stream_seq, 0)), published_at = coalesce(o.published_at, now()), updated_at = now()
 		from unnest($1::uuid[], $2::int[], $3::int[], $4::bigint[]) u (id, generation, next, stream_seq)
-		where o.id = u.id and o.generation = u.generation
-			and (o.status in ('pending', 'dispatching') or o.status = 'failed' and u.next > o.generation)`
+		where o.id = u.id and case when o.generation = u.generation
+			then o.status in ('pending', 'dispatching') or o.status = 'failed' and u.next > o.generation end`
 	try := func(and string) error {
 		batch := r.lease.fenced(3 * time.Second)
+		batch.Queue(forceIndexScans)
 		batch.Queue(r.cfg.Schema.SQL(update+and), store.UUIDs(ids), generations, next, streamSeqs).Exec(func(tag pgconn.CommandTag) error {
 			again += int(tag.RowsAffected())
 			return nil
