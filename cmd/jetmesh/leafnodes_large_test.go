@@ -5,8 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +23,8 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
 )
 
 // A linkedMesh is an outbox with a hub and a leaf node that have limits of their own.
@@ -164,6 +170,39 @@ func TestEventTooLargeForALeafNodeFailsAtItsTapAlone(t *testing.T) {
 	})
 }
 
+func TestWebhookTooLargeForALeafNodeFails(t *testing.T) {
+	t.Parallel()
+	l := startLinked(t, "8MB", "1MB")
+	l.relay(l.hub)
+	var largest atomic.Int64
+	partner := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		n, _ := io.Copy(io.Discard, r.Body)
+		largest.Store(max(largest.Load(), n))
+	}))
+	t.Cleanup(partner.Close)
+	admin := l.leaf.mesh(t, mesh.RoleAdmin, mesh.Config{})
+	endpoint := endpoints.Endpoint{Name: "partner"}
+	endpoint.Settings.URL, endpoint.Settings.Secrets = partner.URL, []webhook.Secret{{Value: "a secret of the tests, long enough"}}
+	must(endpoints.NewRegistry(admin).Create(t.Context(), endpoint, "ann"))(t)
+	l.Run("webhooks", must(endpoints.NewRunner(endpoints.RunnerConfig{
+		Conn: l.leaf.mesh(t, mesh.RoleWebhook, mesh.Config{}).Conn(), Mesh: mesh.Config{Domain: "hub", Role: mesh.RoleWebhook, Logger: l.Log},
+		Client: webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}},
+	}))(t).Run)
+	send := func(bytes int) {
+		e := sized(bytes)
+		e.Consumer = "webhook"
+		l.Write(e)
+	}
+	meshtest.Await(t, "the first webhook", func() bool { send(10); return largest.Load() > 0 })
+	send(2 << 20)
+	send(900 << 10)
+	meshtest.Await(t, "a dead letter for one event, and a request for the other", func() bool {
+		l.wantSameLink()
+		letters, _, _ := admin.DeadLetters(t.Context(), mesh.DeadFilter{}, 1, "")
+		return len(letters) == 1 && letters[0].ErrorCode == "too_large" && largest.Load() >= 900<<10
+	})
+}
+
 // An earlier delivery, as to a process of an older release, leaves the message unacked.
 func TestRedeliveryTooLargeForALeafNodeFails(t *testing.T) {
 	t.Parallel()
@@ -289,7 +328,7 @@ func TestRelayFindsTheLimitOfAnUnknownHubOnce(t *testing.T) {
 		t.Errorf("got %s, want a failure that names the hub's max_payload", row.ErrorMessage)
 	}
 	l.link = l.linkID()
-	l.await(l.write(2<<20), outbox.StatusFailed)
+	l.await(l.write(2<<20-100), outbox.StatusFailed)
 	l.await(l.write(10), outbox.StatusDispatched)
 }
 

@@ -148,7 +148,8 @@ func (g *JS) CheckSend(ctx context.Context, size int) error {
 	if size <= s.passed {
 		return nil
 	}
-	if size < s.lost || time.Now().After(s.lostExpires) {
+	// Sizes just below a lost one are not tried, or events of one type would each close the link.
+	if size < s.lost/8*7 || time.Now().After(s.lostExpires) {
 		passed, err := g.probe(ctx, size)
 		if err != nil {
 			return fmt.Errorf("try %d bytes on the leaf node's link: %w", size, err)
