@@ -147,7 +147,7 @@ func (e *examination) nats(ctx context.Context) []Finding {
 	if e.m == nil {
 		return findings
 	}
-	for _, c := range []check{checkPermissions, checkServer, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkWebhooks, checkSubscriptions, checkProcessClashes, checkHungHandlers, checkHoldingProcesses, checkPoolStarvation, checkUnfinishedChange, checkDeadLetters, checkJobs} {
+	for _, c := range []check{checkPermissions, checkServer, checkLeafNodes, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkWebhooks, checkSubscriptions, checkProcessClashes, checkHungHandlers, checkHoldingProcesses, checkPoolStarvation, checkUnfinishedChange, checkDeadLetters, checkJobs} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	e.nameEndpoints(ctx, findings)

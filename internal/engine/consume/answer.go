@@ -92,7 +92,7 @@ func (d *delivery) reject(ctx context.Context, why error) {
 	d.r.log.Error().Err(why).Str("subject", d.msg.Subject()).Uint64("stream_seq", d.meta.Sequence.Stream).
 		Msg("message is not a jetmesh event, dead-lettered")
 	// Truncate the payload, because its publisher left no room for a dead letter's headers.
-	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.bus.Conn.MaxPayload())-bounds.WireReserve)]
+	payload := d.msg.Data()[:min(len(d.msg.Data()), d.r.bus.JS.MaxPayload(ctx)-bounds.WireReserve)]
 	e := event.Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
 	e.Consumer, e.Type = wire.ParseEventSubject(d.r.bus.Names, d.msg.Subject())
 	rec := &meshtype.Record{Subscription: d.r.sub.Name, ErrorCode: event.CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}

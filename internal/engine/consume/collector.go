@@ -250,7 +250,7 @@ func (pool *Pool) findOldestDead(ctx context.Context, stream jetstream.Stream, b
 		if asked++; asked > maxDeadLetterLookups {
 			break // later scrapes cover the other subscriptions
 		}
-		first, err := stream.GetMsg(ctx, 1, jetstream.WithGetMsgSubject(pool.bus.Names.DeadSubject(name, "*", ">")))
+		first, err := streamread.Head(ctx, stream, 1, jetstream.WithGetMsgSubject(pool.bus.Names.DeadSubject(name, "*", ">")))
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			by[name] = deadLetterStats{} // the dead letters were discarded after they were counted
 			continue

@@ -9,6 +9,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/lineage"
@@ -146,6 +147,10 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 
 // call runs the handler and stores its result in d.failure.
 func (d *delivery) call(handlers context.Context) {
+	if f := d.tooLarge(); f != nil {
+		d.failure = f
+		return
+	}
 	h, ok := d.r.sub.Handler(&d.event)
 	if !ok {
 		d.failure = d.r.pool.unhandled(handlers, d.r.sub, &d.event)
@@ -177,6 +182,17 @@ func (d *delivery) call(handlers context.Context) {
 			Attempt: d.attempt, Redelivered: d.meta.NumDelivered > 1, Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(),
 		})
 	})
+}
+
+// tooLarge returns the failure of a stand-in, or nil for any other event.
+func (d *delivery) tooLarge() *invoke.Failure {
+	if d.event.ContentType != cloudevent.WithheldContentType {
+		return nil
+	}
+	f := invoke.Failed(event.CodeTooLarge, "the event does not fit the max_payload of leaf node %s, %d bytes: raise it to one and a half times the hub's, and replay the event",
+		d.r.bus.Conn.ConnectedServerName(), d.r.bus.Conn.MaxPayload())
+	f.Permanent = true
+	return f
 }
 
 func (d *delivery) publishedAt() time.Time {

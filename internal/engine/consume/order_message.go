@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/event"
 )
@@ -144,6 +145,10 @@ func (h *orderedMsg) read(ctx context.Context) (*jetstream.RawStreamMsg, error) 
 		return nil, err
 	}
 	msg, err := stream.GetMsg(ctx, h.seq)
+	if large, ok := errors.AsType[*natsconn.TooLargeError](err); ok {
+		msg, err = large.Head, nil
+		msg.Header = registry.StandIn(msg)
+	}
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return nil, nil
 	}

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh/event"
 )
 
 // Outcomes are stored in batches, limited by maxOutcomeBatch and max_payload. A batch waits outcomeWait for more
@@ -73,7 +74,8 @@ func (pool *Pool) writeOutcomes(ctx context.Context) {
 		}
 	}()
 	for {
-		gathered, open := pool.collect(int(pool.bus.Conn.MaxPayload()) - wire.MaxOutcomeBytes)
+		// The relay may sit behind a leaf node with the default limit.
+		gathered, open := pool.collect(min(pool.bus.JS.MaxPayload(ctx), event.DefaultMaxPayload) - wire.MaxOutcomeBytes)
 		for key, batch := range gathered {
 			slots <- struct{}{}
 			go func() {

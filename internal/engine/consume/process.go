@@ -57,6 +57,9 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 		}
 		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) || !slices.Equal(starved, p.Starved) {
 			p.SeenAt, p.Hung, p.Starved, written = pool.bus.Now().UTC(), hung, starved, time.Now()
+			if p.LeafNode, p.LeafMaxPayload = "", 0; pool.bus.JS.Link(ctx).Across {
+				p.LeafNode, p.LeafMaxPayload = pool.bus.Conn.ConnectedServerName(), int(pool.bus.Conn.MaxPayload())
+			}
 			err := errNoRoomForProcess
 			if shown = shown || !pool.registry.Checkpoints.HalfFull(ctx); shown {
 				err = pool.registry.Checkpoints.Set(ctx, key, p)

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
@@ -36,8 +38,12 @@ type puller struct {
 	subject, inbox    string
 	expiry, heartbeat time.Duration
 	requests          int
-	batch             int           // size of the current request
-	oversized         bool          // the next message is larger than the last request allowed
+	batch, maxBytes   int  // size of the current request
+	oversized         bool // the next message is larger than the last request allowed
+	link              natsconn.Link
+	readable          int           // a larger payload may close a leaf node's link if it is read again
+	blocked           int           // requests in a row that a message above the link's limit has ended
+	lastTooLarge      uint64        // sequence of the latest such message
 	silence           time.Duration // the request counts as lost after this silence: two heartbeats
 
 	sub       *nats.Subscription
@@ -69,7 +75,7 @@ func (r *runner) pull(ctx, handlers, tenure context.Context) error {
 		return true
 	})()
 
-	err = p.run(pulling)
+	err = p.run(pulling, handlers)
 	if ctx.Err() != nil {
 		r.stop() // stopping also naks the messages that are still in transit
 	}
@@ -95,6 +101,7 @@ func newPuller(r *runner, handlers context.Context) (*puller, error) {
 	default:
 		p.expiry, p.heartbeat = longPullExpiry, longPullExpiry/2
 	}
+	p.readable = r.bus.JS.Link(handlers).Readable() - bounds.WireReserve
 	var err error
 	if p.sub, err = r.bus.Conn.Subscribe(p.inbox+".*", func(msg *nats.Msg) { p.receive(handlers, msg) }); err != nil {
 		return nil, fmt.Errorf("mesh: consume %s: %w", r.durableName(), err)
@@ -126,6 +133,9 @@ func (p *puller) receive(handlers context.Context, msg *nats.Msg) {
 	p.markHeard()
 	switch {
 	case msg.Reply != "": // test the reply subject first: an event may also have a header named Status
+		if len(msg.Data) > p.readable {
+			p.r.bus.JS.BeCareful()
+		}
 		p.r.taken.Add(1)
 		p.r.gate.notPaused()
 		p.r.take(handlers, msg)
@@ -145,7 +155,7 @@ func (p *puller) untilSilent() time.Duration {
 }
 
 // run sends requests until it fails or ctx ends.
-func (p *puller) run(ctx context.Context) error {
+func (p *puller) run(ctx, handlers context.Context) error {
 	r := p.r
 	for {
 		room := r.awaitPrefetch(ctx)
@@ -160,10 +170,33 @@ func (p *puller) run(ctx context.Context) error {
 				return err
 			}
 		}
+		p.link = r.bus.JS.Link(ctx)
 		if err := p.await(ctx, p.request(streamread.BatchSize(r.consumer, room))); err != nil {
 			return err
 		}
+		if err := p.unblock(ctx, handlers); err != nil {
+			return err
+		}
 	}
+}
+
+// unblock fails the next message if it is too large for the link. It first gives the subscription's
+// processes on other servers the time to take it.
+func (p *puller) unblock(ctx, handlers context.Context) (err error) {
+	if !p.oversized || !p.link.Across || p.maxBytes < p.link.Leaf {
+		p.blocked = 0
+		return nil
+	}
+	if p.blocked++; p.blocked == 1 {
+		retry.Sleep(ctx, pullRetryDelay)
+		return nil
+	}
+	p.blocked = 0
+	var standIn *nats.Msg
+	if standIn, p.lastTooLarge, err = p.r.registry.PullTooLarge(ctx, p.r.durableName(), p.link, p.lastTooLarge); standIn != nil {
+		p.r.take(handlers, standIn)
+	}
+	return err
 }
 
 // request asks for messages and returns the subject on which the server reports the request's end.
@@ -179,7 +212,10 @@ func (p *puller) request(batch int) (reply string) {
 		expiry, heartbeat, maxBytes = largePullExpiry, largePullExpiry/2, prefetchBytes/2
 	}
 	batch, maxBytes = p.withinBudget(batch, maxBytes)
-	p.batch, p.oversized = batch, false
+	if p.link.Across {
+		maxBytes = min(cmp.Or(maxBytes, p.link.Leaf), p.link.Leaf)
+	}
+	p.batch, p.maxBytes, p.oversized = batch, maxBytes, false
 	p.due.Store(int64(batch))
 	p.markHeard()
 	p.silence = 2 * heartbeat

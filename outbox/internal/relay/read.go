@@ -213,7 +213,9 @@ func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait boo
 			continue
 		}
 		_, behind := r.waiting[it.event.Consumer]
-		switch why := it.event.CheckWire(r.maxPayload); {
+		switch why, err := r.unpublishable(ctx, it, r.maxPayload); {
+		case err != nil:
+			return err
 		case why != nil:
 			if err := r.publisher.park(ctx, it, why); err != nil {
 				return err

@@ -133,7 +133,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 // builds the loops.
 func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	front := &readProgress{passedSeqs: make(chan int64, maxPassedSeqs)}
-	maxPayload := int(s.m.Conn().MaxPayload())
+	maxPayload := s.messageLimit(ctx)
 	reconnects := s.m.Conn().Stats().Reconnects
 	if err := s.openSources(ctx); err != nil {
 		return nil, err

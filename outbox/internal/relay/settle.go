@@ -85,8 +85,8 @@ join {{schema}}.outbox o on o.id = u.id
 where u.code is null and u.generation < o.generation
 on conflict do nothing`
 
-// skipLocked is appended to an update by id, such as settleRows, to skip locked rows.
-const skipLocked = ` and o.id in (select l.id from {{schema}}.outbox l where l.id = any($1) for update skip locked)`
+// skipLocked is appended to an update by id, such as settleRows, to skip locked rows. See skipLockedMarks for "is true".
+const skipLocked = ` and (o.id in (select l.id from {{schema}}.outbox l where l.id = any($1) for update skip locked)) is true`
 
 // settle applies outcome messages and acks them. One bad outcome must not block the others: if Postgres rejects the
 // data, settle tries each message alone. If a row is locked, it settles the other rows and naks the messages.

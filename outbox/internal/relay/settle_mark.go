@@ -12,7 +12,7 @@ import (
 
 // markPublishedRows records the publish of rows. It compares the generation, because an operator's decision after the
 // publish needs its own publish. It compares the id, because another event may have the same seq after a reset of the
-// sequence.
+// sequence. The case expression is for the planner, as in settleFirstSuccesses.
 const markPublishedRows = `
 update {{schema}}.outbox o set
 	status = case when u.done then 'dispatched' when o.status = 'pending' then 'dispatching' else o.status end,
@@ -21,12 +21,13 @@ update {{schema}}.outbox o set
 	stream_seq = u.stream_seq, published_at = now() - u.age * interval '1 ms', updated_at = now()
 from (select unnest($1::bigint[]), unnest($2::bigint[]), unnest($3::float8[]), unnest($4::int[]), unnest($5::bool[]), unnest($6::uuid[]))
 	as u (seq, stream_seq, age, generation, done, id)
-where o.seq = u.seq and o.id = u.id and o.generation = u.generation and (o.status = 'pending' or o.tracked_status in ('retry', 'republish', 'redeliver'))
-	and o.tracked_status is distinct from 'held'`
+where o.seq = u.seq and case when o.id = u.id and o.generation = u.generation
+	then (o.status = 'pending' or o.tracked_status in ('retry', 'republish', 'redeliver')) and o.tracked_status is distinct from 'held' end`
 
 // skipLockedMarks makes markPublishedRows skip locked rows, which stay pending until the sweep gives them a
-// tracked_status. It is only a fallback, because it locks each row before updating it.
-const skipLockedMarks = ` and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked)`
+// tracked_status. It is only a fallback, because it locks each row before updating it. "is true" keeps the subquery
+// from becoming a join, which may run it once for each row.
+const skipLockedMarks = ` and (o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked)) is true`
 
 // mark sets published rows that are still unsettled to dispatching. Unowned rows become dispatched.
 func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
