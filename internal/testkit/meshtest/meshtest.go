@@ -14,6 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/natstest"
@@ -37,9 +39,14 @@ type Env struct {
 	Mesh mesh.Config // configures every mesh that the Env creates from now on
 }
 
-// New creates an outbox in a fresh database, and a mesh on an in-process NATS server.
+// New creates an outbox in a fresh database, and a mesh on an in-process NATS server. Inside [faketime.Run], both
+// are on fake time.
 func New(tb testing.TB) *Env {
 	tb.Helper()
+	if faketime.Active() {
+		nc := faketime.NATS(tb, natsd.Config{}).Conn()
+		return On(tb, faketime.Pool(tb), nc)
+	}
 	_, nc := natstest.Start(tb)
 	return On(tb, pgtest.Pool(tb, Migrate), nc)
 }

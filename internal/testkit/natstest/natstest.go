@@ -35,16 +35,7 @@ func Start(tb testing.TB) (*natsd.Server, *nats.Conn) {
 // clock from advancing.
 func Run(tb testing.TB, cfg natsd.Config) *natsd.Server {
 	tb.Helper()
-	if cfg.ConfigText == nil {
-		cfg.ConfigText = []byte(defaultConfig)
-	}
-	if cfg.StoreDir == "" {
-		cfg.StoreDir = tb.TempDir()
-	}
-	if cfg.Port == 0 {
-		cfg.Port = -1
-	}
-	s, err := natsd.Start(cfg)
+	s, err := natsd.Start(WithDefaults(tb, cfg))
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -54,6 +45,20 @@ func Run(tb testing.TB, cfg natsd.Config) *natsd.Server {
 		}
 	})
 	return s
+}
+
+// WithDefaults fills the zero fields of a configuration as [Run] does.
+func WithDefaults(tb testing.TB, cfg natsd.Config) natsd.Config {
+	if cfg.ConfigText == nil {
+		cfg.ConfigText = []byte(defaultConfig)
+	}
+	if cfg.StoreDir == "" {
+		cfg.StoreDir = tb.TempDir()
+	}
+	if cfg.Port == 0 {
+		cfg.Port = -1
+	}
+	return cfg
 }
 
 // Child re-executes the test binary as a server with an empty store and no users, on a port that stays the same across

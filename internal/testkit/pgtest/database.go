@@ -31,9 +31,7 @@ type templateDB struct {
 // the same template.
 func URL(tb testing.TB, template func(ctx context.Context, url string) error) string {
 	tb.Helper()
-	if !running.Load() {
-		tb.Fatal("pgtest: the package needs: func TestMain(m *testing.M) { os.Exit(pgtest.Run(m)) }")
-	}
+	mustBeRunning(tb)
 	url, drop, err := shared.clone(template)
 	if err != nil {
 		tb.Fatalf("pgtest: %v", err)
@@ -44,6 +42,13 @@ func URL(tb testing.TB, template func(ctx context.Context, url string) error) st
 		}
 	})
 	return url
+}
+
+func mustBeRunning(tb testing.TB) {
+	tb.Helper()
+	if !running.Load() {
+		tb.Fatal("pgtest: the package needs: func TestMain(m *testing.M) { os.Exit(pgtest.Run(m)) }")
+	}
 }
 
 // Clone is like URL for an example, which has no testing.TB. The caller must call drop.
@@ -62,6 +67,12 @@ func Pool(tb testing.TB, template func(ctx context.Context, url string) error) *
 	if err != nil {
 		tb.Fatalf("pgtest: %v", err)
 	}
+	return Open(tb, cfg)
+}
+
+// Open opens a pool like that of [Pool] from a configuration.
+func Open(tb testing.TB, cfg *pgxpool.Config) *pgxpool.Pool {
+	tb.Helper()
 	cfg.MaxConns = poolSize
 	pool, err := pgxpool.NewWithConfig(context.Background(), cfg)
 	if err != nil {
@@ -109,14 +120,17 @@ func (h *testServer) clone(template func(context.Context, string) error) (url st
 }
 
 // templateFor returns the template's database, and creates and fills it on first use.
-func (h *testServer) templateFor(template func(context.Context, string) error) *templateDB {
-	key := reflect.ValueOf(template).Pointer()
+func (h *testServer) templateFor(steps ...func(context.Context, string) error) *templateDB {
+	var key string
+	for _, step := range steps {
+		key += fmt.Sprintln(reflect.ValueOf(step).Pointer())
+	}
 	if s, ok := h.templates[key]; ok {
 		return s
 	}
 	s := new(templateDB)
 	if h.templates == nil {
-		h.templates = make(map[uintptr]*templateDB)
+		h.templates = make(map[string]*templateDB)
 	}
 	h.templates[key] = s
 	if s.name, s.err = h.admin.create("template0"); s.err != nil {
@@ -124,9 +138,12 @@ func (h *testServer) templateFor(template func(context.Context, string) error) *
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	s.err = errors.New("it did not return") // remains if template exits the goroutine, as t.Fatal does
-	if s.err = template(ctx, h.admin.url(s.name)); s.err == nil {
-		s.err = h.admin.seal(s.name)
+	for _, step := range steps {
+		s.err = errors.New("it did not return") // remains if step exits the goroutine, as t.Fatal does
+		if s.err = step(ctx, h.admin.url(s.name)); s.err != nil {
+			return s
+		}
 	}
+	s.err = h.admin.seal(s.name)
 	return s
 }

@@ -34,7 +34,7 @@ type testServer struct {
 	server    *postgres.Server
 	dir       string
 	admin     *admin
-	templates map[uintptr]*templateDB
+	templates map[string]*templateDB
 }
 
 // timeout bounds a test's wait for the server, on a busy machine.
