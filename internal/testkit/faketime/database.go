@@ -40,7 +40,7 @@ func Pool(tb testing.TB) *pgxpool.Pool {
 	if template == "" {
 		tb.Fatal("faketime: the test has no database; pass a template to Run")
 	}
-	cfg, err := pgxpool.ParseConfig(pgtest.Copy(tb, template))
+	cfg, err := pgxpool.ParseConfig(pgtest.Copy(cleanedLast{tb}, template))
 	if err != nil {
 		tb.Fatalf("faketime: %v", err)
 	}
@@ -56,6 +56,29 @@ func Pool(tb testing.TB) *pgxpool.Pool {
 	db.setClock()
 	cfg.ConnConfig.DialFunc = db.dial
 	return pgtest.Open(tb, cfg)
+}
+
+// cleanedLast puts off its cleanups until the test has closed the connections to all databases. Dropping a database
+// waits for every backend of the server that still waits for a password, and meanwhile the clock would stand still.
+type cleanedLast struct{ testing.TB }
+
+var lastCleanups struct {
+	sync.Mutex
+	list []func()
+}
+
+func (cleanedLast) Cleanup(f func()) {
+	lastCleanups.Lock()
+	defer lastCleanups.Unlock()
+	lastCleanups.list = append(lastCleanups.list, f)
+}
+
+func dropDatabases() {
+	lastCleanups.Lock()
+	defer lastCleanups.Unlock()
+	for _, f := range slices.Backward(lastCleanups.list) {
+		f()
+	}
 }
 
 // A database keeps its clock at the bubble's time, and knows the connections to it.
@@ -123,9 +146,15 @@ func (db *database) setClock() {
 
 const lockWaitSQL = `
 with recursive blockers (pid) as (select unnest(pg_blocking_pids($1)) union select unnest(pg_blocking_pids(pid)) from blockers)
-select coalesce((select max(waitstart)::text from pg_locks where pid = $1 and not granted), ''), exists (select from blockers where pid = $1)`
+select coalesce(case when exists (select from blockers) then (
+		select max(waitstart)::text from pg_locks where pid = $1 and not granted and exists (select from pg_stat_activity
+			where pid = any(pg_blocking_pids($1)) and datname = current_database() and backend_type = 'client backend')
+	) end, ''), exists (select from blockers where pid = $1)`
 
 // lockWait identifies a backend's current wait for a lock. It returns "" if there is none.
+//
+// A wait for autovacuum or for another database counts as work, since they are on real time. For example, all commits
+// on a server that notify share one lock.
 func (db *database) lockWait(pid uint32) (wait string, deadlocked bool) {
 	db.query(lockWaitSQL, []any{int32(pid)}, &wait, &deadlocked)
 	return wait, deadlocked

@@ -20,12 +20,15 @@
 // These do not: current_timestamp, statement_timestamp, the times in pg_stat_activity, and the other timeouts. SHOW and
 // RESET do not see the two fake timeouts, and a rollback to a savepoint does not restore them.
 //
+// Tests share the server, so another test's open transaction holds back pg_snapshot_xmin for a real time.
+//
 // The kit replaces functions in pg_catalog, so it needs a superuser, and Postgres 14 or newer.
 //
 // # Faults
 //
 // To cut or delay connections, wrap the DialFunc of a pool's Config, or pass a wrapper of the [Server] to
-// nats.InProcessServer. To restart NATS, call [Server.Stop] and [Server.Start].
+// nats.InProcessServer. To restart NATS, call [Server.Stop] and [Server.Start]. A wrapper must not sleep in
+// Write during a COPY, because pgx then waits for a mutex.
 //
 // # What stops the clock
 //

@@ -1,8 +1,10 @@
 package faketime
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -190,6 +192,68 @@ func TestDefaultTimeoutReturnsAfterALocalOne(t *testing.T) {
 		wantResult(t, other, `set local lock_timeout = '1s'; `+lockFirst, time.Second, byLock)
 		wantResult(t, other, lockFirst, 7*time.Second, byLock)
 		wantResult(t, other, `begin; set local lock_timeout = '1s'; commit; select pg_sleep(0); `+lockFirst, 7*time.Second, byLock)
+	})
+}
+
+func TestWaitForAnotherDatabaseTakesNoTime(t *testing.T) {
+	withPool(t, func(t *testing.T, pool *pgxpool.Pool) {
+		stranger, err := pgconn.Connect(context.Background(), Pool(t).Config().ConnString())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stranger.Close(context.Background())
+		lock := `comment on database ` + pool.Config().ConnConfig.Database + ` is ''`
+		if err := stranger.Exec(context.Background(), `begin; `+lock).Close(); err != nil {
+			t.Fatal(err)
+		}
+		commit := stranger.Exec(context.Background(), `select real_pg_sleep(0.3); commit`) // does not wait
+		wantResult(t, pool, `set local lock_timeout = 1; `+lock, 0, "")
+		if err := commit.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// A deafConn sends, but never hears an answer.
+type deafConn struct{ net.Conn }
+
+func (c deafConn) Read([]byte) (int, error) {
+	_, err := io.Copy(io.Discard, c.Conn)
+	return 0, cmp.Or(err, io.EOF)
+}
+
+func TestTimePassesWhilePostgresWaitsForAPassword(t *testing.T) {
+	withPool(t, func(t *testing.T, pool *pgxpool.Pool) {
+		cfg := pool.Config().ConnConfig
+		dial := cfg.DialFunc
+		cfg.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := dial(ctx, network, address)
+			return deafConn{conn}, err
+		}
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			_, _ = pgx.ConnectConfig(context.Background(), cfg) // until the first database is closed
+		}()
+		time.Sleep(time.Minute)
+		select {
+		case <-ended:
+			t.Error("Postgres gave up waiting before fake time passed")
+		default:
+		}
+		Pool(t) // its end must not wait for that backend
+	})
+}
+
+func TestTimePassesWhilePostgresWaitsForRows(t *testing.T) {
+	withPool(t, func(t *testing.T, pool *pgxpool.Pool) {
+		n, err := pool.CopyFrom(t.Context(), pgx.Identifier{"item"}, []string{"id"}, pgx.CopyFromSlice(2, func(i int) ([]any, error) {
+			time.Sleep(time.Second)
+			return []any{3 + i}, nil
+		}))
+		if n != 2 || err != nil {
+			t.Errorf("copied %d rows: %v", n, err)
+		}
 	})
 }
 

@@ -52,6 +52,7 @@ func Run(t *testing.T, template func(ctx context.Context, url string) error, tes
 		t.Cleanup(dog.beat())
 		t.Cleanup(func() {
 			skipped = t.Skipped()
+			dropDatabases()
 			time.Sleep(time.Minute) // goroutines that end after a timer would count as leaked
 		})
 		test(t)

@@ -20,6 +20,7 @@ type session struct {
 	pid           uint32
 	owed          []requester // one for each ReadyForQuery that is still to come
 	unsynced      bool        // the client has sent part of an extended query
+	prompts       int         // passwords or COPY data that Postgres has asked for, minus those that the client has sent
 	ending        bool        // Postgres is about to close the connection
 	inTransaction bool
 	listening     bool
@@ -33,10 +34,12 @@ type requester bool
 const client, kit requester = false, true
 
 // busy reports whether Postgres owes an answer.
-func (s *session) busy() bool { return len(s.owed) > 0 || s.unsynced || s.ending }
+func (s *session) busy() bool { return s.ending || (len(s.owed) > 0 || s.unsynced) && s.prompts <= 0 }
 
 // idle reports whether the next request starts a transaction.
-func (s *session) idle() bool { return s.started && !s.busy() && !s.inTransaction }
+func (s *session) idle() bool {
+	return s.started && len(s.owed) == 0 && !s.unsynced && !s.ending && !s.inTransaction
+}
 
 // cut splits off the first message, whose length follows a type of typeLen bytes. It returns nil for an incomplete one.
 func cut(buf []byte, typeLen int) (message, rest []byte) {
@@ -66,10 +69,12 @@ func (s *session) request(p []byte) (out []byte) {
 		switch message[0] {
 		case 'Q', 'S', 'F': // Query, Sync, FunctionCall
 			out = s.prepareIfIdle(out)
-			s.owed, s.unsynced = append(s.owed, client), false
+			s.owed, s.unsynced, s.prompts = append(s.owed, client), false, 0
 		case 'P', 'B', 'D', 'E', 'C': // Parse, Bind, Describe, Execute, Close
 			out = s.prepareIfIdle(out)
 			s.unsynced = true
+		case 'p', 'c', 'f': // PasswordMessage, CopyDone, CopyFail
+			s.prompts--
 		case 'X': // Terminate
 			s.ending = true
 		}
@@ -126,6 +131,12 @@ func (s *session) answer(inbox *bytes.Buffer, p []byte) (notified bool) {
 			return notified
 		}
 		switch body := message[5:]; message[0] {
+		case 'R': // Authentication
+			if kind := binary.BigEndian.Uint32(body); kind != pgproto3.AuthTypeOk && kind != pgproto3.AuthTypeSASLFinal {
+				s.prompts++
+			}
+		case 'G': // CopyInResponse
+			s.prompts++
 		case 'K': // BackendKeyData
 			s.pid = binary.BigEndian.Uint32(body)
 		case 'V': // FunctionCallResponse
