@@ -44,37 +44,37 @@ func (e *env) publishBad(n int) []mesh.Event {
 
 //test:race
 func TestHandlerThatIgnoresItsTimeoutIsGivenUpAndOthersGoOn(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	h, succeed := script()
-	fn, _, release := hung(t, succeed)
-	sub := orders(fn)
-	sub.Concurrency, sub.Timeout, sub.Backoff = 2, 100*time.Millisecond, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
-	p := e.handle(sub)
-	bad := e.publishBad(2) // both slots
-	good := e.publishMany(20, "orders")
-	for _, ev := range bad {
-		if o := e.awaitOutcome(ev.ID, 1); o.Code != mesh.CodeTimeout || o.Exhausted || o.RetryCount != 1 || o.Duration < 2*time.Second {
-			t.Errorf("outcome %+v", o)
+	bubble(t, func(t *testing.T, e *env) {
+		h, succeed := script()
+		fn, _, release := hung(t, succeed)
+		sub := orders(fn)
+		sub.Concurrency, sub.Timeout, sub.Backoff = 2, 100*time.Millisecond, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
+		p := e.handle(sub)
+		bad := e.publishBad(2) // both slots
+		good := e.publishMany(20, "orders")
+		for _, ev := range bad {
+			if o := e.awaitOutcome(ev.ID, 1); o.Code != mesh.CodeTimeout || o.Exhausted || o.RetryCount != 1 || o.Duration < 2*time.Second {
+				t.Errorf("outcome %+v", o)
+			}
 		}
-	}
-	for _, ev := range good {
-		e.awaitOutcome(ev.ID, 1)
-	}
-	if n := h.count(); n != 20 {
-		t.Errorf("%d other calls, want 20", n)
-	}
-	// What a handler returns after it was given up changes nothing.
-	release()
-	p.stop()
-	for _, ev := range bad {
-		if all := e.outcomesOf(ev.ID); len(all) != 1 {
-			t.Errorf("%d outcomes", len(all))
+		for _, ev := range good {
+			e.awaitOutcome(ev.ID, 1)
 		}
-		if r := e.record("orders", ev.ID); r.Status != mesh.RecordFailed || r.RetryCount != 1 || r.ErrorCode != mesh.CodeTimeout {
-			t.Errorf("record %+v", r)
+		if n := h.count(); n != 20 {
+			t.Errorf("%d other calls, want 20", n)
 		}
-	}
+		// What a handler returns after it was given up changes nothing.
+		release()
+		p.stop()
+		for _, ev := range bad {
+			if all := e.outcomesOf(ev.ID); len(all) != 1 {
+				t.Errorf("%d outcomes", len(all))
+			}
+			if r := e.record("orders", ev.ID); r.Status != mesh.RecordFailed || r.RetryCount != 1 || r.ErrorCode != mesh.CodeTimeout {
+				t.Errorf("record %+v", r)
+			}
+		}
+	})
 }
 
 // Only so many goroutines are lost to handlers that never return; then the subscription stands

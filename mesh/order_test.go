@@ -229,29 +229,29 @@ func TestExhaustedHeadLetsItsFollowersGoOn(t *testing.T) {
 
 // A handler that was given up at its timeout keeps its aggregate, and no other.
 func TestNoFollowerRunsBesideAHandlerThatWasGivenUp(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	r := newRuns()
-	fn, started, release := hung(t, succeed)
-	sub := inOrder(r.around(fn))
-	sub.Timeout, sub.MaxRetries = 100*time.Millisecond, mesh.NoRetries
-	sub.AckWait = time.Hour // a failure after a stall of AckWait does not count
-	e.handle(sub)
-	bad := e.publishBad(2)
-	if o := e.awaitOutcome(bad[0].ID, 1); o.Code != mesh.CodeTimeout || !o.Exhausted {
-		t.Errorf("outcome %+v", o)
-	}
-	await(t, "the hung event to be answered", func() bool { return e.durable("orders").NumAckPending == 1 })
-	seq := e.publish(e.eventOf("good"))
-	await(t, "the event of another aggregate", func() bool { return len(r.of("good")) == 1 })
-	if n := len(started); n != 1 {
-		t.Fatalf("%d handlers of the aggregate were started, want 1", n)
-	}
-	release()
-	e.awaitSettled("orders", seq)
-	if r.overlaps > 0 || r.started(bad[1]) != 1 {
-		t.Errorf("%d overlaps, the follower ran %d times", r.overlaps, r.started(bad[1]))
-	}
+	bubble(t, func(t *testing.T, e *env) {
+		r := newRuns()
+		fn, started, release := hung(t, succeed)
+		sub := inOrder(r.around(fn))
+		sub.Timeout, sub.MaxRetries = 100*time.Millisecond, mesh.NoRetries
+		sub.AckWait = time.Hour // a failure after a stall of AckWait does not count
+		e.handle(sub)
+		bad := e.publishBad(2)
+		if o := e.awaitOutcome(bad[0].ID, 1); o.Code != mesh.CodeTimeout || !o.Exhausted {
+			t.Errorf("outcome %+v", o)
+		}
+		await(t, "the hung event to be answered", func() bool { return e.durable("orders").NumAckPending == 1 })
+		seq := e.publish(e.eventOf("good"))
+		await(t, "the event of another aggregate", func() bool { return len(r.of("good")) == 1 })
+		if n := len(started); n != 1 {
+			t.Fatalf("%d handlers of the aggregate were started, want 1", n)
+		}
+		release()
+		e.awaitSettled("orders", seq)
+		if r.overlaps > 0 || r.started(bad[1]) != 1 {
+			t.Errorf("%d overlaps, the follower ran %d times", r.overlaps, r.started(bad[1]))
+		}
+	})
 }
 
 // A process that stops hands over at once, with a head that waits and its followers.
@@ -365,43 +365,43 @@ func TestSettingAndDurableMustAgreeAboutOrder(t *testing.T) {
 // A message that the last holder acks after the new one has counted it never comes again. The new holder counts anew, also while
 // new messages keep coming.
 func TestTrafficDoesNotProlongTheDoubtOfANewHolder(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	r := newRuns()
-	sub := withoutAckWait(inOrder(r.around(succeed)))
-	e.bind(sub)
-	first := e.eventOf("o")
-	e.publish(first)
-	c, err := e.js.Consumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	msg, err := c.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
-	e.publishRaw(e.recordSubject("orders", "order")+".lease", nil, []byte(`{"holder":"x","instance":"gone","epoch":9}`))
-	second := e.eventOf("o")
-	e.publish(second)
-	// No recall comes before the ack while the durable is paused.
-	if _, err := e.js.PauseConsumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders"), time.Now().Add(time.Hour)); err != nil {
-		t.Fatal(err)
-	}
-	e.handle(sub)
-	e.awaitPull("orders")
-	if err := msg.DoubleAck(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := e.js.ResumeConsumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders")); err != nil {
-		t.Fatal(err)
-	}
-	await(t, "the follower", func() bool {
-		e.publish(e.eventOf("busy"))
-		return len(r.of("o")) == 1
+	bubble(t, func(t *testing.T, e *env) {
+		r := newRuns()
+		sub := withoutAckWait(inOrder(r.around(succeed)))
+		e.bind(sub)
+		first := e.eventOf("o")
+		e.publish(first)
+		c, err := e.js.Consumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		msg, err := c.Next()
+		if err != nil {
+			t.Fatal(err)
+		}
+		e.publishRaw(e.recordSubject("orders", "order")+".lease", nil, []byte(`{"holder":"x","instance":"gone","epoch":9}`))
+		second := e.eventOf("o")
+		e.publish(second)
+		// No recall comes before the ack while the durable is paused.
+		if _, err := e.js.PauseConsumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders"), time.Now().Add(time.Hour)); err != nil {
+			t.Fatal(err)
+		}
+		e.handle(sub)
+		e.awaitPull("orders")
+		if err := msg.DoubleAck(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := e.js.ResumeConsumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders")); err != nil {
+			t.Fatal(err)
+		}
+		await(t, "the follower", func() bool {
+			e.publish(e.eventOf("busy"))
+			return len(r.of("o")) == 1
+		})
+		if want := []string{second.ID}; !slices.Equal(r.of("o"), want) {
+			t.Errorf("handled %v, want %v", r.of("o"), want)
+		}
 	})
-	if want := []string{second.ID}; !slices.Equal(r.of("o"), want) {
-		t.Errorf("handled %v, want %v", r.of("o"), want)
-	}
 }
 
 // Many aggregates, one aggregate, and an unordered subscription beside them.
@@ -430,41 +430,41 @@ func BenchmarkOrdered(b *testing.B) {
 // The stream is lost and made again while a head waits for its retry: what waits behind it here may not go on, and what
 // stands at the head's place now is another event.
 func TestHeadThatIsLostWithItsStreamDoesNotFreeItsFollowers(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	r := newRuns()
-	var fail atomic.Bool
-	fail.Store(true)
-	sub := inOrder(r.around(func(_ context.Context, d mesh.Delivery[[]byte]) error {
-		if fail.Load() && d.AggregateID == "o" {
-			return errBoom
+	bubble(t, func(t *testing.T, e *env) {
+		r := newRuns()
+		var fail atomic.Bool
+		fail.Store(true)
+		sub := inOrder(r.around(func(_ context.Context, d mesh.Delivery[[]byte]) error {
+			if fail.Load() && d.AggregateID == "o" {
+				return errBoom
+			}
+			return nil
+		}))
+		sub.AckWait, sub.Backoff = ackWait, mesh.Backoff{Base: 300 * time.Millisecond, Cap: 300 * time.Millisecond}
+		sub.MaxRetries = 1000 // the head would use up the default in a second or two
+		e.handle(sub)
+		await(t, "the durable", func() bool { return e.durable("orders") != nil })
+		head, follower, other := e.eventOf("o"), e.eventOf("o"), e.eventOf("other")
+		e.publish(head)
+		e.publish(follower)
+		e.awaitRecord("orders", head.ID, 1)
+		if err := e.js.DeleteStream(t.Context(), e.EventsStream()); err != nil {
+			t.Fatal(err)
 		}
-		return nil
-	}))
-	sub.AckWait, sub.Backoff = ackWait, mesh.Backoff{Base: 300 * time.Millisecond, Cap: 300 * time.Millisecond}
-	sub.MaxRetries = 1000 // the head would use up the default in a second or two
-	e.handle(sub)
-	await(t, "the durable", func() bool { return e.durable("orders") != nil })
-	head, follower, other := e.eventOf("o"), e.eventOf("o"), e.eventOf("other")
-	e.publish(head)
-	e.publish(follower)
-	e.awaitRecord("orders", head.ID, 1)
-	if err := e.js.DeleteStream(t.Context(), e.EventsStream()); err != nil {
-		t.Fatal(err)
-	}
-	if err := e.mesh(mesh.Config{}).ApplyTopology(t.Context(), small); err != nil {
-		t.Fatal(err)
-	}
-	e.publish(other) // where the head stood
-	fail.Store(false)
-	await(t, "the other event", func() bool { return len(r.of("other")) == 1 })
-	if got := r.of("o"); slices.Contains(got, follower.ID) {
-		t.Errorf("handled %v although the head was not", got)
-	}
-	e.publish(head) // as a relay does
-	e.publish(follower)
-	await(t, "the follower", func() bool { return slices.Contains(r.of("o"), follower.ID) })
-	if got := r.of("o"); got[0] != head.ID || slices.Contains(got, other.ID) || slices.Contains(r.of("other"), head.ID) {
-		t.Errorf("handled %v, and %v", got, r.of("other"))
-	}
+		if err := e.mesh(mesh.Config{}).ApplyTopology(t.Context(), small); err != nil {
+			t.Fatal(err)
+		}
+		e.publish(other) // where the head stood
+		fail.Store(false)
+		await(t, "the other event", func() bool { return len(r.of("other")) == 1 })
+		if got := r.of("o"); slices.Contains(got, follower.ID) {
+			t.Errorf("handled %v although the head was not", got)
+		}
+		e.publish(head) // as a relay does
+		e.publish(follower)
+		await(t, "the follower", func() bool { return slices.Contains(r.of("o"), follower.ID) })
+		if got := r.of("o"); got[0] != head.ID || slices.Contains(got, other.ID) || slices.Contains(r.of("other"), head.ID) {
+			t.Errorf("handled %v, and %v", got, r.of("other"))
+		}
+	})
 }

@@ -116,13 +116,13 @@ func TestBusyProcessYieldsItsSlot(t *testing.T) {
 }
 
 func TestProcessThatGetsNoSlotHandsItsEventsBack(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	g := newGate()
-	defer close(g.open)
-	sub := orders(g.handle)
-	sub.Limit.Concurrency, sub.AckWait = 1, ackWait
-	e.publishMany(2, "orders")
-	e.handle(sub)
-	await(t, "the waiting event to be delivered again", func() bool { c := e.durable("orders"); return c != nil && c.NumRedelivered > 0 })
+	bubble(t, func(t *testing.T, e *env) {
+		g := newGate()
+		defer close(g.open)
+		sub := orders(g.handle)
+		sub.Limit.Concurrency, sub.AckWait = 1, ackWait
+		e.publishMany(2, "orders")
+		e.handle(sub)
+		await(t, "the waiting event to be delivered again", func() bool { c := e.durable("orders"); return c != nil && c.NumRedelivered > 0 })
+	})
 }

@@ -32,6 +32,7 @@ func lossy(t *testing.T, test func(*testing.T, *env)) {
 // An ack that is lost after the outcome was stored: the message comes back, the handler does
 // not run again.
 func TestLostAckRunsNoHandlerAgain(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		results []error
 		calls   int

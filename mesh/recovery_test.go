@@ -177,41 +177,41 @@ func TestSuspectsRunOneAfterTheOtherAndHoldUpNobody(t *testing.T) {
 
 // After an outage, the lease is often back before the outcomes of the last handled events are stored and their messages acked.
 func TestRetakenLeaseRunsNoHandledEventAgain(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	outcomes, err := e.js.Stream(t.Context(), e.OutcomesStream())
-	if err != nil {
-		t.Fatal(err)
-	}
-	storeOutcomesUpTo := func(bytes int32) {
-		cfg := outcomes.CachedInfo().Config
-		cfg.MaxMsgSize = bytes
-		if _, err := e.js.UpdateStream(t.Context(), cfg); err != nil {
+	bubble(t, func(t *testing.T, e *env) {
+		outcomes, err := e.js.Stream(t.Context(), e.OutcomesStream())
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	r := newRuns()
-	events := []mesh.Event{e.eventOf("O-1"), e.eventOf("O-1"), e.eventOf("O-1")}
-	e.handle(withoutAckWait(inOrder(r.around(func(ctx context.Context, d mesh.Delivery[[]byte]) error {
-		if d.ID == events[2].ID && !d.Redelivered {
-			<-ctx.Done()
+		storeOutcomesUpTo := func(bytes int32) {
+			cfg := outcomes.CachedInfo().Config
+			cfg.MaxMsgSize = bytes
+			if _, err := e.js.UpdateStream(t.Context(), cfg); err != nil {
+				t.Fatal(err)
+			}
 		}
-		return ctx.Err()
-	}))))
-	e.awaitPull("orders")
-	storeOutcomesUpTo(1)
-	for _, ev := range events {
-		e.publish(ev)
-	}
-	events = append(events, e.eventOf("O-1"))
-	last := e.publish(events[3])
-	await(t, "two handled, one running and one waiting event", func() bool {
-		return r.started(events[2]) == 1 && e.durable("orders").NumAckPending == 4
-	})
+		r := newRuns()
+		events := []mesh.Event{e.eventOf("O-1"), e.eventOf("O-1"), e.eventOf("O-1")}
+		e.handle(withoutAckWait(inOrder(r.around(func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+			if d.ID == events[2].ID && !d.Redelivered {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}))))
+		e.awaitPull("orders")
+		storeOutcomesUpTo(1)
+		for _, ev := range events {
+			e.publish(ev)
+		}
+		events = append(events, e.eventOf("O-1"))
+		last := e.publish(events[3])
+		await(t, "two handled, one running and one waiting event", func() bool {
+			return r.started(events[2]) == 1 && e.durable("orders").NumAckPending == 4
+		})
 
-	e.empty("KV_" + e.FailuresBucket()) // ends the lease
-	await(t, "the recall", func() bool { return e.durable("orders").NumRedelivered >= 2 })
-	storeOutcomesUpTo(-1)
-	e.awaitSettled("orders", last)
-	r.awaitInOrder(t, events)
+		e.empty("KV_" + e.FailuresBucket()) // ends the lease
+		await(t, "the recall", func() bool { return e.durable("orders").NumRedelivered >= 2 })
+		storeOutcomesUpTo(-1)
+		e.awaitSettled("orders", last)
+		r.awaitInOrder(t, events)
+	})
 }

@@ -2,36 +2,31 @@ package mesh_test
 
 import (
 	"context"
-	"runtime"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/mesh"
 )
 
-// bubble runs a test on fake time, with a server of its own inside. Such tests are not
-// parallel: one bubble at a time, and no other server beside it.
+// bubble runs a parallel test on fake time, with a server of its own.
 func bubble(t *testing.T, test func(*testing.T, *env)) {
+	t.Helper()
 	bubbleWith(t, natsd.Config{}, small, test)
 }
 
 func bubbleWith(t *testing.T, cfg natsd.Config, topology mesh.Topology, test func(*testing.T, *env)) {
-	cfg.DontListen = true
-	emptyPools()
-	defer emptyPools()
-	synctest.Test(t, func(t *testing.T) {
-		s := natstest.Run(t, cfg)
-		test(t, on(t, topology, s.Conn))
+	t.Helper()
+	t.Parallel()
+	faketime.Run(t, nil, func(t *testing.T) {
+		server := nats.InProcessServer(faketime.NATS(t, cfg))
+		test(t, on(t, topology, func(opts ...nats.Option) (*nats.Conn, error) {
+			return mesh.Connect("nats://in-process", append(opts, server)...)
+		}))
 	})
-}
-
-// emptyPools drops the timers in sync.Pools, which must not leave or enter a bubble.
-func emptyPools() {
-	runtime.GC()
-	runtime.GC()
 }
 
 // run is one call of a handler.
@@ -41,6 +36,7 @@ type run struct {
 }
 
 func TestRetryComesWhenTheRecordSays(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		err  error
 		wait time.Duration

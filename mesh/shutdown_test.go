@@ -108,17 +108,17 @@ func TestHandlerThatIsCutOffCountsNoAttempt(t *testing.T) {
 }
 
 func TestIdleMeshEndsAtOnce(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	least := time.Hour // of several tries: a busy machine holds up one or the other
-	for range 5 {
-		p := e.handle(orders(nothing))
-		await(t, "the durable", func() bool { return e.durable("orders") != nil })
-		began := time.Now()
-		p.stop()
-		least = min(least, time.Since(began))
-	}
-	if least > 3*time.Second {
-		t.Errorf("Run took %s to end", least)
-	}
+	bubble(t, func(t *testing.T, e *env) {
+		least := time.Hour // of several tries: a busy machine holds up one or the other
+		for range 5 {
+			p := e.handle(orders(nothing))
+			await(t, "the durable", func() bool { return e.durable("orders") != nil })
+			began := time.Now()
+			p.stop()
+			least = min(least, time.Since(began))
+		}
+		if least > 3*time.Second {
+			t.Errorf("Run took %s to end", least)
+		}
+	})
 }

@@ -14,6 +14,7 @@ import (
 //
 //test:race
 func TestEventThatRunsTwiceAtOnceIsSettledOnce(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		first, second error
 		retryCount    int

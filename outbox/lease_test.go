@@ -5,16 +5,18 @@ import (
 	"net"
 	"net/url"
 	"strconv"
-	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/Shopify/toxiproxy/v2"
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -83,20 +85,22 @@ func TestFormerHolderOfTheLeaseWritesNothing(t *testing.T) {
 // Postgres that does not answer in time costs the lease, before another relay can have it.
 func TestLeaseThatIsNotRenewedIsGivenUp(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
-	relay, _ := env.Relay(outbox.RelayConfig{})
-	meshtest.Await(t, "the relay", func() bool { return relay.Stats().Active })
-	tx, err := env.Pool.Begin(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer tx.Rollback(t.Context()) // in case the test fails
-	if _, err := tx.Exec(t.Context(), `select from mesh.meta for update`); err != nil {
-		t.Fatal(err)
-	}
-	meshtest.Await(t, "the relay to give up", func() bool { return !relay.Stats().Active })
-	rollback(t, tx)
-	meshtest.Await(t, "the relay to be back", func() bool { return relay.Stats().Active })
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		relay, _ := env.Relay(outbox.RelayConfig{})
+		meshtest.Await(t, "the relay", func() bool { return relay.Stats().Active })
+		tx, err := env.Pool.Begin(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer tx.Rollback(t.Context()) // in case the test fails
+		if _, err := tx.Exec(t.Context(), `select from mesh.meta for update`); err != nil {
+			t.Fatal(err)
+		}
+		meshtest.Await(t, "the relay to give up", func() bool { return !relay.Stats().Active })
+		rollback(t, tx)
+		meshtest.Await(t, "the relay to be back", func() bool { return relay.Stats().Active })
+	})
 }
 
 // The clock of the database is set back by an hour: the lease seems to last for that long.
@@ -152,7 +156,7 @@ func TestRelayWhosePostgresHangsLetsGoOfOutcomes(t *testing.T) {
 	for name, stopped := range map[string]bool{"at work": false, "when it is to stop": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			letGoOfOutcomes(t, stopped)
+			faketime.Run(t, meshtest.Migrate, func(t *testing.T) { letGoOfOutcomes(t, stopped) })
 		})
 	}
 }
@@ -180,11 +184,38 @@ func farPool(t *testing.T, env *meshtest.Env) (*toxiproxy.Proxy, *pgxpool.Pool) 
 	return proxy, pool
 }
 
+// A hangingConn loses everything, in both directions, once hangs is set.
+type hangingConn struct {
+	net.Conn
+	hangs *atomic.Bool
+}
+
+func (c hangingConn) Write(p []byte) (int, error) {
+	if c.hangs.Load() {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+func (c hangingConn) Read(p []byte) (int, error) {
+	for {
+		if n, err := c.Conn.Read(p); err != nil || !c.hangs.Load() {
+			return n, err
+		}
+	}
+}
+
 func letGoOfOutcomes(t *testing.T, stopped bool) {
 	env := meshtest.New(t)
-	proxy, pool := farPool(t, env)
+	var hangs atomic.Bool
 	far := *env
-	far.Pool = pool
+	far.Pool = pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) {
+		dial := c.DialFunc
+		c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := dial(ctx, network, address)
+			return hangingConn{conn, &hangs}, err
+		}
+	})
 	hung, stop := far.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the first relay", func() bool { return hung.Stats().Active })
 	near, _ := env.Relay(outbox.RelayConfig{})
@@ -196,11 +227,7 @@ func letGoOfOutcomes(t *testing.T, stopped bool) {
 	}))
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	<-running
-	for _, stream := range []string{"upstream", "downstream"} {
-		if _, err := proxy.Toxics.AddToxicJson(strings.NewReader(`{"type": "timeout", "stream": "` + stream + `", "attributes": {"timeout": 0}}`)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	hangs.Store(true)
 	close(goOn) // the outcome reaches the relay that hangs
 	ended := make(chan struct{})
 	if stopped {
@@ -228,36 +255,38 @@ func letGoOfOutcomes(t *testing.T, stopped bool) {
 // To look through a large backlog takes longer than a lease lasts.
 func TestLeaseIsRenewedWhileTheRelayOpens(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
-	id := env.Write(meshtest.Event("orders"))[0].Row.ID
-	slow, err := env.Pool.Begin(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer slow.Rollback(context.Background())
-	if _, err := slow.Exec(t.Context(), `lock table mesh.outbox in access exclusive mode`); err != nil {
-		t.Fatal(err)
-	}
-	relay, _ := env.Relay(outbox.RelayConfig{})
-	lease := func(what string) (value string) {
-		t.Helper()
-		if err := env.Pool.QueryRow(t.Context(), `select coalesce((`+what+`)::text, '') from mesh.meta`).Scan(&value); err != nil {
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		id := env.Write(meshtest.Event("orders"))[0].Row.ID
+		slow, err := env.Pool.Begin(t.Context())
+		if err != nil {
 			t.Fatal(err)
 		}
-		return value
-	}
-	meshtest.Await(t, "a lease", func() bool { return lease("lease_until") != "" })
-	first := lease("lease_until")
-	meshtest.Await(t, "the time of the first lease to be over", func() bool { return lease("clock_timestamp() > '"+first+"'") == "true" })
-	if lease("lease_until > clock_timestamp()") != "true" || lease("lease_epoch") != "1" || relay.Stats().Active {
-		t.Errorf("lease until %s, epoch %s, %+v; want an unexpired lease of epoch 1, and this relay not active", lease("lease_until"), lease("lease_epoch"), relay.Stats())
-	}
-	if err := slow.Rollback(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	env.Handle((&sink{}).on("orders"))
-	env.AwaitStatus(id, outbox.StatusDispatched)
-	if epoch := lease("lease_epoch"); epoch != "1" {
-		t.Errorf("epoch %s", epoch)
-	}
+		defer slow.Rollback(context.Background())
+		if _, err := slow.Exec(t.Context(), `lock table mesh.outbox in access exclusive mode`); err != nil {
+			t.Fatal(err)
+		}
+		relay, _ := env.Relay(outbox.RelayConfig{})
+		lease := func(what string) (value string) {
+			t.Helper()
+			if err := env.Pool.QueryRow(t.Context(), `select coalesce((`+what+`)::text, '') from mesh.meta`).Scan(&value); err != nil {
+				t.Fatal(err)
+			}
+			return value
+		}
+		meshtest.Await(t, "a lease", func() bool { return lease("lease_until") != "" })
+		first := lease("lease_until")
+		meshtest.Await(t, "the time of the first lease to be over", func() bool { return lease("clock_timestamp() > '"+first+"'") == "true" })
+		if lease("lease_until > clock_timestamp()") != "true" || lease("lease_epoch") != "1" || relay.Stats().Active {
+			t.Errorf("lease until %s, epoch %s, %+v; want an unexpired lease of epoch 1, and this relay not active", lease("lease_until"), lease("lease_epoch"), relay.Stats())
+		}
+		if err := slow.Rollback(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		env.Handle((&sink{}).on("orders"))
+		env.AwaitStatus(id, outbox.StatusDispatched)
+		if epoch := lease("lease_epoch"); epoch != "1" {
+			t.Errorf("epoch %s", epoch)
+		}
+	})
 }

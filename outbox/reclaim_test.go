@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -207,38 +208,40 @@ func TestLostEndOfTheStreamComesBackFromTheRows(t *testing.T) {
 // What was answered for and has no outcome goes to its owner once more, a claim timeout later.
 func TestAckedWithoutAnOutcomeIsDeliveredToItsOwnerAgain(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
-	relay, stopRelay := env.Relay(outbox.RelayConfig{ClaimTimeout: claimTimeout})
-	published(t, env, "orders", 5)
-	js := relayJetStream(t, env.NC)
-	sub, err := js.PullSubscribe("", "own_orders", nats.Bind("MESH_EVENTS", "own_orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	msgs, err := sub.Fetch(5)
-	if err != nil || len(msgs) != 5 {
-		t.Fatalf("%d messages, %v", len(msgs), err)
-	}
-	for _, msg := range msgs {
-		if err := msg.AckSync(); err != nil {
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		relay, stopRelay := env.Relay(outbox.RelayConfig{ClaimTimeout: claimTimeout})
+		published(t, env, "orders", 5)
+		js := relayJetStream(t, env.NC)
+		sub, err := js.PullSubscribe("", "own_orders", nats.Bind("MESH_EVENTS", "own_orders"))
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := sub.Unsubscribe(); err != nil {
-		t.Fatal(err)
-	}
-	meshtest.Await(t, "them to be published again", func() bool { return streamCount(t, js, "mesh.replay.orders.>") >= 5 })
-	stopRelay()
-	env.Relay(outbox.RelayConfig{})
-	var s sink
-	env.Handle(s.on("orders"))
-	env.AwaitCount(outbox.StatusDispatched, 5)
-	if len(s.twice()) > 0 || relay.Stats().Republished < 5 {
-		t.Errorf("twice %v, %+v; want no event handled twice, and at least 5 republished", s.twice(), relay.Stats())
-	}
-	if n := streamCount(t, js, "mesh.replay.orders.>"); n != 5 {
-		t.Errorf("%d messages for the owner alone", n)
-	}
+		msgs, err := sub.Fetch(5)
+		if err != nil || len(msgs) != 5 {
+			t.Fatalf("%d messages, %v", len(msgs), err)
+		}
+		for _, msg := range msgs {
+			if err := msg.AckSync(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := sub.Unsubscribe(); err != nil {
+			t.Fatal(err)
+		}
+		meshtest.Await(t, "them to be published again", func() bool { return streamCount(t, js, "mesh.replay.orders.>") >= 5 })
+		stopRelay()
+		env.Relay(outbox.RelayConfig{})
+		var s sink
+		env.Handle(s.on("orders"))
+		env.AwaitCount(outbox.StatusDispatched, 5)
+		if len(s.twice()) > 0 || relay.Stats().Republished < 5 {
+			t.Errorf("twice %v, %+v; want no event handled twice, and at least 5 republished", s.twice(), relay.Stats())
+		}
+		if n := streamCount(t, js, "mesh.replay.orders.>"); n != 5 {
+			t.Errorf("%d messages for the owner alone", n)
+		}
+	})
 }
 
 // A failure that is told late, of a message that is lost already, does not keep its event from coming again.
@@ -299,32 +302,34 @@ func TestFailureFromAnEarlierStreamLeavesAPendingRowInOrder(t *testing.T) {
 // A retry whose message is gone comes back from its row; its count goes on.
 func TestOverdueRetryIsDeliveredAgain(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
-	_, stopRelay := env.Relay(outbox.RelayConfig{ClaimTimeout: claimTimeout})
-	sub := mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("down") })
-	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
-	_, stop := env.Handle(sub)
-	id := env.Write(meshtest.Event("orders"))[0].Row.ID
-	row := env.AwaitStatus(id, outbox.StatusFailed)
-	stop()
-	js := relayJetStream(t, env.NC)
-	// Somebody removes the message, the record says that its time has come.
-	if err := js.DeleteMsg("MESH_EVENTS", uint64(row.StreamSeq)); err != nil {
-		t.Fatal(err)
-	}
-	if err := js.PurgeStream("KV_mesh-failures"); err != nil {
-		t.Fatal(err)
-	}
-	exec(t, env, `update mesh.outbox set next_retry_at = now() where id = $1`, id)
-	meshtest.Await(t, "it to be published again", func() bool { return streamCount(t, js, ">") > 0 })
-	stopRelay()
-	env.Relay(outbox.RelayConfig{})
-	var s sink
-	env.Handle(s.on("orders"))
-	row = env.AwaitStatus(id, outbox.StatusDispatched)
-	if row.RetryCount != 1 || row.Attempt != 2 || len(s.twice()) > 0 {
-		t.Errorf("row %+v, twice %v; want RetryCount 1, attempt 2, and no event handled twice", row, s.twice())
-	}
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		_, stopRelay := env.Relay(outbox.RelayConfig{ClaimTimeout: claimTimeout})
+		sub := mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("down") })
+		sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
+		_, stop := env.Handle(sub)
+		id := env.Write(meshtest.Event("orders"))[0].Row.ID
+		row := env.AwaitStatus(id, outbox.StatusFailed)
+		stop()
+		js := relayJetStream(t, env.NC)
+		// Somebody removes the message, the record says that its time has come.
+		if err := js.DeleteMsg("MESH_EVENTS", uint64(row.StreamSeq)); err != nil {
+			t.Fatal(err)
+		}
+		if err := js.PurgeStream("KV_mesh-failures"); err != nil {
+			t.Fatal(err)
+		}
+		exec(t, env, `update mesh.outbox set next_retry_at = now() where id = $1`, id)
+		meshtest.Await(t, "it to be published again", func() bool { return streamCount(t, js, ">") > 0 })
+		stopRelay()
+		env.Relay(outbox.RelayConfig{})
+		var s sink
+		env.Handle(s.on("orders"))
+		row = env.AwaitStatus(id, outbox.StatusDispatched)
+		if row.RetryCount != 1 || row.Attempt != 2 || len(s.twice()) > 0 {
+			t.Errorf("row %+v, twice %v; want RetryCount 1, attempt 2, and no event handled twice", row, s.twice())
+		}
+	})
 }
 
 // streamCount counts the messages of a subject.

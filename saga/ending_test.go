@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/internal/testkit/promtest"
@@ -30,8 +31,13 @@ var errAway = errors.New("the participant is away")
 
 func newShop(t *testing.T) *shop {
 	t.Helper()
-	s := &shop{world: &world{t: t, url: pgtest.URL(t, serviceDatabase)}, hang: make(chan struct{})}
-	s.pool = s.connect(s.url)
+	s := &shop{world: &world{t: t}, hang: make(chan struct{})}
+	if faketime.Active() {
+		s.pool = faketime.Pool(t)
+	} else {
+		s.url = pgtest.URL(t, serviceDatabase)
+		s.pool = s.connect(s.url)
+	}
 	s.release = sync.OnceFunc(func() { close(s.hang) })
 	t.Cleanup(s.release)
 	s.act = saga.Action[*order, thing, answer]{
@@ -249,33 +255,37 @@ func TestLoggedStepThatWasNeverCalledIsNotCompensated(t *testing.T) {
 
 func TestLeaseIsRenewedWhileRulesRun(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	work := s.order("", ok).command()
-	work.Rules = func(context.Context, *order) error {
-		due := func() time.Time { return query[time.Time](s.world, `select due_at from mesh.saga`) }
-		for range 2 { // one renewal may have been under way before the rules
-			before := due()
-			meshtest.Await(t, "the lease to be renewed", func() bool { return due().After(before) })
+	faketime.Run(t, serviceDatabase, func(t *testing.T) {
+		s := newShop(t)
+		work := s.order("", ok).command()
+		work.Rules = func(context.Context, *order) error {
+			due := func() time.Time { return query[time.Time](s.world, `select due_at from mesh.saga`) }
+			for range 2 { // one renewal may have been under way before the rules
+				before := due()
+				meshtest.Await(t, "the lease to be renewed", func() bool { return due().After(before) })
+			}
+			return nil
 		}
-		return nil
-	}
-	if err := saga.Execute(t.Context(), s.executor(func(c *saga.Config) { c.Lease = time.Second }), work); err != nil {
-		t.Error(err)
-	}
+		if err := saga.Execute(t.Context(), s.executor(func(c *saga.Config) { c.Lease = time.Second }), work); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestSagaWhoseRulesHangIsUndoneByTheRelay(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	s.act.Apply = nil
-	x := s.executor(func(c *saga.Config) {
-		c.Lease, c.RulesTimeout, c.Relay = time.Second, time.Millisecond, saga.RelayConfig{Lease: time.Hour, Concurrency: 1}
+	faketime.Run(t, serviceDatabase, func(t *testing.T) {
+		s := newShop(t)
+		s.act.Apply = nil
+		x := s.executor(func(c *saga.Config) {
+			c.Lease, c.RulesTimeout, c.Relay = time.Second, time.Millisecond, saga.RelayConfig{Lease: time.Hour, Concurrency: 1}
+		})
+		work := s.order("", ok).command()
+		work.Rules = func(context.Context, *order) error {
+			meshtest.Await(t, "the relay to undo the saga", func() bool { return must(x.Relay().RunOnce(t.Context())).Compensated == 1 })
+			return nil
+		}
+		expectError(t, "Execute", saga.Execute(t.Context(), x, work), "RulesTimeout")
+		s.expectCalls("the rules hung", 1, 1)
 	})
-	work := s.order("", ok).command()
-	work.Rules = func(context.Context, *order) error {
-		meshtest.Await(t, "the relay to undo the saga", func() bool { return must(x.Relay().RunOnce(t.Context())).Compensated == 1 })
-		return nil
-	}
-	expectError(t, "Execute", saga.Execute(t.Context(), x, work), "RulesTimeout")
-	s.expectCalls("the rules hung", 1, 1)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -168,50 +169,52 @@ func TestTraceOfACommand(t *testing.T) {
 // nor those that were skipped and are replayed.
 func TestSettledCommandsAreForgotten(t *testing.T) {
 	t.Parallel()
-	e := start(t)
-	e.Retention = time.Second
-	ctx := t.Context()
-	end := func(op operation) command.Command {
-		c, _ := e.inState(command.StatusFailed, mesh.NoRetries)
-		c, _, err := op.do(e.Commands, ctx, c.ID, command.Action{})
+	faketime.Run(t, nil, func(t *testing.T) {
+		e := start(t)
+		e.Retention = time.Second
+		ctx := t.Context()
+		end := func(op operation) command.Command {
+			c, _ := e.inState(command.StatusFailed, mesh.NoRetries)
+			c, _, err := op.do(e.Commands, ctx, c.ID, command.Action{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return c
+		}
+		waiting := []command.Command{e.enqueue(refund()), end(operations[0]), end(operations[2])}
+		v := command.NewView(e.m, e.log)
+		e.run("view", v.Run)
+		c := e.enqueue(keyed("refund-1"))
+		gone := []command.Command{end(operations[1]), end(operations[4]), c}
+		if _, _, err := e.Succeed(ctx, c.ID, command.Action{}); err != nil {
+			t.Fatal(err)
+		}
+		back := end(operations[4])
+		_, _, err := e.Replay(ctx, back.ID, command.Action{})
+		for errors.Is(err, command.ErrNotFound) { // forgotten before it could be replayed
+			back = end(operations[4])
+			_, _, err = e.Replay(ctx, back.ID, command.Action{})
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		return c
-	}
-	waiting := []command.Command{e.enqueue(refund()), end(operations[0]), end(operations[2])}
-	v := command.NewView(e.m, e.log)
-	e.run("view", v.Run)
-	c := e.enqueue(keyed("refund-1"))
-	gone := []command.Command{end(operations[1]), end(operations[4]), c}
-	if _, _, err := e.Succeed(ctx, c.ID, command.Action{}); err != nil {
-		t.Fatal(err)
-	}
-	back := end(operations[4])
-	_, _, err := e.Replay(ctx, back.ID, command.Action{})
-	for errors.Is(err, command.ErrNotFound) { // forgotten before it could be replayed
-		back = end(operations[4])
-		_, _, err = e.Replay(ctx, back.ID, command.Action{})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	waiting = append(waiting, back)
-	gone = append(gone, end(operations[1])) // after that one's former lifetime
-	for _, c := range gone {
-		meshtest.Await(t, "a settled command to be forgotten", func() bool { _, _, err := e.Get(ctx, c.ID); return err != nil })
-	}
-	if got, err := e.Enqueue(ctx, keyed("refund-1")); err != nil || got.Existed || got.Command.Status != command.StatusPending {
-		t.Errorf("a new command under an old key: %+v, %v", got, err)
-	}
-	// What had the same lifetime, and is not settled any more, is still there.
-	for _, c := range waiting {
-		if got := e.get(c.ID); got.Status == command.StatusSucceeded || !got.ExpiresAt.IsZero() {
-			t.Errorf("got %+v, want an unsettled command without an expiry", got)
+		waiting = append(waiting, back)
+		gone = append(gone, end(operations[1])) // after that one's former lifetime
+		for _, c := range gone {
+			meshtest.Await(t, "a settled command to be forgotten", func() bool { _, _, err := e.Get(ctx, c.ID); return err != nil })
 		}
-	}
-	meshtest.Await(t, "the view to have forgotten them too", func() bool {
-		page, _, fresh, err := v.List(command.Filter{}, 200, "")
-		return err == nil && !fresh.Stale && len(page) == len(waiting)+1
+		if got, err := e.Enqueue(ctx, keyed("refund-1")); err != nil || got.Existed || got.Command.Status != command.StatusPending {
+			t.Errorf("a new command under an old key: %+v, %v", got, err)
+		}
+		// What had the same lifetime, and is not settled any more, is still there.
+		for _, c := range waiting {
+			if got := e.get(c.ID); got.Status == command.StatusSucceeded || !got.ExpiresAt.IsZero() {
+				t.Errorf("got %+v, want an unsettled command without an expiry", got)
+			}
+		}
+		meshtest.Await(t, "the view to have forgotten them too", func() bool {
+			page, _, fresh, err := v.List(command.Filter{}, 200, "")
+			return err == nil && !fresh.Stale && len(page) == len(waiting)+1
+		})
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
@@ -297,28 +298,30 @@ func TestHandlerThatIsCutOffCountsNoAttempt(t *testing.T) {
 //test:race
 func TestLeaseOfALongHandlerIsExtended(t *testing.T) {
 	t.Parallel()
-	e := start(t)
-	cfg := quick()
-	cfg.ClaimTimeout = time.Second
-	release := make(chan struct{})
-	handler := command.OnRaw("payment", mesh.AnyType, func(ctx context.Context, _ command.Delivery[[]byte]) error {
-		select {
-		case <-release:
-		case <-ctx.Done():
+	faketime.Run(t, nil, func(t *testing.T) {
+		e := start(t)
+		cfg := quick()
+		cfg.ClaimTimeout = time.Second
+		release := make(chan struct{})
+		handler := command.OnRaw("payment", mesh.AnyType, func(ctx context.Context, _ command.Delivery[[]byte]) error {
+			select {
+			case <-release:
+			case <-ctx.Done():
+			}
+			return ctx.Err()
+		})
+		e.execute(cfg, handler)
+		id := e.enqueue(refund()).ID
+		first := e.awaitStatus(id, command.StatusRunning)
+		e.execute(cfg, handler)
+		// Whether the process was quick enough to extend in time is the machine's matter, that it does is not.
+		e.await(id, "extended", func(c *command.Command) bool { return c.LeaseUntil.After(first.LeaseUntil) })
+		close(release)
+		got := e.awaitStatus(id, command.StatusSucceeded)
+		if got.RetryCount != len(got.Attempts)-1 {
+			t.Errorf("got %+v, want every attempt but the last counted as a failure", got)
 		}
-		return ctx.Err()
 	})
-	e.execute(cfg, handler)
-	id := e.enqueue(refund()).ID
-	first := e.awaitStatus(id, command.StatusRunning)
-	e.execute(cfg, handler)
-	// Whether the process was quick enough to extend in time is the machine's matter, that it does is not.
-	e.await(id, "extended", func(c *command.Command) bool { return c.LeaseUntil.After(first.LeaseUntil) })
-	close(release)
-	got := e.awaitStatus(id, command.StatusSucceeded)
-	if got.RetryCount != len(got.Attempts)-1 {
-		t.Errorf("got %+v, want every attempt but the last counted as a failure", got)
-	}
 }
 
 // What is wrong with an executor is reported at its start, all at once.

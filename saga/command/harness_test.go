@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
@@ -21,6 +22,7 @@ import (
 type env struct {
 	t   testing.TB
 	url string
+	via []nats.Option // how to reach a server without a port
 	nc  *nats.Conn
 	log zerolog.Logger
 	m   *mesh.Mesh
@@ -29,13 +31,16 @@ type env struct {
 
 func start(t testing.TB) *env {
 	t.Helper()
+	if faketime.Active() {
+		return at(t, "nats://in-process", nats.InProcessServer(faketime.NATS(t, natsd.Config{})))
+	}
 	s := natstest.Run(t, natsd.Config{})
 	return at(t, s.URL())
 }
 
-func at(t testing.TB, url string) *env {
+func at(t testing.TB, url string, via ...nats.Option) *env {
 	t.Helper()
-	e := &env{t: t, url: url, log: meshtest.Logger(t)}
+	e := &env{t: t, url: url, via: via, log: meshtest.Logger(t)}
 	e.nc, e.m = e.mesh(mesh.Config{})
 	if err := e.m.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Fatal(err)
@@ -47,7 +52,7 @@ func at(t testing.TB, url string) *env {
 // mesh is a mesh on a connection of its own.
 func (e *env) mesh(cfg mesh.Config) (*nats.Conn, *mesh.Mesh) {
 	e.t.Helper()
-	nc, err := mesh.Connect(e.url)
+	nc, err := mesh.Connect(e.url, e.via...)
 	if err != nil {
 		e.t.Fatal(err)
 	}

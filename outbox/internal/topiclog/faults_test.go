@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -31,58 +32,60 @@ func (e *env) overwrite(consumer string, data []byte) {
 
 func TestCorruptRegistrationStopsNoOtherSubscriber(t *testing.T) {
 	t.Parallel()
-	e := newEnv(t)
-	e.subscribe("known", oldest, "a")
-	stop := e.relay()
-	e.awaitSynced()
-	stop()
-	corrupt := map[string]string{
-		"known":    `not JSON`,
-		"run":      `{"value": {"consumer": "run", "run": 3000000000, "topics": {"a": {}}}}`,
-		"type":     `{"value": {"consumer": "type", "topics": {"\u0000": {}}}}`,
-		"start":    `{"value": {"consumer": "start", "topics": {"a": {"start": "0000-01-01T00:00:00Z"}}}}`,
-		"misnamed": `{"value": {"consumer": "other", "topics": {"a": {}}}}`,
-	}
-	for consumer, data := range corrupt {
-		e.subscribe(consumer, oldest, "a")
-		e.overwrite(consumer, []byte(data))
-	}
-	e.publish("a", 1, 3)
-	e.exec(e.Pool, `insert into mesh.topic (event_type, retention) values ('a', '1 minute')`)
-	e.relay()
-	e.Handle(mesh.SubscribeRaw("healthy", "a", mesh.FromOldest, succeed))
-	e.AwaitCount("dispatched", 3)
-	await(e, 3, copiesOf, "known")
-	e.exec(e.Pool, `update mesh.topic_event set numbered_at = numbered_at - interval '1 hour'`)
-	if _, err := e.mesh.Subscriptions(t.Context()); err != nil {
-		t.Errorf("listing the subscriptions: %v, want no error", err)
-	}
-	m, err := mesh.New(e.NC, e.Mesh)
-	if err != nil {
-		t.Fatal(err)
-	}
-	m.Handle(mesh.SubscribeRaw("run", "a", mesh.FromOldest, succeed))
-	if err := m.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "nats kv del mesh-floors topics=consumer=run") {
-		t.Errorf("Run with a corrupt registration returned %v, want the remedy", err)
-	}
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		e := newEnv(t)
+		e.subscribe("known", oldest, "a")
+		stop := e.relay()
+		e.awaitSynced()
+		stop()
+		corrupt := map[string]string{
+			"known":    `not JSON`,
+			"run":      `{"value": {"consumer": "run", "run": 3000000000, "topics": {"a": {}}}}`,
+			"type":     `{"value": {"consumer": "type", "topics": {"\u0000": {}}}}`,
+			"start":    `{"value": {"consumer": "start", "topics": {"a": {"start": "0000-01-01T00:00:00Z"}}}}`,
+			"misnamed": `{"value": {"consumer": "other", "topics": {"a": {}}}}`,
+		}
+		for consumer, data := range corrupt {
+			e.subscribe(consumer, oldest, "a")
+			e.overwrite(consumer, []byte(data))
+		}
+		e.publish("a", 1, 3)
+		e.exec(e.Pool, `insert into mesh.topic (event_type, retention) values ('a', '1 minute')`)
+		e.relay()
+		e.Handle(mesh.SubscribeRaw("healthy", "a", mesh.FromOldest, succeed))
+		e.AwaitCount("dispatched", 3)
+		await(e, 3, copiesOf, "known")
+		e.exec(e.Pool, `update mesh.topic_event set numbered_at = numbered_at - interval '1 hour'`)
+		if _, err := e.mesh.Subscriptions(t.Context()); err != nil {
+			t.Errorf("listing the subscriptions: %v, want no error", err)
+		}
+		m, err := mesh.New(e.NC, e.Mesh)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.Handle(mesh.SubscribeRaw("run", "a", mesh.FromOldest, succeed))
+		if err := m.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "nats kv del mesh-floors topics=consumer=run") {
+			t.Errorf("Run with a corrupt registration returned %v, want the remedy", err)
+		}
 
-	// The sync loop tries to purge between two reports.
-	began := time.Now()
-	e.awaitReport("the end of the bucket's grace", func(r subscribers.Report) bool {
-		e.exec(e.Pool, `insert into mesh.topic (event_type) values ('tick') on conflict (event_type) do update set published = topic.published + 1`)
-		return r.At.Sub(began) > newBucketGrace+time.Second
+		// The sync loop tries to purge between two reports.
+		began := time.Now()
+		e.awaitReport("the end of the bucket's grace", func(r subscribers.Report) bool {
+			e.exec(e.Pool, `insert into mesh.topic (event_type) values ('tick') on conflict (event_type) do update set published = topic.published + 1`)
+			return r.At.Sub(began) > newBucketGrace+time.Second
+		})
+		if kept := scan[int](e, `select count(*) from mesh.topic_event`); kept != 3 {
+			t.Errorf("the log has %d events while registrations are corrupt, want 3", kept)
+		}
+		for consumer := range corrupt {
+			e.overwrite(consumer, nil)
+		}
+		meshtest.Await(t, "the relay to write the registration back", func() bool {
+			list, err := e.store.Get(t.Context(), "known")
+			return err == nil && len(list[0].Active()) == 1
+		})
+		await(e, 0, `select count(*) from mesh.topic_event`)
 	})
-	if kept := scan[int](e, `select count(*) from mesh.topic_event`); kept != 3 {
-		t.Errorf("the log has %d events while registrations are corrupt, want 3", kept)
-	}
-	for consumer := range corrupt {
-		e.overwrite(consumer, nil)
-	}
-	meshtest.Await(t, "the relay to write the registration back", func() bool {
-		list, err := e.store.Get(t.Context(), "known")
-		return err == nil && len(list[0].Active()) == 1
-	})
-	await(e, 0, `select count(*) from mesh.topic_event`)
 }
 
 func TestReportOmitsTheTypesThatDoNotFit(t *testing.T) {

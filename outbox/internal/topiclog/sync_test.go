@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/internal/testkit/promtest"
@@ -188,38 +189,40 @@ func TestRebuildDeliversNoCopyOfTheEarlierRun(t *testing.T) {
 
 func TestPurgeKeepsWhatRetentionOrASubscriberNeeds(t *testing.T) {
 	t.Parallel()
-	e := newEnv(t)
-	e.Handle(mesh.Tap("stats", mesh.OnRaw("behind", "held", succeed))) // stops its copying
-	e.relay()
-	e.AwaitStatus(e.Write(meshtest.Event("behind"))[0].Row.ID, "dispatched")
-	e.subscribe("behind", oldest, "held", "left")
-	e.unsubscribe("behind", "left")
-	e.publish("default", 1, 1500)
-	for _, eventType := range []string{"held", "left", "forever", "long", "short"} {
-		e.publish(eventType, 1, 2)
-	}
-	e.awaitNumbered()
-	e.awaitSynced()
-	e.exec(e.Pool, `update mesh.topic set keep_forever = event_type = 'forever',
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		e := newEnv(t)
+		e.Handle(mesh.Tap("stats", mesh.OnRaw("behind", "held", succeed))) // stops its copying
+		e.relay()
+		e.AwaitStatus(e.Write(meshtest.Event("behind"))[0].Row.ID, "dispatched")
+		e.subscribe("behind", oldest, "held", "left")
+		e.unsubscribe("behind", "left")
+		e.publish("default", 1, 1500)
+		for _, eventType := range []string{"held", "left", "forever", "long", "short"} {
+			e.publish(eventType, 1, 2)
+		}
+		e.awaitNumbered()
+		e.awaitSynced()
+		e.exec(e.Pool, `update mesh.topic set keep_forever = event_type = 'forever',
 		retention = case event_type when 'long' then interval '30 days' when 'short' then interval '1 hour' end`)
-	began := time.Now()
-	e.loseBucket()
-	e.exec(e.Pool, `update mesh.topic_event set numbered_at = now() - case event_type when 'short' then interval '1 day' else '8 days' end where ordinal < 1500`)
-	const kept = `select string_agg(event_type || '=' || n, ' ' order by event_type) from (select event_type, count(*) n from mesh.topic_event group by 1) e`
-	await(e, "default=1 forever=2 held=2 long=2", kept)
-	if took := time.Since(began); took < newBucketGrace {
-		t.Errorf("the log was purged %s after the bucket was made, want at least %s", took, newBucketGrace)
-	}
-	r := e.awaitReport("the purge", func(r subscribers.Report) bool { return r.Types["default"].Kept == 1 })
-	if got := r.Types["default"]; got.Published != 1500 || time.Since(got.PurgedUntil) < 7*24*time.Hour || got.PurgedUntil.IsZero() {
-		t.Errorf("the purged type is reported as %+v, want 1500 events, purged until 8 days ago", got)
-	}
-	if got := r.Types["forever"]; got.Retention != 0 || !got.PurgedUntil.IsZero() {
-		t.Errorf("the type that is kept for ever is reported as %+v, want no retention and no purge", got)
-	}
-	e.handle("behind", "held")
-	await(e, "default=1 forever=2 long=2", kept)
-	await(e, 3, copiesOf, "behind")
+		began := time.Now()
+		e.loseBucket()
+		e.exec(e.Pool, `update mesh.topic_event set numbered_at = now() - case event_type when 'short' then interval '1 day' else '8 days' end where ordinal < 1500`)
+		const kept = `select string_agg(event_type || '=' || n, ' ' order by event_type) from (select event_type, count(*) n from mesh.topic_event group by 1) e`
+		await(e, "default=1 forever=2 held=2 long=2", kept)
+		if took := time.Since(began); took < newBucketGrace {
+			t.Errorf("the log was purged %s after the bucket was made, want at least %s", took, newBucketGrace)
+		}
+		r := e.awaitReport("the purge", func(r subscribers.Report) bool { return r.Types["default"].Kept == 1 })
+		if got := r.Types["default"]; got.Published != 1500 || time.Since(got.PurgedUntil) < 7*24*time.Hour || got.PurgedUntil.IsZero() {
+			t.Errorf("the purged type is reported as %+v, want 1500 events, purged until 8 days ago", got)
+		}
+		if got := r.Types["forever"]; got.Retention != 0 || !got.PurgedUntil.IsZero() {
+			t.Errorf("the type that is kept for ever is reported as %+v, want no retention and no purge", got)
+		}
+		e.handle("behind", "held")
+		await(e, "default=1 forever=2 long=2", kept)
+		await(e, 3, copiesOf, "behind")
+	})
 }
 
 func TestMetricsShowUnnumberedEventsAndLag(t *testing.T) {
