@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -194,4 +195,49 @@ func TestOnlyMetaChangesWhatWritersRead(t *testing.T) {
 	if limit := scan[int](t, env, `select max_payload from mesh.writer_state()`); limit != 1<<20 {
 		t.Errorf("writers read a max_payload of %d, want that of meta", limit)
 	}
+}
+
+func TestRelayBehindASessionPoolerListens(t *testing.T) {
+	t.Parallel()
+	direct := meshtest.New(t)
+	pool, err := pgxpool.New(t.Context(), pgtest.BouncerInMode(t, direct.Pool.Config().ConnString(), "session", 20))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(pool.Close)
+	through := *direct
+	through.Pool = pool
+	through.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the relay to ask for wake-ups", func() bool { return scan[bool](t, direct, `select relay_asleep from mesh.meta`) })
+}
+
+// Writers take a relay whose renewal is late for dead, so nothing tells it of their events.
+func TestRelayPollsAfterALateRenewal(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		var s sink
+		env.Handle(s.on("orders"))
+		env.Relay(outbox.RelayConfig{PollInterval: 10 * time.Minute})
+		time.Sleep(40 * time.Second) // the pauses between polls have grown
+		var id string
+		err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
+			if _, err := tx.Exec(t.Context(), `select from mesh.meta for update`); err != nil {
+				return err
+			}
+			time.Sleep(2100 * time.Millisecond)
+			if n := countWakeUps(t, env.Pool, func() error { id = env.Write(meshtest.Event("orders"))[0].Row.ID; return nil }); n != 0 {
+				t.Errorf("the writer sent %d notifications, want none", n)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		renewed := time.Now()
+		env.AwaitStatus(id, outbox.StatusDispatched)
+		if waited := time.Since(renewed); waited > 2*time.Second {
+			t.Errorf("the event waited %s of fake time after the renewal", waited)
+		}
+	})
 }

@@ -65,6 +65,7 @@ var packages = []string{
 	// The outbox
 	"outbox/internal/store",
 	"outbox/internal/inbox",
+	"outbox/internal/traffic",
 	"outbox/internal/topiclog",
 	"outbox/internal/hold",
 	"outbox/internal/failover",
@@ -159,6 +160,7 @@ var packages = []string{
 	"internal/lab/delay",
 	"internal/lab/bench/cputime",
 	"internal/lab/bench/disk",
+	"internal/lab/bench/peakrss",
 	"internal/lab/bench",
 	"internal/lab/bench/failover",
 	"internal/lab/drill/workload",

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"jetmesh/internal/devserver/child"
+	"jetmesh/internal/lab/bench/peakrss"
 )
 
 // process is a child process. On Linux it gets SIGTERM when this process dies.
@@ -60,7 +61,7 @@ func (p *process) wait() {
 	p.err = p.cmd.Wait()
 	close(ended)
 	sampling.Wait()
-	p.recordPeakRSS(exitedPeakRSS(p.cmd.ProcessState))
+	p.recordPeakRSS(peakrss.Exited(p.cmd.ProcessState))
 	close(p.done)
 }
 
@@ -73,7 +74,7 @@ func (p *process) sample(ended <-chan struct{}) {
 		case <-ended:
 			return
 		case <-tick.C:
-			p.recordPeakRSS(runningPeakRSS(p.cmd.Process.Pid))
+			p.recordPeakRSS(peakrss.Running(p.cmd.Process.Pid))
 		}
 	}
 }
@@ -85,7 +86,7 @@ func (p *process) recordPeakRSS(bytes int64) {
 
 // stop sends SIGTERM and waits for the process to exit. It returns an error if the process failed or had to be killed.
 func (p *process) stop() error {
-	p.recordPeakRSS(runningPeakRSS(p.cmd.Process.Pid))
+	p.recordPeakRSS(peakrss.Running(p.cmd.Process.Pid))
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		_ = p.cmd.Process.Kill() // this system has no SIGTERM
 	}
@@ -104,7 +105,7 @@ func (p *process) stop() error {
 
 // kill sends SIGKILL, to simulate a crash.
 func (p *process) kill() {
-	p.recordPeakRSS(runningPeakRSS(p.cmd.Process.Pid))
+	p.recordPeakRSS(peakrss.Running(p.cmd.Process.Pid))
 	p.killed.Store(true)
 	_ = p.cmd.Process.Kill() // fails only if the process has already exited
 }

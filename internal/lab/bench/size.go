@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/lab/bench/cputime"
+	"jetmesh/internal/lab/bench/peakrss"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -120,7 +121,7 @@ func (p *phase) measureSize(ctx context.Context, r *Size) error {
 		return err
 	}
 	r.summarize(from, to)
-	r.NATSRSS = round(float64(runningPeakRSS(p.nats.Pid()))/(1<<20), 1)
+	r.NATSRSS = round(float64(peakrss.Running(p.nats.Pid()))/(1<<20), 1)
 	p.logf("nats_cpu_percent %g, nats_sent_kb_per_s %g, process_cpu_percent %g", r.NATSCPU, r.NATSSent, r.ProcessCPU)
 
 	p.natsRestarting.Store(true)

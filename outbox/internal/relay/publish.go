@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
+	"jetmesh/outbox/internal/traffic"
 )
 
 // A publisher keeps a window of publishes to the events stream in flight. A publish without an ack may or may not be
@@ -48,7 +49,7 @@ type publisher struct {
 	endErr       error         // the error that stopped sendReady; it ends the session
 	verifying    int           // number of duplicate acks being checked against the stream
 	settleTime   time.Duration // moving average of the time from publish ack to settlement
-	outcomes     eventRate
+	outcomes     traffic.Rate
 	warnedAt     time.Time
 	spans        publishSpans
 

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"math"
 	"slices"
 	"time"
 )
@@ -49,28 +48,12 @@ const (
 	throttleRate = 10_000
 )
 
-// An eventRate is a moving average of events per second.
-type eventRate struct {
-	value float64
-	at    time.Time
-}
-
-const rateDecaySeconds = 0.5
-
-func (r *eventRate) perSecond(now time.Time) float64 {
-	return r.value * math.Exp(-now.Sub(r.at).Seconds()/rateDecaySeconds)
-}
-
-func (r *eventRate) add(now time.Time, n int) {
-	*r = eventRate{r.perSecond(now) + float64(n)/rateDecaySeconds, now}
-}
-
 // dispatchingMarkDelay returns how long after its publish an unsettled row is marked as dispatching.
 func (p *publisher) dispatchingMarkDelay() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	wait := 2 * p.settleTime
-	if p.outcomes.perSecond(time.Now()) >= backlogRate {
+	if p.outcomes.PerSecond(time.Now()) >= backlogRate {
 		wait = maxMarkDelay
 	}
 	return max(min(wait, maxMarkDelay, p.dedupeWindow/4), minMarkDelay)
@@ -110,7 +93,7 @@ func (p *publisher) unsettledCount() int {
 func (p *publisher) settledRows(rows *settleColumns) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.outcomes.add(time.Now(), len(rows.ids))
+	p.outcomes.Add(time.Now(), len(rows.ids))
 	for i, id := range rows.ids {
 		p.settledEvent(id, rows.generations[i], rows.attempts[i], uint64(rows.streamSeqs[i]), rows.succeeded(i))
 	}
@@ -168,7 +151,7 @@ func (p *publisher) takeOverflow() []*inFlightRow {
 		p.inFlightRows = slices.DeleteFunc(p.inFlightRows, func(row *inFlightRow) bool { return row.settled })
 		p.signalRoom()
 	}
-	n, paced := len(p.inFlightRows), p.outcomes.perSecond(time.Now()) >= throttleRate
+	n, paced := len(p.inFlightRows), p.outcomes.PerSecond(time.Now()) >= throttleRate
 	p.mu.Unlock()
 	if n < markThreshold {
 		return nil

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
+	"jetmesh/outbox/internal/traffic"
 )
 
 // A lease makes its holder the active relay. It is stored in table meta and expires by the database's clock. Each new
@@ -27,7 +28,7 @@ type lease struct {
 	epoch    int64
 	deadline atomic.Pointer[expiry.Deadline]
 	position atomic.Pointer[walPosition]
-	renewals recentDurations
+	renewals traffic.Recent
 	lapsed   chan struct{} // signals a renewal that came after writers had stopped notifying
 
 	home             string      // identity of the database
@@ -126,7 +127,7 @@ func (l *lease) renew(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("renew the relay's lease: %w", err)
 	}
-	l.renewals.add(time.Since(asked))
+	l.renewals.Add(time.Since(asked))
 	l.extend(asked)
 	l.position.Store(here)
 	l.relay.clock.observe(l.epoch, here.Lease.Add(-store.LeaseTime), asked, time.Now())

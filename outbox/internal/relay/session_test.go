@@ -48,7 +48,7 @@ func TestMarksWaitWhileOutcomesArriveQuickly(t *testing.T) {
 		}
 		for range 10 {
 			time.Sleep(100 * time.Millisecond)
-			p.outcomes.add(time.Now(), 2000)
+			p.outcomes.Add(time.Now(), 2000)
 		}
 		if due, after := len(p.takeOverflow()), p.dispatchingMarkDelay(); due > 0 || after != maxMarkDelay {
 			t.Errorf("with fast handlers %d events are marked now, others after %s", due, after)

@@ -10,14 +10,16 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/pg/pooler"
 	"jetmesh/outbox/internal/store"
 	"jetmesh/outbox/internal/topiclog"
+	"jetmesh/outbox/internal/traffic"
 )
 
 // A waker decides when the reader queries for new rows.
 //
 // While few rows arrive, the relay sleeps: meta.relay_asleep tells writers to NOTIFY, and every commit wakes the relay
-// at once. When notifying would slow the writers, the relay polls instead; see [traffic]. The listener can make that
+// at once. When notifying would slow the writers, the relay polls instead; see [traffic.Meter]. The listener can make that
 // change by itself, because the reader stands still while NATS is down.
 //
 // Before it sleeps, the relay sets relay_asleep and queries once more. A commit that races with that update is found by
@@ -30,7 +32,7 @@ type waker struct {
 	published atomic.Int64 // events that were numbered since the latest read
 
 	mu       sync.Mutex
-	traffic  traffic
+	meter    traffic.Meter
 	asleep   bool
 	nextPoll time.Duration
 }
@@ -46,10 +48,10 @@ func (s *session) newWaker(ctx context.Context) (*waker, error) {
 		return nil, fmt.Errorf("connect to Postgres: %w", err)
 	}
 	conn := pooled.Hijack()
-	own, err := ownsSession(ctx, conn)
+	own, err := pooler.KeepsSession(ctx, conn.PgConn(), &conn.Config().Config)
 	if err == nil && !own {
 		closeConn(conn)
-		w.traffic.deaf = true
+		w.meter.Deaf = true
 		return w, nil
 	}
 	if err == nil {
@@ -63,11 +65,6 @@ func (s *session) newWaker(ctx context.Context) (*waker, error) {
 	}
 	w.listener = conn
 	return w, nil
-}
-
-func ownsSession(ctx context.Context, conn *pgx.Conn) (own bool, err error) {
-	err = conn.QueryRow(ctx, `select pg_backend_pid() = $1::bigint`, int64(conn.PgConn().PID())).Scan(&own)
-	return own, err
 }
 
 func (w *waker) close() {
@@ -91,11 +88,11 @@ func (w *waker) listen(ctx context.Context) error {
 				w.signal()
 			}
 			now, queued := time.Now(), false
-			if now.Sub(previous) < time.Second && now.Sub(checked) > queueCheckInterval { // a lone event costs no check
+			if now.Sub(previous) < time.Second && now.Sub(checked) > traffic.QueueCheckInterval { // a lone event costs no check
 				checked, queued = now, w.commitsQueue(ctx)
 			}
 			previous = now
-			if err := w.record(ctx, func(t *traffic) { t.notified(now, queued) }); err != nil {
+			if err := w.record(ctx, func(t *traffic.Meter) { t.Notified(now, queued) }); err != nil {
 				return err
 			}
 		case ctx.Err() != nil:
@@ -123,7 +120,7 @@ func (w *waker) commitsQueue(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, pingInterval/2)
 	defer cancel()
 	var n int
-	return w.listener.QueryRow(ctx, countQueued).Scan(&n) == nil && n >= longQueue
+	return w.listener.QueryRow(ctx, countQueued).Scan(&n) == nil && n >= traffic.LongQueue
 }
 
 func (w *waker) signal() {
@@ -136,7 +133,7 @@ func (w *waker) signal() {
 // recordArrivals counts the written events of the latest read, and the events that were published meanwhile.
 func (w *waker) recordArrivals(ctx context.Context, written int) error {
 	n := written + int(w.published.Swap(0))
-	return w.record(ctx, func(t *traffic) { t.arrived(time.Now(), n) })
+	return w.record(ctx, func(t *traffic.Meter) { t.Arrived(time.Now(), n) })
 }
 
 // lapseLoop polls after a late renewal of the lease. Writers have taken the relay for dead, and sent no notification.
@@ -148,7 +145,7 @@ func (w *waker) lapseLoop(ctx context.Context) error {
 		case <-w.lease.lapsed:
 		}
 		w.mu.Lock()
-		w.nextPoll = minPollPause
+		w.nextPoll = traffic.MinPollPause
 		w.topics.SetNotifying(w.asleep)
 		w.mu.Unlock()
 		w.signal()
@@ -156,11 +153,11 @@ func (w *waker) lapseLoop(ctx context.Context) error {
 }
 
 // record changes the traffic, and tells writers to stop notifying if it has become too heavy.
-func (w *waker) record(ctx context.Context, change func(*traffic)) error {
+func (w *waker) record(ctx context.Context, change func(*traffic.Meter)) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	change(&w.traffic)
-	if !w.asleep || !w.traffic.heavy(time.Now(), w.commitTime()) {
+	change(&w.meter)
+	if !w.asleep || !w.meter.Heavy(time.Now(), w.commitTime()) {
 		return nil
 	}
 	defer w.signal() // the reader may be in a long pause
@@ -169,7 +166,7 @@ func (w *waker) record(ctx context.Context, change func(*traffic)) error {
 
 // commitTime estimates how long a commit takes, from the lease's renewals.
 func (w *waker) commitTime() time.Duration {
-	return w.lease.renewals.median() - w.toPostgres.roundTrip()
+	return w.lease.renewals.Median() - w.toPostgres.roundTrip()
 }
 
 // wait blocks until the reader should query again, for at most maxWait.
@@ -199,11 +196,11 @@ func (w *waker) nextPause(ctx context.Context) (time.Duration, error) {
 		pause := w.nextPoll
 		w.nextPoll = min(2*w.nextPoll, w.cfg.PollInterval)
 		return pause, nil
-	case w.traffic.light(now, w.commitTime()):
-		w.nextPoll = minPollPause
+	case w.meter.Light(now, w.commitTime()):
+		w.nextPoll = traffic.MinPollPause
 		return 0, w.setAsleep(ctx, true)
 	default:
-		return w.traffic.pollPause(now), nil
+		return w.meter.PollPause(now), nil
 	}
 }
 

@@ -1,4 +1,4 @@
-package relay
+package traffic
 
 import (
 	"testing"
@@ -6,10 +6,10 @@ import (
 )
 
 // offer adds events to a rate for five seconds, and returns the time of the last.
-func offer(r *eventRate, from time.Time, perSecond int) (last time.Time) {
+func offer(r *Rate, from time.Time, perSecond int) (last time.Time) {
 	for i := range 5 * perSecond {
 		last = from.Add(time.Duration(i) * time.Second / time.Duration(perSecond))
-		r.add(last, 1)
+		r.Add(last, 1)
 	}
 	return last
 }
@@ -25,10 +25,10 @@ func TestWritersNotifyOnlyWhileTheyHoldTheLockBriefly(t *testing.T) {
 		{5 * time.Millisecond, 40, false}, {5 * time.Millisecond, 60, true},
 		{20 * time.Millisecond, 10, false}, {20 * time.Millisecond, 15, true},
 	} {
-		var rows, duplicates traffic
+		var rows, duplicates Meter
 		now := offer(&rows.rows, time.Now(), c.perSecond)
 		offer(&duplicates.notifications, time.Now(), c.perSecond)
-		if a, b := rows.heavy(now, c.commit), duplicates.heavy(now, c.commit); a != c.heavy || b != c.heavy {
+		if a, b := rows.Heavy(now, c.commit), duplicates.Heavy(now, c.commit); a != c.heavy || b != c.heavy {
 			t.Errorf("%d a second with commits of %s: heavy by rows %t, by notifications %t; want %t", c.perSecond, c.commit, a, b, c.heavy)
 		}
 	}
@@ -36,40 +36,40 @@ func TestWritersNotifyOnlyWhileTheyHoldTheLockBriefly(t *testing.T) {
 
 func TestRelayStopsPollingWhenABacklogGivesWayToModerateTraffic(t *testing.T) {
 	for perSecond, polls := range map[int]bool{200: false, 350: true} {
-		var tr traffic
-		tr.arrived(time.Now(), 1_000_000)
-		if now := offer(&tr.rows, time.Now(), perSecond); tr.light(now, 0) == polls {
+		var tr Meter
+		tr.Arrived(time.Now(), 1_000_000)
+		if now := offer(&tr.rows, time.Now(), perSecond); tr.Light(now, 0) == polls {
 			t.Errorf("at %d events a second: polling %t, want %t", perSecond, !polls, polls)
 		}
 	}
 }
 
 func TestAfterAQueueOnlyAnIdleRelaySleepsForAWhile(t *testing.T) {
-	var tr traffic
-	tr.notified(time.Now(), true)
+	var tr Meter
+	tr.Notified(time.Now(), true)
 	now := offer(&tr.rows, time.Now(), 10)
-	if !tr.heavy(now, 0) || !tr.light(now.Add(3*time.Second), 0) {
+	if !tr.Heavy(now, 0) || !tr.Light(now.Add(3*time.Second), 0) {
 		t.Error("want polling at 10 events a second, and sleep 3 s after the last")
 	}
-	if now = offer(&tr.rows, now.Add(queueMemory), 10); !tr.light(now, 0) {
+	if now = offer(&tr.rows, now.Add(queueMemory), 10); !tr.Light(now, 0) {
 		t.Error("the queue is never forgotten")
 	}
 }
 
 func TestPollsFollowTheRate(t *testing.T) {
-	for perSecond, want := range map[int]time.Duration{0: maxPollPause, 5: maxPollPause, 100: 5 * time.Millisecond, 1000: minPollPause} {
-		var tr traffic
-		if got := tr.pollPause(offer(&tr.rows, time.Now(), perSecond)).Round(time.Millisecond); got != want {
+	for perSecond, want := range map[int]time.Duration{0: maxPollPause, 5: maxPollPause, 100: 5 * time.Millisecond, 1000: MinPollPause} {
+		var tr Meter
+		if got := tr.PollPause(offer(&tr.rows, time.Now(), perSecond)).Round(time.Millisecond); got != want {
 			t.Errorf("pause at %d events a second: %s, want %s", perSecond, got, want)
 		}
 	}
 }
 
 func TestOneSlowRenewalDoesNotChangeTheCommitTime(t *testing.T) {
-	var d recentDurations
+	var d Recent
 	for i, step := range [][2]time.Duration{{2, 2}, {900, 2}, {2, 2}, {2, 2}, {2, 2}, {20, 2}, {20, 2}, {20, 20}} {
-		if d.add(step[0]); d.median() != step[1] {
-			t.Errorf("after renewal %d: %d, want %d", i, d.median(), step[1])
+		if d.Add(step[0]); d.Median() != step[1] {
+			t.Errorf("after renewal %d: %d, want %d", i, d.Median(), step[1])
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package bench
+package peakrss
 
 import (
 	"bytes"
@@ -7,8 +7,8 @@ import (
 	"strconv"
 )
 
-// runningPeakRSS returns the peak RSS of a running process in bytes, or 0 if it has exited.
-func runningPeakRSS(pid int) int64 {
+// Running returns the peak RSS of a running process in bytes, or 0 if it has exited.
+func Running(pid int) int64 {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0
@@ -22,5 +22,5 @@ func runningPeakRSS(pid int) int64 {
 	return 0
 }
 
-// exitedPeakRSS returns 0, because on Linux getrusage includes the RSS that the child inherited at the fork.
-func exitedPeakRSS(*os.ProcessState) int64 { return 0 }
+// Exited returns 0, because on Linux getrusage includes the RSS that the child inherited at the fork.
+func Exited(*os.ProcessState) int64 { return 0 }
