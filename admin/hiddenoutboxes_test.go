@@ -98,9 +98,20 @@ func TestFieldsThatAnOutboxHidesAreHiddenAtOtherServers(t *testing.T) {
 	shop.wants(shop.ask("GET", base+"/events/"+shop.env.Write(own)[0].Row.ID, ""), 200, "topsecret")
 }
 
-func TestAllFieldsAreHiddenUntilTheirOutboxTellsItsList(t *testing.T) {
+func TestOutboxWithoutAnAdminServerIsShownWhileNoServerHidesAField(t *testing.T) {
 	t.Parallel()
 	shop := serve(t, meshtest.New(t), outboxNamed("shop"))
+	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), shop.env.NC)
+	env.Relay(outbox.RelayConfig{})
+	failCardEvent(t, env)
+	meshtest.Await(t, "the dead letter with its payload", func() bool {
+		return strings.Contains(string(shop.ask("GET", base+"/dead-letters?errorText=twelve", "").body), "topsecret")
+	})
+}
+
+func TestAllFieldsAreHiddenUntilTheirOutboxTellsItsList(t *testing.T) {
+	t.Parallel()
+	shop := serve(t, meshtest.New(t), outboxNamed("shop", "iban"))
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), shop.env.NC)
 	env.Relay(outbox.RelayConfig{})
 	source := failCardEvent(t, env)

@@ -122,13 +122,13 @@ func FirstDeliveryIn[T any](ctx context.Context, s Schema, tx SQLTx, d mesh.Deli
 	}
 	note := inbox.Note{Schema: store.Schema(s), Subscription: d.Subscription, Event: &d.Event}
 	xid, name, err := note.InsertSQL(ctx, conn)
+	if xid != "" || err != nil { // an error breaks the transaction, which not every driver's Commit reports
+		d.NotedBy(sibling.Only, conn.DB.(sqldriver.Tx), xid)
+	}
 	if err != nil {
 		return false, note.Failed(s.explainMissing(err))
 	}
 	d.NotedIn(sibling.Only, name)
-	if xid != "" {
-		d.NotedBy(sibling.Only, conn.DB.(sqldriver.Tx), xid)
-	}
 	return xid != "", nil
 }
 

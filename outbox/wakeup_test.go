@@ -219,13 +219,13 @@ func TestRelayPollsAfterALateRenewal(t *testing.T) {
 		var s sink
 		env.Handle(s.on("orders"))
 		env.Relay(outbox.RelayConfig{PollInterval: 10 * time.Minute})
-		time.Sleep(40 * time.Second) // the pauses between polls have grown
+		time.Sleep(10*leaseTime/4 + 50*time.Millisecond) // the pauses between polls have grown, and the lease was just renewed
 		var id string
 		err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
 			if _, err := tx.Exec(t.Context(), `select from mesh.meta for update`); err != nil {
 				return err
 			}
-			time.Sleep(2100 * time.Millisecond)
+			time.Sleep(leaseTime - 2900*time.Millisecond) // the lease has not quite ended
 			if n := countWakeUps(t, env.Pool, func() error { id = env.Write(meshtest.Event("orders"))[0].Row.ID; return nil }); n != 0 {
 				t.Errorf("the writer sent %d notifications, want none", n)
 			}

@@ -201,6 +201,20 @@ func TestWebhookTooLargeForALeafNodeFails(t *testing.T) {
 		letters, _, _ := admin.DeadLetters(t.Context(), mesh.DeadFilter{}, 1, "")
 		return len(letters) == 1 && letters[0].ErrorCode == "too_large" && largest.Load() >= 900<<10
 	})
+
+	// A replay at the hub puts the whole event into the endpoint's queue.
+	operator := outbox.Operator{DB: l.Pool, Mesh: l.hub.mesh(t, mesh.RoleAdmin, mesh.Config{})}
+	first, _, err := admin.DeadLetters(t.Context(), mesh.DeadFilter{}, 1, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	must(operator.ReplayDead(t.Context(), first[0].Seq, outbox.Action{By: "ann", Reason: "another try"}))(t)
+	send(950 << 10)
+	meshtest.Await(t, "a new dead letter, and a request for the next event", func() bool {
+		l.wantSameLink()
+		letters, _, _ := admin.DeadLetters(t.Context(), mesh.DeadFilter{}, 1, "")
+		return len(letters) == 1 && letters[0].Seq != first[0].Seq && letters[0].ErrorCode == "too_large" && largest.Load() >= 950<<10
+	})
 }
 
 // An earlier delivery, as to a process of an older release, leaves the message unacked.

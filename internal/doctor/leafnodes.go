@@ -24,7 +24,7 @@ var checkLeafNodes = check{"nats.leaf_node", func(ctx context.Context, e *examin
 			fact("server", name).fact("maxPayload", limit).fact("hubMaxPayload", hub)
 		if problem, remedy := (natsconn.Link{Across: true, Leaf: limit, Hub: hub}).Problem(); problem != "" {
 			f.Found = name + ": " + problem
-			f = f.level(Warning, remedy)
+			f = f.level(Warning, "%s", remedy)
 		}
 		findings = append(findings, f)
 	}

@@ -72,8 +72,12 @@ func (e *examination) nameStarvedRelay(ctx context.Context, findings []Finding) 
 	if running == 0 && !reportsStarvation && !outlivedLease {
 		return
 	}
+	// The running handlers may be those of another process.
+	mayBeKilled := expired && len(processes) > 1 && !reportsStarvation && !outlivedLease
 	for i, f := range findings {
-		if i == silent || f.Check == checkLease.name {
+		if f.Check == checkLease.name && mayBeKilled {
+			findings[i].Advice += "; if its process still runs, the relay is starved of database connections: upgrade that program"
+		} else if i == silent || f.Check == checkLease.name {
 			f.Found = fmt.Sprintf("the relay %s is probably starved of database connections: it does no work, and its process also runs handlers; %d Once handlers hold a connection",
 				e.lease.Holder, running)
 			findings[i] = f.fact("starved", true).level(Error,

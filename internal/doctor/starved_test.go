@@ -68,6 +68,15 @@ func TestStarvedRelayIsNotCalledKilledOrOutdated(t *testing.T) {
 	})
 	expect(t, by, "topics.waiting", doctor.Error, starved)
 
+	beside := meshtest.On(t, p.Pool, p.NC)
+	beside.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	meshtest.Await(t, "doubt about whose handlers are running", func() bool {
+		p.exec(`update mesh.meta set lease_until = now()`)
+		_, by = examine(t, p.cfg)
+		return strings.Contains(by["relay.lease"].Advice, "if its process still runs")
+	})
+	expect(t, by, "relay.lease", doctor.Error, "was killed")
+
 	p.exec(`update mesh.meta set lease_holder = 'shop-8-cd34', lease_until = now()`)
 	_, by = examine(t, p.cfg)
 	expect(t, by, "relay.lease", doctor.Error, "was killed")

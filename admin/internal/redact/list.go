@@ -67,9 +67,9 @@ type Lists struct {
 	All *List
 }
 
-// Of returns the list for the events of an outbox.
+// Of returns the list for the events of an outbox. In a mesh where no server hides a field, an outbox needs no list.
 func (l Lists) Of(source string) *List {
-	if source == "" || l.BySource == nil {
+	if source == "" || l.BySource == nil || l.All == nil {
 		return l.All
 	}
 	if list, known := l.BySource[source]; known {

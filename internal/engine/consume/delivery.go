@@ -147,7 +147,7 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 
 // call runs the handler and stores its result in d.failure.
 func (d *delivery) call(handlers context.Context) {
-	if f := d.tooLarge(); f != nil {
+	if f := d.r.pool.tooLarge(&d.event); f != nil {
 		d.failure = f
 		return
 	}
@@ -185,12 +185,12 @@ func (d *delivery) call(handlers context.Context) {
 }
 
 // tooLarge returns the failure of a stand-in, or nil for any other event.
-func (d *delivery) tooLarge() *invoke.Failure {
-	if d.event.ContentType != cloudevent.WithheldContentType {
+func (pool *Pool) tooLarge(e *event.Event) *invoke.Failure {
+	if e.ContentType != cloudevent.WithheldContentType {
 		return nil
 	}
 	f := invoke.Failed(event.CodeTooLarge, "the event does not fit the max_payload of leaf node %s, %d bytes: raise it to one and a half times the hub's, and replay the event",
-		d.r.bus.Conn.ConnectedServerName(), d.r.bus.Conn.MaxPayload())
+		pool.bus.Conn.ConnectedServerName(), pool.bus.Conn.MaxPayload())
 	f.Permanent = true
 	return f
 }

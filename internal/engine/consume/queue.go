@@ -63,7 +63,10 @@ func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.E
 	if rec != nil {
 		a.Number = ledger.LastAttempt(rec) + 1
 	}
-	f := pool.callQueued(ctx, d, &a)
+	f := pool.tooLarge(d.event)
+	if f == nil {
+		f = pool.callQueued(ctx, d, &a)
+	}
 	switch {
 	case f == nil && rec == nil:
 		return sibling.QueueResult{Done: true}, nil

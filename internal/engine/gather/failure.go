@@ -12,7 +12,7 @@ import (
 // A note is an event's inbox note in a transaction that the handler has opened itself.
 type note struct {
 	tx  driver.Tx
-	xid string // Postgres's id of tx
+	xid string // Postgres's id of tx; empty if the insert failed
 }
 
 // Fail makes err the result of the seat's event. nil takes that back.
@@ -63,7 +63,7 @@ func (b *batch) checkNotes(err error) error {
 	}
 	committed := map[string]bool{}
 	for _, s := range b.called {
-		if s.note.tx != nil && s.failure == nil {
+		if s.note.xid != "" && s.failure == nil {
 			committed[s.note.xid] = true
 		}
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh"
 )
 
@@ -25,6 +27,10 @@ func (r *Runner) readFirst(ctx context.Context, name string, from uint64) (*even
 	c := &eventCopy{readAt: time.Now(), reconnects: r.m.Conn().Stats().Reconnects}
 	err := r.stream.Use(ctx, func(s jetstream.Stream) (err error) {
 		c.msg, err = s.GetMsg(ctx, from, jetstream.WithGetMsgSubject(r.store.names.QueueSubject(name)))
+		if large, ok := errors.AsType[*natsconn.TooLargeError](err); ok {
+			c.msg, err = large.Head, nil
+			c.msg.Header = registry.StandIn(c.msg)
+		}
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			return nil
 		}

@@ -115,7 +115,7 @@ func (g *JS) lookUpLink(ctx context.Context, l *Link) error {
 		return nil
 	}
 	hub, err := g.link.recordedHub(ctx)
-	if err == nil {
+	if err == nil && hub > 0 { // a lost store takes the record with it
 		l.Hub = hub
 	}
 	return err

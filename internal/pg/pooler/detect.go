@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -68,21 +69,35 @@ func Separate(ctx context.Context, own, other Backend) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	defer cancel()
 	for range rounds {
-		waiting, cancel := context.WithTimeout(ctx, otherTimeout)
-		theirs, otherErr := other(waiting)
-		exhausted := waiting.Err() != nil // in transaction mode, other would have got the idle session
-		cancel()
-		if theirs == first || otherErr != nil && !exhausted {
-			return false, nil
+		separate := make(chan bool, 1)
+		asking.Go(func() {
+			theirs, err := other(ctx)
+			separate <- err == nil && theirs != first
+		})
+		select {
+		case ok := <-separate:
+			if !ok {
+				return false, ctx.Err()
+			}
+		case <-time.After(otherTimeout):
+			// The pooler has no session left. In transaction mode, own now queues behind other.
+			pid, err := own(ctx)
+			select {
+			case <-separate:
+				return false, err
+			case <-time.After(otherTimeout / 4):
+				return pid == first, err
+			}
 		}
 		for range 2 {
 			if pid, err := own(ctx); pid != first {
 				return false, err
 			}
-		}
-		if exhausted {
-			break
 		}
 	}
 	return true, nil

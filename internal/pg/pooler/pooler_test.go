@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/pg/pooler"
@@ -94,5 +95,31 @@ func TestSessionModeIsToldFromTransactionMode(t *testing.T) {
 		if got, err := pooler.KeepsSession(t.Context(), conn.PgConn(), &conn.Config().Config); got != c.want || err != nil {
 			t.Errorf("%s: got %v, %v", c.name, got, err)
 		}
+	}
+}
+
+func TestExhaustedTransactionPoolerIsNotTakenForSessionMode(t *testing.T) {
+	t.Parallel()
+	ctx, url := t.Context(), pgtest.Bouncer(t, pgtest.URL(t, nil), 1)
+	connect := func() *pgconn.PgConn {
+		conn := must(pgconn.Connect(ctx, url))
+		t.Cleanup(func() { conn.Close(context.Background()) })
+		return conn
+	}
+	own, other, handler := pooler.BackendOf(connect()), pooler.BackendOf(connect()), connect()
+	calls := 0
+	// A slow handler takes the only session after the first question, and frees it for the second.
+	behindHandler := func(ctx context.Context) (uint32, error) {
+		if calls++; calls == 2 {
+			must(handler.Exec(ctx, `commit`).ReadAll())
+		}
+		pid, err := own(ctx)
+		if calls == 1 {
+			must(handler.Exec(ctx, `begin`).ReadAll())
+		}
+		return pid, err
+	}
+	if got, err := pooler.Separate(ctx, behindHandler, other); got || err != nil {
+		t.Errorf("got %v, %v; want false", got, err)
 	}
 }

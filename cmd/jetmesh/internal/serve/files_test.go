@@ -112,8 +112,10 @@ func TestEmptySecretOfAnEndpointIsRefused(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "endpoints.a.secret") {
 			t.Errorf("%s: got %v, want an error that names the field", line, err)
 		}
-		if _, err := readEndpoints(settingsFile(t, "a:", "  endpoint: https://a.example", "  signing-enabled: false", "  "+line)); err != nil {
-			t.Errorf("%s without signing: %v", line, err)
+		for _, unused := range []string{"signing-enabled: false", "enabled: false"} {
+			if _, err := readEndpoints(settingsFile(t, "a:", "  endpoint: https://a.example", "  "+unused, "  "+line)); err != nil {
+				t.Errorf("%s with %s: %v", line, unused, err)
+			}
 		}
 	}
 }

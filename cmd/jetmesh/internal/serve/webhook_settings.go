@@ -149,7 +149,7 @@ func readEndpoints(path string) (map[string]webhook.Endpoint, error) {
 			to.Secrets = append(to.Secrets, webhook.Secret{Value: s.Value, NotAfter: s.NotAfter})
 		}
 		// Such an endpoint would inherit the default endpoint's secret.
-		if (e.Secret != nil || e.Secrets != nil) && len(to.Secrets) == 0 && (e.Signing == nil || *e.Signing) {
+		if (e.Secret != nil || e.Secrets != nil) && len(to.Secrets) == 0 && (e.Signing == nil || *e.Signing) && (e.Enabled == nil || *e.Enabled) {
 			errs = append(errs, &mesh.FieldError{
 				Field: "endpoints." + key + ".secret", Reason: "is empty: give one, in quotes if it begins with #, or delete the line to use the default endpoint's",
 			})
