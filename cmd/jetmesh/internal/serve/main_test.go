@@ -1,0 +1,10 @@
+package serve
+
+import (
+	"os"
+	"testing"
+
+	"jetmesh/internal/testkit/leaktest"
+)
+
+func TestMain(m *testing.M) { os.Exit(leaktest.Watch(m.Run)) }
