@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/testkit/logtest"
@@ -85,11 +86,16 @@ func TestStartWarnsIfOnceHandlersCanTakeEveryConnection(t *testing.T) {
 	}
 	defer db.Close()
 	db.SetMaxOpenConns(4)
-	viaSQL := outbox.OnceSQL(db, "orders", mesh.AnyType, func(context.Context, *sql.Tx, mesh.Delivery[any]) error { return nil })
+	viaSQL := func(db *sql.DB) mesh.Subscription {
+		return outbox.OnceSQL(db, "orders", mesh.AnyType, func(context.Context, *sql.Tx, mesh.Delivery[any]) error { return nil })
+	}
+	onThePool := stdlib.OpenDBFromPool(env.Pool)
+	defer onThePool.Close()
 	for want, subs := range map[string][]mesh.Subscription{
 		``:                                  {once("orders", 8), once("bills", 7)},
 		`"concurrency":16,"connections":16`: {once("orders", 8), once("bills", 8)},
-		`"concurrency":16,"connections":4`:  {viaSQL},
+		`"concurrency":16,"connections":4`:  {viaSQL(db)},
+		`"concurrency":19,"connections":16`: {viaSQL(onThePool), once("bills", 3)},
 	} {
 		var log logtest.Log
 		m, err := mesh.New(env.NC, mesh.Config{Logger: zerolog.New(&log)})

@@ -13,6 +13,9 @@ func (db *DB[Tx]) Capacity() (pool any, connections int) {
 	switch p := db.Pool.(type) {
 	case *sql.DB:
 		connections = p.Stats().MaxOpenConnections
+		if under := poolUnder(p); under != nil && (connections == 0 || connections >= int(under.Stat().MaxConns())) {
+			return under, int(under.Stat().MaxConns())
+		}
 	case interface{ Stat() *pgxpool.Stat }:
 		connections = int(p.Stat().MaxConns())
 	}
@@ -20,4 +23,19 @@ func (db *DB[Tx]) Capacity() (pool any, connections int) {
 		return db, connections
 	}
 	return db.Pool, connections
+}
+
+// poolUnder returns the pool that stdlib.OpenDBFromPool was given, or nil. Neither package has a getter. If their
+// fields change, only the warning is lost, and a test says so.
+func poolUnder(db *sql.DB) *pgxpool.Pool {
+	connector := reflect.ValueOf(db).Elem().FieldByName("connector")
+	if connector.Kind() != reflect.Interface || connector.Elem().Kind() != reflect.Struct {
+		return nil
+	}
+	for _, field := range connector.Elem().Fields() {
+		if field.Type() == reflect.TypeFor[*pgxpool.Pool]() {
+			return (*pgxpool.Pool)(field.UnsafePointer())
+		}
+	}
+	return nil
 }

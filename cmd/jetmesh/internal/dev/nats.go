@@ -17,6 +17,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
 )
 
@@ -109,7 +110,7 @@ func (d *dev) applyTopology(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := m.ApplyTopology(ctx, mesh.Topology{}); err != nil {
+	if err := upkeep.AwaitTopology(ctx, m, mesh.Topology{}); err != nil {
 		return err
 	}
 	_, err = m.ApplyWebhookStreams(ctx, mesh.WebhookStreams{NoNewQueues: true})
