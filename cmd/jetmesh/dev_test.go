@@ -164,7 +164,7 @@ func TestDevRefusesWrongFlags(t *testing.T) {
 	for _, test := range []struct{ flag, value, want string }{
 		{"--rate", "-1", "--rate must be 0, or between 0.01 and 1000"},
 		{"--rate", "1e-12", "--rate must be"},
-		{"--rate", "NaN", "--rate must be"},
+		{"--rate", "NaN", `"--rate" flag: must be a number`},
 		{"--rate", "1001", "--rate must be"},
 		{"--nats-port", "-1", "--nats-port must be between"},
 		{"--nats-port", "65536", "--nats-port must be between"},

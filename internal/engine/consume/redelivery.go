@@ -42,7 +42,8 @@ func (d *delivery) applyRecord(ctx context.Context) bool {
 		// An operator has since replayed, skipped or marked the event, so this message is obsolete.
 		d.finish(ctx, settlement{answer: message.Ack})
 	case rec.Generation < d.event.Generation:
-		if rec.Status == meshtype.RecordFailed { // a handover overtook the last outcome, whose failure still counts
+		// If a handover overtook the last outcome, that failure still counts. After a replay, the attempts begin at 1.
+		if rec.Status == meshtype.RecordFailed && !rec.Exhausted && rec.RetryCount > d.event.Failures {
 			d.attempt = max(ledger.LastAttempt(rec), d.event.LastAttempt) + 1
 		}
 		return false

@@ -67,10 +67,11 @@ func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.T
 // returns the subscription's new state.
 func (reg *Registry) applyPause(ctx context.Context, durable string, until time.Time) (s meshtype.SubscriptionState, err error) {
 	for range 10 {
+		var accepted *jetstream.ConsumerPauseResponse
 		if until.After(reg.bus.Now()) {
-			_, err = reg.bus.JS.PauseConsumer(ctx, reg.bus.Names.EventsStream(), durable, until)
+			accepted, err = reg.bus.JS.PauseConsumer(ctx, reg.bus.Names.EventsStream(), durable, until)
 		} else {
-			_, err = reg.bus.JS.ResumeConsumer(ctx, reg.bus.Names.EventsStream(), durable)
+			accepted, err = reg.bus.JS.ResumeConsumer(ctx, reg.bus.Names.EventsStream(), durable)
 		}
 		if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
 			return s, fmt.Errorf("mesh: pause or resume durable %s: %w", durable, err)
@@ -82,6 +83,11 @@ func (reg *Registry) applyPause(ctx context.Context, durable string, until time.
 		case gone || s.Durable == nil:
 			return s, fmt.Errorf("%w with a durable: %.80q", meshtype.ErrNoSubscription, durable)
 		case s.Floor == nil || s.Floor.PausedUntil.Equal(until):
+			// A cluster answers before the durable's leader has applied the change, so its info may be a moment behind.
+			s.Durable.Paused, s.Durable.PausedUntil = accepted.Paused, time.Time{}
+			if accepted.Paused {
+				s.Durable.PausedUntil = accepted.PauseUntil
+			}
 			return s, nil
 		}
 		until = s.Floor.PausedUntil

@@ -83,7 +83,7 @@ func TestRepairsReadFewRowsWhateverTheStatistics(t *testing.T) {
 			check(plain.Exec(ctx, insert, "dispatching", lost))
 
 			pool, read := countRows(t, plain)
-			s := &session{Relay: New(pool, m, nil, Config{Schema: "mesh", Logger: zerolog.Nop()}), wake: &waker{}}
+			s := &session{Relay: New(pool, m, func(*pgxpool.Pool) Host { return nil }, Config{Schema: "mesh", Logger: zerolog.Nop()}), wake: &waker{}}
 			var err error
 			s.lease, err = s.takeLease(ctx)
 			check(nil, err)
