@@ -10,9 +10,11 @@ import (
 // Capacity returns an identity of the handler's pool, and its limit of connections. The limit is 0 for a single
 // connection, a pool without a limit, or a type that hides its pool.
 func (db *DB[Tx]) Capacity() (pool any, connections int) {
-	if v := reflect.ValueOf(db.Pool); v.Kind() == reflect.Pointer && v.IsNil() {
-		return db, 0
-	}
+	defer func() {
+		if recover() != nil { // a user's type around a nil pool: its deliveries report that
+			pool, connections = db, 0
+		}
+	}()
 	switch p := db.Pool.(type) {
 	case *sql.DB:
 		connections = p.Stats().MaxOpenConnections
