@@ -79,9 +79,11 @@ func TestPauseWorksWhileAnotherSubscriptionHasNoLeader(t *testing.T) {
 	if s, err := m.PauseSubscription(t.Context(), "orders", time.Now().Add(time.Hour)); err != nil || !s.Durable.Paused {
 		t.Fatalf("pause: got %+v and %v, want a paused durable", s.Durable, err)
 	}
+	await(t, "the durable to be paused", func() bool { return e.durable("orders").Paused })
 	if s, err := m.ResumeSubscription(t.Context(), "orders"); err != nil || s.Durable.Paused {
 		t.Fatalf("resume: got %+v and %v, want a running durable", s.Durable, err)
 	}
+	await(t, "the durable to run", func() bool { return !e.durable("orders").Paused })
 	if d, _, err := m.Engine(sibling.Only).Registry.Owner(t.Context(), "orders"); err != nil || d.Subscription != "orders" {
 		t.Errorf("got the owner %q and %v, want orders", d.Subscription, err)
 	}

@@ -66,6 +66,7 @@ var packages = []string{
 
 	// The outbox
 	"outbox/internal/store",
+	"outbox/internal/migratelock",
 	"outbox/internal/inbox",
 	"outbox/internal/traffic",
 	"outbox/internal/topiclog",
