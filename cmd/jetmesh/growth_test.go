@@ -21,7 +21,8 @@ func checkGrowth(t *testing.T, within time.Duration) {
 	for _, rate := range []string{"0", "20"} {
 		t.Run("rate="+rate, func(t *testing.T) {
 			t.Parallel()
-			d := startDev(t, nil, "--data", preparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--rate", rate, "--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0")
+			// With frequent collections, resident memory shows what is kept, not the garbage since the last one.
+			d := startDev(t, []string{"GOGC=20"}, "--data", preparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--rate", rate, "--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0")
 			printed := d.stdout.String()
 			metrics := regexp.MustCompile(`http://[^ ]+/metrics`).FindString(printed)
 			handler := regexp.MustCompile(`nats://handler[^']+`).FindString(printed)
