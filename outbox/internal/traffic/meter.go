@@ -65,9 +65,9 @@ func (t *Meter) Light(now time.Time, commit time.Duration) bool {
 	return t.rate(now) < resumeShare*t.limit(now, commit)
 }
 
-// PollPause allows about one poll for each event, so that polling takes no more queries than wake-ups.
+// PollPause allows about two polls for each event.
 func (t *Meter) PollPause(now time.Time) time.Duration {
-	seconds := min(max(1/t.rate(now), MinPollPause.Seconds()), maxPollPause.Seconds())
+	seconds := min(max(0.5/t.rate(now), MinPollPause.Seconds()), maxPollPause.Seconds())
 	return time.Duration(seconds * float64(time.Second))
 }
 
