@@ -100,7 +100,7 @@ life: postgres ## writing, handling and purging at once, beside River, in about 
 	go -C $(PEERS) run ./life $(FLAGS)
 
 failover: postgres ## how long events wait while NATS servers restart or die, in about 3 minutes: make failover FLAGS='-faults kill'
-	go run ./internal/lab/bench/failover $(FLAGS)
+	go run ./internal/lab/bench/outage $(FLAGS)
 
 # The modules that jetmesh and its tests are built from, with their versions.
 VERSIONS := go list -deps -test -tags soak -f '{{.Module}}' ./... | sort -u

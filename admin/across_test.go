@@ -183,11 +183,15 @@ func TestOverviewOfAllOutboxesShowsEachProblemOnceUntilRetired(t *testing.T) {
 	if letters := decoded[client.DeadLetterPage](shop, "GET", "/dead-letters", "").Items; len(letters) != 1 || letters[0].Outbox != "billing" {
 		t.Errorf("got the dead letters %+v, want one of billing", letters)
 	}
-	checks := map[string][]string{}
-	report := decoded[client.DoctorReport](shop, "GET", "/doctor?outbox=*", "")
-	for _, f := range report.Findings {
-		checks[f.Check] = append(checks[f.Check], f.Outbox)
-	}
+	var report client.DoctorReport
+	var checks map[string][]string
+	meshtest.Await(t, "both outboxes to answer in time", func() bool {
+		report, checks = decoded[client.DoctorReport](shop, "GET", "/doctor?outbox=*", ""), map[string][]string{}
+		for _, f := range report.Findings {
+			checks[f.Check] = append(checks[f.Check], f.Outbox)
+		}
+		return checks["outboxes.unanswered"] == nil
+	})
 	if !slices.Equal(checks["relay.lease"], []string{"shop", "billing"}) || !slices.Equal(checks["nats.limits"], []string{""}) {
 		t.Errorf("got the checks %q, want relay.lease for each outbox and nats.limits once", checks)
 	}

@@ -26,7 +26,6 @@ import (
 	"jetmesh/admin/internal/sagadeaths"
 	"jetmesh/admin/internal/server"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/admin/internal/spec"
 	"jetmesh/admin/internal/topicops"
 	"jetmesh/admin/internal/trace"
 	"jetmesh/admin/internal/typedocs"
@@ -58,7 +57,7 @@ type Admin struct {
 // connection.
 func New(cfg Config) (*Admin, error) {
 	proxies, errs := cfg.prepare()
-	apiSpec, err := spec.Load(openapiYAML)
+	apiSpec, err := loadSpec()
 	errs = append(errs, err)
 	cfg.Notify.Mesh, cfg.Notify.Logger, cfg.Notify.Slog, cfg.Notify.ConsoleURL = cfg.Mesh, cfg.Logger, nil, cfg.ConsoleURL
 	var notifier *notify.Notifier

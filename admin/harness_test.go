@@ -162,8 +162,14 @@ type specOperation struct {
 	responses                    map[string]string // schema's place, by status
 }
 
+// specifications holds each document that a server has returned. Compiling one costs more than most tests.
+var specifications sync.Map
+
 func readSpec(t *testing.T, text []byte) *specification {
 	t.Helper()
+	if s, ok := specifications.Load(string(text)); ok {
+		return s.(*specification)
+	}
 	var doc struct {
 		Paths map[string]map[string]struct {
 			OperationID string          `json:"operationId"`
@@ -204,6 +210,7 @@ func readSpec(t *testing.T, text []byte) *specification {
 			s.operations = append(s.operations, op)
 		}
 	}
+	specifications.Store(string(text), s)
 	return s
 }
 

@@ -11,6 +11,9 @@ import (
 //go:embed openapi.yaml
 var openapiYAML []byte
 
+// loadSpec compiles the document once. All servers of a process share the result, and only read it.
+var loadSpec = sync.OnceValues(func() (*spec.Spec, error) { return spec.Load(openapiYAML) })
+
 // Permissions returns the sorted names of all permissions that a token can have.
 func Permissions() ([]string, error) {
 	all, err := permissions()
@@ -18,7 +21,7 @@ func Permissions() ([]string, error) {
 }
 
 var permissions = sync.OnceValues(func() ([]string, error) {
-	s, err := spec.Load(openapiYAML)
+	s, err := loadSpec()
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"jetmesh/internal/testkit/tooltest"
 )
 
 // jetmesh ignores a variable that resembles no setting, so a wrong one in a manifest would go unnoticed.
@@ -28,7 +30,11 @@ func TestVariablesOfTheManifestsAreSettings(t *testing.T) {
 			}
 		}
 	}
-	cmd := exec.CommandContext(t.Context(), binary(t), "config")
+	program, err := tooltest.Build("..", "./cmd/jetmesh", t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), program, "config")
 	cmd.Env = env
 	out, _ := cmd.CombinedOutput() // the values are wrong
 	if !strings.Contains(string(out), "JETMESH_ADMIN_LISTEN") || strings.Contains(string(out), "no setting") || strings.Contains(string(out), "not a jetmesh setting") || strings.Contains(string(out), "no such setting") {

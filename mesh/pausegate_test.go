@@ -109,27 +109,27 @@ func TestPauseStartsNothingThatAProcessHolds(t *testing.T) {
 
 // The checkpoint keeps the pause, which then ends by itself.
 func TestHeldEventsWaitOutAPauseWhoseDurableIsLost(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	g := newGate()
-	sub := withoutAckWait(orders(g.handle))
-	sub.Concurrency = 1
-	e.publishMany(5, "orders")
-	p := e.handle(sub)
-	receive(t, "the first handler", g.started)
-	await(t, "an event to be fetched ahead", func() bool { return p.Probe().Taken() == 2 })
-	e.pause("orders", time.Hour)
-	if err := e.js.DeleteConsumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders")); err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(pauseBound)
-	close(g.open)
-	await(t, "the durable to be there again", func() bool { return e.durable("orders") != nil && p.Probe().SawPause() })
-	if n := len(g.started); n > 0 {
-		t.Fatalf("%d handlers started during the pause", n)
-	}
-	e.pause("orders", time.Second)
-	e.awaitSettled("orders", 5)
+	bubble(t, func(t *testing.T, e *env) {
+		g := newGate()
+		sub := withoutAckWait(orders(g.handle))
+		sub.Concurrency = 1
+		e.publishMany(5, "orders")
+		p := e.handle(sub)
+		receive(t, "the first handler", g.started)
+		await(t, "an event to be fetched ahead", func() bool { return p.Probe().Taken() == 2 })
+		e.pause("orders", time.Hour)
+		if err := e.js.DeleteConsumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders")); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(pauseBound)
+		close(g.open)
+		await(t, "the durable to be there again", func() bool { return e.durable("orders") != nil && p.Probe().SawPause() })
+		if n := len(g.started); n > 0 {
+			t.Fatalf("%d handlers started during the pause", n)
+		}
+		e.pause("orders", time.Second)
+		e.awaitSettled("orders", 5)
+	})
 }
 
 func TestIdleSubscriptionsDoNotAskWhetherTheyArePaused(t *testing.T) {

@@ -56,30 +56,30 @@ func TestDurableThatIsDeletedUnderLoadLosesNothing(t *testing.T) {
 
 // A stream that is deleted is waited for; the one that takes its place is read from its start.
 func TestSubscriptionWaitsForItsStream(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	h, fn := script()
-	p := e.handleOn(e.mesh(often), orders(fn))
-	e.publishMany(5, "orders")
-	e.awaitCheckpoint("own_orders", 5)
-	for _, stream := range []string{e.EventsStream(), e.OutcomesStream(), "KV_" + e.FailuresBucket(), "KV_" + e.FloorsBucket()} {
-		if err := e.js.DeleteStream(t.Context(), stream); err != nil {
+	bubble(t, func(t *testing.T, e *env) {
+		h, fn := script()
+		p := e.handleOn(e.mesh(often), orders(fn))
+		e.publishMany(5, "orders")
+		e.awaitCheckpoint("own_orders", 5)
+		for _, stream := range []string{e.EventsStream(), e.OutcomesStream(), "KV_" + e.FailuresBucket(), "KV_" + e.FloorsBucket()} {
+			if err := e.js.DeleteStream(t.Context(), stream); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(3 * soon) // several looks at what is not there
+		select {
+		case <-p.done:
+			t.Fatal("Run has ended")
+		default:
+		}
+		if err := e.mesh(mesh.Config{}).ApplyTopology(t.Context(), small); err != nil {
 			t.Fatal(err)
 		}
-	}
-	time.Sleep(3 * soon) // several looks at what is not there
-	select {
-	case <-p.done:
-		t.Fatal("Run has ended")
-	default:
-	}
-	if err := e.mesh(mesh.Config{}).ApplyTopology(t.Context(), small); err != nil {
-		t.Fatal(err)
-	}
-	events := e.publishMany(3, "orders") // of numbers below the old checkpoint
-	for _, ev := range events {
-		await(t, "event "+ev.ID, func() bool { return len(h.of(ev.ID)) > 0 })
-	}
+		events := e.publishMany(3, "orders") // of numbers below the old checkpoint
+		for _, ev := range events {
+			await(t, "event "+ev.ID, func() bool { return len(h.of(ev.ID)) > 0 })
+		}
+	})
 }
 
 // A power cut takes the stream's latest messages, while the durable and its checkpoint were flushed:

@@ -165,7 +165,7 @@ func TestCopyOfAnAdoptedOutboxTakesNothingFromIt(t *testing.T) {
 	began(t, first)()
 	second := first.Copy()
 	began(t, second)()
-	op := operator(second, mustMesh(t, second))
+	op := operator(second, second.NewMesh())
 	adopt(t, op)
 	ids := []string{scan[string](t, first, sourceID), scan[string](t, second, sourceID)}
 	third := second.Copy()
@@ -185,7 +185,7 @@ func TestCopyOfAnAdoptedOutboxTakesNothingFromIt(t *testing.T) {
 func TestAdoptionIsRefused(t *testing.T) {
 	t.Parallel()
 	original := meshtest.New(t)
-	m := mustMesh(t, original)
+	m := original.NewMesh()
 	refused := func(what string, env *meshtest.Env, want string, further ...string) {
 		t.Helper()
 		if a, err := operator(env, m).Adoption(t.Context(), further...); err == nil || !strings.Contains(err.Error(), want) {
@@ -250,7 +250,7 @@ func TestFormerIDThatNobodyNotedIsNamed(t *testing.T) {
 	began(t, relays)
 	handlers.Handle((&sink{}).on("orders"))
 	awaitAcked(t, admin, "orders", 1)
-	if a := adopt(t, operator(admin, mustMesh(t, admin)), former); !slices.Equal(a.Takes, []string{former}) {
+	if a := adopt(t, operator(admin, admin.NewMesh()), former); !slices.Equal(a.Takes, []string{former}) {
 		t.Errorf("adoption %+v; want it to take only the former source", a)
 	}
 	runOut(t, admin)

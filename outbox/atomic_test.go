@@ -18,11 +18,7 @@ import (
 // byBatches runs a relay that publishes a backlog by atomic batches.
 func byBatches(t *testing.T, env *meshtest.Env) *outbox.Relay {
 	t.Helper()
-	m, err := mesh.New(env.NC, env.Mesh)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := outbox.NewRelay(env.Pool, m, outbox.RelayConfig{Logger: env.Log})
+	r, err := outbox.NewRelay(env.Pool, env.NewMesh(), outbox.RelayConfig{Logger: env.Log})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,6 +19,7 @@ import (
 
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
@@ -272,32 +273,34 @@ func TestOrderedEventWithAFollowerDoesNotAwaitAFullBatch(t *testing.T) {
 
 func TestPauseHoldsTheHalvesOfASplitBatch(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
-	var m atomic.Pointer[mesh.Mesh]
-	var paused, resumed atomic.Bool
-	sub := inFullBatches(2, mesh.OnBatch("orders", "order.created", func(ctx context.Context, _ mesh.Batch[int]) error {
-		if !paused.Swap(true) {
-			_, err := m.Load().PauseSubscription(ctx, "orders", time.Now().Add(time.Hour))
-			time.Sleep(5 * time.Second) // a pause reaches a process within 1.5 s of its last check, which a busy machine delays
-			return errors.Join(err, errors.New("no"))
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		var m atomic.Pointer[mesh.Mesh]
+		var paused, resumed atomic.Bool
+		sub := inFullBatches(2, mesh.OnBatch("orders", "order.created", func(ctx context.Context, _ mesh.Batch[int]) error {
+			if !paused.Swap(true) {
+				_, err := m.Load().PauseSubscription(ctx, "orders", time.Now().Add(time.Hour))
+				time.Sleep(2 * time.Second) // a pause reaches a process within 1.5 s of its last check
+				return errors.Join(err, errors.New("no"))
+			}
+			if !resumed.Load() {
+				t.Error("a handler started during the pause")
+			}
+			return nil
+		}))
+		running, _ := env.Handle(sub)
+		m.Store(running)
+		env.Relay(outbox.RelayConfig{})
+		written := env.Write(countedEvents(2)...)
+		promtest.Await(t, running.Collector(), map[string]float64{
+			`jetmesh_handler_batch_splits_total{subscription="orders"}`: 1, `jetmesh_handlers_running{subscription="orders"}`: 0,
+		})
+		resumed.Store(true)
+		if _, err := running.ResumeSubscription(t.Context(), "orders"); err != nil {
+			t.Fatal(err)
 		}
-		if !resumed.Load() {
-			t.Error("a handler started during the pause")
-		}
-		return nil
-	}))
-	running, _ := env.Handle(sub)
-	m.Store(running)
-	env.Relay(outbox.RelayConfig{})
-	written := env.Write(countedEvents(2)...)
-	promtest.Await(t, running.Collector(), map[string]float64{
-		`jetmesh_handler_batch_splits_total{subscription="orders"}`: 1, `jetmesh_handlers_running{subscription="orders"}`: 0,
+		awaitOnlyFailure(t, env, written, -1, "")
 	})
-	resumed.Store(true)
-	if _, err := running.ResumeSubscription(t.Context(), "orders"); err != nil {
-		t.Fatal(err)
-	}
-	awaitOnlyFailure(t, env, written, -1, "")
 }
 
 func TestBatchHasASpanAndItsEventsAreCauses(t *testing.T) {

@@ -205,7 +205,7 @@ func TestOldTransactionsAreTold(t *testing.T) {
 func TestScrapeOfManySubscriptionsAsksForNone(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	m := mustMesh(t, env)
+	m := env.NewMesh()
 	const many = 1000
 	for i := range many { // by hand, in memory: PlaceTap takes a tenth of a second for each
 		_, err := m.JetStream().CreateConsumer(t.Context(), m.Names.EventsStream(), jetstream.ConsumerConfig{
@@ -247,7 +247,7 @@ func TestMetricsTellWhoseDuplicatesWere(t *testing.T) {
 	other := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), env.NC)
 	env.Relay(outbox.RelayConfig{})
 	// What a relay that was killed had published, and of two events one whose message has gone since.
-	m := mustMesh(t, env)
+	m := env.NewMesh()
 	byHand := func(key string) uint64 {
 		t.Helper()
 		e := other.Write(keyed(key))[0].Row.Event
@@ -322,7 +322,7 @@ func TestScrapeGoesWithoutAPostgresThatIsAway(t *testing.T) {
 func TestScrapesShareOneLook(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	r, err := outbox.NewRelay(env.Pool, mustMesh(t, env), outbox.RelayConfig{})
+	r, err := outbox.NewRelay(env.Pool, env.NewMesh(), outbox.RelayConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -341,13 +341,4 @@ func TestScrapesShareOneLook(t *testing.T) {
 	if looks := env.Pool.Stat().AcquireCount() - before; looks > 10 { // one at a time, and one in five seconds
 		t.Errorf("%d looks", looks)
 	}
-}
-
-func mustMesh(t *testing.T, env *meshtest.Env) *mesh.Mesh {
-	t.Helper()
-	m, err := mesh.New(env.NC, mesh.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m
 }

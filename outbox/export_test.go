@@ -12,26 +12,9 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// The relay's test hooks, for the tests of this package.
-var (
-	SetTrackInterval     = relay.SetTrackInterval
-	SetReclaimInterval   = relay.SetReclaimInterval
-	SetTrimInterval      = relay.SetTrimInterval
-	SetLeaseTime         = relay.SetLeaseTime
-	SetSettleTimeout     = relay.SetSettleTimeout
-	SetNATSOutageTimeout = relay.SetNATSOutageTimeout
-	SetListInterval      = relay.SetListInterval
-	SetTrimSlice         = relay.SetTrimSlice
-	SetDecisionSweep     = relay.SetDecisionSweep
-	SetDeadSweep         = relay.SetDeadSweep
-	SetLateCommandWindow = relay.SetLateCommandWindow
-	SetPurgeIntervals    = relay.SetPurgeIntervals
-)
-
 type Purger = relay.Purger
 
 func SetPollInterval(r *Relay, d time.Duration)             { relay.SetPollInterval(r.engine, d) }
-func SetReadTimeout(r *Relay, d time.Duration)              { relay.SetReadTimeout(r.engine, d) }
 func SetClockBack(r *Relay, by time.Duration, at time.Time) { relay.SetClockBack(r.engine, by, at) }
 func PublishByBatches(r *Relay)                             { relay.PublishByBatches(r.engine) }
 

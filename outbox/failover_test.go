@@ -340,11 +340,7 @@ func TestEffectOfAnEventThatWaitsInTheBackupIsHadAgain(t *testing.T) {
 func TestRelayThatCannotBeginKeepsTheLeaseOfBefore(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := outbox.NewRelay(env.Pool, m, outbox.RelayConfig{Logger: env.Log})
+	r, err := outbox.NewRelay(env.Pool, env.NewMesh(), outbox.RelayConfig{Logger: env.Log})
 	if err != nil {
 		t.Fatal(err)
 	}

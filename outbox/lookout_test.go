@@ -50,7 +50,7 @@ func TestRelayListsSubscriptionsOnlyWhenTheyChange(t *testing.T) {
 		}
 	}
 	// A durable that takes the place of another is found, too.
-	m := mustMesh(t, env)
+	m := env.NewMesh()
 	if _, err := m.RefilterSubscription(t.Context(), "orders", []string{"orders", "mails"}, mesh.RefilterOptions{}); err != nil {
 		t.Fatal(err)
 	}

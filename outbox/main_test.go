@@ -9,13 +9,10 @@ import (
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
-	"jetmesh/outbox"
 )
 
-// LeaseTime is longer than a relay stands still on a machine that is busy with other tests.
+// leaseTime is longer than a relay stands still on a machine that is busy with other tests.
 const leaseTime = 15 * time.Second
-
-const trackInterval = 300 * time.Millisecond
 
 // longGrace is for tests that count publishes: with the default, a server that stands still gets some of them twice.
 const longGrace = time.Minute
@@ -24,17 +21,16 @@ func TestMain(m *testing.M) {
 	natsd.MaybeChildMain()
 	onceChildMain()
 	limitChildMain()
-	outbox.SetLeaseTime(leaseTime)
-	outbox.SetSettleTimeout(3 * meshtest.Patience) // whoever counts on its end fails
-	outbox.SetTrackInterval(trackInterval)
-	outbox.SetReclaimInterval(300 * time.Millisecond)
-	outbox.SetNATSOutageTimeout(3 * time.Second)
-	outbox.SetListInterval(time.Hour) // nobody waits for it
-	outbox.SetTrimSlice(500)
-	outbox.SetTrimInterval(300 * time.Millisecond)
-	outbox.SetDecisionSweep(time.Second)
-	outbox.SetDeadSweep(time.Hour) // tests of the purge need the letters
-	outbox.SetLateCommandWindow(time.Second)
-	outbox.SetPurgeIntervals(2*time.Second, 4*time.Second)
+	quick := &meshtest.Tuning
+	quick.Lease = leaseTime
+	quick.SettleTimeout = 3 * meshtest.Patience // a test that relies on this timeout fails
+	quick.NATSOutage = 3 * time.Second
+	quick.TrackInterval = 300 * time.Millisecond
+	quick.ReclaimInterval, quick.TrimInterval = time.Second, time.Second
+	quick.TrimSlice = 500
+	quick.DecisionInterval, quick.LateCommandWindow = time.Second, time.Second
+	quick.PurgeInterval, quick.RecordPurgeInterval = 2*time.Second, 4*time.Second
+	quick.ListInterval = time.Hour      // no test may rely on a full listing
+	quick.DeadSweepInterval = time.Hour // tests of the purge need the letters
 	os.Exit(leaktest.Run(func() int { return pgtest.Run(m) }))
 }

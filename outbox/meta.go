@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -105,7 +106,7 @@ func (s Schema) restoreMeta(ctx context.Context, conn anydriver.Conn, source str
 		if hasUnowned {
 			statement = strings.NewReplacer("{{column}}", ", unowned_from", "{{value}}", ", "+selectFirstUnownedSeqs).Replace(restoreMeta)
 		}
-		_, err = conn.Exec(ctx, s.SQL(statement), source, store.LeaseTime.Milliseconds())
+		_, err = conn.Exec(ctx, s.SQL(statement), source, tuning.Default().Lease.Milliseconds())
 	}
 	if err != nil {
 		return fmt.Errorf("outbox: restore table meta: %w", err)

@@ -111,11 +111,7 @@ func (h *history) startMesh() {
 }
 
 func (h *history) startRelay() {
-	m, err := mesh.New(h.env.NC, mesh.Config{Logger: h.env.Log})
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	relay, err := outbox.NewRelay(h.env.Pool, m, outbox.RelayConfig{PollInterval: 20 * time.Millisecond, Logger: h.env.Log})
+	relay, err := outbox.NewRelay(h.env.Pool, h.env.NewMesh(), outbox.RelayConfig{PollInterval: 20 * time.Millisecond, Logger: h.env.Log})
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -300,41 +301,43 @@ func TestPauseHoldsAnEventThatWaitsForAConnection(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
 		t.Run(fmt.Sprint("ordered ", ordered), func(t *testing.T) {
 			t.Parallel()
-			env := effects(t)
-			env.Relay(outbox.RelayConfig{})
-			pool := poolOf(t, env, 1)
-			_, release := takeConn(t, pool)
-			var paused atomic.Bool
-			sub := outbox.OnceRaw(pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
-				if paused.Load() {
-					t.Error("a handler started during the pause")
+			faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+				env := effects(t)
+				env.Relay(outbox.RelayConfig{})
+				pool := poolOf(t, env, 1)
+				_, release := takeConn(t, pool)
+				var paused atomic.Bool
+				sub := outbox.OnceRaw(pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+					if paused.Load() {
+						t.Error("a handler started during the pause")
+					}
+					return effect(ctx, tx, d)
+				})
+				sub.Ordered = ordered
+				m, _ := env.Handle(sub)
+				ids := env.Write(events("orders", 3)...)
+				env.AwaitCount(outbox.StatusDispatching, 3)
+				meshtest.Await(t, "the delivery", func() bool {
+					info, err := relayJetStream(t, env.NC).ConsumerInfo("MESH_EVENTS", "own_orders")
+					return err == nil && info.NumAckPending == 3
+				})
+				if _, err := m.PauseSubscription(t.Context(), "orders", time.Now().Add(time.Hour)); err != nil {
+					t.Fatal(err)
 				}
-				return effect(ctx, tx, d)
+				paused.Store(true)
+				time.Sleep(2 * time.Second) // the time that a pause may take
+				release()
+				_, release = takeConn(t, pool) // after those that waited
+				paused.Store(false)
+				release()
+				if _, err := m.ResumeSubscription(t.Context(), "orders"); err != nil {
+					t.Fatal(err)
+				}
+				requireFirstAttempts(t, env, 3)
+				if first := scan[string](t, env, `select event from effect order by ctid limit 1`); ordered && first != ids[0].Row.ID {
+					t.Error("the first event was overtaken")
+				}
 			})
-			sub.Ordered = ordered
-			m, _ := env.Handle(sub)
-			ids := env.Write(events("orders", 3)...)
-			env.AwaitCount(outbox.StatusDispatching, 3)
-			meshtest.Await(t, "the delivery", func() bool {
-				info, err := relayJetStream(t, env.NC).ConsumerInfo("MESH_EVENTS", "own_orders")
-				return err == nil && info.NumAckPending == 3
-			})
-			if _, err := m.PauseSubscription(t.Context(), "orders", time.Now().Add(time.Hour)); err != nil {
-				t.Fatal(err)
-			}
-			paused.Store(true)
-			time.Sleep(2 * time.Second) // the time that a pause may take
-			release()
-			_, release = takeConn(t, pool) // after those that waited
-			paused.Store(false)
-			release()
-			if _, err := m.ResumeSubscription(t.Context(), "orders"); err != nil {
-				t.Fatal(err)
-			}
-			requireFirstAttempts(t, env, 3)
-			if first := scan[string](t, env, `select event from effect order by ctid limit 1`); ordered && first != ids[0].Row.ID {
-				t.Error("the first event was overtaken")
-			}
 		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -334,32 +335,34 @@ func TestSkippedHeadLetsItsFollowersGoOn(t *testing.T) {
 // A decision is stored before the record that states it. A runner that hears of the one and looks at the other in between looks again.
 func TestSkippedHeadIsNoticedWhenItsRecordComesLate(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
-	env.Relay(outbox.RelayConfig{})
-	var s sink
-	m, _ := env.Handle(s.blockedByBad())
-	bad := meshtest.Event("orders")
-	bad.Payload = []byte(`"bad"`)
-	written := env.Write(bad, meshtest.Event("orders"))
-	head := written[0].Row.ID
-	env.AwaitStatus(head, outbox.StatusFailed)
-	rec, _, err := m.Record(t.Context(), "orders", head)
-	if err != nil {
-		t.Fatal(err)
-	}
-	rec.Generation, rec.Status, rec.NextRetryAt, rec.UpdatedAt = rec.Generation+1, mesh.RecordSkipped, time.Time{}, time.Now()
-	store := func(key string, value any) {
-		t.Helper()
-		data, err := json.Marshal(value)
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		env.Relay(outbox.RelayConfig{})
+		var s sink
+		m, _ := env.Handle(s.blockedByBad())
+		bad := meshtest.Event("orders")
+		bad.Payload = []byte(`"bad"`)
+		written := env.Write(bad, meshtest.Event("orders"))
+		head := written[0].Row.ID
+		env.AwaitStatus(head, outbox.StatusFailed)
+		rec, _, err := m.Record(t.Context(), "orders", head)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.JetStream().Publish(t.Context(), "$KV."+m.Names.FailuresBucket()+"."+key, data); err != nil {
-			t.Fatal(err)
+		rec.Generation, rec.Status, rec.NextRetryAt, rec.UpdatedAt = rec.Generation+1, mesh.RecordSkipped, time.Time{}, time.Now()
+		store := func(key string, value any) {
+			t.Helper()
+			data, err := json.Marshal(value)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := m.JetStream().Publish(t.Context(), "$KV."+m.Names.FailuresBucket()+"."+key, data); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	store("orders."+head+".open", ledger.Decision{Subscription: "orders", EventID: head, Generation: rec.Generation, At: rec.UpdatedAt})
-	time.Sleep(200 * time.Millisecond) // the runner looks at the record, of which nobody is told
-	store("orders."+head, rec)
-	env.AwaitStatus(written[1].Row.ID, outbox.StatusDispatched)
+		store("orders."+head+".open", ledger.Decision{Subscription: "orders", EventID: head, Generation: rec.Generation, At: rec.UpdatedAt})
+		time.Sleep(200 * time.Millisecond) // the runner looks at the record, of which nobody is told
+		store("orders."+head, rec)
+		env.AwaitStatus(written[1].Row.ID, outbox.StatusDispatched)
+	})
 }

@@ -27,11 +27,7 @@ const week = 7 * 24 * time.Hour
 // purger purges at hand what a relay of this mesh would.
 func purger(t *testing.T, env *meshtest.Env, retention, inbox time.Duration) *outbox.Purger {
 	t.Helper()
-	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := outbox.NewRelay(env.Pool, m, outbox.RelayConfig{Logger: env.Log})
+	r, err := outbox.NewRelay(env.Pool, env.NewMesh(), outbox.RelayConfig{Logger: env.Log})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ import (
 
 func relayOn(t *testing.T, env *meshtest.Env, pool *pgxpool.Pool) *outbox.Relay {
 	t.Helper()
-	r, err := outbox.NewRelay(pool, mustMesh(t, env), outbox.RelayConfig{Logger: env.Log})
+	r, err := outbox.NewRelay(pool, env.NewMesh(), outbox.RelayConfig{Logger: env.Log})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,6 +42,7 @@ func (c muteConn) Write(p []byte) (int, error) {
 func TestRelayReplacesAReadConnectionThatDiedSilently(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
+	env.Tuning.ReadTimeout = 2 * time.Second
 	var lost atomic.Bool
 	r := relayOn(t, env, pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) {
 		dial := c.DialFunc
@@ -50,7 +51,6 @@ func TestRelayReplacesAReadConnectionThatDiedSilently(t *testing.T) {
 			return muteConn{conn, &lost}, err
 		}
 	}))
-	outbox.SetReadTimeout(r, 2*time.Second)
 	env.Handle(new(sink).on("orders"))
 	env.Run("relay", r.Run)
 	meshtest.Await(t, "a read to be lost", lost.Load)

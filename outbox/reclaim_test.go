@@ -345,11 +345,11 @@ func streamCount(t *testing.T, js nats.JetStreamContext, subject string) (n uint
 	return n
 }
 
-// Marked rows are tracked only by a later sweep, which the other tests hasten. This one runs alone, without sweeps.
+// Marked rows are tracked only by a later sweep, which the other tests hasten. This one has no sweeps.
 func TestUntrackedRowsComeBackToo(t *testing.T) {
-	outbox.SetTrackInterval(time.Hour)
-	t.Cleanup(func() { outbox.SetTrackInterval(trackInterval) })
+	t.Parallel()
 	env := meshtest.New(t)
+	env.Tuning.TrackInterval = time.Hour
 	purge := func() {
 		if err := relayJetStream(t, env.NC).PurgeStream("MESH_EVENTS"); err != nil {
 			t.Fatal(err)

@@ -68,7 +68,7 @@ func (s *sink) on(consumer string) mesh.Subscription {
 // sleeper runs a relay whose polls alone would take longer than a test's patience.
 func sleeper(t *testing.T, env *meshtest.Env) *outbox.Relay {
 	t.Helper()
-	r, err := outbox.NewRelay(env.Pool, mustMesh(t, env), outbox.RelayConfig{Logger: env.Log})
+	r, err := outbox.NewRelay(env.Pool, env.NewMesh(), outbox.RelayConfig{Logger: env.Log})
 	if err != nil {
 		t.Fatal(err)
 	}

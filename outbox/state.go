@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/outbox/internal/hold"
 	"jetmesh/outbox/internal/store"
 )
@@ -40,7 +41,7 @@ func (s Schema) State(ctx context.Context, db Querier) (State, error) {
 
 // Void reports whether the lease ends implausibly far in the future, because the database's clock was set back. A
 // standby takes over such a lease.
-func (l LeaseState) Void() bool { return l.Left > 2*store.LeaseTime }
+func (l LeaseState) Void() bool { return l.Left > 2*tuning.Default().Lease }
 
 // Failed counts the events whose last attempt failed: those that will be retried, and exhausted ones, which wait for an
 // operator. It reads at most 100,000 failed rows.

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
@@ -88,6 +89,7 @@ func TestStateShowsWhoHoldsTheLease(t *testing.T) {
 	if st := read(env.Pool); st.Lease.Held() || st.Lease.Holder != "" || st.Lease.Epoch != 0 || !st.Copied { // tests copy a database
 		t.Errorf("before the first relay: %+v", st)
 	}
+	env.Tuning.Lease = tuning.Default().Lease // a longer lease counts as void
 	var epoch int64
 	meshtest.Await(t, "a relay to give its lease back", func() bool {
 		epoch++

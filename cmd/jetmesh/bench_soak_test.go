@@ -15,7 +15,7 @@ func TestSoakInterruptedSlowBenchSubcommandsLeaveNothingBehind(t *testing.T) {
 }
 
 func TestSoakBenchRunsChosenPhasesAtADistance(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	got := runBench(t, "--phases", "write,bare_latency,once,once_batch,ordered,start,takeover,takeover_kill", "--events", "1000", "--seconds", "1", "--round-trip", "2ms", "--shared-buffers", "64")
 	for _, key := range []string{"write_per_s", "plain_insert_per_s", "write_cost_ratio", "bare_latency_p50_ms", "bare_latency_p99_ms",
 		"once_per_s", "once_batch_per_s", "ordered_per_s", "start_s", "takeover_s", "takeover_kill_s", "round_trip_ms"} {
@@ -29,7 +29,7 @@ func TestSoakBenchRunsChosenPhasesAtADistance(t *testing.T) {
 }
 
 func TestSoakSteadyTakesHalfOfWhatItMeasures(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	got := runBench(t, "steady", "--minutes", "0.05", "--interval", "1s", "--events", "1000")
 	full, _ := got["full_load_per_s"].(float64)
 	rate, _ := got["rate"].(float64)

@@ -160,7 +160,10 @@ var benchSubcommands = map[string]benchSubcommand{
 	},
 }
 
-func TestBenchSubcommandsReportEveryFigure(t *testing.T) { reportEveryFigure(t, false) }
+func TestBenchSubcommandsReportEveryFigure(t *testing.T) {
+	t.Parallel()
+	reportEveryFigure(t, false)
+}
 
 func reportEveryFigure(t *testing.T, slow bool) {
 	for name, sub := range benchSubcommands {
@@ -168,7 +171,7 @@ func reportEveryFigure(t *testing.T, slow bool) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
-			inProcesses(t)
+			t.Parallel()
 			got := runBench(t, append([]string{name}, strings.Fields(sub.args)...)...)
 			checkCosts(t, got, sub.costs...)
 			for _, key := range append(slices.Clone(sub.figures), "cpus", "payload") {
@@ -212,7 +215,7 @@ func runBench(t *testing.T, args ...string) (result map[string]any) {
 }
 
 func TestBenchSubcommandsRefuseAPostgresThatForgets(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	server := pgtest.Server(t, true)
 	conn, err := pgx.Connect(t.Context(), server.URL("postgres"))
 	if err != nil {
@@ -243,7 +246,10 @@ func TestBenchSubcommandsRefuseAPostgresThatForgets(t *testing.T) {
 	}
 }
 
-func TestInterruptedBenchSubcommandsLeaveNothingBehind(t *testing.T) { leaveNothingBehind(t, false) }
+func TestInterruptedBenchSubcommandsLeaveNothingBehind(t *testing.T) {
+	t.Parallel()
+	leaveNothingBehind(t, false)
+}
 
 func leaveNothingBehind(t *testing.T, slow bool) {
 	if runtime.GOOS == "windows" {
@@ -254,7 +260,7 @@ func leaveNothingBehind(t *testing.T, slow bool) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
-			inProcesses(t)
+			t.Parallel()
 			c := newBenchChild(t, append([]string{name}, strings.Fields(sub.long)...)...)
 			c.interrupt(t, sub.begun)
 		})

@@ -70,7 +70,7 @@ func (c *benchChild) checkClean(t *testing.T) {
 }
 
 func TestBenchReportsEveryFigure(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	got := runBench(t, "--events", "2000", "--rate", "20", "--seconds", "1", "--silence", "1s")
 	checkCosts(t, got, "relay", "end_to_end")
 	figures := []string{"raw_publish_per_s", "raw_consume_per_s", "insert_per_s", "relay_per_s", "end_to_end_per_s", "relay_ratio", "end_to_end_ratio",
@@ -101,7 +101,7 @@ func TestBenchReportsEveryFigure(t *testing.T) {
 }
 
 func TestBenchTopicsRunsOnlyTheChosenPhase(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	got := runBench(t, "topics", "--phases", "history", "--old-events", "200")
 	if rss, _ := got["history_rss_mb"].(float64); rss <= 0 || got["history_events"] != 200.0 || got["end_to_end_per_s"] != nil {
 		t.Errorf("got %v, want the relay's size for 200 old events, and no figure of another phase", got)
@@ -133,7 +133,7 @@ func checkCosts(t *testing.T, result map[string]any, phases ...string) {
 }
 
 func TestBenchRefusesAPostgresThatForgets(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	server := pgtest.Server(t, true)
 	conn, err := pgx.Connect(t.Context(), server.URL("postgres"))
 	if err != nil {
@@ -176,7 +176,7 @@ func TestBenchRefusesAPostgresThatForgets(t *testing.T) {
 }
 
 func TestInterruptedBenchLeavesNothingBehind(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	if runtime.GOOS == "windows" {
 		t.Skip("no interrupts between processes")
 	}
@@ -185,6 +185,7 @@ func TestInterruptedBenchLeavesNothingBehind(t *testing.T) {
 }
 
 func TestBenchNamesEveryWrongFlag(t *testing.T) {
+	t.Parallel()
 	for args, want := range map[string][]string{
 		"--events 999 --payload 1 --rate 0 --seconds 0 -o xml":          {"--output", "--events", "--payload", "--rate", "--seconds"},
 		"--events 1000001 --payload 1000001":                            {"--events", "--payload"},
@@ -210,7 +211,7 @@ func TestBenchNamesEveryWrongFlag(t *testing.T) {
 		"quick":                                                            {"quick"},
 	} {
 		var stdout, stderr bytes.Buffer
-		code := run(t.Context(), append([]string{"bench"}, strings.Fields(args)...), &stdout, &stderr)
+		code := runHere(t.Context(), t, append([]string{"bench"}, strings.Fields(args)...), &stdout, &stderr)
 		unnamed := slices.DeleteFunc(slices.Clone(want), func(flag string) bool { return strings.Contains(stderr.String(), flag) })
 		if code != exitUsage || len(unnamed) > 0 || stdout.Len() > 0 {
 			t.Errorf("bench %s: exit code %d, unnamed %q: %s", args, code, unnamed, stderr.String())

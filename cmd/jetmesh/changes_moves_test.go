@@ -124,7 +124,7 @@ func TestChangeToAnotherDatabase(t *testing.T) {
 			if serveFirst {
 				var out output
 				stop := c.Run("serve", func(ctx context.Context) error {
-					run(ctx, c.asOperator([]string{"serve", "--roles", "saga", "--adopt-copy"}), &out, io.Discard)
+					runHere(ctx, t, c.asOperator([]string{"serve", "--roles", "saga", "--adopt-copy"}), &out, io.Discard)
 					return nil
 				})
 				meshtest.Await(t, "serve to be ready", func() bool { return strings.Contains(out.String(), "ready") })

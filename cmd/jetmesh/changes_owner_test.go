@@ -111,7 +111,7 @@ func TestChangeMerge(t *testing.T) {
 
 	move := []string{"subs", "move", "billing", "shop", "--no-inbox"}
 	var errs output
-	interrupt := c.Run("move", func(ctx context.Context) error { run(ctx, c.asOperator(move), io.Discard, &errs); return nil })
+	interrupt := c.Run("move", func(ctx context.Context) error { runHere(ctx, t, c.asOperator(move), io.Discard, &errs); return nil })
 	meshtest.Await(t, "the durables to be deleted", func() bool { return c.durable("billing") == nil })
 	interrupt()
 	t.Log(errs.String())

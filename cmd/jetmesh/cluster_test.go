@@ -20,7 +20,7 @@ import (
 
 // The program makes everything threefold, and relays on while a server that leads is lost.
 func TestServeWithThreeReplicasOutlivesTheLossOfAServer(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	cluster := natstest.Cluster(t)
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	serve := exec.Command(program(t), "serve", "--replicas", "3", "--log-level", "error")
@@ -82,7 +82,7 @@ func TestServeWithThreeReplicasOutlivesTheLossOfAServer(t *testing.T) {
 
 // A single server cannot keep three replicas: the program says so and ends.
 func TestServeWithThreeReplicasOnASingleServer(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	serve := exec.Command(program(t), "serve", "--replicas", "3", "--log-level", "error")
 	serve.Env = append(cleanEnv(), "JETMESH_DATABASE_URL="+pool.Config().ConnString(), "JETMESH_NATS_URL="+natstest.Child(t).URL())

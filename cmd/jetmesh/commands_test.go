@@ -29,6 +29,7 @@ type (
 )
 
 func TestCommandsAreOperated(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	raw := `{ "amount": 12.50,  "note": "<\u001b[2J>" }`
 	written := answers[client.CommandEnqueued](o, exitOK, "commands enqueue --consumer refunds --type refund --key refunds:payment:refund:P-1 --aggregate-type Order --aggregate-id O/1 --header a=b --max-retries 3 --payload", raw)
@@ -89,6 +90,7 @@ func TestCommandsAreOperated(t *testing.T) {
 
 // Who may not is told so, and the audit log keeps it.
 func TestTokensDecideWhatTheCommandLineMay(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	file := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(file, []byte(o.token("outbox:compensation-command:view")+"\n"), 0o600); err != nil {
@@ -97,11 +99,11 @@ func TestTokensDecideWhatTheCommandLineMay(t *testing.T) {
 	o.expect(exitOK, "ID", "", "commands ls --token-file "+file) // before the variable's
 	o.expect(operate.ExitDenied, "", "permission_denied", "commands skip x --reason because --token-file "+file)
 	o.expect(operate.ExitDenied, "", "not tried", "commands skip x y --token-file "+file)
-	t.Setenv("JETMESH_TOKEN", "jetmesh_wrong")
+	setVariable(t, "JETMESH_TOKEN", "jetmesh_wrong")
 	o.expect(operate.ExitDenied, "", "JETMESH_TOKEN or --token-file", "commands ls")
-	t.Setenv("JETMESH_TOKEN", "")
+	setVariable(t, "JETMESH_TOKEN", "")
 	o.expect(operate.ExitDenied, "", "unauthenticated", "commands ls")
-	t.Setenv("JETMESH_TOKEN", o.token("*"))
+	setVariable(t, "JETMESH_TOKEN", o.token("*"))
 	o.await("because", "audit --outcome refused --actor ann --target x")
 	page := answers[client.AuditPage](o, exitOK, "audit --outcome refused --actor ann --all --limit 1")
 	if len(page) != 1 || !slices.ContainsFunc(page[0].Items, func(e client.AuditEntry) bool {

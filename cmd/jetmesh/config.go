@@ -31,7 +31,7 @@ for a single call, such as --yes or --force, are taken from the command line onl
 		// Skip the root command's validation: this command prints the settings first, then their errors.
 		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			list, unknown, wrong := settings.ListEffective(cmd)
+			list, unknown, wrong := s.ListEffective(cmd)
 			if err := printSettings(cmd, o, list); err != nil {
 				return err
 			}

@@ -17,16 +17,6 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 )
 
-// noVariables hides the variables of whoever runs the test.
-func noVariables(t *testing.T) {
-	t.Helper()
-	for _, v := range os.Environ() {
-		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, settings.VariablePrefix) || name == "DATABASE_URL" {
-			t.Setenv(name, "")
-		}
-	}
-}
-
 func settingsFile(t *testing.T, lines ...string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "jetmesh.yaml")
@@ -55,13 +45,13 @@ func config(t *testing.T, wantCode int, args ...string) (all map[string]settings
 }
 
 func TestFlagsGoBeforeVariablesBeforeTheFile(t *testing.T) {
-	noVariables(t)
+	t.Parallel()
 	path := settingsFile(t, "# of this machine", "schema: filed", "prefix: filed", "log-level: warn", "max-lag: 7", "retention: 96h", "database-url: postgres://filed/db")
-	t.Setenv("JETMESH_CONFIG", path)
-	t.Setenv("JETMESH_PREFIX", "varied")
-	t.Setenv("JETMESH_SCHEMA", "varied")
-	t.Setenv("JETMESH_RETENTION", "") // none
-	t.Setenv("DATABASE_URL", "postgres://alias/db")
+	setVariable(t, "JETMESH_CONFIG", path)
+	setVariable(t, "JETMESH_PREFIX", "varied")
+	setVariable(t, "JETMESH_SCHEMA", "varied")
+	setVariable(t, "JETMESH_RETENTION", "") // none
+	setVariable(t, "DATABASE_URL", "postgres://alias/db")
 	all, _, _ := config(t, exitOK, "--schema", "flagged")
 	for name, want := range map[string][2]string{
 		"schema":       {"flagged", "--schema"},
@@ -81,7 +71,7 @@ func TestFlagsGoBeforeVariablesBeforeTheFile(t *testing.T) {
 	if got := all["max-lag"]; got.Variable != "JETMESH_MAX_LAG" || !slices.Contains(got.Commands, "serve") || len(all["schema"].Commands) != 0 {
 		t.Errorf("want max-lag with its variable and the command serve, and schema for all commands, got %+v", got)
 	}
-	t.Setenv("JETMESH_DATABASE_URL", "postgres://own/db")
+	setVariable(t, "JETMESH_DATABASE_URL", "postgres://own/db")
 	if all, _, _ := config(t, exitOK); all["database-url"].Value != "postgres://own/db" {
 		t.Errorf("the alias goes before the variable: %+v", all["database-url"])
 	}
@@ -93,9 +83,9 @@ func TestFlagsGoBeforeVariablesBeforeTheFile(t *testing.T) {
 
 // What config shows is what a command works with.
 func TestACommandTakesTheFileAndItsVariables(t *testing.T) {
-	noVariables(t)
+	t.Parallel()
 	url := pgtest.URL(t, nil)
-	t.Setenv("JETMESH_SCHEMA", "billing")
+	setVariable(t, "JETMESH_SCHEMA", "billing")
 	path := settingsFile(t, "database-url: "+url, "max-lag: 5 # of serve")
 	if code, out, errs := runCommand(t, "migrate", "up", "--config", path); code != exitOK {
 		t.Fatalf("want exit code 0, got exit code %d, %s%s", code, out, errs)
@@ -106,11 +96,11 @@ func TestACommandTakesTheFileAndItsVariables(t *testing.T) {
 }
 
 func TestEverythingWrongIsReportedAtOnceWithItsSource(t *testing.T) {
-	noVariables(t)
+	t.Parallel()
 	path := settingsFile(t, "max-lag: many", "maxLags: 3", "prefix:", "replicas: [1]", "nats-url: {host: s3cret}", "prefix: a", "prefix: b", "nonsense: s3cret", "password: s3cret")
-	t.Setenv("JETMESH_CONFIG", path)
-	t.Setenv("JETMESH_CLAIM_TIMEOUT", "10")
-	t.Setenv("JETMESH_RETENTON", "96h")
+	setVariable(t, "JETMESH_CONFIG", path)
+	setVariable(t, "JETMESH_CLAIM_TIMEOUT", "10")
+	setVariable(t, "JETMESH_RETENTON", "96h")
 	want := []string{
 		path + ":1: max-lag must be a whole number", path + ":2: there is no setting maxLags; did you mean max-lag?", path + ":3: prefix has no value",
 		path + ":4: replicas takes one value", path + ":5: nats-url holds nested settings", path + ":7: prefix was given before, in line 3",
@@ -136,14 +126,14 @@ func TestEverythingWrongIsReportedAtOnceWithItsSource(t *testing.T) {
 		t.Errorf("want exit code 2 with the errors of both flag and settings, got exit code %d: %s", code, errs)
 	}
 	// A command that does not take a setting does not read its value.
-	t.Setenv("JETMESH_RETENTON", "")
+	setVariable(t, "JETMESH_RETENTON", "")
 	if code, _, errs := runCommand(t, "migrate", "sql", "--config", settingsFile(t, "max-lag: many")); code != exitOK {
 		t.Errorf("want exit code 0, got exit code %d: %s", code, errs)
 	}
 }
 
 func TestFilesThatAreNoSettings(t *testing.T) {
-	noVariables(t)
+	t.Parallel()
 	for text, want := range map[string]string{
 		"- a":                       ":1: must be lines of the form",
 		"a: [":                      "is not valid YAML",
@@ -172,10 +162,10 @@ func TestFilesThatAreNoSettings(t *testing.T) {
 
 // Kubernetes tells the pods of a service named jetmesh-nats where it is, and nats.conf has variables too.
 func TestVariablesOfOthersAreLeftAlone(t *testing.T) {
-	noVariables(t)
-	t.Setenv("JETMESH_NATS_PORT", "tcp://10.0.0.1:4222")
-	t.Setenv("JETMESH_NATS_SERVICE_HOST", "10.0.0.1")
-	t.Setenv("JETMESH_RELAY_PASSWORD", "s3cret")
+	t.Parallel()
+	setVariable(t, "JETMESH_NATS_PORT", "tcp://10.0.0.1:4222")
+	setVariable(t, "JETMESH_NATS_SERVICE_HOST", "10.0.0.1")
+	setVariable(t, "JETMESH_RELAY_PASSWORD", "s3cret")
 	all, out, errs := config(t, exitOK)
 	if all["nats-port"].From != "default" || !strings.Contains(errs, "JETMESH_NATS_SERVICE_HOST is not a jetmesh setting") || strings.Contains(out+errs, "s3cret") || strings.Contains(errs, "RELAY") {
 		t.Errorf("want the default nats-port and a remark only about JETMESH_NATS_SERVICE_HOST, got %+v: %s", all["nats-port"], errs)
@@ -187,8 +177,9 @@ func TestVariablesOfOthersAreLeftAlone(t *testing.T) {
 
 // A variable that is meant for serve must not decide what bench measures, or answer a question.
 func TestWhatIsMeantForOneCallIsNoSetting(t *testing.T) {
+	t.Parallel()
 	names := map[string]string{}
-	for _, cmd := range settings.CommandsOf(newRoot()) {
+	for _, cmd := range settings.CommandsOf(newRoot(nil)) {
 		for name, f := range settings.FlagsOf(cmd) {
 			kind := fmt.Sprint(f.Value.Type(), " ", f.DefValue)
 			if before := names[name]; before != "" && before != kind {
@@ -206,9 +197,8 @@ func TestWhatIsMeantForOneCallIsNoSetting(t *testing.T) {
 
 // A flag that a command gets tomorrow is a setting without a word about it here.
 func TestANewFlagIsASetting(t *testing.T) {
-	noVariables(t)
-	t.Setenv("JETMESH_NATS_HINTS", "a,b")
-	root := newRoot()
+	t.Parallel()
+	root := newRoot([]string{"JETMESH_NATS_HINTS=a,b"})
 	var hints, colours []string
 	cmd := &cobra.Command{Use: "new", RunE: func(*cobra.Command, []string) error { return nil }}
 	cmd.Flags().StringSliceVar(&hints, "nats-hints", []string{"default"}, "")
@@ -224,6 +214,7 @@ func TestANewFlagIsASetting(t *testing.T) {
 }
 
 func TestSecretsAreMasked(t *testing.T) {
+	t.Parallel()
 	for value, want := range map[string]string{
 		"postgres://u:s3cret@h:5432/db?sslmode=require&password=s3cret&sslkey=/k.pem": "postgres://u:xxxxx@h:5432/db?sslmode=require&password=xxxxx&sslkey=/k.pem",
 		"postgres://u@h1:1,h2:2/db":                                  "postgres://u@h1:1,h2:2/db",
@@ -249,8 +240,7 @@ func TestSecretsAreMasked(t *testing.T) {
 			t.Errorf("%s is shown as %s", name, got)
 		}
 	}
-	noVariables(t)
-	t.Setenv("JETMESH_NATS_URL", "nats://u:s3cret@h")
+	setVariable(t, "JETMESH_NATS_URL", "nats://u:s3cret@h")
 	if _, out, errs := config(t, exitOK, "--database-url", "postgres://u:s3cret@h/db"); strings.Contains(out+errs, "s3cret") || strings.Count(out, "u:xxxxx@h") != 2 {
 		t.Errorf("want both passwords masked, got %s%s", out, errs)
 	}
@@ -258,11 +248,11 @@ func TestSecretsAreMasked(t *testing.T) {
 
 // A value that is of the right kind and out of its range is named by what has set it, too.
 func TestServeNamesTheSourceOfAValueThatIsOutOfRange(t *testing.T) {
-	noVariables(t)
+	t.Parallel()
 	server, _ := natstest.Start(t)
 	path := settingsFile(t, "max-lag: -1", "outbox-poll-interval: 1h", "nats-url: "+server.URL(), "database-url: "+pgtest.URL(t, meshtest.Migrate))
-	t.Setenv("JETMESH_CLAIM_TIMEOUT", "1ms")
-	t.Setenv("JETMESH_OUTBOX_GRACE", "1ms")
+	setVariable(t, "JETMESH_CLAIM_TIMEOUT", "1ms")
+	setVariable(t, "JETMESH_OUTBOX_GRACE", "1ms")
 	code, _, errs := runCommand(t, "serve", "--config", path, "--log-level", "error", "--max-bytes", "16777216", "--retention", "1s", "--outbox-batch-size", "-1", "--outbox-max-attempts", "101")
 	for _, want := range []string{path + ":1: max-lag must be", "JETMESH_CLAIM_TIMEOUT must be", "--retention must be",
 		path + ":2: outbox-poll-interval must be", "JETMESH_OUTBOX_GRACE must be", "--outbox-batch-size must be", "--outbox-max-attempts must be"} {

@@ -55,6 +55,7 @@ func describedMesh(t *testing.T) *operatedMesh {
 }
 
 func TestOfficialParserAcceptsExportedContracts(t *testing.T) {
+	t.Parallel()
 	const packages = "../../admin/console/node_modules"
 	tooltest.Need(t, "Node", "node", "--version")
 	if _, err := os.Stat(packages + "/@asyncapi/parser"); err != nil {
@@ -96,6 +97,7 @@ func TestOfficialParserAcceptsExportedContracts(t *testing.T) {
 }
 
 func TestWebhookCatalogUsesShapesOfListedTypesOnly(t *testing.T) {
+	t.Parallel()
 	o := describedMesh(t)
 	for _, c := range []struct {
 		entry, has string

@@ -26,6 +26,7 @@ func contractsFile(t *testing.T, f shape.File) string {
 }
 
 func TestContractsCheckFailsOnABreak(t *testing.T) {
+	t.Parallel()
 	type order struct {
 		Cents int `json:"cents"`
 	}
@@ -60,6 +61,7 @@ func TestContractsCheckFailsOnABreak(t *testing.T) {
 
 // The test logs how long the checks take.
 func TestContractsCheckOf500Types(t *testing.T) {
+	t.Parallel()
 	type line struct {
 		SKU             string
 		Quantity, Cents int

@@ -15,7 +15,7 @@ import (
 
 // The demo shows every state that it lists, by the command that it names, and at its end the books balance.
 func TestDemoShowsEveryState(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	admin := "127.0.0.1:" + strconv.Itoa(freeport.Take())
 	dev := startDev(t, nil, "--demo", "--data", preparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--admin-listen", admin)
 	// On a busy machine a short state may be over before it is looked for: the script begins anew.
@@ -23,7 +23,7 @@ func TestDemoShowsEveryState(t *testing.T) {
 	for len(missing) > 0 {
 		missing = slices.DeleteFunc(missing, func(s demo.State) bool {
 			var out, failure bytes.Buffer
-			if run(t.Context(), append(strings.Fields(s.Command), "--admin-url", "http://"+admin), &out, &failure) != exitOK {
+			if runHere(t.Context(), t, append(strings.Fields(s.Command), "--admin-url", "http://"+admin), &out, &failure) != exitOK {
 				return false // nobody has asked for it yet
 			}
 			if !s.Shown.Match(out.Bytes()) {

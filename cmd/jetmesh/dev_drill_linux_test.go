@@ -197,7 +197,7 @@ func (d *drilledAPI) checkBatch(k drilledKind, ids []string, job string) {
 // Everything that an operator does with events and commands, over HTTP against a running `jetmesh dev`: single ones and batches,
 // against handlers and against each other, and over a kill in mid-batch.
 func TestDrillOverHTTPAgainstDev(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	data, nats, api := preparedDir(t), strconv.Itoa(freeport.Take()), strconv.Itoa(freeport.Take())
 	args := []string{"--data", data, "--nats-port", nats, "--rate", "0", "--admin-listen", "127.0.0.1:" + api}
 	dev := startDev(t, nil, args...)

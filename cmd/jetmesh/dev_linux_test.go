@@ -57,7 +57,7 @@ func postmaster(t *testing.T, data string) int {
 }
 
 func TestInterruptedDevLeavesNoProcess(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	data := preparedDir(t)
 	dev := startDev(t, nil, "--data", data, "--nats-port", strconv.Itoa(freeport.Take()))
 	if len(processesIn(t, data)) == 0 {
@@ -70,7 +70,7 @@ func TestInterruptedDevLeavesNoProcess(t *testing.T) {
 }
 
 func TestKilledDevLeavesNoPostgresAndStartsAgain(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	data, port := preparedDir(t), strconv.Itoa(freeport.Take())
 	dev := startDev(t, nil, "--data", data, "--nats-port", port, "--rate", "50")
 	meshtest.Await(t, "orders to be booked", func() bool { return dev.ask(`select count(*) from orders.bookings`) >= 10 })
@@ -92,7 +92,7 @@ func TestKilledDevLeavesNoPostgresAndStartsAgain(t *testing.T) {
 }
 
 func TestSecondInterruptKillsDev(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	// A shell's background job ignores SIGINT, and its children inherit that, unless it handles the signal.
 	if signal.Ignored(os.Interrupt) {
 		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
@@ -116,7 +116,7 @@ func TestSecondInterruptKillsDev(t *testing.T) {
 }
 
 func TestDevEndsWhenItsPostgresDies(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	data := preparedDir(t)
 	dev := startDev(t, nil, "--data", data, "--nats-port", strconv.Itoa(freeport.Take()), "--rate", "50")
 	if err := syscall.Kill(postmaster(t, data), syscall.SIGKILL); err != nil {
@@ -133,7 +133,7 @@ func TestDevEndsWhenItsPostgresDies(t *testing.T) {
 
 // The distribution's folders are hidden in a mount namespace of the child's own.
 func TestDevWithoutPostgresSaysTheFix(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	data := dataDir(t)
 	const hide = `for dir in /usr/lib/postgresql/*/bin /usr/pgsql-*/bin /usr/local/pgsql/bin; do
 		if [ -d "$dir" ]; then mount -t tmpfs none "$dir" || exit 99; fi

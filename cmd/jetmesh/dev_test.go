@@ -20,7 +20,7 @@ import (
 )
 
 func TestDevBooksOrdersAndKeepsThemOverARestart(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	data, port := dataDir(t), strconv.Itoa(freeport.Take())
 	first := startDev(t, nil, "--data", data, "--nats-port", port, "--rate", "50")
 	if u, err := url.Parse(first.natsURL); err != nil || u.Host != "127.0.0.1:"+port || u.User.Username() != "handler" {
@@ -106,7 +106,7 @@ func messages(t *testing.T, url string) uint64 {
 }
 
 func TestDevKeepsOthersOutAndServesOtherPrograms(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	data, port := preparedDir(t), strconv.Itoa(freeport.Take())
 	dev := startDev(t, nil, "--data", data, "--nats-port", port, "--rate", "0")
 
@@ -142,7 +142,7 @@ func TestDevKeepsOthersOutAndServesOtherPrograms(t *testing.T) {
 }
 
 func TestDevOnAGivenDatabaseLeavesItRunning(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	given := pgtest.URL(t, nil)
 	data := dataDir(t)
 	dev := startDev(t, []string{"JETMESH_DATABASE_URL=" + given}, "--data", data, "--nats-port", strconv.Itoa(freeport.Take()), "--rate", "50")
@@ -161,6 +161,7 @@ func TestDevOnAGivenDatabaseLeavesItRunning(t *testing.T) {
 }
 
 func TestDevRefusesWrongFlags(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct{ flag, value, want string }{
 		{"--rate", "-1", "--rate must be 0, or between 0.01 and 1000"},
 		{"--rate", "1e-12", "--rate must be"},
@@ -172,7 +173,7 @@ func TestDevRefusesWrongFlags(t *testing.T) {
 	} {
 		var stderr output
 		data := filepath.Join(t.TempDir(), "new")
-		code := run(t.Context(), []string{"dev", "--data", data, test.flag, test.value}, &output{}, &stderr)
+		code := runHere(t.Context(), t, []string{"dev", "--data", data, test.flag, test.value}, &output{}, &stderr)
 		if code != exitUsage || !strings.Contains(stderr.String(), test.want) {
 			t.Errorf("%s %s: exit code %d, want 2 and %q: %s", test.flag, test.value, code, test.want, stderr.String())
 		}

@@ -17,7 +17,7 @@ import (
 // A clean `jetmesh dev` delivers to a receiver that is written with nothing but webhook.Verify, for an endpoint that was made from the command
 // line, and to one of its settings; this machine must be let through by name.
 func TestDevDeliversWebhooks(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	r, configured := newHookReceiver(t), newHookReceiver(t)
 	configured.knows("a secret of the test")
 	data, natsPort, adminPort := preparedDir(t), strconv.Itoa(freeport.Take()), strconv.Itoa(freeport.Take())

@@ -25,10 +25,10 @@ func doctorWithRelay(t *testing.T, args ...string) (code int, stdout, stderr str
 }
 
 func TestDoctorEndsWithWhatItFound(t *testing.T) {
-	noVariables(t)
+	t.Parallel()
 	server, nc := natstest.Start(t)
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
-	t.Setenv("JETMESH_DATABASE_URL", env.Pool.Config().ConnString())
+	setVariable(t, "JETMESH_DATABASE_URL", env.Pool.Config().ConnString())
 	examine := func(wantCode int, args ...string) (r doctor.Report) {
 		t.Helper()
 		code, out, errs := doctorWithRelay(t, append([]string{"-o", "json"}, args...)...)
@@ -46,14 +46,14 @@ func TestDoctorEndsWithWhatItFound(t *testing.T) {
 		t.Errorf("want warnings but no errors, got %+v", r)
 	}
 	examine(exitFailure, "--strict")
-	t.Setenv("JETMESH_NATS_URL", server.URL())
+	setVariable(t, "JETMESH_NATS_URL", server.URL())
 	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	meshtest.Await(t, "everything to be well", func() bool {
 		code, out, _ := runCommand(t, "doctor", "--strict", "--timeout", "20s")
 		return code == exitOK && strings.HasPrefix(out, "LEVEL") && !strings.Contains(out, "->")
 	})
-	t.Setenv("JETMESH_NATS_URL", "")
-	t.Setenv("JETMESH_DATABASE_URL", "")
+	setVariable(t, "JETMESH_NATS_URL", "")
+	setVariable(t, "JETMESH_DATABASE_URL", "")
 	for _, args := range [][]string{{}, {"--database-url", "postgres://h/d", "--timeout", "1h"}, {"-o", "xml"}} {
 		if code, _, errs := runCommand(t, append([]string{"doctor"}, args...)...); code != exitUsage {
 			t.Errorf("%q: exit code %d, want 2: %s", args, code, errs)

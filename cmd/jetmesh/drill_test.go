@@ -94,7 +94,7 @@ func startProcess(t *testing.T, cmd *exec.Cmd) *bufio.Scanner {
 // The drill with each part in a process of its own: the handler fails, its event is failed; an
 // operator replays it, the handler comes back repaired, the event is dispatched and its trail kept.
 func TestDrillOverSeparateProcesses(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	server := natstest.Child(t)
 	relay := exec.Command(program(t), "serve", "--log-level", "error")

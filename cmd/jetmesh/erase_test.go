@@ -39,10 +39,11 @@ var withoutContent = []string{"mesh.topic", "mesh.topic_subscriber", "mesh.admin
 
 // TestEraseLeavesNoContentOfTheAggregate fails for a new table, stream or bucket until it gets a marker, or is listed above.
 func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
+	t.Parallel()
 	roles, ctx := meshtest.StartRoles(t), t.Context()
 	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin)))
-	t.Setenv("JETMESH_DATABASE_URL", o.Pool.Config().ConnString())
-	t.Setenv("JETMESH_NATS_URL", roles.URL(mesh.RoleAdmin))
+	setVariable(t, "JETMESH_DATABASE_URL", o.Pool.Config().ConnString())
+	setVariable(t, "JETMESH_NATS_URL", roles.URL(mesh.RoleAdmin))
 	m, relay := o.admin.Service.Mesh, roles.As(o.Env, mesh.RoleRelay)
 	must := func(_ any, err error) {
 		t.Helper()

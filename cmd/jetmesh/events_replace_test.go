@@ -9,6 +9,7 @@ import (
 )
 
 func TestReplaceAndExportFromTheCommandLine(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	e := meshtest.Event("payouts")
 	e.MaxRetries, e.AggregateType = mesh.NoRetries, "payout"

@@ -46,6 +46,7 @@ func (o *operatedMesh) writeFailed(n int) (ids []string) {
 
 // An event fails, is listed, shown and counted, replayed once its handler is mended, and told whole.
 func TestEventsAreOperated(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	mended := o.failing()
 	id := o.writeFailed(1)[0]
@@ -119,6 +120,7 @@ func TestEventsAreOperated(t *testing.T) {
 
 // What the summary shows as one group is decided about by its name.
 func TestFailureGroupsAreOperated(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	o.failing()
 	o.writeFailed(3)
@@ -146,6 +148,7 @@ func TestFailureGroupsAreOperated(t *testing.T) {
 }
 
 func TestSubscriptionsArePausedAndCompleted(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	o.failing()
 	meshtest.Await(t, "the subscription to be there", func() bool {

@@ -13,6 +13,7 @@ import (
 )
 
 func TestVariantsAreOperatedAndFailedReplaysAreNoSuccess(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
 	o.Handle(mesh.OnRaw("payouts", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {

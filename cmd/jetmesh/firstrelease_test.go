@@ -103,7 +103,7 @@ func TestUsersOfTheFirstReleaseNeedNoNewRights(t *testing.T) {
 	var stdout, stderr output
 	ended := make(chan int, 1)
 	go func() {
-		ended <- run(ctx, []string{"serve", "--roles", "relay,commands,saga,webhook,admin", "--database-url", db.url("relay"), "--nats-url", roles.URL(mesh.RoleRelay),
+		ended <- runHere(ctx, t, []string{"serve", "--roles", "relay,commands,saga,webhook,admin", "--database-url", db.url("relay"), "--nats-url", roles.URL(mesh.RoleRelay),
 			"--commands-nats-url", roles.URL(mesh.RoleHandler), "--webhook-nats-url", roles.URL(mesh.RoleWebhook), "--admin-nats-url", roles.URL(mesh.RoleAdmin),
 			"--admin-listen", "127.0.0.1:0", "--listen", "127.0.0.1:0", "--log-level", "error"}, &stdout, &stderr)
 	}()

@@ -13,7 +13,7 @@ import (
 )
 
 func TestForeignTextCannotControlTheTerminal(t *testing.T) {
-	noVariables(t)
+	t.Parallel()
 	server, nc := natstest.Start(t)
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})

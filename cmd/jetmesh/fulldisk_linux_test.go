@@ -16,7 +16,7 @@ import (
 
 // A limit on the size of the server's files makes a write fail as a full disk does.
 func TestNATSThatRefusesWritesSinceItsDiskWasFullIsNamed(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	server := natstest.Child(t)
 	nc, err := mesh.Connect(server.URL())
 	if err != nil {

@@ -8,6 +8,6 @@ import (
 )
 
 func TestSoakNothingGrowsWithTime(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	checkGrowth(t, 6*time.Minute) // longer than any reader that is left behind lives
 }

@@ -13,7 +13,7 @@ import (
 
 // TestNothingGrowsWithTime runs every role and an example service, idle and with a little traffic.
 func TestNothingGrowsWithTime(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	checkGrowth(t, 8*time.Second)
 }
 

@@ -11,7 +11,7 @@ func TestHelpFitsTheTerminal(t *testing.T) {
 	t.Parallel()
 	for _, args := range []string{"--help", "serve --help", "bench --help"} {
 		var out strings.Builder
-		if code := run(t.Context(), strings.Fields(args), &out, &out); code != exitOK {
+		if code := runHere(t.Context(), t, strings.Fields(args), &out, &out); code != exitOK {
 			t.Fatalf("%s: exit code %d, want 0: %s", args, code, out.String())
 		}
 		fitted := fitHelp(out.String(), 100)

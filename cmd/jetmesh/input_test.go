@@ -21,7 +21,7 @@ import (
 func TestEveryDurationFlagTakesDays(t *testing.T) {
 	t.Parallel()
 	count := 0
-	for _, cmd := range settings.CommandsOf(newRoot()) {
+	for _, cmd := range settings.CommandsOf(newRoot(nil)) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			if f.Value.Type() != "duration" {
 				return
@@ -43,7 +43,7 @@ func TestEveryDurationFlagTakesDays(t *testing.T) {
 func TestEveryNumberFlagIsDecimal(t *testing.T) {
 	t.Parallel()
 	count := 0
-	for _, cmd := range settings.CommandsOf(newRoot()) {
+	for _, cmd := range settings.CommandsOf(newRoot(nil)) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			if kind := f.Value.Type(); !regexp.MustCompile(`^(u?int|float)\d*$`).MatchString(kind) {
 				return
@@ -66,7 +66,7 @@ func TestSettingsAreReadAsMeantOrWarnedOf(t *testing.T) {
 	t.Parallel()
 	file := settingsFile(t, "max-lag: 05000", "admin-hide-fields: card, iban", "webhook-secret: ${HUSH}", "database-url: postgres://app:${HUSH}@/shop", "smtp-password: pa$$word")
 	var stdout, stderr strings.Builder
-	code := run(t.Context(), []string{"config", "--config", file}, &stdout, &stderr)
+	code := runHere(t.Context(), t, []string{"config", "--config", file}, &stdout, &stderr)
 	shown := strings.Join(strings.Fields(stdout.String()), " ")
 	if code != exitOK || !strings.Contains(shown, "max-lag 5000 ") || !strings.Contains(shown, "[card,iban]") {
 		t.Errorf("got %d and %.2000s; want max-lag 5000 and [card,iban]", code, shown)
@@ -75,14 +75,15 @@ func TestSettingsAreReadAsMeantOrWarnedOf(t *testing.T) {
 		t.Errorf("the log is %q; want warnings of lines 3 and 4, without their values", log)
 	}
 	stderr.Reset()
-	if run(t.Context(), []string{"topology", "permissions", "--nats-url", "$(NATS_URL)"}, &stdout, &stderr); !strings.Contains(stderr.String(), "--nats-url") {
+	if runHere(t.Context(), t, []string{"topology", "permissions", "--nats-url", "$(NATS_URL)"}, &stdout, &stderr); !strings.Contains(stderr.String(), "--nats-url") {
 		t.Errorf("the log is %q; want a warning of --nats-url", &stderr)
 	}
 }
 
 func TestCommandsTakeFilesAsPeopleSaveThem(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
-	token := settingsFile(t, input.BOM+" "+os.Getenv("JETMESH_TOKEN")+"\r\n")
+	token := settingsFile(t, input.BOM+" "+variable(t, "JETMESH_TOKEN")+"\r\n")
 	o.expect(exitOK, "", "", "events ls --since 2020-01-31 --admin-timeout 1d --token-file", token, "--until", "2020-02-01 08:00:00.5+01")
 	o.expect(exitUsage, "", "time zone", "events ls --since", "2020-01-31 08:00:00")
 

@@ -9,6 +9,7 @@ import (
 )
 
 func TestOperatorsWorkIgnoresTheDefaultIsolation(t *testing.T) {
+	t.Parallel()
 	m := lossy(t, backupKey)
 	_, err := m.Pool.Exec(t.Context(), `
 		create sequence serializable_writes;

@@ -21,7 +21,7 @@ import (
 
 // The steps of docs/languages.md. `make setup` installs the drivers.
 func TestExamplesInOtherLanguagesWriteAndHandleEvents(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	python := "/usr/bin/python3" // Debian's packages are for this one
 	if exec.Command(python, "-c", "import psycopg").Run() != nil {
 		python = "python3"
@@ -37,7 +37,7 @@ func TestExamplesInOtherLanguagesWriteAndHandleEvents(t *testing.T) {
 }
 
 func testExampleShop(t *testing.T, interpreter, script string) {
-	inProcesses(t)
+	t.Parallel()
 	roles, pool := prepare(t)
 	env, database := meshtest.WithPool(t, pool), pool.Config().ConnString()
 	adminAddress, port := "127.0.0.1:"+strconv.Itoa(freeport.Take()), strconv.Itoa(freeport.Take())

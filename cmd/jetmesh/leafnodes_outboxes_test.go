@@ -32,7 +32,7 @@ func TestOutboxFlagReachesAcrossALeafNode(t *testing.T) {
 	for other, server := range map[string]string{"billing": shop, "shop": billing} {
 		meshtest.Await(t, "the event of "+other+" to be listed by the other server", func() bool {
 			var out output
-			code := run(t.Context(), []string{"events", "ls", "--outbox", other, "--admin-url", server, "--token", token}, &out, &out)
+			code := runHere(t.Context(), t, []string{"events", "ls", "--outbox", other, "--admin-url", server, "--token", token}, &out, &out)
 			return code == exitOK && strings.Contains(out.String(), "from-"+other)
 		})
 	}

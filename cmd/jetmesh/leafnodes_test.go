@@ -66,7 +66,7 @@ func (c companyNATS) expect(t *testing.T, wantCode int, want string, args ...str
 		args = append(args, "--nats-creds", creds, "--nats-inbox", "_INBOX_admin")
 	}
 	var out output
-	code := run(t.Context(), args, &out, &out)
+	code := runHere(t.Context(), t, args, &out, &out)
 	text := strings.Join(strings.Fields(out.String()), " ")
 	if code != wantCode || !strings.Contains(text, want) {
 		t.Fatalf("%v: got exit code %d and\n%s\nwant %d and %q", args, code, &out, wantCode, want)
@@ -162,7 +162,7 @@ func startLeafOf(t *testing.T, hubConfig, hubJetStream, leafConfig, usersDomain 
 	passwords, port := natsroles.NewPasswords(names), freeport.Take()
 	start := func(config string, args ...string) (companyNATS, *server.Server) {
 		var users output
-		if code := run(t.Context(), append([]string{"topology", "permissions"}, args...), &users, &users); code != exitOK {
+		if code := runHere(t.Context(), t, append([]string{"topology", "permissions"}, args...), &users, &users); code != exitOK {
 			t.Fatal(&users)
 		}
 		config = string(natsd.Define([]byte(config+"\n"+users.String()), passwords))
@@ -239,7 +239,7 @@ func TestServeOnALeafNodeOutlastsTheHub(t *testing.T) {
 	probes := &monitored{t: t, base: fmt.Sprintf("http://127.0.0.1:%d", freeport.Take())}
 	var out output
 	env.Run("serve", func(ctx context.Context) error {
-		if code := run(ctx, []string{"serve", "--roles=relay", "--nats-url", relay, "--nats-domain=hub", "--database-url", env.Pool.Config().ConnString(),
+		if code := runHere(ctx, t, []string{"serve", "--roles=relay", "--nats-url", relay, "--nats-domain=hub", "--database-url", env.Pool.Config().ConnString(),
 			"--listen", strings.TrimPrefix(probes.base, "http://")}, &out, &out); code != exitOK {
 			return fmt.Errorf("exit code %d: %s", code, &out)
 		}
@@ -310,7 +310,7 @@ func TestDoctorReadsTheRightsOfALeafNodesUser(t *testing.T) {
 func TestDomainIsOneToken(t *testing.T) {
 	t.Parallel()
 	var out output
-	if run(t.Context(), []string{"topology", "permissions", "--nats-domain", "a.b"}, &out, &out); !out.Has("--nats-domain must be one word") {
+	if runHere(t.Context(), t, []string{"topology", "permissions", "--nats-domain", "a.b"}, &out, &out); !out.Has("--nats-domain must be one word") {
 		t.Errorf("got %s, want the flag to be refused", &out)
 	}
 }
@@ -330,7 +330,7 @@ func TestAdminServerWorksBehindALeafNode(t *testing.T) {
 	for _, args := range [][]string{{"overview"}, {"audit"}} {
 		var out output
 		meshtest.Await(t, args[0]+" to succeed", func() bool {
-			code := run(t.Context(), append(args, "--admin-url", "http://"+address, "--token-file", file), &out, &out)
+			code := runHere(t.Context(), t, append(args, "--admin-url", "http://"+address, "--token-file", file), &out, &out)
 			if code == exitUsage {
 				t.Fatal(&out)
 			}
@@ -371,7 +371,7 @@ func TestRelayThatMissesItsStreamsIsDeniedNothing(t *testing.T) {
 }
 
 func TestDevIgnoresTheDomainOfAnotherServer(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	startDev(t, []string{"JETMESH_NATS_DOMAIN=hub"}, "--data", preparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--rate", "0", "--admin-listen", "127.0.0.1:0")
 }
 

@@ -71,7 +71,7 @@ func (m *monitored) await(path string, status int, parts ...string) {
 
 // A relay that works and one that stands by are ready; without NATS neither is, and metrics are answered all the same.
 func TestServeAnswersMetricsAndProbes(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	server := natstest.Child(t)
 	first := serveMonitored(t, pool.Config().ConnString(), server.URL())
@@ -103,7 +103,7 @@ func TestServeAnswersMetricsAndProbes(t *testing.T) {
 }
 
 func TestServeThatCannotListenSaysSo(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	server := natstest.Child(t)
 	first := serveMonitored(t, pool.Config().ConnString(), server.URL())
@@ -117,7 +117,7 @@ func TestServeThatCannotListenSaysSo(t *testing.T) {
 
 // The example service's handlers are shown by dev, and an address that is taken is no reason not to begin, unless it was given.
 func TestDevAnswersMetrics(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	first := startDev(t, nil, "--data", preparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--rate", "50", "--listen", "127.0.0.1:0")
 	_, text, ok := strings.Cut(first.stdout.String(), "Metrics are at ")
 	url, _, _ := strings.Cut(text, "/metrics")

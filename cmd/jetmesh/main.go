@@ -25,13 +25,13 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	limitMemory(ctx, memlimit.FromCgroup)
-	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
+	os.Exit(run(ctx, os.Args[1:], os.Environ(), os.Stdout, os.Stderr))
 }
 
 // run executes a command line and returns its exit code. Results go to stdout, logs and errors to stderr.
-func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
 	stdout, stderr = operate.Escaped(stdout), operate.Escaped(stderr) // output may contain untrusted text
-	root := newRoot()
+	root := newRoot(environ)
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
@@ -42,8 +42,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return printError(cmd, args, stderr, err)
 }
 
-func newRoot() *cobra.Command {
-	var s settings.Settings
+func newRoot(environ []string) *cobra.Command {
+	s := settings.Settings{Environ: environ}
 	root := &cobra.Command{
 		Use:   "jetmesh",
 		Short: "The event mesh for Go services on Postgres and NATS JetStream",

@@ -2,10 +2,8 @@ package main
 
 import (
 	"bufio"
-	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"sync"
 	"testing"
 
@@ -14,6 +12,7 @@ import (
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/tooltest"
 )
 
 // programs is the folder of the programs that tests build; TestMain removes it.
@@ -27,12 +26,6 @@ func TestMain(m *testing.M) {
 		_ = os.RemoveAll(dir)
 	}
 	os.Exit(code)
-}
-
-// inProcesses marks a test of what this program does as a process: it runs beside others.
-func inProcesses(t *testing.T) {
-	t.Helper()
-	t.Parallel()
 }
 
 // program is this program's path.
@@ -75,9 +68,5 @@ func goBuild(pkg string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	path := filepath.Join(dir, filepath.Base(pkg))
-	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", path, version.Module+"/"+pkg).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("go build %s: %w: %s", pkg, err, out)
-	}
-	return path, nil
+	return tooltest.Build(".", version.Module+"/"+pkg, dir)
 }

@@ -12,6 +12,7 @@ import (
 )
 
 func TestMapFlagsTypesAndHandlers(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
 	o.Handle(mesh.OnRaw("mail", "user.created", func(context.Context, mesh.Delivery[[]byte]) error { return nil }))

@@ -71,7 +71,7 @@ func TestSubscriptionsAreMissedWithTheSameCodeByNATS(t *testing.T) {
 
 // What is misspelt or out of its range is an error of the command line that names the right thing, or the setting.
 func TestWrongCommandLinesNameTheRightOne(t *testing.T) {
-	noVariables(t)
+	t.Parallel()
 	for line, want := range map[string][]string{
 		"event ls":                    {"did you mean events?", "`jetmesh --help`"},
 		"events lst":                  {"did you mean ls?", "`jetmesh events --help`"},
@@ -93,12 +93,12 @@ func TestWrongCommandLinesNameTheRightOne(t *testing.T) {
 
 // Where the library that takes a setting has the default, `jetmesh config` tells that, and no zero.
 func TestConfigTellsTheDefaultsOfLibraries(t *testing.T) {
-	noVariables(t)
+	t.Parallel()
 	all, _, _ := config(t, exitOK)
 	if got := all["saga-retention"].Value; got != "168h" {
 		t.Errorf("saga-retention is %q", got)
 	}
-	for _, cmd := range settings.CommandsOf(newRoot()) {
+	for _, cmd := range settings.CommandsOf(newRoot(nil)) {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			if st, is := all[f.Name]; is && strings.Contains(f.Usage, "default") && !strings.Contains(f.Usage, "default: none") && slices.Contains([]string{"", "0", "0s", "[]"}, st.Value) {
 				t.Errorf("%s is %q, and its help says: %s", f.Name, st.Value, f.Usage)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -18,14 +17,6 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
-
-// command runs a command line in this process.
-func runCommand(t *testing.T, args ...string) (code int, stdout, stderr string) {
-	t.Helper()
-	var out, errs bytes.Buffer
-	code = run(t.Context(), args, &out, &errs)
-	return code, out.String(), errs.String()
-}
 
 func TestMigrateCommands(t *testing.T) {
 	t.Parallel()
@@ -135,9 +126,10 @@ func TestMigrateSQLWritesFiles(t *testing.T) {
 }
 
 func TestErrorsShowNoPasswordAndNameTheSetting(t *testing.T) {
-	t.Setenv("JETMESH_DATABASE_URL", "")
-	t.Setenv("DATABASE_URL", "")
-	t.Setenv("JETMESH_NATS_URL", "")
+	t.Parallel()
+	setVariable(t, "JETMESH_DATABASE_URL", "")
+	setVariable(t, "DATABASE_URL", "")
+	setVariable(t, "JETMESH_NATS_URL", "")
 	for _, c := range []struct {
 		args []string
 		code int

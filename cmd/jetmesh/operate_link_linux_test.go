@@ -11,6 +11,7 @@ import (
 
 // A person at a terminal is led to the page that shows the same; programs are not.
 func TestAnswersLeadToTheConsole(t *testing.T) {
+	t.Parallel()
 	const console = "https://mesh.example.com"
 	o := operated(t, func(c *admin.Config) { c.ConsoleURL = console })
 	o.failing()
@@ -19,6 +20,7 @@ func TestAnswersLeadToTheConsole(t *testing.T) {
 		t.Helper()
 		ours, theirs := terminal(t)
 		cmd := exec.CommandContext(t.Context(), program(t), strings.Fields(line)...)
+		cmd.Env = append(cleanEnv(), variablesOf(t)...)
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = theirs, theirs, theirs
 		err := cmd.Start()
 		theirs.Close()

@@ -30,7 +30,6 @@ func operated(t *testing.T, change ...func(*admin.Config)) *operatedMesh {
 
 func operatedOn(t *testing.T, env *meshtest.Env, change ...func(*admin.Config)) *operatedMesh {
 	t.Helper()
-	noVariables(t)
 	o := &operatedMesh{Env: env, t: t}
 	m, err := mesh.New(o.NC, mesh.Config{Logger: o.Log})
 	if err != nil {
@@ -60,8 +59,8 @@ func operatedOn(t *testing.T, env *meshtest.Env, change ...func(*admin.Config)) 
 		return resp.StatusCode == http.StatusOK
 	})
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	t.Setenv("JETMESH_ADMIN_URL", o.url)
-	t.Setenv("JETMESH_TOKEN", o.token("*"))
+	setVariable(t, "JETMESH_ADMIN_URL", o.url)
+	setVariable(t, "JETMESH_TOKEN", o.token("*"))
 	return o
 }
 

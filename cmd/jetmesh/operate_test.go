@@ -34,7 +34,7 @@ func adminCommands(t *testing.T) (list []*cobra.Command) {
 			walk(c)
 		}
 	}
-	walk(newRoot())
+	walk(newRoot(nil))
 	if len(list) < 25 {
 		t.Fatalf("only %d commands", len(list))
 	}
@@ -42,6 +42,7 @@ func adminCommands(t *testing.T) (list []*cobra.Command) {
 }
 
 func TestCommandsOfTheAdminAPIAreAlike(t *testing.T) {
+	t.Parallel()
 	for _, cmd := range adminCommands(t) {
 		for _, name := range []string{settings.AdminURLFlag, "token", "token-file", "admin-timeout", "outbox", "output"} {
 			if cmd.Flag(name) == nil {
@@ -69,8 +70,8 @@ func TestCommandsOfTheAdminAPIAreAlike(t *testing.T) {
 }
 
 func TestWrongCommandLinesAskNobody(t *testing.T) {
-	noVariables(t)
-	t.Setenv("JETMESH_ADMIN_URL", nobody(t))
+	t.Parallel()
+	setVariable(t, "JETMESH_ADMIN_URL", nobody(t))
 	dir := t.TempDir()
 	empty := filepath.Join(dir, "empty")
 	if err := os.WriteFile(empty, []byte("\n"), 0o600); err != nil {
@@ -125,10 +126,10 @@ func TestWrongCommandLinesAskNobody(t *testing.T) {
 }
 
 func TestNobodyThereIsSaidTheSameWayEverywhere(t *testing.T) {
-	noVariables(t)
+	t.Parallel()
 	url := nobody(t)
-	t.Setenv("JETMESH_ADMIN_URL", url)
-	t.Setenv("JETMESH_ADMIN_TIMEOUT", "1s") // of the repetitions
+	setVariable(t, "JETMESH_ADMIN_URL", url)
+	setVariable(t, "JETMESH_ADMIN_TIMEOUT", "1s") // of the repetitions
 	for _, line := range []string{"events ls", "events skip 1 2 3", "dead replay --consumer a --yes", "trace 1"} {
 		code, out, errs := runCommand(t, strings.Fields(line)...)
 		if code != operate.ExitUnreachable || out != "" || !strings.Contains(errs, url) {
@@ -146,9 +147,9 @@ func TestNobodyThereIsSaidTheSameWayEverywhere(t *testing.T) {
 }
 
 func TestTokensAreNeverShown(t *testing.T) {
-	noVariables(t)
-	t.Setenv("JETMESH_TOKEN", "s3cret")
-	t.Setenv("JETMESH_TOKEN_FILE", "/etc/jetmesh/token")
+	t.Parallel()
+	setVariable(t, "JETMESH_TOKEN", "s3cret")
+	setVariable(t, "JETMESH_TOKEN_FILE", "/etc/jetmesh/token")
 	all, out, _ := config(t, exitOK)
 	if strings.Contains(out, "s3cret") || all["token"].Value != settings.Masked || all["token"].From != "JETMESH_TOKEN" || all["token-file"].Value != "/etc/jetmesh/token" {
 		t.Errorf("want a masked token from JETMESH_TOKEN and a visible token-file, got %+v", all)
@@ -159,8 +160,8 @@ func TestTokensAreNeverShown(t *testing.T) {
 }
 
 func TestShellCompletesWords(t *testing.T) {
-	noVariables(t)
-	t.Setenv("JETMESH_ADMIN_URL", nobody(t))
+	t.Parallel()
+	setVariable(t, "JETMESH_ADMIN_URL", nobody(t))
 	for line, want := range map[string][]string{
 		"events ls --status":         {"pending", "dispatching", "dispatched", "failed", "skipped"},
 		"commands ls --status":       {"pending", "running", "succeeded", "failed", "skipped"},

@@ -16,7 +16,7 @@ import (
 )
 
 func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	server, nc := natstest.Start(t)
 	original := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	begin := func(env *meshtest.Env) (stop func()) {

@@ -13,6 +13,7 @@ import (
 )
 
 func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
+	t.Parallel()
 	roles := meshtest.StartRoles(t)
 	billing := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin)), func(cfg *admin.Config) { cfg.OutboxName = "billing" })
 	shop := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), billing.NC), func(cfg *admin.Config) { cfg.OutboxName = "shop" })

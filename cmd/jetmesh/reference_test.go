@@ -17,7 +17,7 @@ import (
 // Each setting is listed once, under the commands that share it.
 func TestReferenceOfSettings(t *testing.T) {
 	t.Parallel()
-	root := newRoot()
+	root := newRoot(nil)
 	commands := map[string][]string{} // by row
 	for _, c := range settings.CommandsOf(root) {
 		for name, f := range settings.FlagsOf(c) {

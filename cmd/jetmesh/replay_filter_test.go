@@ -11,6 +11,7 @@ import (
 )
 
 func TestReplayFilterWithoutStatusLeavesSkippedRecordsAlone(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	_, stopRelay := o.Relay(outbox.RelayConfig{})
 	o.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))

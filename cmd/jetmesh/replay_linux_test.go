@@ -36,6 +36,7 @@ func atTerminal(t *testing.T, args ...string) *person {
 	t.Helper()
 	ours, theirs := terminal(t)
 	p := &person{t: t, keyboard: ours, cmd: exec.CommandContext(t.Context(), program(t), args...)}
+	p.cmd.Env = append(cleanEnv(), variablesOf(t)...)
 	p.cmd.Stdin, p.cmd.Stderr, p.cmd.Stdout = theirs, theirs, &p.stdout
 	err := p.cmd.Start()
 	theirs.Close()
@@ -110,6 +111,7 @@ func (p *person) ends(wantCode int, wantOut, wantScreen string) {
 
 // Many are counted, asked about, replayed by a job with its progress shown, and refused one by one.
 func TestManyAreReplayed(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	mended := o.failing()
 	ids := o.writeFailed(12)
@@ -196,6 +198,7 @@ func TestManyAreReplayed(t *testing.T) {
 
 // Dead letters are listed, shown, replayed and removed.
 func TestDeadLettersAreOperated(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	mended := o.failing()
 	ids := o.writeFailed(3)
@@ -223,6 +226,7 @@ func TestDeadLettersAreOperated(t *testing.T) {
 
 // What a filter chooses is skipped, marked and removed, too; a job stands while it is paused.
 func TestManyAreSkippedAndMarked(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	o.failing()
 	o.writeFailed(12)

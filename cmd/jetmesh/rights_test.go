@@ -32,7 +32,7 @@ func serveHere(t *testing.T, env *meshtest.Env, args ...string) *monitored {
 	t.Helper()
 	var out output
 	env.Run("serve", func(ctx context.Context) error {
-		if code := run(ctx, append([]string{"serve", "--listen", "127.0.0.1:0"}, args...), &out, &out); code != exitOK {
+		if code := runHere(ctx, t, append([]string{"serve", "--listen", "127.0.0.1:0"}, args...), &out, &out); code != exitOK {
 			return fmt.Errorf("exit code %d: %s", code, out.String())
 		}
 		return nil
@@ -59,11 +59,11 @@ func TestEachRoleOfServeTakesItsOwnKey(t *testing.T) {
 		"--commands-nats-nkey", key("handler"), "--webhook-nats-nkey", key("webhook"), "--admin-nats-nkey", key("admin"))...).await("/readyz", 200, "ready")
 
 	var out output
-	if code := run(t.Context(), append(servers, "serve", "--roles", "commands", "--commands-nats-creds", key("none")), &out, &out); code != exitUsage || !strings.Contains(out.String(), "--commands-nats-creds: ") {
+	if code := runHere(t.Context(), t, append(servers, "serve", "--roles", "commands", "--commands-nats-creds", key("none")), &out, &out); code != exitUsage || !strings.Contains(out.String(), "--commands-nats-creds: ") {
 		t.Errorf("want exit code 2 that names --commands-nats-creds, got exit code %d: %s", code, out.String())
 	}
 	write(t, filepath.Join(dir, "ca.pem"), nil)
-	if code := run(t.Context(), append(servers, "topology", "apply", "--prefix", "shop", "--nats-keys", dir), &out, &out); code != exitUsage || !strings.Contains(out.String(), "shop-admin.nk") {
+	if code := runHere(t.Context(), t, append(servers, "topology", "apply", "--prefix", "shop", "--nats-keys", dir), &out, &out); code != exitUsage || !strings.Contains(out.String(), "shop-admin.nk") {
 		t.Errorf("the key of another mesh's admin: exit code %d: %s", code, out.String())
 	}
 }
@@ -71,7 +71,7 @@ func TestEachRoleOfServeTakesItsOwnKey(t *testing.T) {
 func TestPermissionsOfTwoMeshesAndAReceiverOfNotifications(t *testing.T) {
 	t.Parallel()
 	var block, stderr output
-	if code := run(t.Context(), strings.Fields("topology permissions --prefix shop --with mesh --receiver"), &block, &stderr); code != exitOK {
+	if code := runHere(t.Context(), t, strings.Fields("topology permissions --prefix shop --with mesh --receiver"), &block, &stderr); code != exitOK {
 		t.Fatalf("want exit code 0, got exit code %d: %s", code, stderr.String())
 	}
 	first, _ := mesh.NewNames("")

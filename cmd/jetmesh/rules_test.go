@@ -11,6 +11,7 @@ import (
 
 // Rules are made, changed in what is given alone, tested and removed from the command line.
 func TestRules(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	o.expect(exitUsage, "", "--name and --to", "rules create")
 	o.expect(exitUsage, "", "--to must be", "rules create --name n --source saga.dead --to pigeon:s3cr3t")

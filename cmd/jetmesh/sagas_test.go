@@ -21,6 +21,7 @@ type sagaDocument struct {
 
 // A dead saga is found, shown, traced, replayed and refused what its state forbids; of another one the steps are skipped.
 func TestSagasAreOperated(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	shop := o.Shop()
 	id, other := shop.Sell(t.Context(), "place-order"), shop.Sell(t.Context(), "refund")
@@ -66,7 +67,7 @@ func TestServeTakesSagasThatNobodyEnds(t *testing.T) {
 	var stdout, stderr output
 	ended := make(chan int, 1)
 	go func() {
-		ended <- run(ctx, []string{"serve", "--roles", "saga", "--saga-orphan-after", "1ms", "--listen", "127.0.0.1:0",
+		ended <- runHere(ctx, t, []string{"serve", "--roles", "saga", "--saga-orphan-after", "1ms", "--listen", "127.0.0.1:0",
 			"--database-url", pool.Config().ConnString(), "--log-level", "error"}, &stdout, &stderr)
 	}()
 	meshtest.Await(t, "a pass over the saga", func() bool {
@@ -95,6 +96,7 @@ func TestServeTakesSagasThatNobodyEnds(t *testing.T) {
 }
 
 func TestFlowsAreOperated(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
 	shop := flowshop.Open(t, o.Env)

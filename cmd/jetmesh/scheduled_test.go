@@ -14,6 +14,7 @@ import (
 )
 
 func TestOperatorSchedulesEventsAndCommands(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	m := o.admin.Service.Mesh
 	o.Relay(outbox.RelayConfig{})

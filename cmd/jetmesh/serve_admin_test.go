@@ -28,7 +28,7 @@ func TestAdminStartsWithoutItsServers(t *testing.T) {
 	var stdout, stderr output
 	ended := make(chan int, 1)
 	go func() {
-		ended <- run(ctx, []string{"serve", "--roles", "relay,admin", "--database-url", databaseURL, "--nats-url", natsURL, "--admin-listen", address}, &stdout, &stderr)
+		ended <- runHere(ctx, t, []string{"serve", "--roles", "relay,admin", "--database-url", databaseURL, "--nats-url", natsURL, "--admin-listen", address}, &stdout, &stderr)
 	}()
 	ask := func(path string) (status int, body string) {
 		resp, err := http.Get("http://" + address + path)

@@ -15,7 +15,7 @@ func TestPostgresSessionsAreNamedAfterTheCommand(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan int, 1)
 		go func() {
-			ended <- run(ctx, []string{"serve", "--roles", "saga", "--database-url", pool.Config().ConnString() + query}, new(output), new(output))
+			ended <- runHere(ctx, t, []string{"serve", "--roles", "saga", "--database-url", pool.Config().ConnString() + query}, new(output), new(output))
 		}()
 		meshtest.Await(t, "a session named "+name, func() (found bool) {
 			err := pool.QueryRow(ctx, `select exists (select from pg_stat_activity where datname = current_database() and application_name = $1)`, name).Scan(&found)

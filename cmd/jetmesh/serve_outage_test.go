@@ -45,7 +45,7 @@ func TestStandbyServeSurvivesALostStore(t *testing.T) {
 	args := []string{"serve", "--database-url", env.Pool.Config().ConnString(), "--roles", "relay,commands,saga,webhook,admin", "--admin-listen", "127.0.0.1:0",
 		"--nats-url", url(mesh.RoleRelay), "--commands-nats-url", url(mesh.RoleHandler), "--webhook-nats-url", url(mesh.RoleWebhook), "--admin-nats-url", url(mesh.RoleAdmin)}
 	env.Run("standby", func(ctx context.Context) error {
-		if code := run(ctx, args, &out, &out); ctx.Err() == nil {
+		if code := runHere(ctx, t, args, &out, &out); ctx.Err() == nil {
 			return fmt.Errorf("exit code %d: %s", code, &out)
 		}
 		return nil

@@ -21,7 +21,7 @@ import (
 // The relay in a process of its own, the handler in this one; killed in the middle, another one
 // takes over and every event is handled.
 func TestServeRelaysAndIsTakenOverAfterAKill(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	url := pool.Config().ConnString()
 	server := natstest.Child(t)
@@ -68,7 +68,7 @@ func TestServeRelaysAndIsTakenOverAfterAKill(t *testing.T) {
 func prepare(t *testing.T) (*meshtest.Roles, *pgxpool.Pool) {
 	t.Helper()
 	roles := meshtest.StartRoles(t)
-	if code := run(t.Context(), []string{"topology", "apply", "--nats-url", roles.URL(mesh.RoleAdmin), "--log-level", "error"}, new(output), new(output)); code != exitOK {
+	if code := runHere(t.Context(), t, []string{"topology", "apply", "--nats-url", roles.URL(mesh.RoleAdmin), "--log-level", "error"}, new(output), new(output)); code != exitOK {
 		t.Fatalf("want exit code 0, got exit code %d", code)
 	}
 	return roles, pgtest.Pool(t, meshtest.Migrate)
@@ -83,7 +83,7 @@ func TestServeBridgesCommands(t *testing.T) {
 	var stdout, stderr output
 	ended := make(chan int, 1)
 	go func() {
-		ended <- run(ctx, []string{"serve", "--nats-url", roles.URL(mesh.RoleRelay), "--commands-nats-url", roles.URL(mesh.RoleHandler),
+		ended <- runHere(ctx, t, []string{"serve", "--nats-url", roles.URL(mesh.RoleRelay), "--commands-nats-url", roles.URL(mesh.RoleHandler),
 			"--database-url", pool.Config().ConnString(), "--log-level", "error"}, &stdout, &stderr)
 	}()
 	m, err := mesh.New(roles.Connect(mesh.RoleHandler), mesh.Config{Logger: meshtest.Logger(t)})
@@ -129,7 +129,7 @@ func TestServeIsReadyAsTheRelayAlone(t *testing.T) {
 	var stdout, stderr output
 	ended := make(chan int, 1)
 	go func() {
-		ended <- run(ctx, []string{"serve", "--nats-url", roles.URL(mesh.RoleRelay), "--database-url", pool.Config().ConnString(), "--log-level", "error"}, &stdout, &stderr)
+		ended <- runHere(ctx, t, []string{"serve", "--nats-url", roles.URL(mesh.RoleRelay), "--database-url", pool.Config().ConnString(), "--log-level", "error"}, &stdout, &stderr)
 	}()
 	meshtest.Await(t, "serve to be ready", func() bool { return strings.Contains(stdout.String(), "jetmesh serve: ready") })
 	end()
@@ -142,7 +142,7 @@ func TestServeRefusesUnknownRoles(t *testing.T) {
 	t.Parallel()
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	var stdout, stderr output
-	code := run(t.Context(), []string{"serve", "--roles", "relay,commandos", "--nats-url", "nats://127.0.0.1:1", "--database-url", pool.Config().ConnString()}, &stdout, &stderr)
+	code := runHere(t.Context(), t, []string{"serve", "--roles", "relay,commandos", "--nats-url", "nats://127.0.0.1:1", "--database-url", pool.Config().ConnString()}, &stdout, &stderr)
 	if code != exitUsage || !strings.Contains(stderr.String(), `--roles must be a comma-separated list of relay, commands, saga, webhook and admin, not "commandos"`) {
 		t.Errorf("want exit code 2 with the list of roles, got exit code %d: %s", code, stderr.String())
 	}

@@ -38,7 +38,7 @@ func TestServeDeliversWebhooks(t *testing.T) {
 	ended := make(chan int, 1)
 	metrics := "127.0.0.1:" + strconv.Itoa(freeport.Take())
 	go func() {
-		ended <- run(ctx, []string{"serve", "--roles", "relay,commands,webhook", "--nats-url", roles.URL(mesh.RoleRelay), "--commands-nats-url", roles.URL(mesh.RoleHandler),
+		ended <- runHere(ctx, t, []string{"serve", "--roles", "relay,commands,webhook", "--nats-url", roles.URL(mesh.RoleRelay), "--commands-nats-url", roles.URL(mesh.RoleHandler),
 			"--webhook-nats-url", roles.URL(mesh.RoleWebhook), "--database-url", pool.Config().ConnString(), "--log-level", "error", "--listen", metrics,
 			"--webhook-enabled", "--webhook-endpoint", byDefault.URL, "--webhook-secret", secret, "--webhook-ssrf-allowed-hosts", "127.0.0.1",
 			"--webhook-endpoints-file", settingsFile(t, "order.paid: {endpoint: "+named.URL+"}")}, &stdout, &stderr)

@@ -36,7 +36,7 @@ func newInstallation(t *testing.T) installation {
 func (in installation) expect(code int, text string, args ...string) {
 	in.t.Helper()
 	var out output
-	got := run(in.t.Context(), append([]string{"--nats-url", in.roles.URL(mesh.RoleAdmin), "--database-url", in.Pool.Config().ConnString()}, args...), &out, &out)
+	got := runHere(in.t.Context(), in.t, append([]string{"--nats-url", in.roles.URL(mesh.RoleAdmin), "--database-url", in.Pool.Config().ConnString()}, args...), &out, &out)
 	if got != code || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), text) {
 		in.t.Errorf("%q: exit code %d, want %d and %q in\n%s", args, got, code, text, out.String())
 	}

@@ -14,6 +14,7 @@ import (
 )
 
 func TestSubsShowNamesBlockedAggregates(t *testing.T) {
+	t.Parallel()
 	server, nc := natstest.Start(t)
 	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
 	o.Relay(outbox.RelayConfig{})

@@ -64,7 +64,7 @@ func (o operator) state(name string) (s mesh.SubscriptionState) {
 }
 
 func TestSubsCommands(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	server, nc := natstest.Start(t)
 	env := meshtest.On(t, nil, nc)
 	o := operator{t, program(t), []string{"JETMESH_NATS_URL=" + server.URL()}}
@@ -160,7 +160,7 @@ func TestSubsCommands(t *testing.T) {
 
 // What was trimmed before a tap had it comes back from the outbox, to the tap alone.
 func TestSubsRefillFillsAGap(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	server, nc := natstest.Start(t)
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	env := meshtest.On(t, pool, nc)

@@ -20,6 +20,7 @@ import (
 )
 
 func TestSupportFileHasEveryPartAndNoSecret(t *testing.T) {
+	t.Parallel()
 	server, nc := natstest.Start(t)
 	registry := prometheus.NewRegistry()
 	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc), func(c *admin.Config) { c.Gatherer = registry })
@@ -29,13 +30,13 @@ func TestSupportFileHasEveryPartAndNoSecret(t *testing.T) {
 	}))
 	registry.MustRegister(m.Collector())
 	id := o.writeFailed(1)[0]
-	t.Setenv("JETMESH_DATABASE_URL", o.Pool.Config().ConnString())
-	t.Setenv("JETMESH_NATS_URL", strings.Replace(server.URL(), "://", "://ann:hush-nats@", 1))
-	t.Setenv("JETMESH_CONFIG", settingsFile(t, "smtp-password: hush-smtp", "max-lag: 4711"))
-	t.Setenv("JETMESH_SMTP_PASSWORD_FILE", settingsFile(t, `hush"file`))
-	t.Setenv("JETMESH_ADMIN_OIDC_CLIENT_SECRET", "hush-oidc")
-	t.Setenv("JETMESH_ADMIN_OIDC_CLIENT_SECRET_FILE", settingsFile(t, "hush-client"))
-	t.Setenv("JETMESH_CONSOLE_RUNBOOK_URL", "https://wiki.example.com/?api_key=hush-d&sig=hush-e")
+	setVariable(t, "JETMESH_DATABASE_URL", o.Pool.Config().ConnString())
+	setVariable(t, "JETMESH_NATS_URL", strings.Replace(server.URL(), "://", "://ann:hush-nats@", 1))
+	setVariable(t, "JETMESH_CONFIG", settingsFile(t, "smtp-password: hush-smtp", "max-lag: 4711"))
+	setVariable(t, "JETMESH_SMTP_PASSWORD_FILE", settingsFile(t, `hush"file`))
+	setVariable(t, "JETMESH_ADMIN_OIDC_CLIENT_SECRET", "hush-oidc")
+	setVariable(t, "JETMESH_ADMIN_OIDC_CLIENT_SECRET_FILE", settingsFile(t, "hush-client"))
+	setVariable(t, "JETMESH_CONSOLE_RUNBOOK_URL", "https://wiki.example.com/?api_key=hush-d&sig=hush-e")
 	log := settingsFile(t, `{"level":"info","message":"hush, all is well"}`,
 		`{"level":"error","event_id":"e-42","error":"no mailbox ann@example.com"}`, `WRN failed error="no mailbox ann@example.com" command_id=c-42`,
 		`{"level":"warn","error":"Post \"https://chat.example.com/services/hush?k=hush\": EOF, hush\"file, {\"secret\":\"a hush\"}","password":"a hush"}`,
@@ -52,7 +53,7 @@ func TestSupportFileHasEveryPartAndNoSecret(t *testing.T) {
 			t.Errorf("the file lacks %s: %.600s", want, data)
 		}
 	}
-	for _, secret := range []string{"hush", "ann@example.com", os.Getenv("JETMESH_TOKEN")} {
+	for _, secret := range []string{"hush", "ann@example.com", variable(t, "JETMESH_TOKEN")} {
 		if strings.Contains(string(data), secret) {
 			t.Errorf("the file shows %s", secret)
 		}
@@ -63,7 +64,7 @@ func TestSupportFileHasEveryPartAndNoSecret(t *testing.T) {
 }
 
 func TestSupportWorksWhenNothingElseDoes(t *testing.T) {
-	noVariables(t)
+	t.Parallel()
 	address := strings.TrimPrefix(nobody(t), "http://")
 	path := filepath.Join(t.TempDir(), "support.json")
 	args := []string{"support", "--timeout", "100ms", "--file", path, "--config", settingsFile(t, "```"), "--admin-url", "http://" + address,

@@ -59,7 +59,7 @@ func (r *relays) active(not *exec.Cmd) *exec.Cmd {
 // Two relays, each killed or stopped in turn while events are written: another takes over, and one that stood still
 // past its lease and comes back disturbs nothing.
 func TestRelaysTakeOverFromKilledAndStoppedOnes(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	server := natstest.Child(t)
 	nc, err := mesh.Connect(server.URL())

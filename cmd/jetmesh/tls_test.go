@@ -137,19 +137,19 @@ func TestTLSExampleCarriesEventsAndSaysWhatItRefuses(t *testing.T) {
 			with = append(with, "--nats-key", "")
 		}
 		var stdout, stderr output
-		if code := run(t.Context(), with, &stdout, &stderr); code != test.code || !strings.Contains(stderr.String(), test.want) {
+		if code := runHere(t.Context(), t, with, &stdout, &stderr); code != test.code || !strings.Contains(stderr.String(), test.want) {
 			t.Errorf("%s: exit code %d, want %d and %q: %s", what, code, test.code, test.want, stderr.String())
 		}
 	}
 
 	var stdout, stderr output
-	if code := run(t.Context(), args(mesh.RoleAdmin, "topology", "apply", "--max-bytes", "67108864"), &stdout, &stderr); code != exitOK {
+	if code := runHere(t.Context(), t, args(mesh.RoleAdmin, "topology", "apply", "--max-bytes", "67108864"), &stdout, &stderr); code != exitOK {
 		t.Fatalf("want exit code 0, got exit code %d: %s%s", code, stdout.String(), stderr.String())
 	}
 	serving, stop := context.WithCancel(t.Context())
 	served := make(chan int, 1)
 	go func() {
-		served <- run(serving, args(mesh.RoleRelay, "serve", "--database-url", pool.Config().ConnString()), &stdout, &stderr)
+		served <- runHere(serving, t, args(mesh.RoleRelay, "serve", "--database-url", pool.Config().ConnString()), &stdout, &stderr)
 	}()
 	defer func() {
 		stop()

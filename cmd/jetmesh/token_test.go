@@ -17,7 +17,7 @@ func TestTokenOpensTheAdminAPIUntilRevoked(t *testing.T) {
 	roles := meshtest.StartRoles(t)
 	call := func(args ...string) (string, string, int) {
 		var stdout, stderr output
-		code := run(t.Context(), append(args, "--nats-url", roles.URL(mesh.RoleAdmin), "--log-level", "error"), &stdout, &stderr)
+		code := runHere(t.Context(), t, append(args, "--nats-url", roles.URL(mesh.RoleAdmin), "--log-level", "error"), &stdout, &stderr)
 		return stdout.String(), stderr.String(), code
 	}
 	if _, stderr, code := call("topology", "apply"); code != exitOK {

@@ -98,7 +98,7 @@ func interruptCopy(t *testing.T, from, to string, bytes int64, args ...string) {
 	})
 	target.Host = l.Addr().String()
 	var out output
-	if code := run(ctx, append([]string{"topology", "copy", "--nats-url", from, "--to-nats-url", target.String()}, args...), &out, &out); out.Has("is complete") || ctx.Err() == nil {
+	if code := runHere(ctx, t, append([]string{"topology", "copy", "--nats-url", from, "--to-nats-url", target.String()}, args...), &out, &out); out.Has("is complete") || ctx.Err() == nil {
 		t.Fatalf("it was not interrupted: exit code %d: %s", code, &out)
 	}
 }

@@ -50,9 +50,9 @@ func lossy(t *testing.T, key string) *lossyMesh {
 	m.operatedMesh = operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc), func(cfg *admin.Config) {
 		cfg.BackupKey, cfg.Webhooks = key, webhook.ClientConfig{Resolver: meshtest.NoNames{}, AllowedHosts: []string{"127.0.0.1"}}
 	})
-	t.Setenv("JETMESH_NATS_URL", m.server.URL())
-	t.Setenv("JETMESH_DATABASE_URL", m.Pool.Config().ConnString())
-	t.Setenv("JETMESH_BACKUP_KEY", key)
+	setVariable(t, "JETMESH_NATS_URL", m.server.URL())
+	setVariable(t, "JETMESH_DATABASE_URL", m.Pool.Config().ConnString())
+	setVariable(t, "JETMESH_BACKUP_KEY", key)
 	return m
 }
 
@@ -131,6 +131,7 @@ func (m *lossyMesh) idOf(name, list string) string {
 // Tokens, rules and endpoints come back after the loss of the NATS store, exactly as they were: what was revoked, deleted or disabled stays so,
 // and requests are signed with the old secret.
 func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
+	t.Parallel()
 	m := lossy(t, backupKey)
 	var signed webhookReceiver
 	receiver := httptest.NewServer(&signed)
@@ -174,9 +175,9 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	meshtest.On(t, m.Pool, m.NC) // makes the streams anew
 	meshtest.Await(t, "the server to be ready", func() bool { return strings.HasPrefix(m.readyz(), "200") })
 	meshtest.Await(t, "the token to be unknown", func() bool { return m.status(good) == 401 })
-	t.Setenv("JETMESH_BACKUP_KEY", otherBackupKey)
+	setVariable(t, "JETMESH_BACKUP_KEY", otherBackupKey)
 	m.expect(exitFailure, "encrypted with another key", "were not restored", "topology restore")
-	t.Setenv("JETMESH_BACKUP_KEY", backupKey)
+	setVariable(t, "JETMESH_BACKUP_KEY", backupKey)
 	said = m.expect(exitOK, "(acme)", "", "topology restore")
 
 	meshtest.Await(t, "the old token to be good", func() bool { return m.status(good) == 200 })
@@ -232,6 +233,7 @@ func (r *webhookReceiver) has(id string) bool {
 
 // Without a key everything but secrets comes back. What lacks one is disabled until it is given again.
 func TestRestoreWithoutABackupKey(t *testing.T) {
+	t.Parallel()
 	m := lossy(t, "")
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte(receiverSecret), 0o600); err != nil {
@@ -242,7 +244,7 @@ func TestRestoreWithoutABackupKey(t *testing.T) {
 	m.loseStore()
 	meshtest.On(t, m.Pool, m.NC)
 	m.expect(exitOK, "(ann)", "", "topology restore")
-	meshtest.Await(t, "the server to know its token", func() bool { return m.status(os.Getenv("JETMESH_TOKEN")) == 200 })
+	meshtest.Await(t, "the server to know its token", func() bool { return m.status(variable(t, "JETMESH_TOKEN")) == 200 })
 
 	id := m.idOf("acme", "webhooks ls")
 	m.expect(exitOK, "restored without its secrets", "", "webhooks show "+id)
@@ -258,7 +260,7 @@ func TestRestoreWithoutABackupKey(t *testing.T) {
 	m.expect(exitOK, "no", "", "rules show "+rule)
 	m.expect(exitOK, "was updated", "", "rules update "+rule+" --enabled --to chat:https://chat.example.com/s3cr3t")
 
-	t.Setenv("JETMESH_BACKUP_KEY", "c2hvcnQ=")
+	setVariable(t, "JETMESH_BACKUP_KEY", "c2hvcnQ=")
 	for _, command := range []string{"topology restore", "serve --roles admin"} {
 		m.expect(exitUsage, "", "JETMESH_BACKUP_KEY must be 32 random bytes in base64: `openssl rand -base64 32` makes a key", command)
 	}
@@ -266,7 +268,7 @@ func TestRestoreWithoutABackupKey(t *testing.T) {
 
 // A relay that may make no stream is not ready while one is missing, and says who makes it.
 func TestReadyzNamesMissingStreams(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	roles := meshtest.StartRoles(t)
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin))
 	relay := serveMonitored(t, env.Pool.Config().ConnString(), roles.URL(mesh.RoleRelay))

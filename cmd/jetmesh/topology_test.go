@@ -17,7 +17,7 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 	roles := meshtest.StartRoles(t)
 	apply := func(role mesh.Role, flags ...string) (lines []string, errors string, code int) {
 		var stdout, stderr output
-		code = run(t.Context(), append([]string{"topology", "apply", "--nats-url", roles.URL(role), "--log-level", "error"}, flags...), &stdout, &stderr)
+		code = runHere(t.Context(), t, append([]string{"topology", "apply", "--nats-url", roles.URL(role), "--log-level", "error"}, flags...), &stdout, &stderr)
 		return strings.Split(strings.TrimSpace(stdout.String()), "\n"), stderr.String(), code
 	}
 	all := func(state string) []string {
@@ -83,7 +83,7 @@ func TestServeWithoutStreamsSaysWhoMakesThem(t *testing.T) {
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	var stdout, stderr output
 	url := roles.URL(mesh.RoleRelay)
-	code := run(t.Context(), []string{"serve", "--nats-url", url, "--database-url", pool.Config().ConnString(), "--log-level", "trace"}, &stdout, &stderr)
+	code := runHere(t.Context(), t, []string{"serve", "--nats-url", url, "--database-url", pool.Config().ConnString(), "--log-level", "trace"}, &stdout, &stderr)
 	said := stdout.String() + stderr.String()
 	if code != exitFailure || !strings.Contains(said, "13 streams do not exist, and this user may not create them") || !strings.Contains(said, "run `jetmesh topology apply` as the admin user") {
 		t.Errorf("want exit code 1 and the advice to run topology apply, got exit code %d: %s", code, said)
@@ -99,15 +99,16 @@ func TestWrongPasswordIsSaidSo(t *testing.T) {
 	roles := meshtest.StartRoles(t)
 	var stdout, stderr output
 	url := strings.Replace(roles.URL(mesh.RoleAdmin), "admin:", "admin:wrong", 1)
-	code := run(t.Context(), []string{"topology", "apply", "--nats-url", url}, &stdout, &stderr)
+	code := runHere(t.Context(), t, []string{"topology", "apply", "--nats-url", url}, &stdout, &stderr)
 	if code != exitFailure || !strings.Contains(stderr.String(), "does not accept the user, its password") || strings.Contains(stderr.String(), "wrong") {
 		t.Errorf("want exit code 1 for a refused login, without the password, got exit code %d: %s", code, stderr.String())
 	}
 }
 
 func TestTopologyPermissionsOfAnotherMesh(t *testing.T) {
+	t.Parallel()
 	var stdout, stderr output
-	if code := run(t.Context(), []string{"topology", "permissions", "--prefix", "shop"}, &stdout, &stderr); code != exitOK {
+	if code := runHere(t.Context(), t, []string{"topology", "permissions", "--prefix", "shop"}, &stdout, &stderr); code != exitOK {
 		t.Fatalf("want exit code 0, got exit code %d: %s", code, stderr.String())
 	}
 	if !strings.Contains(stderr.String(), "--with mesh") {

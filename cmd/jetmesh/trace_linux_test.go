@@ -17,6 +17,7 @@ import (
 )
 
 func TestTracePrintsTheTreeWithin100Columns(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
 	o.Handle(outbox.OnceRaw(o.Pool, "billing", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
@@ -40,7 +41,7 @@ func TestTracePrintsTheTreeWithin100Columns(t *testing.T) {
 	}
 	go func() {
 		defer theirs.Close()
-		run(t.Context(), []string{"trace", first.TraceID}, theirs, theirs)
+		runHere(t.Context(), t, []string{"trace", first.TraceID}, theirs, theirs)
 	}()
 	shown, _ := io.ReadAll(ours) // an error is the terminal's end
 	piped := o.expect(exitOK, "  └ handler billing", "The tree is incomplete", "trace --tree "+first.ID)

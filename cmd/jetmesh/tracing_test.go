@@ -47,7 +47,7 @@ func spanCollector(t *testing.T) (url string, await func(texts ...string)) {
 }
 
 func TestDevTakesPortsPrintsAddressesAndExportsSpans(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	url, await := spanCollector(t)
 	pg, admin := strconv.Itoa(freeport.Take()), fmt.Sprint("127.0.0.1:", freeport.Take())
 	dev := startDev(t, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + url, "OTEL_EXPORTER_OTLP_HEADERS=x-team=blue", "OTEL_BSP_SCHEDULE_DELAY=50"},

@@ -28,7 +28,7 @@ var (
 // TestTutorial does what docs/tutorial.md says. It saves each go block under the name before it, types each sh block
 // into one shell, and waits for the lines of each text block.
 func TestTutorial(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	tooltest.Need(t, "bash and curl", "bash", "-c", "curl --version")
 	root, err := filepath.Abs("../..")
 	if err != nil {

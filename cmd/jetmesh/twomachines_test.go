@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
@@ -132,12 +133,12 @@ func (m machine) start(env []string, until string, args ...string) {
 
 // NATS on one machine, jetmesh on the other, which has a copy of the keys it needs: the steps of `jetmesh topology server --help`.
 func TestNATSOnAMachineOfItsOwn(t *testing.T) {
-	inProcesses(t)
+	t.Parallel()
 	a, b := machines(t)
 	jetmesh := program(t)
-	server := filepath.Join(t.TempDir(), "nats-server")
-	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", server, "github.com/nats-io/nats-server/v2").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v: %s", err, out)
+	server, err := tooltest.Build(".", "github.com/nats-io/nats-server/v2", t.TempDir())
+	if err != nil {
+		t.Fatal(err)
 	}
 	dir := filepath.Join(t.TempDir(), "nats")
 	printed := a.run(nil, jetmesh, "topology", "server", "--host", a.address, dir)
@@ -163,7 +164,7 @@ func TestNATSOnAMachineOfItsOwn(t *testing.T) {
 	b.run(env, jetmesh, "topology", "apply")
 	b.start(env, "ready", jetmesh, "serve")
 	var written command.Enqueued
-	err := pgx.BeginFunc(t.Context(), pool, func(tx pgx.Tx) (err error) {
+	err = pgx.BeginFunc(t.Context(), pool, func(tx pgx.Tx) (err error) {
 		written, err = command.EnqueueTx(t.Context(), tx, command.Command{Consumer: "payment", Type: "payment.refund", AggregateType: "order", AggregateID: "O-1", Payload: []byte("{}")})
 		return err
 	})

@@ -11,6 +11,7 @@ import (
 )
 
 func TestCommandsSayThatNoOwnerHandledAnEvent(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
 	o.Handle(mesh.Tap("audit", mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })))

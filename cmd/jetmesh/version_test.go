@@ -11,7 +11,8 @@ import (
 )
 
 func TestVersionTellsWhatRuns(t *testing.T) {
-	t.Setenv("JETMESH_VERSION", "v0.0.1") // images set such a variable; it is no setting
+	t.Parallel()
+	setVariable(t, "JETMESH_VERSION", "v0.0.1") // images set such a variable; it is no setting
 	for _, asked := range []string{"version", "--version"} {
 		code, out, errs := runCommand(t, asked)
 		if code != exitOK || out != version.Read().String()+"\n" || errs != "" {
@@ -30,6 +31,7 @@ func TestVersionTellsWhatRuns(t *testing.T) {
 }
 
 func TestLogBeginsWithTheVersion(t *testing.T) {
+	t.Parallel()
 	away := strings.TrimPrefix(nobody(t), "http://")
 	_, _, errs := runCommand(t, "serve", "--database-url", "postgres://"+away+"/db", "--nats-url", "nats://"+away)
 	first, _, _ := strings.Cut(errs, "\n")

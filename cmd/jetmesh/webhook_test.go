@@ -17,7 +17,7 @@ func TestWebhookSettingsAreCheckedAndHidden(t *testing.T) {
 	t.Parallel()
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	var stdout, stderr output
-	if code := run(t.Context(), []string{"serve", "--roles", "webhook", "--nats-url", "nats://127.0.0.1:1", "--database-url", pool.Config().ConnString(),
+	if code := runHere(t.Context(), t, []string{"serve", "--roles", "webhook", "--nats-url", "nats://127.0.0.1:1", "--database-url", pool.Config().ConnString(),
 		"--webhook-ssrf-denied-networks", "198.51.100.0/24,here"}, &stdout, &stderr); code != exitUsage || !strings.Contains(stderr.String(), "deniedNetworks") {
 		t.Errorf("no network: exit code %d: %s", code, stderr.String())
 	}
@@ -30,7 +30,7 @@ func TestWebhookSettingsAreCheckedAndHidden(t *testing.T) {
 			t.Fatal(err)
 		}
 		var stdout, stderr output
-		code := run(t.Context(), []string{"serve", "--roles", "webhook", "--nats-url", "nats://127.0.0.1:1", "--database-url", pool.Config().ConnString(),
+		code := runHere(t.Context(), t, []string{"serve", "--roles", "webhook", "--nats-url", "nats://127.0.0.1:1", "--database-url", pool.Config().ConnString(),
 			"--webhook-enabled", "--webhook-secret", hookSecret, "--webhook-endpoints-file", file}, &stdout, &stderr)
 		if code != exitUsage || !strings.Contains(stderr.String(), want) || strings.Contains(stderr.String(), "hunter2") {
 			t.Errorf("%q: exit code %d, want 2 with %q and no secret: %s", text, code, want, stderr.String())

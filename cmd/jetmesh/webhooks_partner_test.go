@@ -7,7 +7,6 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"os"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -37,6 +36,7 @@ func (o *operatedMesh) createHook(flags string) (id, secret string) {
 }
 
 func TestOldSecretSignsAsBeforeUntilTheOverlapEnds(t *testing.T) {
+	t.Parallel()
 	o := operatedWithHooks(t)
 	var verifier atomic.Pointer[standard.Webhook]
 	partner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -66,6 +66,7 @@ func TestOldSecretSignsAsBeforeUntilTheOverlapEnds(t *testing.T) {
 }
 
 func TestLostAnswerLosesNoSecret(t *testing.T) {
+	t.Parallel()
 	o := operatedWithHooks(t)
 	target, _ := url.Parse(o.url)
 	proxy := httputil.NewSingleHostReverseProxy(target)
@@ -97,6 +98,7 @@ func TestLostAnswerLosesNoSecret(t *testing.T) {
 }
 
 func TestBatchIsFoundByItsID(t *testing.T) {
+	t.Parallel()
 	o := operatedWithHooks(t)
 	var refused, taken atomic.Value // ids of requests
 	partner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -133,6 +135,7 @@ func TestBatchIsFoundByItsID(t *testing.T) {
 }
 
 func TestSavingAnEndpointWarns(t *testing.T) {
+	t.Parallel()
 	o := operatedWithHooks(t)
 	id, _ := o.createHook("--url http://127.0.0.1 --type order.* --header X-Key=s3cr3t --header X-Old=1 --rate 5 --match region=eu")
 	for flags, want := range map[string]string{
@@ -150,7 +153,7 @@ func TestSavingAnEndpointWarns(t *testing.T) {
 	put := func(more string) string {
 		body := `{"name":"acme","url":"http://127.0.0.1"` + more + `}`
 		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPut, o.url+"/api/v1/admin/outbox/webhook-endpoints/"+id, strings.NewReader(body))
-		req.Header = http.Header{"Authorization": {"Bearer " + os.Getenv("JETMESH_TOKEN")}, "Content-Type": {"application/json"}}
+		req.Header = http.Header{"Authorization": {"Bearer " + variable(t, "JETMESH_TOKEN")}, "Content-Type": {"application/json"}}
 		resp, err := http.DefaultClient.Do(req)
 		if err != nil {
 			t.Fatal(err)
@@ -173,9 +176,9 @@ func TestSavingAnEndpointWarns(t *testing.T) {
 }
 
 func TestRefusedFiltersAndHeaders(t *testing.T) {
-	noVariables(t)
-	t.Setenv("JETMESH_ADMIN_URL", newHookReceiver(t).URL) // nothing is sent
-	t.Setenv("JETMESH_TOKEN", "unused")
+	t.Parallel()
+	setVariable(t, "JETMESH_ADMIN_URL", newHookReceiver(t).URL) // nothing is sent
+	setVariable(t, "JETMESH_TOKEN", "unused")
 	const create = "webhooks create --name n --url https://example.com"
 	if code, _, errs := runCommand(t, strings.Fields(create+" --match region=eu --match region=us")...); code != exitUsage || !strings.Contains(errs, "one endpoint for each value") {
 		t.Errorf("two values: code %d, %q", code, errs)
@@ -191,6 +194,7 @@ func TestRefusedFiltersAndHeaders(t *testing.T) {
 }
 
 func TestEndpointTakesTopics(t *testing.T) {
+	t.Parallel()
 	o := operatedWithHooks(t)
 	id, _ := o.createHook("--url http://127.0.0.1 --topic order.placed")
 	o.expect(exitOK, "", "", "webhooks update "+id+" --topic order.placed --topic order.paid")

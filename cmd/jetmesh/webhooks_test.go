@@ -70,6 +70,7 @@ func secretIn(t *testing.T, out string) string {
 // Endpoints are made, tried, changed, given another secret, disabled, enabled and removed from the command line; what was sent is listed, and
 // sent again.
 func TestWebhooks(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	reach := webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}
 	o.admin.Service.WebhookClient = reach
@@ -170,6 +171,7 @@ func TestWebhooks(t *testing.T) {
 }
 
 func TestWebhookEventTypes(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	apply := func(schema, example string) string {
 		return "webhooks types apply " + settingsFile(t, "order.paid: {description: It was paid., schema: "+schema+", example: "+example+"}")
@@ -189,9 +191,9 @@ func TestWebhookEventTypes(t *testing.T) {
 
 // Every setting of the contract has its flag, and thereby its variable and its line in the file; no secret is shown.
 func TestWebhookSettings(t *testing.T) {
-	noVariables(t)
-	t.Setenv("JETMESH_CONFIG", settingsFile(t, "webhook-enabled: true", "webhook-endpoint: https://example.com/s3cr3t?token=s3cr3t", "webhook-secret: s3cr3t-by-default", "webhook-ssrf-allowed-hosts: [hooks.internal]"))
-	t.Setenv("JETMESH_WEBHOOK_METHOD", "PUT")
+	t.Parallel()
+	setVariable(t, "JETMESH_CONFIG", settingsFile(t, "webhook-enabled: true", "webhook-endpoint: https://example.com/s3cr3t?token=s3cr3t", "webhook-secret: s3cr3t-by-default", "webhook-ssrf-allowed-hosts: [hooks.internal]"))
+	setVariable(t, "JETMESH_WEBHOOK_METHOD", "PUT")
 	all, out, errs := config(t, exitOK)
 	if strings.Contains(out+errs, "s3cr3t") {
 		t.Errorf("a secret is shown: %s%s", out, errs)

@@ -18,10 +18,11 @@ import (
 )
 
 func TestTablesFitATerminalOf100Columns(t *testing.T) {
+	t.Parallel()
 	server, nc := natstest.Start(t)
 	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
-	t.Setenv("JETMESH_DATABASE_URL", o.Pool.Config().ConnString())
-	t.Setenv("JETMESH_NATS_URL", server.URL())
+	setVariable(t, "JETMESH_DATABASE_URL", o.Pool.Config().ConnString())
+	setVariable(t, "JETMESH_NATS_URL", server.URL())
 	long := strings.Repeat("the mail server refuses the message ", 5)
 	o.Relay(outbox.RelayConfig{})
 	o.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New(long)) }))
@@ -35,7 +36,7 @@ func TestTablesFitATerminalOf100Columns(t *testing.T) {
 		}
 		go func() {
 			defer theirs.Close()
-			run(t.Context(), strings.Fields(line), theirs, io.Discard)
+			runHere(t.Context(), t, strings.Fields(line), theirs, io.Discard)
 		}()
 		shown, _ := io.ReadAll(ours) // an error is the terminal's end
 		if len(shown) == 0 {

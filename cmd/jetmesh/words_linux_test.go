@@ -33,7 +33,7 @@ func onScreen(t *testing.T, line string) string {
 	}
 	go func() {
 		defer theirs.Close()
-		run(t.Context(), strings.Fields(line), theirs, theirs)
+		runHere(t.Context(), t, strings.Fields(line), theirs, theirs)
 	}()
 	shown, _ := io.ReadAll(ours) // an error is the terminal's end
 	t.Logf("jetmesh %s\n%s", line, shown)
@@ -41,6 +41,7 @@ func onScreen(t *testing.T, line string) string {
 }
 
 func TestTraceFoldsIdenticalAttemptsAndShowsTheNextOne(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
 	sub := mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
@@ -65,6 +66,7 @@ func TestTraceFoldsIdenticalAttemptsAndShowsTheNextOne(t *testing.T) {
 }
 
 func TestListsShowStatesAndStatusTakesThem(t *testing.T) {
+	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
 	o.Handle(mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
@@ -94,6 +96,7 @@ func TestListsShowStatesAndStatusTakesThem(t *testing.T) {
 }
 
 func TestEndpointsGoByTheirNames(t *testing.T) {
+	t.Parallel()
 	server, nc := natstest.Start(t)
 	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
 	reach := webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}
@@ -138,7 +141,7 @@ func TestEndpointsGoByTheirNames(t *testing.T) {
 	if out := o.expect(exitOK, "is failing in hook_", "", "overview --token "+o.token("outbox:event:view")); strings.Contains(out, "acme") {
 		t.Errorf("a token that may not see endpoints learns a name: %s", out)
 	}
-	t.Setenv("JETMESH_NATS_URL", server.URL())
+	setVariable(t, "JETMESH_NATS_URL", server.URL())
 	named("subs ls", "subs show endpoint:acme")
 	if !strings.Contains(onScreen(t, "doctor"), "endpoint acme: disabled") {
 		t.Error("doctor does not call the endpoint by its name")

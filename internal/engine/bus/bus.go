@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/meshtype"
 )
@@ -23,6 +24,7 @@ type Bus struct {
 	Log      zerolog.Logger
 	Instance string        // names this process in the delivery log
 	Role     meshtype.Role // "" if not configured
+	Tuning   tuning.Values // may be changed until the mesh is first used
 
 	clock   clock
 	tracing tracing
@@ -46,7 +48,7 @@ func New(nc *nats.Conn, names meshtype.Names, cfg Config) (*Bus, error) {
 		return nil, fmt.Errorf("mesh: open JetStream: %w", err)
 	}
 	b := &Bus{
-		Conn: nc, JS: js, Names: names, Instance: cfg.Instance, Role: cfg.Role,
+		Conn: nc, JS: js, Names: names, Instance: cfg.Instance, Role: cfg.Role, Tuning: tuning.Default(),
 		Log: cfg.Logger.With().Str("instance", cfg.Instance).Logger(),
 	}
 	js.SetHubLookup(b.recordedHubLimit)

@@ -240,7 +240,3 @@ func runConcurrently(n int, request func(i int) error) error {
 	}
 	return group.Wait()
 }
-
-// NewBucketGrace is how long handlers and relays have to register their subscribers in a new bucket. No log is purged
-// in that time. Only tests and benchmarks change it, before a relay runs.
-var NewBucketGrace = time.Hour

@@ -3,6 +3,7 @@ package ownpool
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -26,11 +27,17 @@ var (
 
 // Open returns the own pool beside an application's pool. The last release closes it.
 func Open(app *pgxpool.Pool) (own *pgxpool.Pool, release func(), err error) {
+	return OpenAtMost(app, math.MaxInt32)
+}
+
+// OpenAtMost is like [Open]. If it has to open the pool, it lowers the limit to conns.
+func OpenAtMost(app *pgxpool.Pool, conns int32) (own *pgxpool.Pool, release func(), err error) {
 	mu.Lock()
 	defer mu.Unlock()
 	if open[app] == nil {
 		cfg := app.Config()
 		cfg.MinConns, cfg.MinIdleConns, cfg.MaxConnIdleTime = 0, 0, min(cfg.MaxConnIdleTime, maxIdleTime)
+		cfg.MaxConns = min(cfg.MaxConns, conns)
 		pool, err := pooler.NewPool(context.Background(), cfg)
 		if err != nil {
 			return nil, nil, fmt.Errorf("open a second pool: %w", err)

@@ -15,6 +15,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/logtest"
@@ -30,13 +32,21 @@ const Patience = 100 * time.Second
 // Topology has small streams, so that many tests fit on one disk.
 var Topology = mesh.Topology{MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}
 
+// Tuning is what each new Env starts with. Only TestMain may change it.
+var Tuning = func() tuning.Values {
+	v := tuning.Default()
+	v.MaxConns = 4 // pgx's default on a small machine; each connection costs Postgres more than most tests' work
+	return v
+}()
+
 // Env is a test's migrated database and NATS connection, with the mesh's streams created.
 type Env struct {
-	tb   testing.TB
-	Pool *pgxpool.Pool
-	NC   *nats.Conn
-	Log  zerolog.Logger
-	Mesh mesh.Config // configures every mesh that the Env creates from now on
+	tb     testing.TB
+	Pool   *pgxpool.Pool
+	NC     *nats.Conn
+	Log    zerolog.Logger
+	Mesh   mesh.Config   // configures every mesh that the Env creates from now on
+	Tuning tuning.Values // likewise, and those meshes' relays
 }
 
 // New creates an outbox in a fresh database, and a mesh on an in-process NATS server. Inside [faketime.Run], both
@@ -65,12 +75,13 @@ func OnCluster(tb testing.TB, pool *pgxpool.Pool, nc *nats.Conn) *Env {
 
 func onReplicas(tb testing.TB, pool *pgxpool.Pool, nc *nats.Conn, replicas int) *Env {
 	tb.Helper()
-	e := &Env{tb: tb, Pool: pool, NC: nc, Log: Logger(tb)}
+	e := WithPool(tb, pool)
+	e.NC = nc
 	topology := Topology
 	topology.Replicas = replicas
 	ctx, cancel := context.WithTimeout(e.Context(), Patience)
 	defer cancel()
-	if err := e.newMesh().ApplyTopology(ctx, topology); err != nil {
+	if err := e.NewMesh().ApplyTopology(ctx, topology); err != nil {
 		tb.Fatal(err)
 	}
 	return e
@@ -78,7 +89,7 @@ func onReplicas(tb testing.TB, pool *pgxpool.Pool, nc *nats.Conn, replicas int) 
 
 // WithPool returns an Env without NATS, for tests that need only Postgres.
 func WithPool(tb testing.TB, pool *pgxpool.Pool) *Env {
-	return &Env{tb: tb, Pool: pool, Log: Logger(tb)}
+	return &Env{tb: tb, Pool: pool, Log: Logger(tb), Tuning: Tuning}
 }
 
 // Migrate migrates a test database. It is a template function for pgtest.
@@ -104,13 +115,15 @@ func Logger(tb testing.TB) zerolog.Logger {
 // Context returns a context that is canceled when the test ends.
 func (e *Env) Context() context.Context { return e.tb.Context() }
 
-func (e *Env) newMesh() *mesh.Mesh {
+// NewMesh makes a mesh with the Env's configuration, log and tuning.
+func (e *Env) NewMesh() *mesh.Mesh {
 	cfg := e.Mesh
 	cfg.Logger = e.Log
 	m, err := mesh.New(e.NC, cfg)
 	if err != nil {
 		e.tb.Fatal(err)
 	}
+	m.Engine(sibling.Only).Bus.Tuning = e.Tuning
 	return m
 }
 
@@ -118,7 +131,7 @@ func (e *Env) newMesh() *mesh.Mesh {
 func (e *Env) Relay(cfg outbox.RelayConfig) (r *outbox.Relay, stop func()) {
 	e.tb.Helper()
 	cfg.Logger = e.Log
-	r, err := outbox.NewRelay(e.Pool, e.newMesh(), cfg)
+	r, err := outbox.NewRelay(e.Pool, e.NewMesh(), cfg)
 	if err != nil {
 		e.tb.Fatal(err)
 	}
@@ -128,7 +141,7 @@ func (e *Env) Relay(cfg outbox.RelayConfig) (r *outbox.Relay, stop func()) {
 // Handle runs subscriptions until the test ends, or until stop is called.
 func (e *Env) Handle(subs ...mesh.Subscription) (m *mesh.Mesh, stop func()) {
 	e.tb.Helper()
-	m = e.newMesh()
+	m = e.NewMesh()
 	m.Handle(subs...)
 	return m, e.Run("mesh", m.Run)
 }
@@ -201,19 +214,19 @@ func (e *Env) AwaitCount(status string, n int) {
 // Await waits until a condition holds.
 func Await(tb testing.TB, what string, holds func() bool) {
 	tb.Helper()
-	deadline := time.Now().Add(Patience)
+	start := time.Now()
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
 		began := time.Now()
 		if holds() {
 			return
 		}
-		if time.Now().After(deadline) {
+		if time.Since(start) > Patience {
 			var where strings.Builder
 			leaktest.WriteStacks(&where)
 			tb.Fatalf("waited %s in vain for %s, with\n%s", Patience, what, &where)
 		}
-		// Poll a costly condition less often, so that it does not take the CPU from the work that it waits for.
-		time.Sleep(max(pause, min(3*time.Since(began), 250*time.Millisecond)))
+		// Poll a costly or slow condition less often, so that it does not take the CPU from the work that it waits for.
+		time.Sleep(max(pause, min(max(3*time.Since(began), time.Since(start)/16), 250*time.Millisecond)))
 	}
 }
 

@@ -37,6 +37,12 @@ type testServer struct {
 	templates map[string]*templateDB
 }
 
+// settings make connections cheap, since tests open tens of thousands.
+var settings = map[string]string{
+	"max_connections":          "300",
+	"shared_preload_libraries": "plpgsql", // otherwise each connection loads it
+}
+
 // timeout bounds a test's wait for the server, on a busy machine.
 const timeout = 100 * time.Second
 
@@ -60,7 +66,7 @@ func (h *testServer) open() error {
 			}
 			h.server, err = postgres.Start(ctx, postgres.Config{
 				Dir:      h.dir,
-				Settings: map[string]string{"max_connections": "300"},
+				Settings: settings,
 			})
 			if err != nil {
 				return err
@@ -68,8 +74,10 @@ func (h *testServer) open() error {
 			url = h.server.URL("postgres")
 		}
 		var err error
-		h.admin, err = newAdmin(url)
-		return err
+		if h.admin, err = newAdmin(url); err != nil || h.server == nil {
+			return err
+		}
+		return h.admin.cheapenLogin()
 	}()
 	return h.err
 }

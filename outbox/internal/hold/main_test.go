@@ -15,11 +15,10 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/relay"
 )
 
 func TestMain(m *testing.M) {
-	relay.SetLeaseTime(15 * time.Second)
+	meshtest.Tuning.Lease = 15 * time.Second
 	os.Exit(leaktest.Run(func() int { return pgtest.Run(m) }))
 }
 

@@ -17,7 +17,7 @@ import (
 // decisionsLoop applies operators' decisions that reached the failure record but not the row, because the operator
 // crashed in between. It also closes decisions that are no longer needed.
 func (s *decisionSweeper) decisionsLoop(ctx context.Context) error {
-	for range retry.NowAndEvery(ctx, decisionSweepInterval) {
+	for range retry.NowAndEvery(ctx, s.tuning.DecisionInterval) {
 		if err := s.run(ctx); err != nil && ctx.Err() == nil {
 			s.logFault(zerolog.WarnLevel, err).Msg("cannot finish interrupted operator decisions")
 		}
@@ -25,12 +25,9 @@ func (s *decisionSweeper) decisionsLoop(ctx context.Context) error {
 	return nil
 }
 
-var (
-	decisionSweepInterval = 15 * time.Second
-	// decisionRetention is how long a decision stays open. It is far longer than a message of an older generation can
-	// be in flight. After that, only the failure record guards against such a redelivery.
-	decisionRetention = 24 * time.Hour
-)
+// decisionRetention is how long a decision stays open. It is far longer than a message of an older generation can be in
+// flight. After that, only the failure record guards against such a redelivery.
+const decisionRetention = 24 * time.Hour
 
 const (
 	// decisionGrace is how long an operator has to update the row after the record before the relay does it.

@@ -25,13 +25,7 @@ const (
 	pausePerKept = time.Millisecond
 )
 
-// A short retention shortens these intervals; see [store.PurgeInterval].
-var (
-	purgeInterval       = time.Minute // time between purges of outbox rows
-	recordPurgeInterval = time.Hour   // time between purges of records, dead letters and the inbox; each reads all records
-)
-
-// nearlyFullInterval replaces both recordPurgeInterval and the retention of closed records while the failure bucket is
+// nearlyFullInterval replaces both RecordPurgeInterval and the retention of closed records while the failure bucket is
 // nearly full.
 const nearlyFullInterval = 10 * time.Minute
 
@@ -55,7 +49,7 @@ type purger struct {
 // purgeLoop purges until ctx ends. Its statements are small and skip locked rows, and it pauses after each for as long
 // as the statement took.
 func (p *purger) purgeLoop(ctx context.Context) error {
-	for range retry.NowAndEvery(ctx, store.PurgeInterval(p.cfg.Retention, purgeInterval)) {
+	for range retry.NowAndEvery(ctx, store.PurgeInterval(p.cfg.Retention, p.tuning.PurgeInterval)) {
 		err := p.purgeRows(ctx)
 		if err == nil && time.Since(p.recordsPurgedAt) >= min(p.recordInterval(), nearlyFullInterval) {
 			err = p.purgeRecordsAndInbox(ctx)
@@ -73,7 +67,7 @@ func rereadInterval(retention time.Duration, kept int, longest time.Duration) ti
 }
 
 func (p *purger) recordInterval() time.Duration {
-	return rereadInterval(p.cfg.InboxRetention, p.keptRecords, recordPurgeInterval)
+	return rereadInterval(p.cfg.InboxRetention, p.keptRecords, p.tuning.RecordPurgeInterval)
 }
 
 // purgeRows scans in seq order, because no index covers settled_at. It stops before the first row created within the

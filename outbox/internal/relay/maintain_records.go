@@ -166,8 +166,6 @@ func (p *purger) purgeDeadLetters(ctx context.Context, cutoff time.Time, open ma
 	return nil
 }
 
-var deadSweepInterval = 10 * time.Second
-
 // deadSweepLoop removes the dead letters of settled events, so that every dead letter that remains needs an operator.
 func (s *session) deadSweepLoop(ctx context.Context) error {
 	sweeper := upkeep.DeadSweeper{Mesh: s.m, Owns: s.owns}
@@ -176,7 +174,7 @@ func (s *session) deadSweepLoop(ctx context.Context) error {
 		if err := sweeper.Sweep(ctx); err != nil && ctx.Err() == nil {
 			s.logFault(zerolog.WarnLevel, err).Msg("dead letters of settled events cannot be removed, trying again")
 		}
-		if retry.Sleep(ctx, deadSweepInterval+time.Since(began)) != nil { // pause longer after a long sweep, to limit the load on NATS
+		if retry.Sleep(ctx, s.tuning.DeadSweepInterval+time.Since(began)) != nil { // pause longer after a long sweep, to limit the load on NATS
 			return nil
 		}
 	}

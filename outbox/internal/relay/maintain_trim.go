@@ -18,14 +18,6 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// trimInterval is the time between rounds of trimming. It is short, so that a stream above its high-water mark does not
-// fill up before the next round.
-var trimInterval = 10 * time.Second
-
-// trimSlice is the number of sequences per stream purge. The server accepts no publish during a purge, so the relay
-// purges in slices and for at most a tenth of the time.
-var trimSlice uint64 = 20_000
-
 const (
 	maxTrimSlices = 500 // most stream purges in one round of trimming
 	purgeTimeout  = 30 * time.Second
@@ -60,10 +52,10 @@ type subjectProgress struct {
 	durable    string // "" if no durable has to ack these messages
 }
 
-// trimLoop trims every trimInterval, and when the stream is full. Relays of several outboxes may safely trim the same
+// trimLoop trims every TrimInterval, and when the stream is full. Relays of several outboxes may safely trim the same
 // stream.
 func (t *trimmer) trimLoop(ctx context.Context) error {
-	tick := time.NewTicker(trimInterval)
+	tick := time.NewTicker(t.s.tuning.TrimInterval)
 	defer tick.Stop()
 	var last, lost time.Time // lost is when a round may have closed a leaf node's link, as the next would too
 	for {
@@ -246,13 +238,14 @@ func (t *trimmer) nextSeq(ctx context.Context, filter string, from uint64) (uint
 	return msg.Sequence, nil
 }
 
-// trim removes all messages below a sequence.
+// trim removes all messages below a sequence. The server accepts no publish during a purge, so trim purges in slices,
+// and for at most a tenth of the time.
 func (t *trimmer) trim(ctx context.Context, first, below uint64) error {
 	for range maxTrimSlices {
 		if first >= below {
 			return nil
 		}
-		first = min(first+trimSlice, below)
+		first = min(first+t.s.tuning.TrimSlice, below)
 		if err := t.s.m.Engine(sibling.Only).Registry.NoteTrim(ctx, first, t.routes.withTaps()...); err != nil {
 			return err
 		}

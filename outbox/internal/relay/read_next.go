@@ -67,7 +67,7 @@ func (r *reader) nextQuery(passing []string) rowQuery {
 }
 
 func (r *reader) readWithTimeout(ctx context.Context, q rowQuery) (rowsRead, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.readTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.tuning.ReadTimeout)
 	defer cancel()
 	return r.readRows(ctx, q)
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/testkit/pgtest"
 )
@@ -27,7 +28,7 @@ func TestPrefetchedRowsAreUsedOnlyWhileTheyAreCurrent(t *testing.T) {
 		values (gen_random_uuid(), 'orders', 'order.created', 'order', 'O-1', '1', 'application/json', '')`)
 	front := new(readProgress)
 	must(pool.QueryRow(t.Context(), `select pg_relation_filenode('mesh.outbox_seq_seq')`).Scan(&front.sequenceFile))
-	relay := &Relay{db: readcommitted.DB{Pool: pool}, cfg: Config{Schema: "mesh", BatchSize: 10}, readTimeout: readTimeout}
+	relay := &Relay{db: readcommitted.DB{Pool: pool}, cfg: Config{Schema: "mesh", BatchSize: 10}, tuning: tuning.Default()}
 
 	for name, c := range map[string]struct {
 		meanwhile func(*reader)

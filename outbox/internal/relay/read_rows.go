@@ -220,14 +220,11 @@ select set_config(name, value, false) from (values
 	('plan_cache_mode', 'force_generic_plan')
 ) s (name, value) where current_setting(name, true) is not null and pg_backend_pid() = $1::bigint`
 
-// readTimeout bounds a read of new rows. Its connection may die silently while the pool keeps renewing the lease.
-const readTimeout = time.Minute
-
 // openReadConn takes a connection out of the pool for reading new rows. On it a read is one statement instead of five,
 // which lowers the latency of every event. Behind a proxy it returns nil, and reads use the pool.
 func (l *lease) openReadConn(ctx context.Context) (*pgx.Conn, error) {
 	r := l.relay
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.tuning.ReadTimeout)
 	defer cancel()
 	pooled, err := r.db.Pool.Acquire(ctx)
 	if err != nil {
@@ -241,7 +238,7 @@ func (l *lease) openReadConn(ctx context.Context) (*pgx.Conn, error) {
 	}
 	if err == nil {
 		// After a failover the pool may still hold connections to the former primary, which never shows a new row.
-		check := l.fenced(leaseRenewInterval())
+		check := l.fenced(l.renewInterval())
 		check.Queue("commit")
 		err = fenceError(conn.SendBatch(ctx, check).Close())
 	}

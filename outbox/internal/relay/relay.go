@@ -12,6 +12,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/ownpool"
 	"jetmesh/internal/pg/readcommitted"
@@ -49,14 +51,14 @@ type Relay struct {
 	appPool *pgxpool.Pool // the application's pool, whose connections its handlers may all hold
 	newHost func(*pgxpool.Pool) Host
 
-	db    readcommitted.DB // the relay's own pool while Run runs, otherwise appPool
-	host  Host             // uses the same pool as db
-	m     *mesh.Mesh
-	cfg   Config
-	log   zerolog.Logger
-	stats relayStats
+	db     readcommitted.DB // the relay's own pool while Run runs, otherwise appPool
+	host   Host             // uses the same pool as db
+	m      *mesh.Mesh
+	cfg    Config
+	tuning tuning.Values
+	log    zerolog.Logger
+	stats  relayStats
 
-	readTimeout    time.Duration
 	activeLoops    atomic.Pointer[loops]            // nil unless a session is running
 	denial         atomic.Pointer[permissionDenial] // the permission error, if any, that ended the latest session
 	streamsExisted bool                             // the topology was valid once, so a missing stream is waited for and is not fatal
@@ -80,7 +82,7 @@ type relayStats struct {
 // New returns a relay. It starts no goroutine.
 func New(db *pgxpool.Pool, m *mesh.Mesh, newHost func(*pgxpool.Pool) Host, cfg Config) *Relay {
 	log := cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()
-	r := &Relay{appPool: db, newHost: newHost, m: m, cfg: cfg, log: log, readTimeout: readTimeout}
+	r := &Relay{appPool: db, newHost: newHost, m: m, cfg: cfg, log: log, tuning: m.Engine(sibling.Only).Bus.Tuning}
 	r.usePool(db)
 	return r
 }
@@ -119,7 +121,7 @@ func (r *Relay) Logger() *zerolog.Logger { return &r.log }
 
 // Run starts a new session after each failure, with backoff, until ctx ends or an error needs an operator.
 func (r *Relay) Run(ctx context.Context) error {
-	own, release, err := ownpool.Open(r.appPool)
+	own, release, err := ownpool.OpenAtMost(r.appPool, r.tuning.MaxConns)
 	if err != nil {
 		return fmt.Errorf("outbox: start the relay: %w", err)
 	}

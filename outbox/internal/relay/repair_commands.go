@@ -60,10 +60,6 @@ const (
 	commandsBatch    = 1000            // rows scanned per statement
 )
 
-// lateCommandWindow is how long after the loss of the commands bucket a process may still report commands that it
-// stored there earlier.
-var lateCommandWindow = 30 * time.Second
-
 // A commandsBucket is the bucket's state as recorded in table meta.
 type commandsBucket struct {
 	// name is the bucket's creation time and the source id. It changes when the bucket is recreated, and when the
@@ -124,7 +120,7 @@ func (k *commandRestorer) check(ctx context.Context) error {
 		if k.target != is.name {
 			k.target, k.cursor, k.firstPassAt = is.name, 0, time.Time{}
 		}
-		if !k.firstPassAt.IsZero() && time.Since(k.firstPassAt) < lateCommandWindow {
+		if !k.firstPassAt.IsZero() && time.Since(k.firstPassAt) < k.tuning.LateCommandWindow {
 			return nil
 		}
 		if err := k.restore(ctx); err != nil {

@@ -29,9 +29,6 @@ import (
 // If its message is still there, but the owner acked it a claim timeout ago and no outcome or due retry has followed,
 // the event goes to the owner alone.
 
-// reclaimInterval is the time between checks for lost messages.
-var reclaimInterval = time.Minute
-
 const (
 	maxReclaimRows     = 2_000 // overdue rows checked against the stream per round
 	reclaimChunk       = 256   // findLostTail stops after this many consecutive rows whose message exists
@@ -350,9 +347,9 @@ func (r *reclaimer) flagLost(ctx context.Context, list []unsettledRow) error {
 	return nil
 }
 
-// reclaimLoop checks for lost messages every reclaimInterval, and sends their rows to settleLoop to be flagged.
+// reclaimLoop checks for lost messages every ReclaimInterval, and sends their rows to settleLoop to be flagged.
 func (r *reclaimer) reclaimLoop(ctx context.Context) error {
-	for range retry.Every(ctx, reclaimInterval) {
+	for range retry.Every(ctx, r.tuning.ReclaimInterval) {
 		lost, err := r.reclaim(ctx)
 		if err != nil {
 			if ctx.Err() == nil {

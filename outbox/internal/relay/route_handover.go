@@ -110,7 +110,7 @@ type seqRange struct{ first, last uint64 }
 // openMessages returns a durable's subscription, and the range of messages that may still produce an outcome. It waits
 // until all other outcomes are applied. The name is "" if the durable is gone.
 func (h *handover) openMessages(ctx context.Context, durable string) (owner string, open seqRange, err error) {
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	ctx, cancel := context.WithTimeout(ctx, h.tuning.SettleTimeout)
 	defer cancel()
 	info, err := h.streamInfo(ctx)
 	if err != nil {
@@ -212,7 +212,7 @@ type handoverResult struct {
 // step gives a consumer's next unowned rows to its new owner. It does nothing if more events were published for taps
 // alone since the caller read the range open.
 func (h *handover) step(ctx context.Context, c dueHandover, open seqRange) (r handoverResult, err error) {
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	ctx, cancel := context.WithTimeout(ctx, h.tuning.SettleTimeout)
 	defer cancel()
 	h.routes.unowned.rows.Lock()
 	defer h.routes.unowned.rows.Unlock()

@@ -35,7 +35,7 @@ returning array(select jsonb_object_keys(m.unowned_from))`
 // loadUnowned loads the consumers that have unowned rows. It must run before the first event is published.
 func (s *session) loadUnowned(ctx context.Context, t *routes) error {
 	var consumers []string
-	batch := s.lease.fenced(settleTimeout)
+	batch := s.lease.fenced(s.tuning.SettleTimeout)
 	batch.Queue(forceIndexScans)
 	batch.Queue(s.cfg.Schema.SQL(loadUnowned)).QueryRow(func(row pgx.Row) error { return row.Scan(&consumers) })
 	if err := s.lease.commit(ctx, batch); err != nil {

@@ -16,7 +16,7 @@ import (
 )
 
 // A routeWatcher keeps the routes up to date. Listing all durables is expensive, and a mesh may have many relays. So
-// the watcher lists only when the stream's consumer count changes, or after listInterval. In between it fetches only
+// the watcher lists only when the stream's consumer count changes, or after ListInterval. In between it fetches only
 // the durables that this relay publishes to; see routes.stale. Replacing a durable, as `jetmesh subs filter` does,
 // keeps the count, so the watcher also lists after a consumer is claimed.
 type routeWatcher struct {
@@ -35,18 +35,11 @@ type routeWatcher struct {
 }
 
 const (
-	// routesInterval is the time between refreshes. If they fail for natsOutageTimeout, the session ends, so that a
-	// relay with a better connection can take over.
-	routesInterval     = time.Second
+	routesInterval     = time.Second     // between refreshes
 	maxDurableAge      = 5 * time.Second // a durable in use is fetched again after this long
 	maxDurableRequests = 50              // above this many single fetches, a full listing is cheaper
 	maxClaimChecks     = 10              // most consumers that one refresh checks for a new owner's claim
 	claimToDurableTime = 5 * time.Second // time allowed for an owner to create its durable after claiming a consumer
-)
-
-var (
-	listInterval      = time.Minute
-	natsOutageTimeout = 15 * time.Second
 )
 
 // refresh reads the stream's state and refreshes the stale durables. With fresh, it lists all durables.
@@ -67,7 +60,7 @@ func (l *routeWatcher) refresh(ctx context.Context, fresh bool) error {
 	if err := l.watchClaims(ctx); err != nil {
 		return err
 	}
-	if fresh || l.incomplete || info.State.Consumers != l.consumers || time.Since(l.listedAt) >= listInterval || time.Now().Before(l.listUntil) {
+	if fresh || l.incomplete || info.State.Consumers != l.consumers || time.Since(l.listedAt) >= l.tuning.ListInterval || time.Now().Before(l.listUntil) {
 		return l.list(ctx, info)
 	}
 	return l.refreshDurablesLocked(ctx, info, l.routes.withHolding(l.routes.stale()))
@@ -202,7 +195,7 @@ func tappedOnly(list []mesh.Durable) (consumers []string) {
 }
 
 // routesLoop keeps the routes up to date. While NATS does not respond, the old routes stay valid for up to
-// natsOutageTimeout. A deleted or recreated stream ends the session.
+// NATSOutage. A deleted or recreated stream ends the session.
 func (l *routeWatcher) routesLoop(ctx context.Context) error {
 	last := time.Now()
 	for range retry.Every(ctx, routesInterval) {
@@ -210,7 +203,7 @@ func (l *routeWatcher) routesLoop(ctx context.Context) error {
 		switch {
 		case err == nil:
 			last = time.Now()
-		case errors.Is(err, errStreamChanged), errors.Is(err, jetstream.ErrStreamNotFound), time.Since(last) > natsOutageTimeout:
+		case errors.Is(err, errStreamChanged), errors.Is(err, jetstream.ErrStreamNotFound), time.Since(last) > l.tuning.NATSOutage:
 			return err
 		default:
 			l.logFault(zerolog.DebugLevel, err).Msg("durables cannot be listed")

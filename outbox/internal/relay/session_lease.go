@@ -20,7 +20,7 @@ import (
 // holder raises the epoch, and every write of a relay checks the epoch first, so late writes of a former holder change
 // nothing.
 //
-// Publishes cannot be fenced that way. So the holder stops publishing once store.LeaseTime has passed since it
+// Publishes cannot be fenced that way. So the holder stops publishing once the lease time has passed since it
 // requested the latest renewal, by its wall clock or its monotonic clock. The lease also ends if the database has lost
 // transactions since the latest renewal; see repair_recovery.go.
 type lease struct {
@@ -40,8 +40,8 @@ type lease struct {
 
 const maxLeaseRetry = time.Second // longest pause between a standby's tries for the lease
 
-// leaseRenewInterval is the time between renewals, and the timeout of each.
-func leaseRenewInterval() time.Duration { return store.LeaseTime / 4 }
+// renewInterval is the time between renewals, and the timeout of each.
+func (l *lease) renewInterval() time.Duration { return l.relay.tuning.Lease / 4 }
 
 // errLeaseLost ends a session. The relay then becomes a standby.
 var errLeaseLost = errors.New("the lease was lost: another relay has taken over, Postgres did not renew it in time, or another database has taken over")
@@ -57,9 +57,9 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 		l, here, asked := &lease{relay: r, lapsed: make(chan struct{}, 1)}, new(walPosition), time.Now()
 		l.position.Store(here)
 		l.extend(asked)
-		err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(take), r.m.Instance(), store.LeaseTime.Milliseconds()).Scan(&l.epoch, &l.inherited, &l.previousEnd, &l.home, &here.Lease, &here.Timeline, &here.WAL)
+		err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(take), r.m.Instance(), r.tuning.Lease.Milliseconds()).Scan(&l.epoch, &l.inherited, &l.previousEnd, &l.home, &here.Lease, &here.Timeline, &here.WAL)
 		if err == nil {
-			r.clock.observe(l.epoch, here.Lease.Add(-store.LeaseTime), asked, time.Now())
+			r.clock.observe(l.epoch, here.Lease.Add(-r.tuning.Lease), asked, time.Now())
 			return l, nil
 		}
 		if !errors.Is(err, pgx.ErrNoRows) {
@@ -85,18 +85,18 @@ func (l *lease) valid() bool {
 
 // extend sets the local deadline. It counts from the time of the request, so it expires before the database's deadline.
 func (l *lease) extend(asked time.Time) {
-	l.deadline.Store(new(expiry.After(asked, store.LeaseTime)))
+	l.deadline.Store(new(expiry.After(asked, l.relay.tuning.Lease)))
 }
 
 // renewLoop renews the lease until ctx ends.
 func (l *lease) renewLoop(ctx context.Context) error {
 	renewed := time.Now()
-	for range retry.Every(ctx, leaseRenewInterval()) {
+	for range retry.Every(ctx, l.renewInterval()) {
 		asked := time.Now()
 		err := l.renew(ctx)
 		switch {
 		case err == nil:
-			if time.Since(renewed) > store.LeaseTime-store.NotifyMargin {
+			if time.Since(renewed) > l.relay.tuning.Lease-store.NotifyMargin {
 				select {
 				case l.lapsed <- struct{}{}:
 				default:
@@ -114,13 +114,13 @@ func (l *lease) renewLoop(ctx context.Context) error {
 }
 
 func (l *lease) renew(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, leaseRenewInterval())
+	ctx, cancel := context.WithTimeout(ctx, l.renewInterval())
 	defer cancel()
 	asked := time.Now()
 	here := new(walPosition)
 	err := l.relay.db.QueryRow(ctx, l.relay.cfg.Schema.SQL(`
 		update {{schema}}.meta set lease_until = clock_timestamp() + $2 * interval '1 ms' where lease_epoch = $1 returning lease_until, `+walPositionColumns),
-		l.epoch, store.LeaseTime.Milliseconds()).Scan(&here.Lease, &here.Timeline, &here.WAL)
+		l.epoch, l.relay.tuning.Lease.Milliseconds()).Scan(&here.Lease, &here.Timeline, &here.WAL)
 	if errors.Is(err, pgx.ErrNoRows) || err == nil && !here.follows(*l.position.Load()) {
 		return errLeaseLost
 	}
@@ -130,7 +130,7 @@ func (l *lease) renew(ctx context.Context) error {
 	l.renewals.Add(time.Since(asked))
 	l.extend(asked)
 	l.position.Store(here)
-	l.relay.clock.observe(l.epoch, here.Lease.Add(-store.LeaseTime), asked, time.Now())
+	l.relay.clock.observe(l.epoch, here.Lease.Add(-l.relay.tuning.Lease), asked, time.Now())
 	return nil
 }
 

@@ -94,7 +94,7 @@ func (s *settler) settle(ctx context.Context, got []outcomeMsg) error {
 	if len(got) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.tuning.SettleTimeout)
 	defer cancel()
 	err := s.applyOutcomes(ctx, got, settleRows)
 	locked := isLockTimeout(err)

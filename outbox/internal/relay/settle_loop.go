@@ -13,9 +13,6 @@ import (
 // maxSettleBatch bounds the outcomes per statement. The bound grows with the latency to Postgres.
 const maxSettleBatch = 4000
 
-// settleTimeout bounds how long one of settleLoop's statements waits for Postgres.
-var settleTimeout = 30 * time.Second
-
 // A settler writes the outcomes of published events to their rows.
 type settler struct {
 	*session

@@ -34,7 +34,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.tuning.SettleTimeout)
 	defer cancel()
 	for chunk := range slices.Chunk(rows, 1000*s.toPostgres.scale()) {
 		seqs, streamSeqs, ages := make([]int64, len(chunk)), make([]int64, len(chunk)), make([]float64, len(chunk))

@@ -10,7 +10,7 @@ import (
 )
 
 // A sweep advances the watermark meta.relay_low, where a new relay starts reading. It sets tracked_status on each row
-// that is still unsettled one trackInterval after the relay read it, so that an index finds the row. It works in small
+// that is still unsettled one TrackInterval after the relay read it, so that an index finds the row. It works in small
 // steps, with outcomes applied in between: that update costs as much as settling the row, and a million rows may wait
 // for an absent consumer.
 type sweep struct {
@@ -20,9 +20,6 @@ type sweep struct {
 	upTo      int64 // the seq at which the current sweep ends
 	storedLow int64 // the value last written to meta.relay_low
 }
-
-// trackInterval is the time between sweeps.
-var trackInterval = 15 * time.Second
 
 const (
 	sweepStepInterval = 100 * time.Millisecond
@@ -45,7 +42,7 @@ func (w *sweep) step(ctx context.Context) error {
 	if err := errors.Join(w.correctClockJump(ctx), w.trackPassed(ctx), w.holds.step(ctx)); err != nil {
 		return err
 	}
-	if now := time.Now(); now.Sub(w.at) >= trackInterval && w.low.Load() >= w.upTo {
+	if now := time.Now(); now.Sub(w.at) >= w.tuning.TrackInterval && w.low.Load() >= w.upTo {
 		w.upTo, w.nextUpTo, w.at = w.nextUpTo, w.settler.markedUpTo(), now
 	}
 	return w.advance(ctx)

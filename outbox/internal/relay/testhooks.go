@@ -13,30 +13,8 @@ import (
 // The end-to-end tests of the relay are in package outbox, where an export_test.go of this package is not visible. So
 // their hooks are in this ordinary file. Only tests may call them.
 
-// SetTrackInterval sets the time between sweeps. Like the other setters, it must be called before a relay runs.
-func SetTrackInterval(d time.Duration) { trackInterval = d }
-
-// SetReclaimInterval sets the time between checks for lost messages, and SetTrimInterval the time between trims.
-func SetReclaimInterval(d time.Duration) { reclaimInterval = d }
-func SetTrimInterval(d time.Duration)    { trimInterval = d }
-
-// SetLeaseTime sets the duration of a lease. Tests lengthen it for busy machines.
-func SetLeaseTime(d time.Duration) { store.LeaseTime = d }
-
-// SetSettleTimeout sets the timeout of the settler's statements.
-func SetSettleTimeout(d time.Duration) { settleTimeout = d }
-
 // SetPollInterval sets a relay's poll interval, bypassing the range check.
 func SetPollInterval(r *Relay, d time.Duration) { r.cfg.PollInterval = d }
-
-// SetReadTimeout sets a relay's timeout for reading new rows.
-func SetReadTimeout(r *Relay, d time.Duration) { r.readTimeout = d }
-
-// SetNATSOutageTimeout sets how long the active relay waits for NATS before it ends its session.
-func SetNATSOutageTimeout(d time.Duration) { natsOutageTimeout = d }
-
-// SetListInterval sets the time between full listings of the durables.
-func SetListInterval(d time.Duration) { listInterval = d }
 
 // SetClockBack makes a running relay believe that the database's clock was set back at the given time, even if the
 // relay has read the clock since.
@@ -45,21 +23,6 @@ func SetClockBack(r *Relay, by time.Duration, at time.Time) {
 	defer r.clock.mu.Unlock()
 	r.clock.dbTime, r.clock.localTime = r.clock.dbTime.Add(at.Sub(r.clock.localTime)+by), at
 }
-
-// SetTrimSlice sets the number of sequences per stream purge.
-func SetTrimSlice(n uint64) { trimSlice = n }
-
-// SetDecisionSweep sets the time between checks of operators' decisions.
-func SetDecisionSweep(d time.Duration) { decisionSweepInterval = d }
-
-// SetDeadSweep sets the time between sweeps for dead letters of settled events.
-func SetDeadSweep(d time.Duration) { deadSweepInterval = d }
-
-// SetLateCommandWindow sets how long a restore of commands waits before its second pass.
-func SetLateCommandWindow(d time.Duration) { lateCommandWindow = d }
-
-// SetPurgeIntervals sets the time between purges of rows, and between purges of records and the inbox.
-func SetPurgeIntervals(rows, ledger time.Duration) { purgeInterval, recordPurgeInterval = rows, ledger }
 
 // A Purger runs a relay's purge passes on demand, with any retention.
 type Purger struct{ p *purger }

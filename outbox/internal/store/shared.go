@@ -2,13 +2,9 @@ package store
 
 import (
 	"fmt"
-	"time"
 
 	"jetmesh/mesh"
 )
-
-// LeaseTime is how long a relay's lease lasts. It is a variable so that tests can lengthen it.
-var LeaseTime = 5 * time.Second
 
 // CommandsConsumer is the consumer of compensation commands that were written in a transaction. Its handler, the
 // bridge, stores each command in a JetStream bucket, and the row becomes dispatched. Losing the bucket would then lose

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/internal/pg/readcommitted"
@@ -42,6 +43,7 @@ type Config struct {
 	Epoch         int64    // of the session's lease
 	PollInterval  time.Duration
 	Retention     time.Duration // for types without their own
+	Tuning        tuning.Values
 	Metrics       *Metrics
 	Logger        zerolog.Logger
 }

@@ -17,8 +17,6 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/relay"
-	"jetmesh/outbox/internal/topiclog"
 )
 
 const (
@@ -27,10 +25,9 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	relay.SetLeaseTime(15 * time.Second)
-	topiclog.SetIntervals(200*time.Millisecond, 200*time.Millisecond)
-	topiclog.SetNewBucketGrace(newBucketGrace)
-	topiclog.SetMaxParked(maxParked)
+	meshtest.Tuning.Lease = 15 * time.Second
+	meshtest.Tuning.ReportInterval, meshtest.Tuning.LogPurgeInterval = 200*time.Millisecond, 200*time.Millisecond
+	meshtest.Tuning.NewBucketGrace, meshtest.Tuning.MaxParked = newBucketGrace, maxParked
 	os.Exit(leaktest.Run(func() int { return pgtest.Run(m) }))
 }
 
@@ -45,11 +42,7 @@ type env struct {
 func newEnv(t *testing.T) *env { return envOf(t, meshtest.New(t)) }
 
 func envOf(t *testing.T, e *meshtest.Env) *env {
-	t.Helper()
-	m, err := mesh.New(e.NC, e.Mesh)
-	if err != nil {
-		t.Fatal(err)
-	}
+	m := e.NewMesh()
 	return &env{e, t, m, subscribers.Open(m.JetStream(), m.Names)}
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/outbox/internal/store"
 )
@@ -15,8 +14,6 @@ const (
 	// maxPurgeStep bounds the time between reading the registrations and purging.
 	maxPurgeStep = 250 * time.Millisecond
 )
-
-var purgeInterval = time.Minute
 
 // A purger deletes events that are past their retention and that every subscriber has a copy of. It runs in the sync
 // loop.
@@ -29,7 +26,7 @@ type purger struct {
 // step purges for a moment, right after reading the registrations. It reports whether the pass has more to do.
 func (p *purger) step(ctx context.Context) (more bool, err error) {
 	if s := p.Metrics.survey.Load(); len(p.types) == 0 && s != nil && len(s.expired) > 0 && time.Now().After(p.next) {
-		p.types, p.next = s.expired, time.Now().Add(store.PurgeInterval(p.Retention, purgeInterval))
+		p.types, p.next = s.expired, time.Now().Add(store.PurgeInterval(p.Retention, p.Tuning.LogPurgeInterval))
 	}
 	if len(p.types) == 0 {
 		return false, nil
@@ -50,7 +47,7 @@ func (p *purger) step(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("look up bucket %s: %w", p.Mesh.Names.FloorsBucket(), err)
 	}
-	if info := bucket.CachedInfo(); info.TimeStamp.Sub(info.Created) < subscribers.NewBucketGrace {
+	if info := bucket.CachedInfo(); info.TimeStamp.Sub(info.Created) < p.Tuning.NewBucketGrace {
 		return false, nil
 	}
 	for synced := time.Now(); len(p.types) > 0 && time.Since(synced) < maxPurgeStep; {

@@ -12,9 +12,6 @@ import (
 	"jetmesh/internal/engine/subscribers"
 )
 
-// reportInterval is the time between surveys. A new index or run is reported at once.
-var reportInterval = 3 * time.Second
-
 // reports is the sync loop's state of reporting.
 type reports struct {
 	stored     *subscribers.Report // the latest one, without its time
@@ -35,7 +32,7 @@ func (l *Log) report(ctx context.Context) error {
 	missing := !slices.Contains(listed, l.Source)
 	unused := len(listed) == 0 && !l.used.Load()
 	prompt := r.urgent.Swap(false) || r.stored == nil || r.stored.Index != l.registrations.index
-	if !prompt && (!missing || unused) && time.Since(r.surveyedAt) < reportInterval {
+	if !prompt && (!missing || unused) && time.Since(r.surveyedAt) < l.Tuning.ReportInterval {
 		return nil
 	}
 	r.surveyedAt = time.Now()
@@ -157,8 +154,8 @@ func (l *Log) progress() (progress map[string]subscribers.Progress, lagging []st
 			lagging = append(lagging, consumer)
 		}
 		switch {
-		case s.stoppedAt.IsZero() || time.Since(s.stoppedAt) < reportInterval:
-		case s.unsettled.parked >= maxParked:
+		case s.stoppedAt.IsZero() || time.Since(s.stoppedAt) < l.Tuning.ReportInterval:
+		case s.unsettled.parked >= l.Tuning.MaxParked:
 			p.Stopped = subscribers.StoppedExhausted
 		case s.unsettled.failed:
 			p.Stopped = subscribers.StoppedFailing

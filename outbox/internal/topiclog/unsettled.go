@@ -17,10 +17,6 @@ const (
 	maxCountPause = 500 * time.Millisecond
 )
 
-// maxParked bounds a subscriber's exhausted and held copies. They wait for an operator, so they have a bound of their
-// own: one poisoned aggregate must not stop the others.
-var maxParked = 100_000
-
 // unsettled is an upper estimate of a subscriber's unsettled copies: the latest count plus the copies made since.
 type unsettled struct {
 	counted bool
@@ -35,7 +31,7 @@ type unsettled struct {
 }
 
 // hasRoom reports whether another batch stays within the bounds.
-func (u *unsettled) hasRoom() bool {
+func (u *unsettled) hasRoom(maxParked int) bool {
 	return u.copies+maxBatch <= maxUnsettled && u.bytes+maxStepBytes <= maxUnsettledBytes && u.parked < maxParked
 }
 
@@ -83,7 +79,7 @@ func (l *Log) count(ctx context.Context, s *subscriber) error {
 		return fmt.Errorf("count the copies of %s: %w", consumer, err)
 	}
 	switch {
-	case !u.hasRoom():
+	case !u.hasRoom(l.Tuning.MaxParked):
 		u.pause = min(max(2*u.pause, minCountPause), maxCountPause)
 	case u.copies < maxUnsettled/2:
 		u.pause /= 4

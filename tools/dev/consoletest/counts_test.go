@@ -9,13 +9,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -135,22 +135,14 @@ func (b *tab) shows(selector string, texts ...string) {
 	})
 }
 
-// commandLine builds jetmesh in the background. The function that it returns waits until a command prints a text.
+// commandLine returns a function that waits until a command prints a text.
 func commandLine(t *testing.T, adminURL string) func(text string, args ...string) {
-	path := filepath.Join(t.TempDir(), "jetmesh")
-	var output strings.Builder
-	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", path, "jetmesh/cmd/jetmesh")
-	build.Stdout, build.Stderr = &output, &output
-	if err := build.Start(); err != nil {
+	path, err := tooltest.Build("../../..", "./cmd/jetmesh", t.TempDir())
+	if err != nil {
 		t.Fatal(err)
 	}
-	built := sync.OnceValue(build.Wait)
-	t.Cleanup(func() { _ = built() })
 	return func(text string, args ...string) {
 		t.Helper()
-		if err := built(); err != nil {
-			t.Fatalf("go build: %v\n%s", err, &output)
-		}
 		var last string
 		meshtest.Await(t, fmt.Sprintf("jetmesh %s to print %q", args, text), func() bool {
 			cmd := exec.CommandContext(t.Context(), path, append(args, "--admin-url", adminURL)...)

@@ -8,7 +8,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/lab/bench"
 )
 
@@ -47,6 +47,8 @@ Each phase takes about four minutes, and 3 GB in the temporary folder at 5,000 e
 func newPurgingRelay(s *settings.Settings) *cobra.Command {
 	cmd := serve.Command(s)
 	cmd.Use, cmd.Short, cmd.Long, cmd.Hidden = "purging-relay", "Run the relay of bench purge", "", true
-	cmd.PreRun = func(*cobra.Command, []string) { subscribers.NewBucketGrace = 0 }
+	cmd.PreRun = func(*cobra.Command, []string) {
+		s.Tune = func(v *tuning.Values) { v.NewBucketGrace = 0 }
+	}
 	return cmd
 }

@@ -69,7 +69,7 @@ func (c *supportCollector) collect(cmd *cobra.Command) {
 	}
 	part("some settings", func(context.Context) (err error) {
 		c.secrets.collect(cmd)
-		c.file.Settings, _, err = settings.ListEffective(cmd)
+		c.file.Settings, _, err = c.ListEffective(cmd)
 		for _, other := range settings.CommandsOf(cmd.Root()) {
 			c.secrets.collect(other)
 		}

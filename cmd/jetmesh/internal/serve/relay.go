@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -38,6 +39,9 @@ func NewRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, nc 
 	m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Domain: s.NATS.Domain, Topology: topology, CreateStreams: true, Role: mesh.RoleRelay, Logger: log})
 	if err != nil {
 		return nil, nil, s.Explain(err)
+	}
+	if s.Tune != nil {
+		s.Tune(&m.Engine(sibling.Only).Bus.Tuning)
 	}
 	if err := upkeep.AwaitTopology(ctx, m, topology); err != nil {
 		return nil, nil, s.Explain(err)

@@ -23,9 +23,9 @@ type Effective struct {
 
 // ListEffective resolves and lists the settings of all commands, overwriting their flags' values. unknown lists the
 // JETMESH_ variables that match no setting. It warns of values that seem to hold a variable.
-func ListEffective(cmd *cobra.Command) (list []*Effective, unknown []string, err error) {
+func (s *Settings) ListEffective(cmd *cobra.Command) (list []*Effective, unknown []string, err error) {
 	root := cmd.Root()
-	src, err := readSources(root)
+	src, err := readSources(root, s.Environ)
 	errs := []error{err}
 	byName := map[string]*Effective{}
 	origins := map[string]string{}

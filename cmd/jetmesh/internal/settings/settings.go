@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/setting"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -27,6 +28,9 @@ type Settings struct {
 	configFile  string
 	NATS        NATSSettings
 	Admin       adminFlags
+
+	Environ []string             // the environment's variables, as in [os.Environ]
+	Tune    func(*tuning.Values) // changes the relay's tuning; only benchmarks set it
 
 	command string // the running command, such as "jetmesh serve"
 	level   zerolog.Level
@@ -50,7 +54,7 @@ func (s *Settings) Complete(cmd *cobra.Command) error {
 	s.command = cmd.CommandPath()
 	var errs []error
 	if takesSettings(cmd) && cmd.HasParent() { // the root command only prints its help
-		src, err := readSources(cmd.Root())
+		src, err := readSources(cmd.Root(), s.Environ)
 		errs = append(errs, err)
 		s.Origins, err = src.apply(cmd)
 		errs = append(errs, err, s.NATS.check())

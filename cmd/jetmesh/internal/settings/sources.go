@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -97,9 +96,9 @@ type sources struct {
 
 // readSources reads the file, if one is named, and checks the names of variables and keys. The partial result is usable
 // after an error.
-func readSources(root *cobra.Command) (sources, error) {
+func readSources(root *cobra.Command, environ []string) (sources, error) {
 	src := sources{env: map[string]string{}}
-	for _, v := range os.Environ() {
+	for _, v := range environ {
 		if name, value, _ := strings.Cut(v, "="); value != "" {
 			src.env[name] = value
 		}

@@ -1,4 +1,4 @@
-// Command failover measures how long events wait while the servers of a NATS cluster are restarted or killed.
+// Command outage measures how long events wait while the servers of a NATS cluster are restarted or killed.
 //
 // It starts Postgres and three NATS server processes. A relay and two services, each with its own connection, handle
 // a steady flow of events. Most events belong to an unordered subscription, and a fifth to an ordered one. Some fail
