@@ -1,6 +1,7 @@
 # Development targets. They need Go; the tests need Node as well.
 
-.PHONY: dev demo build console reference recipes pictures publish check test race unmarked soak soak-tests saga-gate peers life failover lint postgres setup tools dist release-test dist-test
+.PHONY: dev demo build console reference recipes pictures publish check test race unmarked soak soak-tests saga-gate peers life failover postgres setup tools dist release-test release-changes dist-test
+.PHONY: lint lint-code lint-modules lint-tools lint-console
 
 # build keeps the caller's flags, so that a plain `go run` after `make dev` finds its packages in the build cache.
 build: export GOFLAGS := $(GOFLAGS)
@@ -37,9 +38,10 @@ publish: ## a release for others to import: make publish MODULE=github.com/acme/
 
 # Whatever has to pass before a change lands: lint, and every test once. The race detector slows the tests' NATS servers:
 # beside the other tests, they would miss the product's timeouts.
-check: lint setup
-	@$(MAKE) --no-print-directory -j 2 unmarked tools
-	@$(MAKE) --no-print-directory -j 2 race release-test
+check:
+	@$(MAKE) --no-print-directory -j 3 lint setup
+	@$(MAKE) --no-print-directory unmarked
+	@$(MAKE) --no-print-directory -j 2 race tools release-changes
 
 # tools/dev and examples/recipes are modules of their own, so that users of jetmesh do not depend on chromedp or GORM. A workspace lets
 # one go command run on all three modules. Tests do not inherit GOWORK, because some of them run the go command in other modules.
@@ -50,25 +52,30 @@ ALL := ./... ./tools/dev/... ./examples/recipes/...
 
 PKG ?= $(ALL)
 
-# Without inlining and debug information this module compiles in 60 % of the time. GOGC trades memory for processor time.
-test race unmarked lint saga-gate: export GOFLAGS += '-gcflags=work=-l -dwarf=false'
-test race unmarked lint saga-gate tools release-test: export GOGC ?= 400
+LINTS := lint-code lint-modules lint-tools lint-console
 
-# Tests often wait for servers, so five of a package run at once. Two such packages keep two cores busy; a third makes the servers miss
-# the product's timeouts. Lint has vetted the tests. Their binaries are linked anew each time, which takes a third less without symbols.
-GOTEST := $(WORKSPACE) scripts/scratch.sh $(WORKSPACE_TEST) -vet=off -ldflags='-s -w' -count 1 -parallel 5 -timeout 25m
+# Without inlining and debug information this module compiles in 60 % of the time. GOGC trades memory for processor time.
+test race unmarked $(LINTS) saga-gate: export GOFLAGS += '-gcflags=work=-l -dwarf=false'
+test race unmarked $(LINTS) saga-gate tools release-test: export GOGC ?= 400
+
+# Tests often wait for servers, so four of a package run at once. Lint has vetted them. Their binaries have no symbols, which
+# saves a third of the linker's time. With -o, go keeps the binaries, and links one again only if its code has changed.
+GOTEST := $(WORKSPACE) scripts/scratch.sh $(WORKSPACE_TEST) -vet=off -ldflags='-s -w' -count 1 -parallel 4 -timeout 25m
 
 test: setup ## all tests, against real servers of their own: make test PKG=./outbox RUN=Replay
-	$(GOTEST) -p 2 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(PKG)
+	$(GOTEST) -o .cache/tests/ -p 3 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(PKG)
 
 # Tests in which goroutines share most are marked with //test:race.
 MARKED = ^($(shell scripts/marked.sh test:race | paste -s -d '|' -))$$
 
 race: setup ## the marked tests, with the race detector
-	@$(GOTEST) -p 1 -race -run '$(MARKED)' $(FLAGS) $(shell scripts/marked.sh -d test:race)
+	@$(GOTEST) -o .cache/race/ -p 2 -race -run '$(MARKED)' $(FLAGS) ./outbox $(shell scripts/marked.sh -d test:race)
+
+# Packages start in this order, so that no long one is left to run alone.
+SLOWEST := ./cmd/jetmesh ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/lab/drill ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
 
 unmarked: setup ## all other tests
-	@$(GOTEST) -p 2 -skip '$(MARKED)' $(FLAGS) ./cmd/jetmesh ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/lab/drill ./saga/... ./webhook/... $(ALL) # the slowest first
+	@$(GOTEST) -o .cache/tests/ -p 3 -skip '$(MARKED)' $(FLAGS) $(SLOWEST) $(ALL)
 
 # A module of its own, so that what it is built of is no dependency of jetmesh.
 tools: ## the tests of the program that builds releases, and of the manifests
@@ -105,19 +112,23 @@ failover: postgres ## how long events wait while NATS servers restart or die, in
 # The modules that jetmesh and its tests are built from, with their versions.
 VERSIONS := go list -deps -test -tags soak -f '{{.Module}}' ./... | sort -u
 
-lint:
+lint: $(LINTS)
+
+lint-code:
 	@test -z "$$(gofmt -l . | tee /dev/stderr)" || { echo "run gofmt -w on these files" >&2; exit 1; }
 	$(WORKSPACE) go vet -tags soak $(ALL)
-	go mod tidy -diff
-	go -C tools/dev mod tidy -diff
-	go -C examples/recipes mod tidy -diff
-	@test "$$($(VERSIONS))" = "$$($(WORKSPACE) $(VERSIONS))" || { echo "tools/dev or examples/recipes raises a version that go.mod requires: use the same in all" >&2; exit 1; }
 	$(WORKSPACE) go tool staticcheck -tags soak $(ALL)
 	go -C $(PEERS) vet ./...
-	go -C $(PEERS) mod tidy -diff
+
+lint-modules:
+	for module in . tools tools/dev examples/recipes $(PEERS); do go -C $$module mod tidy -diff || exit 1; done
+	@test "$$($(VERSIONS))" = "$$($(WORKSPACE) $(VERSIONS))" || { echo "tools/dev or examples/recipes raises a version that go.mod requires: use the same in all" >&2; exit 1; }
+
+lint-tools:
 	go -C tools vet ./...
-	go -C tools mod tidy -diff
 	cd tools && "$$(go -C dev tool -n staticcheck)" ./...
+
+lint-console: setup
 	scripts/console.sh -check
 
 postgres:
@@ -134,13 +145,18 @@ setup: postgres ## what the tests run
 # A Go whose standard library has no known vulnerability that jetmesh reaches; make dist fails if that is no longer so.
 DIST_GO ?= go1.27.3
 
-dist: ## archives, packages and images of the committed state in dist/: make dist VERSION=v0.2.0
+dist: release-test ## archives, packages and images of the committed state in dist/: make dist VERSION=v0.2.0
 	GOTOOLCHAIN=$(DIST_GO) go -C tools run ./release -version "$(VERSION)" $(FLAGS)
 
 release-test: setup ## builds this machine's archive, image and deb, installs and runs them
 	rm -rf .cache/dist
 	GOTOOLCHAIN=$(DIST_GO) go -C tools run ./release -snapshot -version v0.0.1 -only archive,deb,image -platforms $(shell go env GOOS)/$(shell go env GOARCH) -out ../.cache/dist
 	JETMESH_TEST_DIST=$(CURDIR)/.cache/dist $(GOTEST) ./deploy
+
+# A release takes minutes to build, with a second toolchain. So check tests it only if its inputs differ from the last that passed.
+release-changes:
+	@inputs=$$(scripts/release-inputs.sh $(DIST_GO)) && test "$$inputs" = "$$(cat tools/release.sum)" || \
+		{ $(MAKE) --no-print-directory release-test && echo "$$inputs" >tools/release.sum && echo "Commit tools/release.sum."; }
 
 dist-test: setup ## the same with what is in dist/
 	JETMESH_TEST_DIST=$(CURDIR)/dist $(GOTEST) -v ./deploy

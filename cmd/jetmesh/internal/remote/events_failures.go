@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
@@ -15,17 +16,16 @@ import (
 // eventFilter holds the flags that select events.
 type eventFilter struct {
 	recordFilter
-	cmd *cobra.Command
 	errorFilter
-	codes       []string
-	exhausted   bool
-	states      eventStates
-	failedSince operate.TimeFlag
+	codes         []string
+	exhausted     bool
+	exhaustedFlag *pflag.Flag // not the command: cobra keeps a flag with a completion for ever, and all that its value reaches
+	states        eventStates
+	failedSince   operate.TimeFlag
 }
 
 func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
 	f.recordFilter.register(cmd, "eventType", statuses)
-	f.cmd = cmd
 	flags := cmd.Flags()
 	f.states.statuses = &f.status
 	status := flags.Lookup("status")
@@ -37,6 +37,7 @@ func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
 	flags.StringArrayVar(&f.codes, code, nil, "failures with this code; may be repeated")
 	f.errorFilter.register(cmd)
 	flags.BoolVar(&f.exhausted, "exhausted", false, "only exhausted events; with =false, only retrying ones")
+	f.exhaustedFlag = flags.Lookup("exhausted")
 	flags.Var(&f.failedSince, "failed-since", "only events that last failed at or after this time (failedFrom); same format as --since")
 	settings.CommandLineOnly(cmd, code, "exhausted", "failed-since")
 }
@@ -47,7 +48,7 @@ func (f *eventFilter) isSet() bool {
 }
 
 func (f *eventFilter) isExhausted() *bool {
-	if f.states.exhausted != nil || !f.cmd.Flags().Changed("exhausted") {
+	if f.states.exhausted != nil || !f.exhaustedFlag.Changed {
 		return f.states.exhausted
 	}
 	return &f.exhausted
