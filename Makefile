@@ -62,8 +62,11 @@ test race unmarked $(LINTS) saga-gate tools release-test: export GOGC ?= 400
 # saves a third of the linker's time. With -o, go keeps the binaries, and links one again only if its code has changed.
 GOTEST := $(WORKSPACE) scripts/scratch.sh $(WORKSPACE_TEST) -vet=off -ldflags='-s -w' -count 1 -parallel 4 -timeout 25m
 
+# The packages among $(1) that have tests. Those need folder names that differ, since -o names each binary after its folder.
+tested = $(or $(shell $(WORKSPACE) go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(1)),$(error no tests in $(1)))
+
 test: setup ## all tests, against real servers of their own: make test PKG=./outbox RUN=Replay
-	$(GOTEST) -o .cache/tests/ -p 3 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(PKG)
+	$(GOTEST) -o .cache/tests/ -p 3 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(call tested,$(PKG))
 
 # Tests in which goroutines share most are marked with //test:race.
 MARKED = ^($(shell scripts/marked.sh test:race | paste -s -d '|' -))$$
@@ -75,7 +78,7 @@ race: setup ## the marked tests, with the race detector
 SLOWEST := ./cmd/jetmesh ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/lab/drill ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
 
 unmarked: setup ## all other tests
-	@$(GOTEST) -o .cache/tests/ -p 3 -skip '$(MARKED)' $(FLAGS) $(SLOWEST) $(ALL)
+	@$(GOTEST) -o .cache/tests/ -p 3 -skip '$(MARKED)' $(FLAGS) $(call tested,$(SLOWEST) $(ALL))
 
 # A module of its own, so that what it is built of is no dependency of jetmesh.
 tools: ## the tests of the program that builds releases, and of the manifests

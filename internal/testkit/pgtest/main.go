@@ -74,10 +74,8 @@ func (h *testServer) open() error {
 			url = h.server.URL("postgres")
 		}
 		var err error
-		if h.admin, err = newAdmin(url); err != nil || h.server == nil {
-			return err
-		}
-		return h.admin.cheapenLogin()
+		h.admin, err = newAdmin(url)
+		return err
 	}()
 	return h.err
 }

@@ -54,13 +54,17 @@ func freshCopy(t *testing.T) string {
 func TestQuickTestsNeedOnlyGoAndGit(t *testing.T) {
 	t.Parallel()
 	dir, path := freshCopy(t), onlyGoAndGit(t)
+	binaries, err := filepath.Abs("../../../.cache/quick") // go links them again only if their code has changed
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, line := range quickChecks {
 		if !strings.HasPrefix(line, "go test ") {
 			continue
 		}
 		// The invalid URL fails a test that needs Postgres, which is found without PATH.
 		run := "env 'PATH=" + path + "' JETMESH_TEST_DATABASE_URL=none"
-		cmd := exec.CommandContext(t.Context(), "go", append(strings.Fields(line)[1:], "-vet=off", "-ldflags=-s -w", "-exec", run)...)
+		cmd := exec.CommandContext(t.Context(), "go", append(strings.Fields(line)[1:], "-vet=off", "-ldflags=-s -w", "-o", binaries+"/", "-exec", run)...)
 		cmd.Dir = dir
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%s: %v\n%s", line, err, out)
