@@ -4,10 +4,12 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"jetmesh/internal/engine/tuning"
 )
 
 func TestRelayPublishesNothingAfterTheMachineWasSuspended(t *testing.T) {
-	s := &session{lease: &lease{}}
+	s := &session{lease: &lease{relay: &Relay{tuning: tuning.Default()}}}
 	s.lease.extend(time.Now().Add(time.Hour))
 	if !s.lease.valid() {
 		t.Fatal("a fresh lease is over")
