@@ -133,21 +133,21 @@ func TestHeldEventsWaitOutAPauseWhoseDurableIsLost(t *testing.T) {
 }
 
 func TestIdleSubscriptionsDoNotAskWhetherTheyArePaused(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	var subs []mesh.Subscription
-	for i := range 10 {
-		subs = append(subs, mesh.OnRaw(fmt.Sprint("c", i), ordered, nothing))
-	}
-	e.handleOn(e.mesh(mesh.Config{CheckpointInterval: time.Hour}), subs...)
-	for _, s := range subs {
-		e.awaitSettled(s.Name, e.publish(e.event(s.Name)))
-	}
-	requests, err := e.js.Conn().SubscribeSync("$JS.API.CONSUMER.INFO." + e.EventsStream() + ".*")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if msg, err := requests.NextMsg(pauseBound); err == nil {
-		t.Errorf("an idle process sent %s", msg.Subject)
-	}
+	bubble(t, func(t *testing.T, e *env) {
+		var subs []mesh.Subscription
+		for i := range 10 {
+			subs = append(subs, mesh.OnRaw(fmt.Sprint("c", i), ordered, nothing))
+		}
+		e.handleOn(e.mesh(mesh.Config{CheckpointInterval: time.Hour}), subs...)
+		for _, s := range subs {
+			e.awaitSettled(s.Name, e.publish(e.event(s.Name)))
+		}
+		requests, err := e.js.Conn().SubscribeSync("$JS.API.CONSUMER.INFO." + e.EventsStream() + ".*")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if msg, err := requests.NextMsg(pauseBound); err == nil {
+			t.Errorf("an idle process sent %s", msg.Subject)
+		}
+	})
 }

@@ -71,40 +71,40 @@ func TestHandlersContextOutlivesTheEndOfRun(t *testing.T) {
 }
 
 func TestHandlerThatIsCutOffCountsNoAttempt(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	honours := newGate()
-	_, never := script()
-	ignores, ignoring, release := hung(t, never)
-	patiently := func(s *mesh.Subscription) { s.AckWait = time.Hour }
-	p := e.handleOn(e.mesh(mesh.Config{DrainTimeout: soon}), with(orders(func(ctx context.Context, d mesh.Delivery[[]byte]) error {
-		if d.AggregateID == "bad" {
-			return ignores(ctx, d)
+	bubble(t, func(t *testing.T, e *env) {
+		honours := newGate()
+		_, never := script()
+		ignores, ignoring, release := hung(t, never)
+		patiently := func(s *mesh.Subscription) { s.AckWait = time.Hour }
+		p := e.handleOn(e.mesh(mesh.Config{DrainTimeout: soon}), with(orders(func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+			if d.AggregateID == "bad" {
+				return ignores(ctx, d)
+			}
+			return honours.handle(ctx, d)
+		}), patiently))
+		events := append(e.publishMany(1, "orders"), e.publishBad(1)...)
+		receive(t, "the handler that honours its context", honours.started)
+		receive(t, "the handler that ignores it", ignoring)
+		p.cancel()
+		receive(t, "Run to end", p.done)
+		h, fn := script()
+		e.handle(with(orders(fn), patiently))
+		for range events {
+			// Far sooner than AckWait.
+			if d := receive(t, "the redelivery", h.calls); d.Attempt != 1 || !d.Redelivered {
+				t.Errorf("attempt %d, redelivered %v", d.Attempt, d.Redelivered)
+			}
 		}
-		return honours.handle(ctx, d)
-	}), patiently))
-	events := append(e.publishMany(1, "orders"), e.publishBad(1)...)
-	receive(t, "the handler that honours its context", honours.started)
-	receive(t, "the handler that ignores it", ignoring)
-	p.cancel()
-	receive(t, "Run to end", p.done)
-	h, fn := script()
-	e.handle(with(orders(fn), patiently))
-	for range events {
-		// Far sooner than AckWait.
-		if d := receive(t, "the redelivery", h.calls); d.Attempt != 1 || !d.Redelivered {
-			t.Errorf("attempt %d, redelivered %v", d.Attempt, d.Redelivered)
+		for _, ev := range events {
+			if o := e.awaitOutcome(ev.ID, 1); !o.Succeeded() || o.RetryCount != 0 {
+				t.Errorf("outcome %+v", o)
+			}
+			if rec := e.record("orders", ev.ID); rec != nil && (rec.Status != mesh.RecordDispatched || rec.RetryCount != 0 || rec.Starts != 0) {
+				t.Errorf("record %+v", rec)
+			}
 		}
-	}
-	for _, ev := range events {
-		if o := e.awaitOutcome(ev.ID, 1); !o.Succeeded() || o.RetryCount != 0 {
-			t.Errorf("outcome %+v", o)
-		}
-		if rec := e.record("orders", ev.ID); rec != nil && (rec.Status != mesh.RecordDispatched || rec.RetryCount != 0 || rec.Starts != 0) {
-			t.Errorf("record %+v", rec)
-		}
-	}
-	release()
+		release()
+	})
 }
 
 func TestIdleMeshEndsAtOnce(t *testing.T) {

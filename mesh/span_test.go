@@ -91,29 +91,29 @@ func TestEachAttemptIsASpanBelowTheWriters(t *testing.T) {
 
 // A panic, a timeout and an event without a trace have spans too.
 func TestSpanTellsHowAHandlerFailed(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	spans, provider := recorder(t)
-	panics := mesh.OnRaw("panics", ordered, func(context.Context, mesh.Delivery[[]byte]) error { panic("boom") })
-	hangs := mesh.OnRaw("hangs", ordered, func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
-		<-ctx.Done()
-		return ctx.Err()
-	})
-	panics.MaxRetries, hangs.MaxRetries, hangs.Timeout = mesh.NoRetries, mesh.NoRetries, soon
-	e.handleOn(e.mesh(mesh.Config{TracerProvider: provider}), panics, hangs)
-	e.publish(e.event("panics"))
-	e.publish(e.event("hangs"))
-	await(t, "both spans", func() bool { return len(spans.Ended()) == 2 })
-	seen := map[string]bool{}
-	for _, s := range spans.Ended() {
-		seen[attributes(s)["error.type"]] = true
-		if s.Parent().IsValid() || len(s.Links()) != 0 {
-			t.Errorf("a span below %v, links %v, of an event that nobody traced", s.Parent(), s.Links())
+	bubble(t, func(t *testing.T, e *env) {
+		spans, provider := recorder(t)
+		panics := mesh.OnRaw("panics", ordered, func(context.Context, mesh.Delivery[[]byte]) error { panic("boom") })
+		hangs := mesh.OnRaw("hangs", ordered, func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		panics.MaxRetries, hangs.MaxRetries, hangs.Timeout = mesh.NoRetries, mesh.NoRetries, soon
+		e.handleOn(e.mesh(mesh.Config{TracerProvider: provider}), panics, hangs)
+		e.publish(e.event("panics"))
+		e.publish(e.event("hangs"))
+		await(t, "both spans", func() bool { return len(spans.Ended()) == 2 })
+		seen := map[string]bool{}
+		for _, s := range spans.Ended() {
+			seen[attributes(s)["error.type"]] = true
+			if s.Parent().IsValid() || len(s.Links()) != 0 {
+				t.Errorf("a span below %v, links %v, of an event that nobody traced", s.Parent(), s.Links())
+			}
 		}
-	}
-	if !seen[mesh.CodePanic] || !seen[mesh.CodeTimeout] {
-		t.Errorf("seen %v", seen)
-	}
+		if !seen[mesh.CodePanic] || !seen[mesh.CodeTimeout] {
+			t.Errorf("seen %v", seen)
+		}
+	})
 }
 
 func TestSampledIsTheFlagOfTheTraceParent(t *testing.T) {

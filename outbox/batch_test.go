@@ -117,21 +117,23 @@ func TestFailedBatchIsSplitUntilTheBadEventIsAlone(t *testing.T) {
 
 func TestBatchThatTimesOutCostsOnlyTheSlowEventAnAttempt(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
-	sub := inFullBatches(4, mesh.OnBatch("orders", "order.created", func(ctx context.Context, b mesh.Batch[int]) error {
-		late := false
-		for _, d := range b {
-			if late = late || d.Data == 0; late {
-				<-ctx.Done()
-				d.Fail(ctx.Err())
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		sub := inFullBatches(4, mesh.OnBatch("orders", "order.created", func(ctx context.Context, b mesh.Batch[int]) error {
+			late := false
+			for _, d := range b {
+				if late = late || d.Data == 0; late {
+					<-ctx.Done()
+					d.Fail(ctx.Err())
+				}
 			}
-		}
-		return nil
-	}))
-	sub.Timeout = 100 * time.Millisecond
-	env.Handle(sub)
-	env.Relay(outbox.RelayConfig{})
-	awaitOnlyFailure(t, env, env.Write(countedEvents(4)...), 0, mesh.CodeTimeout)
+			return nil
+		}))
+		sub.Timeout = 100 * time.Millisecond
+		env.Handle(sub)
+		env.Relay(outbox.RelayConfig{})
+		awaitOnlyFailure(t, env, env.Write(countedEvents(4)...), 0, mesh.CodeTimeout)
+	})
 }
 
 func TestAbandonedBatchFreesItsSlotAndIsRetriedEventByEvent(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
@@ -41,20 +42,22 @@ func (c muteConn) Write(p []byte) (int, error) {
 
 func TestRelayReplacesAReadConnectionThatDiedSilently(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
-	env.Tuning.ReadTimeout = 2 * time.Second
-	var lost atomic.Bool
-	r := relayOn(t, env, pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) {
-		dial := c.DialFunc
-		c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := dial(ctx, network, address)
-			return muteConn{conn, &lost}, err
-		}
-	}))
-	env.Handle(new(sink).on("orders"))
-	env.Run("relay", r.Run)
-	meshtest.Await(t, "a read to be lost", lost.Load)
-	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		env.Tuning.ReadTimeout = 2 * time.Second
+		var lost atomic.Bool
+		r := relayOn(t, env, pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) {
+			dial := c.DialFunc
+			c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+				conn, err := dial(ctx, network, address)
+				return muteConn{conn, &lost}, err
+			}
+		}))
+		env.Handle(new(sink).on("orders"))
+		env.Run("relay", r.Run)
+		meshtest.Await(t, "a read to be lost", lost.Load)
+		env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+	})
 }
 
 func TestRelayReadsOnlyWhereItHoldsTheLease(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -200,22 +201,24 @@ func TestDuplicateOfAnEventFailedByHandIsNotPublishedAgainAndAgain(t *testing.T)
 // What was replayed to a tap is trimmed like what was replayed to an owner.
 func TestReplaysToATapAreTrimmed(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
-	js := relayJetStream(t, env.NC)
-	var s, listener sink
-	env.Handle(s.on("orders"), mesh.Tap("archive", listener.on("orders")))
-	env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
-	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
-	const id = "01890000-0000-7000-8000-000000000002"
-	for _, subscription := range []string{"archive", "orders"} {
-		ev := meshtest.Event("orders")
-		ev.ID, ev.Source = id, "other"
-		if _, err := js.PublishMsg(ev.Message("mesh.replay."+subscription+".orders."+ev.Type, "replay-"+subscription)); err != nil {
-			t.Fatal(err)
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		js := relayJetStream(t, env.NC)
+		var s, listener sink
+		env.Handle(s.on("orders"), mesh.Tap("archive", listener.on("orders")))
+		env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
+		env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+		const id = "01890000-0000-7000-8000-000000000002"
+		for _, subscription := range []string{"archive", "orders"} {
+			ev := meshtest.Event("orders")
+			ev.ID, ev.Source = id, "other"
+			if _, err := js.PublishMsg(ev.Message("mesh.replay."+subscription+".orders."+ev.Type, "replay-"+subscription)); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	meshtest.Await(t, "both to be handled", func() bool { return s.has(id) && listener.has(id) }) // the first event is not kept for a slow tap
-	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
-	meshtest.Await(t, "the owner's to be trimmed", func() bool { return streamCount(t, js, "mesh.replay.orders.>") == 0 })
-	meshtest.Await(t, "the tap's to be trimmed", func() bool { return streamCount(t, js, "mesh.replay.archive.>") == 0 })
+		meshtest.Await(t, "both to be handled", func() bool { return s.has(id) && listener.has(id) }) // the first event is not kept for a slow tap
+		env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+		meshtest.Await(t, "the owner's to be trimmed", func() bool { return streamCount(t, js, "mesh.replay.orders.>") == 0 })
+		meshtest.Await(t, "the tap's to be trimmed", func() bool { return streamCount(t, js, "mesh.replay.archive.>") == 0 })
+	})
 }

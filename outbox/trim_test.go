@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -77,30 +78,32 @@ func TestHandledMessagesStayForAWhileUnlessTheStreamIsFull(t *testing.T) {
 // A purge of much at once would block publishers.
 func TestTrimmingGoesInSlices(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
-	js := relayJetStream(t, env.NC)
-	var s sink
-	_, stop := env.Handle(s.on("orders"))
-	_, stopRelay := env.Relay(outbox.RelayConfig{})
-	bulk(t, env, "orders", 10, 1_200)
-	env.AwaitCount(outbox.StatusDispatched, 1_200)
-	stop()
-	stopRelay()
-	purges, err := env.NC.SubscribeSync("$JS.EVENT.ADVISORY.API")
-	if err != nil {
-		t.Fatal(err)
-	}
-	env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
-	meshtest.Await(t, "the stream to be trimmed", func() bool { return streamCount(t, js, "mesh.events.orders.>") == 0 })
-	for n := 0; n < 3; {
-		msg, err := purges.NextMsg(meshtest.Patience)
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		js := relayJetStream(t, env.NC)
+		var s sink
+		_, stop := env.Handle(s.on("orders"))
+		_, stopRelay := env.Relay(outbox.RelayConfig{})
+		bulk(t, env, "orders", 10, 1_200)
+		env.AwaitCount(outbox.StatusDispatched, 1_200)
+		stop()
+		stopRelay()
+		purges, err := env.NC.SubscribeSync("$JS.EVENT.ADVISORY.API")
 		if err != nil {
-			t.Fatalf("%d purges for 1,200 messages: %v", n, err)
+			t.Fatal(err)
 		}
-		if strings.Contains(string(msg.Data), "STREAM.PURGE") {
-			n++
+		env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
+		meshtest.Await(t, "the stream to be trimmed", func() bool { return streamCount(t, js, "mesh.events.orders.>") == 0 })
+		for n := 0; n < 3; {
+			msg, err := purges.NextMsg(meshtest.Patience)
+			if err != nil {
+				t.Fatalf("%d purges for 1,200 messages: %v", n, err)
+			}
+			if strings.Contains(string(msg.Data), "STREAM.PURGE") {
+				n++
+			}
 		}
-	}
+	})
 }
 
 // One message at the stream's beginning that nobody answers for keeps no other event out, and arrives all the same.
