@@ -9,5 +9,5 @@ import (
 
 func TestSoakNothingGrowsWithTime(t *testing.T) {
 	t.Parallel()
-	checkGrowth(t, 6*time.Minute) // longer than any reader that is left behind lives
+	checkGrowth(t, 6*time.Minute, 1) // longer than any reader that is left behind lives
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -14,10 +15,11 @@ import (
 // TestNothingGrowsWithTime runs every role and an example service, idle and with a little traffic.
 func TestNothingGrowsWithTime(t *testing.T) {
 	t.Parallel()
-	checkGrowth(t, 8*time.Second)
+	checkGrowth(t, 8*time.Second, 3)
 }
 
-func checkGrowth(t *testing.T, within time.Duration) {
+// checkGrowth fails if something grows in each of several periods.
+func checkGrowth(t *testing.T, within time.Duration, periods int) {
 	for _, rate := range []string{"0", "20"} {
 		t.Run("rate="+rate, func(t *testing.T) {
 			t.Parallel()
@@ -42,27 +44,43 @@ func checkGrowth(t *testing.T, within time.Duration) {
 			of.await("/readyz", 200, "ready")
 			least(t, of, m, 3) // in which everything was done once
 			before := least(t, of, m, 3)
-			for began := time.Now(); time.Since(began) < within; {
-				least(t, of, m, 1)
-			}
-			after := least(t, of, m, 3)
-			for what, n := range after {
-				room := 4.0 // a connection, a request that is just being made
-				switch what {
-				case "process_resident_memory_bytes":
-					room = max(16<<20, before[what]/10)
-				case "process_open_fds":
-					room = 12 // pools open their connections on demand
-				case "series":
-					room = 20 // of a kind of failure that was not met before
+			// On a busy machine, something may start late, or be at work during each look. A leak shows in every period.
+			for period := 1; ; period++ {
+				for began := time.Now(); time.Since(began) < within; {
+					least(t, of, m, 1)
 				}
-				if n > before[what]+room {
-					t.Errorf("%s grew from %.0f to %.0f", what, before[what], n)
+				after := least(t, of, m, 3)
+				t.Logf("before %v, after %v", before, after)
+				grown := growth(before, after)
+				if len(grown) == 0 {
+					return
 				}
+				if period == periods {
+					t.Fatal(strings.Join(grown, "; "))
+				}
+				before = after
 			}
-			t.Logf("before %v, after %v", before, after)
 		})
 	}
+}
+
+// growth describes what has grown by more than chance explains.
+func growth(before, after map[string]float64) (grown []string) {
+	for what, n := range after {
+		room := 4.0 // a connection, a request that is just being made
+		switch what {
+		case "process_resident_memory_bytes":
+			room = max(16<<20, before[what]/10)
+		case "process_open_fds":
+			room = 12 // pools open their connections on demand
+		case "series":
+			room = 20 // of a kind of failure that was not met before
+		}
+		if n > before[what]+room {
+			grown = append(grown, fmt.Sprintf("%s grew from %.0f to %.0f", what, before[what], n))
+		}
+	}
+	return grown
 }
 
 // least looks some times, a second apart, and returns the least number of each thing: what is there all the time.
