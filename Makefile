@@ -75,7 +75,7 @@ race: setup ## the marked tests, with the race detector
 	@$(GOTEST) -o .cache/race/ -p 2 -race -run '$(MARKED)' $(FLAGS) ./outbox $(shell scripts/marked.sh -d test:race)
 
 # Packages start in this order, so that no long one is left to run alone.
-SLOWEST := ./cmd/jetmesh ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/lab/drill ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
+SLOWEST := ./cmd/jetmesh ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/above/lab/drill ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
 
 unmarked: setup ## all other tests
 	@$(GOTEST) -o .cache/tests/ -p 3 -skip '$(MARKED)' $(FLAGS) $(call tested,$(SLOWEST) $(ALL))
@@ -89,19 +89,19 @@ SEED ?= 1
 CLUSTER ?= 1
 
 soak: setup ## faults against a whole mesh, then a count: make soak DURATION=20m SEED=1; with three NATS servers: CLUSTER=3
-	go run ./internal/lab/drill/cmd -duration $(DURATION) -seed $(SEED) -cluster $(CLUSTER)
+	go run ./internal/above/lab/drill/cmd -duration $(DURATION) -seed $(SEED) -cluster $(CLUSTER)
 
 soak-tests: setup ## the tests that take long
 	$(WORKSPACE) $(WORKSPACE_TEST) -tags soak -run Soak -timeout 30m -count 1 -v $(ALL)
 
 saga-gate: setup ## removes one element of the saga protocol at a time; the tests must find each out
-	go run ./internal/lab/sagagate
+	go run ./internal/above/lab/sagagate
 
 RUNS ?= 5
 EVENTS ?= 100000
 
 # A module of its own, so that jetmesh does not depend on the other libraries.
-PEERS := internal/lab/bench/peers
+PEERS := internal/above/lab/bench/peers
 
 peers: postgres ## what others reach on this machine, for docs/benchmarks.md: make peers RUNS=5 EVENTS=100000
 	go -C $(PEERS) run . -runs $(RUNS) -events $(EVENTS)
@@ -110,7 +110,7 @@ life: postgres ## writing, handling and purging at once, beside River, in about 
 	go -C $(PEERS) run ./life $(FLAGS)
 
 failover: postgres ## how long events wait while NATS servers restart or die, in about 3 minutes: make failover FLAGS='-faults kill'
-	go run ./internal/lab/bench/outage $(FLAGS)
+	go run ./internal/above/lab/bench/outage $(FLAGS)
 
 # The modules that jetmesh and its tests are built from, with their versions.
 VERSIONS := go list -deps -test -tags soak -f '{{.Module}}' ./... | sort -u

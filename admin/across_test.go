@@ -15,8 +15,8 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -159,7 +159,7 @@ func TestOverviewOfAllOutboxesShowsEachProblemOnceUntilRetired(t *testing.T) {
 	servers, stopRelays := servedOutboxes(t, "shop", "billing")
 	shop, billing := servers[0], servers[1]
 	shop.admin.Peers().SetSilentAfter(0)
-	shop.env.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no mailbox")) }))
+	shop.env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no mailbox")) }))
 	billing.env.Write(meshtest.Event("mail"))
 	billing.env.AwaitCount(outbox.StatusFailed, 1)
 	var o client.Overview
@@ -225,7 +225,7 @@ func TestEraseInAllOutboxesReportsEach(t *testing.T) {
 	t.Parallel()
 	servers, _ := servedOutboxes(t, "shop", "billing")
 	shop, billing := servers[0], servers[1]
-	shop.env.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	shop.env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	handled := shop.env.Write(orderEvent("mail", "O-2"))[0].Row.ID
 	pending := billing.env.Write(orderEvent("nobody", "O-2"))[0].Row.ID
 	shop.env.AwaitStatus(handled, outbox.StatusDispatched)

@@ -19,6 +19,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/hooktaps"
 	"jetmesh/admin/internal/meshmap"
+	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/internal/oidclogin"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/overview"
@@ -31,7 +32,6 @@ import (
 	"jetmesh/admin/internal/typedocs"
 	"jetmesh/admin/internal/webhooks"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -80,11 +80,12 @@ func New(cfg Config) (*Admin, error) {
 	if a.oidc, err = cfg.oidcLogin(groups, a.peers.Secret); err != nil {
 		return nil, err
 	}
-	notifier.NameOutboxes(sibling.Only, a.peers.Names)
-	notifier.HideFields(sibling.Only, func(ctx context.Context) func(source, text string) string {
+	notifyaccess.Private.NameOutboxes(notifier, a.peers.Names)
+	notifyaccess.Private.HideFields(notifier, func(ctx context.Context) func(source, text string) string {
 		lists := a.peers.HiddenFields(ctx)
 		return func(source, text string) string { return lists.Of(source).Text(text) }
 	})
+
 	a.deps = a.currentDeps()
 	health := &Health{
 		DB: cfg.DB, Roles: []string{"admin"}, Schema: cfg.Schema, Conn: cfg.Mesh.Conn, Mesh: func() *mesh.Mesh { return cfg.Mesh },

@@ -22,10 +22,14 @@ type Audit struct{ log *audit.Log }
 // NewAudit returns the audit log of a mesh.
 func NewAudit(m *mesh.Mesh) *Audit { return &Audit{audit.NewLog(m)} }
 
+// private serves the jetmesh command, which records the changes that it makes without an admin server.
+type private struct{}
+
+func init() { sibling.Admin = private{} }
+
 // Record writes an audit entry, runs the action, and writes a second entry with its outcome. If the first entry cannot
-// be stored, the action does not run. Only the jetmesh command can call Record: other modules cannot name the key's
-// type.
-func (a *Audit) Record(ctx context.Context, _ sibling.Key, e client.AuditEntry, action func() (refused bool, err error)) error {
+// be stored, the action does not run.
+func (private) Record(ctx context.Context, a *Audit, e client.AuditEntry, action func() (refused bool, err error)) error {
 	e.At, e.RequestId, e.Outcome = time.Now().UTC(), uuid.NewString(), audit.OutcomeBegun
 	if err := a.log.Write(ctx, e); err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 )
 
 func TestRequestsTakeTimesAndIDsAsPeoplePasteThem(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 )
 
 func TestProxysGroupsCountOnlyWithTheHeaderAndItsAddress(t *testing.T) {

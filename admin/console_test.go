@@ -10,9 +10,9 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -130,7 +130,7 @@ func TestOverview(t *testing.T) {
 		o := overview()
 		return len(o.Outboxes) == 1 && o.Outboxes[0].ConsoleUrl == "https://shop.example.com" && o.Outboxes[0].Own
 	})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no stock")) }))
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no stock")) }))
 	env.Write(meshtest.Event("orders"), meshtest.Event("orders"))
 	meshtest.Await(t, "the failures to be shown", func() bool {
 		o := overview()
@@ -186,13 +186,13 @@ func TestCausesAreFailureGroups(t *testing.T) {
 	serve(t, other, func(c *admin.Config) { c.ConsoleURL = "https://bank.example.com" })
 	env.Relay(outbox.RelayConfig{})
 	other.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.AggregateID == "bad" {
 			return mesh.Permanent(errors.New("no stock"))
 		}
 		return mesh.RetryAfter(time.Hour, errors.New("the ledger is down"))
 	}))
-	other.Handle(mesh.OnRaw("loans", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no credit")) }))
+	other.Handle(mesh.Handle(mesh.RawRoute("loans", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no credit")) }))
 	bad := meshtest.Event("orders")
 	bad.AggregateID = "bad"
 	env.Write(bad, bad, meshtest.Event("orders"))

@@ -11,13 +11,14 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/readers"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -38,7 +39,8 @@ func readerOf[T any](consumer, eventType string) mesh.Subscription {
 }
 
 func writerOf[T any](eventType string) shape.Writer {
-	return mesh.Topic[T]{Type: eventType}.Shape(sibling.Only)
+	w, _ := meshaccess.Private.TopicShape(mesh.Topic[T]{Type: eventType})
+	return w
 }
 
 func writing(writers ...shape.Writer) client.ContractCheckRequest {
@@ -48,7 +50,7 @@ func writing(writers ...shape.Writer) client.ContractCheckRequest {
 func reading(subs ...mesh.Subscription) client.ContractCheckRequest {
 	var f shape.File
 	for _, sub := range subs {
-		r, _ := sub.Shapes(sibling.Only)
+		r, _ := meshaccess.Private.Shapes(sub)
 		f.Readers = append(f.Readers, r...)
 	}
 	return client.ContractCheckRequest{File: f.Encode()}
@@ -87,10 +89,10 @@ func TestReadersCountUntilReplacedOrRemoved(t *testing.T) {
 	roles := meshtest.StartFirstReleaseRoles(t)
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin))
 	m := operatorMesh(t, env)
-	floors := kv.Open(m.JetStream(), m.Names.FloorsBucket())
+	bucket := kv.Open(m.JetStream(), m.Names.FloorsBucket())
 	awaitProcesses := func(n int) {
 		meshtest.Await(t, "the processes", func() bool {
-			list, err := roster.List(t.Context(), floors, time.Now())
+			list, err := roster.List(t.Context(), bucket, time.Now())
 			return err == nil && len(list) == n
 		})
 	}
@@ -132,7 +134,7 @@ func TestReadersCountUntilReplacedOrRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.awaitCheck(empty, "safe")
-	if left, err := readers.All(t.Context(), floors); err != nil || len(left) > 0 {
+	if left, err := readers.All(t.Context(), bucket); err != nil || len(left) > 0 {
 		t.Errorf("got %v, %v after the removal, want no shapes", left, err)
 	}
 	if denied := slices.DeleteFunc(roles.Denied(), func(d string) bool { return !strings.HasPrefix(d, "handler") }); len(denied) > 0 {
@@ -147,7 +149,7 @@ func TestCheckCannotTellForUnknownReaders(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	m := operatorMesh(t, env)
-	s, floors := serve(t, env), kv.Open(m.JetStream(), m.Names.FloorsBucket())
+	s, bucket := serve(t, env), kv.Open(m.JetStream(), m.Names.FloorsBucket())
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -158,12 +160,12 @@ func TestCheckCannotTellForUnknownReaders(t *testing.T) {
 	upcast := readerOf[inCents]("upcast", "order.placed")
 	upcast.Payloads.Upcast = func(_ string, payload []byte) ([]byte, error) { return payload, nil }
 	codec := mesh.Topic[inCents]{Type: "order.placed", Codec: mesh.NewCodec("application/x-test", json.Marshal, json.Unmarshal)}
-	env.Handle(upcast, mesh.SubscribeRaw("raw", "order.placed", mesh.FromNow, raw), readerOf[inCents]("typed", "order.placed"),
-		mesh.OnRaw("typed", mesh.AnyType, raw), mesh.Tap("audit", mesh.OnRaw("typed", mesh.AnyType, raw)), mesh.OnRaw("elsewhere", mesh.AnyType, raw),
-		mesh.OnTopic("codec", codec, func(context.Context, mesh.Delivery[inCents]) error { return nil }))
+	env.Handle(upcast, mesh.Handle(mesh.Topic[[]byte]{Type: "order.placed", Codec: mesh.Raw}.Subscriber("raw", mesh.FromNow), raw), readerOf[inCents]("typed", "order.placed"),
+		mesh.Handle(mesh.RawRoute("typed", mesh.AnyType), raw), mesh.Tap("audit", mesh.Handle(mesh.RawRoute("typed", mesh.AnyType), raw)), mesh.Handle(mesh.RawRoute("elsewhere", mesh.AnyType), raw),
+		mesh.Handle(codec.For("codec"), func(context.Context, mesh.Delivery[inCents]) error { return nil }))
 	// A process of the second release runs one subscription, and has stopped in another.
-	must(m.Place(t.Context(), mesh.OnRaw("released", "order.placed", raw), mesh.OnRaw("stopped", "order.placed", raw)))
-	must(floors.Set(t.Context(), roster.KeyPrefix+"old", roster.Process{SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{
+	must(m.Place(t.Context(), mesh.Handle(mesh.RawRoute("released", "order.placed"), raw), mesh.Handle(mesh.RawRoute("stopped", "order.placed"), raw)))
+	must(bucket.Set(t.Context(), floors.Process.Key("old"), roster.Process{SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{
 		{Name: "released", Routes: map[string][]string{"released": {"order.placed"}}},
 	}}))
 	var owner string
@@ -253,7 +255,7 @@ func TestReadersThatNATSLostOrThatMovedAreNeverSafe(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	m := operatorMesh(t, env)
-	s, floors := serve(t, env), kv.Open(m.JetStream(), m.Names.FloorsBucket())
+	s, bucket := serve(t, env), kv.Open(m.JetStream(), m.Names.FloorsBucket())
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -274,16 +276,16 @@ func TestReadersThatNATSLostOrThatMovedAreNeverSafe(t *testing.T) {
 	// The durable is lost, and the bucket is not.
 	sub, err := m.Subscription(t.Context(), "loyalty")
 	must(err)
-	must(floors.Set(t.Context(), sub.Durable.Name, mesh.Checkpoint{Subscription: sub.Name, Kind: sub.Kind, Consumers: sub.Consumers}))
+	must(bucket.Set(t.Context(), sub.Durable.Name, mesh.Checkpoint{Subscription: sub.Name, Kind: sub.Kind, Consumers: sub.Consumers}))
 	must(m.JetStream().DeleteConsumer(t.Context(), m.Names.EventsStream(), sub.Durable.Name))
 	s.awaitCheck(writing(writerOf[inAmount]("order.placed")), "breaks", "order.placed: loyalty"+cents)
 
 	// A subscription has the consumer of another, as after a move, and has not run since.
-	must(readers.Rename(t.Context(), floors, "sms", "mail"))
+	must(readers.Rename(t.Context(), bucket, "sms", "mail"))
 	s.awaitCheck(writing(writerOf[inAmount]("order.paid")), "cannot_tell", "order.paid: mail has taken over a consumer, and has stored no shapes for it")
 
 	raw := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
-	must(m.Place(t.Context(), mesh.OnRaw("flow-checkout", mesh.AnyType, raw)))
+	must(m.Place(t.Context(), mesh.Handle(mesh.RawRoute("flow-checkout", mesh.AnyType), raw)))
 	reply := writerOf[inAmount]("stock.reserve")
 	reply.Consumer, reply.Reply = "stock", true
 	s.awaitCheck(writing(reply), "cannot_tell", "the reply to stock.reserve: flow-checkout has no running process, and no stored shapes")
@@ -298,7 +300,7 @@ func TestCheckSeesDroppedTypesOwnReadersAndEndpointsWithoutEvents(t *testing.T) 
 	renamed.Base = writing(writerOf[inCents]("order.placed")).File
 	s.awaitCheck(renamed, "breaks", "order.placed: loyalty handles this type, which would no longer be written")
 
-	own, _ := readerOf[inCents]("books", "order.paid").Shapes(sibling.Only)
+	own, _ := meshaccess.Private.Shapes(readerOf[inCents]("books", "order.paid"))
 	file := shape.File{Writers: []shape.Writer{writerOf[inAmount]("order.paid")}, Readers: own}
 	s.awaitCheck(client.ContractCheckRequest{File: file.Encode()}, "breaks", `order.paid: books reads "cents" (integer), which is not written`)
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -16,7 +16,7 @@ func TestCountsIncludeGroupsBeyondTheLists(t *testing.T) {
 	const n = outbox.GroupsMost + 30
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("no template " + d.AggregateID))
 	}))
 	events := make([]mesh.Event, n)

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -19,7 +19,7 @@ func TestSearchOfDeadLettersPagesThroughSparseMatches(t *testing.T) {
 	env := meshtest.New(t)
 	s := serve(t, env)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(fmt.Errorf("order Żółć %s rejected", d.AggregateID))
 	}))
 	events := make([]mesh.Event, 60)

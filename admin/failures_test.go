@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -32,7 +32,7 @@ func TestFailureGroupsCountRowsRecordsAndWhatIsHeld(t *testing.T) {
 	}
 	fail := func(_ context.Context, d mesh.Delivery[[]byte]) error { return mesh.Permanent(down(d)) }
 	later := func(_ context.Context, d mesh.Delivery[[]byte]) error { return mesh.Postpone(time.Hour, down(d)) }
-	m, _ := env.Handle(mesh.OnRaw("orders", "order.made", fail), mesh.OnRaw("orders", "order.later", later), mesh.Tap("audit", mesh.OnRaw("orders", mesh.AnyType, fail)))
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", "order.made"), fail), mesh.Handle(mesh.RawRoute("orders", "order.later"), later), mesh.Tap("audit", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fail)))
 	meshtest.Await(t, "the subscriptions", func() bool {
 		list, err := m.Durables(t.Context())
 		return err == nil && len(list) == 3
@@ -110,7 +110,7 @@ func TestFailuresUnderAFormerIDCountOnce(t *testing.T) {
 	env := meshtest.New(t)
 	s := serve(t, env)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no stock")) }))
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no stock")) }))
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusFailed)
 	groups := func() (list []client.FailureGroup) {
 		t.Helper()
@@ -142,7 +142,7 @@ func TestBatchesTakeAFailureGroup(t *testing.T) {
 	env := meshtest.New(t)
 	s := serve(t, env)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.AggregateID == "bad" {
 			return mesh.Permanent(errors.New("no such order"))
 		}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -15,7 +15,7 @@ func TestHeldEventsAreNamedWithTheirHead(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	s := serve(t, env)
-	sub := mesh.OnRaw("ledger", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("the bank is down"))
 	})
 	sub.Ordered, sub.HoldOnFailure = true, true

@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -19,7 +19,7 @@ func TestExportsAndSearchesHideFieldsInErrors(t *testing.T) {
 	env := meshtest.New(t)
 	s := serve(t, env, func(c *admin.Config) { c.HiddenFields = []string{"Card"} })
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(fmt.Errorf("the card was rejected: %q", d.Event.Payload))
 	}))
 	event := meshtest.Event("orders")

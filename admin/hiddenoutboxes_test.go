@@ -14,9 +14,9 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/outboxname"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -29,7 +29,7 @@ const (
 
 // failCardEvent lets a handler reject an event and quote its payload. It returns the id of the outbox.
 func failCardEvent(t *testing.T, env *meshtest.Env) (source string) {
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(fmt.Errorf("rejected %s", d.Event.Payload))
 	}))
 	event := meshtest.Event("orders")

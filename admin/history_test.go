@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -28,7 +28,7 @@ func TestFailedAgainOutlivesLaterDecisions(t *testing.T) {
 	env := meshtest.New(t)
 	one, other := serve(t, env), serve(t, env)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, rejectWith503))
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), rejectWith503))
 	events := make([]mesh.Event, n)
 	for i := range events {
 		events[i] = meshtest.Event("orders")

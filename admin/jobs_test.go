@@ -23,9 +23,9 @@ import (
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -90,7 +90,7 @@ type firstFails struct {
 }
 
 func (h *firstFails) on(consumer string) mesh.Subscription {
-	return mesh.OnRaw(consumer, mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	return mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if h.got == nil {

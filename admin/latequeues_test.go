@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/engine/hookqueue"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/above/testkit/meshtest"
 )
 
 func TestOverviewNamesALateWebhookQueue(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -25,8 +25,8 @@ func TestMapShowsWritersAndHandlersOfAllOutboxes(t *testing.T) {
 		return mesh.Permanent(errors.New("no such mailbox"))
 	}
 	shop.Handle(
-		mesh.SubscribeRaw("billing-invoices", "order.placed", mesh.FromOldest, handle),
-		mesh.OnRaw("mail", "invoice.sent", refuse), mesh.OnRaw("mail", "user.created", handle))
+		mesh.Handle(mesh.Topic[[]byte]{Type: "order.placed", Codec: mesh.Raw}.Subscriber("billing-invoices", mesh.FromOldest), handle),
+		mesh.Handle(mesh.RawRoute("mail", "invoice.sent"), refuse), mesh.Handle(mesh.RawRoute("mail", "user.created"), handle))
 	for env, sql := range map[*meshtest.Env]string{
 		shop:    `select mesh.publish('order.placed', 'order', 'O-1', '{}'), mesh.publish('order.viewed', 'order', 'O-1', '{}')`,
 		billing: `select mesh.write('mail', 'invoice.sent', 'invoice', 'I-1', '{}'), mesh.write('archive', 'invoice.sent', 'invoice', 'I-1', '{}')`,

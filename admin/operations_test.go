@@ -16,7 +16,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -105,7 +105,7 @@ func (w *worker) count(id string) int {
 }
 
 func (w *worker) on(consumer string) mesh.Subscription {
-	sub := mesh.OnRaw(consumer, mesh.AnyType, w.handle)
+	sub := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), w.handle)
 	sub.Concurrency = 64
 	return sub
 }
@@ -246,7 +246,7 @@ func TestDecisionAgainstAFinishingHandlerHasOneWinner(t *testing.T) {
 		}
 		return gates[id]
 	}
-	m, _ := env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(ctx context.Context, del mesh.Delivery[[]byte]) error {
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, del mesh.Delivery[[]byte]) error {
 		if del.Generation > 0 {
 			return nil
 		}
@@ -509,7 +509,7 @@ func TestSubscriptionsShowWhatWaitsAndArePaused(t *testing.T) {
 	env := meshtest.New(t)
 	d := openDesk(t, env)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.RetryAfter(time.Hour, errors.New("later"))
 	}))
 	env.AwaitStatus(env.Write(about("orders", "O-1"))[0].Row.ID, outbox.StatusFailed)

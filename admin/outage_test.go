@@ -11,10 +11,10 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -139,7 +139,7 @@ func TestReadsWhileNATSHangs(t *testing.T) {
 	env, child := onChildNATS(t)
 	s := serve(t, env)
 	_, stopRelay := env.Relay(outbox.RelayConfig{})
-	_, stopHandler := env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no stock")) }))
+	_, stopHandler := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no stock")) }))
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusFailed)
 	stopHandler()

@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/internal/sagadeaths"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 )
 
 func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/outbox"
 )
 
@@ -34,7 +34,7 @@ func TestOverviewNamesADueEventWhoseKeyIsTaken(t *testing.T) {
 	if c.ErrorCode != "scheduled_key_taken" || c.Count != 1 || !c.Since.Equal(due.NotBefore) || !strings.Contains(c.Text, holder+" (order.created for billing)") {
 		t.Errorf("the cause is %+v; want scheduled_key_taken for one event since %s, naming %s", c, due.NotBefore, holder)
 	}
-	if err := outbox.Cancel(t.Context(), env.Pool, id); err != nil {
+	if err := outbox.DefaultSchema.Cancel(t.Context(), env.Pool, id); err != nil {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "the cause to end", func() bool { return !named().NeedsPerson })

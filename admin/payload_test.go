@@ -11,7 +11,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/catalog"
@@ -43,7 +43,7 @@ func TestJSONThatIsNotUTF8IsShownInBase64(t *testing.T) {
 	command := decode[client.CommandEnqueued](t, expect(latin1, "POST", "/compensation-commands", fields(latin1, `"commandType":"a","idempotencyKey":"c"`)).body)
 	expect(latin1, "GET", "/compensation-commands/"+command.Record.Id, "")
 
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("Ren\xe9")) }))
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("Ren\xe9")) }))
 	env.Relay(outbox.RelayConfig{})
 	var dead []int64
 	meshtest.Await(t, "the dead letter", func() bool {

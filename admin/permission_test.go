@@ -10,14 +10,14 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
 
 func panicking(consumer string) mesh.Subscription {
-	return mesh.OnRaw(consumer, mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { panic("no such order") })
+	return mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { panic("no such order") })
 }
 
 // A command that is on its way as an event is a command to every permission.
@@ -26,13 +26,13 @@ func TestPermissionsForEventsReachNoCommands(t *testing.T) {
 	env := meshtest.New(t)
 	s := serve(t, env)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw(command.BridgeConsumer, mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute(command.BridgeConsumer, mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("the bucket is full"))
 	}))
 	var ids []string
 	for i := range 2 {
 		err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
-			e, err := command.EnqueueTx(t.Context(), tx, command.Command{Consumer: "mall", Type: "refund", AggregateType: "order", AggregateID: fmt.Sprint(i), Payload: []byte(`"s3cr3t"`)})
+			e, err := command.Write(t.Context(), outbox.New(nil), tx, command.Command{Consumer: "mall", Type: "refund", AggregateType: "order", AggregateID: fmt.Sprint(i), Payload: []byte(`"s3cr3t"`)})
 			ids = append(ids, e.Command.ID)
 			return err
 		})

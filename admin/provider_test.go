@@ -16,7 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 )
 
 const (

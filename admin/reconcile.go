@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/retry"
 )
@@ -31,7 +31,7 @@ func (a *Admin) reconcile(ctx context.Context) error {
 				a.log.Debug().Err(err).Msg("cannot delete replaced shapes")
 			}
 		}
-		if err := a.cfg.Mesh.Engine(sibling.Only).Registry.ReconcilePauses(ctx); err != nil && ctx.Err() == nil {
+		if err := meshaccess.Engine(a.cfg.Mesh).Registry.ReconcilePauses(ctx); err != nil && ctx.Err() == nil {
 			a.log.Debug().Err(err).Msg("look after pauses")
 		}
 		if err := upkeep.ForgetProcesses(ctx, a.cfg.Mesh); err != nil && ctx.Err() == nil {

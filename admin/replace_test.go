@@ -8,7 +8,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -18,7 +18,7 @@ func TestReplaceEventAndTheConflictsItCauses(t *testing.T) {
 	env := meshtest.New(t)
 	s := serve(t, env, func(c *admin.Config) { c.HiddenFields = []string{"card"} })
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("payouts", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
+	env.Handle(mesh.Handle(mesh.RawRoute("payouts", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
 	e := meshtest.Event("payouts")
 	e.Payload, e.TraceID = []byte(`{"card":4111111111111111111,"amount":10.50}`), "trace-1"
 	written := env.Write(e, meshtest.Event("payouts"))

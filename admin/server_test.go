@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 )
 
 // Every operation is answered, and nothing else is.

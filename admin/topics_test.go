@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -24,7 +24,7 @@ func TestTopicOperations(t *testing.T) {
 		}
 	}
 	_, stopRelay := env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("loyalty", "order.placed", func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	env.Handle(mesh.Handle(mesh.RawRoute("loyalty", "order.placed"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	if _, err := env.Pool.Exec(t.Context(), `select mesh.publish('order.placed', 'order', 'O-1', '{}')`); err != nil {
 		t.Fatal(err)
 	}

@@ -13,8 +13,8 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -29,7 +29,7 @@ func writes(events ...mesh.Event) func(context.Context, pgx.Tx, mesh.Delivery[[]
 	return func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[[]byte]) (err error) {
 		for _, e := range events {
 			if e.Consumer == "" {
-				_, err = outbox.PublishEvents(ctx, tx, e)
+				_, err = outbox.New(nil).Publish(ctx, tx, e)
 			} else {
 				_, err = outbox.Write(ctx, tx, e)
 			}
@@ -81,14 +81,14 @@ func TestTreeShowsEveryKindOfStep(t *testing.T) {
 	s := serve(t, env)
 	later := stepEvent("mail", "reminder.due", "R-1")
 	later.NotBefore = time.Now().Add(time.Hour)
-	tap := mesh.Tap("audit", outbox.OnceRaw(env.Pool, "billing", mesh.AnyType, writes(stepEvent("nobody", "order.noted", "N-1"))))
+	tap := mesh.Tap("audit", outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("billing", mesh.AnyType), writes(stepEvent("nobody", "order.noted", "N-1"))))
 	env.Handle(tap, command.Bridge(command.Commands{Mesh: s.mesh(t)}),
-		outbox.OnceRaw(env.Pool, "billing", mesh.AnyType, writes(stepEvent("", "invoice.issued", "I-1"), later)),
-		outbox.SubscribeRaw(env.Pool, "ledger", "invoice.issued", mesh.FromOldest, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[[]byte]) error {
-			_, err := command.EnqueueTx(ctx, tx, command.Command{Consumer: "bank", Type: "charge", AggregateType: "card", AggregateID: "C-1", Payload: []byte("1")})
+		outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("billing", mesh.AnyType), writes(stepEvent("", "invoice.issued", "I-1"), later)),
+		outbox.Handle(outbox.New(env.Pool), mesh.Topic[[]byte]{Type: "invoice.issued", Codec: mesh.Raw}.Subscriber("ledger", mesh.FromOldest), func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[[]byte]) error {
+			_, err := command.Write(ctx, outbox.New(nil), tx, command.Command{Consumer: "bank", Type: "charge", AggregateType: "card", AggregateID: "C-1", Payload: []byte("1")})
 			return err
 		}),
-		mesh.SubscribeRaw("mail", "invoice.issued", mesh.FromOldest, func(context.Context, mesh.Delivery[[]byte]) error {
+		mesh.Handle(mesh.Topic[[]byte]{Type: "invoice.issued", Codec: mesh.Raw}.Subscriber("mail", mesh.FromOldest), func(context.Context, mesh.Delivery[[]byte]) error {
 			return mesh.Permanent(errors.New("secret text"))
 		}))
 	executor := command.NewExecutor(s.mesh(t), command.ExecutorConfig{})
@@ -236,8 +236,8 @@ func TestTreeCrossesOutboxes(t *testing.T) {
 	mail := serve(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), shop.env.NC))
 	mail.awaitToken(shop.rootID())
 	mail.token = shop.token
-	billing.env.Handle(outbox.SubscribeRaw(billing.env.Pool, "billing", "order.placed", mesh.FromOldest, writes(stepEvent("mail", "invoice.issued", "I-1"))))
-	mail.env.Handle(outbox.OnceRaw(mail.env.Pool, "mail", mesh.AnyType, writes(stepEvent("", "mail.sent", "M-1"))))
+	billing.env.Handle(outbox.Handle(outbox.New(billing.env.Pool), mesh.Topic[[]byte]{Type: "order.placed", Codec: mesh.Raw}.Subscriber("billing", mesh.FromOldest), writes(stepEvent("mail", "invoice.issued", "I-1"))))
+	mail.env.Handle(outbox.Handle(outbox.New(mail.env.Pool), mesh.RawRoute("mail", mesh.AnyType), writes(stepEvent("", "mail.sent", "M-1"))))
 	for _, s := range []*server{shop, billing, mail} {
 		s.env.Relay(outbox.RelayConfig{})
 	}

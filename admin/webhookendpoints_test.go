@@ -14,8 +14,8 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -263,7 +263,7 @@ func TestEndpointThatNeverRanKeepsItsEvents(t *testing.T) {
 	reach := webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}
 	s := serve(t, env, func(cfg *admin.Config) { cfg.Webhooks = reach })
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	c, m := newCustomer(t), s.admin.Service.Mesh
 	made := s.ask("POST", base+"/webhook-endpoints", `{"name":"acme","url":"`+c.URL+`","secret":"`+hookSecret+`","consumers":["orders"]}`)
 	if made.status != 201 {
@@ -292,7 +292,7 @@ func trim(t *testing.T, m *mesh.Mesh, consumer string) {
 	t.Helper()
 	events, err := m.Events(t.Context())
 	if err == nil {
-		err = m.Engine(sibling.Only).Registry.NoteTrim(t.Context(), events.CachedInfo().State.LastSeq+1, consumer)
+		err = meshaccess.Engine(m).Registry.NoteTrim(t.Context(), events.CachedInfo().State.LastSeq+1, consumer)
 	}
 	if err == nil {
 		err = events.Purge(t.Context(), jetstream.WithPurgeSubject(m.Names.ConsumerFilter(consumer)))
@@ -318,7 +318,7 @@ func TestEndpointThatTakesNothingIsOneCause(t *testing.T) {
 	defer down.Close()
 	made := s.ask("POST", base+"/webhook-endpoints", `{"name":"acme","url":"`+down.URL+`","secret":"`+hookSecret+`","consumers":["orders"]}`)
 	e := decode[client.WebhookEndpoint](t, made.body)
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	env.Write(meshtest.Event("orders"))
 	meshtest.Await(t, "the failure to be counted", func() bool {
 		groups := decode[client.FailureGroupList](t, s.ask("GET", base+"/failure-groups", "").body).Groups

@@ -9,8 +9,8 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/hooktaps"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/engine/hookqueue"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -33,7 +33,7 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 		h.got[d.ID]++
 		return nil
 	}
-	m, _ := shop.Handle(mesh.Tap("router", mesh.OnRaw("orders", mesh.AnyType, handle)))
+	m, _ := shop.Handle(mesh.Tap("router", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), handle)))
 	var ids []string
 	var taps []*hooktaps.Reconciler
 	for _, o := range []*jobsOutbox{shop, billing} {

@@ -9,10 +9,9 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/gather"
-	"jetmesh/internal/engine/sibling"
 )
 
-// A Batch is the events of one call of a handler made with [OnBatch]. It is never empty. In an Ordered subscription it
+// A Batch is the events of one call of a handler made with [HandleBatch]. It is never empty. In an Ordered subscription it
 // has at most one event of each aggregate.
 type Batch[T any] []BatchDelivery[T]
 
@@ -29,16 +28,13 @@ type BatchDelivery[T any] struct {
 //
 // If outbox.FirstDelivery has noted the event in a transaction that is still open, Fail rolls that transaction back. The
 // batch's other events then run again without spending an attempt, and later calls of Fail do not count.
-func (d BatchDelivery[T]) Fail(err error) { d.seat.Fail(err) }
+func (d BatchDelivery[T]) Fail(err error) { d.state.seat.Fail(err) }
 
 // Context returns the context of this event, with its trace and the handler's deadline. An event that is written with
 // this context names d as its cause. The handler's own context belongs to no single event, and names no cause.
 func (d BatchDelivery[T]) Context() context.Context { return d.ctx }
 
-// Failure is for package outbox: other modules cannot name its argument's type. It returns the error given to Fail.
-func (d BatchDelivery[T]) Failure(sibling.Key) error { return d.seat.Failure() }
-
-// OnBatch is [On] for a handler that takes several events at once: up to [Subscription].BatchSize, or those that
+// HandleBatch is [Handle] for a handler that takes several events at once: up to [Subscription].BatchSize, or those that
 // arrive within BatchWait. They are in stream order. If fn returns nil, every event succeeds, except those that fn
 // failed with [BatchDelivery.Fail].
 //
@@ -48,18 +44,10 @@ func (d BatchDelivery[T]) Failure(sibling.Key) error { return d.seat.Failure() }
 // spends an attempt, and is retried alone.
 //
 // Timeout applies to each call of fn, and Concurrency counts calls. A [Limit] counts events.
-func OnBatch[T any](consumer, eventType string, fn func(context.Context, Batch[T]) error) Subscription {
-	return On(consumer, eventType, gathering(fn)).batched()
-}
-
-// OnTopicBatch is [OnTopic] for a handler that takes a batch, see [OnBatch].
-func OnTopicBatch[T any](consumer string, topic Topic[T], fn func(context.Context, Batch[T]) error) Subscription {
-	return OnTopic(consumer, topic, gathering(fn)).batched()
-}
-
-// SubscribeBatch is [Subscribe] for a handler that takes a batch, see [OnBatch].
-func SubscribeBatch[T any](consumer string, topic Topic[T], from From, fn func(context.Context, Batch[T]) error) Subscription {
-	return OnTopicBatch(consumer, topic, fn).Subscribed(sibling.Only, from)
+func HandleBatch[T any](route Route[T], fn func(context.Context, Batch[T]) error) Subscription {
+	s := Handle(route, gathering(fn))
+	s.takesBatch = true
+	return s
 }
 
 // gathering returns a handler of single events that passes them to fn together. It returns nil for a nil fn.
@@ -71,18 +59,13 @@ func gathering[T any](fn func(context.Context, Batch[T]) error) func(context.Con
 		batch := make(Batch[T], len(seats))
 		for i, seat := range seats {
 			batch[i] = *seat.Value.(*BatchDelivery[T])
-			batch[i].seat = seat
+			batch[i].state.seat = seat
 		}
 		return fn(ctx, batch)
 	}
 	return func(ctx context.Context, d Delivery[T]) error {
 		return gather.Call(ctx, &BatchDelivery[T]{Delivery: d, ctx: ctx}, handle)
 	}
-}
-
-func (s Subscription) batched() Subscription {
-	s.takesBatch = true
-	return s
 }
 
 const (
@@ -96,7 +79,7 @@ const (
 func (s *merged) addBatches(other Subscription) error {
 	if !other.takesBatch {
 		if other.BatchSize != 0 || other.BatchWait != 0 {
-			return check.Errorf("batchSize", "and batchWait of subscription %s are for handlers made with OnBatch or OnceBatch", s.Name)
+			return check.Errorf("batchSize", "and batchWait of subscription %s are for handlers made with HandleBatch", s.Name)
 		}
 		return nil
 	}

@@ -15,10 +15,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 
@@ -126,7 +126,7 @@ func TestOnACluster(t *testing.T) {
 			for i := range errs {
 				all.Go(func() {
 					rec := &mesh.Record{EventID: id, Subscription: "orders", Consumer: "orders", EventType: ordered, Generation: round + 1, Reason: fmt.Sprint(i), UpdatedAt: time.Now()}
-					errs[i] = m.Engine(sibling.Only).Ledger.Decide(ctx, rec, revision)
+					errs[i] = meshaccess.Engine(m).Ledger.Decide(ctx, rec, revision)
 				})
 			}
 			all.Wait()
@@ -164,7 +164,7 @@ func TestOnACluster(t *testing.T) {
 		var all []ledger.Decision
 		await(t, "all decisions to be listed", func() bool { // once the cluster has settled
 			var err error
-			all, err = m.Engine(sibling.Only).Ledger.OpenDecisions(t.Context())
+			all, err = meshaccess.Engine(m).Ledger.OpenDecisions(t.Context())
 			return err == nil && len(all) >= decisions
 		})
 		for _, durable := range []string{"own_mm", "own_zz"} {
@@ -194,7 +194,7 @@ func TestOnACluster(t *testing.T) {
 			})
 			looking.Go(func() {
 				for !stop.Load() {
-					switch got, err := m.Engine(sibling.Only).Ledger.OpenDecisions(t.Context()); {
+					switch got, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context()); {
 					case err != nil:
 						interrupted.Add(1)
 					case len(got) != len(all):

@@ -25,7 +25,7 @@ type Codec struct {
 //	var OrderPlaced = mesh.Topic[*shopv1.Order]{Type: "order.placed", AggregateType: "order", Codec: Protobuf}
 //
 // Both functions get a non-nil pointer: the topic's T if that is a pointer type, and otherwise *T. The pointer must be
-// assignable to M. Invalid arguments are reported by [Topic.Event], and by [Mesh.Run] at start.
+// assignable to M. Invalid arguments are reported by the write of an event, and by [Mesh.Run] at start.
 //
 // An event with another content type is not decoded, and is dead-lettered at once. Case and parameters, such as a
 // charset, are ignored in that comparison.
@@ -46,6 +46,12 @@ func NewCodec[M any](contentType string, marshal func(M) ([]byte, error), unmars
 	return c
 }
 
+// Raw is the codec of a payload that stays a []byte. It reads every content type. It writes application/octet-stream,
+// unless you set the event's ContentType.
+var Raw = NewCodec("application/octet-stream",
+	func(data *[]byte) ([]byte, error) { return *data, nil },
+	func(payload []byte, into *[]byte) error { *into = payload; return nil })
+
 // checkCodec returns an error if the topic's codec is invalid or cannot take a T.
 func (t Topic[T]) checkCodec() error {
 	c := t.Codec
@@ -60,6 +66,8 @@ func (t Topic[T]) checkCodec() error {
 	switch {
 	case c.takes == nil:
 		err = errors.New("is empty: make it with mesh.NewCodec")
+	case c == Raw && reflect.TypeFor[T]() != reflect.TypeFor[[]byte]():
+		err = fmt.Errorf("is mesh.Raw, which takes []byte, not %v: change the payload type or the codec", reflect.TypeFor[T]())
 	case err == nil && pointer != c.takes && (c.takes.Kind() != reflect.Interface || !pointer.Implements(c.takes)):
 		err = fmt.Errorf("takes %v, not %v: change the topic's payload type or its codec", c.takes, pointer)
 	}
@@ -97,6 +105,7 @@ func (c *Codec) decode(payload []byte, into any) error {
 func (c *Codec) checkContentType(contentType string) error {
 	contentType = cmp.Or(contentType, DefaultContentType)
 	switch media := mediaType(contentType); {
+	case c == Raw:
 	case c == nil && media != DefaultContentType && !strings.HasSuffix(media, "+json"):
 		return fmt.Errorf("the event's content type is %s, but the handler reads %s: use a topic with the writer's Codec",
 			contentType, DefaultContentType)

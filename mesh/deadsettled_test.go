@@ -7,7 +7,7 @@ import (
 	"maps"
 	"testing"
 
-	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/mesh"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 
@@ -26,7 +26,7 @@ func TestManyRecordsAreReadAndDecided(t *testing.T) {
 	}
 	decide := func(list []ledger.Recorded, conflict func(i int) bool) {
 		t.Helper()
-		opened, errs := m.Engine(sibling.Only).Ledger.DecideMany(t.Context(), list, false)
+		opened, errs := meshaccess.Engine(m).Ledger.DecideMany(t.Context(), list, false)
 		if len(opened) != 2 {
 			t.Errorf("%d messages of decisions", len(opened))
 		}
@@ -41,7 +41,7 @@ func TestManyRecordsAreReadAndDecided(t *testing.T) {
 
 	gone := n - 1
 	e.store(&nats.Msg{Subject: e.recordSubject("orders", ids[gone]), Header: nats.Header{"KV-Operation": {"DEL"}}})
-	read, err := m.Engine(sibling.Only).Ledger.Records(t.Context(), "orders", append([]string{"unknown"}, ids...))
+	read, err := meshaccess.Engine(m).Ledger.Records(t.Context(), "orders", append([]string{"unknown"}, ids...))
 	if err != nil || read[0].Record != nil || read[0].Revision != 0 {
 		t.Fatalf("got %+v, %v; want no record and revision 0", read[0], err)
 	}

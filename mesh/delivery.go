@@ -2,14 +2,13 @@ package mesh
 
 import (
 	"context"
-	"database/sql/driver"
 	"sync/atomic"
 	"time"
 
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/subscribers"
 )
 
 // A Delivery is one attempt to handle one event.
@@ -20,44 +19,36 @@ type Delivery[T any] struct {
 	Attempt      int    // starts at 1; interrupted runs do not count
 	Redelivered  bool   // an earlier run may have done part of the work: check before repeating a side effect
 
-	note     *string                 // receives the text given to Note
-	inbox    *atomic.Pointer[string] // receives the name given to NotedIn
-	seat     *gather.Seat            // nil unless the event is in a batch
-	stopping <-chan struct{}
-	payloads *Payloads // decoding rules of a typed handler; nil means plain encoding/json
+	state attemptState
+}
 
+// attemptState connects a [Delivery] to the engine.
+type attemptState struct {
+	note        *string                 // receives the text given to Note
+	inbox       *atomic.Pointer[string] // receives the inbox's name from outbox.FirstDelivery
+	seat        *gather.Seat            // nil unless the event is in a batch
+	stopping    <-chan struct{}
+	payloads    *Payloads // decoding rules of a typed handler; nil means plain encoding/json
 	publishedAt time.Time
 }
 
+func (d *Delivery[T]) engineState() *attemptState { return &d.state }
+
 // Stopping returns a channel that is closed when the process starts to drain. A handler that is only waiting should
 // then return [Postpone].
-func (d Delivery[T]) Stopping() <-chan struct{} { return d.stopping }
+func (d Delivery[T]) Stopping() <-chan struct{} { return d.state.stopping }
 
 // Note attaches text, such as another system's response, to a successful attempt in the event's delivery log. The log
 // keeps up to 2 KiB; do not include secrets. A failed attempt logs its error instead. A second call replaces the text.
 // A note costs one row in the outbox database.
 func (d Delivery[T]) Note(text string) {
-	if d.note != nil {
-		*d.note = text
-	}
-}
-
-// NotedIn is for package outbox: other modules cannot name its first argument's type.
-func (d Delivery[T]) NotedIn(_ sibling.Key, inbox string) {
-	if d.inbox != nil {
-		d.inbox.Store(&inbox)
-	}
-}
-
-// NotedBy is for package outbox: other modules cannot name its first argument's type.
-func (d Delivery[T]) NotedBy(_ sibling.Key, tx driver.Tx, xid string) {
-	if d.seat != nil {
-		d.seat.Noted(tx, xid)
+	if d.state.note != nil {
+		*d.state.note = text
 	}
 }
 
 // PublishedAt is when the stream stored the event, by the server's clock. It is zero for a replay or a refill.
-func (d Delivery[T]) PublishedAt() time.Time { return d.publishedAt }
+func (d Delivery[T]) PublishedAt() time.Time { return d.state.publishedAt }
 
 // A Handler processes an event. It returns nil on success, or an error to have the event retried; [Permanent] and
 // [RetryAfter] change how. It may run more than once for the same event, in rare cases concurrently, so it must be
@@ -74,7 +65,7 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 	return func(ctx context.Context, c consume.Call) error {
 		return h(ctx, Delivery[[]byte]{
 			Event: *c.Event, Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, Redelivered: c.Redelivered,
-			note: c.Note, inbox: c.Inbox, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt,
+			state: attemptState{note: c.Note, inbox: c.Inbox, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt},
 		})
 	}
 }
@@ -82,3 +73,16 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 // Undecodable returns the error with which a handler reports that the payload does not decode into the type of into.
 // The event is not retried.
 func Undecodable(into any, err error) error { return invoke.Undecodable(into, err) }
+
+// PublishedID returns the id of the published event of which this delivery is a copy. All subscribers see the same
+// PublishedID, but each has its own ID. For a written event it returns ID.
+func (d Delivery[T]) PublishedID() string {
+	if id := d.Headers[PublishedIDHeader]; id != "" {
+		return id
+	}
+	return d.ID
+}
+
+// PublishedIDHeader, jetmesh-event-id, is the header in which a subscriber's copy of a published event carries the
+// event's own id.
+const PublishedIDHeader = subscribers.IDHeader

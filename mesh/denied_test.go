@@ -10,11 +10,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 
@@ -43,10 +43,10 @@ func TestDeniedRequestsSaySo(t *testing.T) {
 		{"$JS.API.STREAM.INFO.MESH_EVENTS", "", func(ctx context.Context, m *mesh.Mesh) error { _, err := m.Events(ctx); return err }},
 		{"$JS.API.CONSUMER.LIST.*", "$JS.API.CONSUMER.LIST.MESH_EVENTS", func(ctx context.Context, m *mesh.Mesh) error { _, err := m.Durables(ctx); return err }},
 		{"$KV.mesh-failures.>", "$KV.mesh-failures.orders.id.open", func(ctx context.Context, m *mesh.Mesh) error {
-			return m.Engine(sibling.Only).Ledger.Decide(ctx, &mesh.Record{Subscription: "orders", EventID: "id"}, 0)
+			return meshaccess.Engine(m).Ledger.Decide(ctx, &mesh.Record{Subscription: "orders", EventID: "id"}, 0)
 		}},
 		{"$KV.mesh-failures.orders.b", "", func(ctx context.Context, m *mesh.Mesh) error {
-			_, errs := m.Engine(sibling.Only).Ledger.DecideMany(ctx, []ledger.Recorded{
+			_, errs := meshaccess.Engine(m).Ledger.DecideMany(ctx, []ledger.Recorded{
 				{Record: &mesh.Record{Subscription: "orders", EventID: "a"}}, {Record: &mesh.Record{Subscription: "orders", EventID: "b"}},
 			}, false)
 			return errs[1]
@@ -63,7 +63,7 @@ func TestDeniedRequestsSaySo(t *testing.T) {
 			return s.DeleteMsg(ctx, 1)
 		}},
 		{"$JS.API.STREAM.PURGE.KV_mesh-failures", "", func(ctx context.Context, m *mesh.Mesh) error {
-			return m.Engine(sibling.Only).Ledger.ForgetRecord(ctx, "orders", "id", 1)
+			return meshaccess.Engine(m).Ledger.ForgetRecord(ctx, "orders", "id", 1)
 		}},
 		{"$JS.API.CONSUMER.CREATE.MESH_EVENTS.>", "$JS.API.CONSUMER.CREATE.MESH_EVENTS.own_orders", func(ctx context.Context, m *mesh.Mesh) error {
 			m.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))

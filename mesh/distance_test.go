@@ -14,7 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/lab/delay"
+	"jetmesh/internal/above/lab/delay"
 	"jetmesh/mesh"
 )
 

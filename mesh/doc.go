@@ -1,17 +1,34 @@
-// Package mesh is the JetStream side of jetmesh: it delivers events to handlers, at least once.
-// Package outbox writes the events in a database transaction and publishes them; this package does not use Postgres.
+// Package mesh declares events and delivers them to handlers, at least once. Package outbox writes them in a Postgres
+// transaction, and package outbox/service runs the handlers:
 //
-// A service needs:
+//	var OrderPlaced = mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
 //
-//   - [Connect] and [New], which make a [Mesh] with a [Config];
-//   - [On], [OnRaw] or [Tap], which make a [Subscription] of a handler that gets a [Delivery] of an [Event];
-//   - [OnBatch], for a handler that takes many events at once;
-//   - [Topic] and [Subscribe], for events that are published to any number of subscribers;
-//   - [Mesh.Handle] and [Mesh.Run], which run the subscriptions;
-//   - [Permanent], [RetryAfter] and [Postpone], by which a handler steers its retries;
-//   - [Keyf], for idempotency keys.
+//	box := outbox.New(pool)
+//	err := box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+//		_, err := box.Publish(ctx, tx, OrderPlaced.New(o.ID, o)) // beside your own statements
+//		return err
+//	})
 //
-// The other methods of Mesh are for operators: streams, subscriptions, failure records and dead letters.
+//	err = service.Run(ctx, service.Config{DB: pool, NATSURL: url, Subscriptions: []mesh.Subscription{
+//		outbox.Handle(box, OrderPlaced.Subscriber("loyalty", mesh.FromOldest), reward), // once, in a transaction
+//		mesh.Handle(OrderPlaced.Subscriber("mail", mesh.FromNow), sendMail),            // at least once
+//	}})
+//
+// # For services
+//
+//   - A [Topic] declares an event type and its payload. [Topic.New] makes an [Event], and [Keyf] its idempotency key.
+//   - A [Route] selects a handler's events: [Topic.Subscriber], [Topic.For] or [RawRoute].
+//   - [Handle] and [HandleBatch] make a [Subscription], whose fields are its settings. [Tap] makes it a listener.
+//   - A handler gets a [Delivery], and steers its retries with [Permanent], [RetryAfter] and [Postpone].
+//   - Without package service, [Connect], [New], [Mesh.Handle] and [Mesh.Run] run the subscriptions.
+//
+// # For operators
+//
+// A service needs nothing below. The admin API and the jetmesh command are built on it.
+//
+//   - Subscriptions: [Mesh.Subscriptions], [Mesh.PauseSubscription], [Mesh.SetSubscription], [Mesh.EndSubscription].
+//   - Failures: [Mesh.Record], [Mesh.DeadLetters], [Mesh.Blocked], and a [View] of all records.
+//   - Streams: [Mesh.ApplyTopology], [Mesh.Streams], [Names], [Documents], and the [Permissions] of each [Role].
 //
 // Events are defined in package [jetmesh/mesh/event], and the operators' data in package [jetmesh/mesh/meshtype]. This
 // package has aliases for their names; look there for the fields.
@@ -45,9 +62,9 @@
 //
 // # Topics
 //
-// A [Topic] declares a published event type. [Subscribe] makes a subscription that [Mesh.Run] also registers in NATS,
-// with its start ([From]), before handlers begin. The relay of each outbox then gives the consumer a copy of each
-// event, which is handled like a written one. The registration outlives the process; only an operator removes it.
+// [Mesh.Run] registers the route of [Topic.Subscriber] in NATS, with its start ([From]), before handlers begin. The relay
+// of each outbox then gives the consumer a copy of each event, which is handled like a written one. The registration
+// outlives the process; only an operator removes it.
 //
 // # Pauses and limits
 //

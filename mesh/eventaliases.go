@@ -67,7 +67,7 @@ const ErasedContentType = event.ErasedContentType
 // An Event is a fact that one service publishes to others. See [event.Event].
 type Event = event.Event
 
-// AnyType, passed to [OnRaw] as the event type, matches each of the consumer's event types that has no handler of its
+// AnyType, as the type of a [Route], matches each of the consumer's event types that has no handler of its
 // own.
 const AnyType = event.AnyType
 

@@ -15,8 +15,8 @@ func ExampleNewCodec() {
 	XML := mesh.NewCodec("application/xml", xml.Marshal, xml.Unmarshal)
 	invoiced := mesh.Topic[Invoice]{Type: "order.invoiced", AggregateType: "order", Codec: XML}
 
-	e, err := invoiced.Event("O-1", Invoice{Cents: 1200})
-	fmt.Println(e.ContentType, string(e.Payload), err)
+	e := invoiced.New("O-1", Invoice{Cents: 1200})
+	fmt.Println(e.ContentType, string(e.Payload), e.PayloadErr)
 	fmt.Println(invoiced.Decode(e))
 	// Output:
 	// application/xml <Invoice cents="1200"></Invoice> <nil>

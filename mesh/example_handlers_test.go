@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 )
 
@@ -32,8 +32,8 @@ func ExampleOn() {
 	// Output: receipt for O-1 over 1200
 }
 
-// A subscriber without a database. The example of outbox.Publish shows the publisher's side.
-func ExampleSubscribe() {
+// A subscriber without a database. The example of outbox.Client.Publish shows the publisher's side.
+func ExampleHandle() {
 	m, stop := meshtest.MeshForExample()
 	defer stop()
 	ctx, done := context.WithCancel(context.Background())
@@ -41,7 +41,7 @@ func ExampleSubscribe() {
 
 	type Order struct{ Cents int }
 	orderPlaced := mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
-	m.Handle(mesh.Subscribe("mail", orderPlaced, mesh.FromOldest, func(_ context.Context, d mesh.Delivery[Order]) error {
+	m.Handle(mesh.Handle(orderPlaced.Subscriber("mail", mesh.FromOldest), func(_ context.Context, d mesh.Delivery[Order]) error {
 		fmt.Println("receipt for", d.AggregateID, "over", d.Data.Cents)
 		done()
 		return nil
@@ -60,7 +60,7 @@ func ExampleTap() {
 	ctx, done := context.WithCancel(context.Background())
 	defer done()
 
-	tap := mesh.Tap("analytics", mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	tap := mesh.Tap("analytics", mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		fmt.Println("analytics saw", d.Type)
 		done()
 		return nil
@@ -83,7 +83,7 @@ func ExamplePermanent() {
 	ctx, done := context.WithCancel(context.Background())
 	defer done()
 
-	m.Handle(mesh.OnRaw("mail", "order.placed", func(context.Context, mesh.Delivery[[]byte]) error {
+	m.Handle(mesh.Handle(mesh.RawRoute("mail", "order.placed"), func(context.Context, mesh.Delivery[[]byte]) error {
 		done()
 		return mesh.Permanent(errors.New("the order has no address"))
 	}))
@@ -102,7 +102,7 @@ func ExampleRetryAfter() {
 	ctx, done := context.WithCancel(context.Background())
 	defer done()
 
-	m.Handle(mesh.OnRaw("mail", "order.placed", func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	m.Handle(mesh.Handle(mesh.RawRoute("mail", "order.placed"), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.Attempt == 1 {
 			return mesh.RetryAfter(10*time.Millisecond, errors.New("429 Too Many Requests"))
 		}
@@ -130,13 +130,13 @@ func ExampleTopic() {
 	type Order struct{ Cents int }
 	orderPlaced := mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
 
-	published, err := orderPlaced.Event("O-1", Order{Cents: 1200}) // for outbox.PublishEvents
-	fmt.Println(published.Type, string(published.Payload), err)
-	written, err := orderPlaced.EventFor("billing", "O-1", Order{Cents: 1200}) // for outbox.Write
-	fmt.Println(written.Consumer, err)
+	published := orderPlaced.New("O-1", Order{Cents: 1200}) // for the outbox client's Publish
+	fmt.Println(published.Type, string(published.Payload))
+	written := orderPlaced.For("billing").New("O-1", Order{Cents: 1200}) // for its Write
+	fmt.Println(written.Consumer)
 	// Output:
-	// order.placed {"Cents":1200} <nil>
-	// billing <nil>
+	// order.placed {"Cents":1200}
+	// billing
 }
 
 // relayOrder sends an event to the consumer mail, as a relay does.

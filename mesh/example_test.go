@@ -7,7 +7,7 @@ import (
 	"log"
 	"time"
 
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/mesh"
 )
 

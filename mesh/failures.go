@@ -1,10 +1,6 @@
 package mesh
 
-import (
-	"context"
-
-	"jetmesh/internal/engine/view"
-)
+import "context"
 
 // Record reads an event's failure record from the stream leader, with its revision for compare-and-set. It returns nil
 // and no error if there is no record.
@@ -46,20 +42,3 @@ func (m *Mesh) DeadLetterDepths(ctx context.Context) (map[string]uint64, error) 
 func (m *Mesh) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 	return m.dead.DiscardDeadLetter(ctx, seq)
 }
-
-// NewView makes a view; it is empty and stale until its Run has read the bucket.
-func NewView(m *Mesh) *View { return view.New(m.bus, m.ledger, m.registry, m.dead) }
-
-// A View keeps the failure records in memory, for the admin API and for notifications. Make one with [NewView], and
-// call its method Run(ctx), which follows the records until ctx ends. Read it with these methods:
-//
-//	List(f RecordFilter, limit int, cursor string) (page []Record, next string, fresh Freshness, err error)
-//	Of(eventID string) ([]Record, Freshness)
-//	Summarize(f RecordFilter) ([]Summary, Freshness)
-//	DeadLettersOf(ctx context.Context, eventID string) ([]DeadLetter, error)
-//	Parked() map[string]int
-//	IsTap(subscription string) bool
-//	Freshness() Freshness
-//
-// Its other methods serve this module's packages. "go doc jetmesh/internal/engine/view.View" describes all of them.
-type View = view.View

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/mesh"
 )
 

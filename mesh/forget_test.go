@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -28,7 +28,7 @@ func TestForgottenSubscriptionLeavesNoFailures(t *testing.T) {
 		t.Fatal(err)
 	}
 	rec.Generation, rec.Status = 1, mesh.RecordSkipped
-	if err := m.Engine(sibling.Only).Ledger.Decide(t.Context(), rec, revision); err != nil {
+	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, revision); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.RenameSubscription(t.Context(), "orders", "sales", false); err != nil {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -15,7 +15,7 @@ import (
 func (e *env) trim(m *mesh.Mesh, consumer string, before uint64, noted bool) {
 	e.t.Helper()
 	for n := 0; noted && n < 2; n++ {
-		if err := m.Engine(sibling.Only).Registry.NoteTrim(e.t.Context(), before, consumer); err != nil {
+		if err := meshaccess.Engine(m).Registry.NoteTrim(e.t.Context(), before, consumer); err != nil {
 			e.t.Fatal(err)
 		}
 	}
@@ -79,14 +79,14 @@ func TestTrimmedEventsThatATapHasNotHandledAreCounted(t *testing.T) {
 	e.trim(m, "stock", 10, true)
 	check("all", "[orders] 5-6: 2; [orders] 9-9: 1; [stock] 2-9: 3; ")
 
-	if err := m.Engine(sibling.Only).Registry.MarkRefilled(t.Context(), "orders-only", "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour)); err != nil {
+	if err := meshaccess.Engine(m).Registry.MarkRefilled(t.Context(), "orders-only", "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	gaps, err := m.Gaps(t.Context(), "orders-only")
 	if err != nil || len(gaps) != 2 || gaps[0].RefilledAt.IsZero() || len(gaps[0].Open) != 0 {
 		t.Errorf("gaps %+v: %v", gaps, err)
 	}
-	if err := m.Engine(sibling.Only).Registry.MarkRefilled(t.Context(), "all", "orders", time.Now(), time.Now()); err != nil {
+	if err := meshaccess.Engine(m).Registry.MarkRefilled(t.Context(), "all", "orders", time.Now(), time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if gaps, _ := m.Gaps(t.Context(), "all"); !gaps[0].RefilledAt.IsZero() || len(gaps[0].Open) != 1 {

@@ -11,9 +11,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
-	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/jsonx/shape"
 )
 
 // merge combines subscriptions of the same name and fills in defaults. It reports all invalid settings at once.
@@ -24,7 +22,7 @@ func merge(subs []Subscription) ([]*consume.Subscription, error) {
 	for _, s := range subs {
 		errs = append(errs, s.errs...)
 		if len(s.routes) == 0 {
-			errs = append(errs, check.Errorf("subscription", "%.80q has no handler: make it with On or OnRaw", s.Name))
+			errs = append(errs, check.Errorf("subscription", "%.80q has no handler: make it with mesh.Handle or outbox.Handle", s.Name))
 		}
 		into := byName[s.Name]
 		if into == nil {
@@ -57,18 +55,6 @@ func merge(subs []Subscription) ([]*consume.Subscription, error) {
 	return list, nil
 }
 
-// addShapes gives each merged subscription the shapes of its parts.
-func addShapes(subs []*consume.Subscription, parts []Subscription) {
-	reads, writes := map[string][]shape.Reader{}, map[string][]shape.Writer{}
-	for _, part := range parts {
-		r, w := part.Shapes(sibling.Only)
-		reads[part.Name], writes[part.Name] = append(reads[part.Name], r...), append(writes[part.Name], w...)
-	}
-	for _, s := range subs {
-		s.Build = readers.NewBuild(reads[s.Name], writes[s.Name])
-	}
-}
-
 // merged is the engine's form of the subscriptions of one name, while merge builds it.
 type merged struct{ consume.Subscription }
 
@@ -86,8 +72,8 @@ func (s *merged) add(other Subscription) error {
 	}
 	maps.Copy(s.Databases, other.databases)
 	errs = append(errs, s.addTopics(other), s.addBatches(other))
-	if !other.typed && !other.Payloads.isZero() {
-		errs = append(errs, check.Errorf("payloads", "of subscription %s are for handlers made with On or Once: a raw handler decodes by itself", s.Name))
+	if other.reads == nil && !other.Payloads.isZero() {
+		errs = append(errs, check.Errorf("payloads", "of subscription %s are for typed handlers: a raw handler decodes by itself", s.Name))
 	}
 	if other.codec && (other.Payloads.RefuseUnknown || other.Payloads.RequireFields) {
 		errs = append(errs, check.Errorf("payloads", "of subscription %s set RefuseUnknown or RequireFields, which apply only to JSON: "+
@@ -97,7 +83,13 @@ func (s *merged) add(other Subscription) error {
 		errs = append(errs, check.Errorf("payloads.versionHeader", "of subscription %s is for Upcast, which is not set", s.Name))
 	}
 	s.Title, s.Until, s.Budget = cmp.Or(s.Title, other.Title), cmp.Or(s.Until, other.until), cmp.Or(s.Budget, other.budget)
-	mergeSetting(&errs, s.Name, "maxRetries", &s.MaxRetries, other.MaxRetries)
+	if other.MaxAttempts < 0 || other.MaxAttempts > 1000 {
+		errs = append(errs, check.Errorf("maxAttempts", "of subscription %s must be between 1 and 1000, not %d", s.Name, other.MaxAttempts))
+	} else if other.MaxAttempts != 0 {
+		mergeSetting(&errs, s.Name, "maxAttempts", &s.MaxRetries, other.MaxAttempts)
+	} else {
+		mergeSetting(&errs, s.Name, "maxRetries", &s.MaxRetries, other.MaxRetries)
+	}
 	mergeSetting(&errs, s.Name, "concurrency", &s.Concurrency, other.Concurrency)
 	mergeSetting(&errs, s.Name, "limit", &s.Limit, other.Limit)
 	mergeSetting(&errs, s.Name, "timeout", &s.Timeout, other.Timeout)
@@ -117,7 +109,7 @@ func (s *merged) addTopics(other Subscription) error {
 	for r, from := range other.topics {
 		if other.tap {
 			errs = append(errs, check.Errorf("tap", "%s cannot subscribe to %s: remove Tap and give the subscriber a consumer of its own, "+
-				"or tap a subscriber's copies with On", s.Name, r.EventType))
+				"or tap a subscriber's copies with Topic.For", s.Name, r.EventType))
 		}
 		if have, known := s.Topics[r]; known && have != from {
 			errs = append(errs, check.Errorf("from", "of subscriber %s to %s is set twice, to %v and to %v", r.Consumer, r.EventType, have, from))

@@ -26,6 +26,7 @@ import (
 	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/engine/startup"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
@@ -74,6 +75,7 @@ type Mesh struct {
 	registry *registry.Registry
 	dead     *deadletter.Store
 	pool     *consume.Pool
+	startup  *startup.Signal
 
 	buckets sync.Map // *kv.Bucket by name, shared by [Documents] values
 
@@ -120,7 +122,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Mesh{Names: names, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b)}
+	m := &Mesh{Names: names, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b), startup: startup.New()}
 	m.registry = registry.New(b, m.ledger)
 	m.dead = deadletter.New(b, m.registry)
 	m.pool = consume.New(b, m.topology, m.ledger, m.registry, m.dead, consume.Config{
@@ -166,7 +168,7 @@ func (m *Mesh) Handle(subs ...Subscription) {
 // Run returns an error if a setting, the topology or a durable is invalid, a [*PermissionError] if the NATS user may
 // neither ack events nor store their outcomes, and [nats.ErrConnectionClosed] if the connection is closed permanently
 // (see [KeepConnected]). It retries after other network and server failures.
-func (m *Mesh) Run(ctx context.Context) error {
+func (m *Mesh) Run(ctx context.Context) (err error) {
 	m.mu.Lock()
 	if m.running {
 		m.mu.Unlock()
@@ -176,6 +178,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	subs, err := merge(m.subs)
 	m.mu.Unlock()
 	defer func() {
+		m.startup.Ended(err)
 		for _, s := range m.subs {
 			for _, end := range s.atEnd {
 				end()
@@ -186,8 +189,13 @@ func (m *Mesh) Run(ctx context.Context) error {
 		return err
 	}
 	addShapes(subs, m.subs)
-	return m.pool.Run(ctx, subs)
+	return m.pool.Run(ctx, subs, m.startup.Started)
 }
+
+// WaitStarted waits until [Mesh.Run] has started every subscription. From then on each has its durable and is
+// registered for its topics, so one that starts with new events misses none. It returns an error if Run returns first,
+// or ctx ends. It may be called before Run.
+func (m *Mesh) WaitStarted(ctx context.Context) error { return m.startup.Wait(ctx) }
 
 // Now estimates the NATS server's time. Until the server has reported its time, Now returns the local time.
 func (m *Mesh) Now() time.Time {

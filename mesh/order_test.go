@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -173,7 +173,7 @@ func TestBlockedAggregateWithManyFollowers(t *testing.T) {
 		t.Fatal(err)
 	}
 	rec.Generation, rec.Status, rec.NextRetryAt, rec.UpdatedAt = rec.Generation+1, mesh.RecordSkipped, time.Time{}, time.Now()
-	if err := observer.Engine(sibling.Only).Ledger.Decide(t.Context(), rec, revision); err != nil {
+	if err := meshaccess.Engine(observer).Ledger.Decide(t.Context(), rec, revision); err != nil {
 		t.Fatal(err)
 	}
 	for n := 1000; n <= followers; n += 1000 {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/above/testkit/logtest"
 	"jetmesh/mesh"
 )
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
@@ -26,7 +27,7 @@ func (e *env) publishType(eventType string) (mesh.Event, uint64) {
 
 func (e *env) tapTypes(name string) (types taptypes.Types) {
 	e.t.Helper()
-	if _, _, err := kv.Open(e.js, e.FloorsBucket()).Load(e.t.Context(), taptypes.Key(name), &types); err != nil {
+	if _, _, err := kv.Open(e.js, e.FloorsBucket()).Load(e.t.Context(), floors.Types.Key(name), &types); err != nil {
 		e.t.Fatal(err)
 	}
 	return types
@@ -88,7 +89,7 @@ func TestTapDoesNotPassOverATypeThatAnotherProcessAnnounces(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	older := roster.Process{Instance: "older", SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{{Name: "search", Routes: map[string][]string{"orders": {paid}}}}}
-	if err := kv.Open(e.js, e.FloorsBucket()).Set(t.Context(), roster.KeyPrefix+"older", older); err != nil {
+	if err := kv.Open(e.js, e.FloorsBucket()).Set(t.Context(), floors.Process.Key("older"), older); err != nil {
 		t.Fatal(err)
 	}
 	_, fn := script()

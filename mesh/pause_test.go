@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 
@@ -84,7 +84,7 @@ func TestPauseWorksWhileAnotherSubscriptionHasNoLeader(t *testing.T) {
 		t.Fatalf("resume: got %+v and %v, want a running durable", s.Durable, err)
 	}
 	await(t, "the durable to run", func() bool { return !e.durable("orders").Paused })
-	if d, _, err := m.Engine(sibling.Only).Registry.Owner(t.Context(), "orders"); err != nil || d.Subscription != "orders" {
+	if d, _, err := meshaccess.Engine(m).Registry.Owner(t.Context(), "orders"); err != nil || d.Subscription != "orders" {
 		t.Errorf("got the owner %q and %v, want orders", d.Subscription, err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"jetmesh/internal/jsonx/jsonfields"
 )
 
-// Payloads configures how a typed handler, such as one made with [On], decodes payloads. The zero
+// Payloads configures how a typed handler decodes payloads. The zero
 // value ignores fields that the handler's type lacks, and leaves empty the fields that the payload
 // lacks: then a field that the writer renames is lost silently.
 //

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/mesh"
 )
 
 func (e *env) skip(events []mesh.Event) {
 	e.t.Helper()
-	operator := e.mesh(mesh.Config{}).Engine(sibling.Only).Ledger
+	operator := meshaccess.Engine(e.mesh(mesh.Config{})).Ledger
 	for _, ev := range events {
 		rec := &mesh.Record{Subscription: "orders", EventID: ev.ID, Source: ev.Source, Generation: 1, Status: mesh.RecordSkipped}
 		if err := operator.Decide(e.t.Context(), rec, 0); err != nil {

@@ -9,8 +9,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/engine/readers"
-	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
@@ -103,13 +104,13 @@ func TestProcessesDescribeThemselves(t *testing.T) {
 func TestProcessRunsWhileItCannotStoreItsShapes(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	floors := kv.Open(e.js, e.FloorsBucket())
-	e.publishRaw(floors.Subject(readers.Key("orders")), nil, []byte("corrupt"))
+	bucket := kv.Open(e.js, e.FloorsBucket())
+	e.publishRaw(bucket.Subject(floors.Readers.Key("orders")), nil, []byte("corrupt"))
 	e.handle(mesh.OnRaw("orders", mesh.AnyType, nothing))
 	e.awaitSettled("orders", e.publish(e.event("orders")))
-	e.publishRaw(floors.Subject(readers.Key("orders")), nil, []byte("{}"))
+	e.publishRaw(bucket.Subject(floors.Readers.Key("orders")), nil, []byte("{}"))
 	await(t, "the shapes to be stored after all", func() bool {
-		all, err := readers.All(t.Context(), floors)
+		all, err := readers.All(t.Context(), bucket)
 		return err == nil && all["orders"] != nil && len(all["orders"].Versions) == 1
 	})
 }

@@ -1,21 +1,18 @@
 package mesh
 
 import (
-	"context"
-	"fmt"
 	"reflect"
 	"slices"
 	"time"
 
-	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsonx/shape"
 )
 
 // A Subscription runs handlers for the events of one or more consumers, which it owns:
-// the outcome of its handler is the event's status. Make one with [On], [OnRaw] or [Subscribe], or a listening
-// subscription with [Tap], and give it to [Mesh.Handle]; subscriptions of the same name are merged. The zero value of a
+// the outcome of its handler is the event's status. Make one with [Handle], [HandleBatch] or their
+// namesakes in package outbox, and give it to [Mesh.Handle]. [Tap] makes it a listener. Subscriptions of the same name are merged. The zero value of a
 // setting means its default; settings of one subscription that disagree fail at start.
 type Subscription struct {
 	// Name of the subscription and its durable: 1 to 64 of A-Z a-z 0-9 _ -. Default: the
@@ -23,14 +20,16 @@ type Subscription struct {
 	Name string
 	// Title says in a few words what its handlers do, for operators; optional.
 	Title string
-	// MaxRetries is the number of attempts, the first one included: 3 means three attempts. It applies to events that
-	// do not set their own, see [Event]; default 10.
+	// MaxAttempts is how often a handler may fail before its event is a dead letter; default 10, at most 1000. An event's
+	// own MaxAttempts overrides it.
+	MaxAttempts int
+	// MaxRetries is the older name of MaxAttempts, which replaces it if both are set. It too counts the first attempt.
 	MaxRetries int
 	// Concurrency is how many handlers run at once in this process; default 16, at most 10,000. The process also
 	// prefetches that many messages, or more while handlers are fast, and keeps them from being redelivered. With
 	// a handler for batches the default is 4, and Concurrency times BatchSize is at most 10,000.
 	Concurrency int
-	// BatchSize is the most events in one call of a handler made with [OnBatch]; default 100.
+	// BatchSize is the most events in one call of a handler made with [HandleBatch]; default 100.
 	BatchSize int
 	// BatchWait is how long the first event of a batch waits for others; default 10 ms, at most 10 s.
 	BatchWait time.Duration
@@ -67,66 +66,19 @@ type Subscription struct {
 	tap    bool
 	until  time.Time
 	budget *sibling.Budget // memory limit for buffered messages; nil limits only their number
-	typed  bool            // the handler decodes its payload by the rules in Payloads
 	codec  bool            // the handler decodes its payload with a Codec
 	routes map[consume.Route]Handler
 	errs   []error
 	atEnd  []func()
 
-	databases map[consume.Route]sibling.Database // databases of the handlers made with outbox.Once
-	topics    map[consume.Route]consume.From     // where each handler made with Subscribe starts in its topic
+	databases map[consume.Route]sibling.Database // databases of the handlers made with outbox.Handle
+	topics    map[consume.Route]consume.From     // where each subscriber starts in its topic
 
-	reads      reflect.Type // the type of a typed handler's payload
+	reads      reflect.Type // the type of the handler's payload; nil if it is raw
 	takesBatch bool
 
 	// addShapes changes the readers and writers of a flow's subscription, whose handler hides their types.
 	addShapes func([]shape.Reader) ([]shape.Reader, []shape.Writer)
-}
-
-// On makes a subscription with one handler for one event type of a consumer. The payload
-// is decoded from JSON into T; fields that T does not have are ignored, so that producers
-// may add some. A payload that does not decode is dead-lettered at once. For other formats, see [OnTopic].
-func On[T any](consumer, eventType string, fn func(context.Context, Delivery[T]) error) Subscription {
-	return onDecoded(consumer, eventType, fn, func(raw Delivery[[]byte]) (data T, err error) {
-		// JSON is accepted under any content type, so the content type only explains a failure.
-		if err = raw.payloads.decode(&raw.Event, raw.Data, &data); err != nil {
-			if mismatch := (*Codec)(nil).checkContentType(raw.ContentType); mismatch != nil {
-				err = fmt.Errorf("%w; %w", err, mismatch)
-			}
-		}
-		return data, err
-	})
-}
-
-// onDecoded makes a subscription whose handler gets the payload as decode returns it.
-func onDecoded[T any](consumer, eventType string, fn func(context.Context, Delivery[T]) error, decode func(Delivery[[]byte]) (T, error)) Subscription {
-	if fn == nil {
-		return OnRaw(consumer, eventType, nil)
-	}
-	s := OnRaw(consumer, eventType, func(ctx context.Context, raw Delivery[[]byte]) error {
-		d := Delivery[T]{Event: raw.Event, Subscription: raw.Subscription, Attempt: raw.Attempt, Redelivered: raw.Redelivered, note: raw.note, inbox: raw.inbox, stopping: raw.stopping, publishedAt: raw.publishedAt}
-		var err error
-		if d.Data, err = decode(raw); err != nil {
-			return Undecodable(d.Data, err)
-		}
-		return fn(ctx, d)
-	})
-	s.typed, s.reads = true, reflect.TypeFor[T]()
-	return s
-}
-
-// OnRaw is the untyped form of [On]: the handler gets the payload's bytes, whatever their
-// content type. The event type may be [AnyType].
-func OnRaw(consumer, eventType string, fn Handler) Subscription {
-	s := Subscription{Name: consumer, routes: map[consume.Route]Handler{{Consumer: consumer, EventType: eventType}: fn}}
-	s.errs = append(s.errs, check.Consumer(consumer))
-	if eventType != AnyType {
-		s.errs = append(s.errs, check.Type("eventType", eventType))
-	}
-	if fn == nil {
-		s.errs = append(s.errs, check.Errorf("handler", "for %s %s is nil", consumer, eventType))
-	}
-	return s
 }
 
 // Invalid returns s with a configuration error, which [Mesh.Run] reports along with any others. It is for packages that
@@ -144,10 +96,10 @@ func (s Subscription) AtEnd(fn func()) Subscription {
 }
 
 // Tap turns a subscription into a listener beside the owner, under a name of its own: for analytics, webhooks, a cache.
-// It has its own progress, failure records, dead letters and maxRetries, and its outcome is not the event's status. A
+// It has its own progress, failure records, dead letters and MaxAttempts, and its outcome is not the event's status. A
 // consumer has any number of taps, and taps of one name are merged, so that one tap may listen to many consumers:
 //
-//	m.Handle(mesh.Tap("analytics", mesh.On("orders", "order.created", count)))
+//	m.Handle(mesh.Tap("analytics", mesh.Handle(OrderPlaced.For("orders"), count)))
 //
 // A tap immediately skips the event types that it has never had a handler for, and records when. Once it gets a handler
 // for such a type, jetmesh doctor prints the command that refills those events. A type that any process of the tap
@@ -158,7 +110,7 @@ func (s Subscription) AtEnd(fn func()) Subscription {
 // those whose rows exist.
 //
 // Trimming does not wait for taps: messages are removed once the owner has settled them, see [Gap]. An event's own
-// MaxRetries applies only to the owner.
+// MaxAttempts applies only to the owner.
 func Tap(name string, s Subscription) Subscription {
 	s.Name, s.tap = name, true
 	return s

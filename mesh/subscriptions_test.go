@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -60,7 +60,7 @@ func TestRenamedSubscriptionGoesOnUnderItsNewName(t *testing.T) {
 			replay.Generation = 1
 			e.publishReplay("old", replay)
 			rec := mesh.Record{EventID: replay.ID, Subscription: "old", Consumer: "orders", EventType: ordered, Generation: 1, Status: mesh.RecordReplaying, RetryCount: 4}
-			if err := m.Engine(sibling.Only).Ledger.Decide(t.Context(), &rec, 0); err != nil {
+			if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), &rec, 0); err != nil {
 				t.Fatal(err)
 			}
 			e.bind(mesh.OnRaw("stock", ordered, nothing))
@@ -90,7 +90,7 @@ func TestRenamedSubscriptionGoesOnUnderItsNewName(t *testing.T) {
 					t.Errorf("record %+v, under the old name %+v", r, e.record("old", id))
 				}
 			}
-			open, err := m.Engine(sibling.Only).Ledger.OpenDecisions(t.Context())
+			open, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context())
 			if err != nil || len(open) != 1 || open[0].Subscription != "new" || open[0].EventID != replay.ID {
 				t.Errorf("decisions %+v: %v", open, err)
 			}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -21,7 +21,7 @@ const sourceID = `select source_id::text from mesh.meta`
 // waiting are the outcomes that wait to be read under a source id.
 func waiting(t *testing.T, m *mesh.Mesh, source string) int {
 	t.Helper()
-	readers, err := m.Engine(sibling.Only).Registry.OutcomeReaders(t.Context())
+	readers, err := meshaccess.Engine(m).Registry.OutcomeReaders(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

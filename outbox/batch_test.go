@@ -17,11 +17,11 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/faketime"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/promtest"
 	"jetmesh/internal/engine/lineage"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -94,7 +94,7 @@ func TestFailedBatchIsSplitUntilTheBadEventIsAlone(t *testing.T) {
 			t.Parallel()
 			env := meshtest.New(t)
 			var log batchLog
-			m, _ := env.Handle(inFullBatches(8, mesh.OnBatch("orders", "order.created", func(ctx context.Context, b mesh.Batch[int]) error {
+			m, _ := env.Handle(inFullBatches(8, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(ctx context.Context, b mesh.Batch[int]) error {
 				if slices.Contains(log.add(b), 5) {
 					return fail(ctx)
 				}
@@ -119,7 +119,7 @@ func TestBatchThatTimesOutCostsOnlyTheSlowEventAnAttempt(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := meshtest.New(t)
-		sub := inFullBatches(4, mesh.OnBatch("orders", "order.created", func(ctx context.Context, b mesh.Batch[int]) error {
+		sub := inFullBatches(4, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(ctx context.Context, b mesh.Batch[int]) error {
 			late := false
 			for _, d := range b {
 				if late = late || d.Data == 0; late {
@@ -142,7 +142,7 @@ func TestAbandonedBatchFreesItsSlotAndIsRetriedEventByEvent(t *testing.T) {
 	var log batchLog
 	stuck := make(chan struct{})
 	defer close(stuck)
-	sub := quick(inFullBatches(2, mesh.OnBatch("orders", "order.created", func(_ context.Context, b mesh.Batch[int]) error {
+	sub := quick(inFullBatches(2, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(_ context.Context, b mesh.Batch[int]) error {
 		if len(log.add(b)) > 1 {
 			<-stuck
 		}
@@ -165,7 +165,7 @@ func TestSingleEventsOfABatchFailWithoutASecondCall(t *testing.T) {
 			t.Parallel()
 			env := meshtest.New(t)
 			var calls atomic.Int64
-			env.Handle(inFullBatches(3, mesh.OnBatch("orders", "order.created", func(_ context.Context, b mesh.Batch[int]) error {
+			env.Handle(inFullBatches(3, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(_ context.Context, b mesh.Batch[int]) error {
 				calls.Add(1)
 				for _, d := range b {
 					if d.Data == 1 {
@@ -187,7 +187,7 @@ func TestSingleEventsOfABatchFailWithoutASecondCall(t *testing.T) {
 func TestPostponedBatchIsNotSplit(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	m, _ := env.Handle(inFullBatches(4, mesh.OnBatch("orders", "order.created", func(context.Context, mesh.Batch[int]) error {
+	m, _ := env.Handle(inFullBatches(4, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(context.Context, mesh.Batch[int]) error {
 		return mesh.Postpone(time.Hour, errors.New("busy"))
 	})))
 	env.Relay(outbox.RelayConfig{})
@@ -236,7 +236,7 @@ func TestBatchesKeepOrderAndLimits(t *testing.T) {
 				}
 				return nil
 			}
-			sub := quick(mesh.OnBatch("orders", "order.created", func(_ context.Context, b mesh.Batch[int]) error {
+			sub := quick(mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(_ context.Context, b mesh.Batch[int]) error {
 				var all []mesh.Delivery[int]
 				for _, d := range b {
 					all = append(all, d.Delivery)
@@ -262,7 +262,7 @@ func TestBatchesKeepOrderAndLimits(t *testing.T) {
 func TestOrderedEventWithAFollowerDoesNotAwaitAFullBatch(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	sub := inFullBatches(100, mesh.OnBatch("orders", "order.created", func(context.Context, mesh.Batch[int]) error { return nil }))
+	sub := inFullBatches(100, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(context.Context, mesh.Batch[int]) error { return nil }))
 	sub.Ordered = true
 	events := countedEvents(30)
 	for i := range events {
@@ -279,7 +279,7 @@ func TestPauseHoldsTheHalvesOfASplitBatch(t *testing.T) {
 		env := meshtest.New(t)
 		var m atomic.Pointer[mesh.Mesh]
 		var paused, resumed atomic.Bool
-		sub := inFullBatches(2, mesh.OnBatch("orders", "order.created", func(ctx context.Context, _ mesh.Batch[int]) error {
+		sub := inFullBatches(2, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(ctx context.Context, _ mesh.Batch[int]) error {
 			if !paused.Swap(true) {
 				_, err := m.Load().PauseSubscription(ctx, "orders", time.Now().Add(time.Hour))
 				time.Sleep(2 * time.Second) // a pause reaches a process within 1.5 s of its last check
@@ -357,21 +357,20 @@ func TestBatchHasASpanAndItsEventsAreCauses(t *testing.T) {
 
 func TestBatchSettingsAreChecked(t *testing.T) {
 	t.Parallel()
-	m, _ := meshtest.New(t).Handle(mesh.OnRaw("other", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
-	batched := mesh.OnBatch("orders", "order.created", func(context.Context, mesh.Batch[int]) error { return nil })
+	batched := mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(context.Context, mesh.Batch[int]) error { return nil })
 	for want, change := range map[string]func(*mesh.Subscription){
 		"batchSize of subscription orders must be between": func(s *mesh.Subscription) { s.BatchSize = -1 },
 		"batchWait of subscription orders must be":         func(s *mesh.Subscription) { s.BatchWait = time.Minute },
 		"not 16 × 1000: lower one of them":                 func(s *mesh.Subscription) { s.BatchSize, s.Concurrency = 1000, 16 },
 		"concurrency of subscription orders must be":       func(s *mesh.Subscription) { s.Concurrency = -1 },
 		"handler for orders order.created is nil":          func(s *mesh.Subscription) { *s = mesh.OnBatch[int]("orders", "order.created", nil) },
-		"are for handlers made with OnBatch": func(s *mesh.Subscription) {
+		"are for handlers made with HandleBatch": func(s *mesh.Subscription) {
 			*s = inFullBatches(5, mesh.On("orders", "order.created", func(context.Context, mesh.Delivery[int]) error { return nil }))
 		},
 	} {
 		sub := batched
 		change(&sub)
-		if err := m.Engine(sibling.Only).CheckSubscriptions([]mesh.Subscription{sub}); err == nil || !strings.Contains(err.Error(), want) {
+		if err := meshaccess.Private.Check([]mesh.Subscription{sub}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got the error %v, want %q", err, want)
 		}
 	}
@@ -380,8 +379,8 @@ func TestBatchSettingsAreChecked(t *testing.T) {
 func TestBatchHandlerHasTheShapeOfOneEvent(t *testing.T) {
 	t.Parallel()
 	type order struct{ Total int }
-	single, _ := mesh.On("orders", "order.created", func(context.Context, mesh.Delivery[order]) error { return nil }).Shapes(sibling.Only)
-	batched, _ := outbox.OnceBatch(nil, "orders", "order.created", func(context.Context, pgx.Tx, mesh.Batch[order]) error { return nil }).Shapes(sibling.Only)
+	single, _ := meshaccess.Private.Shapes(mesh.On("orders", "order.created", func(context.Context, mesh.Delivery[order]) error { return nil }))
+	batched, _ := meshaccess.Private.Shapes(outbox.OnceBatch(nil, "orders", "order.created", func(context.Context, pgx.Tx, mesh.Batch[order]) error { return nil }))
 	if !reflect.DeepEqual(single, batched) {
 		t.Errorf("a batch handler reads %+v, want %+v", batched, single)
 	}

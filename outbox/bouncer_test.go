@@ -15,8 +15,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -87,7 +87,7 @@ func chain(t *testing.T, env *meshtest.Env, url string, mode pgx.QueryExecMode) 
 		return nil
 	}))
 	var bills sink
-	m, _ := env.Handle(once, bills.on("bills"), mesh.OnRaw("doomed", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	m, _ := env.Handle(once, bills.on("bills"), mesh.Handle(mesh.RawRoute("doomed", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		if failing.Load() {
 			return mesh.Permanent(errors.New("it's \\ no"))
 		}

@@ -14,8 +14,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/engine/lineage"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -114,7 +114,7 @@ func TestEventsOfATransactionShareATraceID(t *testing.T) {
 	withPgx := func(tx pgx.Tx) (all []outbox.Written) {
 		written, published := fourEvents("request")
 		all = append(must(outbox.WriteMany(ctx, tx, written)), must(outbox.PublishEvents(ctx, tx, published...))...)
-		e, err := command.EnqueueTx(ctx, tx, command.Command{Consumer: "mall", Type: "refund", AggregateType: "order", AggregateID: "1", Payload: []byte("1")})
+		e, err := command.Write(ctx, outbox.New(nil), tx, command.Command{Consumer: "mall", Type: "refund", AggregateType: "order", AggregateID: "1", Payload: []byte("1")})
 		if must(nil, err); e.Command.TraceID != all[0].Row.TraceID {
 			t.Errorf("the command has trace id %s, want %s", e.Command.TraceID, all[0].Row.TraceID)
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -53,7 +53,7 @@ func newChain(t *testing.T) *clusterChain {
 	c.relay, _ = c.Relay(outbox.RelayConfig{})
 	handling := *c.Env
 	handling.NC = c.handlers
-	sub := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.calls[d.ID]++
@@ -252,7 +252,7 @@ func (c *clusterChain) restart(t *testing.T, n *natstest.Node) {
 
 // ghost is an event whose owner no process runs, and whose durable a node leads.
 func (c *clusterChain) ghost(leader *natstest.Node) (id string) {
-	_, stop := c.Handle(mesh.OnRaw("ghosts", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("handled") }))
+	_, stop := c.Handle(mesh.Handle(mesh.RawRoute("ghosts", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("handled") }))
 	c.cluster.LeadConsumer("MESH_EVENTS", "own_ghosts", leader)
 	stop()
 	id = c.Env.Write(meshtest.Event("ghosts"))[0].Row.ID

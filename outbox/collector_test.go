@@ -12,10 +12,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/above/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -34,7 +34,7 @@ func TestMetricsTellWhatBecameOfEvents(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	r, _ := env.Relay(outbox.RelayConfig{Grace: longGrace})
-	s := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	s := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		switch d.AggregateID {
 		case "fails":
 			return errors.New("not yet")
@@ -102,7 +102,7 @@ func TestRelayTellsOfSubscriptionsWhoseProcessIsGone(t *testing.T) {
 	hold := make(chan struct{})
 	defer close(hold)
 	held := make(chan struct{}, 10)
-	s := mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	s := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		held <- struct{}{}
 		<-hold
 		return nil
@@ -118,7 +118,7 @@ func TestRelayTellsOfSubscriptionsWhoseProcessIsGone(t *testing.T) {
 		got := promtest.Gather(t, r.Collector())
 		return got[idle] > 3 && got[durable("pending_messages", "orders")]+got[durable("ack_pending_messages", "orders")] == 20
 	})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	meshtest.Await(t, "the subscription to be served", func() bool {
 		got := promtest.Gather(t, r.Collector())
 		return got[idle] < 3 && got[durable("pending_messages", "orders")]+got[durable("ack_pending_messages", "orders")] == 0
@@ -172,7 +172,7 @@ func TestRelayTellsOfDeadLetters(t *testing.T) {
 	r, _ := env.Relay(outbox.RelayConfig{})
 	never := func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("never")) }
 	var h sink
-	env.Handle(h.on("orders"), mesh.Tap("audit", mesh.OnRaw("orders", mesh.AnyType, never)), mesh.OnRaw("mails", mesh.AnyType, never))
+	env.Handle(h.on("orders"), mesh.Tap("audit", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), never)), mesh.Handle(mesh.RawRoute("mails", mesh.AnyType), never))
 	meshtest.Await(t, "the subscriptions", func() bool {
 		_, there := promtest.Gather(t, r.Collector())[`jetmesh_durable_idle_seconds{kind="tap",schema="mesh",subscription="audit"}`]
 		return there

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/cloudevent"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -39,7 +39,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	refuse := func(status, reason string) (DeadReplay, error) {
 		return DeadReplay{}, &StateError{Op: OpReplay, EventID: letter.ID, Status: status, Reason: reason}
 	}
-	s, err := o.Mesh.Engine(sibling.Only).Registry.Destination(ctx, letter.Subscription)
+	s, err := meshaccess.Engine(o.Mesh).Registry.Destination(ctx, letter.Subscription)
 	for hops := 0; err == nil && s.Durable == nil && s.Floor != nil && s.Floor.RenamedTo != "" && hops < 10; hops++ {
 		s, err = o.Mesh.Subscription(ctx, s.Floor.RenamedTo)
 	}

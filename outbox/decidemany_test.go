@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -16,7 +16,7 @@ func TestManyEventsAreDecidedByFilter(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("down") }))
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("down") }))
 	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
 	if err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func TestOperatorsKnowTheSubscription(t *testing.T) {
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	end := make(chan struct{})
-	sub := mesh.OnRaw("slow", mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("slow", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		select {
 		case <-end:
 		case <-ctx.Done():

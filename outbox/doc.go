@@ -1,34 +1,36 @@
-// Package outbox makes publishing an event part of a Postgres transaction.
+// Package outbox makes publishing an event part of a Postgres transaction. The event is delivered if, and only if, the
+// transaction commits, and at least once. Package outbox/service runs the handlers:
 //
-// An event passed to [Write] is published if, and only if, the transaction commits, and at least once.
+//	var OrderPlaced = mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
 //
-// # What a service needs
-//
-//   - [Migrate] creates the tables.
-//   - [Write] adds an event to the caller's pgx transaction, and [WriteSQL] to a database/sql transaction. [InTx] opens
-//     the transaction for you.
-//   - [Once] makes a handler whose effect in Postgres happens exactly once.
-//   - [Publish] adds an event for whoever subscribes, now or later. [Subscribe] is Once for such events. The relay
-//     gives each subscriber a copy, which is an ordinary row of the outbox.
-//   - Functions that end in SQL, such as [OnceSQL] and [PublishSQL], are for database/sql and the libraries built on
-//     it; see [SQLTx]. [FirstDelivery] replaces Once if such a library opens the handler's transaction.
-//   - [NewRelay] makes the [Relay] that publishes committed events. `jetmesh serve` can run the relay instead.
-//
-// For example:
-//
-//	err := outbox.InTx(ctx, pool, func(tx pgx.Tx) error {
-//		if err := saveOrder(ctx, tx, order); err != nil {
-//			return err
-//		}
-//		_, err := outbox.Write(ctx, tx, orderPlaced)
+//	box := outbox.New(pool)
+//	err := box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+//		_, err := box.Publish(ctx, tx, OrderPlaced.New(o.ID, o)) // beside your own statements
 //		return err
 //	})
 //
-// Package outboxtest runs such code against real servers in tests.
+//	err = service.Run(ctx, service.Config{DB: pool, NATSURL: url, Subscriptions: []mesh.Subscription{
+//		outbox.Handle(box, OrderPlaced.Subscriber("loyalty", mesh.FromOldest), reward), // once, in a transaction
+//		mesh.Handle(OrderPlaced.Subscriber("mail", mesh.FromNow), sendMail),            // at least once
+//	}})
 //
-// The rest of the package is for tools and operators: [Get], [List] and [Find] read events, and an [Operator] replays,
-// skips and replaces them. Package-level functions use the Postgres schema "mesh"; a [Schema] has the same methods for
-// another schema.
+// # For services
+//
+//   - [New], [NewSQL] and [NewORM] make a [Client] for pgx, database/sql or an ORM. [Client.WithSchema] sets its schema.
+//   - [Client.Publish] adds events for whoever subscribes, now or later. [Client.Write] adds events for one consumer.
+//   - [Client.Reschedule] and [Client.Cancel] change an event that waits for its NotBefore.
+//   - [Client.InTx] opens the transaction for you.
+//   - [Handle] and [HandleBatch] make a handler whose effect in Postgres happens exactly once.
+//   - [Migrate] creates the tables. Package outboxtest runs your code against real servers in tests.
+//
+// # For operators
+//
+// A service needs nothing below. The admin API and the jetmesh command are built on it.
+//
+//   - [NewRelay] makes the [Relay] that sends committed events to NATS. `jetmesh serve` and package service run one.
+//   - [Get], [List], [Find] and [ListScheduled] read events. A [Schema] has the same methods for another schema, and
+//     those that count events and failures.
+//   - An [Operator] replays, skips, replaces and moves events.
 //
 // # The life of a row
 //
@@ -52,7 +54,7 @@
 //
 // # Effects once
 //
-// An event is delivered at least once. A handler made with [Once] still has its effect in Postgres exactly once,
+// An event is delivered at least once. A handler made with [Handle] still has its effect in Postgres exactly once,
 // because the effect commits together with a note in the inbox. The [Relay] purges old rows and notes; see
 // [RelayConfig].
 //
@@ -84,12 +86,12 @@
 // # Metrics and traces
 //
 // [Relay.Collector] exports Prometheus metrics of the relay and the table; [Schema.Backlog] reads the table's figures
-// without a relay. [Write] starts an OpenTelemetry span with the provider of the context's span, or else the global
+// without a relay. [Client.Write] starts an OpenTelemetry span with the provider of the context's span, or else the global
 // provider. The row stores the trace context, so every publish, attempt and replay of the event is a span below it.
 //
 // # Transaction pools
 //
-// Writers, handlers made with [Once], reads and an [Operator] work through a proxy that pools transactions, such as
+// Writers, handlers made with [Handle], reads and an [Operator] work through a proxy that pools transactions, such as
 // pgbouncer with pool_mode = transaction. They keep no session state, but the driver may:
 //
 //   - With pgx, also through database/sql, set default_query_exec_mode to exec, cache_describe or simple_protocol.

@@ -6,18 +6,18 @@ import (
 	"fmt"
 	"log"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
-func ExampleOnceSQL() {
+func ExampleNewSQL() {
 	pool, nc, stop := exampleServers() // a migrated database with a relay, and a connection to NATS
 	defer stop()
 	db := stdlib.OpenDBFromPool(pool) // or sql.Open
 	defer db.Close()
+	box, ledger := outbox.NewSQL(db), mesh.Topic[int]{Type: "order.paid", AggregateType: "order"}.For("ledger")
 	ctx, done := context.WithCancel(context.Background())
 	defer done()
 
@@ -25,8 +25,7 @@ func ExampleOnceSQL() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	_, err = outbox.WriteEventsSQL(ctx, tx, mesh.Event{Consumer: "ledger", Type: "order.paid", AggregateType: "order", AggregateID: "O-1",
-		Payload: []byte(`{"total":12}`)})
+	_, err = box.Write(ctx, tx, ledger.New("O-1", 12))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -38,8 +37,8 @@ func ExampleOnceSQL() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	m.Handle(outbox.OnceSQL(db, "ledger", "order.paid", func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[struct{ Total int }]) error {
-		fmt.Println("booked:", d.AggregateID, d.Data.Total) // statements on tx take effect exactly once
+	m.Handle(outbox.Handle(box, ledger, func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[int]) error {
+		fmt.Println("booked:", d.AggregateID, d.Data) // statements on tx take effect exactly once
 		done()
 		return nil
 	}))
@@ -49,31 +48,24 @@ func ExampleOnceSQL() {
 	// Output: booked: O-1 12
 }
 
-func ExampleFirstDelivery() {
+// docs/stack.md has the two functions for GORM, bun and ent.
+func ExampleNewORM() {
 	pool, _, stop := exampleServers()
 	defer stop()
 	db := stdlib.OpenDBFromPool(pool) // or sql.Open
 	defer db.Close()
 
-	// book is a handler for mesh.On or mesh.Subscribe.
-	book := func(ctx context.Context, d mesh.Delivery[int]) error {
-		tx, err := db.BeginTx(ctx, nil) // or a transaction of GORM, bun or ent
-		if err != nil {
-			return err
-		}
-		defer tx.Rollback()
-		if first, err := outbox.FirstDelivery(ctx, tx, d); !first {
-			return err
-		}
-		fmt.Println("booked:", d.Data)
-		return tx.Commit()
-	}
+	type session struct{ tx *sql.Tx } // a library's own type of transaction
+	box := outbox.NewORM(
+		func(ctx context.Context) (session, error) { tx, err := db.BeginTx(ctx, nil); return session{tx}, err },
+		func(s session) outbox.SQLTx { return s.tx },
+	)
 
-	d := mesh.Delivery[int]{Event: mesh.Event{ID: uuid.NewString()}, Data: 12}
-	for range 2 {
-		if err := book(context.Background(), d); err != nil {
-			log.Fatal(err)
-		}
-	}
-	// Output: booked: 12
+	orderPaid := mesh.Topic[int]{Type: "order.paid", AggregateType: "order"}
+	err := box.InTx(context.Background(), func(ctx context.Context, s session) error {
+		_, err := box.Publish(ctx, s, orderPaid.New("O-1", 12))
+		return err
+	})
+	fmt.Println(err)
+	// Output: <nil>
 }

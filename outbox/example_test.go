@@ -59,7 +59,7 @@ func ExampleOperator() {
 	}
 	ctx, end := context.WithCancel(context.Background())
 	var repaired atomic.Bool
-	m.Handle(mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	m.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if !repaired.Load() {
 			return mesh.Permanent(errors.New("no template for this order"))
 		}
@@ -69,10 +69,10 @@ func ExampleOperator() {
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(ctx) }()
 	err = outbox.InTx(ctx, db, func(tx pgx.Tx) error {
-		_, err := outbox.WriteMany(ctx, tx, []mesh.Event{
+		_, err := outbox.New(db).Write(ctx, tx, []mesh.Event{
 			{Consumer: "mail", Type: "order.created", AggregateType: "order", AggregateID: "O-1", Payload: []byte(`{}`)},
 			{Consumer: "mail", Type: "order.created", AggregateType: "order", AggregateID: "O-2", Payload: []byte(`{}`)},
-		})
+		}...)
 		return err
 	})
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // A shop publishes an event that has no subscriber yet. Two services subscribe later, and each gets it.
-func ExamplePublish() {
+func ExampleClient_Publish() {
 	type Order struct{ Cents int }
 	orderPlaced := mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
 
@@ -20,8 +20,10 @@ func ExamplePublish() {
 	defer stop()
 	ctx, end := context.WithCancel(context.Background())
 	defer end()
-	err := outbox.InTx(ctx, db, func(tx pgx.Tx) error {
-		return outbox.Publish(ctx, tx, orderPlaced, "O-1", Order{Cents: 1200})
+	box := outbox.New(db)
+	err := box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		_, err := box.Publish(ctx, tx, orderPlaced.New("O-1", Order{Cents: 1200}))
+		return err
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -33,12 +35,12 @@ func ExamplePublish() {
 	}
 	heard := make(chan string, 2)
 	// The effects of this handler in tx commit exactly once.
-	m.Handle(outbox.Subscribe(db, "loyalty", orderPlaced, mesh.FromOldest, func(_ context.Context, _ pgx.Tx, d mesh.Delivery[Order]) error {
+	m.Handle(outbox.Handle(box, orderPlaced.Subscriber("loyalty", mesh.FromOldest), func(_ context.Context, _ pgx.Tx, d mesh.Delivery[Order]) error {
 		heard <- fmt.Sprintf("loyalty: %d points for %s", d.Data.Cents/100, d.AggregateID)
 		return nil
 	}))
 	// This handler needs no database, and runs at least once.
-	m.Handle(mesh.Subscribe("search", orderPlaced, mesh.FromOldest, func(_ context.Context, d mesh.Delivery[Order]) error {
+	m.Handle(mesh.Handle(orderPlaced.Subscriber("search", mesh.FromOldest), func(_ context.Context, d mesh.Delivery[Order]) error {
 		heard <- "search: indexed " + d.AggregateID
 		return nil
 	}))

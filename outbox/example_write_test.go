@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -58,21 +58,21 @@ func ExampleInTx() {
 }
 
 // A reminder is scheduled for tomorrow, moved, and then cancelled by its key.
-func ExampleCancel() {
+func ExampleClient_Cancel() {
 	db, stop := exampleOutbox()
 	defer stop()
-	ctx := context.Background()
-	err := outbox.InTx(ctx, db, func(tx pgx.Tx) error {
-		_, err := outbox.Write(ctx, tx, mesh.Event{Consumer: "mail", Type: "cart.abandoned", AggregateType: "cart",
+	box := outbox.New(db)
+	err := box.InTx(context.Background(), func(ctx context.Context, tx pgx.Tx) error {
+		_, err := box.Write(ctx, tx, mesh.Event{Consumer: "mail", Type: "cart.abandoned", AggregateType: "cart",
 			AggregateID: "42", IdempotencyKey: "remind:42", NotBefore: time.Now().Add(24 * time.Hour), Payload: []byte(`{}`)})
+		fmt.Println(box.Reschedule(ctx, tx, "remind:42", time.Now().Add(48*time.Hour)))
+		fmt.Println(box.Cancel(ctx, tx, "remind:42"))
+		fmt.Println(errors.Is(box.Cancel(ctx, tx, "remind:42"), outbox.ErrNotScheduled))
 		return err
 	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(outbox.Reschedule(ctx, db, "remind:42", time.Now().Add(48*time.Hour)))
-	fmt.Println(outbox.Cancel(ctx, db, "remind:42"))
-	fmt.Println(errors.Is(outbox.Cancel(ctx, db, "remind:42"), outbox.ErrNotScheduled))
 	// Output:
 	// <nil>
 	// <nil>
@@ -156,7 +156,7 @@ func ExampleNewRelay() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	m.Handle(mesh.OnRaw("mail", "order.placed", func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	m.Handle(mesh.Handle(mesh.RawRoute("mail", "order.placed"), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		fmt.Println("relayed:", d.AggregateID)
 		done()
 		return nil

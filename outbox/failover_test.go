@@ -17,10 +17,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/postgres"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -130,7 +130,7 @@ func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 				}))
 			}
 			plain := func(consumer string, err error) mesh.Subscription {
-				return mesh.OnRaw(consumer, mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+				return mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 					<-gate
 					ran.add(d.ID)
 					return err

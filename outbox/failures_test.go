@@ -11,9 +11,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/obs/errorgroup"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -64,7 +64,7 @@ func TestFailureGroupsCountEveryFailedEventUntilItSucceeds(t *testing.T) {
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	mended := make(chan struct{})
-	m, _ := env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		select {
 		case <-mended:
 			return nil

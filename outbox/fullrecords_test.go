@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -41,7 +41,7 @@ func TestFullBucketOfRecordsStopsNobody(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	var runs atomic.Int32
 	var mended atomic.Bool
-	sub := mesh.OnRaw("labels", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("labels", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.AggregateID != "bad" || mended.Load() {
 			return nil
 		}
@@ -98,7 +98,7 @@ func TestSettledRecordsMakeRoomForOpenOnes(t *testing.T) {
 	source := scan[string](t, env, `select source_id::text from mesh.meta`)
 	put := func(id, status string, age time.Duration) {
 		rec := &mesh.Record{EventID: id, Subscription: "orders", Source: source, Consumer: "orders", EventType: "order.created", Status: status, UpdatedAt: time.Now().Add(-age)}
-		if err := m.Engine(sibling.Only).Ledger.Decide(t.Context(), rec, 0); err != nil {
+		if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, 0); err != nil {
 			t.Fatal(err)
 		}
 	}

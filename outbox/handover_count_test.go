@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -22,7 +22,7 @@ func TestHandoverAfterALostStoreContinuesTheAttempts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var wiped atomic.Bool
-			owner := quick(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+			owner := quick(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 				switch {
 				case d.Attempt > 2:
 					return nil
@@ -49,7 +49,7 @@ func TestHandoverAfterALostStoreContinuesTheAttempts(t *testing.T) {
 			l := withTapFirst(t, meshtest.On(t, before.Pool, nc))
 			if onlyRecorded {
 				l.exec(`update mesh.outbox set attempt = 1, retry_count = 1`)
-				if _, err := l.Admin.Engine(sibling.Only).Ledger.Store(t.Context(), record, 0); err != nil {
+				if _, err := meshaccess.Engine(l.Admin).Ledger.Store(t.Context(), record, 0); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -7,8 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -28,7 +28,7 @@ func TestRestoreThatLosesAHandoverLosesNoEffect(t *testing.T) {
 			owner := outbox.OnceRaw(r.Pool, "orders", mesh.AnyType, effect)
 			if c.recorded { // a plain handler, whose success no inbox can verify
 				var ran runs
-				owner = quick(mesh.OnRaw("orders", mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+				owner = quick(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 					if ran.add(d.ID) == 1 {
 						return errors.New("not yet")
 					}

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -37,7 +37,7 @@ func TestSoakHandoverOfManyEvents(t *testing.T) {
 	var mu sync.Mutex
 	var next [aggregates]int
 	var handled, misplaced atomic.Int64
-	owner := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	owner := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		var i int
 		if err := json.Unmarshal(d.Data, &i); err != nil {
 			return err

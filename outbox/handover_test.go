@@ -13,9 +13,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -83,7 +83,7 @@ func (l *lateOwner) exec(statement string, args ...any) {
 }
 
 func (l *lateOwner) owner(ordered bool) mesh.Subscription {
-	s := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	s := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.handled = append(l.handled, d.ID)
@@ -172,7 +172,7 @@ func TestHandedOverEventsAreRetriedAndReplayed(t *testing.T) {
 	l.Relay(outbox.RelayConfig{})
 	ids := l.writeUnowned(2)
 	var mended atomic.Bool
-	sub := mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		if mended.Load() {
 			return nil
 		}
@@ -278,7 +278,7 @@ func TestHandoverDoesNotWaitForTheRetryOfAnotherEvent(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := l.writeUnowned(1)[0]
-	sub := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.ID == other.ID {
 			return errors.New("broken")
 		}

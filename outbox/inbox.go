@@ -14,7 +14,7 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A Database locates an outbox, or the inbox of handlers made with [Once]. A zero field defaults to the [Operator]'s.
+// A Database locates an outbox, or the inbox of handlers made with [Handle]. A zero field defaults to the [Operator]'s.
 type Database struct {
 	DB     *pgxpool.Pool
 	Schema Schema
@@ -96,7 +96,7 @@ select array(select virtualtransaction from pg_locks
 	where relation = '{{schema}}.inbox'::regclass and mode = 'RowExclusiveLock' and ($1::text[] is null or virtualtransaction = any($1))
 		and database = (select oid from pg_database where datname = current_database()))`
 
-// awaitHandlers waits until the open transactions of [Once] handlers have ended. It takes no lock, so new handlers can
+// awaitHandlers waits until the open transactions of [Handle] handlers have ended. It takes no lock, so new handlers can
 // start.
 func (d Database) awaitHandlers(ctx context.Context, wait time.Duration) error {
 	var open []string
@@ -116,7 +116,7 @@ func (d Database) awaitHandlers(ctx context.Context, wait time.Duration) error {
 	}
 }
 
-// forgetNotes deletes the inbox notes of some events, so that the subscription's [Once] handlers run again for them.
+// forgetNotes deletes the inbox notes of some events, so that the subscription's [Handle] handlers run again for them.
 func (d Database) forgetNotes(ctx context.Context, subscription string, rows []Row) (n int, err error) {
 	var subscriptions, consumers, types, keys []string
 	for _, r := range rows {
@@ -129,4 +129,28 @@ func (d Database) forgetNotes(ctx context.Context, subscription string, rows []R
 		return 0, fmt.Errorf("outbox: delete inbox notes in %s: %w", d.name(), err)
 	}
 	return n, nil
+}
+
+// RenameInbox moves a renamed subscription's inbox notes to the new name, and returns how many it moved. It is safe to
+// run again.
+func RenameInbox(ctx context.Context, db Beginner, from, to string) (int64, error) {
+	return DefaultSchema.RenameInbox(ctx, db, from, to)
+}
+
+// RenameInbox is [RenameInbox] for this schema.
+func (s Schema) RenameInbox(ctx context.Context, db Beginner, from, to string) (int64, error) {
+	if err := s.Check(); err != nil {
+		return 0, err
+	}
+	exec := db.Exec
+	if pool, ok := db.(*pgxpool.Pool); ok { // a caller's transaction keeps its settings
+		exec = readcommitted.DB{Pool: pool}.Exec
+	}
+	tag, err := exec(ctx, s.SQL(`
+		update {{schema}}.inbox i set subscription = $2 where subscription = $1 and not exists (
+			select from {{schema}}.inbox o where (o.subscription, o.consumer, o.event_type, o.key) = ($2, i.consumer, i.event_type, i.key))`), from, to)
+	if err != nil {
+		return 0, fmt.Errorf("outbox: carry the inbox of %s over to %s: %w", from, to, err)
+	}
+	return tag.RowsAffected(), nil
 }

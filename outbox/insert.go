@@ -1,7 +1,6 @@
 package outbox
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,9 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
-	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -31,7 +28,12 @@ type insertTarget struct {
 var outboxTarget = &insertTarget{
 	table: "outbox", rows: "{{schema}}.outbox", scheduledRows: scheduledRows,
 	one: insertOne, many: insert, scheduled: insertScheduled,
-	delivered: func(e *mesh.Event) (*mesh.Event, error) { return e, nil },
+	delivered: func(e *mesh.Event) (*mesh.Event, error) {
+		if e.Consumer == "" {
+			return e, errors.Join(e.Validate(), errors.New("an event without a consumer is for Publish; to write it, use the topic's For(consumer).New"))
+		}
+		return e, nil
+	},
 }
 
 // insertOne writes one event if its size, $1, fits the server's max_payload. It exists because Postgres takes longer to
@@ -107,46 +109,6 @@ func (s Schema) withWake(to *insertTarget, statement string, wake bool) string {
 // durableCommit is the SQL that makes the commit wait for the disk, so that no event is handled before its transaction
 // is durable.
 const durableCommit = readcommitted.DurableCommitSQL
-
-// selectExisting finds events by key or by id. The lists are JSON, which every driver can send.
-var selectExisting = `select ` + hexColumns + ` from {{schema}}.outbox o where o.idempotency_key = any(array(select json_array_elements_text($1::json)))
-	union all
-	select ` + hexColumns + ` from {{schema}}.outbox o where o.id = any(array(select json_array_elements_text($2::json)::uuid))`
-
-// A driver runs statements in the caller's transaction.
-type driver interface {
-	anydriver.Querier
-	// input returns a select of the events' columns and ordinal, with parameters from $2 on.
-	input(in *writeInput) (query string, args []any, err error)
-	// payload returns the SQL expression for a single event's payload, and the value of its parameter $8.
-	payload(data []byte) (expression string, arg any)
-}
-
-type scanner = anydriver.Scanner
-
-// pgxTx implements driver for pgx.
-type pgxTx struct{ anydriver.PgxQuerier }
-
-// input avoids nulls in arrays: with array_nulls = off, the text protocols would turn a null key into "NULL". The
-// subquery hides the number of events from the planner, which would otherwise plan each short list again.
-func (d pgxTx) input(in *writeInput) (string, []any, error) {
-	texts := func() []string { return make([]string, len(in.events)) }
-	ids, consumers, types, aggTypes, aggIDs, keys, contentTypes, traceIDs := texts(), texts(), texts(), texts(), texts(), texts(), texts(), texts()
-	payloads, maxRetries, occurred := make([][]byte, len(ids)), make([]int, len(ids)), make([]time.Time, len(ids))
-	for i := range in.events {
-		e := &in.events[i]
-		ids[i], consumers[i], types[i], aggTypes[i], aggIDs[i], keys[i] = e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID, e.IdempotencyKey
-		payloads[i], contentTypes[i], traceIDs[i], maxRetries[i], occurred[i] = e.Payload, e.ContentType, e.TraceID, -1, e.Time.UTC()
-		if n := store.MaxRetriesColumn(e); n != nil {
-			maxRetries[i] = *n
-		}
-	}
-	return `select * from unnest((select $2::uuid[]), $3::text[], $4::text[], $5::text[], $6::text[], array_replace($7::text[], '', null), $8::bytea[], $9::text[], $10::jsonb[], $11::text[],
-		array_replace($12::int[], -1, null), array_replace($13::timestamptz[], '0001-01-01 00:00+00', null)) with ordinality`,
-		[]any{store.UUIDs(ids), consumers, types, aggTypes, aggIDs, keys, payloads, contentTypes, in.headers, traceIDs, maxRetries, occurred}, nil
-}
-
-func (pgxTx) payload(data []byte) (string, any) { return `$8::bytea`, data }
 
 // write writes prepared events. If it returns a [*TakenError], the other events are still written.
 func (s Schema) write(ctx context.Context, d driver, in *writeInput, notify bool) ([]Written, error) {
@@ -260,109 +222,6 @@ func (s Schema) insert(ctx context.Context, d driver, in *writeInput, notify boo
 		return nil, fmt.Errorf("outbox: write events: %w", s.explainMissing(err))
 	}
 	return written, nil
-}
-
-// checkFit refuses events that exceed the server's max_payload.
-func (s Schema) checkFit(ctx context.Context, d driver, in *writeInput) error {
-	maxPayload := -1
-	err := d.Query(ctx, s.SQL(`select coalesce(max_payload, -1) from `+store.WriterState), nil, func(scan scanner) error { return scan(&maxPayload) })
-	if err == nil && maxPayload < 0 {
-		err = fmt.Errorf("schema %s has no row in its table meta: run `jetmesh migrate up`", string(s))
-	}
-	if err != nil {
-		return fmt.Errorf("outbox: write events: %w", err)
-	}
-	return checkSizes(in, maxPayload)
-}
-
-// findExisting reads the rows of the events that already existed. It needs its own statement: if the insert waited for
-// a concurrent writer, that writer's event is invisible to the insert's snapshot.
-func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, written []Written) error {
-	events, ids, keys := in.events, []string{}, []string{}
-	for i := range written {
-		if written[i].Existed {
-			ids = append(ids, events[i].ID)
-			if key := events[i].IdempotencyKey; key != "" {
-				keys = append(keys, key)
-			}
-		}
-	}
-	if len(ids) == 0 {
-		return nil
-	}
-	statement := strings.ReplaceAll(selectExisting, "{{schema}}.outbox", in.to.rows)
-	if slices.ContainsFunc(events, isScheduled) {
-		statement += " union all " + strings.ReplaceAll(selectExisting, "{{schema}}.outbox", in.to.scheduledRows)
-	}
-	var found []Row
-	err := d.Query(ctx, s.SQL(statement), []any{jsonText(keys), jsonText(ids)}, func(scan scanner) error {
-		r, err := scanHexColumns(scan)
-		found = append(found, r)
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("outbox: read existing events: %w", err)
-	}
-	find := func(e *mesh.Event) *Row {
-		for i := range found {
-			if r := &found[i]; e.IdempotencyKey != "" && r.IdempotencyKey == e.IdempotencyKey || r.ID == e.ID {
-				return r
-			}
-		}
-		return nil
-	}
-	for i := range written {
-		if !written[i].Existed {
-			continue
-		}
-		e := &events[i]
-		r := find(e)
-		if r == nil {
-			if err := s.checkFit(ctx, d, in); err != nil {
-				return err
-			}
-			if in.to == topicLogTarget { // the log of published events has no unique seq to conflict on
-				return purgedKeyError(e)
-			}
-			return s.whyNotWritten(ctx, d, e)
-		}
-		written[i].Row = *r
-		written[i].Differs = r.Consumer != e.Consumer || r.Type != e.Type || r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID ||
-			r.ContentType != e.ContentType || !bytes.Equal(r.Payload, e.Payload)
-	}
-	return nil
-}
-
-// These statements test whether the outbox's sequence was reset: inside a savepoint, they insert a row that can
-// conflict only on seq. Reading the sequence instead would need a privilege that services lack.
-const (
-	beginSeqProbe  = `savepoint jetmesh_trial`
-	insertSeqProbe = `insert into {{schema}}.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
-		values (gen_random_uuid(), '', '', '', '', '', '', '')`
-	rollbackSeqProbe = `rollback to savepoint jetmesh_trial`
-)
-
-// whyNotWritten explains why an event was neither inserted nor found.
-func (s Schema) whyNotWritten(ctx context.Context, d driver, e *mesh.Event) error {
-	run := func(statement string) error {
-		return d.Query(ctx, s.SQL(statement), nil, func(scanner) error { return nil })
-	}
-	if err := run(beginSeqProbe); err != nil {
-		return fmt.Errorf("outbox: write events: %w", s.explainMissing(err))
-	}
-	met := run(insertSeqProbe)
-	if err := run(rollbackSeqProbe); err != nil {
-		return fmt.Errorf("outbox: write events: %w", errors.Join(met, err))
-	}
-	// The id is fresh, so without an idempotency key the conflict must be on seq.
-	if e.IdempotencyKey == "" || met != nil && strings.Contains(met.Error(), "outbox_seq") {
-		return fmt.Errorf("outbox: the sequence of %s.outbox was reset and collides with existing rows: roll back, and write again in 30 s, when the relay has repaired the sequence", string(s))
-	}
-	return purgedKeyError(e)
-}
-
-func purgedKeyError(e *mesh.Event) error {
-	return fmt.Errorf("outbox: event with key %q existed and was purged meanwhile: roll back, and write it again", e.IdempotencyKey)
 }
 
 // jsonText is a list of valid UTF-8 strings as JSON.

@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/pg/lazytx"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -22,30 +23,49 @@ const wakeTimeout = time.Second
 // COMMIT itself ignores ctx, but times out after 30 s. Only then, or if the connection breaks, is it unknown whether
 // the transaction committed.
 //
-// After the commit, InTx wakes the sleeping relay of each schema that fn wrote to. It notifies outside the transaction,
-// because notifying commits queue behind one another. A failed wake-up is not reported: the events are committed, and
-// the relay finds them within its poll interval.
+// fn's context carries a trace id, which [mesh.TraceID] returns: that of ctx, or else a new one. The events, commands and
+// flows of the transaction share it.
 //
-// On a *pgxpool.Pool, InTx adds only one round trip: BEGIN is sent with fn's first statement, and the wake-up with
-// COMMIT. So now() is the time of that first statement, and that statement reports a broken connection. See
-// docs/transactions.md.
+// With pgx, InTx wakes the sleeping relay after the commit, because notifying commits queue behind one another. A failed
+// wake-up is not reported: the events are committed, and the relay finds them within its poll interval. On a
+// *pgxpool.Pool, InTx adds only one round trip: BEGIN is sent with fn's first statement, and the wake-up with COMMIT. So
+// now() is the time of that first statement, and that statement reports a broken connection. See docs/transactions.md.
 //
-// If the database is read-only and db is a pool, InTx replaces the pool's connections, so that a later call finds the
-// new primary.
-func InTx(ctx context.Context, db Beginner, fn func(tx pgx.Tx) error) error {
-	return DefaultSchema.InTx(ctx, db, fn)
+// With database/sql or an ORM, InTx adds a statement that finds a failed transaction, which not every driver's Commit
+// reports. Close all rows before fn returns.
+//
+// If the database is read-only, a client for a pool drops its connection, so that a later call finds the new primary. A
+// client for an ORM cannot do that.
+func (c Client[Tx]) InTx(ctx context.Context, fn func(ctx context.Context, tx Tx) error) error {
+	return c.run(ctx, func(tx Tx) error {
+		conn, err := c.conn(tx)
+		if err != nil {
+			return err
+		}
+		return fn(conn.traced(ctx), tx)
+	})
 }
 
-// InTx is [InTx] for this schema.
-func (s Schema) InTx(ctx context.Context, db Beginner, fn func(tx pgx.Tx) error) error {
-	if err := s.Check(); err != nil {
+// InTx is short for [Client.InTx] with pgx, for a function that needs no trace id.
+func InTx(ctx context.Context, db Beginner, fn func(tx pgx.Tx) error) error {
+	return New(db).run(ctx, fn)
+}
+
+func (c Client[Tx]) run(ctx context.Context, fn func(Tx) error) error {
+	if c.open == nil {
+		return fmt.Errorf("outbox: %w", errNoDriver)
+	}
+	if err := c.schema.Check(); err != nil {
 		return err
 	}
-	tx, err := beginOn(ctx, db)
+	if c.begin == nil {
+		return fmt.Errorf("outbox: %w", &mesh.FieldError{Field: "db", Reason: "of the client is nil: give it a pool"})
+	}
+	tx, err := c.begin(ctx)
 	if err != nil {
 		return fmt.Errorf("outbox: begin transaction: %w", err)
 	}
-	return runTx(ctx, db, tx, fn)
+	return tx.Run(ctx, fn)
 }
 
 // runTx is [InTx] for a transaction that was begun on db.

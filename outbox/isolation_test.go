@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -36,7 +36,7 @@ func TestRelayAndOperatorTakePartInNoSerializableConflict(t *testing.T) {
 	strict := *env
 	strict.Pool = serializable
 	strict.Relay(outbox.RelayConfig{})
-	m, _ := env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.Generation == 0 {
 			return mesh.Permanent(context.Canceled)
 		}

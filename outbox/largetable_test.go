@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -30,7 +30,7 @@ func TestRelayFindsItsRowsByIndexesInALargeOutbox(t *testing.T) {
 
 	_, stopRelay := env.Relay(outbox.RelayConfig{PollInterval: 50 * time.Millisecond, ClaimTimeout: time.Second})
 	no := errors.New("no")
-	sub := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.AggregateID == "bad" {
 			return no
 		}

@@ -15,11 +15,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/above/testkit/faketime"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -220,7 +220,7 @@ func letGoOfOutcomes(t *testing.T, stopped bool) {
 	meshtest.Await(t, "the first relay", func() bool { return hung.Stats().Active })
 	near, _ := env.Relay(outbox.RelayConfig{})
 	running, goOn := make(chan struct{}), make(chan struct{})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		close(running)
 		<-goOn
 		return nil

@@ -10,8 +10,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -20,7 +20,7 @@ import (
 func records(t *testing.T, m *mesh.Mesh) map[string]string {
 	t.Helper()
 	got := map[string]string{}
-	if err := m.Engine(sibling.Only).Ledger.EachRecord(t.Context(), func(r *mesh.Record, _ uint64) { got[r.Subscription+"."+r.EventID] = r.Status }); err != nil {
+	if err := meshaccess.Engine(m).Ledger.EachRecord(t.Context(), func(r *mesh.Record, _ uint64) { got[r.Subscription+"."+r.EventID] = r.Status }); err != nil {
 		t.Fatal(err)
 	}
 	return got
@@ -125,7 +125,7 @@ func TestRowRecordAndDeadLetterLiveEquallyLong(t *testing.T) {
 	if got := env.Count(outbox.StatusFailed); got != 1 || left(t, env)["orders"] != 1 {
 		t.Errorf("rows %v", left(t, env))
 	}
-	if open, err := m.Engine(sibling.Only).Ledger.OpenDecisions(t.Context()); err != nil || len(open) != 0 {
+	if open, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context()); err != nil || len(open) != 0 {
 		t.Errorf("open decisions %+v, error %v; want none", open, err)
 	}
 	// The failed one can still be replayed.
@@ -184,7 +184,7 @@ func TestRecordThatChangedIsNotForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	rec := &mesh.Record{EventID: uuid.NewString(), Subscription: "orders", Generation: 1, Status: mesh.RecordSkipped, UpdatedAt: time.Now()}
-	if err := m.Engine(sibling.Only).Ledger.Decide(t.Context(), rec, 0); err != nil {
+	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, 0); err != nil {
 		t.Fatal(err)
 	}
 	_, old, err := m.Record(t.Context(), "orders", rec.EventID)
@@ -192,23 +192,23 @@ func TestRecordThatChangedIsNotForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	rec.Generation, rec.Status = 2, mesh.RecordReplaying
-	if err := m.Engine(sibling.Only).Ledger.Decide(t.Context(), rec, old); err != nil {
+	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, old); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Engine(sibling.Only).Ledger.ForgetRecord(t.Context(), "orders", rec.EventID, old); err != nil {
+	if err := meshaccess.Engine(m).Ledger.ForgetRecord(t.Context(), "orders", rec.EventID, old); err != nil {
 		t.Fatal(err)
 	}
 	got, now, err := m.Record(t.Context(), "orders", rec.EventID)
-	if open, _ := m.Engine(sibling.Only).Ledger.OpenDecisions(t.Context()); err != nil || got == nil || got.Generation != 2 || len(open) != 1 || open[0].Generation != 2 {
+	if open, _ := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context()); err != nil || got == nil || got.Generation != 2 || len(open) != 1 || open[0].Generation != 2 {
 		t.Fatalf("record %+v, open %+v, error %v; want a record and one open decision, both of generation 2", got, open, err)
 	}
-	if err := m.Engine(sibling.Only).Ledger.ForgetRecord(t.Context(), "orders", rec.EventID, now); err != nil {
+	if err := meshaccess.Engine(m).Ledger.ForgetRecord(t.Context(), "orders", rec.EventID, now); err != nil {
 		t.Fatal(err)
 	}
 	if got, _, err := m.Record(t.Context(), "orders", rec.EventID); err != nil || got != nil {
 		t.Errorf("record %+v, error %v; want no record", got, err)
 	}
-	if open, err := m.Engine(sibling.Only).Ledger.OpenDecisions(t.Context()); err != nil || len(open) != 0 {
+	if open, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context()); err != nil || len(open) != 0 {
 		t.Errorf("open %+v, error %v; want no open decision", open, err)
 	}
 }

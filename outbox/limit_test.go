@@ -13,15 +13,15 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 func limitedTo(limit mesh.Limit, handle func()) mesh.Subscription {
-	s := mesh.OnRaw("partner", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { handle(); return nil })
+	s := mesh.Handle(mesh.RawRoute("partner", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { handle(); return nil })
 	s.Limit, s.Concurrency = limit, 4
 	return s
 }

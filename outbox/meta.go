@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
@@ -126,7 +126,7 @@ func (s Schema) LostSource(ctx context.Context, conn *pgx.Conn, m *mesh.Mesh) (s
 	if err != nil {
 		return "", fmt.Errorf("outbox: identify the database: %w", err)
 	}
-	readers, err := m.Engine(sibling.Only).Registry.OutcomeReaders(ctx)
+	readers, err := meshaccess.Engine(m).Registry.OutcomeReaders(ctx)
 	if err != nil {
 		return "", err
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/version"
 	"jetmesh/internal/pg/migrationfile"
 )
@@ -95,9 +94,9 @@ func migrations() ([]Migration, error) {
 // lateIndexesSince is the schema version of the first release that builds all lateIndexes. A new index raises it.
 const lateIndexesSince = 13
 
-// MigrationSource is for this module's own packages. It returns the SQL from which `jetmesh migrate sql` writes files
+// migrationSource returns the SQL from which `jetmesh migrate sql` writes files
 // for goose and golang-migrate.
-func (s Schema) MigrationSource(sibling.Key) (migrationfile.Source, error) {
+func (s Schema) migrationSource() (migrationfile.Source, error) {
 	if err := s.Check(); err != nil {
 		return migrationfile.Source{}, err
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/google/uuid"
 	"pgregory.net/rapid"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -123,7 +123,7 @@ func (h *history) hurry(e *modelEvent) {
 			return ""
 		}
 		rec.NextRetryAt = time.Now()
-		if err := h.m.Engine(sibling.Only).Ledger.Decide(ctx, rec, revision); err != nil {
+		if err := meshaccess.Engine(h.m).Ledger.Decide(ctx, rec, revision); err != nil {
 			return err.Error()
 		}
 		return ""
@@ -263,7 +263,7 @@ func (h *history) crash() {
 	if task.reset {
 		rec.RetriesBefore = rec.RetryCount
 	}
-	if err := h.m.Engine(sibling.Only).Ledger.Decide(ctx, rec, revision); err != nil {
+	if err := meshaccess.Engine(h.m).Ledger.Decide(ctx, rec, revision); err != nil {
 		h.t.Fatal(err)
 	}
 	tasks, told := []modelTask{task}, []string{"ok"}

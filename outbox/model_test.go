@@ -15,9 +15,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"pgregory.net/rapid"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -96,7 +96,7 @@ func (h *history) startMesh() {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	sub := mesh.OnRaw(h.consumer, mesh.AnyType, h.handler.handle)
+	sub := mesh.Handle(mesh.RawRoute(h.consumer, mesh.AnyType), h.handler.handle)
 	sub.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: 2 * time.Millisecond}
 	sub.AckWait, sub.Concurrency = modelAckWait, 64
 	m.Handle(sub)

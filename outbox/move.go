@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/setting"
 	"jetmesh/mesh"
@@ -15,7 +16,7 @@ import (
 
 // MoveOptions name the databases that [Operator.Move] uses. Leave it zero if everything is in the operator's database.
 type MoveOptions struct {
-	Inbox    Database   // database of the former owner's [Once] handlers
+	Inbox    Database   // database of the former owner's [Handle] handlers
 	ToInbox  Database   // database of the new owner's Once handlers; default Inbox
 	NoInbox  bool       // set it if the handlers are not made with Once, and so have no inbox
 	Outboxes []Database // other outboxes that write events for either subscription
@@ -27,7 +28,7 @@ type Moved struct {
 	Notes int64 // inbox notes copied by this call
 }
 
-// Move transfers consumers to another owner while the mesh runs, and copies the inbox notes of their [Once] handlers.
+// Move transfers consumers to another owner while the mesh runs, and copies the inbox notes of their [Handle] handlers.
 // Both subscriptions pause for a few seconds. The new owner receives exactly the events that the former owner has not
 // settled, in stream order and with their failure records. Running processes continue with their subscription's new
 // consumers, whatever their code declares. The notes under the former name stay until their retention ends.
@@ -39,7 +40,7 @@ func (o Operator) Move(ctx context.Context, mv mesh.Move, opts MoveOptions) (Mov
 	opts.ToInbox = opts.ToInbox.or(opts.Inbox)
 	mv.Wait = cmp.Or(mv.Wait, 2*time.Minute)
 	s := &moveStore{MoveOptions: opts, op: o, move: mv, sources: map[string]Database{}, current: map[string]bool{}}
-	done, err := o.Mesh.Engine(sibling.Only).Registry.MoveConsumers(ctx, mv, s)
+	done, err := meshaccess.Engine(o.Mesh).Registry.MoveConsumers(ctx, mv, s)
 	return Moved{done, s.notes}, err
 }
 

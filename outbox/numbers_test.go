@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -57,7 +57,7 @@ func TestEventsAfterATruncateAreDelivered(t *testing.T) {
 // handledInOrder handles orders, and tells the events of the aggregate "one".
 func handledInOrder(env *meshtest.Env) <-chan string {
 	handled := make(chan string, 10)
-	sub := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.AggregateID == "one" {
 			handled <- d.ID
 		}

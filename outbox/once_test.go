@@ -16,10 +16,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -548,23 +548,26 @@ func TestWrongSettingsOfOnceAreReportedAtStart(t *testing.T) {
 	m.Handle(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, nil), outbox.Once[int](env.Pool, "bills", "bill.due", nil),
 		outbox.OnceRaw(nil, "mails", "x", ok), outbox.Schema("No").OnceRaw(env.Pool, "jobs", "x", ok), outbox.OnceRaw(env.Pool, "a b", "x", ok))
 	err = m.Run(t.Context())
-	for _, want := range []string{"handler for orders", "handler for bills", "db of a handler", `schema must be`, "consumer must be"} {
+	for _, want := range []string{"handler for orders", "handler for bills", "db of the handler", `schema must be`, "consumer must be"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v lacks %q", err, want)
 		}
 	}
 }
 
-func ExampleOnce() {
+func ExampleHandle() {
 	var pool *pgxpool.Pool // of the service's database
 	type order struct{ Total int }
-	sub := outbox.Once(pool, "stock", "order.created", func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[order]) error {
+	created := mesh.Topic[order]{Type: "order.created", AggregateType: "order"}
+	reserved := mesh.Topic[order]{Type: "order.reserved", AggregateType: "order"}
+
+	box := outbox.New(pool)
+	sub := outbox.Handle(box, created.Subscriber("stock", mesh.FromOldest), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[order]) error {
 		if _, err := tx.Exec(ctx, `update stock set reserved = reserved + $1`, d.Data.Total); err != nil {
 			return err
 		}
-		_, err := outbox.Write(ctx, tx, mesh.Event{Consumer: "mail", Type: "order.reserved",
-			AggregateType: "order", AggregateID: d.AggregateID, Payload: d.Payload})
-		return err // nil: reserved, written and noted, all in one commit
+		_, err := box.Publish(ctx, tx, reserved.New(d.AggregateID, d.Data))
+		return err // nil: reserved, published and noted, all in one commit
 	})
 	fmt.Println(sub.Name)
 	// Output: stock

@@ -72,7 +72,7 @@ func TestFailInABatchUndoesTheNoteOfFirstDelivery(t *testing.T) {
 			t.Parallel()
 			env := effects(t)
 			db := (&sqlDriver{name: "pgx"}).on(t, env)
-			sub := quick(mesh.OnBatch("orders", mesh.AnyType, func(ctx context.Context, b mesh.Batch[int]) error { return handle(ctx, db, b) }))
+			sub := quick(mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: mesh.AnyType}, func(ctx context.Context, b mesh.Batch[int]) error { return handle(ctx, db, b) }))
 			env.Handle(sub)
 			env.Relay(outbox.RelayConfig{})
 			env.Write(countedEvents(10)...)
@@ -90,7 +90,7 @@ func TestFailAfterTheCommitOfItsNoteIsNotRetried(t *testing.T) {
 	t.Parallel()
 	env := effects(t)
 	db := (&sqlDriver{name: "pgx"}).on(t, env)
-	sub := inFullBatches(3, mesh.OnBatch("orders", mesh.AnyType, func(ctx context.Context, b mesh.Batch[int]) error {
+	sub := inFullBatches(3, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: mesh.AnyType}, func(ctx context.Context, b mesh.Batch[int]) error {
 		err := inSQLTx(ctx, db, func(tx *sql.Tx) error {
 			for _, d := range b {
 				if _, err := outbox.FirstDelivery(ctx, tx, d.Delivery); err != nil {

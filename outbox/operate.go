@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -149,7 +149,7 @@ func (o Operator) Get(ctx context.Context, id string) (Row, []Attempt, *mesh.Rec
 
 // owner is the name of the subscription that owns a consumer, "" if none does yet.
 func (o Operator) owner(ctx context.Context, consumer string) (string, error) {
-	d, _, err := o.Mesh.Engine(sibling.Only).Registry.Owner(ctx, consumer)
+	d, _, err := meshaccess.Engine(o.Mesh).Registry.Owner(ctx, consumer)
 	return d.Subscription, err
 }
 
@@ -159,7 +159,7 @@ func (o Operator) owner(ctx context.Context, consumer string) (string, error) {
 func (o Operator) ownerForDecision(ctx context.Context, op, consumer string) (string, error) {
 	owner, err := o.owner(ctx, consumer)
 	if err == nil && owner == "" && op != opPark {
-		err = o.Mesh.Engine(sibling.Only).Registry.RefuseMoving(ctx, consumer)
+		err = meshaccess.Engine(o.Mesh).Registry.RefuseMoving(ctx, consumer)
 	}
 	return owner, err
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -23,7 +23,7 @@ type switchable struct {
 func (h *switchable) set(err error) { h.fail.Store(&err) }
 
 func (h *switchable) on(consumer string) mesh.Subscription {
-	sub := mesh.OnRaw(consumer, mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		h.handle(ctx, d)
 		if err := h.fail.Load(); err != nil {
 			return *err
@@ -157,7 +157,7 @@ func TestEventFailedByHandIsTriedAgainWhenItIsDue(t *testing.T) {
 	_, stopRelay := env.Relay(outbox.RelayConfig{})
 	var h switchable
 	started, release := make(chan struct{}, 1), make(chan struct{})
-	sub := mesh.OnRaw("orders", mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		if d.Generation == 0 {
 			started <- struct{}{}
 			<-release // still at it when the operator gives up on it
@@ -222,7 +222,7 @@ func TestEventDecidedBeforeItWasMarkedIsPublishedAgain(t *testing.T) {
 	var h switchable
 	started, release := make(chan struct{}, 2), make(chan struct{})
 	defer close(release)
-	m, _ := env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		if d.Generation == 0 {
 			started <- struct{}{}
 			<-release
@@ -360,7 +360,7 @@ func TestRowFollowsTheRecordOfAnOperatorThatCrashed(t *testing.T) {
 	rec.Generation++
 	rec.Status, rec.Exhausted = mesh.RecordReplaying, false
 	rec.UpdatedAt = time.Now().Add(-time.Minute)
-	if err := m.Engine(sibling.Only).Ledger.Decide(t.Context(), rec, revision); err != nil {
+	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, revision); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(id, outbox.StatusDispatched)

@@ -14,9 +14,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/above/testkit/faketime"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -288,7 +288,7 @@ func TestParkedAndDoubledRowsOfAnAggregate(t *testing.T) {
 
 // blockedByBad is an ordered subscription that fails events with the payload "bad", and tries them again after up to an hour.
 func (s *sink) blockedByBad() mesh.Subscription {
-	sub := mesh.OnRaw("orders", mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		if string(d.Payload) == `"bad"` {
 			return errRolledBack
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -19,7 +19,7 @@ func TestPostponedEventWaitsInItsRow(t *testing.T) {
 	errAway := errors.New("the printer is away")
 	steps := make(chan error, 10)
 	numbers := make(chan int, 10)
-	sub := mesh.OnRaw("labels", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("labels", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		numbers <- d.Attempt
 		err := <-steps
 		if err == nil {
@@ -74,7 +74,7 @@ func TestPostponedEventsComeAgain(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	const times = 3
 	runs := make(chan string, 1000)
-	env.Handle(mesh.OnRaw("labels", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("labels", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		runs <- d.ID
 		if d.Attempt <= times {
 			return mesh.Postpone(10*time.Millisecond, errors.New("not yet"))
@@ -98,7 +98,7 @@ func TestPostponedEventComesInTimeWhenTheClockIsSetBack(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	relay, _ := env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("labels", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("labels", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.Attempt == 1 {
 			return mesh.Postpone(time.Hour, errors.New("not yet"))
 		}

@@ -11,57 +11,31 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// Publish adds an event to the topic's log in the caller's transaction, with data as its payload. If, and only if,
-// the transaction commits, the relay delivers a copy to each subscriber, including those that subscribe later; see
-// [Subscribe]. Publish takes one round trip and inserts one row, whatever the number of subscribers.
+// Publish adds events to the log of their topics in the caller's transaction. If, and only if, the transaction commits,
+// the relay delivers a copy to each subscriber, including those that subscribe later. Publish takes one round trip and
+// inserts one row for each event, whatever the number of subscribers.
 //
-// Errors, tracing and the relay's wake-up are those of [Write]. For a key, headers, NotBefore, raw bytes or several
-// events, use [PublishEvents].
-func Publish[T any](ctx context.Context, tx pgx.Tx, topic mesh.Topic[T], aggregateID string, data T) error {
-	return PublishIn(ctx, DefaultSchema, tx, topic, aggregateID, data)
-}
-
-// PublishIn is [Publish] for another schema.
-func PublishIn[T any](ctx context.Context, s Schema, tx pgx.Tx, topic mesh.Topic[T], aggregateID string, data T) error {
-	e, err := topic.Event(aggregateID, data)
-	if err == nil {
-		_, err = s.PublishEvents(ctx, tx, e)
-	}
-	return err
-}
-
-// PublishSQL is [Publish] for a database/sql transaction; see [SQLTx].
-func PublishSQL[T any](ctx context.Context, tx SQLTx, topic mesh.Topic[T], aggregateID string, data T) error {
-	e, err := topic.Event(aggregateID, data)
-	if err == nil {
-		_, err = PublishEventsSQL(ctx, tx, e)
-	}
-	return err
-}
-
-// PublishEvents is [Publish] for events that the caller has made, with [mesh.Topic.Event] or by hand. They must have no
-// consumer, and at most 63 headers. It takes one round trip, and otherwise behaves as [WriteMany]. Each result's Row
-// is the event in the log, whose status is pending or scheduled: only the subscribers' copies are handled.
+// Make an event with [mesh.Topic.New], or by hand. It must have no consumer, and at most 63 headers. Each result's Row is
+// the event in the log, whose status is pending or scheduled: only the subscribers' copies are handled.
 //
 // Published events have their own idempotency keys, apart from written events. A key is known for as long as the log
-// keeps its event. If it belongs to an event of another type, PublishEvents returns a [*TakenError].
-func PublishEvents(ctx context.Context, tx pgx.Tx, events ...mesh.Event) ([]Written, error) {
-	return DefaultSchema.PublishEvents(ctx, tx, events...)
+// keeps its event. If it belongs to an event of another type, Publish returns a [*TakenError]. In all else it behaves as
+// [Client.Write].
+func (c Client[Tx]) Publish(ctx context.Context, tx Tx, events ...mesh.Event) ([]Written, error) {
+	return c.writeTo(ctx, tx, topicLogTarget, events)
 }
 
-// PublishEventsSQL is [PublishEvents] for a database/sql transaction.
-func PublishEventsSQL(ctx context.Context, tx SQLTx, events ...mesh.Event) ([]Written, error) {
-	return DefaultSchema.PublishEventsSQL(ctx, tx, events...)
+// Publish is short for [Client.Publish] with pgx and [mesh.Topic.New].
+func Publish[T any](ctx context.Context, tx pgx.Tx, topic mesh.Topic[T], aggregateID string, data T) error {
+	return New(nil).publishOne(ctx, tx, topic.New(aggregateID, data))
 }
 
-// PublishEvents is [PublishEvents] for this schema.
-func (s Schema) PublishEvents(ctx context.Context, tx pgx.Tx, events ...mesh.Event) ([]Written, error) {
-	return s.writePgx(ctx, tx, topicLogTarget, events)
-}
-
-// PublishEventsSQL is [PublishEventsSQL] for this schema.
-func (s Schema) PublishEventsSQL(ctx context.Context, tx SQLTx, events ...mesh.Event) ([]Written, error) {
-	return s.writeSQL(ctx, tx, topicLogTarget, events)
+func (c Client[Tx]) publishOne(ctx context.Context, tx Tx, e mesh.Event) error {
+	if e.PayloadErr != nil {
+		return e.PayloadErr
+	}
+	_, err := c.Publish(ctx, tx, e)
+	return err
 }
 
 var topicLogTarget = &insertTarget{

@@ -13,8 +13,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -24,7 +24,7 @@ type placedOrder struct{ N int }
 var placedTopic = mesh.Topic[placedOrder]{Type: "order.placed", AggregateType: "order"}
 
 func placedEvent(key string, n int) mesh.Event {
-	e, _ := placedTopic.Event("O-1", placedOrder{n})
+	e := placedTopic.New("O-1", placedOrder{n})
 	e.IdempotencyKey = key
 	return e
 }

@@ -11,12 +11,12 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/above/testkit/faketime"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -129,14 +129,14 @@ func TestWipedStoreLosesNoUnsettledEvent(t *testing.T) {
 	// One that has failed twice and waits for an hour, one that is given up, some that nobody has seen.
 	var f failing
 	f.fails.Store(2)
-	waiting := mesh.OnRaw("retried", mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	waiting := mesh.Handle(mesh.RawRoute("retried", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		if f.fails.Add(-1) >= 0 {
 			delay := time.Duration(f.fails.Load()-1) * -time.Hour // at once, then an hour
 			return mesh.RetryAfter(delay, errors.New("not yet"))
 		}
 		return f.handle(ctx, d)
 	})
-	gaveUp := mesh.OnRaw("refused", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	gaveUp := mesh.Handle(mesh.RawRoute("refused", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("never"))
 	})
 	_, stop := env.Handle(waiting, gaveUp)
@@ -287,7 +287,7 @@ func TestFailureFromAnEarlierStreamLeavesAPendingRowInOrder(t *testing.T) {
 	})
 	meshtest.Await(t, "the outcome to be read", func() bool { return relay.Stats().Ignored+relay.Stats().Settled > 0 })
 	handled := make(chan string, 8)
-	sub := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		handled <- d.ID
 		return nil
 	})
@@ -305,7 +305,7 @@ func TestOverdueRetryIsDeliveredAgain(t *testing.T) {
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := meshtest.New(t)
 		_, stopRelay := env.Relay(outbox.RelayConfig{ClaimTimeout: claimTimeout})
-		sub := mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("down") })
+		sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("down") })
 		sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 		_, stop := env.Handle(sub)
 		id := env.Write(meshtest.Event("orders"))[0].Row.ID

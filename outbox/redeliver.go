@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -27,7 +27,7 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	if err != nil {
 		return err
 	}
-	s, err := o.Mesh.Engine(sibling.Only).Registry.Destination(ctx, tap)
+	s, err := meshaccess.Engine(o.Mesh).Registry.Destination(ctx, tap)
 	switch {
 	case err != nil:
 		return fmt.Errorf("outbox: redeliver event %s: %w", id, err)

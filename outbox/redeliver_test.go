@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/uuid"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -37,8 +37,8 @@ func TestEventIsRedeliveredToOneTapAlone(t *testing.T) {
 		defer mu.Unlock()
 		return calls[name]
 	}
-	m, _ := env.Handle(mesh.OnRaw("orders", mesh.AnyType, count("owner")), mesh.Tap("hook", mesh.OnRaw("orders", mesh.AnyType, count("hook"))),
-		mesh.Tap("other", mesh.OnRaw("orders", mesh.AnyType, count("other"))))
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count("owner")), mesh.Tap("hook", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count("hook"))),
+		mesh.Tap("other", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count("other"))))
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusDispatched)
 	meshtest.Await(t, "both taps", func() bool { return called("hook") == 1 && called("other") == 1 })

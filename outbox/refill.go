@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -26,7 +26,7 @@ type Refilled struct {
 	Forgotten int // inbox notes (records of handled events) that were deleted
 
 	// The next two counts are set only with [RefillOptions].CountIgnored.
-	Noted    int // published events that a [Once] handler will skip, because the inbox has their note
+	Noted    int // published events that a [Handle] handler will skip, because the inbox has their note
 	Recorded int // published events that a tap will skip, because its failure record has their result
 
 	// OutOfOrder says that the subscription is ordered, and gets these events after newer ones; see
@@ -38,7 +38,7 @@ type Refilled struct {
 type RefillOptions struct {
 	Types                      []string
 	AggregateType, AggregateID string
-	// ForgetNotes deletes the events' notes from Inbox, so that [Once] handlers have their effect again, on every call.
+	// ForgetNotes deletes the events' notes from Inbox, so that [Handle] handlers have their effect again, on every call.
 	// For a tap, the refill fails if Inbox has no note of that tap at all.
 	ForgetNotes bool
 	Inbox       Database
@@ -68,7 +68,7 @@ select ` + rowColumns + ` from (
 //
 // For the consumer's owner, Refill publishes the events that it has already handled. Use it when their effects are
 // lost, for example after the owner's database was restored from a backup. The handler runs for each event, even one
-// that failed before it succeeded; only events that an operator settled are left out. A handler made with [Once] skips
+// that failed before it succeeded; only events that an operator settled are left out. A handler made with [Handle] skips
 // events whose inbox notes still exist. An event that fails this time becomes failed like any other.
 //
 // Afterwards, Refill closes the tap's gaps for the consumer within the time span, and its records of passed-over types
@@ -87,7 +87,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 	if !from.Before(to) {
 		return done, fmt.Errorf("outbox: refill from %s to %s: the span is empty", from.Format(time.RFC3339), to.Format(time.RFC3339))
 	}
-	s, err := o.Mesh.Engine(sibling.Only).Registry.Destination(ctx, subscription)
+	s, err := meshaccess.Engine(o.Mesh).Registry.Destination(ctx, subscription)
 	switch {
 	case err != nil:
 		return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
@@ -200,7 +200,7 @@ func (o Operator) raiseGenerations(ctx context.Context, owner string, batch []Ro
 	for i := range batch {
 		ids[i] = batch[i].ID
 	}
-	records, err := o.Mesh.Engine(sibling.Only).Ledger.Records(ctx, owner, ids)
+	records, err := meshaccess.Engine(o.Mesh).Ledger.Records(ctx, owner, ids)
 	if err != nil {
 		return nil, err
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -25,7 +25,7 @@ func TestRefillPublishesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 	var mu sync.Mutex
 	got := map[string]mesh.Delivery[[]byte]{}
 	calls := 0
-	tap := mesh.Tap("hooks", mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	tap := mesh.Tap("hooks", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		mu.Lock()
 		defer mu.Unlock()
 		got[d.ID] = d
@@ -33,8 +33,8 @@ func TestRefillPublishesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 		return nil
 	}))
 	tap.Start.New = true
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }),
-		mesh.OnRaw("stock", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }),
+		mesh.Handle(mesh.RawRoute("stock", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	const n = 430
 	var ids []string
 	for range n / 10 {
@@ -68,7 +68,7 @@ func TestRefillPublishesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 	}
 	skipped := ids[3] // at the tap
 	rec := mesh.Record{EventID: skipped, Subscription: "hooks", Generation: 1, Status: mesh.RecordSkipped}
-	if err := m.Engine(sibling.Only).Ledger.Decide(t.Context(), &rec, 0); err != nil {
+	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), &rec, 0); err != nil {
 		t.Fatal(err)
 	}
 	before, _ := env.Row(ids[4])
@@ -174,7 +174,7 @@ func TestRowDoesNotFollowATapsDecision(t *testing.T) {
 	fail := func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.RetryAfter(time.Hour, errors.New("down"))
 	}
-	m, _ := env.Handle(mesh.OnRaw("orders", mesh.AnyType, fail), mesh.Tap("hooks", mesh.OnRaw("orders", mesh.AnyType, fail)))
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fail), mesh.Tap("hooks", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fail)))
 	written := env.Write(meshtest.Event("orders"), meshtest.Event("orders"), meshtest.Event("orders"))
 	for _, w := range written {
 		env.AwaitStatus(w.Row.ID, outbox.StatusFailed)
@@ -190,7 +190,7 @@ func TestRowDoesNotFollowATapsDecision(t *testing.T) {
 			return err == nil && rec != nil && rec.RetryCount > 0
 		})
 		rec.Generation, rec.Status, rec.UpdatedAt = 1, mesh.RecordSkipped, time.Now().Add(-time.Minute)
-		if err := m.Engine(sibling.Only).Ledger.Decide(t.Context(), rec, revision); err != nil {
+		if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, revision); err != nil {
 			t.Fatal(err)
 		}
 	}

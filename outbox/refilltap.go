@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/setting"
@@ -35,7 +35,7 @@ func (o Operator) closeRefilled(ctx context.Context, tap, consumer string, from,
 		return nil
 	}
 	if len(opts.Types) == 0 {
-		if err := o.Mesh.Engine(sibling.Only).Registry.MarkRefilled(ctx, tap, consumer, from, to); err != nil {
+		if err := meshaccess.Engine(o.Mesh).Registry.MarkRefilled(ctx, tap, consumer, from, to); err != nil {
 			return err
 		}
 	}
@@ -79,7 +79,7 @@ func (o Operator) setTapGenerations(ctx context.Context, tap string, batch []Row
 	if !opts.ForgetNotes && !opts.CountIgnored {
 		return 0, nil
 	}
-	records, err := o.Mesh.Engine(sibling.Only).Ledger.Records(ctx, tap, ids)
+	records, err := meshaccess.Engine(o.Mesh).Ledger.Records(ctx, tap, ids)
 	if err != nil {
 		return 0, err
 	}
@@ -115,7 +115,7 @@ const countInboxRows = `
 select count(*) from {{schema}}.inbox i join unnest($3::text[], $4::text[]) as u (event_type, key) using (event_type, key)
 where i.subscription = $1 and i.consumer = $2`
 
-// countInboxRows counts the events that a subscription's [Once] handlers will skip.
+// countInboxRows counts the events that a subscription's [Handle] handlers will skip.
 func (d Database) countNotes(ctx context.Context, subscription, consumer string, events []mesh.Event) (n int, err error) {
 	types, keys := make([]string, len(events)), make([]string, len(events))
 	for i := range events {

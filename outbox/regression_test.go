@@ -15,8 +15,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -186,7 +186,7 @@ func TestOddHeadersAreDeliveredAndListedAsText(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	got := make(chan mesh.Delivery[[]byte], 1)
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		got <- d
 		return nil
 	}))
@@ -229,7 +229,7 @@ func TestTimeOfAnEventIsItsOwnElseThatOfWriting(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	got := make(chan mesh.Delivery[[]byte], 1)
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		got <- d
 		return nil
 	}))
@@ -373,7 +373,7 @@ func TestEveryQueryExecModeWillDo(t *testing.T) {
 			if !bytes.Equal(row.Payload, e.Payload) || row.Headers["A"] != e.Headers["A"] || row.MaxRetries != 3 || !row.Time.Equal(e.Time) {
 				t.Errorf("row %+v; want the payload, header, MaxRetries and time as written", row)
 			}
-			sub := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+			sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 				if d.Attempt == 1 {
 					return fmt.Errorf("not yet")
 				}
@@ -393,7 +393,7 @@ func TestOfTwoRunsOfOneAttemptTheSuccessWins(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	m, _ := env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("no"))
 	}))
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID

@@ -47,7 +47,7 @@ type RelayConfig struct {
 	// days, 1 min to 10 years. Its idempotency key is known for just as long. An unsettled event is never purged. The
 	// row of a compensation command is kept until the command has ended, for at most a year.
 	Retention time.Duration
-	// InboxRetention is how long this database keeps the inbox notes of handlers made with [Once]; default 30 days, and
+	// InboxRetention is how long this database keeps the inbox notes of handlers made with [Handle]; default 30 days, and
 	// it must exceed Retention. An event that is delivered again after that has its effect again. Notes stay while
 	// their event is failed, or unsettled in this outbox. Only a running relay purges.
 	InboxRetention time.Duration

@@ -15,9 +15,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -62,7 +62,7 @@ func (s *sink) twice() (ids []string) {
 }
 
 func (s *sink) on(consumer string) mesh.Subscription {
-	return mesh.OnRaw(consumer, mesh.AnyType, s.handle)
+	return mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), s.handle)
 }
 
 // sleeper runs a relay whose polls alone would take longer than a test's patience.
@@ -91,7 +91,7 @@ func TestWrittenEventReachesItsHandlerAndIsDispatched(t *testing.T) {
 	env := meshtest.New(t)
 	got := make(chan mesh.Delivery[[]byte], 1)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("orders", "order.created", func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", "order.created"), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		got <- d
 		return nil
 	}))
@@ -293,7 +293,7 @@ func TestUnsettledRowIsMarkedDispatching(t *testing.T) {
 	env := meshtest.New(t)
 	release := make(chan struct{})
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		<-release
 		return nil
 	}))
@@ -311,7 +311,7 @@ func TestHandlerThatFailsTwiceLeavesItsTrail(t *testing.T) {
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	calls := make(chan int, 10)
-	sub := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		calls <- d.Attempt
 		if d.Attempt <= 2 {
 			return fmt.Errorf("not yet: \x00 and \xff do not fit into a text column")
@@ -367,9 +367,9 @@ func TestFailedHandlerLeavesAFailedRow(t *testing.T) {
 		case c.typed:
 			sub = mesh.On(c.consumer, "order.created", func(context.Context, mesh.Delivery[struct{ Total string }]) error { return nil })
 		case c.handle == nil:
-			sub = mesh.OnRaw(c.consumer, "order.deleted", func(context.Context, mesh.Delivery[[]byte]) error { return nil })
+			sub = mesh.Handle(mesh.RawRoute(c.consumer, "order.deleted"), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 		default:
-			sub = mesh.OnRaw(c.consumer, mesh.AnyType, c.handle)
+			sub = mesh.Handle(mesh.RawRoute(c.consumer, mesh.AnyType), c.handle)
 		}
 		sub.Backoff, sub.AwaitHandler = never, 1
 		if c.code == mesh.CodeTimeout {

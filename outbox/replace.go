@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -108,7 +108,8 @@ func (o Operator) commitReplacement(ctx context.Context, r *targetState, e mesh.
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), replaceTimeout)
 	defer cancel()
 	var written Written
-	err := o.schema().InTx(detached, o.DB, func(tx pgx.Tx) error {
+	box := New(o.DB).WithSchema(o.Schema)
+	err := box.run(detached, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
 			return err
 		}
@@ -119,7 +120,7 @@ func (o Operator) commitReplacement(ctx context.Context, r *targetState, e mesh.
 		if skipped.RowsAffected() == 0 {
 			return mesh.ErrConflict
 		}
-		written, err = o.schema().Write(ctx, tx, e)
+		written, err = singleResult(box.Write(ctx, tx, e))
 		switch {
 		case written.Existed && written.Row.ID == e.ID:
 			return &StateError{Op: OpReplace, EventID: r.ID, Status: StatusSkipped, Reason: "it was replaced by event " + e.ID}
@@ -131,7 +132,7 @@ func (o Operator) commitReplacement(ctx context.Context, r *targetState, e mesh.
 		if err := o.checkFollowers(ctx, tx, r.row, written.Row.Seq, holds); err != nil || r.owner == "" {
 			return err
 		}
-		return o.Mesh.Engine(sibling.Only).Ledger.Decide(ctx, r.next, r.revision)
+		return meshaccess.Engine(o.Mesh).Ledger.Decide(ctx, r.next, r.revision)
 	})
 	if err != nil {
 		return Row{}, err

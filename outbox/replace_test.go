@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -21,7 +21,7 @@ var corrected = outbox.Edit{Payload: []byte(`"good"`)}
 func exhaustedPayout(t *testing.T) (*meshtest.Env, outbox.Operator, outbox.Row) {
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	sub := mesh.OnRaw("payouts", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("payouts", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if string(d.Event.Payload) != `"good"` {
 			return mesh.Permanent(errors.New("bad"))
 		}
@@ -151,7 +151,7 @@ func TestAnEventWhoseReplacementWasLostIsExhausted(t *testing.T) {
 			}
 			rec.Generation, rec.Status, rec.Exhausted, rec.DecisionID = rec.Generation+1, mesh.RecordSkipped, false, outbox.OpReplace
 			rec.UpdatedAt = rec.UpdatedAt.Add(-time.Minute)
-			if err := op.Mesh.Engine(sibling.Only).Ledger.Decide(t.Context(), rec, revision); err != nil {
+			if err := meshaccess.Engine(op.Mesh).Ledger.Decide(t.Context(), rec, revision); err != nil {
 				t.Fatal(err)
 			}
 			var row outbox.Row

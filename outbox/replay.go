@@ -11,8 +11,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/engine/hookqueue"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
@@ -71,7 +72,7 @@ func (o Operator) decideAt(ctx context.Context, to *mesh.SubscriptionState, rec 
 			return cmp.Or(err, hookqueue.ErrFull)
 		}
 	}
-	return o.Mesh.Engine(sibling.Only).Ledger.DecideAt(ctx, to, rec, revision)
+	return meshaccess.Engine(o.Mesh).Ledger.DecideAt(ctx, to, rec, revision)
 }
 
 // publishReplay sends an event to one subscription, in the generation of its record.
@@ -205,7 +206,7 @@ func closeOvertakenRecord(ctx context.Context, m *mesh.Mesh, row Row, decided *m
 	}
 	rec.Status, rec.RetryCount, rec.Exhausted, rec.NextRetryAt = mesh.RecordDispatched, row.RetryCount, false, time.Time{}
 	rec.ErrorCode, rec.ErrorMessage = "", ""
-	if err := m.Engine(sibling.Only).Ledger.Decide(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) {
+	if err := meshaccess.Engine(m).Ledger.Decide(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) {
 		return err
 	}
 	return nil // the process that changed the record will also find the row dispatched
@@ -218,6 +219,6 @@ func (o Operator) retriesAt(ctx context.Context, subscription string, own int) (
 	if own != 0 || subscription == "" {
 		return n, nil
 	}
-	_, _, err := kv.Open(o.Mesh.JetStream(), o.Mesh.Names.FloorsBucket()).Load(ctx, kv.RetriesKey(subscription), &n)
+	_, _, err := kv.Open(o.Mesh.JetStream(), o.Mesh.Names.FloorsBucket()).Load(ctx, floors.Retries.Key(subscription), &n)
 	return n, err
 }

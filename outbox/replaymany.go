@@ -7,11 +7,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -89,24 +87,6 @@ func prepareTargets(op string, targets []Target) (done []Replayed, todo []*targe
 	return done, todo
 }
 
-// A targetState is the state of one target during an operation.
-type targetState struct {
-	*Replayed
-	op             string
-	wantGeneration int // the generation that the caller expects; see [Target]
-	row            Row
-	record         *mesh.Record // nil if the event has no failure record
-	next           *mesh.Record
-	revision       uint64
-	owner          string
-	retries        int // the event's retry limit at its owner
-
-	unreadable error // the error from reading the failure record, if any
-
-	single bool // the call is about this event alone: Action.Match applies, and the caller wants the row
-	after  Row  // the updated row; set only if single
-}
-
 func (o Operator) decidePart(ctx context.Context, todo []*targetState, a Action) {
 	for try := 0; try < 10 && len(todo) > 0; try++ {
 		todo = o.tryMany(ctx, todo, a)
@@ -164,231 +144,11 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 	overtaken, all := o.updateRows(ctx, append(following, decided...))
 	for _, d := range opened {
 		// If a decision stays open here, a relay applies and closes it later.
-		if !all || o.Mesh.Engine(sibling.Only).Ledger.CloseDecision(ctx, d) != nil {
+		if !all || meshaccess.Engine(o.Mesh).Ledger.CloseDecision(ctx, d) != nil {
 			break
 		}
 	}
 	return append(again, overtaken...)
 }
 
-// lookUp reads each target's row, owning subscription and failure record.
-func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
-	ids := make([]string, len(todo))
-	for i, r := range todo {
-		ids[i] = r.ID
-	}
-	rows, err := o.schema().rowsByID(ctx, o.db(), ids)
-	if err != nil {
-		return err
-	}
-	owners := map[string]string{}
-	byOwner := map[string][]*targetState{}
-	for _, r := range todo {
-		row, ok := rows[r.ID]
-		r.row, r.record, r.revision, r.owner, r.retries, r.unreadable = row, nil, 0, "", mesh.MaxRetries(row.MaxRetries), nil
-		r.Err, r.Before, r.Generation, r.Subscription = nil, false, 0, ""
-		if !ok {
-			continue
-		}
-		owner, known := owners[row.Consumer]
-		if !known {
-			if owner, err = o.ownerForDecision(ctx, r.op, row.Consumer); err != nil {
-				return err
-			}
-			owners[row.Consumer] = owner
-		}
-		if r.owner = owner; owner != "" {
-			byOwner[owner] = append(byOwner[owner], r)
-		}
-	}
-	for owner, all := range byOwner {
-		retries, err := o.retriesAt(ctx, owner, 0)
-		if err != nil {
-			return err
-		}
-		ids := make([]string, len(all))
-		for i, r := range all {
-			ids[i] = r.ID
-		}
-		records, err := o.Mesh.Engine(sibling.Only).Ledger.Records(ctx, owner, ids)
-		if err != nil {
-			return err
-		}
-		for i, r := range all {
-			r.record, r.revision, r.unreadable = records[i].Record, records[i].Revision, records[i].Err
-			if r.retries = retries; r.row.MaxRetries != 0 {
-				r.retries = mesh.MaxRetries(r.row.MaxRetries)
-			}
-		}
-	}
-	return nil
-}
-
-// admit refuses invalid targets, and recognises those that this action has already handled.
-func (o Operator) admit(ctx context.Context, r *targetState, a Action, claims map[string]error) error {
-	if r.row.ID == "" {
-		return fmt.Errorf("%w: %s", ErrNotFound, r.ID)
-	}
-	if r.unreadable != nil {
-		return r.unreadable
-	}
-	if r.single && a.Match != nil {
-		if err := a.Match(Version(r.row, r.record)); err != nil {
-			return err
-		}
-	}
-	generation := r.row.Generation
-	if r.record != nil {
-		generation = max(generation, r.record.Generation)
-	}
-	if a.ID != "" && r.wantGeneration != AnyGeneration && generation > r.wantGeneration {
-		switch {
-		case r.record != nil && r.record.DecisionID == a.ID:
-			r.Before, r.Generation, r.Subscription = true, r.record.Generation, r.owner
-			return nil
-		case r.owner == "" && generation == r.wantGeneration+1 && r.row.Status == statusAfter[r.op]:
-			// The row is already in the requested state. Without a failure record, it is unknown who changed it.
-			r.Before, r.Generation = true, generation
-			return nil
-		}
-	}
-	if err := checkTransition(r.op, r.row, r.record); err != nil {
-		return err
-	}
-	if r.wantGeneration != AnyGeneration && generation != r.wantGeneration {
-		return &StateError{Op: r.op, EventID: r.ID, Status: r.row.Status, Reason: "another decision changed the event after it was selected"}
-	}
-	if r.op != OpReplay || r.owner != "" || r.row.PublishedAt == nil {
-		return nil
-	}
-	// The event would go to its owner alone, and no owner is known.
-	err, known := claims[r.row.Consumer]
-	if !known {
-		var name string
-		if name, err = o.Mesh.Engine(sibling.Only).Registry.ClaimedBy(ctx, r.row.Consumer); err == nil && name == "" {
-			err = errNoOwner
-		}
-		claims[r.row.Consumer] = err
-	}
-	if errors.Is(err, errNoOwner) {
-		return &StateError{Op: OpReplay, EventID: r.ID, Status: r.row.Status,
-			Reason: fmt.Sprintf("no subscription owns consumer %s any more: start one, or skip the event", r.row.Consumer)}
-	}
-	return err
-}
-
 var errNoOwner = errors.New("no subscription owns the consumer")
-
-// decideOwned stores the records of events that have an owner. It returns the targets that were stored, the ones that
-// had a conflict, and the decisions to close once the rows are updated.
-func (o Operator) decideOwned(ctx context.Context, todo []*targetState) (decided, again []*targetState, opened []ledger.Decision) {
-	type group struct {
-		owner   string
-		passing bool
-	}
-	groups := map[group][]*targetState{}
-	for _, r := range todo {
-		// A decision about an event that failed in generation 0 can close early: its message can only come as a
-		// redelivery, and redeliveries and replays always read the failure record.
-		g := group{r.owner, r.record != nil && r.record.Generation == 0 && len(r.record.Attempts) > 0}
-		groups[g] = append(groups[g], r)
-	}
-	for g, all := range groups {
-		open, errs := o.storeRecords(ctx, all, g.passing)
-		known := true
-		for i, r := range all {
-			switch {
-			case errs[i] == nil:
-				decided = append(decided, r)
-			case errors.Is(errs[i], mesh.ErrConflict):
-				again = append(again, r)
-			default:
-				r.Err, known = errs[i], false // the write may still succeed, so keep the decision open
-			}
-		}
-		if g.passing && known {
-			opened = append(opened, open...)
-		}
-	}
-	return decided, again, opened
-}
-
-// storeRecords opens the decisions of one owner and stores their records. A single event's decision is stored under
-// the event's id, and the relay closes it.
-func (o Operator) storeRecords(ctx context.Context, todo []*targetState, passing bool) ([]ledger.Decision, []error) {
-	if r := todo[0]; r.single {
-		return nil, []error{o.Mesh.Engine(sibling.Only).Ledger.Decide(ctx, r.next, r.revision)}
-	}
-	list := make([]ledger.Recorded, len(todo))
-	for i, r := range todo {
-		list[i] = ledger.Recorded{Record: r.next, Revision: r.revision}
-	}
-	return o.Mesh.Engine(sibling.Only).Ledger.DecideMany(ctx, list, passing)
-}
-
-// updateRows applies the records to their rows, in one statement where possible. all reports whether every row was
-// dealt with. again lists the targets without an owner that were changed concurrently.
-func (o Operator) updateRows(ctx context.Context, todo []*targetState) (again []*targetState, all bool) {
-	var moved []string
-	if len(todo) > 0 && !todo[0].single {
-		records := make([]*mesh.Record, len(todo))
-		for i, r := range todo {
-			records[i] = r.next
-		}
-		var err error
-		if moved, err = o.schema().applyRecords(ctx, o.db(), lockRowsSkipLocked, records...); err != nil {
-			failAll(todo, fmt.Errorf("outbox: %s events: %w", todo[0].op, err))
-			return nil, false
-		}
-		slices.Sort(moved)
-	}
-	all = true
-	for _, r := range todo {
-		if _, ok := slices.BinarySearch(moved, r.ID); ok {
-			continue
-		}
-		// Fall back to a single-row update. This is a single call, or the row was locked, or the relay, a later
-		// decision or an older handler changed it first.
-		row, err := o.schema().applyRecord(ctx, o.db(), r.op, r.next)
-		if late := (*StateError)(nil); errors.As(err, &late) && r.owner != "" {
-			if closing := closeOvertakenRecord(ctx, o.Mesh, row, r.next); closing != nil {
-				all, err = false, errors.Join(err, closing)
-			}
-		}
-		if errors.Is(err, mesh.ErrConflict) {
-			again = append(again, r)
-			continue
-		}
-		if r.Err = err; r.single {
-			r.after = row
-		}
-		all = all && (err == nil || Refused(err))
-	}
-	return again, all
-}
-
-// rowsByID reads the columns that operations need, without payloads.
-func (s Schema) rowsByID(ctx context.Context, db Querier, ids []string) (map[string]Row, error) {
-	if err := s.Check(); err != nil {
-		return nil, err
-	}
-	scan := func(row pgx.CollectableRow) (r Row, err error) {
-		var maxRetries *int
-		err = row.Scan(&r.Seq, &r.ID, &r.Consumer, &r.Type, &r.AggregateType, &r.AggregateID, &r.IdempotencyKey, &r.TraceID,
-			&maxRetries, &r.Status, &r.Generation, &r.RetryCount, &r.PublishedAt, &r.ContentType, &r.Attempt, &r.UpdatedAt, &r.DuplicateOf)
-		store.SetMaxRetries(&r.Event, maxRetries)
-		return r, err
-	}
-	rows, err := store.QueryAll(ctx, db, scan, s.SQL(`
-		select o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''), o.trace_id,
-			o.max_retries, o.status, o.generation, o.retry_count, o.published_at, o.content_type, o.attempt, o.updated_at, coalesce(o.duplicate_of, '')
-		from {{schema}}.outbox o where o.id = any($1::uuid[])`), store.OnlyUUIDs(ids))
-	if err != nil {
-		return nil, fmt.Errorf("outbox: read events: %w", s.explainMissing(err))
-	}
-	found := make(map[string]Row, len(ids))
-	for _, r := range rows {
-		found[r.ID] = r
-	}
-	return found, nil
-}

@@ -12,11 +12,11 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -115,7 +115,7 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 	}
 	// Nothing of an older generation can come: nobody has to remember these. What a repeated call left open, the relay closes.
 	meshtest.Await(t, "only the two single decisions to be open", func() bool {
-		open, err := m.Engine(sibling.Only).Ledger.OpenDecisions(t.Context())
+		open, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context())
 		return err == nil && len(open) == 2
 	})
 	// An event that was skipped is replayed where that is meant, and where it was not looked at before.
@@ -207,7 +207,7 @@ func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 				rec.Generation, rec.Status, rec.DecisionID, rec.Exhausted = 1, mesh.RecordReplaying, "job-1", false
 				list = append(list, ledger.Recorded{Record: rec, Revision: revision})
 			}
-			if _, errs := m.Engine(sibling.Only).Ledger.DecideMany(t.Context(), list, true); errors.Join(errs...) != nil {
+			if _, errs := meshaccess.Engine(m).Ledger.DecideMany(t.Context(), list, true); errors.Join(errs...) != nil {
 				t.Fatal(errs)
 			}
 			if repeated {
@@ -226,7 +226,7 @@ func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 				}
 			}
 			meshtest.Await(t, "the decisions to be closed", func() bool {
-				open, err := m.Engine(sibling.Only).Ledger.OpenDecisions(t.Context())
+				open, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context())
 				return err == nil && len(open) == 0
 			})
 		})

@@ -11,9 +11,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -141,7 +141,7 @@ func (r *restorable) requireNoRepeats(consumers ...string) {
 }
 
 func plainHandler(consumer string) mesh.Subscription {
-	return mesh.OnRaw(consumer, mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })
+	return mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 }
 
 // No relay runs between the backup and its restore, so the WAL position gives no sign.
@@ -254,7 +254,7 @@ func TestRelayThatStopsAfterABackupNotesItsPosition(t *testing.T) {
 	gate := make(chan struct{})
 	open := sync.OnceFunc(func() { close(gate) })
 	defer open()
-	mail := mesh.OnRaw("mail", mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	mail := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		<-gate
 		_, err := r.Pool.Exec(ctx, `insert into effect values ($1, 'sent')`, d.ID)
 		return err

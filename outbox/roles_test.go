@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/above/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -37,7 +37,7 @@ func TestEachRoleDoesItsWholeWork(t *testing.T) {
 
 	// Owners: one that fails for good, one with effects in Postgres, one in order; a tap beside them.
 	var mended atomic.Bool
-	fails := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	fails := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.AggregateID == "bad" && !mended.Load() {
 			return mesh.Permanent(errors.New("no"))
 		}
@@ -47,10 +47,10 @@ func TestEachRoleDoesItsWholeWork(t *testing.T) {
 		return nil
 	})
 	once := quick(outbox.OnceRaw(admin.Pool, "bills", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
-	ordered := mesh.OnRaw("parcels", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })
+	ordered := mesh.Handle(mesh.RawRoute("parcels", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	ordered.Ordered, ordered.AckWait = true, 2*time.Second // what a term that ended has lost comes again
-	late := mesh.OnRaw("late", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })
-	archive := mesh.Tap("archive", mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	late := mesh.Handle(mesh.RawRoute("late", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
+	archive := mesh.Tap("archive", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	handlers.Mesh.CheckpointInterval = 100 * time.Millisecond
 	handled, _ := handlers.Handle(quick(fails), once, ordered)
 	_, stopLate := handlers.Handle(late)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -33,7 +33,7 @@ func TestRowsWaitForAnOwnerThatLags(t *testing.T) {
 	// As it works them off the others follow, in their order.
 	var mu sync.Mutex
 	var order []string
-	sub := mesh.OnRaw("slow", mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("slow", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		mu.Lock()
 		order = append(order, d.ID)
 		mu.Unlock()

@@ -44,26 +44,24 @@ func ListScheduled(ctx context.Context, db Querier, f ScheduledFilter, limit int
 }
 
 // Reschedule gives a scheduled event another time, or returns [ErrNotScheduled]. The event is named by its id or its
-// idempotency key. db may be a transaction: the relay leaves the event alone until that ends. If a written and a
-// published event have the same key, the key names the written one.
-func Reschedule(ctx context.Context, db Querier, idOrKey string, notBefore time.Time) error {
-	return DefaultSchema.Reschedule(ctx, db, idOrKey, notBefore)
+// idempotency key. The relay leaves it alone until the transaction ends. If a written and a published event have the same
+// key, the key names the written one.
+func (c Client[Tx]) Reschedule(ctx context.Context, tx Tx, idOrKey string, notBefore time.Time) error {
+	conn, err := c.conn(tx)
+	if err != nil {
+		return err
+	}
+	return c.schema.reschedule(ctx, conn, idOrKey, notBefore)
 }
 
-// Cancel deletes a scheduled event and frees its key, or returns [ErrNotScheduled]. The arguments are those of
-// [Reschedule].
-func Cancel(ctx context.Context, db Querier, idOrKey string) error {
-	return DefaultSchema.Cancel(ctx, db, idOrKey)
-}
-
-// RescheduleSQL is [Reschedule] in a database/sql transaction; see [SQLTx].
-func RescheduleSQL(ctx context.Context, tx SQLTx, idOrKey string, notBefore time.Time) error {
-	return DefaultSchema.RescheduleSQL(ctx, tx, idOrKey, notBefore)
-}
-
-// CancelSQL is [Cancel] in a database/sql transaction; see [SQLTx].
-func CancelSQL(ctx context.Context, tx SQLTx, idOrKey string) error {
-	return DefaultSchema.CancelSQL(ctx, tx, idOrKey)
+// Cancel deletes a scheduled event and frees its key, or returns [ErrNotScheduled]. The event is named as for
+// [Client.Reschedule].
+func (c Client[Tx]) Cancel(ctx context.Context, tx Tx, idOrKey string) error {
+	conn, err := c.conn(tx)
+	if err != nil {
+		return err
+	}
+	return c.schema.cancel(ctx, conn, idOrKey)
 }
 
 // ListScheduled is [ListScheduled] for this schema.
@@ -112,18 +110,9 @@ func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter
 	return page, err
 }
 
-// Reschedule is [Reschedule] for this schema.
+// Reschedule is [Client.Reschedule] for an operator's tool, which has a pool and no transaction.
 func (s Schema) Reschedule(ctx context.Context, db Querier, idOrKey string, notBefore time.Time) error {
 	return s.reschedule(ctx, anydriver.PgxQuerier{DB: withOwnSettings(db)}, idOrKey, notBefore)
-}
-
-// RescheduleSQL is [RescheduleSQL] for this schema.
-func (s Schema) RescheduleSQL(ctx context.Context, tx SQLTx, idOrKey string, notBefore time.Time) error {
-	conn, err := checkSQLTx(tx)
-	if err != nil {
-		return err
-	}
-	return s.reschedule(ctx, conn, idOrKey, notBefore)
 }
 
 func (s Schema) reschedule(ctx context.Context, db anydriver.Querier, idOrKey string, notBefore time.Time) error {
@@ -133,18 +122,9 @@ func (s Schema) reschedule(ctx context.Context, db anydriver.Querier, idOrKey st
 	return s.changeScheduled(ctx, db, "update", `update {{table}} set not_before = $3`, idOrKey, timeText(notBefore))
 }
 
-// Cancel is [Cancel] for this schema.
+// Cancel is [Client.Cancel] for an operator's tool, which has a pool and no transaction.
 func (s Schema) Cancel(ctx context.Context, db Querier, idOrKey string) error {
 	return s.cancel(ctx, anydriver.PgxQuerier{DB: withOwnSettings(db)}, idOrKey)
-}
-
-// CancelSQL is [CancelSQL] for this schema.
-func (s Schema) CancelSQL(ctx context.Context, tx SQLTx, idOrKey string) error {
-	conn, err := checkSQLTx(tx)
-	if err != nil {
-		return err
-	}
-	return s.cancel(ctx, conn, idOrKey)
 }
 
 func (s Schema) cancel(ctx context.Context, db anydriver.Querier, idOrKey string) error {

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -56,7 +56,7 @@ func TestScheduledEventsEnterTheOutboxAtTheirTime(t *testing.T) {
 	if err := errors.Join(outbox.Cancel(ctx, tx, "held"), outbox.Cancel(ctx, e.Pool, w[3].Row.ID)); err != nil {
 		t.Fatal(err)
 	}
-	e.Handle(mesh.OnRaw("reminders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	e.Handle(mesh.Handle(mesh.RawRoute("reminders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	e.Relay(outbox.RelayConfig{PollInterval: 10 * time.Minute})
 
 	e.AwaitCount(outbox.StatusDispatched, 3)
@@ -148,7 +148,7 @@ func TestScheduledEventsWaitForARelayWithOldGrants(t *testing.T) {
 	migrated(t, owner)
 
 	w := e.Write(eventAt("due", time.Now().Add(-time.Hour)), eventAt("works", time.Time{}), eventAt("fails", time.Time{}))
-	e.Handle(mesh.OnRaw("reminders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	e.Handle(mesh.Handle(mesh.RawRoute("reminders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.IdempotencyKey == "fails" {
 			return mesh.Permanent(errors.New("no such cart"))
 		}

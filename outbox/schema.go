@@ -2,11 +2,11 @@ package outbox
 
 import "jetmesh/outbox/internal/store"
 
-// A Schema is the Postgres schema that holds an outbox. Its methods are the package's functions for a schema other than
-// [DefaultSchema].
+// A Schema is the Postgres schema that holds an outbox. Its methods migrate and read that outbox. For writers and
+// handlers, see [Client.WithSchema].
 type Schema string
 
-// DefaultSchema is the schema of the package-level functions.
+// DefaultSchema is the schema of a new [Client], and of the package-level functions.
 const DefaultSchema Schema = "mesh"
 
 // Check returns an error unless s is a valid schema name: 1 to 48 of a-z, 0-9 and _, not starting with a digit or pg_.

@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -162,7 +162,7 @@ func TestFailuresAreGroupedAlikeWithoutStandardConformingStrings(t *testing.T) {
 		c.RuntimeParams["standard_conforming_strings"], c.RuntimeParams["search_path"] = "off", "nowhere"
 	})
 	old.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("order 'x' is unknown"))
 	}))
 	env.AwaitStatus(old.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusFailed)

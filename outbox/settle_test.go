@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -20,7 +20,7 @@ func TestAttemptsWhoseOutcomesAreLostAreInTheDeliveryLog(t *testing.T) {
 	env := meshtest.New(t)
 	_, stop := env.Relay(outbox.RelayConfig{})
 	begun, proceed := make(chan struct{}, 1), make(chan struct{})
-	sub := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		select {
 		case begun <- struct{}{}:
 		default:

@@ -9,8 +9,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/pg/sqltx"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/inbox"
@@ -39,7 +40,11 @@ func TestOnceSQLCommitsNothingAfterItsContextEnds(t *testing.T) {
 	eachSQLDriver(t, func(t *testing.T, driver *sqlDriver) {
 		env := effects(t)
 		pool := driver.on(t, env)
-		db := &inbox.DB[*sql.Tx]{Schema: "mesh", Begin: inbox.BeginSQL(pool), Explain: func(err error) error { return err }}
+		begin := func(ctx context.Context) (inbox.Transaction[*sql.Tx], error) {
+			tx, err := sqltx.OnPool(ctx, pool)
+			return inbox.SQL[*sql.Tx]{Tx: tx}, err
+		}
+		db := &inbox.DB[*sql.Tx]{Schema: "mesh", Begin: begin, Explain: func(err error) error { return err }}
 		db.Bind(mesh.Subscription{})
 		d := mesh.Delivery[[]byte]{Event: mesh.Event{ID: uuid.NewString()}}
 		for run, want := range []int{0, 0, 1} {

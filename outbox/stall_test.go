@@ -9,11 +9,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/above/testkit/faketime"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -31,7 +31,7 @@ func TestOwnerThatMayLagByOneIsNotStuck(t *testing.T) {
 
 // refuse is a subscription that gives up every event at once.
 func refuse(consumer string) mesh.Subscription {
-	return mesh.OnRaw(consumer, mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	return mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("never"))
 	})
 }

@@ -14,11 +14,11 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -153,7 +153,7 @@ func TestLargestPublishedEventReachesTheLongestConsumer(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	var size atomic.Int64
-	env.Handle(mesh.SubscribeRaw(strings.Repeat("c", 64), placedTopic.Type, mesh.FromOldest, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.Topic[[]byte]{Type: placedTopic.Type, Codec: mesh.Raw}.Subscriber(strings.Repeat("c", 64), mesh.FromOldest), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		size.Store(int64(len(d.Data)))
 		return nil
 	}))
@@ -177,7 +177,7 @@ func TestInvalidSubscribersAreRefusedAtStart(t *testing.T) {
 		"outside 1970 to 2199":             {from(mesh.FromTime(time.Time{}))},
 		"stats cannot subscribe":           {mesh.Tap("stats", from(mesh.FromNow))},
 		"set twice, to oldest and to now":  {from(mesh.FromOldest), from(mesh.FromNow)},
-		"subscribe to each type by name":   {mesh.SubscribeRaw("mail", mesh.AnyType, mesh.FromNow, func(context.Context, mesh.Delivery[[]byte]) error { return nil })},
+		"subscribe to each type by name":   {mesh.Handle(mesh.Topic[[]byte]{Type: mesh.AnyType, Codec: mesh.Raw}.Subscriber("mail", mesh.FromNow), func(context.Context, mesh.Delivery[[]byte]) error { return nil })},
 		"is nil: give it a pool":           {outbox.SubscribeRaw(nil, "mail", "t", mesh.FromNow, effect)},
 		"handler for mail order.placed is": {outbox.Subscribe(nil, "mail", placedTopic, mesh.FromNow, nil)},
 	} {

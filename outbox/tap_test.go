@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/engine/upkeep"
-	"jetmesh/internal/jsx/roster"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -26,10 +26,10 @@ func TestHandlerListsManyProcessesWithoutAViolation(t *testing.T) {
 		t.Fatal(err)
 	}
 	const n = 60
-	floors := mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}
+	bucket := mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}
 	for i := range n {
 		process := fmt.Appendf(nil, `{"instance":"p%d","seenAt":%q}`, i, time.Now().Format(time.RFC3339))
-		if _, err := floors.Put(t.Context(), fmt.Sprint(roster.KeyPrefix, i), process, 0, 0); err != nil {
+		if _, err := bucket.Put(t.Context(), fmt.Sprint(string(floors.Process), i), process, 0, 0); err != nil {
 			t.Fatal(err)
 		}
 	}

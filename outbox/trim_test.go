@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/faketime"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -154,7 +154,7 @@ func TestUnansweredMessageLeavesRoomForOthers(t *testing.T) {
 
 func waitForRetry(t *testing.T, env *meshtest.Env) (arrive func()) {
 	var mended atomic.Bool
-	sub := mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		if mended.Load() {
 			return nil
 		}

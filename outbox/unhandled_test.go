@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/faketime"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -17,7 +17,7 @@ func TestEventWaitsForAProcessThatHandlesItsType(t *testing.T) {
 		env := meshtest.New(t)
 		env.Relay(outbox.RelayConfig{})
 		process := func(eventType string) {
-			env.Handle(mesh.OnRaw("orders", eventType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+			env.Handle(mesh.Handle(mesh.RawRoute("orders", eventType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 				if d.Type != eventType {
 					t.Errorf("the handler of %s got %s", eventType, d.Type)
 				}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

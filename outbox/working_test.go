@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -19,7 +19,7 @@ func TestNewsOfWorkChangeNothingForAnOlderRelay(t *testing.T) {
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	own(t, env, "slow") // a handler that ran for long would tell of its work itself
-	m, _ := env.Handle(mesh.OnRaw("fast", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("fast", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	id := env.Write(meshtest.Event("slow"))[0].Row.ID
 	before := env.AwaitStatus(id, outbox.StatusDispatching)
 

@@ -33,7 +33,7 @@ func (c *AggregateRoot) Raise(events ...mesh.Event) { c.events = append(c.events
 const AllSubscribers = "*"
 
 // RaisePublished collects events for a topic's subscribers. They have no consumer, and are published in the transaction
-// that saves the aggregate; see outbox.PublishEvents.
+// that saves the aggregate; see outbox.Client.Publish.
 func (c *AggregateRoot) RaisePublished(events ...mesh.Event) {
 	for _, e := range events {
 		e.Consumer = AllSubscribers + e.Consumer // keep a consumer that was set, so that validation refuses the event
@@ -43,11 +43,11 @@ func (c *AggregateRoot) RaisePublished(events ...mesh.Event) {
 
 // Publish is [AggregateRoot.RaisePublished] for one event of a topic. It fails only if data cannot be encoded.
 func Publish[T any](root *AggregateRoot, topic mesh.Topic[T], aggregateID string, data T) error {
-	e, err := topic.Event(aggregateID, data)
-	if err == nil {
+	e := topic.New(aggregateID, data)
+	if e.PayloadErr == nil {
 		root.RaisePublished(e)
 	}
-	return err
+	return e.PayloadErr
 }
 
 // asPublished removes the AllSubscribers prefix from an event's consumer, and reports whether it was there.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/above/testkit/logtest"
 	"jetmesh/saga"
 )
 

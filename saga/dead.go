@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 )
 
 // DeadEventType is the type of the event that is published when a saga becomes dead. The event's aggregate type is
@@ -36,7 +37,7 @@ type DeadEventStep struct {
 
 // markDead marks a saga and its unfinished steps as dead and writes the DeadEventType event, in one transaction.
 func (r *Relay) markDead(ctx context.Context, c *claim) error {
-	return r.cfg.Schema.InTx(ctx, r.cfg.Pool, func(tx pgx.Tx) error {
+	return outbox.InTx(ctx, r.cfg.Pool, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
 			return fmt.Errorf("saga: give up a saga: %w", err)
 		}
@@ -75,7 +76,7 @@ func (r *Relay) markDead(ctx context.Context, c *claim) error {
 		event := deadEvent(r.cfg.DeadConsumer, c.ID)
 		event.TraceID, event.Payload = c.traceID, payload
 		event.IdempotencyKey = fmt.Sprintf("saga-dead:%s:%d", c.ID, c.Epoch)
-		_, err = r.cfg.Schema.Write(ctx, tx, event)
+		_, err = outbox.New(nil).WithSchema(r.cfg.Schema).Write(ctx, tx, event)
 		fault("bury")
 		return outboxError(err)
 	})

@@ -187,7 +187,7 @@ type poolTransactor struct {
 }
 
 func (t poolTransactor) InTx(ctx context.Context, fn func(tx pgx.Tx) error) error {
-	return t.schema.InTx(ctx, t.pool, fn)
+	return outbox.InTx(ctx, t.pool, fn)
 }
 
 func defaultInstance() string {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/saga"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/above/testkit/promtest"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -67,7 +67,7 @@ func TestDocumentedGrantsSuffice(t *testing.T) {
 	}
 	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the relay to set the sequence right", func() bool { return query[int](w, `select last_value::int from mesh.outbox_seq_seq`) > 3 })
-	env.Handle(outbox.OnceRaw(pool, "parcels", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
+	env.Handle(outbox.Handle(outbox.New(pool), mesh.RawRoute("parcels", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
 	var written outbox.Written
 	for range 2 { // the second one finds the first
 		err := outbox.InTx(t.Context(), pool, func(tx pgx.Tx) (err error) {

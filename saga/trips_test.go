@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/saga"
 )
 

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/saga"
 )
 

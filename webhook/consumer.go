@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"strconv"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/mesh"
 )
 
@@ -21,17 +22,17 @@ func (cfg Config) CheckConsumer(ctx context.Context, m *mesh.Mesh) error {
 	if consumer == defaultConsumer {
 		return nil
 	}
-	owner, err := m.Engine(sibling.Only).Registry.ClaimedBy(ctx, consumer)
+	owner, err := meshaccess.Engine(m).Registry.ClaimedBy(ctx, consumer)
 	if err != nil || owner != cmp.Or(cfg.Name, consumer) { // Run itself rejects an owner with another name
 		return err
 	}
-	retries, _, found, err := NewStates(m).documents().Get(ctx, "retries."+owner)
+	retries, _, found, err := NewStates(m).documents().Get(ctx, floors.Retries.Key(owner))
 	switch {
 	case err != nil:
 		return err
 	case !found:
 		m.Logger().Warn().Str("consumer", consumer).Msg("webhooks join an existing subscription: if a service runs it, the two split its events")
-	case string(retries) != strconv.Itoa(cmp.Or(cfg.MaxRetries, defaultMaxRetries)):
+	case string(retries) != strconv.Itoa(cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries)):
 		return &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("%[1]s is handled by a service, which would lose events to the webhook. "+
 			"To send copies, run `jetmesh webhooks create --consumer %[1]s`; if the service is gone, run `jetmesh subs rm %[2]s` first", consumer, owner)}
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -16,7 +16,7 @@ func TestConsumerOfAServiceIsRefused(t *testing.T) {
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	m, _ := env.Handle(
-		mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }),
+		mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }),
 		webhook.Subscription(webhook.Config{Consumer: "partners", Endpoint: endpoint(newReceiver(t, nil).URL)}))
 	for _, w := range env.Write(meshtest.Event("orders"), meshtest.Event("partners")) {
 		env.AwaitStatus(w.Row.ID, outbox.StatusDispatched)

@@ -13,7 +13,7 @@ import (
 
 // Owner makes an endpoint the handler of its consumers, so that a service in any language can handle events as signed
 // HTTP requests. The response decides the event's status: 2xx means handled, 410 and 422 make it a dead letter, and
-// everything else is retried. MaxRetries defaults to 10, as for a Go handler. Types, Match and Start must be empty,
+// everything else is retried. MaxAttempts defaults to 10, as for a Go handler. Types, Match and Start must be empty,
 // because an owner gets every event, starting with the oldest. Requests carry the event's headers; see
 // [EventHeaderPrefix].
 func Owner(cfg TapConfig) []mesh.Subscription {
@@ -22,8 +22,8 @@ func Owner(cfg TapConfig) []mesh.Subscription {
 		err = &mesh.FieldError{Field: "types", Reason: "must be empty: an owner gets every event of its consumer"}
 	}
 	return cfg.subscriptions(h, err, func(consumer string) mesh.Subscription {
-		s := mesh.OnRaw(consumer, mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error { return h.deliverWhenReady(ctx, d) })
-		s.Name, s.MaxRetries = cmp.Or(cfg.Name, consumer), cfg.MaxRetries
+		s := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error { return h.deliverWhenReady(ctx, d) })
+		s.Name, s.MaxRetries = cmp.Or(cfg.Name, consumer), cmp.Or(cfg.MaxAttempts, cfg.MaxRetries)
 		return s
 	})
 }

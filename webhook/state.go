@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
@@ -77,7 +78,7 @@ type States struct{ m *mesh.Mesh }
 func NewStates(m *mesh.Mesh) States { return States{m} }
 
 func stateKey(subscription, endpoint string) string {
-	return "endpoint." + subscription + "." + endpoint
+	return floors.Endpoint.Key(subscription + "." + endpoint)
 }
 
 // Get reads the state of an endpoint. The zero State means that the endpoint has never failed. The default endpoint is
@@ -162,13 +163,13 @@ type Known struct {
 func (s States) All(ctx context.Context) ([]Known, error) {
 	var list []Known
 	var broken error
-	err := s.documents().All(ctx, "endpoint.>", func(key string, data []byte, _ uint64) {
+	err := s.documents().All(ctx, floors.Endpoint.Key(">"), func(key string, data []byte, _ uint64) {
 		var k Known
 		if err := json.Unmarshal(data, &k.State); err != nil {
 			broken = fmt.Errorf("webhook: decode the state under %s: %w", key, err)
 			return
 		}
-		k.Subscription, k.Endpoint, _ = strings.Cut(strings.TrimPrefix(key, "endpoint."), ".")
+		k.Subscription, k.Endpoint, _ = strings.Cut(strings.TrimPrefix(key, string(floors.Endpoint)), ".")
 		list = append(list, k)
 	})
 	return list, errors.Join(err, broken)
@@ -177,7 +178,7 @@ func (s States) All(ctx context.Context) ([]Known, error) {
 // Watch calls fn once it has read the states, and then whenever a state changes, until ctx ends. It needs the same role
 // as [States.All].
 func (s States) Watch(ctx context.Context, fn func()) error {
-	return s.documents().Watch(ctx, "endpoint.>", fn)
+	return s.documents().Watch(ctx, floors.Endpoint.Key(">"), fn)
 }
 
 // Follow calls take with every state and every later change, until ctx ends. A removed state arrives as the zero State.
@@ -189,12 +190,12 @@ func (s States) Follow(ctx context.Context, take func(Known), current func()) {
 		subscription, endpoint, _ := strings.Cut(key, ".")
 		take(Known{subscription, endpoint, st})
 	}
-	bucket.Source("endpoint.>").Follow(ctx, streamread.Follower{
+	bucket.Source(floors.Endpoint.Key(">")).Follow(ctx, streamread.Follower{
 		OnError: func(err error) { s.m.Logger().Debug().Err(err).Msg("cannot watch the states of webhook endpoints") },
 		OnBegin: func() { stale = maps.Clone(known) },
 		OnMessage: func(msg *streamread.Message) {
 			var st State
-			key := strings.TrimPrefix(bucket.Key(msg.Subject), "endpoint.")
+			key := strings.TrimPrefix(bucket.Key(msg.Subject), string(floors.Endpoint))
 			delete(stale, key)
 			if known[key] = true; msg.Deleted() {
 				delete(known, key)

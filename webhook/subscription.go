@@ -32,9 +32,10 @@ type Config struct {
 	// a writer send events to any URL. An event with one of these headers becomes a dead letter.
 	RefuseOverrides bool
 
-	Client     ClientConfig // for all endpoints; each Endpoint overrides ConnectTimeout and AllowPrivateNetworks, and adds AllowedHosts
-	MaxRetries int          // 3 means three attempts; for events that set none; default 300, about a day
-	Backoff    mesh.Backoff // see [mesh.Subscription]
+	Client      ClientConfig // for all endpoints; each Endpoint overrides ConnectTimeout and AllowPrivateNetworks, and adds AllowedHosts
+	MaxAttempts int          // for events that set none; default 300, about a day
+	MaxRetries  int          // the older name of MaxAttempts, which replaces it if both are set
+	Backoff     mesh.Backoff // see [mesh.Subscription]
 
 	// Mesh stores the endpoints' states, so that a disabled endpoint stays disabled in all processes and after a
 	// restart. Without it, each process keeps the states in memory.
@@ -86,8 +87,8 @@ func Subscription(cfg Config) mesh.Subscription {
 		cfg.Name = cfg.Consumer
 	}
 	h, err := newHandler(cfg)
-	s := mesh.OnRaw(cfg.Consumer, mesh.AnyType, h.handle)
-	s.Name, s.MaxRetries, s.Backoff = cfg.Name, cmp.Or(cfg.MaxRetries, defaultMaxRetries), cfg.Backoff
+	s := mesh.Handle(mesh.RawRoute(cfg.Consumer, mesh.AnyType), h.handle)
+	s.Name, s.MaxRetries, s.Backoff = cfg.Name, cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries), cfg.Backoff
 	if err != nil {
 		return s.Invalid(err)
 	}

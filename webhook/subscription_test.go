@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -340,7 +340,7 @@ func TestOneEventReachesSeveralEndpoints(t *testing.T) {
 	subs := []mesh.Subscription{webhook.Subscription(webhook.Config{Endpoint: endpoint(owner.URL)})}
 	subs = append(subs, webhook.Tap(webhook.TapConfig{Name: "hook_all", Consumers: []string{"webhook", "orders"}, Endpoint: endpoint(all.URL), Backoff: quick})...)
 	subs = append(subs, webhook.Tap(webhook.TapConfig{Name: "hook_paid", Types: []string{"order.pa*"}, Endpoint: endpoint(paid.URL)})...)
-	subs = append(subs, mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	subs = append(subs, mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	env.Handle(subs...)
 	for _, eventType := range []string{"order.created", "order.paid"} {
 		for _, consumer := range []string{"webhook", "orders"} {

@@ -29,14 +29,15 @@ type TapConfig struct {
 	// event a dead letter.
 	Transform func(context.Context, *mesh.Event) ([]byte, error)
 
-	Client     ClientConfig // see [Config]
-	MaxRetries int          // 3 means three attempts; default 300
-	Backoff    mesh.Backoff // see [mesh.Subscription]
-	Mesh       *mesh.Mesh
-	Observe    func(*Attempt)
-	Metrics    *Metrics
-	Logger     zerolog.Logger
-	Slog       *slog.Logger // receives the log in place of Logger; set only one
+	Client      ClientConfig // see [Config]
+	MaxAttempts int          // default 300
+	MaxRetries  int          // the older name of MaxAttempts, which replaces it if both are set
+	Backoff     mesh.Backoff // see [mesh.Subscription]
+	Mesh        *mesh.Mesh
+	Observe     func(*Attempt)
+	Metrics     *Metrics
+	Logger      zerolog.Logger
+	Slog        *slog.Logger // receives the log in place of Logger; set only one
 }
 
 // Tap delivers copies of events to an additional endpoint, independently of how their owner handles them:
@@ -48,13 +49,13 @@ type TapConfig struct {
 func Tap(cfg TapConfig) []mesh.Subscription {
 	h, err := cfg.handler(false, nil)
 	return cfg.subscriptions(h, err, func(consumer string) mesh.Subscription {
-		s := mesh.Tap(cfg.Name, mesh.OnRaw(consumer, mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+		s := mesh.Tap(cfg.Name, mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 			if !MatchesType(cfg.Types, d.Type) || cfg.Match != nil && !cfg.Match(&d.Event) {
 				return nil
 			}
 			return h.deliverWhenReady(ctx, d)
 		}))
-		s.MaxRetries = cmp.Or(cfg.MaxRetries, defaultMaxRetries)
+		s.MaxRetries = cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries)
 		return s
 	})
 }
@@ -75,7 +76,7 @@ func (cfg *TapConfig) handler(owner bool, shared *Client) (*handler, error) {
 		return nil, &mesh.FieldError{Field: "batch", Reason: "must be 0 to 100"}
 	}
 	if cfg.Batch > 1 {
-		h.batcher = &batcher{size: cfg.Batch, maxRetries: cmp.Or(cfg.MaxRetries, defaultMaxRetries), observe: cfg.Observe}
+		h.batcher = &batcher{size: cfg.Batch, maxRetries: cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries), observe: cfg.Observe}
 	}
 	h.endpoints[defaultKey].owner, h.transform = owner, cfg.Transform
 	return h, nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/notify"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -26,7 +27,7 @@ var (
 	Token    = &Kind{"token", mesh.Names.AdminBucket, "token.", stripToken}
 	Rule     = &Kind{"rule", mesh.Names.RulesBucket, "rule.", stripRule}
 	Endpoint = &Kind{"endpoint", mesh.Names.WebhooksBucket, "endpoint.", stripEndpoint}
-	State    = &Kind{"state", mesh.Names.FloorsBucket, "endpoint.", stripState} // an endpoint's state: whether it is disabled, and why
+	State    = &Kind{"state", mesh.Names.FloorsBucket, string(floors.Endpoint), stripState} // an endpoint's state: whether it is disabled, and why
 )
 
 var kinds = []*Kind{Token, Rule, Endpoint, State}

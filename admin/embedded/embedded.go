@@ -11,10 +11,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/obs/health"
+	"jetmesh/internal/above/health"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/engine/startup"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh"
 	"jetmesh/outbox/service"
 )
 
@@ -32,6 +32,7 @@ type Server struct {
 	cfg     Config
 	times   leaseTimes
 	monitor *health.Monitor
+	startup *startup.Signal
 	atEnd   func() // the subscriptions' AtEnd functions, which must not run when only the lease ends
 	started atomic.Bool
 	state   atomic.Pointer[state]
@@ -49,8 +50,8 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.prepare(); err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, times: defaultTimes, monitor: health.NewEmptyMonitor(cfg.Logger)}
-	s.cfg.Subscriptions, s.atEnd = new(mesh.Mesh).Engine(sibling.Only).Reusable(cfg.Subscriptions)
+	s := &Server{cfg: cfg, times: defaultTimes, monitor: health.NewEmptyMonitor(cfg.Logger), startup: startup.New()}
+	s.cfg.Subscriptions, s.atEnd = meshaccess.Private.Reusable(cfg.Subscriptions)
 	s.state.Store(&state{text: "Run has not been called"})
 	s.monitor.Checker.Note = func() string { return s.state.Load().text }
 	s.monitor.Checker.More = func() []string {
@@ -84,19 +85,24 @@ func (s *Server) Ready() error {
 	return nil
 }
 
+// WaitStarted waits until this instance is active and its subscriptions have started; see [mesh.Mesh.WaitStarted]. It
+// returns an error if Run returns first, or ctx ends.
+func (s *Server) WaitStarted(ctx context.Context) error { return s.startup.Wait(ctx) }
+
 // Run migrates the outbox, waits until no other instance is active, and runs NATS, the relay, the handlers and the
 // console until ctx ends. It then stops as [service.Service.Run] does, stops NATS, and returns nil. It continues
 // through outages of Postgres. It may be called once.
-func (s *Server) Run(ctx context.Context) error {
+func (s *Server) Run(ctx context.Context) (err error) {
 	if s.started.Swap(true) {
 		return errors.New("embedded: Run called twice")
 	}
 	defer s.atEnd()
+	defer func() { s.startup.Ended(err) }()
 	defer s.state.Store(&state{text: "the service has stopped"})
 	if err := s.monitor.Listen(s.cfg.Listen); err != nil {
 		return fmt.Errorf("embedded: Config.Listen: %w", err)
 	}
-	err := s.monitor.ServeDuring(ctx, s.run)
+	err = s.monitor.ServeDuring(ctx, s.run)
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		return nil // interrupted while starting or waiting
 	}

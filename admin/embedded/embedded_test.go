@@ -3,6 +3,7 @@ package embedded_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -12,15 +13,16 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh"
 	"jetmesh/admin"
 	"jetmesh/admin/embedded"
+	"jetmesh/internal/above/natsroles"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/devserver/natsroles"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/service"
@@ -124,7 +126,7 @@ func TestMoveToARealNATSLosesNothing(t *testing.T) {
 		mailed[d.AggregateID]++
 		return nil
 	})
-	retrying := mesh.OnRaw("slow", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("not yet") })
+	retrying := mesh.Handle(mesh.RawRoute("slow", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("not yet") })
 	retrying.Backoff = mesh.Backoff{Base: 24 * time.Hour, Cap: 24 * time.Hour}
 	old := s.start("old", embedded.Config{Subscriptions: append(orders(mesh.Permanent(errors.New("broken"))), mail, retrying)}).awaitActive()
 	dead, waiting := s.write(), s.Write(meshtest.Event("slow"))[0].Row.ID
@@ -157,7 +159,7 @@ func TestMoveToARealNATSLosesNothing(t *testing.T) {
 	}
 
 	// The subscriber runs without its declaration, so its copies show that NATS still knows it.
-	mailOnly := mesh.OnTopic("mail", OrderPlaced, func(_ context.Context, d mesh.Delivery[Order]) error {
+	mailOnly := mesh.Handle(OrderPlaced.For("mail"), func(_ context.Context, d mesh.Delivery[Order]) error {
 		mu.Lock()
 		defer mu.Unlock()
 		mailed[d.AggregateID]++
@@ -182,4 +184,24 @@ func TestMoveToARealNATSLosesNothing(t *testing.T) {
 	if mailed["before"] != 1 || mailed["meanwhile"] != 1 {
 		t.Errorf("the subscriber handled %v, want each event once", mailed)
 	}
+}
+
+func TestHostLearnsOfTheStartAndTakesTheMetrics(t *testing.T) {
+	t.Parallel()
+	server := newSite(t, pgtest.Pool(t, nil)).prepare("first", embedded.Config{})
+	if server.Ready() == nil {
+		t.Error("the instance is ready before Run")
+	}
+	if err := server.start().WaitStarted(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := connect(t, server.variable("JETMESH_NATS_URL")).Subscription(t.Context(), "orders"); err != nil {
+		t.Errorf("after WaitStarted: %v", err)
+	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(server.Collector())
+	meshtest.Await(t, "readiness and the relay's metrics", func() bool {
+		families, err := registry.Gather()
+		return err == nil && server.Ready() == nil && strings.Contains(fmt.Sprint(families), "jetmesh_outbox_lease_held")
+	})
 }

@@ -17,10 +17,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/embedded"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 
 // orders returns a subscription whose handler returns err.
 func orders(err error) []mesh.Subscription {
-	return []mesh.Subscription{mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return err })}
+	return []mesh.Subscription{mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return err })}
 }
 
 // A site is a database with the log of all its instances.

@@ -85,6 +85,7 @@ func (s *Server) serve(ctx, held context.Context, dir *folder, l *lease) (err er
 		entry = entry.Str("console", "http://"+console.Addr().String())
 	}
 	entry.Msg("this instance is active")
+	defer s.startup.Follow(svc.WaitStarted)()
 	return runWithConsole(ctx, held, svc, a, console)
 }
 

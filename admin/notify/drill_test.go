@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -29,7 +29,7 @@ func TestHandlerThatFailsIsToldOfOnce(t *testing.T) {
 
 	var failures atomic.Int64
 	failures.Store(3)
-	sub := mesh.OnRaw("billing", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		if failures.Add(-1) >= 0 {
 			return errors.New("no stock")
 		}

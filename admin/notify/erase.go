@@ -8,12 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 
 // An Erasure removes the error texts of one aggregate from waiting notifications and alerts, open incidents and
-// findings. The messages are still sent. It is a step of admin.Eraser, and not meant for direct use.
+// findings. The messages are still sent.
+//
+// Deprecated: use admin.Eraser, of which this is a step.
 type Erasure struct {
 	Mesh                       *mesh.Mesh
 	AggregateType, AggregateID string
@@ -25,8 +26,8 @@ func (e Erasure) bucket() mesh.Documents {
 	return mesh.Documents{Mesh: e.Mesh, Bucket: e.Mesh.Names.RulesBucket()}
 }
 
-// Find lists the keys of the documents that hold error texts of the aggregate.
-func (e Erasure) Find(ctx context.Context, _ sibling.Key) (keys []string, err error) {
+// find lists the keys of the documents that hold error texts of the aggregate.
+func (e Erasure) find(ctx context.Context) (keys []string, err error) {
 	err = e.bucket().All(ctx, ">", func(key string, data []byte, _ uint64) {
 		if erased, _ := e.redact(key, data); erased != nil {
 			keys = append(keys, key)
@@ -35,9 +36,9 @@ func (e Erasure) Find(ctx context.Context, _ sibling.Key) (keys []string, err er
 	return keys, err
 }
 
-// Erase rewrites one document. A notifier that is sending it loses its compare-and-set, so it cannot store the text
+// erase rewrites one document. A notifier that is sending it loses its compare-and-set, so it cannot store the text
 // again.
-func (e Erasure) Erase(ctx context.Context, _ sibling.Key, key string) error {
+func (e Erasure) erase(ctx context.Context, key string) error {
 	for range 10 {
 		data, revision, found, err := e.bucket().Get(ctx, key)
 		if err != nil || !found {

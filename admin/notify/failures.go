@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
@@ -44,7 +45,7 @@ type failureFeed struct {
 
 func (n *Notifier) feeds() []failureFeed {
 	return []failureFeed{
-		{n, n.m.Names.FailuresBucket(), ">", decodeEventFailure}, {n, n.m.Names.CommandsBucket(), ">", decodeCommandFailure}, {n, n.m.Names.FloorsBucket(), "endpoint.>", decodeDisabledEndpoint},
+		{n, n.m.Names.FailuresBucket(), ">", decodeEventFailure}, {n, n.m.Names.CommandsBucket(), ">", decodeCommandFailure}, {n, n.m.Names.FloorsBucket(), floors.Endpoint.Key(">"), decodeDisabledEndpoint},
 	}
 }
 
@@ -182,7 +183,7 @@ func decodeDisabledEndpoint(key string, data []byte) (about Notification, firstF
 	if json.Unmarshal(data, &st) != nil || !st.Disabled {
 		return about, firstFailedAt, false
 	}
-	subscription, endpoint, _ := strings.Cut(strings.TrimPrefix(key, "endpoint."), ".")
+	subscription, endpoint, _ := strings.Cut(strings.TrimPrefix(key, string(floors.Endpoint)), ".")
 	if id, made := endpoints.IDOf(subscription); made {
 		endpoint = id
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/doctor/flowwatch"
-	"jetmesh/internal/pg/flowstore"
+	"jetmesh/internal/above/doctor/flowwatch"
+	"jetmesh/internal/above/flowstore"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 	"jetmesh/saga"

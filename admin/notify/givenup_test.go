@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -68,7 +68,7 @@ func TestDiscardingATapsDeadLettersEndsItsIncident(t *testing.T) {
 	t.Parallel()
 	env, ctx := meshtest.New(t), t.Context()
 	m, hook, c := meshOn(t, env.NC), newReceiver(t, nil), new(clock)
-	env.Handle(mesh.Tap("audit", mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Tap("audit", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("disk full"))
 	})))
 	meshtest.Await(t, "the tap", func() bool { // what was published before it began is not its own

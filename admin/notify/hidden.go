@@ -1,19 +1,9 @@
 package notify
 
-import (
-	"context"
-
-	"jetmesh/internal/engine/sibling"
-)
+import "context"
 
 // A hideFunc masks the hidden fields of an outbox in a text. An empty source id stands for any outbox.
 type hideFunc = func(source, text string) string
-
-// HideFields makes messages leave out the values of hidden fields. The admin server calls it before [Notifier.Run]; it
-// is not meant for direct use.
-func (n *Notifier) HideFields(_ sibling.Key, current func(context.Context) func(source, text string) string) {
-	n.hiddenFields = current
-}
 
 func (n *Notifier) hider(ctx context.Context) hideFunc {
 	if n.hiddenFields == nil {

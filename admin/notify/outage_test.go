@@ -20,9 +20,9 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -102,7 +102,7 @@ func TestOutageOfAnHourMakesFourMails(t *testing.T) {
 	}
 
 	var back atomic.Bool
-	env.Handle(mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		switch {
 		case back.Load():
 			return nil

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh"
 )
@@ -49,12 +48,6 @@ func (s *survey) addSilentRelays(ctx context.Context, found *surveyResult) error
 	return nil
 }
 
-// NameOutboxes makes alerts use the names of the directory of outboxes. The admin server calls it before
-// [Notifier.Run]; it is not meant for direct use.
-func (n *Notifier) NameOutboxes(_ sibling.Key, bySource func() map[string]string) {
-	n.outboxNames = bySource
-}
-
 func (n *Notifier) namesBySource() map[string]string {
 	if n.outboxNames == nil {
 		return nil
@@ -74,9 +67,8 @@ func (p *problem) pointTo(outbox string) {
 	p.Link += separator + "outbox=" + url.QueryEscape(outbox)
 }
 
-// ForgetOutbox deletes the findings of a retired outbox, so that its incidents end. It is a step of the admin API's
-// operation retireOutbox, and not meant for direct use.
-func (n *Notifier) ForgetOutbox(ctx context.Context, _ sibling.Key, source string) error {
+// forgetOutbox deletes the findings of a retired outbox, so that its incidents end.
+func (n *Notifier) forgetOutbox(ctx context.Context, source string) error {
 	revisions := map[string]uint64{}
 	err := n.view.bucket.All(ctx, findingsKey+"*", func(key string, data []byte, revision uint64) {
 		var f findings

@@ -4,10 +4,11 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/engine/upkeep"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/outbox"
 )
 
@@ -21,14 +22,14 @@ func TestSilentRelayAlertsUntilItsOutboxIsRetired(t *testing.T) {
 			_, stopRelay := env.Relay(outbox.RelayConfig{})
 			var source string
 			meshtest.Await(t, "the relay's durable", func() bool {
-				readers, _ := m.Engine(sibling.Only).Registry.OutcomeReaders(ctx)
+				readers, _ := meshaccess.Engine(m).Registry.OutcomeReaders(ctx)
 				for _, r := range readers {
 					source = r.Source
 				}
 				return source != ""
 			})
 			named := func(n *notify.Notifier) {
-				n.NameOutboxes(sibling.Only, func() map[string]string { return map[string]string{source: "billing", "other": "shop"} })
+				notifyaccess.Private.NameOutboxes(n, func() map[string]string { return map[string]string{source: "billing", "other": "shop"} })
 			}
 			n, _ := start(t, notify.Config{Mesh: m, HTTP: httpClient(t), Logger: env.Log}, c.drive, named)
 			create(t, n, notify.Rule{Source: notify.SourceRelayStalled, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
@@ -47,7 +48,7 @@ func TestSilentRelayAlertsUntilItsOutboxIsRetired(t *testing.T) {
 				return err == nil
 			})
 			c.skip(10 * time.Minute) // the outbox's findings are stale by now
-			if err := n.ForgetOutbox(ctx, sibling.Only, source); err != nil {
+			if err := notifyaccess.Private.ForgetOutbox(ctx, n, source); err != nil {
 				t.Fatal(err)
 			}
 			awaitAlert(t, n, c, hook, "no longer wait for a relay")

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/consoleurl"
-	"jetmesh/internal/engine/upkeep"
 	failureview "jetmesh/internal/engine/view"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"

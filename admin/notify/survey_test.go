@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -75,7 +75,7 @@ func TestEverythingThatNeedsAPersonIsReported(t *testing.T) {
 	expect("no longer wait for a relay")
 
 	expect("No process is running billing: 1 event", "no subscription owns")
-	billing := mesh.OnRaw("billing", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })
+	billing := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	_, stop := env.Handle(billing)
 	env.AwaitStatus(id, outbox.StatusDispatched)
 	expect("Resolved: events of billing no longer wait for a process")
@@ -130,7 +130,7 @@ func TestDatabasesShareAnIncidentAndAnUnreadableOneEndsNone(t *testing.T) {
 	first := meshtest.New(t)
 	second := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), first.NC)
 	m, hook, c := meshOn(t, first.NC), newReceiver(t, nil), new(clock)
-	first.Handle(mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	first.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("no mailbox for " + d.AggregateID))
 	}))
 	var notifiers []*notify.Notifier
@@ -150,7 +150,7 @@ func TestDatabasesShareAnIncidentAndAnUnreadableOneEndsNone(t *testing.T) {
 		}
 		names := map[string]string{ids.Source: []string{"shop", "billing"}[i], "other": "logistics"}
 		n, stop := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}, c.drive, func(n *notify.Notifier) {
-			n.NameOutboxes(sibling.Only, func() map[string]string { return names })
+			notifyaccess.Private.NameOutboxes(n, func() map[string]string { return names })
 		})
 		notifiers, stopSecond = append(notifiers, n), stop
 	}

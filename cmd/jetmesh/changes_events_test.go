@@ -14,8 +14,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/jsx/roster"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -41,7 +41,7 @@ func TestChangeASecondServiceWantsTheEvent(t *testing.T) {
 	first, second := meshtest.Event("mail"), meshtest.Event("loyalty")
 	first.IdempotencyKey, second.IdempotencyKey = "order:placed:1", "order:placed:1"
 	c.check(pgx.BeginFunc(t.Context(), c.Pool, func(tx pgx.Tx) error {
-		written, err := outbox.WriteMany(t.Context(), tx, []mesh.Event{first, second})
+		written, err := outbox.New(nil).Write(t.Context(), tx, first, second)
 		if !errors.As(err, new(*outbox.TakenError)) {
 			return fmt.Errorf("one key for two consumers: %v", err)
 		}
@@ -181,7 +181,7 @@ func TestChangeAConsumerIsGivenUp(t *testing.T) {
 	c.deploy("mail", serviceCode{name: "mail", consumers: "mail"})
 	c.traffic("mail")
 	var calls atomic.Int64
-	fax := mesh.OnRaw("fax", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { calls.Add(1); return nil })
+	fax := mesh.Handle(mesh.RawRoute("fax", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { calls.Add(1); return nil })
 	c.check(c.admin.Place(t.Context(), fax))
 	kept := meshtest.Event("fax")
 	kept.Type = "order.paid"

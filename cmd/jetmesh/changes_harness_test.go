@@ -13,9 +13,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/engine/upkeep"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -99,8 +99,10 @@ func (c *changingMesh) writeTo(d outbox.Database, consumer, eventType, aggregate
 		aggregate = fmt.Sprint(n % 3)
 	}
 	err = pgx.BeginFunc(ctx, d.DB, func(tx pgx.Tx) error {
-		w, err := d.Schema.Write(ctx, tx, mesh.Event{Consumer: consumer, Type: eventType, AggregateType: "order", AggregateID: aggregate, Payload: fmt.Appendf(nil, `{"n":%d}`, n)})
-		id = w.Row.ID
+		w, err := outbox.New(nil).WithSchema(d.Schema).Write(ctx, tx, mesh.Event{Consumer: consumer, Type: eventType, AggregateType: "order", AggregateID: aggregate, Payload: fmt.Appendf(nil, `{"n":%d}`, n)})
+		if err == nil {
+			id = w[0].Row.ID
+		}
 		return err
 	})
 	c.written = append(c.written, id)
@@ -188,7 +190,7 @@ func (c *changingMesh) subscriptions(process string, code serviceCode) (subs []m
 		for _, eventType := range append([]string{"order.created"}, code.types...) {
 			s := mesh.On(consumer, eventType, handle)
 			if code.inbox.DB != nil {
-				s = outbox.OnceIn(code.inbox.Schema, code.inbox.DB, consumer, eventType, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[numbered]) error { return handle(ctx, d) })
+				s = outbox.Handle(outbox.New(code.inbox.DB).WithSchema(code.inbox.Schema), mesh.Route[numbered]{Consumer: consumer, Type: eventType}, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[numbered]) error { return handle(ctx, d) })
 			}
 			s.Name, s.Ordered, s.AckWait, s.Payloads, s.MaxRetries, s.Concurrency = code.name, code.ordered, code.ackWait, code.payloads, 1000, 3
 			subs = append(subs, s)

@@ -12,9 +12,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/engine/hookqueue"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -168,7 +168,7 @@ func TestChangeToAnotherNATS(t *testing.T) {
 	counted := func(id string) error {
 		return c.effect("others", mesh.Delivery[numbered]{Event: mesh.Event{ID: id}})
 	}
-	tap := mesh.Tap("search", mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error { return counted("tap " + d.ID) }))
+	tap := mesh.Tap("search", mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error { return counted("tap " + d.ID) }))
 	commands := func() command.Commands {
 		m, err := mesh.New(c.NC, mesh.Config{Logger: c.Log})
 		c.check(err)
@@ -193,7 +193,10 @@ func TestChangeToAnotherNATS(t *testing.T) {
 	c.check(hookqueue.Of(c.admin).Enqueue(t.Context(), "hook_a", meshtest.Event("mail"), ""))
 	var written command.Enqueued
 	refund.IdempotencyKey = "refund-2"
-	c.check(pgx.BeginFunc(t.Context(), c.Pool, func(tx pgx.Tx) (err error) { written, err = command.EnqueueTx(t.Context(), tx, refund); return err }))
+	c.check(pgx.BeginFunc(t.Context(), c.Pool, func(tx pgx.Tx) (err error) {
+		written, err = command.Write(t.Context(), outbox.New(nil), tx, refund)
+		return err
+	}))
 	c.AwaitStatus(written.Command.ID, outbox.StatusDispatched)
 	c.works("old")
 

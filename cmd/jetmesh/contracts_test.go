@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 
@@ -32,7 +32,7 @@ func TestContractsCheckFailsOnABreak(t *testing.T) {
 	}
 	o := operated(t)
 	typed := mesh.On("loyalty", "order.placed", func(context.Context, mesh.Delivery[order]) error { return nil })
-	o.Handle(typed, mesh.OnRaw("mail", "order.paid", func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	o.Handle(typed, mesh.Handle(mesh.RawRoute("mail", "order.paid"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	writes := func(eventType string, v any) string {
 		return contractsFile(t, shape.File{Writers: []shape.Writer{{Type: eventType, Shape: shape.OfWriter(reflect.TypeOf(v))}}})
 	}
@@ -52,7 +52,7 @@ func TestContractsCheckFailsOnABreak(t *testing.T) {
 	stored := meshtest.Event("bonus")
 	stored.Type, stored.Payload = "order.placed", []byte(`{"cents":"s3cret"}`)
 	id := o.Write(stored)[0].Row.ID
-	readers, _ := mesh.On("bonus", "order.placed", func(context.Context, mesh.Delivery[order]) error { return nil }).Shapes(sibling.Only)
+	readers, _ := meshaccess.Private.Shapes(mesh.On("bonus", "order.placed", func(context.Context, mesh.Delivery[order]) error { return nil }))
 	out := o.expect(exitFailure, id, "", "contracts check", contractsFile(t, shape.File{Readers: readers}))
 	if t.Log(out); strings.Contains(out, "s3cret") {
 		t.Errorf("got %s, want no value", out)
@@ -77,10 +77,11 @@ func TestContractsCheckOf500Types(t *testing.T) {
 	var writers, changed shape.File
 	for i := range 500 {
 		topic := mesh.Topic[order]{Type: fmt.Sprint("order.v", i)}
-		sub := mesh.OnTopic(fmt.Sprint("service", i%20), topic, func(context.Context, mesh.Delivery[order]) error { return nil })
-		subs, writers.Writers = append(subs, sub), append(writers.Writers, topic.Shape(sibling.Only))
+		sub := mesh.Handle(topic.For(fmt.Sprint("service", i%20)), func(context.Context, mesh.Delivery[order]) error { return nil })
+		writer, _ := meshaccess.Private.TopicShape(topic)
+		subs, writers.Writers = append(subs, sub), append(writers.Writers, writer)
 		sub.Payloads.RefuseUnknown = true
-		readers, _ := sub.Shapes(sibling.Only)
+		readers, _ := meshaccess.Private.Shapes(sub)
 		changed.Readers = append(changed.Readers, readers...)
 	}
 	o.Handle(subs...)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -85,7 +85,7 @@ func (d *drilledAPI) serve() {
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	sub := mesh.OnRaw("drill", mesh.AnyType, func(_ context.Context, e mesh.Delivery[[]byte]) error { return d.handle(e.AggregateID) })
+	sub := mesh.Handle(mesh.RawRoute("drill", mesh.AnyType), func(_ context.Context, e mesh.Delivery[[]byte]) error { return d.handle(e.AggregateID) })
 	sub.AckWait, sub.Concurrency = 5*time.Second, 16
 	m.Handle(sub)
 	x := command.NewExecutor(m, command.ExecutorConfig{ClaimTimeout: 5 * time.Second, AckWait: 5 * time.Second, SweepInterval: 500 * time.Millisecond, Logger: meshtest.Logger(d.t)})

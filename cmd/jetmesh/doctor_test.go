@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/doctor"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/doctor"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -47,7 +47,7 @@ func TestDoctorEndsWithWhatItFound(t *testing.T) {
 	}
 	examine(exitFailure, "--strict")
 	setVariable(t, "JETMESH_NATS_URL", server.URL())
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	meshtest.Await(t, "everything to be well", func() bool {
 		code, out, _ := runCommand(t, "doctor", "--strict", "--timeout", "20s")
 		return code == exitOK && strings.HasPrefix(out, "LEVEL") && !strings.Contains(out, "->")

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -58,7 +58,7 @@ func drillMain(url, down string) error {
 	if err != nil {
 		return err
 	}
-	sub := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		fmt.Println("called", d.ID)
 		if _, err := os.Stat(down); !errors.Is(err, fs.ErrNotExist) {
 			return errors.New("the ledger is down")

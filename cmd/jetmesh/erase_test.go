@@ -18,11 +18,11 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/hookstream"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -61,12 +61,12 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 		}
 		return nil
 	}
-	owner := mesh.OnRaw("mail", mesh.AnyType, handle)
+	owner := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), handle)
 	owner.Ordered = true
 	handlers := roles.As(o.Env, mesh.RoleHandler)
 	bridge, err := mesh.New(handlers.NC, mesh.Config{})
 	must(nil, err)
-	handlers.Handle(owner, mesh.Tap("archive", mesh.OnRaw("mail", mesh.AnyType, handle)), command.Bridge(command.Commands{Mesh: bridge}))
+	handlers.Handle(owner, mesh.Tap("archive", mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), handle)), command.Bridge(command.Commands{Mesh: bridge}))
 	o.await("archive", "subs ls")
 	relay.Relay(outbox.RelayConfig{})
 	sent := make(chan string, 100)
@@ -100,10 +100,10 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 		must(o.Pool.Exec(ctx, `insert into mesh.saga_step (saga_id, seq, code, state, request) values (gen_random_uuid(), 1, 'c', 'EXECUTED', $1)`, string(w[0].Row.Payload)))
 		must(m.JetStream().Publish(ctx, m.Names.NotificationSubject("purged"), fmt.Appendf(nil, `{"aggregateType":"customer","aggregateId":%q,"errorMessage":"private-%[1]s"}`, id)))
 		must(nil, outbox.InTx(ctx, o.Pool, func(tx pgx.Tx) error {
-			_, err := command.EnqueueTx(ctx, tx, command.Command{Consumer: "pay", Type: "refund", AggregateType: "customer", AggregateID: id, IdempotencyKey: id, Payload: w[0].Row.Payload})
+			_, err := command.Write(ctx, outbox.New(nil), tx, command.Command{Consumer: "pay", Type: "refund", AggregateType: "customer", AggregateID: id, IdempotencyKey: id, Payload: w[0].Row.Payload})
 			return err
 		}))
-		must(nil, outbox.InTx(ctx, o.Pool, func(tx pgx.Tx) error { return flow.Start(ctx, tx, onboarding, id, "private-"+id) }))
+		must(nil, outbox.InTx(ctx, o.Pool, func(tx pgx.Tx) error { return flow.New(outbox.New(nil), onboarding).Start(ctx, tx, id, "private-"+id) }))
 		must(nil, hookqueue.Of(m).Enqueue(ctx, hookstream.QueuePrefix+"partner", w[0].Row.Event, ""))
 		for _, subject := range []string{m.Names.AttemptSubject("partner"), hookstream.Of(m.Names).FailureSubject("partner"), m.Names.NotificationSubject("ops")} {
 			must(m.JetStream().Publish(ctx, subject, fmt.Appendf(nil, `{"eventId":%q,"answer":"private-%s"}`, dead, id)))
@@ -206,7 +206,7 @@ func TestEraseSeesWorkThatRowsDoNotShow(t *testing.T) {
 	env, ctx := meshtest.New(t), t.Context()
 	relay, _ := env.Relay(outbox.RelayConfig{})
 	var source atomic.Value
-	m, stop := env.Handle(mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error { source.Store(d.Source); return nil }))
+	m, stop := env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error { source.Store(d.Source); return nil }))
 	row := env.AwaitStatus(env.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)
 	stop()
 	if _, err := (outbox.Operator{DB: env.Pool, Mesh: m}).Refill(ctx, "mail", "mail", row.CreatedAt.Add(-time.Hour), time.Now()); err != nil {
@@ -241,7 +241,7 @@ func TestEraseSeesWorkThatRowsDoNotShow(t *testing.T) {
 func TestEraseWaitsForAHandover(t *testing.T) {
 	t.Parallel()
 	env, ctx := meshtest.New(t), t.Context()
-	owner := mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })
+	owner := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	m, _ := env.Handle(mesh.Tap("archive", owner))
 	_, stopRelay := env.Relay(outbox.RelayConfig{})
 	row := env.AwaitStatus(env.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)

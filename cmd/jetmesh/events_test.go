@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -19,7 +19,7 @@ func (o *operatedMesh) failing() (mended *atomic.Bool) {
 	o.t.Helper()
 	mended = new(atomic.Bool)
 	o.Relay(outbox.RelayConfig{})
-	o.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		if mended.Load() {
 			return nil
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -16,7 +16,7 @@ func TestVariantsAreOperatedAndFailedReplaysAreNoSuccess(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
-	o.Handle(mesh.OnRaw("payouts", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	o.Handle(mesh.Handle(mesh.RawRoute("payouts", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(fmt.Errorf("bank: status %s", d.AggregateID))
 	}))
 	for _, status := range []string{"503", "503", "503", "422"} {

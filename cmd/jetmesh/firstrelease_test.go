@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -122,7 +122,7 @@ func TestUsersOfTheFirstReleaseNeedNoNewRights(t *testing.T) {
 	t.Cleanup(app.Close)
 	service := meshtest.WithPool(t, app)
 	service.NC = roles.Connect(mesh.RoleHandler)
-	_, stop := service.Handle(outbox.OnceRaw(app, "orders", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
+	_, stop := service.Handle(outbox.Handle(outbox.New(app), mesh.RawRoute("orders", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
 	id := service.Write(meshtest.Event("orders"))[0].Row.ID
 	meshtest.WithPool(t, db.pool).AwaitStatus(id, outbox.StatusDispatched)
 	if code, out, errs := doctorWithRelay(t, "--database-url", db.url("watcher"), "--nats-url", roles.URL(mesh.RoleAdmin)); code != exitOK ||

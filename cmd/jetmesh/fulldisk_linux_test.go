@@ -7,9 +7,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -25,7 +25,7 @@ func TestNATSThatRefusesWritesSinceItsDiskWasFullIsNamed(t *testing.T) {
 	t.Cleanup(nc.Close)
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	database := env.Pool.Config().ConnString()
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	relay := serveMonitored(t, database, server.URL(), "--outbox-grace", "1s")
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 	limitFiles := func(bytes uint64) {

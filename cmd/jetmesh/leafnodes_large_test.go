@@ -18,9 +18,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -81,7 +81,7 @@ func (l *linkedMesh) relay(at companyNATS) (stop func()) {
 }
 
 func (l *linkedMesh) subscription(fail error) mesh.Subscription {
-	return mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	return mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.handled[d.ID] = len(d.Data)

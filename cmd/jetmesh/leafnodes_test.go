@@ -20,12 +20,12 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/natsroles"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/devserver/natsroles"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/service"
@@ -116,7 +116,7 @@ func (c companyNATS) carriesEvents(t *testing.T) {
 	cfg := service.Config{DB: env.Pool, Mesh: mesh.Config{Domain: c.domain}, Commands: true, Logger: env.Log}
 	cfg.NATSURL, cfg.NATSOptions = c.options(mesh.RoleHandler)
 	cfg.RelayNATSURL, cfg.RelayNATSOptions = c.options(mesh.RoleRelay)
-	cfg.Subscriptions = []mesh.Subscription{mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	cfg.Subscriptions = []mesh.Subscription{mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		if !mended.Load() {
 			return mesh.Permanent(errors.New("not yet"))
 		}
@@ -246,7 +246,7 @@ func TestServeOnALeafNodeOutlastsTheHub(t *testing.T) {
 		return nil
 	})
 	handlers := leaf.mesh(t, mesh.RoleHandler, mesh.Config{})
-	handlers.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	handlers.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	env.Run("handlers", handlers.Run)
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 	probes.await("/readyz", http.StatusOK)
@@ -283,7 +283,7 @@ func TestLeafNodeThatCannotWorkNamesTheSetting(t *testing.T) {
 			leaf.expect(t, exitFailure, test.want, "topology", "apply")
 			for _, create := range []bool{false, true} {
 				m := leaf.mesh(t, mesh.RoleHandler, mesh.Config{CreateStreams: create})
-				m.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+				m.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				if err := m.Run(ctx); err == nil || !strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "topology apply") {
@@ -388,7 +388,7 @@ func TestCopyThroughALeafNodeCountsWhatAClusterWouldRepeat(t *testing.T) {
 	durable.Config.FilterSubject, durable.Delivered.Stream = "mesh.replay.a", 3
 	for cluster, want := range map[string]uint64{"": 0, "hub": 2} {
 		durable.Cluster = &jetstream.ClusterInfo{Name: cluster}
-		if got := must(m.Engine(sibling.Only).Registry.RepeatedAfterSnapshot(t.Context(), durable))(t); got != want {
+		if got := must(meshaccess.Engine(m).Registry.RepeatedAfterSnapshot(t.Context(), durable))(t); got != want {
 			t.Errorf("cluster %q: got %d repeated messages, want %d", cluster, got, want)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -15,7 +15,7 @@ func TestMapFlagsTypesAndHandlers(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
-	o.Handle(mesh.OnRaw("mail", "user.created", func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	o.Handle(mesh.Handle(mesh.RawRoute("mail", "user.created"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	paid := meshtest.Event("mail")
 	paid.Type = "order.paid"
 	o.Write(paid)

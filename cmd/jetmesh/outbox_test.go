@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -32,7 +32,7 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 			t.Fatal(err)
 		}
 		meshtest.Await(t, "the relay to read outcomes", func() bool {
-			readers, _ := m.Engine(sibling.Only).Registry.OutcomeReaders(t.Context())
+			readers, _ := meshaccess.Engine(m).Registry.OutcomeReaders(t.Context())
 			return slices.ContainsFunc(readers, func(r registry.OutcomeReader) bool { return r.Waiting > 0 })
 		})
 		return stop

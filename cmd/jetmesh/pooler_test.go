@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/pgtest"
 )
 
 func TestCommandsWorkThroughAPoolerWithAPlainURL(t *testing.T) {

@@ -14,7 +14,7 @@ func TestReplayFilterWithoutStatusLeavesSkippedRecordsAlone(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	_, stopRelay := o.Relay(outbox.RelayConfig{})
-	o.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
+	o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
 	ids := o.writeFailed(3)
 	stopRelay() // it would remove the dead letter of the skipped event
 	o.expect(exitOK, "", "", "events skip "+ids[0])

@@ -16,8 +16,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
 )
 
 // A person at a terminal runs the program: what it shows there, and what it answers on stdout.
@@ -154,7 +154,7 @@ func TestManyAreReplayed(t *testing.T) {
 		t.Errorf("want a failure that says cancelled, got exit code %d, %q, %q", code, out, errs)
 	}
 	meshtest.Await(t, "the rows to follow the job's decisions", func() bool {
-		open, err := o.admin.Service.Mesh.Engine(sibling.Only).Ledger.OpenDecisions(t.Context())
+		open, err := meshaccess.Engine(o.admin.Service.Mesh).Ledger.OpenDecisions(t.Context())
 		return err == nil && len(open) == 0
 	})
 	for _, id := range ids { // those that were replayed have failed again

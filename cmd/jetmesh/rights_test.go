@@ -17,11 +17,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh"
+	"jetmesh/internal/above/natsroles"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/devserver/natsroles"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -125,7 +125,7 @@ func TestServiceThatConnectsAsAdminDoesNotStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	m.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	ctx, cancel := context.WithTimeout(t.Context(), meshtest.Patience)
 	defer cancel()
 	if err := m.Run(ctx); !errors.Is(err, nats.ErrPermissionViolation) || !strings.Contains(err.Error(), "permissions of the user handler") {
@@ -202,13 +202,12 @@ func TestGrantsSufficeForTopics(t *testing.T) {
 			app, topic := as("app"), mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}
 			as("relay").Relay(outbox.RelayConfig{})
 			app.Handle(outbox.Subscribe(app.Pool, "loyalty", topic, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
-			now, err := topic.Event("O-1", 1)
-			must(err)
+			now := topic.New("O-1", 1)
 			due := now
 			now.IdempotencyKey, due.NotBefore = "repeated", time.Now()
 			for _, events := range [][]mesh.Event{{now, due}, {now}} {
 				must(pgx.BeginFunc(ctx, app.Pool, func(tx pgx.Tx) error {
-					_, err := outbox.PublishEvents(ctx, tx, events...)
+					_, err := outbox.New(nil).Publish(ctx, tx, events...)
 					return err
 				}))
 			}
@@ -240,7 +239,7 @@ func TestGrantsOfTheManualSufficeToMigrateReadAndOperate(t *testing.T) {
 	}
 	app, operator := as("app"), as("watcher")
 	as("relay").Relay(outbox.RelayConfig{})
-	m, _ := app.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
+	m, _ := app.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
 	op := outbox.Operator{DB: operator.Pool, Mesh: m}
 	for _, do := range []func(context.Context, string, outbox.Action) (outbox.Row, error){op.Replay, op.Skip, op.Dispatch} {
 		id := operator.Write(meshtest.Event("orders"))[0].Row.ID

@@ -18,7 +18,7 @@ func TestOperatorSchedulesEventsAndCommands(t *testing.T) {
 	o := operated(t)
 	m := o.admin.Service.Mesh
 	o.Relay(outbox.RelayConfig{})
-	o.Handle(command.Bridge(command.Commands{Mesh: m}), mesh.OnRaw("mail", "remind", func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	o.Handle(command.Bridge(command.Commands{Mesh: m}), mesh.Handle(mesh.RawRoute("mail", "remind"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	const enqueue = " enqueue --consumer mail --type remind --aggregate-type cart --aggregate-id 42 --payload {} --not-before 1d --key "
 	o.expect(exitOK, "is scheduled for", "", "events"+enqueue+"a")
 	o.expect(exitOK, "already existed", "", "events"+enqueue+"a")
@@ -48,7 +48,7 @@ func TestOperatorSchedulesEventsAndCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := outbox.InTx(t.Context(), o.Pool, func(tx pgx.Tx) error {
-		_, err := command.EnqueueTx(t.Context(), tx, command.Command{Consumer: "mail", Type: "remind", AggregateType: "cart", AggregateID: "42",
+		_, err := command.Write(t.Context(), outbox.New(nil), tx, command.Command{Consumer: "mail", Type: "remind", AggregateType: "cart", AggregateID: "42",
 			IdempotencyKey: "soon", Payload: []byte("{}"), NotBefore: soon})
 		return err
 	}); err != nil {

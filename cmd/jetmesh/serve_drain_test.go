@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 )
 
 func TestPostgresSessionsAreNamedAfterTheCommand(t *testing.T) {

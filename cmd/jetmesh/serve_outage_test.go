@@ -9,13 +9,13 @@ import (
 	"testing"
 
 	"jetmesh"
+	"jetmesh/internal/above/doctor"
+	"jetmesh/internal/above/natsroles"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/devserver/natsroles"
-	"jetmesh/internal/doctor"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -73,7 +73,7 @@ func TestStandbyServeSurvivesALostStore(t *testing.T) {
 	meshtest.On(t, env.Pool, env.NC)
 	handler := *env
 	handler.NC = connectTo(t, url(mesh.RoleHandler))
-	handler.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	handler.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	env.Write(meshtest.Event("orders"))
 	await("the standby to work", func() bool { return env.Count(outbox.StatusDispatched) == 1 && bridgeRuns() })
 }

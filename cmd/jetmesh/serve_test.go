@@ -10,9 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -46,7 +46,7 @@ func TestServeRelaysAndIsTakenOverAfterAKill(t *testing.T) {
 	env := meshtest.WithPool(t, pool)
 	env.NC = nc
 	handled := make(chan string, 1000)
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		handled <- d.ID
 		return nil
 	}))
@@ -100,7 +100,7 @@ func TestServeBridgesCommands(t *testing.T) {
 	env.Run("executor", x.Run)
 	var written command.Enqueued
 	err = pgx.BeginFunc(t.Context(), pool, func(tx pgx.Tx) (err error) {
-		written, err = command.EnqueueTx(t.Context(), tx, command.Command{Consumer: "payment", Type: "payment.refund", AggregateType: "order", AggregateID: "O-1", Payload: []byte("{}")})
+		written, err = command.Write(t.Context(), outbox.New(nil), tx, command.Command{Consumer: "payment", Type: "payment.refund", AggregateType: "order", AggregateID: "O-1", Payload: []byte("{}")})
 		return err
 	})
 	if err != nil {

@@ -11,11 +11,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/engine/upkeep"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -51,7 +51,7 @@ func (in installation) relay() (m *mesh.Mesh, source string, stop func()) {
 		in.t.Fatal(err)
 	}
 	meshtest.Await(in.t, "the relay to read outcomes", func() bool {
-		if readers, err := m.Engine(sibling.Only).Registry.OutcomeReaders(in.t.Context()); err == nil && len(readers) == 1 && readers[0].Waiting > 0 {
+		if readers, err := meshaccess.Engine(m).Registry.OutcomeReaders(in.t.Context()); err == nil && len(readers) == 1 && readers[0].Waiting > 0 {
 			source = readers[0].Source
 		}
 		return source != ""
@@ -161,7 +161,7 @@ func TestEmptiedMetaIsNoticedAndRepaired(t *testing.T) {
 
 	repair(true) // NATS knows the source
 	_, _, stop = in.relay()
-	in.roles.As(in.Env, mesh.RoleHandler).Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	in.roles.As(in.Env, mesh.RoleHandler).Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	in.AwaitStatus(id, outbox.StatusDispatched)
 	stop()
 	exec(`delete from mesh.outbox`)

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -18,7 +18,7 @@ func TestSubsShowNamesBlockedAggregates(t *testing.T) {
 	server, nc := natstest.Start(t)
 	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
 	o.Relay(outbox.RelayConfig{})
-	ledger := mesh.OnRaw("ledger", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	ledger := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.RetryAfter(time.Hour, errors.New("closed"))
 	})
 	ledger.Ordered = true

@@ -16,10 +16,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -72,8 +72,8 @@ func TestSubsCommands(t *testing.T) {
 	o.expect(exitOK, "[]", "", "subs", "ls", "-o", "json")
 
 	m, stop := env.Handle(
-		mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }),
-		mesh.Tap("hooks", mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("no") })),
+		mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }),
+		mesh.Tap("hooks", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("no") })),
 	)
 	publish := func(consumer string) {
 		t.Helper()
@@ -170,16 +170,16 @@ func TestSubsRefillFillsAGap(t *testing.T) {
 	count := func(n *atomic.Int64) mesh.Handler {
 		return func(context.Context, mesh.Delivery[[]byte]) error { n.Add(1); return nil }
 	}
-	hooks := mesh.Tap("hooks", mesh.OnRaw("orders", mesh.AnyType, count(&tap)))
+	hooks := mesh.Tap("hooks", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count(&tap)))
 	m, stop := env.Handle(hooks)
 	meshtest.Await(t, "the tap", func() bool { _, err := m.Subscription(t.Context(), "hooks"); return err == nil })
 	stop()
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, count(&owner)))
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count(&owner)))
 	for range 3 {
 		env.Write(meshtest.Event("orders"))
 	}
 	env.AwaitCount(outbox.StatusDispatched, 3)
-	if err := m.Engine(sibling.Only).Registry.NoteTrim(t.Context(), 4, "orders"); err != nil {
+	if err := meshaccess.Engine(m).Registry.NoteTrim(t.Context(), 4, "orders"); err != nil {
 		t.Fatal(err)
 	}
 	stream, err := m.JetStream().Stream(t.Context(), m.Names.EventsStream())

@@ -11,10 +11,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/admin"
-	"jetmesh/internal/doctor"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/doctor"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -25,7 +25,7 @@ func TestSupportFileHasEveryPartAndNoSecret(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc), func(c *admin.Config) { c.Gatherer = registry })
 	o.Relay(outbox.RelayConfig{})
-	m, _ := o.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	m, _ := o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("no mailbox ann@example.com, logged in with hush-smtp"))
 	}))
 	registry.MustRegister(m.Collector())

@@ -7,7 +7,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
@@ -35,7 +35,7 @@ func TestTopicsCommands(t *testing.T) {
 	in.expect(exitOK, "0 no owner", "topics", "ls")
 	in.expect(operate.ExitConflict, "no subscription owns", "topics", "rebuild", "loyalty", "--from", "oldest")
 
-	_, stopHandler := in.roles.As(in.Env, mesh.RoleHandler).Handle(mesh.OnRaw("loyalty", "order.placed", func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	_, stopHandler := in.roles.As(in.Env, mesh.RoleHandler).Handle(mesh.Handle(mesh.RawRoute("loyalty", "order.placed"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	in.AwaitCount(outbox.StatusDispatched, 1)
 	in.expect(exitOK, "2. jetmesh subs resume loyalty", "topics", "rebuild", "loyalty", "--from", "oldest")
 	in.expect(exitOK, `"run": 1, "done": true`, "topics", "rebuild", "loyalty", "--from", "oldest", "-o", "json")

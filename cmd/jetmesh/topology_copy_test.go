@@ -18,9 +18,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -189,7 +189,7 @@ func TestCopyIsNotTakenForALostStore(t *testing.T) {
 	_, stopRelay := env.Relay(outbox.RelayConfig{})
 	_, stopBridge := env.Handle(command.Bridge(command.Commands{Mesh: m}))
 	must(0, pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
-		_, err := command.EnqueueTx(t.Context(), tx, command.Command{Consumer: "payment", Type: "payment.refund", AggregateType: "order", AggregateID: "1", IdempotencyKey: "1", Payload: []byte(`{}`)})
+		_, err := command.Write(t.Context(), outbox.New(nil), tx, command.Command{Consumer: "payment", Type: "payment.refund", AggregateType: "order", AggregateID: "1", IdempotencyKey: "1", Payload: []byte(`{}`)})
 		return err
 	}))(t)
 	env.AwaitCount(outbox.StatusDispatched, 1)

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -20,7 +20,7 @@ func TestTracePrintsTheTreeWithin100Columns(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
-	o.Handle(outbox.OnceRaw(o.Pool, "billing", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+	o.Handle(outbox.Handle(outbox.New(o.Pool), mesh.RawRoute("billing", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 		e := meshtest.Event("mail")
 		e.Type, e.AggregateID = "subscription.renewal.reminder.requested", d.ID
 		_, err := outbox.Write(ctx, tx, e)

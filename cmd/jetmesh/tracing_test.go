@@ -13,11 +13,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/freeport"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 )
 
@@ -78,7 +78,7 @@ func TestServeExportsSpansByGRPC(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")
 	t.Setenv("OTEL_SERVICE_NAME", "shop-relay")
 	t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "50")
-	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	startServe(t, env.Pool.Config().ConnString(), server.URL(), "--roles", "relay")
 	await("TraceService/Export", "shop-relay", "send orders", env.Write(meshtest.Event("orders"))[0].Row.ID)
 }

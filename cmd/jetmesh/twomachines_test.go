@@ -16,10 +16,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
-	"jetmesh/internal/testkit/tooltest"
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/above/testkit/tooltest"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
@@ -165,7 +165,7 @@ func TestNATSOnAMachineOfItsOwn(t *testing.T) {
 	b.start(env, "ready", jetmesh, "serve")
 	var written command.Enqueued
 	err = pgx.BeginFunc(t.Context(), pool, func(tx pgx.Tx) (err error) {
-		written, err = command.EnqueueTx(t.Context(), tx, command.Command{Consumer: "payment", Type: "payment.refund", AggregateType: "order", AggregateID: "O-1", Payload: []byte("{}")})
+		written, err = command.Write(t.Context(), outbox.New(nil), tx, command.Command{Consumer: "payment", Type: "payment.refund", AggregateType: "order", AggregateID: "O-1", Payload: []byte("{}")})
 		return err
 	})
 	if err != nil {

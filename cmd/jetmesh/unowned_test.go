@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -14,7 +14,7 @@ func TestCommandsSayThatNoOwnerHandledAnEvent(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
-	o.Handle(mesh.Tap("audit", mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })))
+	o.Handle(mesh.Tap("audit", mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })))
 	id := o.Write(meshtest.Event("mail"))[0].Row.ID
 	o.AwaitStatus(id, outbox.StatusDispatched)
 	o.expect(exitOK, "only taps have received it", "", "events show "+id)

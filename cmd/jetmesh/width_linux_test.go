@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -25,7 +25,7 @@ func TestTablesFitATerminalOf100Columns(t *testing.T) {
 	setVariable(t, "JETMESH_NATS_URL", server.URL())
 	long := strings.Repeat("the mail server refuses the message ", 5)
 	o.Relay(outbox.RelayConfig{})
-	o.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New(long)) }))
+	o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New(long)) }))
 	ids := o.writeFailed(2)
 	o.expect(exitOK, "", "", "events skip "+ids[1], "--reason", long)
 	for _, line := range []string{"doctor", "config", "overview", "migrate status", "events ls", "events summary", "events summary --errors", "events show " + ids[0],

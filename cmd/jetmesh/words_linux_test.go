@@ -15,9 +15,9 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -44,7 +44,7 @@ func TestTraceFoldsIdenticalAttemptsAndShowsTheNextOne(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
-	sub := mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.Attempt <= 4 {
 			return mesh.RetryAfter(time.Millisecond, fmt.Errorf("status 503 after %dms", d.Attempt))
 		}
@@ -69,7 +69,7 @@ func TestListsShowStatesAndStatusTakesThem(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
-	o.Handle(mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		return map[string]error{"retrying": mesh.RetryAfter(time.Hour, errors.New("busy")), "exhausted": mesh.Permanent(errors.New("refused"))}[d.AggregateID]
 	}))
 	ids := map[string]string{}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -17,27 +16,24 @@ import (
 var OrderPlaced = mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
 
 // Placed publishes an order. With the key, a repeated call publishes nothing.
-func Placed(ctx context.Context, tx pgx.Tx, id string, o Order) error {
-	e, err := OrderPlaced.Event(id, o)
-	if err != nil {
-		return err
-	}
+func Placed(ctx context.Context, box outbox.Client[pgx.Tx], tx pgx.Tx, id string, o Order) error {
+	e := OrderPlaced.New(id, o)
 	e.IdempotencyKey = mesh.Keyf("order:placed:%s", id)
-	_, err = outbox.PublishEvents(ctx, tx, e)
+	_, err := box.Publish(ctx, tx, e)
 	return err
 }
 
 // Reward gives points for every order, including those placed before this service existed.
-func Reward(db *pgxpool.Pool) mesh.Subscription {
-	return outbox.Subscribe(db, "loyalty", OrderPlaced, mesh.FromOldest, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
+func Reward(box outbox.Client[pgx.Tx]) mesh.Subscription {
+	return outbox.Handle(box, OrderPlaced.Subscriber("loyalty", mesh.FromOldest), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
 		_, err := tx.Exec(ctx, `insert into points (order_id, points) values ($1, $2)`, d.AggregateID, d.Data.Cents/100)
 		return err
 	})
 }
 
 // Ship waits until the order is paid. That the customer takes his time is no failure.
-func Ship(db *pgxpool.Pool) mesh.Subscription {
-	return outbox.Subscribe(db, "shipping", OrderPlaced, mesh.FromNow, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
+func Ship(box outbox.Client[pgx.Tx]) mesh.Subscription {
+	return outbox.Handle(box, OrderPlaced.Subscriber("shipping", mesh.FromNow), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
 		var paid bool
 		err := tx.QueryRow(ctx, `select exists (select from payments where order_id = $1)`, d.AggregateID).Scan(&paid)
 		if err == nil && !paid {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -33,13 +33,13 @@ func TestEachServiceHasItsEventAndShippingWaitsForThePayment(t *testing.T) {
 	}
 	exec(`create table payments (order_id text); create table parcels (order_id text); create table points (order_id text, points int)`)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(Ship(env.Pool), Reward(env.Pool))
+	env.Handle(Ship(outbox.New(env.Pool)), Reward(outbox.New(env.Pool)))
 	meshtest.Await(t, "both subscribers", func() bool {
 		var n int
 		return env.Pool.QueryRow(t.Context(), `select count(*) from mesh.topic_subscriber`).Scan(&n) == nil && n == 2
 	})
 	for range 2 { // a client that got no answer does it again
-		if err := outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error { return Placed(t.Context(), tx, "O-1", Order{Cents: 490}) }); err != nil {
+		if err := outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error { return Placed(t.Context(), outbox.New(env.Pool), tx, "O-1", Order{Cents: 490}) }); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,5 +1,4 @@
-// Command hello publishes one event in a transaction, handles it and ends. It needs the
-// two variables that `jetmesh dev` prints, and a relay: `jetmesh dev` or `jetmesh serve`.
+// Command hello publishes one event, handles it and ends. Run it beside `jetmesh dev`.
 package main
 
 import (
@@ -41,20 +40,21 @@ func run() error {
 	defer db.Close()
 
 	// The event is published if, and only if, the transaction commits. Your own writes go into tx too.
-	err = pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
-		return outbox.Publish(ctx, tx, PersonMet, "42", Person{Name: "world"})
-	})
-	if err != nil {
+	box := outbox.New(db)
+	if err := box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		_, err := box.Publish(ctx, tx, PersonMet.New("42", Person{Name: "world"}))
+		return err
+	}); err != nil {
 		return err
 	}
 
 	// A handler's writes in tx commit once for each event. If it returns an error, it is retried.
-	greet := func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Person]) error {
+	route := PersonMet.Subscriber("hello", mesh.FromOldest)
+	hello := outbox.Handle(box, route, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Person]) error {
 		fmt.Println("hello,", d.Data.Name)
 		stop() // Run finishes this event, then returns
 		return nil
-	}
-	hello := outbox.Subscribe(db, "hello", PersonMet, mesh.FromOldest, greet)
+	})
 	hello.Concurrency = 2 // each running handler holds a connection, and the pool may have only 4
 	return service.Run(ctx, service.Config{DB: db, NATSURL: natsURL, Subscriptions: []mesh.Subscription{hello}})
 }

@@ -72,11 +72,11 @@ func (s *Service) Place(ctx context.Context, o Order) error {
 		return fmt.Errorf("orders: encode order %s: %w", o.ID, err)
 	}
 	var placed bool
-	err = s.schema.InTx(ctx, s.db, func(tx pgx.Tx) error {
+	err = s.box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		if placed, err = insert(ctx, tx, o); err != nil || !placed {
 			return err // an order that is there already came with its event
 		}
-		_, err := s.schema.Write(ctx, tx, mesh.Event{
+		_, err := s.box.Write(ctx, tx, mesh.Event{
 			Consumer: Consumer, Type: PlacedType,
 			AggregateType: "order", AggregateID: o.ID,
 			IdempotencyKey: key.String(), Payload: payload,

@@ -1,7 +1,6 @@
 package orders
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,8 +15,8 @@ import (
 
 // A Service takes orders and books them. Its methods are safe for concurrent use.
 type Service struct {
-	db     *pgxpool.Pool
-	schema outbox.Schema
+	db  *pgxpool.Pool
+	box outbox.Client[pgx.Tx]
 
 	placed, booked atomic.Int64
 }
@@ -25,7 +24,7 @@ type Service struct {
 // New makes a service on a database that [Prepare] has seen and whose outbox is migrated.
 // An empty schema means [outbox.DefaultSchema].
 func New(db *pgxpool.Pool, schema outbox.Schema) *Service {
-	return &Service{db: db, schema: cmp.Or(schema, outbox.DefaultSchema)}
+	return &Service{db: db, box: outbox.New(db).WithSchema(schema)}
 }
 
 // Prepare creates the service's tables if they are missing. Any number of processes may call

@@ -16,9 +16,9 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/examples/platform"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -149,7 +149,7 @@ func (a *app) same(what, got, want string) {
 func (a *app) run(consumer, typ, aggregate, payload string) command.Command {
 	a.t.Helper()
 	e, err := a.commands.Enqueue(a.t.Context(), command.Command{Consumer: consumer, Type: typ, AggregateType: "test", AggregateID: aggregate,
-		Payload: []byte(payload), MaxRetries: 3})
+		Payload: []byte(payload), MaxAttempts: 3})
 	a.must(err)
 	return a.ended(e.Command.ID)
 }

@@ -18,10 +18,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/pressly/goose/v3"
 
-	"jetmesh/internal/doctor"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/doctor"
+	"jetmesh/internal/above/outboxaccess"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/pg/migrationfile"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 
@@ -47,7 +47,7 @@ func withEachTool(t *testing.T, schema outbox.Schema, test func(p project)) {
 // write does what `jetmesh migrate sql --format` does, in a program that knows the versions up to newest, or all for 0.
 func (p project) write(above, newest int) {
 	p.Helper()
-	source, err := p.schema.MigrationSource(sibling.Only)
+	source, err := outboxaccess.Private.MigrationSource(p.schema)
 	check(p, err)
 	if newest > 0 {
 		source.Migrations = source.Migrations[:newest]

@@ -21,13 +21,17 @@ import (
 func withPgdriver(t *testing.T) (*outboxtest.Env, *sql.DB) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{RealDelays: true})
+	return env, openPgdriver(t, env)
+}
+
+func openPgdriver(t *testing.T, env *outboxtest.Env) *sql.DB {
 	cfg := env.Pool.Config().ConnConfig
 	network, address := pgconn.NetworkAddress(cfg.Host, cfg.Port)
 	db := sql.OpenDB(pgdriver.NewConnector(pgdriver.WithNetwork(network), pgdriver.WithAddr(address), pgdriver.WithInsecure(true),
 		pgdriver.WithUser(cfg.User), pgdriver.WithDatabase(cfg.Database), pgdriver.WithReadTimeout(env.Timeout),
 		func(c *pgdriver.Config) { c.Password = cfg.Password }))
 	t.Cleanup(func() { db.Close() })
-	return env, db
+	return db
 }
 
 func insertOrder(ctx context.Context, tx *sql.Tx, id string) error {
@@ -45,7 +49,7 @@ func writeOrders(t *testing.T, env *outboxtest.Env, db *sql.DB, ids ...string) (
 	tx, err := db.Begin()
 	check(t, err)
 	defer tx.Rollback()
-	written, err = outbox.WriteEventsSQL(t.Context(), tx, events...)
+	written, err = outbox.NewSQL(nil).Write(t.Context(), tx, events...)
 	check(t, errors.Join(err, tx.Commit()))
 	return written
 }
@@ -53,13 +57,13 @@ func writeOrders(t *testing.T, env *outboxtest.Env, db *sql.DB, ids ...string) (
 func TestPgdriverFailsAHandlerThatIgnoresAnError(t *testing.T) {
 	for name, subscribe := range map[string]func(*sql.DB) mesh.Subscription{
 		"single": func(db *sql.DB) mesh.Subscription {
-			return outbox.OnceSQL(db, "orders", "order.placed", func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[int]) error {
+			return outbox.Handle(outbox.NewSQL(db), mesh.Route[int]{Consumer: "orders", Type: "order.placed"}, func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[int]) error {
 				_ = insertOrder(ctx, tx, d.AggregateID)
 				return nil
 			})
 		},
 		"batch": func(db *sql.DB) mesh.Subscription {
-			return inBatchesOf(3, outbox.OnceBatchSQL(db, "orders", "order.placed", func(ctx context.Context, tx *sql.Tx, b mesh.Batch[int]) error {
+			return inBatchesOf(3, outbox.HandleBatch(outbox.NewSQL(db), mesh.Route[int]{Consumer: "orders", Type: "order.placed"}, func(ctx context.Context, tx *sql.Tx, b mesh.Batch[int]) error {
 				for _, d := range b {
 					_ = insertOrder(ctx, tx, d.AggregateID)
 				}
@@ -79,7 +83,7 @@ func TestPgdriverFailsAHandlerThatIgnoresAnError(t *testing.T) {
 func TestPgdriverFailsOnlyTheBadEventOfABatch(t *testing.T) {
 	env, db := withPgdriver(t)
 	written := writeOrders(t, env, db, "a", "known", "x", "y", "z")
-	sub := outbox.OnceBatchSQL(db, "orders", "order.placed", func(ctx context.Context, tx *sql.Tx, b mesh.Batch[int]) error {
+	sub := outbox.HandleBatch(outbox.NewSQL(db), mesh.Route[int]{Consumer: "orders", Type: "order.placed"}, func(ctx context.Context, tx *sql.Tx, b mesh.Batch[int]) error {
 		for _, d := range b {
 			d.Fail(insertOrder(ctx, tx, d.AggregateID))
 		}
@@ -92,7 +96,7 @@ func TestPgdriverAcksNoBatchWhoseFirstDeliveryFailed(t *testing.T) {
 	env, db := withPgdriver(t)
 	written := writeOrders(t, env, db, "a", "b", "c")
 	exec(t, env.Pool, `alter table mesh.inbox add constraint refused check (current_setting('test.order', true) is distinct from 'c')`)
-	sub := mesh.OnBatch("orders", "order.placed", func(ctx context.Context, b mesh.Batch[int]) error {
+	sub := mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.placed"}, func(ctx context.Context, b mesh.Batch[int]) error {
 		tx, err := db.BeginTx(ctx, nil)
 		if err != nil {
 			return err
@@ -121,7 +125,7 @@ func inBatchesOf(size int, sub mesh.Subscription) mesh.Subscription {
 // requireOnlyFailure handles the events with one attempt each.
 func requireOnlyFailure(t *testing.T, env *outboxtest.Env, sub mesh.Subscription, written []outbox.Written, bad int, text string) {
 	t.Helper()
-	sub.MaxRetries = 1
+	sub.MaxAttempts = 1
 	env.Handle(sub)
 	env.Settle()
 	for i, w := range written {
@@ -139,17 +143,19 @@ func requireOnlyFailure(t *testing.T, env *outboxtest.Env, sub mesh.Subscription
 func TestPgdriverErrorsNameTheMissingMigrations(t *testing.T) {
 	_, db := withPgdriver(t)
 	ctx, schema := t.Context(), outbox.Schema("other")
-	def := flow.Definition[int]{Name: "wait", Schema: schema, Steps: []flow.Step[int]{flow.Ask(charge, func(n int) int { return n }).Within(time.Hour)}}
+	def := flow.Definition[int]{Name: "wait", Steps: []flow.Step[int]{flow.Ask(charge, func(n int) int { return n }).Within(time.Hour)}}
 	calls := map[string]func(*sql.Tx) error{
 		"write": func(tx *sql.Tx) error {
-			_, err := schema.WriteSQL(ctx, tx, mesh.Event{Consumer: "orders", Type: "order.placed", AggregateType: "order", AggregateID: "it's $1", Payload: []byte(`1`)})
+			_, err := outbox.NewSQL(nil).WithSchema(schema).Write(ctx, tx, mesh.Event{Consumer: "orders", Type: "order.placed", AggregateType: "order", AggregateID: "it's $1", Payload: []byte(`1`)})
 			return err
 		},
 		"publish": func(tx *sql.Tx) error {
-			_, err := schema.PublishEventsSQL(ctx, tx, mesh.Event{Type: "order.placed", AggregateType: "order", AggregateID: "a", Payload: []byte(`1`)})
+			_, err := outbox.NewSQL(nil).WithSchema(schema).Publish(ctx, tx, mesh.Event{Type: "order.placed", AggregateType: "order", AggregateID: "a", Payload: []byte(`1`)})
 			return err
 		},
-		"flow": func(tx *sql.Tx) error { return flow.StartSQL(ctx, tx, def, "a", 1) },
+		"flow": func(tx *sql.Tx) error {
+			return flow.New(outbox.NewSQL(nil).WithSchema(schema), def).Start(ctx, tx, "a", 1)
+		},
 	}
 	try := func(call func(*sql.Tx) error) error {
 		tx, err := db.Begin()
@@ -180,11 +186,11 @@ func TestPgdriverEndsNoFlowWhoseDoneIgnoresAnError(t *testing.T) {
 		_ = insertOrder(ctx, tx, "known")
 		return nil
 	}
-	env.Handle(def.SubscriptionSQL(db), charge.HandleSQL(db, func(context.Context, *sql.Tx, mesh.Delivery[int]) (int, error) { return 1, nil }))
+	env.Handle(flow.New(outbox.NewSQL(db), def).Subscription(), flow.Handle(outbox.NewSQL(db), charge, func(context.Context, *sql.Tx, mesh.Delivery[int]) (int, error) { return 1, nil }))
 	tx, err := db.Begin()
 	check(t, err)
 	defer tx.Rollback()
-	check(t, errors.Join(flow.StartSQL(t.Context(), tx, def, "a", 1), tx.Commit()))
+	check(t, errors.Join(flow.New(outbox.NewSQL(nil), def).Start(t.Context(), tx, "a", 1), tx.Commit()))
 	env.Settle()
 	if f, err := flow.GetSQL(t.Context(), db, def, "a"); err != nil || f.State != flow.Dead {
 		t.Errorf("the flow is %s, error %v; want it dead", f.State, err)

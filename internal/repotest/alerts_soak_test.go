@@ -25,8 +25,8 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -153,9 +153,9 @@ func newTown(t *testing.T) *town {
 	hooks := webhook.NewMetrics()
 	fine := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
 	handlers, _ := w.env.Handle(
-		mesh.OnRaw("orders", mesh.AnyType, w.handle),
-		mesh.Tap("audit", mesh.OnRaw("parcels", mesh.AnyType, w.handle)), mesh.OnRaw("parcels", mesh.AnyType, fine),
-		mesh.OnRaw("sagas", mesh.AnyType, fine), // is told of dead ones
+		mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), w.handle),
+		mesh.Tap("audit", mesh.Handle(mesh.RawRoute("parcels", mesh.AnyType), w.handle)), mesh.Handle(mesh.RawRoute("parcels", mesh.AnyType), fine),
+		mesh.Handle(mesh.RawRoute("sagas", mesh.AnyType), fine), // is told of dead ones
 		webhook.Subscription(webhook.Config{
 			Endpoint: webhook.Endpoint{URL: receiver.URL, Secrets: []webhook.Secret{{Value: "whsec_c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0"}}, AllowedHosts: []string{"127.0.0.1"}},
 			Mesh:     w.m, Metrics: hooks, Logger: w.env.Log,
@@ -299,11 +299,11 @@ func TestSoakAlertsFireAndResolve(t *testing.T) {
 			return release
 		}},
 		{"JetmeshSubscriptionNotServed", [2]string{"subscription", "mails"}, func() func() {
-			_, stop := w.env.Handle(mesh.OnRaw("mails", mesh.AnyType, w.handle))
+			_, stop := w.env.Handle(mesh.Handle(mesh.RawRoute("mails", mesh.AnyType), w.handle))
 			w.env.AwaitStatus(w.write("mails", "fine", 1), outbox.StatusDispatched)
 			stop()
 			w.write("mails", "fine", 1)
-			return func() { w.env.Handle(mesh.OnRaw("mails", mesh.AnyType, w.handle)) }
+			return func() { w.env.Handle(mesh.Handle(mesh.RawRoute("mails", mesh.AnyType), w.handle)) }
 		}},
 		{"JetmeshStreamFillsUp", [2]string{"stream", "MESH_DEAD"}, func() func() { return ballast(70) }},
 		{"JetmeshStreamFull", [2]string{"stream", "MESH_DEAD"}, func() func() { return ballast(92) }},

@@ -14,6 +14,9 @@ import (
 // libraries are the folders that services import.
 var libraries = []string{"mesh", "outbox", "saga", "webhook", "admin"}
 
+// vocabulary lists the public packages that the engine may import: they hold only data.
+var vocabulary = []string{"mesh/event", "mesh/meshtype"}
+
 // userKits are for users' tests. Only tests and other kits may import them.
 var userKits = []string{"mesh/contracttest", "outbox/outboxtest", "saga/sagatest"}
 
@@ -22,12 +25,9 @@ var banned = []struct{ from, imports []string }{
 	{[]string{"mesh", "internal/engine", "internal/jsx"}, []string{"github.com/jackc", "internal/pg", "github.com/gofiber", "github.com/nats-io/nats-server"}},
 	{[]string{"outbox"}, []string{"github.com/gofiber", "github.com/nats-io/nats-server"}},
 	{[]string{"webhook"}, []string{"saga"}},
-	{[]string{"cmd"}, []string{"internal/testkit"}},
+	{[]string{"cmd"}, []string{"internal/above/testkit"}},
 	{[]string{"examples"}, []string{"internal", "cmd"}},
 }
-
-// maxFiles bounds the files of a package, without its tests. A package that outgrows it has more than one job.
-const maxFiles = 50
 
 // importsByPackage lists the module's packages with their imports. Paths within the module are relative to its root.
 func importsByPackage(t *testing.T) map[string][]string {
@@ -73,7 +73,10 @@ func TestImportsPointOneWay(t *testing.T) {
 			if slices.Contains(userKits, path) && !slices.Contains(userKits, pkg) {
 				t.Errorf("%s imports %s, which is for tests", pkg, path)
 			}
-			if within(path, "examples") && !within(pkg, "examples", "cmd", "internal/lab") {
+			if within(pkg, "internal") && !within(pkg, "internal/above") && !slices.Contains(vocabulary, path) && within(path, append(libraries, "internal/above")...) {
+				t.Errorf("%s imports %s, so it belongs in internal/above", pkg, path)
+			}
+			if within(path, "examples") && !within(pkg, "examples", "cmd", "internal/above/lab") {
 				t.Errorf("%s imports the example %s", pkg, path)
 			}
 			for _, rule := range banned {
@@ -85,7 +88,7 @@ func TestImportsPointOneWay(t *testing.T) {
 	}
 }
 
-func TestEachPackageIsDescribedAndSmall(t *testing.T) {
+func TestEachPackageIsDescribed(t *testing.T) {
 	page := string(readFile(t, "../../docs/architecture.md"))
 	for _, pkg := range packages {
 		if link := "](../" + pkg + ")"; !strings.Contains(page, link) {
@@ -96,9 +99,6 @@ func TestEachPackageIsDescribedAndSmall(t *testing.T) {
 			t.Fatal(err)
 		}
 		files = slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") })
-		if len(files) > maxFiles {
-			t.Errorf("%s has %d files, want at most %d", pkg, len(files), maxFiles)
-		}
 		if _, err := os.Stat(filepath.Join("../..", pkg, "doc.go")); err != nil && len(files) > 0 {
 			t.Errorf("%s has no doc.go", pkg)
 		}

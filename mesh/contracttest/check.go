@@ -3,6 +3,7 @@ package contracttest
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/mesh"
 )
@@ -27,9 +28,7 @@ type Service struct {
 }
 
 // A Writer is a [mesh.Topic], or the result of [Written].
-type Writer interface {
-	Shape(sibling.Key) shape.Writer
-}
+type Writer any
 
 // Written declares events that are written for a consumer without a topic, with a T encoded by encoding/json.
 func Written[T any](consumer, eventType string) Writer {
@@ -37,8 +36,6 @@ func Written[T any](consumer, eventType string) Writer {
 }
 
 type written struct{ writer shape.Writer }
-
-func (w written) Shape(sibling.Key) shape.Writer { return w.writer }
 
 // Check compares the service with the file at path, and updates the file.
 //
@@ -94,10 +91,16 @@ func (s Service) file() (shape.File, error) {
 		if w == nil {
 			return f, errors.New("Service.Writes contains nil")
 		}
-		f.Writers = append(f.Writers, w.Shape(sibling.Only))
+		writer, ok := meshaccess.Private.TopicShape(w)
+		if declared, isWritten := w.(written); isWritten {
+			writer = declared.writer
+		} else if !ok {
+			return f, fmt.Errorf("Service.Writes contains a %T: give it a mesh.Topic, or the result of Written", w)
+		}
+		f.Writers = append(f.Writers, writer)
 	}
 	for _, sub := range s.Handles {
-		readers, writers := sub.Shapes(sibling.Only)
+		readers, writers := meshaccess.Private.Shapes(sub)
 		f.Readers, f.Writers = append(f.Readers, readers...), append(f.Writers, writers...)
 	}
 	switch {

@@ -35,10 +35,10 @@ func TestEveryKindOfHandlerIsInTheFile(t *testing.T) {
 	f, err := shape.ParseFile(content(t, commit(t, contracttest.Service{Name: "shop", Writes: []contracttest.Writer{binary}, Handles: []mesh.Subscription{
 		outbox.Subscribe(db, "loyalty", placed, mesh.FromNow, inTx),
 		mesh.Tap("stats", mesh.On("loyalty", "order.placed", handle)),
-		mesh.OnTopic("packing", binary, handle),
-		mesh.OnRaw("archive", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }),
-		checkout.Subscription(db),
-		collect.Handle(db, func(context.Context, pgx.Tx, mesh.Delivery[order]) (smaller, error) { return smaller{}, nil }),
+		mesh.Handle(binary.For("packing"), handle),
+		mesh.Handle(mesh.RawRoute("archive", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }),
+		flow.New(outbox.New(db), checkout).Subscription(),
+		flow.Handle(outbox.New(db), collect, func(context.Context, pgx.Tx, mesh.Delivery[order]) (smaller, error) { return smaller{}, nil }),
 	}})))
 	if err != nil {
 		t.Fatal(err)

@@ -48,6 +48,8 @@ type Event struct {
 	// Payload is delivered byte for byte as it was written. For a JSON content type
 	// it must be valid JSON.
 	Payload []byte
+	// PayloadErr is set by mesh.Topic.New if it cannot encode the payload. Such an event is refused with this error.
+	PayloadErr error `json:"-"`
 	// ContentType of the payload; default application/json.
 	ContentType string
 	// Headers are sent with the message. There may be up to 64. Keys consist of letters, digits, '-', '_' and '.';
@@ -60,8 +62,11 @@ type Event struct {
 	// TraceParent and TraceState are the W3C trace context of the writer's span;
 	// filled from the context. The member jetmesh of a stored TraceState names the event's cause; handlers do not see it.
 	TraceParent, TraceState string
-	// MaxRetries is how many failures exhaust the event: 3 means three attempts.
-	// 0 means the subscription's setting (default 10), [NoRetries] and 1 mean one attempt.
+	// MaxAttempts is how often the owner's handler may fail before the event is a dead letter: 1 to 1000. The default is
+	// the subscription's setting. Writing the event moves the value to MaxRetries.
+	MaxAttempts int `json:",omitempty"`
+	// MaxRetries is the older name of MaxAttempts, and also counts the first attempt. It is the field in which a stored or
+	// delivered event has its limit.
 	MaxRetries int
 	// Time is when the event happened; default: when it is written.
 	Time time.Time
@@ -85,7 +90,7 @@ type Event struct {
 	Sequence int64
 }
 
-// AnyType, passed to mesh.OnRaw as the event type, matches each of the consumer's event types that has no handler of
+// AnyType, as the type of a mesh.Route, matches each of the consumer's event types that has no handler of
 // its own.
 const AnyType = "*"
 

@@ -37,6 +37,9 @@ func (e *Event) Validate() error {
 	if e.TraceID != "" && !validTraceID(e.TraceID) {
 		add(fieldErrorf("traceId", "must be 1 to %d of A-Z a-z 0-9 . _ @ : / -, not %.60q", maxTraceID, e.TraceID))
 	}
+	if e.MaxAttempts < 0 || e.MaxAttempts > 1000 {
+		add(fieldErrorf("maxAttempts", "must be between 1 and 1000, not %d", e.MaxAttempts))
+	}
 	if e.MaxRetries < NoRetries || e.MaxRetries > 1000 {
 		add(fieldErrorf("maxRetries", "must be between 0 and 1000 or NoRetries, not %d", e.MaxRetries))
 	}
@@ -48,7 +51,11 @@ func (e *Event) Validate() error {
 	}
 	add(e.checkTraceContext())
 	add(checkHeaders(e.Headers))
-	add(e.checkPayload())
+	if e.PayloadErr != nil {
+		add(errors.Join(fieldErrorf("payload", "was not encoded"), e.PayloadErr))
+	} else {
+		add(e.checkPayload())
+	}
 	return errors.Join(errs...)
 }
 

@@ -18,7 +18,7 @@ func TestSettleWaitsForBatchesWithoutTheirDelay(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
 	placed, billed := mesh.Topic[int]{Type: "placed", AggregateType: "order"}, mesh.Topic[int]{Type: "billed", AggregateType: "order"}
-	sub := outbox.SubscribeBatch(env.Pool, "billing", placed, mesh.FromOldest, func(_ context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
+	sub := outbox.HandleBatch(outbox.New(env.Pool), placed.Subscriber("billing", mesh.FromOldest), func(_ context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
 		for _, d := range b {
 			if d.Fail(outbox.Publish(d.Context(), tx, billed, d.AggregateID, d.Data)); d.Data == 0 {
 				d.Fail(errors.New("nothing to bill"))

@@ -59,15 +59,11 @@ func TestCodecCarriesPayloadsFromEveryWriterToEveryHandler(t *testing.T) {
 	}
 	seeOnce := func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[*note]) error { return see(ctx, d) }
 	env.Handle(outbox.Subscribe(env.Pool, "a", noted, mesh.FromOldest, seeOnce), mesh.Subscribe("b", noted, mesh.FromOldest, see),
-		outbox.OnceTopic(env.Pool, "c", noted, seeOnce), mesh.OnTopic("d", noted, see))
+		outbox.Handle(outbox.New(env.Pool), noted.For("c"), seeOnce), mesh.Handle(noted.For("d"), see))
 	outboxtest.Publish(env, noted, "O-1", &note{"published"})
 	outboxtest.Publish(env, noted, "O-2", &note{})
 	for consumer, text := range map[string]string{"c": "written", "d": ""} {
-		e, err := noted.EventFor(consumer, "O-3", &note{text})
-		if err != nil {
-			t.Fatal(err)
-		}
-		env.Write(e)
+		env.Write(noted.For(consumer).New("O-3", &note{text}))
 	}
 	sagas := sagatest.New(t, env, saga.Config{Service: "shop", Registry: new(saga.Registry)})
 	if err := saga.Execute(t.Context(), sagas.Executor, saga.Work[*notebook]{
@@ -98,9 +94,9 @@ func TestAnotherContentTypeIsADeadLetterThatNamesBoth(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
 	accept := func(context.Context, mesh.Delivery[*note]) error { return nil }
-	upcast := mesh.OnTopic("upcast", noted, accept)
+	upcast := mesh.Handle(noted.For("upcast"), accept)
 	upcast.Payloads.Upcast = func(_ string, b []byte) ([]byte, error) { return append([]byte("\x00\xff"), b...), nil }
-	env.Handle(mesh.OnTopic("codec", noted, accept), mesh.OnTopic("json", mesh.Topic[*note]{Type: noted.Type}, accept), mesh.On("on", noted.Type, accept), upcast)
+	env.Handle(mesh.Handle(noted.For("codec"), accept), mesh.Handle(mesh.Topic[*note]{Type: noted.Type}.For("json"), accept), mesh.On("on", noted.Type, accept), upcast)
 	for _, c := range []struct{ consumer, contentType, payload, want string }{
 		{"codec", "", "{}", "content type is application/json, but the topic's codec reads application/x-note"},
 		{"codec", "application/x-note", "x", "no prefix"},
@@ -135,7 +131,7 @@ func TestMistakesWithACodecAreNamed(t *testing.T) {
 		_, err := mesh.Topic[*note]{Type: "noted", Codec: c}.Event("1", data)
 		return err
 	}
-	strict := mesh.OnTopic("a", noted, func(context.Context, mesh.Delivery[*note]) error { return nil })
+	strict := mesh.Handle(noted.For("a"), func(context.Context, mesh.Delivery[*note]) error { return nil })
 	strict.Payloads.RequireFields = true
 	for want, err := range map[string]error{
 		"data is a nil *outboxtest_test.note": encode(binary, nil),
@@ -143,7 +139,7 @@ func TestMistakesWithACodecAreNamed(t *testing.T) {
 		"give it a media type":                encode(mesh.NewCodec("xml", xml.Marshal, xml.Unmarshal), &note{}),
 		"has a nil function":                  encode(mesh.NewCodec("text/xml", xml.Marshal, nil), &note{}),
 		"apply only to JSON":                  start(strict),
-		"takes outboxtest_test.message, not *int": start(mesh.OnTopic("a", mesh.Topic[int]{Type: "n", Codec: binary},
+		"takes outboxtest_test.message, not *int": start(mesh.Handle(mesh.Topic[int]{Type: "n", Codec: binary}.For("a"),
 			func(context.Context, mesh.Delivery[int]) error { return nil })),
 	} {
 		if !strings.Contains(fmt.Sprint(err), want) {

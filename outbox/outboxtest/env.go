@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -33,7 +33,8 @@ type Config struct {
 type Env struct {
 	Pool        *pgxpool.Pool
 	Schema      outbox.Schema
-	Mesh        *mesh.Mesh // for code that needs a mesh, such as an outbox.Operator; give subscriptions to [Env.Handle]
+	Outbox      outbox.Client[pgx.Tx] // for Pool and Schema
+	Mesh        *mesh.Mesh            // for code that needs a mesh, such as an outbox.Operator; give subscriptions to [Env.Handle]
 	DatabaseURL string
 	NATSURL     string
 	Logger      zerolog.Logger // a logger whose last lines are shown if the test fails
@@ -83,6 +84,7 @@ func (e *Env) openDatabase() {
 	cfg.MaxConns = poolSize
 	e.Pool, err = pgxpool.NewWithConfig(context.Background(), cfg)
 	e.check("open a pool", err)
+	e.Outbox = outbox.New(e.Pool).WithSchema(e.Schema)
 	e.db = stdlib.OpenDBFromPool(e.Pool)
 	e.tb.Cleanup(func() {
 		closed := make(chan struct{})
@@ -95,7 +97,7 @@ func (e *Env) openDatabase() {
 	})
 }
 
-// DB returns a database/sql pool on the test's database, for [outbox.OnceSQL] or a library such as GORM. It shares the
+// DB returns a database/sql pool on the test's database, for [outbox.NewSQL] or a library such as GORM. It shares the
 // connections of Pool, and ends with the test.
 func (e *Env) DB() *sql.DB { return e.db }
 
@@ -112,7 +114,7 @@ func (e *Env) Handle(subs ...mesh.Subscription) {
 		if !e.cfg.RealDelays {
 			s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
 			s.BatchWait = min(s.BatchWait, 100*time.Millisecond)
-			if !e.Mesh.Engine(sibling.Only).PassesOver(s) {
+			if !meshaccess.Private.PassesOver(s) {
 				s.AwaitHandler = time.Millisecond
 			}
 		}
@@ -144,9 +146,17 @@ func (e *Env) Write(event mesh.Event) (id string) {
 	if event.Payload == nil {
 		event.Payload = []byte("{}")
 	}
-	e.check("write an event", e.Schema.InTx(e.tb.Context(), e.Pool, func(tx pgx.Tx) error {
-		written, err := e.Schema.Write(e.tb.Context(), tx, event)
-		id = written.Row.ID
+	return e.commit("write an event", e.Outbox.Write, event)
+}
+
+// commit writes or publishes an event in a transaction of its own, and returns its id.
+func (e *Env) commit(what string, write func(context.Context, pgx.Tx, ...mesh.Event) ([]outbox.Written, error), event mesh.Event) (id string) {
+	e.tb.Helper()
+	e.check(what, e.Outbox.InTx(e.tb.Context(), func(ctx context.Context, tx pgx.Tx) error {
+		written, err := write(ctx, tx, event)
+		if err == nil {
+			id = written[0].Row.ID
+		}
 		return err
 	}))
 	return id

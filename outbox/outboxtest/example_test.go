@@ -26,7 +26,7 @@ func TestExamples(test *testing.T) {
 func ExampleNew() {
 	env := outboxtest.New(t, outboxtest.Config{})
 	up := make(chan struct{})
-	env.Handle(mesh.OnRaw("mail", "order.placed", func(context.Context, mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", "order.placed"), func(context.Context, mesh.Delivery[[]byte]) error {
 		select {
 		case <-up:
 			return nil
@@ -61,7 +61,7 @@ func ExamplePublish() {
 // Tomorrow's reminder is handled without waiting a day.
 func ExampleEnv_Advance() {
 	env := outboxtest.New(t, outboxtest.Config{})
-	env.Handle(mesh.OnRaw("mail", "cart.abandoned", func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", "cart.abandoned"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	id := env.Write(mesh.Event{Consumer: "mail", Type: "cart.abandoned", Payload: []byte(`{}`), NotBefore: time.Now().Add(24 * time.Hour)})
 	env.Advance(25 * time.Hour)
 	env.Settle()

@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/fataltest"
-	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/above/testkit/fataltest"
+	"jetmesh/internal/above/testkit/leaktest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
@@ -35,7 +35,7 @@ func TestEachEnvIsEmptyAndMigrationsRunOnce(t *testing.T) {
 		if _, err := env.Pool.Exec(t.Context(), `insert into note values (1)`); err != nil {
 			t.Fatal(err)
 		}
-		env.Handle(mesh.OnRaw("mail", "sent", succeed))
+		env.Handle(mesh.Handle(mesh.RawRoute("mail", "sent"), succeed))
 		env.Write(mesh.Event{Consumer: "mail", Type: "sent"})
 		env.Settle()
 		env.RequireDispatched(env.RequireEvent(outbox.Filter{}).ID)
@@ -49,13 +49,13 @@ func TestSettleWaitsForRetriesTapsAndTheirEvents(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
 	var mended atomic.Bool
-	env.Handle(mesh.OnRaw("mail", "asked", func(context.Context, delivery) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", "asked"), func(context.Context, delivery) error {
 		if mended.Load() {
 			return nil
 		}
 		return errors.New("no mail server")
 	}))
-	env.Handle(mesh.Tap("audit", mesh.OnRaw("orders", "placed", func(ctx context.Context, d delivery) error {
+	env.Handle(mesh.Tap("audit", mesh.Handle(mesh.RawRoute("orders", "placed"), func(ctx context.Context, d delivery) error {
 		if d.Attempt < 5 {
 			return errors.New("not yet")
 		}
@@ -78,7 +78,7 @@ func TestSettleWaitsForRetriesTapsAndTheirEvents(t *testing.T) {
 
 	mended.Store(true)
 	env.Replay(asked.ID)
-	env.Handle(mesh.OnRaw("stock", "reserved", succeed))
+	env.Handle(mesh.Handle(mesh.RawRoute("stock", "reserved"), succeed))
 	env.Settle()
 	env.RequireDispatched(asked.ID)
 	env.RequireDispatched(foreign)
@@ -88,9 +88,9 @@ func TestFailuresSayWhatTheOutboxHolds(t *testing.T) {
 	t.Parallel()
 	spy := &fataltest.T{TB: t}
 	env := outboxtest.New(spy, outboxtest.Config{RealDelays: true})
-	slow := mesh.OnRaw("mail", "sent", func(context.Context, delivery) error { return errors.New("busy") })
+	slow := mesh.Handle(mesh.RawRoute("mail", "sent"), func(context.Context, delivery) error { return errors.New("busy") })
 	slow.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
-	env.Handle(slow, mesh.Tap("audit", mesh.OnRaw("mail", "sent", func(context.Context, delivery) error { return mesh.Permanent(errors.New("disk full")) })))
+	env.Handle(slow, mesh.Tap("audit", mesh.Handle(mesh.RawRoute("mail", "sent"), func(context.Context, delivery) error { return mesh.Permanent(errors.New("disk full")) })))
 	id := env.Write(mesh.Event{Consumer: "mail", Type: "sent", MaxRetries: mesh.NoRetries})
 	spy.Fails("sent for mail (test 1): pending", func() { env.RequireGivenUp(id, "") })
 	env.Settle()
@@ -102,7 +102,7 @@ func TestFailuresSayWhatTheOutboxHolds(t *testing.T) {
 	spy.Fails("no subscription is named", func() { env.RequireDeadLetters(0, "adit") })
 	spy.Fails("consumer", func() { env.Write(mesh.Event{Type: "sent"}) })
 
-	env.Handle(mesh.OnRaw("stock", "reserved", nil))
+	env.Handle(mesh.Handle(mesh.RawRoute("stock", "reserved"), nil))
 	spy.Fails("is nil", env.Settle)
 
 	env.Write(mesh.Event{Consumer: "mail", Type: "sent"})

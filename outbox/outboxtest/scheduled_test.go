@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/fataltest"
+	"jetmesh/internal/above/testkit/fataltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
@@ -16,7 +16,7 @@ func TestSettleWaitsForDueEvents(t *testing.T) {
 	t.Parallel()
 	spy := &fataltest.T{TB: t}
 	env, past := outboxtest.New(spy, outboxtest.Config{}), time.Now().Add(-time.Second)
-	env.Handle(mesh.OnRaw("mail", "due", succeed))
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", "due"), succeed))
 	env.Write(mesh.Event{Consumer: "mail", Type: "due", NotBefore: time.Now().Add(time.Hour)})
 	env.Write(mesh.Event{Consumer: "mail", Type: "due", IdempotencyKey: "taken", NotBefore: past})
 	env.Write(mesh.Event{Consumer: "stock", Type: "other", IdempotencyKey: "taken"})
@@ -37,7 +37,7 @@ func TestSettleWaitsForDueEvents(t *testing.T) {
 	if _, err := outbox.Write(t.Context(), tx, mesh.Event{ID: id, Consumer: "mail", Type: "due", AggregateType: "a", AggregateID: "1", Payload: []byte("1")}); err != nil {
 		t.Fatal(err)
 	}
-	if err := outbox.Reschedule(t.Context(), env.Pool, id, past); err != nil {
+	if err := outbox.DefaultSchema.Reschedule(t.Context(), env.Pool, id, past); err != nil {
 		t.Fatal(err)
 	}
 	env.Timeout = 100 * time.Millisecond
@@ -50,7 +50,7 @@ func TestAdvanceMakesEventsDueInTheirOrder(t *testing.T) {
 	env := outboxtest.New(spy, outboxtest.Config{Schema: "other"})
 	var mu sync.Mutex
 	var got string
-	sub := mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d delivery) error {
+	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d delivery) error {
 		mu.Lock()
 		defer mu.Unlock()
 		got += d.Type

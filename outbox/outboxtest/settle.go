@@ -1,8 +1,8 @@
 package outboxtest
 
 import (
+	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"jetmesh/mesh"
@@ -36,16 +36,15 @@ func (e *Env) startHandlers() {
 	}
 	m := e.newMesh(e.Mesh.Conn())
 	m.Handle(subs...)
-	e.Go(m.Run)
-	e.await(func() string {
-		durables := e.durables()
-		for _, s := range subs {
-			if !slices.ContainsFunc(durables, func(d mesh.Durable) bool { return d.Subscription == s.Name }) {
-				return "subscription " + s.Name + " has not started"
-			}
+	e.Go(func(ctx context.Context) error {
+		if err := m.Run(ctx); m.WaitStarted(ctx) == nil { // a failed start is reported below
+			return err
 		}
-		return e.unregistered(subs)
+		return nil
 	})
+	ctx, cancel := context.WithTimeout(e.tb.Context(), e.Timeout)
+	defer cancel()
+	e.check("start the subscriptions", m.WaitStarted(ctx))
 }
 
 // countEvents reads all tables in one snapshot, so it cannot miss an event that the relay is moving.

@@ -13,8 +13,8 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/backup"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
@@ -70,7 +70,7 @@ func TestSlogGetsTheContextOfAFailedHandler(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.Handle(mesh.OnRaw("mail", "sent", func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
+	m.Handle(mesh.Handle(mesh.RawRoute("mail", "sent"), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
 	env.Go(m.Run)
 	relay, err := outbox.NewRelay(env.Pool, env.Mesh, outbox.RelayConfig{Slog: slog.New(slog.NewTextHandler(&log, nil))})
 	if err != nil {

@@ -21,7 +21,7 @@ func TestSQLFormsRunOnTheEnvsDB(t *testing.T) {
 	placed := mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}
 	refund := command.Command{Consumer: "payment", Type: "refund", AggregateType: "order", AggregateID: "1", Payload: []byte("{}")}
 	key := saga.Key{Saga: uuid.NewString(), Seq: 1}.String()
-	env.Handle(outbox.SubscribeSQL(env.DB(), "billing", placed, mesh.FromOldest, func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[int]) error {
+	env.Handle(outbox.Handle(outbox.NewSQL(env.DB()), placed.Subscriber("billing", mesh.FromOldest), func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[int]) error {
 		if first, err := saga.BarrierSQL(ctx, tx, key, saga.Forward); !first {
 			return errors.Join(errors.New("the barrier remembers a call that was rolled back"), err)
 		}

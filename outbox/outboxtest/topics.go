@@ -5,7 +5,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -15,16 +14,7 @@ import (
 // Publish commits an event of a topic, as another service would, and returns its id.
 func Publish[T any](e *Env, topic mesh.Topic[T], aggregateID string, data T) (id string) {
 	e.tb.Helper()
-	event, err := topic.Event(aggregateID, data)
-	e.check("publish an event", err)
-	e.check("publish an event", e.Schema.InTx(e.tb.Context(), e.Pool, func(tx pgx.Tx) error {
-		written, err := e.Schema.PublishEvents(e.tb.Context(), tx, event)
-		if err == nil {
-			id = written[0].Row.ID
-		}
-		return err
-	}))
-	return id
+	return e.commit("publish an event", e.Outbox.Publish, topic.New(aggregateID, data))
 }
 
 const selectPublished = `select id::text, event_type, aggregate_type, aggregate_id, coalesce(idempotency_key, ''), payload, content_type, headers,
@@ -83,22 +73,6 @@ func (e *Env) subscribers() []subscribers.Subscriber {
 	all, err := subscribers.Open(e.Mesh.JetStream(), e.Mesh.Names).All(e.tb.Context())
 	e.check("read the subscribers", err)
 	return all
-}
-
-// unregistered names a subscriber of subs that its process has not registered yet, or returns "".
-func (e *Env) unregistered(subs []mesh.Subscription) string {
-	registered := map[string]subscribers.Subscriber{}
-	for _, s := range e.subscribers() {
-		registered[s.Consumer] = s
-	}
-	for _, s := range subs {
-		for _, r := range e.Mesh.Engine(sibling.Only).Topics(s) {
-			if _, found := registered[r.Consumer].Topics[r.EventType]; !found {
-				return fmt.Sprintf("%s has not subscribed to %s", r.Consumer, r.EventType)
-			}
-		}
-	}
-	return ""
 }
 
 const selectSubscriberSynced = `select exists (select from {{schema}}.topic_subscriber

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/fataltest"
+	"jetmesh/internal/above/testkit/fataltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
@@ -19,7 +19,7 @@ func TestSettleWaitsForSubscribersAndWhatTheyPublish(t *testing.T) {
 	spy := &fataltest.T{TB: t}
 	env := outboxtest.New(spy, outboxtest.Config{Schema: "shop"})
 	placed, billed := mesh.Topic[int]{Type: "placed", AggregateType: "order"}, mesh.Topic[int]{Type: "billed", AggregateType: "order"}
-	env.Handle(outbox.SubscribeIn(env.Schema, env.Pool, "billing", placed, mesh.FromNow, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+	env.Handle(outbox.Handle(outbox.New(env.Pool).WithSchema(env.Schema), placed.Subscriber("billing", mesh.FromNow), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
 		return outbox.PublishIn(ctx, env.Schema, tx, billed, d.AggregateID, 2*d.Data)
 	}))
 	id := outboxtest.Publish(env, placed, "O-1", 21)

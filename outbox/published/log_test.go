@@ -12,9 +12,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
@@ -148,13 +148,13 @@ func TestStatusesFollowTheRelay(t *testing.T) {
 	byHand := env.Write(event)[0].Row.ID
 	event.Consumer, event.IdempotencyKey = "", "k"
 	err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
-		_, err := outbox.PublishEvents(t.Context(), tx, event)
+		_, err := outbox.New(nil).Publish(t.Context(), tx, event)
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	env.Handle(mesh.SubscribeRaw("by_hand", event.Type, mesh.FromOldest, handle), mesh.SubscribeRaw("loyalty", event.Type, mesh.FromOldest, handle))
+	env.Handle(mesh.Handle(mesh.Topic[[]byte]{Type: event.Type, Codec: mesh.Raw}.Subscriber("by_hand", mesh.FromOldest), handle), mesh.Handle(mesh.Topic[[]byte]{Type: event.Type, Codec: mesh.Raw}.Subscriber("loyalty", mesh.FromOldest), handle))
 	env.Relay(outbox.RelayConfig{})
 	var e published.Event
 	meshtest.Await(t, "both subscribers to have handled the event", func() bool {

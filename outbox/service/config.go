@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/mesh"
@@ -133,7 +133,7 @@ func (cfg *Config) checkParts(db *pgxpool.Pool) error {
 	} else {
 		err = cfg.Schema.Check()
 	}
-	return errors.Join(err, m.Engine(sibling.Only).CheckSubscriptions(cfg.Subscriptions))
+	return errors.Join(err, meshaccess.Private.Check(cfg.Subscriptions))
 }
 
 // handles reports whether the service needs a connection as the handlers' user.

@@ -9,10 +9,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/service"
@@ -26,7 +26,7 @@ func TestHandlersThatHoldEveryConnectionStopNeitherRelayNorProbes(t *testing.T) 
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	slow := outbox.OnceRaw(pool, "slow", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error {
+	slow := outbox.Handle(outbox.New(pool), mesh.RawRoute("slow", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error {
 		<-t.Context().Done()
 		return nil
 	})

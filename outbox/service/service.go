@@ -16,9 +16,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/above/health"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/obs/health"
+	"jetmesh/internal/engine/startup"
 	"jetmesh/internal/pg/ownpool"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -37,6 +38,7 @@ func Run(ctx context.Context, cfg Config) error {
 type Service struct {
 	cfg     Config
 	monitor *health.Monitor
+	startup *startup.Signal
 	atEnd   func() // the subscriptions' AtEnd functions, which must not run when only a connection ends
 
 	started, stopping atomic.Bool
@@ -50,8 +52,8 @@ func New(cfg Config) (*Service, error) {
 	if err := cfg.prepare(); err != nil {
 		return nil, err
 	}
-	s := &Service{cfg: cfg, monitor: health.NewMonitor(cfg.DB, cfg.Schema, cfg.Logger)}
-	s.cfg.Subscriptions, s.atEnd = new(mesh.Mesh).Engine(sibling.Only).Reusable(cfg.Subscriptions)
+	s := &Service{cfg: cfg, monitor: health.NewMonitor(cfg.DB, cfg.Schema, cfg.Logger), startup: startup.New()}
+	s.cfg.Subscriptions, s.atEnd = meshaccess.Private.Reusable(cfg.Subscriptions)
 	s.monitor.AddMeshes(func() []*mesh.Mesh {
 		if m := s.handlers.Load(); m != nil {
 			return []*mesh.Mesh{m}
@@ -85,6 +87,10 @@ func (s *Service) Ready() error {
 	return nil
 }
 
+// WaitStarted waits until the subscriptions have started; see [mesh.Mesh.WaitStarted]. It returns an error if Run
+// returns first, or ctx ends. It may be called before Run.
+func (s *Service) WaitStarted(ctx context.Context) error { return s.startup.Wait(ctx) }
+
 // notReady lists the reasons that the monitor does not see. With a relay, the monitor watches the relay's connection.
 func (s *Service) notReady() []string {
 	switch m := s.handlers.Load(); {
@@ -110,11 +116,12 @@ func (s *Service) notReady() []string {
 // Run waits for servers that are down, and continues through outages. If the handlers or the relay need an operator,
 // as for a wrong setting or a schema that is not migrated, Run stops in the same order and returns the error. It may
 // be called once.
-func (s *Service) Run(ctx context.Context) error {
+func (s *Service) Run(ctx context.Context) (err error) {
 	if s.started.Swap(true) {
 		return errors.New("service: Run called twice")
 	}
 	defer s.atEnd()
+	defer func() { s.startup.Ended(err) }()
 	defer s.stopping.Store(true)
 	db, closeDB, err := s.cfg.openDB(true)
 	if err != nil {
@@ -157,6 +164,8 @@ func (s *Service) run(ctx context.Context) error {
 			defer stop()
 			handlersErr = mesh.KeepConnected(ctx, connector("NATSURL", s.cfg.NATSURL, s.cfg.NATSOptions), s.runHandlers)
 		})
+	} else {
+		s.startup.Started()
 	}
 	if s.cfg.Relay {
 		relay.Go(func() {
@@ -206,6 +215,7 @@ func (s *Service) runHandlers(ctx context.Context, nc *nats.Conn) error {
 		}
 		defer done()
 	}
+	defer s.startup.Follow(m.WaitStarted)()
 	parts, ctx := errgroup.WithContext(ctx)
 	if s.cfg.Commands {
 		m.Handle(command.Bridge(command.Commands{Mesh: m}))

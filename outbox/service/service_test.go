@@ -14,11 +14,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox/service"
 )
@@ -26,7 +26,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(leaktest.Run(func() int { return pgtest.Run(m) })) }
 
 func orders(handle func(context.Context) error) []mesh.Subscription {
-	return []mesh.Subscription{mesh.OnRaw("orders", mesh.AnyType, func(ctx context.Context, _ mesh.Delivery[[]byte]) error { return handle(ctx) })}
+	return []mesh.Subscription{mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error { return handle(ctx) })}
 }
 
 func succeed(context.Context) error { return nil }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -208,12 +210,12 @@ func (o Operator) absentRelays(ctx context.Context, reports []subscribers.Report
 			absent[r.Source] = true
 		}
 	}
-	first := map[string]mesh.OutcomeReader{}
+	first := map[string]registry.OutcomeReader{}
 	for look := 0; look < looks && len(absent) > 0; look++ {
 		if err := retry.Sleep(ctx, time.Duration(look)*pause); err != nil {
 			return nil, err
 		}
-		readers, err := o.Mesh.OutcomeReaders(ctx)
+		readers, err := meshaccess.Engine(o.Mesh).Registry.OutcomeReaders(ctx)
 		if errors.As(err, new(*mesh.UnansweredError)) {
 			return nil, nil // NATS is electing leaders, which says nothing about relays
 		}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/input"
 	"jetmesh/mesh"
@@ -54,7 +54,7 @@ func ParseFrom(text string) (mesh.From, error) {
 
 // start returns the time from which a subscriber gets events, by the server's clock. Zero means the oldest event.
 func (o Operator) start(ctx context.Context, consumer, eventType string, from mesh.From) (time.Time, error) {
-	at, err := o.Mesh.Engine(sibling.Only).TimeOf(from, consumer, eventType)
+	at, err := meshaccess.Private.TimeOf(from, consumer, eventType)
 	if err != nil {
 		return at, err
 	}

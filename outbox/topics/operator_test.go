@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
@@ -69,7 +69,7 @@ func TestSubscribingAgainAfterALostStoreKeepsThePlace(t *testing.T) {
 func TestWrongInputIsRefused(t *testing.T) {
 	t.Parallel()
 	e, ctx := newEnv(t), t.Context()
-	e.check(e.op.Mesh.Place(ctx, mesh.Tap("stats", mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))))
+	e.check(e.op.Mesh.Place(ctx, mesh.Tap("stats", mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))))
 	for _, c := range []struct {
 		field, consumer, eventType string
 		from                       mesh.From

@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -55,8 +56,6 @@ type rebuildRecord struct {
 	PausedUntil time.Time `json:"pausedUntil"`
 }
 
-func rebuildKey(consumer string) string { return "rebuild." + consumer }
-
 // Rebuild delivers all types that a consumer subscribes to again from a start, in order, and with new ids and keys, so
 // that Once handlers run too. It pauses the consumer's subscription, waits for its handlers, and waits until every
 // outbox has skipped the consumer's unsettled copies. It leaves the subscription paused: empty the read model, then
@@ -91,7 +90,7 @@ func (o Operator) Rebuild(ctx context.Context, consumer string, from mesh.From, 
 
 // beginRebuild stops the handlers and increments the subscriber's run number, unless an earlier call has done that.
 func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, from mesh.From, opts RebuildOptions) (note rebuildRecord, err error) {
-	consumer, reg := done.Consumer, o.Mesh.Engine(sibling.Only).Registry
+	consumer, reg := done.Consumer, meshaccess.Engine(o.Mesh).Registry
 	if done.Types, err = o.TypesOf(ctx, consumer); err != nil {
 		return note, err
 	}
@@ -108,7 +107,7 @@ func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, from mesh.Fro
 		return note, err
 	}
 	done.Subscription = owner.Subscription
-	if _, _, err := reg.Checkpoints.Load(ctx, rebuildKey(consumer), &note); err != nil {
+	if _, _, err := reg.Checkpoints.Load(ctx, floors.Rebuild.Key(consumer), &note); err != nil {
 		return note, err
 	}
 	interrupted, err := reg.UnfinishedChange(ctx)
@@ -130,7 +129,7 @@ func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, from mesh.Fro
 			if note.Run, err = o.nextRun(ctx, consumer); err != nil {
 				return err
 			}
-			if err := reg.Checkpoints.Set(ctx, rebuildKey(consumer), note); err != nil {
+			if err := reg.Checkpoints.Set(ctx, floors.Rebuild.Key(consumer), note); err != nil {
 				return err
 			}
 		}
@@ -151,7 +150,7 @@ func formatFromFlag(from mesh.From, start time.Time) string {
 }
 
 func (o Operator) ownerToPause(ctx context.Context, consumer string) (mesh.Durable, error) {
-	owner, found, err := o.Mesh.Engine(sibling.Only).Registry.Owner(ctx, consumer)
+	owner, found, err := meshaccess.Engine(o.Mesh).Registry.Owner(ctx, consumer)
 	if err == nil && !found {
 		err = &mesh.ChangeError{Reason: "no subscription owns consumer " + consumer + ", so none can be paused: start one of its processes first"}
 	}

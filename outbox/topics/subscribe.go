@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -76,7 +76,7 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 // ownerUnlessTap returns the subscription that owns a consumer, or "". It refuses the name of a tap. A consumer that
 // taps merely listen to is accepted, because its owner may be deployed later.
 func (o Operator) ownerUnlessTap(ctx context.Context, consumer string) (string, error) {
-	if owner, found, err := o.Mesh.Engine(sibling.Only).Registry.Owner(ctx, consumer); err != nil || found {
+	if owner, found, err := meshaccess.Engine(o.Mesh).Registry.Owner(ctx, consumer); err != nil || found {
 		return owner.Subscription, err
 	}
 	_, isTap, err := o.Mesh.Durable(ctx, o.Mesh.Names.TapDurable(consumer))

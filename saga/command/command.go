@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -50,8 +51,11 @@ type Command struct {
 	// TraceParent and TraceState are the W3C trace context of the caller that enqueued the command.
 	TraceParent string `json:"traceParent,omitempty"`
 	TraceState  string `json:"traceState,omitempty"`
-	// MaxRetries is how many failures exhaust the command: 3 means three attempts. Default 10, at most 1000.
-	// [mesh.NoRetries] and 1 mean one attempt, and are stored as 1.
+	// MaxAttempts is how often the handler may fail before the command is exhausted; default 10, at most 1000. Enqueuing
+	// moves the value to MaxRetries.
+	MaxAttempts int `json:"-"`
+	// MaxRetries is the older name of MaxAttempts, and also counts the first attempt. It is the field in which a stored
+	// command has its limit. [mesh.NoRetries] is stored as 1.
 	MaxRetries int `json:"maxRetries"`
 	// NotBefore delays the command: it stays pending until the first sweep after this time, by the NATS server's clock.
 	// An operator's decision ends the delay.
@@ -115,7 +119,8 @@ func (c *Command) event() mesh.Event {
 	return mesh.Event{
 		ID: c.ID, Consumer: c.Consumer, Type: c.Type, AggregateType: c.AggregateType, AggregateID: c.AggregateID,
 		IdempotencyKey: c.IdempotencyKey, Payload: c.Payload, ContentType: c.ContentType, Headers: c.Headers,
-		TraceID: c.TraceID, TraceParent: c.TraceParent, TraceState: c.TraceState, MaxRetries: c.MaxRetries, NotBefore: c.NotBefore,
+		TraceID: c.TraceID, TraceParent: c.TraceParent, TraceState: c.TraceState, MaxAttempts: c.MaxAttempts, MaxRetries: c.MaxRetries,
+		NotBefore: c.NotBefore,
 	}
 }
 
@@ -153,7 +158,7 @@ func prepare(ctx context.Context, c Command) (Command, error) {
 	return Command{
 		ID: e.ID, Consumer: e.Consumer, Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID,
 		IdempotencyKey: e.IdempotencyKey, Payload: e.Payload, ContentType: e.ContentType, Headers: withOutboxes(e.Headers, nil),
-		TraceID: e.TraceID, TraceParent: e.TraceParent, TraceState: e.TraceState, MaxRetries: max(mesh.MaxRetries(e.MaxRetries), 1),
+		TraceID: e.TraceID, TraceParent: e.TraceParent, TraceState: e.TraceState, MaxRetries: max(mesh.MaxRetries(cmp.Or(e.MaxAttempts, e.MaxRetries)), 1),
 		NotBefore: e.NotBefore.UTC(),
 	}, nil
 }

@@ -23,10 +23,10 @@ type Commands struct {
 	ClaimTimeout time.Duration
 }
 
-// Enqueued is the result of [Commands.Enqueue] or [EnqueueTx].
+// Enqueued is the result of [Commands.Enqueue] or [Write].
 type Enqueued struct {
 	Command  Command // the stored command
-	Revision uint64  // revision of the command's document; 0 from EnqueueTx
+	Revision uint64  // revision of the command's document; 0 from Write
 	// Existed is true if a command with this idempotency key (or id) already existed. Command is then the existing
 	// command, and nothing was written.
 	Existed bool

@@ -12,9 +12,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsrights"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
@@ -139,7 +139,7 @@ func (s *consumerRunner) pull(ctx, handling context.Context) error {
 	defer deny(nil)
 	names := s.executor.m.Names
 	subject := jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + names.CommandsStream() + "." + names.ExecutorDurable(s.consumer)
-	defer s.executor.m.Engine(sibling.Only).Bus.OnDenied(func(e *mesh.PermissionError) bool {
+	defer meshaccess.Engine(s.executor.m).Bus.OnDenied(func(e *mesh.PermissionError) bool {
 		ours := natsrights.Plain(e.Subject) == subject
 		if ours {
 			deny(e)

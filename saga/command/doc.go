@@ -2,7 +2,7 @@
 // typically to undo an earlier step.
 //
 // Each command is a document in the KV bucket mesh-commands, which is the source of truth. [Commands.Enqueue] stores a
-// command, [EnqueueTx] stores it if and only if a Postgres transaction commits, and an [Executor] calls its [Handler]
+// command, [Write] stores it if and only if a Postgres transaction commits, and an [Executor] calls its [Handler]
 // until the handler returns nil.
 //
 // # The life of a command
@@ -45,7 +45,7 @@
 //
 // A succeeded or skipped command is written with a message TTL, so the server deletes it after the retention, 30 days
 // by default. Until then, enqueuing the same key returns the existing command. A replay writes a message without a TTL:
-// unsettled commands never expire. Outbox rows have a shorter retention, so a late event from [EnqueueTx] cannot
+// unsettled commands never expire. Outbox rows have a shorter retention, so a late event from [Write] cannot
 // recreate a finished command.
 //
 // When the bucket is half full, a [Sweeper] trims the oldest succeeded commands to the fields that prevent a second
@@ -54,7 +54,7 @@
 //
 // # A lost store
 //
-// If JetStream's store is lost, the documents are lost with it. A command written by [EnqueueTx] is then recreated from
+// If JetStream's store is lost, the documents are lost with it. A command written by [Write] is then recreated from
 // its outbox row, and starts over as pending. The row is kept until the bridge or a sweep reports that the command has
 // settled. Commands from [Commands.Enqueue] have no row, and are not recreated.
 package command

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"log"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )

@@ -15,9 +15,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
@@ -111,7 +111,7 @@ func (x *Executor) Run(ctx context.Context) error {
 		return errors.Join(err, closedError(x.m.Conn()))
 	}
 	defer x.flood.Flush()
-	defer x.m.Engine(sibling.Only).Bus.OnDenied(x.logDenied())()
+	defer meshaccess.Engine(x.m).Bus.OnDenied(x.logDenied())()
 	// Handlers outlive ctx. The sweep outlives the handlers, because it cancels them when an operator overrules a
 	// claim.
 	handling, cutOff := context.WithCancel(context.WithoutCancel(ctx))

@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -34,7 +34,7 @@ func TestServiceLogsFailedCommandsAndEachOutageOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	m.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	e.run("mesh", m.Run)
 	x := command.NewExecutor(m, quick()) // it inherits the mesh's logger
 	x.Handle(command.OnRaw("payment", "payment.refund", func(_ context.Context, d command.Delivery[[]byte]) error {

@@ -7,16 +7,14 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
-	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/above/outboxaccess"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
-// BridgeConsumer and BridgeType are the consumer and type of the events that [EnqueueTx] writes. They are stored in
+// BridgeConsumer and BridgeType are the consumer and type of the events that [Write] writes. They are stored in
 // outbox rows, so renaming them would leave existing rows unhandled.
 const (
 	BridgeConsumer = "jetmesh-commands"
@@ -26,40 +24,21 @@ const (
 // bridgeRetries lets the bridge retry storing a command for most of a day.
 const bridgeRetries = 1000
 
-// EnqueueTx writes a command in the caller's transaction: the command exists if, and only if, the transaction commits.
+// Write enqueues a command in the caller's transaction: the command exists if, and only if, the transaction commits.
 // It goes through the outbox as an event for [BridgeConsumer], and a process that runs [Bridge] turns it into the
 // command. An invalid command is reported before anything is written, and leaves the transaction usable.
 //
 // Existed and Differs refer only to the outbox. If the command was enqueued in another way, or its row was purged, only
 // the bridge notices the duplicate. The bridge keeps the existing command, and logs a warning if the two differ.
-func EnqueueTx(ctx context.Context, tx pgx.Tx, cmd Command) (Enqueued, error) {
-	return EnqueueTxIn(ctx, tx, outbox.DefaultSchema, cmd)
-}
-
-// EnqueueTxIn is [EnqueueTx] for an outbox in another schema.
-func EnqueueTxIn(ctx context.Context, tx pgx.Tx, schema outbox.Schema, cmd Command) (Enqueued, error) {
-	return enqueueWith(ctx, tx, cmd, func(e mesh.Event) ([]outbox.Written, error) { return schema.WriteMany(ctx, tx, []mesh.Event{e}) })
-}
-
-// EnqueueSQL is [EnqueueTx] for a database/sql transaction; see [outbox.SQLTx].
-func EnqueueSQL(ctx context.Context, tx outbox.SQLTx, cmd Command) (Enqueued, error) {
-	return EnqueueSQLIn(ctx, tx, outbox.DefaultSchema, cmd)
-}
-
-// EnqueueSQLIn is [EnqueueSQL] for an outbox in another schema.
-func EnqueueSQLIn(ctx context.Context, tx outbox.SQLTx, schema outbox.Schema, cmd Command) (Enqueued, error) {
-	return enqueueWith(ctx, tx, cmd, func(e mesh.Event) ([]outbox.Written, error) { return schema.WriteEventsSQL(ctx, tx, e) })
-}
-
-func enqueueWith(ctx context.Context, tx any, cmd Command, write func(mesh.Event) ([]outbox.Written, error)) (Enqueued, error) {
-	if cmd.TraceID == "" && mesh.TraceID(ctx) == "" { // join the trace of the transaction's events
-		var first mesh.Event
-		first.Trace(ctx)
-		shared := lineage.OfTx(tx)
-		shared.Offer(first.TraceID)
-		cmd.TraceID = shared.ID()
+func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Command) (Enqueued, error) {
+	_, traced, err := outboxaccess.Private.Open(box, tx)
+	if err != nil {
+		return Enqueued{}, fmt.Errorf("command: write: %w", err)
 	}
-	cmd, err := prepare(ctx, cmd)
+	if cmd.TraceID == "" {
+		ctx = traced(ctx)
+	}
+	cmd, err = prepare(ctx, cmd)
 	if err != nil {
 		return Enqueued{}, err
 	}
@@ -68,7 +47,7 @@ func enqueueWith(ctx context.Context, tx any, cmd Command, write func(mesh.Event
 	if err != nil {
 		return Enqueued{}, fmt.Errorf("command: encode: %w", err)
 	}
-	results, err := write(mesh.Event{
+	results, err := box.Write(ctx, tx, mesh.Event{
 		// Deduplicate by id only: an ordinary event for the same action may use the same idempotency key.
 		ID: cmd.ID, Consumer: BridgeConsumer, Type: BridgeType, AggregateType: cmd.AggregateType, AggregateID: cmd.AggregateID,
 		Payload: data, TraceID: cmd.TraceID, TraceParent: cmd.TraceParent, TraceState: cmd.TraceState, MaxRetries: bridgeRetries,
@@ -89,16 +68,16 @@ func enqueueWith(ctx context.Context, tx any, cmd Command, write func(mesh.Event
 	return e, nil
 }
 
-// Bridge returns the subscription that turns the events written by [EnqueueTx] into commands. At least one process of a
+// Bridge returns the subscription that turns the events written by [Write] into commands. At least one process of a
 // mesh must run it (jetmesh serve does), alone or with other subscriptions in one [mesh.Mesh].
 func Bridge(c Commands) mesh.Subscription {
-	s := mesh.OnRaw(BridgeConsumer, BridgeType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	s := mesh.Handle(mesh.RawRoute(BridgeConsumer, BridgeType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		var cmd Command
 		if err := json.Unmarshal(d.Data, &cmd); err != nil {
 			return mesh.Undecodable(cmd, err)
 		}
 		outbox := d.Source
-		// EnqueueTx did not write this event: status reports go by command id, so they would miss its row.
+		// Write did not write this event: status reports go by command id, so they would miss its row.
 		if d.ID != cmd.ID {
 			outbox = ""
 		}

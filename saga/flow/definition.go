@@ -25,13 +25,8 @@ type Definition[S any] struct {
 	Name string
 	// Steps run in order; at most 100. A flow keeps the steps with which it started.
 	Steps []Step[S]
-	// Done runs after the last step, and Undone after the last undo, in the transaction that finishes the flow. Both
-	// are optional, and have a minute. After an error the transaction is rolled back and retried; see MaxAttempts.
-	Done, Undone func(ctx context.Context, tx pgx.Tx, f Flow[S]) error
-	// DoneSQL and UndoneSQL take their place with [Definition.SubscriptionSQL].
-	DoneSQL, UndoneSQL func(ctx context.Context, tx *sql.Tx, f Flow[S]) error
 
-	// MaxAttempts is how often a flow tries a function of the definition that fails, or looks for a process that knows
+	// MaxAttempts is how often a flow tries a function of the definition or its runner that fails, or looks for a process that knows
 	// its step, before it is dead. The pauses double from 1 s to 5 min. Default 20, which takes about an hour.
 	MaxAttempts int
 	// Retention is how long a finished flow is kept, and its id stays taken; default 7 days. A dead flow is kept.
@@ -41,7 +36,12 @@ type Definition[S any] struct {
 	BarrierRetention time.Duration
 	// AggregateType is the aggregate type of the requests; default Name.
 	AggregateType string
-	// Schema holds the flows and their outbox; default "mesh".
+
+	// Deprecated: use the Done and Undone of a [Runner].
+	Done, Undone func(ctx context.Context, tx pgx.Tx, f Flow[S]) error
+	// Deprecated: use the Done and Undone of a [Runner].
+	DoneSQL, UndoneSQL func(ctx context.Context, tx *sql.Tx, f Flow[S]) error
+	// Deprecated: a [Runner] keeps its flows in the schema of its client.
 	Schema outbox.Schema
 }
 
@@ -51,15 +51,13 @@ const (
 	maxDuration = 10 * 365 * 24 * time.Hour
 )
 
-func (d Definition[S]) schema() outbox.Schema { return cmp.Or(d.Schema, outbox.DefaultSchema) }
-
 // compile fills in the defaults, and reports all mistakes at once.
 func (d Definition[S]) compile() (*flowstate.Definition, error) {
 	def := &flowstate.Definition{
 		Name: d.Name, AggregateType: cmp.Or(d.AggregateType, d.Name), MaxAttempts: cmp.Or(d.MaxAttempts, 20),
 		Retention: cmp.Or(d.Retention, saga.DefaultRetention), BarrierRetention: cmp.Or(d.BarrierRetention, 4*saga.DefaultRetention),
 	}
-	errs := []error{d.schema().Check(), checkDuration("Retention", def.Retention), checkDuration("BarrierRetention", def.BarrierRetention)}
+	errs := []error{checkDuration("Retention", def.Retention), checkDuration("BarrierRetention", def.BarrierRetention)}
 	require := func(ok bool, format string, args ...any) {
 		if !ok {
 			errs = append(errs, fmt.Errorf(format, args...))

@@ -32,7 +32,7 @@ var CreateOrder = flow.Definition[Order]{Name: "create-order", Steps: []flow.Ste
 	flow.Ask(CollectPayment, func(o Order) Payment { return Payment{o.Cents} }).Within(15 * time.Minute).Undo(Refund).
 		Apply(func(o *Order, receipt string) { o.Receipt = receipt }),
 	flow.Await[Order](ParcelShipped).Within(72 * time.Hour),
-}, Done: setStatus, Undone: setStatus}
+}}
 
 func setStatus(ctx context.Context, tx pgx.Tx, f flow.Flow[Order]) error {
 	_, err := tx.Exec(ctx, `update orders set status = $2 where id = $1`, f.ID, f.State)
@@ -46,25 +46,29 @@ func Example() {
 		shop, payments *pgxpool.Pool
 	)
 	// In the shop:
-	m.Handle(CreateOrder.Subscription(shop))
-	err := outbox.InTx(ctx, shop, func(tx pgx.Tx) error {
+	box := outbox.New(shop)
+	orders := flow.New(box, CreateOrder)
+	orders.Done, orders.Undone = setStatus, setStatus
+	m.Handle(orders.Subscription())
+	err := box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `insert into orders values ('O-1', 'created')`); err != nil {
 			return err
 		}
-		return flow.Start(ctx, tx, CreateOrder, "O-1", Order{Cents: 1290})
+		return orders.Start(ctx, tx, "O-1", Order{Cents: 1290})
 	})
 	if err != nil {
 		panic(err)
 	}
 
 	// In the payment service:
-	m.Handle(CollectPayment.Handle(payments, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Payment]) (string, error) {
+	box = outbox.New(payments)
+	m.Handle(flow.Handle(box, CollectPayment, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Payment]) (string, error) {
 		if d.Data.Cents > 100_000 {
 			return "", flow.Refused("over the limit")
 		}
 		_, err := tx.Exec(ctx, `insert into payments values ($1, $2)`, d.AggregateID, d.Data.Cents)
 		return "receipt-" + d.AggregateID, err
-	}), Refund.Handle(payments, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Payment]) error {
+	}), flow.HandleUndo(box, Refund, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Payment]) error {
 		_, err := tx.Exec(ctx, `delete from payments where order_id = $1`, d.AggregateID)
 		return err
 	}))

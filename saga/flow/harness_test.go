@@ -10,12 +10,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/above/flowstore"
+	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/flowstate"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/pg/flowstore"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"

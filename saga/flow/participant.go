@@ -1,16 +1,12 @@
 package flow
 
 import (
-	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 
-	"github.com/jackc/pgx/v5"
-
+	"jetmesh/internal/above/flowstore"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/pg/flowstore"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -21,14 +17,18 @@ import (
 //	var CollectPayment = flow.Request[Payment, Receipt]{Consumer: "payments", Type: "payment.collect"}
 type Request[Q, R any] struct {
 	Consumer, Type string
-	Schema         outbox.Schema // of the participant's outbox; default "mesh"
+
+	// Deprecated: [Handle] and [HandleUndo] use the schema of their client.
+	Schema outbox.Schema
 }
 
 // An Undo declares the event that undoes a request with a payload of type Q. It has the request's consumer, and its
 // handler must use the same database and schema, because the two share the barrier.
 type Undo[Q any] struct {
 	Consumer, Type string
-	Schema         outbox.Schema // of the participant's outbox; default "mesh"
+
+	// Deprecated: [Handle] and [HandleUndo] use the schema of their client.
+	Schema outbox.Schema
 }
 
 // None is the type of a reply without data.
@@ -44,40 +44,26 @@ func (r *Refusal) Error() string { return "flow: refused: " + r.Reason }
 // Refused returns a [*Refusal].
 func Refused(reason string) error { return &Refusal{Reason: reason} }
 
-// ErrReplyLater, returned by the handler of a request, commits its work without a reply. Store the [Caller], and answer
-// from a later transaction.
+// ErrReplyLater, returned by the handler of a request, commits its work without a reply. Store the [Caller], and call
+// [Answer] from a later transaction.
 var ErrReplyLater = errors.New("flow: the reply follows later")
 
-// Handle makes the participant's subscription for the request. It runs the barrier, fn and the reply in one transaction
-// of db, as [outbox.Once] does. fn does not run for a duplicate, or after the request's undo.
+// Handle makes the participant's subscription for a request. It runs the barrier, fn and the reply in one transaction of
+// the client, as [outbox.Handle] does. fn does not run for a duplicate, or after the request's undo.
 //
 // If fn returns a [Refusal], its changes are rolled back, and the flow undoes its earlier steps. Any other error is
 // retried as usual, while the flow waits for its deadline. See also [ErrReplyLater].
-func (r Request[Q, R]) Handle(db outbox.Beginner, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Q]) (R, error)) mesh.Subscription {
-	s := cmp.Or(r.Schema, outbox.DefaultSchema)
-	return outbox.OnceIn(s, db, r.Consumer, r.Type, participate(s, false, flowstore.Pgx, fn)).WithShapes(sibling.Only, r.shapes)
+func Handle[Tx, Q, R any](box outbox.Client[Tx], r Request[Q, R], fn func(ctx context.Context, tx Tx, d mesh.Delivery[Q]) (R, error)) mesh.Subscription {
+	sub := outbox.Handle(box, mesh.Route[Q]{Consumer: r.Consumer, Type: r.Type}, participate(box, false, fn))
+	return meshaccess.Private.WithShapes(sub.Invalid(checkSchema(box, r.Schema)), r.shapes)
 }
 
-// HandleSQL is [Request.Handle] for database/sql.
-func (r Request[Q, R]) HandleSQL(db *sql.DB, fn func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[Q]) (R, error)) mesh.Subscription {
-	s := cmp.Or(r.Schema, outbox.DefaultSchema)
-	return outbox.OnceSQLIn(s, db, r.Consumer, r.Type, participate(s, false, openSQL, fn)).WithShapes(sibling.Only, r.shapes)
-}
-
-// Handle makes the participant's subscription for the undo. fn runs once, and only if the request had its effect; the
+// HandleUndo makes the participant's subscription for an undo. fn runs once, and only if the request had its effect; the
 // flow gets its reply in any case. If fn returns a [Refusal], its changes are rolled back, and the flow is dead.
-func (u Undo[Q]) Handle(db outbox.Beginner, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Q]) error) mesh.Subscription {
-	s := cmp.Or(u.Schema, outbox.DefaultSchema)
-	return outbox.OnceIn(s, db, u.Consumer, u.Type, participate(s, true, flowstore.Pgx, withoutData(fn)))
+func HandleUndo[Tx, Q any](box outbox.Client[Tx], u Undo[Q], fn func(ctx context.Context, tx Tx, d mesh.Delivery[Q]) error) mesh.Subscription {
+	sub := outbox.Handle(box, mesh.Route[Q]{Consumer: u.Consumer, Type: u.Type}, participate(box, true, withoutData(fn)))
+	return sub.Invalid(checkSchema(box, u.Schema))
 }
-
-// HandleSQL is [Undo.Handle] for database/sql.
-func (u Undo[Q]) HandleSQL(db *sql.DB, fn func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[Q]) error) mesh.Subscription {
-	s := cmp.Or(u.Schema, outbox.DefaultSchema)
-	return outbox.OnceSQLIn(s, db, u.Consumer, u.Type, participate(s, true, openSQL, withoutData(fn)))
-}
-
-func openSQL(s outbox.Schema, tx *sql.Tx) (flowstore.Tx, error) { return flowstore.SQL(s, tx) }
 
 func withoutData[Q, Tx any](fn func(context.Context, Tx, mesh.Delivery[Q]) error) func(context.Context, Tx, mesh.Delivery[Q]) (None, error) {
 	if fn == nil {
@@ -87,7 +73,7 @@ func withoutData[Q, Tx any](fn func(context.Context, Tx, mesh.Delivery[Q]) error
 }
 
 // participate returns nil for a nil fn, which the mesh reports.
-func participate[Q, R, Tx any](s outbox.Schema, undo bool, open func(outbox.Schema, Tx) (flowstore.Tx, error),
+func participate[Q, R, Tx any](box outbox.Client[Tx], undo bool,
 	fn func(context.Context, Tx, mesh.Delivery[Q]) (R, error)) func(context.Context, Tx, mesh.Delivery[Q]) error {
 	if fn == nil {
 		return nil
@@ -100,7 +86,7 @@ func participate[Q, R, Tx any](s outbox.Schema, undo bool, open func(outbox.Sche
 		if c.Undo != undo {
 			return mesh.Permanent(errors.New("flow: the flow and the participant disagree whether " + d.Type + " is a request or an undo"))
 		}
-		tx, err := open(s, own)
+		tx, err := flowstore.Open(box, own)
 		if err != nil {
 			return err
 		}

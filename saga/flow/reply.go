@@ -1,17 +1,14 @@
 package flow
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 
-	"github.com/jackc/pgx/v5"
-
+	"jetmesh/internal/above/flowstore"
 	"jetmesh/internal/engine/flowstate"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/pg/flowstore"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -27,7 +24,8 @@ type Caller struct {
 	AggregateType string `json:"aggregateType"`
 	AggregateID   string `json:"aggregateId"`
 	TraceID       string `json:"traceId"`
-	// Schema is the schema of the participant's outbox; default "mesh". CallerOf leaves it empty.
+
+	// Deprecated: [Answer] uses the schema of its client.
 	Schema outbox.Schema `json:"schema,omitempty"`
 }
 
@@ -43,64 +41,42 @@ func CallerOf[Q any](d mesh.Delivery[Q]) (Caller, error) {
 	return c, nil
 }
 
-// Reply answers a request or an undo in the participant's transaction, with data as JSON. It is for handlers that are
-// not made with [Request.Handle]. They must first pass [saga.Barrier] with the [Caller]'s Key, or an undo can overtake
-// its request.
-func Reply[Q any](ctx context.Context, tx pgx.Tx, d mesh.Delivery[Q], data any) error {
-	c, err := CallerOf(d)
-	if err != nil {
-		return err
+// Answer answers a request or an undo in the participant's transaction. It is for a handler that has returned
+// [ErrReplyLater], or is not made with [Handle]. The latter must first pass [saga.Barrier] with the [Caller]'s Key, or an
+// undo can overtake its request.
+//
+// reply is sent as JSON, unless it is the result of [Refused]. A refused request must have left no effect: Answer marks
+// it as undone in the barrier, and its undo never runs. Refusing an undo makes the flow dead; do so in a transaction that
+// has not passed the barrier.
+func Answer[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller, reply any) error {
+	err, _ := reply.(error)
+	if value, ok := reply.(Refusal); ok {
+		err = &value
 	}
-	return c.Reply(ctx, tx, data)
+	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal != nil {
+		return sendRefusal(ctx, box, tx, c, refusal.Reason)
+	}
+	if err != nil { // as JSON it would tell the flow that the step has succeeded
+		return fmt.Errorf("flow: %w", &mesh.FieldError{Field: "reply", Reason: "is an error: to say no, pass flow.Refused(reason)"})
+	}
+	return sendReply(ctx, box, tx, c, reply)
 }
 
-// Refuse is [Reply] with a no. The request must have left no effect: Refuse marks it as undone in the barrier, and its
-// undo never runs. Refusing an undo makes the flow dead; do so in a transaction that has not passed the barrier.
-func Refuse[Q any](ctx context.Context, tx pgx.Tx, d mesh.Delivery[Q], reason string) error {
-	c, err := CallerOf(d)
+func sendReply[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller, data any) error {
+	t, err := open(box, c.Schema, tx)
 	if err != nil {
 		return err
-	}
-	return c.Refuse(ctx, tx, reason)
-}
-
-// Reply is [Reply] for a stored caller, or another schema.
-func (c Caller) Reply(ctx context.Context, tx pgx.Tx, data any) error {
-	t, err := flowstore.Pgx(c.schema(), tx)
-	if err != nil {
-		return fmt.Errorf("flow: %w", err)
 	}
 	return c.reply(ctx, t, data)
 }
 
-// Refuse is [Refuse] for a stored caller, or another schema.
-func (c Caller) Refuse(ctx context.Context, tx pgx.Tx, reason string) error {
-	t, err := flowstore.Pgx(c.schema(), tx)
+func sendRefusal[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller, reason string) error {
+	t, err := open(box, c.Schema, tx)
 	if err != nil {
-		return fmt.Errorf("flow: %w", err)
+		return err
 	}
 	return c.refuse(ctx, t, reason)
 }
-
-// ReplySQL is [Caller.Reply] for a database/sql transaction; see [outbox.SQLTx].
-func (c Caller) ReplySQL(ctx context.Context, tx outbox.SQLTx, data any) error {
-	t, err := flowstore.SQL(c.schema(), tx)
-	if err != nil {
-		return fmt.Errorf("flow: %w", err)
-	}
-	return c.reply(ctx, t, data)
-}
-
-// RefuseSQL is [Caller.Refuse] for a database/sql transaction.
-func (c Caller) RefuseSQL(ctx context.Context, tx outbox.SQLTx, reason string) error {
-	t, err := flowstore.SQL(c.schema(), tx)
-	if err != nil {
-		return fmt.Errorf("flow: %w", err)
-	}
-	return c.refuse(ctx, t, reason)
-}
-
-func (c Caller) schema() outbox.Schema { return cmp.Or(c.Schema, outbox.DefaultSchema) }
 
 func (c Caller) reply(ctx context.Context, tx flowstore.Tx, data any) error {
 	if c.Undo {

@@ -12,10 +12,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/doctor/flowwatch"
+	"jetmesh/internal/above/doctor/flowwatch"
+	"jetmesh/internal/above/flowstore"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/pg/flowstore"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 	"jetmesh/saga/flow"

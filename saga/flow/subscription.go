@@ -2,74 +2,46 @@ package flow
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
-
+	"jetmesh/internal/above/flowstore"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/outboxaccess"
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/pg/flowstore"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
-// Subscription returns the handler of the definition's replies, deadlines and awaited events. Give it to
-// [mesh.Mesh.Handle] in at least one process. db is the database in which the flows start, as for [outbox.Once].
+// Subscription returns the handler of the definition's replies, deadlines and awaited events. Run it in at least one
+// process.
 //
 // It subscribes to the awaited topics from the start of its oldest open flow, so a flow may start before the handler
 // first runs. While the database fails, it postpones its events. [mesh.Mesh.Run] reports mistakes in the definition.
-func (d Definition[S]) Subscription(db outbox.Beginner) mesh.Subscription {
-	h := &handler[S, pgx.Tx]{done: d.Done, undone: d.Undone}
-	h.open = func(tx pgx.Tx) (flowstore.Tx, error) { return flowstore.Pgx(d.schema(), tx) }
-	if pool, ok := db.(*pgxpool.Pool); ok { // any other db may be one connection, which a handler is using
-		h.pool = anydriver.PgxQuerier{DB: pool}
+func (r Runner[S, Tx]) Subscription() mesh.Subscription {
+	d, h := r.Definition, &handler[S, Tx]{Runner: r}
+	consumer := flowstate.Consumer(d.Name)
+	sub := outbox.Handle(r.Outbox, mesh.RawRoute(consumer, mesh.AnyType), h.handle)
+	var err error
+	if h.def, err = d.compile(); err != nil {
+		return sub.Invalid(err)
 	}
-	sub := h.bind(d, d.schema().OnceRaw(db, flowstate.Consumer(d.Name), mesh.AnyType, h.handle))
-	if d.DoneSQL != nil && d.Done == nil || d.UndoneSQL != nil && d.Undone == nil {
-		return sub.Invalid(fmt.Errorf("flow: definition %q has DoneSQL or UndoneSQL: use SubscriptionSQL, or set Done and Undone", d.Name))
-	}
-	return sub
-}
-
-// SubscriptionSQL is [Definition.Subscription] for database/sql. It calls DoneSQL and UndoneSQL.
-func (d Definition[S]) SubscriptionSQL(db *sql.DB) mesh.Subscription {
-	h := &handler[S, *sql.Tx]{done: d.DoneSQL, undone: d.UndoneSQL, pool: anydriver.SQL{DB: db}}
-	h.open = func(tx *sql.Tx) (flowstore.Tx, error) { return flowstore.SQL(d.schema(), tx) }
-	sub := h.bind(d, d.schema().OnceRawSQL(db, flowstate.Consumer(d.Name), mesh.AnyType, h.handle))
-	if d.Done != nil && d.DoneSQL == nil || d.Undone != nil && d.UndoneSQL == nil {
-		return sub.Invalid(fmt.Errorf("flow: definition %q has Done or Undone: use Subscription, or set DoneSQL and UndoneSQL", d.Name))
+	sub = sub.Invalid(checkSchema(r.Outbox, d.Schema)).Invalid(h.adoptCallbacks())
+	sub = meshaccess.Private.WithShapes(meshaccess.Private.Around(sub, neverFail), d.shapes)
+	sub.Title = "Runs the flows of " + d.Name
+	for _, s := range h.def.Steps {
+		if s.Awaits != "" {
+			sub = meshaccess.Private.AlsoSubscribed(sub, consumer, s.Awaits, h.topicStart)
+		}
 	}
 	return sub
 }
 
 // A handler takes events of any type, so that it also keeps those for a step that only another process knows.
 type handler[S, Tx any] struct {
-	def          *flowstate.Definition
-	pool         anydriver.Querier // optional
-	open         func(Tx) (flowstore.Tx, error)
-	done, undone func(context.Context, Tx, Flow[S]) error
-}
-
-func (h *handler[S, Tx]) bind(d Definition[S], sub mesh.Subscription) mesh.Subscription {
-	var err error
-	if h.def, err = d.compile(); err != nil {
-		return sub.Invalid(err)
-	}
-	sub = sub.Around(sibling.Only, neverFail).WithShapes(sibling.Only, d.shapes)
-	sub.Title = "Runs the flows of " + d.Name
-	start := func(ctx context.Context) time.Time { return h.topicStart(ctx, d.schema()) }
-	for _, s := range h.def.Steps {
-		if s.Awaits != "" {
-			sub = sub.AlsoSubscribed(sibling.Only, flowstate.Consumer(d.Name), s.Awaits, start)
-		}
-	}
-	return sub
+	Runner[S, Tx]
+	def *flowstate.Definition
 }
 
 // clockSlack allows for differences between the clocks of the flows' database, the publishers' and this process.
@@ -77,13 +49,24 @@ const clockSlack = 5 * time.Minute
 
 // topicStart returns where a first subscription begins. Earlier events would delay the awaited ones, and could be taken
 // for them. If the flows cannot be read, it returns the zero time: the oldest event.
-func (h *handler[S, Tx]) topicStart(ctx context.Context, schema outbox.Schema) time.Time {
-	if h.pool == nil {
+func (h *handler[S, Tx]) topicStart(ctx context.Context) time.Time {
+	if outboxaccess.Private.Shared(h.Outbox) { // a handler may be using the connection
 		return time.Time{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	switch oldest, err := flowstore.FindOldest(ctx, h.pool, schema, h.def.Name); {
+	var oldest flowstore.Row
+	err := func() (err error) {
+		defer catch(&err) // the application's code begins the transaction
+		return h.Outbox.InTx(ctx, func(ctx context.Context, own Tx) error {
+			tx, err := flowstore.Open(h.Outbox, own)
+			if err == nil {
+				oldest, err = flowstore.FindOldest(ctx, tx, tx.Schema, h.def.Name)
+			}
+			return err
+		})
+	}()
+	switch {
 	case errors.Is(err, flowstore.ErrNotFound):
 		return time.Now().Add(-clockSlack)
 	case err != nil:
@@ -93,7 +76,7 @@ func (h *handler[S, Tx]) topicStart(ctx context.Context, schema outbox.Schema) t
 	}
 }
 
-// An attempt passes facts between neverFail and the handler, across outbox.Once.
+// An attempt passes facts between neverFail and the handler, across outbox.Handle.
 type attempt struct {
 	suspect string // the application's part in the transaction, once it has begun
 	failure string // how that part failed in the previous transaction
@@ -128,7 +111,7 @@ func neverFail(once mesh.Handler) mesh.Handler {
 }
 
 func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]byte]) error {
-	tx, err := h.open(own)
+	tx, err := flowstore.Open(h.Outbox, own)
 	if err != nil {
 		return err
 	}
@@ -159,12 +142,12 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	}
 	ctx = mesh.WithTraceID(ctx, row.TraceID)
 	switch {
-	case result.Call == flowstate.Done && h.done != nil:
+	case result.Call == flowstate.Done && h.Done != nil:
 		a.suspect = "Done"
-		return call(ctx, own, h.done, &result.Flow)
-	case result.Call == flowstate.Undone && h.undone != nil:
+		return call(ctx, own, h.Done, &result.Flow)
+	case result.Call == flowstate.Undone && h.Undone != nil:
 		a.suspect = "Undone"
-		return call(ctx, own, h.undone, &result.Flow)
+		return call(ctx, own, h.Undone, &result.Flow)
 	}
 	return nil
 }

@@ -8,12 +8,14 @@
 //
 // [Flows] does the same for package flow. Deadlines pass with [outboxtest.Env.Advance]:
 //
-//	flows := sagatest.NewFlows(t, env, CreateOrder)
+//	flows := sagatest.RunFlows(t, env, flow.New(env.Outbox, CreateOrder))
 //	flows.Start("O-1", order)
 //	env.Advance(15 * time.Minute)
 //	flows.Settle()
 //	sagatest.ReplyToUndo(flows, "O-1", Refund)
 //	flows.Require("O-1", flow.Undone)
+//
+// [Ask] tests a participant without a flow.
 //
 // Methods fail the test instead of returning errors: call them from the test's goroutine.
 package sagatest

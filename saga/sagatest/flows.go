@@ -1,7 +1,6 @@
 package sagatest
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,9 +10,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/above/flowstore"
 	"jetmesh/internal/engine/flowstate"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/pg/flowstore"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga/flow"
@@ -26,25 +25,21 @@ type Flows[S any] struct {
 	def flow.Definition[S]
 }
 
-// NewFlows runs the definition's subscription in env. Give real participants to [outboxtest.Env.Handle], and answer
-// for the others with [Reply], [Refuse] and [ReplyToUndo].
-func NewFlows[S any](tb testing.TB, env *outboxtest.Env, def flow.Definition[S]) *Flows[S] {
+// RunFlows runs the runner's subscription in env. Its client must use the database and the schema of env. Give real
+// participants to [outboxtest.Env.Handle], and answer for the others with [Reply], [Refuse] and [ReplyToUndo].
+func RunFlows[S, Tx any](tb testing.TB, env *outboxtest.Env, runner flow.Runner[S, Tx]) *Flows[S] {
 	tb.Helper()
-	if schema := cmp.Or(def.Schema, outbox.DefaultSchema); schema != env.Schema {
-		tb.Fatalf("sagatest: definition %s has the schema %s, and the Env %s: set outboxtest.Config.Schema", def.Name, schema, env.Schema)
+	if schema := runner.Outbox.Schema(); schema != env.Schema {
+		tb.Fatalf("sagatest: definition %s has the schema %s, and the Env %s: set outboxtest.Config.Schema", runner.Definition.Name, schema, env.Schema)
 	}
-	if def.DoneSQL != nil || def.UndoneSQL != nil {
-		env.Handle(def.SubscriptionSQL(env.DB()))
-	} else {
-		env.Handle(def.Subscription(env.Pool))
-	}
-	return &Flows[S]{tb: tb, env: env, def: def}
+	env.Handle(runner.Subscription())
+	return &Flows[S]{tb: tb, env: env, def: runner.Definition}
 }
 
 // Start starts a flow in a transaction of its own. If the code under test starts the flow, call [Flows.Settle] instead.
 func (f *Flows[S]) Start(id string, data S) {
 	f.tb.Helper()
-	f.commit(func(tx pgx.Tx) error { return flow.Start(f.tb.Context(), tx, f.def, id, data) })
+	f.commit(func(tx pgx.Tx) error { return flow.New(f.env.Outbox, f.def).Start(f.tb.Context(), tx, id, data) })
 }
 
 const (
@@ -76,7 +71,7 @@ func (f *Flows[S]) Require(id string, state flow.State) flow.Flow[S] {
 	if row := f.find(id); flow.State(row.State) != state {
 		f.tb.Fatalf("sagatest: want the flow to be %s, but %s", state, describeFlow(row))
 	}
-	found, err := flow.Get(f.tb.Context(), f.env.Pool, f.def, id)
+	found, err := flow.New(f.env.Outbox, f.def).Get(f.tb.Context(), id)
 	f.check(err)
 	return found
 }
@@ -107,7 +102,7 @@ func (f *Flows[S]) Undo(id string) {
 func Reply[S, Q, R any](f *Flows[S], id string, request flow.Request[Q, R], reply R) (payload Q) {
 	f.tb.Helper()
 	c := f.caller(id, flowstate.Address{Consumer: request.Consumer, Type: request.Type}, &payload)
-	f.commit(func(tx pgx.Tx) error { return c.Reply(f.tb.Context(), tx, &reply) })
+	f.commit(func(tx pgx.Tx) error { return flow.Answer(f.tb.Context(), f.env.Outbox, tx, c, &reply) })
 	return payload
 }
 
@@ -115,7 +110,7 @@ func Reply[S, Q, R any](f *Flows[S], id string, request flow.Request[Q, R], repl
 func Refuse[S, Q, R any](f *Flows[S], id string, request flow.Request[Q, R], reason string) (payload Q) {
 	f.tb.Helper()
 	c := f.caller(id, flowstate.Address{Consumer: request.Consumer, Type: request.Type}, &payload)
-	f.commit(func(tx pgx.Tx) error { return c.Refuse(f.tb.Context(), tx, reason) })
+	f.commit(func(tx pgx.Tx) error { return flow.Answer(f.tb.Context(), f.env.Outbox, tx, c, flow.Refused(reason)) })
 	return payload
 }
 
@@ -123,7 +118,7 @@ func Refuse[S, Q, R any](f *Flows[S], id string, request flow.Request[Q, R], rea
 func ReplyToUndo[S, Q any](f *Flows[S], id string, undo flow.Undo[Q]) (payload Q) {
 	f.tb.Helper()
 	c := f.caller(id, flowstate.Address{Consumer: undo.Consumer, Type: undo.Type}, &payload)
-	f.commit(func(tx pgx.Tx) error { return c.Reply(f.tb.Context(), tx, flow.None{}) })
+	f.commit(func(tx pgx.Tx) error { return flow.Answer(f.tb.Context(), f.env.Outbox, tx, c, flow.None{}) })
 	return payload
 }
 
@@ -141,7 +136,7 @@ func (f *Flows[S]) caller(id string, to flowstate.Address, payload any) flow.Cal
 	}
 	f.check(json.Unmarshal(s.Request, payload))
 	return flow.Caller{Key: s.Key, Undo: undo, Consumer: flowstate.Consumer(f.def.Name), AggregateType: row.AggregateType, AggregateID: id,
-		TraceID: row.TraceID, Schema: f.env.Schema}
+		TraceID: row.TraceID}
 }
 
 func (f *Flows[S]) act(id, action string) {
@@ -154,7 +149,7 @@ func (f *Flows[S]) act(id, action string) {
 
 func (f *Flows[S]) commit(do func(pgx.Tx) error) {
 	f.tb.Helper()
-	f.check(f.env.Schema.InTx(f.tb.Context(), f.env.Pool, do))
+	f.check(outbox.InTx(f.tb.Context(), f.env.Pool, do))
 	f.Settle()
 }
 

@@ -10,8 +10,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/fataltest"
+	"jetmesh/internal/above/testkit/fataltest"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga/flow"
 	"jetmesh/saga/sagatest"
@@ -90,8 +91,8 @@ func TestSettleSkipsThePausesOfAFlowThatFails(t *testing.T) {
 	def.DoneSQL = func(context.Context, *sql.Tx, flow.Flow[order]) error { calls.Add(1); return errors.New("no") }
 	flows := sagatest.NewFlows(t, env, def)
 	env.Handle(
-		collect.Handle(env.Pool, func(context.Context, pgx.Tx, mesh.Delivery[int]) (string, error) { return "R-1", nil }),
-		refund.Handle(env.Pool, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { refunds.Add(1); return nil }),
+		flow.Handle(outbox.New(env.Pool), collect, func(context.Context, pgx.Tx, mesh.Delivery[int]) (string, error) { return "R-1", nil }),
+		flow.HandleUndo(outbox.New(env.Pool), refund, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { refunds.Add(1); return nil }),
 	)
 	flows.Start("O-1", order{})
 	flows.Require("O-1", flow.Dead)

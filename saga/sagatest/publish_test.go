@@ -36,8 +36,8 @@ func TestAggregatePublishesOnlyIfItsSagaCommits(t *testing.T) {
 			Save: func(context.Context, pgx.Tx, *sale) error { return saveErr },
 		})
 	}
-	forMail, _ := sold.EventFor("mail", "S-1", "written")
-	unaddressed, _ := sold.Event("S-1", "keyed")
+	forMail := sold.For("mail").New("S-1", "written")
+	unaddressed := sold.New("S-1", "keyed")
 	forMail.IdempotencyKey, unaddressed.IdempotencyKey = "k", "k"
 	otherType := unaddressed
 	otherType.Type = "refunded"

@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/fataltest"
-	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/above/testkit/fataltest"
+	"jetmesh/internal/above/testkit/leaktest"
 	"jetmesh/mesh"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga"
@@ -38,7 +38,7 @@ func TestSagaOfAHandlerDiesAndIsReplayed(t *testing.T) {
 			return errors.New("the bank is closed")
 		},
 	}}})
-	env.Handle(mesh.OnRaw("shop", "asked", func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("shop", "asked"), func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(saga.Execute(ctx, sagas.Executor, saga.Work[*sale]{
 			Name: "sell", Aggregate: &sale{},
 			Logic: func(_ context.Context, s *sale) error { s.Require(charge{900}); return nil },

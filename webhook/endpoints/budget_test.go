@@ -8,8 +8,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -31,7 +32,7 @@ func TestHangingDurablesShareOneBudget(t *testing.T) {
 			var hanging, delivered atomic.Int32
 			shared := &sibling.Budget{Bytes: budget}
 			for _, name := range []string{"hangs", "hangs-too", "well"} {
-				s := mesh.Tap(name, mesh.OnRaw("webhook", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+				s := mesh.Tap(name, mesh.Handle(mesh.RawRoute("webhook", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 					if name != "well" {
 						hanging.Add(1)
 						<-outage.Done()
@@ -40,7 +41,7 @@ func TestHangingDurablesShareOneBudget(t *testing.T) {
 					return nil
 				}))
 				s.Ordered = ordered
-				m.Handle(m.Engine(sibling.Only).Within(s, shared))
+				m.Handle(meshaccess.Private.Within(s, shared))
 			}
 			env.Run("taps", m.Run)
 			for i := range events {

@@ -7,7 +7,7 @@ import (
 	"os"
 	"os/exec"
 
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/above/testkit/logtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"

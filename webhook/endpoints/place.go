@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/engine/hookqueue"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/mesh"
 )
@@ -25,7 +25,7 @@ func (r Registry) Place(ctx context.Context, e *Endpoint) error {
 		if !e.HasDurable() {
 			continue
 		}
-		s := mesh.OnRaw(consumer, mesh.AnyType, noopHandler)
+		s := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), noopHandler)
 		s.Name, s.Ordered = name, e.Ordered
 		if !e.Owner {
 			s.Start.Since = e.CreatedAt
@@ -112,7 +112,7 @@ func noopHandler(context.Context, mesh.Delivery[[]byte]) error { return nil }
 
 // checkUnowned returns an error if another subscription already owns the endpoint's consumer.
 func (r Registry) checkUnowned(ctx context.Context, e *Endpoint) error {
-	owner, err := r.documents.Mesh.Engine(sibling.Only).Registry.ClaimedBy(ctx, e.Consumers[0])
+	owner, err := meshaccess.Engine(r.documents.Mesh).Registry.ClaimedBy(ctx, e.Consumers[0])
 	if err != nil || owner == "" || owner == SubscriptionOf(e.ID) {
 		return err
 	}

@@ -29,7 +29,7 @@ func IsRouter(s *mesh.SubscriptionState) bool {
 // router returns the router subscription of a consumer. It is ordered, so that every queue gets an aggregate's events
 // in stream order.
 func router(consumer string, since time.Time, route mesh.Handler) mesh.Subscription {
-	s := mesh.Tap(RouterOf(consumer), mesh.OnRaw(consumer, mesh.AnyType, route))
+	s := mesh.Tap(RouterOf(consumer), mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), route))
 	s.Title, s.Start.Since, s.Ordered, s.Concurrency, s.AckWait = "Copies events to webhook endpoints", since, true, 64, 10*time.Second
 	return s
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/time/rate"
 
-	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/natsconn"
@@ -259,15 +260,14 @@ func (r *Runner) subscriptionsOf(e *Endpoint) ([]mesh.Subscription, error) {
 		return nil, err
 	}
 	var subs []mesh.Subscription
-	engine := r.m.Engine(sibling.Only)
 	if e.Owner {
 		subs = webhook.Owner(cfg)
 	} else {
 		cfg.Match, cfg.Start.Since = e.Wants, e.CreatedAt
 		subs = webhook.Tap(cfg)
-		subs[0] = engine.Until(subs[0], e.QueuedAt)
+		subs[0] = meshaccess.Private.Until(subs[0], e.QueuedAt)
 	}
-	subs[0] = engine.Within(subs[0], r.budget)
+	subs[0] = meshaccess.Private.Within(subs[0], r.budget)
 	return subs, nil
 }
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/above/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

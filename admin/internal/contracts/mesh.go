@@ -10,10 +10,10 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/peers"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/flowstate"
 	"jetmesh/internal/engine/readers"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/jsx/roster"
@@ -77,7 +77,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		hooks      []endpoints.Endpoint
 		traffic    []peers.Answer
 	)
-	registry := d.Mesh.Engine(sibling.Only).Registry
+	registry := meshaccess.Engine(d.Mesh).Registry
 	err := bus.Together(
 		func() (err error) { subs, err = d.Mesh.Subscriptions(ctx); return err },
 		func() (err error) { standing, err = registry.Standing(ctx); return err },

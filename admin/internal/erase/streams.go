@@ -12,8 +12,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin/internal/idempotency"
+	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
@@ -126,12 +127,7 @@ func (x *erasure) sentNotifications(ctx context.Context) ([]func() error, error)
 
 // pendingNotifications finds error texts in the notifications and alerts that have not been sent yet.
 func (x *erasure) pendingNotifications(ctx context.Context) (steps []func() error, err error) {
-	e := notify.Erasure{Mesh: x.Mesh, AggregateType: x.aggregateType, AggregateID: x.aggregateID, Sources: x.outbox.All(), Covers: x.covers}
-	keys, err := e.Find(ctx, sibling.Only)
-	for _, key := range keys {
-		steps = append(steps, func() error { return e.Erase(ctx, sibling.Only, key) })
-	}
-	return steps, err
+	return notifyaccess.Private.ErasureSteps(ctx, x.Mesh, x.aggregateType, x.aggregateID, x.outbox.All(), x.covers)
 }
 
 func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
@@ -184,7 +180,7 @@ func (x *erasure) eraseRecord(ctx context.Context, subscription, id string) erro
 		} else {
 			r.Generation++
 			r.Status, r.Exhausted, r.NextRetryAt, r.DecidedBy, r.UpdatedAt = mesh.RecordSkipped, false, time.Time{}, x.By, x.Mesh.Now()
-			err = x.Mesh.Engine(sibling.Only).Ledger.Decide(ctx, r, revision)
+			err = meshaccess.Engine(x.Mesh).Ledger.Decide(ctx, r, revision)
 		}
 		if !errors.Is(err, mesh.ErrConflict) {
 			return err

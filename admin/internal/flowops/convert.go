@@ -5,9 +5,9 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/render"
-	"jetmesh/internal/doctor/flowwatch"
+	"jetmesh/internal/above/doctor/flowwatch"
+	"jetmesh/internal/above/flowstore"
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/pg/flowstore"
 )
 
 func flowOf(r *flowstore.Row) client.Flow {

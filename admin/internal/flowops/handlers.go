@@ -13,9 +13,9 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/doctor/flowwatch"
+	"jetmesh/internal/above/doctor/flowwatch"
+	"jetmesh/internal/above/flowstore"
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/pg/flowstore"
 	"jetmesh/mesh"
 )
 

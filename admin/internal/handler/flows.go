@@ -3,7 +3,7 @@ package handler
 import (
 	"cmp"
 
-	"jetmesh/internal/pg/flowstore"
+	"jetmesh/internal/above/flowstore"
 	"jetmesh/outbox"
 )
 

@@ -8,7 +8,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/redact"
-	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/above/hookqueue"
 	"jetmesh/internal/engine/view"
 )
 

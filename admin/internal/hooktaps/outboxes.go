@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"jetmesh/admin/internal/bucket"
-	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/above/hookqueue"
 	"jetmesh/mesh"
 )
 

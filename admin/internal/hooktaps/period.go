@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/above/hookqueue"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/engine/hookqueue"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
@@ -66,7 +66,7 @@ func (t *Reconciler) InheritGap(ctx context.Context, e *endpoints.Endpoint, gap 
 			err = t.addQueueGap(ctx, name, hookqueue.Gap{Consumer: consumer, Since: gap.Since, Until: until})
 		}
 		if err == nil {
-			err = t.deps.Mesh.Engine(sibling.Only).Registry.MarkRefilled(ctx, name, consumer, gap.Since, gap.Until)
+			err = meshaccess.Engine(t.deps.Mesh).Registry.MarkRefilled(ctx, name, consumer, gap.Since, gap.Until)
 		}
 		if err != nil {
 			return err

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/mesh"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -39,7 +39,7 @@ func (j *Runner) shouldClaimLegacy(ctx context.Context, doc Job, own bucket.Outb
 	if err != nil {
 		return false, err
 	}
-	outboxes, err := j.Bucket.Mesh.Engine(sibling.Only).Registry.OutcomeReaders(ctx)
+	outboxes, err := meshaccess.Engine(j.Bucket.Mesh).Registry.OutcomeReaders(ctx)
 	if err != nil {
 		return false, err
 	}

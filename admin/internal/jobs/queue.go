@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/mesh"
 )
 

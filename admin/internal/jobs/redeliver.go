@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/above/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"

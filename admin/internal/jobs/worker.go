@@ -11,7 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"

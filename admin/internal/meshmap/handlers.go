@@ -12,7 +12,7 @@ import (
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/mesh"
 )
@@ -90,5 +90,5 @@ func (s *Handlers) typesOfStoppedTaps(ctx context.Context, snap *snapshot.Snapsh
 	if !slices.ContainsFunc(snap.Subscriptions, stopped) || !snap.IsCurrent(snapshot.NATSServer) {
 		return nil, nil
 	}
-	return taptypes.All(ctx, s.Mesh.Engine(sibling.Only).Registry.Checkpoints.Bucket)
+	return taptypes.All(ctx, meshaccess.Engine(s.Mesh).Registry.Checkpoints.Bucket)
 }

@@ -60,12 +60,13 @@ func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.Enqueue
 		Consumer: b.Consumer, Type: b.EventType, AggregateType: b.AggregateType, AggregateID: b.AggregateId, IdempotencyKey: b.IdempotencyKey,
 		Payload: payload, ContentType: b.ContentType, Headers: b.Headers, TraceID: b.TraceId, MaxRetries: maxRetriesOf(b.MaxRetries), NotBefore: b.NotBefore,
 	}
-	var written outbox.Written
-	err = s.Schema.InTx(ctx, s.DB, func(tx pgx.Tx) (err error) {
+	var all []outbox.Written
+	box := outbox.New(s.DB).WithSchema(s.Schema)
+	err = box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) (err error) {
 		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
 			return err
 		}
-		written, err = s.Schema.Write(ctx, tx, e)
+		all, err = box.Write(ctx, tx, e)
 		if taken := (*outbox.TakenError)(nil); errors.As(err, &taken) {
 			return nil // a taken idempotency key is no error: the response's field "differs" reports the mismatch
 		}
@@ -74,6 +75,7 @@ func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.Enqueue
 	if err != nil {
 		return handler.Out{}, err
 	}
+	written := all[0]
 	body := client.EventEnqueued{Record: EventDetailOf(&written.Row), Existing: written.Existed, Differs: written.Differs}
 	body.Record.MaxRetries = s.Failures.Retries(b.Consumer, written.Row.MaxRetries)
 	if written.Existed && written.Row.Status == outbox.StatusScheduled {

@@ -10,10 +10,10 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/above/upkeep"
 )
 
 // recentlyRegistered covers two of the registrations that an admin server of any release renews once a minute.
@@ -40,7 +40,7 @@ func (s *Handlers) RetireOutbox(ctx context.Context, r handler.In[handler.None, 
 	case err != nil && !errors.Is(err, upkeep.ErrNoOutbox):
 		return handler.Out{}, err
 	}
-	if err := s.Notifier.ForgetOutbox(ctx, sibling.Only, o.Source); err != nil {
+	if err := notifyaccess.Private.ForgetOutbox(ctx, s.Notifier, o.Source); err != nil {
 		return handler.Out{}, err
 	}
 	if err := s.Peers.Forget(ctx, o.Source); err != nil {

@@ -9,6 +9,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
@@ -69,7 +70,7 @@ func (s *Handlers) addHeld(ctx context.Context, sub *client.Subscription) {
 
 func (s *Handlers) passedOverTypes(ctx context.Context, tap *mesh.SubscriptionState, processes []roster.Process) (list []client.PassedOverType, err error) {
 	var types taptypes.Types
-	if _, _, err := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FloorsBucket()).Load(ctx, taptypes.Key(tap.Name), &types); err != nil {
+	if _, _, err := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FloorsBucket()).Load(ctx, floors.Types.Key(tap.Name), &types); err != nil {
 		return nil, err
 	}
 	types.LearnFrom(processes, tap.Name)

@@ -11,8 +11,8 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/mesh"
 )
 
@@ -43,7 +43,7 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 
 // GetSubscription returns one subscription with its blocked aggregates and hung handlers.
 func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	state, err := s.Mesh.Engine(sibling.Only).Registry.Destination(ctx, r.Name)
+	state, err := meshaccess.Engine(s.Mesh).Registry.Destination(ctx, r.Name)
 	if err != nil {
 		return handler.Out{}, err
 	}

@@ -8,7 +8,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
-	"jetmesh/internal/doctor"
+	"jetmesh/internal/above/doctor"
 	"jetmesh/internal/jsx/natsconn"
 )
 

@@ -2,7 +2,7 @@ package overview
 
 import (
 	"jetmesh/admin/client"
-	"jetmesh/internal/doctor/flowwatch"
+	"jetmesh/internal/above/doctor/flowwatch"
 )
 
 // flowCauses returns a cause for each group of flows that needs an operator. They reuse the codes of dead sagas and

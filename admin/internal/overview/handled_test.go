@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -26,9 +26,9 @@ func TestHandledCountsPastARetryingEvent(t *testing.T) {
 		}
 		return nil
 	}
-	ordered := mesh.OnRaw("ledger", mesh.AnyType, handle)
+	ordered := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), handle)
 	ordered.Ordered = true
-	m, _ := env.Handle(mesh.OnRaw("mail", mesh.AnyType, handle), ordered)
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), handle), ordered)
 	view := mesh.NewView(m)
 	env.Run("view", view.Run)
 	list := func() []mesh.SubscriptionState {

@@ -15,7 +15,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/above/hookqueue"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/mesh"
 	"jetmesh/outbox"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/doctor/flowwatch"
+	"jetmesh/internal/above/doctor/flowwatch"
 	"jetmesh/internal/engine/flowstate"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"jetmesh/internal/doctor/overdue"
+	"jetmesh/internal/above/doctor/overdue"
 	"jetmesh/internal/pg/readcommitted"
 )
 

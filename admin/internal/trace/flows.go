@@ -9,9 +9,9 @@ import (
 
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/flowops"
+	"jetmesh/internal/above/flowstore"
 	"jetmesh/internal/clip"
 	"jetmesh/internal/engine/flowstate"
-	"jetmesh/internal/pg/flowstore"
 	"jetmesh/outbox"
 )
 

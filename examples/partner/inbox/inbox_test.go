@@ -18,10 +18,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/examples/partner/inbox"
+	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/freeport"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -135,7 +135,7 @@ func TestWrongSecretIsRefused(t *testing.T) {
 	defer server.Close()
 	env := send(t, server.URL, "a secret of somebody else")
 	e := meshtest.Event("webhook")
-	e.MaxRetries = mesh.NoRetries
+	e.MaxAttempts = 1
 	if row := env.AwaitStatus(env.Write(e)[0].Row.ID, outbox.StatusFailed); !strings.Contains(row.ErrorMessage, "401") {
 		t.Errorf("it failed with %s", row.ErrorMessage)
 	}

@@ -25,11 +25,13 @@ func (s *Service) Subscriptions() []mesh.Subscription {
 	tell := func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 		return s.OnEvent.Publish(ctx, tx, d.Event)
 	}
+	box := outbox.New(s.DB)
+	ledger := mesh.Topic[[]byte]{Type: money.LedgerTopic.Type, Codec: mesh.Raw}
 	subs := []mesh.Subscription{
-		outbox.OnceRaw(s.DB, "cashier-payment-callback", "payment.callback.notify", tell),
-		outbox.OnceRaw(s.DB, "cashier-payment-callback", "payment.callback.refund", tell),
-		outbox.OnceRaw(s.DB, "money-web3-settlement", "money.web3.payment-settlement.applied", tell),
-		outbox.SubscribeRaw(s.DB, "money-balance-ledger", money.LedgerTopic.Type, mesh.FromOldest, tell),
+		outbox.Handle(box, mesh.RawRoute("cashier-payment-callback", "payment.callback.notify"), tell),
+		outbox.Handle(box, mesh.RawRoute("cashier-payment-callback", "payment.callback.refund"), tell),
+		outbox.Handle(box, mesh.RawRoute("money-web3-settlement", "money.web3.payment-settlement.applied"), tell),
+		outbox.Handle(box, ledger.Subscriber("money-balance-ledger", mesh.FromOldest), tell),
 	}
 	for i := range subs {
 		subs[i].Name = "money-audit"

@@ -13,8 +13,10 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -22,6 +24,13 @@ import (
 type Store struct {
 	DB     *pgxpool.Pool
 	Schema outbox.Schema // of its outbox
+}
+
+func (s Store) box() outbox.Client[pgx.Tx] { return outbox.New(s.DB).WithSchema(s.Schema) }
+
+func (s Store) publish(ctx context.Context, tx pgx.Tx, e mesh.Event) error {
+	_, err := s.box().Publish(ctx, tx, e)
+	return err
 }
 
 // work stands in for a handler's own work, which takes between one and two times the duration.

@@ -27,9 +27,9 @@ type Invoice struct {
 
 // Billing returns the subscriptions of the service that bills orders, credits returns and books postage.
 func Billing(s Store) []mesh.Subscription {
-	invoices := outbox.SubscribeIn(s.Schema, s.DB, "billing", mall.OrderTopic, mesh.FromNow, s.bill)
-	credits := outbox.SubscribeIn(s.Schema, s.DB, "billing", mall.AfterSaleTopic, mesh.FromNow, s.credit)
-	postage := outbox.SubscribeIn(s.Schema, s.DB, "postage", ParcelShipped, mesh.FromOldest, s.bookPostage)
+	invoices := outbox.Handle(s.box(), mall.OrderTopic.Subscriber("billing", mesh.FromNow), s.bill)
+	credits := outbox.Handle(s.box(), mall.AfterSaleTopic.Subscriber("billing", mesh.FromNow), s.credit)
+	postage := outbox.Handle(s.box(), ParcelShipped.Subscriber("postage", mesh.FromOldest), s.bookPostage)
 	invoices.Title, credits.Title, postage.Title = "issues invoices", "issues invoices", "books the carrier's fees"
 	return []mesh.Subscription{invoices, credits, postage}
 }
@@ -42,7 +42,7 @@ func (s Store) bill(ctx context.Context, tx pgx.Tx, d mesh.Delivery[mall.OrderSt
 	if err := work(ctx, 30*time.Millisecond); err != nil {
 		return err
 	}
-	return outbox.PublishIn(ctx, s.Schema, tx, InvoiceIssued, o.OrderID, Invoice{"I-" + o.OrderNo, o.OrderID, o.UserID})
+	return s.publish(ctx, tx, InvoiceIssued.New(o.OrderID, Invoice{"I-" + o.OrderNo, o.OrderID, o.UserID}))
 }
 
 func (s Store) credit(ctx context.Context, tx pgx.Tx, d mesh.Delivery[mall.AfterSaleStatusChanged]) error {
@@ -51,9 +51,9 @@ func (s Store) credit(ctx context.Context, tx pgx.Tx, d mesh.Delivery[mall.After
 		return nil
 	}
 	note := Invoice{"C-" + a.AfterSaleNo, a.OrderID, a.UserID}
-	return outbox.PublishIn(ctx, s.Schema, tx, CreditNoteIssued, a.OrderID, note)
+	return s.publish(ctx, tx, CreditNoteIssued.New(a.OrderID, note))
 }
 
 func (s Store) bookPostage(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Parcel]) error {
-	return outbox.PublishIn(ctx, s.Schema, tx, PostageBooked, d.Data.OrderID, d.Data)
+	return s.publish(ctx, tx, PostageBooked.New(d.Data.OrderID, d.Data))
 }

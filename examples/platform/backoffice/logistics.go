@@ -36,9 +36,9 @@ var MovedAway = []string{"edsger", "niklaus"}
 
 // Logistics returns the subscriptions of the service that packs parcels and hands them to the carrier.
 func Logistics(s Store) []mesh.Subscription {
-	packing := outbox.SubscribeIn(s.Schema, s.DB, "logistics", InvoiceIssued, mesh.FromOldest, s.pack)
-	carrier := outbox.OnceTopicIn(s.Schema, s.DB, "carrier", pickupRequested, s.ship)
-	customs := mesh.OnTopic("customs", parcelExported, func(context.Context, mesh.Delivery[Parcel]) error { return nil })
+	packing := outbox.Handle(s.box(), InvoiceIssued.Subscriber("logistics", mesh.FromOldest), s.pack)
+	carrier := outbox.Handle(s.box(), pickupRequested.For("carrier"), s.ship)
+	customs := mesh.Handle(parcelExported.For("customs"), func(context.Context, mesh.Delivery[Parcel]) error { return nil })
 	packing.Title, carrier.Title, customs.Title = "packs parcels", "picks up parcels", "declares exports"
 	return []mesh.Subscription{packing, carrier, customs}
 }
@@ -48,14 +48,11 @@ func (s Store) pack(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Invoice]) er
 		return err
 	}
 	p := Parcel{d.Data.OrderID, d.Data.UserID}
-	pickup, err := pickupRequested.EventFor("carrier", p.OrderID, p)
-	if err != nil {
+	pickup := pickupRequested.For("carrier").New(p.OrderID, p)
+	if _, err := s.box().Write(ctx, tx, pickup); err != nil {
 		return err
 	}
-	if _, err := s.Schema.Write(ctx, tx, pickup); err != nil {
-		return err
-	}
-	return outbox.PublishIn(ctx, s.Schema, tx, ParcelPacked, p.OrderID, p)
+	return s.publish(ctx, tx, ParcelPacked.New(p.OrderID, p))
 }
 
 func (s Store) ship(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Parcel]) error {
@@ -65,5 +62,5 @@ func (s Store) ship(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Parcel]) err
 	if slices.Contains(MovedAway, d.Data.UserID) {
 		return mesh.Permanent(fmt.Errorf("the carrier knows no address for %s", d.Data.UserID))
 	}
-	return outbox.PublishIn(ctx, s.Schema, tx, ParcelShipped, d.Data.OrderID, d.Data)
+	return s.publish(ctx, tx, ParcelShipped.New(d.Data.OrderID, d.Data))
 }

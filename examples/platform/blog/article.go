@@ -75,14 +75,11 @@ func (s *Service) SetStatus(ctx context.Context, c StatusChange) error {
 }
 
 func tell(ctx context.Context, tx pgx.Tx, e ArticleStatusChanged) error {
-	event, err := ArticleTopic.Event(e.ArticleID, e)
-	if err != nil {
-		return err
-	}
+	event := ArticleTopic.New(e.ArticleID, e)
 	event.IdempotencyKey = mesh.Keyf("blog-article:status:%s:%s:%s:%s:%s:v%d", e.ArticleID, e.PreviousStatus, e.CurrentStatus,
 		millis(e.PreviousPublishedAt), millis(e.CurrentPublishedAt), e.Version)
 	event.Headers = map[string]string{"module": "blog", "sourceType": "blog.article.status", "sourceId": e.ArticleID, "occurredAt": e.OccurredAt.Format(time.RFC3339Nano)}
-	_, err = outbox.PublishEvents(ctx, tx, event)
+	_, err := box.Publish(ctx, tx, event)
 	return err
 }
 
@@ -93,3 +90,6 @@ func millis(at *time.Time) string {
 	}
 	return strconv.FormatInt(at.UnixMilli(), 10)
 }
+
+// box needs no database, since it writes only in its callers' transactions.
+var box = outbox.New(nil)

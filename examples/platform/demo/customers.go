@@ -160,10 +160,7 @@ func (d *Demo) topUp(ctx context.Context, r *rand.Rand) error {
 		if err != nil {
 			return err
 		}
-		earned, err := pointsEarned.EventFor("loyalty", voucher, points{UserID: user, Points: 10})
-		if err != nil {
-			return err
-		}
+		earned := pointsEarned.For("loyalty").New(voucher, points{UserID: user, Points: 10})
 		if _, err := outbox.Write(ctx, tx, earned); err != nil {
 			return err
 		}

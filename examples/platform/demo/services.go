@@ -30,7 +30,7 @@ func (d *Demo) services() []mesh.Subscription {
 		return d.mail(ctx, letter{e.Data.UserID + "@example.com", "Your return " + e.Data.AfterSaleNo + " is " + e.Data.CurrentStatus})
 	})
 	for _, mail := range []*mesh.Subscription{&orderMail, &returnMail} {
-		mail.Title, mail.MaxRetries = "writes to customers", 4
+		mail.Title, mail.MaxAttempts = "writes to customers", 4
 	}
 
 	search := mesh.Subscribe("search-index", blog.ArticleTopic, mesh.FromOldest, func(ctx context.Context, _ mesh.Delivery[blog.ArticleStatusChanged]) error {
@@ -46,7 +46,7 @@ func (d *Demo) services() []mesh.Subscription {
 		return nil
 	})
 	accounting.Title, accounting.Ordered = "books money in the order in which it moved", true
-	accounting.MaxRetries = 100
+	accounting.MaxAttempts = 100
 
 	parcels := mesh.On("shipping", "checkout.order-placed", func(context.Context, mesh.Delivery[shop.Order]) error { return nil })
 	return []mesh.Subscription{orderMail, returnMail, search, accounting, parcels}

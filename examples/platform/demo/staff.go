@@ -41,7 +41,7 @@ func (d *Demo) enqueue(ctx context.Context, consumer, commandType string, payloa
 		return err
 	}
 	_, err = d.commands.Enqueue(ctx, command.Command{Consumer: consumer, Type: commandType, AggregateType: "timetable", AggregateID: commandType,
-		IdempotencyKey: fmt.Sprintf("%s:timetable:run:%d", consumer, time.Now().Unix()), Payload: body, MaxRetries: 5})
+		IdempotencyKey: fmt.Sprintf("%s:timetable:run:%d", consumer, time.Now().Unix()), Payload: body, MaxAttempts: 5})
 	return err
 }
 

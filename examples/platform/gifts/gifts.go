@@ -41,30 +41,35 @@ func whole(g Gift) Gift { return g }
 
 // Subscriptions returns the handlers that start the flows, run them, and answer them.
 func Subscriptions(db *pgxpool.Pool) []mesh.Subscription {
+	box := outbox.New(db)
+	gifts := flow.New(box, SendGift)
 	var requests atomic.Int64
 	undo := func(context.Context, pgx.Tx, mesh.Delivery[Gift]) error { return nil }
 	return []mesh.Subscription{
-		outbox.Subscribe(db, "gifts", mall.OrderTopic, mesh.FromNow, start),
-		SendGift.Subscription(db),
-		reserveSample.Handle(db, func(context.Context, pgx.Tx, mesh.Delivery[Gift]) (flow.None, error) { return flow.None{}, nil }),
-		returnSample.Handle(db, undo),
-		printCard.Handle(db, func(_ context.Context, _ pgx.Tx, d mesh.Delivery[Gift]) (string, error) {
+		outbox.Handle(box, mall.OrderTopic.Subscriber("gifts", mesh.FromNow), starter(gifts)),
+		gifts.Subscription(),
+		flow.Handle(box, reserveSample, func(context.Context, pgx.Tx, mesh.Delivery[Gift]) (flow.None, error) { return flow.None{}, nil }),
+		flow.HandleUndo(box, returnSample, undo),
+		flow.Handle(box, printCard, func(_ context.Context, _ pgx.Tx, d mesh.Delivery[Gift]) (string, error) {
 			if requests.Add(1)%4 == 1 {
 				return "", flow.ErrReplyLater // which never comes
 			}
 			return "Thank you, " + d.Data.UserID + "!", nil
 		}),
-		cancelCard.Handle(db, undo),
+		flow.HandleUndo(box, cancelCard, undo),
 	}
 }
 
-func start(ctx context.Context, tx pgx.Tx, d mesh.Delivery[mall.OrderStatusChanged]) error {
-	o := d.Data
-	if o.CurrentStatus != mall.Paid {
+// starter returns the handler that starts a flow for each paid order.
+func starter(gifts flow.Runner[Gift, pgx.Tx]) func(context.Context, pgx.Tx, mesh.Delivery[mall.OrderStatusChanged]) error {
+	return func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[mall.OrderStatusChanged]) error {
+		o := d.Data
+		if o.CurrentStatus != mall.Paid {
+			return nil
+		}
+		if err := gifts.Start(ctx, tx, o.OrderID, Gift{OrderNo: o.OrderNo, UserID: o.UserID}); !errors.Is(err, flow.ErrExists) {
+			return err
+		}
 		return nil
 	}
-	if err := flow.Start(ctx, tx, SendGift, o.OrderID, Gift{OrderNo: o.OrderNo, UserID: o.UserID}); !errors.Is(err, flow.ErrExists) {
-		return err
-	}
-	return nil
 }

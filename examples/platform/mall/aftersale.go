@@ -132,16 +132,16 @@ func (s *Service) Advance(ctx context.Context, id string, step Step, reason, rem
 
 // tell publishes the event.
 func tell(ctx context.Context, tx pgx.Tx, a AfterSale, before string) error {
-	e, err := AfterSaleTopic.Event(a.ID, AfterSaleStatusChanged{
+	e := AfterSaleTopic.New(a.ID, AfterSaleStatusChanged{
 		AfterSaleID: a.ID, AfterSaleNo: a.AfterSaleNo, OrderID: a.OrderID, UserID: a.UserID, PreviousStatus: before, CurrentStatus: a.Status,
 		RefundStatus: a.RefundStatus, ReturnStatus: a.ReturnStatus, Reason: a.Reason, Remark: a.Remark, Version: a.Version, OccurredAt: a.UpdatedAt,
 	})
-	if err != nil {
-		return err
-	}
 	e.IdempotencyKey = mesh.Keyf("mall-after-sale:status:%s:%s:%s:%s:%s:%s:v%d",
 		a.ID, before, a.Status, a.RefundStatus, a.ReturnStatus, a.Reason, a.Version)
 	e.Headers = map[string]string{"sourceType": "mall.after-sale.status", "afterSaleNo": a.AfterSaleNo}
-	_, err = outbox.PublishEvents(ctx, tx, e)
+	_, err := box.Publish(ctx, tx, e)
 	return err
 }
+
+// box needs no database, since it writes only in its callers' transactions.
+var box = outbox.New(nil)

@@ -188,18 +188,15 @@ func (s *Service) change(ctx context.Context, tx pgx.Tx, o Order, from, to, reas
 	if err != nil {
 		return false, err
 	}
-	e, err := OrderTopic.Event(o.ID, OrderStatusChanged{
+	e := OrderTopic.New(o.ID, OrderStatusChanged{
 		OrderID: o.ID, OrderNo: o.OrderNo, UserID: o.UserID, PreviousStatus: from, CurrentStatus: to, Reason: reason,
 		PaymentStatus: o.PaymentStatus, PaymentTransaction: o.PaymentTransaction, Provider: o.Provider, Gateway: o.Gateway,
 		Version: o.Version, OccurredAt: o.UpdatedAt,
 	})
-	if err != nil {
-		return false, err
-	}
 	// The version tells the second cancellation from the first.
 	e.IdempotencyKey = mesh.Keyf("mall-order:status:%s:%s:%s:%s:v%d", o.ID, from, to, reason, o.Version)
 	e.Headers = map[string]string{"sourceType": "mall.order.status", "orderNo": o.OrderNo}
-	_, err = outbox.PublishEvents(ctx, tx, e)
+	_, err = box.Publish(ctx, tx, e)
 	return true, err
 }
 

@@ -121,6 +121,9 @@ func tell(ctx context.Context, tx pgx.Tx, e Entry) error {
 	if event.Payload, err = json.Marshal(e); err != nil {
 		return err
 	}
-	_, err = outbox.PublishEvents(ctx, tx, event)
+	_, err = box.Publish(ctx, tx, event)
 	return err
 }
+
+// box needs no database, since it writes only in its callers' transactions.
+var box = outbox.New(nil)

@@ -31,33 +31,35 @@ type Reward struct {
 var OrderPlaced = mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
 
 // A Shop takes orders and rewards them.
-type Shop struct{ db *bun.DB }
+type Shop struct{ Box outbox.Client[bun.Tx] }
 
 // New runs bun on the pool, which the relay can share.
 func New(pool *pgxpool.Pool) Shop {
-	return Shop{bun.NewDB(stdlib.OpenDBFromPool(pool), pgdialect.New())}
+	db := bun.NewDB(stdlib.OpenDBFromPool(pool), pgdialect.New())
+	box := outbox.NewORM(
+		func(ctx context.Context) (bun.Tx, error) { return db.BeginTx(ctx, nil) },
+		func(tx bun.Tx) outbox.SQLTx { return tx },
+	)
+	return Shop{box}
 }
 
 // Place stores an order and publishes it: both or neither.
 func (s Shop) Place(ctx context.Context, id, customer string, cents int64) error {
-	order := Order{ID: id, Customer: customer, Cents: cents}
-	return s.db.RunInTx(ctx, nil, func(ctx context.Context, tx bun.Tx) error {
+	return s.Box.InTx(ctx, func(ctx context.Context, tx bun.Tx) error {
+		order := Order{ID: id, Customer: customer, Cents: cents}
 		if _, err := tx.NewInsert().Model(&order).Exec(ctx); err != nil {
 			return err
 		}
-		return outbox.PublishSQL(ctx, tx, OrderPlaced, order.ID, order)
+		_, err := s.Box.Publish(ctx, tx, OrderPlaced.New(order.ID, order))
+		return err
 	})
 }
 
 // Loyalty rewards each order once.
 func (s Shop) Loyalty() mesh.Subscription {
-	return mesh.Subscribe("loyalty", OrderPlaced, mesh.FromOldest, func(ctx context.Context, d mesh.Delivery[Order]) error {
-		return s.db.RunInTx(ctx, nil, func(ctx context.Context, tx bun.Tx) error {
-			if first, err := outbox.FirstDelivery(ctx, tx, d); err != nil || !first {
-				return err
-			}
+	return outbox.Handle(s.Box, OrderPlaced.Subscriber("loyalty", mesh.FromOldest),
+		func(ctx context.Context, tx bun.Tx, d mesh.Delivery[Order]) error {
 			_, err := tx.NewInsert().Model(&Reward{Customer: d.Data.Customer, Points: d.Data.Cents / 100}).Exec(ctx)
 			return err
 		})
-	})
 }

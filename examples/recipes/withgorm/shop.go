@@ -31,33 +31,37 @@ type Reward struct {
 var OrderPlaced = mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
 
 // A Shop takes orders and rewards them.
-type Shop struct{ db *gorm.DB }
+type Shop struct{ Box outbox.Client[*gorm.DB] }
 
 // New runs GORM on the pool, which the relay can share.
 func New(pool *pgxpool.Pool) (Shop, error) {
 	db, err := gorm.Open(postgres.New(postgres.Config{Conn: stdlib.OpenDBFromPool(pool)}))
-	return Shop{db}, err
+	box := outbox.NewORM(
+		func(ctx context.Context) (*gorm.DB, error) {
+			tx := db.WithContext(ctx).Begin()
+			return tx, tx.Error
+		},
+		func(tx *gorm.DB) outbox.SQLTx { return tx.Statement.ConnPool },
+	)
+	return Shop{box}, err
 }
 
 // Place stores an order and publishes it: both or neither.
 func (s Shop) Place(ctx context.Context, id, customer string, cents int64) error {
-	order := Order{ID: id, Customer: customer, Cents: cents}
-	return s.db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
-		if err := tx.Create(&order).Error; err != nil {
+	return s.Box.InTx(ctx, func(ctx context.Context, tx *gorm.DB) error {
+		order := Order{ID: id, Customer: customer, Cents: cents}
+		if err := tx.WithContext(ctx).Create(&order).Error; err != nil {
 			return err
 		}
-		return outbox.PublishSQL(ctx, tx.Statement.ConnPool, OrderPlaced, order.ID, order)
+		_, err := s.Box.Publish(ctx, tx, OrderPlaced.New(order.ID, order))
+		return err
 	})
 }
 
 // Loyalty rewards each order once.
 func (s Shop) Loyalty() mesh.Subscription {
-	return mesh.Subscribe("loyalty", OrderPlaced, mesh.FromOldest, func(ctx context.Context, d mesh.Delivery[Order]) error {
-		return s.db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
-			if first, err := outbox.FirstDelivery(ctx, tx.Statement.ConnPool, d); err != nil || !first {
-				return err
-			}
-			return tx.Create(&Reward{Customer: d.Data.Customer, Points: d.Data.Cents / 100}).Error
+	return outbox.Handle(s.Box, OrderPlaced.Subscriber("loyalty", mesh.FromOldest),
+		func(ctx context.Context, tx *gorm.DB, d mesh.Delivery[Order]) error {
+			return tx.WithContext(ctx).Create(&Reward{Customer: d.Data.Customer, Points: d.Data.Cents / 100}).Error
 		})
-	})
 }

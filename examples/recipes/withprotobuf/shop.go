@@ -23,30 +23,25 @@ var Protobuf = mesh.NewCodec("application/protobuf", proto.MarshalOptions{Determ
 var OrderPlaced = mesh.Topic[*shopv1.Order]{Type: "order.placed.v2", AggregateType: "order", Codec: Protobuf}
 
 // A Shop takes orders and rewards them.
-type Shop struct{ db *sql.DB }
+type Shop struct{ Box outbox.Client[*sql.Tx] }
 
 // New runs database/sql on the pool, which the relay can share.
-func New(pool *pgxpool.Pool) Shop { return Shop{stdlib.OpenDBFromPool(pool)} }
+func New(pool *pgxpool.Pool) Shop { return Shop{outbox.NewSQL(stdlib.OpenDBFromPool(pool))} }
 
 // Place stores an order and publishes it: both or neither.
 func (s Shop) Place(ctx context.Context, id, customer string, cents int64) error {
-	tx, err := s.db.BeginTx(ctx, nil)
-	if err != nil {
+	return s.Box.InTx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		if _, err := tx.ExecContext(ctx, `insert into orders (id, customer, cents) values ($1, $2, $3)`, id, customer, cents); err != nil {
+			return err
+		}
+		_, err := s.Box.Publish(ctx, tx, OrderPlaced.New(id, &shopv1.Order{Id: id, Customer: customer, Cents: cents}))
 		return err
-	}
-	defer tx.Rollback() // does nothing after Commit
-	if _, err := tx.ExecContext(ctx, `insert into orders (id, customer, cents) values ($1, $2, $3)`, id, customer, cents); err != nil {
-		return err
-	}
-	if err := outbox.PublishSQL(ctx, tx, OrderPlaced, id, &shopv1.Order{Id: id, Customer: customer, Cents: cents}); err != nil {
-		return err
-	}
-	return tx.Commit()
+	})
 }
 
 // Loyalty rewards each order once.
 func (s Shop) Loyalty() mesh.Subscription {
-	return outbox.SubscribeSQL(s.db, "loyalty", OrderPlaced, mesh.FromOldest,
+	return outbox.Handle(s.Box, OrderPlaced.Subscriber("loyalty", mesh.FromOldest),
 		func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[*shopv1.Order]) error {
 			_, err := tx.ExecContext(ctx, `insert into rewards (customer, points) values ($1, $2)`, d.Data.Customer, d.Data.Cents/100)
 			return err

@@ -3,17 +3,15 @@ package bus
 import (
 	"context"
 
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/meshtype"
 )
 
-// hubLimitKey is the key of the hub's max_payload in the bucket mesh-floors.
-const hubLimitKey = "hub.max_payload"
-
 func (b *Bus) floors() *kv.Bucket { return kv.Open(b.JS, b.Names.FloorsBucket()) }
 
 func (b *Bus) recordedHubLimit(ctx context.Context) (limit int, err error) {
-	_, _, err = b.floors().Load(ctx, hubLimitKey, &limit)
+	_, _, err = b.floors().Load(ctx, floors.HubMaxPayload, &limit)
 	return limit, err
 }
 
@@ -23,10 +21,10 @@ func (b *Bus) CompareLimits(ctx context.Context) {
 	if problem, remedy := b.JS.Link(ctx).Problem(); problem != "" && !b.warnedOfLink.Swap(true) {
 		b.Log.Warn().Str("problem", problem).Str("remedy", remedy).Msg("large events may not pass the leaf node's link")
 	}
-	if !b.JS.AtJetStream() || b.Conn.ConnectedDomain() == "" || b.Role == meshtype.RoleRelay || !b.JS.MayPublish(ctx, b.floors().Subject(hubLimitKey)) {
+	if !b.JS.AtJetStream() || b.Conn.ConnectedDomain() == "" || b.Role == meshtype.RoleRelay || !b.JS.MayPublish(ctx, b.floors().Subject(floors.HubMaxPayload)) {
 		return
 	}
-	_, err := kv.Change(ctx, b.floors(), hubLimitKey, func(limit *int, _ bool) bool {
+	_, err := kv.Change(ctx, b.floors(), floors.HubMaxPayload, func(limit *int, _ bool) bool {
 		before := *limit
 		*limit = int(b.Conn.MaxPayload())
 		return *limit != before

@@ -51,10 +51,11 @@ type Event struct {
 	AggregateType, AggregateID        string
 	IdempotencyKey                    string
 	Payload                           []byte
+	PayloadErr                        error
 	ContentType                       string
 	Headers                           map[string]string
 	TraceID, TraceParent, TraceState  string
-	MaxRetries                        int
+	MaxAttempts, MaxRetries           int
 	Time, NotBefore                   time.Time
 	Source                            string
 	Generation, Failures, LastAttempt int
@@ -87,6 +88,8 @@ func (e *Event) Each(fn func(key, value string)) {
 	attr(HdrIdempotencyKey, e.IdempotencyKey)
 	attr(HdrTraceID, e.TraceID)
 	switch {
+	case e.MaxAttempts > 0:
+		fn(HdrMaxRetries, strconv.Itoa(e.MaxAttempts))
 	case e.MaxRetries > 0:
 		fn(HdrMaxRetries, strconv.Itoa(e.MaxRetries))
 	case e.MaxRetries == noRetries:

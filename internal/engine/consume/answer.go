@@ -20,7 +20,7 @@ import (
 // ends while the writer's queue is full, the server redelivers the event.
 func (d *delivery) finish(ctx context.Context, s settlement) {
 	if s.delivery, s.inbox = d, d.onceInboxName(); !d.r.pool.queueOutcome(ctx, s) {
-		d.r.forget(d)
+		d.r.slots.forget(d)
 	}
 }
 
@@ -38,7 +38,7 @@ func (a pendingAnswer) send() error {
 			return err
 		}
 	}
-	a.d.r.forget(a.d)
+	a.d.r.slots.forget(a.d)
 	return nil
 }
 
@@ -51,7 +51,7 @@ func (d *delivery) handBack() {
 	if err := d.msg.Nak(); err != nil {
 		d.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
 	}
-	d.r.forget(d)
+	d.r.slots.forget(d)
 }
 
 // retry stores the failed outcome, and naks the message with a delay until the record's next retry time.

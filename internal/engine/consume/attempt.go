@@ -45,7 +45,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		tried := d.recordAfter(f, took)
 		result := d.storeRecord(handlers, tried)
 		if result == storeCancelled {
-			d.r.forget(d)
+			d.r.slots.forget(d)
 			return
 		}
 		if result == storeFull {

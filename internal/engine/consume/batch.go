@@ -66,9 +66,9 @@ func (d *delivery) hurryIfFollowed(seat *gather.Seat) {
 	if d.ordered == nil {
 		return
 	}
-	d.r.mu.Lock()
+	d.r.slots.mu.Lock()
 	followed := len(d.lane.queue) > 0
-	d.r.mu.Unlock()
+	d.r.slots.mu.Unlock()
 	if followed {
 		seat.Hurry()
 	}

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -70,9 +71,7 @@ func (r *runner) bind(ctx context.Context) error {
 		return err
 	}
 	r.consumer = c
-	r.mu.Lock()
-	r.streamCreated = stream.CachedInfo().Created
-	r.mu.Unlock()
+	r.streamCreated.Store(new(stream.CachedInfo().Created))
 	r.recall.Join(ctx, c.CachedInfo())
 	return nil
 }
@@ -193,7 +192,7 @@ func (pool *Pool) Place(ctx context.Context, subs []*Subscription) error {
 // storeRetryLimit stores the subscription's retry limit if it has changed.
 func (r *runner) storeRetryLimit(ctx context.Context) {
 	want := r.sub.retries(new(event.Event))
-	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, kv.RetriesKey(r.sub.Name), func(n *int, found bool) bool {
+	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, floors.Retries.Key(r.sub.Name), func(n *int, found bool) bool {
 		same := found && *n == want
 		*n = want
 		return !same

@@ -1,23 +1,46 @@
 package consume
 
-// joinBudget adds the runner to its memory budget. leave releases all its bytes, including those of unacked messages.
-func (r *runner) joinBudget() (leave func()) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.charging = true
-	r.sub.Budget.Join()
+import (
+	"sync"
+
+	"jetmesh/internal/engine/sibling"
+)
+
+// A budgetShare is one runner's part of a memory budget that several subscriptions share.
+type budgetShare struct {
+	shared *sibling.Budget // nil if only message counts bound the runner
+
+	mu      sync.Mutex
+	joined  bool
+	charged int // bytes of the runner's active deliveries
+}
+
+// join adds the runner to the budget. leave releases all its bytes, including those of unacked messages.
+func (b *budgetShare) join() (leave func()) {
+	if b.shared == nil {
+		return func() {}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.joined = true
+	b.shared.Join()
 	return func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.sub.Budget.Leave(r.charged)
-		r.charging, r.charged = false, 0
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.shared.Leave(b.charged)
+		b.joined, b.charged = false, 0
 	}
 }
 
-// chargeLocked adds a delivery's message to the memory budget, or subtracts it if sign is -1.
-func (r *runner) chargeLocked(d *delivery, sign int) {
-	if !r.charging {
-		return
+// charge adds a delivery's message to the budget, or subtracts it if sign is -1. It reports whether it did.
+func (b *budgetShare) charge(d *delivery, sign int) bool {
+	if b.shared == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.joined {
+		return false
 	}
 	var size int
 	if d.ordered != nil {
@@ -25,29 +48,23 @@ func (r *runner) chargeLocked(d *delivery, sign int) {
 	} else {
 		size = messageMemory(d.pulled.msg)
 	}
-	r.charged += sign * size
-	r.sub.Budget.Add(sign * size)
-	if sign < 0 {
-		r.signalFreed()
-	}
+	b.charged += sign * size
+	b.shared.Add(sign * size)
+	return true
 }
 
-func (r *runner) withinBudgetLocked() bool {
-	return r.sub.Budget == nil || r.sub.Budget.Allows(r.charged)
+func (b *budgetShare) held() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.charged
 }
 
-// mayPullLocked reports whether the budget allows another pull request. An ordered subscription must keep pulling to
-// reach other aggregates, so it unloads message content instead; see [order.overBudgetLocked].
-func (r *runner) mayPullLocked() bool {
-	return r.order != nil || r.gate.paused.Load() || r.withinBudgetLocked()
-}
-
-// mayLoadLocked reports whether the budget allows another handler, which in an ordered subscription may have to read its message again.
-func (r *runner) mayLoadLocked() bool { return r.order == nil || r.busy == 0 || r.withinBudgetLocked() }
+// allows reports whether the runner may hold more bytes.
+func (b *budgetShare) allows() bool { return b.shared == nil || b.shared.Allows(b.held()) }
 
 // overBudgetLocked reports whether more bytes of waiting messages would exceed the budget.
 func (o *order) overBudgetLocked(more int) bool {
-	return o.r.sub.Budget != nil && o.lanes.loaded+more-o.r.charged > o.r.sub.Budget.RequestLimit()
+	return o.r.sub.Budget != nil && o.lanes.loaded+more-o.r.budget.held() > o.r.sub.Budget.RequestLimit()
 }
 
 // withinBudget fits a pull request to the budget. maxBytes is 0 for no limit.

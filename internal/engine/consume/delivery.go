@@ -23,7 +23,7 @@ type delivery struct {
 	msg           message
 	meta          metadata
 	pulled        pulledMsg // backs msg in an unordered subscription, to save an allocation
-	activeIndex   int       // 1 + the index in runner.active; 0 if it is not listed
+	activeIndex   int       // 1 + the index in heartbeats.active; 0 if it is not listed
 	event         event.Event
 	record        *meshtype.Record // nil if the event has never failed at this subscription
 	revision      uint64           // the record's KV revision
@@ -79,16 +79,16 @@ func (d *delivery) end(handlers context.Context, called bool, left worker) task 
 	d.mu.Unlock()
 	switch {
 	case late:
-		d.r.noteHung(d, false)
+		d.r.hung.remove(d)
 		d.r.log.Warn().Str("event_id", d.event.ID).Dur("after", time.Since(d.startedAt)).Msg("an abandoned handler has returned")
 	case called:
 		reachFaultPoint("handled")
 		if d.record != nil || d.failure != nil && !d.failure.Postponed {
-			standing = d.r.leaveSlot(handlers)
+			standing = d.r.slots.leaveSlot(handlers)
 		}
 		d.settle(handlers, d.failure)
 	}
-	next := d.r.release(task{d, handlers}, standing, called && !late && d.failure == nil || d.passedOver, left)
+	next := d.r.slots.release(task{d, handlers}, standing, called && !late && d.failure == nil || d.passedOver, left)
 	if !late {
 		d.r.running.Done()
 	}
@@ -104,11 +104,11 @@ func (d *delivery) abandon(handlers context.Context) {
 		return
 	}
 	d.settling = true
-	d.r.noteHung(d, true)
+	d.r.hung.add(d)
 	if d.seat != nil {
 		d.seat.Abandon()
 	}
-	if d.r.abandonSlot(handlers) {
+	if d.r.slots.abandonSlot(handlers) {
 		d.slotState = abandonedHandler
 	}
 	d.r.log.Error().Str("event_id", d.event.ID).Str("type", d.event.Type).
@@ -128,7 +128,7 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 	var err error
 	if d.meta, err = d.msg.Metadata(); err != nil {
 		d.r.log.Error().Err(err).Msg("message without JetStream metadata")
-		d.r.forget(d)
+		d.r.slots.forget(d)
 		return false
 	}
 	d.r.meters.delivery(d.meta.NumDelivered)

@@ -37,6 +37,7 @@
 //
 //	pool serve runner bind supervise     the life of a subscription in a process
 //	pull prefetch slots worker budget    fetching messages, and giving them to goroutines
+//	suspects hung                        handlers that may kill their process, or do not return
 //	delivery admit redelivery attempt    one message, up to the handler's result
 //	answer outcomes heartbeat            outcomes, acks and naks
 //	recall                               lost deliveries and acks, see package recall
@@ -45,5 +46,6 @@
 //	batch                                handlers that take several events, see package gather
 //	tap passover unhandled skip          events that get no handler here
 //	queue                                attempts at the events of webhook queues
-//	meters collector span process        metrics, traces, and the list of processes
+//	meters collector* span               metrics and traces
+//	process shapes registrar             what a process tells the mesh about itself
 package consume

@@ -3,11 +3,70 @@ package consume
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 )
+
+// heartbeats lists the deliveries whose messages a runner keeps alive, and counts the times that it failed to.
+type heartbeats struct {
+	ackWait time.Duration
+
+	mu     sync.Mutex
+	active []*delivery // deliveries that are not acked or nak'd yet
+	last   time.Time
+	lapses uint64 // times that heartbeats stopped for longer than ackWait
+}
+
+func (h *heartbeats) add(d *delivery) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.active = append(h.active, d)
+	d.activeIndex = len(h.active)
+}
+
+// remove reports whether d was listed.
+func (h *heartbeats) remove(d *delivery) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if d.activeIndex == 0 {
+		return false
+	}
+	n := len(h.active) - 1
+	last := h.active[n]
+	h.active[d.activeIndex-1], last.activeIndex = last, d.activeIndex
+	h.active[n], h.active, d.activeIndex = nil, h.active[:n], 0
+	return true
+}
+
+func (h *heartbeats) list() []*delivery {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.active)
+}
+
+// beat records that heartbeats are sent now.
+func (h *heartbeats) beat() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.lapses, h.last = h.missedLocked(), time.Now()
+}
+
+// missed counts the lapses, including one that has not ended.
+func (h *heartbeats) missed() uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.missedLocked()
+}
+
+func (h *heartbeats) missedLocked() uint64 {
+	if time.Since(h.last) > h.ackWait {
+		return h.lapses + 1
+	}
+	return h.lapses
+}
 
 // heartbeat extends the ack deadline of unacked messages, abandons handlers that ignore their timeout, and hands back
 // messages that have waited too long for a slot.
@@ -21,26 +80,26 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 		case <-ctx.Done():
 			return
 		case <-beat.C:
-			r.noteBeat()
+			r.heartbeats.beat()
 			if r.order != nil {
 				r.order.beat()
 				continue
 			}
-			for _, d := range r.snapshot() {
+			for _, d := range r.heartbeats.list() {
 				if err := d.msg.InProgress(); err != nil {
 					r.log.Debug().Err(err).Msg("cannot send a heartbeat")
 				}
 			}
 		case now := <-overdue.C:
-			for _, d := range r.snapshot() {
+			for _, d := range r.heartbeats.list() {
 				if limit := d.deadline.Load(); limit != 0 && int64(now.Sub(r.began)) > limit {
 					d.abandon(handlers)
 				}
 				d.reportWorking(now)
 			}
 			// Hand back messages that have waited for AckWait: another process may have a free slot.
-			r.handBack(0, r.sub.AckWait)
-			r.handBack(r.sub.nearWindow(), maxSurplusMessageWait)
+			r.slots.handBack(0, r.sub.AckWait)
+			r.slots.handBack(r.sub.nearWindow(), maxSurplusMessageWait)
 		}
 	}
 }
@@ -72,17 +131,7 @@ func (d *delivery) reportWorking(now time.Time) {
 // interruptions counts the times that the server may have missed heartbeats and redelivered this runner's messages
 // elsewhere: disconnects, and stalls of this process.
 func (r *runner) interruptions() uint64 {
-	r.mu.Lock()
-	lapses := r.missedBeatsLocked()
-	r.mu.Unlock()
-	return lapses + r.disconnects()
-}
-
-func (r *runner) missedBeatsLocked() uint64 {
-	if time.Since(r.lastBeat) > r.sub.AckWait {
-		return r.missedBeats + 1
-	}
-	return r.missedBeats
+	return r.heartbeats.missed() + r.disconnects()
 }
 
 func (r *runner) disconnects() (n uint64) {
@@ -90,24 +139,4 @@ func (r *runner) disconnects() (n uint64) {
 		n++ // count the current disconnect now; the client counts it only on reconnect
 	}
 	return n + r.bus.Conn.Stats().Reconnects
-}
-
-// streamCreatedAt returns the creation time of the stream that the runner pulls from now.
-func (r *runner) streamCreatedAt() time.Time {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.streamCreated
-}
-
-func (r *runner) noteBeat() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.missedBeats = r.missedBeatsLocked()
-	r.lastBeat = time.Now()
-}
-
-func (r *runner) snapshot() []*delivery {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return slices.Clone(r.active)
 }

@@ -11,7 +11,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/meshtype"
@@ -195,7 +195,7 @@ func (l *limiter) reserve(ctx context.Context, me limitParticipant, unused time.
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
 	got, limit, lease := reservation{asked: time.Now()}, l.r.sub.Limit, l.r.sub.AckWait
-	_, err := kv.Change(ctx, l.r.registry.Checkpoints.Bucket, registry.LimitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
+	_, err := kv.Change(ctx, l.r.registry.Checkpoints.Bucket, floors.Limit.Key(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
 		me.Seen = l.r.bus.Now()
 		if !l.justRecovered() {
 			s.Queue = slices.DeleteFunc(s.Queue, func(u limitParticipant) bool { return me.Seen.Sub(u.Seen).Abs() > lease })

@@ -16,7 +16,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// order holds the extra state of an ordered subscription's runner. The runner's mutex guards it.
+// order holds the extra state of an ordered subscription's runner. The slots' mutex guards it.
 //
 // # Why the order holds
 //
@@ -64,9 +64,9 @@ func newOrder(r *runner) *order {
 
 // events opens the events stream, once.
 func (o *order) events(ctx context.Context) (jetstream.Stream, error) {
-	o.r.mu.Lock()
+	o.r.slots.mu.Lock()
 	opened := o.stream
-	o.r.mu.Unlock()
+	o.r.slots.mu.Unlock()
 	if opened != nil {
 		return opened, nil
 	}
@@ -74,8 +74,8 @@ func (o *order) events(ctx context.Context) (jetstream.Stream, error) {
 	if err != nil {
 		return nil, fmt.Errorf("mesh: open stream %s: %w", o.r.bus.Names.EventsStream(), err)
 	}
-	o.r.mu.Lock()
-	defer o.r.mu.Unlock()
+	o.r.slots.mu.Lock()
+	defer o.r.slots.mu.Unlock()
 	o.stream = s
 	return s, nil
 }
@@ -112,9 +112,9 @@ func (o *order) serve(ctx, handlers context.Context, ends expiry.Deadline, order
 	working, stop := context.WithCancel(ctx)
 	end := func() { cutOff(); stop() }
 	defer end()
-	o.r.mu.Lock()
+	o.r.slots.mu.Lock()
 	o.leaseDeadline = ends
-	o.r.mu.Unlock()
+	o.r.slots.mu.Unlock()
 	var wg sync.WaitGroup
 	wg.Go(func() { defer end(); o.renew(working) })
 	wg.Go(func() {
@@ -144,9 +144,9 @@ func (o *order) serve(ctx, handlers context.Context, ends expiry.Deadline, order
 func (o *order) renew(ctx context.Context) {
 	pause := leaseRenewInterval
 	for retry.Sleep(ctx, pause) == nil {
-		o.r.mu.Lock()
+		o.r.slots.mu.Lock()
 		ends, waiting := o.leaseDeadline, o.followersLocked()
-		o.r.mu.Unlock()
+		o.r.slots.mu.Unlock()
 		if ends.Passed() {
 			return
 		}
@@ -158,16 +158,16 @@ func (o *order) renew(ctx context.Context) {
 		if err != nil {
 			pause = leaseRetryDelay
 		}
-		o.r.mu.Lock()
+		o.r.slots.mu.Lock()
 		o.leaseDeadline = ends
-		o.r.mu.Unlock()
+		o.r.slots.mu.Unlock()
 	}
 }
 
 // restart gives up this process's lease, because its buffered messages may be stale.
 func (o *order) restart(why error) {
-	o.r.mu.Lock()
-	defer o.r.mu.Unlock()
+	o.r.slots.mu.Lock()
+	defer o.r.slots.mu.Unlock()
 	if o.tenure != nil && o.tenure.Err() == nil {
 		o.r.log.Warn().Err(why).Msg("ordered subscription restarting")
 		o.endTenure()
@@ -177,10 +177,10 @@ func (o *order) restart(why error) {
 // boundTo records the durable that messages come from. It reports whether the durable was recreated, which invalidates
 // the buffered messages.
 func (o *order) boundTo(created time.Time) bool {
-	o.r.mu.Lock()
+	o.r.slots.mu.Lock()
 	before := o.durableCreated
 	o.durableCreated = created
-	o.r.mu.Unlock()
+	o.r.slots.mu.Unlock()
 	if before.IsZero() || before.Equal(created) {
 		return false
 	}
@@ -190,15 +190,15 @@ func (o *order) boundTo(created time.Time) bool {
 
 // clear drops the buffered messages after the lease has ended. The server redelivers them.
 func (o *order) clear() {
-	o.r.mu.Lock()
-	defer o.r.mu.Unlock()
-	o.tenure, o.takeover, o.lanes, o.r.waiting = nil, nil, newAggregateQueues(), nil
-	o.r.signalFreed()
+	o.r.slots.mu.Lock()
+	defer o.r.slots.mu.Unlock()
+	o.tenure, o.takeover, o.lanes, o.r.slots.waiting = nil, nil, newAggregateQueues(), nil
+	o.r.slots.signalFreed()
 }
 
 // handOver naks all waiting messages in stream order, and releases the lease to the next process.
 func (o *order) handOver() {
-	o.r.mu.Lock()
+	o.r.slots.mu.Lock()
 	var back []*orderedMsg
 	for _, h := range o.lanes.inOrder() {
 		if h.delivery == nil && !h.succeeded {
@@ -206,7 +206,7 @@ func (o *order) handOver() {
 		}
 	}
 	o.lanes = newAggregateQueues()
-	o.r.mu.Unlock()
+	o.r.slots.mu.Unlock()
 	for _, h := range back {
 		if err := h.Nak(); err != nil {
 			break // the server redelivers the rest after AckWait

@@ -42,11 +42,11 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	} else {
 		h.key = aggregateKey{"", fmt.Sprintf("message %d", h.seq)}
 	}
-	o.r.mu.Lock()
-	defer o.r.mu.Unlock()
-	o.r.prefetch.arrived(h.size, time.Now())
+	o.r.slots.mu.Lock()
+	defer o.r.slots.mu.Unlock()
+	o.r.slots.prefetch.arrived(h.size, time.Now())
 	switch {
-	case o.r.stopped:
+	case o.r.slots.stopped:
 		if err := h.Nak(); err != nil {
 			o.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
 		}
@@ -59,7 +59,7 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 		switch t := o.takeover; {
 		case t == nil || !t.foreign:
 			o.takeover = &takeover{since: time.Now()}
-			o.r.signalFreed()
+			o.r.slots.signalFreed()
 		case h.deliverySeq != t.from+1: // the running takeover already covers deliveries lost before it began
 			t.since, t.pending = time.Now(), math.MaxInt
 		}
@@ -72,7 +72,7 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 		return
 	}
 	o.promoteLocked(o.admitLocked(h))
-	o.r.startLocked(handlers)
+	o.r.slots.startLocked(handlers)
 }
 
 // promoteLocked lines up an aggregate's first message for a handler slot, or schedules it if its retry is not due yet.
@@ -90,7 +90,7 @@ func (o *order) promoteLocked(ln *aggregateQueue) {
 		return
 	}
 	ln.ready = true
-	o.r.waiting = append(o.r.waiting, &delivery{r: o.r, lane: ln})
+	o.r.slots.waiting = append(o.r.slots.waiting, &delivery{r: o.r, lane: ln})
 }
 
 // readyLocked assigns the aggregate's first message to a delivery that has got a handler slot, and returns the
@@ -104,15 +104,15 @@ func (o *order) readyLocked(d *delivery) context.Context {
 	d.msg, d.ordered, d.startedAt, d.interruptions, d.streamCreated = h, h, time.Now(), h.interruptions, h.streamCreated
 	d.incarnation = h.incarnation
 	h.delivery = d
-	o.r.watchLocked(d)
+	o.r.slots.watchLocked(d)
 	o.running[h.key]++
 	return o.tenure
 }
 
 // mayCall checks, just before a handler starts, that this process still holds the message and the lease.
 func (o *order) mayCall(d *delivery) bool {
-	o.r.mu.Lock()
-	defer o.r.mu.Unlock()
+	o.r.slots.mu.Lock()
+	defer o.r.slots.mu.Unlock()
 	return d.ordered.delivery == d && o.lanes.bySeq[d.ordered.seq] == d.ordered && o.liveLocked()
 }
 
@@ -136,8 +136,8 @@ func (o *order) endedLocked(d *delivery, passed bool) {
 // scheduleRetry keeps a message for another attempt after delay. It returns false if the message is no longer buffered.
 func (o *order) scheduleRetry(h *orderedMsg, delay time.Duration) bool {
 	interruptions := o.r.interruptions()
-	o.r.mu.Lock()
-	defer o.r.mu.Unlock()
+	o.r.slots.mu.Lock()
+	defer o.r.slots.mu.Unlock()
 	if o.lanes.bySeq[h.seq] != h {
 		return false
 	}
@@ -158,7 +158,7 @@ func (o *order) forgetLocked(d *delivery) {
 	}
 	o.promoteLocked(o.lanes.remove(d.ordered))
 	if o.tenure != nil {
-		o.r.startLocked(o.tenure)
+		o.r.slots.startLocked(o.tenure)
 	}
 }
 
@@ -169,7 +169,7 @@ func (o *order) wakeRetries() {
 // startDueRetries starts waiting events when they are due.
 func (o *order) startDueRetries(ctx context.Context) {
 	for ctx.Err() == nil {
-		o.r.mu.Lock()
+		o.r.slots.mu.Lock()
 		next := time.Hour
 		for len(o.lanes.waiting) > 0 {
 			h := o.lanes.waiting[0]
@@ -181,9 +181,9 @@ func (o *order) startDueRetries(ctx context.Context) {
 			next = time.Hour
 		}
 		if o.tenure != nil {
-			o.r.startLocked(o.tenure)
+			o.r.slots.startLocked(o.tenure)
 		}
-		o.r.mu.Unlock()
+		o.r.slots.mu.Unlock()
 		select {
 		case <-ctx.Done():
 		case <-o.wake:
@@ -195,8 +195,8 @@ func (o *order) startDueRetries(ctx context.Context) {
 // wakeDecided wakes the events awaiting a retry that an operator has replayed or skipped, so that they read their
 // failure record now.
 func (o *order) wakeDecided() {
-	o.r.mu.Lock()
-	defer o.r.mu.Unlock()
+	o.r.slots.mu.Lock()
+	defer o.r.slots.mu.Unlock()
 	var now []*orderedMsg
 	for _, h := range o.lanes.waiting {
 		if o.r.pool.decided.Has(o.r.sub.Name, h.id) {
@@ -213,12 +213,12 @@ func (o *order) wakeDecided() {
 
 // beat sends heartbeats for the buffered messages while this process holds the lease.
 func (o *order) beat() {
-	o.r.mu.Lock()
+	o.r.slots.mu.Lock()
 	var list []*orderedMsg
 	if o.liveLocked() {
 		list = o.lanes.inOrder()
 	}
-	o.r.mu.Unlock()
+	o.r.slots.mu.Unlock()
 	for _, h := range list {
 		if err := h.InProgress(); err != nil {
 			o.r.log.Debug().Err(err).Msg("cannot send a heartbeat")
@@ -230,7 +230,7 @@ func (o *order) beat() {
 // followersLocked counts the events that wait behind each failed event, by the failed event's id.
 func (o *order) followersLocked() map[string]int {
 	waiting := map[string]int{}
-	for _, d := range o.r.active { // include failed events whose next attempt is running
+	for _, d := range o.r.heartbeats.list() { // include failed events whose next attempt is running
 		if h := d.ordered; h != nil && h.delivery == d && h.tries > 0 && h.id != "" && o.lanes.byKey[h.key] != nil {
 			waiting[h.id] = len(o.lanes.byKey[h.key].queue)
 		}

@@ -28,7 +28,7 @@ func (o *order) admitLocked(h *orderedMsg) *aggregateQueue {
 	ln := o.lanes.byKey[h.key]
 	// Any other message waits only for a handler slot, so the prefetch limit bounds its memory.
 	if ln != nil || o.takeover != nil {
-		o.r.prefetch.handled++ // a message queued behind its aggregate frees prefetch room, like a handled one
+		o.r.slots.prefetch.handled++ // a message queued behind its aggregate frees prefetch room, like a handled one
 		ahead, blocked := 0, false
 		if ln != nil && len(ln.queue) > 0 {
 			ahead, blocked = len(ln.queue), ln.queue[0].heapIndex > 0
@@ -51,15 +51,15 @@ func (o *order) admitLocked(h *orderedMsg) *aggregateQueue {
 // awaitFastLane delays the next pull request while one aggregate's long queue drains quickly. Further messages of that
 // aggregate would be unloaded, and reading them again takes longer than handling them.
 func (o *order) awaitFastLane(ctx context.Context) {
-	o.r.mu.Lock()
-	defer o.r.mu.Unlock()
+	o.r.slots.mu.Lock()
+	defer o.r.slots.mu.Unlock()
 	ln := o.lanes.longest
 	o.lanes.longest = nil
 	for ln != nil && ln.current != nil && len(ln.queue) > longQueueBytes/ln.current.size && time.Since(o.slowLane) > slowQueueRecheck {
 		before := len(ln.queue)
-		o.r.mu.Unlock()
+		o.r.slots.mu.Unlock()
 		err := retry.Sleep(ctx, queueSampleTime)
-		o.r.mu.Lock()
+		o.r.slots.mu.Lock()
 		if err != nil || before-len(ln.queue) < fastQueueMessages {
 			o.slowLane = time.Now()
 		}
@@ -70,8 +70,8 @@ func (o *order) awaitFastLane(ctx context.Context) {
 // a message that is still unloaded is read when its turn comes.
 func (o *order) readAhead(ctx context.Context, head *orderedMsg) (wait func()) {
 	var reading sync.WaitGroup
-	o.r.mu.Lock()
-	defer o.r.mu.Unlock()
+	o.r.slots.mu.Lock()
+	defer o.r.slots.mu.Unlock()
 	ln := o.lanes.byKey[head.key]
 	failed := !head.due.IsZero() // an event that has failed may fail again, and keep the later ones waiting
 	if ln == nil || failed || o.stream == nil || o.lanes.loaded > 2*prefetchBytes {
@@ -88,8 +88,8 @@ func (o *order) readAhead(ctx context.Context, head *orderedMsg) (wait func()) {
 		reading.Go(func() {
 			defer o.r.pool.readingAhead.Release(1)
 			if msg, _ := h.read(ctx); msg != nil {
-				o.r.mu.Lock()
-				defer o.r.mu.Unlock()
+				o.r.slots.mu.Lock()
+				defer o.r.slots.mu.Unlock()
 				h.reloadLocked(msg) // safe: no later message starts before head's delivery has called wait
 			}
 		})

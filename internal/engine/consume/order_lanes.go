@@ -21,7 +21,7 @@ type aggregateQueue struct {
 }
 
 // aggregateQueues holds all messages that the lease holder of an ordered subscription has buffered, in one queue per
-// aggregate. Many may wait behind a failed event, so their content is bounded; see [order.admitLocked]. The runner's
+// aggregate. Many may wait behind a failed event, so their content is bounded; see [order.admitLocked]. The slots'
 // mutex guards it.
 type aggregateQueues struct {
 	byKey   map[aggregateKey]*aggregateQueue

@@ -32,7 +32,7 @@ type orderedMsg struct {
 	arrival atomic.Pointer[latestDelivery]
 	acked   atomic.Bool // the message was acked or terminated
 
-	// The runner's mutex guards these fields while the message waits. While its handler runs, that goroutine owns them.
+	// The slots' mutex guards these fields while the message waits. While its handler runs, that goroutine owns them.
 	subject       string
 	header        nats.Header
 	data          []byte
@@ -105,10 +105,10 @@ func (d *delivery) load(ctx context.Context) bool {
 	if interruptions := d.r.interruptions(); interruptions != h.interruptions {
 		// The server may have redelivered the message elsewhere while it waited here, so treat it as a redelivery and
 		// read its record.
-		d.r.mu.Lock()
+		d.r.slots.mu.Lock()
 		h.interruptions, d.interruptions = interruptions, interruptions
 		h.tries++
-		d.r.mu.Unlock()
+		d.r.slots.mu.Unlock()
 	}
 	if h.loaded {
 		return true
@@ -121,18 +121,18 @@ func (d *delivery) load(ctx context.Context) bool {
 	})
 	switch {
 	case !ok:
-		d.r.forget(d)
+		d.r.slots.forget(d)
 		return false
 	case msg == nil:
 		// The message was purged or lost with its stream, and later ones may be gone too. The relay republishes its
 		// row. Restart, so that the server redelivers the remaining messages.
 		h.o.restart(fmt.Errorf("message %d is gone", h.seq))
-		d.r.forget(d)
+		d.r.slots.forget(d)
 		return false
 	}
-	d.r.mu.Lock()
+	d.r.slots.mu.Lock()
 	h.reloadLocked(msg)
-	d.r.mu.Unlock()
+	d.r.slots.mu.Unlock()
 	return true
 }
 

@@ -14,7 +14,7 @@ import (
 // its outbox unless it has seen that success. Package outbox/internal/hold describes the protocol.
 
 // recentSuccesses are the ids of the latest events that succeeded in this process. Forgetting an id only sends the
-// aggregate's next event back to the outbox once. The runner's mutex guards them.
+// aggregate's next event back to the outbox once. The slots' mutex guards them.
 type recentSuccesses struct{ recent, older map[string]bool }
 
 const maxRecentSuccesses = 1 << 15
@@ -51,8 +51,8 @@ func (d *delivery) returnIfHeld(ctx context.Context) bool {
 
 // followsInOrder reports whether the event's predecessor is known to have succeeded.
 func (d *delivery) followsInOrder() bool {
-	d.r.mu.Lock()
-	defer d.r.mu.Unlock()
+	d.r.slots.mu.Lock()
+	defer d.r.slots.mu.Unlock()
 	d.r.order.successes.forget(d.event.ID) // the event runs again, so later events wait for its new result
 	status := ""
 	if d.record != nil && d.record.Generation == d.event.Generation {

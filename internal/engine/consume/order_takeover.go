@@ -47,8 +47,8 @@ func (o *order) begin(ctx, tenure context.Context, end context.CancelFunc, order
 	}) {
 		return false
 	}
-	o.r.mu.Lock()
-	defer o.r.mu.Unlock()
+	o.r.slots.mu.Lock()
+	defer o.r.slots.mu.Unlock()
 	if ctx.Err() != nil {
 		return false
 	}
@@ -76,9 +76,9 @@ func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 func (o *order) resolve(ctx context.Context) {
 	breaks := o.r.breaks()
 	for retry.Sleep(ctx, takeoverPollInterval) == nil {
-		o.r.mu.Lock()
+		o.r.slots.mu.Lock()
 		t := o.takeover
-		o.r.mu.Unlock()
+		o.r.slots.mu.Unlock()
 		if t == nil && breaks == o.r.breaks() {
 			continue
 		}
@@ -91,7 +91,7 @@ func (o *order) resolve(ctx context.Context) {
 			}
 			continue
 		}
-		o.r.mu.Lock()
+		o.r.slots.mu.Lock()
 		if err != nil || info.Paused || now != breaks {
 			breaks = now
 			t.since = time.Now() // nothing was delivered meanwhile
@@ -102,9 +102,9 @@ func (o *order) resolve(ctx context.Context) {
 			for _, ln := range o.lanes.byKey {
 				o.promoteLocked(ln)
 			}
-			o.r.startLocked(o.tenure)
+			o.r.slots.startLocked(o.tenure)
 		}
-		o.r.mu.Unlock()
+		o.r.slots.mu.Unlock()
 		if err == nil && !info.Paused {
 			o.recallMissing(ctx, t, info)
 		}
@@ -114,29 +114,29 @@ func (o *order) resolve(ctx context.Context) {
 // takeOverLostDeliveries begins a takeover if the last deliveries were lost with a connection or a leader. No later
 // delivery may come to show the gap.
 func (o *order) takeOverLostDeliveries(info *jetstream.ConsumerInfo) {
-	o.r.mu.Lock()
-	defer o.r.mu.Unlock()
+	o.r.slots.mu.Lock()
+	defer o.r.slots.mu.Unlock()
 	if o.takeover == nil && o.lastDelivery < info.Delivered.Consumer {
 		o.takeover = &takeover{since: time.Now()}
-		o.r.signalFreed()
+		o.r.slots.signalFreed()
 	}
 }
 
 // recallMissing speeds up a takeover by asking the server to redeliver the missing messages. If that was not enough, it
 // asks for all unacked messages and counts them again.
 func (o *order) recallMissing(ctx context.Context, t *takeover, info *jetstream.ConsumerInfo) {
-	o.r.mu.Lock()
+	o.r.slots.mu.Lock()
 	recount := t.recalls > 0
 	due := t == o.takeover && time.Since(t.since) >= t.grace
 	if recount {
 		// Request no redelivery while a handler runs: its ack could cross the redelivery, and the event would run
 		// twice.
-		due = due && len(o.r.active) == 0 && min(time.Since(t.recalled), time.Since(o.lastRedelivery)) > retry.Delay(t.recalls, repeatNaksAfter, 32*repeatNaksAfter)
+		due = due && len(o.r.heartbeats.list()) == 0 && min(time.Since(t.recalled), time.Since(o.lastRedelivery)) > retry.Delay(t.recalls, repeatNaksAfter, 32*repeatNaksAfter)
 	}
 	if due && recount {
 		t.foreign, t.pending, t.upTo, t.from = true, info.NumAckPending, info.Delivered.Stream, info.Delivered.Consumer
 	}
-	o.r.mu.Unlock()
+	o.r.slots.mu.Unlock()
 	if !due {
 		return
 	}

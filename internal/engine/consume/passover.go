@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh/meshtype"
@@ -74,7 +75,7 @@ func (p *tapTypeFilter) record(ctx context.Context, d *delivery) (pass bool, err
 	began, first := time.Now(), false
 	reading, cancel := context.WithTimeout(ctx, 2*bus.DocumentTimeout)
 	defer cancel()
-	types, err := kv.Change(reading, r.registry.Checkpoints.Bucket, taptypes.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool {
+	types, err := kv.Change(reading, r.registry.Checkpoints.Bucket, floors.Types.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool {
 		if first = false; t.Handles(e.Consumer, e.Type) || t.Covers(span) {
 			return false
 		}
@@ -127,7 +128,7 @@ func (r *runner) storeTypes(ctx context.Context) error {
 	for route := range r.sub.Routes {
 		routes[route.Consumer] = append(routes[route.Consumer], route.EventType)
 	}
-	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, taptypes.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool { return t.Learn(routes, r.bus.Now()) })
+	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, floors.Types.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool { return t.Learn(routes, r.bus.Now()) })
 	if err != nil && !bus.Unreachable(err) {
 		bus.LogTransient(r.log, err).Msg("cannot store the event types that the tap handles")
 		return nil

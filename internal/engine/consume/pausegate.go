@@ -108,16 +108,16 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 				}
 				g.openUntil.Store(0) // set last: a gate that is both open and paused would skip its next check and never make another
 				again = time.After(max(min(time.Since(since)/16, maxPausedPoll, until.Sub(g.r.bus.Now())), minPausedPoll))
-				g.r.signalFreed()
+				g.r.slots.signalFreed()
 			}
 		}
 		g.mu.Lock()
 		close(g.answered)
 		g.answered = make(chan struct{})
 		g.mu.Unlock()
-		g.r.mu.Lock()
-		g.r.startLocked(handlers)
-		g.r.mu.Unlock()
+		g.r.slots.mu.Lock()
+		g.r.slots.startLocked(handlers)
+		g.r.slots.mu.Unlock()
 		if err != nil && ctx.Err() == nil {
 			if g.r.bus.Conn.IsConnected() { // a lost connection is logged once, elsewhere
 				bus.LogFault(g.r.log, err).Msg("cannot check whether the subscription is paused: handlers wait until the check succeeds")
@@ -130,9 +130,9 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 // stopIfIdle stops polling a paused durable if no delivery is waiting. The gate stays closed until the next delivery or
 // check.
 func (g *pauseGate) stopIfIdle() bool {
-	g.r.mu.Lock()
-	defer g.r.mu.Unlock()
-	idle := len(g.r.waiting) == 0 && len(g.r.suspects) == 0
+	g.r.slots.mu.Lock()
+	defer g.r.slots.mu.Unlock()
+	idle := len(g.r.slots.waiting) == 0 && len(g.r.suspects.waiting) == 0
 	if idle {
 		g.paused.Store(false)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -67,8 +68,9 @@ func New(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.
 	return pool
 }
 
-// Run runs the subscriptions until ctx ends, see mesh.Mesh.Run. It may be called once.
-func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
+// Run runs the subscriptions until ctx ends, see mesh.Mesh.Run. It calls started when all have started. It may be
+// called once.
+func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func()) error {
 	defer pool.bus.LogDenials()()
 	defer pool.flood.Flush()
 	pool.meters.limit(subs, pool.cfg.MetricEventTypes)
@@ -100,9 +102,17 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
 	taking, refuse := context.WithCancel(open)
 	defer refuse()
 	refused := make([]error, len(runners))
+	var unstarted atomic.Int64
+	unstarted.Store(int64(len(runners)) + 1) // one for the pool itself, which may have no runner
+	oneStarted := func() {
+		if unstarted.Add(-1) == 0 {
+			started()
+		}
+	}
+	oneStarted()
 	for i, r := range runners {
 		running.Go(func() {
-			if refused[i] = pool.serve(taking, i, r); refused[i] != nil {
+			if refused[i] = pool.serve(taking, i, r, sync.OnceFunc(oneStarted)); refused[i] != nil {
 				refuse()
 			}
 		})

@@ -9,7 +9,7 @@ import (
 
 // prefetch decides how many messages a runner pulls beyond those that it is handling. With slow handlers it pulls
 // Concurrency more, so that it withholds little from other processes. With fast handlers it pulls as many as they
-// handled in the last prefetchTime, or in prefetchRoundTrips round trips if that is longer. The runner's mutex guards
+// handled in the last prefetchTime, or in prefetchRoundTrips round trips if that is longer. The slots' mutex guards
 // it.
 type prefetch struct {
 	asked           time.Time // time of the latest pull request
@@ -73,48 +73,56 @@ func (p *prefetch) resize(sub *Subscription, now time.Time) {
 }
 
 // awaitPrefetch waits until there is enough room for a request, and returns the number of messages to ask for.
-func (r *runner) awaitPrefetch(ctx context.Context) int {
-	if r.order != nil {
-		r.order.awaitFastLane(ctx)
+func (s *slots) awaitPrefetch(ctx context.Context) int {
+	if s.r.order != nil {
+		s.r.order.awaitFastLane(ctx)
 	}
 	for {
-		r.mu.Lock()
+		s.mu.Lock()
 		now := time.Now()
-		if r.hasRoomLocked() {
-			r.prefetch.resize(r.sub, now) // the handlers may have become slow
+		if s.hasRoomLocked() {
+			s.prefetch.resize(s.r.sub, now) // the handlers may have become slow
 		}
-		room, enough := r.roomLocked(), r.hasRoomLocked()
+		room, enough := s.roomLocked(), s.hasRoomLocked()
 		if enough {
-			r.prefetch.ask(now)
+			s.prefetch.ask(now)
 		}
-		r.mu.Unlock()
+		s.mu.Unlock()
 		if enough {
 			return room
 		}
 		select {
-		case <-r.freed:
+		case <-s.freed:
 		case <-ctx.Done():
 			return 0
 		}
 	}
 }
 
-func (r *runner) windowLocked() int { return 2*r.sub.Concurrency + r.prefetch.extra }
+func (s *slots) windowLocked() int { return 2*s.r.sub.Concurrency + s.prefetch.extra }
 
-func (r *runner) roomLocked() int {
-	if r.order != nil && r.order.takeover != nil {
-		return r.windowLocked() // no handler runs until all unacked messages have arrived, so keep pulling
+func (s *slots) roomLocked() int {
+	if s.r.order != nil && s.r.order.takeover != nil {
+		return s.windowLocked() // no handler runs until all unacked messages have arrived, so keep pulling
 	}
-	if r.gate.paused.Load() {
-		return r.windowLocked() // while paused, an open pull request detects a resume or a deleted durable
+	if s.r.gate.paused.Load() {
+		return s.windowLocked() // while paused, an open pull request detects a resume or a deleted durable
 	}
-	return r.windowLocked() - r.busy - r.storing - len(r.waiting)
+	return s.windowLocked() - s.busy - s.storing - len(s.waiting)
 }
 
-func (r *runner) hasRoomLocked() bool {
-	return 4*r.roomLocked() >= r.windowLocked() && r.mayPullLocked()
+func (s *slots) hasRoomLocked() bool {
+	// An ordered subscription must keep pulling to reach other aggregates, so it keeps its budget by unloading content.
+	return 4*s.roomLocked() >= s.windowLocked() && (s.r.order != nil || s.r.gate.paused.Load() || s.r.budget.allows())
 }
 
-func (r *runner) signalFreed() {
-	trySend(r.freed, struct{}{})
+func (s *slots) signalFreed() {
+	trySend(s.freed, struct{}{})
+}
+
+// hasRoom reports whether a message that the server delivers would be taken.
+func (s *slots) hasRoom() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.stopped && s.hasRoomLocked()
 }

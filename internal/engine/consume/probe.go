@@ -13,7 +13,7 @@ func (p Probe) Unanswered() (n int) {
 	p.Pool.mu.Lock()
 	defer p.Pool.mu.Unlock()
 	for _, r := range p.Pool.runners {
-		n += len(r.snapshot())
+		n += len(r.heartbeats.list())
 	}
 	return n
 }

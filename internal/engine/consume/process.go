@@ -1,17 +1,15 @@
 package consume
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/engine/readers"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/internal/obs/version"
-	"jetmesh/internal/retry"
 	"jetmesh/mesh/event"
 )
 
@@ -44,7 +42,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			HoldOnFailure: s.HoldOnFailure, Readers: s.readersHash(),
 		})
 	}
-	key := roster.KeyPrefix + event.KeyToken(pool.bus.Instance)
+	key := floors.Process.Key(event.KeyToken(pool.bus.Instance))
 	tick := time.NewTicker(hungCheckInterval)
 	defer tick.Stop()
 	deployed := time.NewTimer(roster.DeployGrace + roster.HeartbeatInterval)
@@ -89,34 +87,6 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 	}
 }
 
-func (s *Subscription) readersHash() string {
-	if s.Build == nil {
-		return ""
-	}
-	return s.Build.Hash
-}
-
-// storeShapesInterval is how soon a process restores shapes that NATS has lost. While they are there, it only reads.
-const storeShapesInterval = 10 * time.Minute
-
-// storeShapes keeps a subscription's shapes in NATS until ctx ends. Handlers never wait for it.
-func (pool *Pool) storeShapes(ctx context.Context, s *Subscription) {
-	for starting, pause := true, time.Second; s.Build != nil; pause = min(2*pause, storeShapesInterval) {
-		storing, cancel := context.WithTimeout(ctx, checkpointTimeout)
-		err := s.Build.Store(storing, pool.registry.Checkpoints.Bucket, s.Name, starting, pool.bus.Now())
-		cancel()
-		if err == nil || errors.Is(err, readers.ErrNoRoom) {
-			starting, pause = false, storeShapesInterval
-		}
-		if err != nil && ctx.Err() == nil {
-			pool.bus.Log.Debug().Err(err).Str("subscription", s.Name).Msg("cannot store the handlers' shapes; checks cannot tell what they read")
-		}
-		if retry.Sleep(ctx, pause) != nil {
-			return
-		}
-	}
-}
-
 // types returns the sorted event types that the subscription has handlers for.
 func (s *Subscription) types() []string {
 	var types []string
@@ -147,40 +117,4 @@ func (pool *Pool) warnOfClashes(ctx context.Context, own roster.Process) {
 				Msg("processes of one subscription differ in MaxRetries: deploy them all with the same setting")
 		}
 	}
-}
-
-// hungCheckInterval is how often a process checks for hung handlers to report.
-const hungCheckInterval = time.Second
-
-// noteHung adds a handler that has ignored its Timeout to the runner's list, or removes it.
-func (r *runner) noteHung(d *delivery, hung bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if hung {
-		r.hung[d] = struct{}{}
-	} else {
-		delete(r.hung, d)
-	}
-}
-
-// hungHandlers describes the handlers that have ignored their Timeout and still run, by subscription.
-func (pool *Pool) hungHandlers() (list []roster.Hung) {
-	pool.mu.Lock()
-	defer pool.mu.Unlock()
-	for _, r := range pool.runners {
-		r.mu.Lock()
-		var oldest *delivery
-		for d := range r.hung {
-			if oldest = cmp.Or(oldest, d); d.startedAt.Before(oldest.startedAt) {
-				oldest = d
-			}
-		}
-		if oldest != nil {
-			list = append(list, roster.Hung{
-				Subscription: r.sub.Name, Handlers: len(r.hung), Limit: r.sub.Limit.Concurrency, EventID: oldest.event.ID, Since: oldest.startedAt.UTC(),
-			})
-		}
-		r.mu.Unlock()
-	}
-	return list
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/roster"
 )
 
@@ -17,7 +18,7 @@ func TestTwoServicesUnderOneNameAreLogged(t *testing.T) {
 	pool.bus.Log = zerolog.New(&log)
 	runs := func(name string, since time.Duration, retries int) {
 		p := roster.Process{Instance: name, Program: "acme/" + name, StartedAt: time.Now().Add(-since), SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{{Name: "orders", MaxRetries: retries}}}
-		if err := pool.registry.Checkpoints.Save(t.Context(), roster.KeyPrefix+name, p, 0); err != nil {
+		if err := pool.registry.Checkpoints.Save(t.Context(), floors.Process.Key(name), p, 0); err != nil {
 			t.Fatal(err)
 		}
 		pool.warnOfClashes(t.Context(), p)

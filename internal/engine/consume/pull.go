@@ -77,7 +77,7 @@ func (r *runner) pull(ctx, handlers, tenure context.Context) error {
 
 	err = p.run(pulling, handlers)
 	if ctx.Err() != nil {
-		r.stop() // stopping also naks the messages that are still in transit
+		r.slots.stop() // stopping also naks the messages that are still in transit
 	}
 	termOver := tenure != nil && tenure.Err() != nil
 	p.close(!termOver)
@@ -138,7 +138,7 @@ func (p *puller) receive(handlers context.Context, msg *nats.Msg) {
 		}
 		p.r.taken.Add(1)
 		p.r.gate.notPaused()
-		p.r.take(handlers, msg)
+		p.r.slots.take(handlers, msg)
 		if p.due.Add(-1) == 0 {
 			trySend(p.filled, struct{}{})
 		}
@@ -158,7 +158,7 @@ func (p *puller) untilSilent() time.Duration {
 func (p *puller) run(ctx, handlers context.Context) error {
 	r := p.r
 	for {
-		room := r.awaitPrefetch(ctx)
+		room := r.slots.awaitPrefetch(ctx)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -194,7 +194,7 @@ func (p *puller) unblock(ctx, handlers context.Context) (err error) {
 	p.blocked = 0
 	var standIn *nats.Msg
 	if standIn, p.lastTooLarge, err = p.r.registry.PullTooLarge(ctx, p.r.durableName(), p.link, p.lastTooLarge); standIn != nil {
-		p.r.take(handlers, standIn)
+		p.r.slots.take(handlers, standIn)
 	}
 	return err
 }

@@ -16,7 +16,9 @@ func (r *runner) newRecall() *recall.Member {
 
 // held lists the stream sequences of an unordered subscription's messages that are not acked or nak'd yet.
 func (r *runner) held() (sequences []uint64) {
-	for _, d := range r.snapshot() {
+	r.slots.mu.Lock() // so that no message is between recall's Withholds and the list
+	defer r.slots.mu.Unlock()
+	for _, d := range r.heartbeats.list() {
 		sequences = append(sequences, d.pulled.sequence())
 	}
 	return sequences
@@ -65,14 +67,14 @@ func (o *order) recall(ctx context.Context, info *jetstream.ConsumerInfo, all bo
 
 // missing returns the sequences from first to last that recall naks.
 func (o *order) missing(first, last uint64, all bool) (sequences []uint64, err error) {
-	o.r.mu.Lock()
-	defer o.r.mu.Unlock()
+	o.r.slots.mu.Lock()
+	defer o.r.slots.mu.Unlock()
 	if !o.liveLocked() {
 		return nil, errors.New("the lease has ended")
 	}
 	// Skip handled messages, also those of an earlier lease: their acks are coming, and a nak would run them twice.
 	handled := map[uint64]bool{}
-	for _, d := range o.r.active {
+	for _, d := range o.r.heartbeats.list() {
 		if d.ordered.succeeded {
 			handled[d.ordered.seq] = true
 		}

@@ -26,7 +26,7 @@ func (d *delivery) loadRecord(ctx context.Context) bool {
 		return nil
 	})
 	if !ok {
-		d.r.forget(d)
+		d.r.slots.forget(d)
 	}
 	return ok
 }
@@ -96,7 +96,7 @@ func (d *delivery) recordStart(ctx context.Context) bool {
 			d.settle(ctx, f)
 			return false
 		}
-		if rec.Starts >= crashSuspectStarts && !d.awaitTurn(ctx) {
+		if rec.Starts >= crashSuspectStarts && !d.r.suspects.awaitTurn(ctx, d) {
 			return false
 		}
 		if !d.awaitLimit(ctx) {
@@ -106,7 +106,7 @@ func (d *delivery) recordStart(ctx context.Context) bool {
 		rec.Starts++
 		switch d.storeRecord(ctx, rec) {
 		case storeCancelled:
-			d.r.forget(d)
+			d.r.slots.forget(d)
 			return false
 		case storeDone:
 			return true

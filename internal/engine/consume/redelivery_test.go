@@ -13,10 +13,10 @@ func TestDeliveryIsForgottenWhenItsRecordCannotBeRead(t *testing.T) {
 	pool := newPool(t)
 	r := newRunner(pool, &Subscription{Name: "orders"})
 	d := &delivery{r: r, event: event.Event{ID: "e1"}}
-	r.watchLocked(d)
+	r.slots.watchLocked(d)
 	ended, end := context.WithCancel(t.Context())
 	end()
-	if ok := d.loadRecord(ended); ok || len(r.active) > 0 {
-		t.Errorf("read: %v, active deliveries: %d", ok, len(r.active))
+	if ok := d.loadRecord(ended); ok || len(r.heartbeats.active) > 0 {
+		t.Errorf("read: %v, active deliveries: %d", ok, len(r.heartbeats.active))
 	}
 }

@@ -48,33 +48,21 @@ type runner struct {
 	meters    subscriptionMeters
 
 	running  sync.WaitGroup  // deliveries that have started and are not settled
-	freed    chan struct{}   // signalled when there is more room for messages
 	stopping <-chan struct{} // closed when the runner stops pulling
 	rebind   chan error      // receives the reason why the durable must be bound again
 	outdated chan struct{}   // signalled when a new runner must replace this one
 	round    atomic.Uint64   // counts the times that the runner has bound its durable
 	taken    atomic.Uint64   // messages received
 	stall    stallDetector   // detects a durable that stops delivering; used only by supervise
-	prefetch prefetch
 
+	streamCreated atomic.Pointer[time.Time] // creation time of the stream in which the durable is bound
+
+	slots      slots
+	suspects   crashSuspects
+	heartbeats heartbeats
+	budget     budgetShare
+	hung       hungHandlers
 	starvation starvation
-
-	mu            sync.Mutex
-	active        []*delivery // deliveries that are not acked or nak'd yet
-	waiting       []*delivery // active deliveries that wait for a slot
-	busy          int         // slots in use, out of Concurrency
-	storing       int         // deliveries that have freed their slot and are storing their record
-	charged       int         // bytes of the active deliveries, if the subscription has a budget
-	charging      bool        // the runner has joined its subscription's budget
-	workers       workers
-	abandoned     int                    // handlers that ignored their timeout and still run, without a slot
-	hung          map[*delivery]struct{} // all handlers that ignored their timeout, with or without a slot
-	streamCreated time.Time              // creation time of the stream in which the durable is bound
-	suspect       *delivery              // the running delivery that may kill this process
-	suspects      []waitingCrashSuspect  // other deliveries suspected of crashes; they wait without a slot
-	stopped       bool
-	lastBeat      time.Time
-	missedBeats   uint64 // times that heartbeats stopped for longer than AckWait
 }
 
 // runnerOf returns a runner that can bind the subscription's durable. Use newRunner for one that takes messages.
@@ -84,9 +72,11 @@ func (pool *Pool) runnerOf(sub *Subscription, log zerolog.Logger) *runner {
 
 func newRunner(pool *Pool, sub *Subscription) *runner {
 	r := pool.runnerOf(sub, pool.bus.Log.With().Str("subscription", sub.Name).Logger())
-	r.freed, r.rebind, r.outdated = make(chan struct{}, 1), make(chan error, 1), make(chan struct{}, 1)
-	r.began, r.lastBeat = time.Now(), time.Now()
-	r.meters, r.hung = pool.meters.forSubscription(sub), map[*delivery]struct{}{}
+	r.rebind, r.outdated = make(chan error, 1), make(chan struct{}, 1)
+	r.began, r.meters = time.Now(), pool.meters.forSubscription(sub)
+	r.slots.r, r.slots.freed = r, make(chan struct{}, 1)
+	r.heartbeats.ackWait, r.heartbeats.last = sub.AckWait, r.began
+	r.suspects.slots, r.budget.shared = &r.slots, sub.Budget
 	r.gate, r.recall = newPauseGate(r), r.newRecall()
 	r.warnOfSharedConnection()
 	if sub.Limit != (meshtype.Limit{}) {
@@ -107,9 +97,7 @@ func (r *runner) run(ctx context.Context) {
 	handlers, cutOff := context.WithCancel(sibling.WithPaused(context.WithoutCancel(ctx), r.gate.closed))
 	defer cutOff()
 	r.stopping = ctx.Done()
-	if r.sub.Budget != nil {
-		defer r.joinBudget()()
-	}
+	defer r.budget.join()()
 	watching, stopWatching := context.WithCancel(handlers)
 	var watch sync.WaitGroup
 	watch.Go(func() { r.heartbeat(watching, handlers) })
@@ -140,7 +128,7 @@ func (r *runner) run(ctx context.Context) {
 		}
 	}
 
-	r.stop()
+	r.slots.stop()
 	done := make(chan struct{})
 	go func() { defer close(done); r.running.Wait() }()
 	select {
@@ -153,7 +141,7 @@ func (r *runner) run(ctx context.Context) {
 	select {
 	case <-done:
 	case <-time.After(abandonAfter):
-		for _, d := range r.snapshot() {
+		for _, d := range r.heartbeats.list() {
 			d.abandon(handlers)
 		}
 		<-done
@@ -180,3 +168,11 @@ func (r *runner) consume(ctx, handlers, tenure context.Context) error {
 }
 
 func (r *runner) durableName() string { return wire.DurableName(r.bus.Names, r.sub.kind(), r.sub.Name) }
+
+// streamCreatedAt returns the creation time of the stream that the runner pulls from now. It is zero before the first bind.
+func (r *runner) streamCreatedAt() time.Time {
+	if created := r.streamCreated.Load(); created != nil {
+		return *created
+	}
+	return time.Time{}
+}

@@ -26,7 +26,8 @@ var errRunnerOutdated = errors.New("mesh: the subscription was changed")
 const stoppedPollInterval = time.Minute
 
 // serve runs a subscription until ctx ends, with a new runner after each change. It returns an error only if the start is refused.
-func (pool *Pool) serve(ctx context.Context, slot int, r *runner) error {
+// It calls ready whenever the subscription runs, or has nothing to run.
+func (pool *Pool) serve(ctx context.Context, slot int, r *runner, ready func()) error {
 	code := r.sub
 	var storing sync.WaitGroup
 	defer storing.Wait() // after a successful start, serve returns only when ctx has ended
@@ -40,6 +41,7 @@ func (pool *Pool) serve(ctx context.Context, slot int, r *runner) error {
 				storing.Go(func() { pool.storeShapes(ctx, code) })
 			}
 			started = true
+			ready()
 			r.runUntilOutdated(ctx)
 		case errors.Is(err, errRunnerOutdated):
 		case !started:
@@ -48,7 +50,7 @@ func (pool *Pool) serve(ctx context.Context, slot int, r *runner) error {
 			bus.LogFault(r.log, err).Msg("the subscription cannot start again after a change, retrying")
 			pool.awaitNotice(ctx, code.Name, 5*time.Second)
 		}
-		sub := pool.awaitTurn(ctx, code)
+		sub := pool.awaitTurn(ctx, code, ready)
 		if sub == nil {
 			return nil
 		}
@@ -91,7 +93,7 @@ func (r *runner) runUntilOutdated(ctx context.Context) {
 	watch.Wait()
 	answering, cancel := context.WithTimeout(ctx, r.pool.cfg.DrainTimeout)
 	defer cancel()
-	for len(r.snapshot()) > 0 && retry.Sleep(answering, 10*time.Millisecond) == nil {
+	for len(r.heartbeats.list()) > 0 && retry.Sleep(answering, 10*time.Millisecond) == nil {
 	}
 }
 
@@ -115,7 +117,8 @@ func (r *runner) awaitOutdated(ctx context.Context) {
 }
 
 // awaitTurn waits until the subscription can run, and returns it with the server's settings; nil if ctx ended.
-func (pool *Pool) awaitTurn(ctx context.Context, code *Subscription) *Subscription {
+// It calls moved if the subscription has lost all its consumers.
+func (pool *Pool) awaitTurn(ctx context.Context, code *Subscription, moved func()) *Subscription {
 	log := pool.bus.Log.With().Str("subscription", code.Name).Logger()
 	for seen := ""; ctx.Err() == nil; pool.awaitNotice(ctx, code.Name, stoppedPollInterval) {
 		var sub *Subscription
@@ -145,6 +148,7 @@ func (pool *Pool) awaitTurn(ctx context.Context, code *Subscription) *Subscripti
 			}
 			return sub
 		case !again:
+			moved()
 			log.Warn().Strs("consumers", sub.assigned.Lost).Msg("the subscription's consumers were moved to another one: remove it from this service")
 		}
 	}

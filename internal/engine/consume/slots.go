@@ -3,6 +3,7 @@ package consume
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -12,7 +13,23 @@ import (
 // keep their slot.
 const maxConcurrentRecordWrites = 512
 
-// A slotState says which of the runner's counters includes a started delivery.
+// slots takes a runner's messages, and starts a handler for each while fewer than Concurrency run. Its mutex also guards
+// the state that decides which delivery gets the next slot: [order] and [crashSuspects].
+type slots struct {
+	r     *runner
+	freed chan struct{} // signalled when there is more room for messages
+
+	mu        sync.Mutex
+	waiting   []*delivery // deliveries that wait for a slot
+	busy      int         // slots in use, out of Concurrency
+	storing   int         // deliveries that have freed their slot and are storing their record
+	abandoned int         // handlers that ignored their timeout and still run, without a slot
+	stopped   bool
+	workers   workers
+	prefetch  prefetch
+}
+
+// A slotState says which of the counters of [slots] includes a started delivery.
 type slotState uint8
 
 const (
@@ -22,25 +39,25 @@ const (
 )
 
 // take accepts a message. Heartbeats keep it alive until it is acked or nak'd.
-func (r *runner) take(handlers context.Context, msg *nats.Msg) {
-	if r.order != nil {
-		r.order.take(handlers, msg)
+func (s *slots) take(handlers context.Context, msg *nats.Msg) {
+	if s.r.order != nil {
+		s.r.order.take(handlers, msg)
 		return
 	}
-	d := &delivery{r: r, pulled: pulledMsg{nc: r.bus.Conn, msg: msg}, startedAt: time.Now(), interruptions: r.disconnects()}
-	d.msg, d.incarnation = &d.pulled, r.recall.Incarnation()
-	r.mu.Lock()
-	d.interruptions, d.streamCreated = d.interruptions+r.missedBeatsLocked(), r.streamCreated
-	r.prefetch.arrived(messageMemory(msg), d.startedAt)
+	d := &delivery{r: s.r, pulled: pulledMsg{nc: s.r.bus.Conn, msg: msg}, startedAt: time.Now(), interruptions: s.r.interruptions()}
+	d.msg, d.incarnation = &d.pulled, s.r.recall.Incarnation()
+	d.streamCreated = s.r.streamCreatedAt()
+	s.mu.Lock()
+	s.prefetch.arrived(messageMemory(msg), d.startedAt)
 	// A pull request that was presumed lost may still deliver, and bring more messages than there is room for.
-	refused := r.stopped || len(r.waiting) >= r.sub.nearWindow()+r.prefetch.extra
-	withheld := r.recall.Withholds(d.pulled.sequence)
+	refused := s.stopped || len(s.waiting) >= s.r.sub.nearWindow()+s.prefetch.extra
+	withheld := s.r.recall.Withholds(d.pulled.sequence)
 	if !refused && !withheld {
-		r.watchLocked(d)
-		r.waiting = append(r.waiting, d)
-		r.startLocked(handlers)
+		s.watchLocked(d)
+		s.waiting = append(s.waiting, d)
+		s.startLocked(handlers)
 	}
-	r.mu.Unlock()
+	s.mu.Unlock()
 	if withheld {
 		d.withhold()
 	} else if refused {
@@ -48,146 +65,139 @@ func (r *runner) take(handlers context.Context, msg *nats.Msg) {
 	}
 }
 
-// watchLocked keeps a delivery's message alive until [runner.forget].
-func (r *runner) watchLocked(d *delivery) {
-	r.active = append(r.active, d)
-	d.activeIndex = len(r.active)
-	r.chargeLocked(d, 1)
+// watchLocked keeps a delivery's message alive until [slots.forget].
+func (s *slots) watchLocked(d *delivery) {
+	s.r.heartbeats.add(d)
+	s.r.budget.charge(d, 1)
 }
 
 // startLocked starts handlers in the order of their messages, as far as there are slots.
-func (r *runner) startLocked(handlers context.Context) {
-	r.fillSlotsLocked(handlers)
-	r.wakeLocked()
+func (s *slots) startLocked(handlers context.Context) {
+	s.fillSlotsLocked(handlers)
+	s.wakeLocked()
 }
 
 // fillSlotsLocked turns waiting deliveries into tasks. The caller must wake a worker.
-func (r *runner) fillSlotsLocked(handlers context.Context) {
-	r.nextSuspectLocked()
-	for len(r.waiting) > 0 && r.hasSlotLocked() {
-		if r.order != nil && (r.order.takeover != nil || !r.order.liveLocked()) {
+func (s *slots) fillSlotsLocked(handlers context.Context) {
+	s.r.suspects.nextLocked()
+	for len(s.waiting) > 0 && s.hasSlotLocked() {
+		if s.r.order != nil && (s.r.order.takeover != nil || !s.r.order.liveLocked()) {
 			return
 		}
-		t := task{popFront(&r.waiting), handlers}
-		if r.order != nil {
-			if t.handlers = r.order.readyLocked(t.d); t.handlers == nil {
+		t := task{popFront(&s.waiting), handlers}
+		if s.r.order != nil {
+			if t.handlers = s.r.order.readyLocked(t.d); t.handlers == nil {
 				continue
 			}
 		}
-		r.busy++
-		r.running.Add(1)
-		r.workers.tasks = append(r.workers.tasks, t)
+		s.busy++
+		s.r.running.Add(1)
+		s.workers.tasks = append(s.workers.tasks, t)
 	}
 }
 
 // hasSlotLocked reports whether a delivery that waits may take a slot now.
-func (r *runner) hasSlotLocked() bool {
-	return r.busy < r.sub.Concurrency && !r.stopped && r.gate.open() && r.mayLoadLocked()
+func (s *slots) hasSlotLocked() bool {
+	// A handler of an ordered subscription may have to read its message again, which needs room in the budget.
+	return s.busy < s.r.sub.Concurrency && !s.stopped && s.r.gate.open() && (s.r.order == nil || s.busy == 0 || s.r.budget.allows())
 }
 
 // leaveSlot frees the slot of a delivery whose handler has returned, while its record is stored. The message still counts as taken,
 // so a process that cannot store records stops fetching. An ordered subscription's aggregate waits for the record.
-func (r *runner) leaveSlot(handlers context.Context) slotState {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.storing == maxConcurrentRecordWrites {
+func (s *slots) leaveSlot(handlers context.Context) slotState {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.storing == maxConcurrentRecordWrites {
 		return inSlot
 	}
-	r.storing++
-	r.busy--
-	r.startLocked(handlers)
+	s.storing++
+	s.busy--
+	s.startLocked(handlers)
 	return storingRecord
 }
 
 // release frees the slot of a finished delivery, and returns the worker's next task. passed says that the handler
 // succeeded. w is nil if the handler called runtime.Goexit.
-func (r *runner) release(t task, s slotState, passed bool, w worker) task {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (s *slots) release(t task, state slotState, passed bool, w worker) task {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if t.d.ordered != nil {
-		r.order.endedLocked(t.d, passed)
+		s.r.order.endedLocked(t.d, passed)
 	}
-	switch s {
+	switch state {
 	case inSlot:
-		r.busy--
+		s.busy--
 	case storingRecord:
-		r.storing--
+		s.storing--
 	case abandonedHandler:
-		r.abandoned--
+		s.abandoned--
 	}
-	r.prefetch.handled++
-	r.fillSlotsLocked(t.handlers)
-	if r.hasRoomLocked() {
-		r.signalFreed()
+	s.prefetch.handled++
+	s.fillSlotsLocked(t.handlers)
+	if s.hasRoomLocked() {
+		s.signalFreed()
 	}
 	if w == nil {
-		r.wakeLocked()
+		s.wakeLocked()
 		return task{}
 	}
-	return r.nextTaskLocked(w)
+	return s.nextTaskLocked(w)
 }
 
 // handBack naks waiting messages that arrived at least waited ago, except for the first keep messages.
-func (r *runner) handBack(keep int, waited time.Duration) {
-	if r.order != nil {
+func (s *slots) handBack(keep int, waited time.Duration) {
+	if s.r.order != nil {
 		return // an ordered subscription naks its messages in handOver, after the last handler
 	}
-	r.mu.Lock()
-	keep = min(keep, len(r.waiting))
+	s.mu.Lock()
+	keep = min(keep, len(s.waiting))
 	end := keep
-	for end < len(r.waiting) && time.Since(r.waiting[end].startedAt) >= waited {
+	for end < len(s.waiting) && time.Since(s.waiting[end].startedAt) >= waited {
 		end++
 	}
-	back := slices.Clone(r.waiting[keep:end])
-	r.waiting = slices.Delete(r.waiting, keep, end)
-	r.mu.Unlock()
+	back := slices.Clone(s.waiting[keep:end])
+	s.waiting = slices.Delete(s.waiting, keep, end)
+	s.mu.Unlock()
 	for _, d := range back {
 		d.handBack()
 	}
-	r.signalFreed()
+	s.signalFreed()
 }
 
 // abandonSlot frees the slot of a handler that does not return. It returns false, and leaves the slot taken, if
 // Concurrency handlers already run without one.
-func (r *runner) abandonSlot(handlers context.Context) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.abandoned == r.sub.Concurrency {
+func (s *slots) abandonSlot(handlers context.Context) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.abandoned == s.r.sub.Concurrency {
 		return false
 	}
-	r.abandoned++
-	r.busy--
-	r.startLocked(handlers)
-	r.signalFreed()
+	s.abandoned++
+	s.busy--
+	s.startLocked(handlers)
+	s.signalFreed()
 	return true
 }
 
 // stop starts no more handlers and hands back the messages waiting for a slot.
-func (r *runner) stop() {
-	r.mu.Lock()
-	r.stopped = true
-	r.dismissLocked()
-	r.mu.Unlock()
-	r.handBack(0, 0)
+func (s *slots) stop() {
+	s.mu.Lock()
+	s.stopped = true
+	s.dismissLocked()
+	s.mu.Unlock()
+	s.handBack(0, 0)
 }
 
 // forget stops the heartbeats for a delivery whose message was acked or nak'd, or never will be.
-func (r *runner) forget(d *delivery) {
+func (s *slots) forget(d *delivery) {
 	d.noteAck()
-	r.mu.Lock()
-	if d.activeIndex > 0 {
-		n := len(r.active) - 1
-		last := r.active[n]
-		r.active[d.activeIndex-1], last.activeIndex = last, d.activeIndex
-		r.active[n], r.active, d.activeIndex = nil, r.active[:n], 0
-		r.chargeLocked(d, -1)
+	s.mu.Lock()
+	if s.r.heartbeats.remove(d) && s.r.budget.charge(d, -1) {
+		s.signalFreed()
 	}
-	if r.suspect == d {
-		r.suspect = nil
-		r.nextSuspectLocked()
+	s.r.suspects.forgetLocked(d)
+	if s.r.order != nil {
+		s.r.order.forgetLocked(d)
 	}
-	if r.order != nil {
-		r.order.forgetLocked(d)
-	}
-	r.mu.Unlock()
+	s.mu.Unlock()
 }

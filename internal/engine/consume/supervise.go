@@ -42,7 +42,7 @@ func (r *runner) supervise(ctx context.Context) {
 		if info != nil {
 			r.recall.CheckLeader(info)
 		}
-		if info != nil && r.stall.stalled(info, r.round.Load(), r.hasRoom(), time.Now()) {
+		if info != nil && r.stall.stalled(info, r.round.Load(), r.slots.hasRoom(), time.Now()) {
 			r.bindAgain(fmt.Errorf("mesh: durable %s has %d messages and delivers none", r.durableName(), info.NumPending))
 		}
 	}
@@ -125,13 +125,6 @@ func (r *runner) startRound() {
 	default:
 	}
 	r.round.Add(1)
-}
-
-// hasRoom reports whether a message that the server delivers would be taken.
-func (r *runner) hasRoom() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return !r.stopped && r.hasRoomLocked()
 }
 
 // stallDetector detects a durable that has pending messages but delivers none to a runner with room. Pull consumers are

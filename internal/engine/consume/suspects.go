@@ -16,53 +16,69 @@ type waitingCrashSuspect struct {
 	turn chan struct{} // closed when the suspect may run and has a slot again
 }
 
+// crashSuspects lets a runner's suspects run one at a time. A suspect's turn and its slot change together, so the mutex
+// of the slots guards it.
+type crashSuspects struct {
+	slots   *slots
+	running *delivery
+	waiting []waitingCrashSuspect // they hold no slot
+}
+
 // awaitTurn waits until d is the only running event that is suspected of crashing its process. Meanwhile its message is
 // kept alive, and its slot serves other events. If awaitTurn reports false, the message was nak'd.
-func (d *delivery) awaitTurn(handlers context.Context) bool {
-	r := d.r
-	r.mu.Lock()
+func (c *crashSuspects) awaitTurn(handlers context.Context, d *delivery) bool {
+	s := c.slots
+	s.mu.Lock()
 	switch {
-	case r.suspect == nil || r.suspect == d:
-		r.suspect = d
-		r.mu.Unlock()
+	case c.running == nil || c.running == d:
+		c.running = d
+		s.mu.Unlock()
 		return true
-	case len(r.suspects) >= maxCrashSuspects:
-		r.mu.Unlock()
-		d.finish(handlers, settlement{answer: nakAfter(r.sub.AckWait)})
+	case len(c.waiting) >= maxCrashSuspects:
+		s.mu.Unlock()
+		d.finish(handlers, settlement{answer: nakAfter(d.r.sub.AckWait)})
 		return false
 	}
 	w := waitingCrashSuspect{d, make(chan struct{})}
-	r.suspects = append(r.suspects, w)
-	r.busy--
-	r.startLocked(handlers)
-	r.signalFreed()
-	r.mu.Unlock()
+	c.waiting = append(c.waiting, w)
+	s.busy--
+	s.startLocked(handlers)
+	s.signalFreed()
+	s.mu.Unlock()
 
 	select {
 	case <-w.turn:
 		return true
 	case <-handlers.Done():
-	case <-r.stopping:
-		r.stop() // stop now, or an ordered subscription could start the aggregate's next event
+	case <-d.r.stopping:
+		s.stop() // stop now, or an ordered subscription could start the aggregate's next event
 	}
-	r.mu.Lock()
-	if i := slices.Index(r.suspects, w); i >= 0 {
-		r.suspects = slices.Delete(r.suspects, i, i+1)
-		r.busy++ // take a slot, because the delivery releases one when it ends
+	s.mu.Lock()
+	if i := slices.Index(c.waiting, w); i >= 0 {
+		c.waiting = slices.Delete(c.waiting, i, i+1)
+		s.busy++ // take a slot, because the delivery releases one when it ends
 	}
-	r.mu.Unlock()
+	s.mu.Unlock()
 	d.finish(handlers, settlement{answer: message.Nak})
 	return false
 }
 
-// nextSuspectLocked starts the next event suspected of crashing its process, if no such event runs and a slot is free.
-func (r *runner) nextSuspectLocked() {
-	if len(r.suspects) == 0 || r.suspect != nil || !r.hasSlotLocked() {
+// nextLocked starts the next suspect, if none runs and a slot is free.
+func (c *crashSuspects) nextLocked() {
+	if len(c.waiting) == 0 || c.running != nil || !c.slots.hasSlotLocked() {
 		return
 	}
-	w := r.suspects[0]
-	r.suspects = slices.Delete(r.suspects, 0, 1)
-	r.suspect = w.d
-	r.busy++
+	w := c.waiting[0]
+	c.waiting = slices.Delete(c.waiting, 0, 1)
+	c.running = w.d
+	c.slots.busy++
 	close(w.turn)
+}
+
+// forgetLocked ends d's turn, if it has it.
+func (c *crashSuspects) forgetLocked(d *delivery) {
+	if c.running == d {
+		c.running = nil
+		c.nextLocked()
+	}
 }

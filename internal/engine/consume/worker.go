@@ -6,7 +6,7 @@ import (
 
 // workers holds the goroutines that run a runner's handlers. They are reused, because a new goroutine must grow its
 // stack. Each worker wakes the next before it starts a handler. So slow handlers all run at once, while a few workers
-// get through a backlog of fast ones without a goroutine switch for each. The runner's mutex guards it.
+// get through a backlog of fast ones without a goroutine switch for each. The slots' mutex guards it.
 type workers struct {
 	tasks  []task   // deliveries that have a slot but no worker yet
 	idle   []worker // a stack: the most recently busy worker is on top
@@ -22,8 +22,8 @@ type task struct {
 }
 
 // wakeLocked wakes or starts a worker if there are tasks, unless one is already waking.
-func (r *runner) wakeLocked() {
-	ws := &r.workers
+func (s *slots) wakeLocked() {
+	ws := &s.workers
 	if ws.waking || len(ws.tasks) == 0 {
 		return
 	}
@@ -32,17 +32,17 @@ func (r *runner) wakeLocked() {
 		ws.idle[last] <- struct{}{}
 		ws.idle = ws.idle[:last]
 	} else {
-		go r.work(make(worker, 1))
+		go s.work(make(worker, 1))
 	}
 }
 
 // work runs tasks until the worker is dismissed, or a handler calls runtime.Goexit.
-func (r *runner) work(w worker) {
+func (s *slots) work(w worker) {
 	for awake := true; awake; _, awake = <-w {
-		r.mu.Lock()
-		r.workers.waking = false
-		t := r.nextTaskLocked(w)
-		r.mu.Unlock()
+		s.mu.Lock()
+		s.workers.waking = false
+		t := s.nextTaskLocked(w)
+		s.mu.Unlock()
 		for t.d != nil {
 			t = t.d.run(t.handlers, w)
 		}
@@ -50,12 +50,12 @@ func (r *runner) work(w worker) {
 }
 
 // nextTaskLocked gives a worker the oldest task. Without one, the worker becomes idle or is dismissed.
-func (r *runner) nextTaskLocked(w worker) (t task) {
-	switch ws := &r.workers; {
+func (s *slots) nextTaskLocked(w worker) (t task) {
+	switch ws := &s.workers; {
 	case len(ws.tasks) > 0:
 		t = popFront(&ws.tasks)
-		r.wakeLocked()
-	case r.stopped || len(ws.idle) >= r.sub.Concurrency:
+		s.wakeLocked()
+	case s.stopped || len(ws.idle) >= s.r.sub.Concurrency:
 		close(w)
 	default:
 		ws.idle = append(ws.idle, w)
@@ -64,11 +64,11 @@ func (r *runner) nextTaskLocked(w worker) (t task) {
 }
 
 // dismissLocked ends the idle workers.
-func (r *runner) dismissLocked() {
-	for _, w := range r.workers.idle {
+func (s *slots) dismissLocked() {
+	for _, w := range s.workers.idle {
 		close(w)
 	}
-	r.workers.idle = nil
+	s.workers.idle = nil
 }
 
 // popFront removes the first element of a queue. A queue that becomes empty keeps its capacity.

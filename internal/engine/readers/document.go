@@ -14,12 +14,8 @@ import (
 )
 
 const (
-	keyPrefix   = "readers."
 	maxVersions = 8
 )
-
-// Key returns the KV key of a subscription's [Document].
-func Key(subscription string) string { return keyPrefix + subscription }
 
 // A Document holds the versions of one subscription. It is stored; keep its JSON.
 type Document struct {

@@ -11,10 +11,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
-	"jetmesh/internal/testkit/natstest"
 )
 
 type bucket struct {
@@ -50,7 +51,7 @@ func (b bucket) start(subscription string, build *Build, at time.Time) {
 
 func (b bucket) read(subscription string) (d Document, revision uint64) {
 	b.t.Helper()
-	revision, _, err := b.Load(b.t.Context(), Key(subscription), &d)
+	revision, _, err := b.Load(b.t.Context(), floors.Readers.Key(subscription), &d)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -129,7 +130,7 @@ func TestTidyKeepsTheVersionsThatCount(t *testing.T) {
 			p.Subscriptions = append(p.Subscriptions, roster.SubscriptionInfo{Name: name, Readers: hash})
 		}
 	}
-	err := errors.Join(b.Set(t.Context(), roster.KeyPrefix+"p", p), Tidy(t.Context(), b.Bucket, func(name string) bool { return name != "removed" }, now))
+	err := errors.Join(b.Set(t.Context(), floors.Process.Key("p"), p), Tidy(t.Context(), b.Bucket, func(name string) bool { return name != "removed" }, now))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 )
@@ -27,9 +28,9 @@ var ErrNoRoom = errors.New("mesh: no room for the shapes: they are too large, or
 // Store adds the build to its subscription's document, and writes nothing if it is there. starting makes it the latest
 // version. Without room for its shapes, the version is stored without them, so that an older one does not count in
 // its place.
-func (b *Build) Store(ctx context.Context, floors *kv.Bucket, subscription string, starting bool, now time.Time) error {
+func (b *Build) Store(ctx context.Context, bucket *kv.Bucket, subscription string, starting bool, now time.Time) error {
 	var refused error
-	_, err := kv.Change(ctx, floors, Key(subscription), func(d *Document, found bool) bool {
+	_, err := kv.Change(ctx, bucket, floors.Readers.Key(subscription), func(d *Document, found bool) bool {
 		refused = nil
 		have, v := d.Version(b.Hash), b.Version
 		isLatest := have != nil && have == &d.Versions[len(d.Versions)-1]
@@ -38,8 +39,8 @@ func (b *Build) Store(ctx context.Context, floors *kv.Bucket, subscription strin
 			return false
 		}
 		v.StartedAt = now.UTC()
-		limit := min(maxBytes, int(floors.JS.Conn().MaxPayload())-headerRoom)
-		if (have != nil && !have.NoRoom || hasRoom(ctx, floors)) && d.put(v, b.shapes, starting || isLatest, limit) {
+		limit := min(maxBytes, int(bucket.JS.Conn().MaxPayload())-headerRoom)
+		if (have != nil && !have.NoRoom || hasRoom(ctx, bucket)) && d.put(v, b.shapes, starting || isLatest, limit) {
 			return true
 		}
 		refused, v.NoRoom, v.Readers, v.Writers = ErrNoRoom, true, nil, nil
@@ -49,8 +50,8 @@ func (b *Build) Store(ctx context.Context, floors *kv.Bucket, subscription strin
 }
 
 // hasRoom keeps three quarters of the bucket for checkpoints and process records.
-func hasRoom(ctx context.Context, floors *kv.Bucket) bool {
-	s, err := floors.JS.Stream(ctx, floors.Stream)
+func hasRoom(ctx context.Context, bucket *kv.Bucket) bool {
+	s, err := bucket.JS.Stream(ctx, bucket.Stream)
 	if err != nil {
 		return true // the write reports the outage
 	}
@@ -59,37 +60,37 @@ func hasRoom(ctx context.Context, floors *kv.Bucket) bool {
 }
 
 // All reads the documents by subscription. A corrupt document is empty, so that its subscription's shapes are unknown.
-func All(ctx context.Context, floors *kv.Bucket) (map[string]*Document, error) {
+func All(ctx context.Context, bucket *kv.Bucket) (map[string]*Document, error) {
 	all := map[string]*Document{}
-	err := floors.All(ctx, Key("*"), func(key string, data []byte, _ uint64) {
+	err := bucket.All(ctx, floors.Readers.Key("*"), func(key string, data []byte, _ uint64) {
 		d := new(Document)
 		if json.Unmarshal(data, d) != nil {
 			d = new(Document)
 		}
-		all[strings.TrimPrefix(key, keyPrefix)] = d
+		all[strings.TrimPrefix(key, string(floors.Readers))] = d
 	})
 	return all, err
 }
 
 // Rename moves a subscription's document to another name. It is idempotent.
-func Rename(ctx context.Context, floors *kv.Bucket, from, to string) error {
-	data, _, found, err := floors.Get(ctx, Key(from))
+func Rename(ctx context.Context, bucket *kv.Bucket, from, to string) error {
+	data, _, found, err := bucket.Get(ctx, floors.Readers.Key(from))
 	if err != nil || !found {
 		return err
 	}
-	if err := floors.Set(ctx, Key(to), json.RawMessage(data)); err != nil {
+	if err := bucket.Set(ctx, floors.Readers.Key(to), json.RawMessage(data)); err != nil {
 		return err
 	}
-	return floors.Delete(ctx, Key(from))
+	return bucket.Delete(ctx, floors.Readers.Key(from))
 }
 
 // Tidy deletes the versions that no longer count, and the documents of subscriptions that an older release has removed.
-func Tidy(ctx context.Context, floors *kv.Bucket, exists func(subscription string) bool, now time.Time) error {
-	all, err := All(ctx, floors)
+func Tidy(ctx context.Context, bucket *kv.Bucket, exists func(subscription string) bool, now time.Time) error {
+	all, err := All(ctx, bucket)
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	processes, err := roster.List(ctx, floors, now)
+	processes, err := roster.List(ctx, bucket, now)
 	if err != nil {
 		return err
 	}
@@ -104,23 +105,23 @@ func Tidy(ctx context.Context, floors *kv.Bucket, exists func(subscription strin
 		if n := len(keep(listed)); n > 0 && n == len(listed.Versions) {
 			continue
 		}
-		if err := trim(ctx, floors, name, keep); err != nil && !errors.Is(err, kv.ErrConflict) {
+		if err := trim(ctx, bucket, name, keep); err != nil && !errors.Is(err, kv.ErrConflict) {
 			return err
 		}
 	}
 	return nil
 }
 
-func trim(ctx context.Context, floors *kv.Bucket, subscription string, keep func(*Document) []Version) error {
-	data, revision, found, err := floors.Get(ctx, Key(subscription))
+func trim(ctx context.Context, bucket *kv.Bucket, subscription string, keep func(*Document) []Version) error {
+	data, revision, found, err := bucket.Get(ctx, floors.Readers.Key(subscription))
 	if err != nil || !found {
 		return err
 	}
 	var d Document
 	if json.Unmarshal(data, &d) != nil || len(keep(&d)) == 0 {
-		return floors.Save(ctx, Key(subscription), nil, revision)
+		return bucket.Save(ctx, floors.Readers.Key(subscription), nil, revision)
 	}
 	d.Versions = keep(&d)
 	d.dropUnusedShapes()
-	return floors.Save(ctx, Key(subscription), d, revision)
+	return bucket.Save(ctx, floors.Readers.Key(subscription), d, revision)
 }

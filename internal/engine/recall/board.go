@@ -12,7 +12,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
@@ -95,7 +95,7 @@ func (b *Board) next(ctx context.Context, from uint64) (msg *jetstream.RawStream
 	defer cancel()
 	bucket := b.registry.Checkpoints
 	err = bucket.Use(ctx, func(s jetstream.Stream) (err error) {
-		msg, err = streamread.First(ctx, s, bucket.Subject(kv.RecallKey("*")), from)
+		msg, err = streamread.First(ctx, s, bucket.Subject(floors.Recall.Key("*")), from)
 		return err
 	})
 	return msg, err
@@ -103,7 +103,7 @@ func (b *Board) next(ctx context.Context, from uint64) (msg *jetstream.RawStream
 
 func (b *Board) show(msg *jetstream.RawStreamMsg) {
 	b.mu.Lock()
-	m := b.members[strings.TrimPrefix(b.registry.Checkpoints.Key(msg.Subject), kv.RecallKey(""))]
+	m := b.members[strings.TrimPrefix(b.registry.Checkpoints.Key(msg.Subject), floors.Recall.Key(""))]
 	b.mu.Unlock()
 	if c := (call{revision: msg.Sequence}); m != nil && json.Unmarshal(msg.Data, &c) == nil {
 		m.see(c)

@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/natsconn"
 )
 
@@ -164,14 +164,14 @@ func (m *Member) see(c call) {
 func (m *Member) load(ctx context.Context) (c call, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	revision, _, err := m.board.registry.Checkpoints.Load(ctx, kv.RecallKey(m.Subscription), &c)
+	revision, _, err := m.board.registry.Checkpoints.Load(ctx, floors.Recall.Key(m.Subscription), &c)
 	c.revision = revision
 	return c, err
 }
 
 // save stores a call unless another process has changed it.
 func (m *Member) save(ctx context.Context, c call) error {
-	return m.board.registry.Checkpoints.Save(ctx, kv.RecallKey(m.Subscription), c, c.revision)
+	return m.board.registry.Checkpoints.Save(ctx, floors.Recall.Key(m.Subscription), c, c.revision)
 }
 
 func (m *Member) durable(ctx context.Context) (*jetstream.ConsumerInfo, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 )
 
@@ -28,11 +29,9 @@ type Assignment struct {
 // Apply returns the subscription's consumers, sorted: those in its code, minus Lost, plus Gained.
 func (a *Assignment) Apply(coded []string) []string { return union(except(coded, a.Lost), a.Gained) }
 
-func assignmentKey(subscription string) string { return "assignment." + subscription }
-
 // Assignment reads a subscription's assignment. It is zero if no command has changed the subscription.
 func (reg *Registry) Assignment(ctx context.Context, subscription string) (a Assignment, err error) {
-	_, _, err = reg.Checkpoints.Load(ctx, assignmentKey(subscription), &a)
+	_, _, err = reg.Checkpoints.Load(ctx, floors.Assignment.Key(subscription), &a)
 	return a, err
 }
 
@@ -42,7 +41,7 @@ const NoticeID = "assignment"
 
 // assign changes a subscription's assignment and tells its processes.
 func (reg *Registry) assign(ctx context.Context, subscription string, edit func(*Assignment)) (Assignment, error) {
-	a, err := kv.Change(ctx, reg.Checkpoints.Bucket, assignmentKey(subscription), func(a *Assignment, _ bool) bool {
+	a, err := kv.Change(ctx, reg.Checkpoints.Bucket, floors.Assignment.Key(subscription), func(a *Assignment, _ bool) bool {
 		edit(a)
 		a.ID = uuid.NewString()
 		return true
@@ -55,7 +54,7 @@ func (reg *Registry) assign(ctx context.Context, subscription string, edit func(
 
 // unassign lets a subscription's code decide again which consumers it has.
 func (reg *Registry) unassign(ctx context.Context, subscription string) error {
-	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, assignmentKey(subscription), func(a *Assignment, found bool) bool {
+	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, floors.Assignment.Key(subscription), func(a *Assignment, found bool) bool {
 		a.ID, a.Lost, a.Gained = uuid.NewString(), nil, nil
 		return found
 	})

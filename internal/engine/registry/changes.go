@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
@@ -36,8 +37,6 @@ type changeJournal struct {
 }
 
 const (
-	journalKey   = "change.journal"
-	lockKey      = "change.lock"
 	lockTTL      = 15 * time.Second // a lock that is not renewed for this long may be taken over
 	pollInterval = 100 * time.Millisecond
 	// defaultStopWait is longer than the default DrainTimeout and AckWait.
@@ -55,7 +54,7 @@ func unfinishedError(command string) error {
 // UnfinishedChange is the command that is changing subscriptions, or was interrupted while it did; "" if there is none.
 func (reg *Registry) UnfinishedChange(ctx context.Context) (command string, err error) {
 	var j changeJournal
-	_, _, err = reg.Checkpoints.Load(ctx, journalKey, &j)
+	_, _, err = reg.Checkpoints.Load(ctx, floors.ChangeJournal, &j)
 	return j.Command, err
 }
 
@@ -63,7 +62,7 @@ func (reg *Registry) UnfinishedChange(ctx context.Context) (command string, err 
 // seems to have no owner then, but its messages will be delivered.
 func (reg *Registry) RefuseMoving(ctx context.Context, consumer string) error {
 	var j changeJournal
-	if _, _, err := reg.Checkpoints.Load(ctx, journalKey, &j); err != nil || j.Plan == nil {
+	if _, _, err := reg.Checkpoints.Load(ctx, floors.ChangeJournal, &j); err != nil || j.Plan == nil {
 		return err
 	}
 	if _, moving := j.Plan.Handled[consumer]; moving {
@@ -75,7 +74,7 @@ func (reg *Registry) RefuseMoving(ctx context.Context, consumer string) error {
 // refuseChanging refuses a subscription that a command has stopped, from the command's first write to its last.
 func (reg *Registry) refuseChanging(ctx context.Context, subscription string) error {
 	var j changeJournal
-	_, _, err := reg.Checkpoints.Load(ctx, journalKey, &j)
+	_, _, err := reg.Checkpoints.Load(ctx, floors.ChangeJournal, &j)
 	if _, stopped := j.Pauses[subscription]; stopped {
 		return unfinishedError(j.Command)
 	}
@@ -94,7 +93,7 @@ func (reg *Registry) runChange(ctx context.Context, command string, do func(cont
 	}
 	defer unlock()
 	j := &changeJournal{Command: command, Pauses: map[string]time.Time{}}
-	if _, _, err := reg.Checkpoints.Load(ctx, journalKey, j); err != nil {
+	if _, _, err := reg.Checkpoints.Load(ctx, floors.ChangeJournal, j); err != nil {
 		return err
 	}
 	if j.Command != command {
@@ -137,12 +136,12 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 	me := uuid.NewString()
 	var first uint64
 	for since := time.Now(); ; {
-		revision, held, err := reg.Checkpoints.Load(ctx, lockKey, new(string))
+		revision, held, err := reg.Checkpoints.Load(ctx, floors.ChangeLock, new(string))
 		if err != nil {
 			return nil, nil, err
 		}
 		if !held || time.Since(since) > lockTTL && revision == first {
-			if err = reg.Checkpoints.Save(ctx, lockKey, me, revision); err == nil {
+			if err = reg.Checkpoints.Save(ctx, floors.ChangeLock, me, revision); err == nil {
 				break
 			}
 		}
@@ -159,7 +158,7 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 	var renewing sync.WaitGroup
 	renewing.Go(func() {
 		for sleep(ctx, time.Second) == nil {
-			holder, err := kv.Change(ctx, reg.Checkpoints.Bucket, lockKey, func(holder *string, _ bool) bool { return *holder == me })
+			holder, err := kv.Change(ctx, reg.Checkpoints.Bucket, floors.ChangeLock, func(holder *string, _ bool) bool { return *holder == me })
 			if err == nil && holder == me {
 				expiry.Reset(lockTTL * 2 / 3)
 			}
@@ -171,7 +170,7 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 		expiry.Stop()
 		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), natsconn.PublishTimeout)
 		defer cancel()
-		_ = kv.DeleteUnless(ending, reg.Checkpoints.Bucket, lockKey, func(holder string) bool { return holder != me }) // on failure the lock expires
+		_ = kv.DeleteUnless(ending, reg.Checkpoints.Bucket, floors.ChangeLock, func(holder string) bool { return holder != me }) // on failure the lock expires
 	}, nil
 }
 
@@ -183,7 +182,7 @@ func (reg *Registry) halt(ctx context.Context, j *changeJournal, s meshtype.Subs
 			j.Pauses[s.Name] = s.Durable.PausedUntil
 		}
 	}
-	if err := reg.Checkpoints.Set(ctx, journalKey, j); err != nil {
+	if err := reg.Checkpoints.Set(ctx, floors.ChangeJournal, j); err != nil {
 		return err
 	}
 	if s.Durable != nil {
@@ -207,7 +206,7 @@ func (reg *Registry) resume(ctx context.Context, j *changeJournal) error {
 			return err
 		}
 	}
-	return reg.Checkpoints.Delete(ctx, journalKey)
+	return reg.Checkpoints.Delete(ctx, floors.ChangeJournal)
 }
 
 // awaitStopped waits until no process is working on a halted subscription, and returns its durable's state. With

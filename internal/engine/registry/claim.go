@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/meshtype"
 )
@@ -22,9 +23,6 @@ type claim struct {
 	Kind         string    `json:"kind"`
 	At           time.Time `json:"at"`
 }
-
-func nameKey(subscription string) string { return "name." + subscription }
-func ownerKey(consumer string) string    { return "owner." + consumer }
 
 // take claims a key. If the key has another holder, take returns that holder.
 func (f Checkpoints) take(ctx context.Context, key string, want claim) (taken bool, holder claim, err error) {
@@ -46,10 +44,10 @@ func (f Checkpoints) release(ctx context.Context, key, subscription string) erro
 // Claim claims the subscription's name and, for an owner, its consumers. If one is taken, the error names the holder.
 func (f Checkpoints) Claim(ctx context.Context, kind, subscription string, consumers []string) (err error) {
 	want := claim{Subscription: subscription, Kind: kind, At: time.Now()}
-	keys := []string{nameKey(subscription)}
+	keys := []string{floors.Name.Key(subscription)}
 	if kind == meshtype.KindOwner {
 		for _, c := range consumers {
-			keys = append(keys, ownerKey(c))
+			keys = append(keys, floors.Owner.Key(c))
 		}
 	}
 	holders := make([]claim, len(keys))
@@ -84,7 +82,7 @@ type claimedError struct{ text string }
 func (e *claimedError) Error() string { return e.text }
 
 func claimError(key string, want, holder claim) error {
-	if consumer, ok := strings.CutPrefix(key, ownerKey("")); ok {
+	if consumer, ok := strings.CutPrefix(key, floors.Owner.Key("")); ok {
 		return secondOwnerError(consumer, holder.Subscription, want.Subscription)
 	}
 	return &claimedError{fmt.Sprintf("mesh: %s is the name of another subscription, of kind %s: give this one, of kind %s, another name, or end the other with `jetmesh subs rm %s`",
@@ -102,7 +100,7 @@ func secondOwnerError(consumer, owner, second string) error {
 // lost its durable still has the claim on its name, and its next process creates the durable again.
 func (reg *Registry) Standing(ctx context.Context) (func(*meshtype.SubscriptionState) bool, error) {
 	kinds := map[string]string{}
-	err := reg.Checkpoints.All(ctx, nameKey("*"), func(_ string, data []byte, _ uint64) {
+	err := reg.Checkpoints.All(ctx, floors.Name.Key("*"), func(_ string, data []byte, _ uint64) {
 		var c claim
 		if json.Unmarshal(data, &c) == nil {
 			kinds[c.Subscription] = c.Kind
@@ -113,9 +111,6 @@ func (reg *Registry) Standing(ctx context.Context) (func(*meshtype.SubscriptionS
 	}, err
 }
 
-// claimsCompleteKey marks that every durable's claims are stored. It is missing after the bucket is lost.
-const claimsCompleteKey = "claims.whole"
-
 // RestoreClaims recreates the claims of existing durables after the bucket was lost, so that a new subscription cannot
 // take their names or consumers. After one success it does nothing.
 func (reg *Registry) RestoreClaims(ctx context.Context) error {
@@ -124,7 +119,7 @@ func (reg *Registry) RestoreClaims(ctx context.Context) error {
 	if reg.restored {
 		return nil
 	}
-	_, whole, err := reg.Checkpoints.Load(ctx, claimsCompleteKey, new(time.Time))
+	_, whole, err := reg.Checkpoints.Load(ctx, floors.ClaimsComplete, new(time.Time))
 	if err != nil {
 		return err
 	}
@@ -139,7 +134,7 @@ func (reg *Registry) RestoreClaims(ctx context.Context) error {
 				return err
 			}
 		}
-		if _, err := kv.Change(ctx, reg.Checkpoints.Bucket, claimsCompleteKey, func(at *time.Time, found bool) bool { *at = time.Now().UTC(); return !found }); err != nil {
+		if _, err := kv.Change(ctx, reg.Checkpoints.Bucket, floors.ClaimsComplete, func(at *time.Time, found bool) bool { *at = time.Now().UTC(); return !found }); err != nil {
 			return err
 		}
 	}
@@ -151,7 +146,7 @@ func (reg *Registry) RestoreClaims(ctx context.Context) error {
 // moment.
 func (reg *Registry) ClaimedBy(ctx context.Context, consumer string) (string, error) {
 	var c claim
-	if _, _, err := reg.Checkpoints.Load(ctx, ownerKey(consumer), &c); err != nil {
+	if _, _, err := reg.Checkpoints.Load(ctx, floors.Owner.Key(consumer), &c); err != nil {
 		return "", err
 	}
 	return c.Subscription, nil

@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -20,7 +21,7 @@ func (reg *Registry) forgetFailures(ctx context.Context, subscription string) (d
 	}
 	for _, name := range append(former, subscription) {
 		var c claim
-		if _, taken, err := reg.Checkpoints.Load(ctx, nameKey(name), &c); err != nil {
+		if _, taken, err := reg.Checkpoints.Load(ctx, floors.Name.Key(name), &c); err != nil {
 			return done, err
 		} else if taken && name != subscription {
 			continue // another subscription has the name now

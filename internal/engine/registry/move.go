@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/setting"
@@ -79,7 +80,7 @@ func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store 
 			if j.Plan, err = reg.planMove(ctx, j, mv, from, to, store); err != nil {
 				return err
 			}
-			if err := reg.Checkpoints.Set(ctx, journalKey, j); err != nil {
+			if err := reg.Checkpoints.Set(ctx, floors.ChangeJournal, j); err != nil {
 				return err
 			}
 		}
@@ -94,7 +95,7 @@ func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store 
 			return err
 		}
 		j.Applied = true
-		return reg.Checkpoints.Set(ctx, journalKey, j)
+		return reg.Checkpoints.Set(ctx, floors.ChangeJournal, j)
 	})
 	return done, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -95,7 +96,7 @@ func (reg *Registry) placeOwner(ctx context.Context, p *movePlan, o plannedOwner
 			return err
 		}
 		if checkpoint.RenamedTo != "" {
-			return reg.Checkpoints.release(ctx, nameKey(name), name)
+			return reg.Checkpoints.release(ctx, floors.Name.Key(name), name)
 		}
 		if err := reg.makeDurable(ctx, checkpoint, o.AckWait); !errors.Is(err, jetstream.ErrConsumerExists) || try == 10 {
 			return err

@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh/event"
 )
@@ -38,7 +39,7 @@ type StopReport struct {
 }
 
 func reportKey(subscription, instance string) string {
-	return "stopped." + subscription + "." + instance
+	return floors.Stopped.Key(subscription + "." + instance)
 }
 
 // Report stores this process's answer to a command that stops a subscription.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/meshtype"
@@ -23,7 +24,7 @@ func (reg *Registry) Destination(ctx context.Context, name string) (meshtype.Sub
 
 func (reg *Registry) queueNamed(ctx context.Context, name string) (q meshtype.Queue, found bool, err error) {
 	if strings.HasPrefix(name, hookstream.QueuePrefix) && bounds.ValidName(name, bounds.MaxConsumer) {
-		_, found, err = reg.Checkpoints.Load(ctx, kv.QueueKey(name), &q)
+		_, found, err = reg.Checkpoints.Load(ctx, floors.Queue.Key(name), &q)
 	}
 	return q, found, err
 }
@@ -54,7 +55,7 @@ func (reg *Registry) setPause(ctx context.Context, name string, until time.Time)
 	if queue.Queue == nil {
 		return s, err
 	}
-	*queue.Queue, err = kv.Change(ctx, reg.Checkpoints.Bucket, kv.QueueKey(name), func(q *meshtype.Queue, found bool) bool {
+	*queue.Queue, err = kv.Change(ctx, reg.Checkpoints.Bucket, floors.Queue.Key(name), func(q *meshtype.Queue, found bool) bool {
 		q.PausedUntil = until
 		return found
 	})

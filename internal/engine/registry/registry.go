@@ -25,8 +25,7 @@ func New(b *bus.Bus, l *ledger.Ledger) *Registry {
 	return &Registry{Checkpoints: Checkpoints{kv.Open(b.JS, b.Names.FloorsBucket())}, bus: b, ledger: l}
 }
 
-// Checkpoints is the bucket mesh-floors: checkpoints under the durable's name, claims under owner.<consumer> and
-// name.<subscription>.
+// Checkpoints is the bucket mesh-floors. Package floors lists its keys.
 type Checkpoints struct{ *kv.Bucket }
 
 // HalfFull reports whether the bucket is more than half full. It returns false if the lookup fails.
@@ -38,6 +37,3 @@ func (f Checkpoints) HalfFull(ctx context.Context) bool {
 	info := s.CachedInfo()
 	return info.Config.MaxBytes > 0 && info.State.Bytes > uint64(info.Config.MaxBytes)/2
 }
-
-// LimitKey is the key of the state that a subscription's processes share to keep its Limit.
-func LimitKey(subscription string) string { return "limit." + subscription }

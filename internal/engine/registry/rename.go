@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/event"
@@ -119,7 +120,7 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 	if err := kv.Purge(ctx, reg.bus.JS, reg.ledger.Stream, copied...); err != nil {
 		return err
 	}
-	return reg.Checkpoints.release(ctx, nameKey(from), from)
+	return reg.Checkpoints.release(ctx, floors.Name.Key(from), from)
 }
 
 // MoveReplays republishes a subscription's replay messages in a half-open range of
@@ -191,7 +192,7 @@ func (reg *Registry) moveReplays(ctx context.Context, checkpoint meshtype.Checkp
 // transfer gives the claims on consumers to an owner, whoever holds them.
 func (f Checkpoints) transfer(ctx context.Context, consumers []string, to string) error {
 	for _, consumer := range consumers {
-		if err := f.Set(ctx, ownerKey(consumer), claim{Subscription: to, Kind: meshtype.KindOwner, At: time.Now()}); err != nil {
+		if err := f.Set(ctx, floors.Owner.Key(consumer), claim{Subscription: to, Kind: meshtype.KindOwner, At: time.Now()}); err != nil {
 			return err
 		}
 	}

@@ -14,10 +14,8 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/engine/readers"
-	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/meshtype"
 )
@@ -38,7 +36,7 @@ func (reg *Registry) Subscriptions(ctx context.Context) ([]meshtype.Subscription
 	byDurable := map[string]*meshtype.SubscriptionState{}
 	var broken error
 	err := reg.Checkpoints.All(ctx, "*", func(key string, data []byte, _ uint64) {
-		if strings.HasPrefix(key, subscribers.KeyPrefix) { // not decoded, so that a corrupt one fails no listing
+		if strings.HasPrefix(key, string(floors.Topics)) { // not decoded, so that a corrupt one fails no listing
 			return
 		}
 		var f meshtype.Checkpoint
@@ -136,7 +134,7 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 	s, err := reg.Subscription(ctx, name)
 	if errors.Is(err, meshtype.ErrNoSubscription) {
 		var c claim // a subscription may have a claim but no durable yet
-		_, claimed, getErr := reg.Checkpoints.Load(ctx, nameKey(name), &c)
+		_, claimed, getErr := reg.Checkpoints.Load(ctx, floors.Name.Key(name), &c)
 		if getErr != nil {
 			return done, errors.Join(err, getErr)
 		}
@@ -171,11 +169,11 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 		}
 	}
 	if renamed || (s.Floor != nil || s.Durable != nil) && o.Forget {
-		if err := reg.Checkpoints.Delete(ctx, wire.DurableName(reg.bus.Names, s.Kind, name), LimitKey(name), kv.RetriesKey(name), kv.RecallKey(name), assignmentKey(name), taptypes.Key(name)); err != nil {
+		if err := reg.Checkpoints.Delete(ctx, wire.DurableName(reg.bus.Names, s.Kind, name), floors.Limit.Key(name), floors.Retries.Key(name), floors.Recall.Key(name), floors.Assignment.Key(name), floors.Types.Key(name)); err != nil {
 			return done, err
 		}
 	}
-	if err := reg.Checkpoints.Delete(ctx, readers.Key(name)); err != nil {
+	if err := reg.Checkpoints.Delete(ctx, floors.Readers.Key(name)); err != nil {
 		return done, err
 	}
 	if err := reg.unassign(ctx, name); err != nil {
@@ -188,8 +186,8 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 // the name.
 func (reg *Registry) releaseClaims(ctx context.Context, name string, keep []string) error {
 	var keys []string
-	err := reg.Checkpoints.All(ctx, ownerKey("*"), func(key string, _ []byte, _ uint64) {
-		if consumer := strings.TrimPrefix(key, ownerKey("")); !slices.Contains(keep, consumer) {
+	err := reg.Checkpoints.All(ctx, floors.Owner.Key("*"), func(key string, _ []byte, _ uint64) {
+		if consumer := strings.TrimPrefix(key, floors.Owner.Key("")); !slices.Contains(keep, consumer) {
 			keys = append(keys, key)
 		}
 	})
@@ -197,7 +195,7 @@ func (reg *Registry) releaseClaims(ctx context.Context, name string, keep []stri
 		return err
 	}
 	if keep == nil {
-		keys = append(keys, nameKey(name))
+		keys = append(keys, floors.Name.Key(name))
 	}
 	for _, key := range keys {
 		if err := reg.Checkpoints.release(ctx, key, name); err != nil {

@@ -1,12 +1,5 @@
 package sibling
 
-// A Key is the argument of mesh.Mesh.Engine. Programs outside this module cannot import it, so the engine's methods may
-// change in any release.
-type Key struct{ _ struct{} }
-
-// Only is the Key value that callers pass.
-var Only Key
-
 // Delivered identifies a message that was delivered to a subscription, which may have acked it.
 type Delivered struct {
 	Source, EventID string

@@ -5,13 +5,12 @@ import (
 	"maps"
 	"time"
 
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/mesh/meshtype"
 )
 
 // WebhookConsumer subscribes to the published types that webhook endpoints take. It has taps and no owner.
 const WebhookConsumer = "webhook-topics"
-
-const idleKey = "topics=idle"
 
 // Idle says since when no process has run a subscriber. It is stored; keep its JSON.
 type Idle struct {
@@ -21,7 +20,7 @@ type Idle struct {
 
 // Idle returns the subscribers that no process runs, by consumer.
 func (s Store) Idle(ctx context.Context) (idle map[string]Idle, err error) {
-	_, err = loadDocument(ctx, s, idleKey, &idle)
+	_, err = loadDocument(ctx, s, floors.IdleSubscribers, &idle)
 	return idle, err
 }
 
@@ -40,7 +39,7 @@ func (s Store) SampleIdle(ctx context.Context, durables []meshtype.Durable, now 
 			}
 		}
 	}
-	_, err = changeDocument(ctx, s, idleKey, func(stored *map[string]Idle) bool {
+	_, err = changeDocument(ctx, s, floors.IdleSubscribers, func(stored *map[string]Idle) bool {
 		next := map[string]Idle{}
 		for consumer := range index.Consumers {
 			owner := owners[consumer]

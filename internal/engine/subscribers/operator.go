@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/jsx/floors"
 )
 
 // Remove unsubscribes a consumer from the given types, or from all types if none is given, and marks them so that no
@@ -23,21 +25,21 @@ func (s Store) Remove(ctx context.Context, consumer string, types []string, now 
 
 // Report returns one outbox's report. Its Source is empty if there is none.
 func (s Store) Report(ctx context.Context, source string) (r Report, err error) {
-	_, err = loadDocument(ctx, s, reportKey(source), &r)
+	_, err = loadDocument(ctx, s, floors.TopicReport.Key(source), &r)
 	return r, err
 }
 
 // IndexChange returns the revision of the index, and the server's time of that revision. The index must exist.
 func (s Store) IndexChange(ctx context.Context) (revision uint64, at time.Time, err error) {
 	err = s.bucket.Use(ctx, func(stream jetstream.Stream) error {
-		msg, err := stream.GetLastMsgForSubject(ctx, s.bucket.Subject(indexKey))
+		msg, err := stream.GetLastMsgForSubject(ctx, s.bucket.Subject(floors.SubscriberIndex))
 		if err == nil {
 			revision, at = msg.Sequence, msg.Time
 		}
 		return err
 	})
 	if err != nil {
-		return 0, at, s.bucket.Explain("read", indexKey, err)
+		return 0, at, s.bucket.Explain("read", floors.SubscriberIndex, err)
 	}
 	return revision, at, nil
 }

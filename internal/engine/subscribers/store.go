@@ -12,21 +12,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/engine/outboxname"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )
 
-// KeyPrefix begins every key of this package.
-const KeyPrefix = "topics="
-
-const (
-	indexKey    = KeyPrefix + "index"
-	maxRequests = 32 // concurrent reads of one call
-)
-
-func consumerKey(consumer string) string { return KeyPrefix + "consumer=" + consumer }
-func reportKey(source string) string     { return KeyPrefix + "outbox=" + source }
+const maxRequests = 32 // concurrent reads of one call
 
 // An envelope wraps each stored document. Released programs decode every key of one token as a checkpoint, and cannot
 // list or pause subscriptions if that fails. They take an envelope for a renamed subscription, and so ignore it.
@@ -78,7 +70,7 @@ func Open(js jetstream.JetStream, names meshtype.Names) Store {
 
 // Index returns the index and its revision, which is 0 if nothing was stored yet.
 func (s Store) Index(ctx context.Context) (index Index, revision uint64, err error) {
-	revision, err = loadDocument(ctx, s, indexKey, &index)
+	revision, err = loadDocument(ctx, s, floors.SubscriberIndex, &index)
 	return index, revision, err
 }
 
@@ -119,7 +111,7 @@ func (s Store) Update(ctx context.Context, consumers []string, edit func(*Subscr
 			if err != nil || corrupt[i] != nil || !edit(&list[i]) {
 				return err
 			}
-			key := consumerKey(consumers[i])
+			key := floors.Subscriber.Key(consumers[i])
 			if err = s.bucket.Save(ctx, key, newEnvelope(key, list[i]), revisions[i]); err == nil {
 				_, revisions[i], _, err = s.bucket.Get(ctx, key)
 			}
@@ -142,7 +134,7 @@ func (s Store) Update(ctx context.Context, consumers []string, edit func(*Subscr
 
 // PutReport stores an outbox's report, and lists it in the index.
 func (s Store) PutReport(ctx context.Context, r Report) error {
-	if err := s.bucket.Set(ctx, reportKey(r.Source), newEnvelope(reportKey(r.Source), r)); err != nil {
+	if err := s.bucket.Set(ctx, floors.TopicReport.Key(r.Source), newEnvelope(floors.TopicReport.Key(r.Source), r)); err != nil {
 		return err
 	}
 	return s.changeIndex(ctx, func(index *Index) bool {
@@ -162,7 +154,7 @@ func (s Store) Reports(ctx context.Context) ([]Report, error) {
 	}
 	list := make([]Report, len(index.Outboxes))
 	err = runConcurrently(len(list), func(i int) error {
-		_, err := loadDocument(ctx, s, reportKey(index.Outboxes[i]), &list[i])
+		_, err := loadDocument(ctx, s, floors.TopicReport.Key(index.Outboxes[i]), &list[i])
 		return err
 	})
 	list = slices.DeleteFunc(list, func(r Report) bool { return r.Source == "" })
@@ -206,12 +198,12 @@ func (s Store) ForgetReport(ctx context.Context, source string) error {
 	if err != nil {
 		return err
 	}
-	return s.bucket.Delete(ctx, reportKey(source))
+	return s.bucket.Delete(ctx, floors.TopicReport.Key(source))
 }
 
 func (s Store) changeIndex(ctx context.Context, edit func(*Index) bool) error {
 	return retryOnConflict(ctx, func() error {
-		_, err := changeDocument(ctx, s, indexKey, func(index *Index) bool {
+		_, err := changeDocument(ctx, s, floors.SubscriberIndex, func(index *Index) bool {
 			if index.Consumers == nil {
 				index.Consumers = map[string]uint64{}
 			}

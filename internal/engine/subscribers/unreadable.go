@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/jsx/floors"
 )
 
 // An UnreadableError names the registrations that are corrupt. The call has done its work for all other consumers.
@@ -32,7 +33,7 @@ func (e *UnreadableError) Has(consumer string) bool { return e != nil && e.Cause
 
 // Remedy says how to repair a consumer's registration.
 func (e *UnreadableError) Remedy(consumer string) string {
-	return fmt.Sprintf("run `nats kv del %s %s`; the relays then write back what they have stored", e.bucket, consumerKey(consumer))
+	return fmt.Sprintf("run `nats kv del %s %s`; the relays then write back what they have stored", e.bucket, floors.Subscriber.Key(consumer))
 }
 
 func (e *UnreadableError) Error() string {
@@ -68,7 +69,7 @@ func (s Store) unreadable(consumers []string, causes []error) error {
 // loadSubscriber reads a registration. If that is missing or corrupt, the subscriber has no topics.
 func (s Store) loadSubscriber(ctx context.Context, consumer string) (sub Subscriber, revision uint64, corrupt, err error) {
 	sub.Consumer = consumer
-	data, revision, found, err := s.bucket.Get(ctx, consumerKey(consumer))
+	data, revision, found, err := s.bucket.Get(ctx, floors.Subscriber.Key(consumer))
 	if !found {
 		return sub, revision, nil, err
 	}

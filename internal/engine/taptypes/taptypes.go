@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 )
 
 const (
-	keyPrefix = "types." // prefix of a tap's key in the KV bucket mesh-floors
 
 	// Any stands for all event types of a consumer, like mesh.AnyType.
 	Any = "*"
@@ -25,9 +25,6 @@ const (
 	// outbox's default retention.
 	spanRetention = 90 * 24 * time.Hour
 )
-
-// Key returns the KV key of a tap's [Types].
-func Key(tap string) string { return keyPrefix + tap }
 
 // Routes maps each consumer to its event types.
 type Routes map[string][]string
@@ -162,28 +159,28 @@ func (t *Types) merge(e Span) (added bool) {
 }
 
 // All reads the documents of all taps, by name.
-func All(ctx context.Context, floors *kv.Bucket) (map[string]Types, error) {
-	return kv.Under[Types](ctx, floors, keyPrefix)
+func All(ctx context.Context, bucket *kv.Bucket) (map[string]Types, error) {
+	return kv.Under[Types](ctx, bucket, string(floors.Types))
 }
 
 // Current adds the running processes' routes to a tap's document, and returns the document.
-func Current(ctx context.Context, floors *kv.Bucket, tap string, now time.Time) (t Types, err error) {
-	if _, _, err := floors.Load(ctx, Key(tap), &t); err != nil || len(t.Passed) == 0 {
+func Current(ctx context.Context, bucket *kv.Bucket, tap string, now time.Time) (t Types, err error) {
+	if _, _, err := bucket.Load(ctx, floors.Types.Key(tap), &t); err != nil || len(t.Passed) == 0 {
 		return t, err
 	}
-	processes, err := roster.List(ctx, floors, now)
+	processes, err := roster.List(ctx, bucket, now)
 	if err != nil {
 		return t, err
 	}
-	return kv.Change(ctx, floors, Key(tap), func(t *Types, found bool) bool { return found && t.LearnFrom(processes, tap) })
+	return kv.Change(ctx, bucket, floors.Types.Key(tap), func(t *Types, found bool) bool { return found && t.LearnFrom(processes, tap) })
 }
 
 // RemoveSpans removes time ranges of skipped events from a tap's document, once they are refilled or dismissed.
-func RemoveSpans(ctx context.Context, floors *kv.Bucket, tap string, spans []Span) error {
+func RemoveSpans(ctx context.Context, bucket *kv.Bucket, tap string, spans []Span) error {
 	if len(spans) == 0 {
 		return nil
 	}
-	_, err := kv.Change(ctx, floors, Key(tap), func(t *Types, found bool) bool {
+	_, err := kv.Change(ctx, bucket, floors.Types.Key(tap), func(t *Types, found bool) bool {
 		t.Passed = slices.DeleteFunc(t.Passed, func(s Span) bool { return slices.ContainsFunc(spans, s.SameKey) })
 		return found
 	})
@@ -191,13 +188,13 @@ func RemoveSpans(ctx context.Context, floors *kv.Bucket, tap string, spans []Spa
 }
 
 // Rename moves a tap's document to another name. It is idempotent.
-func Rename(ctx context.Context, floors *kv.Bucket, from, to string) error {
+func Rename(ctx context.Context, bucket *kv.Bucket, from, to string) error {
 	var t Types
-	if _, found, err := floors.Load(ctx, Key(from), &t); err != nil || !found {
+	if _, found, err := bucket.Load(ctx, floors.Types.Key(from), &t); err != nil || !found {
 		return err
 	}
-	if err := floors.Set(ctx, Key(to), t); err != nil {
+	if err := bucket.Set(ctx, floors.Types.Key(to), t); err != nil {
 		return err
 	}
-	return floors.Delete(ctx, Key(from))
+	return bucket.Delete(ctx, floors.Types.Key(from))
 }

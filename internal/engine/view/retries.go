@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/mirror"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/event"
@@ -13,7 +13,7 @@ import (
 
 // followRetries keeps the retry limits of all subscriptions up to date until ctx ends.
 func (v *View) followRetries(ctx context.Context) {
-	v.registry.Checkpoints.Source(kv.RetriesKey("*")).Follow(ctx, streamread.Follower{
+	v.registry.Checkpoints.Source(floors.Retries.Key("*")).Follow(ctx, streamread.Follower{
 		PollInterval: mirror.MaxAge,
 		OnError: func(err error) {
 			bus.LogTransient(v.bus.Log, err).Msg("cannot watch the subscriptions' retry limits, retrying")
@@ -35,7 +35,7 @@ func (v *View) followRetries(ctx context.Context) {
 func (v *View) Retries(consumer string, maxRetries int) int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if n, known := v.retries[kv.RetriesKey(v.owners[consumer])]; known && maxRetries == 0 {
+	if n, known := v.retries[floors.Retries.Key(v.owners[consumer])]; known && maxRetries == 0 {
 		return n
 	}
 	return event.MaxRetries(maxRetries)

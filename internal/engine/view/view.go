@@ -41,7 +41,7 @@ type View struct {
 	dead   map[string][]uint64 // sequences of dead letters by event id, the oldest first
 
 	owners  map[string]string // subscriptions by the consumers that they own
-	retries map[string]int    // each subscription's MaxRetries, by kv.RetriesKey
+	retries map[string]int    // each subscription's MaxRetries, by floors.Retries
 
 	failures map[string]failureCount // failed attempts, by subscription
 }

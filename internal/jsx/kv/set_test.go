@@ -11,10 +11,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/natstest"
 )
 
 func TestMain(m *testing.M) {

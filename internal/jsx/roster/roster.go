@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 )
 
 const (
-	KeyPrefix         = "process."  // prefix of a process's key in the KV bucket mesh-floors
 	HeartbeatInterval = time.Minute // how often a process rewrites its record
 	// StaleAfter is the age at which a record is stale, and its process is presumed dead.
 	StaleAfter = 3 * HeartbeatInterval
@@ -60,9 +60,9 @@ func (p *Process) Subscription(name string) *SubscriptionInfo {
 
 // List returns the processes that run subscriptions, the longest running first. A killed process stays listed for a few
 // minutes.
-func List(ctx context.Context, floors *kv.Bucket, now time.Time) ([]Process, error) {
+func List(ctx context.Context, bucket *kv.Bucket, now time.Time) ([]Process, error) {
 	var list []Process
-	err := floors.All(ctx, KeyPrefix+"*", func(_ string, data []byte, _ uint64) {
+	err := bucket.All(ctx, floors.Process.Key("*"), func(_ string, data []byte, _ uint64) {
 		var p Process
 		if json.Unmarshal(data, &p) == nil && now.Sub(p.SeenAt) < StaleAfter {
 			list = append(list, p)
@@ -73,9 +73,9 @@ func List(ctx context.Context, floors *kv.Bucket, now time.Time) ([]Process, err
 }
 
 // DeleteStale removes the records of killed processes.
-func DeleteStale(ctx context.Context, floors *kv.Bucket, now time.Time) error {
+func DeleteStale(ctx context.Context, bucket *kv.Bucket, now time.Time) error {
 	var gone []string
-	err := floors.All(ctx, KeyPrefix+"*", func(key string, data []byte, _ uint64) {
+	err := bucket.All(ctx, floors.Process.Key("*"), func(key string, data []byte, _ uint64) {
 		var p Process
 		if json.Unmarshal(data, &p) != nil || now.Sub(p.SeenAt) > 10*StaleAfter {
 			gone = append(gone, key)
@@ -85,7 +85,7 @@ func DeleteStale(ctx context.Context, floors *kv.Bucket, now time.Time) error {
 		return err
 	}
 	for _, key := range gone {
-		if err := kv.DeleteUnless(ctx, floors, key, func(p Process) bool { return now.Sub(p.SeenAt) < StaleAfter }); err != nil {
+		if err := kv.DeleteUnless(ctx, bucket, key, func(p Process) bool { return now.Sub(p.SeenAt) < StaleAfter }); err != nil {
 			return err
 		}
 	}

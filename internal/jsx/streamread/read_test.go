@@ -15,10 +15,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/jsx/streamread"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/natstest"
 )
 
 func TestMain(m *testing.M) {

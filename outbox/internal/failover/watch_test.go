@@ -13,12 +13,12 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/failover"
@@ -50,7 +50,7 @@ func TestSessionOnACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	e := meshtest.OnCluster(t, pgtest.Pool(t, meshtest.Migrate), nc)
-	m, _ := e.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	m, _ := e.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	relay, _ := e.Relay(outbox.RelayConfig{})
 	publish := func() (id string) {
 		id = e.Write(meshtest.Event("orders"))[0].Row.ID
@@ -147,7 +147,7 @@ func TestSessionOnACluster(t *testing.T) {
 		return err == nil && durable.CachedInfo().Cluster != nil && len(durable.CachedInfo().Cluster.Replicas) > 0
 	})
 	pullFailed := make(chan struct{}, 1)
-	running.Go(func() { failover.RecallOutcomes(ctx, m.Engine(sibling.Only).Bus, durable.CachedInfo(), pullFailed) })
+	running.Go(func() { failover.RecallOutcomes(ctx, meshaccess.Engine(m).Bus, durable.CachedInfo(), pullFailed) })
 	meshtest.Await(t, "an unacked outcome to be redelivered", func() bool {
 		select {
 		case pullFailed <- struct{}{}:

@@ -13,10 +13,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/hold"
@@ -359,12 +360,12 @@ func TestOptionIsRefusedWhereItCannotHold(t *testing.T) {
 	refused(run(unordered), "true if HoldOnFailure is set")
 	refused(run(mesh.Tap("stats", e.subscription())), "a tap has no rows")
 
-	e.must(e.mesh.Place(t.Context(), ordered, mesh.Tap("stats", ordered), mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })))
+	e.must(e.mesh.Place(t.Context(), ordered, mesh.Tap("stats", ordered), mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })))
 	refused(set("stats"), "is a tap")
 	refused(set("mail"), "set Ordered")
 	refused(run(e.subscription()), "jetmesh subs set ledger --ordered --hold-on-failure")
 	released := roster.Process{Instance: "old-1", SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{{Name: "ledger"}}}
-	e.must(kv.Open(e.mesh.JetStream(), e.mesh.Names.FloorsBucket()).Set(t.Context(), roster.KeyPrefix+"old-1", released))
+	e.must(kv.Open(e.mesh.JetStream(), e.mesh.Names.FloorsBucket()).Set(t.Context(), floors.Process.Key("old-1"), released))
 	refused(set("ledger"), "process old-1 runs subscription ledger with an older jetmesh")
 }
 

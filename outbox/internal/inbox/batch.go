@@ -11,8 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/gather"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -91,8 +91,9 @@ func undoIfFailed[T any](ctx context.Context, tx anydriver.Conn, b mesh.Batch[T]
 		return err != nil
 	})
 	var own, shared error
-	for _, d := range b {
-		switch failure := d.Failure(sibling.Only); {
+	for i := range b {
+		d := &b[i]
+		switch failure := meshaccess.Private.Seat(d).Failure(); {
 		case failure == nil:
 		case len(b) == 1 || isOwn(failure) || !isConflict(failure) && !broken():
 			own = gather.ErrUndone
@@ -139,7 +140,7 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 			noted = true
 			db.learnName(inbox)
 			if len(fresh) > 0 {
-				markRunning(ctx, tx)
+				markRunning(ctx, t)
 				err = fn(tx, t.AnyDriver(), fresh)
 			}
 			done = err == nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
@@ -31,7 +32,7 @@ type Transaction[Tx any] interface {
 	Rollback(ctx context.Context) error
 }
 
-// A DB is the database of a handler made with outbox.Once or outbox.OnceSQL. It implements [sibling.Database].
+// A DB is the database of a handler made with outbox.Handle or outbox.HandleBatch. It implements [sibling.Database].
 type DB[Tx any] struct {
 	Schema  store.Schema
 	Pool    any                                            // the database as the user gave it, for Capacity
@@ -50,10 +51,10 @@ func (db *DB[Tx]) Bind(sub mesh.Subscription) mesh.Subscription {
 		sub = sub.Invalid(err)
 	}
 	if db.Begin == nil {
-		sub = sub.Invalid(&mesh.FieldError{Field: "db", Reason: "of a handler made with Once is nil: give it a pool"})
+		sub = sub.Invalid(&mesh.FieldError{Field: "db", Reason: "of the handler's outbox client is nil: give it a pool"})
 	}
 	db.inbox.Store(new(db.Schema.InboxName("")))
-	return sub.InDatabase(sibling.Only, db)
+	return meshaccess.Private.InDatabase(sub, db)
 }
 
 func (db *DB[Tx]) Shared() bool  { return db.Turn != nil }
@@ -87,7 +88,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, fn func(Tx) error) error {
 			noted = true
 			db.learnName(inbox)
 			if first {
-				markRunning(ctx, tx)
+				markRunning(ctx, t)
 				err = fn(tx)
 			}
 			done = err == nil
@@ -118,7 +119,7 @@ func (db *DB[Tx]) learnName(inbox string) {
 }
 
 // markRunning records the transaction that the handler gets, for [IsNoted].
-func markRunning[Tx any](ctx context.Context, tx Tx) {
+func markRunning[Tx any](ctx context.Context, tx Transaction[Tx]) {
 	if c := acquired[Tx](ctx); c != nil {
 		c.running = tx
 	}
@@ -161,9 +162,16 @@ func (db *DB[Tx]) take(ctx context.Context) (Transaction[Tx], error) {
 // A connection is the result of [DB.Acquire].
 type connection[Tx any] struct {
 	tx      Transaction[Tx] // the open transaction; nil once the handler has taken it
-	running Tx              // the transaction that the handler got
+	running Transaction[Tx] // the transaction that the handler got
 	err     error
 	turn    chan struct{}
+}
+
+func (c *connection[Tx]) given() anydriver.Conn {
+	if c.running == nil {
+		return nil
+	}
+	return c.running.AnyDriver()
 }
 
 // acquired returns the connection of the handler that got ctx, or nil.

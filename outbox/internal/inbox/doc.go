@@ -1,4 +1,4 @@
-// Package inbox gives a handler its effect in Postgres exactly once, with pgx or database/sql.
+// Package inbox gives a handler its effect in Postgres exactly once, with pgx, database/sql or an ORM.
 //
 // The handler's transaction first inserts a note of the event. If the note exists, the event was handled, and the
 // handler does not run. So a COMMIT whose answer is lost needs no care beyond a retry.
@@ -6,7 +6,7 @@
 //	acquire a transaction ─▶ insert the note ─▶ run the handler, if the note is new ─▶ COMMIT
 //	(before the attempt)     (again after a serialization failure)
 //
-// [DB] runs these steps on a [Transaction] of either driver. A handler that opens its own transaction takes only the
+// [DB] runs these steps on a [Transaction] of any driver. A handler that opens its own transaction takes only the
 // second step, with [Note.InsertSQL]. [BatchHandler] takes all steps for several events in one transaction.
 //
 // While Postgres is out of reach, acquiring waits. If a connection breaks before the handler runs, the event is handed

@@ -8,8 +8,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
 )
@@ -53,7 +53,7 @@ const (
 )
 
 func (s *decisionSweeper) run(ctx context.Context) error {
-	open, err := s.m.Engine(sibling.Only).Ledger.OpenDecisions(ctx)
+	open, err := meshaccess.Engine(s.m).Ledger.OpenDecisions(ctx)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (s *decisionSweeper) apply(ctx context.Context, decisions []ledger.Decision
 	if len(behind) == 0 {
 		return nil
 	}
-	records, err := s.m.Engine(sibling.Only).Ledger.Records(ctx, decisions[0].Subscription, behindIDs)
+	records, err := meshaccess.Engine(s.m).Ledger.Records(ctx, decisions[0].Subscription, behindIDs)
 	if err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (s *decisionSweeper) close(ctx context.Context, open []ledger.Decision) err
 		if keep[k] {
 			continue
 		}
-		if err := s.m.Engine(sibling.Only).Ledger.CloseDecision(ctx, d); err != nil {
+		if err := meshaccess.Engine(s.m).Ledger.CloseDecision(ctx, d); err != nil {
 			return err
 		}
 	}

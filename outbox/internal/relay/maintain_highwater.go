@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/jsx/natsconn"
 )
 
@@ -63,7 +63,7 @@ func (t *trimmer) forceTrim(ctx context.Context, first, below uint64) (left uint
 		return until, err
 	}
 	for tap, replay := range replays {
-		switch err := t.s.m.Engine(sibling.Only).Registry.MoveReplays(ctx, tap, replay, below); {
+		switch err := meshaccess.Engine(t.s.m).Registry.MoveReplays(ctx, tap, replay, below); {
 		case natsconn.IsStreamFull(err):
 			return until, nil
 		case err != nil:

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
@@ -132,7 +132,7 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 			continue
 		}
 		if s.consumer != "" {
-			if err := t.s.m.Engine(sibling.Only).Registry.NoteTrim(ctx, until, s.consumer); err != nil {
+			if err := meshaccess.Engine(t.s.m).Registry.NoteTrim(ctx, until, s.consumer); err != nil {
 				return err
 			}
 		}
@@ -246,7 +246,7 @@ func (t *trimmer) trim(ctx context.Context, first, below uint64) error {
 			return nil
 		}
 		first = min(first+t.s.tuning.TrimSlice, below)
-		if err := t.s.m.Engine(sibling.Only).Registry.NoteTrim(ctx, first, t.routes.withTaps()...); err != nil {
+		if err := meshaccess.Engine(t.s.m).Registry.NoteTrim(ctx, first, t.routes.withTaps()...); err != nil {
 			return err
 		}
 		began := time.Now()

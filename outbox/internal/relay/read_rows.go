@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -207,75 +205,4 @@ func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
 	}
 	store.SetMaxRetries(e, r.maxRetries)
 	return it, store.SetHeaders(e, r.headers)
-}
-
-// readSettings applies to a whole connection the settings that package readcommitted and forceGenericPlan apply to a
-// transaction. It skips settings that an older server lacks. It sets nothing behind a proxy, which may hand the session
-// to other clients; a proxy shows by a backend pid other than $1.
-const readSettings = `
-select set_config(name, value, false) from (values
-	('default_transaction_isolation', 'read committed'), ('datestyle', 'ISO'), ('bytea_output', 'hex'), ('standard_conforming_strings', 'on'),
-	('statement_timeout', '1min'), ('lock_timeout', '0'), ('transaction_timeout', '0'), ('idle_session_timeout', '0'),
-	('enable_seqscan', 'off'), ('enable_bitmapscan', 'off'), ('enable_sort', 'off'), ('enable_incremental_sort', 'off'), ('jit', 'off'),
-	('plan_cache_mode', 'force_generic_plan')
-) s (name, value) where current_setting(name, true) is not null and pg_backend_pid() = $1::bigint`
-
-// openReadConn takes a connection out of the pool for reading new rows. On it a read is one statement instead of five,
-// which lowers the latency of every event. Behind a proxy it returns nil, and reads use the pool.
-func (l *lease) openReadConn(ctx context.Context) (*pgx.Conn, error) {
-	r := l.relay
-	ctx, cancel := context.WithTimeout(ctx, r.tuning.ReadTimeout)
-	defer cancel()
-	pooled, err := r.db.Pool.Acquire(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("connect to Postgres: %w", err)
-	}
-	conn := pooled.Hijack()
-	tag, err := conn.Exec(ctx, readSettings, int64(conn.PgConn().PID()))
-	if err == nil && tag.RowsAffected() == 0 {
-		closeConn(conn)
-		return nil, nil
-	}
-	if err == nil {
-		// After a failover the pool may still hold connections to the former primary, which never shows a new row.
-		check := l.fenced(l.renewInterval())
-		check.Queue("commit")
-		err = fenceError(conn.SendBatch(ctx, check).Close())
-	}
-	if err != nil {
-		closeConn(conn)
-		return nil, fmt.Errorf("set up the connection for reading: %w", err)
-	}
-	return conn, nil
-}
-
-func closeConn(conn *pgx.Conn) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	conn.Close(ctx)
-}
-
-// An item is an outbox row from the time it is read until its publish is acked.
-type item struct {
-	seq             int64
-	publishable     bool   // the row is pending, or its tracked_status asks for another publish
-	publishedBefore bool   // the row has a published_at
-	due             bool   // next_retry_at is null or has passed
-	tracked         string // the row's tracked_status
-	event           mesh.Event
-
-	size       int    // bytes counted against maxBytesInFlight; 0 until it is sent or queued
-	msgID      string // message id of the latest publish
-	tries      int    // publishes that failed or timed out
-	refusals   int    // publishes that the server rejected because of the message itself
-	notBefore  time.Time
-	streamSeq  uint64 // stream sequence of the event's latest message
-	lostSeq    uint64 // stream sequence of the lost message that this publish replaces; 0 if none
-	ordered    bool   // the consumer's owner is ordered
-	unowned    bool   // the consumer has no owner, so the message is for taps only
-	owner      string // last known subscription that owns the consumer
-	after      string // id of the event that must succeed first (sibling.HeaderAfter); only with HoldOnFailure
-	leadsBatch bool   // the item is the first in an atomic batch of its aggregate
-
-	row *inFlightRow // set when the publisher takes the item
 }

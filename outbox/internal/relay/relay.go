@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/ownpool"
@@ -82,7 +82,7 @@ type relayStats struct {
 // New returns a relay. It starts no goroutine.
 func New(db *pgxpool.Pool, m *mesh.Mesh, newHost func(*pgxpool.Pool) Host, cfg Config) *Relay {
 	log := cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()
-	r := &Relay{appPool: db, newHost: newHost, m: m, cfg: cfg, log: log, tuning: m.Engine(sibling.Only).Bus.Tuning}
+	r := &Relay{appPool: db, newHost: newHost, m: m, cfg: cfg, log: log, tuning: meshaccess.Engine(m).Bus.Tuning}
 	r.usePool(db)
 	return r
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -77,7 +77,7 @@ func (r *recovery) recheckRows(ctx context.Context) (again int, err error) {
 func (r *recovery) recheckRecords(ctx context.Context) (again int, err error) {
 	var ids []string
 	var generations []int
-	err = r.m.Engine(sibling.Only).Ledger.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
+	err = meshaccess.Engine(r.m).Ledger.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
 		if r.owns(rec.Source) && rec.Subscription == r.routes.subscription(rec.Consumer) && store.CheckUUID("id", rec.EventID) == nil {
 			ids, generations = append(ids, rec.EventID), append(generations, rec.Generation)
 		}
@@ -203,7 +203,7 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 		for i, d := range rows {
 			wanted[i] = d.id
 		}
-		records, err := r.m.Engine(sibling.Only).Ledger.Records(ctx, owner, wanted)
+		records, err := meshaccess.Engine(r.m).Ledger.Records(ctx, owner, wanted)
 		if err != nil {
 			return again, err
 		}
@@ -271,7 +271,7 @@ func (r *recovery) replaySucceeded(ctx context.Context, rows []suspectRow, recor
 		// Reset the retry budget: the earlier retries led to the success that was lost.
 		next := r.host.ReplayRecord(*known.Record, rows[i].generation, "the database lost the handler's committed transaction")
 		writing.Go(func() error {
-			err := r.m.Engine(sibling.Only).Ledger.Decide(ctx, next, known.Revision)
+			err := meshaccess.Engine(r.m).Ledger.Decide(ctx, next, known.Revision)
 			if errors.Is(err, mesh.ErrConflict) {
 				return nil // another process has changed the record
 			}

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -135,7 +135,7 @@ func (h *handover) finishedUpTo(ctx context.Context, d mesh.Durable, last uint64
 		return last, nil
 	}
 	if d.AckPending > 0 {
-		if skips, err := h.m.Engine(sibling.Only).Registry.SkipsUnowned(ctx, d.Subscription); err != nil || !skips {
+		if skips, err := meshaccess.Engine(h.m).Registry.SkipsUnowned(ctx, d.Subscription); err != nil || !skips {
 			return d.AckFloor, err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -114,7 +114,7 @@ func (l *routeWatcher) ensureFresh(ctx context.Context) error {
 // listings for a while.
 func (l *routeWatcher) watchClaims(ctx context.Context) error {
 	for _, consumer := range l.routes.needingOwner(maxClaimChecks) {
-		name, err := l.m.Engine(sibling.Only).Registry.ClaimedBy(ctx, consumer)
+		name, err := meshaccess.Engine(l.m).Registry.ClaimedBy(ctx, consumer)
 		if err != nil {
 			return err
 		}
@@ -161,7 +161,7 @@ func (l *routeWatcher) claimed(ctx context.Context, consumers []string) (map[str
 	asking.SetLimit(maxDurableRequests)
 	for i, consumer := range consumers {
 		asking.Go(func() (err error) {
-			names[i], err = l.m.Engine(sibling.Only).Registry.ClaimedBy(ctx, consumer)
+			names[i], err = meshaccess.Engine(l.m).Registry.ClaimedBy(ctx, consumer)
 			return err
 		})
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/outbox/internal/failover"
@@ -76,7 +76,7 @@ func (s *settler) readSource(ctx context.Context, source string, r *outcomeReade
 	r.consumers = append(r.consumers, consumer)
 	recalling, stopRecalling := context.WithCancel(ctx)
 	r.watching.Go(func() {
-		failover.RecallOutcomes(recalling, s.m.Engine(sibling.Only).Bus, durable.CachedInfo(), pullFailed)
+		failover.RecallOutcomes(recalling, meshaccess.Engine(s.m).Bus, durable.CachedInfo(), pullFailed)
 	})
 	r.watching.Go(func() {
 		defer stopRecalling()

@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 
@@ -92,7 +92,7 @@ func TestAbsentSubscriberHoldsBoundedCopiesAndDelaysNoOther(t *testing.T) {
 	if copies, lag := scan[int64](e, copiesOf, "absent"), r.Consumers["absent"].Lag["a"]; copies > 5000 || copies+lag != 5600 {
 		t.Fatalf("%d copies and a lag of %d, want at most 5000 copies, and 5600 together", copies, lag)
 	}
-	e.Handle(mesh.OnRaw("absent", "a", succeed), mesh.OnRaw("absent", "b", succeed))
+	e.Handle(mesh.Handle(mesh.RawRoute("absent", "a"), succeed), mesh.Handle(mesh.RawRoute("absent", "b"), succeed))
 	e.AwaitCount("dispatched", 5604)
 }
 
@@ -129,7 +129,7 @@ func TestExhaustedCopiesHaveABoundOfTheirOwn(t *testing.T) {
 func TestSubscriberWithOnlyTapsGetsNoCopies(t *testing.T) {
 	t.Parallel()
 	e := newEnv(t)
-	e.Handle(mesh.Tap("stats", mesh.OnRaw("c", "a", succeed)))
+	e.Handle(mesh.Tap("stats", mesh.Handle(mesh.RawRoute("c", "a"), succeed)))
 	e.relay()
 	written := meshtest.Event("c")
 	written.AggregateID = "another"

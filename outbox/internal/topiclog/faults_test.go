@@ -7,11 +7,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/above/testkit/faketime"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
@@ -52,7 +52,7 @@ func TestCorruptRegistrationStopsNoOtherSubscriber(t *testing.T) {
 		e.publish("a", 1, 3)
 		e.exec(e.Pool, `insert into mesh.topic (event_type, retention) values ('a', '1 minute')`)
 		e.relay()
-		e.Handle(mesh.SubscribeRaw("healthy", "a", mesh.FromOldest, succeed))
+		e.Handle(mesh.Handle(mesh.Topic[[]byte]{Type: "a", Codec: mesh.Raw}.Subscriber("healthy", mesh.FromOldest), succeed))
 		e.AwaitCount("dispatched", 3)
 		await(e, 3, copiesOf, "known")
 		e.exec(e.Pool, `update mesh.topic_event set numbered_at = numbered_at - interval '1 hour'`)
@@ -63,7 +63,7 @@ func TestCorruptRegistrationStopsNoOtherSubscriber(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.Handle(mesh.SubscribeRaw("run", "a", mesh.FromOldest, succeed))
+		m.Handle(mesh.Handle(mesh.Topic[[]byte]{Type: "a", Codec: mesh.Raw}.Subscriber("run", mesh.FromOldest), succeed))
 		if err := m.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "nats kv del mesh-floors topics=consumer=run") {
 			t.Errorf("Run with a corrupt registration returned %v, want the remedy", err)
 		}

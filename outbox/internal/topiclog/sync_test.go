@@ -5,12 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/above/testkit/faketime"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/above/testkit/promtest"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
-	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -191,7 +191,7 @@ func TestPurgeKeepsWhatRetentionOrASubscriberNeeds(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		e := newEnv(t)
-		e.Handle(mesh.Tap("stats", mesh.OnRaw("behind", "held", succeed))) // stops its copying
+		e.Handle(mesh.Tap("stats", mesh.Handle(mesh.RawRoute("behind", "held"), succeed))) // stops its copying
 		e.relay()
 		e.AwaitStatus(e.Write(meshtest.Event("behind"))[0].Row.ID, "dispatched")
 		e.subscribe("behind", oldest, "held", "left")

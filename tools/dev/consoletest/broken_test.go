@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -19,7 +19,7 @@ func TestServerFailsAndComesBack(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("mail", "receipt.requested", (&mailServer{}).send))
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", "receipt.requested"), (&mailServer{}).send))
 	id := env.Write(receipt(1, mesh.NoRetries))[0].Row.ID
 	env.AwaitStatus(id, "failed")
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -20,7 +20,7 @@ func TestChartsShowFailuresLatencyMarksAndGaps(t *testing.T) {
 	env := meshtest.New(t)
 	var mail mailServer
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("mail", "receipt.requested", mail.send))
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", "receipt.requested"), mail.send))
 	id := env.Write(receipt(1, mesh.NoRetries))[0].Row.ID
 	env.AwaitStatus(id, "failed")
 	// An earlier server ran for a week, except for some time in the last hour.
@@ -67,7 +67,7 @@ func TestDoctorPageAndEnvironmentName(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("mail", "receipt.requested", (&mailServer{}).send))
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", "receipt.requested"), (&mailServer{}).send))
 	env.AwaitStatus(env.Write(receipt(1, mesh.NoRetries))[0].Row.ID, "failed")
 
 	b := newTab(t, serve(t, env, func(c *admin.Config) { c.Environment = "staging-eu" }).base, phone)

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/engine/hookqueue"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/tooltest"
+	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -58,15 +58,15 @@ func newKnownState(t *testing.T) knownState {
 		}
 		return nil
 	}
-	ledger := mesh.OnRaw("ledger", mesh.AnyType, asNamed)
+	ledger := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), asNamed)
 	ledger.Ordered = true
 	subs := []mesh.Subscription{
-		mesh.OnRaw("orders", mesh.AnyType, succeed), mesh.OnRaw("mail", mesh.AnyType, asNamed), ledger,
-		mesh.Tap("audit", mesh.OnRaw("orders", mesh.AnyType, exhaust)), mesh.Tap("search", mesh.OnRaw("orders", mesh.AnyType, retry)),
-		mesh.Tap("archive", mesh.OnRaw("orders", mesh.AnyType, succeed)),
+		mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed), mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), asNamed), ledger,
+		mesh.Tap("audit", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), exhaust)), mesh.Tap("search", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), retry)),
+		mesh.Tap("archive", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed)),
 	}
 	for i := range 4 { // more than the overview has lanes for
-		subs = append(subs, mesh.OnRaw(fmt.Sprint("shop", i), mesh.AnyType, exhaust))
+		subs = append(subs, mesh.Handle(mesh.RawRoute(fmt.Sprint("shop", i), mesh.AnyType), exhaust))
 	}
 	m, _ := env.Handle(subs...)
 	meshtest.Await(t, "all durables", func() bool { list, _ := m.Durables(t.Context()); return len(list) == len(subs) })

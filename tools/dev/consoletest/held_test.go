@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -15,7 +15,7 @@ func TestHeldAggregateLeadsToItsExhaustedEvent(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	var repaired atomic.Bool
-	sub := mesh.OnRaw("ledger", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		if repaired.Load() {
 			return nil
 		}

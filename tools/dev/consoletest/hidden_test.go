@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -53,7 +53,7 @@ func TestErasedEventPromisesNoOwner(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	m, _ := env.Handle(mesh.Tap("archive", mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })))
+	m, _ := env.Handle(mesh.Tap("archive", mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })))
 	id := env.Write(receipt(1, 0))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusDispatched)
 	if _, err := (admin.Eraser{DB: env.Pool, Mesh: m, By: "ann", SkipUnfinished: true}).Erase(t.Context(), "order", "O-70001"); err != nil {
@@ -72,11 +72,11 @@ func TestSubscriptionDetailIsInSightAndComplete(t *testing.T) {
 	succeed := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
 	release := make(chan struct{})
 	defer close(release)
-	hangs := mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { <-release; return nil })
+	hangs := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { <-release; return nil })
 	hangs.Timeout, hangs.Backoff = 50*time.Millisecond, mesh.Backoff{Base: time.Hour, Cap: time.Hour}
-	subs := []mesh.Subscription{hangs, mesh.Tap("zip", mesh.OnRaw("mail", "invoice.requested", succeed))}
+	subs := []mesh.Subscription{hangs, mesh.Tap("zip", mesh.Handle(mesh.RawRoute("mail", "invoice.requested"), succeed))}
 	for i := range 24 {
-		subs = append(subs, mesh.OnRaw(fmt.Sprint("shop", i), mesh.AnyType, succeed))
+		subs = append(subs, mesh.Handle(mesh.RawRoute(fmt.Sprint("shop", i), mesh.AnyType), succeed))
 	}
 	m, _ := env.Handle(subs...)
 	meshtest.Await(t, "all durables", func() bool { list, _ := m.Durables(t.Context()); return len(list) == len(subs) })

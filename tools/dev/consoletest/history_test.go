@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -14,7 +14,7 @@ func TestHistoryTellsWhatHappened(t *testing.T) {
 	env := meshtest.New(t)
 	var bank payoutBank
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("payouts", "payout.send", bank.send))
+	env.Handle(mesh.Handle(mesh.RawRoute("payouts", "payout.send"), bank.send))
 	writePayouts(env)
 	env.AwaitCount("failed", 17)
 

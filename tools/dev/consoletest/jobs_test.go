@@ -6,7 +6,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 )
 
 func TestJobThatRefusedEverythingIsNoSuccess(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/chromedp/chromedp/kb"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -15,7 +15,7 @@ func TestDialogsByKeyboard(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("mail", "receipt.requested", (&mailServer{}).send))
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", "receipt.requested"), (&mailServer{}).send))
 	id := env.Write(receipt(1, mesh.NoRetries), receipt(2, mesh.NoRetries))[0].Row.ID
 	env.AwaitCount("failed", 2)
 	b := newTab(t, serve(t, env).base, desk)

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -34,7 +34,7 @@ func TestOperatorMendsMail(t *testing.T) {
 	env := meshtest.New(t)
 	var mail mailServer
 	env.Relay(outbox.RelayConfig{})
-	sub := mesh.OnRaw("mail", "receipt.requested", mail.send)
+	sub := mesh.Handle(mesh.RawRoute("mail", "receipt.requested"), mail.send)
 	sub.Backoff = mesh.Backoff{Base: 3 * time.Second, Cap: 3 * time.Second}
 	env.Handle(sub)
 	events := make([]mesh.Event, 1284)
@@ -79,7 +79,7 @@ func TestReplayInThreeTaps(t *testing.T) {
 	env := meshtest.New(t)
 	var mail mailServer
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("mail", "receipt.requested", mail.send))
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", "receipt.requested"), mail.send))
 	id := env.Write(receipt(1, mesh.NoRetries))[0].Row.ID
 	env.AwaitStatus(id, "failed")
 	mail.back.Store(true)
@@ -96,7 +96,7 @@ func TestTwoPeopleActOnOneEvent(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("mail", "receipt.requested", func(context.Context, mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", "receipt.requested"), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("no such template"))
 	}))
 	id := env.Write(receipt(1, 0))[0].Row.ID
@@ -121,7 +121,7 @@ func TestMarkupInPayloadsStaysText(t *testing.T) {
 	env := meshtest.New(t)
 	const markup = `<img src=x onerror="document.title='caught'"><script>document.title='caught'</script>`
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("mail", "receipt.requested", func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New(markup)) }))
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", "receipt.requested"), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New(markup)) }))
 	e := receipt(1, 0)
 	e.AggregateID, e.Payload, e.Headers = markup, fmt.Appendf(nil, `{"note":%q}`, markup), map[string]string{"note": markup}
 	id := env.Write(e)[0].Row.ID
@@ -158,7 +158,7 @@ func showFailures(t *testing.T, count string) {
 			t.Fatal(err)
 		}
 	}
-	env.Handle(mesh.OnRaw("mail", mesh.AnyType, (&mailServer{}).send)) // or there is nobody to replay them to
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), (&mailServer{}).send)) // or there is nobody to replay them to
 	b := newTab(t, serve(t, env).base, desk)
 	b.open("/failures")
 	b.sees(count)

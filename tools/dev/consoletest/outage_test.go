@@ -10,11 +10,11 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"jetmesh/admin"
+	"jetmesh/internal/above/lab/delay"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/lab/delay"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -31,7 +31,7 @@ func withExhaustedMail(t *testing.T) (*meshtest.Env, *natsd.Child, string) {
 	meshtest.Await(t, "a connection", nc.IsConnected)
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	_, stopRelay := env.Relay(outbox.RelayConfig{})
-	_, stopHandler := env.Handle(mesh.OnRaw("mail", "receipt.requested", (&mailServer{}).send))
+	_, stopHandler := env.Handle(mesh.Handle(mesh.RawRoute("mail", "receipt.requested"), (&mailServer{}).send))
 	id := env.Write(receipt(1, mesh.NoRetries))[0].Row.ID
 	env.AwaitStatus(id, "failed")
 	stopHandler()

@@ -7,8 +7,8 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -51,7 +51,7 @@ func TestConsoleOperatesAnotherOutbox(t *testing.T) {
 	t.Parallel()
 	shop, billing := twoOutboxes(t)
 	var mail mailServer
-	shop.env.Handle(mesh.OnRaw("mail", "receipt.requested", mail.send))
+	shop.env.Handle(mesh.Handle(mesh.RawRoute("mail", "receipt.requested"), mail.send))
 	shop.env.Write(meshtest.Event("archive"))
 	var id string
 	for _, w := range billing.env.Write(receipt(1, 1), receipt(2, 1)) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 )
 
 func TestOverviewNamesAnOverdueEvent(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -44,7 +44,7 @@ func (b *tab) overtype(old, text string) {
 // rejecting runs a relay, and an owner of mail that fails for good unless the payload says "fixed".
 func rejecting(env *meshtest.Env) {
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if strings.Contains(string(d.Event.Payload), "fixed") {
 			return nil
 		}

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 )
 
 func TestEditAndReplay(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

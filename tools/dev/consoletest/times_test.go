@@ -7,7 +7,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 )
 
 func TestTimeFiltersTakeDatesAndWhatPsqlPrints(t *testing.T) {

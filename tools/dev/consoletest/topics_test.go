@@ -13,8 +13,8 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/tooltest"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -88,11 +88,9 @@ func TestScheduledPublishIsSentEarly(t *testing.T) {
 	t.Parallel()
 	s := serveTopics(t)
 	err := pgx.BeginFunc(t.Context(), s.env.Pool, func(tx pgx.Tx) error {
-		e, err := orderPlaced.Event("O-2", placed{})
-		if err == nil {
-			e.NotBefore = time.Now().Add(time.Hour)
-			_, err = outbox.PublishEvents(t.Context(), tx, e)
-		}
+		e := orderPlaced.New("O-2", placed{})
+		e.NotBefore = time.Now().Add(time.Hour)
+		_, err := outbox.New(nil).Publish(t.Context(), tx, e)
 		return err
 	})
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -19,11 +19,11 @@ func TestTreeLeadsFromAnEventToItsEffects(t *testing.T) {
 	invoice := mesh.Event{Type: "invoice.issued", AggregateType: "invoice", AggregateID: "<b>I-1</b>", Payload: []byte("1")}
 	reminder := invoice
 	reminder.Consumer, reminder.Type, reminder.NotBefore = "mail", "reminder.due", time.Now().Add(time.Hour)
-	env.Handle(outbox.OnceRaw(env.Pool, "billing", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[[]byte]) error {
-		_, err1 := outbox.PublishEvents(ctx, tx, invoice)
+	env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("billing", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[[]byte]) error {
+		_, err1 := outbox.New(nil).Publish(ctx, tx, invoice)
 		_, err2 := outbox.Write(ctx, tx, reminder)
 		return errors.Join(err1, err2)
-	}), mesh.SubscribeRaw("mail", invoice.Type, mesh.FromOldest, func(context.Context, mesh.Delivery[[]byte]) error {
+	}), mesh.Handle(mesh.Topic[[]byte]{Type: invoice.Type, Codec: mesh.Raw}.Subscriber("mail", mesh.FromOldest), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("the mail server is down"))
 	}))
 	env.Relay(outbox.RelayConfig{})

@@ -3,7 +3,7 @@ package consoletest
 import (
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -14,7 +14,7 @@ func TestEventWithoutAnOwnerIsNotShownAsHandled(t *testing.T) {
 	var mail mailServer
 	mail.back.Store(true)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.Tap("archive", mesh.OnRaw("mail", mesh.AnyType, mail.send)))
+	env.Handle(mesh.Tap("archive", mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), mail.send)))
 	id := env.Write(receipt(1, 0))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusDispatched)
 

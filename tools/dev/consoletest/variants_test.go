@@ -9,7 +9,7 @@ import (
 
 	"github.com/chromedp/chromedp/kb"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -56,7 +56,7 @@ func TestMixedGroupIsDecidedVariantByVariant(t *testing.T) {
 	env := meshtest.New(t)
 	var bank payoutBank
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("payouts", "payout.send", bank.send))
+	env.Handle(mesh.Handle(mesh.RawRoute("payouts", "payout.send"), bank.send))
 	writePayouts(env)
 	env.AwaitCount("failed", 17)
 
@@ -99,8 +99,8 @@ func TestVariantOfATapIsReplayedAlone(t *testing.T) {
 	env := meshtest.New(t)
 	var bank payoutBank
 	env.Relay(outbox.RelayConfig{})
-	tap := mesh.Tap("ledger", mesh.OnRaw("payouts", "payout.send", bank.send))
-	env.Handle(mesh.OnRaw("payouts", "payout.send", func(context.Context, mesh.Delivery[[]byte]) error { return nil }), tap)
+	tap := mesh.Tap("ledger", mesh.Handle(mesh.RawRoute("payouts", "payout.send"), bank.send))
+	env.Handle(mesh.Handle(mesh.RawRoute("payouts", "payout.send"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }), tap)
 	s := serve(t, env)
 	meshtest.Await(t, "the tap to exist", func() bool { return s.admin.Service.Failures.IsTap("ledger") })
 	writePayouts(env)
@@ -126,7 +126,7 @@ func TestTrialOfOneVariantDoesNotVouchForAnother(t *testing.T) {
 	env := meshtest.New(t)
 	var bank payoutBank
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.OnRaw("payouts", "payout.send", bank.send))
+	env.Handle(mesh.Handle(mesh.RawRoute("payouts", "payout.send"), bank.send))
 	writePayouts(env)
 	env.AwaitCount("failed", 17)
 	bank.back.Store(true)

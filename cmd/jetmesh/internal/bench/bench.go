@@ -13,7 +13,7 @@ import (
 
 	"jetmesh"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/lab/bench"
+	"jetmesh/internal/above/lab/bench"
 	"jetmesh/outbox"
 )
 
@@ -43,7 +43,7 @@ Choose with --phases. The figures of other phases are 0 or absent.
   relay, end_to_end            a backlog published; published, handled and settled
   bare_relay, bare_end_to_end  the same by loops without guarantees
   latency, bare_latency        from commit to handler; the same without guarantees
-  once, once_batch             Once and OnceBatch handlers that insert a row for each event
+  once, once_batch             outbox.Handle and HandleBatch, inserting a row for each event
   ordered                      one aggregate of an ordered subscription
   start                        the first start of 20 subscriptions
   takeover, takeover_kill      the pause after the active relay is stopped, or killed`

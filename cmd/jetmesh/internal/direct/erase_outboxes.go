@@ -14,7 +14,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 )
 
 // eraseInOutboxes starts an erasure through the admin API, in one outbox or in all, and waits for the jobs.
@@ -147,7 +147,7 @@ func erasuresError(result client.ErasureJobs, dryRun bool) error {
 
 // mentionOtherOutboxes says that an erasure in one database has left the mesh's other outboxes as they were.
 func mentionOtherOutboxes(ctx context.Context, w io.Writer, e admin.Eraser) {
-	readers, listErr := e.Mesh.Engine(sibling.Only).Registry.OutcomeReaders(ctx)
+	readers, listErr := meshaccess.Engine(e.Mesh).Registry.OutcomeReaders(ctx)
 	own, err := e.Schema.Sources(ctx, e.DB)
 	others := 0
 	for _, r := range readers {

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/outboxaccess"
 	"jetmesh/internal/pg/migrationfile"
 	"jetmesh/outbox"
 )
@@ -48,7 +48,7 @@ func newMigrateSQL(s *settings.Settings) *cobra.Command {
 }
 
 func writeMigrationFiles(cmd *cobra.Command, schema outbox.Schema, cfg migrationfile.Config) error {
-	source, err := schema.MigrationSource(sibling.Only)
+	source, err := outboxaccess.Private.MigrationSource(schema)
 	if err != nil {
 		return err
 	}

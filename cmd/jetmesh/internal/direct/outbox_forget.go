@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/input"
 	"jetmesh/mesh"
 )

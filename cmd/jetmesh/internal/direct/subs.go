@@ -15,7 +15,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -99,7 +99,7 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		sub, err := m.Engine(sibling.Only).Registry.Destination(ctx, name)
+		sub, err := meshaccess.Engine(m).Registry.Destination(ctx, name)
 		if err != nil {
 			return err
 		}

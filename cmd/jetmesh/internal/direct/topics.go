@@ -56,10 +56,15 @@ func (c *topicChange) confirmOnTerminal(cmd *cobra.Command, question string) err
 	return confirm(cmd, question)
 }
 
+// auditing is implemented in admin/auditlog.go.
+var auditing = sibling.Admin.(interface {
+	Record(ctx context.Context, a *admin.Audit, e client.AuditEntry, action func() (refused bool, err error)) error
+})
+
 // audited runs a change between two entries of the audit log. e.Action is the id of the API's operation.
 func (c *topicChange) audited(ctx context.Context, m *mesh.Mesh, e client.AuditEntry, change func() error) error {
 	e.Actor, e.Reason = shellActor(), c.reason
-	return admin.NewAudit(m).Record(ctx, sibling.Only, e, func() (refused bool, err error) {
+	return auditing.Record(ctx, admin.NewAudit(m), e, func() (refused bool, err error) {
 		err = change()
 		return errors.As(err, new(*mesh.FieldError)) || errors.As(err, new(*mesh.ChangeError)) ||
 			errors.Is(err, topics.ErrNotSubscribed) || errors.Is(err, topics.ErrPurged), err

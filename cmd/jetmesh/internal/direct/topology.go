@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/above/natsroles"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/natsconn"

@@ -11,7 +11,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/mesh"
 )
 

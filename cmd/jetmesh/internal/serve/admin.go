@@ -15,7 +15,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh"
 	"jetmesh/outbox"

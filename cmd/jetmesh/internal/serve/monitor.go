@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/obs/health"
+	"jetmesh/internal/above/health"
 	"jetmesh/outbox"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -41,7 +41,7 @@ func NewRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, nc 
 		return nil, nil, s.Explain(err)
 	}
 	if s.Tune != nil {
-		s.Tune(&m.Engine(sibling.Only).Bus.Tuning)
+		s.Tune(&meshaccess.Engine(m).Bus.Tuning)
 	}
 	if err := upkeep.AwaitTopology(ctx, m, topology); err != nil {
 		return nil, nil, s.Explain(err)

@@ -47,7 +47,7 @@ func run() error {
 	}
 	release := os.Getenv("RELEASE")
 	for consumer := range strings.SplitSeq(cmp.Or(os.Getenv("CONSUMERS"), "orders"), ",") {
-		s := outbox.OnceRaw(pool, consumer, mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+		s := outbox.Handle(outbox.New(pool), mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 			_, err := tx.Exec(ctx, `insert into handled (id, written_by, handled_by) values ($1, $2, $3)`, d.ID, string(d.Data), release)
 			return err
 		})

@@ -78,7 +78,7 @@ export function Flows({ id }: { id: string | undefined }): JSX.Element {
 }
 
 function Empty({ names }: { names: readonly string[] }): JSX.Element {
-  if (names.length === 0) return <State icon="sagas" title="No flows"><p>A flow is a saga that sends requests and waits for replies. Services start flows with <code>flow.Start</code>.</p></State>;
+  if (names.length === 0) return <State icon="sagas" title="No flows"><p>A flow is a saga that sends requests and waits for replies. Services start flows with package <code>flow</code>.</p></State>;
   return <State icon="search" title="No matching flows"><button class="btn" type="button" onClick={() => refine(Object.fromEntries(names.map((k) => [k, undefined])))}>Clear filters</button></State>;
 }
 

@@ -1,0 +1,39 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/above/doctor/overdue"
+)
+
+var overdueAdvice = map[string]string{
+	overdue.KeyTaken: "cancel the event with `jetmesh scheduled cancel`, and write it again with a new key",
+	overdue.KeyHeld:  "end the transaction: see postgres.oldest_transaction",
+	overdue.NotMoved: "run a relay of this release, and see its log: its database user needs insert on table outbox; or end the transaction that moves or cancels the event",
+}
+
+// checkScheduled reports overdue scheduled events. A relay of the first release ignores scheduled events without
+// logging anything.
+var checkScheduled = check{"outbox.scheduled", func(ctx context.Context, e *examination) ([]Finding, error) {
+	var groups []overdue.Group
+	err := e.read(ctx, func(tx pgx.Tx) (err error) {
+		groups, err = overdue.Find(ctx, tx, e.Schema)
+		return err
+	})
+	if err != nil || len(groups) == 0 {
+		return nil, err
+	}
+	var found, advice, ids []string
+	var late time.Duration
+	for _, g := range groups {
+		found = append(found, fmt.Sprintf("%s has been due for %s: %s", g.Subject(), formatAge(g.Late), g.Why()))
+		advice, ids, late = append(advice, overdueAdvice[g.Reason]), append(ids, g.ID), max(late, g.Late)
+	}
+	return []Finding{ok("%s", strings.Join(found, "; ")).fact("overdueSeconds", seconds(late)).fact("eventIds", ids).
+		level(Warning, "%s", strings.Join(advice, "; "))}, nil
+}}

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+const consumer, eventType = "billing", "order.placed"
+
+func newOnce(ctx context.Context, on *servers, s settings) (contender, error) {
+	sub := outbox.Once(on.handlers, consumer, eventType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[order]) error {
+		return insertInvoices(ctx, tx, d.Data.Number)
+	})
+	sub.Concurrency = s.handlers
+	return newJetmesh(ctx, on, sub)
+}
+
+func newOnceBatch(ctx context.Context, on *servers, s settings) (contender, error) {
+	sub := outbox.HandleBatch(outbox.New(on.handlers), mesh.Route[order]{Consumer: consumer, Type: eventType}, func(ctx context.Context, tx pgx.Tx, b mesh.Batch[order]) error {
+		numbers := make([]int, len(b))
+		for i := range b {
+			numbers[i] = b[i].Data.Number
+		}
+		return insertInvoices(ctx, tx, numbers...)
+	})
+	sub.BatchSize, sub.BatchWait = s.batchSize, s.batchWait
+	return newJetmesh(ctx, on, sub)
+}
+
+// newJetmesh makes a relay and the subscription's process, each with its own connection to NATS.
+func newJetmesh(ctx context.Context, on *servers, sub mesh.Subscription) (contender, error) {
+	err := on.library.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return outbox.DefaultSchema.Migrate(ctx, conn.Conn()) })
+	if err != nil {
+		return contender{}, fmt.Errorf("make the tables: %w", err)
+	}
+	if err := on.startNATS(ctx); err != nil {
+		return contender{}, err
+	}
+	var relaying, handling *mesh.Mesh
+	for _, m := range []**mesh.Mesh{&relaying, &handling} {
+		nc, err := mesh.Connect(on.nats.URL())
+		if err != nil {
+			return contender{}, err
+		}
+		on.atStop(func() error { nc.Close(); return nil })
+		if *m, err = mesh.New(nc, mesh.Config{Logger: zerolog.New(os.Stderr).Level(zerolog.ErrorLevel)}); err != nil {
+			return contender{}, err
+		}
+	}
+	if err := relaying.ApplyTopology(ctx, mesh.Topology{}); err != nil {
+		return contender{}, err
+	}
+	if err := handling.Place(ctx, sub); err != nil {
+		return contender{}, err
+	}
+	handling.Handle(sub)
+	relay, err := outbox.NewRelay(on.library, relaying, outbox.RelayConfig{
+		Retention: retention, StreamRetention: retention, InboxRetention: retention + time.Second,
+	})
+	if err != nil {
+		return contender{}, err
+	}
+	commit := func(ctx context.Context, o order) error {
+		payload, err := json.Marshal(o)
+		if err != nil {
+			return err
+		}
+		return outbox.InTx(ctx, on.writers, func(tx pgx.Tx) error {
+			if err := insertOrder(ctx, tx, o); err != nil {
+				return err
+			}
+			_, err := outbox.Write(ctx, tx, mesh.Event{
+				Consumer: consumer, Type: eventType, AggregateType: "order", AggregateID: strconv.Itoa(o.Number), Payload: payload,
+			})
+			return err
+		})
+	}
+	run := func(ctx context.Context) error {
+		group, ctx := errgroup.WithContext(ctx)
+		group.Go(func() error { return handling.Run(ctx) })
+		group.Go(func() error { return relay.Run(ctx) })
+		return group.Wait()
+	}
+	return contender{commit, run, `select least((select min(created_at) from mesh.outbox), (select min(handled_at) from mesh.inbox))`}, nil
+}

@@ -1,0 +1,57 @@
+package meshaccess
+
+import (
+	"context"
+	"time"
+
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/gather"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsonx/shape"
+	"jetmesh/mesh"
+)
+
+// Engine returns the layers of a mesh.
+func Engine(m *mesh.Mesh) engine.Layers { return Private.Layers(m) }
+
+// Private is implemented in mesh/private.go. A parameter of type any stands for a generic type.
+var Private = sibling.Mesh.(interface {
+	Layers(*mesh.Mesh) engine.Layers
+
+	// Check reports the invalid settings that [mesh.Mesh.Run] would report.
+	Check([]mesh.Subscription) error
+	// Reusable returns the subscriptions without their AtEnd functions, so that one Run after another can use them. end
+	// calls those functions.
+	Reusable([]mesh.Subscription) (reusable []mesh.Subscription, end func())
+	// PassesOver reports whether a subscription skips the event types that it has never handled.
+	PassesOver(mesh.Subscription) bool
+	// Shapes derives what a subscription's handlers read, and what a flow or its participant writes.
+	Shapes(mesh.Subscription) ([]shape.Reader, []shape.Writer)
+
+	// InDatabase makes the handlers wait for a connection of db before their attempt begins.
+	InDatabase(s mesh.Subscription, db sibling.Database) mesh.Subscription
+	// Within makes s share a memory budget with other subscriptions.
+	Within(s mesh.Subscription, b *sibling.Budget) mesh.Subscription
+	// Until makes a tap ack, without handling them, the events published at or after t. The tap's queue delivers those.
+	Until(s mesh.Subscription, t time.Time) mesh.Subscription
+	// Around wraps each handler of s.
+	Around(s mesh.Subscription, wrap func(mesh.Handler) mesh.Handler) mesh.Subscription
+	// WithShapes sets a function that gets the handlers' readers, and returns the result of Shapes.
+	WithShapes(s mesh.Subscription, fn func([]shape.Reader) ([]shape.Reader, []shape.Writer)) mesh.Subscription
+	// AlsoSubscribed subscribes the consumer's handler of AnyType to a published type. find returns the start; the zero
+	// time means the oldest event.
+	AlsoSubscribed(s mesh.Subscription, consumer, eventType string, find func(context.Context) time.Time) mesh.Subscription
+
+	// Handler converts a handler to the engine's type.
+	Handler(mesh.Handler) consume.Handler
+	// TimeOf checks a consumer's start, and returns the time of [mesh.FromTime]. The other starts have the zero time.
+	TimeOf(f mesh.From, consumer, eventType string) (time.Time, error)
+	// TopicShape derives what a [mesh.Topic] writes. ok is false for any other value.
+	TopicShape(topic any) (w shape.Writer, ok bool)
+
+	// Seat returns the place of a *[mesh.Delivery] in its batch, or nil.
+	Seat(delivery any) *gather.Seat
+	// NotedIn names the inbox that has the note of a *[mesh.Delivery].
+	NotedIn(delivery any, inbox string)
+})

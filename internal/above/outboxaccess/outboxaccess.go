@@ -1,0 +1,26 @@
+package outboxaccess
+
+import (
+	"context"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/migrationfile"
+	"jetmesh/outbox"
+)
+
+// Private is implemented in outbox/private.go. A client is an [outbox.Client] of any type, and tx its transaction.
+var Private = sibling.Outbox.(interface {
+	// MigrationSource returns the SQL from which `jetmesh migrate sql` writes files for goose and golang-migrate.
+	MigrationSource(outbox.Schema) (migrationfile.Source, error)
+	// Open checks the client and the transaction, and returns the latter for statements. traced gives a context without
+	// a trace id the one that the transaction's events share.
+	Open(client, tx any) (conn anydriver.Conn, traced func(context.Context) context.Context, err error)
+	// Shared reports whether the client's database is a single connection, on which handlers take turns.
+	Shared(client any) bool
+})
+
+// AnySQL returns a client for the deprecated functions that take any [outbox.SQLTx].
+func AnySQL() outbox.Client[outbox.SQLTx] {
+	return outbox.NewORM(nil, func(tx outbox.SQLTx) outbox.SQLTx { return tx })
+}

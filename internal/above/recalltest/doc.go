@@ -1,0 +1,2 @@
+// Package recalltest tests internal/engine/recall with whole meshes, which that package may not import.
+package recalltest

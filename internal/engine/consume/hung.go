@@ -1,0 +1,61 @@
+package consume
+
+import (
+	"cmp"
+	"sync"
+	"time"
+
+	"jetmesh/internal/jsx/roster"
+)
+
+// hungCheckInterval is how often a process checks for hung handlers to report.
+const hungCheckInterval = time.Second
+
+// hungHandlers lists the handlers of a runner that have ignored their Timeout and still run, with or without a slot.
+type hungHandlers struct {
+	mu      sync.Mutex
+	running map[*delivery]struct{}
+}
+
+func (h *hungHandlers) add(d *delivery) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.running == nil {
+		h.running = map[*delivery]struct{}{}
+	}
+	h.running[d] = struct{}{}
+}
+
+func (h *hungHandlers) remove(d *delivery) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.running, d)
+}
+
+// describe counts the handlers and names the oldest. found is false if there are none.
+func (h *hungHandlers) describe(s *Subscription) (_ roster.Hung, found bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var oldest *delivery
+	for d := range h.running {
+		if oldest = cmp.Or(oldest, d); d.startedAt.Before(oldest.startedAt) {
+			oldest = d
+		}
+	}
+	if oldest == nil {
+		return roster.Hung{}, false
+	}
+	return roster.Hung{Subscription: s.Name, Handlers: len(h.running), Limit: s.Limit.Concurrency, EventID: oldest.event.ID, Since: oldest.startedAt.UTC()}, true
+}
+
+// hungHandlers describes the hung handlers of each subscription that has any.
+func (pool *Pool) hungHandlers() (list []roster.Hung) {
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	for _, r := range pool.runners {
+		if hung, found := r.hung.describe(r.sub); found {
+			list = append(list, hung)
+		}
+	}
+	return list
+}

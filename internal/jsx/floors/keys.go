@@ -1,0 +1,47 @@
+package floors
+
+// A Kind is the prefix of the keys of one kind of document.
+type Kind string
+
+// Key returns the key of the named document. The name may be a wildcard.
+func (k Kind) Key(name string) string { return string(k) + name }
+
+// Documents of a subscription, by its name.
+const (
+	Name       Kind = "name."       // its claim on the name
+	Assignment Kind = "assignment." // operators' changes to it
+	Retries    Kind = "retries."    // its MaxAttempts, so that operators' tools apply the same limit
+	Limit      Kind = "limit."      // the state through which its processes share its Limit
+	Recall     Kind = "recall."     // the messages that its processes hold
+	Readers    Kind = "readers."    // the shapes that its handlers read
+	Types      Kind = "types."      // the event types that a tap has handled or passed over
+	Stopped    Kind = "stopped."    // then a process: its answer to a command that stops the subscription
+	Endpoint   Kind = "endpoint."   // then a webhook endpoint: whether it is disabled, and why
+)
+
+// Documents of a consumer, by its name.
+const (
+	Owner      Kind = "owner."   // its owner's claim
+	Rebuild    Kind = "rebuild." // a rebuild that has not finished
+	Subscriber Kind = Topics + "consumer="
+)
+
+// Other documents.
+const (
+	Process     Kind = "process."         // a running process, by its instance
+	Queue       Kind = "queue."           // a webhook endpoint's queue, by its name
+	QueueGaps   Kind = "queue-gaps."      // the events that such a queue has missed
+	Topics      Kind = "topics="          // begins every key of topics
+	TopicReport Kind = Topics + "outbox=" // what an outbox reports about its topics, by its source id
+)
+
+// Documents of which a mesh has one.
+const (
+	ClaimsComplete  = "claims.whole"    // every durable's claims are stored; missing after the bucket is lost
+	ChangeJournal   = "change.journal"  // the operator's change of subscriptions that is under way
+	ChangeLock      = "change.lock"     // the operator's process that makes it
+	QueueShards     = "queues.shards"   // the processes that deliver the webhook queues
+	HubMaxPayload   = "hub.max_payload" // for processes behind a leaf node
+	SubscriberIndex = string(Topics) + "index"
+	IdleSubscribers = string(Topics) + "idle"
+)

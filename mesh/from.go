@@ -1,0 +1,45 @@
+package mesh
+
+import (
+	"time"
+
+	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/consume"
+)
+
+// From is where a subscriber starts: [FromOldest], [FromNow] or [FromTime]. There is no default, and the zero value is
+// invalid. It applies only when the consumer first subscribes to a type.
+type From struct {
+	kind fromKind
+	at   time.Time
+}
+
+type fromKind int
+
+const (
+	fromOldest fromKind = iota + 1
+	fromNow
+	fromTime
+)
+
+var (
+	// FromOldest starts with the oldest event that the outboxes keep.
+	FromOldest = From{kind: fromOldest}
+	// FromNow starts with the events that commit after the first subscription, and may include the 5 s before it.
+	FromNow = From{kind: fromNow}
+)
+
+// FromTime starts with the events that committed at or after t.
+func FromTime(t time.Time) From { return From{fromTime, t.UTC()} }
+
+func (f From) check(r consume.Route) error {
+	switch year := f.at.Year(); {
+	case f.kind == 0:
+		return check.Errorf("from", "of subscriber %s to %s is not set: choose mesh.FromOldest, FromNow or FromTime. "+
+			"There is no default, because old events could surprise a handler that sends mail", r.Consumer, r.EventType)
+	case f.kind == fromTime && (year < 1970 || year > 2199):
+		return check.Errorf("from", "of subscriber %s to %s is in the year %d, outside 1970 to 2199: for all events use mesh.FromOldest",
+			r.Consumer, r.EventType, year)
+	}
+	return nil
+}

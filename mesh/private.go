@@ -1,0 +1,111 @@
+package mesh
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/gather"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsonx/shape"
+)
+
+// private serves the other packages of this module. Package internal/above/meshaccess describes its methods.
+type private struct{}
+
+func init() { sibling.Mesh = private{} }
+
+func (private) Layers(m *Mesh) engine.Layers {
+	return engine.Layers{Bus: m.bus, Topology: m.topology, Ledger: m.ledger, Registry: m.registry, DeadLetters: m.dead, Pool: m.pool}
+}
+
+func (private) Check(subs []Subscription) error {
+	_, err := merge(subs)
+	return err
+}
+
+func (private) Reusable(subs []Subscription) (reusable []Subscription, end func()) {
+	var ends []func()
+	for _, s := range subs {
+		ends, s.atEnd = append(ends, s.atEnd...), nil
+		reusable = append(reusable, s)
+	}
+	return reusable, func() {
+		for _, fn := range ends {
+			fn()
+		}
+	}
+}
+
+func (private) PassesOver(s Subscription) bool { return passesOver(s.tap, s.AwaitHandler) }
+
+func (private) Shapes(s Subscription) ([]shape.Reader, []shape.Writer) { return s.shapes() }
+
+func (private) InDatabase(s Subscription, db sibling.Database) Subscription {
+	s.databases = map[consume.Route]sibling.Database{}
+	for r := range s.routes {
+		s.databases[r] = db
+	}
+	return s
+}
+
+func (private) Within(s Subscription, b *sibling.Budget) Subscription {
+	s.budget = b
+	return s
+}
+
+func (private) Until(s Subscription, t time.Time) Subscription {
+	s.until = t
+	return s
+}
+
+func (private) Around(s Subscription, wrap func(Handler) Handler) Subscription {
+	s.routes = maps.Clone(s.routes)
+	for r, h := range s.routes {
+		s.routes[r] = wrap(h)
+	}
+	return s
+}
+
+func (private) WithShapes(s Subscription, fn func([]shape.Reader) ([]shape.Reader, []shape.Writer)) Subscription {
+	s.addShapes = fn
+	return s
+}
+
+func (private) AlsoSubscribed(s Subscription, consumer, eventType string, find func(context.Context) time.Time) Subscription {
+	all, r := consume.Route{Consumer: consumer, EventType: AnyType}, consume.Route{Consumer: consumer, EventType: eventType}
+	topics := map[consume.Route]consume.From{r: {Find: &find}}
+	maps.Copy(topics, s.topics)
+	s.routes, s.databases, s.topics = maps.Clone(s.routes), maps.Clone(s.databases), topics
+	s.routes[r] = s.routes[all]
+	if db := s.databases[all]; db != nil {
+		s.databases[r] = db
+	}
+	return s
+}
+
+func (private) Handler(h Handler) consume.Handler { return h.adapt(Payloads{}) }
+
+func (private) TimeOf(f From, consumer, eventType string) (time.Time, error) {
+	return f.at, f.check(consume.Route{Consumer: consumer, EventType: eventType})
+}
+
+func (private) TopicShape(topic any) (shape.Writer, bool) {
+	if t, ok := topic.(interface{ shape() shape.Writer }); ok {
+		return t.shape(), true
+	}
+	return shape.Writer{}, false
+}
+
+// anyDelivery is a [Delivery] of any payload.
+type anyDelivery interface{ engineState() *attemptState }
+
+func (private) Seat(d any) *gather.Seat { return d.(anyDelivery).engineState().seat }
+
+func (private) NotedIn(d any, inbox string) {
+	if into := d.(anyDelivery).engineState().inbox; into != nil {
+		into.Store(&inbox)
+	}
+}

@@ -1,0 +1,108 @@
+package mesh
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+
+	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/consume"
+)
+
+// A Route says which events a handler gets, and how their payloads become a T. Make one with [Topic.Subscriber] or
+// [Topic.For]. Without a topic, use [RawRoute], or set the fields:
+//
+//	mesh.Route[Order]{Consumer: "mail", Type: "order.placed"}
+//
+// An event that does not decode is dead-lettered at once. So is an event whose content type is not its topic's. A route
+// with neither a topic nor a codec reads JSON under any content type.
+type Route[T any] struct {
+	Consumer      string
+	Type          string // the event type, or [AnyType]
+	AggregateType string // only for [Route.New]
+	Codec         *Codec // default JSON
+	From          From   // if set, the consumer subscribes to the published events of Type; see [Topic.Subscriber]
+
+	ofTopic    bool
+	subscribes bool // even if From is not set, which is then an error
+}
+
+// RawRoute returns the route of a handler that gets the payload's bytes, whatever their content type. The event type
+// may be [AnyType].
+func RawRoute(consumer, eventType string) Route[[]byte] {
+	return Route[[]byte]{Consumer: consumer, Type: eventType, Codec: Raw}
+}
+
+// New is [Topic.New] for an event that only the route's consumer gets. Pass it to outbox.Client.Write.
+func (r Route[T]) New(aggregateID string, data T) Event {
+	e := r.topic().New(aggregateID, data)
+	e.Consumer = r.Consumer
+	return e
+}
+
+func (r Route[T]) topic() Topic[T] {
+	return Topic[T]{Type: r.Type, AggregateType: r.AggregateType, Codec: r.Codec}
+}
+
+// Handle makes a subscription whose handler runs at least once for each event of the route; see [Handler]. Give it to
+// [Mesh.Handle] or service.Run. For an effect in Postgres that happens exactly once, use outbox.Handle.
+//
+// Fields of a JSON payload that T does not have are ignored, so that writers may add some; see [Payloads].
+func Handle[T any](route Route[T], fn func(context.Context, Delivery[T]) error) Subscription {
+	key := consume.Route{Consumer: route.Consumer, EventType: route.Type}
+	s := Subscription{Name: route.Consumer, routes: map[consume.Route]Handler{key: route.decoding(fn)}}
+	if route.Codec != Raw {
+		s.reads, s.codec = reflect.TypeFor[T](), route.Codec != nil
+	}
+	s.errs = []error{check.Consumer(route.Consumer), route.topic().checkCodec()}
+	if route.Type != AnyType {
+		s.errs = append(s.errs, check.Type("eventType", route.Type))
+	}
+	if fn == nil {
+		s.errs = append(s.errs, check.Errorf("handler", "for %s %s is nil", route.Consumer, route.Type))
+	}
+	if from := route.From; route.subscribes || from != (From{}) {
+		s.topics = map[consume.Route]consume.From{key: {Now: from.kind == fromNow, Time: from.at}}
+		s.errs = append(s.errs, from.check(key))
+		if route.Type == AnyType {
+			s.errs = append(s.errs, check.Errorf("eventType", "of subscriber %s must not be AnyType: subscribe to each type by name", route.Consumer))
+		}
+	}
+	return s
+}
+
+// On is short for [Handle] with a route of JSON events that are written for the consumer.
+func On[T any](consumer, eventType string, fn func(context.Context, Delivery[T]) error) Subscription {
+	return Handle(Route[T]{Consumer: consumer, Type: eventType}, fn)
+}
+
+// Subscribe is short for [Handle] with [Topic.Subscriber].
+func Subscribe[T any](consumer string, topic Topic[T], from From, fn func(context.Context, Delivery[T]) error) Subscription {
+	return Handle(topic.Subscriber(consumer, from), fn)
+}
+
+// decoding returns a handler that decodes the payload and calls fn.
+func (r Route[T]) decoding(fn func(context.Context, Delivery[T]) error) Handler {
+	if raw, ok := any(fn).(func(context.Context, Delivery[[]byte]) error); ok && r.Codec == Raw {
+		return raw
+	}
+	return func(ctx context.Context, raw Delivery[[]byte]) error {
+		d := Delivery[T]{Event: raw.Event, Subscription: raw.Subscription, Attempt: raw.Attempt, Redelivered: raw.Redelivered, state: raw.state}
+		var err error
+		if d.Data, err = r.decode(raw); err != nil {
+			return Undecodable(d.Data, err)
+		}
+		return fn(ctx, d)
+	}
+}
+
+func (r Route[T]) decode(raw Delivery[[]byte]) (data T, err error) {
+	if r.ofTopic || r.Codec != nil {
+		err = r.topic().decode(raw.state.payloads, &raw.Event, &data)
+	} else if err = raw.state.payloads.decode(&raw.Event, raw.Data, &data); err != nil {
+		if mismatch := r.Codec.checkContentType(raw.ContentType); mismatch != nil { // it only explains the failure
+			err = fmt.Errorf("%w; %w", err, mismatch)
+		}
+	}
+	return data, err
+}

@@ -1,0 +1,58 @@
+package mesh
+
+import (
+	"reflect"
+
+	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/readers"
+	"jetmesh/internal/jsonx/shape"
+)
+
+// shapes derives what the handlers of s read, and what a flow or its participant writes.
+func (s Subscription) shapes() (readers []shape.Reader, writers []shape.Writer) {
+	for route := range s.routes {
+		r := shape.Reader{Type: route.EventType, Consumer: route.Consumer}
+		switch {
+		case s.reads == nil:
+			r.Unknown = shape.Raw
+		case s.codec:
+			r.Unknown = shape.Codec
+		default:
+			r.Shape, r.RefuseUnknown, r.RequireFields = shape.OfReader(s.reads), s.Payloads.RefuseUnknown, s.Payloads.RequireFields
+			if s.Payloads.Upcast != nil {
+				r.Unknown = shape.Upcast
+			}
+		}
+		readers = append(readers, r)
+	}
+	if s.addShapes != nil {
+		readers, writers = s.addShapes(readers)
+	}
+	for i := range readers {
+		readers[i].Subscription, readers[i].Tap = s.Name, s.tap
+	}
+	return readers, writers
+}
+
+// shape derives what the topic writes.
+func (t Topic[T]) shape() shape.Writer {
+	w := shape.Writer{Type: t.Type, AggregateType: t.AggregateType}
+	if t.Codec != nil {
+		w.ContentType, w.Unknown = t.Codec.contentType, shape.Codec
+	} else {
+		w.Shape = shape.OfWriter(reflect.TypeFor[T]())
+	}
+	return w
+}
+
+// addShapes gives each merged subscription the shapes of its parts.
+func addShapes(subs []*consume.Subscription, parts []Subscription) {
+	reads, writes := map[string][]shape.Reader{}, map[string][]shape.Writer{}
+	for _, part := range parts {
+		r, w := part.shapes()
+		reads[part.Name], writes[part.Name] = append(reads[part.Name], r...), append(writes[part.Name], w...)
+	}
+	for _, s := range subs {
+		s.Build = readers.NewBuild(reads[s.Name], writes[s.Name])
+	}
+}

@@ -1,0 +1,68 @@
+package outbox
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/inbox"
+	"jetmesh/outbox/internal/store"
+)
+
+// Handle makes a subscription whose handler has its effect in the client's database exactly once. fn's work in tx,
+// including the events that it writes, commits together with an inbox note that the event was handled. If the note
+// exists, any further delivery succeeds without calling fn. Effects outside tx have no such guarantee. The database needs
+// the schema for its inbox, but need not be the writer's.
+//
+// A note identifies an action by subscription, consumer, event type and idempotency key, or by the event's id if it has
+// no key. So an action that was written to two outboxes has one effect. Notes belong to the subscription's name, so a
+// renamed subscription starts without any; [Operator.Move] (jetmesh subs move) copies them. Notes are kept for
+// [RelayConfig].InboxRetention, longer than the events. They are the same for every driver, and for [HandleBatch].
+//
+// The attempt fails, and everything including the note is rolled back, if fn returns an error or panics, if the
+// transaction cannot commit, or if it does not reach COMMIT within the subscription's Timeout. [mesh.Permanent] and
+// [mesh.RetryAfter] work as usual. If the reply to a commit is lost, the next attempt finds the note and succeeds.
+//
+// If one event runs twice at the same time, the second run waits for the first, up to its own Timeout. It then succeeds
+// without calling fn, or calls fn if the first run rolled back. fn must not end tx itself. The transaction has the
+// database's default isolation level.
+//
+// Each running handler holds one connection. Waiting for a connection costs no attempt and does not count against
+// Timeout, also while Postgres is down; a wait of more than 5 s is logged. On a *pgxpool.Pool, Handle adds two round
+// trips per event: BEGIN with the note, and COMMIT. With database/sql or an ORM it adds four, one of which finds a
+// failed transaction that the driver would report as committed.
+func Handle[Tx, T any](c Client[Tx], route mesh.Route[T], fn func(ctx context.Context, tx Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+	db := c.inbox()
+	return db.Bind(mesh.Handle(route, inbox.Handler(db, fn)))
+}
+
+// HandleBatch is [Handle] for a handler that takes a batch; see [mesh.HandleBatch]. The batch has one transaction, and
+// one statement for its inbox notes. fn gets only the events that have no note yet, and is not called if there are none.
+// The notes and the grants are those of Handle, so a subscription can change between the two in a rolling deploy.
+//
+// If fn fails an event with [mesh.BatchDelivery.Fail], the whole transaction is rolled back, so that the event leaves no
+// effect. fn then runs again with the other events, which spend no attempt.
+//
+// The events are sorted by aggregate, and within an aggregate in stream order. So concurrent batches that lock their
+// aggregates' rows in turn cannot deadlock.
+//
+// To write an event that names its cause, pass [mesh.BatchDelivery.Context] to [Client.Write].
+func HandleBatch[Tx, T any](c Client[Tx], route mesh.Route[T], fn func(ctx context.Context, tx Tx, b mesh.Batch[T]) error) mesh.Subscription {
+	db := c.inbox()
+	return db.Bind(mesh.HandleBatch(route, inbox.BatchHandler(db, fn)))
+}
+
+// Once is short for [Handle] with a client for pgx, and a route of JSON events that are written for the consumer.
+func Once[T any](db Beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+	return Handle(New(db), mesh.Route[T]{Consumer: consumer, Type: eventType}, fn)
+}
+
+// Subscribe is short for [Handle] with a client for pgx, and [mesh.Topic.Subscriber].
+func Subscribe[T any](db Beginner, consumer string, topic mesh.Topic[T], from mesh.From, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+	return Handle(New(db), topic.Subscriber(consumer, from), fn)
+}
+
+func (c Client[Tx]) inbox() *inbox.DB[Tx] {
+	return &inbox.DB[Tx]{Schema: store.Schema(c.schema), Pool: c.pool, Begin: c.begin, Turn: c.turn, Explain: c.schema.explainMissing}
+}

@@ -1,0 +1,68 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// purgeDeadLetters deletes the dead letters of events that are gone or have been settled for the retention. It keeps a
+// dead letter while its subscription, which may be a tap, has an open failure record for the event.
+func (p *purger) purgeDeadLetters(ctx context.Context, cutoff time.Time, open map[string]bool) error {
+	for seq := uint64(1); seq != 0; {
+		began := time.Now()
+		letters, next, err := meshaccess.Engine(p.m).DeadLetters.DeadLettersFrom(ctx, seq)
+		if err != nil {
+			return err
+		}
+		p.keptRecords += len(letters)
+		var ids []string
+		for _, d := range letters {
+			ids = append(ids, d.ID)
+		}
+		keep, err := p.retainedEvents(ctx, ids, p.cfg.Retention)
+		if err != nil {
+			return err
+		}
+		for _, d := range letters {
+			if d.DiedAt.After(cutoff) {
+				return nil // all later dead letters are younger still
+			}
+			if !p.owns(d.Source) || keep[d.ID] || open[recordKey(d.Subscription, d.ID)] {
+				continue
+			}
+			if err := p.m.DiscardDeadLetter(ctx, d.Seq); err != nil && !errors.Is(err, mesh.ErrNoDeadLetter) {
+				return fmt.Errorf("purge dead letters: %w", err)
+			}
+		}
+		if seq = next; seq != 0 {
+			if err := store.Throttle(ctx, time.Since(began)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// deadSweepLoop removes the dead letters of settled events, so that every dead letter that remains needs an operator.
+func (s *session) deadSweepLoop(ctx context.Context) error {
+	sweeper := upkeep.DeadSweeper{Mesh: s.m, Owns: s.owns}
+	for {
+		began := time.Now()
+		if err := sweeper.Sweep(ctx); err != nil && ctx.Err() == nil {
+			s.logFault(zerolog.WarnLevel, err).Msg("dead letters of settled events cannot be removed, trying again")
+		}
+		if retry.Sleep(ctx, s.tuning.DeadSweepInterval+time.Since(began)) != nil { // pause longer after a long sweep, to limit the load on NATS
+			return nil
+		}
+	}
+}

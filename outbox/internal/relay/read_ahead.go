@@ -1,0 +1,55 @@
+package relay
+
+import (
+	"context"
+	"time"
+)
+
+// maxReadAheadPause is the longest pause between two reads ahead, unless a read takes more than a tenth of it.
+const maxReadAheadPause = 250 * time.Millisecond
+
+// readAheadRows reads the next $5 rows of each consumer, so the consumers share one batch. For an ordered consumer it
+// includes rows to be republished, which must precede newer events. For other consumers readDecided finds those.
+const readAheadRows = `(
+	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
+		select * from {{schema}}.outbox r
+		where (r.consumer, r.seq) > (c.name, c.place) and r.consumer <= c.name
+			and (r.status = 'pending' or c.ordered and r.tracked_status in ('republish', 'redeliver'))
+		order by r.consumer, r.seq limit $5
+	) r
+) r`
+
+func (r *reader) readAhead(ctx context.Context) error {
+	if !r.aheadPacer.due() {
+		return nil
+	}
+	var consumers []string
+	var cursors []int64
+	var ordered []bool
+	owned, tapped := r.routes.accepting()
+	for _, consumer := range append(owned, tapped...) {
+		if _, behind := r.waiting[consumer]; behind || r.served[consumer] {
+			continue
+		}
+		cursor, inOrder := r.cursor, r.routes.inOrder(consumer)
+		if !inOrder { // ordered consumers restart at the cursor: an earlier row may have committed since
+			cursor = max(cursor, r.ahead[consumer])
+		}
+		consumers, cursors, ordered = append(consumers, consumer), append(cursors, cursor), append(ordered, inOrder)
+	}
+	limit := r.readLimit()
+	n := min(len(consumers), limit) // the other consumers get a later turn, since their order is random
+	if n == 0 {
+		return nil
+	}
+	began := time.Now()
+	items, _, err := r.query(ctx, readAheadRows, consumers[:n], cursors[:n], ordered[:n], limit/n)
+	if err != nil {
+		return err
+	}
+	r.aheadPacer.done(time.Since(began), len(items) > 0)
+	for _, it := range items {
+		r.ahead[it.event.Consumer] = it.seq
+	}
+	return r.publishInOrder(ctx, items)
+}

@@ -1,0 +1,50 @@
+package relay
+
+import (
+	"errors"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/pgrights"
+	"jetmesh/mesh"
+)
+
+// logFault starts a log entry for an operation that will be retried. A missing permission needs an operator, so it is
+// logged as an error, with its subject. Other errors use the given level.
+func (r *Relay) logFault(level zerolog.Level, err error) *zerolog.Event {
+	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
+		return r.log.Error().Err(err).Str("subject", denied.Subject)
+	}
+	if level == zerolog.WarnLevel {
+		return logging.Retry(r.log, err)
+	}
+	return r.log.WithLevel(level).Err(err)
+}
+
+// A permissionDenial is a permission error from Postgres or NATS.
+type permissionDenial struct {
+	text string
+	at   time.Time
+}
+
+// denialTTL is how long Ready reports a denial. It exceeds the pause between sessions, so a permission that is still
+// missing is reported without interruption.
+const denialTTL = 5 * time.Second
+
+func (r *Relay) recordDenial(err error) {
+	text := pgrights.DescribeDenial(err)
+	if denied, ok := errors.AsType[*mesh.PermissionError](err); ok {
+		text = denied.Error()
+	}
+	r.denial.Store(&permissionDenial{text, time.Now()})
+}
+
+// recentDenial describes the missing permission that restarted the relay within denialTTL, or returns "".
+func (r *Relay) recentDenial() string {
+	if d := r.denial.Load(); d != nil && time.Since(d.at) < denialTTL {
+		return d.text
+	}
+	return ""
+}

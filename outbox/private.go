@@ -1,0 +1,36 @@
+package outbox
+
+import (
+	"context"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/migrationfile"
+)
+
+// private serves the other packages of this module. Package internal/above/outboxaccess describes its methods.
+type private struct{}
+
+func init() { sibling.Outbox = private{} }
+
+func (private) MigrationSource(s Schema) (migrationfile.Source, error) { return s.migrationSource() }
+
+// anyClient is a [Client] of any transaction type.
+type anyClient interface {
+	anyConn(tx any) (txConn, error)
+	shared() bool
+}
+
+func (c Client[Tx]) anyConn(tx any) (txConn, error) {
+	own, _ := tx.(Tx) // fails only for a nil interface, which conn refuses
+	return c.conn(own)
+}
+
+func (c Client[Tx]) shared() bool { return c.turn != nil }
+
+func (private) Open(client, tx any) (anydriver.Conn, func(context.Context) context.Context, error) {
+	conn, err := client.(anyClient).anyConn(tx)
+	return conn, conn.traced, err
+}
+
+func (private) Shared(client any) bool { return client.(anyClient).shared() }

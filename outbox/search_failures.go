@@ -1,0 +1,111 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// failures reads one page of failed and skipped events, using table failure.
+func (q search) failures(ctx context.Context) (items []Row, next pagePosition, err error) {
+	f := &q.query
+	c := clauses{args: []any{q.limit + 1}}
+	order := "f.seq desc"
+	switch first := q.after.seq == math.MaxInt64; {
+	case f.LatestFailed:
+		order = "f.failed_at desc, f.seq desc"
+		if !first {
+			c.args = append(c.args, q.after.at)
+			c.add("(f.failed_at, f.seq) < ($2, $%d)", q.after.seq)
+		}
+	case !first:
+		c.add("f.seq < $%d", q.after.seq)
+	}
+	f.addFailures(&c)
+	rows, err := q.tx.Query(ctx, q.schema.SQL(`select `+listColumns+`, f.failed_at
+		from (select f.seq, f.failed_at from {{schema}}.failure f where `+c.where()+` order by `+order+` limit $1) f,
+			lateral (select * from {{schema}}.outbox o where o.seq = f.seq offset 0) o
+		order by `+order), c.args...)
+	if err != nil {
+		return nil, next, err
+	}
+	var failedAt []time.Time
+	items, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (Row, error) {
+		var at time.Time
+		r, err := scanColumns(func(to ...any) error { return row.Scan(append(to, &at)...) })
+		failedAt = append(failedAt, at)
+		return r, err
+	})
+	if err != nil || len(items) <= q.limit {
+		return items, next, err
+	}
+	items = items[:q.limit]
+	next.seq = items[q.limit-1].Seq
+	if f.LatestFailed {
+		next.at = failedAt[q.limit-1]
+	}
+	return items, next, nil
+}
+
+// addFailures adds the query's conditions on f, a row of table failure.
+func (q *Query) addFailures(c *clauses) {
+	q.addFailureStatus(c)
+	for _, v := range []struct {
+		column string
+		values []string
+	}{{"consumer", q.Consumers}, {"event_type", q.Types}, {"aggregate_type", q.AggregateTypes}, {"error_code", q.ErrorCodes}, {"variant", q.Variants}} {
+		if len(v.values) > 0 {
+			c.add("f."+v.column+" = any($%d)", v.values)
+		}
+	}
+	if q.ErrorText != "" {
+		c.add("strpos(f.error_text, lower($%d)) > 0", q.ErrorText)
+		c.add("f.consumer <> $%d", q.Unsearched)
+		if q.Hidden != nil {
+			text := len(c.args) - 1
+			c.add(fmt.Sprintf("left(f.error_text, strpos(f.error_text, lower($%d)) + length(lower($%[1]d)) - 1) !~ $%%d", text), q.Hidden.String())
+		}
+	}
+	if len(q.Fingerprints) > 0 {
+		list := make([]int64, len(q.Fingerprints))
+		for i, text := range q.Fingerprints {
+			bits, _ := strconv.ParseUint(text, 16, 64) // Query.check has validated the text
+			list[i] = int64(bits)
+		}
+		c.add("f.fingerprint = any($%d)", list)
+	}
+	for _, v := range []struct {
+		condition string
+		at        time.Time
+	}{{"f.created_at >= $%d", q.CreatedFrom}, {"f.created_at < $%d", q.CreatedTo}, {"f.failed_at >= $%d", q.FailedFrom}} {
+		if !v.at.IsZero() {
+			c.add(v.condition, v.at)
+		}
+	}
+	if q.AggregateID+q.IdempotencyKey+q.TraceID != "" {
+		of := clauses{args: c.args}
+		(&Query{AggregateID: q.AggregateID, IdempotencyKey: q.IdempotencyKey, TraceID: q.TraceID}).addTo(&of, func(string) bool { return false })
+		c.args = of.args
+		c.conditions = append(c.conditions, "f.seq = any(array(select o.seq from {{schema}}.outbox o where o.tracked_status is not null and "+of.where()+"))")
+	}
+}
+
+// addFailureStatus adds the conditions for Statuses and Exhausted on table failure.
+func (q *Query) addFailureStatus(c *clauses) {
+	if len(q.Statuses) > 0 {
+		var skipped []bool
+		for _, status := range q.Statuses {
+			if status == StatusFailed || status == StatusSkipped {
+				skipped = append(skipped, status == StatusSkipped)
+			}
+		}
+		c.add("f.skipped = any($%d::bool[])", skipped)
+	}
+	if q.Exhausted != nil {
+		c.add("not f.skipped and (f.next_retry_at is null) = $%d", *q.Exhausted)
+	}
+}

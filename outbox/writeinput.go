@@ -1,0 +1,113 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	"go.opentelemetry.io/otel/trace"
+
+	"jetmesh/internal/engine/lineage"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// writeInput holds the events of one call, completed and checked.
+type writeInput struct {
+	to        *insertTarget
+	events    []mesh.Event
+	headers   []string         // each event's value for column headers
+	largest   int              // the max_payload that the largest event needs
+	indexByID map[string]int   // index into events; nil for a single event
+	spans     []trace.Span     // the events' spans; empty without tracing
+	shared    *lineage.TxTrace // nil until an event needs it
+}
+
+// indexOf finds an event by its id.
+func (in *writeInput) indexOf(id string) (i int, found bool) {
+	i = in.indexByID[id]
+	return i, in.events[i].ID == id
+}
+
+// prepare completes and checks the events.
+func prepare(ctx context.Context, tx any, to *insertTarget, events []mesh.Event) (*writeInput, error) {
+	in := &writeInput{to: to, events: slices.Clone(events), headers: make([]string, len(events))}
+	if len(events) > 1 {
+		in.indexByID = make(map[string]int, len(events))
+	}
+	var errs []error
+	for i := range events {
+		e := &in.events[i]
+		if e.ID == "" {
+			id, err := uuid.NewV7()
+			if err != nil {
+				return nil, fmt.Errorf("outbox: make an event id: %w", err)
+			}
+			e.ID = id.String()
+		}
+		in.trace(ctx, tx, e)
+		e.Time = e.Time.Truncate(time.Microsecond) // Postgres stores microseconds
+		sent, err := to.delivered(e)
+		if err == nil {
+			err = sent.Validate()
+		}
+		if err == nil {
+			err = sent.CheckSize(maxMessageBytes)
+		}
+		if _, seen := in.indexByID[e.ID]; seen {
+			err = &mesh.FieldError{Field: "id", Reason: "appears twice in one call: " + e.ID}
+		} else if in.indexByID != nil {
+			in.indexByID[e.ID] = i
+		}
+		if err != nil {
+			if len(events) > 1 {
+				err = fmt.Errorf("event %d of %d: %w", i+1, len(events), err)
+			}
+			errs = append(errs, err)
+			continue
+		}
+		if e.ContentType == "" {
+			e.ContentType, sent.ContentType = mesh.DefaultContentType, mesh.DefaultContentType
+		}
+		if e.MaxAttempts != 0 {
+			e.MaxRetries, e.MaxAttempts, sent.MaxRetries = e.MaxAttempts, 0, e.MaxAttempts
+		}
+		if in.headers[i], err = store.HeadersColumn(e); err != nil {
+			return nil, err
+		}
+		if e.Payload == nil {
+			e.Payload = []byte{}
+		}
+		in.largest = max(in.largest, sent.NeededMaxPayload())
+	}
+	if err := errors.Join(errs...); err != nil {
+		err = fmt.Errorf("outbox: event refused: %w", err)
+		in.endSpans(err)
+		return nil, err
+	}
+	return in, nil
+}
+
+// maxMessageBytes bounds an event's size before it is sent to Postgres. No NATS server accepts more than 64 MiB.
+const maxMessageBytes = 64 << 20
+
+func checkSizes(in *writeInput, maxPayload int) error {
+	events := in.events
+	var errs []error
+	for i := range events {
+		sent, _ := in.to.delivered(&events[i]) // prepare has already reported any error of this call
+		if err := sent.CheckSize(maxPayload); err != nil {
+			if len(events) > 1 {
+				err = fmt.Errorf("event %d of %d: %w", i+1, len(events), err)
+			}
+			errs = append(errs, err)
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("outbox: event refused: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,43 @@
+package command_test
+
+import (
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
+)
+
+func TestDeprecatedFormsWriteTheSameCommand(t *testing.T) {
+	t.Parallel()
+	pool, ctx := pgtest.Pool(t, meshtest.Migrate), t.Context()
+	c := keyed("refund")
+	c.MaxAttempts = 3
+	err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+		first, err := command.EnqueueTxIn(ctx, tx, outbox.DefaultSchema, c)
+		if first.Existed || first.Command.MaxRetries != 3 {
+			t.Errorf("EnqueueTxIn() = %+v, want a new command with 3 attempts", first)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	db := stdlib.OpenDBFromPool(pool)
+	defer db.Close()
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tx.Rollback()
+	if again, err := command.EnqueueSQLIn(ctx, tx, outbox.DefaultSchema, c); err != nil || !again.Existed {
+		t.Errorf("EnqueueSQLIn() = %+v, %v; want the first command", again, err)
+	}
+	if _, err := command.EnqueueSQLIn(ctx, tx, "absent", c); err == nil {
+		t.Error("EnqueueSQLIn ignores its schema")
+	}
+}

@@ -1,0 +1,129 @@
+package flow
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/google/uuid"
+
+	"jetmesh/internal/above/flowstore"
+	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// A Runner starts, moves on and reads the flows of one definition. It keeps them in the database and schema of its
+// client, whose transactions have the type Tx. Make one with [New].
+type Runner[S, Tx any] struct {
+	Outbox     outbox.Client[Tx]
+	Definition Definition[S]
+
+	// Done runs after the last step, and Undone after the last undo, in the transaction that finishes the flow. Both
+	// are optional, and have a minute. After an error the transaction is rolled back and retried; see
+	// [Definition].MaxAttempts. Set them before you call [Runner.Subscription].
+	Done, Undone func(ctx context.Context, tx Tx, f Flow[S]) error
+}
+
+// New returns the runner of a definition.
+func New[S, Tx any](box outbox.Client[Tx], def Definition[S]) Runner[S, Tx] {
+	return Runner[S, Tx]{Outbox: box, Definition: def}
+}
+
+// checkSchema refuses a declaration whose deprecated Schema is not the client's, since its rows would move unnoticed.
+func checkSchema[Tx any](box outbox.Client[Tx], declared outbox.Schema) error {
+	if declared == "" || declared == box.Schema() {
+		return nil
+	}
+	return fmt.Errorf("flow: %w", &mesh.FieldError{Field: "schema",
+		Reason: fmt.Sprintf("is %.60q, but the client's is %.60q: remove it, and give it to the client's WithSchema", declared, box.Schema())})
+}
+
+func open[Tx any](box outbox.Client[Tx], declared outbox.Schema, tx Tx) (flowstore.Tx, error) {
+	t, err := flowstore.Open(box, tx)
+	if err != nil {
+		return t, fmt.Errorf("flow: %w", err)
+	}
+	return t, checkSchema(box, declared)
+}
+
+// Start begins a flow in the caller's transaction: it stores the flow, its first request and its deadline. The flow
+// runs if, and only if, the transaction commits. id is the aggregate id of its requests and of the events that it
+// awaits: 1 to 255 bytes without control characters. Start takes three round trips.
+//
+// If the id is taken, Start changes nothing and returns [ErrExists]. It waits for a concurrent transaction that has
+// started the same id.
+//
+// The flow has the context's trace id, or else the one that the transaction's events share.
+func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) error {
+	t, err := open(r.Outbox, r.Definition.Schema, tx)
+	if err != nil {
+		return err
+	}
+	def, err := r.Definition.compile()
+	if err != nil {
+		return err
+	}
+	failed := func(err error) error { return fmt.Errorf("flow: start %s %.80q: %w", def.Name, id, err) }
+	encoded, err := json.Marshal(&data)
+	if err == nil {
+		_, err = decodeData[S](encoded) // every later step reads it back
+	}
+	if err != nil {
+		return failed(err)
+	}
+	// All events of the flow share this one's aggregate and trace.
+	e := mesh.Event{Consumer: "any", Type: "any", AggregateType: def.AggregateType, AggregateID: id, Payload: encoded}
+	ctx = t.Traced(ctx)
+	e.Trace(ctx)
+	if err := e.Validate(); err != nil {
+		return failed(err)
+	}
+	now, err := t.Now(ctx)
+	if err != nil {
+		return err
+	}
+	result, err := flowstate.Start(def, flowstate.Flow{ID: uuid.Must(uuid.NewV7()).String(), AggregateID: id, TraceID: e.TraceID, Data: encoded}, now)
+	if err != nil {
+		return failed(err)
+	}
+	inserted, err := t.Insert(ctx, result)
+	if err == nil && !inserted {
+		return fmt.Errorf("%w: %s %q", ErrExists, def.Name, id)
+	}
+	return err
+}
+
+// Get reads a flow, or returns [ErrNotFound]. The data of an erased flow is the zero value.
+func (r Runner[S, Tx]) Get(ctx context.Context, id string) (f Flow[S], err error) {
+	err = r.Outbox.InTx(ctx, func(ctx context.Context, tx Tx) error {
+		f, err = r.GetTx(ctx, tx, id)
+		return err
+	})
+	return f, err
+}
+
+// GetTx is [Runner.Get] in the caller's transaction.
+func (r Runner[S, Tx]) GetTx(ctx context.Context, tx Tx, id string) (Flow[S], error) {
+	t, err := open(r.Outbox, r.Definition.Schema, tx)
+	if err != nil {
+		return Flow[S]{}, err
+	}
+	return get[S](ctx, t, t.Schema, r.Definition.Name, id)
+}
+
+func get[S any](ctx context.Context, db anydriver.Querier, schema outbox.Schema, name, id string) (Flow[S], error) {
+	if err := schema.Check(); err != nil {
+		return Flow[S]{}, err
+	}
+	row, err := flowstore.Find(ctx, db, schema, name, id)
+	if err != nil {
+		return Flow[S]{}, err
+	}
+	f, err := view[S](&row.Flow)
+	if err != nil {
+		return Flow[S]{}, fmt.Errorf("flow: read %s %q: %w", name, id, err)
+	}
+	return f, nil
+}

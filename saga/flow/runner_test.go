@@ -1,0 +1,112 @@
+package flow_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga"
+	"jetmesh/saga/command"
+	"jetmesh/saga/flow"
+)
+
+func TestFlowSharesTheTraceIDOfItsTransaction(t *testing.T) {
+	w := newWorld(t)
+	ctx, def := w.Context(), define(reserveStep)
+	write := func(tx pgx.Tx) error { _, err := outbox.Write(ctx, tx, meshtest.Event("mail")); return err }
+	enqueue := func(tx pgx.Tx) error {
+		_, err := command.Write(ctx, outbox.New(nil), tx, command.Command{Consumer: "bank", Type: "refund", AggregateType: "order", AggregateID: "1", Payload: []byte(`{}`)})
+		return err
+	}
+	w.check(pgx.BeginFunc(ctx, w.Pool, func(tx pgx.Tx) error {
+		return errors.Join(write(tx), flow.Start(ctx, tx, def, "A", order{}), enqueue(tx))
+	}))
+	w.check(w.inTx(func(tx pgx.Tx) error {
+		return errors.Join(flow.New(outbox.New(w.Pool), def).Start(ctx, tx, "B", order{}), write(tx), enqueue(tx))
+	}))
+	const sizes = `select string_agg(n::text, ' ') from (select count(*) as n from mesh.flow f join mesh.outbox o using (trace_id) group by f.id) traces`
+	if got := query[string](w, sizes); got != "3 3" {
+		t.Errorf("the flows' traces have %q events, want 3 each", got)
+	}
+}
+
+// These participants pass the barrier themselves, and answer with each function that there is.
+func TestAnswersOfAHandlerOfOnesOwn(t *testing.T) {
+	w := newWorld(t)
+	box, db, callers := outbox.New(w.Pool), stdlib.OpenDBFromPool(w.Pool), make(chan flow.Caller, 1)
+	defer db.Close()
+	orders := flow.New(box, flow.Definition[order]{Name: "order", Steps: []flow.Step[order]{chargeStep}})
+	w.Handle(orders.Subscription(), outbox.Handle(box, mesh.Route[item]{Consumer: charge.Consumer, Type: charge.Type},
+		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) error {
+			c, err := flow.CallerOf(d)
+			if err != nil {
+				return err
+			}
+			if first, err := saga.Barrier(ctx, tx, c.Key, saga.Forward); !first {
+				return err
+			}
+			if err := flow.Answer(ctx, box, tx, c, errors.New("no funds")); err == nil || !strings.Contains(err.Error(), "pass flow.Refused") {
+				t.Errorf("Answer with a plain error returned %v", err)
+			}
+			switch d.AggregateID {
+			case "Answer":
+				return flow.Answer(ctx, box, tx, c, "R")
+			case "Reply":
+				return flow.Reply(ctx, tx, d, "R")
+			case "ReplySQL", "RefuseSQL":
+				callers <- c
+				return nil
+			case "Refused":
+				return flow.Answer(ctx, box, tx, c, flow.Refused("no funds"))
+			}
+			return flow.Refuse(ctx, tx, d, "no funds")
+		}))
+	for id, want := range map[string]string{"Answer": "done(R)", "Reply": "done(R)", "Refused": "undone(charge: no funds)", "Refuse": "undone(charge: no funds)",
+		"ReplySQL": "done(R)", "RefuseSQL": "undone(charge: no funds)"} {
+		w.check(box.InTx(w.Context(), func(ctx context.Context, tx pgx.Tx) error { return orders.Start(ctx, tx, id, order{}) }))
+		if strings.HasSuffix(id, "SQL") {
+			w.check(outbox.NewSQL(db).InTx(w.Context(), func(ctx context.Context, tx *sql.Tx) error {
+				if id == "ReplySQL" {
+					return (<-callers).ReplySQL(ctx, tx, "R")
+				}
+				return (<-callers).RefuseSQL(ctx, tx, "no funds")
+			}))
+		}
+		meshtest.Await(t, id+" to be "+want, func() bool {
+			f, err := orders.Get(w.Context(), id)
+			return err == nil && ending(f) == want
+		})
+	}
+	if _, err := orders.Get(w.Context(), "none"); !errors.Is(err, flow.ErrNotFound) {
+		t.Errorf("Get() = %v, want ErrNotFound", err)
+	}
+	if err := flow.Reply(w.Context(), nil, mesh.Delivery[item]{}, "R"); err == nil || !strings.Contains(err.Error(), "was not sent by a flow") {
+		t.Errorf("Reply to another event returned %v", err)
+	}
+}
+
+func TestDeclaredSchemaMustBeTheClients(t *testing.T) {
+	t.Parallel()
+	box := outbox.New(pgtest.Pool(t, nil))
+	def, request, undo := define(reserveStep), reserve, release
+	def.Schema, request.Schema, undo.Schema = "other", "other", "other"
+	for _, sub := range []mesh.Subscription{
+		flow.New(box, def).Subscription(),
+		flow.Handle(box, request, func(context.Context, pgx.Tx, mesh.Delivery[item]) (flow.None, error) { return flow.None{}, nil }),
+		flow.HandleUndo(box, undo, func(context.Context, pgx.Tx, mesh.Delivery[item]) error { return nil }),
+	} {
+		if err := meshaccess.Private.Check([]mesh.Subscription{sub}); err == nil || !strings.Contains(err.Error(), `schema is "other", but the client's is "mesh"`) {
+			t.Errorf("%s: got %v", sub.Name, err)
+		}
+	}
+}
