@@ -120,7 +120,15 @@ func largeMesh(t *testing.T, subject string) (url string) {
 func ackAllButFirst(t *testing.T, url string, n int) {
 	t.Helper()
 	js := must(jetstream.New(connectTo(t, url)))(t)
-	durable := must(js.CreateConsumer(t.Context(), "MESH_EVENTS", jetstream.ConsumerConfig{Durable: "mail", FilterSubject: "mesh.events.mail.>", AckWait: time.Hour}))(t)
+	var durable jetstream.Consumer
+	meshtest.Await(t, "the durable", func() bool { // a busy cluster may not answer before the durable has a leader
+		var err error
+		durable, err = js.CreateConsumer(t.Context(), "MESH_EVENTS", jetstream.ConsumerConfig{Durable: "mail", FilterSubject: "mesh.events.mail.>", AckWait: time.Hour})
+		if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatal(err)
+		}
+		return err == nil
+	})
 	for i := range n {
 		if msg := must(durable.Next())(t); i > 0 {
 			must(0, msg.DoubleAck(t.Context()))(t)
