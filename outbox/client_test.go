@@ -451,3 +451,15 @@ func TestMaxAttemptsCountsTheFirstAttempt(t *testing.T) {
 		}
 	}
 }
+
+func TestWritingATopicsEventSuggestsPublish(t *testing.T) {
+	t.Parallel()
+	box := outbox.New(pgtest.Pool(t, meshtest.Migrate))
+	err := box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+		_, err := box.Write(ctx, tx, mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}.New("O-1", 1))
+		return err
+	})
+	if field, ok := errors.AsType[*mesh.FieldError](err); !ok || field.Field != "consumer" || !strings.Contains(err.Error(), "is for Publish") {
+		t.Errorf("got %v, want an error for the consumer that suggests Publish", err)
+	}
+}

@@ -29,7 +29,7 @@ var outboxTarget = &insertTarget{
 	table: "outbox", rows: "{{schema}}.outbox", scheduledRows: scheduledRows,
 	one: insertOne, many: insert, scheduled: insertScheduled,
 	delivered: func(e *mesh.Event) (*mesh.Event, error) {
-		if e.Consumer == "" {
+		if e.Consumer == "" && e.Type != "" {
 			return e, errors.Join(e.Validate(), errors.New("an event without a consumer is for Publish; to write it, use the topic's For(consumer).New"))
 		}
 		return e, nil
