@@ -116,22 +116,30 @@ func largeMesh(t *testing.T, subject string) (url string) {
 	return server.URL()
 }
 
-// ackAllButFirst makes a durable that has taken n messages, and has acked all but the first.
 func ackAllButFirst(t *testing.T, url string, n int) {
 	t.Helper()
 	js := must(jetstream.New(connectTo(t, url)))(t)
+	// A busy cluster may not answer until every server knows the new durable and its leader.
+	patiently := func(request func() error) {
+		t.Helper()
+		meshtest.Await(t, "the cluster to answer", func() bool {
+			err := request()
+			if err != nil && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, nats.ErrNoResponders) {
+				t.Fatal(err)
+			}
+			return err == nil
+		})
+	}
 	var durable jetstream.Consumer
-	meshtest.Await(t, "the durable", func() bool { // a busy cluster may not answer before the durable has a leader
-		var err error
+	patiently(func() (err error) {
 		durable, err = js.CreateConsumer(t.Context(), "MESH_EVENTS", jetstream.ConsumerConfig{Durable: "mail", FilterSubject: "mesh.events.mail.>", AckWait: time.Hour})
-		if err != nil && !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatal(err)
-		}
-		return err == nil
+		return err
 	})
 	for i := range n {
-		if msg := must(durable.Next())(t); i > 0 {
-			must(0, msg.DoubleAck(t.Context()))(t)
+		var msg jetstream.Msg
+		patiently(func() (err error) { msg, err = durable.Next(); return err })
+		if i > 0 {
+			patiently(func() error { return msg.DoubleAck(t.Context()) })
 		}
 	}
 }
