@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"jetmesh/outbox/internal/store"
 )
 
 // The reader passes over a row if its consumer has no durable or its owner lags. The row stays unchanged, and the
@@ -198,8 +200,15 @@ func (r *reader) lacksOwner(it *item) bool {
 
 // waitsForRetry reports whether a row must wait until its retry is due. A lost message of an ordered consumer does not
 // wait, because the messages behind it were lost too.
-func (r *reader) waitsForRetry(it *item) bool {
-	return !it.due && !(it.event.Republished && r.routes.inOrder(it.event.Consumer))
+func (r *reader) waitsForRetry(it *item) bool { return !it.due && !r.republishesInOrder(it) }
+
+// republishesInOrder reports whether only readWaiting may publish a row again. A redelivery goes to the owner alone, so
+// an ordered tap does not count for it.
+func (r *reader) republishesInOrder(it *item) bool {
+	if it.tracked == store.TrackRedeliver && r.routes.hasUnorderedOwner(it.event.Consumer) {
+		return false
+	}
+	return it.event.Republished && r.routes.inOrder(it.event.Consumer)
 }
 
 // trackPending sets tracked_status on pending rows, so that they are found even below the watermark.

@@ -150,6 +150,13 @@ func (t *routes) rereadWaiting(consumers []string) {
 	}
 }
 
+func (t *routes) hasUnorderedOwner(consumer string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	o := t.owners[consumer]
+	return o != nil && !o.durable.Ordered
+}
+
 // inOrder reports whether a consumer's owner or one of its taps is ordered. It keeps the last known answer, because a
 // listing may briefly lack the owner.
 func (t *routes) inOrder(consumer string) bool {
