@@ -37,3 +37,6 @@ const InboxHeader = "Mesh-Inbox"
 
 // NoInbox is the value of [InboxHeader] for handlers that use neither outbox.Once nor outbox.FirstDelivery.
 const NoInbox = "none"
+
+// ErrNotCalled marks the postponement of an event whose Timeout ended before its handler was called.
+var ErrNotCalled = errors.New("the handler was not called within its timeout")

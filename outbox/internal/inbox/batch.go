@@ -131,13 +131,13 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 		if err != nil {
 			return false, db.beforeHandler(ctx, fmt.Errorf("outbox: begin transaction: %w", err))
 		}
-		noted, done := false, false
+		noted, known, done := false, false, false
 		err = t.Run(ctx, func(tx Tx) error {
 			fresh, inbox, err := insert(ctx, t, notes)
 			if err != nil {
 				return fmt.Errorf("outbox: note a batch in the inbox: %w", db.Explain(err))
 			}
-			noted = true
+			noted, known = true, len(fresh) == 0
 			db.learnName(inbox)
 			if len(fresh) > 0 {
 				markRunning(ctx, t)
@@ -147,7 +147,7 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 			return err
 		})
 		switch {
-		case err == nil:
+		case err == nil, known: // see [DB.once]
 			return true, nil
 		case !noted && errors.Is(err, errSomeNoted):
 			insert = insertEach[Tx]

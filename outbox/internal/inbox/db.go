@@ -79,13 +79,13 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, fn func(Tx) error) error {
 		if err != nil {
 			return db.beforeHandler(ctx, fmt.Errorf("outbox: begin transaction: %w", err))
 		}
-		noted, done := false, false
+		noted, known, done := false, false, false
 		err = t.Run(ctx, func(tx Tx) error {
 			first, inbox, err := t.Insert(ctx, n)
 			if err != nil {
 				return n.Failed(db.Explain(err))
 			}
-			noted = true
+			noted, known = true, !first
 			db.learnName(inbox)
 			if first {
 				markRunning(ctx, t)
@@ -95,7 +95,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, fn func(Tx) error) error {
 			return err
 		})
 		switch {
-		case err == nil:
+		case err == nil, known: // an earlier run has committed, whatever becomes of this transaction
 			return nil
 		case !noted && try < maxInsertTries && store.SQLState(err) == "40001": // serialization failure
 			// Above read committed, a concurrent transaction's inbox row is invisible. The next try sees it.

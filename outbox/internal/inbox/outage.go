@@ -2,6 +2,7 @@ package inbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -58,10 +59,14 @@ func (db *DB[Tx]) awaitBegin(ctx context.Context) (Transaction[Tx], error) {
 	}
 }
 
-// beforeHandler returns the result of a run that failed before it called the handler. An outage costs no attempt.
+// beforeHandler returns the result of a run that failed before it called the handler. An outage costs no attempt,
+// and neither does a wait for the note, which a frozen process may hold.
 func (db *DB[Tx]) beforeHandler(ctx context.Context, err error) error {
 	if db.noteOutage(ctx, err) {
 		return mesh.Postpone(outagePostponement, fmt.Errorf("%w: %w", sibling.ErrOutage, err))
+	}
+	if !db.Shared() && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return mesh.Postpone(outagePostponement, fmt.Errorf("%w: %w", sibling.ErrNotCalled, err))
 	}
 	return err
 }

@@ -16,7 +16,8 @@ import (
 
 // settleRows applies the last outcome of each event. If one attempt ran twice, the success wins.
 //
-// An outcome of an older generation or attempt changes nothing. A skipped or dispatched row ignores all outcomes, with
+// An outcome of an older generation changes nothing, and neither does the failure of an older attempt. A success counts
+// whatever its attempt, since two runs of one event may count differently. A skipped or dispatched row ignores all outcomes, with
 // two exceptions. A dispatched row accepts a failure of a later generation, which comes from outbox.Operator.Refill. An
 // unowned row accepts any outcome, because an owner of an older release handles the message published for taps.
 //
@@ -49,7 +50,7 @@ from (
 		as c (id, generation, attempt, retry_count, retry_in, code, message, instance, started_at, duration_ms, stream_seq, published_at, postponed)
 ) u
 where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.generation, u.attempt) > (o.generation, o.attempt)
-		or (u.generation, u.attempt) = (o.generation, o.attempt) and u.status = 'dispatched')
+		or u.generation = o.generation and u.status = 'dispatched')
 	or o.status = 'dispatched' and u.status = 'failed' and u.generation > o.generation
 	or ` + store.AwaitsOwner + ` and u.generation >= o.generation)
 	and case when o.status = 'pending' and u.retry_in is not null and u.postponed is not true

@@ -95,10 +95,10 @@ func (c *settleColumns) olderThan(at int, o *wire.Outcome) bool {
 	if c.generations[at] != o.Generation {
 		return c.generations[at] < o.Generation
 	}
-	if c.attempts[at] != o.Attempt {
-		return c.attempts[at] < o.Attempt
+	if o.Succeeded() != c.succeeded(at) {
+		return o.Succeeded()
 	}
-	return o.Succeeded() && !c.succeeded(at)
+	return c.attempts[at] < o.Attempt
 }
 
 func (c *settleColumns) succeeded(at int) bool { return c.codes[at] == nil }
