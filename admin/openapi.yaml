@@ -1171,7 +1171,7 @@ paths:
     post:
       operationId: discardDeadLetter
       tags: [dead]
-      summary: "Remove the copy; the event's row and failure record stay"
+      summary: "Remove the copy; an owner's event stays failed, and a tap's counts as skipped"
       x-permission: outbox:dead-letter:discard
       parameters:
         - {$ref: '#/components/parameters/Seq'}

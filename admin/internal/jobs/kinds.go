@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -96,7 +97,7 @@ func (j *Runner) apply(ctx context.Context, doc Job, targets []Target) []error {
 		_ = InParallel(len(allowed), func(i int) error { // errors are collected in errs
 			t := targets[allowed[i]]
 			if kind.Letter == OpDiscard {
-				errs[allowed[i]] = j.Bucket.Mesh.DiscardDeadLetter(ctx, t.Seq)
+				errs[allowed[i]] = upkeep.Discard(ctx, j.Bucket.Mesh, t.Seq, doc.By)
 			} else {
 				errs[allowed[i]] = j.refuseIfPermanent(ctx, doc, t, j.replayDead(ctx, t, a))
 			}

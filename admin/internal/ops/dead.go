@@ -9,6 +9,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/above/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -77,7 +78,7 @@ func (s *Handlers) checkLetterPermission(ctx context.Context, seq int64) error {
 	return access.CheckConsumer(ctx, d.Consumer)
 }
 
-// DiscardDeadLetter deletes a dead letter. The event's row and failure record stay.
+// DiscardDeadLetter deletes a dead letter. An owner's event stays failed, and a tap's counts as skipped.
 func (s *Handlers) DiscardDeadLetter(ctx context.Context, r handler.In[client.DiscardDeadLetterParams, client.Action]) (handler.Out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err == nil {
@@ -86,7 +87,7 @@ func (s *Handlers) DiscardDeadLetter(ctx context.Context, r handler.In[client.Di
 	if err != nil {
 		return handler.Out{}, err
 	}
-	if err := s.Mesh.DiscardDeadLetter(ctx, d.Seq); err != nil {
+	if err := upkeep.Discard(ctx, s.Mesh, d.Seq, access.ActorOf(ctx).Name); err != nil {
 		return handler.Out{}, err
 	}
 	return handler.Out{Body: deadLetterOf(&d, s.HiddenByOutbox(ctx))}, nil

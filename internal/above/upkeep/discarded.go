@@ -10,7 +10,7 @@ import (
 )
 
 // SubtractDiscarded lowers the Total of each tap's failure groups by the number of dead letters that an operator has
-// discarded. The records of those events stay failed, but nothing is left to replay. Dead letters can only be counted
+// discarded without [Discard], as older releases do. The records of those events stay failed, but nothing is left to replay. Dead letters can only be counted
 // by subscription, consumer and type, so among groups that share all three, the oldest groups are assumed to be the
 // discarded ones.
 func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *mesh.View, groups []*view.FailureGroup) error {
