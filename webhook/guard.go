@@ -12,6 +12,7 @@ import (
 
 	"code.dny.dev/ssrf"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/setting"
 )
 
@@ -124,6 +125,9 @@ func (g *guard) dial(ctx context.Context, network, address string) (net.Conn, er
 	list, err := g.addresses(ctx, host)
 	if err != nil {
 		return nil, err
+	}
+	if own, ok := g.resolver.(*sibling.Network); ok {
+		return own.Dial()
 	}
 	canonical, _ := canonicalHost(host)
 	dialer := net.Dialer{KeepAlive: 30 * time.Second, Control: func(_, address string, _ syscall.RawConn) error {

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
 )
 
@@ -33,7 +34,7 @@ type lane struct {
 	limit   *rate.Limiter
 	breaker *gobreaker.CircuitBreaker[*Attempt]
 
-	readMu         sync.Mutex // held while the endpoint's state is read from NATS and other events must wait for it
+	readMu         slowlock.Mutex // held while the endpoint's state is read from NATS and other events must wait for it
 	mu             sync.Mutex
 	pausedUntil    time.Time     // end of the pause requested by Retry-After
 	pace           time.Duration // moving average of the time between responses

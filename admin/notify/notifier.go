@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -68,7 +69,7 @@ type Notifier struct {
 	outboxNames  func() map[string]string       // by source id; nil outside an admin server
 	hiddenFields func(context.Context) hideFunc // nil outside an admin server
 
-	surveying      sync.Mutex
+	surveying      slowlock.Mutex
 	conditions     conditionTracker
 	surveyInterval time.Duration
 	surveyClock    func() time.Time

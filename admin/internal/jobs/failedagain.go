@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -29,7 +30,7 @@ type failureTracker struct {
 type failureList struct {
 	usedAt time.Time // guarded by failureTracker.mu
 
-	mu   sync.Mutex
+	mu   slowlock.Mutex
 	keys []string // the failed targets, as keys in the form of mesh.Replays
 	has  map[string]bool
 }

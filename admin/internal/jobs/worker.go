@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
 )
 
@@ -146,7 +147,7 @@ type worker struct {
 	*Runner
 	limiter *rate.Limiter // nil if the job has no rate limit
 
-	mu       sync.Mutex
+	mu       slowlock.Mutex
 	doc      Job
 	revision uint64
 }

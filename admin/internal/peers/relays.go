@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/slowlock"
 )
 
 const (
@@ -25,7 +26,7 @@ type relayWatch struct {
 	sampled chan struct{} // closed after the first sample
 	wake    chan struct{}
 
-	sampling    sync.Mutex // held during a sample, so that an older one cannot overwrite a newer one
+	sampling    slowlock.Mutex // held during a sample, so that an older one cannot overwrite a newer one
 	mu          sync.Mutex
 	relays      map[string]relay // by source id; replaced, never changed
 	sampledAt   time.Time

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/internal/retry"
+	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
 )
 
@@ -16,7 +17,7 @@ import (
 // endpoint does not delay the others. It is safe for concurrent use.
 type Writer struct {
 	store Store
-	gapMu sync.Mutex // serializes gap writes, so that one write covers the events that waited for the lock
+	gapMu slowlock.Mutex // serializes gap writes, so that one write covers the events that waited for the lock
 
 	mu          sync.Mutex
 	full        map[string][]Gap // periods of overflow by queue; kept until the queue is half empty

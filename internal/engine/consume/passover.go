@@ -3,7 +3,6 @@ package consume
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"jetmesh/internal/engine/bus"
@@ -11,12 +10,13 @@ import (
 	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/slowlock"
 	"jetmesh/mesh/meshtype"
 )
 
 // A tapTypeFilter decides which events a tap skips: those of types that none of its processes has ever handled.
 type tapTypeFilter struct {
-	mu     sync.Mutex
+	mu     slowlock.Mutex
 	types  taptypes.Types
 	readAt time.Time // when the latest read of the tap's handled types began
 	warned time.Time

@@ -3,12 +3,12 @@ package consume
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/slowlock"
 	"jetmesh/mesh/event"
 )
 
@@ -27,7 +27,7 @@ const (
 // handlerCache caches which event types the other processes handle. During a deploy, or when services share a
 // subscription, one process has handlers that another lacks.
 type handlerCache struct {
-	mu        sync.Mutex
+	mu        slowlock.Mutex
 	at        time.Time
 	others    []roster.Process
 	unhandled map[string]unhandledType // types that no process handles, by subscription and type

@@ -2,12 +2,12 @@ package ledger
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/slowlock"
 )
 
 // New failure records may fill nine tenths of the bucket. The rest is reserved for updates, leases and operators'
@@ -22,7 +22,7 @@ const (
 // bucketUsage caches whether the bucket of failure records is too full for new records. All subscriptions of a mesh
 // share it.
 type bucketUsage struct {
-	mu        sync.Mutex
+	mu        slowlock.Mutex
 	checkedAt time.Time
 	full      bool
 	warnedAt  time.Time

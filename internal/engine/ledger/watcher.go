@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/slowlock"
 )
 
 // A DecisionWatcher tracks the open decisions of all of a mesh's subscriptions with one reader. It loads them all
@@ -14,7 +15,7 @@ import (
 type DecisionWatcher struct {
 	l *Ledger
 
-	loadMu sync.Mutex
+	loadMu slowlock.Mutex
 	loaded bool // the initial load succeeded
 
 	mu              sync.Mutex

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/slowlock"
 )
 
 const (
@@ -38,7 +39,7 @@ type Board struct {
 	mu      sync.Mutex
 	members map[string]*Member // by subscription
 
-	listing  sync.Mutex // guards the copy of the roster
+	listing  slowlock.Mutex // guards the copy of the roster
 	listed   []roster.Process
 	listedAt time.Time
 }

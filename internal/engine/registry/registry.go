@@ -2,11 +2,11 @@ package registry
 
 import (
 	"context"
-	"sync"
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/slowlock"
 )
 
 // A Registry reads and changes the subscriptions that the server knows. It is safe for concurrent use.
@@ -16,7 +16,7 @@ type Registry struct {
 	bus    *bus.Bus
 	ledger *ledger.Ledger
 
-	restoreMu sync.Mutex
+	restoreMu slowlock.Mutex
 	restored  bool // RestoreClaims has succeeded
 }
 

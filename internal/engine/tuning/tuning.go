@@ -38,6 +38,8 @@ type Values struct {
 	// NewBucketGrace is how long handlers and relays have to register their subscribers in a new bucket. No log is
 	// purged in that time.
 	NewBucketGrace time.Duration
+	// A subscriber gets CopyBatch copies at a time, and has at most MaxUnsettled that are not settled.
+	CopyBatch, MaxUnsettled int
 	// MaxParked bounds a subscriber's exhausted and held copies. They wait for an operator, so they have a bound of
 	// their own: one poisoned aggregate must not stop the others.
 	MaxParked int
@@ -68,6 +70,8 @@ func Default() Values {
 
 		ReportInterval: 3 * time.Second,
 		NewBucketGrace: time.Hour,
+		CopyBatch:      500,
+		MaxUnsettled:   5000,
 		MaxParked:      100_000,
 	}
 }

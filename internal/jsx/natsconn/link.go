@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/slowlock"
 )
 
 // A server that receives a message above its max_payload from a leaf node's link closes the link, for all its users.
@@ -53,14 +54,14 @@ func (l Link) Problem() (problem, remedy string) {
 type linkState struct {
 	recordedHub func(context.Context) (int, error)
 
-	mu           sync.Mutex
+	mu           slowlock.Mutex
 	known        Link
 	expires      time.Time
 	carefulUntil time.Time // see [JS.BeCareful]
 
-	probing     sync.Mutex // guards the following fields
-	passed      int        // size of the largest probe that has reached the hub
-	lost        int        // size of the smallest probe that has not
+	probing     slowlock.Mutex // guards the following fields
+	passed      int            // size of the largest probe that has reached the hub
+	lost        int            // size of the smallest probe that has not
 	lostExpires time.Time
 }
 

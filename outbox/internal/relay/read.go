@@ -3,13 +3,13 @@ package relay
 import (
 	"context"
 	"math"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/retry"
+	"jetmesh/internal/slowlock"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -20,9 +20,9 @@ type readProgress struct {
 	low           atomic.Int64 // every row below this seq is settled, has a tracked_status, or is awaited in seqGaps
 	highestMarked atomic.Int64 // a dispatching row above this seq always has a tracked_status
 	seqGaps       seqGaps
-	sweeping      sync.Mutex // keeps the sweep from running during a query for late commits
-	passedSeqs    chan int64 // seqs of rows left unpublished, which the sweep gives a tracked_status early
-	sequenceFile  uint32     // filenode of the outbox's sequence; changes when the sequence is restarted
+	sweeping      slowlock.Mutex // keeps the sweep from running during a query for late commits
+	passedSeqs    chan int64     // seqs of rows left unpublished, which the sweep gives a tracked_status early
+	sequenceFile  uint32         // filenode of the outbox's sequence; changes when the sequence is restarted
 }
 
 // A reader finds the rows to publish.

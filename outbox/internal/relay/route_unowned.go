@@ -4,9 +4,10 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"sync"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/slowlock"
 )
 
 // An event is unowned if its consumer had only taps when the event was published. Its message has a header that says
@@ -21,7 +22,7 @@ type unownedConsumers struct {
 	rereads   map[string]int64 // by consumer: the seq from which the reader must look for pending rows again
 
 	// rows is held while rows become unowned or are handed over, since both move meta.unowned_from.
-	rows sync.Mutex
+	rows slowlock.Mutex
 }
 
 // loadUnowned returns the consumers in meta.unowned_from, after removing those whose rows were purged.

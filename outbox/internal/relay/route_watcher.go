@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -12,6 +11,7 @@ import (
 
 	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
 )
 
@@ -23,8 +23,8 @@ type routeWatcher struct {
 	*session
 	routes *routes
 
-	mu        sync.Mutex // serialises refreshes
-	consumers int        // the stream's JetStream consumer count at the latest listing
+	mu        slowlock.Mutex // serialises refreshes
+	consumers int            // the stream's JetStream consumer count at the latest listing
 	listedAt  time.Time
 	listUntil time.Time         // after a subscription claims a consumer, each refresh lists all durables until this time
 	claims    map[string]string // by consumer whose rows wait: the subscription that has claimed it

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pg/pooler"
+	"jetmesh/internal/slowlock"
 	"jetmesh/outbox/internal/store"
 	"jetmesh/outbox/internal/topiclog"
 	"jetmesh/outbox/internal/traffic"
@@ -31,7 +31,7 @@ type waker struct {
 	topics    *topiclog.Log
 	published atomic.Int64 // events that were numbered since the latest read
 
-	mu       sync.Mutex
+	mu       slowlock.Mutex
 	meter    traffic.Meter
 	asleep   bool
 	nextPoll time.Duration

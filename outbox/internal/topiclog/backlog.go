@@ -62,7 +62,7 @@ func (l *Log) planBacklog() (toCount, toCopy []*subscriber, pause time.Duration)
 		switch {
 		case len(s.places) == 0:
 			delete(l.backlog, consumer)
-		case !s.unsettled.counted || !s.unsettled.hasRoom(l.Tuning.MaxParked):
+		case !s.unsettled.counted || !s.unsettled.hasRoom(&l.Tuning):
 			if due(s.unsettled.nextCount) {
 				toCount = append(toCount, s)
 			}
@@ -90,7 +90,7 @@ var copyBacklog = copyStatements(`select unnest($1::text[]) as consumer`)
 // event, and doubles its batch with each success. So all copies before a blocked one are made.
 func (l *Log) copyBatch(ctx context.Context, list []*subscriber) error {
 	var consumers []string
-	limit, lockTimeout := maxBatch, copyLockTimeout
+	limit, lockTimeout := l.Tuning.CopyBatch, copyLockTimeout
 	l.mu.Lock()
 	for _, s := range list {
 		consumers = append(consumers, s.Consumer)
@@ -117,7 +117,7 @@ func (l *Log) copyBatch(ctx context.Context, list []*subscriber) error {
 	for _, s := range list {
 		s.servedAt = time.Now()
 		if err == nil && slices.ContainsFunc(moves, func(m move) bool { return m.consumer == s.Consumer }) {
-			if s.failures, s.batch = 0, 2*s.batch; s.batch > maxBatch {
+			if s.failures, s.batch = 0, 2*s.batch; s.batch > l.Tuning.CopyBatch {
 				s.batch = 0
 			}
 			continue

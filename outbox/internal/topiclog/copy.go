@@ -13,7 +13,6 @@ import (
 
 // The bounds of one transaction. Its consumers share the rows and the bytes, and each gets at least one event.
 const (
-	maxBatch     = 500 // copies for one consumer
 	maxStepRows  = 2000
 	maxStepBytes = store.MaxReadBytes
 	maxConsumers = 100

@@ -212,7 +212,7 @@ func (l *Log) liveStep(ctx context.Context, kind stepKind) (numbered int, more b
 			}
 			l.queueNumber(batch, head, headTime, &r)
 			if kind != numberOnly {
-				l.queueCopy(batch, copyLive[check], others, maxBatch, &r.moves)
+				l.queueCopy(batch, copyLive[check], others, l.Tuning.CopyBatch, &r.moves)
 			}
 		})
 		return batch

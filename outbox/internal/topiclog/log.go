@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -55,7 +56,7 @@ type Log struct {
 	store   subscribers.Store
 
 	// steps is held shared by each step that copies, and exclusively to replace the state below.
-	steps sync.RWMutex
+	steps slowlock.Mutex
 
 	mu       sync.Mutex
 	all      map[string]*subscriber   // by consumer

@@ -39,7 +39,7 @@ func (l *Log) lags(s *subscriber) bool {
 
 // mayCopy reports whether the subscriber can take a whole batch now.
 func (l *Log) mayCopy(s *subscriber) bool {
-	return s.unsettled.hasRoom(l.Tuning.MaxParked) && !s.ending() && !l.session.TapsOnly(s.Consumer)
+	return s.unsettled.hasRoom(&l.Tuning) && !s.ending() && !l.session.TapsOnly(s.Consumer)
 }
 
 // toBacklog hands a subscriber to the backlog loop. No live step may be running, except the caller's.

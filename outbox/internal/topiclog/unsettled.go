@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/mesh"
 )
 
-// The bounds of one subscriber's unsettled copies.
 const (
-	maxUnsettled      = 5000
-	maxUnsettledBytes = 64 << 20
+	maxUnsettledBytes = 64 << 20 // of one subscriber's copies
 
 	minCountPause = 10 * time.Millisecond
 	maxCountPause = 500 * time.Millisecond
@@ -31,8 +30,8 @@ type unsettled struct {
 }
 
 // hasRoom reports whether another batch stays within the bounds.
-func (u *unsettled) hasRoom(maxParked int) bool {
-	return u.copies+maxBatch <= maxUnsettled && u.bytes+maxStepBytes <= maxUnsettledBytes && u.parked < maxParked
+func (u *unsettled) hasRoom(t *tuning.Values) bool {
+	return u.copies+t.CopyBatch <= t.MaxUnsettled && u.bytes+maxStepBytes <= maxUnsettledBytes && u.parked < t.MaxParked
 }
 
 // unsettledCopies selects the copies for consumer $1 that are unsettled. No index covers status, so it reads the tracked
@@ -79,9 +78,9 @@ func (l *Log) count(ctx context.Context, s *subscriber) error {
 		return fmt.Errorf("count the copies of %s: %w", consumer, err)
 	}
 	switch {
-	case !u.hasRoom(l.Tuning.MaxParked):
+	case !u.hasRoom(&l.Tuning):
 		u.pause = min(max(2*u.pause, minCountPause), maxCountPause)
-	case u.copies < maxUnsettled/2:
+	case u.copies < l.Tuning.MaxUnsettled/2:
 		u.pause /= 4
 	}
 	pause := max(u.pause, 2*took)

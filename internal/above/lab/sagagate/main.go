@@ -5,7 +5,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
@@ -16,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"jetmesh/internal/above/lab/overlay"
 )
 
 func main() {
@@ -122,37 +123,9 @@ func lastLine(out []byte) string {
 
 // overlay writes the mutated files, and returns the file to pass to go test -overlay.
 func (m mutant) overlay(dir string) (string, error) {
-	changed := map[string]string{}
+	var edits []overlay.Edit
 	for _, e := range m.edits {
-		path, err := filepath.Abs(filepath.Join("saga", e.file))
-		if err != nil {
-			return "", err
-		}
-		text, edited := changed[path]
-		if !edited {
-			data, err := os.ReadFile(path)
-			if err != nil {
-				return "", err
-			}
-			text = string(data)
-		}
-		if n := strings.Count(text, e.old); n != 1 {
-			return "", fmt.Errorf("saga/%s has the text %d times: %q", e.file, n, e.old)
-		}
-		changed[path] = strings.Replace(text, e.old, e.new, 1)
+		edits = append(edits, overlay.Edit{File: filepath.Join("saga", e.file), Old: e.old, New: e.new})
 	}
-	list := struct{ Replace map[string]string }{map[string]string{}}
-	for path, text := range changed {
-		copied := filepath.Join(dir, filepath.Base(path))
-		if err := os.WriteFile(copied, []byte(text), 0o600); err != nil {
-			return "", err
-		}
-		list.Replace[path] = copied
-	}
-	data, err := json.Marshal(list)
-	if err != nil {
-		return "", err
-	}
-	name := filepath.Join(dir, "overlay.json")
-	return name, os.WriteFile(name, data, 0o600)
+	return overlay.Write(dir, edits...)
 }

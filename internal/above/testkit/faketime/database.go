@@ -35,6 +35,12 @@ func install(ctx context.Context, url string) error {
 // Connections that are opened from the pool's Config are on fake time too. Those opened from its URL are not.
 func Pool(tb testing.TB) *pgxpool.Pool {
 	tb.Helper()
+	return SkewedPool(tb, 0)
+}
+
+// SkewedPool is [Pool] for a database whose clock is ahead of the bubble's by skew.
+func SkewedPool(tb testing.TB, skew time.Duration) *pgxpool.Pool {
+	tb.Helper()
 	mustBeActive(tb)
 	template := os.Getenv(templateVariable)
 	if template == "" {
@@ -46,7 +52,7 @@ func Pool(tb testing.TB) *pgxpool.Pool {
 	}
 	cfg.ConnConfig.TLSConfig, cfg.ConnConfig.Fallbacks = nil, nil // a conn reads the protocol
 
-	db := &database{tb: tb, cfg: cfg.ConnConfig.Copy(), conns: map[*conn]bool{}, ended: make(chan struct{})}
+	db := &database{tb: tb, skew: skew, cfg: cfg.ConnConfig.Copy(), conns: map[*conn]bool{}, ended: make(chan struct{})}
 	maps.Copy(db.cfg.RuntimeParams, map[string]string{ // whatever defaults the test gives the database
 		"application_name": "faketime", "default_transaction_read_only": "off", "default_transaction_isolation": "read committed",
 		"statement_timeout": "0", "lock_timeout": "0", "idle_session_timeout": "0",
@@ -84,6 +90,7 @@ func dropDatabases() {
 // A database keeps its clock at the bubble's time, and knows the connections to it.
 type database struct {
 	tb      testing.TB
+	skew    time.Duration
 	cfg     *pgx.ConnConfig
 	prepare uint32 // the OID of faketime.prepare
 	ended   chan struct{}
@@ -139,7 +146,7 @@ func (db *database) changed(from *conn, notified bool) {
 func (db *database) setClock() {
 	db.clockMu.Lock()
 	defer db.clockMu.Unlock()
-	if now := time.Now().UnixMicro(); now != db.clock {
+	if now := time.Now().Add(db.skew).UnixMicro(); now != db.clock {
 		db.query(`select setval('faketime.clock', $1)`, []any{now}, &db.clock)
 	}
 }

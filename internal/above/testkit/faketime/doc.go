@@ -33,6 +33,6 @@
 // # What stops the clock
 //
 // The clock cannot move while a goroutine waits for a socket, a process or a mutex. So a test must not listen on a
-// port, or hold a mutex that others want while it sleeps. After a real minute without a fake second, the test fails and
+// port, or hold a mutex that others want while it sleeps; see package slowlock. After a real minute without a fake second, the test fails and
 // shows the goroutines that stop the clock.
 package faketime

@@ -13,8 +13,9 @@ import (
 // A session follows the Postgres protocol on one connection. It adds the calls that clock.sql needs, and hides their
 // answers from the client.
 type session struct {
-	prepare           uint32 // the OID of faketime.prepare
-	requests, answers []byte // the start of an incomplete message
+	prepare           uint32        // the OID of faketime.prepare
+	skew              time.Duration // of the database's clock
+	requests, answers []byte        // the start of an incomplete message
 
 	started       bool
 	pid           uint32
@@ -88,7 +89,7 @@ func (s *session) prepareIfIdle(out []byte) []byte {
 		return out
 	}
 	s.owed = append(s.owed, kit)
-	now := time.Now().UTC().AppendFormat(nil, "2006-01-02 15:04:05.000000Z")
+	now := time.Now().Add(s.skew).UTC().AppendFormat(nil, "2006-01-02 15:04:05.000000Z")
 	out, _ = (&pgproto3.FunctionCall{Function: s.prepare, Arguments: [][]byte{now}}).Encode(out) // fails only above 1 GB
 	return out
 }
@@ -196,7 +197,7 @@ func (s *session) report(body []byte) bool {
 	case "notify":
 		s.notifying = true
 	case "sleep":
-		s.statement.sleepsUntil = time.UnixMicro(n)
+		s.statement.sleepsUntil = time.UnixMicro(n).Add(-s.skew)
 	case "lock_timeout":
 		s.forSession.lock, s.current.lock = d, d
 	case "statement_timeout":

@@ -3,6 +3,7 @@ package faketime
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"runtime"
 	"strings"
 	"sync"
@@ -28,7 +29,7 @@ func (w *watchdog) watch(test string) (stop func()) {
 		if still++; w.moved.Swap(false) {
 			still = 0
 		}
-		if still >= patience {
+		if still >= patience || still >= 3 && waitOnlyForMutexes() {
 			fmt.Printf("faketime: the clock of %s has stood still for %d real seconds. It moves only when every goroutine waits "+
 				"for a timer, channel, Cond or WaitGroup of the test. These do not:\n\n%s\n", test, still, clockStoppers())
 			os.Exit(1)
@@ -63,3 +64,11 @@ func clockStoppers() string {
 	}
 	return strings.Join(found, "\n\n")
 }
+
+// waitOnlyForMutexes reports that the clock cannot move again, since the holder of a mutex waits for it.
+func waitOnlyForMutexes() bool {
+	stoppers := clockStoppers()
+	return stoppers != "" && len(mutexWaiter.FindAllString(stoppers, -1)) == strings.Count(stoppers, "\n\n")+1
+}
+
+var mutexWaiter = regexp.MustCompile(`(?m)^goroutine \d+ \[sync\.(RW)?Mutex`)
